@@ -20,6 +20,7 @@ type conclusionPart struct {
 	MayWrite bool                   // the run has ended, and the viewer may change the experiment
 	Draft    string                 // the text in the form
 	Problem  string                 // why Draft was not saved
+	Revision string                 // identifies the conclusion that the form replaces; if empty, the form replaces any conclusion
 }
 
 // loadConclusion loads the conclusion of a run, or of the latest run if run is 0.
@@ -36,6 +37,10 @@ func loadConclusion(ctx context.Context, api *client.Client, e client.Experiment
 	if i := slices.IndexFunc(all, func(c experiment.Conclusion) bool { return c.Run == p.Run }); i >= 0 {
 		p.Saved, p.Draft = &all[i], all[i].Text
 	}
+	p.Revision = "none"
+	if p.Saved != nil {
+		p.Revision = strconv.FormatInt(p.Saved.At.UnixMicro(), 10)
+	}
 	return p, err
 }
 
@@ -45,7 +50,10 @@ func changeConclusion(v *visit) error {
 	defer cancel()
 	key, text := v.r.PathValue("key"), normalizeInput(v.r.PostFormValue("conclusion"))
 	run, _ := strconv.Atoi(v.r.PostFormValue("run")) // the API rejects an invalid run
-	var err error
+	err := v.checkConclusionUnchanged(ctx, run, text)
+	if err != nil {
+		return v.showUnsavedConclusion(run, text, "", err)
+	}
 	done := "concluded"
 	if v.r.PostFormValue("do") == "delete" {
 		done, err = "conclusion-deleted", v.api.Conclusions().Delete(ctx, key, run)
@@ -56,6 +64,24 @@ func changeConclusion(v *visit) error {
 		return err
 	}
 	return v.redirect(fmt.Sprintf("%sexperiments/%s?run=%d&done=%s#conclusion", Root, url.PathEscape(key), run, done))
+}
+
+// checkConclusionUnchanged returns a conflict if another text was saved after the submitted form was loaded.
+func (v *visit) checkConclusionUnchanged(ctx context.Context, run int, text string) error {
+	revision := v.r.PostFormValue("revision")
+	if revision == "" {
+		return nil
+	}
+	e, err := v.api.Experiment(ctx, v.r.PathValue("key"))
+	if err != nil {
+		return err
+	}
+	current, err := loadConclusion(ctx, v.api, e, run, true)
+	if err != nil || current.Saved == nil || current.Revision == revision || current.Saved.Text == text {
+		return err
+	}
+	return &client.Problem{Status: http.StatusConflict, Detail: fmt.Sprintf("%s saved another conclusion in the meantime: “%s”. Save again to replace that text",
+		cmp.Or(current.Saved.Author, "a colleague"), current.Saved.Text)}
 }
 
 // unsavedConclusion is the page that keeps the text of a conclusion that could not be saved.

@@ -108,6 +108,13 @@ func TestConclusion(t *testing.T) {
 		t.Errorf("status %d for a text that is too long", w.Code)
 	}
 
+	// A form that was loaded before the conclusion was written does not replace the conclusion unnoticed.
+	w = owner.send(page+"/conclusion", url.Values{"run": {"1"}, "revision": {"none"}, "conclusion": {"My own text"}})
+	has(t, w.Body.String(), "saved another conclusion in the meantime", "It won.", "My own text")
+	has(t, owner.read(page), text)
+	saved(t, owner.answer(page+"/conclusion", w, nil))
+	saved(t, owner.answer(page+"/conclusion", owner.get(page), url.Values{"conclusion": {text}}))
+
 	// The conclusion stays with its run, and so does the share link.
 	_, err = s.store.StepExperiment(t.Context(), "mine", experiment.Step{NewRun: true}, 0)
 	check(t, err)
