@@ -195,9 +195,22 @@ func (v *visit) showStepForm(status int, problem string) error {
 		} else if err != nil {
 			return err
 		}
-		page.Preview, page.Warnings = newChanges(dryRun.Changes), dependentWarnings(dryRun.Warnings)
+		page.Preview, page.Warnings = newChanges(dryRun.Changes), append(page.archiveWarnings(), dependentWarnings(dryRun.Warnings)...)
 	}
 	return v.show(status, "step", page.Button+" "+page.Title(), page)
+}
+
+// archiveWarnings names what units lose if the page archives an experiment that still serves a treatment.
+func (p *stepPage) archiveWarnings() []string {
+	switch o := p.Experiment.Outcome; {
+	case p.Step != client.Archive || p.SwitchedOff:
+	case o.Keep:
+		return []string{"Units still get their treatments. Archiving ends that permanently, and your application falls back to its defaults."}
+	case o.Ship != "":
+		return []string{"“" + p.TreatmentTitle(o.Ship) + "” is still shipped. Archiving ends that permanently, and your application falls back to its defaults. " +
+			"Only the values that a feature flag rolls out continue. Make the treatment the default in your code before you archive."}
+	}
+	return nil
 }
 
 // explainStoppedSwitchOn says what a stopped experiment serves after its kill switch is released.

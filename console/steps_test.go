@@ -37,6 +37,18 @@ func (s shop) move(t *testing.T, key string, steps ...client.Step) client.Experi
 	return e
 }
 
+func TestArchive_namesTheShippedTreatment(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	s.open(t, "done")
+	const page, warning = "/console/experiments/done/steps/archive", "“new” is still shipped"
+	s.move(t, "done", client.Stop)
+	lacks(t, s.read(page), warning)
+	_, err := s.api.StopExperiment(t.Context(), "done", experiment.Outcome{Ship: "new"}, 0)
+	check(t, err)
+	has(t, s.read(page), warning)
+}
+
 // In every state, the page offers exactly the steps with which the API would change the experiment.
 func TestSteps_matchTheAPI(t *testing.T) {
 	t.Parallel()
