@@ -151,7 +151,7 @@ func describeMetric(m experiment.Metric) string {
 	if event != experiment.EventPurchase { // only "purchase" is known to be a noun
 		event = "“" + event + "” event"
 	}
-	text := content.Metric{Kind: m.Kind, Event: event, DefinedAs: &m}.Caption("customer")
+	text := content.Metric{Kind: m.Kind, Event: event, DefinedAs: &m}.Caption("user")
 	if m.Steps != nil {
 		text += ", after " + strings.Join(*m.Steps, ", ")
 	}

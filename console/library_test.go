@@ -173,7 +173,7 @@ func editSharedMetrics(t *testing.T, s shop) {
 	saved(t, s.answer(edit, s.answer(edit, s.get(edit), url.Values{"do": {"add-shared"}, "shared": {"orders"}}), url.Values{"do": {"save"}, "slots": {"1"}}))
 	saved(t, s.answer(metric, s.get(metric), url.Values{"do": {"save"}, "kind": {"count"}}))
 	saved(t, s.answer(edit, s.get(edit), url.Values{"do": {"save"}, "owner": {"Checkout"}}))
-	has(t, s.read("/console/experiments/sharing"), "has a newer definition", "Current: Share of customers with a purchase Newer: Number of purchases per customer")
+	has(t, s.read("/console/experiments/sharing"), "has a newer definition", "Current: Share of users with a purchase Newer: Number of purchases per user")
 	has(t, s.read(metric), "These experiments keep the older definition that their run started with: sharing")
 	saved(t, s.answer(edit, s.get(edit), url.Values{"do": {"save"}, "metrics[0].newest": {"2"}}))
 	lacks(t, s.read("/console/experiments/sharing"), "has a newer definition")

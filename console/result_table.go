@@ -21,6 +21,8 @@ type resultTable struct {
 	Axis   axis
 	// HasUnconfirmed is true if a row's chance to beat control looks decisive although the row is not significant.
 	HasUnconfirmed bool
+	// HasDifferences is true if a metric with a confidence interval shows absolute differences instead of lifts.
+	HasDifferences bool
 }
 
 // metricGroup holds the metrics that have the same role in an experiment.
@@ -70,6 +72,7 @@ func newResultTable(metrics []metricView) resultTable {
 	table.HasUnconfirmed = slices.ContainsFunc(metrics, func(m metricView) bool {
 		return slices.ContainsFunc(m.Rows, func(r resultRow) bool { return r.Unconfirmed })
 	})
+	table.HasDifferences = slices.ContainsFunc(metrics, func(m metricView) bool { return m.lifts == nil && m.Axis.Ticks != nil })
 	return table
 }
 

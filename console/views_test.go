@@ -219,7 +219,7 @@ func viewsOfZero(t *testing.T, s shop) {
 		has(t, text, "-20 points", "-2.59 EUR")
 	}
 	has(t, v.pageOfDays, "-20 points")
-	has(t, v.page, "100 of 500", "-3.39 EUR to -1.79 EUR")
+	has(t, v.page, "100 of 500", "-3.39 EUR to -1.79 EUR", "A row without a bar shows the absolute difference")
 }
 
 // Old is better in each part, and worse in all together. A third one comes when few buy.

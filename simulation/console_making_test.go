@@ -120,7 +120,7 @@ func (m maker) create(t *testing.T) {
 
 	// The run keeps its definition of a shared metric. No later experiment of this test begins with it.
 	m.do(t, "metrics/returns", fill("Metric type", "event count"), tick("Add this metric to every new experiment"), press("Preview changes"), press("Save changes"), see("The definition was saved."))
-	m.do(t, "experiments/free_shipping_banner", see("has a newer definition"), see("Current: Share of customers with a “returned” event"), withAxe(t))
+	m.do(t, "experiments/free_shipping_banner", see("has a newer definition"), see("Current: Share of users with a “returned” event"), withAxe(t))
 }
 
 func (m maker) tryOut(t *testing.T) {
