@@ -113,7 +113,7 @@ func (p *experimentList) addRows(ctx context.Context, v *visit, experiments []cl
 	if p.File { // a file cannot load its results later
 		budget = maxSummaryBudget
 	}
-	if p.summaryList, err = v.summarize(experiments, budget); err != nil {
+	if p.summaryList, err = v.summarize(experiments, budget); err != nil { //nolint:contextcheck // reports may outlast the page timeout of ctx
 		return err
 	}
 	if p.Filter.State == activeStates {

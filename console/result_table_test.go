@@ -113,8 +113,13 @@ func onePrimaryAction(t *testing.T, s shop) {
 	s.draft(t, "actions", "", nil)
 	primary := regexp.MustCompile(`class="button primary" href="/console/experiments/actions/steps/([^"]*)"`)
 	for _, tt := range []struct{ after, want client.Step }{
-		{"", client.Start}, {client.Start, client.Stop}, {client.Pause, client.Resume}, {client.SwitchOff, client.SwitchOn}, {client.SwitchOn, client.Resume},
-		{client.Stop, client.Stop}, {client.Archive, ""},
+		{"", client.Start},
+		{client.Start, client.Stop},
+		{client.Pause, client.Resume},
+		{client.SwitchOff, client.SwitchOn},
+		{client.SwitchOn, client.Resume},
+		{client.Stop, client.Stop},
+		{client.Archive, ""},
 	} {
 		if tt.after != "" {
 			s.move(t, "actions", tt.after)
