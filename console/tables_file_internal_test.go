@@ -31,7 +31,7 @@ var releasedHeaders = map[string][]string{
 	"links.html":   {"For,Shows,Made,Ends"},
 	"metrics.html": {"Metric,What it measures,In every new experiment,Experiments,With an older definition"},
 	"models.html":  {"Model,State,Trained,People,Items,Finds a hidden item,Most popular does"},
-	"people.html":  {"Person,Roles,From"},
+	"people.html":  {"Person,Roles,From", "User,Groups,Roles,Last sign-in", "Group,Roles"},
 	"power.html":   {"If you,People in all,Takes,Smallest lift", "After,People,At any time,Judged once"},
 	"reach.html":   {"From,to"},
 	"result-parts.html": {

@@ -46,7 +46,7 @@ func TestScreenshots(t *testing.T) { //nolint:paralleltest // see faults_test.go
 		{"experiment", "experiments/ranking", "Secondary metrics", 900, "light"},
 		{"breakdown", "experiments/checkout_button/breakdown?by=country", "as exploratory", 760, "light"},
 		{"history", "experiments/checkout_button/history", "Winter sale", 600, "light"},
-		{"overview", "experiments", "healthy", 860, "light"},
+		{"overview", "experiments?sort=experiments.3.down", "healthy", 800, "light"},
 		{"lessons", "overview/lessons", "Buyers: +", 900, "light"},
 		{"power", "power?lift=10&experiment=checkout_button", "To detect a lift", 860, "light"},
 		{"figures", "figures?experiment=checkout_button", "Sales in EUR", 660, "light"},
