@@ -123,7 +123,7 @@ func TestSSO_signsInAndOut(t *testing.T) {
 		t.Errorf("the second tab continues with %q; log: %s", got, b.log)
 	}
 
-	shows(t, b.get("/console/experiments").Body.String(), "ann@shop.example")
+	shows(t, b.get("/console/experiments").Body.String(), "ann@shop.example", "Sign out")
 	b.wantStatus("/console/new-experiment", http.StatusOK)
 	b.wantStatus("/v1/layers", http.StatusUnauthorized)
 	if w := b.send("/console/sign-out", url.Values{"form": {"forged"}}); w.Code != http.StatusForbidden {
@@ -324,6 +324,7 @@ func TestSSO_providerProblems(t *testing.T) {
 	w := b.get("/console/sign-in/oidc")
 	b.wantRefused(w, "is not available")
 	shows(t, w.Body.String(), "<details open>")
+	lacks(t, b.get(callback).Body.String(), "data-zone") // the script would reload the page and replace its message
 	dba := b.clone()
 	dba.signIn(goodToken)
 	dba.wantStatus("/console/cluster", http.StatusOK)
