@@ -79,7 +79,7 @@ func roleChoices() []roleChoice {
 // newHolderRow formats h, which is a console user if person is true and a token otherwise.
 func newHolderRow(v *visit, h pgcluster.Holder, person bool) holderRow {
 	row := holderRow{
-		Holder: h, You: h.Name == v.name && person == (v.proxyUser != ""), Expired: !h.Expires.IsZero() && !v.c.Now().Before(h.Expires),
+		Holder: h, You: h.Name == v.name && person == (v.ssoUser != ""), Expired: !h.Expires.IsZero() && !v.c.Now().Before(h.Expires),
 		MayChange: !h.Revoked && (!person || !h.OnHost),
 	}
 	names := slices.Clone(h.Roles)

@@ -89,7 +89,7 @@ func (c *console) peerClient(v *visit, m client.ClusterMember) (*client.Client, 
 		scheme = "https://"
 	}
 	transport := c.Transport
-	if v.proxyUser != "" {
+	if v.ssoUser != "" {
 		transport = forwardingTransport{c, v.r}
 	}
 	return client.NewWith([]string{scheme + m.HTTP}, client.Options{HTTP: &http.Client{Transport: transport}, Token: v.token, HedgeAfter: -1})

@@ -35,7 +35,7 @@ func readerRoles() []access.Role { return []access.Role{access.RoleExperimenter,
 
 // may reports whether the viewer has any of the given roles, or access control is off.
 func (v *visit) may(roles ...access.Role) bool {
-	return v.c.Tokens == nil && v.proxyUser == "" || access.Has(v.roles, roles...)
+	return v.c.Tokens == nil && v.ssoUser == "" || access.Has(v.roles, roles...)
 }
 
 // mayChange reports whether the viewer may change the experiments of an owner.

@@ -83,7 +83,7 @@ func showSignIn(v *visit, status int, page signInPage) error {
 }
 
 func (c *console) signInForm(v *visit) error {
-	if c.Tokens == nil || v.proxyUser != "" {
+	if c.Tokens == nil || v.ssoUser != "" {
 		return v.redirect(Root)
 	}
 	return showSignIn(v, http.StatusOK, signInPage{Next: safeRedirectTarget(v.r.FormValue("next"))})
@@ -91,7 +91,7 @@ func (c *console) signInForm(v *visit) error {
 
 // signIn starts a session. It does not use the database, because a DBA must be able to sign in during an outage.
 func (c *console) signIn(v *visit) error {
-	if c.Tokens == nil || v.proxyUser != "" {
+	if c.Tokens == nil || v.ssoUser != "" {
 		return v.redirect(Root)
 	}
 	token, next := strings.TrimSpace(v.r.PostFormValue("token")), safeRedirectTarget(v.r.PostFormValue("next"))

@@ -22,13 +22,13 @@ type visit struct {
 	api       *client.Client
 	zone      *time.Location
 	csrfToken string // the CSRF token that forms must include
-	proxyUser string // the user whom the proxy or the OpenID Connect provider authenticated; if empty, token applies
+	ssoUser   string // the user whom the proxy or the OpenID Connect provider authenticated; if empty, token applies
 
 	token string // the session's token, or empty
 	roles []access.Role
 
-	name   string // the token's name, or proxyUser
-	person string // the person who owns the token, or proxyUser
+	name   string // the token's name, or ssoUser
+	person string // the person who owns the token, or ssoUser
 }
 
 // handler responds to a console request. It returns an error only if it has written nothing.
@@ -83,7 +83,7 @@ func (c *console) serve(h handler) http.HandlerFunc {
 
 // actAs makes the visit's API calls act as a user who signed in with single sign-on, and therefore has no token.
 func (v *visit) actAs(user access.Principal) {
-	v.proxyUser, v.name, v.person, v.roles = user.Name, user.Name, user.Name, user.Roles
+	v.ssoUser, v.name, v.person, v.roles = user.Name, user.Name, user.Name, user.Roles
 	v.ctx = access.WithPreauthenticated(v.ctx, user)
 	v.r = v.r.WithContext(access.WithPreauthenticated(v.r.Context(), user))
 }
@@ -123,7 +123,7 @@ func authenticate(v *visit) (err error) {
 	if v.c.OIDC != nil && !isSignIn { // a sign-in must not act with the rights of the session that it replaces
 		resumeUserSession(v)
 	}
-	needsToken := v.c.Tokens != nil && v.proxyUser == "" // with a proxy user, the session may belong to somebody else
+	needsToken := v.c.Tokens != nil && v.ssoUser == "" // with a proxy user, the session may belong to somebody else
 	if needsToken {
 		token := v.c.Sessions.Token(v.ctx, cookieValue(v.r, sessionCookie))
 		if holder := v.c.Tokens.Lookup(token, v.c.Now()); len(holder.Roles) > 0 {
@@ -145,7 +145,7 @@ func authenticate(v *visit) (err error) {
 }
 
 // hasSession reports whether the viewer has a session, and can therefore sign out.
-func (v *visit) hasSession() bool { return v.token != "" || v.c.OIDC != nil && v.proxyUser != "" }
+func (v *visit) hasSession() bool { return v.token != "" || v.c.OIDC != nil && v.ssoUser != "" }
 
 // mayReload reports whether the browser can repeat the request without side effects.
 func (v *visit) mayReload() bool {
