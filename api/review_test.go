@@ -95,7 +95,7 @@ func TestRejection_endsWithItsExperiment(t *testing.T) {
 	o.wantPending("bob", "second+")
 }
 
-// A node of the previous release would start a rejected version that somebody else has approved.
+// A node of the previous release would start a rejected version that another user has approved.
 func TestRejection_waitsForAllNodes(t *testing.T) {
 	t.Parallel()
 	o := newGuardedOffice(t)

@@ -134,8 +134,8 @@ func (p *experimentList) addRows(ctx context.Context, v *visit, experiments []cl
 	return nil
 }
 
-// compareUrgency orders experiments by state. Active experiments with problems come first, and then those that are closest to a
-// result. Otherwise the latest change comes first.
+// compareUrgency orders experiments by state. Active experiments with problems come first, followed by the experiments that are
+// closest to a result. Otherwise the latest change comes first.
 func compareUrgency(a, b summaryRow) int {
 	rank := func(s summaryRow) int {
 		switch {

@@ -123,7 +123,7 @@ func authenticate(v *visit) (err error) {
 	if v.c.OIDC != nil && !isSignIn { // a sign-in must not act with the rights of the session that it replaces
 		resumeUserSession(v)
 	}
-	needsToken := v.c.Tokens != nil && v.ssoUser == "" // with a proxy user, the session may belong to somebody else
+	needsToken := v.c.Tokens != nil && v.ssoUser == "" // with a proxy user, the session may belong to another user
 	if needsToken {
 		token := v.c.Sessions.Token(v.ctx, cookieValue(v.r, sessionCookie))
 		if holder := v.c.Tokens.Lookup(token, v.c.Now()); len(holder.Roles) > 0 {

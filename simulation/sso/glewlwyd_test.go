@@ -172,14 +172,14 @@ func newHTTPClient(t *testing.T, trust *tls.Config) *http.Client {
 	jar, err := cookiejar.New(nil)
 	must(t, err)
 	return &http.Client{
-		Jar: jar, Timeout: patience, Transport: &http.Transport{TLSClientConfig: trust, DisableKeepAlives: true},
+		Jar: jar, Timeout: requestTimeout, Transport: &http.Transport{TLSClientConfig: trust, DisableKeepAlives: true},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 }
 
 func await(t *testing.T, what string, done func() bool) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), requestTimeout)
 	defer cancel()
 	if err := poll.Until(ctx, 50*time.Millisecond, func(context.Context) (bool, error) { return done(), nil }); err != nil {
 		t.Fatalf("waiting for %s: %v", what, err)

@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	patience     = 2 * time.Minute
-	callbackPath = "/console/sign-in/oidc/callback"
+	requestTimeout = 2 * time.Minute
+	callbackPath   = "/console/sign-in/oidc/callback"
 )
 
 func must(t *testing.T, err error) {
