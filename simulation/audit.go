@@ -209,25 +209,33 @@ func (j *journal) auditExposures(ctx context.Context, conn *pgx.Conn, a *NodeAud
 }
 
 const eventsSQL = `
-SELECT event.id
+SELECT event.id, unit.id, coalesce(event.items_total, 0), coalesce(event.discounts, 0)
 FROM event
 JOIN unit ON unit.key = event.unit_key
 WHERE unit.type = $1 AND starts_with(unit.id, $2)`
 
 func (j *journal) auditEvents(ctx context.Context, conn *pgx.Conn, a *NodeAudit) error {
-	type row struct{ ID [16]byte }
+	type row struct {
+		ID                    [16]byte
+		UnitID                string
+		ItemsTotal, Discounts int64
+	}
 	rows, err := queryRows[row](ctx, conn, eventsSQL, unitType, j.prefix)
 	if err != nil {
 		return fmt.Errorf("read events: %w", err)
 	}
-	stored := make(map[experiment.EventID]struct{}, len(rows))
+	stored := make(map[experiment.EventID]purchase, len(rows))
 	for _, r := range rows {
-		stored[r.ID] = struct{}{}
+		stored[r.ID] = purchase{r.UnitID, r.ItemsTotal, r.Discounts}
 	}
-	for id := range j.events {
-		if _, ok := stored[id]; !ok {
+	for id, want := range j.events {
+		switch got, ok := stored[id]; {
+		case !ok:
 			a.MissingEvents++
 			j.describeViolation("event %s is missing", id)
+		case got != want:
+			a.Changed++
+			j.describeViolation("event %s: acknowledged %+v, stored %+v", id, want, got)
 		}
 	}
 	return nil

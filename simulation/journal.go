@@ -26,6 +26,12 @@ type assignment struct {
 	run       int
 }
 
+// purchase is the content of an event.
+type purchase struct {
+	unitID                string
+	itemsTotal, discounts int64
+}
+
 // journal records every write that the service has acknowledged, and detects responses that contradict earlier
 // responses. Units are identified by number.
 type journal struct {
@@ -34,7 +40,7 @@ type journal struct {
 	mu                sync.Mutex
 	assigned          map[membership]assignment
 	exposed           map[membership]time.Time
-	events            map[experiment.EventID]struct{}
+	events            map[experiment.EventID]purchase
 	inconsistentUnits map[int]struct{} // units that received two treatments of one experiment
 	changed           int              // responses that contradict an earlier response
 	violations        []string         // descriptions of the first violations
@@ -47,7 +53,7 @@ func newJournal(prefix string) *journal {
 		prefix:            prefix,
 		assigned:          map[membership]assignment{},
 		exposed:           map[membership]time.Time{},
-		events:            map[experiment.EventID]struct{}{},
+		events:            map[experiment.EventID]purchase{},
 		inconsistentUnits: map[int]struct{}{},
 	}
 }
@@ -116,10 +122,10 @@ func (j *journal) recordExposures(unit int, known []string, got []client.Exposur
 }
 
 // recordEvent records that an event was acknowledged.
-func (j *journal) recordEvent(id experiment.EventID) {
+func (j *journal) recordEvent(id experiment.EventID, p purchase) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.events[id] = struct{}{}
+	j.events[id] = p
 }
 
 // recordContradiction counts and describes a response that contradicts an earlier response. The caller holds mu.

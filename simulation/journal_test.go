@@ -101,8 +101,8 @@ INSERT INTO unit (key, type, id) VALUES
 INSERT INTO assignment (unit_key, run_id, treatment, version, assigned_at) VALUES
 	('00000000-0000-0000-0000-000000000001', 1, 0, 1, now()), ('00000000-0000-0000-0000-000000000002', 1, 1, 1, now());
 INSERT INTO exposure (unit_key, run_id, exposed_at) VALUES ('00000000-0000-0000-0000-000000000001', 1, '2026-01-01 00:00:00Z');
-INSERT INTO event (id, unit_key, type, occurred_at, received_at) VALUES
-	('11111111-1111-4111-8111-111111111111', '00000000-0000-0000-0000-000000000001', 'purchase', now(), now());
+INSERT INTO event (id, unit_key, type, occurred_at, received_at, items_total, discounts, currency) VALUES
+	('11111111-1111-4111-8111-111111111111', '00000000-0000-0000-0000-000000000001', 'purchase', now(), now(), 1999, 100, 'EUR');
 `
 
 // Whatever is tampered with in the tables, the audit must notice.
@@ -121,6 +121,8 @@ func TestJournal_audit(t *testing.T) {
 		{"exposure gone", "DELETE FROM exposure", NodeAudit{MissingExposures: 1}},
 		{"exposed a microsecond later", "UPDATE exposure SET exposed_at = exposed_at + '1us'", NodeAudit{Changed: 1}},
 		{"event gone", "DELETE FROM event", NodeAudit{MissingEvents: 1}},
+		{"another amount", "UPDATE event SET items_total = 1998", NodeAudit{Changed: 1}},
+		{"discount gone", "UPDATE event SET discounts = NULL", NodeAudit{Changed: 1}},
 		{"two experiments of a layer", "INSERT INTO assignment SELECT unit_key, now(), 1, 2, 0 FROM assignment WHERE treatment = 0", NodeAudit{LayerUnits: 1}},
 		{
 			"two treatments of a run", `
@@ -172,6 +174,6 @@ func acknowledgedJournal(t *testing.T) *journal {
 	if err != nil {
 		t.Fatal(err)
 	}
-	j.recordEvent(id)
+	j.recordEvent(id, purchase{"u1", 1999, 100})
 	return j
 }

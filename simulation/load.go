@@ -211,7 +211,7 @@ func (l *load) sendPurchase(ctx context.Context, c *client.Client, unit client.U
 	if len(got) != 1 || got[0].Result == client.EventRejected {
 		return fmt.Errorf("purchase was not stored: %+v", got)
 	}
-	l.journal.recordEvent(a.event)
+	l.journal.recordEvent(a.event, purchase{unit.ID, a.itemsTotal, a.discounts})
 	return nil
 }
 
