@@ -47,7 +47,7 @@ func (c *console) top(v *visit) error {
 	if err != nil {
 		return err
 	}
-	return v.show(http.StatusOK, "top", "Top", page)
+	return v.show(http.StatusOK, "top", "Request bottlenecks", page)
 }
 
 // topNow renders the part of the page that is refreshed periodically.
