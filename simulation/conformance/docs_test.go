@@ -114,7 +114,7 @@ func runPage(t *testing.T, name string, addresses *strings.Replacer) string {
 	shell := exec.CommandContext(ctx, "bash", "-ec", script.String())
 	shell.Dir, shell.WaitDelay = dir, time.Second
 	shell.Env = slices.DeleteFunc(os.Environ(), regexp.MustCompile(`^(XPD_|(?i:\w+_proxy=))`).MatchString)
-	shell.Env = append(shell.Env, "XPD_SERVER="+addresses.Replace("http://localhost:8301"), "PYTHONDONTWRITEBYTECODE=1",
+	shell.Env = append(shell.Env, "PYTHONDONTWRITEBYTECODE=1",
 		"PIP_NO_INDEX=1", "PIP_NO_CACHE_DIR=1", "npm_config_offline=true", "npm_config_update_notifier=false", "npm_config_cache="+t.TempDir())
 	output, err := shell.CombinedOutput()
 	if err != nil {
