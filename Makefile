@@ -173,8 +173,8 @@ upgrades: build gotestsum ## as root: upgrade clusters under load from PostgreSQ
 	@scripts/test.sh upgrades
 
 .PHONY: mutants
-mutants: deps ## run mutation tests: break each invariant on purpose, and show which test detects it; options: RUN=pattern
-	@$(REACHABLE) go build -o bin/mutants ./internal/mutants && exec bin/mutants -run '$(RUN)'
+mutants: deps build ## run mutation tests: break each invariant on purpose, and show which test detects it; options: RUN=pattern
+	@$(REACHABLE) export CGO_ENABLED=0; go build -o bin/mutants ./internal/mutants && exec bin/mutants -run '$(RUN)'
 
 .PHONY: lint
 lint: lint-sdks ## lint, vet and check the formatting; builds the linter on first use
