@@ -30,7 +30,7 @@ func pureSuites() []suite {
 	return []suite{
 		{
 			name: "tables", pkg: "./failover", timeout: time.Minute,
-			run: "^TestStep_|^TestSwitchover$|^TestRestart|^TestChangesOfMembers$|^TestRemoveMember|^TestForceFailover|^TestAbsences$",
+			run: "^TestStep_|^TestSwitchover$|^TestRestart|^TestRestore|^TestChangesOfMembers$|^TestRemoveMember|^TestForceFailover|^TestAbsences$",
 		},
 		{name: "histories", pkg: "./failover/failovertest", run: "^TestHistories$", args: []string{"-seeds=1500"}, timeout: 3 * time.Minute},
 		{name: "search", pkg: "./failover", run: "^TestSyncSet_exhaustive$", timeout: 5 * time.Minute},
