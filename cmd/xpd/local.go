@@ -200,12 +200,13 @@ func writeWelcome(w io.Writer, cluster *localcluster.Cluster) {
 	}
 	fmt.Fprintf(w, "API (use any node):\n  %s\n\nExample requests:\n", strings.Join(urls, "\n  "))
 	authFlags := ""
+	variables := append(cluster.Env(), "XPD_SERVER="+strings.Join(urls, ","))
 	if cluster.CAFile() != "" {
-		for _, variable := range append(cluster.Env(), "XPD_SERVER="+strings.Join(urls, ","),
-			"XPD_CA="+cluster.CAFile(), "XPD_TOKEN_FILE="+cluster.TokenFile(access.RoleAssign, access.RoleIngest)) {
-			fmt.Fprintf(w, "  export %s\n", variable)
-		}
+		variables = append(variables, "XPD_CA="+cluster.CAFile(), "XPD_TOKEN_FILE="+cluster.TokenFile(access.RoleAssign, access.RoleIngest))
 		authFlags = ` --cacert $XPD_CA -H "Authorization: Bearer $(cat $XPD_TOKEN_FILE)"`
+	}
+	for _, variable := range variables {
+		fmt.Fprintf(w, "  export %s\n", variable)
 	}
 	curl := func(path, body string) {
 		fmt.Fprintf(w, "  curl -s%s %s%s -H 'Content-Type: application/json' -d '%s'\n", authFlags, urls[0], path, body)

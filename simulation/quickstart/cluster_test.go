@@ -28,7 +28,7 @@ func prepareCheckout(t *testing.T) string {
 }
 
 // startLocal runs xpd local in dir as make run does, but on free ports. It returns the HTTP ports of the three nodes
-// once the cluster is ready, and the output up to that point. The cluster stops when the test ends.
+// once the cluster is ready, and the output up to the first example request. The cluster stops when the test ends.
 func startLocal(t *testing.T, dir string, flags ...string) (ports []string, output string) {
 	t.Helper()
 	local := exec.CommandContext(t.Context(), dir+"/bin/xpd", "local", "--dir", ".local", "--base-port", "0", "--pg-bin", pgtest.BinDir(t))
@@ -59,7 +59,7 @@ func startLocal(t *testing.T, dir string, flags ...string) (ports []string, outp
 		if match := nodeURL.FindStringSubmatch(lines.Text()); match != nil {
 			ports = append(ports, match[1])
 		}
-		if len(ports) == 3 {
+		if len(ports) == 3 && strings.HasPrefix(lines.Text(), "  curl ") {
 			return ports, output
 		}
 	}

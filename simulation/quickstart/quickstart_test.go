@@ -30,7 +30,12 @@ func TestQuickstart(t *testing.T) {
 	}
 	steps = steps[1:]
 	dir := prepareCheckout(t)
-	ports, _ := startLocal(t, dir)
+	ports, welcome := startLocal(t, dir)
+	for _, variable := range []string{"XPD_SERVER", "PGCTL_SERVER"} { // without these, the programs use the default port
+		if want := "export " + variable + "=http://127.0.0.1:" + ports[0]; !strings.Contains(welcome, want) {
+			t.Errorf("xpd local did not print %q:\n%s", want, welcome)
+		}
+	}
 	runSteps(t, dir, ports, steps)
 
 	for _, s := range steps {
