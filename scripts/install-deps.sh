@@ -10,6 +10,7 @@
 #   lint        flake8, mypy, ESLint and TypeScript, instead of PostgreSQL and the C compiler
 #   backups     pgBackRest and the AWS CLI
 #   endpoints   PgBouncer and HAProxy, without their services, and the drivers psycopg and JDBC
+#   soak        pgBackRest and PgBouncer
 #   compat      pgBackRest, and PostgreSQL 15, which all releases support
 #   cluster     the packages of test, sdks, endpoints, compat and patroni, Chromium, Ansible and ansible-lint
 #   clickhouse  the ClickHouse server, without a service, if this Debian release has one
@@ -122,7 +123,7 @@ missing_packages() {
     command -v javac >/dev/null || echo default-jdk-headless
     [[ -f /usr/share/java/gson.jar ]] || echo libgoogle-gson-java
   fi
-  if is_for test endpoints cluster; then
+  if is_for test endpoints cluster soak; then
     [[ -x /usr/sbin/pgbouncer ]] || echo pgbouncer
   fi
   if is_for endpoints cluster; then
@@ -135,7 +136,7 @@ missing_packages() {
     need chromium ansible-lint
     command -v ansible-community >/dev/null || echo ansible
   fi
-  if is_for backups compat cluster servers; then
+  if is_for backups compat cluster servers soak; then
     need pgbackrest
   fi
   if is_for patroni cluster; then # Patroni's service does not start without /etc/patroni/config.yml

@@ -26,7 +26,7 @@ readonly search=TestSyncSet_exhaustive
 # These packages start whole clusters.
 readonly clusters='simulation(/adoption|/conformance|/declarative|/endpoints|/netns|/quickstart|/smoke)?'
 # These packages need another program's server or another Debian release.
-readonly servers='simulation/(alerts|backups|feeds|generated|hosts|lake|sinks|sso|tastes|versions|warehouse)'
+readonly servers='simulation/(alerts|backups|feeds|generated|hosts|lake|sinks|soak|sso|tastes|versions|warehouse)'
 # Of those, these packages and this test need a chroot of another Debian release, which takes minutes to create.
 readonly debians='simulation/(lake|versions)' other_debians='^TestExporter_inOtherDebians$'
 # Tests outside the simulation package that need a browser have this in their names.
@@ -88,6 +88,9 @@ run_suite() {
     XPD_FAULTS=all XPD_FAULT_LOGS=$PWD/$results format=testname timeout=90m \
       stage faults -p 1 -run "${RUN:-^TestF|^TestSecured|^TestStranger}" ./simulation ./simulation/netns
     [[ -n ${RUN:-} ]] || go run ./internal/faults <"$results/faults.json" || failed=yes
+    ;;
+  soak)
+    XPD_SOAK=yes XPD_FAULT_LOGS=$PWD/$results format=standard-verbose timeout=0 stage soak ./simulation/soak
     ;;
   compat)
     XPD_FAULTS=all format=testname stage compat -p 1 -run '^TestCompat' ./internal/released ./simulation

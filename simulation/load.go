@@ -31,6 +31,8 @@ const (
 	attemptTimeout = 20 * time.Second
 	// deadPeerTimeout is how long a host may leave TCP packets unacknowledged.
 	deadPeerTimeout = 2 * time.Second
+	// idleTimeout closes the hundreds of connections that a write pause leaves behind, which would look like a leak in the nodes.
+	idleTimeout = 15 * time.Second
 )
 
 // load sends a stream of requests to a cluster and records the responses.
@@ -65,6 +67,7 @@ func newLoad(cluster *localcluster.Cluster, j *journal) *load {
 				}).DialContext,
 				TLSClientConfig:     cluster.Trust(),
 				MaxIdleConnsPerHost: maxInFlight,
+				IdleConnTimeout:     idleTimeout,
 			},
 		},
 	}
