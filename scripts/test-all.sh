@@ -42,13 +42,14 @@ source_id() {
 
 # run_suite NAME runs a suite, and records its outcome only when the suite has ended by itself.
 run_suite() {
-  local start=$SECONDS outcome=passed counts arguments
+  local start=$SECONDS outcome=passed counts arguments commit
+  commit=$(git describe --always --dirty --abbrev=8 --exclude='*')
   read -ra arguments <<<"$(arguments_of "$1")"
   rm -f "$state/$1.result"
   echo "==== make ${arguments[*]}"
   "${MAKE:-make}" "${arguments[@]}" 2>&1 | tee "$state/$1.log" || outcome=FAILED
   counts=$(grep -E '^[0-9]+ passed, [0-9]+ failed' "$state/$1.log" | tail -n 1) || true
-  printf '%-6s %4d min  %s\n' "$outcome" $(((SECONDS - start + 59) / 60)) "$counts" >"$state/$1.result"
+  printf '%-6s %s %4d min  %s\n' "$outcome" "$commit" $(((SECONDS - start + 59) / 60)) "$counts" >"$state/$1.result"
 }
 
 has_passed() { grep -qs '^passed' "$state/$1.result"; }
