@@ -162,6 +162,7 @@ missing_packages() {
   if [[ $purpose == servers || $purpose == hosts ]] && ((EUID == 0)) && command -v docker >/dev/null; then
     [[ $purpose != hosts ]] || command -v ansible-community >/dev/null || echo ansible
     command -v ssh >/dev/null || echo openssh-client
+    need curl
   fi
   [[ ${CGO_ENABLED:-} != 0 ]] || return 0
   # go test -race needs a C compiler and the C library's headers.

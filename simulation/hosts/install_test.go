@@ -10,10 +10,23 @@ import (
 )
 
 // TestInstallByHand runs every command in the section "By hand" of docs/operations/install.md as written,
-// on hosts that have nothing but Debian. Then the primary moves.
+// on hosts that have nothing but Debian. After a switchover, the cluster must serve a treatment.
 func TestInstallByHand(t *testing.T) { //nolint:paralleltest // it takes the whole machine
 	installByHand(t)
 }
+
+// useInstallation continues in the shell of the page's commands, with the page's variables and tokens.
+const useInstallation = `
+pgctl switchover --yes
+timeout 60 sh -c 'until pgctl status; do sleep 1; done'
+node=${PGCTL_SERVER%%,*}
+post() { curl -sS --fail-with-body --noproxy '*' --cacert tls/ca.crt -H "Authorization: Bearer $(cat "$1")" "https://$node:8300/v1/$2" --json "$3"; }
+post me.token layers '{"key": "checkout", "unit_type": "user"}'
+post me.token experiments '{"key": "button", "layer": "checkout", "slots": [{"from": 0, "to": 10000}],
+  "treatments": [{"key": "blue", "weight": 1, "control": true}, {"key": "green", "weight": 1}]}'
+xpd experiment start button --server "$node" --ca tls/ca.crt --token-file me.token
+post shop.token treatments '{"unit": {"type": "user", "id": "bob"}, "experiments": ["button"]}'
+`
 
 func installByHand(t *testing.T) {
 	t.Helper()
@@ -29,14 +42,16 @@ func installByHand(t *testing.T) {
 	}
 	env := []string{"PATH=" + shims(t, lab) + ":" + os.Getenv("PATH")}
 	began := time.Now()
-	out, err := try(t.Context(), checkout, env, "bash", "-euc", patient+"pgctl switchover --yes\ntimeout 60 sh -c 'until pgctl status; do sleep 1; done'\n")
+	out, err := try(t.Context(), checkout, env, "bash", "-euc", patient+useInstallation)
 	if err != nil {
 		log, _ := try(t.Context(), dir, env, "ssh", "root@"+lab.addr("n1"), "journalctl --unit xpd --no-pager --lines 20")
 		t.Fatalf("%v\n%s\non n1:\n%s", err, out, log)
 	}
-	t.Logf("installed in %s\n%s", time.Since(began).Round(time.Second), out)
-	if !strings.Contains(out, "switchover from") {
-		t.Error("the primary did not move")
+	t.Logf("installed in %s", time.Since(began).Round(time.Second))
+	for _, want := range []string{"switchover from", `"reason":"assigned"`} {
+		if !strings.Contains(out, want) {
+			t.Errorf("the output lacks %q:\n%s", want, out)
+		}
 	}
 }
 
