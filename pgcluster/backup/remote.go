@@ -35,12 +35,17 @@ type remotePrimary struct {
 
 // sshScript replaces ssh. It announces its PID and the remote command on the named pipe "calls", and then connects its
 // input and output to the pipes PID.in and PID.out.
+//
+// Like ssh, the script exits when the remote process ends, even if its input is still open. After an error, pgBackRest
+// waits up to half an hour for that exit, while pgBackRest's workers keep the input open.
 const sshScript = `#!/bin/sh
 for command; do :; done
 cd %s && mkfifo $$.in $$.out || exit
 echo "$$ $command" >calls
-cat $$.out &
-exec cat >$$.in
+exec 3<&0 # A background command would otherwise read /dev/null.
+cat <&3 >$$.in &
+cat $$.out
+kill $! 2>/dev/null
 `
 
 // callLine extracts the PID, the run ID (--exec-id) and the process number from a line that sshScript writes.

@@ -192,3 +192,28 @@ func TestBackup_continuesWithoutAHungStandby(t *testing.T) {
 	b.ready()
 	b.expectRestored(b.writeApp(), "--latest")
 }
+
+// A backup on a standby fails while pgBackRest's workers are running. The job must end with the real cause instead of hanging.
+func TestBackup_reportsAnErrorWhileCopying(t *testing.T) {
+	t.Parallel()
+	faulttest.Slow(t)
+	b, _ := startWithBackups(t, 1)
+	unreadable := func(m pgcluster.Member) string {
+		return filepath.Join(b.Dir(), string(m.ID), "pg/data/base/1/unreadable")
+	}
+	for _, m := range b.Members() {
+		b.must(os.WriteFile(unreadable(m), []byte("data"), 0))
+	}
+	backups, began := b.client().Backups(), time.Now()
+	_, err := backups.Begin(b.timeoutContext(), pgcluster.JobFull, 1, "a test")
+	b.must(err)
+	b.await("failed backup on a standby", func() bool {
+		status, _ := backups.Status(b.timeoutContext())
+		last, _ := status.Last(1, pgcluster.JobFull)
+		return last.Node != b.primary() && strings.Contains(last.Failure(), "Permission denied")
+	})
+	for _, m := range b.Members() {
+		b.must(os.Remove(unreadable(m)))
+	}
+	b.awaitRun(pgcluster.JobFull, began)
+}
