@@ -9,6 +9,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
+// searchPathSchemaSQL creates the views without data, as pg_upgrade does, because PostgreSQL 17 and later cannot fill them.
 const searchPathSchemaSQL = `
 CREATE EXTENSION unaccent;
 CREATE TABLE names (name text);
@@ -23,15 +24,15 @@ END $$;
 CREATE FUNCTION pinned(t text) RETURNS text LANGUAGE plpgsql SET search_path = public AS 'BEGIN RETURN procedural(t); END';
 CREATE FUNCTION parsed(t text) RETURNS text RETURN unaccent(t);
 CREATE VIEW plain AS SELECT indirect(name) FROM names;
-CREATE MATERIALIZED VIEW by_sql AS SELECT inlined(name) FROM names;
-CREATE MATERIALIZED VIEW by_view AS SELECT * FROM plain;
-CREATE MATERIALIZED VIEW by_table AS SELECT counted() FROM names;
+CREATE MATERIALIZED VIEW by_sql AS SELECT inlined(name) FROM names WITH NO DATA;
+CREATE MATERIALIZED VIEW by_view AS SELECT * FROM plain WITH NO DATA;
+CREATE MATERIALIZED VIEW by_table AS SELECT counted() FROM names WITH NO DATA;
 CREATE INDEX by_index ON names (procedural(name));
-CREATE MATERIALIZED VIEW fine AS SELECT qualified(name), pinned(name), parsed(name), unaccent(name) FROM names, by_sql;
+CREATE MATERIALIZED VIEW fine AS SELECT qualified(name), pinned(name), parsed(name), unaccent(name) FROM names, by_sql WITH NO DATA;
 
 CREATE TYPE mood AS ENUM ('good');
 CREATE FUNCTION typed(text) RETURNS text STABLE LANGUAGE sql AS 'SELECT $1::mood::text';
-CREATE MATERIALIZED VIEW by_type AS SELECT typed(name) FROM names`
+CREATE MATERIALIZED VIEW by_type AS SELECT typed(name) FROM names WITH NO DATA`
 
 func TestSearchPaths_findsDependentViewsAndIndexes(t *testing.T) {
 	t.Parallel()
