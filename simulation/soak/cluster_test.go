@@ -107,11 +107,11 @@ func (c *cluster) queryNode(ctx context.Context, id pgcluster.NodeID, database, 
 }
 
 // queryPrimary runs queryPairs on the primary.
-func (c *cluster) queryPrimary(t *testing.T, database, sql string) map[string]string {
+func (c *cluster) queryPrimary(ctx context.Context, t *testing.T, database, sql string) map[string]string {
 	t.Helper()
-	primary, err := c.Primary(t.Context())
+	primary, err := c.Primary(ctx)
 	must(t, err)
-	pairs, err := c.queryNode(t.Context(), primary, database, sql)
+	pairs, err := c.queryNode(ctx, primary, database, sql)
 	must(t, err)
 	return pairs
 }
@@ -147,7 +147,7 @@ func (c *cluster) awaitRows(t *testing.T, name string, acknowledged map[string]s
 		t.Fatalf("no %s were acknowledged", name)
 	}
 	for _, m := range c.Members() {
-		eventually(t, func(ctx context.Context) error {
+		eventually(t.Context(), t, func(ctx context.Context) error {
 			stored, err := c.queryNode(ctx, m.ID, database, sql)
 			if err != nil {
 				return err
@@ -178,9 +178,9 @@ func must(t *testing.T, err error) {
 }
 
 // eventually waits until check succeeds, and otherwise fails the test with the last error.
-func eventually(t *testing.T, check func(context.Context) error) {
+func eventually(ctx context.Context, t *testing.T, check func(context.Context) error) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	var last error
 	if poll.Until(ctx, 250*time.Millisecond, func(ctx context.Context) (bool, error) {
@@ -190,6 +190,6 @@ func eventually(t *testing.T, check func(context.Context) error) {
 		}
 		return err == nil, nil
 	}) != nil {
-		t.Fatalf("after %s: %v", waitTimeout, last)
+		t.Fatalf("%v: %v", context.Cause(ctx), last)
 	}
 }

@@ -53,15 +53,15 @@ func (c *cluster) verifySink(t *testing.T) {
 			exposures[user] = assignments[user]
 		}
 	}
-	expectSameRows(t, "the sink's events", c.queryPrimary(t, "xpd", eventsSQL), events)
-	expectSameRows(t, "the sink's assignments", c.queryPrimary(t, "xpd", assignmentsSQL), assignments)
-	expectSameRows(t, "the sink's exposures", c.queryPrimary(t, "xpd", exposuresSQL), exposures)
+	expectSameRows(t, "the sink's events", c.queryPrimary(t.Context(), t, "xpd", eventsSQL), events)
+	expectSameRows(t, "the sink's assignments", c.queryPrimary(t.Context(), t, "xpd", assignmentsSQL), assignments)
+	expectSameRows(t, "the sink's exposures", c.queryPrimary(t.Context(), t, "xpd", exposuresSQL), exposures)
 }
 
 // enableAggregates registers all runs for incremental aggregates. xpd does that by itself only after a slow report.
-func (c *cluster) enableAggregates(t *testing.T) {
+func (c *cluster) enableAggregates(ctx context.Context, t *testing.T) {
 	t.Helper()
-	c.queryPrimary(t, "xpd", `INSERT INTO public.kept_run (run_id, scope, through) SELECT id, '', now() FROM public.run RETURNING run_id::text, scope`)
+	c.queryPrimary(ctx, t, "xpd", `INSERT INTO public.kept_run (run_id, scope, through) SELECT id, '', now() FROM public.run RETURNING run_id::text, scope`)
 }
 
 func (c *cluster) requestReport(ctx context.Context) error {
@@ -73,7 +73,7 @@ func (c *cluster) verifyAggregates(t *testing.T) {
 	t.Helper()
 	loadEnd := time.Now()
 	var incremental content.Report
-	eventually(t, func(ctx context.Context) (err error) {
+	eventually(t.Context(), t, func(ctx context.Context) (err error) {
 		if incremental, err = c.api.Report(ctx, experimentKey); err == nil && incremental.Watermark.Before(loadEnd) {
 			return fmt.Errorf("the aggregates end at %s", incremental.Watermark)
 		}
@@ -107,15 +107,15 @@ func (c *cluster) enableBackups(t *testing.T) {
 	t.Helper()
 	c.runProgram(t, "pgctl", "backup", "set", "--yes", "--repository", c.makeSharedDir(t, repositoryName),
 		"--every=110s", "--full-every=10m10s", "--test-every=5m10s")
-	eventually(t, c.WaitReady)
+	eventually(t.Context(), t, c.WaitReady)
 }
 
 // verifyBackups restores a scheduled backup and the WAL archive to a separate directory.
 func (c *cluster) verifyBackups(t *testing.T) {
 	t.Helper()
-	c.queryPrimary(t, "xpd", `SELECT 'position', pg_create_restore_point('end')::text`)
-	segment := c.queryPrimary(t, "xpd", `SELECT 'segment', pg_walfile_name(pg_switch_wal())`)["segment"]
-	eventually(t, func(context.Context) error {
+	c.queryPrimary(t.Context(), t, "xpd", `SELECT 'position', pg_create_restore_point('end')::text`)
+	segment := c.queryPrimary(t.Context(), t, "xpd", `SELECT 'segment', pg_walfile_name(pg_switch_wal())`)["segment"]
+	eventually(t.Context(), t, func(context.Context) error {
 		if files, _ := filepath.Glob(c.sharedPath(repositoryName) + "/archive/*/*/*/" + segment + "-*"); len(files) == 0 {
 			return fmt.Errorf("the WAL segment %s is not archived", segment)
 		}
@@ -134,7 +134,7 @@ func (c *cluster) verifyBackups(t *testing.T) {
 	} {
 		restored, err := queryPairs(t.Context(), config, table.database, table.sql)
 		must(t, err)
-		expectSameRows(t, "the restored "+table.name, c.queryPrimary(t, table.database, table.sql), restored)
+		expectSameRows(t, "the restored "+table.name, c.queryPrimary(t.Context(), t, table.database, table.sql), restored)
 	}
 }
 

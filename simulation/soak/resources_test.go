@@ -59,13 +59,13 @@ func (u resourceUsage) add(name string, value, allowance float64) {
 	u[name] = series{allowance, append(u[name].values, value)}
 }
 
-func (u resourceUsage) sample(t *testing.T, c *cluster, edge *edgeUsers) {
+func (u resourceUsage) sample(ctx context.Context, t *testing.T, c *cluster, edge *edgeUsers) {
 	t.Helper()
 	connections := 0 // of all servers together, because many connections follow the primary
 	for _, m := range c.Members() {
 		var metrics string
 		var sessions map[string]string
-		eventually(t, func(ctx context.Context) (err error) {
+		eventually(ctx, t, func(ctx context.Context) (err error) {
 			var status int
 			if status, metrics = c.Get(ctx, m.ID, "/metrics"); status != http.StatusOK {
 				return fmt.Errorf("read the metrics of %s: %s", m.ID, metrics)
@@ -90,7 +90,7 @@ func (u resourceUsage) sample(t *testing.T, c *cluster, edge *edgeUsers) {
 	u.add("backup repository (MB)", diskUse(c.sharedPath(repositoryName)), unlimited)
 
 	// These tables are the queues of the sink and of the aggregates.
-	for table, size := range c.queryPrimary(t, "xpd", `SELECT name, pg_total_relation_size('public.' || name)::text FROM unnest('{outbox,touched}'::text[]) name`) {
+	for table, size := range c.queryPrimary(ctx, t, "xpd", `SELECT name, pg_total_relation_size('public.' || name)::text FROM unnest('{outbox,touched}'::text[]) name`) {
 		u.add("table "+table+" (MB)", parseNumber(t, size)/megabyte, 16)
 	}
 }

@@ -41,8 +41,8 @@ func TestSoak(t *testing.T) { //nolint:paralleltest // the test needs all CPUs
 
 	rules := faulttest.Rules{Patience: duration + time.Duration(rounds)*waitTimeout, Rate: 100}
 	faulttest.Run(t, c.Cluster, rules, func(ctx context.Context, s *simulation.Session) error {
-		c.enableAggregates(t)
-		edge = startEdge(t, c)
+		c.enableAggregates(ctx, t)
+		edge = startEdge(ctx, t, c)
 		clients := []*repeater{
 			{name: "edge", pause: 50 * time.Millisecond, step: edge.visit},
 			{name: "pooled application", pause: 20 * time.Millisecond, step: app.placeOrder, mayFail: true},
@@ -56,10 +56,10 @@ func TestSoak(t *testing.T) { //nolint:paralleltest // the test needs all CPUs
 		start := time.Now()
 		for round := 1; round <= rounds; round++ {
 			must(t, s.Hold(ctx, time.Until(start.Add(time.Duration(round)*interval))))
-			usage.sample(t, c, edge)
+			usage.sample(ctx, t, c, edge)
 			must(t, faults.injectNext(ctx))
 			for _, r := range clients {
-				r.awaitSuccess(t)
+				r.awaitSuccess(ctx, t)
 			}
 		}
 		return nil
@@ -129,10 +129,10 @@ func (r *repeater) start(ctx context.Context, t *testing.T) (stop func()) {
 }
 
 // awaitSuccess waits for the next successful step.
-func (r *repeater) awaitSuccess(t *testing.T) {
+func (r *repeater) awaitSuccess(ctx context.Context, t *testing.T) {
 	t.Helper()
 	before := r.successes.Load()
-	eventually(t, func(context.Context) error {
+	eventually(ctx, t, func(context.Context) error {
 		if r.successes.Load() == before {
 			return fmt.Errorf("%s: no step has succeeded since the fault", r.name)
 		}

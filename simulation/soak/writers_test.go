@@ -46,15 +46,15 @@ type edgeUsers struct {
 	purchases         map[string]string // amounts by event ID
 }
 
-func startEdge(t *testing.T, c *cluster) *edgeUsers {
+func startEdge(ctx context.Context, t *testing.T, c *cluster) *edgeUsers {
 	t.Helper()
-	process, err := edgeproc.Start(t.Context(), edgeproc.Options{
+	process, err := edgeproc.Start(ctx, edgeproc.Options{
 		Program: clustertest.Program(t, "xpd"), Servers: c.URLs(), Dir: c.sharedPath("edge"), Flags: []string{smallCache},
 		CAFile: c.CAFile(), TokenFile: c.TokenFile(access.RoleAssign, access.RoleIngest),
 	})
 	must(t, err)
 	t.Cleanup(process.Kill)
-	eventually(t, func(ctx context.Context) error { _, err := process.Await(ctx, edgeproc.Status.IsIdle); return err })
+	eventually(ctx, t, func(ctx context.Context) error { _, err := process.Await(ctx, edgeproc.Status.IsIdle); return err })
 	api, err := client.NewWith([]string{process.URL}, client.Options{Strict: true})
 	must(t, err)
 	return &edgeUsers{Process: process, api: api, assigned: map[string]string{}, exposed: map[string]string{}, purchases: map[string]string{}}
@@ -99,12 +99,12 @@ type application struct {
 func newApplication(t *testing.T, c *cluster) *application {
 	t.Helper()
 	c.runProgram(t, "pgctl", "apply", "--yes", "-f", writeYAML(t, "roles: {shop: {password_credential: shop.password}}\ndatabases: {shop: {owner: shop}}"))
-	eventually(t, func(ctx context.Context) error { _, err := localcluster.WaitEndpoints(ctx, c.Cluster); return err })
+	eventually(t.Context(), t, func(ctx context.Context) error { _, err := localcluster.WaitEndpoints(ctx, c.Cluster); return err })
 	dsn := c.runProgram(t, "pgctl", "dsn", "--endpoint=pooled", "--user=shop", "--database=shop", "--ssl-root-cert", c.CAFile())
 	pool, err := pgxpool.New(t.Context(), dsn+"&default_query_exec_mode=exec&password="+password)
 	must(t, err)
 	t.Cleanup(pool.Close)
-	eventually(t, pool.Ping)
+	eventually(t.Context(), t, pool.Ping)
 	_, err = pool.Exec(t.Context(), "CREATE TABLE orders (id text PRIMARY KEY, total bigint)")
 	must(t, err)
 	return &application{pool: pool, orders: map[string]string{}}
