@@ -40,7 +40,7 @@ const (
 	CodeDisk         = explain.CodeDisk         // Disk space is low.
 	CodeNoConnection = explain.CodeNoConnection // PostgreSQL accepts no connections.
 	CodeNoWAL        = explain.CodeNoWAL        // A disk rejects writes or does not respond.
-	CodeLease        = explain.CodeLease        // A node has no node lease and serves no requests.
+	CodeLease        = explain.CodeLease        // A node has no node lease and is not ready.
 	CodePending      = explain.CodePending      // Settings are pending a restart.
 	CodeRefused      = explain.CodeRefused      // PostgreSQL rejected some settings.
 	CodeOverridden   = explain.CodeOverridden   // xpd reverted a manual change to a setting or role that it manages.

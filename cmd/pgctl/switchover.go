@@ -13,7 +13,7 @@ import (
 )
 
 type switchoverCmd struct {
-	To     string `placeholder:"NODE" help:"Node to promote (default: the most up-to-date standby)."`
+	To     string `placeholder:"NODE" help:"Node to promote (default: the best standby by disk space, priority, zone and replication lag)."`
 	Yes    bool   `short:"y" help:"Skip the confirmation prompt."`
 	DryRun bool   `help:"Show the plan without changing anything, like pgctl plan switchover. Exit codes: 0 possible, 3 unknown, 4 refused."`
 	reasonFlag
@@ -62,7 +62,7 @@ func (c *switchoverCmd) confirm(ctx context.Context, env *env) error {
 	}
 	to := c.To
 	if to == "" {
-		to = "the most up-to-date standby"
+		to = "the best eligible standby"
 	}
 	return env.confirm(ctx, "Move the primary role from %s to %s?\nWrites pause briefly.", orNone(string(before.Primary)), to)
 }

@@ -181,7 +181,7 @@ func (ck *checker) checkReportedLists(n Node) {
 // checkReplication reports a missing lease and replication lag.
 func (ck *checker) checkReplication(n Node) {
 	if n.Data && n.Lease <= 0 && ck.Open {
-		ck.add(CodeLease, finding.SeverityWarning, n.ID, "the node has no node lease, so it serves no requests",
+		ck.add(CodeLease, finding.SeverityWarning, n.ID, "the node has no node lease, so its readiness check fails and its reads wait",
 			"check that the node can reach the Raft leader; a node that has just started gets a lease automatically")
 	}
 	if n.Gap > int64(ck.Bounds.Gap) && n.State != StateDelayed { //nolint:gosec // The threshold is only a few megabytes.
