@@ -203,12 +203,13 @@ func (f *fixture) release(id pgcluster.NodeID, superuser string) (data string) {
 		f.t.Fatalf("the superuser is %q, want %q", status.Progress.Superuser, superuser)
 	}
 	f.expectRows(data, superuser, map[string]string{
-		"SELECT rolname FROM pg_roles WHERE rolname LIKE 'xpd%'":                                          "",
-		"SELECT slot_name FROM pg_replication_slots WHERE slot_name LIKE 'xpd%'":                          "",
-		"SELECT r FROM pg_hba_file_rules r WHERE r::text ~ 'xpd|trust' OR error IS NOT NULL":              "",
-		"SELECT name FROM pg_file_settings WHERE name ~ '^(xpd|synchronous|primary|restart|default_tra)'": "",
-		"SELECT f FROM pg_ls_dir('.') f WHERE f LIKE 'xpd%'":                                              "",
-		"SELECT datdba::regrole FROM pg_database WHERE datname = 'xpd'":                                   superuser,
+		"SELECT rolname FROM pg_roles WHERE rolname LIKE 'xpd%'":                 "",
+		"SELECT slot_name FROM pg_replication_slots WHERE slot_name LIKE 'xpd%'": "",
+		// From PostgreSQL 16 on, each rule has the path of its file, and the path of a test directory contains "xpd".
+		"SELECT r FROM pg_hba_file_rules r WHERE (to_jsonb(r) - 'file_name')::text ~ 'xpd|trust' OR error IS NOT NULL": "",
+		"SELECT name FROM pg_file_settings WHERE name ~ '^(xpd|synchronous|primary|restart|default_tra)'":              "",
+		"SELECT f FROM pg_ls_dir('.') f WHERE f LIKE 'xpd%'":                                                           "",
+		"SELECT datdba::regrole FROM pg_database WHERE datname = 'xpd'":                                                superuser,
 		"SHOW config_file": filepath.Join(data, "postgresql.conf"),
 	})
 	return data
