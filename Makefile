@@ -36,9 +36,11 @@ endif
 REACHABLE := umask 022;
 
 # With PG=17 or PG=18, any target runs in a chroot of the Debian release that has that PostgreSQL version. This requires root.
+# The Go tools are built first, because only the host has the settings and certificates for downloading modules.
 ifneq ($(and $(filter command,$(origin PG)),$(PG)),)
 .PHONY: $(or $(MAKECMDGOALS),build)
 $(or $(MAKECMDGOALS),build):
+	@$(MAKE) -s PG= gotestsum $(if $(filter compat,$@),apidiff) $(if $(filter backups bench-backup,$@),s3-server)
 	@scripts/in-debian.sh '$(PG)' make PG= $(patsubst test,test-postgres,$@)
 else
 

@@ -55,6 +55,10 @@ for dir in /proc /sys /dev "$goroot" "$GOCACHE" "$GOMODCACHE" "$checkout"; do
   mount --rbind "$dir" "$root$dir"
 done
 flock "$root.lock" cp --remove-destination /etc/resolv.conf /etc/hosts "$root/etc/" # other processes may be entering the chroot
+# The chroot follows the host's policy on expired package lists, which a host with a snapshot mirror has to accept.
+if command -v apt-config >/dev/null; then
+  apt-config dump Acquire::Check-Valid-Until >"$root/etc/apt/apt.conf.d/99host"
+fi
 if [[ ($version == 17 || -n ${XPD_WITH_15:-}) && ! -x $root/usr/lib/postgresql/15/bin/postgres ]]; then
   sources=$(printf %q "$checkout/ansible/roles/postgresql/files/debian-12-packages.sh") # the same script as on a deployed host
   [[ $version == 17 ]] || sources="sed -i s/$suite/bookworm/ /etc/apt/sources.list && apt-get -qq update" # nothing else is installed later
