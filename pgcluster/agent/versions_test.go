@@ -25,7 +25,7 @@ func version(t *testing.T) pgcluster.Version {
 func needs(t *testing.T, has bool) {
 	t.Helper()
 	if !has {
-		t.Skipf("this test needs another PostgreSQL version than %s: make test-all runs the tests with each version", pgtest.Major(t))
+		t.Skipf("this test needs another PostgreSQL version: it does not apply to %s, and make test-all runs each version", pgtest.Major(t))
 	}
 }
 
