@@ -40,6 +40,20 @@ create_chroot() {
   mv "$root.new" "$root"
 }
 
+# download_modules downloads the Go modules of the checkout, and of the earlier releases that compatibility tests build. It runs
+# outside the chroot, because only the host has the settings and certificates for downloading modules.
+download_modules() (
+  cd "$checkout"
+  go mod download
+  temp=$(mktemp -d)
+  trap 'rm -rf "$temp"' EXIT
+  grep -oE '[0-9a-f]{40}' internal/released/released.go | while read -r commit; do
+    git -c 'safe.directory=*' cat-file -e "$commit" 2>/dev/null || continue # The tests skip a release that the clone lacks.
+    git -c 'safe.directory=*' archive "$commit" go.mod go.sum | tar -x -C "$temp"
+    go -C "$temp" mod download
+  done
+)
+
 if [[ -z ${XPD_OWN_MOUNTS:-} ]]; then
   mkdir -p "${root%/*}"
   XPD_OWN_MOUNTS=yes exec unshare --mount --propagation slave "$checkout/scripts/in-debian.sh" "$@"
@@ -47,7 +61,7 @@ fi
 { flock 9 && create_chroot; } 9>"$root.lock"
 shift
 { read -r goroot && read -r GOCACHE && read -r GOMODCACHE; } < <(go env GOROOT GOCACHE GOMODCACHE)
-[[ $name == lake ]] || (cd "$checkout" && go mod download) # outside the chroot, where Go's access to modules is configured
+[[ $name == lake ]] || download_modules
 mkdir -p "$GOCACHE" "$GOMODCACHE"
 mount --bind "$root" "$root" # ip netns needs / to be a mount
 for dir in /proc /sys /dev "$goroot" "$GOCACHE" "$GOMODCACHE" "$checkout"; do
