@@ -85,11 +85,11 @@ func TestSpeed(t *testing.T) { //nolint:paralleltest // it takes the whole machi
 		b.page(page[0], page[1])
 	}
 
-	say("What the script fetches afterwards, and is read from the events each time:")
+	say("Content that loads after its page, from the raw events:")
 	for _, path := range []string{"experiments/experiment_0?", "experiments/large/history?", "figures?", "power?lift=1&experiment=large&"} {
 		began := time.Now()
 		page := b.get("/console/" + path + "part=1").Body.String()
-		say("%-70s %8s %s", path, time.Since(began).Round(time.Millisecond), map[bool]string{true: "gives up"}[strings.Contains(page, "timed out")])
+		say("%-70s %8s %s", path, time.Since(began).Round(time.Millisecond), map[bool]string{true: "timed out"}[strings.Contains(page, "timed out")])
 	}
 	b.keep(content.Settings{By: "country"}, `INSERT INTO kept_breakdown SELECT run_id, 'country', 0 FROM experiment WHERE key = 'large'`)
 	b.page("experiments/large/breakdown?by=country", "other values")
@@ -135,7 +135,7 @@ func (b bench) keep(s content.Settings, ask string) {
 	check(b.t, err)
 	b.exec(ask)
 	keeper := report.Keeper{DB: pgtest.DB{Pool: b.pool}, Experiments: b.store, Logger: slog.New(slog.DiscardHandler)}
-	b.timed(fmt.Sprintf("sums are worked out (by %q), foretold as %.1fs", s.By, preview.Seconds), func() { check(b.t, keeper.Step(b.t.Context())) })
+	b.timed(fmt.Sprintf("the aggregates are built (by %q), estimated at %.1fs", s.By, preview.Seconds), func() { check(b.t, keeper.Step(b.t.Context())) })
 	b.exec(`VACUUM ANALYZE kept_unit, kept_total, kept_count, kept_sum`)
 }
 

@@ -123,7 +123,7 @@ func TestSpeed(t *testing.T) { //nolint:paralleltest // it takes the whole machi
 			}
 		}
 	}
-	say("a report from the events themselves", timed(ask(report.Settings{Afresh: true})))
+	say("a report from the raw events", timed(ask(report.Settings{Afresh: true})))
 	if _, err := f.pool.Exec(t.Context(), `INSERT INTO kept_run VALUES ($1, '', now())`, c.run); err != nil {
 		t.Fatal(err)
 	}
@@ -133,8 +133,8 @@ func TestSpeed(t *testing.T) { //nolint:paralleltest // it takes the whole machi
 			t.Fatal(err)
 		}
 	}
-	say("sums are worked out for the first time", timed(step))
-	say("a report from kept sums, median of 21", median(21, ask(report.Settings{})))
+	say("the first build of the aggregates", timed(step))
+	say("a report from the aggregates, median of 21", median(21, ask(report.Settings{})))
 	f.timeUpkeep(t, c, step, say)
 	f.timeTreatments(t, ask(report.Settings{}), ask(report.Settings{Afresh: true}), say)
 	f.timeBreakdowns(t, c, d, step, say)
@@ -151,12 +151,12 @@ func (f fixture) timeBreakdowns(t *testing.T, c crowd, d experiment.Definition, 
 	if _, err := f.pool.Exec(t.Context(), `INSERT INTO kept_breakdown VALUES ($1, 'device', 7)`, c.run); err != nil {
 		t.Fatal(err)
 	}
-	say("sums are worked out by device and for 7 days, too", timed(step))
+	say("the build of the aggregates by device and for 7 days", timed(step))
 	for _, way := range []struct {
 		name string
 		with report.Settings
 	}{
-		{"a report from kept sums, with a cap by quantile", report.Settings{}},
+		{"a report from the aggregates, with a quantile cap", report.Settings{}},
 		{"the same by device", report.Settings{By: "device"}},
 		{"the same by 7 days", report.Settings{Days: 7}},
 	} {
@@ -222,7 +222,7 @@ FROM unnest($1::uuid[], $2::uuid[], $3::timestamptz[]) WITH ORDINALITY e (id, un
 		}
 		took += timed(step)
 	}
-	say(fmt.Sprintf("to keep up with %d events/s takes, of each second", rate), took/seconds)
+	say(fmt.Sprintf("time per second to update the aggregates at %d events/s", rate), took/seconds)
 }
 
 // timeTreatments measures what new units wait: alone, with a report each second from kept sums,

@@ -84,13 +84,13 @@ func TestSpeed_reportAfterAnImport(t *testing.T) { //nolint:paralleltest // it t
 	timed("the import", func() {
 		s.xpd("import events --type purchase --unit-column id --occurred-at-column at --items-total-column total --currency EUR --order-column order " + file)
 	})
-	timed("then until there is a report", func() {
+	timed("wait for the first report", func() {
 		var out strings.Builder
 		for run(t.Context(), []string{"report", "large", "--server", s.URL}, streams{strings.NewReader(""), &out, &out}) != nil && t.Context().Err() == nil {
 			t.Log("no report yet")
 		}
 	})
-	timed("and until all has been added up", func() {
+	timed("wait for the aggregates", func() {
 		err := poll.Until(t.Context(), time.Second, func(ctx context.Context) (done bool, err error) {
 			err = s.pool.QueryRow(ctx, `SELECT NOT EXISTS (SELECT FROM touched)`).Scan(&done)
 			return done, err
@@ -103,7 +103,7 @@ func TestSpeed_reportAfterAnImport(t *testing.T) { //nolint:paralleltest // it t
 	keeping.Wait()
 	s.sql(`CREATE TABLE bare (LIKE event INCLUDING ALL);
 DO $$ BEGIN EXECUTE format('COPY event TO %L', current_setting('data_directory') || '/events.copy'); END $$`)
-	timed("a bare COPY of the same rows", func() { s.sql(`COPY bare FROM 'events.copy'`) })
+	timed("a plain COPY of the same rows", func() { s.sql(`COPY bare FROM 'events.copy'`) })
 }
 
 func fileOf(t *testing.T, head string, lines int, line func(int) string) string {

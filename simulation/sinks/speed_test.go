@@ -125,8 +125,8 @@ func TestSpeed_newUnits(t *testing.T) { //nolint:paralleltest // it measures
 	}{
 		{"without triggers", func() { must(t, l.Remove(t.Context(), "lake")); triggers("DISABLE") }},
 		{"no sink", func() { triggers("ENABLE") }},
-		{"a sink that is fed", func() { l.add("lake", t.TempDir(), new(time.Now())) }},
-		{"a sink that is paused", func() { must(t, l.Pause(t.Context(), "lake", true)) }},
+		{"an active sink", func() { l.add("lake", t.TempDir(), new(time.Now())) }},
+		{"a paused sink", func() { must(t, l.Pause(t.Context(), "lake", true)) }},
 	}
 	const rounds = 5
 	var next atomic.Int64
@@ -180,6 +180,6 @@ FROM generate_series(1, $1) i`, rows)
 	for _, s := range servers {
 		changes := rate(func() { must(t, l.Pause(t.Context(), s.name, false)); l.wait(s.name) })
 		copied := rate(func() { must(t, l.Replay(t.Context(), s.name, nil)); l.wait(s.name) })
-		t.Logf("%-10s %7.0f rows/s of changes, %7.0f of what is there", s.name, changes, copied)
+		t.Logf("%-10s %7.0f rows/s of changes, %7.0f rows/s of backfill", s.name, changes, copied)
 	}
 }
