@@ -49,12 +49,22 @@ func snippetPart(page, id string) string {
 	return ""
 }
 
-// Every snippet runs as the page shows it, and stores an exposure and the goal's event. One cluster is open, and the other
-// has TLS and tokens.
+// Every snippet runs as the page shows it, and stores an exposure and the goal's event.
 func TestSetup_snippetsRun(t *testing.T) {
 	t.Parallel()
+	testSnippets(t, "go", "python", "node", "openfeature", "http")
+}
+
+func TestSetup_snippetsRun_inChromium(t *testing.T) {
+	t.Parallel()
+	testSnippets(t, "browser")
+}
+
+// testSnippets runs the snippet of each SDK on an open cluster, and on a cluster with TLS and tokens.
+func testSnippets(t *testing.T, sdks ...string) {
+	t.Helper()
 	for _, secure := range []bool{false, true} {
-		for _, sdk := range []string{"go", "python", "node", "browser", "openfeature", "http"} {
+		for _, sdk := range sdks {
 			t.Run(fmt.Sprintf("%s secure=%t", sdk, secure), func(t *testing.T) {
 				t.Parallel()
 				testSnippet(t, sdk, secure)
