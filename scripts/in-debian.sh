@@ -75,9 +75,10 @@ if command -v apt-config >/dev/null; then
 fi
 if [[ ($version == 17 || -n ${XPD_WITH_15:-}) && ! -x $root/usr/lib/postgresql/15/bin/postgres ]]; then
   sources=$(printf %q "$checkout/ansible/roles/postgresql/files/debian-12-packages.sh") # the same script as on a deployed host
-  [[ $version == 17 ]] || sources="sed -i s/$suite/bookworm/ /etc/apt/sources.list && apt-get -qq update" # nothing else is installed later
+  [[ $version == 17 ]] || sources="sed -i s/$suite/bookworm/ /etc/apt/sources.list && apt-get -qq update"
   flock "$root.lock" chroot "$root" env --unset=TMPDIR DEBIAN_FRONTEND=noninteractive LANG=C.UTF-8 \
     sh -c "$sources && apt-get install -qy --no-install-recommends postgresql-15" >>"$root.log" 2>&1 || die "installing PostgreSQL 15 failed: see $root.log"
+  sed -i "s/bookworm/$suite/" "$root/etc/apt/sources.list" # other suites install packages of the chroot's own release
 fi
-export GOCACHE GOMODCACHE XPD_PG=$version CGO_ENABLED=0 # the chroot has no C compiler
+export GOCACHE GOMODCACHE XPD_PG=$version CGO_ENABLED=0 # a new chroot has no C compiler
 exec chroot "$root" env --unset=XPD_OWN_MOUNTS --unset=TMPDIR --chdir="$PWD" LANG=C.UTF-8 PATH="$goroot/bin:/usr/sbin:/usr/bin" "$@"

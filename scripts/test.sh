@@ -77,11 +77,12 @@ run_suite() {
   short)
     stage short -short -skip $browser $(all_packages | except "$replication|$tools|$clusters|$servers")
     ;;
-  postgres) # Runs in the chroot of another Debian release, which has no Chromium, Node.js or C compiler.
+  postgres) # Runs in the chroot of another Debian release, which has no Chromium or Ansible.
+    CGO_ENABLED=1 scripts/install-deps.sh test # includes the C compiler, which the test of a stalled disk needs
     scripts/install-deps.sh endpoints
     # shellcheck disable=SC2086 # PACKAGES is a list
     stage packages -skip $browser ${PACKAGES:-$(all_packages | except "$pure|$checks|$tools|$clusters|$servers" | slowest_first)}
-    [[ -n ${PACKAGES:-} ]] || stage clusters -p 1 -skip '^TestConsole$|^TestSecured_sessions$|^TestCompat|^TestPatroni$' \
+    [[ -n ${PACKAGES:-} ]] || stage clusters -p 1 -skip '^TestConsole$|^TestSecured_sessions$|^TestCompat|^TestPatroni$|^TestApply$/^ansible$' \
       $(all_packages | only "$clusters" | except simulation/conformance)
     ;;
   faults) # internal/faults adds one line for each fault of the design.
