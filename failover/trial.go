@@ -93,6 +93,9 @@ const (
 // requestsWindow is the period that the request statistics in a report cover.
 const requestsWindow = 10 * time.Second
 
+// restartGracePeriod is how long the reports can still show errors that a trial's own restarts have caused.
+const restartGracePeriod = requestsWindow + requestsWindow/2
+
 // ConfigOf returns the configuration that node id applies: the cluster's configuration plus, on the canary, the trial's
 // settings.
 func (s State) ConfigOf(id pgcluster.NodeID) pgcluster.Config {

@@ -293,10 +293,11 @@ func (d trialRunner) restartsNeeded(r pgcluster.Report, waiting []pgcluster.Node
 }
 
 // awaitConfirmation runs the confirm phase. It reverts the trial if PostgreSQL rejects a setting, a standby stops streaming,
-// request errors or latency rise, a failover has occurred, or no operator confirms in time. The argument r is the primary's report.
+// a node cannot connect, request errors or latency rise, a failover has occurred, or no operator confirms in time. The argument r
+// is the primary's report.
 func (d trialRunner) awaitConfirmation(r pgcluster.Report) {
 	t, status := d.s.Trial, d.progress(r)
-	why := cmp.Or(status.refused, status.disconnected, d.failoverSince(t.Epoch), d.requestRegression(requestsWindow+requestsWindow/2))
+	why := cmp.Or(status.refused, status.disconnected, d.failoverSince(t.Epoch), d.connectionFailure(r), d.requestRegression(restartGracePeriod))
 	if !d.v.Wall.Before(t.Until) || d.age(t.Since) >= t.Within {
 		why = "the settings were not confirmed in time"
 	}
@@ -337,6 +338,22 @@ func (d trialRunner) age(at time.Time) time.Duration {
 	return led
 }
 
+// connectionFailure describes a node that cannot connect to the primary, whose report is r, or returns "". Unlike
+// requestRegression, this check needs no traffic.
+func (d trialRunner) connectionFailure(r pgcluster.Report) string {
+	for _, m := range d.s.dataMembers() {
+		f, ok := d.v.report(m.ID, d.p)
+		switch {
+		case !ok || d.s.isAbsent(m.ID) || !slices.Contains(f.Unreached, r.Node):
+		case len(r.Crowd) > 0:
+			return fmt.Sprintf("%s cannot connect to PostgreSQL on %s, because all connections are in use", m.ID, r.Node)
+		case d.age(d.s.Trial.Since) >= restartGracePeriod:
+			return fmt.Sprintf("%s cannot connect to PostgreSQL on %s", m.ID, r.Node)
+		}
+	}
+	return ""
+}
+
 // requestRegression describes a node on which more than 1 % of the requests fail or the p95 latency has more than doubled, or
 // returns "". It returns "" during the first gracePeriod of the current phase, because a restart may have caused the regression.
 func (d trialRunner) requestRegression(gracePeriod time.Duration) string {
@@ -347,9 +364,10 @@ func (d trialRunner) requestRegression(gracePeriod time.Duration) string {
 	for _, m := range d.s.Members {
 		r, ok := d.v.report(m.ID, d.p)
 		switch q := r.Requests; {
-		case !ok || q == nil || q.Count < minRequests:
+		case !ok || q == nil:
 		case q.Failed*100 > q.Count:
 			return fmt.Sprintf("%d of %d requests failed on %s", q.Failed, q.Count, m.ID)
+		case q.Count < minRequests: // The percentile of so few requests is noise.
 		case d.s.Trial.Usual > 0 && q.P95 > 2*d.s.Trial.Usual+latencyMargin:
 			return fmt.Sprintf("the p95 request latency on %s is %s, and was %s before the trial",
 				m.ID, q.P95.Round(time.Millisecond), d.s.Trial.Usual.Round(time.Millisecond))

@@ -32,6 +32,10 @@ func answers(count, failed int, p95 time.Duration) change {
 	}
 }
 
+func cannotConnect(r *pgcluster.Report) { r.Unreached = []pgcluster.NodeID{"n1"} }
+
+func outOfConnections(r *pgcluster.Report) { r.Crowd = []string{"12 by xpd in xpd (12 idle)"} }
+
 // all sees every node with the same version of the settings, at a time after noon.
 func all(after time.Duration, version uint64, n1, n2, n3 change) failover.View {
 	if n1 == nil {
@@ -196,6 +200,12 @@ func TestTrial_reverts(t *testing.T) {
 		{"requests take longer", inForce, all(10*time.Second, 1, nil, answers(100, 0, 71*time.Millisecond), nil), "the p95 request latency on n2 is 71ms, and was 10ms before the trial"},
 		{"requests take as long", inForce, all(9*time.Second, 1, nil, answers(100, 1, 70*time.Millisecond), nil), ""},
 		{"requests fail", inForce, all(10*time.Second, 1, answers(100, 2, 0), nil, nil), "2 of 100 requests failed on n1"},
+		{"requests fail at low traffic", inForce, all(10*time.Second, 1, answers(3, 3, 0), nil, nil), "3 of 3 requests failed on n1"},
+		{"a few slow requests prove nothing", inForce, all(10*time.Second, 1, answers(3, 0, time.Second), nil, nil), ""},
+		{"a node cannot connect", on(failover.TrialConfirm), all(15*time.Second, 1, nil, cannotConnect, nil), "n2 cannot connect to PostgreSQL on n1"},
+		{"a node is still reconnecting", on(failover.TrialConfirm), all(14*time.Second, 1, nil, cannotConnect, nil), ""},
+		{"no connection is left for a node", on(failover.TrialConfirm), all(time.Second, 1, outOfConnections, cannotConnect, nil), "n2 cannot connect to PostgreSQL on n1, because all connections are in use"},
+		{"all nodes have their connections", on(failover.TrialConfirm), all(15*time.Second, 1, outOfConnections, nil, nil), ""},
 		{"somebody sets it otherwise", changed, all(10*time.Second, 1, nil, nil, nil), "work_mem was changed during the trial"},
 		{"another node does not take it", on(failover.TrialAll), all(time.Second, 1, lacks("shared_buffers=2GB: no"), nil, nil), "PostgreSQL on n1 rejected shared_buffers=2GB: no"},
 		{"a standby is gone", on(failover.TrialAll), gone(all(time.Second, 1, nil, nil, nil)), "n2 is no longer streaming"},
