@@ -2,6 +2,7 @@ package failover_test
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -82,6 +83,40 @@ func TestStep_paused(t *testing.T) {
 				> n2 lead e2 ANY 1 (n3) barrier true open false`,
 		},
 	})
+}
+
+func TestStep_oldPrimaryRejoinsDuringPause(t *testing.T) {
+	t.Parallel()
+	after := func(kind string, later ...failover.Event) failover.State {
+		s := until(noon.Add(time.Hour), steady())
+		s.Sync.Durable = s.Sync.Durable.Without("n3")
+		s.History = append([]failover.Event{{Kind: kind, Epoch: 1, From: "n3", Node: "n1"}}, later...)
+		return s
+	}
+	notRejoined := func(r *pgcluster.Report) { r.Followed, r.Order = 0, pgcluster.OrderStatus{} }
+	down := clock(see(primary(without("n3")), standby("n2"), standby("n3", crashed, notRejoined)))
+	downAgain := clock(see(primary(without("n3")), standby("n2"), standby("n3", crashed)))
+	streaming := clock(see(primary(), standby("n2"), standby("n3")))
+	for _, tt := range []struct {
+		name            string
+		state           failover.State
+		view            failover.View
+		ordered, inSync bool
+	}{
+		{"after a switchover", after("switchover"), down, true, false},
+		{"after a rolling restart", after("restart"), down, true, false},
+		{"after the restart of another standby", after("switchover", failover.Event{Kind: "restart", Epoch: 1, Node: "n2"}), down, true, false},
+		{"the old primary streams", after("switchover"), streaming, false, true},
+		{"after a failover", after("failover"), down, false, false},
+		{"the node crashed as a standby", after("switchover"), downAgain, false, false},
+		{"the node had rejoined before", after("switchover", failover.Event{Kind: "grow", Epoch: 1, Node: "n3"}), streaming, false, false},
+	} {
+		s, orders := failover.Decide(tt.state, tt.view, policy)
+		ordered := slices.ContainsFunc(orders, func(o pgcluster.Order) bool { return o.Node == "n3" })
+		if inSync := s.Sync.Durable.Has("n3"); ordered != tt.ordered || inSync != tt.inSync {
+			t.Errorf("%s: n3 gets an order: %t, is in the sync set: %t; want %t, %t", tt.name, ordered, inSync, tt.ordered, tt.inSync)
+		}
+	}
 }
 
 func TestSetPause(t *testing.T) {

@@ -125,6 +125,26 @@ func TestF38_PausedThenThePrimaryDies(t *testing.T) { //nolint:paralleltest // t
 	faulttest.ExpectMove(t, r, true)
 }
 
+func TestF38_SwitchoverDuringPause(t *testing.T) { //nolint:paralleltest // they share a cluster
+	slow(t)
+	r := underLoad(t, func(ctx context.Context, s *simulation.Session) error {
+		return s.Disturb(ctx, "F38, switchover", func(ctx context.Context) error {
+			defer s.Repaired()
+			if _, err := s.Client.PauseCluster(ctx, time.Hour, "maintenance of F38"); err != nil {
+				return err
+			}
+			op, err := s.Client.Switchover(ctx, "", "during the pause")
+			if err == nil {
+				_, err = s.Cluster.WaitStatus(ctx, "the old primary is in the sync set", func(st failover.Status) bool {
+					return st.Epoch == op.Epoch && st.Paused != nil && strings.Contains(st.Sync, string(op.From))
+				})
+			}
+			return errors.Join(err, s.Client.ResumeCluster(ctx, "done"))
+		})
+	})
+	faulttest.ExpectMove(t, r, true)
+}
+
 // dieWhilePaused kills the primary's PostgreSQL during a pause, sees that nothing
 // happens and that the status says why, and ends the pause or waits for its end.
 func dieWhilePaused(ctx context.Context, s *simulation.Session, pause time.Duration, resume bool) error {
