@@ -225,6 +225,10 @@ func (ck *checker) blockedWritesRemedy() string {
 		return "free disk space on " + List(full) + ": enlarge the disk, or delete files that do not belong to PostgreSQL; writes then resume automatically"
 	}
 	switch o := ck.Obstacle.(type) {
+	case NotStarted:
+		if len(ck.Nodes) == 0 && !ck.Group.Confirmed {
+			return "start xpd on the other nodes; after a full stop, a node loads the cluster's state once a Raft leader is elected"
+		}
 	case Locked:
 		return o.remedy()
 	case RefusesWrites:
@@ -245,7 +249,7 @@ func (ck *checker) blockedWritesRemedy() string {
 		steps = append(steps, ck.startRemedy(ck.Rescue.Missing, separator)+"; writes then resume automatically")
 	}
 	if down := ck.downNodes(); len(steps) == 0 && len(down) > 0 {
-		steps = append(steps, "read pg/log/postgres.log on "+List(down)+"; xpd restarts PostgreSQL automatically")
+		steps = append(steps, "read pg/log/postgres.log on "+List(down)+"; "+ck.restartRemedy())
 	}
 	for _, id := range ck.Rescue.Forbidden {
 		steps = append(steps, fmt.Sprintf("run pgctl node set %s nofailover=false to allow that node's promotion", id))

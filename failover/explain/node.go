@@ -93,15 +93,25 @@ func (n Node) inMaintenance() bool { return n.Absent != nil && n.Absent.Maintena
 func (ck *checker) nodeRemedy(n Node) string {
 	switch {
 	case n.isDown() && n.Report.OutOfRoom():
-		return "free disk space on the node; xpd restarts PostgreSQL automatically"
+		return "free disk space on the node; " + ck.restartRemedy()
 	case n.isDown():
-		return "read pg/log/postgres.log on the node; xpd restarts PostgreSQL automatically"
+		return "read pg/log/postgres.log on the node; " + ck.restartRemedy()
 	case n.State == string(pgcluster.ProcessForeign):
 		return "no action is needed on this node: xpd adopts its PostgreSQL once xpd runs on every host"
 	case n.State == StateCutOff && ck.Open && ck.Obstacle == nil:
 		return fmt.Sprintf("fix the network between %[1]s and %[2]s; if the network works, read pg/log/postgres.log on %[1]s", n.ID, ck.Primary)
+	case ck.Pause != nil:
+		return "if the finding persists, run pgctl resume, because xpd does not repair nodes during a pause"
 	}
 	return "wait: xpd repairs the node automatically if it can; if the finding persists, read the node's xpd log"
+}
+
+// restartRemedy says how a stopped PostgreSQL starts again.
+func (ck *checker) restartRemedy() string {
+	if ck.Pause != nil {
+		return "run pgctl resume, because xpd does not restart PostgreSQL during a pause"
+	}
+	return "xpd restarts PostgreSQL automatically"
 }
 
 // checkReport derives findings from the node's own report.

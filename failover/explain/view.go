@@ -129,7 +129,7 @@ func (ck *checker) checkLinks() {
 		if len(noXPD) > 0 {
 			ck.findings = append(ck.findings, xpdUnreachableFinding(n.ID, noXPD))
 		}
-		if len(noPostgres) > 0 {
+		if len(noPostgres) > 0 && len(n.Report.Crowd) == 0 { // If all connections are in use, CodeCrowd reports the cause.
 			ck.findings = append(ck.findings, postgresUnreachableFinding(n.ID, noPostgres))
 		}
 	}
