@@ -28,6 +28,9 @@ func (e *TransitionError) Error() string {
 	if e.From == e.To {
 		return fmt.Sprintf("the experiment is already %s", e.From)
 	}
+	if e.From == StateStopped && e.To == StateRunning {
+		return "an experiment cannot go from stopped to running: set state to stopped in its file, or start a new run with xpd experiment new-run"
+	}
 	return fmt.Sprintf("an experiment cannot go from %s to %s", e.From, e.To)
 }
 
