@@ -240,6 +240,11 @@ func (ck *checker) blockedWritesRemedy() string {
 			return "wait: pgctl status -w shows the progress"
 		}
 	}
+	return ck.rescueRemedy()
+}
+
+// rescueRemedy returns the advice for writes that are blocked because nodes are missing, down or ineligible.
+func (ck *checker) rescueRemedy() string {
 	var steps []string
 	if len(ck.Rescue.Missing) > 0 {
 		separator := " or "
