@@ -118,6 +118,13 @@ func TestAgent_recruitCutsStreaming(t *testing.T) { //nolint:tparallel // the st
 	n1, n2 := nodes[0], nodes[1]
 	conn := n1.service()
 	exec(t, conn, "CREATE TABLE t (v int)")
+	committed := n2.await("replay of the table", caughtUp(n1)).Replayed
+
+	// The WAL writer flushes whole pages. Unless a commit flushes the rest, n2 receives only a part of this record.
+	writer := n1.service()
+	exec(t, writer, "BEGIN")
+	exec(t, writer, "SELECT pg_logical_emit_message(true, 'test', repeat('x', 2000000))")
+	n2.await("a part of the record", func(r pgcluster.Report) bool { return r.Position.LSN > committed+1000000 })
 
 	recruit := pgcluster.Order{Kind: pgcluster.OrderRecruit, Stamp: stamp(2, 20)}
 	began := time.Now()
@@ -154,11 +161,14 @@ func TestAgent_recruitCutsStreaming(t *testing.T) { //nolint:tparallel // the st
 	n2.await("recruited after a restart", func(r pgcluster.Report) bool { return r.Running() && r.Recruited == 2 })
 
 	t.Run("a crashed recruit finds its position again", func(t *testing.T) {
+		replayed := n2.Report().Replayed
 		n2.kill9()
 		n2.await("crash", pgcluster.Report.Down)
 		again := n2.do(pgcluster.Order{Kind: pgcluster.OrderRecruit, Stamp: stamp(2, 21)})
-		if again.Position.Compare(r.Position) < 0 || !again.PositionKnown {
-			t.Errorf("position %v after a crash, %v before", again.Position, r.Position)
+		// Recovery ends at the last complete record, so the position may be lower than the position before the crash.
+		want := pgcluster.Position{Timeline: 1, LSN: max(committed, replayed)}
+		if again.Position.Compare(want) < 0 || !again.PositionKnown {
+			t.Errorf("position %v after a crash, known %t; want at least %v", again.Position, again.PositionKnown, want)
 		}
 	})
 }
