@@ -28,15 +28,23 @@ func (d *reconciler) setDurableSync(set pgcluster.SyncSet, kind string, id pgclu
 // must detach (recruit) one more standby, whether or not PostgreSQL counts the new member yet. Raft can therefore go
 // first, and no second step is needed.
 func (d *reconciler) addSyncMember(r pgcluster.Report) bool {
-	durable := d.s.Sync.Durable
 	for _, m := range d.s.Members {
-		eligible := m.ID != r.Node && d.s.mayJoinSyncSet(m.ID) && !durable.Has(m.ID)
-		if eligible && d.isCaughtUp(r, m.ID) && d.zoneHasRoom(r, m.ID) {
-			d.setDurableSync(durable.With(m.ID), "grow", m.ID, fmt.Sprintf("%s is streaming", m.ID))
+		if d.addIfEligible(r, m.ID) {
 			return true
 		}
 	}
 	return false
+}
+
+// addIfEligible adds node id to the sync set if the node may join and has caught up, and reports whether it did.
+func (d *reconciler) addIfEligible(r pgcluster.Report, id pgcluster.NodeID) bool {
+	durable := d.s.Sync.Durable
+	mayJoin := id != r.Node && d.s.mayJoinSyncSet(id) && !durable.Has(id)
+	if !mayJoin || !d.isCaughtUp(r, id) || !d.zoneHasRoom(r, id) {
+		return false
+	}
+	d.setDurableSync(durable.With(id), "grow", id, fmt.Sprintf("%s is streaming", id))
+	return true
 }
 
 // zoneHasRoom reports whether the zone rule allows node id to join the sync set. A quorum must survive the loss of the
