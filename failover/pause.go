@@ -20,9 +20,9 @@ func (d *draft) expirePause() {
 	}
 }
 
-// reconcilePaused replaces the normal reconciliation while the cluster is paused. It only orders the current primary again to
-// accept clients, if necessary. No failover starts, no standby rejoins, and the sync set stays unchanged. A pending
-// change of the sync set can be suspended at any point, because a failover relies only on the set that Raft has recorded.
+// reconcilePaused replaces the normal reconciliation while the cluster is paused. It orders the current primary again to
+// accept clients, if necessary. No failover starts, and only the old primary of a switchover rejoins and enters the sync set. A
+// pending change of the sync set can be suspended at any point, because a failover relies only on the set that Raft has recorded.
 //
 // Running operations and operator requests still complete during a pause, because a half-finished change of primary is
 // not a state to wait in. A switchover is complete only when the old primary has rejoined.
@@ -45,8 +45,8 @@ func (d *decision) rejoinOldPrimary(up pgcluster.Report) {
 	switch {
 	case r.Followed != d.s.Primary.Epoch:
 		d.follow(r, up)
-	case d.s.Sync.Pending == nil && d.s.mayJoinSyncSet(id) && d.isCaughtUp(up, id) && d.zoneHasRoom(up, id):
-		d.addSyncMember(up)
+	case d.s.Sync.Pending == nil:
+		d.addIfEligible(up, id)
 	}
 }
 

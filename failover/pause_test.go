@@ -119,6 +119,17 @@ func TestStep_oldPrimaryRejoinsDuringPause(t *testing.T) {
 	}
 }
 
+func TestStep_otherStandbysDoNotJoinSyncSetDuringPause(t *testing.T) {
+	t.Parallel()
+	s := until(noon.Add(time.Hour), steady())
+	s.Settings.Mode, s.Sync.Durable = failover.ModeAvailable, pgcluster.SyncSet{}
+	s.History = []failover.Event{{Kind: "switchover", Epoch: 1, From: "n3", Node: "n1"}}
+	s, _ = failover.Decide(s, clock(see(primary(), standby("n2"), standby("n3"))), policy)
+	if got := s.Sync.Durable.Members; !slices.Equal(got, []pgcluster.NodeID{"n3"}) {
+		t.Errorf("the sync set has the members %v, want only the old primary n3", got)
+	}
+}
+
 func TestSetPause(t *testing.T) {
 	t.Parallel()
 	v := clock(see(primary(crashed), standby("n2"), standby("n3")))
