@@ -219,3 +219,28 @@ func TestForceFailover_refused(t *testing.T) {
 		}
 	}
 }
+
+// Both standbys had received a part of a WAL record when n2 was chosen. The promotion of n2 failed, and n3 dropped the partial
+// record in a restart. The controller cannot distinguish that record from an acknowledged commit.
+func TestStep_floorInsidePartialRecord(t *testing.T) {
+	t.Parallel()
+	const lastCompleteRecord, received = 90, 100
+	n3 := standby("n3", pledged(3), at(lastCompleteRecord))
+	for _, tt := range []struct {
+		name   string
+		view   failover.View
+		forced *failover.Forced
+		want   pgcluster.NodeID
+	}{
+		{"the failover waits", see(n3), nil, ""},
+		{"the old primary returns", see(n3, primary(crashed, pledged(3))), nil, "n1"},
+		{"the candidate returns as a primary", see(n3, promoted(crashed, pledged(3))), nil, "n2"},
+		{"the operator forces the failover", see(n3), &failover.Forced{}, "n3"},
+	} {
+		s := failing(failover.PhaseRecruit)
+		s.Op.Epoch, s.Op.Tried, s.Op.Forced, s.Floor.LSN = 3, []pgcluster.NodeID{"n2"}, tt.forced, received
+		if s, _ = failover.Decide(s, waited(tt.view, time.Minute), policy); s.Op.To != tt.want {
+			t.Errorf("%s: the candidate is %q, want %q", tt.name, s.Op.To, tt.want)
+		}
+	}
+}
