@@ -346,15 +346,27 @@ func TestStranger_wasAMember(t *testing.T) { //nolint:paralleltest // one cluste
 	conf := readCA(t, cluster).sign(t, cluster, goodFor(string(id)))
 	for _, m := range cluster.Members() {
 		v := visit(t, cluster, m, addrPeer, conf)
-		if got := v.must(ctx, http.MethodGet, "/v1/node/report", nodeToken(t, cluster), nil, nil); got.status != http.StatusForbidden {
+		if got := v.askAsRemovedNode(ctx, http.MethodGet, "/v1/node/report", nodeToken(t, cluster), ""); got.status != http.StatusForbidden {
 			t.Errorf("%s at %s, removed: status %d %s, want 403", id, m.ID, got.status, got.body)
 		}
 		if err := knockAtRaft(ctx, m, conf, false); err == nil {
 			t.Errorf("%s is let in at the Raft port of %s though it was removed", id, m.ID)
 		}
 		add := fmt.Sprintf(`{"member":"%s"}`, gone)
-		if got := v.must(ctx, http.MethodPost, "/v1/cluster/members", cluster.Token(access.RoleDBA), nil, strings.NewReader(add)); got.status != http.StatusConflict {
+		if got := v.askAsRemovedNode(ctx, http.MethodPost, "/v1/cluster/members", cluster.Token(access.RoleDBA), add); got.status != http.StatusConflict {
 			t.Errorf("%s added again at %s: status %d %s, want 409", id, m.ID, got.status, got.body)
 		}
 	}
+}
+
+// askAsRemovedNode is like must, but repeats the request once after a connection error. A node periodically closes the
+// connections that use a removed node's certificate, even during a request.
+func (v *visitor) askAsRemovedNode(ctx context.Context, method, path, token, body string) answer {
+	v.t.Helper()
+	got, err := v.ask(ctx, method, path, token, nil, strings.NewReader(body))
+	if err == nil {
+		return got
+	}
+	v.t.Logf("repeating the request after a connection error: %v", err)
+	return v.must(ctx, method, path, token, nil, strings.NewReader(body))
 }
