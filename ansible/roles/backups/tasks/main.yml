@@ -32,3 +32,13 @@
   diff: false
   no_log: true
   when: not ansible_check_mode
+
+# Every host needs the file, because plan.yml can run on a different host each time.
+- name: Copy the CA certificate of the repository endpoint
+  ansible.builtin.copy:
+    src: "{{ backups_ca }}"
+    dest: /etc/xpd/repository-ca.crt
+    owner: root
+    group: root
+    mode: "0644"
+  when: backups_ca != '' and not ansible_check_mode

@@ -1,13 +1,4 @@
 ---
-- name: Copy the CA certificate of the repository endpoint
-  ansible.builtin.copy:
-    src: "{{ backups_ca }}"
-    dest: /etc/xpd/repository-ca.crt
-    owner: root
-    group: root
-    mode: "0644"
-  when: backups_ca != ''
-
 - name: Set the backup plan
   ansible.builtin.command:
     argv: >-
