@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"syscall"
 
+	"github.com/xpd-platform/xpd/internal/tcpport"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -32,19 +32,9 @@ func (c *runCmd) checkPort(ctx context.Context, node pgcluster.NodeID, members [
 	if _, err := os.Stat(filepath.Join(c.Dir, "pg")); err == nil {
 		return nil
 	}
-	if !isAddrInUse(ctx, members[i].PGAddr()) {
-		return nil
+	if !errors.Is(tcpport.Probe(ctx, members[i].PGAddr()), syscall.EADDRINUSE) {
+		return nil // PostgreSQL reports any other error when it starts.
 	}
 	return fmt.Errorf("--cluster: the address %s for the PostgreSQL of node %s is already in use: stop the process that listens there, "+
 		"adopt its data with --adopt, or choose another port with %s=HOST:HTTP:RAFT:POSTGRES", members[i].PGAddr(), node, node)
-}
-
-// isAddrInUse reports whether another process listens at addr. It ignores other errors, which surface when the address
-// is used.
-func isAddrInUse(ctx context.Context, addr string) bool {
-	l, err := new(net.ListenConfig).Listen(ctx, "tcp", addr)
-	if err == nil {
-		_ = l.Close() // No connection was accepted.
-	}
-	return errors.Is(err, syscall.EADDRINUSE)
 }

@@ -1,7 +1,6 @@
 package pgtest
 
 import (
-	"fmt"
 	"net"
 	"os"
 	"os/exec"
@@ -14,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/xpd-platform/xpd/internal/pgtemp"
+	"github.com/xpd-platform/xpd/internal/tcpport"
 )
 
 // BinDir returns the directory of the PostgreSQL binaries. If the binaries or an OS user to run them are missing, the
@@ -76,32 +76,10 @@ func FreePorts(tb testing.TB, n int) []int {
 			return ports
 		}
 		port := portMin + int((portsBase()+portsTaken.Add(1))%(portMax-portMin))
-		if !reservePort(port) {
-			continue
+		if tcpport.Reserve(port) && tcpport.Probe(tb.Context(), net.JoinHostPort("127.0.0.1", strconv.Itoa(port))) == nil {
+			ports = append(ports, port)
 		}
-		ln, err := new(net.ListenConfig).Listen(tb.Context(), "tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))
-		if err != nil {
-			continue
-		}
-		if err := ln.Close(); err != nil {
-			tb.Fatal(err)
-		}
-		ports = append(ports, port)
 	}
 	tb.Fatalf("found %d free ports, want %d", len(ports), n)
 	return nil
-}
-
-// reservePort reserves a port by binding an abstract Unix socket, whose name is unique in the network namespace. The
-// kernel releases the name when the process exits.
-func reservePort(port int) bool {
-	fd, err := syscall.Socket(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
-	if err != nil {
-		return false
-	}
-	if err := syscall.Bind(fd, &syscall.SockaddrUnix{Name: fmt.Sprintf("@xpd-pgtest-port-%d", port)}); err != nil {
-		_ = syscall.Close(fd)
-		return false
-	}
-	return true
 }

@@ -1,6 +1,7 @@
 package localcluster
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -12,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/xpd-platform/xpd/internal/tcpport"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -163,12 +165,9 @@ const usePG = "PostgreSQL"
 func takenPorts(m pgcluster.Member, extra ...PortError) []PortError {
 	var taken []PortError
 	for _, p := range append([]PortError{{m.ID, "HTTP", m.HTTPPort}, {m.ID, "Raft", m.RaftPort}, {m.ID, usePG, m.PGPort}}, extra...) {
-		ln, err := net.Listen("tcp", net.JoinHostPort(m.Host, strconv.Itoa(p.Port))) //nolint:noctx // returns at once
-		if err != nil {
+		if tcpport.Probe(context.Background(), net.JoinHostPort(m.Host, strconv.Itoa(p.Port))) != nil {
 			taken = append(taken, p)
-			continue
 		}
-		_ = ln.Close() // nothing was accepted
 	}
 	return taken
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/tcpport"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -76,11 +77,9 @@ func (b *pgbouncer) start(ctx context.Context, s settings) (err error) {
 		return err
 	}
 	// PgBouncer's last message would not name the cause of a failure to listen.
-	probe, err := new(net.ListenConfig).Listen(ctx, "tcp", net.JoinHostPort(b.options.Self.Host, strconv.Itoa(b.port)))
-	if err != nil {
+	if err := tcpport.Probe(ctx, net.JoinHostPort(b.options.Self.Host, strconv.Itoa(b.port))); err != nil {
 		return err
 	}
-	_ = probe.Close() // Nothing was accepted.
 	b.password, b.loaded, b.exited = rand.Text(), s, make(chan struct{})
 	if err := b.writeFiles(s); err != nil {
 		return fmt.Errorf("write PgBouncer's configuration: %w", err)
