@@ -3,6 +3,7 @@ package tcpport
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"syscall"
@@ -14,7 +15,19 @@ func Probe(ctx context.Context, address string) error {
 	if err != nil {
 		return err
 	}
-	return listener.Close()
+	return errors.Join(stopListening(listener.(*net.TCPListener)), listener.Close())
+}
+
+// stopListening frees the listener's port at once. Close alone does not: a child process that another goroutine is
+// starting has a copy of the socket until the child calls exec.
+func stopListening(listener *net.TCPListener) error {
+	socket, err := listener.SyscallConn()
+	if err != nil {
+		return err
+	}
+	return socket.Control(func(fd uintptr) {
+		_ = syscall.Shutdown(int(fd), syscall.SHUT_RDWR) // After a failure, Close still frees the port a moment later.
+	})
 }
 
 // Reserve reserves a port until this process exits. It returns false if any process has already reserved the port. A
