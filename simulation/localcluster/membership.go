@@ -126,7 +126,7 @@ func (c *Cluster) nextMember(o Newcomer) (pgcluster.Member, error) {
 	for i := len(c.nodes); i < maxNodes; i++ {
 		m.Host, m.HTTPPort, m.RaftPort, m.PGPort = "127.0.0.1", base+i, base+raftOffset+i, base+pgOffset+i
 		taken := slices.ContainsFunc(c.members, func(other pgcluster.Member) bool { return other.HTTPPort == m.HTTPPort })
-		if !taken && len(takenPorts(m)) == 0 {
+		if !taken && reservePorts(m) {
 			return m.WithTags(o.Tags...)
 		}
 	}

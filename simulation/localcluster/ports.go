@@ -85,15 +85,17 @@ func membersOnHosts(hosts []Host) []pgcluster.Member {
 	return members
 }
 
-// membersOnFreePorts tries random base ports until all ports of the cluster are free.
-func membersOnFreePorts(nodes int) ([]pgcluster.Member, error) {
+// membersOnFreePorts tries random base ports until it has reserved all ports of the cluster. The reservation keeps
+// other clusters from choosing a port while its server is not running.
+func membersOnFreePorts(o Options) ([]pgcluster.Member, error) {
 	for range freeBaseTries {
 		base := freeBaseMin + rand.IntN(freeBaseMax-freeBaseMin)
-		members, err := Ports(base, nodes)
+		members, err := Ports(base, o.Nodes)
 		if err != nil {
 			return nil, err
 		}
-		if !slices.ContainsFunc(members, func(m pgcluster.Member) bool { return len(takenPorts(m)) > 0 }) {
+		candidate := &Cluster{o: o, initialMembers: members}
+		if !slices.ContainsFunc(members, func(m pgcluster.Member) bool { return !reservePorts(m, candidate.endpointPorts(m.ID)...) }) {
 			return members, nil
 		}
 	}
@@ -123,7 +125,7 @@ func chooseMembers(dir string, o Options) ([]pgcluster.Member, error) {
 	case len(o.Hosts) > 0:
 		members, err = membersOnHosts(o.Hosts), nil
 	case o.BasePort == 0:
-		members, err = membersOnFreePorts(o.Nodes)
+		members, err = membersOnFreePorts(o)
 	default:
 		members, err = Ports(o.BasePort, o.Nodes)
 	}
@@ -161,10 +163,26 @@ func (c *Cluster) checkPorts() error {
 
 const usePG = "PostgreSQL"
 
+// portsOf returns the ports of m and the extra ports, each as the error to report if the port is in use.
+func portsOf(m pgcluster.Member, extra []PortError) []PortError {
+	return append([]PortError{{m.ID, "HTTP", m.HTTPPort}, {m.ID, "Raft", m.RaftPort}, {m.ID, usePG, m.PGPort}}, extra...)
+}
+
+// reservePorts reserves the ports of m and the extra ports until this process exits. It returns false if a port is
+// already reserved or in use.
+func reservePorts(m pgcluster.Member, extra ...PortError) bool {
+	for _, p := range portsOf(m, extra) {
+		if !tcpport.Reserve(p.Port) {
+			return false
+		}
+	}
+	return len(takenPorts(m, extra...)) == 0
+}
+
 // takenPorts returns the ports of m, including the extra ports, that are in use.
 func takenPorts(m pgcluster.Member, extra ...PortError) []PortError {
 	var taken []PortError
-	for _, p := range append([]PortError{{m.ID, "HTTP", m.HTTPPort}, {m.ID, "Raft", m.RaftPort}, {m.ID, usePG, m.PGPort}}, extra...) {
+	for _, p := range portsOf(m, extra) {
 		if tcpport.Probe(context.Background(), net.JoinHostPort(m.Host, strconv.Itoa(p.Port))) != nil {
 			taken = append(taken, p)
 		}
