@@ -181,7 +181,7 @@ func reservePorts(m pgcluster.Member, extra ...PortError) bool {
 
 // takenPorts returns the ports of m, including the extra ports, that are in use.
 //
-//nolint:contextcheck // probing an IP address does not block
+//nolint:contextcheck,nolintlint // probing an IP address does not block; contextcheck reads this directive itself
 func takenPorts(m pgcluster.Member, extra ...PortError) []PortError {
 	var taken []PortError
 	for _, p := range portsOf(m, extra) {
