@@ -1,0 +1,72 @@
+//go:build cgo
+
+// Command xpd-engine is the report engine, which runs SQL on a node's columnar copy of the experiment data. xpd starts and
+// supervises the engine (see internal/engine). This is the only program that links DuckDB, and the only one that needs cgo.
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/rpc"
+	"os"
+	"runtime"
+	"runtime/debug"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/xpd-platform/xpd/internal/engine"
+)
+
+const usage = `xpd-engine computes reports for xpd, which starts and stops this program by itself.
+Install xpd-engine in the same directory as xpd. pgctl doctor shows whether the engine works.`
+
+func main() {
+	if err := run(strings.Join(os.Args[1:], " ")); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+}
+
+func run(command string) error {
+	switch command {
+	case "serve":
+		return restartWithLowPriority()
+	case "serve --low-priority":
+		return serve()
+	case "--help", "-h":
+		_, err := fmt.Fprintln(os.Stdout, usage)
+		return err
+	}
+	return errors.New(usage)
+}
+
+// restartWithLowPriority gives the engine only the CPU time that no other process wants, and makes the engine the first victim
+// of the kernel's OOM killer. Linux keeps priorities by thread, so the program executes itself again from the changed thread.
+// A sandbox may forbid any of the changes, and the engine then runs without that change.
+func restartWithLowPriority() error {
+	runtime.LockOSThread()
+	_ = unix.Setpriority(unix.PRIO_PROCESS, 0, 19)
+	_ = unix.SchedSetAttr(0, &unix.SchedAttr{Policy: unix.SCHED_IDLE, Nice: 19}, 0)
+	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0)
+	unix.Umask(0o077)
+	self, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	return unix.Exec(self, []string{self, "serve", "--low-priority"}, os.Environ())
+}
+
+// serve answers calls until the input ends. It does not wait for running statements, because xpd has gone.
+func serve() error {
+	debug.SetGCPercent(400) // The Go heap holds only the rows in transit.
+	server := rpc.NewServer()
+	if err := server.RegisterName("Engine", &service{sessions: map[uint64]*session{}}); err != nil {
+		return err
+	}
+	calls, input := io.Pipe()
+	go server.ServeConn(engine.Pipe{Reader: calls, WriteCloser: os.Stdout})
+	_, err := io.Copy(input, os.Stdin)
+	return err
+}
