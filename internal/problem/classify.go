@@ -42,6 +42,7 @@ func DomainKinds() []Kind {
 		{"bias", "The change would bias the result", http.StatusConflict},
 		{"second-person", "Approval by a second person is required", http.StatusConflict},
 		{"overloaded", "Too many requests are waiting", http.StatusServiceUnavailable},
+		{"computing", "The result is still being computed", http.StatusServiceUnavailable},
 		{"leased", "The change is not applied yet, because SDK leases on the current version are still active", http.StatusServiceUnavailable},
 	}
 }

@@ -122,16 +122,3 @@ func (o Outlook) waitText(units string) string {
 	}
 	return ""
 }
-
-// Preview describes the cost of a report without computing the report.
-//
-//openapi:name ReportPreview
-type Preview struct {
-	Kept     bool    `json:"kept"`     // The report has incremental aggregates, so it is available immediately.
-	Large    bool    `json:"large"`    // The run has or will have incremental aggregates, which may lack the requested breakdown.
-	Asked    bool    `json:"asked"`    // Incremental aggregates have been requested and are being computed.
-	Keepable bool    `json:"keepable"` // The report can use incremental aggregates.
-	Seconds  float64 `json:"seconds"`  // A rough estimate of the time needed to read the events.
-
-	Properties []string `json:"properties"` // Common event properties that have few distinct values.
-}

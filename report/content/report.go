@@ -28,6 +28,7 @@ type Report struct {
 	Watermark   time.Time        `json:"watermark"`           // All data that was acknowledged before this time is included.
 	Place       *pipeline.Place  `json:"place,omitempty"`     // If there are sinks, the report includes exactly the changes up to this offset.
 	Source      *Source          `json:"source,omitempty"`    // Which database computed the results. Absent unless a sink is configured for reports.
+	Engine      string           `json:"engine,omitempty"`    // Which database read the events: duckdb, postgresql or clickhouse. Absent for a frozen result.
 	Tolerance   float64          `json:"tolerance_seconds"`   // How long before its unit's exposure an event may occur and still count.
 	AfterStop   float64          `json:"after_stop_seconds"`  // How long after the stop events still count.
 	AsOf        *time.Time       `json:"as_of,omitempty"`     // Only data that was received by this time is included.

@@ -8,6 +8,7 @@ import (
 // The databases that can compute a report.
 const (
 	FromClickHouse = "clickhouse"
+	FromDuckDB     = "duckdb" // The report engine, which reads the columnar copy.
 	FromPostgreSQL = "postgresql"
 )
 
