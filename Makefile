@@ -15,8 +15,9 @@ VERSITYGW     := v1.8.0
 OGEN          := v1.25.0
 TOOLS         := $(CURDIR)/.tools/bin
 
-# Add the directory of Go's official installer, in case the shell's PATH does not have it.
-export PATH := $(PATH):/usr/local/go/bin
+# Add the directory of Go's official installer, in case the shell's PATH does not have it. Tests and benchmarks find the report
+# engine in bin/.
+export PATH := $(CURDIR)/bin:$(PATH):/usr/local/go/bin
 
 # Go finds its caches through HOME, which a bare CI runner may not set.
 ifeq ($(strip $(HOME)),)
@@ -36,11 +37,13 @@ endif
 REACHABLE := umask 022;
 
 # With PG=17 or PG=18, any target runs in a chroot of the Debian release that has that PostgreSQL version. This requires root.
-# The Go tools are built first, because only the host has the settings and certificates for downloading modules.
+# The Go tools are built first, because only the host has the settings and certificates for downloading modules. The report
+# engine is also built on the host, so the chroot needs no C++ compiler.
 ifneq ($(and $(filter command,$(origin PG)),$(PG)),)
 .PHONY: $(or $(MAKECMDGOALS),build)
 $(or $(MAKECMDGOALS),build):
-	@$(MAKE) -s PG= gotestsum $(if $(filter compat,$@),apidiff) $(if $(filter backups bench-backup,$@),s3-server)
+	@scripts/install-deps.sh engine
+	@$(MAKE) -s PG= engine gotestsum $(if $(filter compat,$@),apidiff) $(if $(filter backups bench-backup,$@),s3-server)
 	@scripts/in-debian.sh '$(PG)' make PG= $(patsubst test,test-postgres,$@)
 else
 
@@ -53,12 +56,21 @@ help: ## print this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-15s %s\n", $$1, $$2 }' $(firstword $(MAKEFILE_LIST))
 
 .PHONY: deps
-deps: ## install missing dependencies for running and testing: PostgreSQL and a C compiler (Go is only checked)
+deps: ## install missing dependencies for running and testing: PostgreSQL and the C and C++ compilers (Go is only checked)
 	@scripts/install-deps.sh
 
 .PHONY: build
-build: ## build the static binaries bin/xpd and bin/pgctl
+build: engine ## build the static binaries bin/xpd and bin/pgctl and, with a C++ compiler, the report engine bin/xpd-engine
 	$(REACHABLE) CGO_ENABLED=0 go build -o bin/ ./cmd/...
+
+# The engine has no version stamp, so Go does not link DuckDB again after every commit. XPD_PG is set in a chroot.
+.PHONY: engine
+engine:
+ifeq ($(shell command -v $(firstword $(CXX)))$(XPD_PG),)
+	@echo 'Skipping bin/xpd-engine, because $(CXX) is missing. Without the engine, PostgreSQL computes reports, which is slower. Run make deps build to add the engine.' >&2
+else ifndef XPD_PG
+	$(REACHABLE) CGO_ENABLED=1 go build -buildvcs=false -o bin/ ./cmd/xpd-engine
+endif
 
 .PHONY: package
 package: ## build bin/xpd_VERSION_ARCH.deb and bin/xpd-edge_VERSION_ARCH.deb for amd64 and arm64; options: VERSION=1.2.3
@@ -74,7 +86,7 @@ demo: deps build ## inject faults into a cluster under load, and count lost writ
 	@$(REACHABLE) exec bin/xpd demo $(if $(RATE),--rate=$(RATE)) $(if $(SEED),--seed=$(SEED))
 
 .PHONY: demo-pipeline
-demo-pipeline: deps s3-server ## as root: export to four sinks under load, kill the primary and each sink in turn, and compare the sinks' data
+demo-pipeline: deps engine s3-server ## as root: export to four sinks under load, kill the primary and each sink in turn, and compare the sinks' data
 	@scripts/install-deps.sh servers
 	@$(REACHABLE) PATH="$$PATH:$(TOOLS)" go test -count=1 -v -timeout 20m -run '^TestDemo$$' ./simulation/sinks
 
@@ -90,12 +102,12 @@ test: deps build gotestsum ## run the unit tests, the tests on real PostgreSQL a
 	@scripts/test.sh test
 
 .PHONY: test-cluster
-test-cluster: build gotestsum apidiff ## run the race detector, and the cluster, browser, SDK conformance, Ansible and compatibility tests
+test-cluster: deps build gotestsum apidiff ## run the race detector, and the cluster, browser, SDK conformance, Ansible and compatibility tests
 	@scripts/install-deps.sh cluster
 	@scripts/test.sh cluster
 
 .PHONY: test-sdks
-test-sdks: build gotestsum ## the part of test and test-cluster that tests the Python and Node.js SDKs, and the conformance of all server SDKs
+test-sdks: deps build gotestsum ## the part of test and test-cluster that tests the Python and Node.js SDKs, and the conformance of all server SDKs
 	@scripts/install-deps.sh sdks
 	@scripts/test.sh sdks
 
@@ -132,12 +144,12 @@ s3-server:
 	@scripts/install-tool.sh '$(TOOLS)' github.com/versity/versitygw/cmd/versitygw $(VERSITYGW)
 
 .PHONY: test-short
-test-short: deps gotestsum ## run the tests of make test, without the slowest ones
+test-short: deps engine gotestsum ## run the tests of make test, without the slowest ones
 	@scripts/install-deps.sh test
 	@scripts/test.sh short
 
 .PHONY: screenshots
-screenshots: deps ## take the console screenshots in docs/images/, from a cluster with sample data
+screenshots: deps engine ## take the console screenshots in docs/images/, from a cluster with sample data
 	@scripts/install-deps.sh cluster
 	@mkdir -p docs/images
 	@$(REACHABLE) XPD_SCREENSHOTS='$(CURDIR)/docs/images' go test -vet=off -count=1 -v -timeout 10m -run '^TestScreenshots$$' ./simulation
@@ -156,7 +168,7 @@ soak: deps build gotestsum ## as root: run all features on one cluster with rand
 	@scripts/test.sh soak
 
 .PHONY: compat
-compat: build gotestsum apidiff ## check backward compatibility with earlier releases; prints one line per check
+compat: deps build gotestsum apidiff ## check backward compatibility with earlier releases; prints one line per check
 	@scripts/install-deps.sh compat
 	@scripts/test.sh compat
 
@@ -176,7 +188,7 @@ backups: deps build gotestsum s3-server ## run all backup and restore tests; PG=
 	@scripts/test.sh backups
 
 .PHONY: upgrades
-upgrades: build gotestsum ## as root: upgrade clusters under load from PostgreSQL 15 to 17, roll back, and kill the primary at each step; options: UNITS=1000000 RATE=150 RUN=killed TO=18
+upgrades: deps build gotestsum ## as root: upgrade clusters under load from PostgreSQL 15 to 17, roll back, and kill the primary at each step; options: UNITS=1000000 RATE=150 RUN=killed TO=18
 	@scripts/test.sh upgrades
 
 .PHONY: mutants
@@ -187,6 +199,7 @@ mutants: deps build ## run mutation tests: break each invariant on purpose, and 
 lint: lint-sdks ## lint, vet and check the formatting; builds the linter on first use
 	@scripts/install-tool.sh '$(TOOLS)' github.com/golangci/golangci-lint/v2/cmd/golangci-lint $(GOLANGCI_LINT)
 	CGO_ENABLED=0 '$(TOOLS)'/golangci-lint run
+	CGO_ENABLED=1 '$(TOOLS)'/golangci-lint run ./cmd/xpd-engine
 	'$(TOOLS)'/golangci-lint fmt --diff
 
 .PHONY: lint-sdks
@@ -231,7 +244,7 @@ bench-outage: deps build ## measure requests before, while and after both standb
 	@$(REACHABLE) XPD_BENCH=outage go test -count=1 -v -run '^TestOutage$$' ./simulation/speed
 
 .PHONY: bench-endpoints
-bench-endpoints: ## as root, measure the overhead, errors and pauses of the endpoints beside direct connections; options: ROUNDS=5
+bench-endpoints: deps engine ## as root, measure the overhead, errors and pauses of the endpoints beside direct connections; options: ROUNDS=5
 	@scripts/install-deps.sh endpoints
 	@$(REACHABLE) XPD_BENCH=endpoints ROUNDS=$(ROUNDS) go test -count=1 -v -timeout 1h -run '^TestSpeed$$' ./simulation/endpoints
 
@@ -255,21 +268,21 @@ bench-versions: ## as root: measure the write pauses of a failover and a switcho
 		else $(MAKE) -s bench-failover ONLY=F1,switchover PG=$$pg; fi; done
 
 .PHONY: bench-upgrade
-bench-upgrade: build ## as root: measure the write pauses of an upgrade from PostgreSQL 15 to 17 and of its rollback, under load; options: GB=1
+bench-upgrade: deps build ## as root: measure the write pauses of an upgrade from PostgreSQL 15 to 17 and of its rollback, under load; options: GB=1
 	@$(REACHABLE) CGO_ENABLED=0 go test -c -o bin/versions/test ./simulation/versions
 	@XPD_WITH_15=yes scripts/in-debian.sh $(or $(TO),17) env XPD_BENCH=upgrade GB=$(or $(GB),1) XPD_TEST_PROGRAM='$(CURDIR)/bin/xpd' \
 		bin/versions/test -test.v -test.timeout 2h -test.run '^TestSpeed'
 
 .PHONY: bench-report
-bench-report: deps ## measure reports of a large experiment, from raw events and from incremental aggregates; options: UNITS=10000000 EVENTS=10 (per unit)
-	@XPD_BENCH=report UNITS=$(UNITS) EVENTS=$(EVENTS) go test -count=1 -v -timeout 2h -run '^TestSpeed$$' ./report
+bench-report: deps build ## measure the reports of ten concurrent experiments under load, beside one DuckDB query; options: UNITS=500000 EACH=10m ONLY= DIR=
+	@$(REACHABLE) XPD_BENCH=reports go test -count=1 -v -timeout 3h -run '^TestReports$$' ./simulation/speed
 
 .PHONY: bench-console
-bench-console: deps ## measure the response time and size of each console page; options: EXPERIMENTS=1000 UNITS=10000000
+bench-console: deps engine ## measure the response time and size of each console page; options: EXPERIMENTS=1000 UNITS=10000000
 	@XPD_BENCH=console EXPERIMENTS=$(EXPERIMENTS) UNITS=$(UNITS) go test -count=1 -v -timeout 2h -run '^TestSpeed$$' ./console
 
 .PHONY: bench-feed
-bench-feed: deps ## compare the speed of a feed with xpd import of the same file; options: LINES=500000
+bench-feed: deps engine ## compare the speed of a feed with xpd import of the same file; options: LINES=500000
 	@$(REACHABLE) XPD_BENCH=feed LINES=$(LINES) go test -count=1 -v -timeout 1h -run '^TestSpeed$$' ./simulation/feeds
 
 .PHONY: bench-recommend
@@ -278,12 +291,12 @@ bench-recommend: deps build ## measure model training and recommendation request
 		$(if $(BASKETS),-run '^TestBaskets$$' ./recommend,-run '^TestSpeed$$' ./simulation/tastes)
 
 .PHONY: bench-warehouse
-bench-warehouse: deps ## measure the same reports from PostgreSQL and from ClickHouse; options: UNITS=10000,1000000 PG_LIMIT=30s
+bench-warehouse: deps engine ## measure the same reports from PostgreSQL and from ClickHouse; options: UNITS=10000,1000000 PG_LIMIT=30s
 	@scripts/install-deps.sh clickhouse
 	@$(REACHABLE) XPD_BENCH=warehouse UNITS=$(UNITS) go test -count=1 -v -timeout 2h -run '^TestSpeed$$' ./simulation/warehouse
 
 .PHONY: bench-import
-bench-import: deps ## measure an import of five million events with incremental aggregates, and the wait for the first report
+bench-import: deps engine ## measure an import of five million events, and the wait for the first report
 	@$(REACHABLE) XPD_BENCH=import go test -count=1 -v -timeout 1h -run '^TestSpeed_' ./cmd/xpd
 
 .PHONY: bench-adoption
@@ -291,17 +304,17 @@ bench-adoption: deps build ## measure the pauses of an adoption and a release; o
 	@$(REACHABLE) XPD_BENCH=adoption GB='$(GB)' go test -count=1 -v -timeout 1h -run '^TestSpeed$$' ./simulation/adoption
 
 .PHONY: bench-backup
-bench-backup: deps s3-server ## as root: compare the speed of a backup and a restore with cp of the same files; options: GB=5
+bench-backup: deps engine s3-server ## as root: compare the speed of a backup and a restore with cp of the same files; options: GB=5
 	@scripts/install-deps.sh servers
 	@$(REACHABLE) XPD_BENCH=backup GB=$(or $(GB),5) PATH="$$PATH:$(TOOLS)" go test -count=1 -v -timeout 1h -run '^TestSpeed$$' ./simulation/backups
 
 .PHONY: bench-pipeline
-bench-pipeline: deps s3-server ## as root: measure how much a sink slows the assignment of new units, and compare export throughput with a plain COPY
+bench-pipeline: deps engine s3-server ## as root: measure how much a sink slows the assignment of new units, and compare export throughput with a plain COPY
 	@scripts/install-deps.sh servers
 	@$(REACHABLE) XPD_BENCH=pipeline PATH="$$PATH:$(TOOLS)" go test -count=1 -v -timeout 1h -run '^TestSpeed_' ./simulation/sinks
 
 .PHONY: bench-stats
-bench-stats: ## simulate the sample size and the error rate of each statistical test
+bench-stats: deps engine ## simulate the sample size and the error rate of each statistical test
 	@XPD_BENCH=stats go test -count=1 -v -timeout 30m -run '^Test(Rules_controlErrorRate|Plan_typeIErrorWithDelayedOutcomes|KnownEffects)$$' ./report/internal/analysis ./console
 
 .PHONY: bench-tuning

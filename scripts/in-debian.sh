@@ -81,4 +81,4 @@ if [[ ($version == 17 || -n ${XPD_WITH_15:-}) && ! -x $root/usr/lib/postgresql/1
   sed -i "s/bookworm/$suite/" "$root/etc/apt/sources.list" # other suites install packages of the chroot's own release
 fi
 export GOCACHE GOMODCACHE XPD_PG=$version CGO_ENABLED=0 # a new chroot has no C compiler
-exec chroot "$root" env --unset=XPD_OWN_MOUNTS --unset=TMPDIR --chdir="$PWD" LANG=C.UTF-8 PATH="$goroot/bin:/usr/sbin:/usr/bin" "$@"
+exec chroot "$root" env --unset=XPD_OWN_MOUNTS --unset=TMPDIR --chdir="$PWD" LANG=C.UTF-8 PATH="$checkout/bin:$goroot/bin:/usr/sbin:/usr/bin" "$@"

@@ -4,10 +4,11 @@
 # lists the packages and exits with code 1. It prints nothing if nothing is missing.
 #
 # The script always checks Go, which it never installs. It normally provides PostgreSQL's server
-# binaries, a C compiler and, for root, the tools that partition networks. A purpose adds:
+# binaries, the C and C++ compilers and, for root, the tools that partition networks. A purpose adds:
 #   test        zsh, fish, OpenSSL, curl, Python, Node.js and PgBouncer, which some tests run
 #   sdks        curl, Python with venv, Node.js with npm, and PHP and Java for the examples
-#   lint        flake8, mypy, ESLint and TypeScript, instead of PostgreSQL and the C compiler
+#   lint        flake8, mypy, ESLint and TypeScript, instead of PostgreSQL
+#   engine      only the C++ compiler, which links the report engine
 #   backups     pgBackRest and the AWS CLI
 #   endpoints   PgBouncer and HAProxy, without their services, and the drivers psycopg and JDBC
 #   soak        pgBackRest and PgBouncer
@@ -98,8 +99,12 @@ is_installed() { dpkg-query -W -f='${Status}' "$1" 2>/dev/null | grep -q 'ok ins
 # missing_packages prints the Debian packages that are missing on this host, one per line.
 # It checks for the binaries, so it does not matter how they were installed.
 missing_packages() {
+  if is_for engine; then
+    need g++
+    return 0
+  fi
   if is_for lint; then
-    need flake8 mypy eslint
+    need flake8 mypy eslint g++
     command -v tsc >/dev/null || echo node-typescript
     return 0
   fi
@@ -167,6 +172,8 @@ missing_packages() {
   [[ ${CGO_ENABLED:-} != 0 ]] || return 0
   # go test -race needs a C compiler and the C library's headers.
   command -v "${CC:-gcc}" >/dev/null || echo gcc
+  # The report engine needs the C++ library. A chroot uses the engine that the host has built.
+  [[ -n ${XPD_PG:-} ]] || command -v "${CXX:-g++}" >/dev/null || echo g++
   if command -v dpkg-query >/dev/null; then
     is_installed libc6-dev || echo libc6-dev
   fi
@@ -218,7 +225,7 @@ fi
 echo "install-deps: installing ${packages[*]:-server programs}"
 apt update
 mapfile -t packages < <(missing_packages) # again, with the updated package lists
-if ! is_for lint && ! has_postgres || lacks_postgres_15; then
+if ! is_for lint engine && ! has_postgres || lacks_postgres_15; then
   disable_default_cluster
 fi
 if lacks_postgres_15 && grep -qs '^13\.' /etc/debian_version; then

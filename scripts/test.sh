@@ -10,7 +10,7 @@ umask 022 # as root, PostgreSQL runs as user postgres, who must be able to read 
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 readonly suite=${1:?name a suite} results=bin/tests/$1 module=github.com/xpd-platform/xpd
-export PATH=$PATH:$PWD/.tools/bin
+export PATH=$PWD/bin:$PATH:$PWD/.tools/bin # tests and their clusters find xpd-engine in bin/
 export CGO_ENABLED=0 # as make build does, so that both share the compiled packages
 
 # These packages start no goroutine (internal/archtest checks that), so the race detector would only slow them down.

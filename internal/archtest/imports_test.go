@@ -55,6 +55,7 @@ type listedPackage struct {
 func listPackages(t *testing.T) []listedPackage {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "go", "list", "-e", "-buildvcs=false", "-json", module+"/...")
+	cmd.Env = append(cmd.Environ(), "CGO_ENABLED=1") // Without cgo, the list omits the report engine.
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
@@ -114,6 +115,21 @@ func TestClientHasFewDependencies(t *testing.T) {
 				t.Errorf("%s links %s", p.ImportPath, dep)
 			}
 		}
+	}
+}
+
+// TestOnlyEngineLinksDuckDB keeps xpd and pgctl static, and keeps the slow link of DuckDB out of all other builds and tests.
+func TestOnlyEngineLinksDuckDB(t *testing.T) {
+	t.Parallel()
+	isDuckDB := func(path string) bool { return relativeDir(path) == "" && strings.Contains(path, "duckdb") }
+	var got []string
+	for _, p := range listPackages(t) {
+		if slices.ContainsFunc(slices.Concat(p.Deps, p.TestImports, p.XTestImports), isDuckDB) {
+			got = append(got, relativeDir(p.ImportPath))
+		}
+	}
+	if want := []string{"cmd/xpd-engine"}; !slices.Equal(got, want) {
+		t.Errorf("the packages that link DuckDB are %v, want %v; call the engine through internal/engine", got, want)
 	}
 }
 
