@@ -31,6 +31,8 @@ type Host struct {
 	HugePages string            `json:"huge_pages"`           // The mode of transparent huge pages.
 	OpenFiles int64             `json:"open_files,omitempty"` // The limit of open files for an xpd process. Absent if unknown.
 	Disks     []Disk            `json:"disks"`
+
+	ReportEngineMemory int64 `json:"report_engine_memory,omitempty"` // The most memory that the report engine's process uses, in bytes. Absent without an engine.
 }
 
 // Disk describes a filesystem that PostgreSQL uses.

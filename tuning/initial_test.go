@@ -97,3 +97,15 @@ func TestInitial_doesNotRetainMoreWAL(t *testing.T) {
 		t.Errorf("wal_keep_size = %s, whatever the disk", got)
 	}
 }
+
+func TestInitial_countsTheReportEngine(t *testing.T) {
+	t.Parallel()
+	for engine, want := range map[int64]string{0: "2GB 6GB 29MB", 1536 * tuning.MiB: "2GB 4608MB 16MB", 12 * tuning.GiB: "2GB 2GB 4MB"} {
+		host := flash(8*tuning.GiB, 4)
+		host.ReportEngineMemory = engine
+		s := tuning.Initial(host, nil)
+		if got := s["shared_buffers"] + " " + s["effective_cache_size"] + " " + s["work_mem"]; got != want {
+			t.Errorf("with an engine of %d bytes, shared_buffers, effective_cache_size and work_mem are %s, want %s", engine, got, want)
+		}
+	}
+}

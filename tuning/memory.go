@@ -18,8 +18,8 @@ type ruleInput struct {
 
 // Parameters of the memory budget. Shares are fractions of the host's memory.
 const (
-	// usableShare is the share that PostgreSQL may use. It leaves at least 10 % to the kernel and xpd, even if some
-	// settings exceed their recommendation by the 5 % that Recommend tolerates.
+	// usableShare is the share that PostgreSQL and the report engine may use. It leaves at least 10 % to the kernel and xpd,
+	// even if some settings exceed their recommendation by the 5 % that Recommend tolerates.
 	usableShare        = 0.85
 	sharedBuffersShare = 1.0 / 4
 	maintenanceShare   = 1.0 / 16
@@ -35,11 +35,11 @@ const (
 )
 
 func memoryRules(s ruleInput) []proposal {
-	total := float64(s.Memory)
+	total, engine := float64(s.Memory), float64(s.ReportEngineMemory)
 	shared := total * sharedBuffersShare
 	maintenance := min(total*maintenanceShare, float64(2*GiB))
 	vacuum := min(total*autovacuumShare/autovacuumWorkers, float64(GiB))
-	remaining := total*usableShare - shared - maintenanceJobs*maintenance - autovacuumWorkers*vacuum
+	remaining := max(0, total*usableShare-engine-shared-maintenanceJobs*maintenance-autovacuumWorkers*vacuum)
 	workMem := min(remaining/((float64(s.connections)*busySessionShare+float64(s.parallelWorkers()))*hashMemMultiplier), float64(s.maxWorkMem()))
 	workMemReason := fmt.Sprintf("%s of memory remains for %d connections, assuming that 30 %% of them sort or hash at the same time",
 		words.Size(int64(remaining)), s.connections)
@@ -48,6 +48,11 @@ func memoryRules(s ruleInput) []proposal {
 		workMemReason = fmt.Sprintf("below PostgreSQL's default, even small sorts spill to disk; however, the remaining %s of memory is too little for "+
 			"%d busy connections: use a connection pooler to reduce their number", words.Size(int64(remaining)), s.connections)
 	}
+	cache := "three quarters of " + words.Size(s.Memory)
+	if engine > 0 {
+		cache += ", less " + words.Size(s.ReportEngineMemory) + " for the report engine"
+		workMemReason += "; the report engine uses up to " + words.Size(s.ReportEngineMemory)
+	}
 	return []proposal{
 		{
 			"shared_buffers", size(roundDownSize(shared)), "p95",
@@ -55,8 +60,8 @@ func memoryRules(s ruleInput) []proposal {
 			"PostgreSQL's manual, 20.4", Documented,
 		},
 		{
-			"effective_cache_size", size(roundDownSize(total * 3 / 4)), "p95",
-			fmt.Sprintf("shared buffers and the kernel's page cache hold three quarters of %s; knowing this, the planner favors index scans", words.Size(s.Memory)),
+			"effective_cache_size", size(roundDownSize(max(shared, total*3/4-engine))), "p95",
+			fmt.Sprintf("shared buffers and the kernel's page cache hold %s; knowing this, the planner favors index scans", cache),
 			"PostgreSQL's manual, 20.7", Documented,
 		},
 		{

@@ -154,11 +154,13 @@ func maxConnectionsOf(settings map[string]Setting) int {
 }
 
 // smallestHost returns a copy of the first node's host in which Memory and CPUs are the minimums over all nodes. If another node has
-// a rotating disk, the result has that node's disks.
+// a rotating disk, the result has that node's disks. The memory that the report engine leaves is also the minimum over all nodes.
 func smallestHost(nodes []Facts) Host {
 	h := nodes[0].Host
 	for _, n := range nodes[1:] {
+		spare := min(h.Memory-h.ReportEngineMemory, n.Host.Memory-n.Host.ReportEngineMemory)
 		h.Memory = min(h.Memory, n.Host.Memory)
+		h.ReportEngineMemory = h.Memory - spare
 		h.CPUs = min(h.CPUs, n.Host.CPUs)
 		if n.Host.hasRotatingDisk() {
 			h.Disks = n.Host.Disks

@@ -70,6 +70,7 @@ func TestRecommend_clusterIsSizedForItsSmallestHost(t *testing.T) {
 	t.Parallel()
 	settings := defaults(t)
 	small, large := tuning.Facts{Host: flash(4*tuning.GiB, 2), Settings: settings}, tuning.Facts{Host: flash(64*tuning.GiB, 16), Settings: settings}
+	small.Host.ReportEngineMemory, large.Host.ReportEngineMemory = 768*tuning.MiB, 1536*tuning.MiB
 	alone := lines(tuning.Recommend([]tuning.Facts{small}, tuning.Mixed))
 	if got := lines(tuning.Recommend([]tuning.Facts{large, small}, tuning.Mixed)); got != alone {
 		t.Errorf("got:\n%s\nwant what the small host alone would get:\n%s", got, alone)
@@ -120,7 +121,7 @@ func TestRecommend_invariants(t *testing.T) {
 				t.Fatalf("%s does not say why", r.Name)
 			}
 		}
-		if used := mostUsed(t, node, all); used > 0.9*float64(node.Host.Memory) {
+		if used := mostUsed(t, node, all) + float64(node.Host.ReportEngineMemory); used > 0.9*float64(node.Host.Memory) {
 			t.Fatalf("%d connections may use %.0f of %d bytes\n%s", connections(t, node), used, node.Host.Memory, lines(all))
 		}
 	}
@@ -166,6 +167,7 @@ func random(rnd *rand.Rand, settings map[string]tuning.Setting) (tuning.Facts, t
 	most.Value = strconv.Itoa(20 + rnd.IntN(1000))
 	settings["max_connections"] = most
 	h := flash(512*tuning.MiB+rnd.Int64N(1<<(30+rnd.IntN(10))), 1+rnd.IntN(64))
+	h.ReportEngineMemory = h.Memory / 10 * rnd.Int64N(5)
 	if rnd.IntN(3) == 0 {
 		h.Disks[0].Kind = tuning.DiskRotating
 	}
