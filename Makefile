@@ -73,7 +73,8 @@ else ifndef XPD_PG
 endif
 
 .PHONY: package
-package: ## build bin/xpd_VERSION_ARCH.deb and bin/xpd-edge_VERSION_ARCH.deb for amd64 and arm64; options: VERSION=1.2.3
+package: ## build bin/xpd_VERSION_ARCH.deb and bin/xpd-edge_VERSION_ARCH.deb for amd64 and arm64; options: VERSION=1.2.3 ARCHS=amd64
+	@scripts/install-deps.sh package
 	@scripts/install-tool.sh '$(TOOLS)' github.com/goreleaser/nfpm/v2/cmd/nfpm $(NFPM)
 	@NFPM='$(TOOLS)/nfpm' scripts/package.sh '$(VERSION)'
 

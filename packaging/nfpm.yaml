@@ -12,6 +12,7 @@ description: |
   xpd assigns users to the treatments of A/B experiments, records events and
   reports results. Each host runs one xpd process and one PostgreSQL server.
   If the primary fails, xpd promotes a standby with every acknowledged commit.
+# All three programs are static, so the package depends on no library.
 depends:
   - postgresql-18 | postgresql-17 | postgresql-15
   - debconf (>= 0.5) | debconf-2.0
@@ -28,6 +29,10 @@ contents:
     file_info: {mode: 0755}
   - src: ${BIN}/${ARCH}/pgctl
     dst: /usr/bin/pgctl
+    expand: true
+    file_info: {mode: 0755}
+  - src: ${BIN}/${ARCH}/xpd-engine
+    dst: /usr/bin/xpd-engine
     expand: true
     file_info: {mode: 0755}
   - src: packaging/xpd.service
@@ -70,6 +75,9 @@ contents:
     file_info: {mode: 0644}
   - src: LICENSE
     dst: /usr/share/doc/xpd/copyright
+    file_info: {mode: 0644}
+  - src: packaging/copyright.xpd-engine
+    dst: /usr/share/doc/xpd/copyright.xpd-engine
     file_info: {mode: 0644}
   - src: docs
     dst: /usr/share/doc/xpd

@@ -9,6 +9,7 @@
 #   sdks        curl, Python with venv, Node.js with npm, and PHP and Java for the examples
 #   lint        flake8, mypy, ESLint and TypeScript, instead of PostgreSQL
 #   engine      only the C++ compiler, which links the report engine
+#   package     only the C++ compilers for the architectures in ARCHS (default: amd64 and arm64)
 #   backups     pgBackRest and the AWS CLI
 #   endpoints   PgBouncer and HAProxy, without their services, and the drivers psycopg and JDBC
 #   soak        pgBackRest and PgBouncer
@@ -96,11 +97,27 @@ lacks_glewlwyd() { is_for sso servers && [[ ! -x $glewlwyd_root/usr/bin/glewlwyd
 
 is_installed() { dpkg-query -W -f='${Status}' "$1" 2>/dev/null | grep -q 'ok installed'; }
 
+# missing_compilers prints the packages of the missing C++ compilers for the architectures in ARCHS.
+missing_compilers() {
+  local arch
+  for arch in ${ARCHS:-amd64 arm64}; do
+    case $arch in
+    "$(go env GOHOSTARCH)") need g++ ;;
+    amd64) command -v x86_64-linux-gnu-g++ >/dev/null || echo g++-x86-64-linux-gnu ;;
+    arm64) command -v aarch64-linux-gnu-g++ >/dev/null || echo g++-aarch64-linux-gnu ;;
+    esac
+  done
+}
+
 # missing_packages prints the Debian packages that are missing on this host, one per line.
 # It checks for the binaries, so it does not matter how they were installed.
 missing_packages() {
   if is_for engine; then
     need g++
+    return 0
+  fi
+  if is_for package; then
+    missing_compilers
     return 0
   fi
   if is_for lint; then
@@ -225,7 +242,7 @@ fi
 echo "install-deps: installing ${packages[*]:-server programs}"
 apt update
 mapfile -t packages < <(missing_packages) # again, with the updated package lists
-if ! is_for lint engine && ! has_postgres || lacks_postgres_15; then
+if ! is_for lint engine package && ! has_postgres || lacks_postgres_15; then
   disable_default_cluster
 fi
 if lacks_postgres_15 && grep -qs '^13\.' /etc/debian_version; then

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Usage: package.sh [VERSION]
 # Builds the Debian packages xpd and xpd-edge for each architecture in ARCHS, in the directory BIN (default bin/). NFPM is the path of
-# the nfpm binary. The build is reproducible: the same commit gives the same bytes.
+# the nfpm binary. COMPRESSION replaces xz, which is slow. The build is reproducible: the same commit and compilers give the same bytes.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 umask 022
@@ -26,11 +26,30 @@ for program in xpd pgctl; do
   done
 done
 
+# build_engine links the report engine statically, so that a package from Debian 13 also runs on Debian 12. The linker's output is
+# shown only on failure, because it always warns about dlopen and name lookups, which reports do not use.
+build_engine() {
+  local prefix="" output
+  local -A cross=([amd64]=x86_64-linux-gnu- [arm64]=aarch64-linux-gnu-)
+  [[ $ARCH == "$(go env GOHOSTARCH)" ]] || prefix=${cross[$ARCH]:?DuckDB has no library for $ARCH}
+  output=$(CGO_ENABLED=1 CC=${prefix}gcc CXX=${prefix}g++ GOOS=linux GOARCH=$ARCH \
+    go build -trimpath -ldflags '-s -w -extldflags=-static' -o "$BIN/$ARCH/" ./cmd/xpd-engine 2>&1) && return
+  printf '%s\n' "$output" "package: cannot build xpd-engine for $ARCH with ${prefix}g++, which make package installs" >&2
+  return 1
+}
+
+# write_package NAME CONFIG writes one package.
+write_package() {
+  sed "s/compression: xz/compression: ${COMPRESSION:-xz}/" "$2" |
+    "${NFPM:?}" package --config - --packager deb --target "$BIN/${1}_${VERSION}_$ARCH.deb"
+}
+
 for ARCH in ${ARCHS:-amd64 arm64}; do
   export ARCH
   mkdir -p "$BIN/$ARCH"
   # -s -w omits the symbol table and debug data. Stack traces and --version do not need them.
   CGO_ENABLED=0 GOOS=linux GOARCH=$ARCH go build -trimpath -ldflags '-s -w' -o "$BIN/$ARCH/" ./cmd/...
-  "${NFPM:?}" package --config packaging/nfpm.yaml --packager deb --target "$BIN/xpd_${VERSION}_$ARCH.deb"
-  "$NFPM" package --config packaging/edge/nfpm.yaml --packager deb --target "$BIN/xpd-edge_${VERSION}_$ARCH.deb"
+  build_engine
+  write_package xpd packaging/nfpm.yaml
+  write_package xpd-edge packaging/edge/nfpm.yaml
 done
