@@ -1,4 +1,4 @@
-# The contents of the Debian package. "make package" sets VERSION and ARCH.
+# The contents of the Debian package. "make package" sets VERSION, ARCH and LIBC.
 name: xpd
 arch: ${ARCH}
 version: ${VERSION}
@@ -12,11 +12,14 @@ description: |
   xpd assigns users to the treatments of A/B experiments, records events and
   reports results. Each host runs one xpd process and one PostgreSQL server.
   If the primary fails, xpd promotes a standby with every acknowledged commit.
-# All three programs are static, so the package depends on no library.
 depends:
   - postgresql-18 | postgresql-17 | postgresql-15
   - debconf (>= 0.5) | debconf-2.0
   - init-system-helpers (>= 1.52)
+  # Only xpd-engine needs these libraries.
+  - libc6 (>= ${LIBC})
+  - libgcc-s1
+  - libstdc++6 (>= 12)
 recommends:
   - pgbackrest
 # The optional endpoints need PgBouncer. It is only suggested, because Debian's package starts a service of its own.

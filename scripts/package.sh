@@ -26,16 +26,16 @@ for program in xpd pgctl; do
   done
 done
 
-# build_engine links the report engine statically, so that a package from Debian 13 also runs on Debian 12. The linker's output is
-# shown only on failure, because it always warns about dlopen and name lookups, which reports do not use.
+# build_engine builds the report engine, and exports the version of the C library that the engine needs as LIBC. The engine is
+# linked dynamically, because DuckDB is too large for a static link with the C library on arm64.
 build_engine() {
-  local prefix="" output
+  local prefix=""
   local -A cross=([amd64]=x86_64-linux-gnu- [arm64]=aarch64-linux-gnu-)
   [[ $ARCH == "$(go env GOHOSTARCH)" ]] || prefix=${cross[$ARCH]:?DuckDB has no library for $ARCH}
-  output=$(CGO_ENABLED=1 CC=${prefix}gcc CXX=${prefix}g++ GOOS=linux GOARCH=$ARCH \
-    go build -trimpath -ldflags '-s -w -extldflags=-static' -o "$BIN/$ARCH/" ./cmd/xpd-engine 2>&1) && return
-  printf '%s\n' "$output" "package: cannot build xpd-engine for $ARCH with ${prefix}g++, which make package installs" >&2
-  return 1
+  CGO_ENABLED=1 CC=${prefix}gcc CXX=${prefix}g++ GOOS=linux GOARCH=$ARCH go build -trimpath -o "$BIN/$ARCH/" \
+    -ldflags '-s -w -extldflags "-Wl,--wrap=fmod,--wrap=fmodf packaging/deb/fmod.c -lm"' ./cmd/xpd-engine
+  LIBC=$("${prefix}readelf" --version-info "$BIN/$ARCH/xpd-engine" | grep -oP 'GLIBC_\K[0-9.]+' | sort -V | tail -n 1)
+  export LIBC
 }
 
 # write_package NAME CONFIG writes one package.
