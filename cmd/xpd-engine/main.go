@@ -33,7 +33,7 @@ func run(command string) error {
 	switch command {
 	case "serve":
 		return restartWithLowPriority()
-	case "serve --low-priority":
+	case "serve --keep-priority":
 		return serve()
 	case "--help", "-h":
 		_, err := fmt.Fprintln(os.Stdout, usage)
@@ -55,7 +55,7 @@ func restartWithLowPriority() error {
 	if err != nil {
 		return err
 	}
-	return unix.Exec(self, []string{self, "serve", "--low-priority"}, os.Environ())
+	return unix.Exec(self, []string{self, "serve", "--keep-priority"}, os.Environ())
 }
 
 // serve answers calls until the input ends. It does not wait for running statements, because xpd has gone.

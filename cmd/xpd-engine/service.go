@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"runtime"
+	"strings"
 	"sync"
 
 	"github.com/duckdb/duckdb-go/v2"
@@ -48,17 +49,21 @@ func (s *service) Open(c engine.Config, _ *bool) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := os.Chdir(dir); err != nil { // The driver would interpret characters such as ? in a path.
+	if strings.Contains(dir, "?") {
+		return fmt.Errorf("the directory %s has a question mark in its path, which DuckDB does not support", dir)
+	}
+	if err := os.Chdir(dir); err != nil { // The driver would interpret a path as a URL.
 		return err
 	}
 	threads := min(int64(runtime.GOMAXPROCS(0)), max(1, c.MemoryBytes/memoryPerThread))
 	s.db, err = sql.Open("duckdb", fmt.Sprintf("%s?autoinstall_known_extensions=false&autoload_known_extensions=false&allow_community_extensions=false"+
-		"&storage_compatibility_version=latest&threads=%d&memory_limit=%dB", filepath.Base(c.File), threads, c.MemoryBytes))
+		"&default_null_order=postgres&storage_compatibility_version=latest&threads=%d&memory_limit=%dB", filepath.Base(c.File), threads, c.MemoryBytes))
 	if err != nil {
 		return err
 	}
 	s.db.SetMaxIdleConns(0) // Closing a session must drop its temporary tables.
 	_, err = s.db.ExecContext(context.Background(), fmt.Sprintf(`SET GLOBAL max_temp_directory_size = '%dB'; SET GLOBAL allowed_directories = [%s];
+SET GLOBAL allowed_configs = ['current_transaction_invalidation_policy']; -- COPY FROM DATABASE sets this option.
 SET GLOBAL enable_external_access = false; SET GLOBAL lock_configuration = true`, c.SpillBytes, engine.Quote(dir)))
 	return err
 }

@@ -9,6 +9,7 @@ const (
 	Changes     = "7300128433" // taken before the exclusive lock on Definitions, and by each part of a bulk import of assignments
 	Definitions = "7300128431" // shared lock for assignments, exclusive lock for changes of definitions and migrations
 	Aliases     = "7300128434" // serializes identity merges
-	Aggregates  = "7300128435" // serializes updates of the incremental aggregates
+	Aggregates  = "7300128435" // serializes the conversion of incremental aggregates with their updates by earlier releases
 	Sinks       = "7300128436" // serializes adding and removing sinks
+	ChangeLog   = "7300128437" // serializes registering a columnar copy and pruning the table change_log
 )

@@ -12,7 +12,7 @@ import (
 
 // No two are alike, or this does not compile.
 var _ = map[string]bool{
-	dblock.Definitions: true, dblock.Imports: true, dblock.Changes: true, dblock.Aliases: true, dblock.Aggregates: true,
+	dblock.Definitions: true, dblock.Imports: true, dblock.Changes: true, dblock.Aliases: true, dblock.Aggregates: true, dblock.ChangeLog: true,
 }
 
 // TestLockIDs_areDefinedOnlyHere, so that nobody gives one away again. Migrations are for ever, and have

@@ -44,6 +44,17 @@ func ReadSnapshot(ctx context.Context, db Reader, fn Func) error {
 	return db.Read(ctx, inTransaction(pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly}, fn))
 }
 
+// ReadLong runs an expensive fn on a standby that has all earlier commits if db supports that, and otherwise on the primary.
+// tables lists the tables that fn reads, separated by commas.
+func ReadLong(ctx context.Context, db Reader, tables string, fn func(ctx context.Context, c *pgx.Conn) error) error {
+	if standbys, ok := db.(interface {
+		ReadLong(ctx context.Context, tables string, fn func(ctx context.Context, c *pgx.Conn) error) error
+	}); ok {
+		return standbys.ReadLong(ctx, tables, fn)
+	}
+	return db.Read(ctx, fn)
+}
+
 func inTransaction(options pgx.TxOptions, fn Func) func(context.Context, *pgx.Conn) error {
 	return func(ctx context.Context, c *pgx.Conn) error {
 		return pgx.BeginTxFunc(ctx, c, options, func(tx pgx.Tx) error { return fn(ctx, tx) })

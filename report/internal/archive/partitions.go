@@ -48,7 +48,7 @@ SELECT coalesce(
 		WHERE schemaname = current_schema() AND tablename IN (SELECT rel::text FROM event_partition)),
 	(SELECT 'the table event has the trigger or foreign key ' || min(coalesce(conname, tgname))
 		FROM pg_trigger LEFT JOIN pg_constraint c ON c.oid = tgconstraint
-		WHERE tgrelid = 'event'::regclass AND tgfoid::regproc::text NOT IN ('touch', 'send_out', 'redirect_event')),
+		WHERE tgrelid = 'event'::regclass AND tgfoid::regproc::text NOT IN ('touch', 'log_change', 'send_out', 'redirect_event')),
 	'')`
 
 // alterPartitions runs change in a transaction, unless obstacleSQL finds an obstacle or a lock is not available. It reports

@@ -1,0 +1,294 @@
+package columnar
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/xpd-platform/xpd/internal/engine"
+	"github.com/xpd-platform/xpd/internal/engine/enginetest"
+	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/pgtx"
+	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/migrations"
+)
+
+type harness struct {
+	*Copy
+
+	t    *testing.T
+	pool *pgxpool.Pool
+	stop func()
+}
+
+// newHarness prepares a copy with tiny steps, and a database with some rows. The test must call start.
+func newHarness(t *testing.T) *harness {
+	t.Helper()
+	h := &harness{t: t, pool: pgtest.NewMigrated(t, migrations.Apply)}
+	h.Copy = New(Options{
+		DB: pgtest.DB{Pool: h.pool}, Node: "n1", Program: enginetest.Program(t), Dir: filepath.Join(t.TempDir(), "it's a dir"),
+		Logger: slog.New(slog.NewTextHandler(t.Output(), nil)), StepRows: 60, Interval: 20 * time.Millisecond,
+	})
+	h.exec(insertEventsSQL(0, 500))
+	return h
+}
+
+func (h *harness) start() {
+	ctx, cancel := context.WithCancel(h.t.Context())
+	var running sync.WaitGroup
+	running.Go(func() { h.Run(ctx) })
+	h.stop = func() {
+		cancel()
+		running.Wait()
+	}
+	h.t.Cleanup(h.stop)
+}
+
+func (h *harness) must(err error) {
+	h.t.Helper()
+	if err != nil {
+		h.t.Fatal(err)
+	}
+}
+
+func (h *harness) exec(sql string) {
+	h.t.Helper()
+	_, err := h.pool.Exec(h.t.Context(), sql)
+	h.must(err)
+}
+
+func (h *harness) await(what string, isDone func() bool) {
+	h.t.Helper()
+	ctx, cancel := context.WithTimeout(h.t.Context(), 3*time.Minute)
+	defer cancel()
+	if poll.Until(ctx, 10*time.Millisecond, func(context.Context) (bool, error) { return isDone(), nil }) != nil {
+		h.t.Fatalf("timed out waiting until %s; the status is %+v", what, h.Status())
+	}
+}
+
+func insertEventsSQL(first, count int) string {
+	return fmt.Sprintf(`
+INSERT INTO event_intake (id, unit_key, occurred_at, received_at, type, order_id, items_total)
+SELECT md5(i::text)::uuid, md5((i %% 50)::text)::uuid, now(), now(), 'purchase', i, i FROM generate_series(%d, %d) i
+WHERE NOT EXISTS (SELECT FROM event WHERE id = md5(i::text)::uuid)`, first, first+count-1)
+}
+
+// checkEqual waits until the copy can be read, and compares its rows with PostgreSQL's in the same snapshot.
+func (h *harness) checkEqual() {
+	h.t.Helper()
+	const sql = `
+SELECT concat_ws(' ', id, unit_key, order_id, items_total) FROM event UNION ALL SELECT concat_ws(' ', unit_key, run_id, treatment) FROM assignment
+UNION ALL SELECT unit_key::text FROM unit_attribute`
+	var want, got []string
+	ctx := h.t.Context()
+	snapshot := func(use func(pgx.Tx) error) error {
+		return pgtx.ReadSnapshot(ctx, h.o.DB, func(ctx context.Context, tx pgx.Tx) error {
+			return errors.Join(tx.QueryRow(ctx, `SELECT ARRAY(`+sql+`)`).Scan(&want), use(tx))
+		})
+	}
+	h.await("the copy can be read", func() bool {
+		return h.Read(ctx, snapshot, func(s *engine.Session) error {
+			// The session must not see a step that commits after its start.
+			h.exec(`INSERT INTO assignment VALUES (gen_random_uuid(), now(), 1, 99, 0)`)
+			if f := h.follower.Load(); f != nil {
+				_, _ = f.step(ctx) // The engine may have been killed, and the query then fails too.
+			}
+			result, err := s.Query(ctx, sql)
+			for _, row := range result.Rows {
+				got = append(got, fmt.Sprint(row[0]))
+			}
+			return err
+		}) == nil
+	})
+	slices.Sort(want)
+	slices.Sort(got)
+	if diff := cmp.Diff(want, got); diff != "" {
+		h.t.Fatalf("rows (-PostgreSQL +copy):\n%s", diff)
+	}
+}
+
+func (h *harness) checkBuilds(want int64) {
+	h.t.Helper()
+	if got := h.status.builds.Load(); got != want {
+		h.t.Errorf("the copy was built %d times, want %d", got, want)
+	}
+}
+
+func randomChangeSQL(random *rand.Rand) string {
+	first, count := random.IntN(600), 1+random.IntN(80)
+	some := fmt.Sprintf(`(SELECT md5(i::text)::uuid AS key FROM generate_series(%d, %d) i)`, first, first+count)
+	return []string{
+		insertEventsSQL(first, count),
+		`DELETE FROM event WHERE id IN ` + some,
+		`DELETE FROM event WHERE id IN ` + some + `;` + insertEventsSQL(first, count),
+		`UPDATE event SET items_total = items_total + 1 WHERE id IN ` + some,
+		`INSERT INTO assignment SELECT key, now(), 1, run, 0 FROM ` + some + ` keys, generate_series(1, 2) run ON CONFLICT DO NOTHING`,
+		`UPDATE assignment SET unit_key = gen_random_uuid() WHERE run_id = 1 AND unit_key IN ` + some,
+		`INSERT INTO unit_attribute SELECT key, clock_timestamp(), '{}' FROM ` + some + ` keys`,
+		`BEGIN; SAVEPOINT s; DELETE FROM unit_attribute; ROLLBACK TO s;` + insertEventsSQL(first, count) + `; COMMIT`,
+	}[random.IntN(8)]
+}
+
+// The copy equals PostgreSQL after any mix of changes, late commits, pruning and kills of the engine, from the first build on.
+func TestCopy_equalsPostgreSQL(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(3) {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			t.Parallel()
+			h, random, ctx := newHarness(t), rand.New(rand.NewPCG(seed, 0)), t.Context()
+			late, err := pgx.ConnectConfig(ctx, h.pool.Config().ConnConfig)
+			h.must(err)
+			defer late.Close(ctx)
+			h.start()
+			for round := range 8 {
+				_, err := late.Exec(ctx, `BEGIN;`+insertEventsSQL(1000*(round+1), 1+random.IntN(100)))
+				h.must(err)
+				for range 12 {
+					h.exec(randomChangeSQL(random))
+					h.must(Prune(ctx, h.o.DB))
+				}
+				if round%2 == 1 {
+					h.stop() // Stopping kills the engine, often within a step.
+					h.start()
+				}
+				h.checkEqual()
+				_, err = late.Exec(ctx, `COMMIT`)
+				if h.must(err); round == 4 {
+					h.exec(`SELECT start_event_partition('event_next')`)
+				}
+			}
+			h.checkEqual()
+			h.checkBuilds(1)
+		})
+	}
+}
+
+func TestCopy_rebuildsItself(t *testing.T) {
+	t.Parallel()
+	const unloggedChange = `SET LOCAL session_replication_role = replica; DELETE FROM event WHERE items_total < 100;`
+	overwrite := func(offset int) func(*harness) {
+		return func(h *harness) {
+			data, err := os.ReadFile(h.o.file())
+			h.must(err)
+			copy(data[offset:], bytes.Repeat([]byte("x"), len(data)))
+			h.must(os.WriteFile(h.o.file(), data, 0o600))
+		}
+	}
+	for name, damage := range map[string]func(*harness){
+		"an earlier state was restored":     func(h *harness) { h.exec(unloggedChange + `UPDATE columnar_copy SET step = step - 2`) },
+		"the data came from another system": func(h *harness) { h.exec(unloggedChange + `UPDATE columnar_copy SET system = 'other'`) },
+		"a table was truncated":             func(h *harness) { h.exec(`TRUNCATE event`) },
+		"the node was down for a day": func(h *harness) {
+			h.exec(`DELETE FROM event WHERE items_total < 100; UPDATE columnar_copy SET seen_at = now() - interval '25 hours'`)
+			h.must(Prune(h.t.Context(), h.o.DB))
+		},
+		"the header is damaged":  overwrite(0),
+		"the blocks are damaged": overwrite(3 * 4096),
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			h := newHarness(t)
+			h.start()
+			h.checkEqual()
+			s, err := h.follower.Load().process.Connect(t.Context())
+			h.must(err)
+			h.must(s.Exec(t.Context(), `FORCE CHECKPOINT`))
+			s.Close()
+			h.stop()
+			damage(h)
+			h.start()
+			h.checkEqual()
+			h.checkBuilds(2)
+		})
+	}
+}
+
+func TestCopy_removesErasedRowsFromItsFiles(t *testing.T) {
+	t.Parallel()
+	const secret = "the-order-of-an-erased-user"
+	h := newHarness(t)
+	h.o.RewriteDelay = time.Millisecond
+	h.exec(`UPDATE event SET order_id = '` + secret + `' WHERE items_total = 7`)
+	filesHaveSecret := func() bool {
+		entries, err := os.ReadDir(h.o.Dir)
+		h.must(err)
+		return slices.ContainsFunc(entries, func(e os.DirEntry) bool {
+			data, _ := os.ReadFile(filepath.Join(h.o.Dir, e.Name())) // The file may have been renamed.
+			return bytes.Contains(data, []byte(secret))
+		})
+	}
+	h.start()
+	h.checkEqual()
+	if h.stop(); !filesHaveSecret() {
+		t.Fatal("the search does not find the order before the erasure")
+	}
+	h.exec(`UPDATE event SET order_id = 'erased' WHERE items_total = 7`)
+	h.start()
+	h.await("the order is in no file", func() bool { return !filesHaveSecret() })
+	h.checkEqual()
+	h.checkBuilds(1)
+}
+
+func TestCopy_reportsFailures(t *testing.T) {
+	t.Parallel()
+	for want, tt := range map[string]struct {
+		configure func(*Options)
+		signal    syscall.Signal
+	}{
+		"signal: killed":  {func(*Options) {}, syscall.SIGKILL},
+		"did not respond": {func(o *Options) { o.HangTimeout = 3 * time.Second }, syscall.SIGSTOP},
+		"disk budget":     {func(o *Options) { o.DiskBytes = 1000 }, 0},
+		"no such file":    {func(o *Options) { o.Program += "-missing" }, 0},
+	} {
+		t.Run(want, func(t *testing.T) {
+			t.Parallel()
+			h := newHarness(t)
+			tt.configure(&h.o)
+			if h.start(); tt.signal != 0 {
+				h.checkEqual()
+				h.must(syscall.Kill(h.follower.Load().process.PID(), tt.signal))
+			}
+			h.await("a finding names the cause", func() bool { return strings.Contains(fmt.Sprint(h.Findings()), want) })
+			if tt.signal == 0 {
+				h.await("reports stop waiting for the copy", func() bool { return h.Status().Problem != nil })
+				return
+			}
+			h.checkEqual()
+			h.checkBuilds(1)
+		})
+	}
+}
+
+func TestEngine_accessesOnlyItsDirectory(t *testing.T) {
+	t.Parallel()
+	h, outside := newHarness(t), filepath.Join(t.TempDir(), "outside.txt")
+	h.must(os.WriteFile(outside, []byte("text"), 0o600))
+	h.start()
+	h.checkEqual()
+	s, err := h.follower.Load().process.Connect(t.Context())
+	h.must(err)
+	defer s.Close()
+	for sql, want := range map[string]string{
+		`SELECT content FROM read_text(` + engine.Quote(outside) + `)`: "Permission Error",
+		`SET autoinstall_known_extensions = true`:                      "locked",
+	} {
+		if err := s.Exec(t.Context(), sql); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s returned %v, want %q", sql, err, want)
+		}
+	}
+}
