@@ -1,0 +1,204 @@
+// Package results keeps long computations from blocking requests. A computation continues after its request has ended, and all
+// requests for the same result share one computation. A large result is stored in PostgreSQL, is returned at once from then
+// on, and is refreshed in the background.
+package results
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/xpd-platform/xpd/internal/pgtx"
+	"github.com/xpd-platform/xpd/report/content"
+)
+
+// Job describes a result and how to compute it.
+type Job struct {
+	Request json.RawMessage // identifies the result, and is enough to describe the job again
+	Run     int32           // the ID of the run, or 0
+	Basis   string          // a hash of the definitions; a stored result with another basis is ignored
+	Compute func(ctx context.Context, t *Tracker) (Outcome, error)
+}
+
+// Hash returns a short text that identifies some data.
+func Hash(data []byte) string {
+	sum := sha256.Sum256(data)
+	return hex.EncodeToString(sum[:16])
+}
+
+func (j Job) key() string { return Hash(j.Request) }
+
+// Outcome is the result of a computation.
+type Outcome struct {
+	Value any // is stored as JSON
+	// RefreshAfter is the age at which the stored value should be computed again. It is 0 for a value that is cheap enough to
+	// compute for each request.
+	RefreshAfter time.Duration
+}
+
+// ComputingError means that a request has stopped waiting for a computation, which continues.
+type ComputingError struct{ Progress content.Progress }
+
+func (e *ComputingError) Error() string {
+	return "the result is still being computed: " + e.Progress.Text()
+}
+
+// Unwrap makes the error a timeout for callers that do not know this type.
+func (*ComputingError) Unwrap() error { return context.DeadlineExceeded }
+
+// Problem implements problem.Classified.
+func (e *ComputingError) Problem() (slug, detail, field string) {
+	return "computing", e.Progress.Text() + "; the computation continues, so repeat the request to get the result", ""
+}
+
+// Store runs computations and stores their results. Its methods may be called concurrently.
+type Store struct {
+	reader pgtx.Reader
+	writer pgtx.Writer // nil disables stored results
+
+	mu      sync.Mutex
+	running map[string]*computation // by key and basis; nil unless the Store is started
+	workers sync.WaitGroup
+}
+
+// New returns a Store. writer may be nil.
+func New(reader pgtx.Reader, writer pgtx.Writer) *Store {
+	return &Store{reader: reader, writer: writer}
+}
+
+// Start lets computations outlive their requests, until stop cancels them. Before Start, each request computes its own result.
+func (s *Store) Start() (stop func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.running = map[string]*computation{}
+	return func() {
+		s.mu.Lock()
+		for _, c := range s.running {
+			c.cancel()
+		}
+		s.running = nil
+		s.mu.Unlock()
+		s.workers.Wait()
+	}
+}
+
+// Wait says how long a request waits, and for what.
+type Wait struct {
+	Timeout time.Duration
+	// Recompute accepts only a computation that starts after the request. A repeated request also accepts the large result that
+	// the first request has started to compute.
+	Recompute bool
+	// OnlyNew does not wait for a computation that is already older than Timeout.
+	OnlyNew bool
+}
+
+// Get returns the job's stored result, or else computes the result. A result that is not stored includes everything that was
+// committed before the call. If the wait ends first, the error is a *ComputingError.
+func Get[T any](ctx context.Context, s *Store, job Job, wait Wait) (out T, isStored bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, wait.Timeout)
+	defer cancel()
+	r := request{Store: s, job: job, wait: wait, arrived: time.Now()}
+	for {
+		value, isStored, err := r.try(ctx)
+		if text, ok := value.(json.RawMessage); ok {
+			err = json.Unmarshal(text, &out)
+		} else {
+			out, _ = value.(T)
+		}
+		if value != nil || err != nil {
+			return out, isStored, err
+		}
+	}
+}
+
+type request struct {
+	*Store
+
+	job     Job
+	wait    Wait
+	arrived time.Time
+	awaited *content.Progress // of another node's computation for which the request has waited
+}
+
+// try returns the result or its JSON form, or nil if the caller should try again.
+func (r *request) try(ctx context.Context) (value any, isStored bool, err error) {
+	row, err := r.load(ctx, r.job)
+	switch {
+	case errors.Is(err, context.DeadlineExceeded) && r.awaited != nil:
+		return nil, false, &ComputingError{*r.awaited}
+	case err != nil:
+		return nil, false, err
+	case r.wait.Recompute && !row.isRecomputing() && r.awaited == nil:
+	case row.Result != nil && !(r.wait.Recompute && row.isRecomputing()):
+		r.markRequested(ctx, r.job, row)
+		return row.Result, true, nil
+	case row.Progress != nil && r.find(r.job) == nil: // Another node computes the result.
+		r.awaited = &row.Progress.Progress
+		const pollInterval = 250 * time.Millisecond
+		pause, cancel := context.WithTimeout(context.WithoutCancel(ctx), pollInterval)
+		defer cancel()
+		return nil, false, r.await(ctx, pause.Done(), func() content.Progress { return row.Progress.Progress })
+	}
+	return r.computeHere(ctx)
+}
+
+// computeHere is like try, but starts or joins a computation on this node.
+func (r *request) computeHere(ctx context.Context) (value any, isStored bool, err error) {
+	c, isOwn, err := r.start(ctx, r.job, r.wait.Recompute)
+	if err != nil {
+		return nil, false, err
+	}
+	if c == nil {
+		outcome, _, err := r.compute(ctx, r.job, newTracker(r.wait.Recompute))
+		return outcome.Value, false, err
+	}
+	if err := r.await(ctx, c.done, c.tracker.progress); err != nil {
+		return nil, false, err
+	}
+	switch {
+	case c.tracker.started.Before(r.arrived) && !c.servesLaterRequests():
+		return nil, false, nil
+	case c.err != nil:
+		return nil, false, c.err
+	case isOwn:
+		return c.outcome.Value, false, nil
+	}
+	return c.text, false, nil // Each caller may change its own copy.
+}
+
+func (r *request) await(ctx context.Context, done <-chan struct{}, progress func() content.Progress) error {
+	if !r.wait.OnlyNew || progress().Seconds < r.wait.Timeout.Seconds() {
+		select {
+		case <-done:
+			return nil
+		case <-ctx.Done():
+		}
+	}
+	if errors.Is(ctx.Err(), context.Canceled) {
+		return ctx.Err()
+	}
+	return &ComputingError{progress()}
+}
+
+// State describes a result without computing it.
+type State struct {
+	IsStored      bool
+	RunHasResults bool
+	Progress      *content.Progress // nil unless a node computes the result
+}
+
+// State returns the state of the job's result.
+func (s *Store) State(ctx context.Context, job Job) (State, error) {
+	row, err := s.load(ctx, job)
+	out := State{IsStored: row.Result != nil, RunHasResults: row.RunHasResults}
+	if c := s.find(job); c != nil {
+		out.Progress = new(c.tracker.progress())
+	} else if row.Progress != nil {
+		out.Progress = &row.Progress.Progress
+	}
+	return out, err
+}

@@ -1,0 +1,121 @@
+package results
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/internal/pgtx"
+	"github.com/xpd-platform/xpd/report/content"
+)
+
+const (
+	// publishSQL stores the progress of a computation. If the node stops, its claim expires and another node takes over.
+	publishSQL = `
+INSERT INTO report_result (key, run_id, request, progress, claimed_until) VALUES ($1, $2, $3, $4, now() + interval '6 seconds')
+ON CONFLICT (key) DO UPDATE SET progress = excluded.progress, claimed_until = excluded.claimed_until`
+
+	// storeSQL stores a result whose computation took $6, unless another node has stored a result that it started later.
+	storeSQL = `
+INSERT INTO report_result AS stored (key, run_id, request, basis, result, computed_at, refresh_after) VALUES ($1, $2, $3, $4, $5, now() - $6::interval, $7)
+ON CONFLICT (key) DO UPDATE SET basis = excluded.basis, result = excluded.result, computed_at = excluded.computed_at,
+	refresh_after = excluded.refresh_after, progress = NULL, claimed_until = DEFAULT
+WHERE stored.computed_at NOT BETWEEN excluded.computed_at AND now()`
+
+	deleteSQL = `DELETE FROM report_result WHERE key = $1`
+
+	// postponeSQL delays the next background attempt after a failure.
+	postponeSQL = `
+UPDATE report_result SET progress = NULL, claimed_until = now() + greatest(interval '10 seconds', refresh_after, now() - requested_at) WHERE key = $1`
+
+	// dueSQL is the time of the next refresh. The longer nobody has requested a result, the less often it is refreshed.
+	dueSQL = `greatest(claimed_until, computed_at + greatest(refresh_after, (now() - requested_at) / 4))`
+)
+
+// row is a job's row of report_result. All fields are empty if there is no row.
+type row struct {
+	Result        json.RawMessage
+	Progress      *sharedProgress
+	RunHasResults bool
+	WasIdle       bool // the row has not recorded a request for some time
+	IsOverdue     bool
+}
+
+// sharedProgress is the content of the column progress.
+type sharedProgress struct {
+	content.Progress
+
+	IsRecompute bool `json:"is_recompute"`
+}
+
+func (r row) isRecomputing() bool { return r.Progress != nil && r.Progress.IsRecompute }
+
+func (s *Store) load(ctx context.Context, job Job) (r row, err error) {
+	if s.writer == nil {
+		return r, nil
+	}
+	err = s.reader.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
+		return c.QueryRow(ctx, `
+SELECT CASE WHEN basis = $2 THEN result END, CASE WHEN claimed_until > now() THEN progress END,
+	EXISTS (SELECT FROM report_result WHERE run_id = $3 AND result IS NOT NULL),
+	(requested_at < now() - interval '30 seconds') IS TRUE, (greatest(claimed_until, computed_at + 2 * refresh_after) < now()) IS TRUE
+FROM (SELECT $1::text AS key) wanted LEFT JOIN report_result USING (key)`, job.key(), job.Basis, job.Run).
+			Scan((*[]byte)(&r.Result), &r.Progress, &r.RunHasResults, &r.WasIdle, &r.IsOverdue)
+	})
+	if err != nil {
+		return row{}, fmt.Errorf("read the stored result: %w", err)
+	}
+	return r, nil
+}
+
+// markRequested keeps a stored result fresh. This node refreshes an overdue result itself, because the primary's node is busy, or
+// has not refreshed a result that nobody wanted.
+func (s *Store) markRequested(ctx context.Context, job Job, r row) {
+	if r.WasIdle {
+		_ = s.exec(ctx, `UPDATE report_result SET requested_at = now() WHERE key = $1`, job.key()) // The next request tries again.
+	}
+	s.mu.Lock()
+	isIdle := len(s.running) == 0
+	s.mu.Unlock()
+	if r.IsOverdue && isIdle {
+		_, _, _ = s.start(ctx, job, false) // Nobody waits for this computation.
+	}
+}
+
+// listDue deletes the results that nobody has requested for a week, and returns the requests of the next results to refresh.
+func (s *Store) listDue(ctx context.Context) (requests []json.RawMessage, err error) {
+	if err := s.exec(ctx, `DELETE FROM report_result WHERE requested_at < now() - interval '7 days'`); err != nil {
+		return nil, fmt.Errorf("delete the unused stored results: %w", err)
+	}
+	err = s.reader.Read(ctx, func(ctx context.Context, c *pgx.Conn) (err error) {
+		rows, _ := c.Query(ctx, `SELECT request FROM report_result WHERE `+dueSQL+` <= now() ORDER BY `+dueSQL+` + refresh_after LIMIT 5`) // CollectRows returns the error.
+		requests, err = pgx.CollectRows(rows, pgx.RowTo[json.RawMessage])
+		return err
+	})
+	return requests, err
+}
+
+// Discard deletes the stored results of a run.
+func Discard(ctx context.Context, tx pgx.Tx, run int32) error {
+	_, err := tx.Exec(ctx, `DELETE FROM report_result WHERE run_id = $1`, run)
+	return err
+}
+
+// exec changes the table. The commit does not wait for a standby, because results can be computed again.
+func (s *Store) exec(ctx context.Context, sql string, args ...any) error {
+	if s.writer == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	return pgtx.Write(ctx, s.writer, func(ctx context.Context, tx pgx.Tx) error {
+		if _, err := tx.Exec(ctx, `SET LOCAL synchronous_commit = local; SET LOCAL lock_timeout = '1s'`); err != nil {
+			return err
+		}
+		_, err := tx.Exec(ctx, sql, args...)
+		return err
+	})
+}
