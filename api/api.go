@@ -47,6 +47,11 @@ type Options struct {
 	Longer   func() time.Duration                       // returns extra time to add to Timeout for a new request; may be nil
 	SinkKeys func(pipeline.Sink) (pipeline.Keys, error) // returns this host's credentials for a sink; nil disables reports from sinks
 
+	// These fields are optional. See Engine, StoreAbove and OlderNodes in report.Options.
+	ReportEngine      report.EngineOptions
+	StoreReportsAbove int64
+	OlderNodes        func() []string
+
 	// MaxBlocked returns the length of an outage after which requests fail immediately. It may be nil.
 	MaxBlocked func() time.Duration
 }
@@ -69,9 +74,10 @@ func New(o Options) (*Service, error) {
 	if err != nil {
 		return nil, err
 	}
+	o.ReportEngine.Logger, o.ReportEngine.Registry = o.Logger, o.Registry
 	reporter, err := report.New(report.Options{
 		DB: o.DB, Experiments: store, Past: store, Domains: store, Writer: o.DB, Now: o.Now, Timeout: o.ReportTimeout,
-		SinkKeys: o.SinkKeys,
+		SinkKeys: o.SinkKeys, Engine: o.ReportEngine, StoreAbove: o.StoreReportsAbove, OlderNodes: o.OlderNodes,
 	})
 	if err != nil {
 		return nil, err
@@ -96,6 +102,7 @@ func (s *Service) Run(ctx context.Context) error {
 	storeCtx, stopStore := context.WithCancel(context.WithoutCancel(ctx))
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return s.Store.Run(storeCtx) })
+	g.Go(func() error { return s.Reporter.Run(ctx) })
 	g.Go(func() error {
 		defer stopStore()
 		return s.flags.Run(ctx)
@@ -121,7 +128,8 @@ type Node struct {
 func (s *Service) Handler(n Node) http.Handler {
 	o, store := s.o, s.Store
 	reports := reportapi.Table(reportapi.Options{
-		Reports: s.Reporter, Archive: report.Archive{DB: o.DB, Experiments: store, Past: store, Now: o.Now}, Guard: o.Guard, Logger: o.Logger,
+		Reports: s.Reporter, Archive: s.Reporter.ConnectArchive(report.Archive{DB: o.DB, Experiments: store, Past: store, Now: o.Now}),
+		Guard: o.Guard, Logger: o.Logger,
 	})
 	return httpapi.New(httpapi.Options{
 		Assigner: store, Recorder: store, Layers: store, Experiments: store, Drafts: store, Past: store,

@@ -234,6 +234,8 @@ type Report struct {
 	Releases bool            `json:"releases,omitempty"` // True if the node's xpd supports pgctl release.
 	Release  ReleaseProgress `json:"release,omitzero"`
 
+	StoresResults bool `json:"stores_results,omitempty"` // True if the node's xpd needs no incremental aggregates for its reports.
+
 	Order     OrderStatus `json:"order"`
 	LastError string      `json:"last_error,omitempty"` // The last error from PostgreSQL's log or from a failed probe.
 }

@@ -12,13 +12,12 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-func TestText_showsWatermarkOfAggregates(t *testing.T) {
+func TestText_showsWatermarkOfStoredResult(t *testing.T) {
 	t.Parallel()
 	s := newStory(t, nil)
-	s.keepSums()
+	s.Reporter = s.runReporter(t, report.Options{StoreAbove: 1, Now: s.now})
 	s.wave(100, 10, 12)
 	s.read()
-	s.exec(`UPDATE kept_run SET through = $1`, s.now())
 	s.wait(time.Minute)
 	expectText(t, s.report(t), "Data as of 2025-06-01 02:00:00 UTC. Data that arrived later", "The results are 1 minute behind.")
 }
@@ -65,8 +64,6 @@ func TestBreakdown_warnsOfAPropertyThatCameLate(t *testing.T) {
 		s.record(s.t, events...)
 		s.wait(time.Hour)
 		for property, warns := range map[string]bool{"payment": true, "coupon": true, "country": false, "device": false} {
-			s.exec(`INSERT INTO kept_breakdown SELECT run_id, $1, 0 FROM kept_run`, property)
-			s.read()
 			r, err := s.ReportWith(s.t.Context(), "button", report.Settings{By: property})
 			s.must(err)
 			if strings.Contains(strings.Join(r.Warnings, " "), property+" arrived with the outcome or after the exposure") != warns {

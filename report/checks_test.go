@@ -3,7 +3,6 @@ package report_test
 import (
 	"errors"
 	"fmt"
-	"log/slog"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -32,18 +31,6 @@ func (f fixture) startIn(t *testing.T, d experiment.Definition) {
 	if _, err := f.MoveExperiment(t.Context(), d.Key, experiment.StateRunning, 0); err != nil {
 		t.Fatal(err)
 	}
-}
-
-// reportFromAggregates returns the report computed from incremental aggregates.
-func (f fixture) reportFromAggregates(t *testing.T) report.Report {
-	t.Helper()
-	if _, err := f.pool.Exec(t.Context(), `INSERT INTO kept_run SELECT id, '', now() FROM run ON CONFLICT DO NOTHING`); err != nil {
-		t.Fatal(err)
-	}
-	if err := (report.Keeper{DB: pgtest.DB{Pool: f.pool}, Experiments: f.Store, Logger: slog.New(slog.DiscardHandler)}).Step(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	return f.report(t)
 }
 
 // buy has so many of each ten units buy.
@@ -78,7 +65,7 @@ func TestReport_checks(t *testing.T) {
 				f.assign(t, "blue", at, blue...)
 				f.assign(t, "green", at, green...)
 				f.bannerFor(t, other, at, slices.Concat(blue, green))
-				f.reportFromAggregates(t) // without events: the checks must be made again
+				f.onEngine(t).report(t) // without events: the checks must be made again
 				f.record(t, slices.Concat(buy(blue, at.Add(-time.Hour), 2), buy(green, at.Add(-time.Hour), tt.before), buy(blue, at, 2), buy(green, at, tt.green[i]))...)
 			}
 			r, err := f.ReportWith(t.Context(), "button", report.Settings{Afresh: true})
@@ -92,8 +79,8 @@ func TestReport_checks(t *testing.T) {
 			if quiet := r.Checks.Quiet(); len(quiet)+len(r.Warnings) != 2 {
 				t.Errorf("quietly it says %q, want each check once", quiet)
 			}
-			if diff := cmp.Diff(r.Checks, f.reportFromAggregates(t).Checks); diff != "" {
-				t.Errorf("checks (-from events +kept):\n%s", diff)
+			if diff := cmp.Diff(r.Checks, f.onEngine(t).report(t).Checks); diff != "" {
+				t.Errorf("checks (-PostgreSQL +DuckDB):\n%s", diff)
 			}
 		})
 	}
@@ -128,7 +115,7 @@ func TestReport_unitsShownAnotherValue(t *testing.T) {
 			red++
 		}
 	}
-	for from, r := range map[string]report.Report{"events": f.report(t), "kept sums": f.reportFromAggregates(t)} {
+	for from, r := range map[string]report.Report{"PostgreSQL": f.report(t), "DuckDB": f.onEngine(t).report(t)} {
 		if got := r.Treatments[0].Exposed + r.Treatments[1].Exposed; red == 0 || got != 80-red || r.LeftOut != (content.LeftOutUnits{Overridden: red}) {
 			t.Errorf("from %s: %d are exposed and %+v left out; %d of 80 were shown red", from, got, r.LeftOut, red)
 		}
@@ -184,7 +171,7 @@ func TestReport_baselineWithNewUnits(t *testing.T) {
 		}
 	}
 	f.record(t, events...)
-	for from, r := range map[string]report.Report{"events": f.report(t), "kept sums": f.reportFromAggregates(t)} {
+	for from, r := range map[string]report.Report{"PostgreSQL": f.report(t), "DuckDB": f.onEngine(t).report(t)} {
 		a := r.Metrics[0].Results[1].Comparison.Adjusted
 		if want := fmt.Sprintf("(%+.1f", 100*a.Lift.Estimate.Value); !strings.Contains(r.Answer, want[:len(want)-2]) || !strings.Contains(r.Answer, "after CUPED adjustment") {
 			t.Errorf("from %s: %q, want %q in it: the p-value is of that", from, r.Answer, want)
@@ -272,7 +259,7 @@ func TestReport_checksOutliveTheirEvents(t *testing.T) {
 	if _, err := f.pool.Exec(t.Context(), `DELETE FROM event WHERE occurred_at < '2026-02-01'; UPDATE moved_month SET events = 600`); err != nil {
 		t.Fatal(err)
 	}
-	for from, r := range map[string]report.Report{"events": f.report(t), "kept sums": f.reportFromAggregates(t)} {
+	for from, r := range map[string]report.Report{"PostgreSQL": f.report(t), "DuckDB": f.onEngine(t).report(t)} {
 		if !strings.HasPrefix(r.Answer, "Unreliable result") || !strings.HasPrefix(r.Metrics[0].Answer, content.Untrusted.Label()) {
 			t.Errorf("from %s: %s %s", from, r.Answer, r.Metrics[0].Answer)
 		}

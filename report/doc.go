@@ -7,8 +7,10 @@
 //
 // This package limits the number of concurrent reports and chooses their data source. It builds on these packages:
 //
-//	internal/eventsql   aggregates raw events into counts and exact sums, in PostgreSQL
-//	internal/aggregates maintains the same sums incrementally, for large runs
+//	internal/results    runs computations in the background, and stores large results
+//	internal/columnar   keeps a copy of the data in the report engine (DuckDB)
+//	internal/eventsql   aggregates raw events into counts and exact sums, in DuckDB or in PostgreSQL
+//	internal/frozen     stores the final sums of a run whose events are removed
 //	internal/warehouse  computes the same sums in ClickHouse, if a sink is configured for reports
 //	internal/analysis   compares the treatments, given the sums from any source; no SQL
 //	content             defines the result types and their text; no SQL, no statistics

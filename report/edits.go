@@ -72,14 +72,14 @@ func (r *Reporter) biasingEdits(ctx context.Context, e experiment.Experiment) ([
 	return append(out, targetChanges...), err
 }
 
-// unstratifiedEdits returns the first change of the weights as a biasing edit. It is used for incremental aggregates
+// unstratifiedEdits returns the first change of the weights as a biasing edit. It is used for a final result
 // that an earlier release computed without strata (periods of constant weights).
 func unstratifiedEdits(strata analysis.Strata, weights []analysis.Weight) []Edit {
 	for _, w := range weights {
 		if len(strata) > 0 && w.Version == strata[0] {
 			return []Edit{{
 				Version: w.Version, At: w.At, Field: "the traffic split",
-				Why: "the incremental aggregates of an earlier release mix the units from before and after the change, " +
+				Why: "the final results of an earlier release mix the units from before and after the change, " +
 					"so a difference between those periods can look like a treatment effect",
 			}}
 		}

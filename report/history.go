@@ -9,48 +9,70 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/content"
-	"github.com/xpd-platform/xpd/report/internal/aggregates"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
+	"github.com/xpd-platform/xpd/report/internal/frozen"
+	"github.com/xpd-platform/xpd/report/internal/results"
 )
 
 // History returns the cumulative results of a run at the end of each day. It shares the concurrency limit and the
 // errors of ReportWith.
 func (r *Reporter) History(ctx context.Context, key string, q content.HistoryQuery) (content.History, error) {
+	out, _, err := get[content.History](ctx, r, request{Experiment: key, History: &q}, results.Wait{Recompute: q.Settings.Afresh})
+	return out, err
+}
+
+func (r *Reporter) planHistory(ctx context.Context, key string, q content.HistoryQuery) (plan, error) {
 	e, err := r.loadRun(ctx, key, q.Settings.Run)
 	if err != nil {
-		return content.History{}, err
+		return plan{}, err
 	}
 	c, err := newCalendar(content.SeriesQuery{TimeZone: q.TimeZone})
 	if err != nil {
-		return content.History{}, err
+		return plan{}, err
 	}
 	metrics, err := chooseMetrics(e, q.Metrics)
 	if err != nil {
-		return content.History{}, err
+		return plan{}, err
 	}
-	now := r.o.Now()
+	q.Settings = canonicalSettings(q.Settings, e.Run.No)
+	q.Settings.By, q.Settings.Days = "", 0
+	return plan{
+		request: request{Experiment: key, History: &q}, definitions: e, run: e.Run.ID, queries: len(metrics),
+		compute: func(ctx context.Context, rd *reading) (_ any, units int64, err error) {
+			out, err := rd.buildHistory(ctx, e, q, metrics, c)
+			for _, day := range out.Days {
+				for _, t := range day.Treatments {
+					units += t.New
+				}
+			}
+			return out, units, err
+		},
+	}, nil
+}
+
+func (r *reading) buildHistory(ctx context.Context, e experiment.Experiment, q content.HistoryQuery, metrics []experiment.Metric, c calendar) (content.History, error) {
 	out := content.History{
-		Experiment: e.Key, Run: e.Run.No, StartedAt: e.Run.StartedAt.UTC(), GeneratedAt: now.UTC(), AsOf: q.Settings.AsOf,
+		Experiment: e.Key, Run: e.Run.No, StartedAt: e.Run.StartedAt.UTC(), AsOf: q.Settings.AsOf,
 		TimeZone: c.zone.String(), Alpha: analysis.Alpha, FixedHorizon: e.FixedHorizon, PlannedUnits: e.PlannedUnits,
 	}
 	if !e.Run.StoppedAt.IsZero() {
 		out.StoppedAt = &e.Run.StoppedAt
 	}
-	err = r.read(ctx, func(ctx context.Context, v eventsql.View) error {
-		if sums, err := aggregates.Read(ctx, v, e, nil, q.Settings); err != nil {
+	err := r.read(ctx, func(ctx context.Context, v eventsql.View) error {
+		if final, err := frozen.Read(ctx, v, e, q.Settings); err != nil {
 			return err
-		} else if sums != nil && sums.EventsArchived {
-			return sums.RefuseWithoutEvents(ctx, e, "experiment", "has a report, but no daily history")
+		} else if final != nil && final.EventsArchived {
+			return final.RefuseWithoutEvents(ctx, v, e, "experiment", "has a report, but no daily history")
 		}
-		return fillHistory(ctx, eventsql.NewScope(v, *e.Run, q.Settings, now), e, metrics, c, &out)
+		out.GeneratedAt = r.now.UTC()
+		return fillHistory(ctx, eventsql.NewScope(v, *e.Run, q.Settings, r.now), e, metrics, c, &out)
 	})
 	if err != nil {
-		return content.History{}, fmt.Errorf("compute the daily history of experiment %q: %w", key, err)
+		return content.History{}, fmt.Errorf("compute the daily history of experiment %q: %w", e.Key, err)
 	}
 	if e.PlannedUnits > 0 {
-		q.Settings.By, q.Settings.Days = "", 0
-		fullReport, err := r.ReportWith(ctx, key, q.Settings)
+		fullReport, err := r.buildReport(ctx, e, q.Settings)
 		if err != nil {
 			return content.History{}, err
 		}

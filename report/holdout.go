@@ -13,6 +13,7 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
+	"github.com/xpd-platform/xpd/report/internal/results"
 )
 
 // Domains lists all domains.
@@ -23,17 +24,38 @@ type Domains interface {
 // Holdout compares the units that a domain holds out with all other units of the domain, whether or not those were
 // enrolled in an experiment. A unit counts from its first event in the time range. Errors are as in ReportWith.
 func (r *Reporter) Holdout(ctx context.Context, q content.HoldoutQuery) (Report, error) {
+	out, isStored, err := get[Report](ctx, r, request{Holdout: &q}, results.Wait{Recompute: q.Afresh})
+	if isStored {
+		out.GeneratedAt = r.o.Now().UTC()
+	}
+	return out, err
+}
+
+func (r *Reporter) planHoldout(ctx context.Context, q content.HoldoutQuery) (plan, error) {
 	if r.o.Domains == nil {
-		return Report{}, experiment.ErrNotFound
+		return plan{}, experiment.ErrNotFound
 	}
 	domains, err := r.o.Domains.Domains(ctx)
 	if err != nil {
-		return Report{}, err
+		return plan{}, err
 	}
 	path, err := domainPath(q.Domain, domains)
 	if err != nil {
-		return Report{}, err
+		return plan{}, err
 	}
+	q.Afresh = false
+	metrics, err := r.holdoutMetrics(ctx, &q)
+	return plan{
+		request: request{Holdout: &q}, definitions: []any{path, metrics}, queries: len(metrics),
+		compute: func(ctx context.Context, rd *reading) (any, int64, error) {
+			out, err := rd.buildHoldout(ctx, q, domains, path, metrics)
+			return out, out.Exposed(), err
+		},
+	}, err
+}
+
+// buildHoldout computes the report of the first domain in path.
+func (r *reading) buildHoldout(ctx context.Context, q content.HoldoutQuery, domains, path []experiment.Domain, metrics []experiment.Metric) (Report, error) {
 	d, now := path[0], r.o.Now().UTC()
 	span, err := newSpan(q, d.UpdatedAt, now)
 	if err != nil {
@@ -45,9 +67,7 @@ func (r *Reporter) Holdout(ctx context.Context, q content.HoldoutQuery) (Report,
 		{No: eventsql.HeldOut, Key: "holdout", Control: true, Weight: d.Holdout},
 		{No: eventsql.Treated, Key: "experiments", Weight: experiment.SlotCount - d.Holdout},
 	}
-	if e.Metrics, err = r.holdoutMetrics(ctx, &q); err != nil {
-		return Report{}, err
-	}
+	e.Metrics = metrics
 	out := Report{
 		Domain: d.Key, Version: d.Version, StartedAt: span.From, GeneratedAt: now, Watermark: now, Alpha: analysis.Alpha,
 	}
@@ -59,8 +79,14 @@ func (r *Reporter) Holdout(ctx context.Context, q content.HoldoutQuery) (Report,
 	if err != nil {
 		return Report{}, err
 	}
+	blank := out
 	err = r.read(ctx, func(ctx context.Context, v eventsql.View) (err error) {
-		s := eventsql.NewScope(v, *e.Run, Settings{Tolerance: new(time.Duration(0))}, now).OfDomain(path, cmp.Or(q.UnitType, "user"), span)
+		s, err := eventsql.NewScope(v, *e.Run, Settings{Tolerance: new(time.Duration(0))}, now).OfDomain(ctx, path, cmp.Or(q.UnitType, "user"), span)
+		if err != nil {
+			return err
+		}
+		out = blank // Discard the results of an abandoned attempt.
+		out.Engine = v.Engine()
 		enrolled, err := s.Enrolled(ctx, subtreeKeys(d.Key, domains))
 		if err != nil {
 			return err

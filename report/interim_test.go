@@ -2,9 +2,9 @@ package report_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -19,6 +19,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment/targeting"
 	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/report"
+	"github.com/xpd-platform/xpd/report/reporttest"
 )
 
 const day = 24 * time.Hour
@@ -30,7 +31,6 @@ type story struct {
 	t      *testing.T
 	d      experiment.Definition
 	passed *atomic.Int64
-	keeper *report.Keeper // nil: reports read the events
 	waves  int
 }
 
@@ -51,7 +51,7 @@ func newStory(t *testing.T, change func(*experiment.Definition)) *story {
 		},
 	})
 	s.must(err)
-	s.Reporter, err = report.New(report.Options{DB: db, Writer: db, Experiments: s.Store, Past: s.Store, Domains: s.Store, Now: s.now})
+	s.Reporter, err = report.New(report.Options{DB: db, Writer: db, Experiments: s.Store, Past: s.Store, Domains: s.Store, Now: s.now, StoreAbove: math.MaxInt64})
 	s.must(err)
 	s.d = experiment.Definition{
 		Key: "button", Layer: "shop", Metrics: []experiment.Metric{bought()},
@@ -71,26 +71,24 @@ func withPlan(size int64) func(*experiment.Definition) {
 	return func(d *experiment.Definition) { d.PlannedUnits = size }
 }
 
-// onBothPaths tells a story twice: with reports from the events, and with reports from kept sums.
+// onBothPaths tells a story twice: with reports from PostgreSQL, and with reports from the engine.
 func onBothPaths(t *testing.T, change func(*experiment.Definition), tell func(*story)) {
 	t.Helper()
-	for _, path := range []string{"events", "sums"} {
+	for _, path := range []string{"postgresql", "duckdb"} {
 		t.Run(path, func(t *testing.T) {
 			t.Parallel()
 			s := newStory(t, change)
-			if path == "sums" {
-				s.keepSums()
+			if path == "duckdb" {
+				s.useEngine()
 			}
 			tell(s)
 		})
 	}
 }
 
-func (s *story) keepSums() {
+func (s *story) useEngine() {
 	s.t.Helper()
-	s.exec(`INSERT INTO kept_run SELECT id, '', now() FROM run`)
-	s.keeper = &report.Keeper{DB: pgtest.DB{Pool: s.pool}, Experiments: s.Store, Logger: slog.New(slog.DiscardHandler)}
-	s.keeper.Now = s.now
+	s.Reporter = s.runReporter(s.t, report.Options{Engine: reporttest.Engine(s.t), StoreAbove: math.MaxInt64, Now: s.now})
 }
 
 func (s *story) now() time.Time {
@@ -161,14 +159,7 @@ func (s *story) wave(each int, buyers ...int) {
 
 func (s *story) read() report.Report {
 	s.t.Helper()
-	if s.keeper != nil { // one step counts the units, and the next finds an analysis due
-		s.must(errors.Join(s.keeper.Step(s.t.Context()), s.keeper.Step(s.t.Context())))
-	}
-	r := s.report(s.t)
-	if fromSums := !r.Watermark.Equal(r.GeneratedAt); fromSums != (s.keeper != nil) {
-		s.t.Errorf("the report is from kept sums: %v", fromSums)
-	}
-	return r
+	return s.report(s.t)
 }
 
 // expect reads the report, and checks the counts of its first metric and phrases of its text.

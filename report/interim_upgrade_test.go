@@ -1,6 +1,7 @@
 package report_test
 
 import (
+	"log/slog"
 	"os"
 	"slices"
 	"strings"
@@ -77,25 +78,29 @@ func TestUpgrade_correctsAnEmptyAnalysis(t *testing.T) {
 	})
 }
 
-// The analysis that the earlier release stored with the sums serves as it is, and the keeper leaves the scope alone.
-func TestUpgrade_readsAStoredAnalysis(t *testing.T) {
+// dropAggregates runs the Keeper while the given nodes have an earlier release, and reports whether the old tables are gone.
+func (s *story) dropAggregates(olderNodes ...string) (dropped bool) {
+	s.t.Helper()
+	s.must(report.Keeper{
+		DB: pgtest.DB{Pool: s.pool}, Experiments: s.Store, Past: s.Store, Logger: slog.New(slog.DiscardHandler),
+		Reporter: s.runReporter(s.t, report.Options{OlderNodes: func() []string { return olderNodes }}),
+	}.Step(s.t.Context()))
+	s.must(s.pool.QueryRow(s.t.Context(), `SELECT to_regclass('kept_total') IS NULL AND to_regproc('touch') IS NULL`).Scan(&dropped))
+	return dropped
+}
+
+// A verdict that format 3 has stored with the aggregates survives their removal.
+func TestUpgrade_convertsAStoredAnalysis(t *testing.T) {
 	t.Parallel()
 	s := newStory(t, withPlan(4000))
-	s.keepSums()
 	s.fadingVerdict()
-	s.read()
 	s.wait(2 * day)
-	scope := s.storedScope("planned_running")
-	s.exec(`DELETE FROM interim_analysis`)
-	s.exec(`UPDATE kept_run SET scope = $1`, scope)
-	if r := s.report(t); r.Watermark.Equal(r.GeneratedAt) || !strings.HasPrefix(r.Answer, "b beats a") {
-		t.Errorf("while the keeper's node has the earlier release: %s", r.Answer)
+	s.exec(`INSERT INTO kept_run SELECT id, $1, now() FROM run`, s.storedScope("planned_running"))
+	if !s.dropAggregates() {
+		t.Error("the aggregates were not dropped")
 	}
 	s.expect("100/1000 200/1000", "b beats a", "interim 2 of 4: 2,000 units")
-	var now string
-	if s.must(s.pool.QueryRow(t.Context(), `SELECT scope FROM kept_run`).Scan(&now)); now != scope {
-		t.Errorf("the keeper has changed the scope to %s", now)
-	}
+	s.exec(`SELECT start_event_partition('event_next')`) // A new partition must not need the dropped trigger function.
 }
 
 // moveEventsOut archives the experiment and moves its events out of the database.
@@ -117,22 +122,29 @@ func (s *story) moveEventsOut() {
 func TestUpgrade_readsAFrozenAnalysis(t *testing.T) {
 	t.Parallel()
 	s := newStory(t, withPlan(4000))
-	s.keepSums()
 	s.fadingVerdict()
 	s.move(experiment.StateStopped)
 	s.moveEventsOut()
-	s.exec(`DELETE FROM interim_analysis`)
-	s.exec(`UPDATE kept_run SET scope = $1`, s.storedScope("planned_frozen"))
-	s.expectWinner(s.expect("200/1000 200/1000", "events were archived", "20 % vs 10 % at interim analysis 2 of 4"), "b")
+	s.exec(`
+DELETE FROM interim_analysis; DELETE FROM frozen_result;
+INSERT INTO kept_count SELECT id, treatment, 2, 1000, 1000, 0, 0, 0 FROM run, generate_series(0, 1) treatment;
+INSERT INTO kept_sum SELECT id, 0, treatment, '', 200, 200, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0 FROM run, generate_series(0, 1) treatment`)
+	s.exec(`INSERT INTO kept_run SELECT id, $1, now(), true FROM run`, s.storedScope("planned_frozen"))
+	for _, olderNodes := range [][]string{{"n2"}, nil} {
+		if dropped := s.dropAggregates(olderNodes...); dropped != (olderNodes == nil) {
+			t.Errorf("with the older nodes %v, dropped = %v", olderNodes, dropped)
+		}
+		s.expectWinner(s.expect("200/1000 200/1000", "events were archived", "20 % vs 10 % at interim analysis 2 of 4"), "b")
+	}
 }
 
-// All analyses outlive the events, also those of a goal whose sums cannot be kept.
+// All analyses outlive the events.
 func TestInterim_withoutEvents(t *testing.T) {
 	t.Parallel()
 	s := newStory(t, func(d *experiment.Definition) {
 		d.PlannedUnits, d.Metrics[0].Window = 4000, &experiment.Window{ToHours: 1.5}
 	})
-	s.keepSums()
+	s.useEngine()
 	for range 2 {
 		s.wave(600, 60, 90)
 		s.wait(day)

@@ -18,7 +18,6 @@ import (
 	"github.com/xpd-platform/xpd/pipeline"
 	"github.com/xpd-platform/xpd/pipeline/outbox"
 	"github.com/xpd-platform/xpd/report"
-	"github.com/xpd-platform/xpd/report/internal/aggregates"
 )
 
 // lake is a sink.
@@ -58,7 +57,7 @@ func (l *lake) sales(t *testing.T, at pipeline.Place) (sum int64) {
 	return sum
 }
 
-// While orders keep coming, a report has just those up to its place: from the events as from kept sums.
+// While orders keep coming, a report has just those up to its place: on PostgreSQL and on the engine.
 func TestReport_exportOffset(t *testing.T) {
 	t.Parallel()
 	f, quiet := newSlowFixture(t), slog.New(slog.DiscardHandler)
@@ -96,21 +95,16 @@ func TestReport_exportOffset(t *testing.T) {
 			_, _ = f.Record(ctx, []experiment.Event{e}) // what is not stored is in neither
 		}
 	})
-	keeper := report.Keeper{DB: db, Experiments: f.Store, Logger: quiet}
-	for _, fromSums := range []bool{false, true} {
-		if e, err := f.Experiment(ctx, "button"); fromSums && err == nil {
-			must(aggregates.Request(ctx, db, e.Run.ID, report.Settings{}))
-		}
+	for _, reporter := range []*report.Reporter{reporter, f.onEngine(t).Reporter} {
 		for places := map[string]bool{}; len(places) < 4; {
-			must(keeper.Step(ctx))
 			r, err := reporter.Report(ctx, "button")
-			if must(err); r.Place == nil || r.Watermark.Before(r.GeneratedAt) != fromSums {
+			if must(err); r.Place == nil {
 				continue
 			}
 			places[fmt.Sprint(r.Place)] = true
 			blue := r.Metrics[0].Results[0]
 			if got, want := int64(math.Round(blue.Value.Value*float64(blue.Units))), sink.sales(t, *r.Place); got != want {
-				t.Fatalf("from sums: %v; at %v the report has sales of %d, and the sink of %d", fromSums, r.Place, got, want)
+				t.Fatalf("from %s; at %v the report has sales of %d, and the sink of %d", r.Engine, r.Place, got, want)
 			}
 		}
 	}

@@ -3,7 +3,6 @@ package report_test
 import (
 	"errors"
 	"fmt"
-	"log/slog"
 	"strings"
 	"testing"
 	"time"
@@ -11,12 +10,11 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/report"
 )
 
 // The goals of a planned run are judged at each quarter of its units and stand still between, from
-// events and from kept sums alike; its guardrails are watched all the time.
+// database and from the engine alike; its guardrails are watched all the time.
 func TestReport_planned(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
@@ -29,16 +27,12 @@ func TestReport_planned(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.start(t)
-	if _, err := f.pool.Exec(t.Context(), `INSERT INTO kept_run SELECT id, '', now() FROM run`); err != nil {
-		t.Fatal(err)
-	}
-	keeper := report.Keeper{DB: pgtest.DB{Pool: f.pool}, Experiments: f.Store, Logger: slog.New(slog.DiscardHandler)}
+	engine := f.onEngine(t)
 	look := func(answer string, judged, exposed int64) {
 		t.Helper()
-		err := errors.Join(keeper.Step(t.Context()), keeper.Step(t.Context())) // one counts the units, the next finds a look due
-		kept := f.report(t)
-		r, other := f.ReportWith(t.Context(), "button", report.Settings{Afresh: true})
-		if err := errors.Join(err, other); err != nil {
+		fromEngine := engine.report(t)
+		r, err := f.ReportWith(t.Context(), "button", report.Settings{Afresh: true})
+		if err != nil {
 			t.Fatal(err)
 		}
 		goal, guardrail := r.Metrics[0].Results[1], r.Metrics[1].Results[1]
@@ -48,8 +42,8 @@ func TestReport_planned(t *testing.T) {
 		if strings.Contains(r.Answer, "green is the winner") != (r.StoppedAt != nil) {
 			t.Errorf("with %d units: %q, want a winner exactly after the stop", exposed, r.Answer)
 		}
-		if diff := cmp.Diff(r.Metrics, kept.Metrics); diff != "" || kept.Watermark.Equal(kept.GeneratedAt) {
-			t.Errorf("with %d units (-from events +kept):\n%s", exposed, diff)
+		if diff := cmp.Diff(r.Metrics, fromEngine.Metrics); diff != "" {
+			t.Errorf("with %d units (-PostgreSQL +DuckDB):\n%s", exposed, diff)
 		}
 	}
 	come := func(wave int) { // 200 units, of which 20 and 32 buy

@@ -7,10 +7,11 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/content"
-	"github.com/xpd-platform/xpd/report/internal/aggregates"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
+	"github.com/xpd-platform/xpd/report/internal/frozen"
 	"github.com/xpd-platform/xpd/report/internal/power"
+	"github.com/xpd-platform/xpd/report/internal/results"
 )
 
 // Power runs a power analysis: it returns the duration needed to detect a lift, or the minimum detectable lift. Reading
@@ -20,33 +21,41 @@ func (r *Reporter) Power(ctx context.Context, q content.PowerQuery) (content.Pow
 	if err := power.Check(q); err != nil {
 		return content.Power{}, err
 	}
-	var past power.PastExperiment
-	if q.Experiment != "" {
-		var err error
-		if past, err = r.loadPastExperiment(ctx, q); err != nil {
-			return content.Power{}, err
-		}
+	if q.Experiment == "" {
+		return new(power.PastExperiment).Analyze(q)
 	}
-	return past.Analyze(q)
+	out, _, err := get[content.Power](ctx, r, request{Power: &q}, results.Wait{})
+	return out, err
 }
 
-// loadPastExperiment reads the past experiment that q names, which supplies the values that q omits.
-func (r *Reporter) loadPastExperiment(ctx context.Context, q content.PowerQuery) (power.PastExperiment, error) {
+func (r *Reporter) planPower(ctx context.Context, q content.PowerQuery) (plan, error) {
 	e, err := r.o.Experiments.Experiment(ctx, q.Experiment)
 	if errors.Is(err, experiment.ErrNotFound) {
-		return power.PastExperiment{}, unknownExperimentError(q.Experiment)
+		return plan{}, unknownExperimentError(q.Experiment)
 	}
 	if err != nil {
-		return power.PastExperiment{}, err
+		return plan{}, err
 	}
 	if e.Run == nil {
-		return power.PastExperiment{}, analysis.Invalid("experiment", "%q has not run yet: choose an experiment that has run, or set units_per_day and rate", e.Key)
+		return plan{}, analysis.Invalid("experiment", "%q has not run yet: choose an experiment that has run, or set units_per_day and rate", e.Key)
 	}
 	m, err := power.ChooseMetric(e, q)
 	if err != nil {
-		return power.PastExperiment{}, err
+		return plan{}, err
 	}
-	out := power.PastExperiment{Experiment: e}
+	return plan{request: request{Power: &q}, definitions: e, run: e.Run.ID, queries: 1, compute: func(ctx context.Context, rd *reading) (any, int64, error) {
+		past, err := rd.loadPastExperiment(ctx, e, q, m)
+		if err != nil {
+			return nil, 0, err
+		}
+		out, err := past.Analyze(q)
+		return out, 0, err // The same question is rarely repeated, so only a very slow result is stored.
+	}}, nil
+}
+
+// loadPastExperiment reads the past experiment e, which supplies the values that q omits.
+func (r *reading) loadPastExperiment(ctx context.Context, e experiment.Experiment, q content.PowerQuery, m *experiment.Metric) (out power.PastExperiment, err error) {
+	out.Experiment = e
 	versions := []experiment.Version{{Experiment: e}}
 	if r.o.Past != nil {
 		versions, err = r.o.Past.Versions(ctx, e.Key)
@@ -76,12 +85,12 @@ func (r *Reporter) measurePastRun(ctx context.Context, v eventsql.View, q conten
 		return err
 	}
 	s = s.Stratified(analysis.StrataOf(out.Experiment, weights))
-	sums, err := aggregates.Read(ctx, v, out.Experiment, s.Strata(), Settings{})
+	final, err := frozen.Read(ctx, v, out.Experiment, Settings{})
 	if err != nil {
 		return err
 	}
-	if sums == nil {
+	if final == nil {
 		return out.MeasureMetric(ctx, s, analysis.MetricsOf(out.Experiment), *m, q)
 	}
-	return out.MeasureMetric(ctx, sums, sums.Metrics(), *m, q)
+	return out.MeasureMetric(ctx, final.Source(), final.NamedMetrics(out.Experiment), *m, q)
 }

@@ -8,14 +8,18 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/xpd-platform/xpd/internal/pgtx"
 	"github.com/xpd-platform/xpd/report/content"
-	"github.com/xpd-platform/xpd/report/internal/aggregates"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
+	"github.com/xpd-platform/xpd/report/internal/frozen"
 )
 
-// timePerRow is the time needed to read one row for one metric, as measured by make bench-console.
-const timePerRow = 3 * time.Microsecond
+// The time needed to read one row for one metric, as measured by make bench-report.
+const (
+	timePerRow         = time.Microsecond
+	timePerRowOnEngine = 15 * time.Nanosecond
+)
 
 // Preview estimates how long a report would take, and lists the properties available for a breakdown. It does not wait
 // for other reports. Errors are as in ReportWith.
@@ -24,16 +28,25 @@ func (r *Reporter) Preview(ctx context.Context, key string, s Settings) (out con
 	if err != nil {
 		return out, err
 	}
+	job, err := r.describeJob(ctx, request{Experiment: key, Report: &s})
+	if err != nil {
+		return out, err
+	}
+	state, err := r.results.State(ctx, job)
+	if err != nil {
+		return out, err
+	}
 	var rows int64
 	var attributes []string
-	err = r.o.DB.Read(ctx, func(ctx context.Context, c *pgx.Conn) (err error) {
-		if out, err = aggregates.Preview(ctx, c, e.Run.ID, s); err != nil {
+	var isFrozen bool
+	err = pgtx.Read(ctx, r.o.DB, func(ctx context.Context, tx pgx.Tx) (err error) {
+		if isFrozen, err = frozen.Exists(ctx, tx, e); err != nil {
 			return err
 		}
-		if err := c.QueryRow(ctx, eventsql.RowsSQL).Scan(&rows); err != nil {
+		if err := tx.QueryRow(ctx, eventsql.RowsSQL).Scan(&rows); err != nil {
 			return err
 		}
-		return c.QueryRow(ctx, eventsql.PropertiesSQL).Scan(&out.Properties, &attributes)
+		return tx.QueryRow(ctx, eventsql.PropertiesSQL).Scan(&out.Properties, &attributes)
 	})
 	if err != nil {
 		return out, fmt.Errorf("cannot preview the report on experiment %q: %w", key, err)
@@ -43,13 +56,15 @@ func (r *Reporter) Preview(ctx context.Context, key string, s Settings) (out con
 			out.Properties = append(out.Properties, name)
 		}
 	}
-	passes := len(analysis.MetricsOf(e)) * (1 + s.Days)
-	if s.Baseline != "" {
-		passes += len(analysis.MetricsOf(e))
-	}
+	out.Kept = !s.Afresh && state.IsStored || isFrozen && frozen.FindRawSetting(s) == ""
+	out.Large, out.Asked, out.Keepable, out.Progress = state.RunHasResults || isFrozen, state.Progress != nil && !out.Kept, true, state.Progress
+	passes, perRow := len(analysis.MetricsOf(e))*(1+min(s.Days, 1)), timePerRow
 	if s.By != "" {
-		passes *= 3 // a rough factor for the extra work of a breakdown
+		passes += 3 // a rough estimate of the work to find each unit's segment
 	}
-	out.Seconds = float64(rows) * float64(passes) * timePerRow.Seconds()
+	if r.copy.Status().Problem == nil {
+		perRow = timePerRowOnEngine
+	}
+	out.Seconds = float64(rows) * float64(passes) * perRow.Seconds()
 	return out, nil
 }

@@ -4,71 +4,178 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
+	"time"
 
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/engine"
+	"github.com/xpd-platform/xpd/internal/pgtx"
 	"github.com/xpd-platform/xpd/pipeline"
 	"github.com/xpd-platform/xpd/pipeline/outbox"
+	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/report/internal/columnar"
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
+	"github.com/xpd-platform/xpd/report/internal/results"
 )
-
-// standbyDB is an optional interface of DB that moves long queries off the primary. ReadLong may run fn on a standby
-// that has all earlier commits, so fn must not write. tables lists the tables that fn reads, separated by commas.
-type standbyDB interface {
-	ReadLong(ctx context.Context, tables string, fn func(ctx context.Context, c *pgx.Conn) error) error
-}
 
 // reportTables lists the tables that reports read.
 const reportTables = `alias, assignment, assignment_conflict, domain, event, exclusion, experiment, experiment_version, exposure,
-	interim_analysis, legacy_plan, kept_check, kept_count, kept_place, kept_run, kept_sum, kept_total, kept_unit, moved_month, run, unit, unlike_run, ` + outbox.Tables
+	frozen_result, interim_analysis, legacy_plan, moved_month, run, unit, unit_attribute, unlike_run, ` + outbox.Tables
 
-// readLong refreshes outdated planner statistics and then runs fn, on a standby if the DB supports that.
-func (r *Reporter) readLong(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error {
-	if err := r.o.DB.Read(ctx, eventsql.Analyze); err != nil {
-		return err
-	}
-	if db, ok := r.o.DB.(standbyDB); ok {
-		return db.ReadLong(ctx, reportTables, fn)
-	}
-	return r.o.DB.Read(ctx, fn)
+// smallRunTimeout is how long the report of a small run waits for the engine, which gets no CPU time on a busy host.
+const smallRunTimeout = 2 * time.Second
+
+// fillFunc computes a result from one snapshot. It can be called again after a failure.
+type fillFunc = func(context.Context, eventsql.View) error
+
+// reading is the database work of one computation.
+type reading struct {
+	*Reporter
+
+	run     int32            // the ID of the run, or 0 if all units are read
+	queries int              // the expected number of metric queries, for the progress
+	tracker *results.Tracker // may be nil
+
+	// The following fields describe the latest attempt.
+	now    time.Time // the snapshot includes everything that was committed before this time
+	engine string
+	took   time.Duration
 }
 
-// read waits until the concurrency limit allows another report, and runs fill in a read-only transaction, within the report
-// timeout. fill gets the transaction as an eventsql.View, with the export offset of its snapshot. read returns
-// experiment.ErrOverloaded if too many reports are waiting.
-func (r *Reporter) read(ctx context.Context, fill func(context.Context, eventsql.View) error) error {
-	select {
-	case r.admitted <- struct{}{}:
-		defer func() { <-r.admitted }()
-	default:
-		return experiment.ErrOverloaded
+// read calls fill on the report engine if possible, and otherwise on PostgreSQL. It returns experiment.ErrOverloaded if too many
+// reports are waiting.
+func (r *reading) read(ctx context.Context, fill fillFunc) error {
+	isSmall := sync.OnceValue(func() bool { return !r.o.Engine.Required && r.isSmall(ctx, r.run) })
+	if isDone, err := r.tryEngine(ctx, isSmall, fill); isDone {
+		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.o.Timeout)
+	if r.o.Writer == nil || isSmall() {
+		return r.readPostgreSQL(ctx, fill)
+	}
+	return r.largeRunSlot.run(ctx, r.tracker, func() error { return r.readPostgreSQL(ctx, fill) })
+}
+
+// tryEngine returns false if PostgreSQL should compute the result. A large run waits while the columnar copy is being built,
+// because its report would take even longer on PostgreSQL, and would slow requests down.
+func (r *reading) tryEngine(ctx context.Context, isSmall func() bool, fill fillFunc) (isDone bool, err error) {
+	required := r.o.Engine.Required
+	onEngine, cancel := context.WithCancel(ctx)
 	defer cancel()
-	select {
-	case r.running <- struct{}{}:
-		defer func() { <-r.running }()
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	err := r.readLong(ctx, func(ctx context.Context, c *pgx.Conn) error {
-		return outbox.At(ctx, c, pgx.ReadOnly, r.o.Writer, func(tx pgx.Tx, offset *pipeline.Place) error {
-			v, err := eventsql.NewView(ctx, tx, r.o.Timeout)
-			if err != nil {
-				return err
+	defer time.AfterFunc(smallRunTimeout, func() {
+		if isSmall() {
+			cancel()
+		}
+	}).Stop()
+	for failures := 0; onEngine.Err() == nil; {
+		status := r.copy.Status()
+		if status.Problem != nil || !status.IsReady() && isSmall() {
+			return required, status.Problem
+		}
+		if err = columnar.ErrBehind; status.IsReady() {
+			err = r.readEngine(onEngine, fill)
+		} else {
+			r.tracker.Set(status.Stage, status.Share)
+		}
+		if _, ok := errors.AsType[*engine.Error](err); ok {
+			if failures++; failures == 2 {
+				r.copy.ReportFailure(ctx, fmt.Errorf("PostgreSQL had to compute a report: %w", err))
+				return required, err
 			}
-			v.Offset = offset
-			return fill(ctx, v)
+		} else if err == nil || !errors.Is(err, columnar.ErrBehind) && onEngine.Err() == nil {
+			return true, err
+		}
+		select {
+		case <-onEngine.Done():
+		case <-time.After(50 * time.Millisecond):
+		}
+	}
+	return ctx.Err() != nil, ctx.Err()
+}
+
+// isSmall reports whether PostgreSQL can compute the result quickly.
+func (r *Reporter) isSmall(ctx context.Context, run int32) (small bool) {
+	_ = pgtx.Read(ctx, r.o.DB, func(ctx context.Context, tx pgx.Tx) (err error) { // After an error, the run counts as large.
+		small, err = eventsql.IsSmall(ctx, tx, run)
+		return err
+	})
+	return small
+}
+
+func (r *reading) readEngine(ctx context.Context, fill fillFunc) error {
+	return r.withSlot(ctx, r.engineSlots, func() error {
+		return r.o.DB.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
+			var view eventsql.View
+			snapshot := func(use func(pgx.Tx) error) error {
+				return r.withView(ctx, c, func(v eventsql.View) error {
+					view = v
+					return use(v.Tx)
+				})
+			}
+			return r.copy.Read(ctx, snapshot, func(s *engine.Session) error { return r.measure(ctx, view.OnEngine(s), fill) })
 		})
 	})
-	if pgErr, ok := errors.AsType[*pgconn.PgError](err); ok && pgErr.Code == pgerrcode.QueryCanceled {
+}
+
+// readPostgreSQL refreshes outdated planner statistics and then runs fill, on a standby if the DB supports that.
+func (r *reading) readPostgreSQL(ctx context.Context, fill fillFunc) error {
+	return r.withSlot(ctx, r.postgresSlots, func() error {
+		if err := r.o.DB.Read(ctx, eventsql.Analyze); err != nil {
+			return err
+		}
+		return pgtx.ReadLong(ctx, r.o.DB, reportTables, func(ctx context.Context, c *pgx.Conn) error {
+			return r.withView(ctx, c, func(v eventsql.View) error { return r.measure(ctx, v, fill) })
+		})
+	})
+}
+
+// withView runs fn in a read-only transaction, with the export offset of the transaction's snapshot.
+func (r *reading) withView(ctx context.Context, c *pgx.Conn, fn func(eventsql.View) error) error {
+	r.now = r.o.Now()
+	return outbox.At(ctx, c, pgx.ReadOnly, r.o.Writer, func(tx pgx.Tx, offset *pipeline.Place) error {
+		v, err := eventsql.NewView(ctx, tx)
+		if err != nil {
+			return err
+		}
+		v.Offset = offset
+		return fn(v)
+	})
+}
+
+// measure runs fill, and records its progress and duration.
+func (r *reading) measure(ctx context.Context, v eventsql.View, fill fillFunc) error {
+	stage, done, started := "computing the metrics", 0, time.Now()
+	if r.engine = v.Engine(); r.engine == content.FromPostgreSQL {
+		stage += " in PostgreSQL"
+	}
+	r.tracker.Set(stage, 0)
+	v.OnSums = func() {
+		done++
+		r.tracker.Set(stage, float64(done)/float64(max(done, r.queries)+1))
+	}
+	err := fill(ctx, v)
+	r.took = time.Since(started)
+	return err
+}
+
+// withSlot runs attempt within a concurrency limit.
+func (r *reading) withSlot(ctx context.Context, slots limiter, attempt func() error) error {
+	err := slots.run(ctx, r.tracker, attempt)
+	if hasErrorCode(err, pgerrcode.UndefinedTable) { // frozen.DropAggregates has committed in the meantime.
+		err = slots.run(ctx, r.tracker, attempt)
+	}
+	if hasErrorCode(err, pgerrcode.QueryCanceled) {
 		err = fmt.Errorf("%w: %w", context.DeadlineExceeded, err)
 	}
 	if err != nil && ctx.Err() != nil && !errors.Is(err, ctx.Err()) { // between two statements, pgx reports only a closed connection
 		err = fmt.Errorf("%w: %w", ctx.Err(), err)
 	}
 	return err
+}
+
+func hasErrorCode(err error, code string) bool {
+	pgErr, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && pgErr.Code == code
 }

@@ -1,21 +1,19 @@
 package report
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/pipeline"
-	"github.com/xpd-platform/xpd/report/content"
-	"github.com/xpd-platform/xpd/report/internal/aggregates"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
-	"github.com/xpd-platform/xpd/report/internal/eventsql"
-	"github.com/xpd-platform/xpd/report/internal/power"
-	"github.com/xpd-platform/xpd/stats"
+	"github.com/xpd-platform/xpd/report/internal/columnar"
+	"github.com/xpd-platform/xpd/report/internal/frozen"
+	"github.com/xpd-platform/xpd/report/internal/results"
 )
 
 // DB runs read-only work. It may run fn again if the first attempt was interrupted.
@@ -33,34 +31,34 @@ type Past interface {
 	Versions(ctx context.Context, key string) ([]experiment.Version, error)
 }
 
-// DefaultTimeout is the default time limit of a report.
+// DefaultTimeout is how long a call waits for its result by default.
 const DefaultTimeout = 30 * time.Second
-
-// Concurrency limits of one Reporter. Each running report occupies a connection and a CPU of the database server.
-const (
-	maxRunning = 2
-	maxWaiting = 8
-)
 
 // Options configures a Reporter. DB, Experiments and Now are required.
 type Options struct {
 	DB          DB
 	Experiments Experiments
-	Past        Past              // if nil, reports list no biasing edits, and earlier runs have no reports
-	Domains     Domains           // if nil, there are no holdout reports
-	Writer      aggregates.Writer // if nil, no incremental aggregates are requested and nothing is stored
+	Past        Past    // if nil, reports list no biasing edits, and earlier runs have no reports
+	Domains     Domains // if nil, there are no holdout reports
+	Writer      Writer  // if nil, nothing is stored
 	Now         func() time.Time
-	Timeout     time.Duration // per report, including the wait for other reports; 0 means DefaultTimeout
+	Timeout     time.Duration // how long a call waits for its result; 0 means DefaultTimeout
 
 	SinkKeys func(pipeline.Sink) (pipeline.Keys, error) // returns this host's credentials for a sink; if nil, no report is read from a sink
+
+	Engine     EngineOptions // requires Writer
+	StoreAbove int64         // the number of units from which a result is stored; 0 means 100,000
+	// OlderNodes lists the nodes that may run a release with incremental aggregates. If it is nil, their tables are never dropped.
+	OlderNodes func() []string
 }
 
 // Reporter computes reports, with limited concurrency. It is safe for concurrent use.
 type Reporter struct {
-	o        Options
-	admitted chan struct{} // semaphore for the reports that are running or waiting
-	running  chan struct{} // semaphore for the running reports
-	slow     *slowRuns
+	o                          Options
+	engineSlots, postgresSlots limiter
+	largeRunSlot               limiter // keeps one of postgresSlots free for small runs
+	copy                       *columnar.Copy
+	results                    *results.Store
 }
 
 // New returns a Reporter.
@@ -68,10 +66,14 @@ func New(o Options) (*Reporter, error) {
 	if o.DB == nil || o.Experiments == nil || o.Now == nil {
 		return nil, errors.New("report: DB, Experiments and Now are required")
 	}
-	if o.Timeout == 0 {
-		o.Timeout = DefaultTimeout
+	if o.Engine.Dir != "" && o.Writer == nil {
+		return nil, errors.New("report: Engine requires Writer")
 	}
-	return &Reporter{o, make(chan struct{}, maxRunning+maxWaiting), make(chan struct{}, maxRunning), &slowRuns{at: map[int32]time.Time{}}}, nil
+	o.Timeout, o.StoreAbove = cmp.Or(o.Timeout, DefaultTimeout), cmp.Or(o.StoreAbove, defaultStoreAbove)
+	return &Reporter{
+		o: o, engineSlots: newLimiter(maxRunning, maxWaitingLarge), postgresSlots: newLimiter(maxRunning, maxWaiting), largeRunSlot: newLimiter(1, maxWaitingLarge),
+		copy: newCopy(o), results: results.New(o.DB, o.Writer),
+	}, nil
 }
 
 // Report calls ReportWith with the default settings.
@@ -79,24 +81,44 @@ func (r *Reporter) Report(ctx context.Context, key string) (Report, error) {
 	return r.ReportWith(ctx, key, Settings{})
 }
 
-// ReportWith computes the report of a run of an experiment. It returns experiment.ErrNotFound for an unknown key, and
-// an *experiment.InvalidError if the experiment has not run yet. If too many reports are waiting, it returns
-// experiment.ErrOverloaded immediately. After a timeout, the error wraps context.DeadlineExceeded.
+// ReportWith returns the report of a run of an experiment. A large report is stored, and its watermark shows its age.
+//
+// ReportWith returns experiment.ErrNotFound for an unknown key, and an *experiment.InvalidError if the experiment has not run
+// yet. If too many reports are waiting, it returns experiment.ErrOverloaded immediately. After a timeout, the error wraps
+// context.DeadlineExceeded.
 func (r *Reporter) ReportWith(ctx context.Context, key string, s Settings) (Report, error) {
-	e, err := r.loadRun(ctx, key, s.Run)
+	return r.getReport(ctx, key, s, results.Wait{Recompute: s.Afresh})
+}
+
+// ReportIfReady is like Report, but waits only briefly for a large run, so that one experiment does not delay the checks of the others.
+// IsComputing recognizes the error for a report that is not ready.
+func (r *Reporter) ReportIfReady(ctx context.Context, key string) (Report, error) {
+	out, err := r.getReport(ctx, key, Settings{}, results.Wait{Timeout: slowThreshold + time.Second, OnlyNew: true})
+	if !IsComputing(err) {
+		return out, err
+	}
+	if e, loadErr := r.loadRun(ctx, key, 0); loadErr == nil && r.isSmall(ctx, e.Run.ID) { // The next call might find no stored result.
+		return r.Report(ctx, key)
+	}
+	return out, err
+}
+
+// IsComputing reports whether err means that a computation continues in the background.
+func IsComputing(err error) bool {
+	_, ok := errors.AsType[*results.ComputingError](err)
+	return ok
+}
+
+func (r *Reporter) getReport(ctx context.Context, key string, s Settings, wait results.Wait) (Report, error) {
+	out, isStored, err := get[Report](ctx, r, request{Experiment: key, Report: &s}, wait)
 	if err != nil {
 		return Report{}, err
 	}
-	out := Report{
-		Experiment: e.Key, State: e.State, Version: e.Version, Run: e.Run.No, StartedAt: e.Run.StartedAt.UTC(),
-		GeneratedAt: r.o.Now().UTC(), Alpha: analysis.Alpha, Tolerance: analysis.Tolerance(s).Seconds(), AfterStop: s.AfterStop.Seconds(),
-		AsOf: s.AsOf,
+	if isStored {
+		out.GeneratedAt = r.o.Now().UTC()
 	}
-	if !e.Run.StoppedAt.IsZero() {
-		out.StoppedAt = &e.Run.StoppedAt
-	}
-	if err := r.buildReport(ctx, e, s, &out); err != nil {
-		return Report{}, fmt.Errorf("report on experiment %q: %w", key, err)
+	if !s.Outlook {
+		out.Outlook = nil
 	}
 	return out, nil
 }
@@ -112,7 +134,7 @@ func (r *Reporter) loadRun(ctx context.Context, key string, runNumber int) (expe
 	case runNumber == 0 || runNumber == e.Run.No:
 		return e, nil
 	}
-	earlier, err := aggregates.EarlierRuns(ctx, r.o.Past, e)
+	earlier, err := frozen.EarlierRuns(ctx, r.o.Past, e)
 	if err != nil {
 		return e, err
 	}
@@ -122,134 +144,6 @@ func (r *Reporter) loadRun(ctx context.Context, key string, runNumber int) (expe
 		}
 	}
 	return e, analysis.Invalid("run", "run %d was not found: the latest run is %d", runNumber, e.Run.No)
-}
-
-// buildReport reads the results, from incremental aggregates or from raw events, and evaluates them.
-func (r *Reporter) buildReport(ctx context.Context, e experiment.Experiment, settings Settings, out *Report) error {
-	var result readResult
-	var pace power.Pace
-	sink, err := r.findWarehouse(ctx)
-	if err != nil {
-		return err
-	}
-	blank := *out
-	attempt := func(ctx context.Context, v eventsql.View) error {
-		*out = blank // discard the results of an abandoned attempt
-		weights, err := v.Weights(ctx, e.ID)
-		if err == nil && settings.Outlook {
-			pace, err = eventsql.Pace(ctx, v, e.Run.ID, out.GeneratedAt)
-		}
-		if err != nil {
-			return err
-		}
-		events := eventsql.NewScope(v, *e.Run, settings, out.GeneratedAt).Stratified(analysis.StrataOf(e, weights))
-		result, err = r.readResults(ctx, reportRequest{e, weights, settings, events, sink}, out)
-		return err
-	}
-	if err := r.runWithAggregateFallback(ctx, e.Run.ID, settings, func(ctx context.Context) error { return r.read(ctx, attempt) }); err != nil {
-		return err
-	}
-	// A report needs no working primary. If this write fails, the next report evaluates the same data.
-	_ = aggregates.StoreInterimAnalyses(ctx, r.o.Writer, e, result.newAnalyses)
-	edits, err := r.biasingEdits(ctx, e)
-	if err != nil {
-		return err
-	}
-	out.Edits = append(edits, result.weightEdits...)
-	if err = result.design.Evaluate(out, result.archivedPValues); err == nil && settings.Outlook {
-		out.Outlook = power.Outlook(e, *out, pace)
-	}
-	return err
-}
-
-// readResult holds the state that is needed to finish a report after its data have been read.
-type readResult struct {
-	design          *analysis.Design
-	archivedPValues []stats.Number             // p-values of goals whose events were archived
-	weightEdits     []Edit                     // changes of the weights that the aggregates do not account for
-	newAnalyses     []analysis.InterimAnalysis // interim analyses to be stored
-}
-
-// reportRequest holds the inputs of one attempt to read a report.
-type reportRequest struct {
-	e        experiment.Experiment
-	weights  []analysis.Weight
-	settings Settings
-	events   eventsql.Scope
-	sink     *pipeline.Status // the ClickHouse sink that may compute the report, or nil
-}
-
-// readResults fills a report from the incremental aggregates if they can serve it, and otherwise from raw events.
-func (r *Reporter) readResults(ctx context.Context, req reportRequest, out *Report) (result readResult, err error) {
-	sums, err := aggregates.Read(ctx, req.events.View, req.e, req.events.Strata(), req.settings)
-	switch {
-	case err != nil:
-	case sums == nil:
-		result, err = r.fillFromEvents(ctx, req, out)
-	default:
-		result, err = fillFromAggregates(ctx, req, sums, out)
-	}
-	if err == nil && req.settings.By != "" {
-		out.Breakdown, err = req.events.CheckBreakdown(ctx, req.e, req.settings.By, out.Exposed())
-	}
-	if err != nil {
-		return result, err
-	}
-	return result, splitOverridden(ctx, req.events, &out.LeftOut)
-}
-
-// fillFromAggregates fills out from the run's incremental aggregates, sums.
-func fillFromAggregates(ctx context.Context, req reportRequest, sums *aggregates.Sums, out *Report) (result readResult, err error) {
-	if sums.Unstratified() {
-		result.weightEdits = unstratifiedEdits(req.events.Strata(), req.weights)
-	}
-	out.Watermark, out.MovedOut, out.Place, req.e.Metrics = sums.Through.UTC(), sums.EventsArchived, sums.Offset, sums.Metrics()
-	result.design, result.archivedPValues = analysis.NewDesign(req.e, req.weights), sums.ArchivedPValues()
-	interim, err := sums.Interim(ctx, req.e)
-	if err != nil {
-		return result, err
-	}
-	if err := result.design.Fill(ctx, sums, interim, req.settings, out); err != nil {
-		return result, err
-	}
-	out.Checks, err = sums.Checks(ctx)
-	return result, err
-}
-
-// fillFromEvents fills out from raw events, which it reads in the ClickHouse sink if that applies, and otherwise in PostgreSQL.
-func (r *Reporter) fillFromEvents(ctx context.Context, req reportRequest, out *Report) (result readResult, err error) {
-	out.Watermark, out.Place = out.GeneratedAt, req.events.Offset
-	interim, newAnalyses, err := aggregates.ComputeInterimAnalyses(ctx, req.events, req.e, req.settings, out.GeneratedAt)
-	if err != nil {
-		return result, err
-	}
-	blank := *out
-	fill := func(s analysis.Source) error {
-		*out, result.design = blank, analysis.NewDesign(req.e, req.weights)
-		return result.design.Fill(ctx, s, interim, req.settings, out)
-	}
-	source, err := r.fillFromWarehouse(ctx, req, fill)
-	if err == nil && (source == nil || source.From == content.FromPostgreSQL) {
-		err = fill(req.events)
-	}
-	if err != nil {
-		return result, err
-	}
-	out.Source, result.newAnalyses = source, newAnalyses
-	out.Checks, err = req.events.Check(ctx, req.e, out.Exposed())
-	return result, err
-}
-
-// splitOverridden moves the units that were shown another experiment's value of a parameter from out.Conflicting to
-// out.Overridden.
-func splitOverridden(ctx context.Context, events eventsql.Scope, out *content.LeftOutUnits) error {
-	if out.Conflicting == 0 {
-		return nil
-	}
-	n, err := events.Overridden(ctx)
-	out.Overridden = min(n, out.Conflicting) // the aggregates may lag slightly
-	out.Conflicting -= out.Overridden
-	return err
 }
 
 // unknownExperimentError returns the error for a parameter that names an unknown experiment.

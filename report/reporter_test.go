@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -21,6 +23,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/migrations"
 	"github.com/xpd-platform/xpd/report"
+	"github.com/xpd-platform/xpd/report/reporttest"
 )
 
 // fixture is a store, which runs until the test ends, with a reporter.
@@ -48,7 +51,7 @@ func newSlowFixture(t *testing.T) fixture {
 func (f fixture) follow(t *testing.T) {
 	t.Helper()
 	running := make(chan error, 1)
-	go func() { running <- f.Run(t.Context()) }()
+	go func() { running <- f.Store.Run(t.Context()) }()
 	t.Cleanup(func() {
 		if err := <-running; err != nil {
 			t.Errorf("Run() = %v", err)
@@ -77,6 +80,31 @@ func newFixtureWith(t *testing.T, timeout time.Duration) fixture {
 		t.Fatal(err)
 	}
 	return fixture{store, reporter, pool}
+}
+
+// runReporter returns another reporter for the fixture's database, which runs until the test ends.
+func (f fixture) runReporter(t *testing.T, o report.Options) *report.Reporter {
+	t.Helper()
+	db := pgtest.DB{Pool: f.pool}
+	o.DB, o.Writer, o.Experiments, o.Past, o.Domains = db, db, f.Store, f.Store, f.Store
+	if o.Now == nil {
+		o.Now = time.Now
+	}
+	reporter, err := report.New(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var running sync.WaitGroup
+	running.Go(func() { _ = reporter.Run(t.Context()) }) // Run returns only nil.
+	t.Cleanup(running.Wait)
+	return reporter
+}
+
+// onEngine returns the fixture with a reporter that computes every result on the report engine.
+func (f fixture) onEngine(t *testing.T) fixture {
+	t.Helper()
+	f.Reporter = f.runReporter(t, report.Options{Engine: reporttest.Engine(t), StoreAbove: math.MaxInt64})
+	return f
 }
 
 // define creates a draft with these weights; the first treatment is the control.

@@ -2,7 +2,6 @@ package report_test
 
 import (
 	"fmt"
-	"log/slog"
 	"testing"
 	"time"
 
@@ -62,11 +61,6 @@ func TestReport_everyRunKeepsItsResult(t *testing.T) {
 
 	db, past := pgtest.DB{Pool: f.pool}, f.Store
 	must(f.MoveExperiment(ctx, "button", experiment.StateArchived, 0))
-	must(f.pool.Exec(ctx, `INSERT INTO kept_run SELECT id, '', now() FROM run WHERE no = 1`)) // as if it were large
-	must(nil, report.Keeper{DB: db, Experiments: f.Store, Past: past, Logger: slog.New(slog.DiscardHandler)}.Step(ctx))
-	if r, err := f.ReportWith(ctx, "button", report.Settings{Run: 1}); err != nil || r.Watermark.Equal(r.GeneratedAt) {
-		t.Errorf("the large run is not read from its sums: %v", err)
-	}
 	same("archived", report.Settings{}, false)
 	same("archived, by day", report.Settings{Days: 1}, false)
 

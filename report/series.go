@@ -13,19 +13,21 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
+	"github.com/xpd-platform/xpd/report/internal/results"
 )
 
 // Series returns a time series for all units or for the units of an experiment. An experiment's units count by the same
 // rules as in its report. Series shares the concurrency limit and the errors of ReportWith, but returns an
 // *experiment.InvalidError for an unknown experiment.
 func (r *Reporter) Series(ctx context.Context, q content.SeriesQuery) (content.Series, error) {
+	out, _, err := get[content.Series](ctx, r, request{Series: &q}, results.Wait{Recompute: q.Settings.Afresh})
+	return out, err
+}
+
+func (r *Reporter) planSeries(ctx context.Context, q content.SeriesQuery) (plan, error) {
 	periods, err := newCalendar(q)
 	if err != nil {
-		return content.Series{}, err
-	}
-	now := r.o.Now()
-	out := content.Series{
-		By: periods.by, TimeZone: periods.zone.String(), Experiment: q.Experiment, Event: q.Event, GeneratedAt: now.UTC(), AsOf: q.Settings.AsOf,
+		return plan{}, err
 	}
 	var run experiment.Run // the zero run selects all units
 	treatments := []experiment.Treatment{{}}
@@ -35,21 +37,29 @@ func (r *Reporter) Series(ctx context.Context, q content.SeriesQuery) (content.S
 			err = unknownExperimentError(q.Experiment)
 		}
 		if err != nil {
-			return content.Series{}, err
+			return plan{}, err
 		}
-		run, treatments, out.Run = *e.Run, e.Treatments, e.Run.No
+		run, treatments = *e.Run, e.Treatments
 	}
-	err = r.read(ctx, func(ctx context.Context, v eventsql.View) error {
-		s := eventsql.NewScope(v, run, q.Settings, now)
-		if now.Before(s.Horizon) {
-			s.Horizon = now
+	q.Settings = canonicalSettings(q.Settings, run.No)
+	compute := func(ctx context.Context, rd *reading) (_ any, units int64, err error) {
+		out := content.Series{By: periods.by, TimeZone: periods.zone.String(), Experiment: q.Experiment, Run: run.No, Event: q.Event, AsOf: q.Settings.AsOf}
+		err = rd.read(ctx, func(ctx context.Context, v eventsql.View) error {
+			s := eventsql.NewScope(v, run, q.Settings, rd.now)
+			if out.GeneratedAt = rd.now.UTC(); rd.now.Before(s.Horizon) {
+				s.Horizon = rd.now
+			}
+			return seriesBuilder{scope: s, periods: periods, event: q.Event, treatments: treatments}.fill(ctx, &out)
+		})
+		if err != nil {
+			return nil, 0, fmt.Errorf("compute the time series: %w", err)
 		}
-		return seriesBuilder{scope: s, periods: periods, event: q.Event, treatments: treatments}.fill(ctx, &out)
-	})
-	if err != nil {
-		return content.Series{}, fmt.Errorf("compute the time series: %w", err)
+		for _, p := range out.Points {
+			units += p.Units
+		}
+		return out, units, nil
 	}
-	return out, nil
+	return plan{request: request{Series: &q}, definitions: []any{run.StoppedAt, treatments}, run: run.ID, compute: compute}, nil
 }
 
 // seriesBuilder computes a series.

@@ -14,7 +14,6 @@ import (
 	"github.com/xpd-platform/xpd/pipeline"
 	"github.com/xpd-platform/xpd/report"
 	"github.com/xpd-platform/xpd/report/content"
-	"github.com/xpd-platform/xpd/report/internal/aggregates"
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
 )
 
@@ -24,7 +23,7 @@ func TestSQL(t *testing.T) {
 	t.Parallel()
 	s := newSQLStory(t)
 	s.fromEvents()
-	s.fromKeptSums()
+	s.ofArchivedExperiment()
 	s.ofPeople()
 	s.aroundReports()
 	s.archive()
@@ -44,7 +43,6 @@ type sqlStory struct {
 	log      *sqlLog
 	db       pgtest.DB
 	reporter *report.Reporter
-	keeper   report.Keeper
 	at       time.Time
 }
 
@@ -68,7 +66,6 @@ func newSQLStory(t *testing.T) sqlStory {
 	s.log, s.db = newSQLLog(t, s.f.pool)
 	s.reporter, err = report.New(report.Options{DB: s.db, Experiments: s, Domains: s.f.Store, Now: time.Now})
 	s.must(nil, err)
-	s.keeper = report.Keeper{DB: s.db, Experiments: s, Logger: slog.New(slog.DiscardHandler)}
 	return s
 }
 
@@ -82,12 +79,6 @@ func (s sqlStory) must(_ any, err error) {
 func (s sqlStory) report(file string, by report.Settings) {
 	s.t.Helper()
 	s.must(s.reporter.ReportWith(s.t.Context(), "button", by))
-	s.log.golden(s.t, file)
-}
-
-func (s sqlStory) keep(file string) {
-	s.t.Helper()
-	s.must(nil, s.keeper.Step(s.t.Context()))
 	s.log.golden(s.t, file)
 }
 
@@ -120,6 +111,7 @@ func (s sqlStory) fromEvents() {
 	s.e.Metrics = shapes()[:1]
 	s.report("report_by_segment", report.Settings{By: "device"})
 	s.report("report_by_day", report.Settings{Days: 1})
+	s.largeBreakdown()
 	s.stratified()
 	s.e.PlannedUnits = 100
 	s.report("report_planned", report.Settings{})
@@ -134,12 +126,28 @@ func (s sqlStory) fromEvents() {
 	s.log.golden(s.t, "outliers")
 }
 
+// largeBreakdown reports on an attribute with so many values and units that the checks take samples.
+func (s sqlStory) largeBreakdown() {
+	metrics := s.e.Metrics
+	s.e.Metrics = []experiment.Metric{{Key: "quantile", Kind: experiment.MetricQuantile, Event: "purchase", Quantile: 0.5}}
+	s.must(s.f.pool.Exec(s.t.Context(), `
+INSERT INTO attribute_name VALUES ('city');
+INSERT INTO unit_attribute SELECT gen_random_uuid(), now(), jsonb_build_object('city', greatest(i, 500)) FROM generate_series(1, 2000) i;
+INSERT INTO assignment SELECT unit_key, since, 2, id, 0 FROM unit_attribute, run;
+INSERT INTO exposure SELECT unit_key, since, id FROM unit_attribute, run; ANALYZE`))
+	s.report("report_by_attribute", report.Settings{By: "city"})
+	s.must(s.f.pool.Exec(s.t.Context(), `
+DELETE FROM assignment WHERE unit_key IN (SELECT unit_key FROM unit_attribute);
+DELETE FROM exposure WHERE unit_key IN (SELECT unit_key FROM unit_attribute)`))
+	s.e.Metrics = metrics
+}
+
 // freezePlanned evaluates and stores the analyses of a planned run that is over.
 func (s sqlStory) freezePlanned() {
 	s.e.PlannedUnits, s.e.Metrics = 100, []experiment.Metric{{Key: "conversion", Kind: experiment.MetricConversion, Event: "rounds"}}
 	s.e.Run.StoppedAt = time.Now()
-	s.must(s.f.pool.Exec(s.t.Context(), `DELETE FROM kept_run; UPDATE assignment SET assigned_at = '2026-01-10T00:00:00Z'`))
-	s.must(nil, aggregates.Freeze(s.t.Context(), s.db, s.e, s.e.Run.StartedAt))
+	s.must(s.f.pool.Exec(s.t.Context(), `DELETE FROM frozen_result; UPDATE assignment SET assigned_at = '2026-01-10T00:00:00Z'`))
+	s.must(report.Archive{DB: s.db, Experiments: s, Now: time.Now}.Prepare(s.t.Context(), []string{"2026-01"}))
 	s.log.golden(s.t, "freeze_planned")
 }
 
@@ -154,48 +162,9 @@ func (s sqlStory) stratified() {
 	s.e.Version--
 }
 
-func (s sqlStory) fromKeptSums() {
-	ctx, now := s.t.Context(), time.Now()
-	slow, err := report.New(report.Options{DB: s.db, Writer: s.db, Experiments: s, Timeout: time.Hour, Now: func() time.Time {
-		now = now.Add(time.Minute)
-		return now
-	}})
-	s.must(nil, err)
-	s.must(nil, slow.RebuildSums(ctx, "button"))
-	s.must(slow.Report(ctx, "button"))
-	s.must(nil, s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error { // as a report that really is slow asks
-		_, err := aggregates.Has(ctx, c, s.e.Run.ID)
-		return err
-	}))
-	s.keep("keeper")
-	for _, m := range shapes() {
-		s.e.Metrics = []experiment.Metric{m}
-		s.must(nil, s.keeper.Step(ctx))
-		s.report("kept_"+m.Key, report.Settings{})
-	}
-	s.e.Metrics = []experiment.Metric{shapes()[5], shapes()[8]}
-	parts := report.Settings{By: "device", Days: 1}
-	s.must(slow.ReportWith(ctx, "button", parts))
-	s.log.forget()
-	s.keep("keeper_by_segment_and_day")
-	s.report("kept_by_segment_and_day", parts)
+func (s sqlStory) ofArchivedExperiment() {
 	s.f.assign(s.t, "blue", s.at, "late")
-	s.must(s.f.pool.Exec(ctx, `UPDATE kept_count SET exposed = exposed + 60000`)) // checks take a sample
-	s.keep("keeper_catches_up")
-	s.must(s.f.pool.Exec(ctx, `INSERT INTO feeding DEFAULT VALUES; INSERT INTO stream (generation) VALUES (1)`))
-	s.must(nil, s.keeper.Step(ctx))
-	s.must(slow.Report(ctx, "button"))
-	s.must(nil, s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error { // as a report asks that a sink may answer
-		_, err := aggregates.IsRequested(ctx, c, s.e.Run.ID)
-		return err
-	}))
-	s.log.golden(s.t, "kept_at_a_place")
-	s.must(s.f.pool.Exec(ctx, `DELETE FROM feeding; DELETE FROM stream`))
-	s.e.Metrics, s.e.State = shapes()[:1], experiment.StateArchived
-	run := s.e.Run
-	s.e.Run = nil
-	s.keep("keeper_drops")
-	s.e.Run = run
+	s.e.State = experiment.StateArchived
 	s.report("report_archived", report.Settings{})
 	s.e.State = experiment.StateRunning
 }
@@ -217,6 +186,7 @@ func (s sqlStory) aroundReports() {
 	s.must(nil, err)
 	s.must(r.Gist(ctx, "button"))
 	s.must(r.Gists(ctx))
+	s.must(nil, r.RebuildSums(ctx, "button"))
 	s.must(r.Preview(ctx, "button", report.Settings{By: "device"}))
 	s.must(nil, s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error { // as a report asks that a sink may answer
 		return pgx.BeginFunc(ctx, c, func(tx pgx.Tx) error {
@@ -236,7 +206,7 @@ func (s sqlStory) besideAnother() {
 	s.f.startIn(s.t, experiment.Definition{Key: "banner", Treatments: s.e.Treatments})
 	s.must(s.f.Treatments(s.t.Context(), unit("green0"), nil))
 	s.e.State, s.e.Run.StoppedAt = experiment.StateRunning, time.Time{}
-	s.must(s.f.pool.Exec(s.t.Context(), `DELETE FROM kept_run`))
+	s.must(s.f.pool.Exec(s.t.Context(), `DELETE FROM frozen_result`))
 	s.report("report_beside_another_with_aliases", report.Settings{})
 	banner, err := s.f.Experiment(s.t.Context(), "banner")
 	s.must(nil, err)
@@ -276,11 +246,6 @@ func (s sqlStory) maintainStorage() {
 	noSinks := func(context.Context) (pipeline.Sinks, error) { return pipeline.Sinks{}, nil }
 	s.must(nil, (&report.Expirer{Archive: a, Sinks: noSinks, Logger: quiet}).Step(ctx))
 	s.log.golden(s.t, "partitions_and_retention")
-	s.e.State, s.e.Run.StoppedAt, s.e.PlannedUnits = experiment.StateRunning, time.Time{}, 0
-	s.must(s.f.pool.Exec(ctx, `UPDATE kept_run SET frozen = false, scope = ''`))
-	s.must(nil, report.Keeper{DB: pgtest.DB{Pool: s.f.pool}, Experiments: s, Logger: quiet}.Step(ctx))
-	s.must(s.f.pool.Exec(ctx, `INSERT INTO touched SELECT gen_random_uuid(), 'view' FROM generate_series(1, 2000)`))
-	s.keep("keeper_with_backlog")
 }
 
 type oneExperiment struct{ e experiment.Experiment }

@@ -126,6 +126,10 @@ func indented(sql string) string {
 
 func oneLine(sql string) string { return strings.Join(strings.Fields(sql), " ") }
 
+// testedElsewhere matches the files whose SQL is not part of a report on PostgreSQL: the SQL for ClickHouse and DuckDB, the upkeep of
+// the columnar copy and of stored results, and the conversion of earlier formats.
+var testedElsewhere = regexp.MustCompile(`^internal/(warehouse/|columnar/|results/|eventsql/(duckdb|decimal)\.go|frozen/(legacy|convert)\.go)`)
+
 // checkComplete fails for SQL in the source that no file shows, and for files that are left over.
 func (l *sqlLog) checkComplete(t *testing.T) {
 	t.Helper()
@@ -137,7 +141,7 @@ func (l *sqlLog) checkComplete(t *testing.T) {
 	below, _ := filepath.Glob("internal/*/*.go")
 	shown := strings.Join(l.shown, "\n")
 	for _, file := range slices.Concat(here, below) {
-		if strings.HasSuffix(file, "_test.go") || strings.HasPrefix(file, "internal/warehouse/") { // whose SQL simulation/warehouse sends
+		if strings.HasSuffix(file, "_test.go") || testedElsewhere.MatchString(file) {
 			continue
 		}
 		for _, piece := range piecesOfSQL(t, file) {

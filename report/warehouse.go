@@ -10,9 +10,9 @@ import (
 	"github.com/xpd-platform/xpd/pipeline/clickhouse"
 	"github.com/xpd-platform/xpd/pipeline/outbox"
 	"github.com/xpd-platform/xpd/report/content"
-	"github.com/xpd-platform/xpd/report/internal/aggregates"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
+	"github.com/xpd-platform/xpd/report/internal/frozen"
 	"github.com/xpd-platform/xpd/report/internal/warehouse"
 )
 
@@ -22,10 +22,7 @@ func (r *Reporter) findWarehouse(ctx context.Context) (*pipeline.Status, error) 
 	if r.o.SinkKeys == nil {
 		return nil, nil //nolint:nilnil // nil means that there is no such sink
 	}
-	list, err := outbox.Store{DB: struct {
-		DB
-		outbox.Writer
-	}{r.o.DB, r.o.Writer}}.List(ctx)
+	list, err := outbox.Store{DB: database{r.o.DB, r.o.Writer}}.List(ctx)
 	var found *pipeline.Status
 	for _, s := range slices.Backward(list.Sinks) {
 		if s.Reports && (found == nil || unusableReason(s) == "") {
@@ -46,26 +43,21 @@ func unusableReason(s pipeline.Status) string {
 	return ""
 }
 
-// shouldUseWarehouse reports whether to compute the report in ClickHouse, which requires a sink that is configured for reports.
-// The sink gets the reports with a breakdown, with daily results, or with settings that incremental aggregates cannot serve. It
-// gets other reports only if the run is large, which means that aggregates were requested for the run. For a small run, waiting
-// for the sink would only slow the report down.
-func (req reportRequest) shouldUseWarehouse(ctx context.Context) (bool, error) {
-	if req.sink == nil || req.settings.By != "" || req.settings.Days > 0 || !aggregates.Serves(req.settings) {
-		return req.sink != nil, nil
-	}
-	return aggregates.IsRequested(ctx, req.events.Tx.Conn(), req.e.Run.ID)
-}
-
 // fillFromWarehouse calls fill with a source that reads from the ClickHouse sink, and returns which database served the
-// report. If the result is nil or names PostgreSQL, the caller must still fill the report from PostgreSQL.
+// report. Unless the result names ClickHouse, the caller must still fill the report. The sink does not get the standard
+// report of a small run, because waiting for the sink would only slow that report down.
 func (r *Reporter) fillFromWarehouse(ctx context.Context, req reportRequest, fill func(analysis.Source) error) (*content.Source, error) {
-	if ok, err := req.shouldUseWarehouse(ctx); !ok {
+	if req.sink == nil {
+		return nil, nil //nolint:nilnil // nil means that no sink applies
+	}
+	isSmall, err := eventsql.IsSmall(ctx, req.events.Tx, req.e.Run.ID)
+	if err != nil || isSmall && frozen.FindRawSetting(req.settings) == "" {
 		return nil, err
 	}
 	sink, q := *req.sink, warehouse.Request{Events: req.events, Metrics: analysis.MetricsOf(req.e), By: req.settings.By}
+	q.Events.View = q.Events.OnPostgreSQL()
 	fallBack := func(reason string) (*content.Source, error) {
-		return &content.Source{From: content.FromPostgreSQL, Sink: sink.Name, Why: reason}, nil
+		return &content.Source{From: req.events.Engine(), Sink: sink.Name, Why: reason}, nil
 	}
 	switch isFeedAttribute, err := eventsql.IsAttribute(ctx, req.events.View, q.By); {
 	case err != nil:
@@ -88,11 +80,11 @@ func (r *Reporter) fillFromWarehouse(ctx context.Context, req reportRequest, fil
 		return fallBack(err.Error())
 	}
 	defer c.Close()
-	end, _ := ctx.Deadline() // Reporter.read has set a deadline
-	remaining := time.Until(end)
-	// The sink gets a sixth of the remaining time to reach the report's offset, and five sixths to finish. The last sixth
-	// is left to compute a small report in PostgreSQL if the sink hangs.
-	q.OffsetDeadline, q.QueryDeadline = end.Add(-remaining*5/6), end.Add(-remaining/6)
+	// If the sink hangs, the last sixth of the request's time is left to compute a small report without the sink.
+	q.OffsetDeadline, q.QueryDeadline = time.Now().Add(r.o.Timeout/6), time.Now().Add(r.o.Timeout*5/6)
+	if !isSmall {
+		q.QueryDeadline = time.Now().Add(max(r.o.Timeout, 10*time.Minute))
+	}
 	except, err := warehouse.Read(ctx, c, q, fill)
 	if ineligible, ok := errors.AsType[*warehouse.IneligibleError](err); ok && ctx.Err() == nil {
 		return fallBack(ineligible.Reason)

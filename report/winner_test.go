@@ -28,6 +28,7 @@ func TestWinner_treatmentAddedLater(t *testing.T) {
 			t.Run(method+"/"+name, func(t *testing.T) {
 				t.Parallel()
 				s := newStory(t, change)
+				s.useEngine()
 				s.wave(2000, tt.before...)
 				s.wait(day)
 				s.revise(addC)

@@ -68,6 +68,8 @@ type runCmd struct {
 	LogLevel     slog.Level        `default:"info" env:"XPD_LOG_LEVEL" placeholder:"LEVEL" help:"Log level: debug, info, warn or error."`
 	OIDC         oidcFlags         `embed:""`
 	Endpoints    endpoints.Config  `embed:""`
+
+	ReportEngine daemon.ReportEngine `embed:""`
 }
 
 // BeforeResolve is a kong hook that reads the configuration file.
@@ -130,7 +132,7 @@ func (c *runCmd) Run(ctx context.Context, s streams) error {
 		command = append(command, "--watchdog", c.Watchdog)
 	}
 	return runDaemon(ctx, daemon.Options{
-		Fence: c.Fence, FenceCommand: command, Endpoints: c.Endpoints,
+		Fence: c.Fence, FenceCommand: command, Endpoints: c.Endpoints, ReportEngine: c.ReportEngine,
 		Node: node, Members: members, Join: c.Join, Dir: dir, Replaced: c.Replaced, Secret: secret, Keys: credentials.PathNextTo(c.SecretFile),
 		PGBin: c.PGBin, PGUntried: c.PGUntried, PGUser: c.PGUser, PGSettings: c.PGSetting, HostShare: c.HostShare,
 		PGData: cmp.Or(c.Adopt, c.PGData), Adopt: c.Adopt != "", AdoptFrom: c.AdoptFrom, StopPostgres: c.StopPostgres,

@@ -27,7 +27,7 @@ func Classify(err error) *Problem {
 		}
 	}
 	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
-		return &Problem{Kind: Unavailable(), Detail: "the request may or may not have taken effect; it is safe to retry"}
+		return &Problem{Kind: Unavailable(), Detail: "it is safe to retry; a request that changes data may or may not have taken effect"}
 	}
 	return nil
 }

@@ -213,7 +213,7 @@ func (r *Runner) enterTerm(ctx context.Context, tx pgx.Tx, term Term) error {
 		return err
 	}
 	_, err = tx.Exec(ctx, `
-DELETE FROM outbox; DELETE FROM kept_place;
+DELETE FROM outbox;
 UPDATE stream SET generation = greatest(generation + 1, floor(extract(epoch FROM now()))), position = 0, bytes = 0`)
 	for _, s := range sinks {
 		var from *time.Time

@@ -52,7 +52,7 @@ type Options struct {
 
 // NewTask returns the background task that checks the guardrails and limits of experiments.
 func NewTask(o Options) task.Task {
-	const restFactor = 20 // The reports of large experiments are expensive, so the task idles for 20 times as long as a check took.
+	const restFactor = 5 // Reports that are not stored cost CPU time, so the task idles for 5 times as long as a check took.
 	return task.Task{Name: "guardrails", Interval: o.Every, PauseFactor: restFactor, Step: o.checkExperiments}
 }
 

@@ -16,7 +16,7 @@ import (
 type HistoryQuery struct {
 	TimeZone string   // time zone of the days, such as Europe/Berlin; "" means UTC
 	Metrics  []string // metric keys; nil means all
-	Settings Settings // the report's settings; the breakdown, daily results, recomputation and outlook do not apply
+	Settings Settings // the report's settings; the breakdown, daily results and outlook do not apply
 }
 
 const metricParam = "metric"
@@ -24,7 +24,7 @@ const metricParam = "metric"
 // ParseHistoryQuery parses the URL query of a History request. Errors are of type *experiment.InvalidError. It does not
 // check that the metrics exist.
 func ParseHistoryQuery(q url.Values) (HistoryQuery, error) {
-	for _, name := range []string{propertyParam, daysParam, recomputeParam} {
+	for _, name := range []string{propertyParam, daysParam} {
 		if q.Get(name) != "" {
 			return HistoryQuery{}, &experiment.InvalidError{Field: name, Reason: "is supported only by the report, not by the daily history: remove the parameter"}
 		}
@@ -35,7 +35,7 @@ func ParseHistoryQuery(q url.Values) (HistoryQuery, error) {
 
 // Query encodes h as a URL query. It is the inverse of ParseHistoryQuery.
 func (h HistoryQuery) Query() url.Values {
-	h.Settings.By, h.Settings.Days, h.Settings.Afresh, h.Settings.Baseline = "", 0, false, ""
+	h.Settings.By, h.Settings.Days, h.Settings.Baseline = "", 0, ""
 	q := h.Settings.Query()
 	if h.TimeZone != "" {
 		q.Set(timeZoneParam, h.TimeZone)

@@ -29,7 +29,7 @@ type SeriesQuery struct {
 	From, To   string   // dates such as 2026-01-31, To exclusive; "" means the service's default
 	Experiment string   // restricts the series to this experiment's units, by treatment; "" means all units
 	Event      string   // an additional event type to count
-	Settings   Settings // report settings: only AsOf applies and, with Experiment, also Run, Tolerance, AfterStop and Conflicting
+	Settings   Settings // report settings: only AsOf and Afresh apply and, with Experiment, also Run, Tolerance, AfterStop and Conflicting
 }
 
 // Names of the query parameters.
@@ -49,7 +49,7 @@ func ParseSeriesQuery(q url.Values) (SeriesQuery, error) {
 		By: Period(q.Get(byParam)), TimeZone: q.Get(timeZoneParam), From: q.Get(fromParam), To: q.Get(toParam),
 		Experiment: q.Get(experimentParam), Event: q.Get(eventParam),
 	}
-	settings := url.Values{asOfParam: q[asOfParam]}
+	settings := url.Values{asOfParam: q[asOfParam], recomputeParam: q[recomputeParam]}
 	for _, name := range []string{runParam, toleranceParam, afterStopParam, conflictingParam} {
 		if out.Experiment == "" && q.Get(name) != "" {
 			return out, &experiment.InvalidError{Field: name, Reason: "applies only to the units of an experiment: add a parameter such as experiment=button"}
@@ -63,7 +63,7 @@ func ParseSeriesQuery(q url.Values) (SeriesQuery, error) {
 
 // Query encodes s as a URL query. It is the inverse of ParseSeriesQuery.
 func (s SeriesQuery) Query() url.Values {
-	s.Settings.By, s.Settings.Days, s.Settings.Afresh, s.Settings.Baseline = "", 0, false, ""
+	s.Settings.By, s.Settings.Days, s.Settings.Baseline = "", 0, ""
 	q := s.Settings.Query()
 	for name, value := range map[string]string{
 		byParam: string(s.By), timeZoneParam: s.TimeZone, fromParam: s.From, toParam: s.To, experimentParam: s.Experiment, eventParam: s.Event,

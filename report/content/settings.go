@@ -30,7 +30,7 @@ type Settings struct {
 	AsOf        *time.Time     // include only data received by this time; nil means all data
 	By          string         // an event property by which to break down the results
 	Days        int            // number of days after exposure for which to report daily results
-	Afresh      bool           // recompute from raw events, even if incremental aggregates exist
+	Afresh      bool           // recompute from raw events, even if a stored result exists
 	Outlook     bool           // also estimate the time to a verdict and the power
 	Baseline    string         // the key of a treatment with which to also compare all other treatments
 }

@@ -16,7 +16,7 @@ const (
 //
 //openapi:inline
 type Source struct {
-	From   string   `json:"from"` // Either clickhouse or postgresql.
+	From   string   `json:"from"` // One of clickhouse, duckdb and postgresql.
 	Sink   string   `json:"sink"`
 	Except []string `json:"except,omitempty"` // Metrics that PostgreSQL computed instead of the sink, at the same offset.
 	Why    string   `json:"why,omitempty"`    // Why no result comes from the sink.
@@ -31,6 +31,8 @@ func (r Report) Origin() string {
 	}
 	switch s := r.Source; {
 	case s == nil:
+	case s.From == FromDuckDB:
+		parts = append(parts, fmt.Sprintf("The results come from the report engine, not from the sink %s: %s.", s.Sink, s.Why))
 	case s.From != FromClickHouse:
 		parts = append(parts, fmt.Sprintf("The results come from PostgreSQL, not from the sink %s: %s.", s.Sink, s.Why))
 	case len(s.Except) > 0:

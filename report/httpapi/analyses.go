@@ -26,7 +26,7 @@ func analysisRoutes(a analyzer) []route.Route {
 	return []route.Route{{
 		Pattern: "GET /v1/experiments/{key}/report/history", ID: "getReportHistory", Summary: "Get the cumulative results of a run for each day",
 		Access: route.Experiments(), Handler: route.Raw[route.None, content.History](func(w http.ResponseWriter, r *http.Request) error { return serveHistory(a, w, r) }),
-		Params: append(attributionParams(), timeZoneParam(),
+		Params: append(attributionParams(), timeZoneParam(), recomputeParam(),
 			route.Query[[]string]("metric", "The key of a metric. Repeat the parameter for several. The default is all metrics."),
 			route.Query[string]("format", escaping).Constrain("enum=json,enum=csv,default=json"),
 		),
@@ -37,7 +37,7 @@ func analysisRoutes(a analyzer) []route.Route {
 		Pattern: "GET /v1/series", ID: "getSeries", Summary: "Get sessions, units, orders and sales by day, week or month",
 		Description: "The parameters tolerance_seconds, after_stop_seconds, conflicting and run require experiment.",
 		Access:      route.Experiments(), Handler: route.Raw[route.None, content.Series](func(w http.ResponseWriter, r *http.Request) error { return serveSeries(a, w, r) }),
-		Params: append(attributionParams(), timeZoneParam(),
+		Params: append(attributionParams(), timeZoneParam(), recomputeParam(),
 			route.Query[string]("by", "The period. Weeks begin on Monday. The time range is extended to whole periods.").Constrain("enum=day,enum=week,enum=month,default=day"),
 			dateParam("from", "The first day. The default is 30 days, 12 weeks or a year before the end, or an experiment's first exposure."),
 			dateParam("to", "The day after the last day. The default is tomorrow, or the day after an experiment stopped."),
@@ -58,7 +58,7 @@ func analysisRoutes(a analyzer) []route.Route {
 		Params: []route.Param{
 			dateParam("from", "The first day. By default, the range starts at the last change of the domain."),
 			dateParam("to", "The day after the last day. By default, the range ends now."),
-			timeZoneParam(),
+			timeZoneParam(), recomputeParam(),
 			route.Query[string]("unit_type", "The type of the units to compare.").Constrain("default=user"),
 			route.Query[string]("experiment", "Use the metrics of this experiment, which may be a draft. The default metrics are conversion and sales."),
 		},

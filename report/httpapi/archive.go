@@ -33,7 +33,7 @@ func archiveRoutes(a report.Archive) []route.Route {
 		Pattern: "POST /v1/archive/events", ID: "restoreEvents", Summary: "Restore archived events unchanged",
 		Access: dba, Handler: route.JSON(s.restore), MaxBody: maxArchiveBody,
 	}, {
-		Pattern: "POST /v1/archive/prepare", ID: "prepareArchive", Summary: "Save the aggregates of stopped experiments that need the events of the given months",
+		Pattern: "POST /v1/archive/prepare", ID: "prepareArchive", Summary: "Save the final results of stopped experiments that need the events of the given months",
 		Description: "Repeat the request until no experiment is left.",
 		Access:      dba, Handler: route.JSON(s.prepare), MaxBody: maxArchiveBody,
 	}, {

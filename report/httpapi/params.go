@@ -36,3 +36,7 @@ func timeZoneParam() route.Param {
 func dateParam(name, description string) route.Param {
 	return route.Query[string](name, description).Constrain("format=date")
 }
+
+func recomputeParam() route.Param {
+	return route.Query[bool]("afresh", "Recompute the result from raw events, even if a stored result exists.").Constrain("default=false")
+}

@@ -24,7 +24,7 @@ func reportRoutes(b reportBuilder) []route.Route {
 			return b.ReportWith(r.Context(), key, settings)
 		}),
 		Params: slices.Concat(attributionParams(), breakdownParams(), []route.Param{
-			route.Query[bool]("afresh", "Recompute the report from raw events, even if the run has incremental aggregates.").Constrain("default=false"),
+			recomputeParam(),
 			route.Query[bool]("outlook", "Add an estimate of the run's power and of the time until a verdict.").Constrain("default=false"),
 			baselineParam(),
 		}),
@@ -64,7 +64,7 @@ func summaryRoutes(s summarizer) []route.Route {
 	}}
 }
 
-// maintainer lists events with extreme values, and rebuilds the incremental aggregates ("sums") of a run.
+// maintainer lists events with extreme values, and discards the stored results ("sums") of a run.
 type maintainer interface {
 	Outliers(ctx context.Context, q content.OutlierQuery) (content.Outliers, error)
 	RebuildSums(ctx context.Context, experimentKey string) error
@@ -88,7 +88,7 @@ func maintenanceRoutes(m maintainer) []route.Route {
 		},
 	}, {
 		Pattern: "DELETE /v1/experiments/{key}/report/sums", ID: "rebuildSums",
-		Summary: "Rebuild the incremental aggregates of the run, and evaluate its interim analyses again",
+		Summary: "Discard the stored results of the run, and evaluate its interim analyses again",
 		Access:  route.Experiments(), Handler: handleKey(func(r *route.Request, key string) (route.None, error) {
 			return route.None{}, m.RebuildSums(r.Context(), key)
 		}),

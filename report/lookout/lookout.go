@@ -25,7 +25,7 @@ import (
 const (
 	checkInterval       = 10 * time.Second
 	reportInterval      = time.Minute // between two reports of an experiment that has units
-	restFactor          = 20          // the task rests this many times as long as its reports took
+	restFactor          = 5           // the task rests this many times as long as its reports took
 	maxGaugeExperiments = 200         // at most this many running experiments get a Prometheus gauge
 )
 

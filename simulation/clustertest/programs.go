@@ -64,7 +64,7 @@ func buildPrograms() (dir string, err error) {
 	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
 		return "", fmt.Errorf("lock %s: %w", root, err)
 	}
-	build := exec.Command("go", append(args, "-o", dir+"/", "./cmd/...")...) //nolint:noctx // see above
+	build := exec.Command("go", append(args, "-o", dir+"/", "./cmd/xpd", "./cmd/pgctl")...) //nolint:noctx // see above
 	build.Dir, build.Env = root, append(os.Environ(), cgo)
 	if out, err := build.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build xpd and pgctl: %w\n%s", err, out)

@@ -252,8 +252,11 @@ func TestReports_fallBackAndSaySo(t *testing.T) {
 	if r := b.report(true, report.Settings{}); r.Source != nil {
 		t.Errorf("the plain report of a small run is from %+v", r.Source)
 	}
-	b.exec(`INSERT INTO kept_run (run_id, scope, through) SELECT id, '', now() FROM run ON CONFLICT DO NOTHING`)
-	check(b.report(true, report.Settings{}), "from ClickHouse") // as its sums are yet to be worked out
+	b.exec(`INSERT INTO exposure SELECT gen_random_uuid(), now(), id FROM run, generate_series(1, 20001)`) // The run is now large.
+	b.caughtUp()
+	check(b.report(true, report.Settings{}), "from ClickHouse")
+	b.exec(`DELETE FROM exposure x WHERE NOT EXISTS (SELECT FROM assignment a WHERE a.unit_key = x.unit_key)`)
+	b.caughtUp()
 	if _, err := b.reportWithin(time.Hour, true, report.Settings{By: "colour"}); !strings.Contains(fmt.Sprint(err), "no event of the exposed units has the property") {
 		t.Errorf("by what nobody has: %v", err)
 	}

@@ -14,8 +14,7 @@ import (
 // units when the run reaches another quarter of its planned size, waits for the outcomes of those units during the
 // follow-up period, and is then evaluated once.
 //
-// Its JSON form is stored. A legacy analysis, which a release without follow-up periods stored, must encode to the same
-// text again, because that text identifies the incremental aggregates of the run.
+// Its JSON form is stored. A legacy analysis is one that a release without follow-up periods has evaluated.
 type InterimAnalysis struct {
 	No     int             `json:"no"` // the number of the analysis, from 1
 	At     time.Time       `json:"at"` // the analysis includes the units that were exposed by this time
@@ -79,11 +78,7 @@ type InterimSource interface {
 // LastAnalysisReached returns the number of the last interim analysis whose sample size the counted units have reached. It returns 0
 // if they have reached none, or if e has no planned size.
 func LastAnalysisReached(e experiment.Experiment, counts []Count) int {
-	exposed := int64(0)
-	for _, c := range counts {
-		exposed += c.Exposed
-	}
-	no := 0
+	no, exposed := 0, CountExposed(counts)
 	for e.PlannedUnits > 0 && no < PlannedAnalyses && exposed >= UnitsAt(e, no+1) {
 		no++
 	}
@@ -212,12 +207,17 @@ func evaluateInterimAnalysis(ctx context.Context, s InterimSource, e experiment.
 
 // ReadGoals reads the counts and the aggregates of all goals of e, in the form that an interim analysis stores.
 func ReadGoals(ctx context.Context, s Source, e experiment.Experiment) ([]Count, map[string]Goal, error) {
+	return Record(ctx, s, e, GoalsOf(e))
+}
+
+// Record reads the counts and the aggregates of the given metrics of e. The result of Recording.Source provides them again.
+func Record(ctx context.Context, s Source, e experiment.Experiment, metrics []experiment.Metric) ([]Count, map[string]Goal, error) {
 	counts, err := s.Counts(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
 	goals, d := map[string]Goal{}, NewDesign(e, nil)
-	for _, m := range GoalsOf(e) {
+	for _, m := range metrics {
 		recorder := recordingSource{s, &Goal{Quantiles: map[int16]CellQuantile{}}}
 		if _, err := d.Measure(ctx, recorder, m, d.arms(s.Strata(), counts)); err != nil {
 			return nil, nil, fmt.Errorf("metric %q: %w", m.Key, err)

@@ -71,7 +71,7 @@ func (d *Design) Measure(ctx context.Context, s Source, m experiment.Metric, arm
 		return out, nil
 	}
 	if s.IsMissing(m) {
-		out.Problem = "the metric has no incremental aggregates, and its events are archived"
+		out.Problem = "the metric is not part of the run's final results, and its events are archived"
 		return out, nil
 	}
 	arms, immature, err := d.matureArms(ctx, s, m, arms)

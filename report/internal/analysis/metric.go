@@ -59,3 +59,20 @@ func Hours(n float64) time.Duration { return time.Duration(n * float64(time.Hour
 func Invalid(field, format string, args ...any) error {
 	return &experiment.InvalidError{Field: field, Reason: fmt.Sprintf(format, args...)}
 }
+
+// CustomSetting returns the name of a setting that asks for other data than the standard report has, or "".
+func CustomSetting(settings content.Settings) string {
+	switch {
+	case settings.Afresh:
+		return "afresh"
+	case settings.AsOf != nil:
+		return "as_of"
+	case settings.AfterStop != 0:
+		return "after_stop_seconds"
+	case settings.Conflicting:
+		return "conflicting"
+	case Tolerance(settings) != content.DefaultTolerance:
+		return "tolerance_seconds"
+	}
+	return ""
+}

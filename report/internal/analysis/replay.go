@@ -2,6 +2,7 @@ package analysis
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
@@ -87,3 +88,54 @@ func (r replaySource) Quantile(_ context.Context, _ experiment.Metric, cell int1
 func (r replaySource) NeverReceived(context.Context, experiment.Metric) (string, error) {
 	return r.goal.Problem, nil
 }
+
+// Recording holds the result of Record. Its JSON form is stored.
+type Recording struct {
+	Strata  Strata              `json:"strata,omitempty"`
+	Metrics []experiment.Metric `json:"metrics"`
+	Counts  []Count             `json:"counts"`
+	Sums    map[string]Goal     `json:"sums"` // by metric key
+}
+
+// Source returns a Source for the recorded metrics. It has no segments and no days.
+func (r Recording) Source() Source { return recordedSource{r} }
+
+type recordedSource struct{ r Recording }
+
+func (s recordedSource) Strata() Strata                          { return s.r.Strata }
+func (s recordedSource) Counts(context.Context) ([]Count, error) { return s.r.Counts, nil }
+
+func (s recordedSource) IsMissing(m experiment.Metric) bool {
+	_, ok := s.r.Sums[m.Key]
+	return !ok
+}
+
+func (s recordedSource) Mature(_ context.Context, window time.Duration) ([]Count, error) {
+	for _, m := range s.r.Metrics {
+		if !s.IsMissing(m) && WaitsForWindow(m) && Hours(m.Window.ToHours) == window {
+			return s.r.Sums[m.Key].Mature, nil
+		}
+	}
+	return nil, fmt.Errorf("no recorded metric has a window of %v", window)
+}
+
+func (s recordedSource) Caps(_ context.Context, m experiment.Metric, _ int64) (Caps, error) {
+	return s.r.Sums[m.Key].Caps, nil
+}
+
+func (s recordedSource) Sums(_ context.Context, m experiment.Metric, _ Caps) ([]SumsRow, error) {
+	return s.r.Sums[m.Key].Rows, nil
+}
+
+func (s recordedSource) Quantile(_ context.Context, m experiment.Metric, cell int16) (stats.QuantilePoints, int64, error) {
+	q := s.r.Sums[m.Key].Quantiles[cell]
+	return q.Points, q.Units, nil
+}
+
+func (s recordedSource) NeverReceived(_ context.Context, m experiment.Metric) (string, error) {
+	return s.r.Sums[m.Key].Problem, nil
+}
+
+func (recordedSource) Segments(context.Context, string) ([]Segment, error) { return nil, nil }
+func (recordedSource) OfSegment(string, Segment) Source                    { return recordedSource{} }
+func (recordedSource) OnDay(int) Source                                    { return recordedSource{} }

@@ -18,9 +18,9 @@ const MaxSegments = 20
 // Segment is the set of units that have one value of a property. The last segment of a breakdown may combine several
 // values.
 type Segment struct {
-	Values []string
-	Count  int
-	Units  [][16]byte // unit keys; nil if the source has the units in its incremental aggregates
+	Values   []string
+	Count    int
+	Unlisted int // the number of further values that the segment includes
 }
 
 // SortSegments sorts segments by descending number of units.
@@ -44,7 +44,7 @@ func readSegments(ctx context.Context, s Source, property string) ([]Segment, er
 	if len(out) > MaxSegments {
 		others := &out[MaxSegments-1]
 		for _, o := range out[MaxSegments:] {
-			others.Values, others.Units = append(others.Values, o.Values...), append(others.Units, o.Units...)
+			others.Values = append(others.Values, o.Values...)
 		}
 		out = out[:MaxSegments]
 	}
@@ -71,8 +71,8 @@ func (d *Design) measureSegments(ctx context.Context, s Source, property string)
 			return nil, err
 		}
 		next := content.Segment{Segment: f.Values[0], Treatments: d.countTreatments(counts)}
-		if len(f.Values) > 1 {
-			next.Segment, next.Others = "", len(f.Values)
+		if values := len(f.Values) + f.Unlisted; values > 1 {
+			next.Segment, next.Others = "", values
 		}
 		if next.Metrics, err = d.measureAll(ctx, s, d.arms(s.Strata(), counts)); err != nil {
 			return nil, err

@@ -13,8 +13,8 @@ import (
 )
 
 // Source provides the aggregates of a set of units: a run, one of its segments or days, or a holdout. The aggregates
-// come from raw events (eventsql.Scope, or ClickHouse in package warehouse) or from incremental aggregates
-// (aggregates.Sums). All implementations return the same values.
+// come from raw events (eventsql.Scope, or ClickHouse in package warehouse) or from a Recording.
+// All implementations return the same values.
 type Source interface {
 	unitSource
 	breakdownSource
@@ -41,8 +41,8 @@ type breakdownSource interface {
 }
 
 type metricSource interface {
-	// IsMissing reports whether the source has no data for m, because the events were archived and m has no incremental
-	// aggregates.
+	// IsMissing reports whether the source has no data for m, because the events were archived and the run's final
+	// result lacks m.
 	IsMissing(m experiment.Metric) bool
 	// Caps returns the winsorization caps of m, given the number of exposed units.
 	Caps(ctx context.Context, m experiment.Metric, exposed int64) (Caps, error)

@@ -166,3 +166,11 @@ func (d *Design) ReadArms(ctx context.Context, s Source) ([]Arm, error) {
 	counts, err := s.Counts(ctx)
 	return d.arms(s.Strata(), counts), err
 }
+
+// CountExposed adds up the exposed units.
+func CountExposed(counts []Count) (units int64) {
+	for _, c := range counts {
+		units += c.Exposed
+	}
+	return units
+}

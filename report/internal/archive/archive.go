@@ -14,12 +14,12 @@ import (
 	"github.com/xpd-platform/xpd/internal/pgtx"
 	"github.com/xpd-platform/xpd/internal/throttle"
 	"github.com/xpd-platform/xpd/report/content"
-	"github.com/xpd-platform/xpd/report/internal/aggregates"
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
+	"github.com/xpd-platform/xpd/report/internal/frozen"
 	"github.com/xpd-platform/xpd/report/months"
 )
 
-// Archive moves events out of the database by month, and restores them. All fields except Past are required.
+// Archive moves events out of the database by month, and restores them. DB, Experiments and Now are required.
 //
 // Archive works on one part (a range of blocks) of the event table at a time, and keeps no state about its callers, so
 // each step can be repeated on any node. Events are removed from a part only if the caller's checksums match all of
@@ -27,17 +27,22 @@ import (
 type Archive struct {
 	DB interface {
 		Read(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error
-		aggregates.Writer
+		pgtx.Writer
 	}
 	Experiments interface {
 		Experiments(ctx context.Context) ([]experiment.Experiment, error)
 	}
-	Past aggregates.VersionHistory // provides earlier versions of experiments; if nil, only the latest run of each experiment keeps its results
+	Past frozen.VersionHistory // provides earlier versions of experiments; if nil, only the latest run of each experiment keeps its results
 	Now  func() time.Time
+
+	// ReadRun calls fill with a snapshot for the reports of a run. If it is nil, the primary computes the final results.
+	ReadRun func(ctx context.Context, run int32, fill func(context.Context, eventsql.View) error) error
+	// OlderNodes lists the nodes that may run a release that cannot read this release's final results. It may be nil.
+	OlderNodes func() []string
 }
 
 const (
-	prepareBudget   = 10 * time.Second     // after this time, a call of Prepare saves the aggregates of no further runs
+	prepareBudget   = 10 * time.Second     // after this time, a call of Prepare saves the final results of no further runs
 	prepareValidity = "1 day"              // after this interval, Prepare must verify again that no report needs the events
 	partBlocks      = 256                  // 2 MB
 	maxPart         = 1<<32/partBlocks - 2 // the last part whose end fits into a 32-bit block number
@@ -123,7 +128,7 @@ func (a Archive) findDependentRuns(ctx context.Context, cutoff time.Time) (out, 
 	if err != nil {
 		return nil, nil, err
 	}
-	if experiments, err = aggregates.AllRuns(ctx, a.Past, experiments); err != nil {
+	if experiments, err = frozen.AllRuns(ctx, a.Past, experiments); err != nil {
 		return nil, nil, err
 	}
 	err = a.read(ctx, func(ctx context.Context, tx pgx.Tx) error {
@@ -134,7 +139,7 @@ func (a Archive) findDependentRuns(ctx context.Context, cutoff time.Time) (out, 
 		}
 		for _, e := range experiments {
 			run := dependentRun{exp: e, began: startOfRun(e, first)}
-			run.since = aggregates.NeededSince(e, run.began)
+			run.since = frozen.NeededSince(e, run.began)
 			if !run.since.Before(cutoff) && run.began.AddDate(0, 0, -content.BeforeDays).Before(cutoff) {
 				preExposureOnly = append(preExposureOnly, run)
 			}
@@ -160,24 +165,12 @@ func (run dependentRun) allowsArchiving(ctx context.Context, tx pgx.Tx, cutoff t
 	if run.exp.Run.StoppedAt.IsZero() {
 		return false, nil
 	}
-	if aggregates.IsClosed(run.exp) { // an earlier release may have archived some of the run's events, and the rest cannot give a valid result
-		if archived, err := aggregates.HasArchivedEvents(ctx, tx, run.exp, run.began); archived || err != nil {
+	if frozen.IsClosed(run.exp) { // an earlier release may have archived some of the run's events, and the rest cannot give a valid result
+		if archived, err := frozen.HasArchivedEvents(ctx, tx, run.exp, run.began); archived || err != nil {
 			return archived, err
 		}
 	}
-	return aggregates.IsFrozen(ctx, tx, run.exp, run.began)
-}
-
-// storeAlarm stores the run's pre-exposure bias alarm, if there is one, so that the alarm survives the archiving of the
-// events that caused it.
-func (run dependentRun) storeAlarm(ctx context.Context, c *pgx.Conn, now time.Time) error {
-	return pgx.BeginFunc(ctx, c, func(tx pgx.Tx) error {
-		v, err := eventsql.NewView(ctx, tx, time.Minute)
-		if err != nil {
-			return err
-		}
-		return eventsql.NewScope(v, *run.exp.Run, content.Settings{}, now).StoreAlarm(ctx, run.exp)
-	})
+	return frozen.IsFrozen(ctx, tx, run.exp, run.began)
 }
 
 // collectRunTimes reads a run ID and a time from each row, and returns the times by run ID.
@@ -195,7 +188,7 @@ func collectRunTimes(rows pgx.Rows, err error) (map[int32]time.Time, error) {
 	return out, err
 }
 
-// Prepare saves the final aggregates of stopped runs that need the events of the named months, for as many runs as fit
+// Prepare saves the final results of stopped runs that need the events of the named months, for as many runs as fit
 // into its time budget. Once no run is left, it allows Remove for those months. If a run that has not stopped needs the
 // events, Prepare returns an *experiment.InvalidError.
 func (a Archive) Prepare(ctx context.Context, names []string) (months.Prepared, error) {
@@ -215,20 +208,20 @@ func (a Archive) Prepare(ctx context.Context, names []string) (months.Prepared, 
 	}
 	out := months.Prepared{Kept: []string{}, Left: len(runs)}
 	for _, run := range runs {
-		if err := aggregates.Freeze(ctx, a.DB, run.exp, run.began); err != nil {
-			return months.Prepared{}, fmt.Errorf("cannot save the final aggregates of experiment %q: %w", run.exp.Key, err)
+		if err := a.freeze(ctx, run); err != nil {
+			return months.Prepared{}, fmt.Errorf("cannot save the final results of experiment %q: %w", run.exp.Key, err)
 		}
 		out.Kept = append(out.Kept, run.name())
 		if out.Left--; out.Left > 0 && a.Now().Sub(started) > prepareBudget {
 			return out, nil
 		}
 	}
-	err = a.DB.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
-		for _, run := range preExposureOnly {
-			if err := run.storeAlarm(ctx, c, a.Now()); err != nil {
-				return fmt.Errorf("experiment %q: %w", run.exp.Key, err)
-			}
+	for _, run := range preExposureOnly {
+		if err := a.storeAlarm(ctx, run.exp); err != nil {
+			return months.Prepared{}, fmt.Errorf("cannot check experiment %q for pre-exposure bias: %w", run.exp.Key, err)
 		}
+	}
+	err = a.DB.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		_, err := c.Exec(ctx, `
 INSERT INTO moved_month (month, opened, events, checksum) SELECT name, now(), 0, 0 FROM unnest($1::text[]) name
 ON CONFLICT (month) DO UPDATE SET opened = excluded.opened`, names)

@@ -16,7 +16,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/pgtx"
 	"github.com/xpd-platform/xpd/internal/task"
 	"github.com/xpd-platform/xpd/pipeline"
-	"github.com/xpd-platform/xpd/report/internal/aggregates"
+	"github.com/xpd-platform/xpd/report/internal/frozen"
 	"github.com/xpd-platform/xpd/report/months"
 )
 
@@ -145,7 +145,7 @@ func (x *Expirer) findLimit(ctx context.Context) (setting months.Retention, allo
 	}
 	for _, e := range experiments {
 		if e.Run != nil && e.Run.StoppedAt.IsZero() {
-			since := months.Name(aggregates.NeededSince(e, startOfRun(e, x.starts)))
+			since := months.Name(frozen.NeededSince(e, startOfRun(e, x.starts)))
 			allowed.lower(since, fmt.Sprintf("experiment %s is %s and needs the events since %s", e.Key, e.State, since))
 		}
 	}
@@ -216,7 +216,7 @@ func (p *deletionPass) deletePart(ctx context.Context, part int) (changed bool, 
 	return removed.Changed, err
 }
 
-// prepare saves the aggregates of the stopped runs that need the months, unless the pass has already done so.
+// prepare saves the final results of the stopped runs that need the months, unless the pass has already done so.
 func (p *deletionPass) prepare(ctx context.Context, found []months.Month) error {
 	var names []string
 	for _, m := range found {

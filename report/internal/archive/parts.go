@@ -136,7 +136,7 @@ var errChecksumMismatch = errors.New("the stored events do not match the caller'
 
 // Remove deletes the events of some months from one part of the event table, if they match the counts and checksums in
 // expected exactly. Otherwise it deletes nothing and sets Changed. It succeeds if the events are already gone, so a retry
-// is safe. Remove sets xpd.moves_out, so that the triggers pass the deletions neither to the aggregates nor to the sinks.
+// is safe. Remove sets xpd.moves_out, so that the triggers do not pass the deletions to the sinks.
 func (a Archive) Remove(ctx context.Context, part int, expected []months.Month) (months.Removed, error) {
 	names := make([]string, len(expected))
 	for i, m := range expected {

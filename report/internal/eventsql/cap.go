@@ -2,81 +2,119 @@ package eventsql
 
 import (
 	"context"
+	"maps"
 	"math"
+	"math/big"
+	"slices"
+	"strconv"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 )
 
-// CapSQL returns an SQL expression for the winsorization cap in a row's currency, or "" if there are no caps.
-func CapSQL(q *Query, c analysis.Caps) string {
-	if len(c) == 0 {
-		return ""
+// isCappedSQL returns the condition that a row of unitsSQL exceeds the winsorization cap of its currency.
+func isCappedSQL(q *Query, s Scope, m experiment.Metric, caps analysis.Caps) string {
+	sql := `false`
+	for _, currency := range slices.Sorted(maps.Keys(caps)) { // The cap for all currencies has the key "", and comes first.
+		exceeds := cappedQuantitySQL(m) + ` > ` + capSQL(q, s, m, caps[currency])
+		if currency != "" {
+			exceeds = `CASE WHEN currency = ` + q.Arg(currency, "text") + ` THEN ` + exceeds + ` ELSE ` + sql + ` END`
+		}
+		sql = exceeds
 	}
-	param := q.Arg(map[string]string(c), "jsonb")
-	return "coalesce(" + param + " ->> currency, " + param + " ->> '')::numeric"
+	return sql
 }
 
-// CappedValueSQL returns SQL expressions for the capped value of a UnitsSQL row, and for whether the cap applied. For a ratio
-// metric, the cap applies per item of the denominator. ceiling is the SQL expression for the cap.
-func CappedValueSQL(m experiment.Metric, ceiling string) (value, capped string) {
-	if m.Per == "" {
-		return "least(value, " + ceiling + ")", "value > " + ceiling
+// capSQL converts a cap for the comparison with cappedQuantitySQL. On DuckDB, a ratio is a float and a total is an integer.
+func capSQL(q *Query, s Scope, m experiment.Metric, text string) string {
+	if q.duck == nil {
+		return q.Arg(text, "text") + `::numeric`
 	}
-	capped = "value / " + denominatorSQL(m) + " > " + ceiling
-	return "CASE WHEN " + capped + " THEN " + ceiling + " * " + denominatorSQL(m) + " ELSE value END", capped
+	limit, _ := new(big.Rat).SetString(text) // A cap is a finite number.
+	if rounded, _ := limit.Quo(limit, s.fixed.unit()).Float64(); m.Per != "" || math.Abs(rounded) > 1e38 {
+		return q.Arg(rounded, "float8")
+	}
+	return q.Arg(new(big.Int).Div(limit.Num(), limit.Denom()).String(), "numeric")
+}
+
+// cappedQuantitySQL returns the quantity that a cap limits. For a ratio metric, the cap applies per item of the denominator.
+func cappedQuantitySQL(m experiment.Metric) string {
+	if m.Per == "" {
+		return `value`
+	}
+	return `value / ` + denominatorSQL(m)
 }
 
 // denominatorSQL returns the denominator of a unit's ratio. A denominator of zero counts as one.
-func denominatorSQL(m experiment.Metric) string { return "greatest(" + PairSQL(m) + ", 1)" }
+func denominatorSQL(m experiment.Metric) string {
+	if m.Per == "" {
+		return `1`
+	}
+	return `greatest(` + pairSQL(m) + `, 1)`
+}
 
 // Caps implements analysis.Source.
 func (s Scope) Caps(ctx context.Context, m experiment.Metric, exposed int64) (analysis.Caps, error) {
-	q := s.Query()
-	return ReadCaps(ctx, q, UnitsSQL(q, s, m), m, exposed)
-}
-
-// ReadCaps returns the caps of m, given the number of exposed units and the SQL that selects the per-unit totals.
-func ReadCaps(ctx context.Context, q *Query, units string, m experiment.Metric, exposed int64) (analysis.Caps, error) {
 	if m.CapQuantile == 0 || exposed == 0 {
 		return analysis.FixedCaps(m), nil
 	}
-	if m.Per != "" { // units without events have no ratio
-		return collectCaps(ctx, q, `
-SELECT coalesce(currency, '') AS currency,
-	(percentile_disc(`+q.Arg(m.CapQuantile, "float8")+`) WITHIN GROUP (ORDER BY value / `+denominatorSQL(m)+`))::text AS value
-FROM (`+units+`) unit
-WHERE value > 0
-GROUP BY currency`)
+	m = s.forAllDays(m)
+	s, err := s.withFixedPoint(ctx, m)
+	if err != nil {
+		return nil, err
 	}
-	// Units without events have no row, so ranks are counted from the largest value. The quantile is interpolated
-	// between the ranks last and last-1. Values are grouped first, because many units have the same value.
-	rank := float64(exposed-1) * m.CapQuantile
-	below := math.Floor(rank)
-	last, share := q.Arg(exposed-int64(below), "bigint"), q.Arg(rank-below, "numeric")
-	sql := `
-SELECT coalesce(currency, '') AS currency, sum(part)::text AS value
-FROM (
-	SELECT currency, value * (CASE WHEN ` + last + ` BETWEEN since AND upto THEN 1 - ` + share + ` ELSE 0 END
-		+ CASE WHEN ` + last + ` - 1 BETWEEN since AND upto THEN ` + share + ` ELSE 0 END) AS part
-	FROM (
-		SELECT currency, value, sum(count(*)) OVER top - count(*) + 1 AS since, sum(count(*)) OVER top AS upto
-		FROM (` + units + `) unit
-		WHERE value > 0
-		GROUP BY currency, value
-		WINDOW top AS (PARTITION BY currency ORDER BY value DESC)
-	) ranked
-) placed
-WHERE part > 0
-GROUP BY currency`
-	return collectCaps(ctx, q, sql)
-}
-
-func collectCaps(ctx context.Context, q *Query, sql string) (analysis.Caps, error) {
-	rows, err := Collect[struct{ Currency, Value string }](ctx, q, "compute the metric's quantile cap", sql)
+	q := s.query()
+	var low, high string
+	share := new(big.Rat)
+	if m.Per != "" { // Units without events have no ratio.
+		low = valueAtSQL(`ceil(` + q.Arg(m.CapQuantile, "float8") + ` * total)`)
+		high = low
+	} else { // Units without a positive value have no row, and precede the other units with the value 0.
+		rank, fraction := math.Modf(float64(exposed-1) * m.CapQuantile)
+		share.SetString(strconv.FormatFloat(fraction, 'f', -1, 64))
+		position := `total - ` + q.Arg(exposed-1-int64(rank), "bigint")
+		low, high = valueAtSQL(position), valueAtSQL(position+` + 1`)
+	}
+	values := `SELECT currency, ` + cappedQuantitySQL(m) + ` AS value FROM (` + selectedUnitsSQL(q, s, m) + `) unit WHERE value > 0`
+	rows, err := collect[struct{ Currency, Low, High string }](ctx, q, "compute the metric's quantile cap", `
+SELECT coalesce(currency, '') AS currency, `+low+`::text AS low, `+high+`::text AS high FROM (`+rankedSQL(values)+`) ranked GROUP BY currency`)
 	out := analysis.Caps{}
-	for _, f := range rows {
-		out[f.Currency] = f.Value
+	for _, r := range rows {
+		limit, err := interpolate(r.Low, r.High, share)
+		if err != nil {
+			return nil, err
+		}
+		if limit.Sign() > 0 {
+			out[r.Currency] = FormatDecimal(limit.Mul(limit, s.fixed.unit()))
+		}
 	}
 	return out, err
+}
+
+func interpolate(lowText, highText string, share *big.Rat) (*big.Rat, error) {
+	low, err := parseSum(lowText)
+	if err != nil {
+		return nil, err
+	}
+	high, err := parseSum(highText)
+	if err != nil {
+		return nil, err
+	}
+	return high.Sub(high, low).Mul(high, share).Add(high, low), nil
+}
+
+// rankedSQL selects the distinct values of each currency in a query. A value has the ranks after below and up to upto, counted
+// from 1 to total. The databases' own percentile functions round differently, and DuckDB's cannot spill to disk.
+func rankedSQL(values string) string {
+	return `
+	SELECT currency, value, sum(count(*)) OVER ascending - count(*) AS below, sum(count(*)) OVER ascending AS upto,
+		(sum(count(*)) OVER (PARTITION BY currency))::bigint AS total
+	FROM (` + values + `) unranked
+	GROUP BY currency, value
+	WINDOW ascending AS (PARTITION BY currency ORDER BY value)`
+}
+
+// valueAtSQL aggregates the rows of rankedSQL to the value with a rank, or to 0 if no value has that rank.
+func valueAtSQL(rank string) string {
+	return `coalesce(min(value) FILTER (WHERE ` + rank + ` BETWEEN below + 1 AND upto), 0)`
 }

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
-	"strconv"
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
@@ -52,25 +51,6 @@ func (s Scope) Check(ctx context.Context, e experiment.Experiment, exposed int64
 // if there is no such alarm, or if no events are archived.
 const storedAlarmSQL = `SELECT min(p) FROM unlike_run WHERE run_id = $1 AND EXISTS (SELECT FROM moved_month WHERE events > 0)`
 
-// StoreAlarm stores the pre-exposure bias alarm of a run, if there is one. It is called before the events that show the
-// bias are archived.
-func (s Scope) StoreAlarm(ctx context.Context, e experiment.Experiment) error {
-	var exposed int64
-	if err := s.Tx.QueryRow(ctx, `SELECT count(*) FROM exposure WHERE run_id = $1`, s.Run).Scan(&exposed); err != nil {
-		return err
-	}
-	weights, err := s.Weights(ctx, e.ID)
-	if err != nil {
-		return err
-	}
-	checks, err := s.Stratified(analysis.StrataOf(e, weights)).Check(ctx, e, exposed)
-	if err != nil || checks == nil {
-		return err
-	}
-	_, err = s.Tx.Exec(ctx, `INSERT INTO unlike_run SELECT $1, $2 WHERE $3 ON CONFLICT DO NOTHING`, s.Run, checks.Before.P.Value, checks.Before.Alarm)
-	return err
-}
-
 // Before implements analysis.CheckSource. It returns a Source whose metrics count the events before each unit's exposure.
 func (s Scope) Before() analysis.Source {
 	s.preExposure = true
@@ -89,13 +69,9 @@ WHERE own.id = $1 AND v.state IN ('running', 'paused') AND v.at <= $2 AND coales
 
 // concurrentRuns describes the runs that overlap with a run in time.
 type concurrentRuns struct {
-	ids  []int32
-	keys map[int32]string // experiment keys by run ID
-
-	// A stratum is a period between two changes of the treatment weights. These parallel slices have an entry for each
-	// stratum except a run's first: the run's ID, and the version with which the stratum begins.
-	stratumRuns     []int32
-	stratumVersions []int64
+	ids    []int32
+	keys   map[int32]string          // experiment keys by run ID
+	strata map[int32]analysis.Strata // by run ID
 }
 
 func listConcurrentRuns(ctx context.Context, s Scope) (concurrentRuns, error) {
@@ -104,17 +80,15 @@ func listConcurrentRuns(ctx context.Context, s Scope) (concurrentRuns, error) {
 		Key            string
 		StartedAt      time.Time
 	}
-	out := concurrentRuns{keys: map[int32]string{}}
-	runs, err := Collect[run](ctx, &Query{s.Tx, []any{s.Run, s.Horizon}}, "list the concurrent runs of other experiments", concurrentRunsSQL)
+	out := concurrentRuns{keys: map[int32]string{}, strata: map[int32]analysis.Strata{}}
+	runs, err := collect[run](ctx, s.postgresQuery(s.Run, s.Horizon), "list the concurrent runs of other experiments", concurrentRunsSQL)
 	for _, r := range runs {
 		weights, err := s.Weights(ctx, r.Experiment)
 		if err != nil {
 			return out, err
 		}
 		out.ids, out.keys[r.ID] = append(out.ids, r.ID), r.Key
-		for _, version := range analysis.StrataOf(experiment.Experiment{Version: math.MaxInt64, Run: &experiment.Run{StartedAt: r.StartedAt}}, weights) {
-			out.stratumRuns, out.stratumVersions = append(out.stratumRuns, r.ID), append(out.stratumVersions, version)
-		}
+		out.strata[r.ID] = analysis.StrataOf(experiment.Experiment{Version: math.MaxInt64, Run: &experiment.Run{StartedAt: r.StartedAt}}, weights)
 	}
 	return out, err
 }
@@ -129,32 +103,30 @@ func (s Scope) Overlaps(ctx context.Context, m experiment.Metric) ([]analysis.Ov
 	if err != nil || len(counts) == 0 {
 		return nil, err
 	}
-	q := s.Query()
-	type overlapSums struct {
-		analysis.SumsRow
-		Other
+	if s, err = s.withFixedPoint(ctx, m); err != nil {
+		return nil, err
 	}
-	sql := SumsSQL(joinConcurrentRunsSQL(q, s, UnitsSQL(q, s, m), runs), CapSQL(q, analysis.FixedCaps(m)), m, otherColumns)
-	rows, err := Collect[overlapSums](ctx, q, "aggregate the metric by the treatments of concurrent runs", sql)
+	q, caps := s.query(), analysis.FixedCaps(m)
+	rows, err := s.readSums(ctx, q, sumsSQL(q, s, joinConcurrentRunsSQL(q, s, unitsSQL(q, s, m), runs), m, caps, otherColumns))
+	if err != nil {
+		return nil, err
+	}
 	var out []analysis.Overlap
-	indexByCell := map[Other]int{}
-	for _, c := range counts {
-		if _, ok := indexByCell[c.Other]; !ok {
-			indexByCell[c.Other] = len(out)
-			out = append(out, analysis.Overlap{Experiment: runs.keys[c.OtherRun], Run: c.OtherRun, Stratum: int(c.OtherCell) / analysis.CellsPerStratum})
+	for i, c := range counts {
+		if i == 0 || c.OtherRunCell != counts[i-1].OtherRunCell {
+			t := s.newTotals(m, caps)
+			if err := t.add(rows, func(r *partialSums) bool { return r.OtherRunCell == c.OtherRunCell }); err != nil {
+				return nil, err
+			}
+			out = append(out, analysis.Overlap{Experiment: runs.keys[c.OtherRun], Run: c.OtherRun, Stratum: int(c.OtherCell) / analysis.CellsPerStratum, Rows: t.rows()})
 		}
-		out[indexByCell[c.Other]].Counts = append(out[indexByCell[c.Other]].Counts, c.Count)
+		out[len(out)-1].Counts = append(out[len(out)-1].Counts, c.Count)
 	}
-	for _, r := range rows {
-		if i, ok := indexByCell[r.Other]; ok {
-			out[i].Rows = append(out[i].Rows, r.SumsRow)
-		}
-	}
-	return out, err
+	return out, nil
 }
 
-// Other identifies a cell of another run. A cell is one treatment within one period of constant treatment weights.
-type Other struct {
+// OtherRunCell identifies a cell of another run. A cell is one treatment within one period of constant treatment weights.
+type OtherRunCell struct {
 	OtherRun  int32
 	OtherCell int16
 }
@@ -164,18 +136,21 @@ const otherColumns = "other_run, other_cell, "
 // joinConcurrentRunsSQL repeats each row of units once for each concurrent run in which the unit is enrolled, and adds
 // that run and the unit's cell in it. A merged identity has the earliest treatment of any of its IDs.
 func joinConcurrentRunsSQL(q *Query, s Scope, units string, runs concurrentRuns) string {
-	cell, assignment, runIDs := `o.treatment`, tablesAsOf(s.asOf).assignment, q.Arg(runs.ids, "integer[]")
-	if runs.stratumVersions != nil {
-		cell = `(o.treatment + ` + strconv.Itoa(analysis.CellsPerStratum) + ` * (
-		SELECT count(*) FROM unnest(` + q.Arg(runs.stratumRuns, "integer[]") + `, ` + q.Arg(runs.stratumVersions, "bigint[]") + `) stratum (run_id, begins)
-		WHERE stratum.run_id = o.run_id AND begins <= o.version))::smallint`
+	cell, assignment, isConcurrent := `o.treatment`, s.tables(q).assignment, inSQL(q, `o.run_id`, runs.ids, "integer")
+	for _, run := range runs.ids {
+		if strata := runs.strata[run]; len(strata) > 0 {
+			cell = `CASE o.run_id WHEN ` + q.Arg(run, "integer") + ` THEN ` + cellSQL(q, strata, "o") + ` ELSE ` + cell + ` END`
+		}
 	}
-	join := `JOIN ` + assignment + ` o ON o.unit_key = unit.unit_key AND o.run_id = ANY (` + runIDs + `)`
-	if s.Aliased {
+	join := `JOIN ` + assignment + ` o ON o.unit_key = unit.unit_key AND ` + isConcurrent
+	switch {
+	case s.Aliased && q.duck != nil:
+		join = `JOIN ` + firstAssignmentsSQL(q, s, isConcurrent) + ` o USING (unit_key)`
+	case s.Aliased: // The same join with index lookups.
 		join = `CROSS JOIN LATERAL (
 		SELECT DISTINCT ON (run_id) run_id, treatment, version FROM ` + assignment + ` o
-		WHERE o.unit_key = ANY (ARRAY(SELECT m.unit_key FROM alias m WHERE m.person = unit.unit_key) || unit.unit_key) AND run_id = ANY (` + runIDs + `)
-		ORDER BY run_id, assigned_at, treatment
+		WHERE o.unit_key = ANY (ARRAY(SELECT m.unit_key FROM alias m WHERE m.person = unit.unit_key) || unit.unit_key) AND ` + isConcurrent + `
+		ORDER BY run_id, assigned_at, treatment, version
 	) o`
 	}
 	return `
@@ -186,19 +161,17 @@ func joinConcurrentRunsSQL(q *Query, s Scope, units string, runs concurrentRuns)
 
 type overlapCount struct {
 	analysis.Count
-	Other
+	OtherRunCell
 }
 
 // countOverlapUnits counts the units that m includes, grouped by their cells in the concurrent runs.
 func countOverlapUnits(ctx context.Context, s Scope, m experiment.Metric, runs concurrentRuns) ([]overlapCount, error) {
-	q, pop := s.Query(), s.population()
-	var from string
+	q := s.query()
+	from := fromExposedSQL(q, s)
 	if analysis.WaitsForWindow(m) {
-		_, from = matureSQL(q, s, analysis.Hours(m.Window.ToHours))
-	} else {
-		from = `FROM ` + pop.assigned + ` AND x.exposed_at IS NOT NULL` + countedUnitsSQL(q, s, pop)
+		from += isMatureSQL(q, s, analysis.Hours(m.Window.ToHours))
 	}
-	return Collect[overlapCount](ctx, q, "count units by the treatments of concurrent runs", `
+	return collect[overlapCount](ctx, q, "count units by the treatments of concurrent runs", `
 SELECT `+otherColumns+`treatment, version, count(*) AS exposed
 FROM (`+joinConcurrentRunsSQL(q, s, `SELECT a.unit_key, a.treatment, a.version `+from, runs)+`) shared
 GROUP BY 1, 2, 3, 4
@@ -207,13 +180,12 @@ ORDER BY 1, 2`)
 
 // Overridden counts the units that are excluded because they were shown the value of another experiment.
 func (s Scope) Overridden(ctx context.Context) (n int64, err error) {
-	q := s.Query()
 	sql := `
 SELECT count(DISTINCT coalesce(m.person, c.unit_key))
 FROM assignment_conflict c
 LEFT JOIN alias m USING (unit_key)
-WHERE c.run_id = $1 AND c.overridden AND coalesce(m.person, c.unit_key) NOT IN (` + s.population().excluded + `)`
-	if err := s.Tx.QueryRow(ctx, sql, q.Args...).Scan(&n); err != nil {
+WHERE c.run_id = $1 AND c.overridden AND coalesce(m.person, c.unit_key) NOT IN (` + excludedSQL(s) + `)`
+	if err := s.Tx.QueryRow(ctx, sql, s.Run).Scan(&n); err != nil {
 		return 0, fmt.Errorf("count the units whose parameter values another experiment overrode: %w", err)
 	}
 	return n, nil

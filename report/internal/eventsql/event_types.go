@@ -34,10 +34,9 @@ func (v View) NeverReceived(ctx context.Context, m experiment.Metric) (string, e
 // wrong event type would look like a treatment on which nobody converts. Callers use it when no exposed unit has such
 // an event.
 func (v View) MissingType(ctx context.Context, eventType string) (string, error) {
-	var types []string
-	var readAllEvents bool
-	if err := v.Tx.QueryRow(ctx, typesSQL).Scan(&types, &readAllEvents); err != nil {
-		return "", fmt.Errorf("list the event types: %w", err)
+	types, readAllEvents, err := v.listTypes(ctx)
+	if err != nil {
+		return "", err
 	}
 	if slices.Contains(types, eventType) {
 		return "", nil
@@ -57,6 +56,17 @@ func (v View) MissingType(ctx context.Context, eventType string) (string, error)
 		return text + "; the most similar event types are " + strings.Join(types[:shown], ", "), nil
 	}
 	return text + "; the known event types are " + strings.Join(types, ", "), nil
+}
+
+func (v View) listTypes(ctx context.Context) (types []string, readAllEvents bool, err error) {
+	if v.duck == nil {
+		if err := v.Tx.QueryRow(ctx, typesSQL).Scan(&types, &readAllEvents); err != nil {
+			return nil, false, fmt.Errorf("list the event types: %w", err)
+		}
+		return types, readAllEvents, nil
+	}
+	types, err = Scope{View: v}.listAllTypes(ctx)
+	return types, true, err
 }
 
 // editDistance returns the Levenshtein distance between a and b (Levenshtein 1966).

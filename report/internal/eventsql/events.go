@@ -1,6 +1,7 @@
 package eventsql
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
@@ -21,13 +22,35 @@ type eventFilter struct {
 	skipUnsigned bool // exclude events from browser clients without a signed user token
 }
 
-// countsFromSQL returns an SQL expression for the time from which an event is part of the result. at is the SQL
-// expression for the time at which the event occurred.
-func (c eventFilter) countsFromSQL(q *Query, at string) string {
-	if c.maturesAfter > 0 {
-		return `exposed + ` + q.Arg(c.maturesAfter, "interval")
+// windowSQL returns the branches of a CASE expression for the status of an event outside the window. at is the event's time.
+func (c eventFilter) windowSQL(q *Query, at string) string {
+	sql := `WHEN ` + at + ` < exposed + ` + q.Arg(c.from, "interval") + ` THEN '` + c.statusBeforeWindow + `'`
+	if c.hasEnd {
+		sql += ` WHEN ` + at + ` >= exposed + ` + q.Arg(c.to, "interval") + ` THEN 'outside'`
 	}
-	return `greatest(exposed, ` + at + `)`
+	return sql
+}
+
+// periodSQL returns the period, counted from 0, in which an event at the given time becomes part of the result. For a scope of
+// one day, the periods are the days since the exposure, and a day that the unit has not completed is null.
+func periodSQL(q *Query, s Scope, c eventFilter, at string) string {
+	entered := `greatest(exposed, ` + at + `)`
+	switch {
+	case s.day > 0:
+		day := q.daysSQL(entered + ` - exposed`)
+		return `CASE WHEN ` + day + ` < ` + completedDaysSQL(q, s, `exposed`) + ` THEN ` + day + ` END`
+	case s.periodStarts == nil:
+		return `0`
+	case c.maturesAfter > 0:
+		entered = `exposed + ` + q.Arg(c.maturesAfter, "interval")
+	}
+	return bucketSQL(q, entered, s.periodStarts, "timestamptz")
+}
+
+// completedDaysSQL returns how many of the report's days have ended for a unit, given the time of its exposure.
+func completedDaysSQL(q *Query, s Scope, exposed string) string {
+	last := q.Arg(s.WindowCutoff(0).Add(-time.Microsecond), "timestamptz")
+	return `least(` + q.daysSQL(last+` - least(`+exposed+`, `+last+`)`) + `, ` + q.Arg(s.days, "integer") + `)`
 }
 
 // filterFor returns the filter for the events that m counts.
@@ -35,7 +58,7 @@ func (s Scope) filterFor(m experiment.Metric) eventFilter {
 	c := eventFilter{event: m.Event, where: m.Where, from: -s.tolerance, statusBeforeWindow: "before", skipUnsigned: m.SkipUnsigned}
 	if w := m.Window; analysis.WaitsForWindow(m) {
 		c.to, c.hasEnd = analysis.Hours(w.ToHours), true
-		if !s.IncludeOpenWindows {
+		if s.day == 0 { // Otherwise periodSQL decides for each day.
 			c.maturesAfter = c.to
 		}
 		if w.FromHours > 0 {
@@ -48,34 +71,29 @@ func (s Scope) filterFor(m experiment.Metric) eventFilter {
 	return c
 }
 
-// exposedSQL is the time of a unit's exposure, clamped so that it is never before the assignment.
-const exposedSQL = `greatest(x.exposed_at, a.assigned_at)`
-
-// exposedEventsSQL selects the events of exposed units, with the exposure time and the window (since, till) in which
-// the events count. The column late is true for an event after the scope's end, and unsigned is true for an event from a browser
-// client without a signed user token. columns lists additional columns of the event e, with a leading comma.
+// exposedEventsSQL selects the events of exposed units, with the exposure time. The column late is true for an event after the
+// scope's end, and unsigned is true for an event from a browser client without a signed user token. columns lists additional
+// columns of the event e, with a leading comma. Callers can append further conditions.
 func exposedEventsSQL(q *Query, s Scope, c eventFilter, columns string) string {
-	pop := s.population()
-	till := `'infinity'::timestamptz`
-	if c.hasEnd {
-		till = exposedSQL + ` + ` + q.Arg(c.to, "interval")
+	late := `false`
+	if s.until != nil {
+		late = `e.occurred_at > ` + q.Arg(*s.until, "timestamptz")
 	}
 	sql := `
-		SELECT a.unit_key, ` + cellSQL(q, s) + `, ` + exposedSQL + ` AS exposed, ` + exposedSQL + ` + ` + q.Arg(c.from, "interval") + ` AS since,
-			` + till + ` AS till, e.occurred_at, e.occurred_at > coalesce(` + q.Arg(s.until, "timestamptz") + `, 'infinity') AS late,
-			` + unsignedSQL() + ` AS unsigned` + columns + `
-		FROM ` + pop.exposed + countedUnitsSQL(q, s, pop)
+		SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, ` + late + ` AS late, ` + unsignedSQL() + ` AS unsigned` + columns + `
+		FROM ` + cmp.Or(s.events, "event") + ` e JOIN ` + exposedIDsSQL(q, s) + ` a ON a.id = e.unit_key
+		WHERE true`
 	if c.event != "" {
 		sql += ` AND e.type = ` + q.Arg(c.event, "text")
 	}
 	if c.maturesAfter > 0 {
-		sql += ` AND ` + exposedSQL + ` < ` + q.Arg(s.WindowCutoff(c.maturesAfter), "timestamptz")
+		sql += ` AND a.exposed < ` + q.Arg(s.WindowCutoff(c.maturesAfter), "timestamptz")
 	}
 	if c.skipUnsigned {
 		sql += ` AND NOT ` + unsignedSQL()
 	}
 	if c.where != nil {
-		sql += ` AND e.properties @> ` + q.Arg(*c.where, "jsonb")
+		sql += ` AND ` + q.matchesSQL(*c.where)
 	}
 	if s.asOf != nil {
 		sql += ` AND e.received_at <= ` + q.Arg(*s.asOf, "timestamptz")
@@ -83,20 +101,17 @@ func exposedEventsSQL(q *Query, s Scope, c eventFilter, columns string) string {
 	return sql
 }
 
-// countedUnitsSQL returns AND conditions that drop manually excluded units and the units that are outside the scope.
-func countedUnitsSQL(q *Query, s Scope, pop population) string {
-	sql := unitSubsetSQL(q, s) + ` AND a.unit_key NOT IN (` + pop.excluded + `)`
-	if !s.conflicting {
-		sql += ` AND a.unit_key NOT IN (` + pop.conflicting + `)`
-	}
-	if s.exposedUntil != nil {
-		sql += ` AND ` + exposedSQL + ` <= ` + q.Arg(*s.exposedUntil, "timestamptz")
-	}
-	return sql
+// timedEventsSQL selects the events of a type other than purchase. The column timing is the status that follows from the time alone.
+func timedEventsSQL(q *Query, s Scope, c eventFilter) string {
+	return `
+		SELECT *, CASE WHEN late THEN 'after' ` + c.windowSQL(q, `occurred_at`) + ` ELSE 'counts' END AS timing,
+			` + valueAboveSQL(experiment.MaxValue) + ` AS too_large, ` + periodSQL(q, s, c, `occurred_at`) + ` AS period
+		FROM (` + exposedEventsSQL(q, s, c, `, e.value, `+q.decimalColumnsSQL()) + `) seen`
 }
 
-// classifiedEventsSQL selects each event of the exposed units with the value that it adds, the time from which it counts
-// (entered), and whether it makes the unit a converted unit (acted). The column fate is the event's status:
+// classifiedEventsSQL selects the events of the exposed units, in groups that count in the same way. Each row has the number of
+// its events, how many of them have a value (valued), the sum of the values and of their magnitudes, and whether the events make
+// the unit a converted unit (acted). The column fate is the status of the events:
 //
 //   - 'counts': the event is included in the metric.
 //   - 'before': the event occurred before the exposure.
@@ -109,26 +124,23 @@ func classifiedEventsSQL(q *Query, s Scope, c eventFilter, kind experiment.Metri
 	if c.event == experiment.EventPurchase {
 		return purchasesSQL(q, s, c, kind)
 	}
+	// The groups do not depend on the kind of metric, so that all metrics of the event type share them.
+	groups := q.shared(`
+		SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
+			count(*) AS events, count(value) AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
+		FROM (` + timedEventsSQL(q, s, c) + `) timed
+		GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale`)
+	fate, valued, value := `timing`, `events`, `events * `+kind.Adds
+	magnitude := value
+	if kind.NeedsValue {
+		fate, valued = `CASE WHEN too_large AND timing <> 'after' THEN 'out of range' ELSE timing END`, `valued`
+		value, magnitude = s.fixed.convertSQL(`digits`), s.fixed.convertSQL(`magnitude`)
+	}
 	return `
-	SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, ` + kind.Adds + ` AS value,
-		exposed, ` + c.countsFromSQL(q, "occurred_at") + ` AS entered, unsigned
-	FROM (
-		SELECT *, CASE WHEN late THEN 'after' WHEN out_of_range THEN 'out of range'
-			WHEN occurred_at < since THEN '` + c.statusBeforeWindow + `'
-			WHEN occurred_at >= till THEN 'outside' ELSE 'counts' END AS fate
-		FROM (` + exposedEventsSQL(q, s, c, `, e.value, `+outOfRangeSQL(kind)+` AS out_of_range`) + `) seen
-	) judged`
+	SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, period, unsigned,
+		events, ` + valued + ` AS valued, ` + value + ` AS value, ` + magnitude + ` AS magnitude, scale
+	FROM (SELECT *, ` + fate + ` AS fate FROM ` + groups + ` grouped) judged`
 }
 
-// unitSubsetSQL returns an AND condition that restricts a query to the scope's subset of units, or "".
-func unitSubsetSQL(q *Query, s Scope) string {
-	switch {
-	case s.Only != nil:
-		return ` AND a.unit_key = ANY (` + q.Arg(s.Only, "uuid[]") + `)`
-	case s.Among != nil:
-		return ` AND a.unit_key IN (` + s.Among(q) + `)`
-	case s.maxKey != nil:
-		return ` AND a.unit_key < ` + q.Arg(*s.maxKey, "uuid")
-	}
-	return ""
-}
+// amountColumns are the last columns of classifiedEventsSQL.
+const amountColumns = `period, unsigned, events, valued, value, magnitude, scale`

@@ -9,13 +9,12 @@ import (
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 )
 
-// funnelSQL is the equivalent of UnitsSQL for a funnel. The currency column holds the number of the last step that the
+// funnelSQL is the equivalent of unitsSQL for a funnel. The currency column holds the number of the last step that the
 // unit reached.
 func funnelSQL(q *Query, s Scope, m experiment.Metric) string {
 	return `
 	SELECT unit_key, treatment, max(step)::text AS currency, true AS acted, 1::bigint AS counted, 0::numeric AS value,
-		0::bigint AS before_exposure, 0::bigint AS after_stop, 0::bigint AS without_value, 0::bigint AS corrected,
-		0::bigint AS cancelled, 0::bigint AS without_order, 0::bigint AS out_of_range, 1 AS volume, bool_or(unsigned)::int AS unsigned
+		` + eachTally(`0 AS @`) + `, 0 AS period, 1 AS volume, bool_or(unsigned)::int AS unsigned
 	FROM (` + stepsSQL(q, s, m) + `) taken
 	GROUP BY unit_key, treatment`
 }
@@ -36,28 +35,28 @@ func stepsSQL(q *Query, s Scope, m experiment.Metric) string {
 		if i == len(steps)-1 {
 			c.where = m.Where
 		}
-		used, unused := `'{}'::uuid[]`, ""
+		used, unused := `NULL::uuid[]`, ""
 		if slices.Contains(steps[i+1:], event) {
 			used = `(array_agg(e.id ORDER BY e.occurred_at, e.id))[:1]`
 		}
 		if slices.Contains(steps[:i], event) {
-			unused = ` AND e.id <> ALL (s.used)`
+			unused = ` AND array_position(s.used, e.id) IS NULL`
 		}
 		if i == 0 {
 			with = append(with, `step1 AS (
-		SELECT unit_key, treatment, min(exposed) AS exposed, min(occurred_at) AS at, min(occurred_at) AS began, bool_and(unsigned) AS unsigned,
+		SELECT unit_key, treatment, min(exposed) AS exposed, min(occurred_at) AS reached, min(occurred_at) AS began, bool_and(unsigned) AS unsigned,
 			`+used+` AS used
 		FROM (`+stepEventsSQL(q, s, c)+`) e
 		GROUP BY unit_key, treatment)`)
 		} else {
 			with = append(with, fmt.Sprintf(`step%d AS (
-		SELECT s.unit_key, s.treatment, s.exposed, min(e.occurred_at) AS at, s.began, bool_and(e.unsigned) AS unsigned,
-			s.used || %s AS used
+		SELECT s.unit_key, s.treatment, s.exposed, min(e.occurred_at) AS reached, s.began, bool_and(e.unsigned) AS unsigned,
+			array_cat(s.used, %s) AS used
 		FROM step%d s JOIN (%s) e ON e.unit_key = s.unit_key AND e.treatment = s.treatment
-		WHERE e.occurred_at >= s.at%s
+		WHERE e.occurred_at >= s.reached%s
 		GROUP BY s.unit_key, s.treatment, s.exposed, s.began, s.used)`, i+1, used, i, stepEventsSQL(q, s, c), window+unused))
 		}
-		reached = append(reached, fmt.Sprintf(`SELECT unit_key, treatment, %d AS step, greatest(exposed, at) AS entered, unsigned FROM step%d`, i+1, i+1))
+		reached = append(reached, fmt.Sprintf(`SELECT unit_key, treatment, %d AS step, greatest(exposed, reached) AS entered, unsigned FROM step%d`, i+1, i+1))
 	}
 	return `WITH ` + strings.Join(with, ", ") + " " + strings.Join(reached, " UNION ALL ")
 }
@@ -71,5 +70,5 @@ func stepEventsSQL(q *Query, s Scope, c eventFilter) string {
 		FROM (` + classifiedPurchasesSQL(q, s, c, experiment.MetricFunnel.Traits()) + `) judged
 		WHERE fate = 'counts' AND stands AND NOT cancelled`
 	}
-	return `SELECT * FROM (` + exposedEventsSQL(q, s, c, `, e.id`) + `) seen WHERE NOT late AND occurred_at >= since`
+	return `SELECT * FROM (` + exposedEventsSQL(q, s, c, `, e.id`) + `) seen WHERE NOT late AND occurred_at >= exposed + ` + q.Arg(c.from, "interval")
 }

@@ -2,7 +2,6 @@ package eventsql
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/xpd-platform/xpd/report/internal/analysis"
@@ -18,19 +17,19 @@ type InterimSource struct {
 // Milestones implements analysis.InterimSource. It returns when the run reached each of the sample sizes. Units that were
 // imported from before the start of the run count as exposed at the start, because all of them are known then.
 func (l InterimSource) Milestones(ctx context.Context, sizes []int64) ([]analysis.Milestone, error) {
-	q, pop := l.Query(), l.population()
-	return Collect[analysis.Milestone](ctx, q, "find when the run reached the sample sizes of its interim analyses", `
-SELECT at, last_exposure, units
+	q := l.query()
+	return collect[analysis.Milestone](ctx, q, "find when the run reached the sample sizes of its interim analyses", `
+SELECT reached AS "at", last_exposure, units
 FROM (
-	SELECT at, max(exposed) AS last_exposure, count(*) AS joined, (sum(count(*)) OVER (ORDER BY at))::bigint AS units
+	SELECT reached, max(exposed) AS last_exposure, count(*) AS joined, (sum(count(*)) OVER (ORDER BY reached))::bigint AS units
 	FROM (
-		SELECT `+exposedSQL+` AS exposed, greatest(`+exposedSQL+`, `+q.Arg(l.StartedAt, "timestamptz")+`) AS at
-		FROM `+pop.assigned+` AND x.exposed_at IS NOT NULL`+countedUnitsSQL(q, l.Scope, pop)+`
+		SELECT `+exposedSQL+` AS exposed, greatest(`+exposedSQL+`, `+q.Arg(l.StartedAt, "timestamptz")+`) AS reached
+		`+fromExposedSQL(q, l.Scope)+`
 	) unit
-	GROUP BY at
+	GROUP BY reached
 ) moment
-WHERE width_bucket(units, `+q.Arg(sizes, "bigint[]")+`) > width_bucket(units - joined, `+q.Arg(sizes, "bigint[]")+`)
-ORDER BY at`)
+WHERE `+bucketSQL(q, `units`, sizes, "bigint")+` > `+bucketSQL(q, `units - joined`, sizes, "bigint")+`
+ORDER BY reached`)
 }
 
 // Through implements analysis.InterimSource. It returns a Source with the units exposed by exposedUntil, and their events
@@ -42,7 +41,7 @@ func (l InterimSource) Through(exposedUntil, eventsUntil time.Time) analysis.Sou
 func (l InterimSource) through(exposedUntil, eventsUntil time.Time) Scope {
 	s := l.Scope
 	// A metric window excludes its end, so a window that ends exactly at eventsUntil is complete.
-	s.exposedUntil, s.until, s.Horizon, s.IncludeOpenWindows = &exposedUntil, &eventsUntil, eventsUntil.Add(time.Microsecond), false
+	s.exposedUntil, s.until, s.Horizon = &exposedUntil, &eventsUntil, eventsUntil.Add(time.Microsecond)
 	return s
 }
 
@@ -50,13 +49,11 @@ func (l InterimSource) through(exposedUntil, eventsUntil time.Time) Scope {
 // imported or received after since.
 func (l InterimSource) ReceivedSince(ctx context.Context, exposedUntil, eventsUntil, since time.Time) (received bool, err error) {
 	s := l.through(exposedUntil, eventsUntil)
-	q := s.Query()
+	q := s.query()
 	after := q.Arg(since, "timestamptz")
 	sql := `
-SELECT EXISTS (SELECT FROM exposure WHERE run_id = $1 AND imported_at > ` + after + ` AND exposed_at <= ` + q.Arg(exposedUntil, "timestamptz") + `)
-	OR EXISTS (SELECT FROM (` + exposedEventsSQL(q, s, eventFilter{}, "") + ` AND e.received_at > ` + after + `) seen WHERE NOT late)`
-	if err := s.Tx.QueryRow(ctx, sql, q.Args...).Scan(&received); err != nil {
-		return false, fmt.Errorf("cannot check for data that arrived late: %w", err)
-	}
-	return received, nil
+SELECT EXISTS (SELECT 1 FROM exposure WHERE run_id = $1 AND imported_at > ` + after + ` AND exposed_at <= ` + q.Arg(exposedUntil, "timestamptz") + `)
+	OR EXISTS (SELECT 1 FROM (` + exposedEventsSQL(q, s, eventFilter{}, "") + ` AND e.received_at > ` + after + `) seen WHERE NOT late) AS received`
+	row, err := collectOne[struct{ Received bool }](ctx, q, "cannot check for data that arrived late", sql)
+	return row.Received, err
 }

@@ -28,8 +28,8 @@ func overruledSQL(purchases, order string) string {
 // refund to subtract (comes_off). The effective total is the total that supersedes the order's other totals. The argument purchases
 // is the subquery with the events, and order lists the columns that identify an order. This is the SQL equivalent of
 // experiment.Standing and experiment.Placed.
-func resolveOrdersSQL(purchases, order string) string {
-	skew := fmt.Sprintf(`interval '%g seconds'`, experiment.ClockSkew.Seconds())
+func resolveOrdersSQL(q *Query, purchases, order string) string {
+	skew := q.Arg(experiment.ClockSkew, "interval")
 	ranked := `
 		SELECT *, CASE WHEN first_at <= earliest + ` + skew + ` THEN first_at
 				ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
@@ -61,9 +61,14 @@ func purchasesSQL(q *Query, s Scope, c eventFilter, kind experiment.MetricTraits
 	if kind.Money {
 		currency = "currency::text"
 	}
+	value := cmp.Or(kind.AddsOrder, kind.Adds)
+	if kind.NeedsValue {
+		value = s.fixed.convertSQL(`digits`)
+	}
 	return `
-	SELECT unit_key, treatment, ` + currency + ` AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled, ` + cmp.Or(kind.AddsOrder, kind.Adds) + ` AS value,
-		exposed, ` + c.countsFromSQL(q, "placed_at") + ` AS entered, unsigned
+	SELECT unit_key, treatment, ` + currency + ` AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled,
+		` + periodSQL(q, s, c, `placed_at`) + ` AS period, unsigned, 1 AS events, (` + value + ` IS NOT NULL)::integer AS valued,
+		` + value + ` AS value, abs(` + value + `) AS magnitude, scale
 	FROM (` + classifiedPurchasesSQL(q, s, c, kind) + `) judged`
 }
 
@@ -72,34 +77,33 @@ func purchasesSQL(q *Query, s Scope, c eventFilter, kind experiment.MetricTraits
 // of the order supersedes.
 func classifiedPurchasesSQL(q *Query, s Scope, c eventFilter, kind experiment.MetricTraits) string {
 	const order = `unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END`
-	columns := `, e.id, e.received_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.sender,
-				` + outOfRangeSQL(kind) + ` AS out_of_range`
+	columns := `, e.id, e.received_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.sender, ` + q.decimalColumnsSQL()
 	where := c.where
 	if c.where = nil; where != nil && len(*where) > 0 {
-		columns += `, e.properties ?| ` + q.Arg(slices.Sorted(maps.Keys(*where)), "text[]") + ` AS tells, e.properties @> ` + q.Arg(*where, "jsonb") + ` AS matches`
+		columns += `, ` + q.hasAnyPropertySQL(slices.Sorted(maps.Keys(*where))) + ` AS tells, ` + q.matchesSQL(*where) + ` AS matches`
 	}
-	purchases := resolveOrdersSQL(exposedEventsSQL(q, s, c, columns), order)
+	purchases := resolveOrdersSQL(q, `SELECT *, `+outOfRangeSQL(kind)+` AS out_of_range FROM `+q.shared(exposedEventsSQL(q, s, c, columns))+` e`, order)
 	if where != nil && len(*where) > 0 {
-		purchases = filterOrdersSQL(purchases, order)
+		purchases = filterOrdersSQL(q, purchases, order)
 	}
 	return `
 		SELECT *, CASE WHEN late THEN 'after' WHEN out_of_range THEN 'out of range'
-			WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < since THEN '` + c.statusBeforeWindow + `'
-			WHEN placed_at >= till THEN 'outside' WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
+			WHEN placed_at IS NULL THEN 'stray' ` + c.windowSQL(q, `placed_at`) + `
+			WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
 			stands AND purchases > 1 AND items_total + refunds <= 0 AS cancelled
-		FROM (` + purchases + `) purchase`
+		FROM ` + q.shared(purchases) + ` purchase`
 }
 
 // filterOrdersSQL keeps the orders that match a filter, with all of their purchase events, because a cancellation or
 // refund rarely repeats properties such as the device. Among the events that have a filtered property, the event
 // closest to the order's placement decides, so an order never matches two different values. purchases must have the
 // columns tells (the event has one of the filtered properties) and matches (the event matches the filter).
-func filterOrdersSQL(purchases, order string) string {
+func filterOrdersSQL(q *Query, purchases, order string) string {
 	return `
 		SELECT * FROM (
 			SELECT *, first_value(matches AND (came_first OR NOT overruled)) OVER (
 				PARTITION BY ` + order + `
-				ORDER BY (tells AND (came_first OR NOT overruled)) IS NOT TRUE, abs(extract(epoch FROM occurred_at - placed_at)), received_at, id) AS chosen
+				ORDER BY (tells AND (came_first OR NOT overruled)) IS NOT TRUE, abs(` + q.microsecondsSQL(`occurred_at - placed_at`) + `), received_at, id) AS chosen
 			FROM (` + purchases + `) told
 		) told
 		WHERE chosen`

@@ -32,10 +32,10 @@ func outOfRangeSQL(kind experiment.MetricTraits) string {
 // Outliers returns up to limit events whose amount or value is too large. It skips voided events, whose type is in
 // parentheses.
 func (v View) Outliers(ctx context.Context, query content.OutlierQuery, limit int) ([]content.Outlier, error) {
-	q := &Query{tx: v.Tx}
+	q := v.postgresQuery()
 	event, currency := q.Arg(query.Event, "text"), q.Arg(query.Currency, "text")
 	senders := []string{experiment.SenderServer.String(), experiment.SenderSignedPage.String(), experiment.SenderUnsignedPage.String()}
-	return Collect[content.Outlier](ctx, q, "list the events with outlier values", `
+	return collect[content.Outlier](ctx, q, "list the events with outlier values", `
 SELECT id::text, type, occurred_at, value, items_total, discounts, coalesce(currency::text, '') AS currency,
 	coalesce(order_id, '') AS order_id, coalesce((`+q.Arg(senders, "text[]")+`)[sender], '') AS sender
 FROM event

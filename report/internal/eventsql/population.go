@@ -1,81 +1,120 @@
 package eventsql
 
-import (
-	"cmp"
-	"time"
-)
-
-// population holds the SQL fragments that select the units of a report.
-type population struct {
-	assigned    string // FROM and WHERE clauses for assignments (a), with their exposures (x) if any
-	exposed     string // the same for exposed units only, joined with their events (e)
-	excluded    string // query for the manually excluded units
-	conflicting string // query for the units that were seen in two treatments
-}
-
-func (s Scope) population() population {
-	if s.domain != "" {
-		return populationOfDomain(s.domain)
-	}
-	t := tablesAsOf(s.asOf)
-	t.event = cmp.Or(s.events, "event")
-	return populationOf(s.Aliased, t)
-}
+import "strconv"
 
 // tables holds the SQL expressions for the tables that imports write to.
-type tables struct{ assignment, exposure, conflict, event string }
+type tables struct{ assignment, exposure, conflict string }
 
-// tablesAsOf returns the assignment, exposure and conflict tables without the rows that were imported after at. The event
-// table is never filtered here. If at is nil, tablesAsOf returns the plain tables.
-func tablesAsOf(at *time.Time) tables {
+// tables returns the tables without the rows that were imported after the scope's as-of time.
+func (s Scope) tables(q *Query) tables {
 	withoutLaterImports := func(table string) string {
-		if at == nil {
+		if s.asOf == nil {
 			return table
 		}
-		return `(SELECT * FROM ` + table + ` WHERE imported_at IS NULL OR imported_at <= ` + timeSQL(*at) + `)`
+		return `(SELECT * FROM ` + table + ` WHERE imported_at IS NULL OR imported_at <= ` + q.timeSQL(*s.asOf) + `)`
 	}
-	return tables{withoutLaterImports("assignment"), withoutLaterImports("exposure"), withoutLaterImports("assignment_conflict"), "event"}
+	return tables{withoutLaterImports("assignment"), withoutLaterImports("exposure"), withoutLaterImports("assignment_conflict")}
 }
 
-// populationOf returns the population of a run. If aliases exist, each merged identity counts as one unit, with the
-// earliest assignment of any of its IDs and the events of all of them.
-func populationOf(aliased bool, t tables) population {
-	if !aliased {
-		return population{
-			assigned: t.assignment + ` a LEFT JOIN ` + t.exposure + ` x ON x.unit_key = a.unit_key AND x.run_id = a.run_id WHERE a.run_id = $1`,
-			exposed: t.assignment + ` a
-		JOIN ` + t.exposure + ` x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
-		JOIN ` + t.event + ` e ON e.unit_key = a.unit_key
-		WHERE a.run_id = $1`,
-			excluded:    `SELECT unit_key FROM exclusion`,
-			conflicting: `SELECT unit_key FROM ` + t.conflict + ` c WHERE run_id = $1`,
-		}
-	}
-	return population{
-		assigned: `(` + unmergedUnitsSQL(t) + ` UNION ALL ` + mergedUnitsSQL(t) + `) a CROSS JOIN LATERAL (SELECT a.exposed_at) x WHERE true`,
-		exposed: `(
-			SELECT s.*, s.unit_key AS id FROM (` + unmergedUnitsSQL(t) + `) s WHERE s.exposed_at IS NOT NULL
-			UNION ALL
-			SELECT p.*, m.unit_key FROM (` + mergedUnitsSQL(t) + `) p JOIN alias m ON m.person = p.unit_key WHERE p.exposed_at IS NOT NULL
-		) a
-		CROSS JOIN LATERAL (SELECT a.exposed_at) x
-		JOIN ` + t.event + ` e ON e.unit_key = a.id
-		WHERE true`,
-		excluded: `SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM exclusion o JOIN alias m ON m.unit_key = o.unit_key`,
-		conflicting: `
-			SELECT unit_key FROM ` + t.conflict + ` c WHERE run_id = $1
-			UNION ALL
-			SELECT m.person FROM ` + t.conflict + ` c JOIN alias m ON m.unit_key = c.unit_key WHERE c.run_id = $1`,
+// assignedSQL returns a FROM item with the assignment of each unit, and its exposure if there is one. Each merged identity counts
+// as one unit, with the earliest assignment of any of its IDs.
+func assignedSQL(q *Query, s Scope) string {
+	switch t := s.tables(q); {
+	case s.domain != nil:
+		return q.shared(s.domain.assignedSQL(q))
+	case s.Aliased:
+		return `(SELECT * FROM ` + q.shared(unmergedUnitsSQL(t)) + ` s UNION ALL SELECT * FROM ` + q.shared(mergedUnitsSQL(t)) + ` p)`
+	default:
+		return q.shared(assignmentsSQL(t))
 	}
 }
 
-// unmergedUnitsSQL selects the assignment and exposure of each unit of the run whose ID was never merged with another ID.
-func unmergedUnitsSQL(t tables) string {
+// assignedIDsSQL is like assignedSQL, but repeats each unit for each of its IDs, which are in the column id.
+func assignedIDsSQL(q *Query, s Scope) string {
+	switch t := s.tables(q); {
+	case !s.Aliased:
+		return `(SELECT *, unit_key AS id FROM ` + assignedSQL(q, s) + ` s)`
+	case s.domain != nil:
+		return `(SELECT p.*, coalesce(m.unit_key, p.unit_key) AS id FROM ` + assignedSQL(q, s) + ` p LEFT JOIN alias m ON m.person = p.unit_key)`
+	default:
+		return `(
+			SELECT *, unit_key AS id FROM ` + q.shared(unmergedUnitsSQL(t)) + ` s
+			UNION ALL
+			SELECT p.*, m.unit_key FROM ` + q.shared(mergedUnitsSQL(t)) + ` p JOIN alias m ON m.person = p.unit_key
+		)`
+	}
+}
+
+// exposedSQL is the time of a unit's exposure, clamped so that it is never before the assignment.
+const exposedSQL = `greatest(a.exposed_at, a.assigned_at)`
+
+// exposedIDsSQL returns a FROM item with the IDs of the units that the scope counts. The column treatment has the cell, which also
+// identifies the stratum and the segment.
+func exposedIDsSQL(q *Query, s Scope) string {
+	segment, join := s.breakdown.joinSQL(q, `JOIN`)
+	return q.shared(`
+			SELECT a.id, a.unit_key, (` + cellSQL(q, s.strata, "a") + ` + ` + strconv.Itoa(cellsPerSegment) + ` * ` + segment + `)::integer AS treatment,
+				` + exposedSQL + ` AS exposed
+			FROM ` + assignedIDsSQL(q, s) + ` a` + join + `
+			WHERE ` + isCountedSQL(q, s))
+}
+
+// fromExposedSQL returns the FROM and WHERE clauses for the units (a) that the scope counts.
+func fromExposedSQL(q *Query, s Scope) string {
+	return `FROM ` + assignedSQL(q, s) + ` a WHERE ` + isCountedSQL(q, s)
+}
+
+// isCountedSQL returns the condition that the unit a was exposed, is within the scope, and is not excluded.
+func isCountedSQL(q *Query, s Scope) string {
+	sql := `a.exposed_at IS NOT NULL` + unitSubsetSQL(q, s) + ` AND a.unit_key NOT IN (` + excludedSQL(s) + `)`
+	if !s.conflicting {
+		sql += ` AND a.unit_key NOT IN (` + conflictingSQL(q, s) + `)`
+	}
+	if s.exposedUntil != nil {
+		sql += ` AND ` + exposedSQL + ` <= ` + q.Arg(*s.exposedUntil, "timestamptz")
+	}
+	return sql
+}
+
+// unitSubsetSQL returns an AND condition that restricts a query to the scope's subset of units, or "".
+func unitSubsetSQL(q *Query, s Scope) string {
+	switch {
+	case s.Only != nil:
+		return ` AND ` + inSQL(q, `a.unit_key`, s.Only, "uuid")
+	case s.maxKey != nil:
+		return ` AND a.unit_key < ` + q.Arg(*s.maxKey, "uuid")
+	}
+	return ""
+}
+
+// excludedSQL selects the manually excluded units.
+func excludedSQL(s Scope) string { return withMergedUnitsSQL(s, `SELECT unit_key FROM exclusion`) }
+
+// conflictingSQL selects the units that were seen in two treatments.
+func conflictingSQL(q *Query, s Scope) string {
+	return withMergedUnitsSQL(s, `SELECT unit_key FROM `+s.tables(q).conflict+` c WHERE run_id = $1`)
+}
+
+// withMergedUnitsSQL extends a query for IDs by the merged identities to which the IDs belong.
+func withMergedUnitsSQL(s Scope, ids string) string {
+	if !s.Aliased {
+		return ids
+	}
+	return ids + ` UNION ALL SELECT m.person FROM (` + ids + `) listed JOIN alias m USING (unit_key)`
+}
+
+// assignmentsSQL selects the assignment and the exposure of each ID in the run.
+func assignmentsSQL(t tables) string {
 	return `
 				SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
 				FROM ` + t.assignment + ` a
-				LEFT JOIN ` + t.exposure + ` x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
-				WHERE a.run_id = $1 AND NOT EXISTS (SELECT FROM alias m WHERE m.unit_key = a.unit_key)`
+				LEFT JOIN ` + t.exposure + ` x ON x.unit_key = a.unit_key AND x.run_id = $1
+				WHERE a.run_id = $1`
+}
+
+// unmergedUnitsSQL restricts assignmentsSQL to the IDs that were never merged with another ID.
+func unmergedUnitsSQL(t tables) string {
+	return assignmentsSQL(t) + ` AND NOT EXISTS (SELECT 1 FROM alias m WHERE m.unit_key = a.unit_key)`
 }
 
 // mergedUnitsSQL selects one row for each merged identity. An exposure counts only if that ID had the identity's
@@ -90,9 +129,9 @@ func mergedUnitsSQL(t tables) string {
 						CASE WHEN x.exposed_at IS NOT NULL THEN greatest(x.exposed_at, a.assigned_at) END AS exposed_at
 					FROM alias m
 					JOIN ` + t.assignment + ` a ON a.unit_key = m.unit_key
-					LEFT JOIN ` + t.exposure + ` x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
+					LEFT JOIN ` + t.exposure + ` x ON x.unit_key = a.unit_key AND x.run_id = $1
 					WHERE a.run_id = $1
 					WINDOW age AS (PARTITION BY m.person ORDER BY a.assigned_at, a.treatment, a.version)
-				) row
+				) merged
 				GROUP BY person, treatment, version`
 }

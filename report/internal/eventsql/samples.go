@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+
 	"github.com/xpd-platform/xpd/report/internal/power"
 )
 
@@ -44,3 +46,12 @@ const eventBytesSQL = `(SELECT sum(heap_bytes)::bigint FROM event_partition)`
 
 // RowsSQL estimates how many rows a report has to read for each metric. The divisors convert table sizes in bytes to rows.
 const RowsSQL = `SELECT ` + eventBytesSQL + ` / 110 + pg_relation_size('exposure') / 30`
+
+// IsSmall reports whether a run has so few units that PostgreSQL computes its report quickly. The run 0 stands for all units.
+func IsSmall(ctx context.Context, tx pgx.Tx, run int32) (small bool, err error) {
+	const maxUnits, maxEventBytes = 20_000, 32 << 20
+	err = tx.QueryRow(ctx, `
+SELECT CASE $1::integer WHEN 0 THEN `+eventBytesSQL+` < $3 ELSE NOT EXISTS (SELECT FROM exposure WHERE run_id = $1 OFFSET $2) END`,
+		run, maxUnits, maxEventBytes).Scan(&small)
+	return small, err
+}

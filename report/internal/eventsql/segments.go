@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/content"
@@ -12,45 +14,78 @@ import (
 
 // Limits of a breakdown.
 const (
-	MaxSegmentUnits = 2_000_000 // maximum number of units without incremental aggregates
+	MaxSegmentUnits = 2_000_000 // maximum number of units whose keys xpd holds in memory
 	maxValues       = 1000      // maximum number of values of a property among sampledUnits units
 	sampledUnits    = 10_000    // sample size of CheckValues
-	timingUnits     = 2000      // sample size of CheckBreakdown, which also runs for reports from incremental aggregates
+	timingUnits     = 2000      // sample size of CheckBreakdown
 )
 
-// SegmentsSQL selects each exposed unit's value of each property. It uses the last value before the exposure, which no
+// cellsPerSegment is greater than the number of every cell. Queries add cellsPerSegment times a unit's segment number to the
+// column treatment, so that every grouping by treatment also separates the segments.
+const cellsPerSegment = 1 << 15
+
+// breakdown assigns the counted units to segments.
+type breakdown struct {
+	segments []analysis.Segment  // largest first; the last segment includes all further values
+	units    func(*Query) string // returns a FROM item with the columns of segmentsSQL
+}
+
+// joinSQL returns a join for the unit a, and the number of the unit's segment. The number is 0 if b is nil or the unit does not count.
+func (b *breakdown) joinSQL(q *Query, kind string) (number, join string) {
+	if b == nil {
+		return `0`, ""
+	}
+	cases := []string{`CASE WHEN g.value IS NULL THEN 0`}
+	for i, segment := range b.segments {
+		cases = append(cases, fmt.Sprintf(`WHEN g.value = %s THEN %d`, q.Arg(segment.Values[0], "text"), i+1))
+	}
+	return fmt.Sprintf(`%s ELSE %d END`, strings.Join(cases, " "), len(b.segments)), ` ` + kind + ` ` + b.units(q) + ` g ON g.unit_key = a.unit_key`
+}
+
+func (s Scope) includesSegment(number int) bool { return s.segment == 0 || s.segment == number }
+
+// inSegmentSQL returns an AND condition on the column treatment that selects the scope's segment, or "".
+func inSegmentSQL(q *Query, s Scope) string {
+	if s.segment == 0 {
+		return ""
+	}
+	return ` AND treatment - ` + q.Arg(s.segment*cellsPerSegment, "integer") + ` BETWEEN 0 AND ` + strconv.Itoa(cellsPerSegment-1)
+}
+
+// segmentsSQL selects each exposed unit's value of a property. It uses the last value before the exposure, which no
 // treatment can have changed, or else the first value after the exposure. If no event has the property, attributes from
 // feeds (scheduled imports) are used in the same way, including attributes that arrived after the run. The value is empty
-// for a unit that has neither. In the SQL, "found" has the values from events, and "fed" has the values from feeds.
-func SegmentsSQL(q *Query, s Scope, properties []string) string {
-	pop, names := s.population(), q.Arg(properties, "text[]")
-	attributes := s
-	attributes.events, attributes.until = attributesAsEventsSQL, nil
-	return `
-	SELECT unit_key, property, coalesce(found.value, fed.value, '') AS value
-	FROM (SELECT a.unit_key FROM ` + pop.assigned + ` AND x.exposed_at IS NOT NULL` + countedUnitsSQL(q, s, pop) + `) unit
-	CROSS JOIN unnest(` + names + `) property
-	LEFT JOIN (` + nearestValuesSQL(q, s, names) + `
-	) found USING (unit_key, property)
-	LEFT JOIN (
-		SELECT * FROM (` + nearestValuesSQL(q, attributes, names) + `
-		) nearest WHERE EXISTS (SELECT FROM attribute_name WHERE name = ANY (` + names + `))
-	) fed USING (unit_key, property)`
+// for a unit that has neither.
+func segmentsSQL(q *Query, s Scope, property string, isAttribute bool) string {
+	values := eventOrAttributeSQL(q, s, isAttribute, func(s Scope) string { return nearestValuesSQL(q, s, property) })
+	return `SELECT unit_key, coalesce(value, '') AS value FROM (` + values + `) known`
+}
+
+// eventOrAttributeSQL selects for each counted unit the column value of a query on events. For a unit without a row, it runs the
+// same query on the attributes from feeds if isAttribute is set.
+func eventOrAttributeSQL(q *Query, s Scope, isAttribute bool, query func(Scope) string) string {
+	from := `
+	FROM (SELECT a.unit_key ` + fromExposedSQL(q, s) + `) unit
+	LEFT JOIN (` + query(s) + `
+	) found USING (unit_key)`
+	if !isAttribute {
+		return `SELECT unit_key, value` + from
+	}
+	s.events, s.until = attributesAsEventsSQL, nil
+	return `SELECT unit_key, coalesce(found.value, fed.value) AS value` + from + ` LEFT JOIN (` + query(s) + `) fed USING (unit_key)`
 }
 
 // attributesAsEventsSQL presents the stored attributes as if they were event properties, so that it can replace the event table.
-const attributesAsEventsSQL = `(SELECT unit_key, since AS occurred_at, since AS received_at, attributes AS properties, NULL::smallint AS sender FROM unit_attribute)`
+const attributesAsEventsSQL = `(SELECT unit_key, since AS occurred_at, since AS received_at, attributes AS properties,
+	NULL::smallint AS sender, '' AS type FROM unit_attribute)`
 
-// nearestValuesSQL selects each unit's last value of each property before its exposure, or else the first value after it.
-// names is the SQL placeholder of the array of property names.
-func nearestValuesSQL(q *Query, s Scope, names string) string {
+// nearestValuesSQL selects each unit's last value of a property before its exposure, or else the first value after it.
+func nearestValuesSQL(q *Query, s Scope, property string) string {
 	return `
-		SELECT DISTINCT ON (unit_key, property) unit_key, property, properties ->> property AS value
-		FROM (` + exposedEventsSQL(q, s, eventFilter{}, `, e.properties`) + ` AND e.properties ?| ` + names + `) seen
-		CROSS JOIN unnest(` + names + `) property
-		WHERE properties ->> property IS NOT NULL AND NOT late
-		ORDER BY unit_key, property, occurred_at > exposed,
-			CASE WHEN occurred_at > exposed THEN occurred_at - exposed ELSE exposed - occurred_at END, value`
+		SELECT DISTINCT ON (unit_key) unit_key, ` + q.propertySQL(property) + ` AS value
+		FROM (` + exposedEventsSQL(q, s, eventFilter{}, `, e.properties`) + ` AND ` + q.hasValueSQL(property) + `) e
+		WHERE NOT late
+		ORDER BY unit_key, occurred_at > exposed, greatest(occurred_at - exposed, exposed - occurred_at), value`
 }
 
 // CheckBreakdown counts, in a sample, the units that have a value of a property, and those whose value became known only
@@ -61,28 +96,22 @@ func (s Scope) CheckBreakdown(ctx context.Context, e experiment.Experiment, prop
 	for _, m := range analysis.MetricsOf(e) {
 		outcomes = append(outcomes, m.Event)
 	}
-	q, pop, attributes := s.Query(), s.population(), s
-	attributes.events, attributes.until = attributesAsEventsSQL, nil
-	name := q.Arg(property, "text")
-	firstKnown := func(s Scope, isOutcome string) string {
+	isAttribute, err := IsAttribute(ctx, s.View, property)
+	if err != nil {
+		return nil, err
+	}
+	q := s.query()
+	isKnownAfterwards := eventOrAttributeSQL(q, s, isAttribute, func(s Scope) string {
 		return `
-		SELECT unit_key, bool_and(occurred_at > exposed OR outcome AND occurred_at >= since) AS afterwards
-		FROM (` + exposedEventsSQL(q, s, eventFilter{from: -s.tolerance}, `, `+isOutcome+` AS outcome`) + ` AND e.properties ->> ` + name + ` IS NOT NULL) seen
+		SELECT unit_key, bool_and(occurred_at > exposed OR outcome AND occurred_at >= exposed - ` + q.Arg(s.tolerance, "interval") + `) AS value
+		FROM (` + exposedEventsSQL(q, s, eventFilter{}, `, `+inSQL(q, `e.type`, outcomes, "text")+` AS outcome`) + ` AND ` + q.hasValueSQL(property) + `) seen
 		WHERE NOT late
 		GROUP BY unit_key`
-	}
-	sql := `
-SELECT count(*), count(coalesce(found.afterwards, fed.afterwards)), count(*) FILTER (WHERE coalesce(found.afterwards, fed.afterwards))
-FROM (SELECT a.unit_key FROM ` + pop.assigned + ` AND x.exposed_at IS NOT NULL` + countedUnitsSQL(q, s, pop) + `) unit
-LEFT JOIN (` + firstKnown(s, `e.type = ANY (`+q.Arg(outcomes, "text[]")+`)`) + `) found USING (unit_key)
-LEFT JOIN (
-	SELECT * FROM (` + firstKnown(attributes, `false`) + `) known WHERE EXISTS (SELECT FROM attribute_name WHERE name = ` + name + `)
-) fed USING (unit_key)`
-	out := content.Breakdown{Property: property}
-	if err := s.Tx.QueryRow(ctx, sql, q.Args...).Scan(&out.Units, &out.Known, &out.AfterExposure); err != nil {
-		return nil, fmt.Errorf("cannot check when the property %q became known: %w", property, err)
-	}
-	return &out, nil
+	})
+	out, err := collectOne[content.Breakdown](ctx, q, fmt.Sprintf("cannot check when the property %q became known", property), `
+SELECT count(*) AS units, count(value) AS known, count(*) FILTER (WHERE value) AS after_exposure FROM (`+isKnownAfterwards+`) timing`)
+	out.Property = property
+	return &out, err
 }
 
 // IsAttribute reports whether a feed has imported an attribute with the given name.
@@ -91,35 +120,52 @@ func IsAttribute(ctx context.Context, v View, name string) (is bool, err error) 
 	return is, err
 }
 
-// Segments implements analysis.Source.
-func (s Scope) Segments(ctx context.Context, property string) ([]analysis.Segment, error) {
-	if err := s.CheckValues(ctx, property); err != nil {
-		return nil, err
+// BrokenDownBy returns a copy of s that provides the segments of a property. It returns s if the property is empty.
+func (s Scope) BrokenDownBy(ctx context.Context, property string) (Scope, error) {
+	if property == "" {
+		return s, nil
 	}
-	return readSegments(ctx, s, property)
+	b, err := s.readBreakdown(ctx, property)
+	if err == nil && b.countValues() > maxValues {
+		err = s.CheckValues(ctx, property)
+	}
+	if err != nil {
+		return s, fmt.Errorf("group the units by the property %q: %w", property, err)
+	}
+	s.breakdown = b
+	return s, nil
+}
+
+func (b *breakdown) countValues() (n int) {
+	for _, segment := range b.segments {
+		n += 1 + segment.Unlisted
+	}
+	return n
+}
+
+// Segments implements analysis.Source for a scope from BrokenDownBy.
+func (s Scope) Segments(context.Context, string) ([]analysis.Segment, error) {
+	return slices.Clone(s.breakdown.segments), nil
 }
 
 // OfSegment implements analysis.Source.
 func (s Scope) OfSegment(_ string, segment analysis.Segment) analysis.Source {
-	s.Only = segment.Units
+	s.segment = 1 + slices.IndexFunc(s.breakdown.segments, func(o analysis.Segment) bool { return o.Values[0] == segment.Values[0] })
 	return s
 }
 
-// OnDay implements analysis.Source. It returns s unchanged, because the metric's window already selects the day's events.
-func (s Scope) OnDay(int) analysis.Source { return s }
-
 // CheckValues rejects a property that has a different value for nearly every unit, such as a session ID. Such a
-// breakdown would be unreadable, and would need as many aggregates as there are events. A property is accepted if 1 %
-// of the units share one value, so that a few visitors cannot block a breakdown by sending made-up values.
+// breakdown would be unreadable. A property is accepted if 1 % of the units share one value, so that a few visitors cannot
+// block a breakdown by sending made-up values.
 func (s Scope) CheckValues(ctx context.Context, property string) error {
 	if err := s.Tx.QueryRow(ctx, `SELECT ARRAY(SELECT unit_key FROM exposure WHERE run_id = $1 LIMIT $2)`, s.Run, sampledUnits).Scan(&s.Only); err != nil {
 		return err
 	}
-	segments, err := readSegments(ctx, s, property)
+	b, err := s.readBreakdown(ctx, property)
 	common := func(segment analysis.Segment) bool {
 		return segment.Values[0] != "" && 100*segment.Count >= len(s.Only)
 	}
-	if err == nil && len(segments) > maxValues && !slices.ContainsFunc(segments, common) {
+	if err == nil && b.countValues() > maxValues && !slices.ContainsFunc(b.segments, common) {
 		err = &experiment.InvalidError{Field: "by", Reason: fmt.Sprintf(
 			"the property %q has more than %d distinct values, and no value is shared by 1 %% of the units; choose a property with fewer values",
 			property, maxValues)}
@@ -127,29 +173,45 @@ func (s Scope) CheckValues(ctx context.Context, property string) error {
 	return err
 }
 
-func readSegments(ctx context.Context, s Scope, property string) ([]analysis.Segment, error) {
-	q := s.Query()
-	sql := `SELECT unit_key, value FROM (` + SegmentsSQL(q, s, []string{property}) + `) found LIMIT ` + q.Arg(MaxSegmentUnits+1, "bigint")
-	type unitRow struct {
-		UnitKey [16]byte
-		Value   string
-	}
-	rows, err := Collect[unitRow](ctx, q, "list the segment of each unit", sql)
+func (s Scope) readBreakdown(ctx context.Context, property string) (*breakdown, error) {
+	isAttribute, err := IsAttribute(ctx, s.View, property)
 	if err != nil {
 		return nil, err
 	}
-	units := map[string][][16]byte{}
-	for _, f := range rows {
-		units[f.Value] = append(units[f.Value], f.UnitKey)
+	b := &breakdown{units: func(q *Query) string { return q.shared(segmentsSQL(q, s, property, isAttribute)) }}
+	if s.duck == nil {
+		if err := b.loadUnits(ctx, s.query()); err != nil {
+			return nil, err
+		}
 	}
-	if len(rows) > MaxSegmentUnits {
-		// No deadline has passed. The error poses as a timeout because package report treats a timeout as a reason to request
-		// incremental aggregates, which have no such limit.
-		return nil, fmt.Errorf("the run has more than %d units, too many for a breakdown from raw events: %w", MaxSegmentUnits, context.DeadlineExceeded)
+	type valueRow struct {
+		Value        string
+		Units, Total int
 	}
-	out := make([]analysis.Segment, 0, len(units))
-	for value, keys := range units {
-		out = append(out, analysis.Segment{Values: []string{value}, Count: len(keys), Units: keys})
+	q := s.query()
+	rows, err := collect[valueRow](ctx, q, "list the segments", `
+SELECT value, count(*) AS units, count(*) OVER () AS total FROM `+b.units(q)+` g WHERE $1::integer IS NOT NULL
+GROUP BY value ORDER BY units DESC, value COLLATE "C" LIMIT `+strconv.Itoa(analysis.MaxSegments))
+	for i, r := range rows {
+		if b.segments = append(b.segments, analysis.Segment{Values: []string{r.Value}, Count: r.Units}); i == len(rows)-1 {
+			b.segments[i].Unlisted = r.Total - len(rows)
+		}
 	}
-	return out, nil
+	return b, err
+}
+
+// loadUnits reads the units' values into memory if they fit, so that PostgreSQL does not derive them again for each metric.
+func (b *breakdown) loadUnits(ctx context.Context, q *Query) error {
+	type arrays struct {
+		Keys  [][16]byte
+		Texts []string
+	}
+	found, err := collectOne[arrays](ctx, q, "list the segment of each unit", `
+SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FROM `+b.units(q)+` g LIMIT `+strconv.Itoa(MaxSegmentUnits)+`) listed`)
+	if err == nil && len(found.Keys) < MaxSegmentUnits {
+		b.units = func(q *Query) string {
+			return `(SELECT * FROM unnest(` + q.Arg(found.Keys, "uuid[]") + `, ` + q.Arg(found.Texts, "text[]") + `) loaded (unit_key, value))`
+		}
+	}
+	return err
 }

@@ -14,12 +14,12 @@ import (
 func seriesEventsSQL(q *Query, s Scope) string {
 	columns := amountAboveSQL(experiment.MaxAmount) + ` AS out_of_range,
 			e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id, e.sender`
-	pop := s.population()
 	var sql string
 	if s.Run != 0 {
 		sql = `
-		SELECT a.treatment::integer AS treatment, a.unit_key, ` + exposedSQL + ` - ` + q.Arg(s.tolerance, "interval") + ` AS since, ` + columns + `
-		FROM ` + pop.exposed + countedUnitsSQL(q, s, pop) + ` AND e.occurred_at <= coalesce(` + q.Arg(s.until, "timestamptz") + `, 'infinity')`
+		SELECT a.treatment, a.unit_key, a.exposed - ` + q.Arg(s.tolerance, "interval") + ` AS since, ` + columns + `
+		FROM event e JOIN ` + exposedIDsSQL(q, s) + ` a ON a.id = e.unit_key
+		WHERE e.occurred_at <= coalesce(` + q.Arg(s.until, "timestamptz") + `, 'infinity')`
 	} else {
 		unit, from := `e.unit_key`, `event e`
 		if s.Aliased {
@@ -28,7 +28,7 @@ func seriesEventsSQL(q *Query, s Scope) string {
 		sql = `
 		SELECT $1::integer AS treatment, ` + unit + ` AS unit_key, '-infinity'::timestamptz AS since, ` + columns + `
 		FROM ` + from + `
-		WHERE ` + unit + ` NOT IN (` + pop.excluded + `)`
+		WHERE ` + unit + ` NOT IN (` + excludedSQL(s) + `)`
 	}
 	if s.asOf != nil {
 		sql += ` AND e.received_at <= ` + q.Arg(*s.asOf, "timestamptz")
@@ -36,24 +36,23 @@ func seriesEventsSQL(q *Query, s Scope) string {
 	return sql
 }
 
-// periodBounds is the SQL placeholder of an array with the start time of each period, followed by the end of the last
-// period.
-type periodBounds string
+// periodBounds has the start time of each period, followed by the end of the last period.
+type periodBounds struct {
+	q     *Query
+	times []time.Time
+}
 
 // periodSQL returns an SQL expression for the number, from 1, of the period that contains a time.
-func (b periodBounds) periodSQL(at string) string {
-	return `width_bucket(` + at + `, ` + string(b) + `)`
-}
+func (b periodBounds) periodSQL(at string) string { return bucketSQL(b.q, at, b.times, "timestamptz") }
 
 // containsSQL returns a condition that is true if a time lies in any of the periods.
 func (b periodBounds) containsSQL(at string) string {
-	array := `(` + string(b) + `)`
-	return at + ` >= ` + array + `[1] AND ` + at + ` < ` + array + `[cardinality(` + array + `)]`
+	return at + ` >= ` + b.q.Arg(b.times[0], "timestamptz") + ` AND ` + at + ` < ` + b.q.Arg(b.times[len(b.times)-1], "timestamptz")
 }
 
 // visitsSQL counts units and events per period. It skips voided events, whose type is in parentheses.
 func visitsSQL(q *Query, s Scope, boundaries []time.Time, event string) string {
-	b := periodBounds(q.Arg(boundaries, "timestamptz[]"))
+	b := periodBounds{q, boundaries}
 	return `
 SELECT treatment, period, count(*) AS units, sum(sessions)::bigint AS sessions, sum(events)::bigint AS events
 FROM (
@@ -77,7 +76,7 @@ func moneySQL(amount string) string {
 // per currency, and a row for all currencies whose amounts are meaningless. A purchase without an order ID does not
 // depend on other events, so it can be filtered by time early.
 func ordersSQL(q *Query, s Scope, boundaries []time.Time) string {
-	b := periodBounds(q.Arg(boundaries, "timestamptz[]"))
+	b := periodBounds{q, boundaries}
 	const order = `unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END`
 	purchases := seriesEventsSQL(q, s) + `
 			AND e.type = '` + experiment.EventPurchase + `' AND (e.order_id IS NOT NULL OR ` + b.containsSQL(`e.occurred_at`) + `)`
@@ -91,7 +90,7 @@ SELECT treatment, period, currency::text AS currency, grouping(currency) = 1 AS 
 FROM (
 	SELECT treatment, unit_key, ` + b.periodSQL(`placed_at`) + ` AS period, currency, items_total, coalesce(discounts, 0) AS discounts,
 		out_of_range, NOT out_of_range AND stands AND (purchases = 1 OR items_total + refunds > 0) AS bought
-	FROM (` + resolveOrdersSQL(purchases, order) + `
+	FROM (` + resolveOrdersSQL(q, purchases, order) + `
 	) purchase
 	WHERE placed_at >= since AND ` + b.containsSQL(`placed_at`) + ` AND (stands OR comes_off)
 ) counted
@@ -125,12 +124,12 @@ type OrdersRow struct {
 // Visits counts units, sessions and the events of type event per period. boundaries has the start of each period and the end
 // of the last period.
 func (s Scope) Visits(ctx context.Context, boundaries []time.Time, event string) ([]VisitsRow, error) {
-	q := s.Query()
-	return Collect[VisitsRow](ctx, q, "count units and events", visitsSQL(q, s, boundaries, event))
+	q := s.query()
+	return collect[VisitsRow](ctx, q, "count units and events", visitsSQL(q, s, boundaries, event))
 }
 
 // Orders sums the orders per period. boundaries has the start of each period and the end of the last period.
 func (s Scope) Orders(ctx context.Context, boundaries []time.Time) ([]OrdersRow, error) {
-	q := s.Query()
-	return Collect[OrdersRow](ctx, q, "aggregate orders", ordersSQL(q, s, boundaries))
+	q := s.query()
+	return collect[OrdersRow](ctx, q, "aggregate orders", ordersSQL(q, s, boundaries))
 }

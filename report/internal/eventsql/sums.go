@@ -10,20 +10,67 @@ import (
 
 // Sums implements analysis.Source. It aggregates events by unit, and then units by treatment.
 func (s Scope) Sums(ctx context.Context, m experiment.Metric, caps analysis.Caps) ([]analysis.SumsRow, error) {
-	q := s.Query()
-	return Collect[analysis.SumsRow](ctx, q, "aggregate the metric", SumsSQL(UnitsSQL(q, s, m), CapSQL(q, caps), m, ""))
+	m = s.forAllDays(m)
+	s, err := s.withFixedPoint(ctx, m)
+	if err != nil {
+		return nil, err
+	}
+	q, selectUnits := s.query(), unitsSQL
+	if m.CapQuantile != 0 { // Each segment and day has its own caps.
+		selectUnits = selectedUnitsSQL
+	}
+	rows, err := s.readSums(ctx, q, sumsSQL(q, s, selectUnits(q, s, m), m, caps, "period, "))
+	if err != nil {
+		return nil, err
+	}
+	t := s.newTotals(m, caps)
+	err = t.add(rows, func(r *partialSums) bool {
+		return s.includesSegment(r.Cell/cellsPerSegment) && r.Period == max(s.day-1, 0)
+	})
+	return t.rows(), err
+}
+
+// readSums runs a statement from sumsSQL.
+func (s Scope) readSums(ctx context.Context, q *Query, sql string) ([]partialSums, error) {
+	earlier := len(s.results[sql])
+	rows, err := collectOnce[partialSums](ctx, s, q, "aggregate the metric", sql)
+	if s.OnSums != nil && len(s.results[sql]) > earlier {
+		s.OnSums()
+	}
+	return rows, err
+}
+
+// OnDay implements analysis.Source.
+func (s Scope) OnDay(day int) analysis.Source {
+	s.day, s.breakdown = day+1, nil
+	return s
+}
+
+// forAllDays widens the metric of one day to all days of the report, so that one query serves all of them.
+func (s Scope) forAllDays(m experiment.Metric) experiment.Metric {
+	if s.day == 0 {
+		return m
+	}
+	return analysis.OnDays(m, 0, s.days)
+}
+
+// selectedUnitsSQL restricts unitsSQL to the scope's segment and day.
+func selectedUnitsSQL(q *Query, s Scope, m experiment.Metric) string {
+	return `SELECT * FROM (` + unitsSQL(q, s, m) + `) unit WHERE period = ` + q.Arg(max(s.day-1, 0), "integer") + inSegmentSQL(q, s)
 }
 
 // IsMissing implements analysis.Source. Every metric can be computed from raw events.
 func (Scope) IsMissing(experiment.Metric) bool { return false }
 
-// UnitsSQL aggregates the events of exposed units into one row per unit and currency, and per day since exposure if
-// s.Daily is set. Every join uses an indexed key, so no plan can be quadratic, even with wrong planner statistics. Sums
-// use numeric to stay exact. A float8 is converted through its text form, because a direct cast drops digits.
+// unitsSQL aggregates the events of exposed units into one row per unit, currency and period. Every join uses an indexed
+// key, so no plan of PostgreSQL can be quadratic, even with wrong planner statistics.
 //
 // The column acted is true if the unit converted, counted is the number of its counted events, and value is their sum. other and
-// pair hold the secondary value, if m has one (see PairSQL). Tallies lists the remaining columns.
-func UnitsSQL(q *Query, s Scope, m experiment.Metric) string {
+// pair hold the secondary value, if m has one (see pairSQL). talliesSQL has the remaining columns.
+func unitsSQL(q *Query, s Scope, m experiment.Metric) string {
+	if s.Totals != nil {
+		return s.Totals(q, m)
+	}
 	if m.Kind.Traits().Steps {
 		return funnelSQL(q, s, m)
 	}
@@ -31,17 +78,14 @@ func UnitsSQL(q *Query, s Scope, m experiment.Metric) string {
 	if secondary != "" {
 		secondary += ` AS other,`
 	}
-	unit := "unit_key, treatment"
-	if s.Daily {
-		unit += ", day"
-		events = `SELECT *, floor(extract(epoch FROM entered - exposed) / 86400)::integer AS day FROM (` + events + `) act WHERE fate IN ('counts', 'other')`
-	}
+	const unit = "unit_key, treatment, period"
 	sql := `
 	SELECT ` + unit + `, currency, bool_or(acted) AS acted,
-		count(*) FILTER (WHERE fate = 'counts') AS counted,
+		sum(events) FILTER (WHERE fate = 'counts') AS counted,
 		coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value,
 		` + secondary + talliesSQL(m.Kind.Traits()) + `
 	FROM (` + events + `) act
+	WHERE period IS NOT NULL
 	GROUP BY ` + unit + `, currency`
 	if analysis.IsMoneyPerCount(m) {
 		// The denominator has no currency, so it applies to the unit's amount in every currency.
@@ -56,7 +100,7 @@ func metricEventsSQL(q *Query, s Scope, m experiment.Metric) (events, secondary 
 	events = classifiedEventsSQL(q, s, s.filterFor(m), m.Kind.Traits())
 	switch {
 	case m.Per == m.Event: // the numerator and the denominator use the same events
-		secondary = `count(*) FILTER (WHERE acted)::numeric`
+		secondary = `coalesce(sum(events) FILTER (WHERE acted), 0)::numeric`
 	case analysis.HasSecondaryValue(m):
 		events += secondaryEventsSQL(q, s, m)
 		secondary = `coalesce(sum(value) FILTER (WHERE fate = 'other'), 0)`
@@ -85,43 +129,36 @@ func secondaryEventsSQL(q *Query, s Scope, m experiment.Metric) string {
 	c, kind := secondaryFilter(s, m)
 	return `
 	UNION ALL
-	SELECT unit_key, treatment, currency, 'other', false, false, value, exposed, entered, unsigned FROM (` + classifiedEventsSQL(q, s, c, kind) + `) other WHERE fate = 'counts'`
+	SELECT unit_key, treatment, currency, 'other', false, false, ` + amountColumns + ` FROM (` + classifiedEventsSQL(q, s, c, kind) + `) other WHERE fate = 'counts'`
 }
 
-// PairSQL returns the name of the UnitsSQL column with the denominator or the CUPED covariate for the row's value. The name is
+// pairSQL returns the name of the unitsSQL column with the denominator or the CUPED covariate for the row's value. The name is
 // "pair" if one denominator serves the amounts in all currencies, and otherwise "other".
-func PairSQL(m experiment.Metric) string {
+func pairSQL(m experiment.Metric) string {
 	if analysis.IsMoneyPerCount(m) {
 		return "pair"
 	}
 	return "other"
 }
 
-// SumsSQL aggregates per-unit rows into one row per treatment and currency. groupBy lists additional grouping columns,
-// each followed by a comma. Each unit's value is capped at the SQL expression ceiling, unless ceiling is empty. units is
-// a query with the columns of UnitsSQL. The result's columns correspond to the fields of analysis.SumsRow.
-func SumsSQL(units, ceiling string, m experiment.Metric, groupBy string) string {
-	value, capped := "value", "false"
-	if ceiling != "" {
-		value, capped = CappedValueSQL(m, ceiling)
-	}
-	columns, sums := "", ""
-	if analysis.HasSecondaryValue(m) {
-		columns = ", other, " + PairSQL(m) + " AS pair"
-		sums = `,
-	count(*) FILTER (WHERE other <> 0) AS others, count(*) FILTER (WHERE value <> 0 AND pair = 0) AS alone, coalesce(sum(other), 0)::text AS other,
-	coalesce(sum(other * other), 0)::text AS other_squares, coalesce(sum(value * pair), 0)::text AS products,
-	coalesce(sum(value) FILTER (WHERE pair <> 0), 0)::text AS paired`
+// sumsSQL aggregates units, a query with the columns of unitsSQL, into rows of the type partialSums. groupBy lists additional
+// grouping columns, each followed by a comma. The values of capped units are given in multiples of the cap.
+func sumsSQL(q *Query, s Scope, units string, m experiment.Metric, caps analysis.Caps, groupBy string) string {
+	sum, secondary := s.fixed.sumSQL, ""
+	if pair := pairSQL(m); analysis.HasSecondaryValue(m) {
+		secondary = `,
+	count(*) FILTER (WHERE other <> 0) AS others, count(*) FILTER (WHERE amount <> 0 AND ` + pair + ` = 0) AS alone, ` + sum(`other`, `1`) + ` AS other,
+	` + sum(`other`, `other`) + ` AS other_squares, ` + sum(`amount`, pair) + ` AS products,
+	` + sum(`CASE WHEN `+pair+` <> 0 THEN amount ELSE 0 END`, `1`) + ` AS paired`
 	}
 	return `
-SELECT ` + groupBy + `treatment, currency, sum(counted)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
-	coalesce(sum(value), 0)::text AS sum, coalesce(sum(value * value), 0)::text AS squares,
-	count(*) FILTER (WHERE capped) AS capped,
-	` + EachTally(`sum(@) AS @`) + sums + `
+SELECT ` + groupBy + `treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
+	` + sum(`amount`, `1`) + ` AS sum, ` + sum(`amount`, `amount`) + ` AS squares, count(*) FILTER (WHERE is_capped) AS capped,
+	` + sum(`volume`, `1`) + ` AS exact_volume, ` + sum(`unsigned`, `1`) + ` AS exact_unsigned,
+	` + eachTally(`coalesce(sum(@), 0)::bigint AS @`) + secondary + `
 FROM (
-	SELECT ` + groupBy + `treatment, currency, counted, acted, ` + value + ` AS value, ` + capped + ` AS capped,
-		` + EachTally(`@`) + columns + `
-	FROM (` + units + `) unit
+	SELECT *, CASE WHEN is_capped THEN ` + denominatorSQL(m) + ` ELSE value END AS amount
+	FROM (SELECT *, ` + isCappedSQL(q, s, m, caps) + ` AS is_capped FROM (` + units + `) unit) unit
 ) unit
-GROUP BY ` + groupBy + `treatment, currency`
+GROUP BY ` + groupBy + `treatment, currency, is_capped`
 }

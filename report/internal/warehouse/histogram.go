@@ -9,6 +9,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
+	"github.com/xpd-platform/xpd/report/internal/eventsql"
 )
 
 // histogram is the distribution of the per-unit totals of one metric.
@@ -23,11 +24,6 @@ type histogram struct {
 type histogramRow struct {
 	currency string
 	n        [numColumns]int64
-}
-
-func formatDecimal(r *big.Rat) string {
-	digits, _ := r.FloatPrec() // exact, because the denominator has no prime factors other than 2 and 5
-	return r.FloatString(digits)
 }
 
 // caps computes each currency's winsorization cap at a quantile, like eventsql.ReadCaps. includes selects the parts (segment numbers).
@@ -56,7 +52,7 @@ func (h *histogram) caps(includes func(part int64) bool, quantile float64, expos
 	}
 	out := analysis.Caps{}
 	for currency, ceiling := range ceilings {
-		out[currency] = formatDecimal(ceiling)
+		out[currency] = eventsql.FormatDecimal(ceiling)
 	}
 	return out
 }
@@ -166,7 +162,7 @@ func (t *accumulator) finish(m experiment.Metric, scale int64) analysis.SumsRow 
 		}
 		return r
 	}
-	formatSum := func(uncapped, capped *big.Rat) string { return formatDecimal(uncapped.Add(uncapped, capped)) }
+	formatSum := func(uncapped, capped *big.Rat) string { return eventsql.FormatDecimal(uncapped.Add(uncapped, capped)) }
 	row := t.row
 	row.Sum = formatSum(multiply(&t.uncapped.sum, unscale), multiply(&t.capped.sum, ceiling))
 	row.Squares = formatSum(multiply(&t.uncapped.squares, unscale, unscale), multiply(&t.capped.squares, ceiling, ceiling))
@@ -176,8 +172,8 @@ func (t *accumulator) finish(m experiment.Metric, scale int64) analysis.SumsRow 
 		row.Alone = 0
 		return row
 	}
-	row.Other = formatDecimal(multiply(&t.secondary.sum, unscaleOther))
-	row.OtherSquares = formatDecimal(multiply(&t.secondary.squares, unscaleOther, unscaleOther))
+	row.Other = eventsql.FormatDecimal(multiply(&t.secondary.sum, unscaleOther))
+	row.OtherSquares = eventsql.FormatDecimal(multiply(&t.secondary.squares, unscaleOther, unscaleOther))
 	row.Products = formatSum(multiply(&t.uncapped.products, unscale, unscaleOther), multiply(&t.capped.products, ceiling, unscaleOther))
 	row.Paired = formatSum(multiply(&t.uncapped.paired, unscale), multiply(&t.capped.paired, ceiling))
 	return row

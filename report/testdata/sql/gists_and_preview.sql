@@ -1,10 +1,13 @@
-SELECT min(at), count(*), count(*) FILTER (WHERE at > $2)
-FROM (
-  SELECT (SELECT exposed_at FROM exposure x WHERE x.unit_key = low.unit_key AND x.run_id = low.run_id) AS at
-  FROM (SELECT unit_key, run_id FROM exposure ORDER BY unit_key, run_id LIMIT 40000) low
-  WHERE run_id = $1
-    LIMIT 2000
-) sample;
+SELECT CASE WHEN basis = $2 THEN result END, CASE WHEN claimed_until > now() THEN progress END,
+  EXISTS (SELECT FROM report_result WHERE run_id = $3 AND result IS NOT NULL),
+  (requested_at < now() - interval '30 seconds') IS TRUE, (greatest(claimed_until, computed_at + 2 * refresh_after) < now()) IS TRUE
+FROM (SELECT $1::text AS key) wanted LEFT JOIN report_result USING (key);
+
+SELECT CASE $1::integer WHEN 0 THEN (SELECT sum(heap_bytes)::bigint FROM event_partition) < $3 ELSE NOT EXISTS (SELECT FROM exposure WHERE run_id = $1 OFFSET $2) END;
+
+SET LOCAL synchronous_commit = local; SET LOCAL lock_timeout = '1s';
+
+DELETE FROM report_result WHERE key = $1;
 
 -- $1 = button
 INSERT INTO report_gist (experiment_id, at, gist)
@@ -13,11 +16,9 @@ ON CONFLICT (experiment_id) DO UPDATE SET at = excluded.at, gist = excluded.gist
 
 SELECT gist FROM report_gist ORDER BY experiment_id;
 
--- $2 = device
-SELECT k.scope, k.frozen, count(b.*), ($2 = '' OR count(*) FILTER (WHERE b.property = $2) > 0) AND coalesce(max(b.days), 0) >= $3
-FROM kept_run k LEFT JOIN kept_breakdown b USING (run_id)
-WHERE run_id = $1
-GROUP BY k.run_id;
+DELETE FROM report_result WHERE run_id = $1;
+
+DELETE FROM interim_analysis WHERE run_id = $1;
 
 SELECT (SELECT sum(heap_bytes)::bigint FROM event_partition) / 110 + pg_relation_size('exposure') / 30;
 
@@ -28,6 +29,3 @@ SELECT ARRAY(
     HAVING count(DISTINCT p.value) <= greatest(5, count(*) / 5)
   ORDER BY count(*) DESC, p.key
     LIMIT 12), ARRAY(SELECT name FROM attribute_name ORDER BY name LIMIT 8);
-
--- $1 = device
-SELECT EXISTS (SELECT FROM attribute_name WHERE name = $1);

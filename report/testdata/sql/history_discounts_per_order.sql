@@ -1,46 +1,43 @@
--- $3 = -1m0s, $5 = purchase
-SELECT period, treatment, currency, (sum(sum(sign * counted)) OVER past)::bigint AS counted, (sum(sum(sign * converted)) OVER past)::bigint AS converted, (sum(sum(sign * capped)) OVER past)::bigint AS capped, (sum(sum(sign * others)) OVER past)::bigint AS others, (sum(sum(sign * alone)) OVER past)::bigint AS alone, (sum(sum(sign * sum::numeric)) OVER past)::text AS sum, (sum(sum(sign * squares::numeric)) OVER past)::text AS squares, (sum(sum(sign * other::numeric)) OVER past)::text AS other, (sum(sum(sign * other_squares::numeric)) OVER past)::text AS other_squares, (sum(sum(sign * products::numeric)) OVER past)::text AS products, (sum(sum(sign * paired::numeric)) OVER past)::text AS paired
+-- $3 = purchase, $4 = 5m0s, $5 = -1m0s
+SELECT period, sign, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
+  coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
+  coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
+  coalesce(sum(before_exposure), 0)::bigint AS before_exposure, coalesce(sum(after_stop), 0)::bigint AS after_stop, coalesce(sum(without_value), 0)::bigint AS without_value,
+  coalesce(sum(corrected), 0)::bigint AS corrected, coalesce(sum(cancelled), 0)::bigint AS cancelled, coalesce(sum(without_order), 0)::bigint AS without_order,
+  coalesce(sum(out_of_range), 0)::bigint AS out_of_range,
+  count(*) FILTER (WHERE other <> 0) AS others, count(*) FILTER (WHERE amount <> 0 AND other = 0) AS alone, coalesce(sum(other), 0)::text AS other,
+  coalesce(sum(other * other), 0)::text AS other_squares, coalesce(sum(amount * other), 0)::text AS products,
+  coalesce(sum(CASE WHEN other <> 0 THEN amount ELSE 0 END), 0)::text AS paired
 FROM (
-  SELECT period, sign, treatment, currency, sum(counted)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
-    coalesce(sum(value), 0)::text AS sum, coalesce(sum(value * value), 0)::text AS squares,
-    count(*) FILTER (WHERE capped) AS capped,
-    sum(before_exposure) AS before_exposure, sum(after_stop) AS after_stop, sum(without_value) AS without_value,
-    sum(corrected) AS corrected, sum(cancelled) AS cancelled, sum(without_order) AS without_order,
-    sum(out_of_range) AS out_of_range, sum(volume) AS volume, sum(unsigned) AS unsigned,
-    count(*) FILTER (WHERE other <> 0) AS others, count(*) FILTER (WHERE value <> 0 AND pair = 0) AS alone, coalesce(sum(other), 0)::text AS other,
-    coalesce(sum(other * other), 0)::text AS other_squares, coalesce(sum(value * pair), 0)::text AS products,
-    coalesce(sum(value) FILTER (WHERE pair <> 0), 0)::text AS paired
-  FROM (
-    SELECT period, sign, treatment, currency, counted, acted, CASE WHEN value / greatest(other, 1) > coalesce($6::jsonb ->> currency, $6::jsonb ->> '')::numeric THEN coalesce($6::jsonb ->> currency, $6::jsonb ->> '')::numeric * greatest(other, 1) ELSE value END AS value, value / greatest(other, 1) > coalesce($6::jsonb ->> currency, $6::jsonb ->> '')::numeric AS capped,
-      before_exposure, after_stop, without_value,
-      corrected, cancelled, without_order,
-      out_of_range, volume, unsigned, other, other AS pair
-    FROM (
-      SELECT did.*, change.* FROM (
+  SELECT *, CASE WHEN is_capped THEN greatest(other, 1) ELSE value END AS amount
+  FROM (SELECT *, value / greatest(other, 1) > $6::text::numeric AS is_capped FROM (
+      SELECT *, CASE sign WHEN 1 THEN begins ELSE ends END AS period
+      FROM (
         SELECT treatment, currency, bool_or(acted) OVER past AS acted, sum(counted) OVER past AS counted, sum(value) OVER past AS value,
           sum(other) OVER past AS other, 0 AS before_exposure, 0 AS after_stop, 0 AS without_value,
           0 AS corrected, 0 AS cancelled, 0 AS without_order,
           0 AS out_of_range, 0 AS volume, 0 AS unsigned, period AS begins, lead(period) OVER past AS ends
         FROM (
-          SELECT unit_key, treatment, currency, width_bucket(entered, $2::timestamptz[]) AS period, bool_or(acted) AS acted,
-            count(*) FILTER (WHERE fate = 'counts') AS counted, coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value, count(*) FILTER (WHERE acted)::numeric AS other
+          SELECT unit_key, treatment, currency, period, bool_or(acted) AS acted,
+            sum(events) FILTER (WHERE fate = 'counts') AS counted, coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value, coalesce(sum(events) FILTER (WHERE acted), 0)::numeric AS other
           FROM (
-            SELECT unit_key, treatment, currency::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled, coalesce(discounts, 0)::numeric AS value,
-              exposed, greatest(exposed, placed_at) AS entered, unsigned
+            SELECT unit_key, treatment, currency::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled,
+              width_bucket(greatest(exposed, placed_at), $2::timestamptz[]) AS period, unsigned, 1 AS events, (coalesce(discounts, 0)::numeric IS NOT NULL)::integer AS valued,
+              coalesce(discounts, 0)::numeric AS value, abs(coalesce(discounts, 0)::numeric) AS magnitude, scale
             FROM (
               SELECT *, CASE WHEN late THEN 'after' WHEN out_of_range THEN 'out of range'
-                WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < since THEN 'before'
-                WHEN placed_at >= till THEN 'outside' WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
+                WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $5::interval THEN 'before'
+                WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
                 stands AND purchases > 1 AND items_total + refunds <= 0 AS cancelled
               FROM (
                 SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END) IS NOT TRUE AS comes_off
                 FROM (
-                  SELECT *, CASE WHEN first_at <= earliest + interval '300 seconds' THEN first_at
+                  SELECT *, CASE WHEN first_at <= earliest + $4::interval THEN first_at
                     ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
                     items_total >= 0 AND 1 = row_number() OVER (
                       PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
                     ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR received_at = last_received) DESC,
-                      occurred_at >= latest - interval '300 seconds' DESC, received_at DESC, occurred_at DESC, id) AS stands
+                      occurred_at >= latest - $4::interval DESC, received_at DESC, occurred_at DESC, id) AS stands
                   FROM (
                     SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
                       coalesce(sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole, 0) AS refunds,
@@ -51,25 +48,25 @@ FROM (
                     FROM (
                       SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS overruled,
                         received_at = min(received_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
-                      FROM (
-                        SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $3::interval AS since,
-                          'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($4::timestamptz, 'infinity') AS late,
-                          (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, e.received_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.sender,
-                          (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range
-                        FROM assignment a
-                        JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
-                        JOIN event e ON e.unit_key = a.unit_key
-                        WHERE a.run_id = $1 AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) AND e.type = $5::text) sent
+                      FROM (SELECT *, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range FROM (
+                          SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, e.received_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value::text::numeric AS digits, 0 AS scale
+                          FROM event e JOIN (
+                            SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                              greatest(a.exposed_at, a.assigned_at) AS exposed
+                            FROM (SELECT *, unit_key AS id FROM (
+                                SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                                FROM assignment a
+                                LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                                WHERE a.run_id = $1) s) a
+                            WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                          WHERE true AND e.type = $3::text) e) sent
                       WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)) seen
                     WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
                   ) timed) ranked) purchase) judged) act
           WHERE fate IN ('counts', 'other', 'pair')
           GROUP BY unit_key, treatment, currency, period
         ) did
-        WINDOW past AS (PARTITION BY unit_key, treatment, currency ORDER BY period)) did
-      CROSS JOIN LATERAL (VALUES (begins, 1), (ends, -1)) change (period, sign)
-      WHERE period IS NOT NULL AND begins IS DISTINCT FROM ends) unit
-  ) unit
-  GROUP BY period, sign, treatment, currency) change
-GROUP BY period, treatment, currency
-WINDOW past AS (PARTITION BY treatment, currency ORDER BY period);
+        WINDOW past AS (PARTITION BY unit_key, treatment, currency ORDER BY period)) did, (VALUES (1), (-1)) change (sign)
+      WHERE (sign = 1 OR ends IS NOT NULL) AND begins IS DISTINCT FROM ends) unit) unit
+) unit
+GROUP BY period, sign, treatment, currency, is_capped;

@@ -1,69 +1,73 @@
--- $3 = 1h0m0s, $4 = -1m0s, $6 = rounds, $7 = -1m0s, $9 = rounds, $12 = -1m0s, $14 = purchase
-SELECT period, treatment, currency, (sum(sum(sign * counted)) OVER past)::bigint AS counted, (sum(sum(sign * converted)) OVER past)::bigint AS converted, (sum(sum(sign * capped)) OVER past)::bigint AS capped, (sum(sum(sign * sum::numeric)) OVER past)::text AS sum, (sum(sum(sign * squares::numeric)) OVER past)::text AS squares
+-- $3 = 1h0m0s, $4 = rounds, $5 = -1m0s, $6 = rounds, $7 = -1m0s, $10 = purchase, $11 = 5m0s, $12 = -1m0s
+SELECT period, sign, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
+  coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
+  coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
+  coalesce(sum(before_exposure), 0)::bigint AS before_exposure, coalesce(sum(after_stop), 0)::bigint AS after_stop, coalesce(sum(without_value), 0)::bigint AS without_value,
+  coalesce(sum(corrected), 0)::bigint AS corrected, coalesce(sum(cancelled), 0)::bigint AS cancelled, coalesce(sum(without_order), 0)::bigint AS without_order,
+  coalesce(sum(out_of_range), 0)::bigint AS out_of_range
 FROM (
-  SELECT period, sign, treatment, currency, sum(counted)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
-    coalesce(sum(value), 0)::text AS sum, coalesce(sum(value * value), 0)::text AS squares,
-    count(*) FILTER (WHERE capped) AS capped,
-    sum(before_exposure) AS before_exposure, sum(after_stop) AS after_stop, sum(without_value) AS without_value,
-    sum(corrected) AS corrected, sum(cancelled) AS cancelled, sum(without_order) AS without_order,
-    sum(out_of_range) AS out_of_range, sum(volume) AS volume, sum(unsigned) AS unsigned
-  FROM (
-    SELECT period, sign, treatment, currency, counted, acted, value AS value, false AS capped,
-      before_exposure, after_stop, without_value,
-      corrected, cancelled, without_order,
-      out_of_range, volume, unsigned
-    FROM (
-      SELECT did.*, change.* FROM (
+  SELECT *, CASE WHEN is_capped THEN 1 ELSE value END AS amount
+  FROM (SELECT *, false AS is_capped FROM (
+      SELECT *, CASE sign WHEN 1 THEN begins ELSE ends END AS period
+      FROM (
         SELECT treatment, step::text AS currency, true AS acted, 1::bigint AS counted, 0::numeric AS value, 0 AS before_exposure, 0 AS after_stop, 0 AS without_value,
           0 AS corrected, 0 AS cancelled, 0 AS without_order,
           0 AS out_of_range, 0 AS volume, 0 AS unsigned, period AS begins, lead(period) OVER past AS ends
         FROM (SELECT *, width_bucket(entered, $2::timestamptz[]) AS period FROM (WITH step1 AS (
-              SELECT unit_key, treatment, min(exposed) AS exposed, min(occurred_at) AS at, min(occurred_at) AS began, bool_and(unsigned) AS unsigned,
+              SELECT unit_key, treatment, min(exposed) AS exposed, min(occurred_at) AS reached, min(occurred_at) AS began, bool_and(unsigned) AS unsigned,
                 (array_agg(e.id ORDER BY e.occurred_at, e.id))[:1] AS used
               FROM (SELECT * FROM (
-                  SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $4::interval AS since,
-                    'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($5::timestamptz, 'infinity') AS late,
-                    (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id
-                  FROM assignment a
-                  JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
-                  JOIN event e ON e.unit_key = a.unit_key
-                  WHERE a.run_id = $1 AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) AND e.type = $6::text) seen WHERE NOT late AND occurred_at >= since) e
+                  SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id
+                  FROM event e JOIN (
+                    SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                      greatest(a.exposed_at, a.assigned_at) AS exposed
+                    FROM (SELECT *, unit_key AS id FROM (
+                        SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                        FROM assignment a
+                        LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                        WHERE a.run_id = $1) s) a
+                    WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                  WHERE true AND e.type = $4::text) seen WHERE NOT late AND occurred_at >= exposed + $5::interval) e
               GROUP BY unit_key, treatment), step2 AS (
-              SELECT s.unit_key, s.treatment, s.exposed, min(e.occurred_at) AS at, s.began, bool_and(e.unsigned) AS unsigned,
-                s.used || '{}'::uuid[] AS used
+              SELECT s.unit_key, s.treatment, s.exposed, min(e.occurred_at) AS reached, s.began, bool_and(e.unsigned) AS unsigned,
+                array_cat(s.used, NULL::uuid[]) AS used
               FROM step1 s JOIN (SELECT * FROM (
-                  SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $7::interval AS since,
-                    'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($8::timestamptz, 'infinity') AS late,
-                    (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id
-                  FROM assignment a
-                  JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
-                  JOIN event e ON e.unit_key = a.unit_key
-                  WHERE a.run_id = $1 AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) AND e.type = $9::text) seen WHERE NOT late AND occurred_at >= since) e ON e.unit_key = s.unit_key AND e.treatment = s.treatment
-              WHERE e.occurred_at >= s.at AND e.occurred_at < s.began + $3::interval AND e.id <> ALL (s.used)
+                  SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id
+                  FROM event e JOIN (
+                    SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                      greatest(a.exposed_at, a.assigned_at) AS exposed
+                    FROM (SELECT *, unit_key AS id FROM (
+                        SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                        FROM assignment a
+                        LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                        WHERE a.run_id = $1) s) a
+                    WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                  WHERE true AND e.type = $6::text) seen WHERE NOT late AND occurred_at >= exposed + $7::interval) e ON e.unit_key = s.unit_key AND e.treatment = s.treatment
+              WHERE e.occurred_at >= s.reached AND e.occurred_at < s.began + $3::interval AND array_position(s.used, e.id) IS NULL
               GROUP BY s.unit_key, s.treatment, s.exposed, s.began, s.used), step3 AS (
-              SELECT s.unit_key, s.treatment, s.exposed, min(e.occurred_at) AS at, s.began, bool_and(e.unsigned) AS unsigned,
-                s.used || '{}'::uuid[] AS used
+              SELECT s.unit_key, s.treatment, s.exposed, min(e.occurred_at) AS reached, s.began, bool_and(e.unsigned) AS unsigned,
+                array_cat(s.used, NULL::uuid[]) AS used
               FROM step2 s JOIN (
                 SELECT unit_key, treatment, exposed, placed_at AS occurred_at, id, unsigned
                 FROM (
                   SELECT *, CASE WHEN late THEN 'after' WHEN out_of_range THEN 'out of range'
-                    WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < since THEN 'before'
-                    WHEN placed_at >= till THEN 'outside' WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
+                    WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $12::interval THEN 'before'
+                    WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
                     stands AND purchases > 1 AND items_total + refunds <= 0 AS cancelled
                   FROM (
                     SELECT * FROM (
                       SELECT *, first_value(matches AND (came_first OR NOT overruled)) OVER (
                           PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
-                        ORDER BY (tells AND (came_first OR NOT overruled)) IS NOT TRUE, abs(extract(epoch FROM occurred_at - placed_at)), received_at, id) AS chosen
+                        ORDER BY (tells AND (came_first OR NOT overruled)) IS NOT TRUE, abs((extract(epoch FROM occurred_at - placed_at) * 1000000)::bigint), received_at, id) AS chosen
                       FROM (
                         SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END) IS NOT TRUE AS comes_off
                         FROM (
-                          SELECT *, CASE WHEN first_at <= earliest + interval '300 seconds' THEN first_at
+                          SELECT *, CASE WHEN first_at <= earliest + $11::interval THEN first_at
                             ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
                             items_total >= 0 AND 1 = row_number() OVER (
                               PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
                             ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR received_at = last_received) DESC,
-                              occurred_at >= latest - interval '300 seconds' DESC, received_at DESC, occurred_at DESC, id) AS stands
+                              occurred_at >= latest - $11::interval DESC, received_at DESC, occurred_at DESC, id) AS stands
                           FROM (
                             SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
                               coalesce(sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole, 0) AS refunds,
@@ -74,27 +78,27 @@ FROM (
                             FROM (
                               SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS overruled,
                                 received_at = min(received_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
-                              FROM (
-                                SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $12::interval AS since,
-                                  'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($13::timestamptz, 'infinity') AS late,
-                                  (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, e.received_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.sender,
-                                  false AS out_of_range, e.properties ?| $10::text[] AS tells, e.properties @> $11::jsonb AS matches
-                                FROM assignment a
-                                JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
-                                JOIN event e ON e.unit_key = a.unit_key
-                                WHERE a.run_id = $1 AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) AND e.type = $14::text) sent
+                              FROM (SELECT *, false AS out_of_range FROM (
+                                  SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, e.received_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value::text::numeric AS digits, 0 AS scale, e.properties ?| $8::text[] AS tells, e.properties @> $9::jsonb AS matches
+                                  FROM event e JOIN (
+                                    SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                                      greatest(a.exposed_at, a.assigned_at) AS exposed
+                                    FROM (SELECT *, unit_key AS id FROM (
+                                        SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                                        FROM assignment a
+                                        LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                                        WHERE a.run_id = $1) s) a
+                                    WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                                  WHERE true AND e.type = $10::text) e) sent
                               WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)) seen
                             WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
                           ) timed) ranked) told
                     ) told
                     WHERE chosen) purchase) judged
                 WHERE fate = 'counts' AND stands AND NOT cancelled) e ON e.unit_key = s.unit_key AND e.treatment = s.treatment
-              WHERE e.occurred_at >= s.at AND e.occurred_at < s.began + $3::interval
-              GROUP BY s.unit_key, s.treatment, s.exposed, s.began, s.used) SELECT unit_key, treatment, 1 AS step, greatest(exposed, at) AS entered, unsigned FROM step1 UNION ALL SELECT unit_key, treatment, 2 AS step, greatest(exposed, at) AS entered, unsigned FROM step2 UNION ALL SELECT unit_key, treatment, 3 AS step, greatest(exposed, at) AS entered, unsigned FROM step3) taken) taken
-        WINDOW past AS (PARTITION BY unit_key, treatment ORDER BY step)) did
-      CROSS JOIN LATERAL (VALUES (begins, 1), (ends, -1)) change (period, sign)
-      WHERE period IS NOT NULL AND begins IS DISTINCT FROM ends) unit
-  ) unit
-  GROUP BY period, sign, treatment, currency) change
-GROUP BY period, treatment, currency
-WINDOW past AS (PARTITION BY treatment, currency ORDER BY period);
+              WHERE e.occurred_at >= s.reached AND e.occurred_at < s.began + $3::interval
+              GROUP BY s.unit_key, s.treatment, s.exposed, s.began, s.used) SELECT unit_key, treatment, 1 AS step, greatest(exposed, reached) AS entered, unsigned FROM step1 UNION ALL SELECT unit_key, treatment, 2 AS step, greatest(exposed, reached) AS entered, unsigned FROM step2 UNION ALL SELECT unit_key, treatment, 3 AS step, greatest(exposed, reached) AS entered, unsigned FROM step3) taken) taken
+        WINDOW past AS (PARTITION BY unit_key, treatment ORDER BY step)) did, (VALUES (1), (-1)) change (sign)
+      WHERE (sign = 1 OR ends IS NOT NULL) AND begins IS DISTINCT FROM ends) unit) unit
+) unit
+GROUP BY period, sign, treatment, currency, is_capped;

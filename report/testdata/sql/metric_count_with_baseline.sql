@@ -1,89 +1,47 @@
--- $2 = -1m0s, $4 = purchase, $5 = -1m0s, $6 = -336h0m0s, $8 = purchase
-SELECT treatment, currency, sum(counted)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
-  coalesce(sum(value), 0)::text AS sum, coalesce(sum(value * value), 0)::text AS squares,
-  count(*) FILTER (WHERE capped) AS capped,
-  sum(before_exposure) AS before_exposure, sum(after_stop) AS after_stop, sum(without_value) AS without_value,
-  sum(corrected) AS corrected, sum(cancelled) AS cancelled, sum(without_order) AS without_order,
-  sum(out_of_range) AS out_of_range, sum(volume) AS volume, sum(unsigned) AS unsigned,
-  count(*) FILTER (WHERE other <> 0) AS others, count(*) FILTER (WHERE value <> 0 AND pair = 0) AS alone, coalesce(sum(other), 0)::text AS other,
-  coalesce(sum(other * other), 0)::text AS other_squares, coalesce(sum(value * pair), 0)::text AS products,
-  coalesce(sum(value) FILTER (WHERE pair <> 0), 0)::text AS paired
+-- $2 = purchase, $3 = 5m0s, $4 = -1m0s, $5 = purchase, $6 = 5m0s, $7 = -336h0m0s, $8 = -1m0s
+SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
+  coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
+  coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
+  coalesce(sum(before_exposure), 0)::bigint AS before_exposure, coalesce(sum(after_stop), 0)::bigint AS after_stop, coalesce(sum(without_value), 0)::bigint AS without_value,
+  coalesce(sum(corrected), 0)::bigint AS corrected, coalesce(sum(cancelled), 0)::bigint AS cancelled, coalesce(sum(without_order), 0)::bigint AS without_order,
+  coalesce(sum(out_of_range), 0)::bigint AS out_of_range,
+  count(*) FILTER (WHERE other <> 0) AS others, count(*) FILTER (WHERE amount <> 0 AND other = 0) AS alone, coalesce(sum(other), 0)::text AS other,
+  coalesce(sum(other * other), 0)::text AS other_squares, coalesce(sum(amount * other), 0)::text AS products,
+  coalesce(sum(CASE WHEN other <> 0 THEN amount ELSE 0 END), 0)::text AS paired
 FROM (
-  SELECT treatment, currency, counted, acted, value AS value, false AS capped,
-    before_exposure, after_stop, without_value,
-    corrected, cancelled, without_order,
-    out_of_range, volume, unsigned, other, other AS pair
-  FROM (
-    SELECT unit_key, treatment, currency, bool_or(acted) AS acted,
-      count(*) FILTER (WHERE fate = 'counts') AS counted,
-      coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value,
-      coalesce(sum(value) FILTER (WHERE fate = 'other'), 0) AS other,
-      count(*) FILTER (WHERE fate = 'before') AS before_exposure,
-      count(*) FILTER (WHERE fate = 'after') AS after_stop,
-      count(*) FILTER (WHERE fate = 'counts' AND value IS NULL) AS without_value,
-      count(*) FILTER (WHERE fate = 'corrected') AS corrected,
-      count(*) FILTER (WHERE fate = 'counts' AND cancelled) AS cancelled,
-      count(*) FILTER (WHERE fate = 'stray') AS without_order,
-      count(*) FILTER (WHERE fate = 'out of range') AS out_of_range,
-      coalesce(sum(abs(value)) FILTER (WHERE fate = 'counts'), 0) AS volume,
-      coalesce(sum(abs(value)) FILTER (WHERE fate = 'counts' AND unsigned), 0) AS unsigned
-    FROM (
-      SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled, (stands AND NOT cancelled)::int::numeric AS value,
-        exposed, greatest(exposed, placed_at) AS entered, unsigned
+  SELECT *, CASE WHEN is_capped THEN 1 ELSE value END AS amount
+  FROM (SELECT *, false AS is_capped FROM (
+      SELECT unit_key, treatment, period, currency, bool_or(acted) AS acted,
+        sum(events) FILTER (WHERE fate = 'counts') AS counted,
+        coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value,
+        coalesce(sum(value) FILTER (WHERE fate = 'other'), 0) AS other,
+        sum(events) FILTER (WHERE fate = 'before') AS before_exposure,
+        sum(events) FILTER (WHERE fate = 'after') AS after_stop,
+        sum(events - valued) FILTER (WHERE fate = 'counts') AS without_value,
+        sum(events) FILTER (WHERE fate = 'corrected') AS corrected,
+        sum(events) FILTER (WHERE fate = 'counts' AND cancelled) AS cancelled,
+        sum(events) FILTER (WHERE fate = 'stray') AS without_order,
+        sum(events) FILTER (WHERE fate = 'out of range') AS out_of_range,
+        coalesce(sum(magnitude) FILTER (WHERE fate = 'counts'), 0) AS volume,
+        coalesce(sum(magnitude) FILTER (WHERE fate = 'counts' AND unsigned), 0) AS unsigned
       FROM (
-        SELECT *, CASE WHEN late THEN 'after' WHEN out_of_range THEN 'out of range'
-          WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < since THEN 'before'
-          WHEN placed_at >= till THEN 'outside' WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
-          stands AND purchases > 1 AND items_total + refunds <= 0 AS cancelled
-        FROM (
-          SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END) IS NOT TRUE AS comes_off
-          FROM (
-            SELECT *, CASE WHEN first_at <= earliest + interval '300 seconds' THEN first_at
-              ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
-              items_total >= 0 AND 1 = row_number() OVER (
-                PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
-              ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR received_at = last_received) DESC,
-                occurred_at >= latest - interval '300 seconds' DESC, received_at DESC, occurred_at DESC, id) AS stands
-            FROM (
-              SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
-                coalesce(sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole, 0) AS refunds,
-                min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
-                min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
-                max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
-                max(received_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_received
-              FROM (
-                SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS overruled,
-                  received_at = min(received_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
-                FROM (
-                  SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $2::interval AS since,
-                    'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($3::timestamptz, 'infinity') AS late,
-                    (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, e.received_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.sender,
-                    false AS out_of_range
-                  FROM assignment a
-                  JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
-                  JOIN event e ON e.unit_key = a.unit_key
-                  WHERE a.run_id = $1 AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) AND e.type = $4::text) sent
-                WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)) seen
-              WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
-            ) timed) ranked) purchase) judged
-      UNION ALL
-      SELECT unit_key, treatment, currency, 'other', false, false, value, exposed, entered, unsigned FROM (
-        SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled, (stands AND NOT cancelled)::int::numeric AS value,
-          exposed, greatest(exposed, placed_at) AS entered, unsigned
+        SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled,
+          0 AS period, unsigned, 1 AS events, ((stands AND NOT cancelled)::int::numeric IS NOT NULL)::integer AS valued,
+          (stands AND NOT cancelled)::int::numeric AS value, abs((stands AND NOT cancelled)::int::numeric) AS magnitude, scale
         FROM (
           SELECT *, CASE WHEN late THEN 'after' WHEN out_of_range THEN 'out of range'
-            WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < since THEN 'before'
-            WHEN placed_at >= till THEN 'outside' WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
+            WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $4::interval THEN 'before'
+            WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
             stands AND purchases > 1 AND items_total + refunds <= 0 AS cancelled
           FROM (
             SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END) IS NOT TRUE AS comes_off
             FROM (
-              SELECT *, CASE WHEN first_at <= earliest + interval '300 seconds' THEN first_at
+              SELECT *, CASE WHEN first_at <= earliest + $3::interval THEN first_at
                 ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
                 items_total >= 0 AND 1 = row_number() OVER (
                   PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
                 ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR received_at = last_received) DESC,
-                  occurred_at >= latest - interval '300 seconds' DESC, received_at DESC, occurred_at DESC, id) AS stands
+                  occurred_at >= latest - $3::interval DESC, received_at DESC, occurred_at DESC, id) AS stands
               FROM (
                 SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
                   coalesce(sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole, 0) AS refunds,
@@ -94,86 +52,136 @@ FROM (
                 FROM (
                   SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS overruled,
                     received_at = min(received_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
-                  FROM (
-                    SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $6::interval AS since,
-                      greatest(x.exposed_at, a.assigned_at) + $5::interval AS till, e.occurred_at, e.occurred_at > coalesce($7::timestamptz, 'infinity') AS late,
-                      (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, e.received_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.sender,
-                      false AS out_of_range
-                    FROM assignment a
-                    JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
-                    JOIN event e ON e.unit_key = a.unit_key
-                    WHERE a.run_id = $1 AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) AND e.type = $8::text) sent
+                  FROM (SELECT *, false AS out_of_range FROM (
+                      SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, e.received_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value::text::numeric AS digits, 0 AS scale
+                      FROM event e JOIN (
+                        SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                          greatest(a.exposed_at, a.assigned_at) AS exposed
+                        FROM (SELECT *, unit_key AS id FROM (
+                            SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                            FROM assignment a
+                            LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                            WHERE a.run_id = $1) s) a
+                        WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                      WHERE true AND e.type = $2::text) e) sent
                   WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)) seen
                 WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
-              ) timed) ranked) purchase) judged) other WHERE fate = 'counts') act
-    GROUP BY unit_key, treatment, currency) unit
-) unit
-GROUP BY treatment, currency;
-
--- $2 = -1m0s, $3 = -336h0m0s, $5 = purchase
-SELECT treatment, currency, sum(counted)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
-  coalesce(sum(value), 0)::text AS sum, coalesce(sum(value * value), 0)::text AS squares,
-  count(*) FILTER (WHERE capped) AS capped,
-  sum(before_exposure) AS before_exposure, sum(after_stop) AS after_stop, sum(without_value) AS without_value,
-  sum(corrected) AS corrected, sum(cancelled) AS cancelled, sum(without_order) AS without_order,
-  sum(out_of_range) AS out_of_range, sum(volume) AS volume, sum(unsigned) AS unsigned
-FROM (
-  SELECT treatment, currency, counted, acted, value AS value, false AS capped,
-    before_exposure, after_stop, without_value,
-    corrected, cancelled, without_order,
-    out_of_range, volume, unsigned
-  FROM (
-    SELECT unit_key, treatment, currency, bool_or(acted) AS acted,
-      count(*) FILTER (WHERE fate = 'counts') AS counted,
-      coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value,
-      count(*) FILTER (WHERE fate = 'before') AS before_exposure,
-      count(*) FILTER (WHERE fate = 'after') AS after_stop,
-      count(*) FILTER (WHERE fate = 'counts' AND value IS NULL) AS without_value,
-      count(*) FILTER (WHERE fate = 'corrected') AS corrected,
-      count(*) FILTER (WHERE fate = 'counts' AND cancelled) AS cancelled,
-      count(*) FILTER (WHERE fate = 'stray') AS without_order,
-      count(*) FILTER (WHERE fate = 'out of range') AS out_of_range,
-      coalesce(sum(abs(value)) FILTER (WHERE fate = 'counts'), 0) AS volume,
-      coalesce(sum(abs(value)) FILTER (WHERE fate = 'counts' AND unsigned), 0) AS unsigned
-    FROM (
-      SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled, (stands AND NOT cancelled)::int::numeric AS value,
-        exposed, greatest(exposed, placed_at) AS entered, unsigned
-      FROM (
-        SELECT *, CASE WHEN late THEN 'after' WHEN out_of_range THEN 'out of range'
-          WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < since THEN 'before'
-          WHEN placed_at >= till THEN 'outside' WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
-          stands AND purchases > 1 AND items_total + refunds <= 0 AS cancelled
-        FROM (
-          SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END) IS NOT TRUE AS comes_off
+              ) timed) ranked) purchase) judged
+        UNION ALL
+        SELECT unit_key, treatment, currency, 'other', false, false, period, unsigned, events, valued, value, magnitude, scale FROM (
+          SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled,
+            0 AS period, unsigned, 1 AS events, ((stands AND NOT cancelled)::int::numeric IS NOT NULL)::integer AS valued,
+            (stands AND NOT cancelled)::int::numeric AS value, abs((stands AND NOT cancelled)::int::numeric) AS magnitude, scale
           FROM (
-            SELECT *, CASE WHEN first_at <= earliest + interval '300 seconds' THEN first_at
-              ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
-              items_total >= 0 AND 1 = row_number() OVER (
-                PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
-              ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR received_at = last_received) DESC,
-                occurred_at >= latest - interval '300 seconds' DESC, received_at DESC, occurred_at DESC, id) AS stands
+            SELECT *, CASE WHEN late THEN 'after' WHEN out_of_range THEN 'out of range'
+              WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $7::interval THEN 'before' WHEN placed_at >= exposed + $8::interval THEN 'outside'
+              WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
+              stands AND purchases > 1 AND items_total + refunds <= 0 AS cancelled
             FROM (
-              SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
-                coalesce(sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole, 0) AS refunds,
-                min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
-                min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
-                max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
-                max(received_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_received
+              SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END) IS NOT TRUE AS comes_off
               FROM (
-                SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS overruled,
-                  received_at = min(received_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
+                SELECT *, CASE WHEN first_at <= earliest + $6::interval THEN first_at
+                  ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
+                  items_total >= 0 AND 1 = row_number() OVER (
+                    PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
+                  ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR received_at = last_received) DESC,
+                    occurred_at >= latest - $6::interval DESC, received_at DESC, occurred_at DESC, id) AS stands
                 FROM (
-                  SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $3::interval AS since,
-                    greatest(x.exposed_at, a.assigned_at) + $2::interval AS till, e.occurred_at, e.occurred_at > coalesce($4::timestamptz, 'infinity') AS late,
-                    (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, e.received_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.sender,
-                    false AS out_of_range
-                  FROM assignment a
-                  JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
-                  JOIN event e ON e.unit_key = a.unit_key
-                  WHERE a.run_id = $1 AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) AND e.type = $5::text) sent
-                WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)) seen
-              WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
-            ) timed) ranked) purchase) judged) act
-    GROUP BY unit_key, treatment, currency) unit
+                  SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
+                    coalesce(sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole, 0) AS refunds,
+                    min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
+                    min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
+                    max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
+                    max(received_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_received
+                  FROM (
+                    SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS overruled,
+                      received_at = min(received_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
+                    FROM (SELECT *, false AS out_of_range FROM (
+                        SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, e.received_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value::text::numeric AS digits, 0 AS scale
+                        FROM event e JOIN (
+                          SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                            greatest(a.exposed_at, a.assigned_at) AS exposed
+                          FROM (SELECT *, unit_key AS id FROM (
+                              SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                              FROM assignment a
+                              LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                              WHERE a.run_id = $1) s) a
+                          WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                        WHERE true AND e.type = $5::text) e) sent
+                    WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)) seen
+                  WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
+                ) timed) ranked) purchase) judged) other WHERE fate = 'counts') act
+      WHERE period IS NOT NULL
+      GROUP BY unit_key, treatment, period, currency) unit) unit
 ) unit
-GROUP BY treatment, currency;
+GROUP BY period, treatment, currency, is_capped;
+
+-- $2 = purchase, $3 = 5m0s, $4 = -336h0m0s, $5 = -1m0s
+SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
+  coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
+  coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
+  coalesce(sum(before_exposure), 0)::bigint AS before_exposure, coalesce(sum(after_stop), 0)::bigint AS after_stop, coalesce(sum(without_value), 0)::bigint AS without_value,
+  coalesce(sum(corrected), 0)::bigint AS corrected, coalesce(sum(cancelled), 0)::bigint AS cancelled, coalesce(sum(without_order), 0)::bigint AS without_order,
+  coalesce(sum(out_of_range), 0)::bigint AS out_of_range
+FROM (
+  SELECT *, CASE WHEN is_capped THEN 1 ELSE value END AS amount
+  FROM (SELECT *, false AS is_capped FROM (
+      SELECT unit_key, treatment, period, currency, bool_or(acted) AS acted,
+        sum(events) FILTER (WHERE fate = 'counts') AS counted,
+        coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value,
+        sum(events) FILTER (WHERE fate = 'before') AS before_exposure,
+        sum(events) FILTER (WHERE fate = 'after') AS after_stop,
+        sum(events - valued) FILTER (WHERE fate = 'counts') AS without_value,
+        sum(events) FILTER (WHERE fate = 'corrected') AS corrected,
+        sum(events) FILTER (WHERE fate = 'counts' AND cancelled) AS cancelled,
+        sum(events) FILTER (WHERE fate = 'stray') AS without_order,
+        sum(events) FILTER (WHERE fate = 'out of range') AS out_of_range,
+        coalesce(sum(magnitude) FILTER (WHERE fate = 'counts'), 0) AS volume,
+        coalesce(sum(magnitude) FILTER (WHERE fate = 'counts' AND unsigned), 0) AS unsigned
+      FROM (
+        SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled,
+          0 AS period, unsigned, 1 AS events, ((stands AND NOT cancelled)::int::numeric IS NOT NULL)::integer AS valued,
+          (stands AND NOT cancelled)::int::numeric AS value, abs((stands AND NOT cancelled)::int::numeric) AS magnitude, scale
+        FROM (
+          SELECT *, CASE WHEN late THEN 'after' WHEN out_of_range THEN 'out of range'
+            WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $4::interval THEN 'before' WHEN placed_at >= exposed + $5::interval THEN 'outside'
+            WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
+            stands AND purchases > 1 AND items_total + refunds <= 0 AS cancelled
+          FROM (
+            SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END) IS NOT TRUE AS comes_off
+            FROM (
+              SELECT *, CASE WHEN first_at <= earliest + $3::interval THEN first_at
+                ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
+                items_total >= 0 AND 1 = row_number() OVER (
+                  PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
+                ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR received_at = last_received) DESC,
+                  occurred_at >= latest - $3::interval DESC, received_at DESC, occurred_at DESC, id) AS stands
+              FROM (
+                SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
+                  coalesce(sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole, 0) AS refunds,
+                  min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
+                  min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
+                  max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
+                  max(received_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_received
+                FROM (
+                  SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS overruled,
+                    received_at = min(received_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
+                  FROM (SELECT *, false AS out_of_range FROM (
+                      SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, e.received_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value::text::numeric AS digits, 0 AS scale
+                      FROM event e JOIN (
+                        SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                          greatest(a.exposed_at, a.assigned_at) AS exposed
+                        FROM (SELECT *, unit_key AS id FROM (
+                            SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                            FROM assignment a
+                            LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                            WHERE a.run_id = $1) s) a
+                        WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                      WHERE true AND e.type = $2::text) e) sent
+                  WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)) seen
+                WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
+              ) timed) ranked) purchase) judged) act
+      WHERE period IS NOT NULL
+      GROUP BY unit_key, treatment, period, currency) unit) unit
+) unit
+GROUP BY period, treatment, currency, is_capped;

@@ -1,105 +1,120 @@
--- $2 = -1m0s, $4 = rounds
-SELECT treatment, currency, sum(counted)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
-  coalesce(sum(value), 0)::text AS sum, coalesce(sum(value * value), 0)::text AS squares,
-  count(*) FILTER (WHERE capped) AS capped,
-  sum(before_exposure) AS before_exposure, sum(after_stop) AS after_stop, sum(without_value) AS without_value,
-  sum(corrected) AS corrected, sum(cancelled) AS cancelled, sum(without_order) AS without_order,
-  sum(out_of_range) AS out_of_range, sum(volume) AS volume, sum(unsigned) AS unsigned
+-- $2 = -1m0s, $3 = rounds
+SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
+  coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
+  coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
+  coalesce(sum(before_exposure), 0)::bigint AS before_exposure, coalesce(sum(after_stop), 0)::bigint AS after_stop, coalesce(sum(without_value), 0)::bigint AS without_value,
+  coalesce(sum(corrected), 0)::bigint AS corrected, coalesce(sum(cancelled), 0)::bigint AS cancelled, coalesce(sum(without_order), 0)::bigint AS without_order,
+  coalesce(sum(out_of_range), 0)::bigint AS out_of_range
 FROM (
-  SELECT treatment, currency, counted, acted, value AS value, false AS capped,
-    before_exposure, after_stop, without_value,
-    corrected, cancelled, without_order,
-    out_of_range, volume, unsigned
-  FROM (
-    SELECT unit_key, treatment, currency, bool_or(acted) AS acted,
-      count(*) FILTER (WHERE fate = 'counts') AS counted,
-      coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value,
-      count(*) FILTER (WHERE fate = 'before') AS before_exposure,
-      count(*) FILTER (WHERE fate = 'after') AS after_stop,
-      count(*) FILTER (WHERE fate = 'counts' AND value IS NULL) AS without_value,
-      count(*) FILTER (WHERE fate = 'corrected') AS corrected,
-      count(*) FILTER (WHERE fate = 'counts' AND cancelled) AS cancelled,
-      count(*) FILTER (WHERE fate = 'stray') AS without_order,
-      count(*) FILTER (WHERE fate = 'out of range') AS out_of_range,
-      coalesce(sum(1) FILTER (WHERE fate = 'counts'), 0) AS volume,
-      coalesce(sum(1) FILTER (WHERE fate = 'counts' AND unsigned), 0) AS unsigned
-    FROM (
-      SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, value::text::numeric AS value,
-        exposed, greatest(exposed, occurred_at) AS entered, unsigned
+  SELECT *, CASE WHEN is_capped THEN 1 ELSE value END AS amount
+  FROM (SELECT *, false AS is_capped FROM (
+      SELECT unit_key, treatment, period, currency, bool_or(acted) AS acted,
+        sum(events) FILTER (WHERE fate = 'counts') AS counted,
+        coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value,
+        sum(events) FILTER (WHERE fate = 'before') AS before_exposure,
+        sum(events) FILTER (WHERE fate = 'after') AS after_stop,
+        sum(events - valued) FILTER (WHERE fate = 'counts') AS without_value,
+        sum(events) FILTER (WHERE fate = 'corrected') AS corrected,
+        sum(events) FILTER (WHERE fate = 'counts' AND cancelled) AS cancelled,
+        sum(events) FILTER (WHERE fate = 'stray') AS without_order,
+        sum(events) FILTER (WHERE fate = 'out of range') AS out_of_range,
+        coalesce(sum(events) FILTER (WHERE fate = 'counts'), 0) AS volume,
+        coalesce(sum(events) FILTER (WHERE fate = 'counts' AND unsigned), 0) AS unsigned
       FROM (
-        SELECT *, CASE WHEN late THEN 'after' WHEN out_of_range THEN 'out of range'
-          WHEN occurred_at < since THEN 'before'
-          WHEN occurred_at >= till THEN 'outside' ELSE 'counts' END AS fate
-        FROM (
-          SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $2::interval AS since,
-            'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($3::timestamptz, 'infinity') AS late,
-            (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, (abs(coalesce(value, 0)) > 1e+19) AS out_of_range
-          FROM assignment a
-          JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
-          JOIN event e ON e.unit_key = a.unit_key
-          WHERE a.run_id = $1 AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) AND e.type = $4::text) seen
-      ) judged) act
-    GROUP BY unit_key, treatment, currency) unit
+        SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, period, unsigned,
+          events, valued AS valued, digits AS value, magnitude AS magnitude, scale
+        FROM (SELECT *, CASE WHEN too_large AND timing <> 'after' THEN 'out of range' ELSE timing END AS fate FROM (
+            SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
+              count(*) AS events, count(value) AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
+            FROM (
+              SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $2::interval THEN 'before' ELSE 'counts' END AS timing,
+                (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
+              FROM (
+                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
+                FROM event e JOIN (
+                  SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                    greatest(a.exposed_at, a.assigned_at) AS exposed
+                  FROM (SELECT *, unit_key AS id FROM (
+                      SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                      FROM assignment a
+                      LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                      WHERE a.run_id = $1) s) a
+                  WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                WHERE true AND e.type = $3::text) seen) timed
+            GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
+      WHERE period IS NOT NULL
+      GROUP BY unit_key, treatment, period, currency) unit) unit
 ) unit
-GROUP BY treatment, currency;
+GROUP BY period, treatment, currency, is_capped;
 
--- $3 = -1m0s, $5 = rounds
-SELECT count(*), percentile_cont($2::float8) WITHIN GROUP (ORDER BY value::float8) FROM (SELECT unit_key, value FROM (
-    SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, value::text::numeric AS value,
-      exposed, greatest(exposed, occurred_at) AS entered, unsigned
-    FROM (
-      SELECT *, CASE WHEN late THEN 'after' WHEN out_of_range THEN 'out of range'
-        WHEN occurred_at < since THEN 'before'
-        WHEN occurred_at >= till THEN 'outside' ELSE 'counts' END AS fate
-      FROM (
-        SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $3::interval AS since,
-          'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($4::timestamptz, 'infinity') AS late,
-          (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, (abs(coalesce(value, 0)) > 1e+19) AS out_of_range
-        FROM assignment a
-        JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
-        JOIN event e ON e.unit_key = a.unit_key
-        WHERE a.run_id = $1 AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) AND e.type = $5::text) seen
-    ) judged) act
-  WHERE fate = 'counts' AND value IS NOT NULL AND treatment = $6::smallint) v;
-
--- $3 = -1m0s, $5 = rounds
-SELECT count(*), sum(below), sum(below * below), sum(below * of), sum(of), sum(of * of) FROM (
-  SELECT count(*) AS of, count(*) FILTER (WHERE value::float8 <= $2::float8) AS below
-  FROM (SELECT unit_key, value FROM (
-      SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, value::text::numeric AS value,
-        exposed, greatest(exposed, occurred_at) AS entered, unsigned
-      FROM (
-        SELECT *, CASE WHEN late THEN 'after' WHEN out_of_range THEN 'out of range'
-          WHEN occurred_at < since THEN 'before'
-          WHEN occurred_at >= till THEN 'outside' ELSE 'counts' END AS fate
+-- $3 = -1m0s, $4 = rounds
+SELECT coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BETWEEN below + 1 AND upto), 0) AS low, coalesce(min(value) FILTER (WHERE ceil($2::float8 * (total - 1)) + 1 BETWEEN below + 1 AND upto), 0) AS high, coalesce(max(total), 0) AS total FROM (
+  SELECT currency, value, sum(count(*)) OVER ascending - count(*) AS below, sum(count(*)) OVER ascending AS upto,
+    (sum(count(*)) OVER (PARTITION BY currency))::bigint AS total
+  FROM (
+    SELECT unit_key, NULL::text AS currency, value FROM (SELECT unit_key, treatment, value FROM (
+        SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $3::interval THEN 'before' ELSE 'counts' END AS timing,
+          (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
         FROM (
-          SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $3::interval AS since,
-            'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($4::timestamptz, 'infinity') AS late,
-            (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, (abs(coalesce(value, 0)) > 1e+19) AS out_of_range
-          FROM assignment a
-          JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
-          JOIN event e ON e.unit_key = a.unit_key
-          WHERE a.run_id = $1 AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) AND e.type = $5::text) seen
-      ) judged) act
-    WHERE fate = 'counts' AND value IS NOT NULL AND treatment = $6::smallint) v GROUP BY unit_key
+          SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
+          FROM event e JOIN (
+            SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+              greatest(a.exposed_at, a.assigned_at) AS exposed
+            FROM (SELECT *, unit_key AS id FROM (
+                SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                FROM assignment a
+                LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                WHERE a.run_id = $1) s) a
+            WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+          WHERE true AND e.type = $4::text) seen) act WHERE timing = 'counts' AND NOT too_large AND value IS NOT NULL) counted
+    WHERE treatment % 32768 = $5::smallint) unranked
+  GROUP BY currency, value
+  WINDOW ascending AS (PARTITION BY currency ORDER BY value)) ranked;
+
+-- $3 = -1m0s, $4 = rounds
+SELECT count(*) AS units, sum(below) AS below, sum(below * below) AS below_squared, sum(below * events) AS products,
+  sum(events) AS events, sum(events * events) AS events_squared
+FROM (
+  SELECT count(*) AS events, count(*) FILTER (WHERE value <= $2::float8) AS below
+  FROM (
+    SELECT unit_key, NULL::text AS currency, value FROM (SELECT unit_key, treatment, value FROM (
+        SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $3::interval THEN 'before' ELSE 'counts' END AS timing,
+          (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
+        FROM (
+          SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
+          FROM event e JOIN (
+            SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+              greatest(a.exposed_at, a.assigned_at) AS exposed
+            FROM (SELECT *, unit_key AS id FROM (
+                SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                FROM assignment a
+                LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                WHERE a.run_id = $1) s) a
+            WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+          WHERE true AND e.type = $4::text) seen) act WHERE timing = 'counts' AND NOT too_large AND value IS NOT NULL) counted
+    WHERE treatment % 32768 = $5::smallint) v GROUP BY unit_key
 ) unit;
 
--- $4 = -1m0s, $6 = rounds
-SELECT percentile_disc($2::float8) WITHIN GROUP (ORDER BY value::float8),
-  percentile_disc($3::float8) WITHIN GROUP (ORDER BY value::float8) FROM (SELECT unit_key, value FROM (
-    SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, value::text::numeric AS value,
-      exposed, greatest(exposed, occurred_at) AS entered, unsigned
-    FROM (
-      SELECT *, CASE WHEN late THEN 'after' WHEN out_of_range THEN 'out of range'
-        WHEN occurred_at < since THEN 'before'
-        WHEN occurred_at >= till THEN 'outside' ELSE 'counts' END AS fate
-      FROM (
-        SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $4::interval AS since,
-          'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($5::timestamptz, 'infinity') AS late,
-          (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, (abs(coalesce(value, 0)) > 1e+19) AS out_of_range
-        FROM assignment a
-        JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
-        JOIN event e ON e.unit_key = a.unit_key
-        WHERE a.run_id = $1 AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) AND e.type = $6::text) seen
-    ) judged) act
-  WHERE fate = 'counts' AND value IS NOT NULL AND treatment = $7::smallint) v;
+-- $2 = -1m0s, $3 = rounds
+SELECT coalesce(min(value) FILTER (WHERE $5::bigint BETWEEN below + 1 AND upto), 0) AS low, coalesce(min(value) FILTER (WHERE $6::bigint BETWEEN below + 1 AND upto), 0) AS high, coalesce(max(total), 0) AS total FROM (
+  SELECT currency, value, sum(count(*)) OVER ascending - count(*) AS below, sum(count(*)) OVER ascending AS upto,
+    (sum(count(*)) OVER (PARTITION BY currency))::bigint AS total
+  FROM (
+    SELECT unit_key, NULL::text AS currency, value FROM (SELECT unit_key, treatment, value FROM (
+        SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $2::interval THEN 'before' ELSE 'counts' END AS timing,
+          (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
+        FROM (
+          SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
+          FROM event e JOIN (
+            SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+              greatest(a.exposed_at, a.assigned_at) AS exposed
+            FROM (SELECT *, unit_key AS id FROM (
+                SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                FROM assignment a
+                LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                WHERE a.run_id = $1) s) a
+            WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+          WHERE true AND e.type = $3::text) seen) act WHERE timing = 'counts' AND NOT too_large AND value IS NOT NULL) counted
+    WHERE treatment % 32768 = $4::smallint) unranked
+  GROUP BY currency, value
+  WINDOW ascending AS (PARTITION BY currency ORDER BY value)) ranked;

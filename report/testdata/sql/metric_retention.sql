@@ -1,92 +1,107 @@
--- $2 = 36h0m0s
-SELECT a.treatment, a.version, count(*) AS exposed FROM assignment a LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id WHERE a.run_id = $1 AND x.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) AND greatest(x.exposed_at, a.assigned_at) + $2::interval < $3::timestamptz GROUP BY a.treatment, a.version;
-
--- $2 = 36h0m0s, $3 = 36h0m0s, $4 = 12h0m0s, $6 = rounds
-SELECT treatment, currency, sum(counted)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
-  coalesce(sum(value), 0)::text AS sum, coalesce(sum(value * value), 0)::text AS squares,
-  count(*) FILTER (WHERE capped) AS capped,
-  sum(before_exposure) AS before_exposure, sum(after_stop) AS after_stop, sum(without_value) AS without_value,
-  sum(corrected) AS corrected, sum(cancelled) AS cancelled, sum(without_order) AS without_order,
-  sum(out_of_range) AS out_of_range, sum(volume) AS volume, sum(unsigned) AS unsigned
+SELECT a.treatment, a.version, 0 AS segment, 0 AS completed_days, count(*) AS exposed
 FROM (
-  SELECT treatment, currency, counted, acted, value AS value, false AS capped,
-    before_exposure, after_stop, without_value,
-    corrected, cancelled, without_order,
-    out_of_range, volume, unsigned
-  FROM (
-    SELECT unit_key, treatment, currency, bool_or(acted) AS acted,
-      count(*) FILTER (WHERE fate = 'counts') AS counted,
-      coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value,
-      count(*) FILTER (WHERE fate = 'before') AS before_exposure,
-      count(*) FILTER (WHERE fate = 'after') AS after_stop,
-      count(*) FILTER (WHERE fate = 'counts' AND value IS NULL) AS without_value,
-      count(*) FILTER (WHERE fate = 'corrected') AS corrected,
-      count(*) FILTER (WHERE fate = 'counts' AND cancelled) AS cancelled,
-      count(*) FILTER (WHERE fate = 'stray') AS without_order,
-      count(*) FILTER (WHERE fate = 'out of range') AS out_of_range,
-      coalesce(sum(1) FILTER (WHERE fate = 'counts'), 0) AS volume,
-      coalesce(sum(1) FILTER (WHERE fate = 'counts' AND unsigned), 0) AS unsigned
-    FROM (
-      SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, 0::numeric AS value,
-        exposed, exposed + $2::interval AS entered, unsigned
-      FROM (
-        SELECT *, CASE WHEN late THEN 'after' WHEN out_of_range THEN 'out of range'
-          WHEN occurred_at < since THEN 'outside'
-          WHEN occurred_at >= till THEN 'outside' ELSE 'counts' END AS fate
-        FROM (
-          SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $4::interval AS since,
-            greatest(x.exposed_at, a.assigned_at) + $3::interval AS till, e.occurred_at, e.occurred_at > coalesce($5::timestamptz, 'infinity') AS late,
-            (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, false AS out_of_range
-          FROM assignment a
-          JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
-          JOIN event e ON e.unit_key = a.unit_key
-          WHERE a.run_id = $1 AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) AND e.type = $6::text AND greatest(x.exposed_at, a.assigned_at) < $7::timestamptz) seen
-      ) judged) act
-    GROUP BY unit_key, treatment, currency) unit
-) unit
-GROUP BY treatment, currency;
+  SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+  FROM assignment a
+  LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+  WHERE a.run_id = $1) a
+WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) < $2::timestamptz
+GROUP BY 1, 2, 3, 4
+ORDER BY 1, 2, 3, 4;
 
--- $2 = -1m0s, $3 = -336h0m0s, $5 = rounds
-SELECT treatment, currency, sum(counted)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
-  coalesce(sum(value), 0)::text AS sum, coalesce(sum(value * value), 0)::text AS squares,
-  count(*) FILTER (WHERE capped) AS capped,
-  sum(before_exposure) AS before_exposure, sum(after_stop) AS after_stop, sum(without_value) AS without_value,
-  sum(corrected) AS corrected, sum(cancelled) AS cancelled, sum(without_order) AS without_order,
-  sum(out_of_range) AS out_of_range, sum(volume) AS volume, sum(unsigned) AS unsigned
+-- $2 = 12h0m0s, $3 = 36h0m0s, $4 = rounds
+SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
+  coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
+  coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
+  coalesce(sum(before_exposure), 0)::bigint AS before_exposure, coalesce(sum(after_stop), 0)::bigint AS after_stop, coalesce(sum(without_value), 0)::bigint AS without_value,
+  coalesce(sum(corrected), 0)::bigint AS corrected, coalesce(sum(cancelled), 0)::bigint AS cancelled, coalesce(sum(without_order), 0)::bigint AS without_order,
+  coalesce(sum(out_of_range), 0)::bigint AS out_of_range
 FROM (
-  SELECT treatment, currency, counted, acted, value AS value, false AS capped,
-    before_exposure, after_stop, without_value,
-    corrected, cancelled, without_order,
-    out_of_range, volume, unsigned
-  FROM (
-    SELECT unit_key, treatment, currency, bool_or(acted) AS acted,
-      count(*) FILTER (WHERE fate = 'counts') AS counted,
-      coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value,
-      count(*) FILTER (WHERE fate = 'before') AS before_exposure,
-      count(*) FILTER (WHERE fate = 'after') AS after_stop,
-      count(*) FILTER (WHERE fate = 'counts' AND value IS NULL) AS without_value,
-      count(*) FILTER (WHERE fate = 'corrected') AS corrected,
-      count(*) FILTER (WHERE fate = 'counts' AND cancelled) AS cancelled,
-      count(*) FILTER (WHERE fate = 'stray') AS without_order,
-      count(*) FILTER (WHERE fate = 'out of range') AS out_of_range,
-      coalesce(sum(1) FILTER (WHERE fate = 'counts'), 0) AS volume,
-      coalesce(sum(1) FILTER (WHERE fate = 'counts' AND unsigned), 0) AS unsigned
-    FROM (
-      SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, 0::numeric AS value,
-        exposed, greatest(exposed, occurred_at) AS entered, unsigned
+  SELECT *, CASE WHEN is_capped THEN 1 ELSE value END AS amount
+  FROM (SELECT *, false AS is_capped FROM (
+      SELECT unit_key, treatment, period, currency, bool_or(acted) AS acted,
+        sum(events) FILTER (WHERE fate = 'counts') AS counted,
+        coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value,
+        sum(events) FILTER (WHERE fate = 'before') AS before_exposure,
+        sum(events) FILTER (WHERE fate = 'after') AS after_stop,
+        sum(events - valued) FILTER (WHERE fate = 'counts') AS without_value,
+        sum(events) FILTER (WHERE fate = 'corrected') AS corrected,
+        sum(events) FILTER (WHERE fate = 'counts' AND cancelled) AS cancelled,
+        sum(events) FILTER (WHERE fate = 'stray') AS without_order,
+        sum(events) FILTER (WHERE fate = 'out of range') AS out_of_range,
+        coalesce(sum(events) FILTER (WHERE fate = 'counts'), 0) AS volume,
+        coalesce(sum(events) FILTER (WHERE fate = 'counts' AND unsigned), 0) AS unsigned
       FROM (
-        SELECT *, CASE WHEN late THEN 'after' WHEN out_of_range THEN 'out of range'
-          WHEN occurred_at < since THEN 'before'
-          WHEN occurred_at >= till THEN 'outside' ELSE 'counts' END AS fate
-        FROM (
-          SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $3::interval AS since,
-            greatest(x.exposed_at, a.assigned_at) + $2::interval AS till, e.occurred_at, e.occurred_at > coalesce($4::timestamptz, 'infinity') AS late,
-            (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, false AS out_of_range
-          FROM assignment a
-          JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
-          JOIN event e ON e.unit_key = a.unit_key
-          WHERE a.run_id = $1 AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) AND e.type = $5::text) seen
-      ) judged) act
-    GROUP BY unit_key, treatment, currency) unit
+        SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, period, unsigned,
+          events, events AS valued, events * 0::numeric AS value, events * 0::numeric AS magnitude, scale
+        FROM (SELECT *, timing AS fate FROM (
+            SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
+              count(*) AS events, count(value) AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
+            FROM (
+              SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $2::interval THEN 'outside' WHEN occurred_at >= exposed + $3::interval THEN 'outside' ELSE 'counts' END AS timing,
+                (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
+              FROM (
+                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
+                FROM event e JOIN (
+                  SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                    greatest(a.exposed_at, a.assigned_at) AS exposed
+                  FROM (SELECT *, unit_key AS id FROM (
+                      SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                      FROM assignment a
+                      LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                      WHERE a.run_id = $1) s) a
+                  WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                WHERE true AND e.type = $4::text AND a.exposed < $5::timestamptz) seen) timed
+            GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
+      WHERE period IS NOT NULL
+      GROUP BY unit_key, treatment, period, currency) unit) unit
 ) unit
-GROUP BY treatment, currency;
+GROUP BY period, treatment, currency, is_capped;
+
+-- $2 = -336h0m0s, $3 = -1m0s, $4 = rounds
+SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
+  coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
+  coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
+  coalesce(sum(before_exposure), 0)::bigint AS before_exposure, coalesce(sum(after_stop), 0)::bigint AS after_stop, coalesce(sum(without_value), 0)::bigint AS without_value,
+  coalesce(sum(corrected), 0)::bigint AS corrected, coalesce(sum(cancelled), 0)::bigint AS cancelled, coalesce(sum(without_order), 0)::bigint AS without_order,
+  coalesce(sum(out_of_range), 0)::bigint AS out_of_range
+FROM (
+  SELECT *, CASE WHEN is_capped THEN 1 ELSE value END AS amount
+  FROM (SELECT *, false AS is_capped FROM (
+      SELECT unit_key, treatment, period, currency, bool_or(acted) AS acted,
+        sum(events) FILTER (WHERE fate = 'counts') AS counted,
+        coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value,
+        sum(events) FILTER (WHERE fate = 'before') AS before_exposure,
+        sum(events) FILTER (WHERE fate = 'after') AS after_stop,
+        sum(events - valued) FILTER (WHERE fate = 'counts') AS without_value,
+        sum(events) FILTER (WHERE fate = 'corrected') AS corrected,
+        sum(events) FILTER (WHERE fate = 'counts' AND cancelled) AS cancelled,
+        sum(events) FILTER (WHERE fate = 'stray') AS without_order,
+        sum(events) FILTER (WHERE fate = 'out of range') AS out_of_range,
+        coalesce(sum(events) FILTER (WHERE fate = 'counts'), 0) AS volume,
+        coalesce(sum(events) FILTER (WHERE fate = 'counts' AND unsigned), 0) AS unsigned
+      FROM (
+        SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, period, unsigned,
+          events, events AS valued, events * 0::numeric AS value, events * 0::numeric AS magnitude, scale
+        FROM (SELECT *, timing AS fate FROM (
+            SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
+              count(*) AS events, count(value) AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
+            FROM (
+              SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $2::interval THEN 'before' WHEN occurred_at >= exposed + $3::interval THEN 'outside' ELSE 'counts' END AS timing,
+                (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
+              FROM (
+                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
+                FROM event e JOIN (
+                  SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                    greatest(a.exposed_at, a.assigned_at) AS exposed
+                  FROM (SELECT *, unit_key AS id FROM (
+                      SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                      FROM assignment a
+                      LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                      WHERE a.run_id = $1) s) a
+                  WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                WHERE true AND e.type = $4::text) seen) timed
+            GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
+      WHERE period IS NOT NULL
+      GROUP BY unit_key, treatment, period, currency) unit) unit
+) unit
+GROUP BY period, treatment, currency, is_capped;

@@ -10,7 +10,7 @@ SELECT coalesce(
     WHERE schemaname = current_schema() AND tablename IN (SELECT rel::text FROM event_partition)),
     (SELECT 'the table event has the trigger or foreign key ' || min(coalesce(conname, tgname))
     FROM pg_trigger LEFT JOIN pg_constraint c ON c.oid = tgconstraint
-    WHERE tgrelid = 'event'::regclass AND tgfoid::regproc::text NOT IN ('touch', 'send_out', 'redirect_event')),
+    WHERE tgrelid = 'event'::regclass AND tgfoid::regproc::text NOT IN ('touch', 'log_change', 'send_out', 'redirect_event')),
     '');
 
 SELECT start_event_partition($1) WHERE to_regclass($1) IS NULL;
@@ -25,7 +25,7 @@ SELECT months, deleted_before, waiting_for, (
       WHERE schemaname = current_schema() AND tablename IN (SELECT rel::text FROM event_partition)),
       (SELECT 'the table event has the trigger or foreign key ' || min(coalesce(conname, tgname))
       FROM pg_trigger LEFT JOIN pg_constraint c ON c.oid = tgconstraint
-      WHERE tgrelid = 'event'::regclass AND tgfoid::regproc::text NOT IN ('touch', 'send_out', 'redirect_event')),
+      WHERE tgrelid = 'event'::regclass AND tgfoid::regproc::text NOT IN ('touch', 'log_change', 'send_out', 'redirect_event')),
       '')) FROM event_retention;
 
 SELECT months, deleted_before, waiting_for FROM event_retention;

@@ -6,7 +6,8 @@ WHERE schemaname = current_schema()
 
 SELECT generation, position, ARRAY(SELECT id FROM outbox WHERE position IS NULL AND xid >= (SELECT open_xid FROM stream) LIMIT $1) FROM stream;
 
-SELECT set_config('statement_timeout', $1, true) || set_config('client_connection_check_interval', '1s', true), set_config('work_mem', '64MB', true),
+SELECT set_config('statement_timeout', '0', true) || set_config('idle_in_transaction_session_timeout', '0', true) || set_config('jit', 'off', true)
+  || set_config('client_connection_check_interval', '1s', true), set_config('work_mem', '64MB', true),
   set_config('plan_cache_mode', 'force_custom_plan', true), EXISTS (SELECT FROM alias);
 
 SELECT v.version, v.at, (t.value ->> 'no')::smallint AS treatment, (t.value ->> 'weight')::bigint AS weight
@@ -14,21 +15,33 @@ FROM experiment_version v
 CROSS JOIN jsonb_array_elements(v.definition -> 'treatments') t
 WHERE v.experiment_id = $1;
 
-SELECT scope, through, frozen FROM kept_run WHERE run_id = $1;
+SELECT min(at), count(*), count(*) FILTER (WHERE at > $2)
+FROM (
+  SELECT (SELECT exposed_at FROM exposure x WHERE x.unit_key = low.unit_key AND x.run_id = low.run_id) AS at
+  FROM (SELECT unit_key, run_id FROM exposure ORDER BY unit_key, run_id LIMIT 40000) low
+  WHERE run_id = $1
+    LIMIT 2000
+) sample;
 
-SELECT treatment, version,
+SELECT result, through FROM frozen_result WHERE run_id = $1;
+
+SELECT EXISTS (SELECT FROM pg_class WHERE relname = 'kept_run' AND relnamespace = current_schema()::regnamespace);
+
+SELECT treatment, version, segment,
   count(*) FILTER (WHERE counts) AS assigned,
   count(*) FILTER (WHERE counts AND exposed_at <= coalesce($2::timestamptz, 'infinity')) AS exposed,
   count(*) FILTER (WHERE counts AND exposed_at > $2::timestamptz) AS late,
   count(*) FILTER (WHERE NOT counts AND NOT excluded) AS conflicting,
   count(*) FILTER (WHERE excluded) AS excluded
-FROM (
-  SELECT treatment, version, exposed_at, excluded, NOT excluded AND ($3::boolean OR NOT conflicting) AS counts
-  FROM (
-    SELECT a.unit_key, a.treatment, a.version, a.assigned_at,
-      CASE WHEN x.exposed_at IS NOT NULL THEN greatest(x.exposed_at, a.assigned_at) END AS exposed_at,
+FROM (SELECT *, NOT excluded AND ($3::boolean OR NOT conflicting) AS counts FROM (
+    SELECT a.treatment, a.version, a.assigned_at, CASE WHEN a.exposed_at IS NOT NULL THEN greatest(a.exposed_at, a.assigned_at) END AS exposed_at,
       a.unit_key IN (SELECT unit_key FROM exclusion) AS excluded,
-      a.unit_key IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) AS conflicting
-    FROM assignment a LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id WHERE a.run_id = $1) found
-) unit
-GROUP BY treatment, version;
+      a.unit_key IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) AS conflicting, 0 AS segment
+    FROM (
+      SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+      FROM assignment a
+      LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+      WHERE a.run_id = $1) a
+    WHERE true) found) unit
+GROUP BY 1, 2, 3
+ORDER BY 1, 2, 3;

@@ -1,1 +1,1 @@
-SELECT $1::integer IS NOT NULL AND EXISTS (SELECT FROM moved_month WHERE events > 0 AND month BETWEEN $2 AND $3);
+SELECT EXISTS (SELECT FROM moved_month WHERE events > 0 AND month BETWEEN $1 AND $2);

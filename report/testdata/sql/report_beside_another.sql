@@ -1,62 +1,66 @@
 SELECT other_run, other_cell, treatment, version, count(*) AS exposed
 FROM (
-  SELECT unit.*, o.run_id AS other_run, (o.treatment + 32 * (
-      SELECT count(*) FROM unnest($3::integer[], $4::bigint[]) stratum (run_id, begins)
-      WHERE stratum.run_id = o.run_id AND begins <= o.version))::smallint AS other_cell
-  FROM (SELECT a.unit_key, a.treatment, a.version FROM assignment a LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id WHERE a.run_id = $1 AND x.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) unit
+  SELECT unit.*, o.run_id AS other_run, CASE o.run_id WHEN $3::integer THEN o.treatment + 32 * width_bucket(o.version, $4::bigint[]) ELSE o.treatment END AS other_cell
+  FROM (SELECT a.unit_key, a.treatment, a.version FROM (
+      SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+      FROM assignment a
+      LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+      WHERE a.run_id = $1) a WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) unit
   JOIN assignment o ON o.unit_key = unit.unit_key AND o.run_id = ANY ($2::integer[])) shared
 GROUP BY 1, 2, 3, 4
 ORDER BY 1, 2;
 
--- $2 = -1m0s, $4 = visit
-SELECT other_run, other_cell, treatment, currency, sum(counted)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
-  coalesce(sum(value), 0)::text AS sum, coalesce(sum(value * value), 0)::text AS squares,
-  count(*) FILTER (WHERE capped) AS capped,
-  sum(before_exposure) AS before_exposure, sum(after_stop) AS after_stop, sum(without_value) AS without_value,
-  sum(corrected) AS corrected, sum(cancelled) AS cancelled, sum(without_order) AS without_order,
-  sum(out_of_range) AS out_of_range, sum(volume) AS volume, sum(unsigned) AS unsigned
+-- $2 = -1m0s, $3 = visit
+SELECT other_run, other_cell, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
+  coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
+  coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
+  coalesce(sum(before_exposure), 0)::bigint AS before_exposure, coalesce(sum(after_stop), 0)::bigint AS after_stop, coalesce(sum(without_value), 0)::bigint AS without_value,
+  coalesce(sum(corrected), 0)::bigint AS corrected, coalesce(sum(cancelled), 0)::bigint AS cancelled, coalesce(sum(without_order), 0)::bigint AS without_order,
+  coalesce(sum(out_of_range), 0)::bigint AS out_of_range
 FROM (
-  SELECT other_run, other_cell, treatment, currency, counted, acted, value AS value, false AS capped,
-    before_exposure, after_stop, without_value,
-    corrected, cancelled, without_order,
-    out_of_range, volume, unsigned
-  FROM (
-    SELECT unit.*, o.run_id AS other_run, (o.treatment + 32 * (
-        SELECT count(*) FROM unnest($7::integer[], $8::bigint[]) stratum (run_id, begins)
-        WHERE stratum.run_id = o.run_id AND begins <= o.version))::smallint AS other_cell
-    FROM (
-      SELECT unit_key, treatment, currency, bool_or(acted) AS acted,
-        count(*) FILTER (WHERE fate = 'counts') AS counted,
-        coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value,
-        count(*) FILTER (WHERE fate = 'before') AS before_exposure,
-        count(*) FILTER (WHERE fate = 'after') AS after_stop,
-        count(*) FILTER (WHERE fate = 'counts' AND value IS NULL) AS without_value,
-        count(*) FILTER (WHERE fate = 'corrected') AS corrected,
-        count(*) FILTER (WHERE fate = 'counts' AND cancelled) AS cancelled,
-        count(*) FILTER (WHERE fate = 'stray') AS without_order,
-        count(*) FILTER (WHERE fate = 'out of range') AS out_of_range,
-        coalesce(sum(1) FILTER (WHERE fate = 'counts'), 0) AS volume,
-        coalesce(sum(1) FILTER (WHERE fate = 'counts' AND unsigned), 0) AS unsigned
+  SELECT *, CASE WHEN is_capped THEN 1 ELSE value END AS amount
+  FROM (SELECT *, false AS is_capped FROM (
+      SELECT unit.*, o.run_id AS other_run, CASE o.run_id WHEN $6::integer THEN o.treatment + 32 * width_bucket(o.version, $7::bigint[]) ELSE o.treatment END AS other_cell
       FROM (
-        SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, 0::numeric AS value,
-          exposed, greatest(exposed, occurred_at) AS entered, unsigned
+        SELECT unit_key, treatment, period, currency, bool_or(acted) AS acted,
+          sum(events) FILTER (WHERE fate = 'counts') AS counted,
+          coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value,
+          sum(events) FILTER (WHERE fate = 'before') AS before_exposure,
+          sum(events) FILTER (WHERE fate = 'after') AS after_stop,
+          sum(events - valued) FILTER (WHERE fate = 'counts') AS without_value,
+          sum(events) FILTER (WHERE fate = 'corrected') AS corrected,
+          sum(events) FILTER (WHERE fate = 'counts' AND cancelled) AS cancelled,
+          sum(events) FILTER (WHERE fate = 'stray') AS without_order,
+          sum(events) FILTER (WHERE fate = 'out of range') AS out_of_range,
+          coalesce(sum(events) FILTER (WHERE fate = 'counts'), 0) AS volume,
+          coalesce(sum(events) FILTER (WHERE fate = 'counts' AND unsigned), 0) AS unsigned
         FROM (
-          SELECT *, CASE WHEN late THEN 'after' WHEN out_of_range THEN 'out of range'
-            WHEN occurred_at < since THEN 'before'
-            WHEN occurred_at >= till THEN 'outside' ELSE 'counts' END AS fate
-          FROM (
-            SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $2::interval AS since,
-              'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($3::timestamptz, 'infinity') AS late,
-              (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, false AS out_of_range
-            FROM assignment a
-            JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
-            JOIN event e ON e.unit_key = a.unit_key
-            WHERE a.run_id = $1 AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) AND e.type = $4::text AND NOT (e.sender IS NOT DISTINCT FROM 3) AND e.properties @> $5::jsonb) seen
-        ) judged) act
-      GROUP BY unit_key, treatment, currency) unit
-    JOIN assignment o ON o.unit_key = unit.unit_key AND o.run_id = ANY ($6::integer[])) unit
+          SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, period, unsigned,
+            events, events AS valued, events * 0::numeric AS value, events * 0::numeric AS magnitude, scale
+          FROM (SELECT *, timing AS fate FROM (
+              SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
+                count(*) AS events, count(value) AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
+              FROM (
+                SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $2::interval THEN 'before' ELSE 'counts' END AS timing,
+                  (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
+                FROM (
+                  SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
+                  FROM event e JOIN (
+                    SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                      greatest(a.exposed_at, a.assigned_at) AS exposed
+                    FROM (SELECT *, unit_key AS id FROM (
+                        SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                        FROM assignment a
+                        LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                        WHERE a.run_id = $1) s) a
+                    WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                  WHERE true AND e.type = $3::text AND NOT (e.sender IS NOT DISTINCT FROM 3) AND e.properties @> $4::jsonb) seen) timed
+              GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
+        WHERE period IS NOT NULL
+        GROUP BY unit_key, treatment, period, currency) unit
+      JOIN assignment o ON o.unit_key = unit.unit_key AND o.run_id = ANY ($5::integer[])) unit) unit
 ) unit
-GROUP BY other_run, other_cell, treatment, currency;
+GROUP BY other_run, other_cell, treatment, currency, is_capped;
 
 SELECT count(DISTINCT coalesce(m.person, c.unit_key))
 FROM assignment_conflict c

@@ -7,12 +7,13 @@ FROM (
     SELECT $1::integer AS treatment, coalesce(m.person, e.unit_key) AS unit_key, '-infinity'::timestamptz AS since, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range,
       e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id, e.sender
     FROM event e LEFT JOIN alias m ON m.unit_key = e.unit_key
-    WHERE coalesce(m.person, e.unit_key) NOT IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM exclusion o JOIN alias m ON m.unit_key = o.unit_key) AND e.type NOT LIKE '(%' AND e.occurred_at >= ($2::timestamptz[])[1] AND e.occurred_at < ($2::timestamptz[])[cardinality(($2::timestamptz[]))]) did
+    WHERE coalesce(m.person, e.unit_key) NOT IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM (SELECT unit_key FROM exclusion) listed JOIN alias m USING (unit_key)) AND e.type NOT LIKE '(%' AND e.occurred_at >= $4::timestamptz AND e.occurred_at < $5::timestamptz) did
   WHERE occurred_at >= since
   GROUP BY treatment, unit_key, period
 ) unit
 GROUP BY treatment, period;
 
+-- $5 = 5m0s
 SELECT treatment, period, currency::text AS currency, grouping(currency) = 1 AS every,
   count(*) FILTER (WHERE bought) AS orders, count(DISTINCT unit_key) FILTER (WHERE bought) AS buyers,
   count(*) FILTER (WHERE out_of_range) AS out_of_range,
@@ -20,17 +21,17 @@ SELECT treatment, period, currency::text AS currency, grouping(currency) = 1 AS 
   greatest(-9000000000000000000, least(9000000000000000000, coalesce(sum(discounts) FILTER (WHERE NOT out_of_range), 0)))::bigint AS discounts,
   greatest(-9000000000000000000, least(9000000000000000000, coalesce(sum(items_total::numeric - discounts) FILTER (WHERE NOT out_of_range), 0)))::bigint AS sales
 FROM (
-  SELECT treatment, unit_key, width_bucket(placed_at, $2::timestamptz[]) AS period, currency, items_total, coalesce(discounts, 0) AS discounts,
+  SELECT treatment, unit_key, width_bucket(placed_at, $4::timestamptz[]) AS period, currency, items_total, coalesce(discounts, 0) AS discounts,
     out_of_range, NOT out_of_range AND stands AND (purchases = 1 OR items_total + refunds > 0) AS bought
   FROM (
     SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END) IS NOT TRUE AS comes_off
     FROM (
-      SELECT *, CASE WHEN first_at <= earliest + interval '300 seconds' THEN first_at
+      SELECT *, CASE WHEN first_at <= earliest + $5::interval THEN first_at
         ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
         items_total >= 0 AND 1 = row_number() OVER (
           PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
         ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR received_at = last_received) DESC,
-          occurred_at >= latest - interval '300 seconds' DESC, received_at DESC, occurred_at DESC, id) AS stands
+          occurred_at >= latest - $5::interval DESC, received_at DESC, occurred_at DESC, id) AS stands
       FROM (
         SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
           coalesce(sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole, 0) AS refunds,
@@ -45,187 +46,176 @@ FROM (
             SELECT $1::integer AS treatment, coalesce(m.person, e.unit_key) AS unit_key, '-infinity'::timestamptz AS since, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range,
               e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id, e.sender
             FROM event e LEFT JOIN alias m ON m.unit_key = e.unit_key
-            WHERE coalesce(m.person, e.unit_key) NOT IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM exclusion o JOIN alias m ON m.unit_key = o.unit_key)
-              AND e.type = 'purchase' AND (e.order_id IS NOT NULL OR e.occurred_at >= ($2::timestamptz[])[1] AND e.occurred_at < ($2::timestamptz[])[cardinality(($2::timestamptz[]))])) sent
+            WHERE coalesce(m.person, e.unit_key) NOT IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM (SELECT unit_key FROM exclusion) listed JOIN alias m USING (unit_key))
+              AND e.type = 'purchase' AND (e.order_id IS NOT NULL OR e.occurred_at >= $2::timestamptz AND e.occurred_at < $3::timestamptz)) sent
           WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)) seen
         WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
       ) timed) ranked
   ) purchase
-  WHERE placed_at >= since AND placed_at >= ($2::timestamptz[])[1] AND placed_at < ($2::timestamptz[])[cardinality(($2::timestamptz[]))] AND (stands OR comes_off)
+  WHERE placed_at >= since AND placed_at >= $6::timestamptz AND placed_at < $7::timestamptz AND (stands OR comes_off)
 ) counted
 GROUP BY GROUPING SETS ((treatment, period, currency), (treatment, period));
 
-SELECT treatment, version,
+SELECT treatment, version, segment,
   count(*) FILTER (WHERE counts) AS assigned,
   count(*) FILTER (WHERE counts AND exposed_at <= coalesce($2::timestamptz, 'infinity')) AS exposed,
   count(*) FILTER (WHERE counts AND exposed_at > $2::timestamptz) AS late,
   count(*) FILTER (WHERE NOT counts AND NOT excluded) AS conflicting,
   count(*) FILTER (WHERE excluded) AS excluded
-FROM (
-  SELECT treatment, version, exposed_at, excluded, NOT excluded AND ($3::boolean OR NOT conflicting) AS counts
-  FROM (
-    SELECT a.unit_key, a.treatment, a.version, a.assigned_at,
-      CASE WHEN x.exposed_at IS NOT NULL THEN greatest(x.exposed_at, a.assigned_at) END AS exposed_at,
-      a.unit_key IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM exclusion o JOIN alias m ON m.unit_key = o.unit_key) AS excluded,
-      a.unit_key IN (
-      SELECT unit_key FROM assignment_conflict c WHERE run_id = $1
-      UNION ALL
-      SELECT m.person FROM assignment_conflict c JOIN alias m ON m.unit_key = c.unit_key WHERE c.run_id = $1) AS conflicting
-    FROM (
-      SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-      FROM assignment a
-      LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
-      WHERE a.run_id = $1 AND NOT EXISTS (SELECT FROM alias m WHERE m.unit_key = a.unit_key) UNION ALL
-      SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at,
-        min(exposed_at) FILTER (WHERE had = treatment) AS exposed_at
-      FROM (
-        SELECT m.person, a.treatment AS had, a.assigned_at,
-          first_value(a.treatment) OVER age AS treatment, first_value(a.version) OVER age AS version,
-          CASE WHEN x.exposed_at IS NOT NULL THEN greatest(x.exposed_at, a.assigned_at) END AS exposed_at
-        FROM alias m
-        JOIN assignment a ON a.unit_key = m.unit_key
-        LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
-        WHERE a.run_id = $1
-        WINDOW age AS (PARTITION BY m.person ORDER BY a.assigned_at, a.treatment, a.version)
-      ) row
-      GROUP BY person, treatment, version) a CROSS JOIN LATERAL (SELECT a.exposed_at) x WHERE true) found
-) unit
-GROUP BY treatment, version;
-
--- $2 = -1m0s, $4 = visit
-SELECT treatment, currency, sum(counted)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
-  coalesce(sum(value), 0)::text AS sum, coalesce(sum(value * value), 0)::text AS squares,
-  count(*) FILTER (WHERE capped) AS capped,
-  sum(before_exposure) AS before_exposure, sum(after_stop) AS after_stop, sum(without_value) AS without_value,
-  sum(corrected) AS corrected, sum(cancelled) AS cancelled, sum(without_order) AS without_order,
-  sum(out_of_range) AS out_of_range, sum(volume) AS volume, sum(unsigned) AS unsigned
-FROM (
-  SELECT treatment, currency, counted, acted, value AS value, false AS capped,
-    before_exposure, after_stop, without_value,
-    corrected, cancelled, without_order,
-    out_of_range, volume, unsigned
-  FROM (
-    SELECT unit_key, treatment, currency, bool_or(acted) AS acted,
-      count(*) FILTER (WHERE fate = 'counts') AS counted,
-      coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value,
-      count(*) FILTER (WHERE fate = 'before') AS before_exposure,
-      count(*) FILTER (WHERE fate = 'after') AS after_stop,
-      count(*) FILTER (WHERE fate = 'counts' AND value IS NULL) AS without_value,
-      count(*) FILTER (WHERE fate = 'corrected') AS corrected,
-      count(*) FILTER (WHERE fate = 'counts' AND cancelled) AS cancelled,
-      count(*) FILTER (WHERE fate = 'stray') AS without_order,
-      count(*) FILTER (WHERE fate = 'out of range') AS out_of_range,
-      coalesce(sum(1) FILTER (WHERE fate = 'counts'), 0) AS volume,
-      coalesce(sum(1) FILTER (WHERE fate = 'counts' AND unsigned), 0) AS unsigned
-    FROM (
-      SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, 0::numeric AS value,
-        exposed, greatest(exposed, occurred_at) AS entered, unsigned
-      FROM (
-        SELECT *, CASE WHEN late THEN 'after' WHEN out_of_range THEN 'out of range'
-          WHEN occurred_at < since THEN 'before'
-          WHEN occurred_at >= till THEN 'outside' ELSE 'counts' END AS fate
+FROM (SELECT *, NOT excluded AND ($3::boolean OR NOT conflicting) AS counts FROM (
+    SELECT a.treatment, a.version, a.assigned_at, CASE WHEN a.exposed_at IS NOT NULL THEN greatest(a.exposed_at, a.assigned_at) END AS exposed_at,
+      a.unit_key IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM (SELECT unit_key FROM exclusion) listed JOIN alias m USING (unit_key)) AS excluded,
+      a.unit_key IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1 UNION ALL SELECT m.person FROM (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) listed JOIN alias m USING (unit_key)) AS conflicting, 0 AS segment
+    FROM (SELECT * FROM (
+        SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+        FROM assignment a
+        LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+        WHERE a.run_id = $1 AND NOT EXISTS (SELECT 1 FROM alias m WHERE m.unit_key = a.unit_key)) s UNION ALL SELECT * FROM (
+        SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at,
+          min(exposed_at) FILTER (WHERE had = treatment) AS exposed_at
         FROM (
-          SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $2::interval AS since,
-            'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($3::timestamptz, 'infinity') AS late,
-            (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, false AS out_of_range
-          FROM (
-            SELECT s.*, s.unit_key AS id FROM (
-              SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-              FROM assignment a
-              LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
-              WHERE a.run_id = $1 AND NOT EXISTS (SELECT FROM alias m WHERE m.unit_key = a.unit_key)) s WHERE s.exposed_at IS NOT NULL
-            UNION ALL
-            SELECT p.*, m.unit_key FROM (
-              SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at,
-                min(exposed_at) FILTER (WHERE had = treatment) AS exposed_at
-              FROM (
-                SELECT m.person, a.treatment AS had, a.assigned_at,
-                  first_value(a.treatment) OVER age AS treatment, first_value(a.version) OVER age AS version,
-                  CASE WHEN x.exposed_at IS NOT NULL THEN greatest(x.exposed_at, a.assigned_at) END AS exposed_at
-                FROM alias m
-                JOIN assignment a ON a.unit_key = m.unit_key
-                LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
-                WHERE a.run_id = $1
-                WINDOW age AS (PARTITION BY m.person ORDER BY a.assigned_at, a.treatment, a.version)
-              ) row
-              GROUP BY person, treatment, version) p JOIN alias m ON m.person = p.unit_key WHERE p.exposed_at IS NOT NULL
-          ) a
-          CROSS JOIN LATERAL (SELECT a.exposed_at) x
-          JOIN event e ON e.unit_key = a.id
-          WHERE true AND a.unit_key NOT IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM exclusion o JOIN alias m ON m.unit_key = o.unit_key) AND a.unit_key NOT IN (
-            SELECT unit_key FROM assignment_conflict c WHERE run_id = $1
-            UNION ALL
-            SELECT m.person FROM assignment_conflict c JOIN alias m ON m.unit_key = c.unit_key WHERE c.run_id = $1) AND e.type = $4::text AND NOT (e.sender IS NOT DISTINCT FROM 3) AND e.properties @> $5::jsonb) seen
-      ) judged) act
-    GROUP BY unit_key, treatment, currency) unit
-) unit
-GROUP BY treatment, currency;
+          SELECT m.person, a.treatment AS had, a.assigned_at,
+            first_value(a.treatment) OVER age AS treatment, first_value(a.version) OVER age AS version,
+            CASE WHEN x.exposed_at IS NOT NULL THEN greatest(x.exposed_at, a.assigned_at) END AS exposed_at
+          FROM alias m
+          JOIN assignment a ON a.unit_key = m.unit_key
+          LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+          WHERE a.run_id = $1
+          WINDOW age AS (PARTITION BY m.person ORDER BY a.assigned_at, a.treatment, a.version)
+        ) merged
+        GROUP BY person, treatment, version) p) a
+    WHERE true) found) unit
+GROUP BY 1, 2, 3
+ORDER BY 1, 2, 3;
 
--- $2 = -1m0s, $3 = -336h0m0s, $5 = visit
-SELECT treatment, currency, sum(counted)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
-  coalesce(sum(value), 0)::text AS sum, coalesce(sum(value * value), 0)::text AS squares,
-  count(*) FILTER (WHERE capped) AS capped,
-  sum(before_exposure) AS before_exposure, sum(after_stop) AS after_stop, sum(without_value) AS without_value,
-  sum(corrected) AS corrected, sum(cancelled) AS cancelled, sum(without_order) AS without_order,
-  sum(out_of_range) AS out_of_range, sum(volume) AS volume, sum(unsigned) AS unsigned
+-- $2 = -1m0s, $3 = visit
+SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
+  coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
+  coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
+  coalesce(sum(before_exposure), 0)::bigint AS before_exposure, coalesce(sum(after_stop), 0)::bigint AS after_stop, coalesce(sum(without_value), 0)::bigint AS without_value,
+  coalesce(sum(corrected), 0)::bigint AS corrected, coalesce(sum(cancelled), 0)::bigint AS cancelled, coalesce(sum(without_order), 0)::bigint AS without_order,
+  coalesce(sum(out_of_range), 0)::bigint AS out_of_range
 FROM (
-  SELECT treatment, currency, counted, acted, value AS value, false AS capped,
-    before_exposure, after_stop, without_value,
-    corrected, cancelled, without_order,
-    out_of_range, volume, unsigned
-  FROM (
-    SELECT unit_key, treatment, currency, bool_or(acted) AS acted,
-      count(*) FILTER (WHERE fate = 'counts') AS counted,
-      coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value,
-      count(*) FILTER (WHERE fate = 'before') AS before_exposure,
-      count(*) FILTER (WHERE fate = 'after') AS after_stop,
-      count(*) FILTER (WHERE fate = 'counts' AND value IS NULL) AS without_value,
-      count(*) FILTER (WHERE fate = 'corrected') AS corrected,
-      count(*) FILTER (WHERE fate = 'counts' AND cancelled) AS cancelled,
-      count(*) FILTER (WHERE fate = 'stray') AS without_order,
-      count(*) FILTER (WHERE fate = 'out of range') AS out_of_range,
-      coalesce(sum(1) FILTER (WHERE fate = 'counts'), 0) AS volume,
-      coalesce(sum(1) FILTER (WHERE fate = 'counts' AND unsigned), 0) AS unsigned
-    FROM (
-      SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, 0::numeric AS value,
-        exposed, greatest(exposed, occurred_at) AS entered, unsigned
+  SELECT *, CASE WHEN is_capped THEN 1 ELSE value END AS amount
+  FROM (SELECT *, false AS is_capped FROM (
+      SELECT unit_key, treatment, period, currency, bool_or(acted) AS acted,
+        sum(events) FILTER (WHERE fate = 'counts') AS counted,
+        coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value,
+        sum(events) FILTER (WHERE fate = 'before') AS before_exposure,
+        sum(events) FILTER (WHERE fate = 'after') AS after_stop,
+        sum(events - valued) FILTER (WHERE fate = 'counts') AS without_value,
+        sum(events) FILTER (WHERE fate = 'corrected') AS corrected,
+        sum(events) FILTER (WHERE fate = 'counts' AND cancelled) AS cancelled,
+        sum(events) FILTER (WHERE fate = 'stray') AS without_order,
+        sum(events) FILTER (WHERE fate = 'out of range') AS out_of_range,
+        coalesce(sum(events) FILTER (WHERE fate = 'counts'), 0) AS volume,
+        coalesce(sum(events) FILTER (WHERE fate = 'counts' AND unsigned), 0) AS unsigned
       FROM (
-        SELECT *, CASE WHEN late THEN 'after' WHEN out_of_range THEN 'out of range'
-          WHEN occurred_at < since THEN 'before'
-          WHEN occurred_at >= till THEN 'outside' ELSE 'counts' END AS fate
-        FROM (
-          SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $3::interval AS since,
-            greatest(x.exposed_at, a.assigned_at) + $2::interval AS till, e.occurred_at, e.occurred_at > coalesce($4::timestamptz, 'infinity') AS late,
-            (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, false AS out_of_range
-          FROM (
-            SELECT s.*, s.unit_key AS id FROM (
-              SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-              FROM assignment a
-              LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
-              WHERE a.run_id = $1 AND NOT EXISTS (SELECT FROM alias m WHERE m.unit_key = a.unit_key)) s WHERE s.exposed_at IS NOT NULL
-            UNION ALL
-            SELECT p.*, m.unit_key FROM (
-              SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at,
-                min(exposed_at) FILTER (WHERE had = treatment) AS exposed_at
+        SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, period, unsigned,
+          events, events AS valued, events * 0::numeric AS value, events * 0::numeric AS magnitude, scale
+        FROM (SELECT *, timing AS fate FROM (
+            SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
+              count(*) AS events, count(value) AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
+            FROM (
+              SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $2::interval THEN 'before' ELSE 'counts' END AS timing,
+                (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
               FROM (
-                SELECT m.person, a.treatment AS had, a.assigned_at,
-                  first_value(a.treatment) OVER age AS treatment, first_value(a.version) OVER age AS version,
-                  CASE WHEN x.exposed_at IS NOT NULL THEN greatest(x.exposed_at, a.assigned_at) END AS exposed_at
-                FROM alias m
-                JOIN assignment a ON a.unit_key = m.unit_key
-                LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
-                WHERE a.run_id = $1
-                WINDOW age AS (PARTITION BY m.person ORDER BY a.assigned_at, a.treatment, a.version)
-              ) row
-              GROUP BY person, treatment, version) p JOIN alias m ON m.person = p.unit_key WHERE p.exposed_at IS NOT NULL
-          ) a
-          CROSS JOIN LATERAL (SELECT a.exposed_at) x
-          JOIN event e ON e.unit_key = a.id
-          WHERE true AND a.unit_key NOT IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM exclusion o JOIN alias m ON m.unit_key = o.unit_key) AND a.unit_key NOT IN (
-            SELECT unit_key FROM assignment_conflict c WHERE run_id = $1
-            UNION ALL
-            SELECT m.person FROM assignment_conflict c JOIN alias m ON m.unit_key = c.unit_key WHERE c.run_id = $1) AND e.type = $5::text AND NOT (e.sender IS NOT DISTINCT FROM 3) AND e.properties @> $6::jsonb) seen
-      ) judged) act
-    GROUP BY unit_key, treatment, currency) unit
+                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
+                FROM event e JOIN (
+                  SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                    greatest(a.exposed_at, a.assigned_at) AS exposed
+                  FROM (
+                    SELECT *, unit_key AS id FROM (
+                      SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                      FROM assignment a
+                      LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                      WHERE a.run_id = $1 AND NOT EXISTS (SELECT 1 FROM alias m WHERE m.unit_key = a.unit_key)) s
+                    UNION ALL
+                    SELECT p.*, m.unit_key FROM (
+                      SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at,
+                        min(exposed_at) FILTER (WHERE had = treatment) AS exposed_at
+                      FROM (
+                        SELECT m.person, a.treatment AS had, a.assigned_at,
+                          first_value(a.treatment) OVER age AS treatment, first_value(a.version) OVER age AS version,
+                          CASE WHEN x.exposed_at IS NOT NULL THEN greatest(x.exposed_at, a.assigned_at) END AS exposed_at
+                        FROM alias m
+                        JOIN assignment a ON a.unit_key = m.unit_key
+                        LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                        WHERE a.run_id = $1
+                        WINDOW age AS (PARTITION BY m.person ORDER BY a.assigned_at, a.treatment, a.version)
+                      ) merged
+                      GROUP BY person, treatment, version) p JOIN alias m ON m.person = p.unit_key
+                  ) a
+                  WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM (SELECT unit_key FROM exclusion) listed JOIN alias m USING (unit_key)) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1 UNION ALL SELECT m.person FROM (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) listed JOIN alias m USING (unit_key))) a ON a.id = e.unit_key
+                WHERE true AND e.type = $3::text AND NOT (e.sender IS NOT DISTINCT FROM 3) AND e.properties @> $4::jsonb) seen) timed
+            GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
+      WHERE period IS NOT NULL
+      GROUP BY unit_key, treatment, period, currency) unit) unit
 ) unit
-GROUP BY treatment, currency;
+GROUP BY period, treatment, currency, is_capped;
+
+-- $2 = -336h0m0s, $3 = -1m0s, $4 = visit
+SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
+  coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
+  coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
+  coalesce(sum(before_exposure), 0)::bigint AS before_exposure, coalesce(sum(after_stop), 0)::bigint AS after_stop, coalesce(sum(without_value), 0)::bigint AS without_value,
+  coalesce(sum(corrected), 0)::bigint AS corrected, coalesce(sum(cancelled), 0)::bigint AS cancelled, coalesce(sum(without_order), 0)::bigint AS without_order,
+  coalesce(sum(out_of_range), 0)::bigint AS out_of_range
+FROM (
+  SELECT *, CASE WHEN is_capped THEN 1 ELSE value END AS amount
+  FROM (SELECT *, false AS is_capped FROM (
+      SELECT unit_key, treatment, period, currency, bool_or(acted) AS acted,
+        sum(events) FILTER (WHERE fate = 'counts') AS counted,
+        coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value,
+        sum(events) FILTER (WHERE fate = 'before') AS before_exposure,
+        sum(events) FILTER (WHERE fate = 'after') AS after_stop,
+        sum(events - valued) FILTER (WHERE fate = 'counts') AS without_value,
+        sum(events) FILTER (WHERE fate = 'corrected') AS corrected,
+        sum(events) FILTER (WHERE fate = 'counts' AND cancelled) AS cancelled,
+        sum(events) FILTER (WHERE fate = 'stray') AS without_order,
+        sum(events) FILTER (WHERE fate = 'out of range') AS out_of_range,
+        coalesce(sum(events) FILTER (WHERE fate = 'counts'), 0) AS volume,
+        coalesce(sum(events) FILTER (WHERE fate = 'counts' AND unsigned), 0) AS unsigned
+      FROM (
+        SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, period, unsigned,
+          events, events AS valued, events * 0::numeric AS value, events * 0::numeric AS magnitude, scale
+        FROM (SELECT *, timing AS fate FROM (
+            SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
+              count(*) AS events, count(value) AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
+            FROM (
+              SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $2::interval THEN 'before' WHEN occurred_at >= exposed + $3::interval THEN 'outside' ELSE 'counts' END AS timing,
+                (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
+              FROM (
+                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
+                FROM event e JOIN (
+                  SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                    greatest(a.exposed_at, a.assigned_at) AS exposed
+                  FROM (
+                    SELECT *, unit_key AS id FROM (
+                      SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                      FROM assignment a
+                      LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                      WHERE a.run_id = $1 AND NOT EXISTS (SELECT 1 FROM alias m WHERE m.unit_key = a.unit_key)) s
+                    UNION ALL
+                    SELECT p.*, m.unit_key FROM (
+                      SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at,
+                        min(exposed_at) FILTER (WHERE had = treatment) AS exposed_at
+                      FROM (
+                        SELECT m.person, a.treatment AS had, a.assigned_at,
+                          first_value(a.treatment) OVER age AS treatment, first_value(a.version) OVER age AS version,
+                          CASE WHEN x.exposed_at IS NOT NULL THEN greatest(x.exposed_at, a.assigned_at) END AS exposed_at
+                        FROM alias m
+                        JOIN assignment a ON a.unit_key = m.unit_key
+                        LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                        WHERE a.run_id = $1
+                        WINDOW age AS (PARTITION BY m.person ORDER BY a.assigned_at, a.treatment, a.version)
+                      ) merged
+                      GROUP BY person, treatment, version) p JOIN alias m ON m.person = p.unit_key
+                  ) a
+                  WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM (SELECT unit_key FROM exclusion) listed JOIN alias m USING (unit_key)) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1 UNION ALL SELECT m.person FROM (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) listed JOIN alias m USING (unit_key))) a ON a.id = e.unit_key
+                WHERE true AND e.type = $4::text AND NOT (e.sender IS NOT DISTINCT FROM 3) AND e.properties @> $5::jsonb) seen) timed
+            GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
+      WHERE period IS NOT NULL
+      GROUP BY unit_key, treatment, period, currency) unit) unit
+) unit
+GROUP BY period, treatment, currency, is_capped;

@@ -74,7 +74,7 @@ type daemon struct {
 // Run serves until ctx ends or a component fails. It returns after every goroutine that it started has ended.
 func Run(ctx context.Context, o Options) error {
 	self, err := o.findSelf()
-	if err := errors.Join(err, o.checkSize()); err != nil {
+	if err := errors.Join(err, o.checkSize(), o.ReportEngine.check()); err != nil {
 		return err
 	}
 	d := &daemon{Options: o, self: self, policy: failover.DefaultPolicy(), throttle: throttle.New(o.Registry)}
@@ -194,7 +194,7 @@ func (d *daemon) initExperiments() (err error) {
 	d.service, err = api.New(api.Options{
 		DB: d.database, ListenConn: d.database.connect, Guard: d.guard, Now: time.Now, CacheUnits: d.CacheUnits, Timeout: d.Timeout,
 		Logger: d.Logger, Registry: d.Registry, SinkKeys: sinkOpener{credentialsFile: d.Keys}.loadCredentials, Longer: d.membership.plannedPause,
-		MaxBlocked: d.maxBlocked,
+		MaxBlocked: d.maxBlocked, ReportEngine: d.engineOptions(), OlderNodes: d.listNodesWithAggregates,
 	})
 	if err == nil {
 		d.feeds, d.models = newFeeds(d), newModels(d)

@@ -42,6 +42,7 @@ func (o Options) readHostShare(data string) (tuning.Host, error) {
 	share := max(1, o.HostShare)
 	h.Memory /= int64(share)
 	h.CPUs = max(1, h.CPUs/share)
+	h.ReportEngineMemory = o.ReportEngine.memoryLimit(h.Memory) * 3 / 2 // DuckDB's limit does not cover all of the process.
 	return h, err
 }
 

@@ -49,6 +49,8 @@ type Options struct {
 
 	Endpoints endpoints.Config // the stable ports for PostgreSQL clients
 
+	ReportEngine ReportEngine
+
 	Fence        FenceMode
 	FenceCommand []string // command line of "xpd fence"; empty disables the fence helper
 

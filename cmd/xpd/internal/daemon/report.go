@@ -36,7 +36,7 @@ func (a reportingAgent) Changed(ctx context.Context, after uint64) pgcluster.Rep
 	// These flags announce the features of this release: arbitrary member names (AnyName), tokens in the cluster state (Roster),
 	// trials of PostgreSQL settings (Tries), and major upgrades.
 	r.AnyName, r.Roster, r.Tries, r.Upgrades = true, true, true, true
-	r.Releases = true
+	r.Releases, r.StoresResults = true, true
 	latencies := d.requestStats.lastSecond(time.Now())
 	r.Latencies, r.Jobs = latencies.Trim(), d.throttle.Status().Jobs
 	r.Backups = d.backups.status()

@@ -14,29 +14,29 @@ import (
 
 const (
 	guardrailInterval = 5 * time.Second // An experiment can exceed its unit limit for this long.
-	aggregateInterval = 5 * time.Second // A report from incremental aggregates can be this old.
+	cleanUpInterval   = 5 * time.Second // The log of changes is pruned this often.
 )
 
 // newTaskRunner returns the runner of the background tasks, which run only on the primary's node.
 func (d *daemon) newTaskRunner() *task.Runner {
 	store, reporter := d.service.Store, d.service.Reporter
-	archive := report.Archive{DB: d.database, Experiments: store, Past: store, Now: time.Now}
-	return task.NewRunner(task.Options{IsPrimary: d.isPrimary, IsExpected: d.isExpectedTaskError, Logger: d.Logger, Registry: d.Registry},
+	archive := reporter.ConnectArchive(report.Archive{DB: d.database, Experiments: store, Past: store, Now: time.Now})
+	keeper := report.Keeper{DB: d.database, Experiments: store, Past: store, Reporter: reporter, Every: cleanUpInterval, Logger: d.Logger}
+	tasks := append(keeper.Tasks(),
 		autopause.NewTask(autopause.Options{
-			Experiments: store, Versions: store.Versions, Report: reporter.Report, Every: guardrailInterval, Logger: d.Logger,
+			Experiments: store, Versions: store.Versions, Report: reporter.ReportIfReady, Every: guardrailInterval, Logger: d.Logger,
 		}),
 		// This task sends alerts about experiments. Tell delivers a notification.
 		lookout.NewTask(lookout.Options{
-			Experiments: store.Experiments, Versions: store.Versions, Report: reporter.Report, Tell: d.dispatcher.Tell, Registry: d.Registry,
+			Experiments: store.Experiments, Versions: store.Versions, Report: reporter.ReportIfReady, Tell: d.dispatcher.Tell, Registry: d.Registry,
 		}),
-		// This task maintains the incremental aggregates of reports.
-		report.Keeper{DB: d.database, Experiments: store, Past: store, Every: aggregateInterval, Logger: d.Logger}.Task(),
 		(&report.Partitioner{Archive: archive, OlderNodes: store.NodesWithoutPartitions, Logger: d.Logger}).Task(),
 		(&report.Expirer{Archive: archive, Sinks: d.sinks.Store.List, Logger: d.Logger}).Task(),
 		modelstore.Trainer{Server: d.models, Here: d.isPrimary}.Task(),
 		d.sinks.Task(),
 		d.feeds.Task(),
 	)
+	return task.NewRunner(task.Options{IsPrimary: d.isPrimary, IsExpected: d.isExpectedTaskError, Logger: d.Logger, Registry: d.Registry}, tasks...)
 }
 
 // isPrimary reports whether this node runs the primary, the primary accepts clients, and the node can serve requests.
@@ -46,7 +46,7 @@ func (d *daemon) isPrimary() bool {
 }
 
 // isExpectedTaskError reports whether an overload or a major upgrade explains a task's error. Both conditions are
-// already reported as separate findings.
+// already reported as separate findings. A report that is still being computed is no failure either.
 func (d *daemon) isExpectedTaskError(err error) bool {
-	return errors.Is(err, experiment.ErrOverloaded) || d.membership.plannedPause() > 0
+	return errors.Is(err, experiment.ErrOverloaded) || report.IsComputing(err) || d.membership.plannedPause() > 0
 }

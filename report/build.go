@@ -1,0 +1,195 @@
+package report
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/pgtx"
+	"github.com/xpd-platform/xpd/pipeline"
+	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/report/internal/analysis"
+	"github.com/xpd-platform/xpd/report/internal/eventsql"
+	"github.com/xpd-platform/xpd/report/internal/frozen"
+	"github.com/xpd-platform/xpd/report/internal/interim"
+	"github.com/xpd-platform/xpd/report/internal/power"
+	"github.com/xpd-platform/xpd/stats"
+)
+
+func (r *Reporter) planReport(ctx context.Context, key string, s Settings) (plan, error) {
+	e, err := r.loadRun(ctx, key, s.Run)
+	if err != nil {
+		return plan{}, err
+	}
+	const checkQueries = 2
+	canonical := canonicalSettings(s, e.Run.No)
+	// A recomputation ignores the stored interim analyses, so its result must not replace the standard report of a planned run.
+	canonical.Afresh = s.Afresh && e.PlannedUnits > 0
+	return plan{
+		request: request{Experiment: key, Report: &canonical}, definitions: e, run: e.Run.ID,
+		queries: len(analysis.MetricsOf(e))*(1+min(s.Days, 1)) + checkQueries,
+		compute: func(ctx context.Context, rd *reading) (any, int64, error) {
+			out, err := rd.buildReport(ctx, e, s)
+			if err != nil {
+				return nil, 0, fmt.Errorf("report on experiment %q: %w", key, err)
+			}
+			if out.Engine == "" { // The run is frozen.
+				return out, 0, nil
+			}
+			return out, out.Exposed(), nil
+		},
+	}, nil
+}
+
+// buildReport reads the results, from raw events or from the final result of a frozen run, and evaluates them.
+func (r *reading) buildReport(ctx context.Context, e experiment.Experiment, settings Settings) (out Report, err error) {
+	var result readResult
+	var pace power.Pace
+	sink, err := r.findWarehouse(ctx)
+	if err != nil {
+		return out, err
+	}
+	read := r.read
+	if r.hasOnlyFinalResult(ctx, e) { // The report need not wait for the columnar copy.
+		read = r.readPostgreSQL
+	}
+	err = read(ctx, func(ctx context.Context, v eventsql.View) error {
+		out = Report{
+			Experiment: e.Key, State: e.State, Version: e.Version, Run: e.Run.No, StartedAt: e.Run.StartedAt.UTC(), GeneratedAt: r.now.UTC(),
+			Alpha: analysis.Alpha, Tolerance: analysis.Tolerance(settings).Seconds(), AfterStop: settings.AfterStop.Seconds(), AsOf: settings.AsOf,
+		}
+		if !e.Run.StoppedAt.IsZero() {
+			out.StoppedAt = &e.Run.StoppedAt
+		}
+		weights, err := v.Weights(ctx, e.ID)
+		if err != nil {
+			return err
+		}
+		if pace, err = eventsql.Pace(ctx, v, e.Run.ID, r.now); err != nil {
+			return err
+		}
+		events := eventsql.NewScope(v, *e.Run, settings, r.now).Stratified(analysis.StrataOf(e, weights))
+		result, err = r.readResults(ctx, reportRequest{e, weights, settings, events, sink}, &out)
+		return err
+	})
+	if err != nil {
+		return out, err
+	}
+	r.storeAnalyses(ctx, e, result.newAnalyses)
+	edits, err := r.biasingEdits(ctx, e)
+	if err != nil {
+		return out, err
+	}
+	out.Edits = append(edits, result.weightEdits...)
+	if err = result.design.Evaluate(&out, result.archivedPValues); err == nil {
+		out.Outlook = power.Outlook(e, out, pace)
+	}
+	return out, err
+}
+
+// hasOnlyFinalResult reports whether the run is frozen and its events have been archived.
+func (r *Reporter) hasOnlyFinalResult(ctx context.Context, e experiment.Experiment) (has bool) {
+	if e.Run.StoppedAt.IsZero() {
+		return false
+	}
+	err := pgtx.Read(ctx, r.o.DB, func(ctx context.Context, tx pgx.Tx) (err error) {
+		if has, err = frozen.Exists(ctx, tx, e); has {
+			has, err = frozen.HasArchivedEvents(ctx, tx, e, e.Run.StartedAt)
+		}
+		return err
+	})
+	return has && err == nil
+}
+
+// storeAnalyses stores the interim analyses that have become final. A report must not wait while writes are blocked. If the
+// write fails, the next report evaluates the same data.
+func (r *Reporter) storeAnalyses(ctx context.Context, e experiment.Experiment, analyses []analysis.InterimAnalysis) {
+	if r.o.Writer == nil || len(analyses) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
+	defer cancel()
+	_ = pgtx.Write(ctx, r.o.Writer, func(ctx context.Context, tx pgx.Tx) error { return interim.Store(ctx, tx, e, analyses) })
+}
+
+// readResult holds the state that is needed to finish a report after its data have been read.
+type readResult struct {
+	design          *analysis.Design
+	archivedPValues []stats.Number             // p-values of goals whose events were archived
+	weightEdits     []Edit                     // changes of the weights that a final result does not account for
+	newAnalyses     []analysis.InterimAnalysis // interim analyses to be stored
+}
+
+// reportRequest holds the inputs of one attempt to read a report.
+type reportRequest struct {
+	e        experiment.Experiment
+	weights  []analysis.Weight
+	settings Settings
+	events   eventsql.Scope
+	sink     *pipeline.Status // the ClickHouse sink that may compute the report, or nil
+}
+
+// readResults fills a report from the run's final result if that can serve it, and otherwise from raw events.
+func (r *Reporter) readResults(ctx context.Context, req reportRequest, out *Report) (result readResult, err error) {
+	final, err := frozen.Read(ctx, req.events.View, req.e, req.settings)
+	switch {
+	case err != nil:
+	case final == nil:
+		result, err = r.fillFromEvents(ctx, req, out)
+	default:
+		if result.archivedPValues = final.MissingPValues; final.Unstratified {
+			result.weightEdits = unstratifiedEdits(req.events.Strata(), req.weights)
+		}
+		result.design, err = final.Fill(ctx, req.events.Tx, req.e, req.weights, req.settings, out)
+	}
+	if err == nil && req.settings.By != "" {
+		out.Breakdown, err = req.events.CheckBreakdown(ctx, req.e, req.settings.By, out.Exposed())
+	}
+	if err != nil {
+		return result, err
+	}
+	return result, splitOverridden(ctx, req.events, &out.LeftOut)
+}
+
+// fillFromEvents fills out from raw events, which it reads in the ClickHouse sink if that applies, and otherwise in req.events.
+func (r *Reporter) fillFromEvents(ctx context.Context, req reportRequest, out *Report) (result readResult, err error) {
+	out.Watermark, out.Place, out.Engine = out.GeneratedAt, req.events.Offset, req.events.Engine()
+	known, newAnalyses, err := interim.Compute(ctx, req.events, req.e, req.settings, out.GeneratedAt)
+	if err != nil {
+		return result, err
+	}
+	blank := *out
+	fill := func(s analysis.Source) error {
+		*out, result.design = blank, analysis.NewDesign(req.e, req.weights)
+		return result.design.Fill(ctx, s, known, req.settings, out)
+	}
+	source, err := r.fillFromWarehouse(ctx, req, fill)
+	if err != nil {
+		return result, err
+	}
+	if source != nil && source.From == content.FromClickHouse {
+		out.Engine = source.From
+	} else if events, err := req.events.BrokenDownBy(ctx, req.settings.By); err != nil {
+		return result, err
+	} else if err := fill(events); err != nil {
+		return result, err
+	}
+	out.Source, result.newAnalyses = source, newAnalyses
+	out.Checks, err = req.events.Check(ctx, req.e, out.Exposed())
+	return result, err
+}
+
+// splitOverridden moves the units that were shown another experiment's value of a parameter from out.Conflicting to
+// out.Overridden.
+func splitOverridden(ctx context.Context, events eventsql.Scope, out *content.LeftOutUnits) error {
+	if out.Conflicting == 0 {
+		return nil
+	}
+	n, err := events.Overridden(ctx)
+	out.Overridden = min(n, out.Conflicting) // a final result may be older
+	out.Conflicting -= out.Overridden
+	return err
+}

@@ -1,0 +1,112 @@
+package eventsql
+
+import (
+	"context"
+	"fmt"
+	"math/big"
+	"strconv"
+	"strings"
+
+	"github.com/xpd-platform/xpd/experiment"
+)
+
+// PostgreSQL's type numeric is exact at any size. DuckDB has no such type, so its queries compute with 128-bit integers, and
+// fail instead of overflowing. Counts and money are integers already. Event values are converted to a fixed-point form.
+
+// maxDigits is the number of significant digits in the fixed-point form of the largest total. Smaller digits are dropped.
+const maxDigits = 34
+
+// fixedPoint says how a DuckDB query represents a metric's values. The zero value leaves the numbers as they are.
+type fixedPoint struct {
+	scale   int  // a value v is represented as v · 10^scale
+	isMixed bool // some values have another scale
+	isWide  bool // the product of two totals may not fit into 128 bits
+}
+
+// decimalColumnsSQL selects the value of the event e as digits · 10^-scale. PostgreSQL converts a float8 through its text form,
+// because a direct cast drops digits.
+func (q *Query) decimalColumnsSQL() string {
+	return q.choose(`e.value::text::numeric AS digits, 0 AS scale`, `e.value_digits AS digits, e.value_scale AS scale`)
+}
+
+// withFixedPoint returns a copy of s that can sum the values of m exactly.
+func (s Scope) withFixedPoint(ctx context.Context, m experiment.Metric) (Scope, error) {
+	if s.fixed = (fixedPoint{}); s.duck == nil || !m.Kind.Traits().NeedsValue {
+		return s, nil
+	}
+	m.Per = "" // A denominator is a count.
+	q := s.query()
+	events, _ := metricEventsSQL(q, s, m)
+	rows, err := collectOnce[struct{ Lowest, Highest, WholeDigits int }](ctx, s, q, "find the range of the metric's values", `
+SELECT min(scale) AS lowest, max(scale) AS highest, max(length(largest::text) - scale) AS whole_digits
+FROM (SELECT scale, max(magnitude) AS largest FROM (`+events+`) act WHERE fate IN ('counts', 'other') AND magnitude > 0 GROUP BY scale) scales`)
+	if err != nil {
+		return s, err
+	}
+	scale := min(rows[0].Highest, maxDigits-rows[0].WholeDigits)
+	s.fixed = fixedPoint{scale: scale, isMixed: rows[0].Lowest != rows[0].Highest || scale != rows[0].Highest, isWide: scale+rows[0].WholeDigits > 11}
+	return s, nil
+}
+
+// convertSQL converts digits, whose scale is in the column scale, to the fixed-point form. The form is chosen for the events that
+// count, so all other events get the value 0.
+func (f fixedPoint) convertSQL(digits string) string {
+	if !f.isMixed {
+		return digits
+	}
+	powers := make([]string, 39)
+	for i := range powers {
+		powers[i] = "1" + strings.Repeat("0", i)
+	}
+	factor := fmt.Sprintf(`([%s]::hugeint[])[least(abs(scale - (%d)), 38) + 1]`, strings.Join(powers, ", "), f.scale)
+	return fmt.Sprintf(`CASE WHEN fate <> 'counts' THEN 0 WHEN scale <= %d THEN %s * %s ELSE %[2]s // %[3]s END`, f.scale, digits, factor)
+}
+
+// unit returns the value that the number 1 represents.
+func (f fixedPoint) unit() *big.Rat {
+	r, _ := new(big.Rat).SetString("1e" + strconv.Itoa(-f.scale))
+	return r
+}
+
+// limbBits is the size of the three parts into which a wide number is split. Sums of their products fit into 128 bits.
+const limbBits = 42
+
+// sumSQL returns the sum of the products a · b as text for parseSum. b may be "1".
+func (f fixedPoint) sumSQL(a, b string) string {
+	if !f.isWide {
+		return `coalesce(sum(` + strings.TrimSuffix(a+` * `+b, ` * 1`) + `), 0)::text`
+	}
+	split := func(n string) []string {
+		if n == "1" {
+			return []string{n}
+		}
+		base := strconv.Itoa(1 << limbBits)
+		return []string{`(` + n + ` // ` + base + ` // ` + base + `)`, `(` + n + ` // ` + base + ` % ` + base + `)`, `(` + n + ` % ` + base + `)`}
+	}
+	terms := make([]string, len(split(a))+len(split(b))-1)
+	for i, x := range split(a) {
+		for j, y := range split(b) {
+			terms[i+j] += ` + ` + x + ` * ` + y
+		}
+	}
+	return `concat_ws(' ', sum(` + strings.Join(terms, `), sum(`) + `))`
+}
+
+// parseSum parses a decimal number, or the digits of a number in base 2^limbBits, which are separated by spaces.
+func parseSum(text string) (*big.Rat, error) {
+	sum := new(big.Rat)
+	for digit := range strings.FieldsSeq(text) {
+		r, ok := new(big.Rat).SetString(digit)
+		if !ok {
+			return nil, fmt.Errorf("the sum %q is not a number", text)
+		}
+		sum.Add(sum.Mul(sum, big.NewRat(1<<limbBits, 1)), r)
+	}
+	return sum, nil
+}
+
+// FormatDecimal prints all digits of a finite decimal fraction.
+func FormatDecimal(r *big.Rat) string {
+	digits, _ := r.FloatPrec()
+	return r.FloatString(digits)
+}

@@ -1,0 +1,171 @@
+package eventsql
+
+import (
+	"fmt"
+	"maps"
+	"reflect"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/engine"
+)
+
+// The queries are written for PostgreSQL. This file has what DuckDB needs instead, apart from exact decimals (decimal.go).
+// The columnar copy stores times and durations as microseconds, so that no time zone is involved.
+
+var postgresOnly = regexp.MustCompile(`\$\d+|'-?infinity'|::(timestamptz|interval|numeric)\b| COLLATE "C"`)
+
+// toDuckDB translates a statement, and replaces its placeholders with literals. A user's text occurs only in arguments, which
+// are not translated again.
+func (q *Query) toDuckDB(sql string) string {
+	return postgresOnly.ReplaceAllStringFunc(sql, func(token string) string {
+		switch token {
+		case `'infinity'`:
+			return literalSQL(int64(engine.Infinity))
+		case `'-infinity'`:
+			return literalSQL(int64(-engine.Infinity))
+		case `::timestamptz`, `::interval`:
+			return `::bigint`
+		case `::numeric`:
+			return `::hugeint`
+		case ` COLLATE "C"`:
+			return ""
+		}
+		n, _ := strconv.Atoi(token[1:])
+		return literalSQL(q.args[n-1])
+	})
+}
+
+// literalSQL returns a DuckDB literal.
+func literalSQL(value any) string {
+	switch v := value.(type) {
+	case string:
+		return engine.Quote(v)
+	case float64:
+		return engine.Quote(strconv.FormatFloat(v, 'g', -1, 64))
+	case [16]byte:
+		return engine.Quote(uuid.UUID(v).String())
+	case time.Duration:
+		return literalSQL(v.Microseconds())
+	case time.Time:
+		return literalSQL(v.UnixMicro())
+	case *time.Time:
+		if v == nil {
+			return `NULL`
+		}
+		return literalSQL(*v)
+	case bool:
+		return strconv.FormatBool(v)
+	}
+	return fmt.Sprintf(`(%d)`, reflect.ValueOf(value).Int())
+}
+
+// choose returns the text for the query's database.
+func (q *Query) choose(postgres, duckDB string) string {
+	if q.duck != nil {
+		return duckDB
+	}
+	return postgres
+}
+
+// timeSQL returns a literal for a time.
+func (q *Query) timeSQL(at time.Time) string {
+	return q.choose(`'`+at.UTC().Truncate(time.Microsecond).Format(time.RFC3339Nano)+`'::timestamptz`, literalSQL(at))
+}
+
+// inSQL returns the condition that an expression is one of the values, which have the PostgreSQL type typ.
+func inSQL[T any](q *Query, expression string, values []T, typ string) string {
+	if q.duck == nil {
+		return expression + ` = ANY (` + q.Arg(values, typ+"[]") + `)`
+	}
+	list := make([]string, len(values))
+	for i, v := range values {
+		list[i] = q.Arg(v, typ)
+	}
+	if len(list) == 0 {
+		return `false`
+	}
+	return expression + ` IN (` + strings.Join(list, ", ") + `)`
+}
+
+// bucketSQL returns the number of the sorted bounds that are less than or equal to an expression, which must not be null.
+func bucketSQL[T int64 | time.Time](q *Query, expression string, bounds []T, typ string) string {
+	if q.duck == nil {
+		return `width_bucket(` + expression + `, ` + q.Arg(append([]T{}, bounds...), typ+"[]") + `)`
+	}
+	var search func(low, high int) string
+	search = func(low, high int) string {
+		if low == high {
+			return strconv.Itoa(low)
+		}
+		middle := (low + high) / 2
+		return `CASE WHEN ` + expression + ` < ` + literalSQL(bounds[middle]) + ` THEN ` + search(low, middle) + ` ELSE ` + search(middle+1, high) + ` END`
+	}
+	return search(0, len(bounds))
+}
+
+// microsecondsSQL converts the difference of two times to a bigint.
+func (q *Query) microsecondsSQL(interval string) string {
+	return q.choose(`(extract(epoch FROM `+interval+`) * 1000000)::bigint`, `(`+interval+`)`)
+}
+
+// daysSQL returns the number of whole days in the difference of two times, which must not be negative.
+func (q *Query) daysSQL(interval string) string {
+	return q.microsecondsSQL(interval) + q.choose(` / `, ` // `) + `86400000000`
+}
+
+// hourSQL rounds a time down to a full hour.
+func (q *Query) hourSQL(at string) string {
+	return q.choose(`date_bin('1 hour', `+at+`, 'epoch')`, `epoch_us(date_trunc('hour', make_timestamp(`+at+`)))`)
+}
+
+// matchesSQL returns the condition that the event e has all the given properties with the given values.
+func (q *Query) matchesSQL(where experiment.Conditions) string {
+	if q.duck == nil {
+		return `e.properties @> ` + q.Arg(where, "jsonb")
+	}
+	conditions := []string{`e.properties IS NOT NULL`}
+	for _, name := range slices.Sorted(maps.Keys(where)) {
+		value, _ := where[name].MarshalJSON() // The value comes from a stored definition.
+		conditions = append(conditions, q.containsSQL(engine.PropertyMatch(name, value)))
+	}
+	return `(` + strings.Join(conditions, ` AND `) + `)`
+}
+
+// hasAnyPropertySQL returns the condition that the event e has at least one of the named properties.
+func (q *Query) hasAnyPropertySQL(names []string) string {
+	if q.duck == nil {
+		return `e.properties ?| ` + q.Arg(names, "text[]")
+	}
+	var conditions []string
+	for _, name := range names {
+		conditions = append(conditions, q.containsSQL(engine.PropertyKey(name)))
+	}
+	return `(` + strings.Join(conditions, ` OR `) + `)`
+}
+
+// hasValueSQL returns the condition that the event e has a value for a property.
+func (q *Query) hasValueSQL(name string) string {
+	if q.duck == nil {
+		return `e.properties ->> ` + q.Arg(name, "text") + ` IS NOT NULL`
+	}
+	return q.containsSQL(engine.PropertyPrefix(name))
+}
+
+// propertySQL returns the text of a property of the event e, for which hasValueSQL must hold.
+func (q *Query) propertySQL(name string) string {
+	if q.duck == nil {
+		return `(e.properties ->> ` + q.Arg(name, "text") + `) COLLATE "C"`
+	}
+	return `split_part(split_part(e.properties, ` + q.Arg(engine.PropertyPrefix(name), "text") + `, 2), chr(0), 1)`
+}
+
+func (q *Query) containsSQL(text string) string {
+	return `contains(e.properties, ` + q.Arg(text, "text") + `)`
+}

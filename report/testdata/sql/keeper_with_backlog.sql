@@ -1,1 +1,0 @@
-SELECT pg_stat_get_tuples_inserted('touched'::regclass);

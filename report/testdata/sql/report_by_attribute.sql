@@ -1,0 +1,309 @@
+-- $2 = city, $3 = city, $4 = city, $5 = city
+SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FROM (SELECT unit_key, coalesce(value, '') AS value FROM (SELECT unit_key, coalesce(found.value, fed.value) AS value
+      FROM (SELECT a.unit_key FROM (
+          SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+          FROM assignment a
+          LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+          WHERE a.run_id = $1) a WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) unit
+      LEFT JOIN (
+        SELECT DISTINCT ON (unit_key) unit_key, (e.properties ->> $2::text) COLLATE "C" AS value
+        FROM (
+          SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
+          FROM event e JOIN (
+            SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+              greatest(a.exposed_at, a.assigned_at) AS exposed
+            FROM (SELECT *, unit_key AS id FROM (
+                SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                FROM assignment a
+                LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                WHERE a.run_id = $1) s) a
+            WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+          WHERE true AND e.properties ->> $3::text IS NOT NULL) e
+        WHERE NOT late
+        ORDER BY unit_key, occurred_at > exposed, greatest(occurred_at - exposed, exposed - occurred_at), value
+      ) found USING (unit_key) LEFT JOIN (
+        SELECT DISTINCT ON (unit_key) unit_key, (e.properties ->> $4::text) COLLATE "C" AS value
+        FROM (
+          SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
+          FROM (SELECT unit_key, since AS occurred_at, since AS received_at, attributes AS properties,
+              NULL::smallint AS sender, '' AS type FROM unit_attribute) e JOIN (
+            SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+              greatest(a.exposed_at, a.assigned_at) AS exposed
+            FROM (SELECT *, unit_key AS id FROM (
+                SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                FROM assignment a
+                LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                WHERE a.run_id = $1) s) a
+            WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+          WHERE true AND e.properties ->> $5::text IS NOT NULL) e
+        WHERE NOT late
+        ORDER BY unit_key, occurred_at > exposed, greatest(occurred_at - exposed, exposed - occurred_at), value) fed USING (unit_key)) known) g LIMIT 2000000) listed;
+
+SELECT ARRAY(SELECT unit_key FROM exposure WHERE run_id = $1 LIMIT $2);
+
+-- $3 = city, $5 = city, $6 = city, $8 = city
+SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FROM (SELECT unit_key, coalesce(value, '') AS value FROM (SELECT unit_key, coalesce(found.value, fed.value) AS value
+      FROM (SELECT a.unit_key FROM (
+          SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+          FROM assignment a
+          LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+          WHERE a.run_id = $1) a WHERE a.exposed_at IS NOT NULL AND a.unit_key = ANY ($2::uuid[]) AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) unit
+      LEFT JOIN (
+        SELECT DISTINCT ON (unit_key) unit_key, (e.properties ->> $3::text) COLLATE "C" AS value
+        FROM (
+          SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
+          FROM event e JOIN (
+            SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+              greatest(a.exposed_at, a.assigned_at) AS exposed
+            FROM (SELECT *, unit_key AS id FROM (
+                SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                FROM assignment a
+                LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                WHERE a.run_id = $1) s) a
+            WHERE a.exposed_at IS NOT NULL AND a.unit_key = ANY ($4::uuid[]) AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+          WHERE true AND e.properties ->> $5::text IS NOT NULL) e
+        WHERE NOT late
+        ORDER BY unit_key, occurred_at > exposed, greatest(occurred_at - exposed, exposed - occurred_at), value
+      ) found USING (unit_key) LEFT JOIN (
+        SELECT DISTINCT ON (unit_key) unit_key, (e.properties ->> $6::text) COLLATE "C" AS value
+        FROM (
+          SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
+          FROM (SELECT unit_key, since AS occurred_at, since AS received_at, attributes AS properties,
+              NULL::smallint AS sender, '' AS type FROM unit_attribute) e JOIN (
+            SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+              greatest(a.exposed_at, a.assigned_at) AS exposed
+            FROM (SELECT *, unit_key AS id FROM (
+                SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                FROM assignment a
+                LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                WHERE a.run_id = $1) s) a
+            WHERE a.exposed_at IS NOT NULL AND a.unit_key = ANY ($7::uuid[]) AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+          WHERE true AND e.properties ->> $8::text IS NOT NULL) e
+        WHERE NOT late
+        ORDER BY unit_key, occurred_at > exposed, greatest(occurred_at - exposed, exposed - occurred_at), value) fed USING (unit_key)) known) g LIMIT 2000000) listed;
+
+SELECT treatment, version, segment,
+  count(*) FILTER (WHERE counts) AS assigned,
+  count(*) FILTER (WHERE counts AND exposed_at <= coalesce($2::timestamptz, 'infinity')) AS exposed,
+  count(*) FILTER (WHERE counts AND exposed_at > $2::timestamptz) AS late,
+  count(*) FILTER (WHERE NOT counts AND NOT excluded) AS conflicting,
+  count(*) FILTER (WHERE excluded) AS excluded
+FROM (SELECT *, NOT excluded AND ($25::boolean OR NOT conflicting) AS counts FROM (
+    SELECT a.treatment, a.version, a.assigned_at, CASE WHEN a.exposed_at IS NOT NULL THEN greatest(a.exposed_at, a.assigned_at) END AS exposed_at,
+      a.unit_key IN (SELECT unit_key FROM exclusion) AS excluded,
+      a.unit_key IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) AS conflicting, CASE WHEN g.value IS NULL THEN 0 WHEN g.value = $3::text THEN 1 WHEN g.value = $4::text THEN 2 WHEN g.value = $5::text THEN 3 WHEN g.value = $6::text THEN 4 WHEN g.value = $7::text THEN 5 WHEN g.value = $8::text THEN 6 WHEN g.value = $9::text THEN 7 WHEN g.value = $10::text THEN 8 WHEN g.value = $11::text THEN 9 WHEN g.value = $12::text THEN 10 WHEN g.value = $13::text THEN 11 WHEN g.value = $14::text THEN 12 WHEN g.value = $15::text THEN 13 WHEN g.value = $16::text THEN 14 WHEN g.value = $17::text THEN 15 WHEN g.value = $18::text THEN 16 WHEN g.value = $19::text THEN 17 WHEN g.value = $20::text THEN 18 WHEN g.value = $21::text THEN 19 WHEN g.value = $22::text THEN 20 ELSE 20 END AS segment
+    FROM (
+      SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+      FROM assignment a
+      LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+      WHERE a.run_id = $1) a LEFT JOIN (SELECT * FROM unnest($23::uuid[], $24::text[]) loaded (unit_key, value)) g ON g.unit_key = a.unit_key
+    WHERE true) found) unit
+GROUP BY 1, 2, 3
+ORDER BY 1, 2, 3;
+
+-- $24 = purchase, $25 = 5m0s, $26 = -1m0s
+SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
+  coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
+  coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
+  coalesce(sum(before_exposure), 0)::bigint AS before_exposure, coalesce(sum(after_stop), 0)::bigint AS after_stop, coalesce(sum(without_value), 0)::bigint AS without_value,
+  coalesce(sum(corrected), 0)::bigint AS corrected, coalesce(sum(cancelled), 0)::bigint AS cancelled, coalesce(sum(without_order), 0)::bigint AS without_order,
+  coalesce(sum(out_of_range), 0)::bigint AS out_of_range
+FROM (
+  SELECT *, CASE WHEN is_capped THEN 1 ELSE value END AS amount
+  FROM (SELECT *, false AS is_capped FROM (
+      SELECT unit_key, treatment, period, currency, bool_or(acted) AS acted,
+        sum(events) FILTER (WHERE fate = 'counts') AS counted,
+        coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value,
+        sum(events) FILTER (WHERE fate = 'before') AS before_exposure,
+        sum(events) FILTER (WHERE fate = 'after') AS after_stop,
+        sum(events - valued) FILTER (WHERE fate = 'counts') AS without_value,
+        sum(events) FILTER (WHERE fate = 'corrected') AS corrected,
+        sum(events) FILTER (WHERE fate = 'counts' AND cancelled) AS cancelled,
+        sum(events) FILTER (WHERE fate = 'stray') AS without_order,
+        sum(events) FILTER (WHERE fate = 'out of range') AS out_of_range,
+        coalesce(sum(events) FILTER (WHERE fate = 'counts'), 0) AS volume,
+        coalesce(sum(events) FILTER (WHERE fate = 'counts' AND unsigned), 0) AS unsigned
+      FROM (
+        SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled,
+          0 AS period, unsigned, 1 AS events, (digits IS NOT NULL)::integer AS valued,
+          digits AS value, abs(digits) AS magnitude, scale
+        FROM (
+          SELECT *, CASE WHEN late THEN 'after' WHEN out_of_range THEN 'out of range'
+            WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $26::interval THEN 'before'
+            WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
+            stands AND purchases > 1 AND items_total + refunds <= 0 AS cancelled
+          FROM (
+            SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END) IS NOT TRUE AS comes_off
+            FROM (
+              SELECT *, CASE WHEN first_at <= earliest + $25::interval THEN first_at
+                ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
+                items_total >= 0 AND 1 = row_number() OVER (
+                  PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
+                ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR received_at = last_received) DESC,
+                  occurred_at >= latest - $25::interval DESC, received_at DESC, occurred_at DESC, id) AS stands
+              FROM (
+                SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
+                  coalesce(sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole, 0) AS refunds,
+                  min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
+                  min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
+                  max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
+                  max(received_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_received
+                FROM (
+                  SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS overruled,
+                    received_at = min(received_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
+                  FROM (SELECT *, (abs(coalesce(value, 0)) > 1e+19) AS out_of_range FROM (
+                      SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, e.received_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value::text::numeric AS digits, 0 AS scale
+                      FROM event e JOIN (
+                        SELECT a.id, a.unit_key, (a.treatment + 32768 * CASE WHEN g.value IS NULL THEN 0 WHEN g.value = $2::text THEN 1 WHEN g.value = $3::text THEN 2 WHEN g.value = $4::text THEN 3 WHEN g.value = $5::text THEN 4 WHEN g.value = $6::text THEN 5 WHEN g.value = $7::text THEN 6 WHEN g.value = $8::text THEN 7 WHEN g.value = $9::text THEN 8 WHEN g.value = $10::text THEN 9 WHEN g.value = $11::text THEN 10 WHEN g.value = $12::text THEN 11 WHEN g.value = $13::text THEN 12 WHEN g.value = $14::text THEN 13 WHEN g.value = $15::text THEN 14 WHEN g.value = $16::text THEN 15 WHEN g.value = $17::text THEN 16 WHEN g.value = $18::text THEN 17 WHEN g.value = $19::text THEN 18 WHEN g.value = $20::text THEN 19 WHEN g.value = $21::text THEN 20 ELSE 20 END)::integer AS treatment,
+                          greatest(a.exposed_at, a.assigned_at) AS exposed
+                        FROM (SELECT *, unit_key AS id FROM (
+                            SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                            FROM assignment a
+                            LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                            WHERE a.run_id = $1) s) a JOIN (SELECT * FROM unnest($22::uuid[], $23::text[]) loaded (unit_key, value)) g ON g.unit_key = a.unit_key
+                        WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                      WHERE true AND e.type = $24::text) e) sent
+                  WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)) seen
+                WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
+              ) timed) ranked) purchase) judged) act
+      WHERE period IS NOT NULL
+      GROUP BY unit_key, treatment, period, currency) unit) unit
+) unit
+GROUP BY period, treatment, currency, is_capped;
+
+-- $25 = purchase, $26 = 5m0s, $27 = -1m0s
+SELECT coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BETWEEN below + 1 AND upto), 0) AS low, coalesce(min(value) FILTER (WHERE ceil($2::float8 * (total - 1)) + 1 BETWEEN below + 1 AND upto), 0) AS high, coalesce(max(total), 0) AS total FROM (
+  SELECT currency, value, sum(count(*)) OVER ascending - count(*) AS below, sum(count(*)) OVER ascending AS upto,
+    (sum(count(*)) OVER (PARTITION BY currency))::bigint AS total
+  FROM (
+    SELECT unit_key, NULL::text AS currency, value FROM (SELECT unit_key, treatment, value FROM (
+        SELECT *, CASE WHEN late THEN 'after' WHEN out_of_range THEN 'out of range'
+          WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $27::interval THEN 'before'
+          WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
+          stands AND purchases > 1 AND items_total + refunds <= 0 AS cancelled
+        FROM (
+          SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END) IS NOT TRUE AS comes_off
+          FROM (
+            SELECT *, CASE WHEN first_at <= earliest + $26::interval THEN first_at
+              ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
+              items_total >= 0 AND 1 = row_number() OVER (
+                PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
+              ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR received_at = last_received) DESC,
+                occurred_at >= latest - $26::interval DESC, received_at DESC, occurred_at DESC, id) AS stands
+            FROM (
+              SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
+                coalesce(sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole, 0) AS refunds,
+                min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
+                min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
+                max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
+                max(received_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_received
+              FROM (
+                SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS overruled,
+                  received_at = min(received_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
+                FROM (SELECT *, (abs(coalesce(value, 0)) > 1e+19) AS out_of_range FROM (
+                    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, e.received_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value::text::numeric AS digits, 0 AS scale
+                    FROM event e JOIN (
+                      SELECT a.id, a.unit_key, (a.treatment + 32768 * CASE WHEN g.value IS NULL THEN 0 WHEN g.value = $3::text THEN 1 WHEN g.value = $4::text THEN 2 WHEN g.value = $5::text THEN 3 WHEN g.value = $6::text THEN 4 WHEN g.value = $7::text THEN 5 WHEN g.value = $8::text THEN 6 WHEN g.value = $9::text THEN 7 WHEN g.value = $10::text THEN 8 WHEN g.value = $11::text THEN 9 WHEN g.value = $12::text THEN 10 WHEN g.value = $13::text THEN 11 WHEN g.value = $14::text THEN 12 WHEN g.value = $15::text THEN 13 WHEN g.value = $16::text THEN 14 WHEN g.value = $17::text THEN 15 WHEN g.value = $18::text THEN 16 WHEN g.value = $19::text THEN 17 WHEN g.value = $20::text THEN 18 WHEN g.value = $21::text THEN 19 WHEN g.value = $22::text THEN 20 ELSE 20 END)::integer AS treatment,
+                        greatest(a.exposed_at, a.assigned_at) AS exposed
+                      FROM (SELECT *, unit_key AS id FROM (
+                          SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                          FROM assignment a
+                          LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                          WHERE a.run_id = $1) s) a JOIN (SELECT * FROM unnest($23::uuid[], $24::text[]) loaded (unit_key, value)) g ON g.unit_key = a.unit_key
+                      WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                    WHERE true AND e.type = $25::text) e) sent
+                WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)) seen
+              WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
+            ) timed) ranked) purchase) act WHERE fate = 'counts' AND value IS NOT NULL) counted
+    WHERE treatment % 32768 = $28::smallint) unranked
+  GROUP BY currency, value
+  WINDOW ascending AS (PARTITION BY currency ORDER BY value)) ranked;
+
+-- $25 = purchase, $26 = 5m0s, $27 = -1m0s
+SELECT coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BETWEEN below + 1 AND upto), 0) AS low, coalesce(min(value) FILTER (WHERE ceil($2::float8 * (total - 1)) + 1 BETWEEN below + 1 AND upto), 0) AS high, coalesce(max(total), 0) AS total FROM (
+  SELECT currency, value, sum(count(*)) OVER ascending - count(*) AS below, sum(count(*)) OVER ascending AS upto,
+    (sum(count(*)) OVER (PARTITION BY currency))::bigint AS total
+  FROM (
+    SELECT unit_key, NULL::text AS currency, value FROM (SELECT unit_key, treatment, value FROM (
+        SELECT *, CASE WHEN late THEN 'after' WHEN out_of_range THEN 'out of range'
+          WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $27::interval THEN 'before'
+          WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
+          stands AND purchases > 1 AND items_total + refunds <= 0 AS cancelled
+        FROM (
+          SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END) IS NOT TRUE AS comes_off
+          FROM (
+            SELECT *, CASE WHEN first_at <= earliest + $26::interval THEN first_at
+              ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
+              items_total >= 0 AND 1 = row_number() OVER (
+                PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
+              ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR received_at = last_received) DESC,
+                occurred_at >= latest - $26::interval DESC, received_at DESC, occurred_at DESC, id) AS stands
+            FROM (
+              SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
+                coalesce(sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole, 0) AS refunds,
+                min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
+                min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
+                max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
+                max(received_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_received
+              FROM (
+                SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS overruled,
+                  received_at = min(received_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
+                FROM (SELECT *, (abs(coalesce(value, 0)) > 1e+19) AS out_of_range FROM (
+                    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, e.received_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value::text::numeric AS digits, 0 AS scale
+                    FROM event e JOIN (
+                      SELECT a.id, a.unit_key, (a.treatment + 32768 * CASE WHEN g.value IS NULL THEN 0 WHEN g.value = $3::text THEN 1 WHEN g.value = $4::text THEN 2 WHEN g.value = $5::text THEN 3 WHEN g.value = $6::text THEN 4 WHEN g.value = $7::text THEN 5 WHEN g.value = $8::text THEN 6 WHEN g.value = $9::text THEN 7 WHEN g.value = $10::text THEN 8 WHEN g.value = $11::text THEN 9 WHEN g.value = $12::text THEN 10 WHEN g.value = $13::text THEN 11 WHEN g.value = $14::text THEN 12 WHEN g.value = $15::text THEN 13 WHEN g.value = $16::text THEN 14 WHEN g.value = $17::text THEN 15 WHEN g.value = $18::text THEN 16 WHEN g.value = $19::text THEN 17 WHEN g.value = $20::text THEN 18 WHEN g.value = $21::text THEN 19 WHEN g.value = $22::text THEN 20 ELSE 20 END)::integer AS treatment,
+                        greatest(a.exposed_at, a.assigned_at) AS exposed
+                      FROM (SELECT *, unit_key AS id FROM (
+                          SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                          FROM assignment a
+                          LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                          WHERE a.run_id = $1) s) a JOIN (SELECT * FROM unnest($23::uuid[], $24::text[]) loaded (unit_key, value)) g ON g.unit_key = a.unit_key
+                      WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                    WHERE true AND e.type = $25::text) e) sent
+                WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)) seen
+              WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
+            ) timed) ranked) purchase) act WHERE fate = 'counts' AND value IS NOT NULL) counted
+    WHERE treatment % 32768 = $28::smallint AND treatment - $29::integer BETWEEN 0 AND 32767) unranked
+  GROUP BY currency, value
+  WINDOW ascending AS (PARTITION BY currency ORDER BY value)) ranked;
+
+-- $3 = 1m0s, $6 = city, $7 = 1m0s, $10 = city
+SELECT count(*) AS units, count(value) AS known, count(*) FILTER (WHERE value) AS after_exposure FROM (SELECT unit_key, coalesce(found.value, fed.value) AS value
+  FROM (SELECT a.unit_key FROM (
+      SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+      FROM assignment a
+      LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+      WHERE a.run_id = $1) a WHERE a.exposed_at IS NOT NULL AND a.unit_key < $2::uuid AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) unit
+  LEFT JOIN (
+    SELECT unit_key, bool_and(occurred_at > exposed OR outcome AND occurred_at >= exposed - $3::interval) AS value
+    FROM (
+      SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.type = ANY ($4::text[]) AS outcome
+      FROM event e JOIN (
+        SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+          greatest(a.exposed_at, a.assigned_at) AS exposed
+        FROM (SELECT *, unit_key AS id FROM (
+            SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+            FROM assignment a
+            LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+            WHERE a.run_id = $1) s) a
+        WHERE a.exposed_at IS NOT NULL AND a.unit_key < $5::uuid AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+      WHERE true AND e.properties ->> $6::text IS NOT NULL) seen
+    WHERE NOT late
+    GROUP BY unit_key
+  ) found USING (unit_key) LEFT JOIN (
+    SELECT unit_key, bool_and(occurred_at > exposed OR outcome AND occurred_at >= exposed - $7::interval) AS value
+    FROM (
+      SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.type = ANY ($8::text[]) AS outcome
+      FROM (SELECT unit_key, since AS occurred_at, since AS received_at, attributes AS properties,
+          NULL::smallint AS sender, '' AS type FROM unit_attribute) e JOIN (
+        SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+          greatest(a.exposed_at, a.assigned_at) AS exposed
+        FROM (SELECT *, unit_key AS id FROM (
+            SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+            FROM assignment a
+            LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+            WHERE a.run_id = $1) s) a
+        WHERE a.exposed_at IS NOT NULL AND a.unit_key < $9::uuid AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+      WHERE true AND e.properties ->> $10::text IS NOT NULL) seen
+    WHERE NOT late
+    GROUP BY unit_key) fed USING (unit_key)) timing;
