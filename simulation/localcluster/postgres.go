@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/xpd-platform/xpd/internal/engine"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -181,8 +182,8 @@ func (c *Cluster) signalAll(ctx context.Context, dir string, sig syscall.Signal,
 	})
 }
 
-// listProcesses returns the PIDs of the xpd, PostgreSQL and PgBouncer processes whose working directory is under dir. It ignores
-// other programs there, such as a user's shell.
+// listProcesses returns the PIDs of the xpd, report engine, PostgreSQL and PgBouncer processes whose working directory is under dir.
+// It ignores other programs there, such as a user's shell.
 func (c *Cluster) listProcesses(dir string) []int {
 	entries, err := os.ReadDir("/proc")
 	if err != nil {
@@ -204,7 +205,8 @@ func (c *Cluster) listProcesses(dir string) []int {
 		}
 		exe, err := os.Readlink(filepath.Join("/proc", e.Name(), "exe"))
 		exe = strings.TrimSuffix(exe, " (deleted)")
-		if err == nil && (exe == c.o.Binary || filepath.Dir(exe) == bin || isPostgresBinary(exe) || filepath.Base(exe) == "pgbouncer") {
+		isHelper := filepath.Base(exe) == "pgbouncer" || filepath.Base(exe) == engine.Program
+		if err == nil && (exe == c.o.Binary || filepath.Dir(exe) == bin || isPostgresBinary(exe) || isHelper) {
 			pids = append(pids, pid)
 		}
 	}

@@ -51,7 +51,7 @@ func (sim *runner) verify(ctx context.Context) error {
 			continue
 		}
 		report, err := sim.admin.Report(ctx, key)
-		if err == nil && report.Watermark.Before(complete) { // the incremental aggregates lag behind, as on a slow machine, so recompute the report
+		if err == nil && report.Watermark.Before(complete) { // xpd returned a stored result, as it does after a slow report
 			report, err = sim.admin.ReportWith(ctx, key, content.Settings{Afresh: true})
 		}
 		if err != nil {

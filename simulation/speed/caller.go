@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -67,11 +68,19 @@ func (c *caller) close() {
 
 // send performs a request and returns the response's Server-Timing header.
 func (s *server) send(ctx context.Context, r request) (timing string, err error) {
+	return s.sendAndDecode(ctx, r, nil)
+}
+
+// sendAndDecode is send, and also decodes the JSON response into out, unless out is nil.
+func (s *server) sendAndDecode(ctx context.Context, r request, out any) (timing string, err error) {
 	c, err := s.acquireConn(ctx)
 	if err != nil {
 		return "", err
 	}
-	if timing, err = c.send(s.header, r); err != nil {
+	if timing, err = c.send(s.header, r); err == nil && out != nil {
+		err = json.Unmarshal(c.body.Bytes(), out)
+	}
+	if err != nil {
 		return "", errors.Join(fmt.Errorf("%s at %s: %w", r.path, s.addr, err), c.Close())
 	}
 	s.mu.Lock()

@@ -10,7 +10,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/internal/dblock"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/simulation"
 )
@@ -93,11 +92,6 @@ func (b *Bench) fill(ctx context.Context, units int) error {
 	var treatments []int16
 	const runsSQL = `SELECT array_agg(run_id ORDER BY run_id), array_agg(no ORDER BY run_id) FROM experiment e JOIN treatment ON experiment_id = e.id AND control`
 	if err := b.admin.QueryRow(ctx, runsSQL).Scan(&runs, &treatments); err != nil {
-		return err
-	}
-	// Block the incremental aggregates, which would otherwise process all these rows and take longer than the
-	// benchmark.
-	if _, err := b.admin.Exec(ctx, `SELECT pg_advisory_lock(`+dblock.Aggregates+`)`); err != nil {
 		return err
 	}
 	// Fill the index pages only as much as random inserts would. Otherwise every page would split on its next insert.

@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"golang.org/x/sys/unix"
 
+	"github.com/xpd-platform/xpd/internal/engine"
 	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
@@ -23,7 +24,7 @@ import (
 type Idle struct {
 	Node        pgcluster.NodeID `json:"node"`
 	Primary     bool             `json:"primary"`
-	XPD         float64          `json:"xpd_processors"`      // CPUs used by xpd, including the fence helper
+	XPD         float64          `json:"xpd_processors"`      // CPUs used by xpd, including the fence helper and the report engine
 	Postgres    float64          `json:"postgres_processors"` // CPUs used by PostgreSQL, including xpd's queries
 	Connections float64          `json:"new_connections_per_second"`
 	Memory      int64            `json:"xpd_resident_bytes"`
@@ -101,7 +102,7 @@ func (b *Bench) IdleFloor(ctx context.Context) (float64, error) {
 // usage is the resource usage of a node's processes so far.
 type usage struct {
 	xpd, postgres float64 // CPU seconds
-	memory        int64   // resident bytes of the largest xpd process, which is the daemon and not the fence helper
+	memory        int64   // resident bytes of the daemon, without the fence helper and the report engine
 }
 
 // readUsage sums the usage of a node's processes, which it identifies by their working directory.
@@ -115,9 +116,12 @@ func (b *Bench) readUsage(node pgcluster.NodeID) (u usage) {
 		}
 		stat, _ := os.ReadFile(p + "/stat") // can fail for the same reasons
 		seconds, resident := parseStat(string(stat))
-		if strings.Contains(string(stat), " (postgres) ") {
+		switch {
+		case strings.Contains(string(stat), " (postgres) "):
 			u.postgres += seconds
-		} else {
+		case strings.Contains(string(stat), " ("+engine.Program+") "):
+			u.xpd += seconds
+		default:
 			u.xpd, u.memory = u.xpd+seconds, max(u.memory, resident)
 		}
 	}

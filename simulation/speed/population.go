@@ -43,6 +43,7 @@ type population struct {
 	peer   bool // the service is a comparison service of simulation/peers, which gets treatment requests instead of exposures and events
 
 	hasRandomEventIDs bool // event IDs are version 4 UUIDs, instead of the time-ordered version 7 that the SDKs send
+	mayBeUnenrolled   bool // some units get no treatment
 
 	mu       sync.Mutex
 	rng      *rand.Rand
@@ -102,5 +103,9 @@ func (p *population) nextRequest(m Mix) (r request, answered func()) {
 func (p *population) unitJSON(n int) string { return `"unit":{"type":"user","id":"` + p.id(n) + `"}` }
 
 func (p *population) treatmentsRequest(unit int) request {
-	return request{"/v1/treatments", `{` + p.unitJSON(unit) + `}`, `"treatment":"`}
+	want := `"treatment":"`
+	if p.mayBeUnenrolled {
+		want = `"treatments"`
+	}
+	return request{"/v1/treatments", `{` + p.unitJSON(unit) + `}`, want}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/simulation"
+	"github.com/xpd-platform/xpd/simulation/internal/enginetest"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
@@ -100,24 +101,26 @@ ORDER BY key, e.n`
 	}
 	c.exec(fmt.Sprintf(looseSQL, "RESET (fillfactor)"))
 	c.exec(`VACUUM (ANALYZE) exposure, event`)
-	c.exec(`SELECT pg_advisory_unlock_all()`) // Bench.fill blocks the aggregates.
 	c.logf("The tables are filled, after %s.", time.Since(started).Round(time.Second))
 }
 
 // exposedRunSQL selects the run to which the stored sessions were exposed.
 const exposedRunSQL = `SELECT run_id FROM experiment WHERE key = 'checkout_button'`
 
-// buildAggregates requests incremental aggregates for all runs, as slow reports do, and waits until every node has them.
-func (c scaleCluster) buildAggregates() {
+// awaitCopies waits until the columnar copies have the stored rows, so that no phase measures their first build.
+func (c scaleCluster) awaitCopies() {
 	c.t.Helper()
-	ctx, started := c.t.Context(), time.Now()
-	c.exec(`INSERT INTO kept_run (run_id, scope, through) SELECT run_id, '', now() FROM experiment ON CONFLICT DO NOTHING`)
-	must(c.t, poll.Until(ctx, time.Second, func(ctx context.Context) (built bool, err error) {
-		err = c.admin.QueryRow(ctx, `SELECT bool_and(scope <> '') FROM kept_run`).Scan(&built)
-		return built, err
-	}))
-	c.logf("Building the aggregates took %s.", time.Since(started).Round(time.Second))
-	c.exec(`VACUUM (ANALYZE) kept_unit, kept_total`)
+	ctx := c.t.Context()
+	for _, m := range c.Cluster.Members() {
+		if _, err := enginetest.FindPID(enginetest.Dir(c.Cluster, m.ID)); err != nil {
+			continue // XPD names a binary without an engine.
+		}
+		must(c.t, poll.Until(ctx, time.Second, func(ctx context.Context) (bool, error) {
+			ready, readyErr := enginetest.ReadMetric(ctx, c.Cluster, m.ID, "ready")
+			lag, lagErr := enginetest.ReadMetric(ctx, c.Cluster, m.ID, "lag_seconds")
+			return ready == 1 && lag < 10, errors.Join(readyErr, lagErr)
+		}))
+	}
 	must(c.t, c.checkpoint(ctx, func(*pgx.Conn) error { return nil }))
 }
 

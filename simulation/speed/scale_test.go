@@ -58,7 +58,7 @@ func TestScale(t *testing.T) { //nolint:paralleltest // it needs the whole machi
 		t.Run(strconv.Itoa(size), func(t *testing.T) {
 			c := openScaleCluster(t, filepath.Join(root, "assignments-"+strconv.Itoa(size)), program, size)
 			c.awaitPartition()
-			c.buildAggregates()
+			c.awaitCopies()
 			if os.Getenv("ONLY") == "fill" {
 				return
 			}
@@ -77,14 +77,12 @@ func TestScale(t *testing.T) { //nolint:paralleltest // it needs the whole machi
 
 // selectPhases returns the baseline phase, and the other phases whose names contain only.
 func selectPhases(only string) []scalePhase {
-	phases := []scalePhase{{"none", scaleCluster.suspendAggregates}}
+	phases := []scalePhase{{"none", scaleCluster.startNoJob}}
 	for _, p := range []scalePhase{
 		{"none, with random event IDs", func(c scaleCluster) func() float64 {
 			c.xpd.population.hasRandomEventIDs = true
-			return c.suspendAggregates()
+			return c.startNoJob()
 		}},
-		{"aggregates", func(c scaleCluster) func() float64 { return c.addBacklog(0) }},
-		{"aggregates with a backlog", func(c scaleCluster) func() float64 { return c.addBacklog(1_000_000) }},
 		{"import", scaleCluster.startImport},
 	} {
 		if strings.Contains(p.name, only) {
@@ -131,41 +129,14 @@ func (c scaleCluster) logStorage() {
 	if sessions < 10_000 {
 		return
 	}
-	size := func(tables string) float64 {
-		return c.queryNumber(`SELECT sum(pg_total_relation_size(t)) FROM unnest('{`+tables+`}'::regclass[]) t`) / sessions
-	}
-	c.t.Logf("Bytes per session: %.0f for raw data, %.0f for aggregates", size("unit,assignment,exposure,event"), size("kept_unit,kept_total"))
+	size := c.queryNumber(`SELECT sum(pg_total_relation_size(t)) FROM unnest('{unit,assignment,exposure,event}'::regclass[]) t`)
+	c.t.Logf("Bytes per session: %.0f", size/sessions)
 }
 
-// suspendAggregates makes xpd treat the aggregates as final, so that neither the triggers nor the task do any work.
-func (c scaleCluster) suspendAggregates() (stop func() float64) {
-	c.exec(`UPDATE kept_run SET frozen = true`)
-	c.exec(`TRUNCATE touched`)
-	return func() float64 { return 0 }
-}
-
-// addBacklog resumes the aggregates, and queues the given number of changes to random units. The function stop returns
-// by how much the backlog has shrunk, which is negative if the aggregates fall behind.
-func (c scaleCluster) addBacklog(changes int) (stop func() float64) {
-	c.suspendAggregates()
-	if changes > 0 {
-		c.exec(`
-INSERT INTO touched (unit_key, type)
-SELECT keys[1 + floor(random() * cardinality(keys))::int], ''
-FROM (SELECT array_agg(key) AS keys FROM (SELECT key FROM unit ORDER BY random() LIMIT $1) sample) units, generate_series(1, $1)`, changes)
-		c.exec(`VACUUM (ANALYZE) touched`)
-	}
-	c.exec(`UPDATE kept_run SET frozen = false`)
-	return func() float64 {
-		done := float64(changes) - c.queryNumber(`SELECT count(*) FROM touched`)
-		c.suspendAggregates()
-		return done
-	}
-}
+func (scaleCluster) startNoJob() (stop func() float64) { return func() float64 { return 0 } }
 
 // startImport runs xpd import on a file with more events than the import can store during the phase.
 func (c scaleCluster) startImport() (stop func() float64) {
-	c.suspendAggregates()
 	path := filepath.Join(c.t.TempDir(), "events.csv")
 	file, err := os.Create(path)
 	must(c.t, err)

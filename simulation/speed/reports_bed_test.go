@@ -1,0 +1,314 @@
+package speed
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"github.com/xpd-platform/xpd/api"
+	"github.com/xpd-platform/xpd/api/apitest"
+	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/words"
+	"github.com/xpd-platform/xpd/report"
+	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/simulation/clustertest"
+	"github.com/xpd-platform/xpd/simulation/internal/enginetest"
+	"github.com/xpd-platform/xpd/simulation/localcluster"
+)
+
+// The limits of xpd's engines and of the baseline's engine, in bytes.
+const (
+	engineMemory = 1 << 30
+	engineDisk   = 32 << 30
+)
+
+// reportBench is a run of TestReports.
+type reportBench struct {
+	t        *testing.T
+	units    int
+	each     time.Duration // the duration of the part "live"
+	selected []string      // the names of the parts
+	began    time.Time
+
+	dir     string
+	program string                // the engine
+	cluster *localcluster.Cluster // nil on a single server
+	nodes   []reportNode
+	pool    *pgxpool.Pool // superuser connections to the primary
+
+	description string
+	rows        []string
+	peakMemory  float64 // in bytes
+}
+
+type reportNode struct{ url, metricsURL, copyDir string }
+
+// open starts the servers, and fills the database unless an earlier run has done so.
+func (b *reportBench) open(isSingle bool) (isNew bool) {
+	root, kind, start := os.Getenv("DIR"), "cluster", b.startCluster
+	if root == "" {
+		root = pgtest.Dir(b.t)
+	}
+	if isSingle {
+		kind, start = "server", b.startServer
+	}
+	root, err := filepath.Abs(root)
+	must(b.t, err)
+	b.dir, b.program = filepath.Join(root, fmt.Sprint(kind, "-", b.units)), enginetest.Program(b.t)
+	marker := filepath.Join(b.dir, "filled")
+	isNew = resetUnlessMarked(b.t, marker)
+	start()
+	b.pinResults()
+	b.awaitEngines()
+	if isNew {
+		b.fill()
+		b.forgetResults()
+		must(b.t, os.WriteFile(marker, nil, 0o600))
+	} else if !isSingle {
+		b.setChangeLog("ENABLE")
+		b.exec(`DROP TABLE IF EXISTS event_older`)
+		b.exec(`SET LOCAL session_replication_role = replica;
+DELETE FROM assignment WHERE run_id IN ` + importedRunsSQL + `; DELETE FROM exposure WHERE run_id IN ` + importedRunsSQL)
+		b.exec(`VACUUM assignment, exposure`)
+	}
+	b.description = fmt.Sprintf("%s users, %s and the load generator on %s, PostgreSQL %s", words.Count(int(b.queryNumber(`SELECT count(*) FROM unit`))),
+		words.CountNoun(len(b.nodes), "node"), words.CountNoun(runtime.NumCPU(), "CPU"), pgtest.Major(b.t))
+	b.logf("%s", b.description)
+	return isNew
+}
+
+// resetUnlessMarked replaces the directory of the file marker with an empty directory, unless that file exists.
+func resetUnlessMarked(t *testing.T, marker string) (isEmpty bool) {
+	t.Helper()
+	if _, err := os.Stat(marker); !os.IsNotExist(err) {
+		must(t, err)
+		return false
+	}
+	must(t, os.RemoveAll(filepath.Dir(marker)))
+	must(t, os.MkdirAll(filepath.Dir(marker), 0o755))
+	return true
+}
+
+func (b *reportBench) startCluster() {
+	t, ctx := b.t, b.t.Context()
+	t.Setenv("XPD_REPORT_ENGINE", b.program)
+	t.Setenv("XPD_REPORT_ENGINE_MEMORY_MB", strconv.Itoa(engineMemory>>20))
+	c, err := localcluster.Open(localcluster.Options{
+		Dir: filepath.Join(b.dir, "c"), Binary: clustertest.Program(t, "xpd"), Nodes: 3, PGBin: pgtest.BinDir(t), PGUser: "postgres", KeepPostgres: true,
+	})
+	must(t, err)
+	t.Cleanup(func() { must(t, c.Stop(context.WithoutCancel(ctx))) })
+	must(t, c.Start())
+	must(t, c.WaitReady(ctx))
+	primary, err := c.Primary(ctx)
+	must(t, err)
+	admin, err := c.Admin(ctx, primary)
+	must(t, err)
+	defer admin.Close(ctx)
+	b.cluster, b.pool = c, b.connect(admin.Config().ConnString()+" search_path=public statement_timeout=0 lock_timeout=0 idle_in_transaction_session_timeout=0")
+	for i, m := range c.Members() {
+		b.nodes = append(b.nodes, reportNode{c.URLs()[i], c.URLs()[i] + "/metrics", enginetest.Dir(c, m.ID)})
+	}
+}
+
+// startServer starts one PostgreSQL server, and xpd's service in this process. No part measures the writes of that server.
+func (b *reportBench) startServer() {
+	t, data := b.t, filepath.Join(b.dir, "pg")
+	owner, err := pgtest.Credential()
+	must(t, err)
+	command := func(name string, args ...string) *exec.Cmd {
+		cmd := exec.Command(filepath.Join(pgtest.BinDir(t), name), append(args, "-D", data)...)
+		cmd.Dir, cmd.Stderr, cmd.SysProcAttr = data, os.Stderr, &syscall.SysProcAttr{Credential: owner, Pdeathsig: syscall.SIGINT}
+		return cmd
+	}
+	if os.Mkdir(data, 0o700) == nil {
+		if owner != nil {
+			must(t, os.Chown(data, int(owner.Uid), int(owner.Gid)))
+		}
+		must(t, command("initdb", "--username=xpd", "--auth=trust", "--encoding=UTF8", "--locale=C", "--no-sync").Run())
+	}
+	server := command("postgres", "-k", data, "--listen_addresses=", "--port=5432", "--shared_buffers=1GB", "--fsync=off", "--jit=off",
+		"--full_page_writes=off", "--wal_level=minimal", "--max_wal_senders=0", "--log_min_messages=fatal")
+	must(t, server.Start())
+	t.Cleanup(func() {
+		must(t, server.Process.Signal(syscall.SIGINT))
+		must(t, server.Wait())
+	})
+	b.pool = b.connect("user=xpd dbname=postgres port=5432 host='" + data + "'")
+	b.await("PostgreSQL has started", func() bool { return b.pool.Ping(t.Context()) == nil })
+
+	registry, copyDir := prometheus.NewRegistry(), filepath.Join(b.dir, "columnar")
+	service := apitest.Serve(t, b.pool, func(o *api.Options) {
+		o.Registry, o.Logger = registry, slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
+		o.ReportEngine = report.EngineOptions{Program: b.program, Dir: copyDir, Node: "n1", MemoryBytes: engineMemory, DiskBytes: engineDisk}
+	})
+	metrics := httptest.NewServer(promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
+	t.Cleanup(metrics.Close)
+	b.nodes = []reportNode{{service.URL, metrics.URL, copyDir}}
+}
+
+func (b *reportBench) connect(dsn string) *pgxpool.Pool {
+	pool, err := pgxpool.New(b.t.Context(), dsn+" pool_max_conns=16")
+	must(b.t, err)
+	b.t.Cleanup(pool.Close)
+	return pool
+}
+
+func (b *reportBench) exec(sql string) {
+	b.t.Helper()
+	_, err := b.pool.Exec(b.t.Context(), sql)
+	must(b.t, err)
+}
+
+func (b *reportBench) queryNumber(sql string, args ...any) (n float64) {
+	b.t.Helper()
+	must(b.t, b.pool.QueryRow(b.t.Context(), `SELECT (`+sql+`)::float8`, args...).Scan(&n))
+	return n
+}
+
+func (b *reportBench) await(description string, ok func() bool) {
+	b.t.Helper()
+	ctx, cancel := context.WithTimeout(b.t.Context(), 30*time.Minute)
+	defer cancel()
+	if err := poll.Until(ctx, 250*time.Millisecond, func(context.Context) (bool, error) { return ok(), nil }); err != nil {
+		b.t.Fatalf("wait until %s: %v", description, err)
+	}
+}
+
+// checkpoint waits until every server has replayed and written all changes.
+func (b *reportBench) checkpoint() {
+	if b.cluster == nil {
+		b.exec(`CHECKPOINT`)
+		return
+	}
+	must(b.t, b.pool.AcquireFunc(b.t.Context(), func(conn *pgxpool.Conn) error {
+		return (&Bench{Cluster: b.cluster, admin: conn.Conn()}).checkpoint(b.t.Context(), func(*pgx.Conn) error { return nil })
+	}))
+}
+
+func (b *reportBench) forgetResults() { b.exec(`DELETE FROM report_result`) }
+
+// pinResults keeps xpd from refreshing the stored results, and reports whether any result was not pinned yet.
+func (b *reportBench) pinResults() bool {
+	tag, err := b.pool.Exec(b.t.Context(), `UPDATE report_result SET claimed_until = now() + interval '1 day', progress = NULL
+WHERE claimed_until < now() + interval '1 hour'`)
+	must(b.t, err)
+	return tag.RowsAffected() > 0
+}
+
+// suspendRefresh waits until the cluster computes no more reports by itself. Deleting the results would not do, because the
+// task for result alerts requests every report.
+func (b *reportBench) suspendRefresh() {
+	if b.cluster == nil {
+		return // The single server has no background tasks.
+	}
+	b.requestAllReports()
+	lastChange := time.Now()
+	b.await("no report is being computed", func() bool {
+		if b.pinResults() {
+			lastChange = time.Now()
+		}
+		return time.Since(lastChange) > 3*time.Second // A computation updates its row every two seconds.
+	})
+}
+
+// resumeRefresh replaces all stored results with the ten standard reports, which xpd then refreshes.
+func (b *reportBench) resumeRefresh() {
+	b.forgetResults()
+	b.requestAllReports()
+}
+
+func (b *reportBench) readMetric(n reportNode, name string) float64 {
+	metrics, err := fetchPage(b.t.Context(), n.metricsURL)
+	must(b.t, err)
+	value, err := enginetest.ParseMetric(string(metrics), name)
+	must(b.t, err)
+	return value
+}
+
+func (b *reportBench) awaitEngines() {
+	for _, n := range b.nodes {
+		b.await("the engine is ready", func() bool { return b.readMetric(n, "ready") == 1 })
+	}
+}
+
+// rebuildCopies makes all nodes rebuild their copies, and waits until they have finished.
+func (b *reportBench) rebuildCopies() {
+	b.sampleMemory()
+	builds := map[reportNode]float64{}
+	for _, n := range b.nodes {
+		builds[n] = b.readMetric(n, "builds_total")
+	}
+	b.exec(`DELETE FROM columnar_copy`)
+	for _, n := range b.nodes {
+		b.await("the copy is rebuilt", func() bool { return b.readMetric(n, "builds_total") > builds[n] })
+	}
+	b.awaitEngines()
+}
+
+// sampleMemory records the peak resident size of the running engines.
+func (b *reportBench) sampleMemory() {
+	for _, n := range b.nodes {
+		pid, err := enginetest.FindPID(n.copyDir)
+		if err != nil {
+			continue // The engine is off.
+		}
+		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+		must(b.t, err)
+		_, rest, _ := strings.Cut(string(status), "VmHWM:")
+		var kibibytes float64
+		_, err = fmt.Sscan(rest, &kibibytes)
+		must(b.t, err)
+		b.peakMemory = max(b.peakMemory, 1024*kibibytes)
+	}
+}
+
+func (b *reportBench) fetchReport(ctx context.Context, key, query string) (r content.Report, err error) {
+	body, err := fetchPage(ctx, b.nodes[0].url+"/v1/experiments/"+key+"/report"+query)
+	if err == nil {
+		err = json.Unmarshal(body, &r)
+	}
+	return r, err
+}
+
+// fetchPage sends a GET request as a browser with JavaScript does, and repeats the request while xpd is computing the result.
+func fetchPage(ctx context.Context, url string) ([]byte, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return nil, err
+	}
+	request.Header.Set("Cookie", "xpd_zone=UTC")
+	response, err := http.DefaultTransport.RoundTrip(request) // A redirect counts as a failure.
+	if err != nil {
+		return nil, err
+	}
+	defer response.Body.Close()
+	body, err := io.ReadAll(response.Body)
+	switch {
+	case err != nil || response.StatusCode == http.StatusOK:
+		return body, err
+	case bytes.Contains(body, []byte("/problems/computing")):
+		return fetchPage(ctx, url)
+	}
+	return nil, fmt.Errorf("GET %s: %s: %.500s", url, response.Status, body)
+}
