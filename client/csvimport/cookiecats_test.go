@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/xpd-platform/xpd/api/apitest"
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/client/csvimport"
 	"github.com/xpd-platform/xpd/experiment"
@@ -58,7 +59,7 @@ func TestImport_cookieCats(t *testing.T) {
 	if _, err := os.Stat(cookieCats); err != nil {
 		t.Skipf("this test needs a public data set: %v", err)
 	}
-	s := serve(t)
+	s := serve(t, apitest.WithEngine(t))
 	s.experiment(t, "gate", cookieCatsMetrics(), "gate_30", "gate_40")
 	dir := t.TempDir()
 	o := csvimport.Options{File: filepath.Join(dir, "cats.csv.gz"), Rejects: filepath.Join(dir, "rejects.csv")}
@@ -141,9 +142,12 @@ func head(t *testing.T, path string, n int) string {
 // cookieCatsReport returns the report after it has compared it.
 func cookieCatsReport(t *testing.T, s service) report.Report {
 	t.Helper()
-	r, err := s.Report(t.Context(), "gate")
+	r, err := s.ReportWith(t.Context(), "gate", report.Settings{Afresh: true})
 	if err != nil {
 		t.Fatal(err)
+	}
+	if r.Engine != "duckdb" {
+		t.Errorf("the report comes from %q, want duckdb", r.Engine)
 	}
 	want := map[string][2]float64{
 		"retention_1": {0.448188, 0.442283}, "retention_7": {0.190201, 0.182000}, "rounds": {52.4563, 51.2988},

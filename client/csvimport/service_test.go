@@ -5,6 +5,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/xpd-platform/xpd/api"
 	"github.com/xpd-platform/xpd/api/apitest"
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
@@ -20,10 +21,10 @@ type service struct {
 	url   string
 }
 
-func serve(tb testing.TB) service {
+func serve(tb testing.TB, configure ...func(*api.Options)) service {
 	tb.Helper()
 	pool := apitest.NewDB(tb)
-	server := apitest.Serve(tb, pool)
+	server := apitest.Serve(tb, pool, configure...)
 	c, err := client.New([]string{server.URL}, nil)
 	if err != nil {
 		tb.Fatal(err)

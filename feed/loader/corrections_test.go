@@ -18,6 +18,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/xpd-platform/xpd/api/apitest"
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/client/csvimport"
 	"github.com/xpd-platform/xpd/experiment"
@@ -425,8 +426,8 @@ func (b *bed) startSink() *recordingSink {
 	return sink
 }
 
-// Random corrections arrive through a feed and through imports. After each file, the report from the
-// events, the report from incremental aggregates and a sink must all show the latest version of each order.
+// Random corrections arrive through a feed and through imports. After each file, the report from
+// PostgreSQL, the report from the report engine and a sink must all show the latest version of each order.
 func TestOrders_reportsAndSinksShowCorrections(t *testing.T) {
 	t.Parallel()
 	b := newBed(t)
@@ -446,8 +447,7 @@ func TestOrders_reportsAndSinksShowCorrections(t *testing.T) {
 		_, err = store.ImportAssignments(ctx, experiment.AssignmentImport{Experiment: "e", UnitType: "user", Exposed: true, Rows: rows})
 		b.must(err)
 	}
-	b.execute(`INSERT INTO kept_run SELECT id, '', now() FROM run`)
-	keeper := report.Keeper{DB: b.DB, Experiments: store, Logger: slog.New(slog.DiscardHandler)}
+	reporters := map[string]*report.Reporter{"postgresql": b.node.Reporter, "duckdb": apitest.Serve(t, b.pool, apitest.WithEngine(t)).Reporter}
 	sink := b.startSink()
 	b.start()
 	b.apply(purchases)
@@ -468,16 +468,15 @@ func TestOrders_reportsAndSinksShowCorrections(t *testing.T) {
 			want[buyers[o.buyer]] += int64(10+o.total) * 100
 		}
 		loaders[step%2](lines...)
-		b.must(keeper.Step(ctx))
-		for _, afresh := range []bool{false, true} {
-			r, err := b.node.Reporter.ReportWith(ctx, "e", report.Settings{Afresh: afresh})
+		for engine, reporter := range reporters {
+			r, err := reporter.ReportWith(ctx, "e", report.Settings{Afresh: true})
 			b.must(err)
-			if fromEvents := r.Watermark.Equal(r.GeneratedAt); fromEvents != afresh {
-				t.Fatalf("step %d: report computed from raw events: %t, want %t", step, fromEvents, afresh)
+			if r.Engine != engine {
+				t.Fatalf("step %d: the report comes from %q, want %s", step, r.Engine, engine)
 			}
 			for i, buyer := range buyers {
 				if got := r.Metrics[0].Results[i].Value.Value; got != float64(want[buyer]) {
-					t.Fatalf("step %d, afresh %t: %s has sales of %v, want %d after %q", step, afresh, buyer, got, want[buyer], lines)
+					t.Fatalf("step %d, %s: %s has sales of %v, want %d after %q", step, engine, buyer, got, want[buyer], lines)
 				}
 			}
 		}
