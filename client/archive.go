@@ -37,7 +37,7 @@ func (o OldEvents) Events(ctx context.Context, names []string, part int) (months
 	return fetch[months.Rows](ctx, o.Client, call{method: http.MethodGet, path: "/v1/archive/events?" + q.Encode(), slow: true})
 }
 
-// Prepare saves the aggregates of stopped experiments that need the events of the named months. Repeat the call until
+// Prepare saves the final results of stopped experiments that need the events of the named months. Repeat the call until
 // the result shows that no experiment is left.
 func (o OldEvents) Prepare(ctx context.Context, names []string) (months.Prepared, error) {
 	return fetch[months.Prepared](ctx, o.Client, call{method: http.MethodPost, path: "/v1/archive/prepare", in: months.Names{Months: names}, slow: true})

@@ -118,6 +118,8 @@ type call struct {
 	sentAt     bool // each attempt adds its own time to the body as sent_at, so that a retry does not distort the correction
 	slow       bool // the service may take half a minute; never hedged
 
+	endsAtComputing bool // ProblemComputing is returned to the caller instead of being retried
+
 	flags           string // the keys in a request for only flags; empty for all other calls
 	bypassesBreaker bool   // the call may need no database, so the circuit breaker neither stops it nor closes on its response
 }

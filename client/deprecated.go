@@ -85,7 +85,7 @@ func Gists(ctx context.Context, c *Client) ([]content.Gist, error) {
 	return c.Reports().Gists(ctx)
 }
 
-// RebuildSums recomputes the incremental aggregates ("sums") of an experiment.
+// RebuildSums deletes the stored results and interim analyses of an experiment's run.
 //
 // Deprecated: Use [Client.Reports].
 func RebuildSums(ctx context.Context, c *Client, experimentKey string) error {

@@ -34,6 +34,7 @@ const (
 	ProblemTooManyConnections = "/problems/too-many-connections" // the node has reached its connection limit
 	ProblemOverloaded         = "/problems/overloaded"           // the node is overloaded
 	ProblemUnavailable        = "/problems/unavailable"          // the node cannot serve the request now
+	ProblemComputing          = "/problems/computing"            // the result is still being computed; see WithComputing
 	ProblemLeased             = "/problems/leased"               // the change is waiting for SDK leases; see WithWaiting
 	ProblemRefused            = "/problems/refused"              // the cluster's state does not allow the operation
 	ProblemNoLeader           = "/problems/no-leader"            // no Raft leader is available

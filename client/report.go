@@ -8,14 +8,19 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// Report returns the results of an experiment's current run.
+// Report returns the results of an experiment's current run. A large experiment returns its stored result, which
+// includes the data up to its Watermark. If the result must be computed first, Report waits; see [WithComputing].
 func (c *Client) Report(ctx context.Context, experimentKey string) (content.Report, error) {
 	return c.ReportWith(ctx, experimentKey, content.Settings{})
 }
 
 // ReportWith is like Report, but takes settings that select the run, the units and the events.
 func (c *Client) ReportWith(ctx context.Context, experimentKey string, s content.Settings) (content.Report, error) {
-	return fetchAnalysis[content.Report](ctx, c, experimentPath(experimentKey)+"/report", s.Query())
+	path := experimentPath(experimentKey) + "/report"
+	if s.Afresh {
+		return c.recomputeReport(ctx, path, s)
+	}
+	return fetchAnalysis[content.Report](ctx, c, path, s.Query())
 }
 
 // Reports offers the analyses that complement [Client.Report], and maintains the data behind reports.
@@ -45,9 +50,10 @@ func (r Reports) Power(ctx context.Context, q content.PowerQuery) (content.Power
 	return fetch[content.Power](ctx, r.client, call{method: http.MethodPost, path: "/v1/power", in: q, slow: true})
 }
 
-// Preview estimates how long a report takes, and lists the properties by which it can be broken down.
+// Preview estimates how long a report takes, and lists the properties by which it can be broken down. While the
+// report is being computed, the preview also has the progress.
 func (r Reports) Preview(ctx context.Context, experimentKey string, s content.Settings) (content.Preview, error) {
-	q := content.Settings{Run: s.Run, By: s.By, Days: s.Days}.Query()
+	q := content.Settings{Run: s.Run, By: s.By, Days: s.Days, Baseline: s.Baseline}.Query()
 	return fetch[content.Preview](ctx, r.client, call{method: http.MethodGet, path: experimentPath(experimentKey) + "/report/preview?" + q.Encode()})
 }
 
@@ -62,7 +68,7 @@ func (r Reports) Gists(ctx context.Context) ([]content.Gist, error) {
 	return out.Gists, err
 }
 
-// RebuildSums makes the service recompute the incremental aggregates ("sums") of an experiment.
+// RebuildSums deletes the stored results and interim analyses of an experiment's run, so that the service computes them again.
 func (r Reports) RebuildSums(ctx context.Context, experimentKey string) error {
 	return r.client.do(ctx, call{method: http.MethodDelete, path: experimentPath(experimentKey) + "/report/sums"}, nil)
 }

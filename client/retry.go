@@ -91,6 +91,7 @@ func (c *Client) sendWithRetries(ctx context.Context, q call, body []byte) ([]by
 				f.results <- o
 				return f.finishCanceled(ctx)
 			}
+			notifyComputing(ctx, o.err)
 			if f.handleResult(o) {
 				return o.body, o.err
 			}
@@ -189,7 +190,9 @@ func (f *retrier) handleResult(o attemptResult) (finished bool) {
 		f.c.nodes.markResponded(o.node%len(f.c.urls), now, !f.q.bypassesBreaker)
 		return true
 	}
-	f.c.nodes.markFailed(o.node%len(f.c.urls), now)
+	if _, computing := asComputing(o.err); !computing { // a node that is computing is healthy
+		f.c.nodes.markFailed(o.node%len(f.c.urls), now)
+	}
 	f.lastErr = o.err
 	if p, refused := errors.AsType[*Problem](o.err); refused {
 		f.retryAfter = max(f.retryAfter, p.retryAfter)
@@ -210,6 +213,8 @@ func (q call) isFinal(err error) bool {
 	switch {
 	case !refused:
 		return err == nil
+	case p.Type == ProblemComputing:
+		return q.endsAtComputing
 	case q.background: // even a rejected token may work on another node, or a moment later
 		return isBodyError(p.Status) || p.Type == ProblemForbidden
 	case q.hedgeable && p.Type == "": // the response came from a load balancer, not from xpd
