@@ -103,7 +103,7 @@ func (c *archiveCmd) moveEvents(ctx context.Context, s streams, mover *archiver,
 			_, err := fmt.Fprintln(s.out, "no events were removed")
 			return err
 		}
-		if err := mover.preserveAggregates(ctx, saved); err != nil {
+		if err := mover.saveFinalResults(ctx, saved); err != nil {
 			return err
 		}
 		removed, err := mover.remove(ctx)
@@ -151,7 +151,7 @@ func (c *archiveCmd) preview(ctx context.Context, out io.Writer, mover *archiver
 	for _, n := range found.Experiments {
 		text := n.Do // The experiment's state and the action that the user must take first, or "" if no action is needed.
 		if text == "" {
-			text = "is stopped: its report stays available from stored aggregates, but can no longer be computed with other settings"
+			text = "is stopped: its report stays available as a final result, but can no longer be computed with other settings"
 		}
 		fmt.Fprintf(out, "%s %s\n", n.Experiment, text)
 	}

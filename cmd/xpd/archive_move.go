@@ -230,8 +230,8 @@ func (a *archiver) partsWithMonths(names []string) []int {
 	return out
 }
 
-// preserveAggregates has the service store the aggregates that reports will need once the events are gone.
-func (a *archiver) preserveAggregates(ctx context.Context, saved []savedMonth) error {
+// saveFinalResults has the service store the final results that reports will show once the events are gone.
+func (a *archiver) saveFinalResults(ctx context.Context, saved []savedMonth) error {
 	names := make([]string, len(saved))
 	for i, s := range saved {
 		names[i] = s.Month.Month
@@ -244,9 +244,9 @@ func (a *archiver) preserveAggregates(ctx context.Context, saved []savedMonth) e
 			return err
 		}
 		for _, key := range prepared.Kept {
-			fmt.Fprintf(a.stderr, "saved the aggregates for the report of experiment %s\n", key)
+			fmt.Fprintf(a.stderr, "saved the final result of experiment %s\n", key)
 		}
-		if prepared.Left == 0 { // No experiment is still waiting for its aggregates to be saved.
+		if prepared.Left == 0 { // No experiment is still waiting for its final result to be saved.
 			return nil
 		}
 	}

@@ -176,7 +176,7 @@ func (s *oldShop) asked(t *testing.T, moved bool) report.Report {
 	if r.MovedOut != moved {
 		t.Errorf("the report says that its events are gone: %t", r.MovedOut)
 	}
-	r.GeneratedAt, r.Watermark, r.MovedOut = time.Time{}, time.Time{}, false
+	r.GeneratedAt, r.Watermark, r.MovedOut, r.Engine = time.Time{}, time.Time{}, false, ""
 	return r
 }
 
@@ -288,8 +288,7 @@ func (s *oldShop) checkFrozen(t *testing.T, before report.Report) {
 		}
 	}
 	s.try(t, "next", time.Now().Add(-300*time.Hour), everyMetric()[0])
-	s.exec(t, `INSERT INTO kept_run (run_id, scope, through) SELECT run_id, '', now() FROM experiment WHERE key = 'next'`)
-	keeper := report.Keeper{DB: pgtest.DB{Pool: s.pool}, Experiments: s.Store, Logger: slog.New(slog.DiscardHandler)}
+	keeper := report.Keeper{DB: pgtest.DB{Pool: s.pool}, Experiments: s.Store, Reporter: s.Reporter, Logger: slog.New(slog.DiscardHandler)}
 	for range 2 {
 		if err := keeper.Step(t.Context()); err != nil {
 			t.Fatal(err)
@@ -379,11 +378,8 @@ func TestArchive_asksForConfirmation(t *testing.T) {
 		t.Errorf("there are the files %v, want one with all events", files)
 	}
 	got := s.asked(t, true)
-	if diff := cmp.Diff([]any{before.Method, before.Metrics[0]}, []any{got.Method, got.Metrics[0]}, cmp.Comparer(sameTime)); diff != "" {
-		t.Errorf("without the other metric, the first one has changed (-before +after):\n%s", diff)
-	}
-	if got.Metrics[0].Problem != "" || !strings.Contains(got.Metrics[1].Problem, "has no incremental aggregates") {
-		t.Errorf("the metrics have the problems %q and %q", got.Metrics[0].Problem, got.Metrics[1].Problem)
+	if diff := cmp.Diff(before, got, cmp.Comparer(sameTime)); diff != "" {
+		t.Errorf("the final result differs from the report (-before +after):\n%s", diff)
 	}
 	s.move(t, "button", experiment.StateArchived)
 	s.asked(t, true)

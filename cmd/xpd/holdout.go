@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"time"
 
 	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
 	"github.com/xpd-platform/xpd/cmd/internal/output"
@@ -19,22 +18,22 @@ type holdoutCmd struct {
 	Experiment string `placeholder:"KEY" help:"Use the metrics of this experiment, which can be a draft (default: conversion and sales)."`
 	UnitType   string `placeholder:"TYPE" aliases:"type" help:"Unit type to compare (default: the unit type of --experiment, or user)."`
 
-	Timeout time.Duration `default:"1m" placeholder:"DURATION" help:"Maximum time to wait."`
-	JSON    bool          `help:"Print the result as JSON."`
+	Wait resultWait `embed:""`
+	JSON bool       `help:"Print the result as JSON."`
 
 	clientflags.Flags `envprefix:"XPD_"`
 }
 
 // Run prints the report.
 func (c *holdoutCmd) Run(ctx context.Context, s streams) error {
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
-	defer cancel()
 	conn, service, err := openService(c.Flags, s)
 	if err != nil {
 		return err
 	}
-	report, err := service.Reports().Holdout(ctx, content.HoldoutQuery{
-		Domain: c.Domain, From: c.From, To: c.To, TimeZone: c.TZ, Experiment: c.Experiment, UnitType: c.UnitType,
+	report, err := awaitResult(ctx, c.Wait, s.err, func(ctx context.Context) (content.Report, error) {
+		return service.Reports().Holdout(ctx, content.HoldoutQuery{
+			Domain: c.Domain, From: c.From, To: c.To, TimeZone: c.TZ, Experiment: c.Experiment, UnitType: c.UnitType,
+		})
 	})
 	if err != nil {
 		return conn.Explain(err)

@@ -7,7 +7,6 @@ import (
 	"math"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
 	"github.com/xpd-platform/xpd/cmd/internal/output"
@@ -37,25 +36,25 @@ type powerCmd struct {
 	Correlation  *float64 `placeholder:"NUMBER" help:"Correlation between the metric and its pre-experiment value (default: as measured, or 0.5)."`
 	Levels       []int    `placeholder:"N" help:"Estimate the savings from a factorial design with this many levels per factor, such as 2,2."`
 
-	Timeout time.Duration `default:"1m" placeholder:"DURATION" help:"Maximum time to wait."`
-	JSON    bool          `help:"Print the result as JSON."`
+	Wait resultWait `embed:""`
+	JSON bool       `help:"Print the result as JSON."`
 
 	clientflags.Flags `envprefix:"XPD_"`
 }
 
 // Run prints the result of the power analysis.
 func (c *powerCmd) Run(ctx context.Context, s streams) error {
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
-	defer cancel()
 	conn, service, err := openService(c.Flags, s)
 	if err != nil {
 		return err
 	}
-	plan, err := service.Reports().Power(ctx, content.PowerQuery{
-		Lift: float64(c.Lift), Days: c.Days, Experiment: cmp.Or(c.Experiment, c.Like), Metric: c.Metric,
-		UnitsPerDay: c.UnitsPerDay, Rate: (*float64)(c.Rate), Mean: c.Mean, SD: c.SD,
-		Weights: c.Weights, Traffic: float64(c.Traffic), Goals: c.Goals, Power: float64(c.Power),
-		BaselineDays: c.BaselineDays, Correlation: c.Correlation, Levels: c.Levels,
+	plan, err := awaitResult(ctx, c.Wait, s.err, func(ctx context.Context) (content.Power, error) {
+		return service.Reports().Power(ctx, content.PowerQuery{
+			Lift: float64(c.Lift), Days: c.Days, Experiment: cmp.Or(c.Experiment, c.Like), Metric: c.Metric,
+			UnitsPerDay: c.UnitsPerDay, Rate: (*float64)(c.Rate), Mean: c.Mean, SD: c.SD,
+			Weights: c.Weights, Traffic: float64(c.Traffic), Goals: c.Goals, Power: float64(c.Power),
+			BaselineDays: c.BaselineDays, Correlation: c.Correlation, Levels: c.Levels,
+		})
 	})
 	if err != nil {
 		return conn.Explain(err)

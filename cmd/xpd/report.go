@@ -13,9 +13,9 @@ import (
 
 // reportCmd prints an experiment's results.
 type reportCmd struct {
-	Experiment string        `arg:"" help:"Key of the experiment."`
-	Timeout    time.Duration `default:"1m" placeholder:"DURATION" help:"Maximum time to wait."`
-	JSON       bool          `xor:"format" help:"Print the result as JSON."`
+	Experiment string     `arg:"" help:"Key of the experiment."`
+	Wait       resultWait `embed:""`
+	JSON       bool       `xor:"format" help:"Print the result as JSON."`
 
 	No          int           `name:"run" placeholder:"N" help:"Number of the run to report on (default: the latest run)."`
 	Tolerance   time.Duration `default:"1m" placeholder:"DURATION" help:"Count events up to this long before the exposure, to allow for clock skew."`
@@ -24,7 +24,7 @@ type reportCmd struct {
 	By          string        `placeholder:"PROPERTY" help:"Break down the results by this event property, such as device."`
 	Days        int           `placeholder:"N" help:"Break down the results by day since exposure, for this many days, to show whether an effect lasts."`
 	AsOf        *time.Time    `placeholder:"TIME" help:"Count only data received by this time, such as 2026-03-13T00:00:00Z."`
-	Afresh      bool          `name:"recompute" aliases:"afresh" help:"Recompute the report from all events, rebuild its incremental aggregates, and evaluate its interim analyses again."`
+	Afresh      bool          `name:"recompute" aliases:"afresh" help:"Recompute the report from all events, replace its stored result, and evaluate its interim analyses again."`
 
 	History bool     `help:"Show how the results developed day by day."`
 	TZ      string   `name:"time-zone" placeholder:"ZONE" aliases:"tz" help:"With --history: time zone for day boundaries, such as Europe/Berlin (default: UTC)."`
@@ -43,8 +43,6 @@ func (c *reportCmd) Run(ctx context.Context, s streams) error {
 	if c.History && (c.By != "" || c.Days != 0 || c.Afresh) {
 		return errors.New("--by, --days and --recompute cannot be combined with --history")
 	}
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
-	defer cancel()
 	conn, service, err := openService(c.Flags, s)
 	if err != nil {
 		return err
@@ -53,24 +51,36 @@ func (c *reportCmd) Run(ctx context.Context, s streams) error {
 		Run: c.No, Tolerance: &c.Tolerance, AfterStop: c.AfterStop, Conflicting: c.Conflicting, By: c.By, Days: c.Days, AsOf: c.AsOf, Afresh: c.Afresh,
 	}
 	if c.History {
-		found, err := service.Reports().History(ctx, c.Experiment, content.HistoryQuery{TimeZone: c.TZ, Metrics: c.Metric, Settings: settings})
+		found, err := awaitResult(ctx, c.Wait, s.err, func(ctx context.Context) (content.History, error) {
+			return service.Reports().History(ctx, c.Experiment, content.HistoryQuery{TimeZone: c.TZ, Metrics: c.Metric, Settings: settings})
+		})
 		if err != nil {
 			return conn.Explain(err)
 		}
 		return c.printHistory(s, found)
 	}
-	if c.Afresh && c.No == 0 { // Afresh is --recompute, and No is --run. Only the latest run (0) has aggregates that can be rebuilt.
-		err := service.Reports().RebuildSums(ctx, c.Experiment)
-		// An older node lacks this route and rebuilds the aggregates as part of the report.
-		if p, ok := errors.AsType[*client.Problem](err); err != nil && (!ok || p.Type != client.ProblemNoRoute) {
-			return conn.Explain(err)
-		}
+	c.Wait.preview = func(ctx context.Context) (content.Preview, error) {
+		return service.Reports().Preview(ctx, c.Experiment, settings)
 	}
-	found, err := service.ReportWith(ctx, c.Experiment, settings)
+	found, err := awaitResult(ctx, c.Wait, s.err, func(ctx context.Context) (content.Report, error) {
+		return fetchReport(ctx, service, c.Experiment, settings)
+	})
 	if err != nil {
 		return conn.Explain(err)
 	}
 	return output.Print(s.out, c.JSON, found, found.WriteText)
+}
+
+// fetchReport returns a report. To recompute the latest run, it first deletes the run's stored results and interim analyses.
+func fetchReport(ctx context.Context, service *client.Client, key string, settings content.Settings) (content.Report, error) {
+	if settings.Afresh && settings.Run == 0 {
+		err := service.Reports().RebuildSums(ctx, key)
+		// An older node lacks this route and does the same as part of the report.
+		if p, ok := errors.AsType[*client.Problem](err); err != nil && (!ok || p.Type != client.ProblemNoRoute) {
+			return content.Report{}, err
+		}
+	}
+	return service.ReportWith(ctx, key, settings)
 }
 
 func (c *reportCmd) printHistory(s streams, h content.History) error {

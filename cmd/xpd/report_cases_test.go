@@ -2,33 +2,29 @@ package main
 
 import (
 	"bufio"
-	"context"
 	"fmt"
-	"log/slog"
 	"math/rand/v2"
 	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
-	"github.com/xpd-platform/xpd/internal/pgtest"
-	"github.com/xpd-platform/xpd/internal/poll"
-	"github.com/xpd-platform/xpd/report"
+	"github.com/xpd-platform/xpd/api/apitest"
 )
 
 // TestReport_workedCases gives the commands of small cases that were worked out by hand.
 func TestReport_workedCases(t *testing.T) {
 	t.Parallel()
 	const dir = "testdata/results/"
-	s := newRealShop(t)
+	s := newRealShop(t, apitest.WithEngine(t))
 	s.xpd("apply --yes -f " + dir + "experiments.yaml")
 	for _, name := range []string{"mobile", "young"} {
 		s.xpd("import assignments " + dir + name + "-people.csv --experiment case_" + name + " --unit-column user --treatment-column variant --assigned-at-column seen_at")
 		s.xpd("import events " + dir + name + "-events.csv --unit-column user --type-column type --occurred-at-column at --items-total-column total " +
 			"--currency-column currency --order-column order --property device")
+		s.xpd("report --json case_"+name, `"engine": "duckdb"`)
 	}
 	if got := s.xpd("report case_mobile", "sales: needs more data: new -30.00 EUR"); strings.Count(got, "old 2 30.00") != 2 {
 		t.Errorf("want 30.00 by both metrics: %s", got)
@@ -47,14 +43,14 @@ func TestReport_workedCases(t *testing.T) {
 	}
 }
 
-// TestSpeed_reportAfterAnImport measures five million events beside five small experiments whose
-// sums are kept: the import, a bare COPY of its rows, and the wait for the first report.
+// TestSpeed_reportAfterAnImport measures five million events beside five small experiments:
+// the import, a bare COPY of its rows, and the wait for the first report.
 func TestSpeed_reportAfterAnImport(t *testing.T) { //nolint:paralleltest // it takes the whole machine
 	if os.Getenv("XPD_BENCH") != "import" {
 		t.Skip("make bench-import runs this test")
 	}
 	const units, events = 500_000, 5_000_000
-	s, random, at := newRealShop(t), rand.New(rand.NewPCG(1, 1)), time.Now().Add(-48*time.Hour).UTC()
+	s, random, at := newRealShop(t, apitest.WithEngine(t)), rand.New(rand.NewPCG(1, 1)), time.Now().Add(-48*time.Hour).UTC()
 	start := func(key string, units int) {
 		s.send("POST /v1/layers", `{"key": "`+key+`", "unit_type": "user"}`, http.StatusCreated)
 		s.send("POST /v1/experiments", strings.Replace(twoTreatments(key, ""), "page", key, 1), http.StatusCreated)
@@ -66,15 +62,9 @@ func TestSpeed_reportAfterAnImport(t *testing.T) { //nolint:paralleltest // it t
 	for i := range 5 {
 		start(fmt.Sprint("small", i), 2000)
 	}
-	s.sql(`INSERT INTO kept_run SELECT id, '', now() FROM run`)
 	start("large", units)
 	file := fileOf(t, "id,at,total,order", events, func(i int) string {
 		return fmt.Sprintf("u%d,%s,%d.50,o%d", random.IntN(units), at.Add(time.Duration(i)*time.Millisecond).Format(time.RFC3339Nano), random.IntN(90), i)
-	})
-	ctx, stop := context.WithCancel(t.Context())
-	var keeping sync.WaitGroup
-	keeping.Go(func() {
-		_ = report.Keeper{DB: pgtest.DB{Pool: s.pool}, Experiments: s.Store, Here: func() bool { return true }, Every: 2 * time.Second, Logger: slog.Default()}.Run(ctx) // it never fails
 	})
 	timed := func(what string, do func()) {
 		began := time.Now()
@@ -84,23 +74,7 @@ func TestSpeed_reportAfterAnImport(t *testing.T) { //nolint:paralleltest // it t
 	timed("the import", func() {
 		s.xpd("import events --type purchase --unit-column id --occurred-at-column at --items-total-column total --currency EUR --order-column order " + file)
 	})
-	timed("wait for the first report", func() {
-		var out strings.Builder
-		for run(t.Context(), []string{"report", "large", "--server", s.URL}, streams{strings.NewReader(""), &out, &out}) != nil && t.Context().Err() == nil {
-			t.Log("no report yet")
-		}
-	})
-	timed("wait for the aggregates", func() {
-		err := poll.Until(t.Context(), time.Second, func(ctx context.Context) (done bool, err error) {
-			err = s.pool.QueryRow(ctx, `SELECT NOT EXISTS (SELECT FROM touched)`).Scan(&done)
-			return done, err
-		})
-		if err != nil {
-			t.Error(err)
-		}
-	})
-	stop()
-	keeping.Wait()
+	timed("wait for the first report", func() { s.xpd("report large --json", `"engine": "duckdb"`) })
 	s.sql(`CREATE TABLE bare (LIKE event INCLUDING ALL);
 DO $$ BEGIN EXECUTE format('COPY event TO %L', current_setting('data_directory') || '/events.copy'); END $$`)
 	timed("a plain COPY of the same rows", func() { s.sql(`COPY bare FROM 'events.copy'`) })

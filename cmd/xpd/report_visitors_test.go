@@ -3,22 +3,21 @@ package main
 import (
 	"errors"
 	"fmt"
-	"log/slog"
 	"net/http"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/xpd-platform/xpd/api"
+	"github.com/xpd-platform/xpd/api/apitest"
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/internal/pgtest"
-	"github.com/xpd-platform/xpd/report"
 )
 
 // newBuyers creates an experiment with the given number of units, each of which bought for 10 EUR some months ago.
-func newBuyers(t *testing.T, units int, metrics string) realShop {
+func newBuyers(t *testing.T, units int, metrics string, configure ...func(*api.Options)) realShop {
 	t.Helper()
-	s := newRealShop(t)
+	s := newRealShop(t, configure...)
 	s.send("POST /v1/experiments", twoTreatments("button", `"metrics": [{"key": "sales", "kind": "sales", "event": "purchase"}`+metrics+`],`), http.StatusCreated)
 	s.xpd("experiment start button")
 	in := experiment.AssignmentImport{Experiment: "button", UnitType: "user", Exposed: true}
@@ -40,25 +39,22 @@ func (s realShop) store(units int, columns, values string) {
 		FROM (SELECT *, row_number() OVER (ORDER BY unit_key)::int AS n FROM exposure) unit WHERE n <= %d`, columns, values, units))
 }
 
-// checkRawAndAggregated checks the report computed from raw events and from incremental aggregates.
-func (s realShop) checkRawAndAggregated(want ...string) {
+// checkBothEngines checks the report of s, which must have the report engine, and of a second node that uses PostgreSQL.
+func (s realShop) checkBothEngines(want ...string) {
 	s.t.Helper()
-	s.xpd("report button", want...)
-	s.sql(`INSERT INTO kept_run SELECT id, '', now() FROM run ON CONFLICT DO NOTHING`)
-	keeper := report.Keeper{DB: pgtest.DB{Pool: s.pool}, Experiments: s.Store, Logger: slog.New(slog.DiscardHandler)}
-	if err := keeper.Step(s.t.Context()); err != nil {
-		s.t.Fatal(err)
+	for engine, node := range map[string]realShop{"duckdb": s, "postgresql": {apitest.Serve(s.t, s.pool), s.t, s.pool}} {
+		node.xpd("report button --recompute", want...)
+		node.xpd("report button --json", `"engine": "`+engine+`"`)
 	}
-	s.xpd("report button", want...)
 }
 
 func TestReport_numbersOutOfRange(t *testing.T) {
 	t.Parallel()
-	s := newBuyers(t, 20, `, {"key": "stars", "kind": "mean", "event": "purchase"}, {"key": "top", "kind": "quantile", "quantile": 0.99, "event": "purchase"}`)
+	s := newBuyers(t, 20, `, {"key": "stars", "kind": "mean", "event": "purchase"}, {"key": "top", "kind": "quantile", "quantile": 0.99, "event": "purchase"}`, apitest.WithEngine(t))
 	s.store(2, "items_total, currency, order_id", "9223372036854775807, 'EUR', n") // which would correct their orders
 	s.store(1, "items_total, currency", "-9223372036854775808, 'EUR'")
 	s.store(1, "items_total, currency, value", "0, 'EUR', 1e200")
-	s.checkRawAndAggregated("blue 10 10.00", "green 10 10.00", "sales excludes 3 events", "stars excludes 1 event ", "top excludes 1 event ", "xpd outliers")
+	s.checkBothEngines("blue 10 10.00", "green 10 10.00", "sales excludes 3 events", "stars excludes 1 event ", "top excludes 1 event ", "xpd outliers")
 	s.xpd("series --by month", "200.00", "3 purchases")
 
 	s.xpd("outliers", "92,233,720,368,547,758.07 EUR", "1e+200", "4 events", "--void")
@@ -80,7 +76,7 @@ func TestReport_numbersOutOfRange(t *testing.T) {
 
 func TestReport_unsignedPages(t *testing.T) {
 	t.Parallel()
-	s := newBuyers(t, 20, `, {"key": "orders", "kind": "count", "event": "purchase"}, {"key": "steps", "kind": "funnel", "steps": ["view"], "event": "purchase"}`)
+	s := newBuyers(t, 20, `, {"key": "orders", "kind": "count", "event": "purchase"}, {"key": "steps", "kind": "funnel", "steps": ["view"], "event": "purchase"}`, apitest.WithEngine(t))
 	if got := s.xpd("report button"); strings.Contains(got, "unsigned") {
 		t.Errorf("no page sent anything: %s", got)
 	}
@@ -91,20 +87,19 @@ func TestReport_unsignedPages(t *testing.T) {
 	s.store(20, "items_total, currency, sender", "6000, 'EUR', 3")
 	s.store(20, "items_total, currency, sender, order_id", "0, 'EUR', 3, n") // cancels none of the server's orders
 	s.xpd("series --by month", "1,600.00")
-	s.checkRawAndAggregated("blue 10 80.00", "75 % of sales in EUR (1,200.00 EUR), 25 % of orders, 100 % of steps")
+	s.checkBothEngines("blue 10 80.00", "75 % of sales in EUR (1,200.00 EUR), 25 % of orders, 100 % of steps")
 
 	s.xpd("experiment stop button")
 	dir, month := t.TempDir(), ago(2).Format("2006-01")
 	s.xpd("archive --yes --before " + ago(1).Format("2006-01") + " " + dir)
 	s.xpd("import archived " + dir + "/events-" + month + ".csv.gz")
-	s.sql(`DELETE FROM kept_run`)
 	s.send("PATCH /v1/experiments/button", `{"metrics": [{"key": "sales", "kind": "sales", "event": "purchase", "skip_unsigned": true}]}`, http.StatusOK)
-	s.checkRawAndAggregated("blue 10 20.00", "green 10 20.00", "excluding unsigned browser events")
+	s.checkBothEngines("blue 10 20.00", "green 10 20.00", "excluding unsigned browser events")
 }
 
 func TestReport_manyCurrenciesAndValues(t *testing.T) {
 	t.Parallel()
-	s := newBuyers(t, 1100, "")
+	s := newBuyers(t, 1100, "", apitest.WithEngine(t))
 	s.store(26, "items_total, currency, sender", "1, 'XA' || chr(64 + n), 3")
 	s.xpd("report button", "sent some of sales in 26 more currencies. Any visitor")
 	for _, command := range []string{"report button", "report button --history", "series --by month"} {
@@ -118,15 +113,18 @@ func TestReport_manyCurrenciesAndValues(t *testing.T) {
 	s.send("GET /v1/experiments/button/report?by=session", "", http.StatusUnprocessableEntity, "values")
 }
 
-func TestReport_readingPreservesAggregates(t *testing.T) {
+func TestReport_recomputeReplacesTheStoredResult(t *testing.T) {
 	t.Parallel()
-	s := newBuyers(t, 4, "")
-	s.checkRawAndAggregated()
-	s.sql(`UPDATE kept_count SET assigned = 777`) // distinguishes aggregates from raw events
-	s.send("GET /v1/experiments/button/report?afresh=1", "", http.StatusOK, `"assigned":2,`)
-	s.send("GET /v1/experiments/button/report", "", http.StatusOK, `"assigned":777,`)
-	s.xpd("report button --afresh")
-	s.send("GET /v1/experiments/button/report", "", http.StatusOK, `"assigned":2,`)
+	s := newBuyers(t, 4, "", apitest.StoreResults)
+	for i, recompute := range []string{"report button --recompute", "report button --recompute --run 1"} {
+		before, after := fmt.Sprintf("blue 2 %d0.00", i+1), fmt.Sprintf("blue 2 %d0.00", i+2)
+		read := strings.Replace(recompute, " --recompute", "", 1)
+		s.xpd(read, before)
+		s.store(4, "items_total, currency", "1000, 'EUR'")
+		s.xpd(read, before)
+		s.xpd(recompute, after)
+		s.xpd(read, after)
+	}
 }
 
 // Reimporting an export does not turn browser events into server events.

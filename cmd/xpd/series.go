@@ -24,10 +24,10 @@ type seriesCmd struct {
 
 	AsOf *time.Time `placeholder:"TIME" help:"Count only data received by this time, such as 2026-03-13T00:00:00Z."`
 
-	Timeout time.Duration `default:"1m" placeholder:"DURATION" help:"Maximum time to wait."`
-	JSON    bool          `xor:"format" help:"Print the result as JSON."`
-	CSV     bool          `name:"csv" xor:"format" help:"Print CSV. Amounts are in minor units, such as cents."`
-	Decimal bool          `help:"With --csv: print amounts as decimals, such as 19.99."`
+	Wait    resultWait `embed:""`
+	JSON    bool       `xor:"format" help:"Print the result as JSON."`
+	CSV     bool       `name:"csv" xor:"format" help:"Print CSV. Amounts are in minor units, such as cents."`
+	Decimal bool       `help:"With --csv: print amounts as decimals, such as 19.99."`
 
 	No          int            `name:"run" placeholder:"N" help:"With --experiment: number of the run (default: the latest run)."`
 	Tolerance   *time.Duration `placeholder:"DURATION" help:"With --experiment: count events up to this long before the exposure (default: 1m)."`
@@ -39,15 +39,15 @@ type seriesCmd struct {
 
 // Run prints the series, and writes warnings about the data to stderr.
 func (c *seriesCmd) Run(ctx context.Context, s streams) error {
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
-	defer cancel()
 	conn, service, err := openService(c.Flags, s)
 	if err != nil {
 		return err
 	}
-	series, err := service.Reports().Series(ctx, content.SeriesQuery{
-		By: content.Period(c.By), TimeZone: c.TZ, From: c.From, To: c.To, Experiment: c.Experiment, Event: c.Event,
-		Settings: content.Settings{Run: c.No, Tolerance: c.Tolerance, AfterStop: c.AfterStop, Conflicting: c.Conflicting, AsOf: c.AsOf},
+	series, err := awaitResult(ctx, c.Wait, s.err, func(ctx context.Context) (content.Series, error) {
+		return service.Reports().Series(ctx, content.SeriesQuery{
+			By: content.Period(c.By), TimeZone: c.TZ, From: c.From, To: c.To, Experiment: c.Experiment, Event: c.Event,
+			Settings: content.Settings{Run: c.No, Tolerance: c.Tolerance, AfterStop: c.AfterStop, Conflicting: c.Conflicting, AsOf: c.AsOf},
+		})
 	})
 	if err != nil {
 		return conn.Explain(err)

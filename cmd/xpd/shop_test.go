@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/xpd-platform/xpd/api"
 	"github.com/xpd-platform/xpd/api/apitest"
 )
 
@@ -19,10 +20,10 @@ type realShop struct {
 	pool *pgxpool.Pool
 }
 
-func newRealShop(t *testing.T) realShop {
+func newRealShop(t *testing.T, configure ...func(*api.Options)) realShop {
 	t.Helper()
 	pool := apitest.NewDB(t)
-	s := realShop{apitest.Serve(t, pool), t, pool}
+	s := realShop{apitest.Serve(t, pool, configure...), t, pool}
 	s.send("POST /v1/layers", `{"key": "page", "unit_type": "user"}`, http.StatusCreated)
 	return s
 }

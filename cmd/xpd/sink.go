@@ -122,7 +122,7 @@ type createSinkCmd struct {
 	Every      time.Duration `placeholder:"DURATION" help:"Interval between batches (default: 1s, or 1m for Parquet)."`
 	MaxBacklog string        `placeholder:"SIZE" help:"Maximum backlog that PostgreSQL retains for the sink (default: 1GB). Beyond this limit, xpd backfills all rows again."`
 	SinkCA     string        `name:"sink-ca" type:"existingfile" placeholder:"FILE" help:"CA certificates for verifying the sink, instead of the hosts' trusted certificates."`
-	Reports    *bool         `negatable:"" help:"Use this ClickHouse sink for report queries that incremental aggregates cannot answer."`
+	Reports    *bool         `negatable:"" help:"Compute reports in this ClickHouse sink."`
 	Replace    bool          `help:"Update an existing sink with this name. Settings that you omit keep their current values."`
 	Force      bool          `help:"Create the sink even if the destination is unreachable."`
 

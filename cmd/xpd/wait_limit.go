@@ -8,7 +8,7 @@ import (
 	"github.com/alecthomas/kong"
 )
 
-// waitLimit is the part of a feed or model command that decides how long the command waits for a run or a training.
+// waitLimit is the part of a command that decides how long the command waits for a feed's run, a training or a result.
 type waitLimit struct {
 	limited bool // The user has passed --timeout explicitly.
 }

@@ -1,0 +1,81 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/xpd-platform/xpd/api"
+	"github.com/xpd-platform/xpd/api/apitest"
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/report/content"
+)
+
+// onWrite is a writer that passes each write to a function.
+type onWrite func(string)
+
+func (f onWrite) Write(p []byte) (int, error) {
+	f(string(p))
+	return len(p), nil
+}
+
+func respondEarly(o *api.Options) { o.ReportTimeout = 100 * time.Millisecond }
+
+func TestResultWait_showsProgress(t *testing.T) {
+	t.Parallel()
+	s := newBuyers(t, 4, "", respondEarly, apitest.StoreResults)
+	for _, command := range []string{"report button", "report button --recompute", "report button --history", "series"} {
+		release := apitest.BlockReports(t, s.pool)
+		var out bytes.Buffer
+		var progress string
+		stderr := onWrite(func(text string) { progress += text; release() })
+		err := run(t.Context(), append(strings.Fields(command), "--json", "--server", s.URL), streams{out: &out, err: stderr})
+		if release(); err != nil || !json.Valid(out.Bytes()) || !strings.Contains(progress, "waiting for the result") {
+			t.Errorf("xpd %s = %v, with stdout %.100q and stderr %q", command, err, &out, progress)
+		}
+	}
+}
+
+func TestResultWait_onlyAnExplicitTimeoutEndsTheWait(t *testing.T) {
+	t.Parallel()
+	s := newBuyers(t, 4, "", respondEarly, apitest.StoreResults)
+	release := apitest.BlockReports(t, s.pool)
+	err := run(t.Context(), []string{"report", "button", "--timeout", "2s", "--server", s.URL}, streams{out: io.Discard, err: io.Discard})
+	if err == nil || !strings.Contains(err.Error(), "continues on the cluster") {
+		t.Errorf("with --timeout: got %v, want a message that the computation continues", err)
+	}
+
+	service, err := client.New([]string{s.URL}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	byDefault := resultWait{Timeout: 4 * time.Second}
+	defer time.AfterFunc(byDefault.Timeout+time.Second, release).Stop()
+	r, err := awaitResult(t.Context(), byDefault, io.Discard, func(ctx context.Context) (content.Report, error) { return service.Report(ctx, "button") })
+	if err != nil || r.Exposed() != 4 {
+		t.Errorf("with the default timeout: got %d units and %v, want the report", r.Exposed(), err)
+	}
+}
+
+func TestResultWait_unavailableCluster(t *testing.T) {
+	t.Parallel()
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusServiceUnavailable)
+		_ = json.NewEncoder(w).Encode(client.Problem{Type: client.ProblemUnavailable, Title: "No primary", Detail: "the request may or may not have taken effect"})
+	}))
+	defer node.Close()
+	service, err := client.New([]string{node.URL}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = awaitResult(t.Context(), resultWait{Timeout: 2 * time.Second}, io.Discard, func(ctx context.Context) (content.Report, error) { return service.Report(ctx, "button") })
+	if want := "no result within --timeout (2s): No primary. Check --server, and run pgctl status"; err == nil || err.Error() != want {
+		t.Errorf("got %v, want %q", err, want)
+	}
+}
