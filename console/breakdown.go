@@ -54,20 +54,23 @@ func serveBreakdown(v *visit) error {
 		page.Days, _ = strconv.Atoi(v.r.FormValue("days")) // an invalid number means no breakdown by days
 	}
 	s := content.Settings{Run: page.Asked, By: page.By, Days: page.Days}
-	var found fetchedReport
-	if s.By == "" && s.Days == 0 { // nothing is selected yet, so show only the form
-		found.preview, err = v.api.Reports().Preview(v.ctx, e.Key, s)
-	} else {
-		found, err = v.fetchReport(e.Key, s)
+	var r *content.Report
+	if s.By != "" || s.Days != 0 { // otherwise nothing is selected yet, and the page shows only the form
+		if r, page.pending, err = v.fetchReport(e.Key, s); err != nil {
+			return err
+		}
 	}
-	if err != nil {
-		return err
+	if !v.r.URL.Query().Has(partParam) {
+		preview, err := v.api.Reports().Preview(v.ctx, e.Key, content.Settings{Run: page.Asked})
+		if err != nil && page.Problem == "" {
+			return err
+		}
+		page.Properties = preview.Properties
 	}
-	page.pending, page.Properties = found.pending, found.preview.Properties
 	if page.Field == "by" {
 		page.Problem = strings.ReplaceAll(page.Problem, "exposed units", "exposed "+page.Units) + " Your application sends properties with its events."
 	}
-	if r := found.report; r != nil && len(r.Metrics) > 0 {
+	if r != nil && len(r.Metrics) > 0 {
 		content.NamesOf(e.Definition).Put(r) // replace keys with display names
 		if file := v.r.FormValue(downloadParam); isResultFile(file) {
 			return v.sendSheet(file, page.cells(*r, unit))

@@ -104,10 +104,13 @@ func (v *visit) loadExperimentPage() (page experimentPage, err error) {
 	if page.Tab == setupTab && !page.Rights.Review.Waits {
 		page.Launch = v.launchSummary(ctx, e.Definition)
 	}
-	if e.Run != nil {
+	if e.Run != nil && page.Tab != setupTab {
 		err = page.addReport(v)
 	}
-	if err == nil && !page.VersionsLate {
+	// Listing the versions can be slow, because the API may have to count units to detect a biasing edit.
+	mayBeHeldBack := e.SwitchedOff || e.State == experiment.StatePaused // HeldBack reads the versions
+	page.VersionsLate = e.Run != nil && !mayBeHeldBack && v.timeBudget() == budgetWithScript
+	if err == nil && (page.Tab == setupTab || mayBeHeldBack) && !page.VersionsLate {
 		page.Versions, err = v.loadVersions(e.Key, content.NamesOf(e.Definition))
 	}
 	return page, err
@@ -157,25 +160,14 @@ POST /v1/exposures
 	return nil
 }
 
-// addReport adds the results, unless they take too long to compute or the tab does not show them.
+// addReport adds the results, unless they take too long to compute.
 func (p *experimentPage) addReport(v *visit) (err error) {
 	s := content.Settings{Run: p.Asked, Outlook: true, Baseline: v.r.URL.Query().Get("baseline")}
-	var found fetchedReport
-	if p.Tab == setupTab {
-		found, err = v.previewReport(p.Key, s)
-	} else {
-		found, err = v.fetchReport(p.Key, s)
-	}
-	if err != nil {
-		return err
-	}
-	p.pending = found.pending
-	// Listing the versions can be slow, because the API may have to count units to detect a biasing edit.
-	p.VersionsLate = v.timeBudget() == budgetWithScript && found.preview.Seconds > budgetWithoutScript.Seconds()
-	if r := found.report; r != nil {
+	var r *content.Report
+	if r, p.pending, err = v.fetchReport(p.Key, s); r != nil {
 		p.Result = newNamedResult(*r, p.Definition, p.Unit)
 	}
-	return nil
+	return err
 }
 
 // serveResultPart serves only the results: as a fragment for the script, or as a download.
@@ -190,6 +182,9 @@ func (c *console) serveResultPart(v *visit) error {
 	}
 	if file := v.r.FormValue(downloadParam); page.Result != nil && isResultFile(file) {
 		return v.sendSheet(file, page.Result.cells(""))
+	}
+	if v.r.FormValue(partParam) == "verdict" {
+		return v.render(http.StatusOK, "experiment", "verdict", "", page)
 	}
 	return v.render(http.StatusOK, "experiment", "part", "", page)
 }

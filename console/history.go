@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/words"
@@ -66,17 +67,22 @@ func (c *console) history(v *visit) error {
 	if err != nil {
 		return err
 	}
-	page.pending, err = v.runOrDefer(func(ctx context.Context) error {
+	var history *content.History
+	page.pending, err = v.fetchResult(func(ctx context.Context, recompute bool) (time.Time, error) {
+		q.Settings.Afresh = recompute
 		h, err := v.api.Reports().History(ctx, e.Key, q)
 		if err == nil {
-			page.fill(h, words.Plural(unit))
-			page.AnalysisRows = analysisRows(h.Analyses, page.Called)
-			page.Dated = markCharts(page.Charts, notes, true)
+			history = &h
 		}
-		return err
+		return h.GeneratedAt, err
 	})
 	if err != nil {
 		return err
+	}
+	if history != nil {
+		page.fill(*history, words.Plural(unit))
+		page.AnalysisRows = analysisRows(history.Analyses, page.Called)
+		page.Dated = markCharts(page.Charts, notes, true)
 	}
 	return v.showOrPart("history", "Time series of "+e.Title(), page)
 }

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
@@ -54,7 +55,8 @@ func serveHoldoutResult(v *visit) error {
 		}
 		unit = layer.UnitType
 	}
-	page.pending, err = v.runOrDefer(func(ctx context.Context) error {
+	page.pending, err = v.fetchResult(func(ctx context.Context, recompute bool) (time.Time, error) {
+		page.Afresh = recompute
 		r, err := v.api.Reports().Holdout(ctx, page.HoldoutQuery)
 		if err == nil {
 			source.Treatments = []client.Arm{{Key: "holdout", Name: "Holdout"}, {Key: "experiments", Name: "With experiments"}}
@@ -65,7 +67,7 @@ func serveHoldoutResult(v *visit) error {
 			page.Result = newNamedResult(r, source.Definition, unit)
 			page.Result.Notes = append(page.Result.Notes, "This report includes all "+words.Plural(unit)+" from their first event, whether or not they are in an experiment.")
 		}
-		return err
+		return r.Watermark, err
 	})
 	switch file := get(downloadParam); {
 	case err != nil:

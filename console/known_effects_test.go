@@ -2,7 +2,6 @@ package console_test
 
 import (
 	"fmt"
-	"log/slog"
 	"math"
 	"os"
 	"slices"
@@ -26,14 +25,16 @@ import (
 type timedShop struct {
 	shop
 
-	db     pgtest.DB
-	passed *atomic.Int64
+	postgres *report.Reporter // of a second node, which has no report engine
+	passed   *atomic.Int64
 }
 
 func newTimedShop(t *testing.T) timedShop {
 	t.Helper()
-	s := timedShop{db: pgtest.DB{Pool: pgtest.New(t)}, passed: new(atomic.Int64)}
-	node := apitest.Serve(t, s.db.Pool, func(o *api.Options) { o.Now = s.now })
+	s, pool := timedShop{passed: new(atomic.Int64)}, pgtest.New(t)
+	withClock := func(o *api.Options) { o.Now = s.now }
+	node := apitest.Serve(t, pool, withClock, apitest.WithEngine(t))
+	s.postgres = apitest.Serve(t, pool, withClock).Reporter
 	f := &service{store: node.Store}
 	f.Handle("/", node.Routes)
 	c, err := client.New([]string{node.URL}, nil)
@@ -107,8 +108,7 @@ func (tr *trial) run(t *testing.T, s timedShop) content.Report {
 	for day := range tr.days {
 		tr.edit(t, s, day)
 		tr.live(t, s, day)
-		r, err := s.api.Report(t.Context(), tr.d.Key)
-		check(t, err)
+		r := tr.computeReport(t, s)
 		if tr.checkCounts(t, r); day == tr.days/2 {
 			tr.checkViews(t, s, r)
 		}
@@ -122,15 +122,26 @@ func (tr *trial) run(t *testing.T, s timedShop) content.Report {
 	tr.stopped = s.now()
 	s.wait(3 * 24 * time.Hour)
 	tr.deliver(t, s) // what happens after the stop must not count
-	if tr.keepsSums {
-		_, err := s.db.Pool.Exec(t.Context(), `INSERT INTO kept_run SELECT run_id, '', now() FROM experiment WHERE key = $1 ON CONFLICT DO NOTHING`, tr.d.Key)
-		check(t, err)
-		check(t, report.Keeper{DB: s.db, Experiments: s.store, Logger: slog.New(slog.DiscardHandler), Now: s.now}.Step(t.Context()))
-	}
-	r, err := s.api.Report(t.Context(), tr.d.Key)
-	check(t, err)
+	r := tr.computeReport(t, s)
 	tr.checkCounts(t, r)
 	tr.checkViews(t, s, r)
+	if tr.checksPostgres {
+		other, err := s.postgres.ReportWith(t.Context(), tr.d.Key, content.Settings{Afresh: true})
+		check(t, err)
+		if tr.checkCounts(t, other); other.Engine != content.FromPostgreSQL || other.Answer != r.Answer {
+			t.Errorf("%s: %s concludes %q, but the report engine concludes %q", tr, other.Engine, other.Answer, r.Answer)
+		}
+	}
+	return r
+}
+
+// computeReport returns a current report from the report engine, even if a slow machine has stored an earlier result.
+func (tr *trial) computeReport(t *testing.T, s timedShop) content.Report {
+	t.Helper()
+	r, err := s.api.ReportWith(t.Context(), tr.d.Key, content.Settings{Afresh: true})
+	if check(t, err); r.Engine != content.FromDuckDB {
+		t.Fatalf("%s: the report comes from %q, want the report engine", tr, r.Engine)
+	}
 	return r
 }
 

@@ -24,15 +24,15 @@ type trial struct {
 	random *rand.Rand
 	d      experiment.Definition
 
-	lifts         map[string]float64 // the true relative effects, by treatment
-	rates         []float64          // the base rate of each day
-	delay         time.Duration      // the mean time from the exposure to the purchase
-	days          int
-	addsC         int // the day on which the treatment c is added; beyond the days: never
-	reweighs      int // the day on which the weights change
-	importsPast   bool
-	stopsAtAnswer bool
-	keepsSums     bool
+	lifts          map[string]float64 // the true relative effects, by treatment
+	rates          []float64          // the base rate of each day
+	delay          time.Duration      // the mean time from the exposure to the purchase
+	days           int
+	addsC          int // the day on which the treatment c is added; beyond the days: never
+	reweighs       int // the day on which the weights change
+	importsPast    bool
+	stopsAtAnswer  bool
+	checksPostgres bool
 
 	units            []trialUnit // by exposure
 	started, stopped time.Time
@@ -53,7 +53,7 @@ func newTrial(seed int) *trial {
 	key := fmt.Sprint("seed", seed)
 	tr := &trial{
 		random: r, days: 4 + r.IntN(3), delay: pick(r, time.Hour, 12*time.Hour, 2*oneDay), addsC: pick(r, 0, 2, 2, 99), reweighs: pick(r, 1, 3, 99),
-		importsPast: r.IntN(3) == 0, stopsAtAnswer: r.IntN(3) == 0, keepsSums: r.IntN(4) == 0,
+		importsPast: r.IntN(3) == 0, stopsAtAnswer: r.IntN(3) == 0, checksPostgres: r.IntN(4) == 0,
 		lifts: pick(r,
 			map[string]float64{}, map[string]float64{"b": 0.8, "c": 0.8}, map[string]float64{"b": 1, "c": 0.6},
 			map[string]float64{"b": 1.2}, map[string]float64{"b": 0.2, "c": 1.2}, map[string]float64{"b": -0.6, "c": -0.6},

@@ -94,7 +94,7 @@ func originOf(r *http.Request) string {
 // so the link's secret must be the only part of the request that reaches the API.
 func serveSharedResult(v *visit) error {
 	v.w.Header().Set("X-Robots-Tag", "noindex, nofollow")
-	ctx := access.WithPreauthenticated(v.ctx, access.Principal{Name: "a shared link", Roles: []access.Role{access.RoleViewer}})
+	ctx := asLinkViewer(v.ctx)
 	secret := v.r.URL.Query().Get("link")
 	link, err := v.api.Links().Find(ctx, secret[:min(len(secret), 100)]) // real secrets are shorter
 	if p, ok := asProblem(err); ok && p.Status < http.StatusInternalServerError {
@@ -103,14 +103,36 @@ func serveSharedResult(v *visit) error {
 	if err != nil {
 		return err
 	}
-	page, err := loadSharedResult(ctx, v.api, link)
+	page, err := loadSharedPage(ctx, v.api, link)
 	if err != nil {
 		return err
 	}
-	return v.show(http.StatusOK, "experiment", page.Title(), page)
+	page.pending, err = v.runWithin(v.timeBudget(), func(ctx context.Context) error {
+		r, err := v.api.ReportWith(asLinkViewer(ctx), page.Key, content.Settings{Run: link.Run})
+		if err != nil {
+			return err
+		}
+		for i := range r.Edits {
+			r.Edits[i].Author = "" // hide token names from outsiders
+		}
+		page.Result = newNamedResult(r, page.Definition, page.Unit)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	if r := page.Result; r != nil && !r.Report.MovedOut && r.Report.Watermark.Before(r.Report.GeneratedAt) {
+		page.ComputedAt = &r.Report.Watermark
+	}
+	return v.showOrPart("experiment", page.Title(), page)
 }
 
-func loadSharedResult(ctx context.Context, api *client.Client, link experiment.Link) (experimentPage, error) {
+// asLinkViewer returns a context whose API calls have the viewer role.
+func asLinkViewer(ctx context.Context) context.Context {
+	return access.WithPreauthenticated(ctx, access.Principal{Name: "a shared link", Roles: []access.Role{access.RoleViewer}})
+}
+
+func loadSharedPage(ctx context.Context, api *client.Client, link experiment.Link) (experimentPage, error) {
 	e, err := api.Experiment(ctx, link.Experiment)
 	if err != nil {
 		return experimentPage{}, err
@@ -118,13 +140,6 @@ func loadSharedResult(ctx context.Context, api *client.Client, link experiment.L
 	layer, err := api.Layer(ctx, e.Layer)
 	if err != nil {
 		return experimentPage{}, err
-	}
-	r, err := api.ReportWith(ctx, e.Key, content.Settings{Run: link.Run})
-	if err != nil {
-		return experimentPage{}, err
-	}
-	for i := range r.Edits {
-		r.Edits[i].Author = "" // hide token names from outsiders
 	}
 	conclusion, err := loadConclusion(ctx, api, e, link.Run, false)
 	if err != nil {
@@ -138,7 +153,7 @@ func loadSharedResult(ctx context.Context, api *client.Client, link experiment.L
 		e.State, e.SwitchedOff = experiment.StateStopped, false
 	}
 	unit := layer.UnitType
-	page := experimentPage{Experiment: e, Unit: unit, Units: words.Plural(unit), Asked: link.Run, Result: newNamedResult(r, e.Definition, unit), Alone: true}
+	page := experimentPage{Experiment: e, Unit: unit, Units: words.Plural(unit), Asked: link.Run, Alone: true}
 	page.Rights.Conclusion = conclusion
 	return page, nil
 }

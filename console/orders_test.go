@@ -8,6 +8,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/xpd-platform/xpd/api"
 	"github.com/xpd-platform/xpd/api/apitest"
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
@@ -28,9 +29,9 @@ func newShop(t *testing.T) shop {
 	return newShopOn(t, apitest.NewDB(t))
 }
 
-func newShopOn(t *testing.T, pool *pgxpool.Pool) shop {
+func newShopOn(t *testing.T, pool *pgxpool.Pool, configure ...func(*api.Options)) shop {
 	t.Helper()
-	node := apitest.Serve(t, pool)
+	node := apitest.Serve(t, pool, configure...)
 	f := &service{store: node.Store}
 	f.Handle("/", node.Routes)
 	api, err := client.New([]string{node.URL}, nil)

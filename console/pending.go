@@ -1,63 +1,69 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
+
+	"github.com/xpd-platform/xpd/client"
 )
 
 const (
 	partParam = "part" // set by the console's browser script to request only the slow part of a page
 	waitParam = "wait" // requests the whole page, however long it takes
+	pollParam = "poll" // counts the requests of a page that is waiting for results
 )
 
-// How long a page waits for results.
+// How long a page waits for results. A computation continues when a page stops waiting for it.
 const (
 	budgetWithScript    = 80 * time.Millisecond // if the script can fetch the results afterwards
-	budgetWithoutScript = 2 * time.Second       // if the user would have to reload the page
+	budgetWithoutScript = 2 * time.Second       // for optional content that the user would have to reload the page for
+
+	// Each poll waits pollBudget longer than the previous poll. The API does not store a small result, so even on a busy
+	// host, one request must eventually last for a whole computation.
+	pollBudget = 3 * time.Second
+	fullBudget = reportTimeout - 5*time.Second // leaves time for the rest of the page
 )
 
-// tooSlow is the message that a page shows in place of results whose query timed out.
-const tooSlow = "Computing the results timed out. Reload the page later."
-
-// waitsForResults reports whether the request wants the results, however long they take.
-func (v *visit) waitsForResults() bool {
-	q := v.r.URL.Query()
-	return q.Has(partParam) || q.Has(waitParam) || q.Has(downloadParam)
-}
+// errStillComputing means that the results for a download were not ready in time.
+var errStillComputing = errors.New("the computation continues in the background: reload this page to download the file")
 
 // timeBudget returns how long the page may wait for results. The time zone cookie shows that the script is running,
 // because only the script sets it.
 func (v *visit) timeBudget() time.Duration {
-	switch {
-	case v.waitsForResults():
-		return reportTimeout
-	case browserZoneName(v.r) != "":
-		return budgetWithScript
+	switch q := v.r.URL.Query(); {
+	case q.Has(waitParam), q.Has(downloadParam):
+		return fullBudget
+	case q.Has(partParam), q.Has(pollParam), browserZoneName(v.r) == "":
+		return min(fullBudget, pollBudget*time.Duration(max(1, v.countPolls())))
 	}
-	return budgetWithoutScript
+	return budgetWithScript
 }
 
-// pending explains why a page has no results yet. The template "pending" renders it.
+// countPolls returns how often the page has polled for its results, including this request.
+func (v *visit) countPolls() int {
+	n, _ := strconv.ParseUint(v.r.URL.Query().Get(pollParam), 10, 8) // an invalid number gives 0, and a large number 255
+	return int(n)
+}
+
+// pending explains why a page has no results yet, or how old its results are. The template "pending" renders it.
 type pending struct {
-	Late    bool   // the results are still loading
-	Coming  string // the estimated time to build the incremental aggregates, if the page is waiting for them
-	Problem string // why the results cannot be computed
-	Field   string // the query field that Problem refers to
+	Late     bool   // the results are being computed
+	Progress string // the progress of that computation, if it is known
+	Problem  string // why the results cannot be computed
+	Field    string // the query field that Problem refers to
+
+	ComputedAt *time.Time // set if the page shows a stored result
+	ResultID   string     // the value of recomputeParam that replaces the stored result; empty if the viewer cannot
 }
 
-// runOrDefer runs a query that scans events and can therefore be slow. If the script can request the result afterwards,
-// the query is not started, because canceling it would take time too.
-func (v *visit) runOrDefer(query func(context.Context) error) (pending, error) {
-	if v.timeBudget() == budgetWithScript {
-		return pending{Late: true}, nil
-	}
-	return v.runWithin(reportTimeout, query)
-}
+func (p pending) isLate() bool { return p.Late }
 
 // runWithin runs a slow query with a timeout. It converts timeouts and invalid queries to a pending, and returns only
 // the errors that fail the whole page.
@@ -69,7 +75,12 @@ func (v *visit) runWithin(timeout time.Duration, query func(context.Context) err
 	switch {
 	case err == nil:
 		return pending{}, nil
-	case ctx.Err() != nil && !v.waitsForResults():
+	case ctx.Err() != nil && v.r.URL.Query().Has(downloadParam):
+		return pending{}, errStillComputing
+	case isProblem && p.Type == client.ProblemComputing:
+		progress, _, _ := strings.Cut(p.Detail, ";") // the rest is advice for API clients
+		return pending{Late: true, Progress: progress}, nil
+	case ctx.Err() != nil:
 		return pending{Late: true}, nil
 	case isProblem && p.Status == http.StatusUnprocessableEntity:
 		subject := ""
@@ -77,8 +88,6 @@ func (v *visit) runWithin(timeout time.Duration, query func(context.Context) err
 			subject = "the experiment "
 		}
 		return pending{Problem: sentence(subject + p.Detail), Field: p.Field}, nil
-	case isProblem && p.Status == http.StatusServiceUnavailable, errors.Is(err, context.DeadlineExceeded):
-		return pending{Problem: tooSlow}, nil
 	}
 	return pending{}, err
 }
@@ -98,6 +107,19 @@ func (f frame) With(pairs ...string) string {
 		page.Path, page.RawPath = path.Dir(page.Path), ""
 	}
 	return withParams(page, pairs...)
+}
+
+// PollURL returns the URL from which the script loads the results that the page or fragment is waiting for.
+func (f frame) PollURL() string {
+	return f.With(partParam, cmp.Or(f.visit.r.URL.Query().Get(partParam), "1"), pollParam, strconv.Itoa(f.visit.countPolls()+1), waitParam, "")
+}
+
+// ReloadURL returns the URL that a browser without the script loads next, or "" if the page is not waiting for results.
+func (f frame) ReloadURL() string {
+	if page, ok := f.Data.(interface{ isLate() bool }); !ok || !page.isLate() || !f.Again {
+		return ""
+	}
+	return f.With(pollParam, strconv.Itoa(f.visit.countPolls()+1), waitParam, "")
 }
 
 // Asks reports whether the page's URL has any of the given query parameters.

@@ -99,7 +99,7 @@ func servePower(v *visit) error {
 		if q.Experiment == "" {
 			page.pending, err = v.runWithin(pageTimeout, calculate)
 		} else {
-			page.pending, err = v.runOrDefer(calculate)
+			page.pending, err = v.runWithin(v.timeBudget(), calculate)
 		}
 	}
 	if err != nil {

@@ -4,61 +4,58 @@ import (
 	"context"
 	"time"
 
-	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// aggregationTriggerTime is how long a slow report must run for xpd to start maintaining incremental aggregates for it.
-const aggregationTriggerTime = 5 * time.Second
+// recomputeParam asks to replace a stored result. Its value is the time of that result, so a reload or a poll of the
+// same URL does not recompute the replacement.
+const recomputeParam = "recompute"
 
-// fetchedReport is a report, or the reason why it is not available yet.
-type fetchedReport struct {
-	pending // why report is nil
+// resultQuery requests a result that the API may have stored, and returns the time up to which the result includes data.
+// The time is zero if the result cannot be recomputed.
+type resultQuery func(ctx context.Context, recompute bool) (time.Time, error)
 
-	report  *content.Report
-	preview content.Preview // the API's estimate of the report's cost, fetched before the report
-}
-
-// previewReport returns only the estimate of a report's cost.
-func (v *visit) previewReport(key string, s content.Settings) (out fetchedReport, err error) {
-	out.pending, err = v.runWithin(pageTimeout, func(ctx context.Context) (err error) {
-		out.preview, err = v.api.Reports().Preview(ctx, key, s)
-		return err
-	})
-	return out, err
-}
-
-// fetchReport returns a report if it is ready within the page's time budget. It does not start a report that is
-// estimated to take longer. In the report's preview, Kept means that incremental aggregates exist, Keepable that the
-// report can use them, and Asked that they are being built.
-func (v *visit) fetchReport(key string, s content.Settings) (out fetchedReport, err error) {
-	if out, err = v.previewReport(key, s); err != nil || out.pending != (pending{}) {
-		return out, err
-	}
-	p, budget := out.preview, v.timeBudget()
-	building := pending{Late: true, Coming: words.CoarseDuration(max(10*time.Second, time.Duration(p.Seconds*float64(time.Second))))}
-	byScript, needsAggregates := v.r.URL.Query().Has(partParam), p.Large && p.Keepable && !p.Kept
-	switch {
-	case needsAggregates && (!v.waitsForResults() || byScript && p.Asked):
-		out.pending = building
-		return out, nil
-	case p.Kept: // slow only while the aggregates are being rebuilt
-		budget = max(budget, budgetWithoutScript/4)
-	case needsAggregates && byScript:
-		budget = aggregationTriggerTime
-	case !v.waitsForResults() && p.Seconds > budget.Seconds():
-		out.Late = true
-		return out, nil
-	}
-	out.pending, err = v.runWithin(budget, func(ctx context.Context) error {
-		r, err := v.api.ReportWith(ctx, key, s)
+// fetchResult runs query within the page's time budget. If the URL asks to replace the result that query returns,
+// fetchResult runs query again to recompute it. The page shows the old result until the new result is ready.
+func (v *visit) fetchResult(query resultQuery) (pending, error) {
+	began := v.c.Now()
+	var computedAt time.Time
+	out, err := v.runWithin(v.timeBudget(), func(ctx context.Context) (err error) {
+		if computedAt, err = query(ctx, false); err != nil || resultID(computedAt) != v.r.URL.Query().Get(recomputeParam) {
+			return err
+		}
+		recomputedAt, err := query(ctx, true)
 		if err == nil {
-			out.report = &r
+			computedAt = recomputedAt
 		}
 		return err
 	})
-	if out.Problem == tooSlow && byScript && p.Keepable && !p.Kept {
-		out.pending = building
+	if !computedAt.IsZero() && (began.Sub(computedAt) >= time.Second || v.r.URL.Query().Has(recomputeParam)) {
+		out.ComputedAt, out.ResultID = &computedAt, resultID(computedAt)
 	}
 	return out, err
+}
+
+// resultID returns the value of recomputeParam for the result of the given time.
+func resultID(computedAt time.Time) string { return computedAt.UTC().Format("20060102T150405.000Z") }
+
+// fetchReport returns a report, or nil if no report is ready within the page's time budget.
+func (v *visit) fetchReport(key string, s content.Settings) (report *content.Report, status pending, err error) {
+	// Recomputing a planned run ignores its recorded interim analyses, and could show a different verdict.
+	mayRecompute := func() bool { return report != nil && report.Method.Plan == nil }
+	status, err = v.fetchResult(func(ctx context.Context, recompute bool) (time.Time, error) {
+		s.Afresh = recompute && mayRecompute()
+		r, err := v.api.ReportWith(ctx, key, s)
+		if err == nil {
+			report = &r
+		}
+		if r.MovedOut { // the events are archived, so the result is final
+			return time.Time{}, err
+		}
+		return r.Watermark, err
+	})
+	if !mayRecompute() {
+		status.ResultID = ""
+	}
+	return report, status, err
 }

@@ -3,7 +3,6 @@ package console_test
 import (
 	"encoding/csv"
 	"fmt"
-	"log/slog"
 	"math"
 	"net/http"
 	"net/url"
@@ -14,20 +13,16 @@ import (
 	"time"
 
 	"github.com/google/uuid"
-	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/xuri/excelize/v2"
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/internal/pgtest"
-	"github.com/xpd-platform/xpd/report"
 	"github.com/xpd-platform/xpd/report/content"
 )
 
 func TestResults(t *testing.T) { //nolint:tparallel // they share a service
 	t.Parallel()
-	pool := pgtest.New(t)
-	s := newShopOn(t, pool)
+	s := newShop(t)
 	s.get("/console/experiments")   // for the token of forms
 	for _, test := range []struct { //nolint:paralleltest // see above
 		name string
@@ -38,7 +33,6 @@ func TestResults(t *testing.T) { //nolint:tparallel // they share a service
 		{"files", filesOfTables},
 		{"notes", notesOfPeople},
 		{"list", listInPages},
-		{"kept", func(t *testing.T, s shop) { t.Helper(); breakdownOfALargeRun(t, s, pool) }},
 	} {
 		t.Run(test.name, func(t *testing.T) { test.run(t, s) })
 	}
@@ -242,36 +236,5 @@ func listInPages(t *testing.T, s shop) {
 	has(t, s.read("/console/experiments/many_00?part=versions"), "Created")
 	if got := column(s.file(t, list+"&rows=experiments.2&download=experiments.csv"), 0); len(got) != 52 || got[0] != "many_51" {
 		t.Errorf("the file has %q", got)
-	}
-}
-
-// The page reports immediately that a run's incremental aggregates lack the requested breakdown. Renaming a metric
-// does not invalidate the aggregates.
-func breakdownOfALargeRun(t *testing.T, s shop, pool *pgxpool.Pool) {
-	t.Helper()
-	d := s.open(t, "large", buyers())
-	s.recordProperty(t, daysAgo(2), "device", "phone", slices.Concat(s.exposeUsers(t, "large", "old", daysAgo(2), 30, 6), s.exposeUsers(t, "large", "new", daysAgo(2), 30, 9)))
-	ask := func(sql string) {
-		t.Helper()
-		_, err := pool.Exec(t.Context(), sql+` FROM experiment WHERE key = 'large'`)
-		check(t, err)
-	}
-	keeper := report.Keeper{DB: pgtest.DB{Pool: pool}, Experiments: s.store, Logger: slog.New(slog.DiscardHandler)}
-	ask(`INSERT INTO kept_run SELECT run_id, '', now()`)
-	has(t, s.read("/console/experiments/large"), "no incremental aggregates yet")
-	check(t, keeper.Step(t.Context()))
-	const page = "/console/experiments/large/breakdown?by=device"
-	has(t, s.read(page), "no incremental aggregates yet", "takes roughly 10 seconds")
-	ask(`INSERT INTO kept_breakdown SELECT run_id, 'device', 0`)
-	has(t, s.get(page+"&part=1").Body.String(), "data-again")
-	check(t, keeper.Step(t.Context()))
-	has(t, s.read(page+"&part=1"), "phone new 30 % 9 of 30")
-
-	d.Metrics[0].Name = "People who buy"
-	_, err := s.store.ReviseExperiment(t.Context(), d, 0)
-	check(t, err)
-	r, err := s.api.Report(t.Context(), "large")
-	if check(t, err); r.Watermark.Equal(r.GeneratedAt) || r.Metrics[0].DefinedAs.Name != d.Metrics[0].Name {
-		t.Errorf("after a new name the report is made from the events, or has %+v", r.Metrics[0].DefinedAs)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/report/content"
@@ -51,12 +52,13 @@ func (c *console) serveSeries(v *visit) error {
 		}
 	}
 	slices.Sort(page.Keys)
-	page.pending, err = v.runOrDefer(func(ctx context.Context) error {
+	page.pending, err = v.fetchResult(func(ctx context.Context, recompute bool) (time.Time, error) {
+		q.Settings.Afresh = recompute
 		s, err := v.api.Reports().Series(ctx, q)
 		if err == nil {
 			page.fill(s.Shown(), names)
 		}
-		return err
+		return s.GeneratedAt, err
 	})
 	if err != nil {
 		return err
@@ -101,6 +103,9 @@ func (v *visit) seriesQuery() content.SeriesQuery {
 // serveSeriesCSV serves the page's time series as a CSV file.
 func (c *console) serveSeriesCSV(v *visit) error {
 	s, err := v.api.Reports().Series(v.ctx, v.seriesQuery())
+	if err != nil && v.ctx.Err() != nil {
+		return errStillComputing
+	}
 	if err != nil {
 		return err
 	}

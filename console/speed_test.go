@@ -2,7 +2,6 @@ package console_test
 
 import (
 	"fmt"
-	"log/slog"
 	"net/http"
 	"os"
 	"slices"
@@ -13,10 +12,9 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/xpd-platform/xpd/api/apitest"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/pgtest"
-	"github.com/xpd-platform/xpd/report"
-	"github.com/xpd-platform/xpd/report/content"
 )
 
 // What a page may take.
@@ -38,7 +36,7 @@ func TestSpeed(t *testing.T) { //nolint:paralleltest // it takes the whole machi
 		return otherwise
 	}
 	pool := pgtest.New(t)
-	b := bench{newShopOn(t, pool), t, pool}
+	b := bench{newShopOn(t, pool, apitest.WithEngine(t)), t, pool}
 	b.exec(`ALTER SYSTEM SET jit = off`) // as a cluster has it
 	b.exec(`SELECT pg_reload_conf()`)
 	experiments, units := number("EXPERIMENTS", 1000), number("UNITS", 10_000_000)
@@ -47,7 +45,7 @@ func TestSpeed(t *testing.T) { //nolint:paralleltest // it takes the whole machi
 	b.cookies["xpd_zone"] = "Europe%2FBerlin"
 
 	b.page("experiments/large", "")
-	b.keep(content.Settings{}, `INSERT INTO kept_run SELECT run_id, '', now() FROM experiment WHERE key = 'large'`)
+	b.awaitResult("experiments/large?")
 	for _, page := range [][2]string{
 		{"experiments", "Rows 1 to 50"},
 		{"experiments?state=all&sort=experiments.0.down&rows=experiments.2", "Rows 51 to"},
@@ -58,7 +56,7 @@ func TestSpeed(t *testing.T) { //nolint:paralleltest // it takes the whole machi
 		{"setup", ""},
 		{"experiments/experiment_0?tab=setup", "Audience and treatments"},
 		{"experiments/large/breakdown", "country"},
-		{"experiments/large/breakdown?by=device", "no incremental aggregates yet"},
+		{"experiments/large/breakdown?by=device", ""},
 		{"experiments/large/history", ""},
 		{"experiments/large/edit", ""},
 		{"experiments/large/steps/stop", ""},
@@ -85,14 +83,17 @@ func TestSpeed(t *testing.T) { //nolint:paralleltest // it takes the whole machi
 		b.page(page[0], page[1])
 	}
 
-	say("Content that loads after its page, from the raw events:")
-	for _, path := range []string{"experiments/experiment_0?", "experiments/large/history?", "figures?", "power?lift=1&experiment=large&"} {
-		began := time.Now()
-		page := b.get("/console/" + path + "part=1").Body.String()
-		say("%-70s %8s %s", path, time.Since(began).Round(time.Millisecond), map[bool]string{true: "timed out"}[strings.Contains(page, "timed out")])
+	say("Results that load after their page, and the same page afterwards:")
+	for _, page := range [][2]string{
+		{"experiments/experiment_0?", ""},
+		{"experiments/large/history?", "Data table"},
+		{"figures?", ""},
+		{"power?lift=1&experiment=large&", ""},
+		{"experiments/large/breakdown?by=country&", "other values"},
+	} {
+		b.awaitResult(page[0])
+		b.page(page[0], page[1])
 	}
-	b.keep(content.Settings{By: "country"}, `INSERT INTO kept_breakdown SELECT run_id, 'country', 0 FROM experiment WHERE key = 'large'`)
-	b.page("experiments/large/breakdown?by=country", "other values")
 }
 
 type bench struct {
@@ -129,14 +130,13 @@ func (b bench) page(path, text string) {
 	}
 }
 
-// keep has sums worked out, beside what the console says that this takes.
-func (b bench) keep(s content.Settings, ask string) {
-	preview, err := b.api.Reports().Preview(b.t.Context(), "large", s)
-	check(b.t, err)
-	b.exec(ask)
-	keeper := report.Keeper{DB: pgtest.DB{Pool: b.pool}, Experiments: b.store, Logger: slog.New(slog.DiscardHandler)}
-	b.timed(fmt.Sprintf("the aggregates are built (by %q), estimated at %.1fs", s.By, preview.Seconds), func() { check(b.t, keeper.Step(b.t.Context())) })
-	b.exec(`VACUUM ANALYZE kept_unit, kept_total, kept_count, kept_sum`)
+// awaitResult polls for a page's result as the script does, and prints how long that takes. path ends with ? or &.
+func (b bench) awaitResult(path string) {
+	b.timed(path+" is computed", func() {
+		for late := true; late; {
+			late = strings.Contains(b.get("/console/"+path+"part=1").Body.String(), "data-again")
+		}
+	})
 }
 
 func (b bench) exec(sql string, args ...any) {

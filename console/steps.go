@@ -103,13 +103,14 @@ type stepPage struct {
 	client.Experiment
 	stepTexts
 
-	Step    client.Step
-	Reason  string
-	Outcome string // the selected outcome: keep, revert or ship:TREATMENT
-	Better  string // the winning treatment according to the report
-	Answer  string // the report's verdict
-	Preview []change
-	Problem string
+	Step       client.Step
+	Reason     string
+	Outcome    string // the selected outcome: keep, revert or ship:TREATMENT
+	Better     string // the winning treatment according to the report
+	Answer     string // the report's verdict
+	AnswerLate bool   // the report is being computed, so the browser script fetches Answer afterwards
+	Preview    []change
+	Problem    string
 
 	Warnings []string // from the dry run
 
@@ -275,9 +276,10 @@ func (p *stepPage) addConclusion(ctx context.Context, v *visit) error {
 // addRecommendation adds the report's verdict, and preselects the outcome of an experiment that has already stopped. A
 // first stop has no preselected outcome, so that a user who means to ship cannot revert by accident.
 func (p *stepPage) addRecommendation(ctx context.Context, v *visit) {
-	ctx, cancel := context.WithTimeout(ctx, budgetWithoutScript)
+	ctx, cancel := context.WithTimeout(ctx, min(v.timeBudget(), budgetWithoutScript))
 	defer cancel()
 	r, err := v.api.Report(ctx, p.Key)
+	p.AnswerLate = err != nil && ctx.Err() != nil
 	if err == nil { // without a report, no verdict is shown
 		content.NamesOf(p.Definition).Put(&r) // replace keys with display names
 		p.Answer = r.Answer

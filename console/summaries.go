@@ -95,9 +95,12 @@ func (v *visit) summaryBudget() time.Duration {
 	return budgetWithoutScript
 }
 
+// summaryTimeout is how long a page waits for one summary.
+const summaryTimeout = 5 * time.Second
+
 // maxSummaryBudget is the longest time during which a page starts to compute summaries. It leaves enough of reportTimeout to
 // finish the last summary and to send the response.
-const maxSummaryBudget = reportTimeout - 2*aggregationTriggerTime
+const maxSummaryBudget = reportTimeout - 2*summaryTimeout
 
 // summarize returns the experiments with their summaries, ordered by key. It refreshes stale summaries until budget is spent.
 func (v *visit) summarize(experiments []client.Experiment, budget time.Duration) (out summaryList, err error) {
@@ -135,7 +138,7 @@ func (v *visit) savedSummaries() (map[string]*content.Gist, error) {
 // refreshSummary computes an experiment's summary, and returns nil on failure. The page then shows the saved summary
 // with its age, and the experiment's own page explains the failure.
 func (v *visit) refreshSummary(key string) *content.Gist {
-	ctx, cancel := context.WithTimeout(v.ctx, aggregationTriggerTime)
+	ctx, cancel := context.WithTimeout(v.ctx, summaryTimeout)
 	defer cancel()
 	g, err := v.api.Reports().Gist(ctx, key)
 	if err != nil {

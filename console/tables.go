@@ -261,6 +261,7 @@ func pageOf(u url.URL) url.URL {
 	}
 	q := u.Query()
 	q.Del(partParam)
+	q.Del(pollParam)
 	q.Del("after")
 	u.RawQuery = q.Encode()
 	return u

@@ -47,7 +47,7 @@ func (s shop) readViews(t *testing.T, key string) (v views) {
 	check(t, err)
 	check(t, v.history.WriteText(&days))
 	v.text, v.days = flat(text.String()), flat(days.String())
-	v.page, v.pageOfDays = s.read("/console/experiments/"+key+"?part=1"), s.read("/console/experiments/"+key+"/history")
+	v.page, v.pageOfDays = s.read("/console/experiments/"+key+"?part=1&wait=1"), s.read("/console/experiments/"+key+"/history?wait=1")
 	return v
 }
 

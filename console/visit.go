@@ -189,6 +189,8 @@ func (v *visit) showError(err error) {
 		status, f = http.StatusUnauthorized, errorPage{Text: "You are not signed in", Detail: sentence(err.Error())}
 	case errors.Is(err, errNoLink):
 		status, f = http.StatusNotFound, errorPage{Text: "This link is no longer valid", Detail: sentence(err.Error())}
+	case errors.Is(err, errStillComputing):
+		status, f = http.StatusServiceUnavailable, errorPage{Text: "The results are not ready yet", Detail: sentence(err.Error())}
 	case errors.Is(err, errNoPage):
 		status, f = http.StatusNotFound, errorPage{Text: "Page not found"}
 	case isProblem && p.Status == http.StatusUnauthorized && v.c.Tokens != nil:

@@ -26,9 +26,13 @@ function partURL(part) {
 }
 
 // loadPart loads a URL into a container. The response can request another load, with the URL in
-// data-again and the delay in seconds in data-after.
+// data-again. If that load fails, as it can during a failover, it is repeated.
 async function loadPart(container, url) {
   container.setAttribute("aria-busy", "true");
+  const loadAgain = (delay) => {
+    const again = container.querySelector("[data-again]");
+    if (again) setTimeout(() => loadPart(container, again.dataset.again), delay);
+  };
   try {
     const response = await fetch(partURL(url));
     if (response.ok && !response.redirected) {
@@ -37,11 +41,12 @@ async function loadPart(container, url) {
       container.innerHTML = text;
       addCopyButtons(container);
       [...container.querySelectorAll("a")].find((a) => a.getAttribute("href") === focusedLink)?.focus();
-      const again = container.querySelector("[data-again]");
-      if (again) setTimeout(() => loadPart(container, again.dataset.again), 1000 * (again.dataset.after ?? 0));
+      loadAgain(0);
+    } else if (response.status > 500) {
+      loadAgain(5000);
     }
   } catch {
-    // The container keeps its fallback link, which leads to the same content.
+    loadAgain(5000); // The container keeps its fallback link, which leads to the same content.
   }
   container.removeAttribute("aria-busy");
 }

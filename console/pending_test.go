@@ -1,0 +1,143 @@
+package console_test
+
+import (
+	"context"
+	"html"
+	"net/http/httptest"
+	"regexp"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/chromedp/cdproto/cdp"
+	"github.com/chromedp/cdproto/emulation"
+	"github.com/chromedp/chromedp"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/xpd-platform/xpd/api/apitest"
+	"github.com/xpd-platform/xpd/console"
+	"github.com/xpd-platform/xpd/experiment"
+)
+
+// newStoringShop returns a shop that stores every result, and has the experiment "large". The console's clock is five
+// minutes ahead.
+func newStoringShop(t *testing.T) (shop, *pgxpool.Pool) {
+	t.Helper()
+	pool := apitest.NewDB(t)
+	s := newShopOn(t, pool, apitest.StoreResults)
+	s.browser = newBrowser(t, s.service, func(o *console.Options) { o.Now = func() time.Time { return time.Now().Add(5 * time.Minute) } })
+	_, err := s.api.Targets().PutDomain(t.Context(), experiment.Domain{Key: experiment.EveryoneDomain, Holdout: 500}, 0)
+	check(t, err)
+	s.open(t, "large", buyers())
+	s.recordProperty(t, daysAgo(2), "device", "phone", slices.Concat(s.exposeUsers(t, "large", "old", daysAgo(2), 30, 6), s.exposeUsers(t, "large", "new", daysAgo(2), 30, 9)))
+	s.record(t, bought("visitor", "first", time.Now(), 1000, "EUR"))
+	return s, pool
+}
+
+// findURL returns the URL that the first group of pattern matches in a page.
+func (s shop) findURL(t *testing.T, path, pattern string) string {
+	t.Helper()
+	body := s.get(path).Body.String()
+	found := regexp.MustCompile(pattern).FindStringSubmatch(body)
+	if found == nil {
+		t.Fatalf("%s lacks %s: %s", path, pattern, flat(tags.ReplaceAllString(body, " ")))
+	}
+	return html.UnescapeString(found[1])
+}
+
+const recomputeLink = `href="([^"]+)">Recompute now`
+
+func TestStoredResults_showTheirAgeAndCanBeRecomputed(t *testing.T) {
+	t.Parallel()
+	s, _ := newStoringShop(t)
+	for _, page := range []string{
+		"experiments/large?", "experiments/large/breakdown?by=device&", "experiments/large/history?", "figures?experiment=large&", "domains/everyone/result?",
+	} {
+		path := "/console/" + page + "wait=1"
+		first := s.findURL(t, path, recomputeLink) // the link names the result that the page shows
+		has(t, s.read(path), "Computed 5 minutes ago")
+		if s.findURL(t, path, recomputeLink) != first {
+			t.Errorf("%s does not show the stored result", page)
+		}
+		second := s.findURL(t, first+"&wait=1", recomputeLink)
+		if second == first {
+			t.Errorf("%s was not recomputed", page)
+		}
+		if s.findURL(t, first+"&wait=1", recomputeLink) != second {
+			t.Errorf("a reload recomputes %s again", page)
+		}
+	}
+
+	planned := s.open(t, "other", buyers())
+	planned.Key, planned.PlannedUnits = "planned", 1000
+	s.start(t, planned)
+	s.exposeUsers(t, "planned", "old", daysAgo(2), 3, 1)
+	page := s.read("/console/experiments/planned?wait=1")
+	has(t, page, "Computed 5 minutes ago")
+	lacks(t, page, "Recompute now")
+}
+
+func TestPendingResults_fillIn(t *testing.T) {
+	t.Parallel()
+	s, pool := newStoringShop(t)
+	link, err := s.api.Links().Share(t.Context(), experiment.Link{Experiment: "large"})
+	check(t, err)
+	s.cookies["xpd_zone"] = "UTC"
+	release := apitest.BlockReports(t, pool)
+	polls := map[string]string{}
+	for page, want := range map[string]string{
+		"experiments/large":                     "9 of 30",
+		"experiments/large/breakdown?by=device": "phone new 30 % 9 of 30",
+		"experiments/large/history":             "Data table for buyers",
+		"experiments/large/steps/stop":          "buyers",
+		"figures?experiment=large":              "Sales in EUR",
+		"shared?link=" + link.Secret:            "9 of 30",
+	} {
+		polls[s.findURL(t, "/console/"+page, `data-load="([^"]+)"`)] = want
+	}
+	const page = "/console/experiments/large"
+	polls[s.findURL(t, page, `<noscript><meta http-equiv="refresh" content="2; url=([^"]+)"`)] = "9 of 30"
+	polls[s.findURL(t, page+"?part=1", `(?s)data-again="([^"]+)".*being computed: \w`)] = "9 of 30"
+	release()
+	for path, want := range polls {
+		has(t, s.read(path+"&wait=1"), want)
+		lacks(t, s.get(path+"&wait=1").Body.String(), "data-again", "http-equiv")
+	}
+
+	recompute := s.findURL(t, page+"?wait=1", recomputeLink)
+	s.exposeUsers(t, "large", "new", daysAgo(1), 1, 1)
+	release = apitest.BlockReports(t, pool)
+	has(t, s.read(recompute+"&part=1"), "being recomputed", "9 of 30")
+	release()
+	has(t, s.read(recompute+"&wait=1"), "10 of 31")
+}
+
+func TestPendingResults_inChromium(t *testing.T) {
+	t.Parallel()
+	tab := openChromium(t)
+	s, pool := newStoringShop(t)
+	server := httptest.NewServer(s.h)
+	defer server.Close()
+	see := func(text string) chromedp.Action[chromedp.Void] {
+		return await(t, `document.body.textContent.includes("`+text+`")`)
+	}
+	page := server.URL + "/console/experiments/large"
+	release := apitest.BlockReports(t, pool)
+	check(t, chromedp.Do(tab, await(t, `location.href = "`+page+`", true`), await(t, `document.querySelector("[data-again*='poll=2']") !== null`)))
+	release()
+	check(t, chromedp.Do(tab, see("9 of 30"), see("Computed 5 minutes ago")))
+
+	s.exposeUsers(t, "large", "new", daysAgo(1), 1, 1)
+	release = apitest.BlockReports(t, pool)
+	check(t, chromedp.Do(tab, await(t, `document.querySelector(".result-age a").click(), true`), see("being recomputed")))
+	release()
+	check(t, chromedp.Do(tab, see("10 of 31")))
+
+	release = apitest.BlockReports(t, pool)
+	check(t, chromedp.Do(tab, chromedp.Func(func(ctx context.Context, tab *chromedp.Target) error {
+		_, err := cdp.Call(ctx, tab, emulation.SetScriptExecutionDisabled, emulation.SetScriptExecutionDisabledParams{Value: true})
+		return err
+	}), chromedp.Navigate(page+"/history"), see("being computed")))
+	release()
+	check(t, chromedp.Do(tab, see("Data table"), await(t, `location.search.includes("poll=")`)))
+}
