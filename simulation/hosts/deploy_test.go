@@ -159,6 +159,7 @@ func (w *week) isCutShort(t *testing.T) {
 func (w *week) hasAllInForce(t *testing.T) {
 	t.Helper()
 	w.want(t, "db-2", "sudo pgctl status", "DB-1")
+	w.want(t, "db-2", "ls /var/lib/xpd/columnar", "copy.duckdb")
 	w.want(t, "db-2", "sysctl vm.swappiness", "= 1")
 	w.want(t, "db-2", "cat /sys/kernel/mm/transparent_hugepage/enabled", "madvise")
 	w.want(t, "db-2", "nft list table inet xpd", "9100 } drop")

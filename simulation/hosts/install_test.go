@@ -10,7 +10,7 @@ import (
 )
 
 // TestInstallByHand runs every command in the section "By hand" of docs/operations/install.md as written,
-// on hosts that have nothing but Debian. After a switchover, the cluster must serve a treatment.
+// on hosts that have nothing but Debian. After a switchover, the cluster must serve a treatment, and a report from the engine.
 func TestInstallByHand(t *testing.T) { //nolint:paralleltest // it takes the whole machine
 	installByHand(t)
 }
@@ -26,6 +26,21 @@ post me.token experiments '{"key": "button", "layer": "checkout", "slots": [{"fr
   "treatments": [{"key": "blue", "weight": 1, "control": true}, {"key": "green", "weight": 1}]}'
 xpd experiment start button --server "$node" --ca tls/ca.crt --token-file me.token
 post shop.token treatments '{"unit": {"type": "user", "id": "bob"}, "experiments": ["button"]}'
+post shop.token exposures '{"unit": {"type": "user", "id": "bob"}, "experiments": ["button"]}'
+export XPD_SERVER=$node XPD_CA=tls/ca.crt XPD_TOKEN_FILE=me.token
+await_engine() { timeout 120 sh -c 'until xpd report button --json | grep "engine.*duckdb"; do sleep 0.5; done'; }
+await_engine
+ssh "root@$node" sh -e <<'END'
+xpd=$(systemctl show --value -p MainPID xpd)
+for pid in $(cat /proc/$xpd/task/*/children); do
+  grep -qsx xpd-engine /proc/$pid/comm || continue
+  chrt -p $pid
+  echo "OOM score $(cat /proc/$pid/oom_score_adj), $(systemctl show -p OOMPolicy xpd)"
+  kill -KILL $pid
+done
+END
+await_engine
+ssh "root@$node" systemctl show -p NRestarts xpd
 `
 
 func installByHand(t *testing.T) {
@@ -48,7 +63,7 @@ func installByHand(t *testing.T) {
 		t.Fatalf("%v\n%s\non n1:\n%s", err, out, log)
 	}
 	t.Logf("installed in %s", time.Since(began).Round(time.Second))
-	for _, want := range []string{"switchover from", `"reason":"assigned"`} {
+	for _, want := range []string{"switchover from", `"reason":"assigned"`, "SCHED_IDLE", "OOM score 1000, OOMPolicy=continue", "NRestarts=0"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("the output lacks %q:\n%s", want, out)
 		}
@@ -122,6 +137,7 @@ func buildPackage(t *testing.T, root, checkout string) {
 	t.Helper()
 	must(t, root, nil, "scripts/install-tool.sh", filepath.Join(root, ".tools", "bin"), "github.com/goreleaser/nfpm/v2/cmd/nfpm", "v2.48.0")
 	arch := strings.TrimSpace(must(t, root, nil, "dpkg", "--print-architecture"))
-	must(t, root, []string{"NFPM=" + filepath.Join(root, ".tools", "bin", "nfpm"), "ARCHS=" + arch, "BIN=" + filepath.Join(checkout, "bin")}, "scripts/package.sh")
+	env := []string{"NFPM=" + filepath.Join(root, ".tools", "bin", "nfpm"), "ARCHS=" + arch, "BIN=" + filepath.Join(checkout, "bin"), "COMPRESSION=gzip"}
+	must(t, root, env, "scripts/package.sh")
 	must(t, filepath.Join(checkout, "bin"), nil, "sh", "-c", "mv "+arch+"/* . && rmdir "+arch)
 }

@@ -18,6 +18,8 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/internal/certs"
+	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/simulation"
 )
 
 // TestJourney takes a cluster from nothing through all that its operators do with it, by
@@ -59,6 +61,7 @@ func TestJourney(t *testing.T) { //nolint:paralleltest // it takes the whole mac
 		return l.follow(ctx, tf, "docker kill "+l.name+"-n2\n"+replace)
 	})
 	j.step("xpd is upgraded, one host after the other", func(ctx context.Context) error { return l.play(ctx, "upgrade", "xpd_package="+now) })
+	j.step("the report engine computes a report", l.awaitEngine)
 	j.step("tuning recommendations are applied", func(ctx context.Context) error { return l.play(ctx, "tune", "apply=true") })
 	j.step("certificates and their authority change", func(ctx context.Context) error {
 		return l.play(ctx, "rotate-certificates", "authority=true")
@@ -132,7 +135,7 @@ func packages(t *testing.T, root, checkout string) (now string) {
 	nfpm := "NFPM=" + filepath.Join(root, ".tools", "bin", "nfpm")
 	must(t, old, []string{nfpm, "ARCHS=" + arch}, "scripts/package.sh", "1.0.0")
 	must(t, old, nil, "cp", "bin/xpd_1.0.0_"+arch+".deb", filepath.Join(checkout, "bin"))
-	must(t, root, []string{nfpm, "ARCHS=" + arch, "BIN=" + dir}, "scripts/package.sh", "1.1.0")
+	must(t, root, []string{nfpm, "ARCHS=" + arch, "BIN=" + dir, "COMPRESSION=gzip"}, "scripts/package.sh", "1.1.0")
 	return filepath.Join(dir, "xpd_1.1.0_"+arch+".deb")
 }
 
@@ -151,6 +154,20 @@ func (l *lab) follow(ctx context.Context, tf *pages, script string) error {
 	}
 	l.inventory = nil
 	return errors.Join(json.Unmarshal(addresses, &l.addrs), yaml.Unmarshal(inventory, &l.inventory))
+}
+
+// awaitEngine waits for a report from the engine. PostgreSQL computes small reports until the columnar copy is built.
+func (l *lab) awaitEngine(ctx context.Context) error {
+	c, err := l.client()
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
+	defer cancel()
+	return poll.Until(ctx, time.Second, func(ctx context.Context) (bool, error) {
+		report, err := c.Report(ctx, simulation.Samples()[0].Key)
+		return report.Engine == "duckdb", err
+	})
 }
 
 type group struct {

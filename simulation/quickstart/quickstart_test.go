@@ -59,6 +59,10 @@ func TestQuickstart(t *testing.T) {
 	if before, after := findTwice(t, steps, "bin/xpd report", `(?m)^shown beats hidden .*`); before != after {
 		t.Errorf("the failover changed the result from %q to %q", before, after)
 	}
+
+	// make run serves reports from the engine without any set-up. PostgreSQL answers until the columnar copy is built.
+	runShell(t, dir, "export XPD_SERVER=127.0.0.1:"+strings.Join(ports, ",127.0.0.1:")+`
+timeout 60 sh -c 'until bin/xpd report shipping_banner --json | grep -q "engine.*duckdb"; do echo no report from the engine; sleep 1; done'`)
 }
 
 func readSteps(t *testing.T) []step {
