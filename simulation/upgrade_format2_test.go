@@ -34,13 +34,34 @@ const (
 	giftReport  = "GET /v1/experiments/gift/report"
 )
 
+// on returns a copy that sends its requests to another node.
+func (f format2) on(node pgcluster.NodeID) format2 { return format2{f.t, f.cluster, node} }
+
+func (f format2) url() string {
+	node := slices.IndexFunc(f.cluster.Members(), func(m pgcluster.Member) bool { return m.ID == f.node })
+	return f.cluster.URLs()[node]
+}
+
+func (f format2) must(err error) {
+	f.t.Helper()
+	if err != nil {
+		f.t.Fatal(err)
+	}
+}
+
+func (f format2) toJSON(value any) string {
+	f.t.Helper()
+	text, err := json.Marshal(value)
+	f.must(err)
+	return string(text)
+}
+
 // send takes a method, a path and perhaps a body, and returns the answer.
 func (f format2) send(ctx context.Context, request string) map[string]any {
 	f.t.Helper()
 	method, rest, _ := strings.Cut(request, " ")
 	path, body, _ := strings.Cut(rest, " ")
-	node := slices.IndexFunc(f.cluster.Members(), func(m pgcluster.Member) bool { return m.ID == f.node })
-	req, err := http.NewRequestWithContext(ctx, method, f.cluster.URLs()[node]+path, strings.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, method, f.url()+path, strings.NewReader(body))
 	if err != nil {
 		f.t.Fatal(err)
 	}
@@ -96,7 +117,6 @@ func (f format2) store(ctx context.Context) {
 	f.send(ctx, `POST /v1/aliases {"from": `+member(3)+`, "to": `+member(giftMembers)+`}`)
 	f.send(ctx, giftQuestion(3)) // if it was held out, its new id may enrol it: now, not between two answers that are compared
 	f.send(ctx, `PUT /v1/units/member/m4/exclusion {"reason": "robot"}`)
-	f.enableAggregates(ctx)
 }
 
 // shop has members see their treatments and order. Who has ordered before corrects that order.
@@ -112,38 +132,49 @@ func (f format2) shop(ctx context.Context, from, to int) {
 	}
 }
 
-// enableAggregates requests incremental aggregates, as a slow report does.
-func (f format2) enableAggregates(ctx context.Context) {
+// queryNumber runs a statement on the primary.
+func (f format2) queryNumber(ctx context.Context, sql string) (n int64) {
 	f.t.Helper()
 	primary, err := f.cluster.Primary(ctx)
-	if err != nil {
-		f.t.Fatal(err)
-	}
+	f.must(err)
 	conn, err := f.cluster.Admin(ctx, primary)
-	if err != nil {
-		f.t.Fatal(err)
-	}
+	f.must(err)
 	defer conn.Close(ctx)
-	if _, err := conn.Exec(ctx, `
-WITH kept AS (INSERT INTO kept_run (run_id, scope, through) SELECT max(id), '', now() FROM run ON CONFLICT DO NOTHING)
-INSERT INTO kept_breakdown (run_id, property, days) SELECT max(id), 'device', 0 FROM run`); err != nil {
-		f.t.Fatal(err)
-	}
-	f.awaitAggregatedReport(ctx)
+	f.must(conn.QueryRow(ctx, sql).Scan(&n))
+	return n
 }
 
-// awaitAggregatedReport waits for a report from incremental aggregates that include all data stored so far.
-func (f format2) awaitAggregatedReport(ctx context.Context) (report map[string]any) {
+// enableAggregates requests incremental aggregates for the newest run, as a slow report of formats 2 to 4 does. It waits until
+// the node, which must run such a release, answers the request for the run's report from aggregates that include all data.
+func (f format2) enableAggregates(ctx context.Context, request string) {
 	f.t.Helper()
+	f.queryNumber(ctx, `
+WITH kept AS (INSERT INTO kept_run (run_id, scope, through) SELECT max(id), '', now() FROM run ON CONFLICT DO NOTHING)
+INSERT INTO kept_breakdown (run_id, property, days) SELECT max(id), 'device', 0 FROM run RETURNING run_id`)
 	now := time.Now()
-	if err := soonish(ctx, "a report from incremental aggregates", func() bool {
-		report = f.send(ctx, giftReport+"?by=device")
+	f.must(soonish(ctx, "a report from incremental aggregates", func() bool {
+		report := f.send(ctx, request+"?by=device")
 		through, err := time.Parse(time.RFC3339, fmt.Sprint(report["watermark"]))
 		return err == nil && through.After(now) && report["watermark"] != report["generated_at"] // as it is from events
-	}); err != nil {
-		f.t.Fatal(err)
-	}
-	return report
+	}))
+}
+
+// countAggregateObjects counts the tables, indexes and triggers of the incremental aggregates.
+func (f format2) countAggregateObjects(ctx context.Context) int64 {
+	f.t.Helper()
+	return f.queryNumber(ctx, `
+SELECT (SELECT count(*) FROM pg_class WHERE relname ~ '^(kept_|touched)') + (SELECT count(*) FROM pg_trigger WHERE tgname ~ '^touch')`)
+}
+
+func (f format2) awaitAggregatesDropped(ctx context.Context) {
+	f.t.Helper()
+	f.must(soonish(ctx, "the removal of the incremental aggregates", func() bool { return f.countAggregateObjects(ctx) == 0 }))
+}
+
+// awaitEngine repeats the request for a report until the report engine answers.
+func (f format2) awaitEngine(ctx context.Context, request string) {
+	f.t.Helper()
+	f.must(soonish(ctx, "a report from xpd-engine, which make build builds", func() bool { return f.send(ctx, request)["engine"] == "duckdb" }))
 }
 
 // ask returns the answers about all that store stored, by their requests.
@@ -228,13 +259,16 @@ func (f format2) expect(ctx context.Context, said map[string]any) {
 	}
 }
 
-// checkAggregatesContinue checks that incremental aggregates which an older release started are updated correctly.
-func (f format2) checkAggregatesContinue(ctx context.Context) {
+// checkReportsContinue checks that a run keeps its figures when its incremental aggregates are dropped, and then counts new data.
+func (f format2) checkReportsContinue(ctx context.Context, said map[string]any) {
 	f.t.Helper()
+	f.awaitAggregatesDropped(ctx)
+	f.awaitEngine(ctx, giftReport)
+	f.expect(ctx, said)
+	before := f.send(ctx, giftReport)
 	f.shop(ctx, giftMembers-6, giftMembers+6)
-	kept := f.awaitAggregatedReport(ctx)
-	if diff := lostOrChanged(f.send(ctx, giftReport+"?by=device&afresh=1"), kept); diff != "" {
-		f.t.Errorf("-from events +from incremental aggregates:\n%s", diff)
+	if after := f.send(ctx, giftReport); reflect.DeepEqual(before["metrics"], after["metrics"]) {
+		f.t.Errorf("the report ignores the purchases since the upgrade: %v", after)
 	}
 }
 

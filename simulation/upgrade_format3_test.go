@@ -2,7 +2,6 @@ package simulation_test
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
@@ -23,9 +22,10 @@ import (
 type format3 struct {
 	format2
 
-	dir     string // holds the backup repository, the sink and the feed's source
-	leaseID string
-	tokens  map[string]string // by name
+	dir      string // holds the backup repository, the sink and the feed's source
+	leaseID  string
+	protocol int               // the released SDK's version of the local evaluation protocol
+	tokens   map[string]string // by name
 }
 
 const ordersFeed = `name: orders
@@ -41,16 +41,7 @@ func newFormat3(t *testing.T, c *localcluster.Cluster, node pgcluster.NodeID, di
 	if _, err := exec.LookPath("pgbackrest"); err != nil {
 		t.Skip("pgBackRest is not installed: make test-cluster installs it")
 	}
-	return &format3{format2: format2{t: t, cluster: c, node: node}, dir: dir, leaseID: uuid.NewString(), tokens: map[string]string{}}
-}
-
-func (f *format3) toJSON(value any) string {
-	f.t.Helper()
-	text, err := json.Marshal(value)
-	if err != nil {
-		f.t.Fatal(err)
-	}
-	return string(text)
+	return &format3{format2: format2{t: t, cluster: c, node: node}, dir: dir, leaseID: uuid.NewString(), protocol: 1, tokens: map[string]string{}}
 }
 
 // store stores one object of each kind, and waits until the background tasks have processed them.
@@ -186,10 +177,10 @@ func (f *format3) trainModel(ctx context.Context) map[string]any {
 	return f.await(ctx, "GET /v1/models/popular", hasNoPendingJob)
 }
 
-// renewLease renews the SDK lease with the protocol version of format 3.
+// renewLease renews the SDK lease with the protocol version of the release.
 func (f *format3) renewLease(ctx context.Context, number int) {
 	f.t.Helper()
-	grant := f.send(ctx, fmt.Sprintf(`PUT /v1/leases/%s {"form": 1, "name": "checkout", "seconds": 3600, "no": %d}`, f.leaseID, number))
+	grant := f.send(ctx, fmt.Sprintf(`PUT /v1/leases/%s {"form": %d, "name": "checkout", "seconds": 3600, "no": %d}`, f.leaseID, f.protocol, number))
 	if holds, _ := grant["holds"].(map[string]any); len(holds) == 0 {
 		f.t.Errorf("renewal %d holds no layer: %v", number, grant)
 	}

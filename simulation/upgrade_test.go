@@ -41,7 +41,12 @@ type upgrade struct {
 // eachRelease runs a test for one release after the other. Only make compat includes the older releases.
 func eachRelease(t *testing.T, test func(*testing.T, released.Release)) {
 	t.Helper()
-	all := released.All()
+	eachOf(t, released.All(), test)
+}
+
+// eachOf is eachRelease for some of the releases.
+func eachOf(t *testing.T, all []released.Release, test func(*testing.T, released.Release)) {
+	t.Helper()
 	for _, r := range all {
 		t.Run(r.String(), func(t *testing.T) {
 			if r != all[len(all)-1] {
@@ -136,12 +141,14 @@ func upgradeUnderLoad(t *testing.T, r released.Release) {
 					if r.Format >= 2 {
 						newer, older := format2{t, s.Cluster, id}, format2{t, s.Cluster, primary}
 						newer.store(ctx)
+						older.enableAggregates(ctx, giftReport)
 						newer.expect(ctx, older.ask(ctx))
 					}
 				})
 			}
 		}
 		if r.Format >= 2 {
+			format2{t, s.Cluster, primary}.awaitAggregatesDropped(ctx)
 			u.useFormat2(ctx, t, s.Cluster)
 		}
 		u.useOld(ctx, t, s.Cluster)
@@ -342,12 +349,21 @@ func readStored(t *testing.T, r released.Release) {
 	var said map[string]any
 	if r.Format >= 2 {
 		second.store(ctx)
+		second.enableAggregates(ctx, giftReport)
 		said = second.ask(ctx)
+	}
+	var fourthResponses map[string]any
+	if r.Format >= 4 { // This comes before the SDK lease of format 3, which would delay the start of an experiment.
+		second.storeFormat4(ctx)
+		fourthResponses = second.readFormat4(ctx)
 	}
 	var third *format3
 	var thirdResponses map[string]any
 	if r.Format >= 3 {
 		third = newFormat3(t, c, "n1", files)
+		if r.Format >= 4 {
+			third.protocol = 3 // An older SDK gets no layers once a flag exists.
+		}
 		third.store(ctx)
 		thirdResponses = third.read(ctx)
 	}
@@ -359,11 +375,16 @@ func readStored(t *testing.T, r released.Release) {
 		t.Fatal(err)
 	}
 	expect(ctx, t, cl, before)
+	if r.Format >= 4 {
+		if diff := lostOrChanged(fourthResponses, second.readFormat4(ctx)); diff != "" {
+			t.Errorf("-released +today:\n%s", diff)
+		}
+	}
 	if r.Format >= 3 {
 		third.expect(ctx, thirdResponses)
 	}
 	if r.Format >= 2 {
 		second.expect(ctx, said)
-		second.checkAggregatesContinue(ctx)
+		second.checkReportsContinue(ctx, said)
 	}
 }

@@ -68,7 +68,7 @@ func (u *usage) add(p *types.Package) {
 		case *types.Var:
 			fmt.Fprintf(&u.body, "var _ *%s = &%s\n", as, ref)
 		case *types.Func:
-			fmt.Fprintf(&u.body, "var _ %s = %s\n", as, ref)
+			u.addFunc(ref, o.Signature())
 		case *types.TypeName:
 			ref, t := instantiate(ref, o.Type())
 			u.addType(ref, t)
@@ -78,6 +78,20 @@ func (u *usage) add(p *types.Package) {
 			}
 		}
 	}
+}
+
+// addFunc uses a function. A generic function is used inside a function that has the same type parameters.
+func (u *usage) addFunc(ref string, s *types.Signature) {
+	var names, declarations string
+	for p := range s.TypeParams().TypeParams() {
+		names += p.Obj().Name() + ","
+		declarations += p.Obj().Name() + " " + types.TypeString(p.Constraint(), u.name) + ","
+	}
+	if names != "" {
+		names, declarations = "["+names+"]", "["+declarations+"]"
+	}
+	plain := types.NewSignatureType(nil, nil, nil, s.Params(), s.Results(), s.Variadic())
+	fmt.Fprintf(&u.body, "func _%s() { var _ %s = %s%s }\n", declarations, types.TypeString(plain, u.name), ref, names)
 }
 
 // instantiate gives a generic type int for each type parameter, and returns any other type unchanged.
