@@ -18,6 +18,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation/clustertest"
+	"github.com/xpd-platform/xpd/simulation/internal/enginetest"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 	"github.com/xpd-platform/xpd/simulation/netns"
 )
@@ -37,6 +38,7 @@ type cluster struct {
 
 	network *netns.Network
 	api     *client.Client
+	engine  string // the path of xpd-engine
 }
 
 func startCluster(t *testing.T) *cluster {
@@ -54,6 +56,7 @@ func startCluster(t *testing.T) *cluster {
 		o.Flags[h.ID] = []string{smallCache}
 	}
 	c := &cluster{Cluster: clustertest.Start(t, o, "backup-passphrase = test passphrase\nshop.password = "+password+"\n"), network: network}
+	c.engine = enginetest.Program(t)
 	c.api, err = c.Client()
 	must(t, err)
 	return c

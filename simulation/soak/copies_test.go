@@ -6,18 +6,16 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/pipeline"
-	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/simulation/internal/enginetest"
 	"github.com/xpd-platform/xpd/simulation/readback"
 )
 
-// The sink, the aggregates and the backups are derived from the primary's data. After the load, each must agree with that data.
+// The sink, the columnar copies and the backups are derived from the primary's data. After the load, each must agree with that data.
 
 const (
 	sinkName       = "lake"
@@ -44,10 +42,10 @@ func (c *cluster) verifySink(t *testing.T) {
 		userIDs[r.Value("unit_key")] = fmt.Sprint(r.Value("unit_id"))
 	}
 	for key, r := range tables["assignments"] {
-		if r.Value("experiment") != experimentKey {
+		user, hasID := userIDs[r.Value("unit_key")] // An erased user has no ID.
+		if !hasID || r.Value("experiment") != experimentKey {
 			continue
 		}
-		user := userIDs[r.Value("unit_key")]
 		assignments[user] = fmt.Sprint(r.Value("treatment"))
 		if _, isExposed := tables["exposures"][key]; isExposed {
 			exposures[user] = assignments[user]
@@ -58,48 +56,33 @@ func (c *cluster) verifySink(t *testing.T) {
 	expectSameRows(t, "the sink's exposures", c.queryPrimary(t.Context(), t, "xpd", exposuresSQL), exposures)
 }
 
-// enableAggregates registers all runs for incremental aggregates. xpd does that by itself only after a slow report.
-func (c *cluster) enableAggregates(ctx context.Context, t *testing.T) {
-	t.Helper()
-	c.queryPrimary(ctx, t, "xpd", `INSERT INTO public.kept_run (run_id, scope, through) SELECT id, '', now() FROM public.run RETURNING run_id::text, scope`)
-}
-
 func (c *cluster) requestReport(ctx context.Context) error {
 	_, err := c.api.Report(ctx, experimentKey)
 	return err
 }
 
-func (c *cluster) verifyAggregates(t *testing.T) {
+// verifyReports checks a report from each node's engine against the primary's rows.
+func (c *cluster) verifyReports(ctx context.Context, t *testing.T) {
 	t.Helper()
-	loadEnd := time.Now()
-	var incremental content.Report
-	eventually(t.Context(), t, func(ctx context.Context) (err error) {
-		if incremental, err = c.api.Report(ctx, experimentKey); err == nil && incremental.Watermark.Before(loadEnd) {
-			return fmt.Errorf("the aggregates end at %s", incremental.Watermark)
-		}
-		return err
-	})
-	if !incremental.Watermark.Before(incremental.GeneratedAt) {
-		t.Error("the report came from the raw events instead of the aggregates")
-	}
-	recomputed, err := c.api.ReportWith(t.Context(), experimentKey, content.Settings{Afresh: true})
-	must(t, err)
-	want := summarizeReport(recomputed)
-	if diff := cmp.Diff(want, summarizeReport(incremental), cmpopts.EquateApprox(1e-9, 0)); diff != "" || len(want) == 0 {
-		t.Errorf("the reports are empty or differ (-raw events +aggregates):\n%s", diff)
-		return
-	}
-	t.Logf("all %d results from the aggregates match the raw events", len(want))
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
+	defer cancel()
+	must(t, enginetest.CheckReports(ctx, c.Cluster))
 }
 
-func summarizeReport(r content.Report) map[string][]float64 {
-	results := map[string][]float64{}
-	for i, m := range r.Metrics {
-		for _, x := range m.Results {
-			results[fmt.Sprintf("metric %d of %s", i, x.Treatment)] = []float64{float64(x.Units), float64(x.Converted), x.Value.Value, x.Variance.Value}
-		}
-	}
-	return results
+// verifyRestore restores the whole cluster to the restore point of verifyBackups. The columnar copies must forget a later order.
+func (c *cluster) verifyRestore(t *testing.T) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 2*waitTimeout)
+	defer cancel()
+	discarded, err := enginetest.AddBuyer(ctx, c.Cluster, c.engine)
+	must(t, err)
+	primary, err := c.Primary(ctx)
+	must(t, err)
+	c.runProgram(t, "pgctl", "restore", "--cluster", "--primary", string(primary), "--restore-point=end")
+	must(t, c.WaitReady(ctx))
+	c.verifyReports(ctx, t)
+	must(t, discarded.AwaitAbsence(ctx))
+	t.Log("every engine's report matches the primary's rows after a restore of the cluster")
 }
 
 // enableBackups uses intervals that are not whole minutes, so that the faults meet the jobs at different points.

@@ -13,6 +13,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation"
 	"github.com/xpd-platform/xpd/simulation/internal/edgeproc"
+	"github.com/xpd-platform/xpd/simulation/internal/enginetest"
 )
 
 const (
@@ -68,7 +69,20 @@ func (in *injector) listFaults(ctx context.Context, primary, standby pgcluster.N
 	heal := func() error { return network.Heal(ctx) }
 	thaw := func() error { return network.Thaw(ctx, primary) }
 	restart := func() error { return c.StartNode(killable) }
+	signalEngine := func(id pgcluster.NodeID, signal syscall.Signal) func() error {
+		return func() error { return enginetest.Signal(ctx, c.Cluster, id, signal) }
+	}
+	var erased enginetest.Buyer
+	erase := func() (err error) {
+		if erased, err = enginetest.AddBuyer(ctx, c.Cluster, c.engine); err != nil {
+			return err
+		}
+		return errors.Join(network.Isolate(ctx, standby), erased.Erase(ctx, primary))
+	}
 	return []fault{
+		{"the primary's report engine is killed", signalEngine(primary, syscall.SIGKILL), automatic},
+		{"a standby's report engine hangs", signalEngine(standby, syscall.SIGSTOP), signalEngine(standby, syscall.SIGCONT)},
+		{"a user is erased while a standby is isolated", erase, func() error { return errors.Join(heal(), erased.AwaitAbsence(ctx)) }},
 		{"the primary's PostgreSQL is killed", func() error { return c.KillPostgres(primary) }, automatic},
 		{"a standby's PostgreSQL is killed", func() error { return c.KillPostgres(standby) }, automatic},
 		{"the primary's PostgreSQL hangs", func() error { return network.Freeze(ctx, primary, "postgres") }, thaw},

@@ -89,8 +89,8 @@ func (u resourceUsage) sample(ctx context.Context, t *testing.T, c *cluster, edg
 	u.add("edge spool (MB)", diskUse(c.sharedPath("edge")), 4)
 	u.add("backup repository (MB)", diskUse(c.sharedPath(repositoryName)), unlimited)
 
-	// These tables are the queues of the sink and of the aggregates.
-	for table, size := range c.queryPrimary(ctx, t, "xpd", `SELECT name, pg_total_relation_size('public.' || name)::text FROM unnest('{outbox,touched}'::text[]) name`) {
+	// These tables are the queues of the sink and of the columnar copies.
+	for table, size := range c.queryPrimary(ctx, t, "xpd", `SELECT name, pg_total_relation_size('public.' || name)::text FROM unnest('{outbox,change_log}'::text[]) name`) {
 		u.add("table "+table+" (MB)", parseNumber(t, size)/megabyte, 16)
 	}
 }
@@ -116,7 +116,9 @@ func (u resourceUsage) addNodeDisk(node, dir string) {
 	u.add(node+" tables (MB)", tables, unlimited)
 	u.add(node+" diverged WAL (MB)", diverged, unlimited)
 	u.add(node+" logs (MB)", logs, unlimited) // the standbys log each write of history.Ledger that they refuse
-	u.add(node+" other files (MB)", use(".")-wal-tables-diverged-logs, 16)
+	columnar := use("columnar")
+	u.add(node+" columnar copy (MB)", columnar, unlimited)
+	u.add(node+" other files (MB)", use(".")-columnar-wal-tables-diverged-logs, 16)
 }
 
 // diskUse returns the size of a file or directory in megabytes. Files that vanish during the walk do not count.

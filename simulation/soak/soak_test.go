@@ -41,7 +41,6 @@ func TestSoak(t *testing.T) { //nolint:paralleltest // the test needs all CPUs
 
 	rules := faulttest.Rules{Patience: duration + time.Duration(rounds)*waitTimeout, Rate: 100}
 	faulttest.Run(t, c.Cluster, rules, func(ctx context.Context, s *simulation.Session) error {
-		c.enableAggregates(ctx, t)
 		edge = startEdge(ctx, t, c)
 		clients := []*repeater{
 			{name: "edge", pause: 50 * time.Millisecond, step: edge.visit},
@@ -61,6 +60,7 @@ func TestSoak(t *testing.T) { //nolint:paralleltest // the test needs all CPUs
 			for _, r := range clients {
 				r.awaitSuccess(ctx, t)
 			}
+			c.verifyReports(ctx, t)
 		}
 		return nil
 	})
@@ -69,9 +69,10 @@ func TestSoak(t *testing.T) { //nolint:paralleltest // the test needs all CPUs
 	app.verify(t, c)
 	feed.verify(t, c)
 	c.verifySink(t)
-	c.verifyAggregates(t)
+	c.verifyReports(t.Context(), t)
 	c.verifyBackups(t)
 	usage.verify(t)
+	c.verifyRestore(t)
 }
 
 func durationOption(t *testing.T, name, fallback string) time.Duration {

@@ -125,7 +125,7 @@ END $$`)
 }
 
 // setReporting turns the engines and the change log on or off, suspends the refresh, and warms the nodes up. PostgreSQL keeps
-// running. Until their next rebuild, the copies lack the rows that were written while reporting was off.
+// running. A node without an engine deletes its copy, so turning reporting on takes as long as a rebuild.
 func (b *reportBench) setReporting(isOn bool) {
 	program, action := "off", "DISABLE"
 	if isOn {

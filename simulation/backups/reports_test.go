@@ -1,0 +1,43 @@
+package backups_test
+
+import (
+	"testing"
+
+	"github.com/xpd-platform/xpd/simulation"
+	"github.com/xpd-platform/xpd/simulation/faulttest"
+	"github.com/xpd-platform/xpd/simulation/internal/enginetest"
+)
+
+// The columnar copies hold rows that the restore discards. One node is down meanwhile, and returns after further writes.
+func TestRestore_rebuildsColumnarCopies(t *testing.T) {
+	t.Parallel()
+	faulttest.Slow(t)
+	program := enginetest.Program(t)
+	b, _ := startWithBackups(t, 1)
+	addBuyer := func() enginetest.Buyer {
+		buyer, err := enginetest.AddBuyer(b.timeoutContext(), b.Cluster, program)
+		b.must(err)
+		return buyer
+	}
+	b.must(simulation.Install(t.Context(), b.client(), simulation.Samples()))
+	addBuyer()
+	target := b.awaitNextSecond()
+	discarded := addBuyer()
+	b.must(enginetest.CheckReports(b.timeoutContext(), b.Cluster))
+
+	down := b.Members()[0].ID
+	if down == b.primary() {
+		down = b.Members()[1].ID
+	}
+	b.must(b.KillNode(b.timeoutContext(), down))
+	b.pgctl("restore", "--cluster", "--primary", string(b.primary()), "--at", target)
+	b.must(enginetest.CheckReports(b.timeoutContext(), b.Cluster, down))
+	for range 50 { // These transactions reuse the IDs of the discarded transactions.
+		b.sql("SELECT pg_current_xact_id()")
+	}
+	b.must(b.StartNode(down))
+	b.ready()
+	addBuyer()
+	b.must(enginetest.CheckReports(b.timeoutContext(), b.Cluster))
+	b.must(discarded.AwaitAbsence(b.timeoutContext()))
+}
