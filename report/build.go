@@ -172,9 +172,9 @@ func (r *Reporter) fillFromEvents(ctx context.Context, req reportRequest, out *R
 	}
 	if source != nil && source.From == content.FromClickHouse {
 		out.Engine = source.From
-	} else if events, err := req.events.BrokenDownBy(ctx, req.settings.By); err != nil {
+	} else if req.events, err = req.events.BrokenDownBy(ctx, req.settings.By); err != nil {
 		return result, err
-	} else if err := fill(events); err != nil {
+	} else if err := fill(req.events); err != nil {
 		return result, err
 	}
 	out.Source, result.newAnalyses = source, newAnalyses

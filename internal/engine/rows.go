@@ -45,21 +45,44 @@ func (r *Rows) Append(values ...[]byte) {
 	r.Count++
 }
 
-// Decode calls store with the stored form of each row. store must not retain the slice.
-func (r *Rows) Decode(store func(row ...driver.Value) error) (err error) {
-	d, data := decoder{properties: map[string]driver.Value{}}, r.Data
+// all yields the values of each row. The caller must not retain the slice.
+func (r *Rows) all(yield func(values [][]byte) bool) {
+	data, values := r.Data, make([][]byte, len(r.Types))
 	for range r.Count {
-		d.row = d.row[:0]
-		for _, t := range r.Types {
+		for i := range values {
 			length, n := binary.Varint(data)
-			if data = data[n:]; length < 0 {
-				d.addNull(t)
-				continue
+			if values[i], data = nil, data[n:]; length >= 0 {
+				values[i], data = data[:length], data[length:]
 			}
-			if err := d.addValue(t, data[:length]); err != nil {
+		}
+		if !yield(values) {
+			return
+		}
+	}
+}
+
+// Filter returns the rows that have the given text in a column.
+func (r *Rows) Filter(column int, text string) Rows {
+	out := Rows{Types: r.Types}
+	for values := range r.all {
+		if string(values[column]) == text {
+			out.Append(values...)
+		}
+	}
+	return out
+}
+
+// Decode calls store with the stored form of each row. store must not retain the slice.
+func (r *Rows) Decode(store func(row ...driver.Value) error) error {
+	d := decoder{properties: map[string]driver.Value{}}
+	for values := range r.all {
+		d.row = d.row[:0]
+		for i, t := range r.Types {
+			if values[i] == nil {
+				d.addNull(t)
+			} else if err := d.addValue(t, values[i]); err != nil {
 				return err
 			}
-			data = data[length:]
 		}
 		if err := store(d.row...); err != nil {
 			return err

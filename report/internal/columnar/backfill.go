@@ -54,13 +54,14 @@ func (f *follower) backfill(ctx context.Context, s *engine.Session, p position) 
 		if throttle.IsLimited(ctx) {
 			blocks = max(1, blocks/4)
 		}
+		t := tables()[slices.IndexFunc(tables(), func(t table) bool { return t.name == r.Table })]
 		part := *r
 		part.To = min(r.To, r.From+blocks)
-		rows, err := f.readBlocks(ctx, part)
+		rows, err := f.readBlocks(ctx, t, part)
 		if err != nil {
 			return p, err
 		}
-		if err := s.Insert(ctx, r.Table, rows); err != nil {
+		if err := t.insert(ctx, s, rows); err != nil {
 			return p, err
 		}
 		copied, bytes = copied+rows.Count, bytes+len(rows.Data)
@@ -76,8 +77,7 @@ func (f *follower) backfill(ctx context.Context, s *engine.Session, p position) 
 }
 
 // readBlocks reads the rows in a range of blocks. A partition that was dropped or truncated has no rows.
-func (f *follower) readBlocks(ctx context.Context, r blockRange) (rows engine.Rows, err error) {
-	t := tables()[slices.IndexFunc(tables(), func(t table) bool { return t.name == r.Table })]
+func (f *follower) readBlocks(ctx context.Context, t table, r blockRange) (rows engine.Rows, err error) {
 	err = pgtx.ReadLong(ctx, f.DB, t.name, func(ctx context.Context, c *pgx.Conn) error {
 		return pgx.BeginFunc(ctx, c, func(tx pgx.Tx) error {
 			// The lock keeps the file from changing. A TID range scan is cheaper than the parallel scan that the planner may prefer.

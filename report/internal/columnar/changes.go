@@ -55,7 +55,7 @@ func (c *changes) apply(ctx context.Context, tx pgx.Tx, s *engine.Session) error
 		if err != nil {
 			return err
 		}
-		if err := s.Insert(ctx, c.name, rows); err != nil {
+		if err := c.insert(ctx, s, rows); err != nil {
 			return err
 		}
 		if err := throttle.Yield(ctx); err != nil {

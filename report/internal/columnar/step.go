@@ -122,8 +122,10 @@ func (f *follower) build(ctx context.Context) (isBuilt bool, err error) {
 // create creates the tables of a new copy, and registers the copy.
 func (f *follower) create(ctx context.Context, s *engine.Session) (id string, err error) {
 	for _, t := range tables() {
-		if err := s.Exec(ctx, `CREATE TABLE `+t.name+definitionsSQL(t.columns)); err != nil {
-			return "", err
+		for _, name := range t.targets() {
+			if err := s.Exec(ctx, `CREATE TABLE `+name+definitionsSQL(t.columns)); err != nil {
+				return "", err
+			}
 		}
 	}
 	return register(ctx, f.DB, f.Node)

@@ -3,10 +3,12 @@ package columnar
 import (
 	"context"
 	"encoding/binary"
+	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/engine"
 )
 
@@ -25,6 +27,30 @@ type table struct {
 	keyColumns int  // the number of leading columns that change_log has: a UUID, and optionally the run's ID
 	columns    []column
 	sharesKeys bool // several rows can have the same key
+}
+
+// PurchaseTable repeats the purchases of the table event. Purchases are few, and reports read all of their columns and history.
+const PurchaseTable = "purchase"
+
+// targets returns the tables of the copy that have rows of t.
+func (t table) targets() []string {
+	if t.name == "event" {
+		return []string{t.name, PurchaseTable}
+	}
+	return []string{t.name}
+}
+
+// insert adds rows to the copy.
+func (t table) insert(ctx context.Context, s *engine.Session, rows engine.Rows) error {
+	for _, target := range t.targets() {
+		if target == PurchaseTable {
+			rows = rows.Filter(slices.Index(t.columns, column{"type", engine.Text}), experiment.EventPurchase)
+		}
+		if err := s.Insert(ctx, target, rows); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func tables() []table {
@@ -138,5 +164,10 @@ func (t table) deleteByKey(ctx context.Context, s *engine.Session, keys []rowKey
 	if err := s.Insert(ctx, name, rows); err != nil {
 		return err
 	}
-	return s.Exec(ctx, `DELETE FROM `+t.name+` t USING `+name+` k WHERE `+t.matchKeySQL())
+	for _, target := range t.targets() {
+		if err := s.Exec(ctx, `DELETE FROM `+target+` t USING `+name+` k WHERE `+t.matchKeySQL()); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -31,7 +31,7 @@ func (q *Query) decimalColumnsSQL() string {
 
 // withFixedPoint returns a copy of s that can sum the values of m exactly.
 func (s Scope) withFixedPoint(ctx context.Context, m experiment.Metric) (Scope, error) {
-	if s.fixed = (fixedPoint{}); s.duck == nil || !m.Kind.Traits().NeedsValue {
+	if s.fixed = (fixedPoint{}); s.duck == nil || !m.Kind.Traits().NeedsValue || m.Kind.Traits().Quantile {
 		return s, nil
 	}
 	m.Per = "" // A denominator is a count.

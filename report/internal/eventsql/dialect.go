@@ -14,6 +14,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/engine"
+	"github.com/xpd-platform/xpd/report/internal/columnar"
 )
 
 // The queries are written for PostgreSQL. This file has what DuckDB needs instead, apart from exact decimals (decimal.go).
@@ -72,6 +73,14 @@ func (q *Query) choose(postgres, duckDB string) string {
 		return duckDB
 	}
 	return postgres
+}
+
+// eventTableSQL returns the smallest table that has all events of a type.
+func (q *Query) eventTableSQL(eventType string) string {
+	if eventType == experiment.EventPurchase {
+		return q.choose(`event`, columnar.PurchaseTable)
+	}
+	return `event`
 }
 
 // timeSQL returns a literal for a time.

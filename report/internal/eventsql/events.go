@@ -81,7 +81,7 @@ func exposedEventsSQL(q *Query, s Scope, c eventFilter, columns string) string {
 	}
 	sql := `
 		SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, ` + late + ` AS late, ` + unsignedSQL() + ` AS unsigned` + columns + `
-		FROM ` + cmp.Or(s.events, "event") + ` e JOIN ` + exposedIDsSQL(q, s) + ` a ON a.id = e.unit_key
+		FROM ` + cmp.Or(s.events, q.eventTableSQL(c.event)) + ` e JOIN ` + exposedIDsSQL(q, s) + ` a ON a.id = e.unit_key
 		WHERE true`
 	if c.event != "" {
 		sql += ` AND e.type = ` + q.Arg(c.event, "text")
@@ -130,7 +130,7 @@ func classifiedEventsSQL(q *Query, s Scope, c eventFilter, kind experiment.Metri
 			count(*) AS events, count(value) AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
 		FROM (` + timedEventsSQL(q, s, c) + `) timed
 		GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale`)
-	fate, valued, value := `timing`, `events`, `events * `+kind.Adds
+	fate, valued, value := `timing`, `events`, `events` // Without values, a metric can only count events.
 	magnitude := value
 	if kind.NeedsValue {
 		fate, valued = `CASE WHEN too_large AND timing <> 'after' THEN 'out of range' ELSE timing END`, `valued`

@@ -57,6 +57,10 @@ func resolveOrdersSQL(q *Query, purchases, order string) string {
 // within the window, its effective total and its refunds count. An order that was cancelled or refunded in full does
 // not count as a purchase.
 func purchasesSQL(q *Query, s Scope, c eventFilter, kind experiment.MetricTraits) string {
+	sample := ""
+	if q.duck != nil { // The checks can use the orders that the report has resolved for all units.
+		sample, s.maxKey = unitSubsetSQL(q, s), nil
+	}
 	currency := "NULL::text"
 	if kind.Money {
 		currency = "currency::text"
@@ -69,7 +73,7 @@ func purchasesSQL(q *Query, s Scope, c eventFilter, kind experiment.MetricTraits
 	SELECT unit_key, treatment, ` + currency + ` AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled,
 		` + periodSQL(q, s, c, `placed_at`) + ` AS period, unsigned, 1 AS events, (` + value + ` IS NOT NULL)::integer AS valued,
 		` + value + ` AS value, abs(` + value + `) AS magnitude, scale
-	FROM (` + classifiedPurchasesSQL(q, s, c, kind) + `) judged`
+	FROM (` + classifiedPurchasesSQL(q, s, c, kind) + `) a WHERE true` + sample
 }
 
 // classifiedPurchasesSQL selects the purchase events with their status in the column fate. In addition to the statuses of

@@ -11,19 +11,19 @@ import (
 
 // seriesEventsSQL selects the events of a run's units, or of all units if the run is 0, with the time from which each
 // unit's events count. The query ends with a WHERE condition, so callers can append further conditions.
-func seriesEventsSQL(q *Query, s Scope) string {
+func seriesEventsSQL(q *Query, s Scope, table string) string {
 	columns := amountAboveSQL(experiment.MaxAmount) + ` AS out_of_range,
 			e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id, e.sender`
 	var sql string
 	if s.Run != 0 {
 		sql = `
 		SELECT a.treatment, a.unit_key, a.exposed - ` + q.Arg(s.tolerance, "interval") + ` AS since, ` + columns + `
-		FROM event e JOIN ` + exposedIDsSQL(q, s) + ` a ON a.id = e.unit_key
+		FROM ` + table + ` e JOIN ` + exposedIDsSQL(q, s) + ` a ON a.id = e.unit_key
 		WHERE e.occurred_at <= coalesce(` + q.Arg(s.until, "timestamptz") + `, 'infinity')`
 	} else {
-		unit, from := `e.unit_key`, `event e`
+		unit, from := `e.unit_key`, table+` e`
 		if s.Aliased {
-			unit, from = `coalesce(m.person, e.unit_key)`, `event e LEFT JOIN alias m ON m.unit_key = e.unit_key`
+			unit, from = `coalesce(m.person, e.unit_key)`, table+` e LEFT JOIN alias m ON m.unit_key = e.unit_key`
 		}
 		sql = `
 		SELECT $1::integer AS treatment, ` + unit + ` AS unit_key, '-infinity'::timestamptz AS since, ` + columns + `
@@ -59,7 +59,7 @@ FROM (
 	SELECT treatment, unit_key, ` + b.periodSQL(`occurred_at`) + ` AS period,
 		count(*) FILTER (WHERE type = '` + experiment.EventSession + `') AS sessions,
 		count(*) FILTER (WHERE type = ` + q.Arg(event, "text") + `) AS events
-	FROM (` + seriesEventsSQL(q, s) + ` AND e.type NOT LIKE '(%' AND ` + b.containsSQL(`e.occurred_at`) + `) did
+	FROM (` + seriesEventsSQL(q, s, `event`) + ` AND e.type NOT LIKE '(%' AND ` + b.containsSQL(`e.occurred_at`) + `) did
 	WHERE occurred_at >= since
 	GROUP BY treatment, unit_key, period
 ) unit
@@ -78,7 +78,7 @@ func moneySQL(amount string) string {
 func ordersSQL(q *Query, s Scope, boundaries []time.Time) string {
 	b := periodBounds{q, boundaries}
 	const order = `unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END`
-	purchases := seriesEventsSQL(q, s) + `
+	purchases := seriesEventsSQL(q, s, q.eventTableSQL(experiment.EventPurchase)) + `
 			AND e.type = '` + experiment.EventPurchase + `' AND (e.order_id IS NOT NULL OR ` + b.containsSQL(`e.occurred_at`) + `)`
 	return `
 SELECT treatment, period, currency::text AS currency, grouping(currency) = 1 AS every,

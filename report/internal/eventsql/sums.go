@@ -78,12 +78,16 @@ func unitsSQL(q *Query, s Scope, m experiment.Metric) string {
 	if secondary != "" {
 		secondary += ` AS other,`
 	}
+	value := `0`
+	if m.Kind.Traits().Additive {
+		value = `coalesce(sum(CASE WHEN fate = 'counts' THEN value END), 0)::numeric`
+	}
 	const unit = "unit_key, treatment, period"
 	sql := `
 	SELECT ` + unit + `, currency, bool_or(acted) AS acted,
-		sum(events) FILTER (WHERE fate = 'counts') AS counted,
-		coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value,
-		` + secondary + talliesSQL(m.Kind.Traits()) + `
+		sum(CASE WHEN fate = 'counts' THEN events END) AS counted,
+		` + value + ` AS value,
+		` + secondary + talliesSQL(s, m) + `
 	FROM (` + events + `) act
 	WHERE period IS NOT NULL
 	GROUP BY ` + unit + `, currency`

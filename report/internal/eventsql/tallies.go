@@ -23,22 +23,29 @@ func eachTally(expression string) string {
 }
 
 // talliesSQL computes the tally columns from a unit's classified events, whose status is in the column fate. The column
-// volume uses absolute values, so that purchases and refunds cannot cancel each other out.
-func talliesSQL(kind experiment.MetricTraits) string {
-	weight := `events`
+// volume uses absolute values, so that purchases and refunds cannot cancel each other out. Each aggregate costs time and memory
+// for every unit, so a tally that cannot occur for m is a constant.
+func talliesSQL(s Scope, m experiment.Metric) string {
+	kind, hasOrders, weight := m.Kind.Traits(), m.Event == experiment.EventPurchase, `events`
 	if kind.Additive {
 		weight = `magnitude`
 	}
+	tally := func(canOccur bool, amount, condition string) string {
+		if !canOccur {
+			return `0`
+		}
+		return `sum(CASE WHEN ` + condition + ` THEN ` + amount + ` END)`
+	}
 	return `
-		sum(events) FILTER (WHERE fate = 'before') AS before_exposure,
-		sum(events) FILTER (WHERE fate = 'after') AS after_stop,
-		sum(events - valued) FILTER (WHERE fate = 'counts') AS without_value,
-		sum(events) FILTER (WHERE fate = 'corrected') AS corrected,
-		sum(events) FILTER (WHERE fate = 'counts' AND cancelled) AS cancelled,
-		sum(events) FILTER (WHERE fate = 'stray') AS without_order,
-		sum(events) FILTER (WHERE fate = 'out of range') AS out_of_range,
-		coalesce(sum(` + weight + `) FILTER (WHERE fate = 'counts'), 0) AS volume,
-		coalesce(sum(` + weight + `) FILTER (WHERE fate = 'counts' AND unsigned), 0) AS unsigned`
+		` + tally(true, `events`, `fate = 'before'`) + ` AS before_exposure,
+		` + tally(s.until != nil, `events`, `fate = 'after'`) + ` AS after_stop,
+		` + tally(kind.NeedsValue, `nullif(events - valued, 0)`, `fate = 'counts'`) + ` AS without_value,
+		` + tally(hasOrders, `events`, `fate = 'corrected'`) + ` AS corrected,
+		` + tally(hasOrders, `events`, `fate = 'counts' AND cancelled`) + ` AS cancelled,
+		` + tally(hasOrders, `events`, `fate = 'stray'`) + ` AS without_order,
+		` + tally(kind.NeedsValue || kind.Money, `events`, `fate = 'out of range'`) + ` AS out_of_range,
+		` + tally(true, weight, `fate = 'counts'`) + ` AS volume,
+		` + tally(true, weight, `fate = 'counts' AND unsigned`) + ` AS unsigned`
 }
 
 // unsignedSQL returns a condition that is true if the event e came from a browser client without a signed user token.
