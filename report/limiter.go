@@ -36,5 +36,6 @@ func (l limiter) run(ctx context.Context, t *results.Tracker, work func() error)
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+	t.Set("starting", 0)
 	return work()
 }

@@ -39,7 +39,7 @@ func run(command string) error {
 		_, err := fmt.Fprintln(os.Stdout, usage)
 		return err
 	}
-	return errors.New(usage)
+	return errors.New("xpd starts this program by itself: see xpd-engine --help")
 }
 
 // restartWithLowPriority gives the engine only the CPU time that no other process wants, and makes the engine the first victim

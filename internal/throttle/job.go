@@ -1,6 +1,7 @@
 package throttle
 
 import (
+	"cmp"
 	"context"
 	"time"
 )
@@ -53,6 +54,16 @@ func Yield(ctx context.Context) error {
 		return j.resume(ctx)
 	}
 	return ctx.Err()
+}
+
+// YieldDuring is like Yield, but calls wait at the start of the pause. The duration of wait does not count as work, so wait must
+// not compete with requests.
+func YieldDuring(ctx context.Context, wait func() error) error {
+	j, _ := ctx.Value(jobKey{}).(*job)
+	if j == nil || !j.endBatch(0) {
+		return wait()
+	}
+	return cmp.Or(wait(), j.resume(ctx))
 }
 
 // IsLimited reports whether the job of ctx should use small batches, because the cluster is serving requests.

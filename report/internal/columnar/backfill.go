@@ -69,9 +69,6 @@ func (f *follower) backfill(ctx context.Context, s *engine.Session, p position) 
 			p.Backfill = p.Backfill[1:]
 		}
 		f.status.setBehind(stageBuilding, 1-float64(p.remainingBlocks())/float64(p.BackfillBlocks))
-		if err := throttle.Yield(ctx); err != nil {
-			return p, err
-		}
 	}
 	return p, nil
 }

@@ -46,8 +46,11 @@ func (c *changes) add(keys []byte, replaces bool) {
 // apply gives the changed rows of the copy their state in tx.
 func (c *changes) apply(ctx context.Context, tx pgx.Tx, s *engine.Session) error {
 	const keysPerQuery = 2000
+	if len(c.keys) == 0 {
+		return nil
+	}
 	replaced := slices.DeleteFunc(slices.Clone(c.keys), func(key rowKey) bool { return !c.replaces[key] })
-	if err := c.deleteByKey(ctx, s, replaced); err != nil {
+	if err := throttle.YieldDuring(ctx, func() error { return c.deleteByKey(ctx, s, replaced) }); err != nil {
 		return err
 	}
 	for keys := range slices.Chunk(c.keys, keysPerQuery) {
@@ -56,9 +59,6 @@ func (c *changes) apply(ctx context.Context, tx pgx.Tx, s *engine.Session) error
 			return err
 		}
 		if err := c.insert(ctx, s, rows); err != nil {
-			return err
-		}
-		if err := throttle.Yield(ctx); err != nil {
 			return err
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/xpd-platform/xpd/internal/engine"
 	"github.com/xpd-platform/xpd/internal/pgtx"
+	"github.com/xpd-platform/xpd/internal/throttle"
 )
 
 // ErrBehind means that the copy cannot serve a report yet, but is expected to catch up.
@@ -59,7 +60,7 @@ func (f *follower) commit(ctx context.Context, s *engine.Session, p, next positi
 		return err
 	}
 	next.Step++
-	return s.Exec(ctx, next.saveSQL("copy_position")+`COMMIT`)
+	return throttle.YieldDuring(ctx, func() error { return s.Exec(ctx, next.saveSQL("copy_position")+`COMMIT`) })
 }
 
 // step does the next piece of work: it creates the copy, continues the backfill, or applies changes.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/engine"
+	"github.com/xpd-platform/xpd/internal/throttle"
 )
 
 // format is the version of the copy's tables. A copy with another version is rebuilt.
@@ -40,13 +41,13 @@ func (t table) targets() []string {
 	return []string{t.name}
 }
 
-// insert adds rows to the copy.
+// insert adds rows to the copy. The engine uses only idle CPU time, so a throttled step pauses meanwhile.
 func (t table) insert(ctx context.Context, s *engine.Session, rows engine.Rows) error {
 	for _, target := range t.targets() {
 		if target == PurchaseTable {
 			rows = rows.Filter(slices.Index(t.columns, column{"type", engine.Text}), experiment.EventPurchase)
 		}
-		if err := s.Insert(ctx, target, rows); err != nil {
+		if err := throttle.YieldDuring(ctx, func() error { return s.Insert(ctx, target, rows) }); err != nil {
 			return err
 		}
 	}

@@ -127,7 +127,7 @@ func classifiedEventsSQL(q *Query, s Scope, c eventFilter, kind experiment.Metri
 	// The groups do not depend on the kind of metric, so that all metrics of the event type share them.
 	groups := q.shared(`
 		SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
-			count(*) AS events, count(value) AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
+			count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
 		FROM (` + timedEventsSQL(q, s, c) + `) timed
 		GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale`)
 	fate, valued, value := `timing`, `events`, `events` // Without values, a metric can only count events.

@@ -85,7 +85,7 @@ func unitsSQL(q *Query, s Scope, m experiment.Metric) string {
 	const unit = "unit_key, treatment, period"
 	sql := `
 	SELECT ` + unit + `, currency, bool_or(acted) AS acted,
-		sum(CASE WHEN fate = 'counts' THEN events END) AS counted,
+		sum(CASE WHEN fate = 'counts' THEN events END)::bigint AS counted,
 		` + value + ` AS value,
 		` + secondary + talliesSQL(s, m) + `
 	FROM (` + events + `) act
@@ -104,7 +104,11 @@ func metricEventsSQL(q *Query, s Scope, m experiment.Metric) (events, secondary 
 	events = classifiedEventsSQL(q, s, s.filterFor(m), m.Kind.Traits())
 	switch {
 	case m.Per == m.Event: // the numerator and the denominator use the same events
-		secondary = `coalesce(sum(events) FILTER (WHERE acted), 0)::numeric`
+		isItem := `fate = 'counts'` // The database then reuses the aggregate of the column counted.
+		if m.Event == experiment.EventPurchase {
+			isItem = `acted`
+		}
+		secondary = `coalesce(sum(CASE WHEN ` + isItem + ` THEN events END), 0)::numeric`
 	case analysis.HasSecondaryValue(m):
 		events += secondaryEventsSQL(q, s, m)
 		secondary = `coalesce(sum(value) FILTER (WHERE fate = 'other'), 0)`

@@ -27,12 +27,12 @@ func eachTally(expression string) string {
 // for every unit, so a tally that cannot occur for m is a constant.
 func talliesSQL(s Scope, m experiment.Metric) string {
 	kind, hasOrders, weight := m.Kind.Traits(), m.Event == experiment.EventPurchase, `events`
-	if kind.Additive {
+	if kind.Additive && (hasOrders || kind.NeedsValue) {
 		weight = `magnitude`
 	}
 	tally := func(canOccur bool, amount, condition string) string {
 		if !canOccur {
-			return `0`
+			return `NULL::integer`
 		}
 		return `sum(CASE WHEN ` + condition + ` THEN ` + amount + ` END)`
 	}

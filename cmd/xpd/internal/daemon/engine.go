@@ -11,8 +11,8 @@ import (
 // ReportEngine holds the flags of the report engine.
 type ReportEngine struct {
 	Program  string `name:"report-engine" default:"auto" env:"XPD_REPORT_ENGINE" placeholder:"PATH" help:"Program that computes reports on a columnar copy of the data: auto (xpd-engine beside xpd or in PATH), off, or a path."`
-	MemoryMB uint32 `name:"report-engine-memory-mb" env:"XPD_REPORT_ENGINE_MEMORY_MB" placeholder:"MB" help:"Memory limit of the report engine's queries, at least 256 (default: an eighth of the node's memory, from 256 to 1024). The process can use 1.5 times as much."`
-	DiskMB   uint32 `name:"report-engine-disk-mb" env:"XPD_REPORT_ENGINE_DISK_MB" placeholder:"MB" help:"Disk budget of the report engine (default: 20 % of the disk). The columnar copy may take half, and the rest is for temporary files."`
+	MemoryMB int    `name:"report-engine-memory-mb" env:"XPD_REPORT_ENGINE_MEMORY_MB" placeholder:"MB" help:"Memory limit of the report engine's queries, at least 256 (default: an eighth of the node's memory, from 256 to 1024). The process can use 1.5 times as much."`
+	DiskMB   int    `name:"report-engine-disk-mb" env:"XPD_REPORT_ENGINE_DISK_MB" placeholder:"MB" help:"Disk budget of the report engine (default: 20 % of the disk). The columnar copy may take half, and the rest is for temporary files."`
 }
 
 const minEngineMemoryMB = 256
@@ -20,6 +20,9 @@ const minEngineMemoryMB = 256
 func (e ReportEngine) check() error {
 	if e.MemoryMB != 0 && e.MemoryMB < minEngineMemoryMB {
 		return fmt.Errorf("--report-engine-memory-mb must be at least %d, got %d", minEngineMemoryMB, e.MemoryMB)
+	}
+	if e.DiskMB < 0 {
+		return fmt.Errorf("--report-engine-disk-mb must not be negative, got %d", e.DiskMB)
 	}
 	return nil
 }
