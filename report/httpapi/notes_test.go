@@ -20,7 +20,7 @@ func (reports) PutNote(_ context.Context, _ string, n content.Note) (content.Not
 func (reports) DeleteNote(context.Context, string, string) error { return nil }
 
 func (reports) Preview(context.Context, string, content.Settings) (content.Preview, error) {
-	return content.Preview{Seconds: 0.5, Properties: []string{"device"}}, nil
+	return content.Preview{Progress: &content.Progress{Stage: "starting", Share: 0.5}, Seconds: 0.5, Properties: []string{"device"}}, nil
 }
 
 func (reports) Gist(context.Context, string) (content.Gist, error) {
