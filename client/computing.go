@@ -34,23 +34,23 @@ func notifyComputing(ctx context.Context, err error) {
 	}
 }
 
-// recomputeReport returns a newly computed report. A repeated request to recompute joins the computation while it runs,
-// but starts another if it has just finished. Before each repetition, recomputeReport therefore checks whether the
-// stored result is already the new one.
+// recomputeReport returns a report that was computed after the call. A node cannot tell a repeated request from another caller's, so
+// it may answer with an older computation, or start over if the computation has just finished. recomputeReport therefore checks
+// the age of each result, and looks at the stored result before it repeats the request.
 func (c *Client) recomputeReport(ctx context.Context, path string, s content.Settings) (content.Report, error) {
 	began := time.Now()
 	recompute := call{method: http.MethodGet, path: path + "?" + s.Query().Encode(), slow: true, endsAtComputing: true}
 	s.Afresh = false
 	for {
 		r, err := fetch[content.Report](ctx, c, recompute)
-		if _, computing := asComputing(err); !computing {
-			return r, err
+		if _, computing := asComputing(err); computing {
+			if sleep(ctx, maxBackoff); ctx.Err() != nil {
+				return r, errors.Join(ctx.Err(), err)
+			}
+			r, err = fetchAnalysis[content.Report](ctx, c, path, s.Query())
 		}
-		if sleep(ctx, maxBackoff); ctx.Err() != nil {
-			return r, errors.Join(ctx.Err(), err)
-		}
-		r, err = fetchAnalysis[content.Report](ctx, c, path, s.Query())
-		if age := r.GeneratedAt.Sub(r.Watermark); err != nil || age <= time.Since(began) {
+		// A report without an engine is a final result, or comes from a release that does not store results.
+		if age := r.GeneratedAt.Sub(r.Watermark); err != nil || r.Engine == "" || age <= time.Since(began) {
 			return r, err
 		}
 	}

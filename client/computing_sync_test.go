@@ -35,7 +35,7 @@ func (n *slowReports) RoundTrip(req *http.Request) (*http.Response, error) {
 			return answer(req, http.StatusServiceUnavailable, `{"type": "/problems/computing", "title": "Computing"}`), nil
 		}
 	}
-	return answer(req, http.StatusOK, fmt.Sprintf(`{"generated_at": %q, "watermark": %q}`, time.Now().Format(time.RFC3339Nano), n.stored.Format(time.RFC3339Nano))), nil
+	return answer(req, http.StatusOK, fmt.Sprintf(`{"engine": "duckdb", "generated_at": %q, "watermark": %q}`, time.Now().Format(time.RFC3339Nano), n.stored.Format(time.RFC3339Nano))), nil
 }
 
 func TestReportWith_recomputesOnce(t *testing.T) {
@@ -63,4 +63,19 @@ func TestReportWith_recomputesOnce(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestReportWith_rejectsAnEarlierRecomputation(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		began := time.Now()
+		node := &slowReports{takes: 50 * time.Second, started: began.Add(-40 * time.Second)}
+		c, err := client.NewWith([]string{"http://a"}, client.Options{HTTP: &http.Client{Transport: node}, HedgeAfter: -1})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if r, err := c.ReportWith(t.Context(), "button", content.Settings{Afresh: true}); err != nil || r.Watermark.Before(began) {
+			t.Errorf("a request at %s got the result of %s and %v", began, r.Watermark, err)
+		}
+	})
 }

@@ -22,13 +22,14 @@ const (
 
 // Tracker receives the progress of a computation.
 type Tracker struct {
-	started     time.Time
-	isRecompute bool
-	latest      atomic.Pointer[content.Progress]
+	started time.Time
+	latest  atomic.Pointer[content.Progress]
+	// expectsRepeat is set once a request to recompute has stopped waiting for the computation. The client will repeat the request.
+	expectsRepeat atomic.Bool
 }
 
-func newTracker(isRecompute bool) *Tracker {
-	t := &Tracker{started: time.Now(), isRecompute: isRecompute}
+func newTracker() *Tracker {
+	t := &Tracker{started: time.Now()}
 	t.Set("starting", 0)
 	return t
 }
@@ -57,13 +58,13 @@ type computation struct {
 	err     error
 }
 
-// servesLaterRequests reports whether a finished computation also answers the requests that arrived after its start. A cheap
-// computation is repeated for them instead, so that they see their own writes.
-func (c *computation) servesLaterRequests() bool {
+// servesLaterRequest reports whether a finished computation also answers a request that arrived after its start. Otherwise the
+// computation is repeated, so that the request sees its own writes.
+func (c *computation) servesLaterRequest(isRepeat bool) bool {
 	if c.err != nil {
 		return !isRefusal(c.err) || time.Since(c.tracker.started) > publishInterval
 	}
-	return c.tracker.isRecompute && c.outcome.RefreshAfter > 0
+	return isRepeat && c.outcome.RefreshAfter > 0
 }
 
 func (s *Store) find(job Job) *computation {
@@ -73,7 +74,7 @@ func (s *Store) find(job Job) *computation {
 }
 
 // start returns the job's computation, and whether this call has started it. The computation is nil unless the Store is started.
-func (s *Store) start(ctx context.Context, job Job, isRecompute bool) (c *computation, isOwn bool, err error) {
+func (s *Store) start(ctx context.Context, job Job) (c *computation, isOwn bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	id := job.key() + job.Basis
@@ -84,7 +85,7 @@ func (s *Store) start(ctx context.Context, job Job, isRecompute bool) (c *comput
 		return nil, false, experiment.ErrOverloaded
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), maxDuration)
-	c = &computation{tracker: newTracker(isRecompute), cancel: cancel, done: make(chan struct{})}
+	c = &computation{tracker: newTracker(), cancel: cancel, done: make(chan struct{})}
 	s.running[id] = c
 	s.workers.Go(func() {
 		defer cancel()
@@ -108,7 +109,7 @@ func (s *Store) compute(ctx context.Context, job Job, t *Tracker) (outcome Outco
 			case <-publishing.Done():
 				return
 			case <-time.After(publishInterval):
-				_ = s.exec(ctx, publishSQL, job.key(), job.Run, job.Request, sharedProgress{t.progress(), t.isRecompute})
+				_ = s.exec(ctx, publishSQL, job.key(), job.Run, job.Request, sharedProgress{t.progress(), t.expectsRepeat.Load()})
 			}
 		}
 	})
@@ -165,12 +166,12 @@ func (s *Store) Refresh(ctx context.Context, describe func(context.Context, json
 }
 
 func (s *Store) computeAndWait(ctx context.Context, job Job) error {
-	c, _, err := s.start(ctx, job, false)
+	c, _, err := s.start(ctx, job)
 	if err != nil {
 		return err
 	}
 	if c == nil {
-		_, _, err := s.compute(ctx, job, newTracker(false))
+		_, _, err := s.compute(ctx, job, newTracker())
 		return err
 	}
 	select {

@@ -89,15 +89,15 @@ func (s *Store) Start() (stop func()) {
 // Wait says how long a request waits, and for what.
 type Wait struct {
 	Timeout time.Duration
-	// Recompute accepts only a computation that starts after the request. A repeated request also accepts the large result that
-	// the first request has started to compute.
+	// Recompute accepts only a computation that starts after the request. Once such a request has stopped waiting for a large
+	// result, further requests count as its repetitions and accept that computation.
 	Recompute bool
 	// OnlyNew does not wait for a computation that is already older than Timeout.
 	OnlyNew bool
 }
 
-// Get returns the job's stored result, or else computes the result. A result that is not stored includes everything that was
-// committed before the call. If the wait ends first, the error is a *ComputingError.
+// Get returns the job's stored result, or else computes the result. Unless isStored is true, the result includes everything that
+// was committed before the call. If the wait ends first, the error is a *ComputingError.
 func Get[T any](ctx context.Context, s *Store, job Job, wait Wait) (out T, isStored bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, wait.Timeout)
 	defer cancel()
@@ -132,8 +132,8 @@ func (r *request) try(ctx context.Context) (value any, isStored bool, err error)
 		return nil, false, &ComputingError{*r.awaited}
 	case err != nil:
 		return nil, false, err
-	case r.wait.Recompute && !row.isRecomputing() && r.awaited == nil:
-	case row.Result != nil && !(r.wait.Recompute && row.isRecomputing()):
+	case r.wait.Recompute && !row.expectsRepeat() && r.awaited == nil:
+	case row.Result != nil && !(r.wait.Recompute && row.expectsRepeat()):
 		r.markRequested(ctx, r.job, row)
 		return row.Result, true, nil
 	case row.Progress != nil && r.find(r.job) == nil: // Another node computes the result.
@@ -148,26 +148,30 @@ func (r *request) try(ctx context.Context) (value any, isStored bool, err error)
 
 // computeHere is like try, but starts or joins a computation on this node.
 func (r *request) computeHere(ctx context.Context) (value any, isStored bool, err error) {
-	c, isOwn, err := r.start(ctx, r.job, r.wait.Recompute)
+	c, isOwn, err := r.start(ctx, r.job)
 	if err != nil {
 		return nil, false, err
 	}
 	if c == nil {
-		outcome, _, err := r.compute(ctx, r.job, newTracker(r.wait.Recompute))
+		outcome, _, err := r.compute(ctx, r.job, newTracker())
 		return outcome.Value, false, err
 	}
+	isLater, isRepeat := c.tracker.started.Before(r.arrived), c.tracker.expectsRepeat.Load()
 	if err := r.await(ctx, c.done, c.tracker.progress); err != nil {
+		if r.wait.Recompute && !isLater {
+			c.tracker.expectsRepeat.Store(true)
+		}
 		return nil, false, err
 	}
 	switch {
-	case c.tracker.started.Before(r.arrived) && !c.servesLaterRequests():
+	case isLater && !c.servesLaterRequest(isRepeat):
 		return nil, false, nil
 	case c.err != nil:
 		return nil, false, c.err
 	case isOwn:
 		return c.outcome.Value, false, nil
 	}
-	return c.text, false, nil // Each caller may change its own copy.
+	return c.text, isLater, nil // Each caller may change its own copy.
 }
 
 func (r *request) await(ctx context.Context, done <-chan struct{}, progress func() content.Progress) error {

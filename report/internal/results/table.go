@@ -48,10 +48,10 @@ type row struct {
 type sharedProgress struct {
 	content.Progress
 
-	IsRecompute bool `json:"is_recompute"`
+	ExpectsRepeat bool `json:"expects_repeat"` // see Tracker
 }
 
-func (r row) isRecomputing() bool { return r.Progress != nil && r.Progress.IsRecompute }
+func (r row) expectsRepeat() bool { return r.Progress != nil && r.Progress.ExpectsRepeat }
 
 func (s *Store) load(ctx context.Context, job Job) (r row, err error) {
 	if s.writer == nil {
@@ -81,7 +81,7 @@ func (s *Store) markRequested(ctx context.Context, job Job, r row) {
 	isIdle := len(s.running) == 0
 	s.mu.Unlock()
 	if r.IsOverdue && isIdle {
-		_, _, _ = s.start(ctx, job, false) // Nobody waits for this computation.
+		_, _, _ = s.start(ctx, job) // Nobody waits for this computation.
 	}
 }
 
