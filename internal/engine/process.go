@@ -16,8 +16,12 @@ import (
 	"syscall"
 )
 
-// Find returns the path of the engine. It looks beside the running program, and then in the directories of PATH.
-func Find() (string, error) {
+// Find returns the path of the engine. Unless a path is configured, Find looks beside the running program, and then in the
+// directories of PATH.
+func Find(configured string) (string, error) {
+	if configured != "" {
+		return exec.LookPath(configured)
+	}
 	self, err := os.Executable()
 	if err != nil {
 		return "", err

@@ -17,7 +17,7 @@ import (
 // normal CPU priority, because parallel tests leave no idle time.
 func Program(tb testing.TB) string {
 	tb.Helper()
-	path, err := engine.Find()
+	path, err := engine.Find("")
 	if err != nil {
 		module, _ := exec.CommandContext(tb.Context(), "go", "env", "GOMOD").Output() // LookPath reports the failure.
 		if path, err = exec.LookPath(filepath.Join(filepath.Dir(string(module)), "bin", engine.Program)); err != nil {

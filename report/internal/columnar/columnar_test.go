@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -253,7 +254,7 @@ func TestCopy_reportsFailures(t *testing.T) {
 		"signal: killed":  {func(*Options) {}, syscall.SIGKILL},
 		"did not respond": {func(o *Options) { o.HangTimeout = 3 * time.Second }, syscall.SIGSTOP},
 		"disk budget":     {func(o *Options) { o.DiskBytes = 1000 }, 0},
-		"no such file":    {func(o *Options) { o.Program += "-missing" }, 0},
+		"not installed":   {func(o *Options) { o.Program += "-missing" }, 0},
 	} {
 		t.Run(want, func(t *testing.T) {
 			t.Parallel()
@@ -272,6 +273,39 @@ func TestCopy_reportsFailures(t *testing.T) {
 			h.checkBuilds(1)
 		})
 	}
+}
+
+// blockableDB makes writes wait until their context ends, as a cluster without a synchronous standby does.
+type blockableDB struct {
+	pgtest.DB
+
+	isBlocked atomic.Bool
+}
+
+func (d *blockableDB) Do(ctx context.Context, fn func(context.Context, *pgx.Conn) error) error {
+	if d.isBlocked.Load() {
+		<-ctx.Done()
+		return ctx.Err()
+	}
+	return d.DB.Do(ctx, fn)
+}
+
+func TestCopy_stopsServingWhileWritesAreBlocked(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	db := &blockableDB{DB: pgtest.DB{Pool: h.pool}}
+	h.o.DB, h.o.CommitTimeout = db, 2*time.Second
+	h.start()
+	h.checkEqual()
+	db.isBlocked.Store(true)
+	h.exec(insertEventsSQL(500, 1))
+	h.await("reports stop waiting for the copy", func() bool { return h.Status().Problem != nil })
+	if problem := h.Status().Problem; !errors.Is(problem, errWritesBlocked) {
+		t.Errorf("the first problem is %q, want %q", problem, errWritesBlocked)
+	}
+	db.isBlocked.Store(false)
+	h.checkEqual()
+	h.checkBuilds(1)
 }
 
 func TestEngine_accessesOnlyItsDirectory(t *testing.T) {

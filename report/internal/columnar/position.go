@@ -110,6 +110,8 @@ FROM columnar_copy WHERE `+ownRowSQL, node, p.ID, p.Step).Scan(&o.snapshot, &o.s
 	return o, err
 }
 
+var errWritesBlocked = errors.New("PostgreSQL does not accept writes")
+
 // confirm counts the step that follows p in PostgreSQL. It must be called after the step's reads, and before the engine commits.
 //
 // The commit follows everything that the step has read in the same server's WAL, and waits for the standbys. A failover therefore
@@ -118,8 +120,7 @@ func (f *follower) confirm(ctx context.Context, p position, o observation) error
 	if f.confirming.Load() > 0 { // While writes are blocked, each attempt would occupy another connection.
 		return fmt.Errorf("%w: an earlier commit still waits for a standby", ErrBehind)
 	}
-	const timeout = 10 * time.Second
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := context.WithTimeoutCause(ctx, f.CommitTimeout, errWritesBlocked)
 	defer cancel()
 	err := f.DB.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		f.confirming.Add(1)
@@ -132,10 +133,14 @@ WHERE `+ownRowSQL+` AND pg_postmaster_start_time() = $5`, f.Node, p.ID, p.Step, 
 		}
 		return err
 	})
-	if err != nil {
-		return fmt.Errorf("%w: cannot record the copy's position in PostgreSQL: %w", ErrBehind, err)
+	if err == nil {
+		return nil
 	}
-	return nil
+	err = fmt.Errorf("%w: cannot record the copy's position in PostgreSQL: %w", ErrBehind, err)
+	if errors.Is(context.Cause(ctx), errWritesBlocked) { // Reports must not wait for the end of an outage.
+		f.status.setProblem(fmt.Errorf("%w: %w", errUpdate, errWritesBlocked))
+	}
+	return err
 }
 
 // Prune deletes the entries of change_log that every copy has applied. It gives up a copy that has made no progress for a day.

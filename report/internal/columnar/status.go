@@ -102,7 +102,7 @@ func (c *Copy) Findings() []finding.Finding {
 		return nil
 	case errors.Is(problem, errMissing):
 		f.Code, f.Severity, f.Problem = CodeEngineMissing, finding.SeverityNotice, fallback+problem.Error()
-		f.Do = "install xpd-engine in the same directory as xpd, or start xpd with --report-engine=off"
+		f.Do = "install xpd-engine in the same directory as xpd, or set --report-engine to its path or to off"
 	case errors.Is(problem, errNoSpace):
 		f.Problem, f.Do = fallback+problem.Error(), "free disk space, raise --report-engine-disk-mb or shorten the event retention, and then restart xpd"
 	case problem != nil:

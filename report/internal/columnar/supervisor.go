@@ -28,12 +28,13 @@ type Options struct {
 	Logger   *slog.Logger
 	Registry prometheus.Registerer
 
-	MemoryBytes  int64         // 0 means 1 GB
-	DiskBytes    int64         // 0 means a fifth of the disk
-	StepRows     int           // the number of changed rows after which a step ends; 0 means 200,000
-	Interval     time.Duration // the time between two steps of a copy that is up to date; 0 means 2 s
-	HangTimeout  time.Duration // how long the engine may take for a trivial query; 0 means 30 s
-	RewriteDelay time.Duration // how long deleted rows stay in the file; 0 derives the delay from the file's size
+	MemoryBytes   int64         // 0 means 1 GB
+	DiskBytes     int64         // 0 means a fifth of the disk
+	StepRows      int           // the number of changed rows after which a step ends; 0 means 200,000
+	Interval      time.Duration // the time between two steps of a copy that is up to date; 0 means 2 s
+	HangTimeout   time.Duration // how long the engine may take for a trivial query; 0 means 30 s
+	CommitTimeout time.Duration // how long a step waits for its commit in PostgreSQL; 0 means 10 s
+	RewriteDelay  time.Duration // how long deleted rows stay in the file; 0 derives the delay from the file's size
 }
 
 // Off is the value of Options.Program that disables the engine.
@@ -50,11 +51,13 @@ type Copy struct {
 func New(o Options) *Copy {
 	o.MemoryBytes, o.StepRows = cmp.Or(o.MemoryBytes, 1<<30), cmp.Or(o.StepRows, 200_000)
 	o.Interval, o.HangTimeout = cmp.Or(o.Interval, 2*time.Second), cmp.Or(o.HangTimeout, 30*time.Second)
+	o.CommitTimeout = cmp.Or(o.CommitTimeout, 10*time.Second)
 	c := &Copy{o: o, status: status{current: Status{Stage: stageStarting}, exactAt: time.Now()}}
 	if o.Dir == "" || o.Program == Off {
 		c.status.setProblem(errOff)
+	} else { // An engine that is off would look like a failed engine to alerts.
+		c.registerMetrics()
 	}
-	c.registerMetrics()
 	return c
 }
 
@@ -151,12 +154,10 @@ func (c *Copy) serve(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-func (c *Copy) start(ctx context.Context) (_ *engine.Process, err error) {
-	program := c.o.Program
-	if program == "" {
-		if program, err = engine.Find(); err != nil {
-			return nil, fmt.Errorf("%w: %w", errMissing, err)
-		}
+func (c *Copy) start(ctx context.Context) (*engine.Process, error) {
+	program, err := engine.Find(c.o.Program)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", errMissing, err)
 	}
 	if err := c.o.prepareDir(); err != nil {
 		return nil, err
