@@ -17,6 +17,7 @@ type holdoutCmd struct {
 	TZ         string `name:"time-zone" default:"UTC" placeholder:"ZONE" aliases:"tz" help:"Time zone for day boundaries, such as Europe/Berlin."`
 	Experiment string `placeholder:"KEY" help:"Use the metrics of this experiment, which can be a draft (default: conversion and sales)."`
 	UnitType   string `placeholder:"TYPE" aliases:"type" help:"Unit type to compare (default: the unit type of --experiment, or user)."`
+	Recompute  bool   `help:"Compute the report from the current data, even if a stored result exists."`
 
 	Wait resultWait `embed:""`
 	JSON bool       `help:"Print the result as JSON."`
@@ -32,7 +33,7 @@ func (c *holdoutCmd) Run(ctx context.Context, s streams) error {
 	}
 	report, err := awaitResult(ctx, c.Wait, s.err, func(ctx context.Context) (content.Report, error) {
 		return service.Reports().Holdout(ctx, content.HoldoutQuery{
-			Domain: c.Domain, From: c.From, To: c.To, TimeZone: c.TZ, Experiment: c.Experiment, UnitType: c.UnitType,
+			Domain: c.Domain, From: c.From, To: c.To, TimeZone: c.TZ, Experiment: c.Experiment, UnitType: c.UnitType, Afresh: c.Recompute,
 		})
 	})
 	if err != nil {

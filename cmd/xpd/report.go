@@ -40,8 +40,8 @@ func (c *reportCmd) Run(ctx context.Context, s streams) error {
 	if !c.History && (c.TZ != "" || c.Metric != nil || c.CSV) {
 		return errors.New("--time-zone, --metric and --csv require --history")
 	}
-	if c.History && (c.By != "" || c.Days != 0 || c.Afresh) {
-		return errors.New("--by, --days and --recompute cannot be combined with --history")
+	if c.History && (c.By != "" || c.Days != 0) {
+		return errors.New("--by and --days cannot be combined with --history")
 	}
 	conn, service, err := openService(c.Flags, s)
 	if err != nil {
@@ -51,12 +51,14 @@ func (c *reportCmd) Run(ctx context.Context, s streams) error {
 		Run: c.No, Tolerance: &c.Tolerance, AfterStop: c.AfterStop, Conflicting: c.Conflicting, By: c.By, Days: c.Days, AsOf: c.AsOf, Afresh: c.Afresh,
 	}
 	if c.History {
+		began := time.Now()
 		found, err := awaitResult(ctx, c.Wait, s.err, func(ctx context.Context) (content.History, error) {
 			return service.Reports().History(ctx, c.Experiment, content.HistoryQuery{TimeZone: c.TZ, Metrics: c.Metric, Settings: settings})
 		})
 		if err != nil {
 			return conn.Explain(err)
 		}
+		noteStoredResult(s.err, found.GeneratedAt, began)
 		return c.printHistory(s, found)
 	}
 	c.Wait.preview = func(ctx context.Context) (content.Preview, error) {

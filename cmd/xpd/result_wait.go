@@ -125,3 +125,10 @@ func (p *resultProgress) show(text string) {
 	}
 	p.shownAt = time.Now()
 }
+
+// noteStoredResult prints the time of a result that was computed before the request. It allows for some clock skew.
+func noteStoredResult(w io.Writer, computedAt, requestedAt time.Time) {
+	if requestedAt.Sub(computedAt) > 2*time.Second {
+		fmt.Fprintf(w, "note: this is a stored result with data as of %s UTC; add --recompute to include later data\n", computedAt.UTC().Format(time.DateTime))
+	}
+}

@@ -42,6 +42,27 @@ func TestResultWait_showsProgress(t *testing.T) {
 	}
 }
 
+func TestStoredResult_showsItsAge(t *testing.T) {
+	t.Parallel()
+	s := newBuyers(t, 4, "", apitest.StoreResults)
+	for _, command := range []string{"report button --history", "series --experiment button"} {
+		hasNote := func(flags ...string) bool {
+			var stdout, stderr bytes.Buffer
+			if err := run(t.Context(), append(strings.Fields(command+" --server "+s.URL), flags...), streams{out: &stdout, err: &stderr}); err != nil {
+				t.Fatal(err)
+			}
+			return strings.Contains(stderr.String(), "stored result with data as of")
+		}
+		hasNote()
+		if _, err := s.pool.Exec(t.Context(), `UPDATE report_result SET result = result::jsonb || '{"generated_at": "2020-01-01T00:00:00Z"}'`); err != nil {
+			t.Fatal(err)
+		}
+		if stored, recomputed := hasNote(), hasNote("--recompute"); !stored || recomputed {
+			t.Errorf("xpd %s notes the age of the stored result: %t, and of the recomputed result: %t", command, stored, recomputed)
+		}
+	}
+}
+
 func TestResultWait_onlyAnExplicitTimeoutEndsTheWait(t *testing.T) {
 	t.Parallel()
 	s := newBuyers(t, 4, "", respondEarly, apitest.StoreResults)

@@ -22,7 +22,8 @@ type seriesCmd struct {
 	Experiment string `placeholder:"KEY" help:"Count only this experiment's exposed units, by treatment, from their exposure onward."`
 	Event      string `placeholder:"TYPE" help:"Also count events of this type."`
 
-	AsOf *time.Time `placeholder:"TIME" help:"Count only data received by this time, such as 2026-03-13T00:00:00Z."`
+	AsOf      *time.Time `placeholder:"TIME" help:"Count only data received by this time, such as 2026-03-13T00:00:00Z."`
+	Recompute bool       `help:"Compute the series from the current data, even if a stored result exists."`
 
 	Wait    resultWait `embed:""`
 	JSON    bool       `xor:"format" help:"Print the result as JSON."`
@@ -43,15 +44,17 @@ func (c *seriesCmd) Run(ctx context.Context, s streams) error {
 	if err != nil {
 		return err
 	}
+	began := time.Now()
 	series, err := awaitResult(ctx, c.Wait, s.err, func(ctx context.Context) (content.Series, error) {
 		return service.Reports().Series(ctx, content.SeriesQuery{
 			By: content.Period(c.By), TimeZone: c.TZ, From: c.From, To: c.To, Experiment: c.Experiment, Event: c.Event,
-			Settings: content.Settings{Run: c.No, Tolerance: c.Tolerance, AfterStop: c.AfterStop, Conflicting: c.Conflicting, AsOf: c.AsOf},
+			Settings: content.Settings{Run: c.No, Tolerance: c.Tolerance, AfterStop: c.AfterStop, Conflicting: c.Conflicting, AsOf: c.AsOf, Afresh: c.Recompute},
 		})
 	})
 	if err != nil {
 		return conn.Explain(err)
 	}
+	noteStoredResult(s.err, series.GeneratedAt, began)
 	if c.JSON {
 		return output.JSON(s.out, series)
 	}

@@ -30,7 +30,8 @@ func (r Report) WriteText(w io.Writer) error {
 	}
 	if r.Watermark.Before(r.GeneratedAt) && !r.Watermark.IsZero() && !r.MovedOut {
 		text := "Data as of " + r.Watermark.UTC().Format(secondLayout) + ". Data that arrived later are not in these results."
-		if lag := r.GeneratedAt.Sub(r.Watermark); lag >= time.Minute {
+		isFinal := r.Engine == "" && r.StoppedAt != nil
+		if lag := r.GeneratedAt.Sub(r.Watermark); lag >= time.Minute && !isFinal {
 			text += " The results are " + words.Elapsed(lag) + " behind."
 		}
 		writeParagraph(&b, "", text)
