@@ -24,15 +24,19 @@ func (r *Reporter) planReport(ctx context.Context, key string, s Settings) (plan
 	if err != nil {
 		return plan{}, err
 	}
+	state, err := r.readFreezeState(ctx, e)
+	if err != nil {
+		return plan{}, err
+	}
 	const checkQueries = 2
 	canonical := canonicalSettings(s, e.Run.No)
-	// A recomputation ignores the stored interim analyses, so its result must not replace the standard report of a planned run.
-	canonical.Afresh = s.Afresh && e.PlannedUnits > 0
+	// A recomputation ignores the stored interim analyses and the final result, so it must not replace a report that uses them.
+	canonical.Afresh = s.Afresh && (e.PlannedUnits > 0 || state.IsFrozen)
 	return plan{
-		request: request{Experiment: key, Report: &canonical}, definitions: e, run: e.Run.ID,
+		request: request{Experiment: key, Report: &canonical}, definitions: []any{e, state}, run: e.Run.ID,
 		queries: len(analysis.MetricsOf(e))*(1+min(s.Days, 1)) + checkQueries,
 		compute: func(ctx context.Context, rd *reading) (any, int64, error) {
-			out, err := rd.buildReport(ctx, e, s)
+			out, err := rd.buildReport(ctx, e, state, s)
 			if err != nil {
 				return nil, 0, fmt.Errorf("report on experiment %q: %w", key, err)
 			}
@@ -45,7 +49,7 @@ func (r *Reporter) planReport(ctx context.Context, key string, s Settings) (plan
 }
 
 // buildReport reads the results, from raw events or from the final result of a frozen run, and evaluates them.
-func (r *reading) buildReport(ctx context.Context, e experiment.Experiment, settings Settings) (out Report, err error) {
+func (r *reading) buildReport(ctx context.Context, e experiment.Experiment, state freezeState, settings Settings) (out Report, err error) {
 	var result readResult
 	var pace power.Pace
 	sink, err := r.findWarehouse(ctx)
@@ -53,7 +57,7 @@ func (r *reading) buildReport(ctx context.Context, e experiment.Experiment, sett
 		return out, err
 	}
 	read := r.read
-	if r.hasOnlyFinalResult(ctx, e) { // The report need not wait for the columnar copy.
+	if state.EventsArchived { // The report need not wait for the columnar copy.
 		read = r.readPostgreSQL
 	}
 	err = read(ctx, func(ctx context.Context, v eventsql.View) error {
@@ -90,18 +94,25 @@ func (r *reading) buildReport(ctx context.Context, e experiment.Experiment, sett
 	return out, err
 }
 
-// hasOnlyFinalResult reports whether the run is frozen and its events have been archived.
-func (r *Reporter) hasOnlyFinalResult(ctx context.Context, e experiment.Experiment) (has bool) {
+// freezeState says where the results of a run come from. A change of the state invalidates the run's stored results.
+type freezeState struct {
+	IsFrozen       bool // the run has a final result
+	EventsArchived bool // the run has only its final result
+}
+
+func (r *Reporter) readFreezeState(ctx context.Context, e experiment.Experiment) (state freezeState, err error) {
 	if e.Run.StoppedAt.IsZero() {
-		return false
+		return state, nil
 	}
-	err := pgtx.Read(ctx, r.o.DB, func(ctx context.Context, tx pgx.Tx) (err error) {
-		if has, err = frozen.Exists(ctx, tx, e); has {
-			has, err = frozen.HasArchivedEvents(ctx, tx, e, e.Run.StartedAt)
-		}
-		return err
+	err = retryWithoutAggregates(func() error {
+		return pgtx.Read(ctx, r.o.DB, func(ctx context.Context, tx pgx.Tx) (err error) {
+			if state.IsFrozen, err = frozen.Exists(ctx, tx, e); state.IsFrozen {
+				state.EventsArchived, err = frozen.HasArchivedEvents(ctx, tx, e, e.Run.StartedAt)
+			}
+			return err
+		})
 	})
-	return has && err == nil
+	return state, err
 }
 
 // storeAnalyses stores the interim analyses that have become final. A report must not wait while writes are blocked. If the

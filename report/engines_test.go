@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -133,16 +132,29 @@ func (w *world) diff(want, got any) string {
 	return cmp.Diff(decoded[0], decoded[1])
 }
 
-// Sums that exceed 128 bits must make the engine fail, so that PostgreSQL computes them.
-func TestEngine_neverOverflowsSilently(t *testing.T) {
+// DuckDB's sums of 128-bit integers wrap around without an error.
+func TestEngine_sumsBeyond128Bits(t *testing.T) {
 	t.Parallel()
-	s := newStory(t, func(d *experiment.Definition) { d.Metrics[0].Kind = experiment.MetricSales })
-	s.expose("a", 2)
-	s.exec(`
-INSERT INTO event (id, unit_key, occurred_at, received_at, type, items_total, discounts, currency)
-SELECT gen_random_uuid(), unit_key, exposed_at, exposed_at, 'purchase', 1e14, -1e14, 'EUR' FROM exposure, generate_series(1, 50000)`)
-	s.useEngine()
-	if r, err := s.Report(t.Context(), "button"); !strings.Contains(fmt.Sprint(err), "Overflow") {
-		t.Errorf("Report() = %+v, %v, want an overflow", r.Metrics, err)
+	for kind, columns := range map[experiment.MetricKind]string{
+		experiment.MetricSales: `1e14, -1e14, NULL::float8`,
+		experiment.MetricMean:  `1, 0, CASE n WHEN 1 THEN 1.2345678901234567e-5 ELSE 9e18 END`,
+	} {
+		t.Run(string(kind), func(t *testing.T) {
+			t.Parallel()
+			s := newStory(t, func(d *experiment.Definition) { d.Metrics[0].Kind = kind })
+			s.expose("a", 2)
+			s.exec(`
+INSERT INTO event (id, unit_key, occurred_at, received_at, type, currency, items_total, discounts, value)
+SELECT gen_random_uuid(), unit_key, exposed_at, exposed_at, 'purchase', 'EUR', ` + columns + ` FROM exposure, generate_series(1, 50000) n`)
+			want, err := s.Report(t.Context(), "button")
+			if err != nil {
+				t.Fatal(err)
+			}
+			s.useEngine()
+			got, err := s.Report(t.Context(), "button")
+			if diff := cmp.Diff(want.Metrics, got.Metrics); err != nil || diff != "" || got.Engine == want.Engine {
+				t.Errorf("Report() from %s: %v (-PostgreSQL +DuckDB):\n%s", got.Engine, err, diff)
+			}
+		})
 	}
 }

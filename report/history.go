@@ -35,10 +35,14 @@ func (r *Reporter) planHistory(ctx context.Context, key string, q content.Histor
 	if err != nil {
 		return plan{}, err
 	}
+	state, err := r.readFreezeState(ctx, e)
+	if err != nil {
+		return plan{}, err
+	}
 	q.Settings = canonicalSettings(q.Settings, e.Run.No)
 	q.Settings.By, q.Settings.Days = "", 0
 	return plan{
-		request: request{Experiment: key, History: &q}, definitions: e, run: e.Run.ID, queries: len(metrics),
+		request: request{Experiment: key, History: &q}, definitions: []any{e, state}, run: e.Run.ID, queries: len(metrics),
 		compute: func(ctx context.Context, rd *reading) (_ any, units int64, err error) {
 			out, err := rd.buildHistory(ctx, e, q, metrics, c)
 			for _, day := range out.Days {
@@ -72,7 +76,7 @@ func (r *reading) buildHistory(ctx context.Context, e experiment.Experiment, q c
 		return content.History{}, fmt.Errorf("compute the daily history of experiment %q: %w", e.Key, err)
 	}
 	if e.PlannedUnits > 0 {
-		fullReport, err := r.buildReport(ctx, e, q.Settings)
+		fullReport, err := r.buildReport(ctx, e, freezeState{}, q.Settings)
 		if err != nil {
 			return content.History{}, err
 		}

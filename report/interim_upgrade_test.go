@@ -107,6 +107,11 @@ func TestUpgrade_convertsAStoredAnalysis(t *testing.T) {
 func (s *story) moveEventsOut() {
 	s.t.Helper()
 	s.move(experiment.StateArchived)
+	s.archiveEvents()
+}
+
+func (s *story) archiveEvents() {
+	s.t.Helper()
 	ctx, archive := s.t.Context(), report.Archive{DB: pgtest.DB{Pool: s.pool}, Experiments: s.Store, Past: s.Store, Now: time.Now}
 	for left := 1; left > 0; {
 		prepared, err := archive.Prepare(ctx, []string{"2025-06"})

@@ -15,7 +15,7 @@ import (
 const (
 	// resultFormat increases whenever the same data give a different result, so that a release ignores the stored results of others.
 	resultFormat = 1
-	// A result is stored if it covers defaultStoreAbove units, or if its computation took longer than slowThreshold.
+	// A result is stored if it covers defaultStoreAbove units, or a fifth of them and its computation took longer than slowThreshold.
 	defaultStoreAbove = 100_000
 	slowThreshold     = 2 * time.Second
 	refreshInterval   = 30 * time.Second
@@ -86,9 +86,9 @@ func (r *Reporter) describeJob(ctx context.Context, req request) (job results.Jo
 // refreshAfter returns how long a result stays stored before it is computed again, or 0 if the result is not to be stored.
 // Guardrails depend on the standard report, so that report may take a larger share of the time than other results.
 func (r *reading) refreshAfter(req request, units int64) time.Duration {
-	// A tiny result is slow only because the host is busy. Storing it would hide the next events from a developer.
-	isTiny := units < r.o.StoreAbove/100 && r.took < DefaultTimeout/2
-	if units < r.o.StoreAbove && (r.took < slowThreshold || isTiny) {
+	// A small result must include the latest events even on a busy host, so it is stored only if requests are about to time out.
+	isSmall := units < r.o.StoreAbove/5 && r.took < DefaultTimeout/2
+	if units < r.o.StoreAbove && (r.took < slowThreshold || isSmall) {
 		return 0
 	}
 	if s := req.Report; s != nil && *s == (Settings{Run: s.Run}) && r.engine == content.FromDuckDB {

@@ -49,7 +49,7 @@ func (r *Reporter) planPower(ctx context.Context, q content.PowerQuery) (plan, e
 			return nil, 0, err
 		}
 		out, err := past.Analyze(q)
-		return out, 0, err // The same question is rarely repeated, so only a very slow result is stored.
+		return out, past.Units(), err
 	}}, nil
 }
 

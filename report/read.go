@@ -25,8 +25,12 @@ import (
 const reportTables = `alias, assignment, assignment_conflict, domain, event, exclusion, experiment, experiment_version, exposure,
 	frozen_result, interim_analysis, legacy_plan, moved_month, run, unit, unit_attribute, unlike_run, ` + outbox.Tables
 
-// smallRunTimeout is how long the report of a small run waits for the engine, which gets no CPU time on a busy host.
-const smallRunTimeout = 2 * time.Second
+// The engine gets no CPU time on a busy host. PostgreSQL therefore takes over the report of a small run if the engine has not finished
+// a statement for smallRunStall, or has made slow progress for smallRunTimeout.
+const (
+	smallRunStall   = 2 * time.Second
+	smallRunTimeout = 8 * time.Second
+)
 
 // fillFunc computes a result from one snapshot. It can be called again after a failure.
 type fillFunc = func(context.Context, eventsql.View) error
@@ -64,18 +68,24 @@ func (r *reading) tryEngine(ctx context.Context, isSmall func() bool, fill fillF
 	required := r.o.Engine.Required
 	onEngine, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer time.AfterFunc(smallRunTimeout, func() {
+	started, stall := time.Now(), time.AfterFunc(smallRunStall, func() {
 		if isSmall() {
 			cancel()
 		}
-	}).Stop()
+	})
+	defer stall.Stop()
+	onProgress := func() {
+		if time.Since(started) < smallRunTimeout-smallRunStall {
+			stall.Reset(smallRunStall)
+		}
+	}
 	for failures := 0; onEngine.Err() == nil; {
 		status := r.copy.Status()
 		if status.Problem != nil || !status.IsReady() && isSmall() {
 			return required, status.Problem
 		}
 		if err = columnar.ErrBehind; status.IsReady() {
-			err = r.readEngine(onEngine, fill)
+			err = r.readEngine(onEngine, fill, onProgress)
 		} else {
 			r.tracker.Set(status.Stage, status.Share)
 		}
@@ -104,7 +114,7 @@ func (r *Reporter) isSmall(ctx context.Context, run int32) (small bool) {
 	return small
 }
 
-func (r *reading) readEngine(ctx context.Context, fill fillFunc) error {
+func (r *reading) readEngine(ctx context.Context, fill fillFunc, onProgress func()) error {
 	return r.withSlot(ctx, r.engineSlots, func() error {
 		return r.o.DB.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
 			var view eventsql.View
@@ -114,7 +124,7 @@ func (r *reading) readEngine(ctx context.Context, fill fillFunc) error {
 					return use(v.Tx)
 				})
 			}
-			return r.copy.Read(ctx, snapshot, func(s *engine.Session) error { return r.measure(ctx, view.OnEngine(s), fill) })
+			return r.copy.Read(ctx, snapshot, func(s *engine.Session) error { return r.measure(ctx, view.OnEngine(s, onProgress), fill) })
 		})
 	})
 }
@@ -162,10 +172,7 @@ func (r *reading) measure(ctx context.Context, v eventsql.View, fill fillFunc) e
 
 // withSlot runs attempt within a concurrency limit.
 func (r *reading) withSlot(ctx context.Context, slots limiter, attempt func() error) error {
-	err := slots.run(ctx, r.tracker, attempt)
-	if hasErrorCode(err, pgerrcode.UndefinedTable) { // frozen.DropAggregates has committed in the meantime.
-		err = slots.run(ctx, r.tracker, attempt)
-	}
+	err := retryWithoutAggregates(func() error { return slots.run(ctx, r.tracker, attempt) })
 	if hasErrorCode(err, pgerrcode.QueryCanceled) {
 		err = fmt.Errorf("%w: %w", context.DeadlineExceeded, err)
 	}
@@ -173,6 +180,14 @@ func (r *reading) withSlot(ctx context.Context, slots limiter, attempt func() er
 		err = fmt.Errorf("%w: %w", ctx.Err(), err)
 	}
 	return err
+}
+
+// retryWithoutAggregates repeats a read that has failed because frozen.DropAggregates committed in the meantime.
+func retryWithoutAggregates(read func() error) error {
+	if err := read(); !hasErrorCode(err, pgerrcode.UndefinedTable) {
+		return err
+	}
+	return read()
 }
 
 func hasErrorCode(err error, code string) bool {

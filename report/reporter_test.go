@@ -229,6 +229,28 @@ func TestReport_countsFromTheExposure(t *testing.T) {
 	}
 }
 
+// Only purchases are read from the whole history, so that the cost of a report does not grow with the age of the database.
+func TestReport_looksBackFourteenDays(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.define(t, []experiment.Metric{
+		{Key: "rounds", Kind: experiment.MetricCount, Event: "rounds"},
+		{Key: "bought", Kind: experiment.MetricConversion, Event: "purchase"},
+	}, map[string]int{"blue": 1, "green": 1}, "blue", "green")
+	f.start(t)
+	at := time.Now().Add(-time.Hour).Truncate(time.Microsecond)
+	limit := at.Add(-14 * 24 * time.Hour)
+	f.assign(t, "blue", at, "b1")
+	f.record(t, valued("b1", limit, 1), valued("b1", limit.Add(-time.Microsecond), 1), purchase("b1", at.AddDate(-1, 0, 0), 500, "EUR"))
+	for _, r := range []report.Report{f.report(t), f.onEngine(t).report(t)} {
+		for _, m := range r.Metrics {
+			if m.LeftOut.BeforeExposure != 1 {
+				t.Errorf("%s counts %d events before the exposure for %s, want 1", r.Engine, m.LeftOut.BeforeExposure, m.Metric)
+			}
+		}
+	}
+}
+
 func TestReport_exact(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)

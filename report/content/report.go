@@ -233,7 +233,7 @@ type Unsigned struct {
 //
 //openapi:name ReportEventsLeftOut
 type LeftOutEvents struct {
-	BeforeExposure int64 `json:"before_exposure"`
+	BeforeExposure int64 `json:"before_exposure"` // All earlier purchases, and other events of the preceding 14 days.
 	AfterStop      int64 `json:"after_stop"`
 	WithoutValue   int64 `json:"without_value"` // Events without a value, if the metric is a mean.
 	Corrected      int64 `json:"corrected"`     // Order totals that a later total replaced.

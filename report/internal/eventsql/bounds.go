@@ -37,14 +37,17 @@ type EventFilter struct {
 	HasEnd             bool          // the window ends at To; if false, the window has no end
 	ReportsEarlyEvents bool          // events before From are reported as excluded
 	MaturesAfter       time.Duration // a unit counts only this long after its exposure
+	Lookback           time.Duration // if HasLookback is set, earlier events are not even reported as excluded
+	HasLookback        bool
 }
 
 // EventFilters returns the event filters for a metric's primary value, and for its secondary value if it has one. The
 // secondary value is the denominator of a ratio or the CUPED covariate.
 func EventFilters(s Scope, m experiment.Metric) (primary, secondary EventFilter) {
 	export := func(c eventFilter, kind experiment.MetricTraits) EventFilter {
+		lookback, hasLookback := c.lookback()
 		return EventFilter{
-			Kind: kind, Event: c.event, Where: c.where, SkipUnsigned: c.skipUnsigned,
+			Kind: kind, Event: c.event, Where: c.where, SkipUnsigned: c.skipUnsigned, Lookback: lookback, HasLookback: hasLookback,
 			From: c.from, To: c.to, HasEnd: c.hasEnd, ReportsEarlyEvents: c.statusBeforeWindow == "before", MaturesAfter: c.maturesAfter,
 		}
 	}

@@ -10,17 +10,20 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// PostgreSQL's type numeric is exact at any size. DuckDB has no such type, so its queries compute with 128-bit integers, and
-// fail instead of overflowing. Counts and money are integers already. Event values are converted to a fixed-point form.
+// PostgreSQL's type numeric is exact at any size. DuckDB has no such type, so its queries compute with 128-bit integers, whose
+// sums can overflow silently. Each query therefore uses a form that fits the sum of all magnitudes, which bounds every total.
+// Counts and money are integers already. Event values are converted to a fixed-point form.
 
-// maxDigits is the number of significant digits in the fixed-point form of the largest total. Smaller digits are dropped.
-const maxDigits = 34
+const (
+	maxDigits       = 37 // of the sum of all magnitudes in the fixed-point form; smaller digits are dropped
+	maxNarrowDigits = 18 // of a sum whose square fits into 128 bits
+)
 
 // fixedPoint says how a DuckDB query represents a metric's values. The zero value leaves the numbers as they are.
 type fixedPoint struct {
 	scale   int  // a value v is represented as v · 10^scale
 	isMixed bool // some values have another scale
-	isWide  bool // the product of two totals may not fit into 128 bits
+	isWide  bool // a sum of products may not fit into 128 bits
 }
 
 // decimalColumnsSQL selects the value of the event e as digits · 10^-scale. PostgreSQL converts a float8 through its text form,
@@ -31,20 +34,28 @@ func (q *Query) decimalColumnsSQL() string {
 
 // withFixedPoint returns a copy of s that can sum the values of m exactly.
 func (s Scope) withFixedPoint(ctx context.Context, m experiment.Metric) (Scope, error) {
-	if s.fixed = (fixedPoint{}); s.duck == nil || !m.Kind.Traits().NeedsValue || m.Kind.Traits().Quantile {
+	kind := m.Kind.Traits()
+	if s.fixed = (fixedPoint{}); s.duck == nil || !kind.NeedsValue && !kind.Money || kind.Quantile {
 		return s, nil
 	}
 	m.Per = "" // A denominator is a count.
-	q := s.query()
+	q, scale := s.query(), `0`
+	if kind.NeedsValue {
+		scale = `scale`
+	}
 	events, _ := metricEventsSQL(q, s, m)
 	rows, err := collectOnce[struct{ Lowest, Highest, WholeDigits int }](ctx, s, q, "find the range of the metric's values", `
-SELECT min(scale) AS lowest, max(scale) AS highest, max(length(largest::text) - scale) AS whole_digits
-FROM (SELECT scale, max(magnitude) AS largest FROM (`+events+`) act WHERE fate IN ('counts', 'other') AND magnitude > 0 GROUP BY scale) scales`)
+SELECT min(scale) AS lowest, max(scale) AS highest, floor(max(log10(total) - scale) + log10(greatest(count(*), 1)) + 1)::integer AS whole_digits
+FROM (
+	SELECT `+scale+` AS scale, sum(magnitude::float8) AS total FROM (`+events+`) act WHERE fate IN ('counts', 'other') AND magnitude > 0 GROUP BY 1
+) scales`)
 	if err != nil {
 		return s, err
 	}
-	scale := min(rows[0].Highest, maxDigits-rows[0].WholeDigits)
-	s.fixed = fixedPoint{scale: scale, isMixed: rows[0].Lowest != rows[0].Highest || scale != rows[0].Highest, isWide: scale+rows[0].WholeDigits > 11}
+	found := rows[0]
+	s.fixed.scale = min(found.Highest, maxDigits-found.WholeDigits)
+	s.fixed.isMixed = found.Lowest != found.Highest || s.fixed.scale != found.Highest
+	s.fixed.isWide = s.fixed.scale+found.WholeDigits > maxNarrowDigits
 	return s, nil
 }
 

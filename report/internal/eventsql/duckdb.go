@@ -3,7 +3,9 @@ package eventsql
 import (
 	"context"
 
+	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/engine"
+	"github.com/xpd-platform/xpd/report/internal/analysis"
 	"github.com/xpd-platform/xpd/report/internal/columnar"
 )
 
@@ -16,6 +18,30 @@ func firstAssignmentsSQL(q *Query, s Scope, condition string) string {
 		FROM ` + s.tables(q).assignment + ` o JOIN ` + exposedIDsSQL(q, s) + ` a ON a.id = o.unit_key
 		WHERE ` + condition + `
 		ORDER BY a.unit_key, run_id, assigned_at, o.treatment, version`)
+}
+
+// withoutRegrouping returns a copy of s whose unitsSQL for m does not group the events again, if all counted events are alike. Each
+// unit then has one group of counted events already. Its other groups become rows with the value 0, which only add to the tallies.
+func (s Scope) withoutRegrouping(ctx context.Context, m experiment.Metric) (Scope, error) {
+	if s.duck == nil || m.Event == experiment.EventPurchase || m.Kind.Traits().Steps || analysis.HasSecondaryValue(m) && m.Per != m.Event {
+		return s, nil
+	}
+	q := s.query()
+	kinds, err := collectOnce[struct{ Kinds int }](ctx, s, q, "compare the metric's events", `
+SELECT count(*) AS kinds FROM (SELECT DISTINCT too_large, unsigned, scale FROM `+groupedEventsSQL(q, s, s.filterFor(m))+` WHERE timing = 'counts')`)
+	s.isGrouped = err == nil && kinds[0].Kinds <= 1
+	return s, err
+}
+
+// resolveOrdersOnEngineSQL is resolveOrdersSQL for a table of purchases. Window functions are slow, so it uses them only for the few
+// orders that have several events.
+func resolveOrdersOnEngineSQL(q *Query, purchases, order string) string {
+	repeated := q.shared(`SELECT unit_key, order_id FROM ` + purchases + ` WHERE order_id IS NOT NULL GROUP BY ALL HAVING count(*) > 1`)
+	return rankOrderEventsSQL(q, `SELECT * FROM `+purchases+` SEMI JOIN `+repeated+` USING (unit_key, order_id)`, order) + `
+		UNION ALL BY NAME
+		SELECT *, false AS overruled, nullif(items_total >= 0, false) AS came_first, 1 AS purchases, least(items_total, 0) AS refunds,
+			CASE WHEN items_total >= 0 OR order_id IS NULL THEN occurred_at END AS placed_at, items_total >= 0 AS stands, items_total < 0 AS comes_off
+		FROM ` + purchases + ` ANTI JOIN ` + repeated + ` USING (unit_key, order_id)`
 }
 
 // uploadGroups copies the result of domainGroupsSQL to the table domain_unit. Bucketing needs the units' IDs, which only PostgreSQL has.

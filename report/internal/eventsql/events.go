@@ -22,6 +22,12 @@ type eventFilter struct {
 	skipUnsigned bool // exclude events from browser clients without a signed user token
 }
 
+// lookback returns the time, relative to the exposure, from which events are read. Without this limit, counting the events before the
+// window would make every report read the whole history. Purchases have no limit, because an order can have much earlier events.
+func (c eventFilter) lookback() (from time.Duration, isLimited bool) {
+	return min(c.from, -content.BeforeDays*24*time.Hour), c.event != "" && c.event != experiment.EventPurchase
+}
+
 // windowSQL returns the branches of a CASE expression for the status of an event outside the window. at is the event's time.
 func (c eventFilter) windowSQL(q *Query, at string) string {
 	sql := `WHEN ` + at + ` < exposed + ` + q.Arg(c.from, "interval") + ` THEN '` + c.statusBeforeWindow + `'`
@@ -86,6 +92,9 @@ func exposedEventsSQL(q *Query, s Scope, c eventFilter, columns string) string {
 	if c.event != "" {
 		sql += ` AND e.type = ` + q.Arg(c.event, "text")
 	}
+	if from, isLimited := c.lookback(); isLimited { // From this condition, DuckDB derives which row groups it can skip.
+		sql += ` AND e.occurred_at >= a.exposed + ` + q.Arg(from, "interval")
+	}
 	if c.maturesAfter > 0 {
 		sql += ` AND a.exposed < ` + q.Arg(s.WindowCutoff(c.maturesAfter), "timestamptz")
 	}
@@ -124,12 +133,6 @@ func classifiedEventsSQL(q *Query, s Scope, c eventFilter, kind experiment.Metri
 	if c.event == experiment.EventPurchase {
 		return purchasesSQL(q, s, c, kind)
 	}
-	// The groups do not depend on the kind of metric, so that all metrics of the event type share them.
-	groups := q.shared(`
-		SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
-			count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
-		FROM (` + timedEventsSQL(q, s, c) + `) timed
-		GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale`)
 	fate, valued, value := `timing`, `events`, `events` // Without values, a metric can only count events.
 	magnitude := value
 	if kind.NeedsValue {
@@ -139,7 +142,17 @@ func classifiedEventsSQL(q *Query, s Scope, c eventFilter, kind experiment.Metri
 	return `
 	SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, period, unsigned,
 		events, ` + valued + ` AS valued, ` + value + ` AS value, ` + magnitude + ` AS magnitude, scale
-	FROM (SELECT *, ` + fate + ` AS fate FROM ` + groups + ` grouped) judged`
+	FROM (SELECT *, ` + fate + ` AS fate FROM ` + groupedEventsSQL(q, s, c) + ` grouped) judged`
+}
+
+// groupedEventsSQL returns a FROM item that groups timedEventsSQL by unit and by the properties that affect how an event counts. The
+// groups do not depend on the kind of metric, so that all metrics of the event type share them.
+func groupedEventsSQL(q *Query, s Scope, c eventFilter) string {
+	return q.shared(`
+		SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
+			count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
+		FROM (` + timedEventsSQL(q, s, c) + `) timed
+		GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale`)
 }
 
 // amountColumns are the last columns of classifiedEventsSQL.

@@ -29,6 +29,14 @@ func overruledSQL(purchases, order string) string {
 // is the subquery with the events, and order lists the columns that identify an order. This is the SQL equivalent of
 // experiment.Standing and experiment.Placed.
 func resolveOrdersSQL(q *Query, purchases, order string) string {
+	if q.duck != nil {
+		return resolveOrdersOnEngineSQL(q, q.shared(purchases), order)
+	}
+	return rankOrderEventsSQL(q, purchases, order)
+}
+
+// rankOrderEventsSQL implements resolveOrdersSQL with window functions.
+func rankOrderEventsSQL(q *Query, purchases, order string) string {
 	skew := q.Arg(experiment.ClockSkew, "interval")
 	ranked := `
 		SELECT *, CASE WHEN first_at <= earliest + ` + skew + ` THEN first_at

@@ -17,8 +17,9 @@ import (
 type columnarSession struct {
 	*engine.Session
 
-	tables  map[string]string // the names of the temporary tables, by their query
-	pending []string          // the statements that must run before the next query
+	onProgress func()
+	tables     map[string]string // the names of the temporary tables, by their query
+	pending    []string          // the statements that must run before the next query
 }
 
 // Query collects the arguments of an SQL statement that is assembled from fragments. Argument $1 is the run ID, which
@@ -108,11 +109,13 @@ func collectFromEngine[Row any](ctx context.Context, s *columnarSession, sql str
 		if err := s.Exec(ctx, s.pending[0]); err != nil {
 			return nil, err
 		}
+		s.onProgress()
 	}
 	result, err := s.Query(ctx, sql)
 	if err != nil {
 		return nil, err
 	}
+	s.onProgress()
 	rows := make([]Row, len(result.Rows))
 	for column, name := range result.Columns {
 		field, ok := reflect.TypeFor[Row]().FieldByNameFunc(func(field string) bool { return strings.EqualFold(field, strings.ReplaceAll(name, "_", "")) })

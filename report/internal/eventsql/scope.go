@@ -29,8 +29,9 @@ type View struct {
 }
 
 // OnEngine returns a copy of v that reads units and events from a session of the report engine with the same snapshot.
-func (v View) OnEngine(s *engine.Session) View {
-	v.duck = &columnarSession{Session: s, tables: map[string]string{}}
+// onProgress is called after each statement.
+func (v View) OnEngine(s *engine.Session, onProgress func()) View {
+	v.duck = &columnarSession{Session: s, onProgress: onProgress, tables: map[string]string{}}
 	return v
 }
 
@@ -84,6 +85,7 @@ type Scope struct {
 	maxKey      *[16]byte // restricts the scope to lower unit keys, for sampling; nil means all units
 	preExposure bool      // metrics count the events before exposure instead of after it
 	fixed       fixedPoint
+	isGrouped   bool // each unit has at most one row of counted events in a period; see withoutRegrouping
 
 	breakdown *breakdown // if set, the sums are also grouped by segment
 	segment   int        // restricts the scope to one segment of the breakdown, counted from 1; 0 means all units

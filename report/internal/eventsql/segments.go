@@ -79,13 +79,19 @@ func eventOrAttributeSQL(q *Query, s Scope, isAttribute bool, query func(Scope) 
 const attributesAsEventsSQL = `(SELECT unit_key, since AS occurred_at, since AS received_at, attributes AS properties,
 	NULL::smallint AS sender, '' AS type FROM unit_attribute)`
 
-// nearestValuesSQL selects each unit's last value of a property before its exposure, or else the first value after it.
+// nearestValuesSQL selects each unit's last value of a property before its exposure, or else the first value after it. DISTINCT ON
+// is slow in DuckDB, so the events are first reduced to one row for each value.
 func nearestValuesSQL(q *Query, s Scope, property string) string {
 	return `
-		SELECT DISTINCT ON (unit_key) unit_key, ` + q.propertySQL(property) + ` AS value
-		FROM (` + exposedEventsSQL(q, s, eventFilter{}, `, e.properties`) + ` AND ` + q.hasValueSQL(property) + `) e
-		WHERE NOT late
-		ORDER BY unit_key, occurred_at > exposed, greatest(occurred_at - exposed, exposed - occurred_at), value`
+		SELECT DISTINCT ON (unit_key) unit_key, value
+		FROM (
+			SELECT unit_key, ` + q.propertySQL(property) + ` AS value, occurred_at > exposed AS is_after,
+				min(greatest(occurred_at - exposed, exposed - occurred_at)) AS distance
+			FROM (` + exposedEventsSQL(q, s, eventFilter{}, `, e.properties`) + ` AND ` + q.hasValueSQL(property) + `) e
+			WHERE NOT late
+			GROUP BY 1, 2, 3
+		) seen
+		ORDER BY unit_key, is_after, distance, value`
 }
 
 // CheckBreakdown counts, in a sample, the units that have a value of a property, and those whose value became known only

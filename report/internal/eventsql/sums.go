@@ -12,6 +12,9 @@ import (
 func (s Scope) Sums(ctx context.Context, m experiment.Metric, caps analysis.Caps) ([]analysis.SumsRow, error) {
 	m = s.forAllDays(m)
 	s, err := s.withFixedPoint(ctx, m)
+	if err == nil {
+		s, err = s.withoutRegrouping(ctx, m)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -80,22 +83,35 @@ func unitsSQL(q *Query, s Scope, m experiment.Metric) string {
 	}
 	value := `0`
 	if m.Kind.Traits().Additive {
-		value = `coalesce(sum(CASE WHEN fate = 'counts' THEN value END), 0)::numeric`
+		value = `coalesce(` + s.unitSumSQL(`value`, `fate = 'counts'`) + `, 0)::numeric`
 	}
 	const unit = "unit_key, treatment, period"
+	acted, groupBy := `bool_or(acted)`, `GROUP BY `+unit+`, currency`
+	if s.isGrouped {
+		acted, groupBy = `acted`, ""
+	}
 	sql := `
-	SELECT ` + unit + `, currency, bool_or(acted) AS acted,
-		sum(CASE WHEN fate = 'counts' THEN events END)::bigint AS counted,
+	SELECT ` + unit + `, currency, ` + acted + ` AS acted,
+		` + s.unitSumSQL(`events`, `fate = 'counts'`) + `::bigint AS counted,
 		` + value + ` AS value,
 		` + secondary + talliesSQL(s, m) + `
 	FROM (` + events + `) act
 	WHERE period IS NOT NULL
-	GROUP BY ` + unit + `, currency`
+	` + groupBy
 	if analysis.IsMoneyPerCount(m) {
 		// The denominator has no currency, so it applies to the unit's amount in every currency.
 		return `SELECT *, max(other) OVER (PARTITION BY ` + unit + `) AS pair FROM (` + sql + `) unit`
 	}
 	return sql
+}
+
+// unitSumSQL returns a column of unitsSQL: the sum of an amount over the unit's events that meet a condition.
+func (s Scope) unitSumSQL(amount, condition string) string {
+	sql := `(CASE WHEN ` + condition + ` THEN ` + amount + ` END)`
+	if s.isGrouped {
+		return sql
+	}
+	return `sum` + sql
 }
 
 // metricEventsSQL returns the query for the classified events of m, and an aggregate expression for a unit's secondary
@@ -108,7 +124,7 @@ func metricEventsSQL(q *Query, s Scope, m experiment.Metric) (events, secondary 
 		if m.Event == experiment.EventPurchase {
 			isItem = `acted`
 		}
-		secondary = `coalesce(sum(CASE WHEN ` + isItem + ` THEN events END), 0)::numeric`
+		secondary = `coalesce(` + s.unitSumSQL(`events`, isItem) + `, 0)::numeric`
 	case analysis.HasSecondaryValue(m):
 		events += secondaryEventsSQL(q, s, m)
 		secondary = `coalesce(sum(value) FILTER (WHERE fate = 'other'), 0)`

@@ -34,7 +34,7 @@ func talliesSQL(s Scope, m experiment.Metric) string {
 		if !canOccur {
 			return `NULL::integer`
 		}
-		return `sum(CASE WHEN ` + condition + ` THEN ` + amount + ` END)`
+		return s.unitSumSQL(amount, condition)
 	}
 	return `
 		` + tally(true, `events`, `fate = 'before'`) + ` AS before_exposure,

@@ -30,6 +30,15 @@ type PastExperiment struct {
 	cupedMetric    *content.Metric // the first metric that uses CUPED, if the requested metric does not
 }
 
+// Units returns the number of units that were read from the run.
+func (p *PastExperiment) Units() int64 {
+	var units int64
+	for _, hour := range p.HourlyNewUnits {
+		units += hour.Units
+	}
+	return max(units, p.exposed)
+}
+
 // ChooseMetric returns the metric of e that q requests, by default the first goal. It returns nil if q specifies a
 // rate or a mean, so that no metric is needed.
 func ChooseMetric(e experiment.Experiment, q content.PowerQuery) (*experiment.Metric, error) {

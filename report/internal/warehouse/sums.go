@@ -84,6 +84,9 @@ func (r *session) classifiedEventsSQL(ctx context.Context, c eventsql.EventFilte
 	if c.MaturesAfter > 0 {
 		condition = `exposed < ` + itoa(r.Events.WindowCutoff(c.MaturesAfter).UnixMicro())
 	}
+	if c.HasLookback {
+		condition += ` AND placed >= exposed + (` + itoa(c.Lookback.Microseconds()) + `)`
+	}
 	if includedStatus == statusSecondary {
 		condition += fmt.Sprint(` AND fate = `, statusSecondary)
 	}

@@ -62,7 +62,7 @@ FROM (
                           WHERE true AND e.type = $3::text) e) sent
                       WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)) seen
                     WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
-                  ) timed) ranked) purchase) judged
+                  ) timed) ranked) purchase) a WHERE true
             UNION ALL
             SELECT unit_key, treatment, currency, 'other', false, false, period, unsigned, events, valued, value, magnitude, scale FROM (
               SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled,
@@ -106,7 +106,7 @@ FROM (
                             WHERE true AND e.type = $7::text) e) sent
                         WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)) seen
                       WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
-                    ) timed) ranked) purchase) judged) other WHERE fate = 'counts') act
+                    ) timed) ranked) purchase) a WHERE true) other WHERE fate = 'counts') act
           WHERE fate IN ('counts', 'other', 'pair')
           GROUP BY unit_key, treatment, currency, period
         ) did

@@ -19,7 +19,7 @@ FROM (
           0 AS out_of_range, 0 AS volume, 0 AS unsigned, period AS begins, lead(period) OVER past AS ends
         FROM (
           SELECT unit_key, treatment, currency, period, bool_or(acted) AS acted,
-            sum(events) FILTER (WHERE fate = 'counts') AS counted, coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value, coalesce(sum(events) FILTER (WHERE acted), 0)::numeric AS other
+            sum(events) FILTER (WHERE fate = 'counts') AS counted, coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value, coalesce(sum(CASE WHEN acted THEN events END), 0)::numeric AS other
           FROM (
             SELECT unit_key, treatment, currency::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled,
               width_bucket(greatest(exposed, placed_at), $2::timestamptz[]) AS period, unsigned, 1 AS events, (coalesce(discounts, 0)::numeric IS NOT NULL)::integer AS valued,
@@ -62,7 +62,7 @@ FROM (
                           WHERE true AND e.type = $3::text) e) sent
                       WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)) seen
                     WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
-                  ) timed) ranked) purchase) judged) act
+                  ) timed) ranked) purchase) a WHERE true) act
           WHERE fate IN ('counts', 'other', 'pair')
           GROUP BY unit_key, treatment, currency, period
         ) did

@@ -1,4 +1,4 @@
--- $2 = -1m0s, $4 = rounds
+-- $2 = -1m0s, $4 = rounds, $5 = -336h0m0s
 SELECT period, sign, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -7,7 +7,7 @@ SELECT period, sign, treatment AS cell, currency, coalesce(sum(counted), 0)::big
   coalesce(sum(out_of_range), 0)::bigint AS out_of_range
 FROM (
   SELECT *, CASE WHEN is_capped THEN 1 ELSE value END AS amount
-  FROM (SELECT *, value > $5::text::numeric AS is_capped FROM (
+  FROM (SELECT *, value > $6::text::numeric AS is_capped FROM (
       SELECT *, CASE sign WHEN 1 THEN begins ELSE ends END AS period
       FROM (
         SELECT treatment, currency, bool_or(acted) OVER past AS acted, sum(counted) OVER past AS counted, sum(value) OVER past AS value,
@@ -22,7 +22,7 @@ FROM (
               events, valued AS valued, digits AS value, magnitude AS magnitude, scale
             FROM (SELECT *, CASE WHEN too_large AND timing <> 'after' THEN 'out of range' ELSE timing END AS fate FROM (
                 SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
-                  count(*) AS events, count(value) AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
+                  count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
                 FROM (
                   SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $2::interval THEN 'before' ELSE 'counts' END AS timing,
                     (abs(coalesce(value, 0)) > 1e+19) AS too_large, width_bucket(greatest(exposed, occurred_at), $3::timestamptz[]) AS period
@@ -37,7 +37,7 @@ FROM (
                           LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                           WHERE a.run_id = $1) s) a
                       WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                    WHERE true AND e.type = $4::text) seen) timed
+                    WHERE true AND e.type = $4::text AND e.occurred_at >= a.exposed + $5::interval) seen) timed
                 GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
           WHERE fate IN ('counts', 'other', 'pair')
           GROUP BY unit_key, treatment, currency, period

@@ -7,7 +7,7 @@ FROM (
   WHERE a.run_id = $1) a WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) < $4::timestamptz
 GROUP BY 1, 2, 3;
 
--- $2 = 12h0m0s, $3 = 36h0m0s, $4 = 36h0m0s, $6 = rounds
+-- $2 = 12h0m0s, $3 = 36h0m0s, $4 = 36h0m0s, $6 = rounds, $7 = -336h0m0s
 SELECT period, sign, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -28,10 +28,10 @@ FROM (
             sum(events) FILTER (WHERE fate = 'counts') AS counted, coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value
           FROM (
             SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, period, unsigned,
-              events, events AS valued, events * 0::numeric AS value, events * 0::numeric AS magnitude, scale
+              events, events AS valued, events AS value, events AS magnitude, scale
             FROM (SELECT *, timing AS fate FROM (
                 SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
-                  count(*) AS events, count(value) AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
+                  count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
                 FROM (
                   SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $2::interval THEN 'outside' WHEN occurred_at >= exposed + $3::interval THEN 'outside' ELSE 'counts' END AS timing,
                     (abs(coalesce(value, 0)) > 1e+19) AS too_large, width_bucket(exposed + $4::interval, $5::timestamptz[]) AS period
@@ -46,7 +46,7 @@ FROM (
                           LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                           WHERE a.run_id = $1) s) a
                       WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                    WHERE true AND e.type = $6::text AND a.exposed < $7::timestamptz) seen) timed
+                    WHERE true AND e.type = $6::text AND e.occurred_at >= a.exposed + $7::interval AND a.exposed < $8::timestamptz) seen) timed
                 GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
           WHERE fate IN ('counts', 'other', 'pair')
           GROUP BY unit_key, treatment, currency, period

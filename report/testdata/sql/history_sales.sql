@@ -59,7 +59,7 @@ FROM (
                           WHERE true AND e.type = $3::text) e) sent
                       WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)) seen
                     WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
-                  ) timed) ranked) purchase) judged) act
+                  ) timed) ranked) purchase) a WHERE true) act
           WHERE fate IN ('counts', 'other', 'pair')
           GROUP BY unit_key, treatment, currency, period
         ) did

@@ -1,4 +1,4 @@
--- $3 = purchase, $4 = 5m0s, $5 = -1m0s, $6 = -1m0s, $8 = visit
+-- $3 = purchase, $4 = 5m0s, $5 = -1m0s, $6 = -1m0s, $8 = visit, $9 = -336h0m0s
 SELECT period, sign, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -10,7 +10,7 @@ SELECT period, sign, treatment AS cell, currency, coalesce(sum(counted), 0)::big
   coalesce(sum(CASE WHEN pair <> 0 THEN amount ELSE 0 END), 0)::text AS paired
 FROM (
   SELECT *, CASE WHEN is_capped THEN greatest(pair, 1) ELSE value END AS amount
-  FROM (SELECT *, CASE WHEN currency = $10::text THEN value / greatest(pair, 1) > $9::text::numeric ELSE false END AS is_capped FROM (
+  FROM (SELECT *, CASE WHEN currency = $11::text THEN value / greatest(pair, 1) > $10::text::numeric ELSE false END AS is_capped FROM (
       SELECT *, CASE sign WHEN 1 THEN begins ELSE ends END AS period
       FROM (
         SELECT treatment, currency, bool_or(acted) OVER past AS acted, sum(counted) OVER past AS counted, sum(value) OVER past AS value,
@@ -63,14 +63,14 @@ FROM (
                             WHERE true AND e.type = $3::text) e) sent
                         WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)) seen
                       WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
-                    ) timed) ranked) purchase) judged
+                    ) timed) ranked) purchase) a WHERE true
               UNION ALL
               SELECT unit_key, treatment, currency, 'other', false, false, period, unsigned, events, valued, value, magnitude, scale FROM (
                 SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, period, unsigned,
-                  events, events AS valued, events * 1::numeric AS value, events * 1::numeric AS magnitude, scale
+                  events, events AS valued, events AS value, events AS magnitude, scale
                 FROM (SELECT *, timing AS fate FROM (
                     SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
-                      count(*) AS events, count(value) AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
+                      count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
                     FROM (
                       SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $6::interval THEN 'before' ELSE 'counts' END AS timing,
                         (abs(coalesce(value, 0)) > 1e+19) AS too_large, width_bucket(greatest(exposed, occurred_at), $7::timestamptz[]) AS period
@@ -85,7 +85,7 @@ FROM (
                               LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                               WHERE a.run_id = $1) s) a
                           WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                        WHERE true AND e.type = $8::text) seen) timed
+                        WHERE true AND e.type = $8::text AND e.occurred_at >= a.exposed + $9::interval) seen) timed
                     GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) other WHERE fate = 'counts')
             SELECT * FROM act
             UNION ALL

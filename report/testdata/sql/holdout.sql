@@ -41,7 +41,7 @@ FROM (SELECT *, NOT excluded AND ($3::boolean OR NOT conflicting) AS counts FROM
 GROUP BY 1, 2, 3
 ORDER BY 1, 2, 3;
 
--- $2 = 0s, $5 = visit
+-- $2 = 0s, $5 = visit, $6 = -336h0m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -52,23 +52,23 @@ FROM (
   SELECT *, CASE WHEN is_capped THEN 1 ELSE value END AS amount
   FROM (SELECT *, false AS is_capped FROM (
       SELECT unit_key, treatment, period, currency, bool_or(acted) AS acted,
-        sum(events) FILTER (WHERE fate = 'counts') AS counted,
-        coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value,
-        sum(events) FILTER (WHERE fate = 'before') AS before_exposure,
-        sum(events) FILTER (WHERE fate = 'after') AS after_stop,
-        sum(events - valued) FILTER (WHERE fate = 'counts') AS without_value,
-        sum(events) FILTER (WHERE fate = 'corrected') AS corrected,
-        sum(events) FILTER (WHERE fate = 'counts' AND cancelled) AS cancelled,
-        sum(events) FILTER (WHERE fate = 'stray') AS without_order,
-        sum(events) FILTER (WHERE fate = 'out of range') AS out_of_range,
-        coalesce(sum(events) FILTER (WHERE fate = 'counts'), 0) AS volume,
-        coalesce(sum(events) FILTER (WHERE fate = 'counts' AND unsigned), 0) AS unsigned
+        sum(CASE WHEN fate = 'counts' THEN events END)::bigint AS counted,
+        0 AS value,
+        sum(CASE WHEN fate = 'before' THEN events END) AS before_exposure,
+        sum(CASE WHEN fate = 'after' THEN events END) AS after_stop,
+        NULL::integer AS without_value,
+        NULL::integer AS corrected,
+        NULL::integer AS cancelled,
+        NULL::integer AS without_order,
+        NULL::integer AS out_of_range,
+        sum(CASE WHEN fate = 'counts' THEN events END) AS volume,
+        sum(CASE WHEN fate = 'counts' AND unsigned THEN events END) AS unsigned
       FROM (
         SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, period, unsigned,
-          events, events AS valued, events * 0::numeric AS value, events * 0::numeric AS magnitude, scale
+          events, events AS valued, events AS value, events AS magnitude, scale
         FROM (SELECT *, timing AS fate FROM (
             SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
-              count(*) AS events, count(value) AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
+              count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
             FROM (
               SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $2::interval THEN 'before' ELSE 'counts' END AS timing,
                 (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
@@ -89,7 +89,7 @@ FROM (
                       JOIN (SELECT u.key, CASE WHEN sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x199999999999999a'::bytea THEN 0 ELSE 1 END::smallint AS treatment FROM unit u WHERE u.type = 'user' AND (sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x8000000000000000'::bytea) AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND (sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x8000000000000000'::bytea) AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea) u ON u.key = seen.unit_key
                       WHERE $1::integer IS NOT NULL) p LEFT JOIN alias m ON m.person = p.unit_key) a
                   WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM (SELECT unit_key FROM exclusion) listed JOIN alias m USING (unit_key)) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1 UNION ALL SELECT m.person FROM (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) listed JOIN alias m USING (unit_key)) AND greatest(a.exposed_at, a.assigned_at) <= $4::timestamptz) a ON a.id = e.unit_key
-                WHERE true AND e.type = $5::text AND NOT (e.sender IS NOT DISTINCT FROM 3) AND e.properties @> $6::jsonb) seen) timed
+                WHERE true AND e.type = $5::text AND e.occurred_at >= a.exposed + $6::interval AND NOT (e.sender IS NOT DISTINCT FROM 3) AND e.properties @> $7::jsonb) seen) timed
             GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
       WHERE period IS NOT NULL
       GROUP BY unit_key, treatment, period, currency) unit) unit

@@ -1,4 +1,4 @@
--- $2 = -1m0s, $3 = visit
+-- $2 = -1m0s, $3 = visit, $4 = -336h0m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -9,23 +9,23 @@ FROM (
   SELECT *, CASE WHEN is_capped THEN 1 ELSE value END AS amount
   FROM (SELECT *, false AS is_capped FROM (
       SELECT unit_key, treatment, period, currency, bool_or(acted) AS acted,
-        sum(events) FILTER (WHERE fate = 'counts') AS counted,
-        coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value,
-        sum(events) FILTER (WHERE fate = 'before') AS before_exposure,
-        sum(events) FILTER (WHERE fate = 'after') AS after_stop,
-        sum(events - valued) FILTER (WHERE fate = 'counts') AS without_value,
-        sum(events) FILTER (WHERE fate = 'corrected') AS corrected,
-        sum(events) FILTER (WHERE fate = 'counts' AND cancelled) AS cancelled,
-        sum(events) FILTER (WHERE fate = 'stray') AS without_order,
-        sum(events) FILTER (WHERE fate = 'out of range') AS out_of_range,
-        coalesce(sum(events) FILTER (WHERE fate = 'counts'), 0) AS volume,
-        coalesce(sum(events) FILTER (WHERE fate = 'counts' AND unsigned), 0) AS unsigned
+        sum(CASE WHEN fate = 'counts' THEN events END)::bigint AS counted,
+        0 AS value,
+        sum(CASE WHEN fate = 'before' THEN events END) AS before_exposure,
+        NULL::integer AS after_stop,
+        NULL::integer AS without_value,
+        NULL::integer AS corrected,
+        NULL::integer AS cancelled,
+        NULL::integer AS without_order,
+        NULL::integer AS out_of_range,
+        sum(CASE WHEN fate = 'counts' THEN events END) AS volume,
+        sum(CASE WHEN fate = 'counts' AND unsigned THEN events END) AS unsigned
       FROM (
         SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, period, unsigned,
-          events, events AS valued, events * 0::numeric AS value, events * 0::numeric AS magnitude, scale
+          events, events AS valued, events AS value, events AS magnitude, scale
         FROM (SELECT *, timing AS fate FROM (
             SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
-              count(*) AS events, count(value) AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
+              count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
             FROM (
               SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $2::interval THEN 'before' ELSE 'counts' END AS timing,
                 (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
@@ -40,7 +40,7 @@ FROM (
                       LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                       WHERE a.run_id = $1) s) a
                   WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                WHERE true AND e.type = $3::text AND NOT (e.sender IS NOT DISTINCT FROM 3) AND e.properties @> $4::jsonb) seen) timed
+                WHERE true AND e.type = $3::text AND e.occurred_at >= a.exposed + $4::interval AND NOT (e.sender IS NOT DISTINCT FROM 3) AND e.properties @> $5::jsonb) seen) timed
             GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
       WHERE period IS NOT NULL
       GROUP BY unit_key, treatment, period, currency) unit) unit
@@ -56,7 +56,7 @@ SELECT ARRAY(
   WHERE schemaname = current_schema() AND tablename = 'event' AND attname = 'type' AND type NOT LIKE '(%'
 ), (SELECT count(*) < 1000000 FROM million);
 
--- $2 = -336h0m0s, $3 = -1m0s, $4 = visit
+-- $2 = -336h0m0s, $3 = -1m0s, $4 = visit, $5 = -336h0m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -67,23 +67,23 @@ FROM (
   SELECT *, CASE WHEN is_capped THEN 1 ELSE value END AS amount
   FROM (SELECT *, false AS is_capped FROM (
       SELECT unit_key, treatment, period, currency, bool_or(acted) AS acted,
-        sum(events) FILTER (WHERE fate = 'counts') AS counted,
-        coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value,
-        sum(events) FILTER (WHERE fate = 'before') AS before_exposure,
-        sum(events) FILTER (WHERE fate = 'after') AS after_stop,
-        sum(events - valued) FILTER (WHERE fate = 'counts') AS without_value,
-        sum(events) FILTER (WHERE fate = 'corrected') AS corrected,
-        sum(events) FILTER (WHERE fate = 'counts' AND cancelled) AS cancelled,
-        sum(events) FILTER (WHERE fate = 'stray') AS without_order,
-        sum(events) FILTER (WHERE fate = 'out of range') AS out_of_range,
-        coalesce(sum(events) FILTER (WHERE fate = 'counts'), 0) AS volume,
-        coalesce(sum(events) FILTER (WHERE fate = 'counts' AND unsigned), 0) AS unsigned
+        sum(CASE WHEN fate = 'counts' THEN events END)::bigint AS counted,
+        0 AS value,
+        sum(CASE WHEN fate = 'before' THEN events END) AS before_exposure,
+        NULL::integer AS after_stop,
+        NULL::integer AS without_value,
+        NULL::integer AS corrected,
+        NULL::integer AS cancelled,
+        NULL::integer AS without_order,
+        NULL::integer AS out_of_range,
+        sum(CASE WHEN fate = 'counts' THEN events END) AS volume,
+        sum(CASE WHEN fate = 'counts' AND unsigned THEN events END) AS unsigned
       FROM (
         SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, period, unsigned,
-          events, events AS valued, events * 0::numeric AS value, events * 0::numeric AS magnitude, scale
+          events, events AS valued, events AS value, events AS magnitude, scale
         FROM (SELECT *, timing AS fate FROM (
             SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
-              count(*) AS events, count(value) AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
+              count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
             FROM (
               SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $2::interval THEN 'before' WHEN occurred_at >= exposed + $3::interval THEN 'outside' ELSE 'counts' END AS timing,
                 (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
@@ -98,7 +98,7 @@ FROM (
                       LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                       WHERE a.run_id = $1) s) a
                   WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                WHERE true AND e.type = $4::text AND NOT (e.sender IS NOT DISTINCT FROM 3) AND e.properties @> $5::jsonb) seen) timed
+                WHERE true AND e.type = $4::text AND e.occurred_at >= a.exposed + $5::interval AND NOT (e.sender IS NOT DISTINCT FROM 3) AND e.properties @> $6::jsonb) seen) timed
             GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
       WHERE period IS NOT NULL
       GROUP BY unit_key, treatment, period, currency) unit) unit

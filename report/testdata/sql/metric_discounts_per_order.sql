@@ -12,18 +12,18 @@ FROM (
   SELECT *, CASE WHEN is_capped THEN greatest(other, 1) ELSE value END AS amount
   FROM (SELECT *, value / greatest(other, 1) > $5::text::numeric AS is_capped FROM (
       SELECT unit_key, treatment, period, currency, bool_or(acted) AS acted,
-        sum(events) FILTER (WHERE fate = 'counts') AS counted,
-        coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value,
-        coalesce(sum(events) FILTER (WHERE acted), 0)::numeric AS other,
-        sum(events) FILTER (WHERE fate = 'before') AS before_exposure,
-        sum(events) FILTER (WHERE fate = 'after') AS after_stop,
-        sum(events - valued) FILTER (WHERE fate = 'counts') AS without_value,
-        sum(events) FILTER (WHERE fate = 'corrected') AS corrected,
-        sum(events) FILTER (WHERE fate = 'counts' AND cancelled) AS cancelled,
-        sum(events) FILTER (WHERE fate = 'stray') AS without_order,
-        sum(events) FILTER (WHERE fate = 'out of range') AS out_of_range,
-        coalesce(sum(magnitude) FILTER (WHERE fate = 'counts'), 0) AS volume,
-        coalesce(sum(magnitude) FILTER (WHERE fate = 'counts' AND unsigned), 0) AS unsigned
+        sum(CASE WHEN fate = 'counts' THEN events END)::bigint AS counted,
+        coalesce(sum(CASE WHEN fate = 'counts' THEN value END), 0)::numeric AS value,
+        coalesce(sum(CASE WHEN acted THEN events END), 0)::numeric AS other,
+        sum(CASE WHEN fate = 'before' THEN events END) AS before_exposure,
+        NULL::integer AS after_stop,
+        NULL::integer AS without_value,
+        sum(CASE WHEN fate = 'corrected' THEN events END) AS corrected,
+        sum(CASE WHEN fate = 'counts' AND cancelled THEN events END) AS cancelled,
+        sum(CASE WHEN fate = 'stray' THEN events END) AS without_order,
+        sum(CASE WHEN fate = 'out of range' THEN events END) AS out_of_range,
+        sum(CASE WHEN fate = 'counts' THEN magnitude END) AS volume,
+        sum(CASE WHEN fate = 'counts' AND unsigned THEN magnitude END) AS unsigned
       FROM (
         SELECT unit_key, treatment, currency::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled,
           0 AS period, unsigned, 1 AS events, (coalesce(discounts, 0)::numeric IS NOT NULL)::integer AS valued,
@@ -66,7 +66,7 @@ FROM (
                       WHERE true AND e.type = $2::text) e) sent
                   WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)) seen
                 WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
-              ) timed) ranked) purchase) judged) act
+              ) timed) ranked) purchase) a WHERE true) act
       WHERE period IS NOT NULL
       GROUP BY unit_key, treatment, period, currency) unit) unit
 ) unit
@@ -86,18 +86,18 @@ FROM (
   SELECT *, CASE WHEN is_capped THEN greatest(other, 1) ELSE value END AS amount
   FROM (SELECT *, value / greatest(other, 1) > $6::text::numeric AS is_capped FROM (
       SELECT unit_key, treatment, period, currency, bool_or(acted) AS acted,
-        sum(events) FILTER (WHERE fate = 'counts') AS counted,
-        coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value,
-        coalesce(sum(events) FILTER (WHERE acted), 0)::numeric AS other,
-        sum(events) FILTER (WHERE fate = 'before') AS before_exposure,
-        sum(events) FILTER (WHERE fate = 'after') AS after_stop,
-        sum(events - valued) FILTER (WHERE fate = 'counts') AS without_value,
-        sum(events) FILTER (WHERE fate = 'corrected') AS corrected,
-        sum(events) FILTER (WHERE fate = 'counts' AND cancelled) AS cancelled,
-        sum(events) FILTER (WHERE fate = 'stray') AS without_order,
-        sum(events) FILTER (WHERE fate = 'out of range') AS out_of_range,
-        coalesce(sum(magnitude) FILTER (WHERE fate = 'counts'), 0) AS volume,
-        coalesce(sum(magnitude) FILTER (WHERE fate = 'counts' AND unsigned), 0) AS unsigned
+        sum(CASE WHEN fate = 'counts' THEN events END)::bigint AS counted,
+        coalesce(sum(CASE WHEN fate = 'counts' THEN value END), 0)::numeric AS value,
+        coalesce(sum(CASE WHEN acted THEN events END), 0)::numeric AS other,
+        sum(CASE WHEN fate = 'before' THEN events END) AS before_exposure,
+        NULL::integer AS after_stop,
+        NULL::integer AS without_value,
+        sum(CASE WHEN fate = 'corrected' THEN events END) AS corrected,
+        sum(CASE WHEN fate = 'counts' AND cancelled THEN events END) AS cancelled,
+        sum(CASE WHEN fate = 'stray' THEN events END) AS without_order,
+        sum(CASE WHEN fate = 'out of range' THEN events END) AS out_of_range,
+        sum(CASE WHEN fate = 'counts' THEN magnitude END) AS volume,
+        sum(CASE WHEN fate = 'counts' AND unsigned THEN magnitude END) AS unsigned
       FROM (
         SELECT unit_key, treatment, currency::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled,
           0 AS period, unsigned, 1 AS events, (coalesce(discounts, 0)::numeric IS NOT NULL)::integer AS valued,
@@ -140,7 +140,7 @@ FROM (
                       WHERE true AND e.type = $2::text) e) sent
                   WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)) seen
                 WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
-              ) timed) ranked) purchase) judged) act
+              ) timed) ranked) purchase) a WHERE true) act
       WHERE period IS NOT NULL
       GROUP BY unit_key, treatment, period, currency) unit) unit
 ) unit

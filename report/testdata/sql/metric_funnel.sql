@@ -1,4 +1,4 @@
--- $2 = 1h0m0s, $3 = rounds, $4 = -1m0s, $5 = rounds, $6 = -1m0s, $9 = purchase, $10 = 5m0s, $11 = -1m0s
+-- $2 = 1h0m0s, $3 = rounds, $4 = -336h0m0s, $5 = -1m0s, $6 = rounds, $7 = -336h0m0s, $8 = -1m0s, $11 = purchase, $12 = 5m0s, $13 = -1m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -26,7 +26,7 @@ FROM (
                     LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                     WHERE a.run_id = $1) s) a
                 WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-              WHERE true AND e.type = $3::text) seen WHERE NOT late AND occurred_at >= exposed + $4::interval) e
+              WHERE true AND e.type = $3::text AND e.occurred_at >= a.exposed + $4::interval) seen WHERE NOT late AND occurred_at >= exposed + $5::interval) e
           GROUP BY unit_key, treatment), step2 AS (
           SELECT s.unit_key, s.treatment, s.exposed, min(e.occurred_at) AS reached, s.began, bool_and(e.unsigned) AS unsigned,
             array_cat(s.used, NULL::uuid[]) AS used
@@ -41,7 +41,7 @@ FROM (
                     LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                     WHERE a.run_id = $1) s) a
                 WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-              WHERE true AND e.type = $5::text) seen WHERE NOT late AND occurred_at >= exposed + $6::interval) e ON e.unit_key = s.unit_key AND e.treatment = s.treatment
+              WHERE true AND e.type = $6::text AND e.occurred_at >= a.exposed + $7::interval) seen WHERE NOT late AND occurred_at >= exposed + $8::interval) e ON e.unit_key = s.unit_key AND e.treatment = s.treatment
           WHERE e.occurred_at >= s.reached AND e.occurred_at < s.began + $2::interval AND array_position(s.used, e.id) IS NULL
           GROUP BY s.unit_key, s.treatment, s.exposed, s.began, s.used), step3 AS (
           SELECT s.unit_key, s.treatment, s.exposed, min(e.occurred_at) AS reached, s.began, bool_and(e.unsigned) AS unsigned,
@@ -50,7 +50,7 @@ FROM (
             SELECT unit_key, treatment, exposed, placed_at AS occurred_at, id, unsigned
             FROM (
               SELECT *, CASE WHEN late THEN 'after' WHEN out_of_range THEN 'out of range'
-                WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $11::interval THEN 'before'
+                WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $13::interval THEN 'before'
                 WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
                 stands AND purchases > 1 AND items_total + refunds <= 0 AS cancelled
               FROM (
@@ -61,12 +61,12 @@ FROM (
                   FROM (
                     SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END) IS NOT TRUE AS comes_off
                     FROM (
-                      SELECT *, CASE WHEN first_at <= earliest + $10::interval THEN first_at
+                      SELECT *, CASE WHEN first_at <= earliest + $12::interval THEN first_at
                         ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
                         items_total >= 0 AND 1 = row_number() OVER (
                           PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
                         ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR received_at = last_received) DESC,
-                          occurred_at >= latest - $10::interval DESC, received_at DESC, occurred_at DESC, id) AS stands
+                          occurred_at >= latest - $12::interval DESC, received_at DESC, occurred_at DESC, id) AS stands
                       FROM (
                         SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
                           coalesce(sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole, 0) AS refunds,
@@ -78,7 +78,7 @@ FROM (
                           SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS overruled,
                             received_at = min(received_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
                           FROM (SELECT *, false AS out_of_range FROM (
-                              SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, e.received_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value::text::numeric AS digits, 0 AS scale, e.properties ?| $7::text[] AS tells, e.properties @> $8::jsonb AS matches
+                              SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, e.received_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value::text::numeric AS digits, 0 AS scale, e.properties ?| $9::text[] AS tells, e.properties @> $10::jsonb AS matches
                               FROM event e JOIN (
                                 SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                                   greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -88,7 +88,7 @@ FROM (
                                     LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                                     WHERE a.run_id = $1) s) a
                                 WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                              WHERE true AND e.type = $9::text) e) sent
+                              WHERE true AND e.type = $11::text) e) sent
                           WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)) seen
                         WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
                       ) timed) ranked) told
@@ -112,17 +112,17 @@ FROM (
   SELECT *, CASE WHEN is_capped THEN 1 ELSE value END AS amount
   FROM (SELECT *, false AS is_capped FROM (
       SELECT unit_key, treatment, period, currency, bool_or(acted) AS acted,
-        sum(events) FILTER (WHERE fate = 'counts') AS counted,
-        coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value,
-        sum(events) FILTER (WHERE fate = 'before') AS before_exposure,
-        sum(events) FILTER (WHERE fate = 'after') AS after_stop,
-        sum(events - valued) FILTER (WHERE fate = 'counts') AS without_value,
-        sum(events) FILTER (WHERE fate = 'corrected') AS corrected,
-        sum(events) FILTER (WHERE fate = 'counts' AND cancelled) AS cancelled,
-        sum(events) FILTER (WHERE fate = 'stray') AS without_order,
-        sum(events) FILTER (WHERE fate = 'out of range') AS out_of_range,
-        coalesce(sum(events) FILTER (WHERE fate = 'counts'), 0) AS volume,
-        coalesce(sum(events) FILTER (WHERE fate = 'counts' AND unsigned), 0) AS unsigned
+        sum(CASE WHEN fate = 'counts' THEN events END)::bigint AS counted,
+        0 AS value,
+        sum(CASE WHEN fate = 'before' THEN events END) AS before_exposure,
+        NULL::integer AS after_stop,
+        NULL::integer AS without_value,
+        sum(CASE WHEN fate = 'corrected' THEN events END) AS corrected,
+        sum(CASE WHEN fate = 'counts' AND cancelled THEN events END) AS cancelled,
+        sum(CASE WHEN fate = 'stray' THEN events END) AS without_order,
+        NULL::integer AS out_of_range,
+        sum(CASE WHEN fate = 'counts' THEN events END) AS volume,
+        sum(CASE WHEN fate = 'counts' AND unsigned THEN events END) AS unsigned
       FROM (
         SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled,
           0 AS period, unsigned, 1 AS events, (0::numeric IS NOT NULL)::integer AS valued,
@@ -172,7 +172,7 @@ FROM (
                     WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
                   ) timed) ranked) told
             ) told
-            WHERE chosen) purchase) judged) act
+            WHERE chosen) purchase) a WHERE true) act
       WHERE period IS NOT NULL
       GROUP BY unit_key, treatment, period, currency) unit) unit
 ) unit

@@ -1,4 +1,4 @@
--- $2 = -1m0s, $3 = rounds
+-- $2 = -1m0s, $3 = rounds, $4 = -336h0m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -9,23 +9,23 @@ FROM (
   SELECT *, CASE WHEN is_capped THEN 1 ELSE value END AS amount
   FROM (SELECT *, false AS is_capped FROM (
       SELECT unit_key, treatment, period, currency, bool_or(acted) AS acted,
-        sum(events) FILTER (WHERE fate = 'counts') AS counted,
-        coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value,
-        sum(events) FILTER (WHERE fate = 'before') AS before_exposure,
-        sum(events) FILTER (WHERE fate = 'after') AS after_stop,
-        sum(events - valued) FILTER (WHERE fate = 'counts') AS without_value,
-        sum(events) FILTER (WHERE fate = 'corrected') AS corrected,
-        sum(events) FILTER (WHERE fate = 'counts' AND cancelled) AS cancelled,
-        sum(events) FILTER (WHERE fate = 'stray') AS without_order,
-        sum(events) FILTER (WHERE fate = 'out of range') AS out_of_range,
-        coalesce(sum(events) FILTER (WHERE fate = 'counts'), 0) AS volume,
-        coalesce(sum(events) FILTER (WHERE fate = 'counts' AND unsigned), 0) AS unsigned
+        sum(CASE WHEN fate = 'counts' THEN events END)::bigint AS counted,
+        0 AS value,
+        sum(CASE WHEN fate = 'before' THEN events END) AS before_exposure,
+        NULL::integer AS after_stop,
+        sum(CASE WHEN fate = 'counts' THEN nullif(events - valued, 0) END) AS without_value,
+        NULL::integer AS corrected,
+        NULL::integer AS cancelled,
+        NULL::integer AS without_order,
+        sum(CASE WHEN fate = 'out of range' THEN events END) AS out_of_range,
+        sum(CASE WHEN fate = 'counts' THEN events END) AS volume,
+        sum(CASE WHEN fate = 'counts' AND unsigned THEN events END) AS unsigned
       FROM (
         SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, period, unsigned,
           events, valued AS valued, digits AS value, magnitude AS magnitude, scale
         FROM (SELECT *, CASE WHEN too_large AND timing <> 'after' THEN 'out of range' ELSE timing END AS fate FROM (
             SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
-              count(*) AS events, count(value) AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
+              count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
             FROM (
               SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $2::interval THEN 'before' ELSE 'counts' END AS timing,
                 (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
@@ -40,14 +40,14 @@ FROM (
                       LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                       WHERE a.run_id = $1) s) a
                   WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                WHERE true AND e.type = $3::text) seen) timed
+                WHERE true AND e.type = $3::text AND e.occurred_at >= a.exposed + $4::interval) seen) timed
             GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
       WHERE period IS NOT NULL
       GROUP BY unit_key, treatment, period, currency) unit) unit
 ) unit
 GROUP BY period, treatment, currency, is_capped;
 
--- $3 = -1m0s, $4 = rounds
+-- $3 = -1m0s, $4 = rounds, $5 = -336h0m0s
 SELECT coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BETWEEN below + 1 AND upto), 0) AS low, coalesce(min(value) FILTER (WHERE ceil($2::float8 * (total - 1)) + 1 BETWEEN below + 1 AND upto), 0) AS high, coalesce(max(total), 0) AS total FROM (
   SELECT currency, value, sum(count(*)) OVER ascending - count(*) AS below, sum(count(*)) OVER ascending AS upto,
     (sum(count(*)) OVER (PARTITION BY currency))::bigint AS total
@@ -66,12 +66,12 @@ SELECT coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BET
                 LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                 WHERE a.run_id = $1) s) a
             WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-          WHERE true AND e.type = $4::text) seen) act WHERE timing = 'counts' AND NOT too_large AND value IS NOT NULL) counted
-    WHERE treatment % 32768 = $5::smallint) unranked
+          WHERE true AND e.type = $4::text AND e.occurred_at >= a.exposed + $5::interval) seen) act WHERE timing = 'counts' AND NOT too_large AND value IS NOT NULL) counted
+    WHERE treatment % 32768 = $6::smallint) unranked
   GROUP BY currency, value
   WINDOW ascending AS (PARTITION BY currency ORDER BY value)) ranked;
 
--- $3 = -1m0s, $4 = rounds
+-- $3 = -1m0s, $4 = rounds, $5 = -336h0m0s
 SELECT count(*) AS units, sum(below) AS below, sum(below * below) AS below_squared, sum(below * events) AS products,
   sum(events) AS events, sum(events * events) AS events_squared
 FROM (
@@ -91,12 +91,12 @@ FROM (
                 LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                 WHERE a.run_id = $1) s) a
             WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-          WHERE true AND e.type = $4::text) seen) act WHERE timing = 'counts' AND NOT too_large AND value IS NOT NULL) counted
-    WHERE treatment % 32768 = $5::smallint) v GROUP BY unit_key
+          WHERE true AND e.type = $4::text AND e.occurred_at >= a.exposed + $5::interval) seen) act WHERE timing = 'counts' AND NOT too_large AND value IS NOT NULL) counted
+    WHERE treatment % 32768 = $6::smallint) v GROUP BY unit_key
 ) unit;
 
--- $2 = -1m0s, $3 = rounds
-SELECT coalesce(min(value) FILTER (WHERE $5::bigint BETWEEN below + 1 AND upto), 0) AS low, coalesce(min(value) FILTER (WHERE $6::bigint BETWEEN below + 1 AND upto), 0) AS high, coalesce(max(total), 0) AS total FROM (
+-- $2 = -1m0s, $3 = rounds, $4 = -336h0m0s
+SELECT coalesce(min(value) FILTER (WHERE $6::bigint BETWEEN below + 1 AND upto), 0) AS low, coalesce(min(value) FILTER (WHERE $7::bigint BETWEEN below + 1 AND upto), 0) AS high, coalesce(max(total), 0) AS total FROM (
   SELECT currency, value, sum(count(*)) OVER ascending - count(*) AS below, sum(count(*)) OVER ascending AS upto,
     (sum(count(*)) OVER (PARTITION BY currency))::bigint AS total
   FROM (
@@ -114,7 +114,7 @@ SELECT coalesce(min(value) FILTER (WHERE $5::bigint BETWEEN below + 1 AND upto),
                 LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                 WHERE a.run_id = $1) s) a
             WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-          WHERE true AND e.type = $3::text) seen) act WHERE timing = 'counts' AND NOT too_large AND value IS NOT NULL) counted
-    WHERE treatment % 32768 = $4::smallint) unranked
+          WHERE true AND e.type = $3::text AND e.occurred_at >= a.exposed + $4::interval) seen) act WHERE timing = 'counts' AND NOT too_large AND value IS NOT NULL) counted
+    WHERE treatment % 32768 = $5::smallint) unranked
   GROUP BY currency, value
   WINDOW ascending AS (PARTITION BY currency ORDER BY value)) ranked;

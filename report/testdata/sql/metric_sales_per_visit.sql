@@ -1,21 +1,21 @@
--- $3 = purchase, $4 = 5m0s, $5 = -1m0s, $6 = -1m0s, $7 = visit
+-- $3 = purchase, $4 = 5m0s, $5 = -1m0s, $6 = -1m0s, $7 = visit, $8 = -336h0m0s
 SELECT coalesce(currency, '') AS currency, coalesce(min(value) FILTER (WHERE ceil($2::float8 * total) BETWEEN below + 1 AND upto), 0)::text AS low, coalesce(min(value) FILTER (WHERE ceil($2::float8 * total) BETWEEN below + 1 AND upto), 0)::text AS high FROM (
   SELECT currency, value, sum(count(*)) OVER ascending - count(*) AS below, sum(count(*)) OVER ascending AS upto,
     (sum(count(*)) OVER (PARTITION BY currency))::bigint AS total
   FROM (SELECT currency, value / greatest(pair, 1) AS value FROM (SELECT * FROM (SELECT *, max(other) OVER (PARTITION BY unit_key, treatment, period) AS pair FROM (
           SELECT unit_key, treatment, period, currency, bool_or(acted) AS acted,
-            sum(events) FILTER (WHERE fate = 'counts') AS counted,
-            coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value,
+            sum(CASE WHEN fate = 'counts' THEN events END)::bigint AS counted,
+            coalesce(sum(CASE WHEN fate = 'counts' THEN value END), 0)::numeric AS value,
             coalesce(sum(value) FILTER (WHERE fate = 'other'), 0) AS other,
-            sum(events) FILTER (WHERE fate = 'before') AS before_exposure,
-            sum(events) FILTER (WHERE fate = 'after') AS after_stop,
-            sum(events - valued) FILTER (WHERE fate = 'counts') AS without_value,
-            sum(events) FILTER (WHERE fate = 'corrected') AS corrected,
-            sum(events) FILTER (WHERE fate = 'counts' AND cancelled) AS cancelled,
-            sum(events) FILTER (WHERE fate = 'stray') AS without_order,
-            sum(events) FILTER (WHERE fate = 'out of range') AS out_of_range,
-            coalesce(sum(magnitude) FILTER (WHERE fate = 'counts'), 0) AS volume,
-            coalesce(sum(magnitude) FILTER (WHERE fate = 'counts' AND unsigned), 0) AS unsigned
+            sum(CASE WHEN fate = 'before' THEN events END) AS before_exposure,
+            NULL::integer AS after_stop,
+            NULL::integer AS without_value,
+            sum(CASE WHEN fate = 'corrected' THEN events END) AS corrected,
+            sum(CASE WHEN fate = 'counts' AND cancelled THEN events END) AS cancelled,
+            sum(CASE WHEN fate = 'stray' THEN events END) AS without_order,
+            sum(CASE WHEN fate = 'out of range' THEN events END) AS out_of_range,
+            sum(CASE WHEN fate = 'counts' THEN magnitude END) AS volume,
+            sum(CASE WHEN fate = 'counts' AND unsigned THEN magnitude END) AS unsigned
           FROM (
             SELECT unit_key, treatment, currency::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled,
               0 AS period, unsigned, 1 AS events, (items_total::numeric - coalesce(discounts, 0) IS NOT NULL)::integer AS valued,
@@ -58,14 +58,14 @@ SELECT coalesce(currency, '') AS currency, coalesce(min(value) FILTER (WHERE cei
                           WHERE true AND e.type = $3::text) e) sent
                       WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)) seen
                     WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
-                  ) timed) ranked) purchase) judged
+                  ) timed) ranked) purchase) a WHERE true
             UNION ALL
             SELECT unit_key, treatment, currency, 'other', false, false, period, unsigned, events, valued, value, magnitude, scale FROM (
               SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, period, unsigned,
-                events, events AS valued, events * 1::numeric AS value, events * 1::numeric AS magnitude, scale
+                events, events AS valued, events AS value, events AS magnitude, scale
               FROM (SELECT *, timing AS fate FROM (
                   SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
-                    count(*) AS events, count(value) AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
+                    count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
                   FROM (
                     SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $6::interval THEN 'before' ELSE 'counts' END AS timing,
                       (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
@@ -80,14 +80,14 @@ SELECT coalesce(currency, '') AS currency, coalesce(min(value) FILTER (WHERE cei
                             LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                             WHERE a.run_id = $1) s) a
                         WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                      WHERE true AND e.type = $7::text) seen) timed
+                      WHERE true AND e.type = $7::text AND e.occurred_at >= a.exposed + $8::interval) seen) timed
                   GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) other WHERE fate = 'counts') act
           WHERE period IS NOT NULL
-          GROUP BY unit_key, treatment, period, currency) unit) unit WHERE period = $8::integer) unit WHERE value > 0) unranked
+          GROUP BY unit_key, treatment, period, currency) unit) unit WHERE period = $9::integer) unit WHERE value > 0) unranked
   GROUP BY currency, value
   WINDOW ascending AS (PARTITION BY currency ORDER BY value)) ranked GROUP BY currency;
 
--- $2 = purchase, $3 = 5m0s, $4 = -1m0s, $5 = -1m0s, $6 = visit
+-- $2 = purchase, $3 = 5m0s, $4 = -1m0s, $5 = -1m0s, $6 = visit, $7 = -336h0m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -99,20 +99,20 @@ SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS
   coalesce(sum(CASE WHEN pair <> 0 THEN amount ELSE 0 END), 0)::text AS paired
 FROM (
   SELECT *, CASE WHEN is_capped THEN greatest(pair, 1) ELSE value END AS amount
-  FROM (SELECT *, CASE WHEN currency = $9::text THEN value / greatest(pair, 1) > $8::text::numeric ELSE false END AS is_capped FROM (SELECT * FROM (SELECT *, max(other) OVER (PARTITION BY unit_key, treatment, period) AS pair FROM (
+  FROM (SELECT *, CASE WHEN currency = $10::text THEN value / greatest(pair, 1) > $9::text::numeric ELSE false END AS is_capped FROM (SELECT * FROM (SELECT *, max(other) OVER (PARTITION BY unit_key, treatment, period) AS pair FROM (
           SELECT unit_key, treatment, period, currency, bool_or(acted) AS acted,
-            sum(events) FILTER (WHERE fate = 'counts') AS counted,
-            coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value,
+            sum(CASE WHEN fate = 'counts' THEN events END)::bigint AS counted,
+            coalesce(sum(CASE WHEN fate = 'counts' THEN value END), 0)::numeric AS value,
             coalesce(sum(value) FILTER (WHERE fate = 'other'), 0) AS other,
-            sum(events) FILTER (WHERE fate = 'before') AS before_exposure,
-            sum(events) FILTER (WHERE fate = 'after') AS after_stop,
-            sum(events - valued) FILTER (WHERE fate = 'counts') AS without_value,
-            sum(events) FILTER (WHERE fate = 'corrected') AS corrected,
-            sum(events) FILTER (WHERE fate = 'counts' AND cancelled) AS cancelled,
-            sum(events) FILTER (WHERE fate = 'stray') AS without_order,
-            sum(events) FILTER (WHERE fate = 'out of range') AS out_of_range,
-            coalesce(sum(magnitude) FILTER (WHERE fate = 'counts'), 0) AS volume,
-            coalesce(sum(magnitude) FILTER (WHERE fate = 'counts' AND unsigned), 0) AS unsigned
+            sum(CASE WHEN fate = 'before' THEN events END) AS before_exposure,
+            NULL::integer AS after_stop,
+            NULL::integer AS without_value,
+            sum(CASE WHEN fate = 'corrected' THEN events END) AS corrected,
+            sum(CASE WHEN fate = 'counts' AND cancelled THEN events END) AS cancelled,
+            sum(CASE WHEN fate = 'stray' THEN events END) AS without_order,
+            sum(CASE WHEN fate = 'out of range' THEN events END) AS out_of_range,
+            sum(CASE WHEN fate = 'counts' THEN magnitude END) AS volume,
+            sum(CASE WHEN fate = 'counts' AND unsigned THEN magnitude END) AS unsigned
           FROM (
             SELECT unit_key, treatment, currency::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled,
               0 AS period, unsigned, 1 AS events, (items_total::numeric - coalesce(discounts, 0) IS NOT NULL)::integer AS valued,
@@ -155,14 +155,14 @@ FROM (
                           WHERE true AND e.type = $2::text) e) sent
                       WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)) seen
                     WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
-                  ) timed) ranked) purchase) judged
+                  ) timed) ranked) purchase) a WHERE true
             UNION ALL
             SELECT unit_key, treatment, currency, 'other', false, false, period, unsigned, events, valued, value, magnitude, scale FROM (
               SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, period, unsigned,
-                events, events AS valued, events * 1::numeric AS value, events * 1::numeric AS magnitude, scale
+                events, events AS valued, events AS value, events AS magnitude, scale
               FROM (SELECT *, timing AS fate FROM (
                   SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
-                    count(*) AS events, count(value) AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
+                    count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
                   FROM (
                     SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $5::interval THEN 'before' ELSE 'counts' END AS timing,
                       (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
@@ -177,14 +177,14 @@ FROM (
                             LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                             WHERE a.run_id = $1) s) a
                         WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                      WHERE true AND e.type = $6::text) seen) timed
+                      WHERE true AND e.type = $6::text AND e.occurred_at >= a.exposed + $7::interval) seen) timed
                   GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) other WHERE fate = 'counts') act
           WHERE period IS NOT NULL
-          GROUP BY unit_key, treatment, period, currency) unit) unit WHERE period = $7::integer) unit) unit
+          GROUP BY unit_key, treatment, period, currency) unit) unit WHERE period = $8::integer) unit) unit
 ) unit
 GROUP BY period, treatment, currency, is_capped;
 
--- $2 = purchase, $3 = 5m0s, $4 = -336h0m0s, $5 = -1m0s, $6 = -336h0m0s, $7 = -1m0s, $8 = visit
+-- $2 = purchase, $3 = 5m0s, $4 = -336h0m0s, $5 = -1m0s, $6 = -336h0m0s, $7 = -1m0s, $8 = visit, $9 = -336h0m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -198,18 +198,18 @@ FROM (
   SELECT *, CASE WHEN is_capped THEN greatest(pair, 1) ELSE value END AS amount
   FROM (SELECT *, false AS is_capped FROM (SELECT *, max(other) OVER (PARTITION BY unit_key, treatment, period) AS pair FROM (
         SELECT unit_key, treatment, period, currency, bool_or(acted) AS acted,
-          sum(events) FILTER (WHERE fate = 'counts') AS counted,
-          coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value,
+          sum(CASE WHEN fate = 'counts' THEN events END)::bigint AS counted,
+          coalesce(sum(CASE WHEN fate = 'counts' THEN value END), 0)::numeric AS value,
           coalesce(sum(value) FILTER (WHERE fate = 'other'), 0) AS other,
-          sum(events) FILTER (WHERE fate = 'before') AS before_exposure,
-          sum(events) FILTER (WHERE fate = 'after') AS after_stop,
-          sum(events - valued) FILTER (WHERE fate = 'counts') AS without_value,
-          sum(events) FILTER (WHERE fate = 'corrected') AS corrected,
-          sum(events) FILTER (WHERE fate = 'counts' AND cancelled) AS cancelled,
-          sum(events) FILTER (WHERE fate = 'stray') AS without_order,
-          sum(events) FILTER (WHERE fate = 'out of range') AS out_of_range,
-          coalesce(sum(magnitude) FILTER (WHERE fate = 'counts'), 0) AS volume,
-          coalesce(sum(magnitude) FILTER (WHERE fate = 'counts' AND unsigned), 0) AS unsigned
+          sum(CASE WHEN fate = 'before' THEN events END) AS before_exposure,
+          NULL::integer AS after_stop,
+          NULL::integer AS without_value,
+          sum(CASE WHEN fate = 'corrected' THEN events END) AS corrected,
+          sum(CASE WHEN fate = 'counts' AND cancelled THEN events END) AS cancelled,
+          sum(CASE WHEN fate = 'stray' THEN events END) AS without_order,
+          sum(CASE WHEN fate = 'out of range' THEN events END) AS out_of_range,
+          sum(CASE WHEN fate = 'counts' THEN magnitude END) AS volume,
+          sum(CASE WHEN fate = 'counts' AND unsigned THEN magnitude END) AS unsigned
         FROM (
           SELECT unit_key, treatment, currency::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled,
             0 AS period, unsigned, 1 AS events, (items_total::numeric - coalesce(discounts, 0) IS NOT NULL)::integer AS valued,
@@ -252,14 +252,14 @@ FROM (
                         WHERE true AND e.type = $2::text) e) sent
                     WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)) seen
                   WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
-                ) timed) ranked) purchase) judged
+                ) timed) ranked) purchase) a WHERE true
           UNION ALL
           SELECT unit_key, treatment, currency, 'other', false, false, period, unsigned, events, valued, value, magnitude, scale FROM (
             SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, period, unsigned,
-              events, events AS valued, events * 1::numeric AS value, events * 1::numeric AS magnitude, scale
+              events, events AS valued, events AS value, events AS magnitude, scale
             FROM (SELECT *, timing AS fate FROM (
                 SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
-                  count(*) AS events, count(value) AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
+                  count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
                 FROM (
                   SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $6::interval THEN 'before' WHEN occurred_at >= exposed + $7::interval THEN 'outside' ELSE 'counts' END AS timing,
                     (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
@@ -274,7 +274,7 @@ FROM (
                           LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                           WHERE a.run_id = $1) s) a
                       WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                    WHERE true AND e.type = $8::text) seen) timed
+                    WHERE true AND e.type = $8::text AND e.occurred_at >= a.exposed + $9::interval) seen) timed
                 GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) other WHERE fate = 'counts') act
         WHERE period IS NOT NULL
         GROUP BY unit_key, treatment, period, currency) unit) unit) unit

@@ -1,3 +1,7 @@
+SET LOCAL synchronous_commit = local;
+
+ANALYZE (SKIP_LOCKED) assignment, exposure;
+
 SELECT other_run, other_cell, treatment, version, count(*) AS exposed
 FROM (
   SELECT unit.*, o.run_id AS other_run, CASE o.run_id WHEN $3::integer THEN o.treatment + 32 * width_bucket(o.version, $4::bigint[]) ELSE o.treatment END AS other_cell
@@ -10,7 +14,7 @@ FROM (
 GROUP BY 1, 2, 3, 4
 ORDER BY 1, 2;
 
--- $2 = -1m0s, $3 = visit
+-- $2 = -1m0s, $3 = visit, $4 = -336h0m0s
 SELECT other_run, other_cell, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -20,26 +24,26 @@ SELECT other_run, other_cell, treatment AS cell, currency, coalesce(sum(counted)
 FROM (
   SELECT *, CASE WHEN is_capped THEN 1 ELSE value END AS amount
   FROM (SELECT *, false AS is_capped FROM (
-      SELECT unit.*, o.run_id AS other_run, CASE o.run_id WHEN $6::integer THEN o.treatment + 32 * width_bucket(o.version, $7::bigint[]) ELSE o.treatment END AS other_cell
+      SELECT unit.*, o.run_id AS other_run, CASE o.run_id WHEN $7::integer THEN o.treatment + 32 * width_bucket(o.version, $8::bigint[]) ELSE o.treatment END AS other_cell
       FROM (
         SELECT unit_key, treatment, period, currency, bool_or(acted) AS acted,
-          sum(events) FILTER (WHERE fate = 'counts') AS counted,
-          coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value,
-          sum(events) FILTER (WHERE fate = 'before') AS before_exposure,
-          sum(events) FILTER (WHERE fate = 'after') AS after_stop,
-          sum(events - valued) FILTER (WHERE fate = 'counts') AS without_value,
-          sum(events) FILTER (WHERE fate = 'corrected') AS corrected,
-          sum(events) FILTER (WHERE fate = 'counts' AND cancelled) AS cancelled,
-          sum(events) FILTER (WHERE fate = 'stray') AS without_order,
-          sum(events) FILTER (WHERE fate = 'out of range') AS out_of_range,
-          coalesce(sum(events) FILTER (WHERE fate = 'counts'), 0) AS volume,
-          coalesce(sum(events) FILTER (WHERE fate = 'counts' AND unsigned), 0) AS unsigned
+          sum(CASE WHEN fate = 'counts' THEN events END)::bigint AS counted,
+          0 AS value,
+          sum(CASE WHEN fate = 'before' THEN events END) AS before_exposure,
+          NULL::integer AS after_stop,
+          NULL::integer AS without_value,
+          NULL::integer AS corrected,
+          NULL::integer AS cancelled,
+          NULL::integer AS without_order,
+          NULL::integer AS out_of_range,
+          sum(CASE WHEN fate = 'counts' THEN events END) AS volume,
+          sum(CASE WHEN fate = 'counts' AND unsigned THEN events END) AS unsigned
         FROM (
           SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, period, unsigned,
-            events, events AS valued, events * 0::numeric AS value, events * 0::numeric AS magnitude, scale
+            events, events AS valued, events AS value, events AS magnitude, scale
           FROM (SELECT *, timing AS fate FROM (
               SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
-                count(*) AS events, count(value) AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
+                count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
               FROM (
                 SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $2::interval THEN 'before' ELSE 'counts' END AS timing,
                   (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
@@ -54,11 +58,11 @@ FROM (
                         LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                         WHERE a.run_id = $1) s) a
                     WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                  WHERE true AND e.type = $3::text AND NOT (e.sender IS NOT DISTINCT FROM 3) AND e.properties @> $4::jsonb) seen) timed
+                  WHERE true AND e.type = $3::text AND e.occurred_at >= a.exposed + $4::interval AND NOT (e.sender IS NOT DISTINCT FROM 3) AND e.properties @> $5::jsonb) seen) timed
               GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
         WHERE period IS NOT NULL
         GROUP BY unit_key, treatment, period, currency) unit
-      JOIN assignment o ON o.unit_key = unit.unit_key AND o.run_id = ANY ($5::integer[])) unit) unit
+      JOIN assignment o ON o.unit_key = unit.unit_key AND o.run_id = ANY ($6::integer[])) unit) unit
 ) unit
 GROUP BY other_run, other_cell, treatment, currency, is_capped;
 

@@ -6,38 +6,48 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
           LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
           WHERE a.run_id = $1) a WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) unit
       LEFT JOIN (
-        SELECT DISTINCT ON (unit_key) unit_key, (e.properties ->> $2::text) COLLATE "C" AS value
+        SELECT DISTINCT ON (unit_key) unit_key, value
         FROM (
-          SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
-          FROM event e JOIN (
-            SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
-              greatest(a.exposed_at, a.assigned_at) AS exposed
-            FROM (SELECT *, unit_key AS id FROM (
-                SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-                FROM assignment a
-                LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-                WHERE a.run_id = $1) s) a
-            WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-          WHERE true AND e.properties ->> $3::text IS NOT NULL) e
-        WHERE NOT late
-        ORDER BY unit_key, occurred_at > exposed, greatest(occurred_at - exposed, exposed - occurred_at), value
+          SELECT unit_key, (e.properties ->> $2::text) COLLATE "C" AS value, occurred_at > exposed AS is_after,
+            min(greatest(occurred_at - exposed, exposed - occurred_at)) AS distance
+          FROM (
+            SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
+            FROM event e JOIN (
+              SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                greatest(a.exposed_at, a.assigned_at) AS exposed
+              FROM (SELECT *, unit_key AS id FROM (
+                  SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                  FROM assignment a
+                  LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                  WHERE a.run_id = $1) s) a
+              WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+            WHERE true AND e.properties ->> $3::text IS NOT NULL) e
+          WHERE NOT late
+          GROUP BY 1, 2, 3
+        ) seen
+        ORDER BY unit_key, is_after, distance, value
       ) found USING (unit_key) LEFT JOIN (
-        SELECT DISTINCT ON (unit_key) unit_key, (e.properties ->> $4::text) COLLATE "C" AS value
+        SELECT DISTINCT ON (unit_key) unit_key, value
         FROM (
-          SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
-          FROM (SELECT unit_key, since AS occurred_at, since AS received_at, attributes AS properties,
-              NULL::smallint AS sender, '' AS type FROM unit_attribute) e JOIN (
-            SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
-              greatest(a.exposed_at, a.assigned_at) AS exposed
-            FROM (SELECT *, unit_key AS id FROM (
-                SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-                FROM assignment a
-                LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-                WHERE a.run_id = $1) s) a
-            WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-          WHERE true AND e.properties ->> $5::text IS NOT NULL) e
-        WHERE NOT late
-        ORDER BY unit_key, occurred_at > exposed, greatest(occurred_at - exposed, exposed - occurred_at), value) fed USING (unit_key)) known) g LIMIT 2000000) listed;
+          SELECT unit_key, (e.properties ->> $4::text) COLLATE "C" AS value, occurred_at > exposed AS is_after,
+            min(greatest(occurred_at - exposed, exposed - occurred_at)) AS distance
+          FROM (
+            SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
+            FROM (SELECT unit_key, since AS occurred_at, since AS received_at, attributes AS properties,
+                NULL::smallint AS sender, '' AS type FROM unit_attribute) e JOIN (
+              SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                greatest(a.exposed_at, a.assigned_at) AS exposed
+              FROM (SELECT *, unit_key AS id FROM (
+                  SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                  FROM assignment a
+                  LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                  WHERE a.run_id = $1) s) a
+              WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+            WHERE true AND e.properties ->> $5::text IS NOT NULL) e
+          WHERE NOT late
+          GROUP BY 1, 2, 3
+        ) seen
+        ORDER BY unit_key, is_after, distance, value) fed USING (unit_key)) known) g LIMIT 2000000) listed;
 
 SELECT ARRAY(SELECT unit_key FROM exposure WHERE run_id = $1 LIMIT $2);
 
@@ -49,38 +59,48 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
           LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
           WHERE a.run_id = $1) a WHERE a.exposed_at IS NOT NULL AND a.unit_key = ANY ($2::uuid[]) AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) unit
       LEFT JOIN (
-        SELECT DISTINCT ON (unit_key) unit_key, (e.properties ->> $3::text) COLLATE "C" AS value
+        SELECT DISTINCT ON (unit_key) unit_key, value
         FROM (
-          SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
-          FROM event e JOIN (
-            SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
-              greatest(a.exposed_at, a.assigned_at) AS exposed
-            FROM (SELECT *, unit_key AS id FROM (
-                SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-                FROM assignment a
-                LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-                WHERE a.run_id = $1) s) a
-            WHERE a.exposed_at IS NOT NULL AND a.unit_key = ANY ($4::uuid[]) AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-          WHERE true AND e.properties ->> $5::text IS NOT NULL) e
-        WHERE NOT late
-        ORDER BY unit_key, occurred_at > exposed, greatest(occurred_at - exposed, exposed - occurred_at), value
+          SELECT unit_key, (e.properties ->> $3::text) COLLATE "C" AS value, occurred_at > exposed AS is_after,
+            min(greatest(occurred_at - exposed, exposed - occurred_at)) AS distance
+          FROM (
+            SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
+            FROM event e JOIN (
+              SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                greatest(a.exposed_at, a.assigned_at) AS exposed
+              FROM (SELECT *, unit_key AS id FROM (
+                  SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                  FROM assignment a
+                  LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                  WHERE a.run_id = $1) s) a
+              WHERE a.exposed_at IS NOT NULL AND a.unit_key = ANY ($4::uuid[]) AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+            WHERE true AND e.properties ->> $5::text IS NOT NULL) e
+          WHERE NOT late
+          GROUP BY 1, 2, 3
+        ) seen
+        ORDER BY unit_key, is_after, distance, value
       ) found USING (unit_key) LEFT JOIN (
-        SELECT DISTINCT ON (unit_key) unit_key, (e.properties ->> $6::text) COLLATE "C" AS value
+        SELECT DISTINCT ON (unit_key) unit_key, value
         FROM (
-          SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
-          FROM (SELECT unit_key, since AS occurred_at, since AS received_at, attributes AS properties,
-              NULL::smallint AS sender, '' AS type FROM unit_attribute) e JOIN (
-            SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
-              greatest(a.exposed_at, a.assigned_at) AS exposed
-            FROM (SELECT *, unit_key AS id FROM (
-                SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-                FROM assignment a
-                LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-                WHERE a.run_id = $1) s) a
-            WHERE a.exposed_at IS NOT NULL AND a.unit_key = ANY ($7::uuid[]) AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-          WHERE true AND e.properties ->> $8::text IS NOT NULL) e
-        WHERE NOT late
-        ORDER BY unit_key, occurred_at > exposed, greatest(occurred_at - exposed, exposed - occurred_at), value) fed USING (unit_key)) known) g LIMIT 2000000) listed;
+          SELECT unit_key, (e.properties ->> $6::text) COLLATE "C" AS value, occurred_at > exposed AS is_after,
+            min(greatest(occurred_at - exposed, exposed - occurred_at)) AS distance
+          FROM (
+            SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
+            FROM (SELECT unit_key, since AS occurred_at, since AS received_at, attributes AS properties,
+                NULL::smallint AS sender, '' AS type FROM unit_attribute) e JOIN (
+              SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                greatest(a.exposed_at, a.assigned_at) AS exposed
+              FROM (SELECT *, unit_key AS id FROM (
+                  SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                  FROM assignment a
+                  LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                  WHERE a.run_id = $1) s) a
+              WHERE a.exposed_at IS NOT NULL AND a.unit_key = ANY ($7::uuid[]) AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+            WHERE true AND e.properties ->> $8::text IS NOT NULL) e
+          WHERE NOT late
+          GROUP BY 1, 2, 3
+        ) seen
+        ORDER BY unit_key, is_after, distance, value) fed USING (unit_key)) known) g LIMIT 2000000) listed;
 
 SELECT treatment, version, segment,
   count(*) FILTER (WHERE counts) AS assigned,
@@ -112,17 +132,17 @@ FROM (
   SELECT *, CASE WHEN is_capped THEN 1 ELSE value END AS amount
   FROM (SELECT *, false AS is_capped FROM (
       SELECT unit_key, treatment, period, currency, bool_or(acted) AS acted,
-        sum(events) FILTER (WHERE fate = 'counts') AS counted,
-        coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value,
-        sum(events) FILTER (WHERE fate = 'before') AS before_exposure,
-        sum(events) FILTER (WHERE fate = 'after') AS after_stop,
-        sum(events - valued) FILTER (WHERE fate = 'counts') AS without_value,
-        sum(events) FILTER (WHERE fate = 'corrected') AS corrected,
-        sum(events) FILTER (WHERE fate = 'counts' AND cancelled) AS cancelled,
-        sum(events) FILTER (WHERE fate = 'stray') AS without_order,
-        sum(events) FILTER (WHERE fate = 'out of range') AS out_of_range,
-        coalesce(sum(events) FILTER (WHERE fate = 'counts'), 0) AS volume,
-        coalesce(sum(events) FILTER (WHERE fate = 'counts' AND unsigned), 0) AS unsigned
+        sum(CASE WHEN fate = 'counts' THEN events END)::bigint AS counted,
+        0 AS value,
+        sum(CASE WHEN fate = 'before' THEN events END) AS before_exposure,
+        NULL::integer AS after_stop,
+        sum(CASE WHEN fate = 'counts' THEN nullif(events - valued, 0) END) AS without_value,
+        sum(CASE WHEN fate = 'corrected' THEN events END) AS corrected,
+        sum(CASE WHEN fate = 'counts' AND cancelled THEN events END) AS cancelled,
+        sum(CASE WHEN fate = 'stray' THEN events END) AS without_order,
+        sum(CASE WHEN fate = 'out of range' THEN events END) AS out_of_range,
+        sum(CASE WHEN fate = 'counts' THEN events END) AS volume,
+        sum(CASE WHEN fate = 'counts' AND unsigned THEN events END) AS unsigned
       FROM (
         SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled,
           0 AS period, unsigned, 1 AS events, (digits IS NOT NULL)::integer AS valued,
@@ -165,7 +185,7 @@ FROM (
                       WHERE true AND e.type = $24::text) e) sent
                   WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)) seen
                 WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
-              ) timed) ranked) purchase) judged) act
+              ) timed) ranked) purchase) a WHERE true) act
       WHERE period IS NOT NULL
       GROUP BY unit_key, treatment, period, currency) unit) unit
 ) unit

@@ -9,21 +9,26 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
           LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
           WHERE a.run_id = $1) a WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) unit
       LEFT JOIN (
-        SELECT DISTINCT ON (unit_key) unit_key, (e.properties ->> $2::text) COLLATE "C" AS value
+        SELECT DISTINCT ON (unit_key) unit_key, value
         FROM (
-          SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
-          FROM event e JOIN (
-            SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
-              greatest(a.exposed_at, a.assigned_at) AS exposed
-            FROM (SELECT *, unit_key AS id FROM (
-                SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-                FROM assignment a
-                LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-                WHERE a.run_id = $1) s) a
-            WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-          WHERE true AND e.properties ->> $3::text IS NOT NULL) e
-        WHERE NOT late
-        ORDER BY unit_key, occurred_at > exposed, greatest(occurred_at - exposed, exposed - occurred_at), value
+          SELECT unit_key, (e.properties ->> $2::text) COLLATE "C" AS value, occurred_at > exposed AS is_after,
+            min(greatest(occurred_at - exposed, exposed - occurred_at)) AS distance
+          FROM (
+            SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
+            FROM event e JOIN (
+              SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                greatest(a.exposed_at, a.assigned_at) AS exposed
+              FROM (SELECT *, unit_key AS id FROM (
+                  SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                  FROM assignment a
+                  LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                  WHERE a.run_id = $1) s) a
+              WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+            WHERE true AND e.properties ->> $3::text IS NOT NULL) e
+          WHERE NOT late
+          GROUP BY 1, 2, 3
+        ) seen
+        ORDER BY unit_key, is_after, distance, value
       ) found USING (unit_key)) known) g LIMIT 2000000) listed;
 
 SELECT value, count(*) AS units, count(*) OVER () AS total FROM (SELECT * FROM unnest($2::uuid[], $3::text[]) loaded (unit_key, value)) g WHERE $1::integer IS NOT NULL
@@ -49,7 +54,7 @@ FROM (SELECT *, NOT excluded AND ($6::boolean OR NOT conflicting) AS counts FROM
 GROUP BY 1, 2, 3
 ORDER BY 1, 2, 3;
 
--- $2 = -1m0s, $3 = mobile, $6 = visit
+-- $2 = -1m0s, $3 = mobile, $6 = visit, $7 = -336h0m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -60,23 +65,23 @@ FROM (
   SELECT *, CASE WHEN is_capped THEN 1 ELSE value END AS amount
   FROM (SELECT *, false AS is_capped FROM (
       SELECT unit_key, treatment, period, currency, bool_or(acted) AS acted,
-        sum(events) FILTER (WHERE fate = 'counts') AS counted,
-        coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value,
-        sum(events) FILTER (WHERE fate = 'before') AS before_exposure,
-        sum(events) FILTER (WHERE fate = 'after') AS after_stop,
-        sum(events - valued) FILTER (WHERE fate = 'counts') AS without_value,
-        sum(events) FILTER (WHERE fate = 'corrected') AS corrected,
-        sum(events) FILTER (WHERE fate = 'counts' AND cancelled) AS cancelled,
-        sum(events) FILTER (WHERE fate = 'stray') AS without_order,
-        sum(events) FILTER (WHERE fate = 'out of range') AS out_of_range,
-        coalesce(sum(events) FILTER (WHERE fate = 'counts'), 0) AS volume,
-        coalesce(sum(events) FILTER (WHERE fate = 'counts' AND unsigned), 0) AS unsigned
+        sum(CASE WHEN fate = 'counts' THEN events END)::bigint AS counted,
+        0 AS value,
+        sum(CASE WHEN fate = 'before' THEN events END) AS before_exposure,
+        NULL::integer AS after_stop,
+        NULL::integer AS without_value,
+        NULL::integer AS corrected,
+        NULL::integer AS cancelled,
+        NULL::integer AS without_order,
+        NULL::integer AS out_of_range,
+        sum(CASE WHEN fate = 'counts' THEN events END) AS volume,
+        sum(CASE WHEN fate = 'counts' AND unsigned THEN events END) AS unsigned
       FROM (
         SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, period, unsigned,
-          events, events AS valued, events * 0::numeric AS value, events * 0::numeric AS magnitude, scale
+          events, events AS valued, events AS value, events AS magnitude, scale
         FROM (SELECT *, timing AS fate FROM (
             SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
-              count(*) AS events, count(value) AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
+              count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
             FROM (
               SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $2::interval THEN 'before' ELSE 'counts' END AS timing,
                 (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
@@ -91,7 +96,56 @@ FROM (
                       LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                       WHERE a.run_id = $1) s) a JOIN (SELECT * FROM unnest($4::uuid[], $5::text[]) loaded (unit_key, value)) g ON g.unit_key = a.unit_key
                   WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                WHERE true AND e.type = $6::text AND NOT (e.sender IS NOT DISTINCT FROM 3) AND e.properties @> $7::jsonb) seen) timed
+                WHERE true AND e.type = $6::text AND e.occurred_at >= a.exposed + $7::interval AND NOT (e.sender IS NOT DISTINCT FROM 3) AND e.properties @> $8::jsonb) seen) timed
+            GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
+      WHERE period IS NOT NULL
+      GROUP BY unit_key, treatment, period, currency) unit) unit
+) unit
+GROUP BY period, treatment, currency, is_capped;
+
+-- $2 = -336h0m0s, $3 = -1m0s, $4 = mobile, $7 = visit, $8 = -336h0m0s
+SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
+  coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
+  coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
+  coalesce(sum(before_exposure), 0)::bigint AS before_exposure, coalesce(sum(after_stop), 0)::bigint AS after_stop, coalesce(sum(without_value), 0)::bigint AS without_value,
+  coalesce(sum(corrected), 0)::bigint AS corrected, coalesce(sum(cancelled), 0)::bigint AS cancelled, coalesce(sum(without_order), 0)::bigint AS without_order,
+  coalesce(sum(out_of_range), 0)::bigint AS out_of_range
+FROM (
+  SELECT *, CASE WHEN is_capped THEN 1 ELSE value END AS amount
+  FROM (SELECT *, false AS is_capped FROM (
+      SELECT unit_key, treatment, period, currency, bool_or(acted) AS acted,
+        sum(CASE WHEN fate = 'counts' THEN events END)::bigint AS counted,
+        0 AS value,
+        sum(CASE WHEN fate = 'before' THEN events END) AS before_exposure,
+        NULL::integer AS after_stop,
+        NULL::integer AS without_value,
+        NULL::integer AS corrected,
+        NULL::integer AS cancelled,
+        NULL::integer AS without_order,
+        NULL::integer AS out_of_range,
+        sum(CASE WHEN fate = 'counts' THEN events END) AS volume,
+        sum(CASE WHEN fate = 'counts' AND unsigned THEN events END) AS unsigned
+      FROM (
+        SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, period, unsigned,
+          events, events AS valued, events AS value, events AS magnitude, scale
+        FROM (SELECT *, timing AS fate FROM (
+            SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
+              count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
+            FROM (
+              SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $2::interval THEN 'before' WHEN occurred_at >= exposed + $3::interval THEN 'outside' ELSE 'counts' END AS timing,
+                (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
+              FROM (
+                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
+                FROM event e JOIN (
+                  SELECT a.id, a.unit_key, (a.treatment + 32768 * CASE WHEN g.value IS NULL THEN 0 WHEN g.value = $4::text THEN 1 ELSE 1 END)::integer AS treatment,
+                    greatest(a.exposed_at, a.assigned_at) AS exposed
+                  FROM (SELECT *, unit_key AS id FROM (
+                      SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                      FROM assignment a
+                      LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                      WHERE a.run_id = $1) s) a JOIN (SELECT * FROM unnest($5::uuid[], $6::text[]) loaded (unit_key, value)) g ON g.unit_key = a.unit_key
+                  WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                WHERE true AND e.type = $7::text AND e.occurred_at >= a.exposed + $8::interval AND NOT (e.sender IS NOT DISTINCT FROM 3) AND e.properties @> $9::jsonb) seen) timed
             GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
       WHERE period IS NOT NULL
       GROUP BY unit_key, treatment, period, currency) unit) unit

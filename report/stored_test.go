@@ -1,0 +1,47 @@
+package report_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/report"
+)
+
+// newStoredStory returns a stopped run whose report is stored.
+func newStoredStory(t *testing.T) *story {
+	t.Helper()
+	s := newStory(t, nil)
+	s.Reporter = s.runReporter(t, report.Options{StoreAbove: 1, Now: s.now})
+	s.wave(100, 10, 12)
+	s.move(experiment.StateStopped)
+	s.expect("10/100 12/100")
+	return s
+}
+
+func TestStoredReport_endsWithArchiving(t *testing.T) {
+	t.Parallel()
+	s := newStoredStory(t)
+	s.move(experiment.StateArchived)
+	s.read()
+	s.archiveEvents()
+	if r := s.read(); !r.MovedOut {
+		t.Errorf("the report after archiving comes from %q, want the final result", r.Engine)
+	}
+}
+
+func TestRecompute_keepsTheFinalResult(t *testing.T) {
+	t.Parallel()
+	s := newStoredStory(t)
+	archive := report.Archive{DB: pgtest.DB{Pool: s.pool}, Experiments: s.Store, Past: s.Store, Now: time.Now}
+	_, err := archive.Prepare(t.Context(), []string{"2025-06"})
+	s.must(err)
+	s.buy(s.now().Add(-time.Hour), "a1-99")
+	recomputed, err := s.ReportWith(t.Context(), "button", report.Settings{Afresh: true})
+	s.must(err)
+	if got := recomputed.Metrics[0].Results[0].Converted; got != 11 {
+		t.Errorf("the recomputed report has %d buyers in the control, want 11", got)
+	}
+	s.expect("10/100 12/100")
+}
