@@ -275,6 +275,22 @@ func TestCopy_reportsFailures(t *testing.T) {
 	}
 }
 
+func TestCopy_doesNotCountRebuildsAsCrashes(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.start()
+	h.checkEqual()
+	for builds := int64(2); builds <= 5; builds++ {
+		h.exec(`DELETE FROM columnar_copy`)
+		h.await("the copy is rebuilt", func() bool { return h.status.builds.Load() == builds })
+		h.checkEqual()
+	}
+	h.must(syscall.Kill(h.follower.Load().process.PID(), syscall.SIGKILL)) // A fifth crash would delete the copy.
+	h.await("the engine is restarted", func() bool { return h.status.restarts.Load() == 1 })
+	h.checkEqual()
+	h.checkBuilds(5)
+}
+
 // blockableDB makes writes wait until their context ends, as a cluster without a synchronous standby does.
 type blockableDB struct {
 	pgtest.DB

@@ -105,7 +105,7 @@ SELECT pg_current_snapshot()::text, pg_postmaster_start_time(),
 	seen_at < now() - interval '1 hour' OR seen_at < now() - interval '20 seconds' AND (SELECT max(xid) FROM change_log) >= needed_xid IS TRUE
 FROM columnar_copy WHERE `+ownRowSQL, node, p.ID, p.Step).Scan(&o.snapshot, &o.serverStart, &o.isRowStale)
 	if errors.Is(err, pgx.ErrNoRows) {
-		err = fmt.Errorf("%w: the database was restored or upgraded, or the copy's row in the table columnar_copy was deleted", errObsolete)
+		err = fmt.Errorf("%w: the database was restored or upgraded, a table was truncated, or the copy's row in the table columnar_copy was deleted", errObsolete)
 	}
 	return o, err
 }

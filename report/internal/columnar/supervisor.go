@@ -73,9 +73,8 @@ func (c *Copy) Run(ctx context.Context) {
 		c.discard(ctx) // Erasures would not reach an earlier copy.
 		<-ctx.Done()
 	}
-	const stableAfter = 5 * time.Minute
-	for failures := 0; ctx.Err() == nil; {
-		started := time.Now()
+	var crashes, rebuilds streak
+	for ctx.Err() == nil {
 		err := c.serve(ctx)
 		if ctx.Err() != nil {
 			return
@@ -85,11 +84,28 @@ func (c *Copy) Run(ctx context.Context) {
 				continue
 			}
 		}
-		if failures++; time.Since(started) > stableAfter {
-			failures = 1
+		failures := &crashes
+		if errors.Is(err, errObsolete) || errors.Is(err, errMissing) { // These errors say nothing about the engine's health.
+			failures = &rebuilds
 		}
-		pause(ctx, c.handleFailure(ctx, err, failures))
+		pause(ctx, c.handleFailure(ctx, err, failures.add(time.Now())))
 	}
+}
+
+// streak counts failures that follow each other closely.
+type streak struct {
+	length int
+	last   time.Time
+}
+
+// add counts a failure, and returns the length of the streak.
+func (s *streak) add(now time.Time) int {
+	const stableAfter = 5 * time.Minute
+	if now.Sub(s.last) > stableAfter {
+		s.length = 0
+	}
+	s.length, s.last = s.length+1, now
+	return s.length
 }
 
 // handleFailure records why the engine has stopped, deletes the copy if necessary, and returns the pause before the next start.
