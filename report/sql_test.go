@@ -134,11 +134,15 @@ func (s sqlStory) largeBreakdown() {
 INSERT INTO attribute_name VALUES ('city');
 INSERT INTO unit_attribute SELECT gen_random_uuid(), now(), jsonb_build_object('city', greatest(i, 500)) FROM generate_series(1, 2000) i;
 INSERT INTO assignment SELECT unit_key, since, 2, id, 0 FROM unit_attribute, run;
-INSERT INTO exposure SELECT unit_key, since, id FROM unit_attribute, run; ANALYZE`))
+INSERT INTO exposure SELECT unit_key, since, id FROM unit_attribute, run;
+ALTER TABLE assignment SET (autovacuum_enabled = false);
+ALTER TABLE exposure SET (autovacuum_enabled = false);
+SELECT pg_stat_force_next_flush()`)) // Otherwise the timing decides which report finds the statistics outdated.
 	s.report("report_by_attribute", report.Settings{By: "city"})
 	s.must(s.f.pool.Exec(s.t.Context(), `
 DELETE FROM assignment WHERE unit_key IN (SELECT unit_key FROM unit_attribute);
-DELETE FROM exposure WHERE unit_key IN (SELECT unit_key FROM unit_attribute)`))
+DELETE FROM exposure WHERE unit_key IN (SELECT unit_key FROM unit_attribute);
+SELECT pg_stat_force_next_flush()`))
 	s.e.Metrics = metrics
 }
 

@@ -15,7 +15,8 @@ SELECT quote_ident(relname)
 FROM pg_stat_user_tables
 WHERE schemaname = current_schema()
 	AND (relname IN ('alias', 'assignment', 'assignment_conflict', 'exposure') OR relid IN (SELECT rel FROM event_partition))
-	AND n_mod_since_analyze > 1000 + n_live_tup / 10`
+	AND n_mod_since_analyze > 1000 + n_live_tup / 10
+ORDER BY relname`
 
 // Analyze runs ANALYZE on the tables with outdated statistics, skipping tables that are already being analyzed. The
 // commit does not wait for a standby, because statistics can be recomputed.

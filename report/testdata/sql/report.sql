@@ -2,7 +2,8 @@ SELECT quote_ident(relname)
 FROM pg_stat_user_tables
 WHERE schemaname = current_schema()
   AND (relname IN ('alias', 'assignment', 'assignment_conflict', 'exposure') OR relid IN (SELECT rel FROM event_partition))
-  AND n_mod_since_analyze > 1000 + n_live_tup / 10;
+  AND n_mod_since_analyze > 1000 + n_live_tup / 10
+ORDER BY relname;
 
 SELECT generation, position, ARRAY(SELECT id FROM outbox WHERE position IS NULL AND xid >= (SELECT open_xid FROM stream) LIMIT $1) FROM stream;
 

@@ -1,7 +1,3 @@
-SET LOCAL synchronous_commit = local;
-
-ANALYZE (SKIP_LOCKED) assignment, exposure;
-
 SELECT other_run, other_cell, treatment, version, count(*) AS exposed
 FROM (
   SELECT unit.*, o.run_id AS other_run, CASE o.run_id WHEN $3::integer THEN o.treatment + 32 * width_bucket(o.version, $4::bigint[]) ELSE o.treatment END AS other_cell

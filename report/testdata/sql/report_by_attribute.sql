@@ -1,3 +1,7 @@
+SET LOCAL synchronous_commit = local;
+
+ANALYZE (SKIP_LOCKED) assignment, exposure;
+
 -- $2 = city, $3 = city, $4 = city, $5 = city
 SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FROM (SELECT unit_key, coalesce(value, '') AS value FROM (SELECT unit_key, coalesce(found.value, fed.value) AS value
       FROM (SELECT a.unit_key FROM (
