@@ -154,6 +154,7 @@ func (r *Reporter) readResults(ctx context.Context, req reportRequest, out *Repo
 		if result.archivedPValues = final.MissingPValues; final.Unstratified {
 			result.weightEdits = unstratifiedEdits(req.events.Strata(), req.weights)
 		}
+		out.IgnoredMetrics = final.ListLaterMetrics(req.e)
 		result.design, err = final.Fill(ctx, req.events.Tx, req.e, req.weights, req.settings, out)
 	}
 	if err == nil && req.settings.By != "" {

@@ -45,3 +45,13 @@ func TestRecompute_keepsTheFinalResult(t *testing.T) {
 	}
 	s.expect("10/100 12/100")
 }
+
+func TestFinalResult_namesLaterMetrics(t *testing.T) {
+	t.Parallel()
+	s := newStoredStory(t)
+	s.archiveEvents()
+	s.revise(func(d *experiment.Definition) {
+		d.Metrics = append(d.Metrics, experiment.Metric{Key: "visits", Kind: experiment.MetricCount, Event: "visit", Observed: true})
+	})
+	s.expect("10/100 12/100", "changed after the run's events were archived: visits.")
+}

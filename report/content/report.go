@@ -17,6 +17,8 @@ type Report struct {
 	BeatControl []string `json:"beat_control,omitempty"` // The treatments that beat the control on the first goal. Set after the run has stopped.
 	Warnings    []string `json:"warnings,omitempty"`     // Warnings about the data behind the result.
 	Experiment  string   `json:"experiment"`
+	// The metrics that were added or changed after the run's events were archived.
+	IgnoredMetrics []string `json:"ignored_metrics,omitempty"`
 	// Set in a holdout report, whose two groups appear as treatments and whose time range appears as the run.
 	Domain      string           `json:"domain,omitempty"`
 	State       experiment.State `json:"state"`

@@ -34,6 +34,10 @@ func Warn(r Report) []string {
 		out = append(out, fmt.Sprintf("The run stopped before the metric window of %s had closed for most units (%s), so those units are excluded. "+
 			"To count their outcomes after the stop, use xpd report --after-stop with the length of the window.", m.Metric, words.Count(m.LeftOut.OpenWindow)))
 	}
+	if len(r.IgnoredMetrics) > 0 {
+		out = append(out, "The report ignores these metrics, which were added or changed after the run's events were archived: "+
+			strings.Join(r.IgnoredMetrics, ", ")+". To compute them, restore the events with xpd import archived.")
+	}
 	if warning := r.Breakdown.Warning(); warning != "" {
 		out = append(out, warning)
 	}

@@ -143,7 +143,7 @@ func send(t *testing.T, req *http.Request, accept ...string) *httptest.ResponseR
 	full.Analyses = []content.Analysis{{Look: 1, Waiting: true, Metrics: full.Metrics}}
 	full.Method.Plan = &content.Plan{At: new(time.Unix(2, 0)), Next: 50, Shown: content.AnalysisInterim, Analyzed: 25, Overrun: true, Pending: &full.Analyses[0]}
 	full.Place, full.Source = &pipeline.Place{Generation: 1, Position: 2}, &content.Source{From: content.FromClickHouse, Except: []string{"m"}, Why: "both"}
-	full.Engine = content.FromClickHouse
+	full.Engine, full.IgnoredMetrics = content.FromClickHouse, []string{"m"}
 	full.Outlook = &content.Outlook{FirstExposure: new(time.Unix(1, 0)), Needed: 9, Days: 1}
 	full.AgainstBaseline = &content.AgainstBaseline{Treatment: "green", Metrics: full.Metrics}
 	full.Checks = &content.Checks{Overlaps: []content.Overlap{{Experiment: "banner"}}}

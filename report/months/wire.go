@@ -20,7 +20,7 @@ type Plan struct {
 type Need struct {
 	Experiment string    `json:"experiment"`
 	Since      time.Time `json:"since"`        // The time of the earliest events that the experiment needs.
-	Do         string    `json:"do,omitempty"` // The action that a user must take before archiving. Absent if xpd saves the aggregates automatically.
+	Do         string    `json:"do,omitempty"` // The action that a user must take before archiving. Absent if xpd saves the final result automatically.
 }
 
 // Found holds the monthly counts and checksums of one part of the event table.
@@ -49,12 +49,12 @@ type Names struct {
 	Months []string `json:"months"`
 }
 
-// Prepared is the progress of saving aggregates before events are removed.
+// Prepared is the progress of saving final results before events are removed.
 //
 //openapi:name ArchivePrepared
 //openapi:open
 type Prepared struct {
-	Kept []string `json:"kept"` // The experiments whose aggregates this request saved.
+	Kept []string `json:"kept"` // The experiments whose final results this request saved.
 	Left int      `json:"left"` // The number of experiments that remain. At 0, the events can be removed.
 }
 

@@ -106,6 +106,16 @@ func (r *Result) NamedMetrics(e experiment.Experiment) []experiment.Metric {
 	return out
 }
 
+// ListLaterMetrics returns the keys of the metrics of e that were added or changed after the run was frozen.
+func (r *Result) ListLaterMetrics(e experiment.Experiment) (keys []string) {
+	for _, m := range analysis.MetricsOf(e) {
+		if !slices.ContainsFunc(r.Metrics, func(o experiment.Metric) bool { return reflect.DeepEqual(o, m.Bare()) }) {
+			keys = append(keys, m.Key)
+		}
+	}
+	return keys
+}
+
 // Fill fills a report from the result. The caller must then evaluate the report with the returned design.
 func (r *Result) Fill(
 	ctx context.Context, tx pgx.Tx, e experiment.Experiment, weights []analysis.Weight, settings content.Settings, out *content.Report,
