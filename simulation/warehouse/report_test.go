@@ -83,7 +83,7 @@ func (b *bed) same(s report.Settings) report.Report {
 			source.Except = append(source.Except, m.Metric)
 		}
 	}
-	if want.Source = &source; got.Place == nil {
+	if want.Source, want.Engine = &source, source.From; got.Place == nil {
 		b.t.Fatal("the report has no place")
 	}
 	text := func(r report.Report) []string {
@@ -135,6 +135,7 @@ func testReportsMatchPostgreSQL(t *testing.T, b *bed) { //nolint:thelper // this
 	b.twice.Store(true)
 	s.act(units)
 	s.change(units)
+	b.exec(`UPDATE event SET occurred_at = occurred_at - interval '14 days' WHERE get_byte(uuid_send(id), 15) < 16`) // around the lookback
 	then := time.Now()
 	d.Treatments[1].Weight = 3
 	revise(usual)
