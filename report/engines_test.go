@@ -135,7 +135,7 @@ func (w *world) diff(want, got any) string {
 // DuckDB's sums of 128-bit integers wrap around without an error.
 func TestEngine_sumsBeyond128Bits(t *testing.T) {
 	t.Parallel()
-	for kind, columns := range map[experiment.MetricKind]string{
+	for kind, columns := range map[experiment.MetricKind]string{ //nolint:exhaustive // One kind sums money, and one sums values.
 		experiment.MetricSales: `1e14, -1e14, NULL::float8`,
 		experiment.MetricMean:  `1, 0, CASE n WHEN 1 THEN 1.2345678901234567e-5 ELSE 9e18 END`,
 	} {

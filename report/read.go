@@ -66,19 +66,8 @@ func (r *reading) read(ctx context.Context, fill fillFunc) error {
 // because its report would take even longer on PostgreSQL, and would slow requests down.
 func (r *reading) tryEngine(ctx context.Context, isSmall func() bool, fill fillFunc) (isDone bool, err error) {
 	required := r.o.Engine.Required
-	onEngine, cancel := context.WithCancel(ctx)
+	onEngine, onProgress, cancel := limitSmallRun(ctx, isSmall)
 	defer cancel()
-	started, stall := time.Now(), time.AfterFunc(smallRunStall, func() {
-		if isSmall() {
-			cancel()
-		}
-	})
-	defer stall.Stop()
-	onProgress := func() {
-		if time.Since(started) < smallRunTimeout-smallRunStall {
-			stall.Reset(smallRunStall)
-		}
-	}
 	for failures := 0; onEngine.Err() == nil; {
 		status := r.copy.Status()
 		if status.Problem != nil || !status.IsReady() && isSmall() {
@@ -103,6 +92,25 @@ func (r *reading) tryEngine(ctx context.Context, isSmall func() bool, fill fillF
 		}
 	}
 	return ctx.Err() != nil, ctx.Err()
+}
+
+// limitSmallRun returns a context that ends when PostgreSQL should take over the report of a small run.
+func limitSmallRun(ctx context.Context, isSmall func() bool) (limited context.Context, onProgress, stop func()) {
+	limited, cancel := context.WithCancel(ctx)
+	started, stall := time.Now(), time.AfterFunc(smallRunStall, func() {
+		if isSmall() {
+			cancel()
+		}
+	})
+	onProgress = func() {
+		if time.Since(started) < smallRunTimeout-smallRunStall {
+			stall.Reset(smallRunStall)
+		}
+	}
+	return limited, onProgress, func() {
+		stall.Stop()
+		cancel()
+	}
 }
 
 // isSmall reports whether PostgreSQL can compute the result quickly.

@@ -110,7 +110,8 @@ func measureSeconds(work func()) float64 {
 }
 
 func (b *reportBench) measureRebuild() {
-	b.addLimit("rebuild on "+words.CountNoun(len(b.nodes), "node")+" of one machine", "%.1f s", measureSeconds(b.rebuildCopies), 90)
+	const secondsPerUnit = 90.0 / 500_000
+	b.addLimit("rebuild on "+words.CountNoun(len(b.nodes), "node")+" of one machine", "%.1f s", measureSeconds(b.rebuildCopies), secondsPerUnit*float64(b.units))
 }
 
 func (b *reportBench) measureSize() {

@@ -138,4 +138,5 @@ func (s recordedSource) NeverReceived(_ context.Context, m experiment.Metric) (s
 
 func (recordedSource) Segments(context.Context, string) ([]Segment, error) { return nil, nil }
 func (recordedSource) OfSegment(string, Segment) Source                    { return recordedSource{} }
-func (recordedSource) OnDay(int) Source                                    { return recordedSource{} }
+
+func (recordedSource) OnDay(int) Source { return recordedSource{} }

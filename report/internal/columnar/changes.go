@@ -84,7 +84,7 @@ func readBatch(ctx context.Context, tx pgx.Tx, p position, snapshot string, maxK
 		var source byte
 		var inserted bool
 		var keys []byte
-		rows, _ := tx.Query(ctx, entriesSQL, pgx.QueryExecModeCacheDescribe, p.Seen, cursor.Target, cursor.XID, cursor.No, pageSize) // ForEachRow returns the error.
+		rows, _ := tx.Query(ctx, entriesSQL, pgx.QueryExecModeCacheDescribe, p.Seen, cursor.Target, cursor.XID, cursor.No, pageSize) //nolint:rowserrcheck // ForEachRow returns the error.
 		tag, err := pgx.ForEachRow(rows, []any{&cursor.XID, &cursor.No, &source, &inserted, &keys}, func() error {
 			b.addEntry(source, inserted, keys, p.Ahead)
 			return nil

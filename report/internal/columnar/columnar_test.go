@@ -105,7 +105,9 @@ UNION ALL SELECT unit_key::text FROM unit_attribute`
 	h.await("the copy can be read", func() bool {
 		return h.Read(ctx, snapshot, func(s *engine.Session) error {
 			// The session must not see a step that commits after its start.
-			h.exec(`INSERT INTO assignment VALUES (gen_random_uuid(), now(), 1, 99, 0)`)
+			if _, err := h.pool.Exec(ctx, `INSERT INTO assignment VALUES (gen_random_uuid(), now(), 1, 99, 0)`); err != nil {
+				return err
+			}
 			if f := h.follower.Load(); f != nil {
 				_, _ = f.step(ctx) // The engine may have been killed, and the query then fails too.
 			}

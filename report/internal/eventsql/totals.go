@@ -65,7 +65,7 @@ func (t totals) add(rows []partialSums, include func(*partialSums) bool) error {
 }
 
 func (t totals) addRow(r partialSums) (err error) {
-	key := totalKey{int16(r.Cell % cellsPerSegment), r.CurrencyCode()} //nolint:gosec // The remainder has 15 bits.
+	key := totalKey{int16(r.Cell % cellsPerSegment), r.CurrencyCode()}
 	if t.cells[key] == nil {
 		t.cells[key] = &total{counts: analysis.SumsRow{Treatment: key.treatment, Currency: r.Currency}}
 	}

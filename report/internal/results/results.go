@@ -133,7 +133,7 @@ func (r *request) try(ctx context.Context) (value any, isStored bool, err error)
 	case err != nil:
 		return nil, false, err
 	case r.wait.Recompute && !row.expectsRepeat() && r.awaited == nil:
-	case row.Result != nil && !(r.wait.Recompute && row.expectsRepeat()):
+	case row.Result != nil && (!r.wait.Recompute || !row.expectsRepeat()):
 		r.markRequested(ctx, r.job, row)
 		return row.Result, true, nil
 	case row.Progress != nil && r.find(r.job) == nil: // Another node computes the result.
