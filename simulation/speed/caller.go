@@ -41,9 +41,10 @@ type server struct {
 type connection struct {
 	net.Conn
 
-	in   *bufio.Reader
-	out  []byte       // reused buffer for the request
-	body bytes.Buffer // reused buffer for the response's body
+	in     *bufio.Reader
+	out    []byte       // reused buffer for the request
+	body   bytes.Buffer // reused buffer for the response's body
+	usedAt time.Time
 }
 
 // newCaller returns a load generator for the servers at urls. trust is nil for plain HTTP, header holds extra header lines that each
@@ -85,12 +86,17 @@ func (s *server) sendAndDecode(ctx context.Context, r request, out any) (timing 
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.idle = append(s.idle, c)
+	c.usedAt, s.idle = time.Now(), append(s.idle, c)
 	return timing, nil
 }
 
 func (s *server) acquireConn(ctx context.Context) (*connection, error) {
 	s.mu.Lock()
+	const maxIdle = 30 * time.Second // A server closes a connection that has been idle for long.
+	for len(s.idle) > 0 && time.Since(s.idle[0].usedAt) > maxIdle {
+		_ = s.idle[0].Close() // the connection is idle
+		s.idle = s.idle[1:]
+	}
 	if last := len(s.idle) - 1; last >= 0 {
 		defer s.mu.Unlock()
 		c := s.idle[last]

@@ -167,7 +167,7 @@ func measureReports(b *bed, units int, limit time.Duration) {
 	fmt.Fprintf(os.Stdout, "%s units, %s events (generated in %.0f s)\n",
 		words.Count(int64(units)), words.Count(int64(10*units)), time.Since(begun).Seconds())
 
-	settings := []report.Settings{{Afresh: true}, {By: "device"}}
+	settings := []report.Settings{{Afresh: true}, {Afresh: true, By: "device"}}
 	want := make([]string, len(settings))
 	for _, sink := range []string{"one-server", "two-shards", ""} {
 		timeout := limit
