@@ -1,0 +1,40 @@
+package report
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestLimitSmallRun(t *testing.T) {
+	t.Parallel()
+	const never = time.Minute
+	for name, c := range map[string]struct {
+		isSmall       bool
+		statementTime time.Duration
+		want          time.Duration // when PostgreSQL takes over
+	}{
+		"a small run on a stalled engine": {true, never, smallRunStall},
+		"a small run on a slow engine":    {true, 1400 * time.Millisecond, 4*1400*time.Millisecond + smallRunStall},
+		"a large run on a stalled engine": {false, never, never},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				started := time.Now()
+				ctx, onProgress, stop := limitSmallRun(t.Context(), func() bool { return c.isSmall })
+				defer stop()
+				for ctx.Err() == nil && time.Since(started) < never {
+					select {
+					case <-ctx.Done():
+					case <-time.After(c.statementTime):
+						onProgress()
+					}
+				}
+				if got := time.Since(started); got != c.want {
+					t.Errorf("the engine had %v, want %v", got, c.want)
+				}
+			})
+		})
+	}
+}
