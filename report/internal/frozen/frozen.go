@@ -58,6 +58,9 @@ func Read(ctx context.Context, v eventsql.View, e experiment.Experiment, setting
 	if !r.EventsArchived && (setting != "" || !reflect.DeepEqual(r.Metrics, bareMetrics(e)) || len(r.Sums) < len(r.Metrics)) {
 		return nil, nil //nolint:nilnil // nil means that the caller reads raw events
 	}
+	if setting != "" && settings.Afresh {
+		return nil, r.RefuseWithoutEvents(ctx, v, e, setting, "recomputing the report needs raw events")
+	}
 	if setting != "" {
 		return nil, r.RefuseWithoutEvents(ctx, v, e, setting, "needs raw events")
 	}
