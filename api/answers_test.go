@@ -13,35 +13,36 @@ import (
 	"github.com/xpd-platform/xpd/internal/dbtrace"
 )
 
-// tallied counts the writes on the connections that it accepts.
-type tallied struct {
+// countingListener counts the writes on the connections that it accepts.
+type countingListener struct {
 	net.Listener
 
 	writes *atomic.Int64
 }
 
-type talliedConn struct {
+type countingConn struct {
 	net.Conn
 
 	writes *atomic.Int64
 }
 
-func (l tallied) Accept() (net.Conn, error) {
+func (l countingListener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
-	return talliedConn{c, l.writes}, err
+	return countingConn{c, l.writes}, err
 }
 
-func (c talliedConn) Write(b []byte) (int, error) {
+func (c countingConn) Write(b []byte) (int, error) {
 	c.writes.Add(1)
 	return c.Conn.Write(b)
 }
 
-// What pages wait for leaves in one write, so that no part waits for the acknowledgement of another.
+// Latency-sensitive responses are sent in a single write, so that no part of a response waits for the TCP
+// acknowledgement of an earlier part.
 func TestResponses_useOneWrite(t *testing.T) {
 	t.Parallel()
 	var writes atomic.Int64
 	server := httptest.NewUnstartedServer(apitest.Serve(t, apitest.NewDB(t)).Routes)
-	server.Listener = tallied{server.Listener, &writes}
+	server.Listener = countingListener{server.Listener, &writes}
 	server.Start()
 	t.Cleanup(server.Close)
 	const unit = `"unit": {"type": "user", "id": "u1"}`
@@ -71,7 +72,7 @@ func TestResponses_useOneWrite(t *testing.T) {
 		if err != nil || !strings.Contains(string(body), tt.want) || writes.Load() != 1 {
 			t.Errorf("%s: %s, %v in %d writes; want %s in one", tt.path, body, err, writes.Load(), tt.want)
 		}
-		if told, ok := dbtrace.ParseTiming(resp.Header.Get("Server-Timing")); tt.want == "assigned" && (!ok || told.Database <= 0 || told.Database > told.Total) {
+		if timing, ok := dbtrace.ParseTiming(resp.Header.Get("Server-Timing")); tt.want == "assigned" && (!ok || timing.Database <= 0 || timing.Database > timing.Total) {
 			t.Errorf("Server-Timing of a new unit: %q, want a part of its time in the database", resp.Header.Get("Server-Timing"))
 		}
 	}

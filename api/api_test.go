@@ -22,7 +22,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Tokens of a shop.
+// These are the tokens of an application's server and of its browser client.
 const (
 	server = "xpd_server"
 	public = "xpd_public"
@@ -30,24 +30,24 @@ const (
 
 var secret = pgcluster.Secret(strings.Repeat("s", 32))
 
-// shop is a node that asks for tokens. The clock of its limits stands still.
-type shop struct {
+// testNode is a node that requires tokens. The clock of its rate limiter is frozen.
+type testNode struct {
 	apitest.Server
 
 	t      *testing.T
 	pool   *pgxpool.Pool
-	tokens string // the file
+	tokens string // The path of the token file.
 }
 
-func newShop(t *testing.T, change ...func(*api.Options)) shop {
+func newTestNode(t *testing.T, change ...func(*api.Options)) testNode {
 	t.Helper()
-	return newShopFor(t, nil, change...)
+	return newTestNodeWithOrigins(t, nil, change...)
 }
 
-// newShopFor is newShop for the pages of some origins.
-func newShopFor(t *testing.T, origins []string, change ...func(*api.Options)) shop {
+// newTestNodeWithOrigins is like newTestNode, but allows browser requests from the given origins.
+func newTestNodeWithOrigins(t *testing.T, origins []string, change ...func(*api.Options)) testNode {
 	t.Helper()
-	s := shop{t: t, pool: apitest.NewDB(t), tokens: filepath.Join(t.TempDir(), "tokens")}
+	s := testNode{t: t, pool: apitest.NewDB(t), tokens: filepath.Join(t.TempDir(), "tokens")}
 	check(t, os.WriteFile(s.tokens, fmt.Appendf(nil, "shop assign,ingest,experimenter,page sha256:%x\nweb page sha256:%x\n",
 		sha256.Sum256([]byte(server)), sha256.Sum256([]byte(public))), 0o600))
 	now := time.Now()
@@ -68,8 +68,8 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// ask posts body, or gets path if there is none.
-func (s shop) ask(token, path, body string) *httptest.ResponseRecorder {
+// sendRequest posts body to path. If body is empty, it sends a GET request.
+func (s testNode) sendRequest(token, path, body string) *httptest.ResponseRecorder {
 	r := httptest.NewRequestWithContext(s.t.Context(), http.MethodPost, path, strings.NewReader(body))
 	if body == "" {
 		r.Method = http.MethodGet
@@ -81,15 +81,15 @@ func (s shop) ask(token, path, body string) *httptest.ResponseRecorder {
 	return w
 }
 
-// want asks, and checks the status and a part of the answer.
-func (s shop) want(token, path, body string, status int, text string) {
+// want sends a request and checks that the response has the given status and contains text.
+func (s testNode) want(token, path, body string, status int, text string) {
 	s.t.Helper()
-	if w := s.ask(token, path, body); w.Code != status || !strings.Contains(w.Body.String(), text) {
+	if w := s.sendRequest(token, path, body); w.Code != status || !strings.Contains(w.Body.String(), text) {
 		s.t.Errorf("%s %.200s = %d %.600s, want %d with %s", path, body, w.Code, w.Body, status, text)
 	}
 }
 
-func (s shop) wantStored(sql, want string) {
+func (s testNode) wantStored(sql, want string) {
 	s.t.Helper()
 	var got string
 	check(s.t, s.pool.QueryRow(s.t.Context(), `SELECT coalesce(string_agg(r::text, ' '), '') FROM (`+sql+`) r`).Scan(&got))
@@ -108,9 +108,9 @@ func event(n int, user, rest string) string {
 
 func events(each ...string) string { return `{"events":[` + strings.Join(each, ",") + `]}` }
 
-// purchase returns the paths and bodies of all ways in, with a purchase of ann each, whose
-// ids count from n.
-func purchase(n int, value, total, discounts string) map[string]string {
+// purchaseRequests returns a request body for each ingestion endpoint, keyed by path. Each body holds one purchase by
+// ann, and the event IDs start at n.
+func purchaseRequests(n int, value, total, discounts string) map[string]string {
 	rest := fmt.Sprintf(`"type":"purchase","currency":"IDR","value":%s,"items_total":%s,"discounts":%s`, value, total, discounts)
 	part := "/v1/import/events/part?unit_type=user&part=1&import=" + eventID(n)
 	return map[string]string{
@@ -122,7 +122,7 @@ func purchase(n int, value, total, discounts string) map[string]string {
 
 func TestEvents_bounds(t *testing.T) {
 	t.Parallel()
-	s := newShop(t)
+	s := newTestNode(t)
 	for i, n := range [][3]string{
 		{"1e200", "1", "0"},
 		{"-1.1e19", "1", "0"},
@@ -131,11 +131,11 @@ func TestEvents_bounds(t *testing.T) {
 		{"1", "1", "9223372036854775807"},
 		{"1", "-1", "-100000000000001"},
 	} {
-		for path, body := range purchase(10*i+10, n[0], n[1], n[2]) {
+		for path, body := range purchaseRequests(10*i+10, n[0], n[1], n[2]) {
 			s.want(server, path, body, 200, "must be between")
 		}
 	}
-	for path, body := range purchase(1, "1e19", "100000000000000", "100000000000000") {
+	for path, body := range purchaseRequests(1, "1e19", "100000000000000", "100000000000000") {
 		s.want(server, path, body, 200, "")
 	}
 	s.wantStored(`SELECT count(*) FROM event`, "(3)")
@@ -143,8 +143,8 @@ func TestEvents_bounds(t *testing.T) {
 
 func TestEvents_sender(t *testing.T) {
 	t.Parallel()
-	s := newShop(t)
-	for path, body := range purchase(1, "1", "1", "0") {
+	s := newTestNode(t)
+	for path, body := range purchaseRequests(1, "1", "1", "0") {
 		s.want(server, path, body, 200, "")
 	}
 	s.want(public, "/v1/events", events(event(4, "ann", view)), 200, `"accepted":1`)
@@ -153,20 +153,21 @@ func TestEvents_sender(t *testing.T) {
 	s.want(server, "/v1/export/events?type=view", "", 200, `"sender":"unsigned_page"`)
 }
 
-// Shops derive ids from order numbers, so a visitor can know them in advance.
+// Applications derive event IDs from order numbers, so a visitor can predict an ID. A server's event must therefore
+// replace a browser's event with the same ID.
 func TestEvents_browserCannotClaimAnID(t *testing.T) {
 	t.Parallel()
-	s := newShop(t)
+	s := newTestNode(t)
 	early := events(event(1, "eve", view), event(2, "eve", view), event(3, "eve", view))
 	s.want(public, "/v1/events", early, 200, `"accepted":3`)
-	for path, body := range purchase(1, "1", "500", "0") {
-		s.want(server, path, body, 200, `ted":1`) // accepted, or inserted
+	for path, body := range purchaseRequests(1, "1", "500", "0") {
+		s.want(server, path, body, 200, `ted":1`) // This matches both "accepted" and "inserted".
 	}
 	s.want(public, "/v1/events", early, 200, `"duplicate":3`)
 	s.want(server, "/v1/events", early, 200, `"duplicate":3`)
 	s.wantStored(`SELECT u.id, e.type, items_total, sender, count(*) FROM event e JOIN unit u ON key = unit_key GROUP BY 1, 2, 3, 4`, "(ann,purchase,500,1,3)")
 
-	// What was taken back stays so.
+	// A voided event stays voided, even if a server sends the same ID.
 	s.want(public, "/v1/events", events(event(4, "eve", view)), 200, `"accepted":1`)
 	id, err := experiment.ParseEventID(eventID(4))
 	check(t, err)
@@ -176,7 +177,7 @@ func TestEvents_browserCannotClaimAnID(t *testing.T) {
 
 func TestEvents_browsersLeaveCapacityForServers(t *testing.T) {
 	t.Parallel()
-	s := newShop(t)
+	s := newTestNode(t)
 	batch := func(n int) string {
 		each := make([]string, 1000)
 		for i := range each {
@@ -187,17 +188,17 @@ func TestEvents_browsersLeaveCapacityForServers(t *testing.T) {
 	for n := range 5 {
 		s.want(public, "/v1/events", batch(n), 200, `"accepted":1000`)
 	}
-	if w := s.ask(public, "/v1/events", batch(5)); w.Code != http.StatusTooManyRequests || w.Header().Get("Retry-After") != "1" {
-		t.Errorf("beyond the share: %d, %v", w.Code, w.Header())
+	if w := s.sendRequest(public, "/v1/events", batch(5)); w.Code != http.StatusTooManyRequests || w.Header().Get("Retry-After") != "1" {
+		t.Errorf("request over the browsers' rate limit: %d, %v", w.Code, w.Header())
 	}
 	s.want(server, "/v1/events", batch(5), 200, `"accepted":1000`)
 }
 
 func TestResponses_nosniff(t *testing.T) {
 	t.Parallel()
-	s := newShop(t)
+	s := newTestNode(t)
 	for _, path := range []string{"/v1/layers", "/v1/export/events?format=csv", "/metrics", "/nothing"} {
-		if got := s.ask(server, path, "").Header().Get("X-Content-Type-Options"); got != "nosniff" {
+		if got := s.sendRequest(server, path, "").Header().Get("X-Content-Type-Options"); got != "nosniff" {
 			t.Errorf("%s: X-Content-Type-Options = %q", path, got)
 		}
 	}
@@ -206,12 +207,12 @@ func TestResponses_nosniff(t *testing.T) {
 func TestLog_omitsUnitIDs(t *testing.T) {
 	t.Parallel()
 	var log bytes.Buffer
-	t.Cleanup(func() { // after the node has stopped writing
+	t.Cleanup(func() { // This cleanup runs after the node has stopped logging.
 		if got := log.String(); strings.Contains(got, "ann@") || !strings.Contains(got, "/v1/units/{type}/{id}") {
 			t.Errorf("log = %s, want the route without the id", got)
 		}
 	})
-	s := newShop(t, func(o *api.Options) { o.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
+	s := newTestNode(t, func(o *api.Options) { o.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
 	_, err := s.pool.Exec(t.Context(), `ALTER TABLE event RENAME TO gone`)
 	check(t, err)
 	s.want(server, "/v1/units/user/ann@shop.example", "", 500, "")

@@ -10,20 +10,20 @@ import (
 
 const needsApproval = "/problems/second-person"
 
-// newGuardedOffice has the domain money, which covers half of all units and requires approval. The
+// newGuardedNode has the domain money, which covers half of all units and requires approval. The
 // experiment dearer runs in that domain at version 2, for Germany only, and sets the value price.
-func newGuardedOffice(t *testing.T) office {
+func newGuardedNode(t *testing.T) teamNode {
 	t.Helper()
-	o := newOffice(t)
+	o := newTeamNode(t)
 	o.want(200, "ann", "PUT /v1/domains/money", `{"slots":[{"from":0,"to":5000}],"second_person":true,"values":{"fee":2}}`)
-	o.draft("ann", "dearer", "", "money", `"eligible":"country == \"DE\"",`)
+	o.createDraft("ann", "dearer", "", "money", `"eligible":"country == \"DE\"",`)
 	o.want(200, "bob", "PUT /v1/experiments/dearer/agreement 1", "")
 	o.want(200, "ann", "POST /v1/experiments/dearer/start", "")
 	return o
 }
 
-// revoke revokes tokens of the token file, and all tokens of the roster.
-func (o office) revoke(names ...string) {
+// revoke replaces the token registry with one that only revokes the named tokens of the token file.
+func (o teamNode) revoke(names ...string) {
 	roster := &pgcluster.Roster{}
 	for _, name := range names {
 		roster.Revoked = append(roster.Revoked, pgcluster.Admission{Holder: pgcluster.Holder{Name: name}, Hash: tokenHash(name)})
@@ -38,16 +38,17 @@ func TestApproval_withdrawingATreatmentNeedsNone(t *testing.T) {
 		return fmt.Sprintf(`{"treatments":[{"key":"old","control":true,%s},{"key":"new",%s,"values":{"price":1}}]}`, control, other)
 	}
 	const open, withdrawn = `"weight":1`, `"weight":0,"emptied":true`
-	o := newGuardedOffice(t)
+	o := newGuardedNode(t)
 	o.want(409, "ann", "PATCH"+e, treatments(open, `"weight":0`), needsApproval)
 	o.want(409, "ann", "PATCH"+e, treatments(`"weight":2`, withdrawn), needsApproval)
 	o.want(409, "ann", "PATCH"+e, treatments(withdrawn, open), needsApproval) // every new unit would get the new price
 	o.want(200, "ann", "PATCH"+e, treatments(open, withdrawn))
 	o.want(409, "ann", "PATCH"+e, treatments(open, open), needsApproval)
 
-	// A withdrawal during a pause does not hold up the resumption, and kept treatments can be withdrawn too.
+	// A withdrawal during a pause does not block resuming. A treatment can also be withdrawn after a stop that keeps
+	// the assignments.
 	for _, steps := range [][3]string{{"/pause", "", "/resume"}, {"/stop", `{"keep":true}`, "/switch-off"}} {
-		o = newGuardedOffice(t)
+		o = newGuardedNode(t)
 		o.want(200, "ann", "POST"+e+steps[0], steps[1])
 		o.want(200, "ann", "PATCH"+e, treatments(open, withdrawn))
 		o.want(200, "vic", "GET"+e+"/agreement", "", `"waits":false`)
@@ -58,8 +59,8 @@ func TestApproval_withdrawingATreatmentNeedsNone(t *testing.T) {
 func TestApproval_lapsesWithTheApproversAccess(t *testing.T) {
 	t.Parallel()
 	const e = " /v1/experiments/second"
-	o := newGuardedOffice(t)
-	o.draft("ann", "second", "Team A", "money", "")
+	o := newGuardedNode(t)
+	o.createDraft("ann", "second", "Team A", "money", "")
 	o.want(200, "bob", "PUT"+e+"/agreement 1", "")
 	o.revoke("bob")
 	o.want(409, "ann", "POST"+e+"/start", "", needsApproval)
@@ -74,7 +75,7 @@ func TestApproval_lapsesWithTheApproversAccess(t *testing.T) {
 
 func TestApproval_guardedValuesOutsideTheDomain(t *testing.T) {
 	t.Parallel()
-	o := newGuardedOffice(t)
+	o := newGuardedNode(t)
 	setting := func(value string) string {
 		return fmt.Sprintf(`{"treatments":[{"key":"old","control":true,"weight":1},{"key":"new","weight":1,"values":{%q:0}}]}`, value)
 	}
@@ -82,7 +83,7 @@ func TestApproval_guardedValuesOutsideTheDomain(t *testing.T) {
 	// A start needs approval, whether an experiment or the domain itself sets the value.
 	for key, value := range map[string]string{"zz_price": "price", "aa_price": "price", "zz_fee": "fee"} {
 		e := " /v1/experiments/" + key
-		o.draft("olga", key, "Team A", "", "")
+		o.createDraft("olga", key, "Team A", "", "")
 		o.want(200, "olga", "PATCH"+e, setting(value))
 		o.want(409, "olga", "POST"+e+"/start", "", needsApproval, value, "money")
 		o.want(200, "vic", "GET"+e+"/agreement", "", `"domain":"money"`, `"value":"`+value+`"`, `"waits":true`)
@@ -92,7 +93,7 @@ func TestApproval_guardedValuesOutsideTheDomain(t *testing.T) {
 
 	// A running experiment cannot acquire the value by an edit either.
 	const e = " /v1/experiments/search"
-	o.draft("olga", "search", "Team A", "", "")
+	o.createDraft("olga", "search", "Team A", "", "")
 	o.want(200, "olga", "PATCH"+e, setting("ranking"))
 	o.want(200, "olga", "POST"+e+"/start", "")
 	o.want(409, "olga", "PATCH"+e, setting("price"), needsApproval)
@@ -111,9 +112,9 @@ func TestApproval_guardedValuesOutsideTheDomain(t *testing.T) {
 func TestApproval_guardedValuesInANeighboringDomain(t *testing.T) {
 	t.Parallel()
 	const e = " /v1/experiments/zz"
-	o := newGuardedOffice(t)
+	o := newGuardedNode(t)
 	o.want(200, "ann", "PUT /v1/domains/other", `{"slots":[{"from":5000,"to":10000}]}`)
-	o.draft("olga", "zz", "Team A", "other", "")
+	o.createDraft("olga", "zz", "Team A", "other", "")
 	o.want(200, "olga", "POST"+e+"/start", "")
 	o.want(409, "olga", "POST"+e+"/stop", `{"ship":"new"}`, needsApproval)
 	o.want(200, "vic", "GET"+e+"/agreement", "", `"shipping_only":true`, `"waits":false`)

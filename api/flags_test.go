@@ -5,14 +5,14 @@ import (
 	"testing"
 )
 
-func (o office) wantFlag(key string, texts ...string) {
+func (o teamNode) wantFlag(key string, texts ...string) {
 	o.t.Helper()
 	o.want(200, "web", "POST /v1/treatments", `{"unit":{"type":"user","id":"u1"},"attributes":{"country":"DE"},"flags":["`+key+`"]}`, texts...)
 }
 
 func TestFlags_refusalsNameTheField(t *testing.T) {
 	t.Parallel()
-	o := newOffice(t)
+	o := newTeamNode(t)
 	for body, field := range map[string]string{
 		`{}`:                                   "default",
 		`{"type":"boolean","default":"false"}`: "default",
@@ -26,7 +26,7 @@ func TestFlags_refusalsNameTheField(t *testing.T) {
 	} {
 		o.want(422, "ann", "PUT /v1/flags/f", body, `"field":"`+field+`"`)
 	}
-	o.draft("ann", "dearer", "", "", "")
+	o.createDraft("ann", "dearer", "", "", "")
 	o.want(422, "ann", "PUT /v1/flags/dearer", `{"default":1}`, "is the key of an experiment")
 	o.want(422, "ann", "PUT /v1/flags/price", `{"default":true}`, "must be a boolean")
 	o.want(422, "ann", "PUT /v1/flags/price", `{"default":0,"unit_type":"company"}`, "has the unit type")
@@ -45,8 +45,8 @@ func TestFlags_refusalsNameTheField(t *testing.T) {
 func TestFlags_shippedRuleFollowsItsExperiment(t *testing.T) {
 	t.Parallel()
 	const e = "POST /v1/experiments/dearer/"
-	o := newOffice(t)
-	o.draft("ann", "dearer", "", "", `"eligible":"country == 'DE'",`)
+	o := newTeamNode(t)
+	o.createDraft("ann", "dearer", "", "", `"eligible":"country == 'DE'",`)
 	o.want(200, "ann", e+"start", "")
 	o.want(422, "ann", e+"ship", `{"treatment":"new","percent":5}`, "sets no flag")
 	o.want(200, "ann", "PUT /v1/flags/price", `{"default":0}`)
@@ -83,7 +83,7 @@ func TestFlags_shippedRuleFollowsItsExperiment(t *testing.T) {
 func TestFlags_approvals(t *testing.T) {
 	t.Parallel()
 	const put, approve, rollout = "PUT /v1/flags/f", "POST /v1/flags/f/approve", `{"default":false,"rules":[{"value":true}]}`
-	o := newOffice(t)
+	o := newTeamNode(t)
 	o.want(200, "ann", "PUT /v1/domains/everyone", `{"second_person":true}`)
 	o.want(200, "bob", put, rollout, `"version":0`, `"id":1`, "requires approval")
 	o.wantFlag("f", "unknown_flag")
@@ -109,7 +109,7 @@ func TestFlags_approvals(t *testing.T) {
 
 func TestFlags_cannotOverrideGuardedOrForeignValues(t *testing.T) {
 	t.Parallel()
-	o := newGuardedOffice(t)
+	o := newGuardedNode(t)
 	o.want(403, "olga", "PUT /v1/flags/price", `{"default":0,"owner":"Team A"}`)
 	o.want(403, "olga", "PUT /v1/flags/mine", `{"default":0}`)
 	o.want(200, "olga", "PUT /v1/flags/mine", `{"default":0,"owner":"Team A"}`, `"version":1`)
@@ -119,12 +119,12 @@ func TestFlags_cannotOverrideGuardedOrForeignValues(t *testing.T) {
 
 func TestFlags_segmentsAndUnitTypes(t *testing.T) {
 	t.Parallel()
-	o := newOffice(t)
+	o := newTeamNode(t)
 	o.want(200, "ann", "PUT /v1/segments/beta", `{}`)
 	o.want(200, "ann", "PUT /v1/segments/beta/units?type=company", "acme\n")
 	o.want(200, "ann", "PUT /v1/flags/seats", `{"default":5,"unit_type":"company","rules":[{"when":"segment('beta')","value":50}]}`)
 	o.want(200, "ann", "PUT /v1/flags/price", `{"default":0}`)
-	o.draft("ann", "dearer", "", "", "")
+	o.createDraft("ann", "dearer", "", "", "")
 	o.wantFlag("seats", `{"flag":"seats","source":"wrong_unit_type"`)
 	const user = `{"unit":{"type":"user","id":"u1"},"units":[{"type":"company","id":"acme"}],"flags":["*"]}`
 	o.want(200, "web", "POST /v1/treatments?strict=1", user, `"values":{"price":0,"seats":50}`, `"value":50`)

@@ -27,26 +27,26 @@ import (
 
 func TestScript_isSmall(t *testing.T) {
 	t.Parallel()
-	h := newShop(t).Routes
+	h := newTestNode(t).Routes
 	got, header := send(t, h, http.MethodGet, "/xpd.js", "", "Accept-Encoding", "gzip")
 	if !strings.HasPrefix(got, "200 ") || header.Get("Content-Encoding") != "gzip" || len(got) > 5000 {
-		t.Errorf("GET /xpd.js = %.3s with %d bytes and %v, want less than 5 kB packed", got, len(got), header)
+		t.Errorf("GET /xpd.js = %.3s with %d bytes and %v, want less than 5 kB compressed", got, len(got), header)
 	}
 	if got, _ := send(t, h, http.MethodGet, "/xpd.js", "", "If-None-Match", header.Get("ETag")); got != "304 " {
-		t.Errorf("with its tag = %.30s", got)
+		t.Errorf("GET /xpd.js with its ETag = %.30s", got)
 	}
 }
 
-// door is an address of the service. While it hangs it takes requests and answers none.
-type door struct {
-	url   string
-	hangs atomic.Bool
-	asked atomic.Int64 // for treatments
+// nodeProxy is one address of the service. While hangs is set, the proxy accepts API requests but never responds.
+type nodeProxy struct {
+	url               string
+	hangs             atomic.Bool
+	treatmentRequests atomic.Int64
 }
 
-func newDoor(t *testing.T, routes http.Handler) *door {
+func newNodeProxy(t *testing.T, routes http.Handler) *nodeProxy {
 	t.Helper()
-	d := &door{}
+	d := &nodeProxy{}
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if d.hangs.Load() && r.URL.Path != "/xpd.js" {
 			_, _ = io.Copy(io.Discard, r.Body)
@@ -57,7 +57,7 @@ func newDoor(t *testing.T, routes http.Handler) *door {
 			panic(http.ErrAbortHandler)
 		}
 		if r.Method == http.MethodPost && r.URL.Path == "/v1/treatments" {
-			d.asked.Add(1)
+			d.treatmentRequests.Add(1)
 		}
 		routes.ServeHTTP(w, r)
 	}))
@@ -66,14 +66,14 @@ func newDoor(t *testing.T, routes http.Handler) *door {
 	return d
 }
 
-// site is a shop of another origin than xpd, with a visitor in Chromium.
+// site is a website on a different origin than xpd, opened in a Chromium tab.
 type site struct {
-	shop
+	testNode
 
-	url   string
-	doors []*door
-	open  func()          // makes new doors
-	tab   context.Context //nolint:containedctx // that is what a tab is
+	url         string
+	proxies     []*nodeProxy
+	openProxies func()          // openProxies replaces the proxies with new ones.
+	tab         context.Context //nolint:containedctx // chromedp represents a tab as a context
 
 	mu   sync.Mutex
 	html string
@@ -94,13 +94,13 @@ func newSite(t *testing.T) *site {
 	}))
 	t.Cleanup(pages.Close)
 	s.url = strings.Replace(pages.URL, "127.0.0.1", "localhost", 1)
-	s.shop = newShopFor(t, []string{s.url})
+	s.testNode = newTestNodeWithOrigins(t, []string{s.url})
 	s.want(server, "/v1/layers", `{"key":"page","unit_type":"user"}`, 201, "")
 	s.want(server, "/v1/experiments", `{"key":"checkout_button","layer":"page","slots":[{"from":0,"to":10000}],"treatments":[
 		{"key":"green","control":true,"weight":1,"values":{"button":"green","columns":4.0}},{"key":"blue","weight":0}]}`, 201, "")
 	s.want(server, "/v1/experiments/checkout_button/start", " ", 200, "")
-	s.open = func() { s.doors = []*door{newDoor(t, s.Routes), newDoor(t, s.Routes)} }
-	s.open()
+	s.openProxies = func() { s.proxies = []*nodeProxy{newNodeProxy(t, s.Routes), newNodeProxy(t, s.Routes)} }
+	s.openProxies()
 
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	t.Cleanup(cancel)
@@ -112,7 +112,7 @@ func newSite(t *testing.T) *site {
 	return s
 }
 
-func (s *site) show(html string) {
+func (s *site) showPage(html string) {
 	s.t.Helper()
 	s.mu.Lock()
 	s.html = html
@@ -120,26 +120,26 @@ func (s *site) show(html string) {
 	check(s.t, chromedp.Do(s.tab, chromedp.Navigate(s.url)))
 }
 
-// visit opens a page for a user, with more options for the library, and waits until that is ready.
-func (s *site) visit(user string, more map[string]any) {
+// visitAs opens a page as the given user, with additional SDK options, and waits until the SDK is ready.
+func (s *site) visitAs(user string, more map[string]any) {
 	s.t.Helper()
 	o := map[string]any{
-		"servers": []string{s.doors[0].url, s.doors[1].url}, "unit": client.Unit{Type: "user", ID: user}, "token": s.sign(user), "timeout": 45_000,
+		"servers": []string{s.proxies[0].url, s.proxies[1].url}, "unit": client.Unit{Type: "user", ID: user}, "token": s.signToken(user), "timeout": 45_000,
 	}
 	maps.Copy(o, more)
 	text, err := json.Marshal(o)
 	check(s.t, err)
-	s.show(fmt.Sprintf(`<script type="application/json" id="xpd">%s</script><div style="height: 300vh"></div><button>Buy</button>
+	s.showPage(fmt.Sprintf(`<script type="application/json" id="xpd">%s</script><div style="height: 300vh"></div><button>Buy</button>
 		<script type="module">
 		import { connect } from "%s/xpd.js";
 		window.warnings = [];
 		window.xpd = await connect({onError: (e) => warnings.push(e)}).ready;
-		</script>`, text, s.doors[0].url))
-	s.until(`!!window.xpd?.track`, "true")
+		</script>`, text, s.proxies[0].url))
+	s.waitForJS(`!!window.xpd?.track`, "true")
 }
 
-// run returns what an expression comes to in the page.
-func (s *site) run(expression string) string {
+// evalJS evaluates a JavaScript expression in the page and returns the result as a string.
+func (s *site) evalJS(expression string) string {
 	s.t.Helper()
 	var got string
 	check(s.t, chromedp.Do(s.tab, chromedp.Func(func(ctx context.Context, tab *chromedp.Target) (err error) {
@@ -151,35 +151,37 @@ func (s *site) run(expression string) string {
 
 func jsText(text string) string { return `"` + template.JSEscapeString(text) + `"` }
 
-func (s *site) wait(what, want string, get func() string) {
+func (s *site) waitForValue(what, want string, get func() string) {
 	s.t.Helper()
-	look, end := time.NewTicker(20*time.Millisecond), time.After(2*time.Minute)
-	defer look.Stop()
+	tick, end := time.NewTicker(20*time.Millisecond), time.After(2*time.Minute)
+	defer tick.Stop()
 	for got := get(); got != want; got = get() {
 		select {
-		case <-look.C:
+		case <-tick.C:
 		case <-end:
 			s.t.Fatalf("%s = %s, want %s", what, got, want)
 		}
 	}
 }
 
-func (s *site) until(expression, want string) {
+func (s *site) waitForJS(expression, want string) {
 	s.t.Helper()
-	s.wait(expression, want, func() string { return s.run(expression) })
+	s.waitForValue(expression, want, func() string { return s.evalJS(expression) })
 }
 
-// flush returns once the page has sent all that it has, after the browser has looked what is seen.
-func (s *site) flush() {
+// flushQueue waits two animation frames, so that the browser detects visible elements, and then until the SDK has sent
+// its whole queue.
+func (s *site) flushQueue() {
 	s.t.Helper()
-	s.run(`window.flushed = false; requestAnimationFrame(() => requestAnimationFrame(() => setTimeout(async () => {
+	s.evalJS(`window.flushed = false; requestAnimationFrame(() => requestAnimationFrame(() => setTimeout(async () => {
 		while (!flushed) flushed = await xpd.flush();
 	})))`)
-	s.until(`flushed`, "true")
+	s.waitForJS(`flushed`, "true")
 }
 
-// stored returns whether a user is exposed in the latest run, and the types of its events.
-func (s *site) stored(user string) string {
+// storedActivity returns "exposed" if the user is exposed in the latest run, followed by the types of the user's
+// events.
+func (s *site) storedActivity(user string) string {
 	s.t.Helper()
 	h, err := s.Store.UnitHistory(s.t.Context(), experiment.Unit{Type: "user", ID: user})
 	check(s.t, err)
@@ -193,163 +195,165 @@ func (s *site) stored(user string) string {
 	return strings.Join(all, " ")
 }
 
-func (s *site) untilStored(user, want string) {
+func (s *site) waitForStored(user, want string) {
 	s.t.Helper()
-	s.wait("stored data of "+user, want, func() string { return s.stored(user) })
+	s.waitForValue("stored data of "+user, want, func() string { return s.storedActivity(user) })
 }
 
-func (s *site) equal(what, got, want string) {
+func (s *site) wantEqual(what, got, want string) {
 	s.t.Helper()
 	if got != want {
 		s.t.Errorf("%s = %q, want %q", what, got, want)
 	}
 }
 
-func (s *site) requestCount() int64 { return s.doors[0].asked.Load() + s.doors[1].asked.Load() }
+func (s *site) requestCount() int64 {
+	return s.proxies[0].treatmentRequests.Load() + s.proxies[1].treatmentRequests.Load()
+}
 
-func TestScript_inChromium(t *testing.T) { //nolint:tparallel // the parts share a tab
+func TestScript_inChromium(t *testing.T) { //nolint:tparallel // the subtests share a tab
 	t.Parallel()
 	s := newSite(t)
 	for _, part := range []struct { //nolint:paralleltest // see above
 		name string
 		test func(*site)
 	}{
-		{"the manual's page", documentedPage},
-		{"requests once and exposes visible treatments", requestsOnce},
-		{"takes the server's answer", usesServerResponse},
-		{"a node hangs", aNodeHangs},
-		{"all nodes hang", allNodesHang},
-		{"goes back, and signs in", backAndSignIn},
-		{"usage errors", reportsUsageErrors},
-		{"a link with a preview", followsAPreview},
+		{"example page from the docs", testDocumentedPage},
+		{"requests once and exposes visible treatments", testRequestsOnce},
+		{"uses treatments embedded by the server", testServerResponse},
+		{"a node hangs", testOneNodeHangs},
+		{"all nodes hang", testAllNodesHang},
+		{"back navigation and sign-in", testBackAndSignIn},
+		{"usage errors", testUsageErrors},
+		{"preview link", testPreviewLink},
 	} {
 		t.Run(part.name, func(t *testing.T) {
 			s.t = t
-			s.doors[0].hangs.Store(false)
-			s.doors[1].hangs.Store(false)
+			s.proxies[0].hangs.Store(false)
+			s.proxies[1].hangs.Store(false)
 			part.test(s)
 		})
 	}
 }
 
-func documentedPage(s *site) {
+func testDocumentedPage(s *site) {
 	manual, err := os.ReadFile("../docs/sdks/browser.md")
 	check(s.t, err)
 	page := regexp.MustCompile(`(?m)^    <button(.*\n)+?\n`).Find(manual)
-	page = bytes.ReplaceAll(page, []byte("http://localhost:8301"), []byte(s.doors[0].url))
-	s.show(strings.Replace(string(page), `{"unit"`, `{"timeout": 45000, "token": "`+s.sign("u7")+`", "unit"`, 1))
-	s.untilStored("u7", "exposed")
-	s.equal("the colour", s.run(`document.querySelector("button").style.background`), "green")
-	s.run(`document.querySelector("button").click()`)
-	s.untilStored("u7", "exposed cart")
+	page = bytes.ReplaceAll(page, []byte("http://localhost:8301"), []byte(s.proxies[0].url))
+	s.showPage(strings.Replace(string(page), `{"unit"`, `{"timeout": 45000, "token": "`+s.signToken("u7")+`", "unit"`, 1))
+	s.waitForStored("u7", "exposed")
+	s.wantEqual("the colour", s.evalJS(`document.querySelector("button").style.background`), "green")
+	s.evalJS(`document.querySelector("button").click()`)
+	s.waitForStored("u7", "exposed cart")
 }
 
-func followsAPreview(s *site) {
+func testPreviewLink(s *site) {
 	preview, err := s.Store.PreviewTreatment(s.t.Context(), "checkout_button", "blue", time.Now().AddDate(10, 0, 0))
 	check(s.t, err)
 	defer func(plain string) { s.url = plain }(s.url)
 	s.url += "/?xpd_preview=" + preview
-	s.visit("colleague", nil)
-	s.equal("what nobody is drawn into", s.run(`xpd.treatment("checkout_button")`), "blue")
+	s.visitAs("colleague", nil)
+	s.wantEqual("the previewed treatment with weight 0", s.evalJS(`xpd.treatment("checkout_button")`), "blue")
 }
 
-func requestsOnce(s *site) {
-	s.visit("ann", nil)
+func testRequestsOnce(s *site) {
+	s.visitAs("ann", nil)
 	before := s.requestCount()
-	s.visit("ann", nil)
-	s.equal("requests of the second page", fmt.Sprint(s.requestCount()-before), "0")
-	s.equal("values", s.run(`[xpd.treatment("checkout_button"), xpd.value("columns", 3), xpd.value("button", 0), xpd.value("nope", "x")]`), "green,4,0,x")
-	s.run(`xpd.expose("checkout_button", "button"); xpd.expose("nope")`)
-	s.flush()
-	s.equal("before the button is seen", s.stored("ann"), "")
-	s.run(`scrollTo(0, 1e6)`)
-	s.untilStored("ann", "exposed")
+	s.visitAs("ann", nil)
+	s.wantEqual("requests of the second page", fmt.Sprint(s.requestCount()-before), "0")
+	s.wantEqual("values", s.evalJS(`[xpd.treatment("checkout_button"), xpd.value("columns", 3), xpd.value("button", 0), xpd.value("nope", "x")]`), "green,4,0,x")
+	s.evalJS(`xpd.expose("checkout_button", "button"); xpd.expose("nope")`)
+	s.flushQueue()
+	s.wantEqual("stored data before the button is visible", s.storedActivity("ann"), "")
+	s.evalJS(`scrollTo(0, 1e6)`)
+	s.waitForStored("ann", "exposed")
 
 	_, err := s.Store.StepExperiment(s.t.Context(), "checkout_button", experiment.Step{NewRun: true}, 0)
 	check(s.t, err)
-	s.visit("ann", map[string]any{"maxAge": 0})
-	s.equal("in a new run", s.stored("ann"), "")
-	s.run(`xpd.expose("checkout_button")`)
-	s.untilStored("ann", "exposed")
-	s.equal("warnings", s.run(`warnings`), "")
+	s.visitAs("ann", map[string]any{"maxAge": 0})
+	s.wantEqual("in a new run", s.storedActivity("ann"), "")
+	s.evalJS(`xpd.expose("checkout_button")`)
+	s.waitForStored("ann", "exposed")
+	s.wantEqual("warnings", s.evalJS(`warnings`), "")
 }
 
-func usesServerResponse(s *site) {
+func testServerResponse(s *site) {
 	var answer map[string]any
-	check(s.t, json.Unmarshal(s.ask(server, "/v1/treatments", `{"unit":{"type":"user","id":"bob"}}`).Body.Bytes(), &answer))
+	check(s.t, json.Unmarshal(s.sendRequest(server, "/v1/treatments", `{"unit":{"type":"user","id":"bob"}}`).Body.Bytes(), &answer))
 	answer["storage"] = nil
 	before := s.requestCount()
-	s.visit("bob", answer)
-	s.equal("the button", s.run(`xpd.value("button", "blue")`), "green")
+	s.visitAs("bob", answer)
+	s.wantEqual("the button", s.evalJS(`xpd.value("button", "blue")`), "green")
 	// The visitor's clock is a day ahead.
-	s.run(`const now = Date.now; Date.now = () => now() + 864e5; xpd.expose("checkout_button"); xpd.track("cart")`)
-	s.flush()
-	s.equal("stored data", s.stored("bob"), "exposed cart")
-	s.equal("requests", fmt.Sprint(s.requestCount()-before), "0")
-	s.equal("the visitor is in storage", s.run(`JSON.stringify(localStorage).includes("bob")`), "false")
+	s.evalJS(`const now = Date.now; Date.now = () => now() + 864e5; xpd.expose("checkout_button"); xpd.track("cart")`)
+	s.flushQueue()
+	s.wantEqual("stored data", s.storedActivity("bob"), "exposed cart")
+	s.wantEqual("requests", fmt.Sprint(s.requestCount()-before), "0")
+	s.wantEqual("the visitor is in storage", s.evalJS(`JSON.stringify(localStorage).includes("bob")`), "false")
 }
 
-func aNodeHangs(s *site) {
-	s.doors[0].hangs.Store(true)
-	s.visit("cem", map[string]any{"timeout": 9000})
-	s.equal("the button", s.run(`xpd.value("button", "blue")`), "green")
-	// The node that has answered hangs in turn, and the visitor goes for good.
-	s.doors[0].hangs.Store(false)
-	s.doors[1].hangs.Store(true)
-	s.run(`window.setTimeout = () => 1; xpd.track("purchase", {items_total: 1999, currency: "EUR"}); xpd.expose("checkout_button")`)
-	s.show("Goodbye")
-	s.untilStored("cem", "exposed purchase")
+func testOneNodeHangs(s *site) {
+	s.proxies[0].hangs.Store(true)
+	s.visitAs("cem", map[string]any{"timeout": 9000})
+	s.wantEqual("the button", s.evalJS(`xpd.value("button", "blue")`), "green")
+	// Now the other node hangs, and the visitor leaves the site before any timer fires.
+	s.proxies[0].hangs.Store(false)
+	s.proxies[1].hangs.Store(true)
+	s.evalJS(`window.setTimeout = () => 1; xpd.track("purchase", {items_total: 1999, currency: "EUR"}); xpd.expose("checkout_button")`)
+	s.showPage("Goodbye")
+	s.waitForStored("cem", "exposed purchase")
 }
 
-func allNodesHang(s *site) {
-	s.visit("dan", nil)
-	s.flush()
-	s.doors[0].hangs.Store(true)
-	s.doors[1].hangs.Store(true)
-	s.visit("dan", map[string]any{"timeout": 100, "maxAge": 0})
-	s.equal("the button of one who was here", s.run(`xpd.value("button", "blue")`), "green")
-	s.run(`xpd.track("cart")`)
-	s.visit("eva", map[string]any{"timeout": 100})
-	s.equal("the button of another", s.run(`xpd.expose("checkout_button"); [xpd.value("button", "blue"), /no response/.test(warnings)]`), "blue,true")
-	s.show("Goodbye")
-	s.open() // the browser may keep its connections to those that hang
-	s.visit("eva", nil)
-	s.flush()
-	s.equal("of the first visitor", s.stored("dan"), "cart")
-	s.equal("of the one who saw no treatment", s.stored("eva"), "")
-	s.equal("what waits", s.run(`Object.keys(localStorage).filter((k) => k.includes("queue"))`), "")
+func testAllNodesHang(s *site) {
+	s.visitAs("dan", nil)
+	s.flushQueue()
+	s.proxies[0].hangs.Store(true)
+	s.proxies[1].hangs.Store(true)
+	s.visitAs("dan", map[string]any{"timeout": 100, "maxAge": 0})
+	s.wantEqual("the button of a returning visitor", s.evalJS(`xpd.value("button", "blue")`), "green")
+	s.evalJS(`xpd.track("cart")`)
+	s.visitAs("eva", map[string]any{"timeout": 100})
+	s.wantEqual("the button of a new visitor", s.evalJS(`xpd.expose("checkout_button"); [xpd.value("button", "blue"), /no response/.test(warnings)]`), "blue,true")
+	s.showPage("Goodbye")
+	s.openProxies() // The browser may keep its connections to the hanging proxies.
+	s.visitAs("eva", nil)
+	s.flushQueue()
+	s.wantEqual("stored data of the first visitor", s.storedActivity("dan"), "cart")
+	s.wantEqual("stored data of the visitor who saw no treatment", s.storedActivity("eva"), "")
+	s.wantEqual("queues in local storage", s.evalJS(`Object.keys(localStorage).filter((k) => k.includes("queue"))`), "")
 }
 
-func backAndSignIn(s *site) {
-	s.visit("anon-1", map[string]any{"treatments": nil})
-	s.equal("where the server had no answer", s.run(`xpd.value("button", "blue")`), "blue")
-	// As browsers keep a page for the button Back.
-	s.run(`dispatchEvent(new Event("pagehide")); xpd.track("left"); dispatchEvent(new Event("pageshow")); xpd.track("back")`)
-	s.flush()
-	s.equal("events", fmt.Sprint(len(strings.Fields(s.stored("anon-1")))), "2")
-	s.run(fmt.Sprintf(`import("%s/xpd.js").then(async (m) => window.hal = await m.connect({unit: {type: "user", id: "hal"}, token: %q}).ready)`, s.doors[0].url, s.sign("hal")))
-	s.until(`!!window.hal`, "true")
-	s.equal("after the sign-in", s.run(`hal.value("button", "blue")`), "green")
-	// More than a page may have under way with keepalive.
-	s.run(`for (let i = 0; i < 300; i++) xpd.track("scroll", {properties: {text: "ä".repeat(120)}})`)
-	s.flush()
+func testBackAndSignIn(s *site) {
+	s.visitAs("anon-1", map[string]any{"treatments": nil})
+	s.wantEqual("the button when the server embedded no treatments", s.evalJS(`xpd.value("button", "blue")`), "blue")
+	// Simulate the back/forward cache, in which a browser keeps a page for the Back button.
+	s.evalJS(`dispatchEvent(new Event("pagehide")); xpd.track("left"); dispatchEvent(new Event("pageshow")); xpd.track("back")`)
+	s.flushQueue()
+	s.wantEqual("events", fmt.Sprint(len(strings.Fields(s.storedActivity("anon-1")))), "2")
+	s.evalJS(fmt.Sprintf(`import("%s/xpd.js").then(async (m) => window.hal = await m.connect({unit: {type: "user", id: "hal"}, token: %q}).ready)`, s.proxies[0].url, s.signToken("hal")))
+	s.waitForJS(`!!window.hal`, "true")
+	s.wantEqual("after the sign-in", s.evalJS(`hal.value("button", "blue")`), "green")
+	// These events exceed the browser's size limit for keepalive requests in flight.
+	s.evalJS(`for (let i = 0; i < 300; i++) xpd.track("scroll", {properties: {text: "ä".repeat(120)}})`)
+	s.flushQueue()
 	s.wantStored(`SELECT count(*) FROM event WHERE type = 'scroll'`, "(300)")
 }
 
-func reportsUsageErrors(s *site) {
-	s.visit("fay", map[string]any{"token": "expired"})
-	s.run(`xpd.track("cart"); xpd.flush().then((sent) => window.sent = sent)`)
-	s.until(`window.sent`, "false")
-	s.visit("fay", nil)
-	s.run(`xpd.track("Bad Type"); xpd.track("view", {properties: {url: "x".repeat(300)}}); xpd.expose("checkout_button", null)`)
-	s.flush()
-	s.equal("stored data", s.stored("fay"), "view cart")
+func testUsageErrors(s *site) {
+	s.visitAs("fay", map[string]any{"token": "expired"})
+	s.evalJS(`xpd.track("cart"); xpd.flush().then((sent) => window.sent = sent)`)
+	s.waitForJS(`window.sent`, "false")
+	s.visitAs("fay", nil)
+	s.evalJS(`xpd.track("Bad Type"); xpd.track("view", {properties: {url: "x".repeat(300)}}); xpd.expose("checkout_button", null)`)
+	s.flushQueue()
+	s.wantEqual("stored data", s.storedActivity("fay"), "view cart")
 	for _, want := range []string{"].type: must contain only", "properties.url: is ignored", "no element matches"} {
-		if got := s.run(`warnings`); !strings.Contains(got, want) {
+		if got := s.evalJS(`warnings`); !strings.Contains(got, want) {
 			s.t.Errorf("warnings = %s, want %s", got, want)
 		}
 	}
-	// A page without the library.
-	s.run(fmt.Sprintf(`navigator.sendBeacon("%s/v1/events?token=%s", %s)`, s.doors[0].url, s.sign("gil"), jsText(events(event(1, "gil", view)))))
-	s.untilStored("gil", "view")
+	// A page can also send events without the SDK.
+	s.evalJS(fmt.Sprintf(`navigator.sendBeacon("%s/v1/events?token=%s", %s)`, s.proxies[0].url, s.signToken("gil"), jsText(events(event(1, "gil", view)))))
+	s.waitForStored("gil", "view")
 }

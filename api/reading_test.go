@@ -16,7 +16,8 @@ import (
 	"github.com/xpd-platform/xpd/internal/access"
 )
 
-// send makes a request with headers, each a name and a value, and returns status and body.
+// send makes a request and returns the status and body as one string, and the response headers. The headers argument
+// alternates names and values.
 func send(t *testing.T, h http.Handler, method, path, body string, headers ...string) (string, http.Header) {
 	t.Helper()
 	r := httptest.NewRequestWithContext(t.Context(), method, path, strings.NewReader(body))
@@ -28,20 +29,21 @@ func send(t *testing.T, h http.Handler, method, path, body string, headers ...st
 	return fmt.Sprint(w.Code, " ", w.Body), w.Header()
 }
 
-func (s shop) put(path, body string, headers ...string) string {
+func (s testNode) put(path, body string, headers ...string) string {
 	s.t.Helper()
 	got, _ := send(s.t, s.Routes, http.MethodPut, path, body, append(headers, "Authorization", "Bearer "+server, "Content-Type", "application/json")...)
 	return got
 }
 
-// One node for all: each part has its own units.
-func TestReading(t *testing.T) { //nolint:tparallel // they share the node's limits
+// TestReading checks how the API parses unusual input. The subtests share one node, and each subtest uses its own
+// units.
+func TestReading(t *testing.T) { //nolint:tparallel // the subtests share the node's rate limits
 	t.Parallel()
-	s := newShop(t)
-	s.start("button", "user")
-	for name, test := range map[string]func(shop){ //nolint:paralleltest // see above
-		"visitors without an id": withoutAnID, "properties": invalidProperties, "attributes": invalidAttributes,
-		"orders without an id": withoutAnOrderID, "whole numbers": wholeNumbers, "weak tags": weakTags, "beacons": beacons, "crawlers": crawlers,
+	s := newTestNode(t)
+	s.startExperiment("button", "user")
+	for name, test := range map[string]func(testNode){ //nolint:paralleltest // see above
+		"visitors without an id": testPlaceholderUnitIDs, "properties": testInvalidProperties, "attributes": testInvalidAttributes,
+		"orders without an id": testPlaceholderOrderIDs, "whole numbers": testWholeNumbers, "weak ETags": testWeakETags, "beacons": testBeacons, "crawlers": testCrawlers,
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := s
@@ -51,8 +53,9 @@ func TestReading(t *testing.T) { //nolint:tparallel // they share the node's lim
 	}
 }
 
-// sendToAllEndpoints returns the answer of every route that stores something about a unit.
-func (s shop) sendToAllEndpoints(n int, id string) map[string]string {
+// sendToAllEndpoints sends the unit ID to every endpoint that stores data about a unit, and returns the response
+// bodies.
+func (s testNode) sendToAllEndpoints(n int, id string) map[string]string {
 	unit, part := fmt.Sprintf(`"unit":{"type":"user","id":%q}`, id), "/part?unit_type=user&part=1&import="
 	answers := map[string]string{"a list": s.put("/v1/segments/people/units?type=user", id+"\n")}
 	for path, body := range map[string]string{
@@ -69,33 +72,33 @@ func (s shop) sendToAllEndpoints(n int, id string) map[string]string {
 		"/v1/import/assignments" + part + eventID(n) + "&experiment=button": id + "\tgreen\t\n",
 		"/v1/import/events" + part + eventID(n+1):                           id + "\t" + eventID(n+2) + "\tview\t\t\t\t\t\t\n",
 	} {
-		answers[path] = s.ask(server, path, body).Body.String()
+		answers[path] = s.sendRequest(server, path, body).Body.String()
 	}
 	return answers
 }
 
-func withoutAnID(s shop) {
-	const said = "is a placeholder for a missing ID"
+func testPlaceholderUnitIDs(s testNode) {
+	const warning = "is a placeholder for a missing ID"
 	s.put("/v1/segments/people", `{}`)
 	for i, id := range []string{"undefined", "null", "[object Object]", "None", "anonymous", "0"} {
-		for way, answer := range s.sendToAllEndpoints(100+10*i, id) {
-			if !strings.Contains(answer, said) {
-				s.t.Errorf("%s accepts %s without a warning: %.300s", way, id, answer)
+		for endpoint, answer := range s.sendToAllEndpoints(100+10*i, id) {
+			if !strings.Contains(answer, warning) {
+				s.t.Errorf("%s accepts %s without a warning: %.300s", endpoint, id, answer)
 			}
 		}
 	}
 	s.wantStored(`SELECT id FROM unit WHERE id IN ('undefined', 'null', '[object Object]', 'None', 'anonymous', '0') ORDER BY id`, "(0) (anonymous)")
-	s.want(server, "/v1/treatments?strict=1", `{"unit":{"type":"user","id":"anonymous"}}`, 422, said)
-	s.want(server, "/v1/exposures?strict=1", `{"unit":{"type":"user","id":"anonymous"},"experiments":["button"]}`, 422, said)
-	s.want(server, "/v1/events?strict=1", events(event(199, "anonymous", view)), 422, said)
-	// What an earlier version has stored can be looked at, and taken out of reports.
+	s.want(server, "/v1/treatments?strict=1", `{"unit":{"type":"user","id":"anonymous"}}`, 422, warning)
+	s.want(server, "/v1/exposures?strict=1", `{"unit":{"type":"user","id":"anonymous"},"experiments":["button"]}`, 422, warning)
+	s.want(server, "/v1/events?strict=1", events(event(199, "anonymous", view)), 422, warning)
+	// A placeholder unit that an earlier release stored can still be inspected and excluded from reports.
 	s.want(server, "/v1/units/user/undefined", "", 200, "")
 	if got := s.put("/v1/units/user/undefined/exclusion", `{"reason":"no id"}`); !strings.HasPrefix(got, "200") {
 		s.t.Errorf("exclusion = %s", got)
 	}
 }
 
-func invalidProperties(s shop) {
+func testInvalidProperties(s testNode) {
 	properties := `{"device":"mobile","address":"` + strings.Repeat("a", 257) + `","cart":{"items":2},"cart size":2}`
 	rest := `"type":"purchase","items_total":1999,"currency":"EUR","properties":` + properties
 	s.want(server, "/v1/events?strict=1", events(event(200, "pia", rest)), 422, "events[0].properties.")
@@ -106,52 +109,52 @@ func invalidProperties(s shop) {
 	} {
 		s.want(server, path, body, 200, "properties.address: is ignored: must be at most 256 bytes")
 	}
-	if got := s.ask(server, "/v1/units/user/pia", "").Body.String(); strings.Count(got, `"properties":{"device":"mobile"}`) != 3 {
-		s.t.Errorf("stored is %s, want three purchases with their device", got)
+	if got := s.sendRequest(server, "/v1/units/user/pia", "").Body.String(); strings.Count(got, `"properties":{"device":"mobile"}`) != 3 {
+		s.t.Errorf("the unit's history is %s, want three purchases with their device", got)
 	}
 }
 
-// Orders whose id a program has lost are not one order.
-func withoutAnOrderID(s shop) {
+// A placeholder order ID such as "undefined" is ignored, so that unrelated orders are not treated as one order.
+func testPlaceholderOrderIDs(s testNode) {
 	const rest = `"type":"purchase","items_total":1999,"currency":"EUR","order_id":`
 	s.want(server, "/v1/events", events(event(210, "ole", rest+`"undefined"`)), 200, "order_id: is ignored")
 	s.want(server, "/v1/import/events", fmt.Sprintf(`{"unit_type":"user","rows":[{"id":%q,"unit":"ole",%s"null"}]}`, eventID(211), rest), 200, "order_id: is ignored")
 	s.want(server, "/v1/events", events(event(212, "ole", rest+`1234`)), 200, `"accepted"`)
-	if got := s.ask(server, "/v1/units/user/ole", "").Body.String(); strings.Count(got, "order_id") != 1 || !strings.Contains(got, `"order_id":"1234"`) {
-		s.t.Errorf("stored is %s, want one order id, 1234", got)
+	if got := s.sendRequest(server, "/v1/units/user/ole", "").Body.String(); strings.Count(got, "order_id") != 1 || !strings.Contains(got, `"order_id":"1234"`) {
+		s.t.Errorf("the unit's history is %s, want one order id, 1234", got)
 	}
 }
 
-func invalidAttributes(s shop) {
-	const question = `{"unit":{"type":"user","id":"ada"},"attributes":{"country":"DE","cart":{"items":2}},"experiments":["button"]}`
-	s.want(server, "/v1/treatments", question, 200, `"treatment":"green"`)
-	s.want(server, "/v1/treatments", question, 200, "attributes.cart: is ignored")
-	s.want(server, "/v1/treatments?strict=1", question, 422, "attributes.cart")
+func testInvalidAttributes(s testNode) {
+	const request = `{"unit":{"type":"user","id":"ada"},"attributes":{"country":"DE","cart":{"items":2}},"experiments":["button"]}`
+	s.want(server, "/v1/treatments", request, 200, `"treatment":"green"`)
+	s.want(server, "/v1/treatments", request, 200, "attributes.cart: is ignored")
+	s.want(server, "/v1/treatments?strict=1", request, 422, "attributes.cart")
 	s.want(server, "/ofrep/v1/evaluate/flags/button", `{"context":{"targetingKey":"ada","cart":{"items":2}}}`, 200, `"value":"green"`)
 }
 
-func wholeNumbers(s shop) {
+func testWholeNumbers(s testNode) {
 	s.want(server, "/v1/events", events(event(300, "py", `"type":"purchase","currency":"EUR","items_total":1999.0,"discounts":2e2`)), 200, `"accepted":1`)
 	s.want(server, "/v1/units/user/py", "", 200, `"items_total":1999,"discounts":200`)
 	s.want(server, "/v1/events", events(event(301, "py", `"type":"purchase","currency":"EUR","items_total":19.99`)), 200, `"field":"events[0].items_total"`)
 }
 
-func weakTags(s shop) {
+func testWeakETags(s testNode) {
 	s.put("/v1/segments/tagged", `{}`)
 	for _, want := range []string{"200", "412"} {
 		if got := s.put("/v1/segments/tagged", `{"description":"`+want+`"}`, "If-Match", `W/"1"`); !strings.HasPrefix(got, want) {
-			s.t.Errorf("a change with the weak tag of version 1 = %s, want %s", got, want)
+			s.t.Errorf("a change with the weak ETag of version 1 = %s, want %s", got, want)
 		}
 	}
 }
 
-// navigator.sendBeacon sends a text, and no header.
-func beacons(s shop) {
+// navigator.sendBeacon sends text/plain and cannot set headers, so the token is in the URL.
+func testBeacons(s testNode) {
 	for i, tt := range []struct{ token, origin, want string }{
-		{s.sign("bea"), "https://shop.example", `200 {"accepted":1`},
+		{s.signToken("bea"), "https://shop.example", `200 {"accepted":1`},
 		{public, "https://shop.example", `200 {"accepted":1`},
-		{s.sign("bob"), "https://shop.example", `200 {"accepted":0`},
-		{server, "https://shop.example", "403"}, // addresses end up in logs
+		{s.signToken("bob"), "https://shop.example", `200 {"accepted":0`},
+		{server, "https://shop.example", "403"}, // A server token is refused, because URLs end up in logs.
 		{"", "https://shop.example", "401"},
 		{public, "", "415"},
 	} {
@@ -163,8 +166,8 @@ func beacons(s shop) {
 	}
 }
 
-// The rule is the one that the manual gives.
-func crawlers(s shop) {
+// testCrawlers checks the crawler segment that docs/experiments/targeting.md recommends.
+func testCrawlers(s testNode) {
 	page, err := os.ReadFile("../docs/experiments/targeting.md")
 	check(s.t, err)
 	segment := regexp.MustCompile(`segments/crawlers --json '([^']*)'`).FindSubmatch(page)
@@ -196,7 +199,7 @@ func crawlers(s shop) {
 	}
 }
 
-// Libraries for tracing add their headers to every request of a page.
+// Tracing libraries add their headers to every request that a page makes.
 func TestPreflight_allowsTracingHeaders(t *testing.T) {
 	t.Parallel()
 	const origin = "https://shop.example"
@@ -210,7 +213,7 @@ func TestPreflight_allowsTracingHeaders(t *testing.T) {
 			t.Errorf("preflight from %s = %v", from, h)
 		}
 	}
-	// Without tokens it is the origin that keeps other sites' beacons out.
+	// On a node without tokens, the origin check rejects beacons from other sites.
 	for from, want := range map[string]string{origin: "200", "https://other.example": "403"} {
 		got, _ := send(t, node.Routes, http.MethodPost, "/v1/events", events(event(1, "bea", view)), "Content-Type", "text/plain", "Origin", from)
 		if !strings.HasPrefix(got, want) {

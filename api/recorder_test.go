@@ -13,7 +13,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// The shop's clock is an hour ahead of the service's.
+// The application's clock is an hour ahead of the service's clock.
 func TestRecorder_withAClockThatIsAhead(t *testing.T) {
 	t.Parallel()
 	now := func() time.Time { return time.Now().Add(-time.Hour) }
@@ -53,7 +53,7 @@ func TestRecorder_withAClockThatIsAhead(t *testing.T) {
 	}
 }
 
-// The application's clock is ten minutes behind, and its client has made no call from which it could know that.
+// The application's clock is ten minutes behind, and the client has not yet received a response that reveals the skew.
 func TestRecorder_withAClockThatIsBehind(t *testing.T) {
 	t.Parallel()
 	now := func() time.Time { return time.Now().Add(10 * time.Minute) }

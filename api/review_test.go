@@ -27,7 +27,7 @@ func decodeJSON[T any](t *testing.T, text string) (v T) {
 
 // wantPending checks the list of pending approvals that a user sees. Each entry is a key, followed by "!" if the version is
 // rejected and by "+" if the user may approve it. The list must also agree with the approval status of every experiment.
-func (o office) wantPending(who string, want ...string) {
+func (o teamNode) wantPending(who string, want ...string) {
 	o.t.Helper()
 	var got []string
 	listed := map[string]bool{}
@@ -48,8 +48,8 @@ func (o office) wantPending(who string, want ...string) {
 func TestRejection_ofADraft(t *testing.T) {
 	t.Parallel()
 	const e = " /v1/experiments/second"
-	o := newGuardedOffice(t)
-	o.draft("ann", "second", "Team A", "money", "")
+	o := newGuardedNode(t)
+	o.createDraft("ann", "second", "Team A", "money", "")
 	o.want(428, "bob", "PUT"+e+"/rejection", objection)
 	o.want(412, "bob", "PUT"+e+"/rejection 2", objection)
 	o.want(409, "ann", "PUT"+e+"/rejection 1", objection, "you cannot reject version 1")
@@ -87,8 +87,8 @@ func TestRejection_ofADraft(t *testing.T) {
 func TestRejection_endsWithItsExperiment(t *testing.T) {
 	t.Parallel()
 	const e = " /v1/experiments/second"
-	o := newGuardedOffice(t)
-	o.draft("ann", "second", "", "money", "")
+	o := newGuardedNode(t)
+	o.createDraft("ann", "second", "", "money", "")
 	o.want(200, "bob", "PUT"+e+"/rejection 1", objection)
 	o.want(204, "ann", "DELETE"+e, "")
 	o.want(201, "ann", "POST /v1/experiments", definitionOf("second", "", ""))
@@ -98,7 +98,7 @@ func TestRejection_endsWithItsExperiment(t *testing.T) {
 // A node of the previous release would start a rejected version that another user has approved.
 func TestRejection_waitsForAllNodes(t *testing.T) {
 	t.Parallel()
-	o := newGuardedOffice(t)
+	o := newGuardedNode(t)
 	older, err := pgx.ConnectConfig(t.Context(), o.pool.Config().ConnConfig)
 	if err != nil {
 		t.Fatal(err)
@@ -113,7 +113,7 @@ func TestRejection_waitsForAllNodes(t *testing.T) {
 func TestRejection_afterTheStart(t *testing.T) {
 	t.Parallel()
 	const e = " /v1/experiments/dearer"
-	o := newGuardedOffice(t)
+	o := newGuardedNode(t)
 
 	// The experiment keeps running and can be halted, but the rejected version cannot ship or run again.
 	o.want(200, "bob", "PUT"+e+"/rejection 2", objection, `"waits":false`)
@@ -142,19 +142,19 @@ func TestRejection_afterTheStart(t *testing.T) {
 	o.want(200, "ann", "POST"+e+"/resume", "")
 }
 
-// Of a start and a rejection that arrive together, exactly one succeeds.
+// When a start and a rejection arrive concurrently, exactly one of them succeeds.
 func TestRejection_concurrentStart(t *testing.T) {
 	t.Parallel()
-	o := newGuardedOffice(t)
+	o := newGuardedNode(t)
 	for i := range 8 {
 		key := fmt.Sprint("race", i)
 		e := " /v1/experiments/" + key
-		o.draft("ann", key, "", "money", "")
+		o.createDraft("ann", key, "", "money", "")
 		o.want(200, "boss", "PUT"+e+"/agreement 1", "")
 		var started, rejected int
 		var wg sync.WaitGroup
-		wg.Go(func() { started = o.ask("ann", "POST"+e+"/start", "").Code })
-		wg.Go(func() { rejected = o.ask("bob", "PUT"+e+"/rejection 1", objection).Code })
+		wg.Go(func() { started = o.sendRequest("ann", "POST"+e+"/start", "").Code })
+		wg.Go(func() { rejected = o.sendRequest("bob", "PUT"+e+"/rejection 1", objection).Code })
 		wg.Wait()
 		if (started == http.StatusOK) == (rejected == http.StatusOK) {
 			t.Errorf("start: %d, rejection: %d", started, rejected)
@@ -164,13 +164,13 @@ func TestRejection_concurrentStart(t *testing.T) {
 
 func TestPendingApprovals(t *testing.T) {
 	t.Parallel()
-	newOffice(t).want(200, "vic", "GET /v1/pending-approvals", "", `{"pending":[]}`)
+	newTeamNode(t).want(200, "vic", "GET /v1/pending-approvals", "", `{"pending":[]}`)
 	const e = " /v1/experiments/dearer"
-	o := newGuardedOffice(t)
+	o := newGuardedNode(t)
 	o.want(200, "ann", "PUT /v1/domains/other", `{"slots":[{"from":5000,"to":10000}]}`)
-	o.draft("ann", "apart", "", "other", "") // needs approval only to ship
-	o.draft("ann", "inside", "Team A", "money", "")
-	o.draft("bob", "outside", "Team B", "", "") // sets the guarded value price
+	o.createDraft("ann", "apart", "", "other", "") // needs approval only to ship
+	o.createDraft("ann", "inside", "Team A", "money", "")
+	o.createDraft("bob", "outside", "Team B", "", "") // sets the guarded value price
 	o.wantPending("ann", "inside", "outside+")
 	o.wantPending("bob-laptop", "inside+", "outside")
 	o.wantPending("olga", "inside+", "outside")
@@ -195,7 +195,7 @@ func TestPendingApprovals(t *testing.T) {
 func TestTags_areAHarmlessEdit(t *testing.T) {
 	t.Parallel()
 	const e = " /v1/experiments/dearer"
-	o := newGuardedOffice(t)
+	o := newGuardedNode(t)
 	o.want(200, "web", "POST /v1/treatments", `{"unit":{"type":"user","id":"u1"},"attributes":{"country":"DE"}}`)
 	o.want(200, "ann", "PATCH"+e, `{"tags":["Pricing","Q1 2027"]}`, `"tags":["Pricing","Q1 2027"]`)
 	o.want(200, "vic", "GET"+e+"/versions", "", `{"field":"tags","to":["Pricing","Q1 2027"],"effect":"nothing"}`)
@@ -210,8 +210,8 @@ func TestTags_areAHarmlessEdit(t *testing.T) {
 func TestConclusions(t *testing.T) {
 	t.Parallel()
 	const e, text = " /v1/experiments/mine", `{"text":" Shipped.\n\nIt won. "}`
-	o := newOffice(t)
-	o.draft("olga", "mine", "Team A", "", "")
+	o := newTeamNode(t)
+	o.createDraft("olga", "mine", "Team A", "", "")
 	o.want(422, "olga", "PUT"+e+"/conclusions/1", text, "has never run")
 	o.want(200, "olga", "POST"+e+"/start", "")
 	o.want(200, "olga", "POST"+e+"/pause", "")

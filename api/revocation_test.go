@@ -21,7 +21,7 @@ const revocationTimeout = 20 * time.Second
 
 func TestRevocation_endsEventStreams(t *testing.T) {
 	t.Parallel()
-	o := newOffice(t)
+	o := newTeamNode(t)
 	ctx, cancel := context.WithTimeout(t.Context(), revocationTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, o.URL+"/ofrep/v1/changes", nil)
@@ -38,8 +38,8 @@ func TestRevocation_endsEventStreams(t *testing.T) {
 
 func TestRevocation_endsLeases(t *testing.T) {
 	t.Parallel()
-	o := newOffice(t)
-	o.draft("ann", "button", "", "", "")
+	o := newTeamNode(t)
+	o.createDraft("ann", "button", "", "", "")
 	o.want(200, "ann", "PATCH /v1/experiments/button", `{"slots":[{"from":0,"to":10000}]}`)
 	o.want(200, "ann", "POST /v1/experiments/button/start", "")
 	c, err := client.NewWith([]string{o.URL}, client.Options{Token: "web"})
@@ -47,7 +47,7 @@ func TestRevocation_endsLeases(t *testing.T) {
 	logged := make(logLines, 100)
 	process, err := local.NewWith(t.Context(), c, local.Options{Name: "web-7", Lease: time.Hour, Logger: slog.New(slog.NewTextHandler(logged, nil))})
 	check(t, err)
-	t.Cleanup(func() { _ = process.Close(t.Context()) }) // the lease cannot be given back
+	t.Cleanup(func() { _ = process.Close(t.Context()) }) // Close cannot release the lease, so it fails.
 	await(t, "the process holds all layers", func() bool { return len(process.Status().Asking) == 0 })
 
 	o.revoke("web")
@@ -67,7 +67,7 @@ func TestRevocation_endsLeases(t *testing.T) {
 
 func TestSetToken_revivesAClientWithARevokedToken(t *testing.T) {
 	t.Parallel()
-	o := newOffice(t)
+	o := newTeamNode(t)
 	c, err := client.NewWith([]string{o.URL}, client.Options{Token: "web"})
 	check(t, err)
 	options := local.Options{Folder: t.TempDir(), Logger: slog.New(slog.DiscardHandler)}

@@ -28,19 +28,19 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// office is a service whose people show their names as tokens.
-type office struct {
+// teamNode is a node with several users in different roles. Each user's token is the user's name.
+type teamNode struct {
 	apitest.Server
 
-	t      *testing.T
-	later  *atomic.Int64 // than the clock says
-	roster *atomic.Pointer[pgcluster.Roster]
-	pool   *pgxpool.Pool
+	t           *testing.T
+	clockOffset *atomic.Int64 // The offset in nanoseconds that is added to the node's clock.
+	roster      *atomic.Pointer[pgcluster.Roster]
+	pool        *pgxpool.Pool
 }
 
 func tokenHash(name string) string { return fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(name))) }
 
-func newOffice(t *testing.T) office {
+func newTeamNode(t *testing.T) teamNode {
 	t.Helper()
 	var lines strings.Builder
 	for name, roles := range map[string]string{
@@ -62,15 +62,15 @@ func newOffice(t *testing.T) office {
 		{Holder: pgcluster.Holder{Name: "bob-laptop", Person: "Bob", Roles: []string{"experimenter"}}, Hash: tokenHash("bob-laptop")},
 	}})
 	tokens.UseRegistry(roster.Load)
-	later, pool := new(atomic.Int64), apitest.NewDB(t)
-	return office{apitest.Serve(t, pool, func(o *api.Options) {
+	clockOffset, pool := new(atomic.Int64), apitest.NewDB(t)
+	return teamNode{apitest.Serve(t, pool, func(o *api.Options) {
 		o.Guard = access.New(access.Options{Tokens: tokens, Logger: o.Logger, Registry: o.Registry})
-		o.Now = func() time.Time { return time.Now().Add(time.Duration(later.Load())) }
-	}), t, later, roster, pool}
+		o.Now = func() time.Time { return time.Now().Add(time.Duration(clockOffset.Load())) }
+	}), t, clockOffset, roster, pool}
 }
 
-// ask sends "METHOD PATH [IF-MATCH]".
-func (o office) ask(who, request, body string) *httptest.ResponseRecorder {
+// sendRequest sends a request as the user who. The request has the form "METHOD PATH [IF-MATCH]".
+func (o teamNode) sendRequest(who, request, body string) *httptest.ResponseRecorder {
 	parts := strings.Fields(request)
 	r := httptest.NewRequestWithContext(o.t.Context(), parts[0], parts[1], strings.NewReader(body))
 	r.Header.Set("Authorization", "Bearer "+who)
@@ -86,9 +86,10 @@ func (o office) ask(who, request, body string) *httptest.ResponseRecorder {
 	return w
 }
 
-func (o office) want(status int, who, request, body string, texts ...string) string {
+// want sends a request, checks that the response has the given status and contains all texts, and returns the body.
+func (o teamNode) want(status int, who, request, body string, texts ...string) string {
 	o.t.Helper()
-	w := o.ask(who, request, body)
+	w := o.sendRequest(who, request, body)
 	if w.Code != status || slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(w.Body.String(), text) }) {
 		o.t.Fatalf("%s: %s %s = %d %s, want %d %q", who, request, body, w.Code, w.Body, status, texts)
 	}
@@ -100,18 +101,19 @@ func definitionOf(key, owner, more string) string {
 		"treatments":[{"key":"old","control":true,"weight":1},{"key":"new","weight":1,"values":{"price":1}}]}`, key, owner, more)
 }
 
-func (o office) draft(who, key, owner, domain, more string) {
+// createDraft creates a draft experiment and a layer with the same key. The argument more holds additional JSON fields.
+func (o teamNode) createDraft(who, key, owner, domain, more string) {
 	o.t.Helper()
 	o.want(201, who, "POST /v1/layers", fmt.Sprintf(`{"key":%q,"unit_type":"user","domain":%q}`, key, domain))
 	o.want(201, who, "POST /v1/experiments", definitionOf(key, owner, more))
 }
 
-// Whatever routes there are, also those of tomorrow: a viewer changes nothing and sees no
-// customer, and an owner can do no more than that to what is not theirs.
+// A viewer cannot change anything or read personal data. An owner has the same limits for experiments and flags of
+// other teams. The test walks the router, so it also covers routes that are added later.
 func TestRights_viewersAndOthersOwnersOnlyRead(t *testing.T) {
 	t.Parallel()
-	o := newOffice(t)
-	o.draft("ann", "theirs", "Team B", "", "")
+	o := newTeamNode(t)
+	o.createDraft("ann", "theirs", "Team B", "", "")
 	o.want(200, "ann", "POST /v1/experiments/theirs/start", "")
 	o.want(200, "ann", "PUT /v1/flags/their-flag", `{"default":false,"owner":"Team B"}`)
 	fill := strings.NewReplacer("flags/{key}", "flags/their-flag", "{key}", "theirs", "{type}", "user", "{id}", "u1", "{version}", "1")
@@ -130,7 +132,7 @@ func TestRights_viewersAndOthersOwnersOnlyRead(t *testing.T) {
 			body = `{"default":true,"owner":"Team A"}`
 		}
 		for _, who := range []string{"vic", "olga"} {
-			if w := o.ask(who, method+" "+fill.Replace(route)+" 2", body); w.Code != http.StatusForbidden && (who == "vic" || route != "/v1/layers" && route != "/v1/experiments") {
+			if w := o.sendRequest(who, method+" "+fill.Replace(route)+" 2", body); w.Code != http.StatusForbidden && (who == "vic" || route != "/v1/layers" && route != "/v1/experiments") {
 				t.Errorf("%s: %s %s = %d %s, want 403", who, method, route, w.Code, w.Body)
 			}
 		}
@@ -147,10 +149,10 @@ func TestRights_viewersAndOthersOwnersOnlyRead(t *testing.T) {
 
 func TestRights_ownerPermissions(t *testing.T) {
 	t.Parallel()
-	o := newOffice(t)
-	o.draft("olga", "mine", "team a", "", "")
-	o.draft("ann", "theirs", "Team B", "", "")
-	o.draft("ann", "nobodys", "", "", "")
+	o := newTeamNode(t)
+	o.createDraft("olga", "mine", "team a", "", "")
+	o.createDraft("ann", "theirs", "Team B", "", "")
+	o.createDraft("ann", "nobodys", "", "", "")
 	o.want(201, "olga", "POST /v1/layers", `{"key":"other","unit_type":"user"}`)
 	o.want(403, "olga", "POST /v1/experiments", definitionOf("other", "Team B", ""), "Team A")
 	o.want(403, "olga", "POST /v1/experiments?dry_run=1", definitionOf("other", "", ""), "no owner")
@@ -174,10 +176,10 @@ func TestRights_ownerPermissions(t *testing.T) {
 func TestRights_approval(t *testing.T) {
 	t.Parallel()
 	const e, wants = " /v1/experiments/price", "/problems/second-person"
-	o := newOffice(t)
+	o := newTeamNode(t)
 	o.want(200, "ann", "PUT /v1/domains/money", `{"slots":[{"from":0,"to":5000}],"second_person":true}`)
 	o.want(200, "ann", "PUT /v1/domains/prices", `{"parent":"money","slots":[{"from":0,"to":5000}]}`)
-	o.draft("ann", "price", "", "prices", `"start":"2040-01-01T00:00:00Z","metrics":[{"key":"buyers","kind":"conversion","event":"purchase","guardrail":true,"on_harm":"pause"}],`)
+	o.createDraft("ann", "price", "", "prices", `"start":"2040-01-01T00:00:00Z","metrics":[{"key":"buyers","kind":"conversion","event":"purchase","guardrail":true,"on_harm":"pause"}],`)
 	o.want(409, "ann", "POST"+e+"/start?dry_run=1", "", wants, "xpd experiment approve price 1")
 	o.want(403, "ann", "PUT /v1/domains/money", `{"slots":[{"from":0,"to":5000}]}`, "admin")
 	o.want(403, "ann", "PUT /v1/domains/prices", `{"slots":[{"from":5000,"to":6000}]}`, "admin")
@@ -186,14 +188,14 @@ func TestRights_approval(t *testing.T) {
 	o.want(200, "bob", "PUT"+e+"/agreement?reason=read 1", "", `"waits":false`)
 	o.want(409, "bob", "POST"+e+"/start", "", wants)
 	o.want(409, "bob-laptop", "POST"+e+"/start", "", wants)
-	o.want(200, "ann", "PATCH"+e, `{"eligible":"country == \"DE\""}`) // 2
+	o.want(200, "ann", "PATCH"+e, `{"eligible":"country == \"DE\""}`) // version 2
 	o.want(409, "ann", "POST"+e+"/start", "", wants)
 	o.want(412, "bob", "PUT"+e+"/agreement 1", "")
 	o.want(200, "bob", "PUT"+e+"/agreement 2", "")
 	o.want(200, "bob-laptop", "DELETE"+e+"/agreement", "", `"waits":true`)
 	o.want(409, "ann", "POST"+e+"/start", "", wants)
 	o.want(200, "bob", "PUT"+e+"/agreement 2", "")
-	o.want(200, "ann", "POST"+e+"/start", "") // 3
+	o.want(200, "ann", "POST"+e+"/start", "") // version 3
 
 	dearer := `{"treatments":[{"key":"old","control":true,"weight":1},{"key":"new","weight":1,"values":{"price":9}}]}`
 	for _, edit := range []string{`{"start":null}`, `{"slots":[{"from":0,"to":10000}]}`, `{"metrics":null}`, dearer} {
@@ -203,26 +205,26 @@ func TestRights_approval(t *testing.T) {
 	o.want(200, "ann", "PATCH"+e, `{"description":"Dearer"}`)
 	o.want(200, "ann", "POST"+e+"/pause", "")
 	o.want(200, "ann", "POST"+e+"/resume", "")
-	o.want(200, "ann", "POST"+e+"/pause", "") // 7
+	o.want(200, "ann", "POST"+e+"/pause", "") // version 7
 	o.want(409, "ann", "PATCH"+e, dearer, "switch the experiment off")
 	o.want(200, "ann", "PATCH"+e, `{"start":null}`)
 	o.want(409, "ann", "POST"+e+"/resume", "", wants)
 	o.want(409, "ann", "POST"+e+"/stop", `{"ship":"new"}`, wants)
 	o.want(200, "ann", "POST"+e+"/switch-off", "")
-	o.want(200, "ann", "PATCH"+e, dearer) // 10
+	o.want(200, "ann", "PATCH"+e, dearer) // version 10
 	o.want(409, "ann", "POST"+e+"/switch-on", "", wants)
 	o.want(200, "vic", "GET"+e+"/agreement", "", `"waits":true`, `"field":"start"`, `"field":"treatments.new.values"`)
 	o.want(200, "bob", "PUT"+e+"/agreement 10", "")
 	o.want(200, "ann", "POST"+e+"/switch-on", "")
 	o.want(200, "ann", "POST"+e+"/resume", "")
-	o.want(200, "ann", "POST"+e+"/stop", `{"ship":"new","tested_audience":true}`) // 13
+	o.want(200, "ann", "POST"+e+"/stop", `{"ship":"new","tested_audience":true}`) // version 13
 	o.want(409, "ann", "PATCH"+e, strings.Replace(dearer, "9", "99", 1), wants)
 	o.want(409, "ann", "POST"+e+"/new-run 13", "", wants)
 	o.want(200, "bob", "PUT"+e+"/agreement 13", "")
 	o.want(200, "ann", "POST"+e+"/new-run 13", "")
 
-	// An agreement goes with its draft, though another one has the same key and version.
-	o.draft("ann", "again", "", "money", "")
+	// Deleting a draft deletes its approval. A new draft with the same key and version needs its own approval.
+	o.createDraft("ann", "again", "", "money", "")
 	o.want(200, "bob", "PUT /v1/experiments/again/agreement 1", "")
 	o.want(204, "ann", "DELETE /v1/experiments/again", "")
 	o.want(201, "ann", "POST /v1/experiments", definitionOf("again", "", ""))
@@ -234,8 +236,8 @@ func TestRights_approval(t *testing.T) {
 func TestLinks(t *testing.T) {
 	t.Parallel()
 	const links = " /v1/experiments/button/links"
-	o := newOffice(t)
-	o.draft("ann", "button", "", "", "")
+	o := newTeamNode(t)
+	o.createDraft("ann", "button", "", "", "")
 	o.want(422, "ann", "POST"+links, "", "has not run yet")
 	o.want(200, "ann", "POST /v1/experiments/button/start", "")
 	for _, bad := range []string{`{"run":2}`, `{"expires_at":"2020-01-01T00:00:00Z"}`, `{"expires_at":"2200-01-01T00:00:00Z"}`, `{"for":"a\u0000"}`} {
@@ -255,25 +257,25 @@ func TestLinks(t *testing.T) {
 		t.Errorf("the list has a secret: %s", listed)
 	}
 	o.want(401, made[0].Secret, "GET /v1/experiments/button/report", "")
-	o.draft("olga", "mine", "Team A", "", "")
+	o.createDraft("olga", "mine", "Team A", "", "")
 	o.want(404, "olga", "DELETE /v1/experiments/mine/links/"+made[0].ID, "")
 	find(200, made[0])
 	find(404, experiment.Link{})
 	o.want(204, "bob", "DELETE"+links+"/"+made[0].ID, "")
 	find(404, made[0])
-	o.later.Store(int64(7*24*time.Hour - time.Hour))
+	o.clockOffset.Store(int64(7*24*time.Hour - time.Hour))
 	find(200, made[1])
-	o.later.Store(int64(7 * 24 * time.Hour))
+	o.clockOffset.Store(int64(7 * 24 * time.Hour))
 	find(404, made[1])
 	o.want(200, "vic", "GET"+links, "", `{"links":[]}`)
 }
 
-// lookOnce has xpd look at all experiments, and at none a second time.
-func (o office) lookOnce() {
+// runAutopauseOnce runs exactly one pass of the automatic guardrail check over all experiments.
+func (o teamNode) runAutopauseOnce() {
 	o.t.Helper()
 	ctx, cancel := context.WithCancel(o.t.Context())
 	defer cancel()
-	looked := false
+	checked := false
 	err := autopause.Run(ctx, autopause.Options{
 		Experiments: o.Store, Versions: o.Store.Versions, Every: time.Millisecond, Logger: slog.New(slog.NewTextHandler(o.t.Output(), nil)),
 		Report: func(ctx context.Context, key string) (content.Report, error) {
@@ -284,10 +286,10 @@ func (o office) lookOnce() {
 			return r, err
 		},
 		Here: func() bool {
-			if looked {
+			if checked {
 				cancel()
 			}
-			looked = true
+			checked = true
 			return ctx.Err() == nil
 		},
 	})
@@ -296,10 +298,11 @@ func (o office) lookOnce() {
 	}
 }
 
-// The same 800 users are in all experiments: with the new treatment a tenth buy, for half as much, and not six tenths.
+// All experiments have the same 800 users. In the control, 60 % of the users buy. In the new treatment, 10 % buy, and
+// their orders are smaller.
 func TestGuardrail_stopsHarmAutomatically(t *testing.T) {
 	t.Parallel()
-	o, at := newOffice(t), time.Now().Add(-time.Hour)
+	o, at := newTeamNode(t), time.Now().Add(-time.Hour)
 	var rows []experiment.ImportedAssignment
 	var events []experiment.Event
 	for i := range 800 {
@@ -329,13 +332,13 @@ func TestGuardrail_stopsHarmAutomatically(t *testing.T) {
 		"better":   {metric("conversion", `,"on_harm":"pause","lower_is_better":true`), running},
 	}
 	for key, c := range cases {
-		o.draft("ann", key, "", "", c[0])
+		o.createDraft("ann", key, "", "", c[0])
 		o.want(200, "ann", "POST /v1/experiments/"+key+"/start", "")
 		if _, err := o.Store.ImportAssignments(t.Context(), experiment.AssignmentImport{Experiment: key, UnitType: "user", Exposed: true, Rows: rows}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	o.lookOnce()
+	o.runAutopauseOnce()
 	for key, c := range cases {
 		o.want(200, "vic", "GET /v1/experiments/"+key, "", c[1])
 	}
@@ -344,7 +347,7 @@ func TestGuardrail_stopsHarmAutomatically(t *testing.T) {
 	o.want(200, "ann", "POST /v1/experiments/pauses/resume", "")
 	o.want(200, "ann", "POST /v1/experiments/off/switch-on", "")
 	o.want(200, "ann", "PATCH /v1/experiments/planned", "{"+metric("count", `,"on_harm":"switch_off"`)+`"description":"stricter"}`)
-	o.lookOnce()
+	o.runAutopauseOnce()
 	o.want(200, "vic", "GET /v1/experiments/pauses", "", running)
 	o.want(200, "vic", "GET /v1/experiments/off", "", running)
 	o.want(200, "vic", "GET /v1/experiments/planned", "", `"state":"paused","switched_off":true`)

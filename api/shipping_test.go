@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// shippedTo returns how many of 200 visitors from a country get the shipped treatment of dearer. It
-// fails the test if OpenFeature's flag disagrees with the treatment.
-func (o office) shippedTo(country string) (shipped int) {
+// countShipped returns how many of 200 visitors from a country get the shipped treatment of the experiment dearer. It
+// fails the test if the OpenFeature flag disagrees with the treatment.
+func (o teamNode) countShipped(country string) (shipped int) {
 	o.t.Helper()
 	for i := range 200 {
 		treatments := o.want(200, "web", "POST /v1/treatments", fmt.Sprintf(`{"unit":{"type":"user","id":"u%d"},"attributes":{"country":%q}}`, i, country))
@@ -28,18 +28,18 @@ func (o office) shippedTo(country string) (shipped int) {
 func TestShipping_toTheTestedAudience(t *testing.T) {
 	t.Parallel()
 	const stop = "POST /v1/experiments/dearer/stop"
-	o := newGuardedOffice(t)
+	o := newGuardedNode(t)
 	o.want(422, "ann", stop, `{"tested_audience":true}`, `"field":"tested_audience"`)
 	if response := o.want(200, "ann", stop, `{"ship":"new","tested_audience":true}`, `"tested_audience":true`); strings.Contains(response, "newly_included") {
 		t.Errorf("nobody is newly included, but the response is %s", response)
 	}
 	// The domain has half of the units. The experiment's own share of 50 % no longer applies.
-	if germany, france := o.shippedTo("DE"), o.shippedTo("FR"); germany < 68 || germany > 132 || france != 0 {
+	if germany, france := o.countShipped("DE"), o.countShipped("FR"); germany < 68 || germany > 132 || france != 0 {
 		t.Errorf("%d visitors from Germany and %d from France get the price, want about 100 and 0", germany, france)
 	}
 	o.want(409, "ann", "PATCH /v1/experiments/dearer?accept_bias=1", `{"eligible":null}`, needsApproval)
 	o.want(200, "ann", "POST /v1/experiments/dearer/switch-off", "")
-	if got := o.shippedTo("DE"); got != 0 {
+	if got := o.countShipped("DE"); got != 0 {
 		t.Errorf("%d visitors get the price after the kill switch", got)
 	}
 }
@@ -47,7 +47,7 @@ func TestShipping_toTheTestedAudience(t *testing.T) {
 func TestShipping_toEveryoneNeedsApproval(t *testing.T) {
 	t.Parallel()
 	const e, everyone = " /v1/experiments/dearer", `{"ship":"new"}`
-	o := newGuardedOffice(t)
+	o := newGuardedNode(t)
 	o.want(409, "ann", "POST"+e+"/stop", everyone, needsApproval, "country", "money", "tested_audience")
 	o.want(409, "ann", "POST"+e+"/stop?dry_run=1", everyone, needsApproval, "country", "money")
 	o.want(200, "ann", "POST"+e+"/switch-off", "")
@@ -65,7 +65,7 @@ func TestShipping_toEveryoneNeedsApproval(t *testing.T) {
 	o.want(200, "bob", "PUT"+e+"/agreement 7", "")
 	o.want(409, "bob", "POST"+e+"/stop", everyone, needsApproval)
 	o.want(200, "ann", "POST"+e+"/stop", everyone)
-	if got := o.shippedTo("FR"); got != 200 {
+	if got := o.countShipped("FR"); got != 200 {
 		t.Errorf("%d of 200 visitors from France get the price, want all", got)
 	}
 
@@ -77,11 +77,11 @@ func TestShipping_toEveryoneNeedsApproval(t *testing.T) {
 
 func TestShipping_namesWhoIsNewlyIncluded(t *testing.T) {
 	t.Parallel()
-	o := newOffice(t)
+	o := newTeamNode(t)
 	o.want(200, "ann", "PUT /v1/domains/half", `{"slots":[{"from":0,"to":5000}]}`)
 	o.want(200, "ann", "PUT /v1/domains/quarter", `{"parent":"half","slots":[{"from":0,"to":5000}]}`)
-	o.draft("ann", "plain", "", "", "")
-	o.draft("ann", "narrow", "", "quarter", `"eligible":"age > 17","requires":[{"experiment":"plain","treatments":["new"]}],`)
+	o.createDraft("ann", "plain", "", "", "")
+	o.createDraft("ann", "narrow", "", "quarter", `"eligible":"age > 17","requires":[{"experiment":"plain","treatments":["new"]}],`)
 	for key, want := range map[string][]string{"plain": nil, "narrow": {"75 % of units outside the domain quarter", "age > 17", "new in the experiment plain"}} {
 		o.want(200, "ann", "POST /v1/experiments/"+key+"/start", "")
 		for _, query := range []string{"?dry_run=1", "", ""} { // the last request is a retry
@@ -106,7 +106,7 @@ func TestShipping_namesWhoIsNewlyIncluded(t *testing.T) {
 func TestShipping_aWithdrawnTreatment(t *testing.T) {
 	t.Parallel()
 	const e, ship = " /v1/experiments/dearer", `{"ship":"new","tested_audience":true}`
-	o := newGuardedOffice(t)
+	o := newGuardedNode(t)
 	o.want(200, "ann", "PATCH"+e+"?accept_bias=1", `{"treatments":[
 		{"key":"old","control":true,"weight":1},{"key":"new","weight":0,"emptied":true,"values":{"price":1}}]}`) // version 3
 	o.want(409, "ann", "POST"+e+"/stop", ship, needsApproval, "withdrawn")
@@ -118,16 +118,16 @@ func TestShipping_aWithdrawnTreatment(t *testing.T) {
 
 func TestApproval_saysThatTheApproverCannotStart(t *testing.T) {
 	t.Parallel()
-	o := newGuardedOffice(t)
-	o.draft("ann", "cheaper", "", "money", "")
+	o := newGuardedNode(t)
+	o.createDraft("ann", "cheaper", "", "money", "")
 	o.want(200, "bob", "PUT /v1/experiments/cheaper/agreement 1", "")
 	o.want(409, "bob", "POST /v1/experiments/cheaper/start", "", needsApproval, "your own approval does not count")
 }
 
 func TestValues_warnings(t *testing.T) {
 	t.Parallel()
-	o := newOffice(t)
-	o.draft("ann", "values", "", "", "")
+	o := newTeamNode(t)
+	o.createDraft("ann", "values", "", "", "")
 	response := o.want(200, "ann", "PATCH /v1/experiments/values", `{"treatments":[
 		{"key":"old","control":true,"weight":1,"values":{"zip":"01234","price":9}},
 		{"key":"new","weight":1,"values":{"zip":12345,"price":9.5,"sku":12345678901234567891}}]}`,

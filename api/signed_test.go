@@ -16,7 +16,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/access"
 )
 
-func (s shop) signingKey() string {
+func (s testNode) signingKey() string {
 	s.t.Helper()
 	entries, err := access.ReadFile(s.tokens)
 	check(s.t, err)
@@ -25,15 +25,15 @@ func (s shop) signingKey() string {
 	return key
 }
 
-func (s shop) sign(user string, more ...client.Unit) string {
+func (s testNode) signToken(user string, more ...client.Unit) string {
 	s.t.Helper()
 	token, err := client.SignUnit(s.signingKey(), time.Now().Add(time.Hour), client.Unit{Type: "user", ID: user}, more...)
 	check(s.t, err)
 	return token
 }
 
-// start runs an experiment that gives green to all units of a type.
-func (s shop) start(key, unitType string) {
+// startExperiment starts an experiment that assigns green to all units of the given type.
+func (s testNode) startExperiment(key, unitType string) {
 	s.t.Helper()
 	s.want(server, "/v1/layers", fmt.Sprintf(`{"key":%q,"unit_type":%q}`, key, unitType), 201, "")
 	s.want(server, "/v1/experiments", fmt.Sprintf(`{"key":%[1]q,"layer":%[1]q,"slots":[{"from":0,"to":10000}],
@@ -44,10 +44,10 @@ func (s shop) start(key, unitType string) {
 
 func TestSignedPage_isLimitedToItsUnits(t *testing.T) {
 	t.Parallel()
-	s := newShop(t)
-	s.start("button", "user")
-	s.start("prices", "company")
-	ann, atAcme := s.sign("ann"), s.sign("ann", client.Unit{Type: "company", ID: "acme"})
+	s := newTestNode(t)
+	s.startExperiment("button", "user")
+	s.startExperiment("prices", "company")
+	ann, atAcme := s.signToken("ann"), s.signToken("ann", client.Unit{Type: "company", ID: "acme"})
 	const (
 		flags = "/ofrep/v1/evaluate/flags"
 		both  = `{"unit":{"type":"user","id":"ann"},"units":[{"type":"company","id":"acme"}]}`
@@ -86,7 +86,7 @@ func TestSignedPage_asDocumented(t *testing.T) {
 	page, err := os.ReadFile("../docs/operations/security.md")
 	check(t, err)
 	line := regexp.MustCompile(`(?m)^    .*openssl dgst.*$`).Find(page)
-	s := newShop(t)
+	s := newTestNode(t)
 	id := "zoë:1 %s&" + strings.Repeat("a", 60) + "@shop.example"
 	sh := exec.CommandContext(t.Context(), "sh", "-ec", string(line))
 	sh.Env = append(os.Environ(), "KEY="+s.signingKey(), "ID="+id)
@@ -97,9 +97,9 @@ func TestSignedPage_asDocumented(t *testing.T) {
 
 func TestSignedPage_largeEventsCountMore(t *testing.T) {
 	t.Parallel()
-	s := newShop(t)
+	s := newTestNode(t)
 	large := events(event(1, "eve", view+strings.Repeat(" ", 900<<10)))
 	for _, status := range []int{200, 200, 429} {
-		s.want(s.sign("eve"), "/v1/events", large, status, "")
+		s.want(s.signToken("eve"), "/v1/events", large, status, "")
 	}
 }
