@@ -22,11 +22,11 @@ func TestWorkbook(t *testing.T) {
 		}
 	}
 	if err := b.AddRow(columns, []string{"", strings.Repeat("a", 1<<15)}); err == nil {
-		t.Error("a long cell is cut off")
+		t.Error("AddRow() accepts a cell that is too long for a spreadsheet")
 	}
 	b.rows = excelize.TotalRows
 	if err := b.AddRow(columns, nil); err == nil || !strings.Contains(err.Error(), "use csv") {
-		t.Errorf("a row too many: %v, want a way out", err)
+		t.Errorf("AddRow() beyond the row limit = %v, want an error that suggests CSV", err)
 	}
 	var file bytes.Buffer
 	if err := b.Write(&file); err != nil {
