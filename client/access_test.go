@@ -21,7 +21,7 @@ import (
 
 const token = "xpd_QWxsIHlvdXIgYmFzZSBhcmUgYmVsb25nIHRvIHVzIQ"
 
-// serveTLS returns the URL of a server that speaks TLS, and whom to trust for that.
+// serveTLS starts a TLS server. It returns the server's URL and a client configuration that trusts the server.
 func serveTLS(t *testing.T, h http.HandlerFunc) (string, *tls.Config) {
 	t.Helper()
 	srv := httptest.NewUnstartedServer(h)
@@ -46,11 +46,11 @@ func TestNewWith_guardsTheToken(t *testing.T) {
 		{"loopback by name", "http://localhost:8300", token, true},
 		{"http to a host", "http://db1:8300", token, false},
 		{"http to an address", "http://10.0.0.1:8300", token, false},
-		{"a name that begins well", "http://localhost.example:8300", token, false},
-		{"an address that begins well", "http://127.0.0.1.example:8300", token, false},
+		{"a name with the prefix localhost", "http://localhost.example:8300", token, false},
+		{"a name with the prefix 127.0.0.1", "http://127.0.0.1.example:8300", token, false},
 		{"two lines", "https://db1", token + "\n" + token, false},
-		{"a blank", "https://db1", token + " ", false},
-		{"no token goes anywhere", "http://db1:8300", "", true},
+		{"a trailing space", "https://db1", token + " ", false},
+		{"http to a host without a token", "http://db1:8300", "", true},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -70,11 +70,11 @@ func TestNewWith_wantsOneTLSConfiguration(t *testing.T) {
 	t.Parallel()
 	o := client.Options{HTTP: http.DefaultClient, TLS: &tls.Config{MinVersion: tls.VersionTLS13}}
 	if _, err := client.NewWith([]string{"https://db1"}, o); err == nil {
-		t.Error("NewWith() = nil, want an error: whom to trust would be ignored")
+		t.Error("NewWith() = nil, want an error: Options.TLS would be ignored")
 	}
 }
 
-// TestToken_isSent also to the node that serves a change.
+// The client sends the token with reads and with cluster changes.
 func TestToken_isSent(t *testing.T) {
 	t.Parallel()
 	var got []string
@@ -97,37 +97,37 @@ func TestToken_isSent(t *testing.T) {
 	}
 }
 
-// TestToken_doesNotFollowRedirects: net/http itself would pass it on to another port of the host.
+// By default, net/http would forward the token when it follows a redirect to another port of the same host.
 func TestToken_doesNotFollowRedirects(t *testing.T) {
 	t.Parallel()
 	for _, code := range []int{http.StatusMovedPermanently, http.StatusFound, http.StatusTemporaryRedirect} {
-		var stolen atomic.Int64
-		thief := serve(t, func(http.ResponseWriter, *http.Request) { stolen.Add(1) })
+		var redirected atomic.Int64
+		otherServer := serve(t, func(http.ResponseWriter, *http.Request) { redirected.Add(1) })
 		url, trust := serveTLS(t, func(w http.ResponseWriter, r *http.Request) {
-			http.Redirect(w, r, thief+r.URL.Path, code)
+			http.Redirect(w, r, otherServer+r.URL.Path, code)
 		})
 		c, err := client.NewWith([]string{url}, client.Options{TLS: trust, Token: token})
 		if err != nil {
 			t.Fatal(err)
 		}
 		_, err = c.CreateLayer(t.Context(), "a", "user")
-		if p, ok := errors.AsType[*client.Problem](err); !ok || p.Status != code || !strings.Contains(p.Detail, thief) {
-			t.Errorf("%d: error = %v, want a problem that names %s", code, err, thief)
+		if p, ok := errors.AsType[*client.Problem](err); !ok || p.Status != code || !strings.Contains(p.Detail, otherServer) {
+			t.Errorf("%d: error = %v, want a problem that names %s", code, err, otherServer)
 		}
-		if stolen.Load() > 0 {
+		if redirected.Load() > 0 {
 			t.Errorf("%d: the redirect was followed", code)
 		}
 	}
 }
 
-// TestToken_isNotShown looks at everything that a caller may print.
+// The token appears in no error and in no formatted Client, because callers may log both.
 func TestToken_isNotShown(t *testing.T) {
 	t.Parallel()
-	refusing, trust := serveTLS(t, func(w http.ResponseWriter, _ *http.Request) {
+	unauthorizedURL, trust := serveTLS(t, func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusUnauthorized)
 		_, _ = io.WriteString(w, `{"type":"/problems/unauthorized","title":"No","status":401}`)
 	})
-	for _, url := range []string{refusing, gone(), "http://localhost:0"} {
+	for _, url := range []string{unauthorizedURL, closedServerURL(), "http://localhost:0"} {
 		c, err := client.NewWith([]string{url}, client.Options{TLS: trust, Token: token})
 		if err != nil {
 			t.Fatal(err)
@@ -146,15 +146,15 @@ func TestToken_isNotShown(t *testing.T) {
 	}
 }
 
-// TestCall_failsWhenAllNodesAreBarred: what cannot become better is not tried until the
-// caller's patience ends, and nobody is left in doubt whether a change was made.
+// A TLS configuration error is permanent, so the call fails without waiting for its deadline. A cluster change that
+// fails this way is not reported as uncertain.
 func TestCall_failsWhenAllNodesAreBarred(t *testing.T) {
 	t.Parallel()
-	url, trust := serveTLS(t, fine)
+	url, trust := serveTLS(t, serveLayers)
 	later := trust.Clone()
 	later.Time = func() time.Time { return time.Now().AddDate(200, 0, 0) }
 	foreign := &tls.Config{RootCAs: x509.NewCertPool(), MinVersion: tls.VersionTLS13}
-	plain := serve(t, fine)
+	plain := serve(t, serveLayers)
 	port := url[strings.LastIndex(url, ":"):]
 	tests := []struct {
 		name, url string
@@ -162,16 +162,16 @@ func TestCall_failsWhenAllNodesAreBarred(t *testing.T) {
 		bar       client.Bar
 		says      string
 	}{
-		{"signed by a stranger", url, foreign, client.BarAuthority, "certificate signed by unknown authority"},
-		{"for another address", "https://localhost" + port, trust, client.BarName, "certificate is valid for"},
-		{"too old", url, later, client.BarCertificate, "certificate has expired"},
+		{"unknown certificate authority", url, foreign, client.BarAuthority, "certificate signed by unknown authority"},
+		{"certificate for another host", "https://localhost" + port, trust, client.BarName, "certificate is valid for"},
+		{"expired certificate", url, later, client.BarCertificate, "certificate has expired"},
 		{"http to an https port", "http" + strings.TrimPrefix(url, "https"), trust, client.BarWantsTLS, "the node serves https, but the URL uses http"},
 		{"https to an http port", "https" + strings.TrimPrefix(plain, "http"), trust, client.BarNoTLS, "the node serves http, but the URL uses https"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			// Where this machine is slow, no node is asked besides.
+			// A long HedgeAfter prevents hedged requests on a slow machine.
 			c, err := client.NewWith([]string{tt.url, tt.url}, client.Options{TLS: tt.trust, HedgeAfter: time.Minute})
 			if err != nil {
 				t.Fatal(err)
@@ -183,30 +183,30 @@ func TestCall_failsWhenAllNodesAreBarred(t *testing.T) {
 			for _, err := range []error{asked, changed} {
 				b, ok := errors.AsType[*client.BarredError](err)
 				if !ok || b.Bar != tt.bar || b.URL != tt.url || !strings.Contains(err.Error(), tt.says) {
-					t.Errorf("error = %v, want bar %d of %s that says %q", err, tt.bar, tt.url, tt.says)
+					t.Errorf("error = %v, want a BarredError of kind %d for %s that contains %q", err, tt.bar, tt.url, tt.says)
 				}
 			}
 			if errors.Is(changed, failover.ErrUncertain) {
-				t.Errorf("error = %v, but nothing was done", changed)
+				t.Errorf("error = %v, but the change was never sent", changed)
 			}
 			if ctx.Err() != nil {
-				t.Error("it was tried until the context ended")
+				t.Error("the client retried until the context ended")
 			}
 			if got := c.Stats(); got.Failed != 1 || got.Retries != 1 {
-				t.Errorf("Stats() = %+v, want one failed call that tried both", got)
+				t.Errorf("Stats() = %+v, want one failed call that tried both nodes", got)
 			}
 		})
 	}
 }
 
-// TestCall_skipsBarredNode, whose certificate nobody has renewed.
+// A call skips a node with an untrusted certificate and uses the next node.
 func TestCall_skipsBarredNode(t *testing.T) {
 	t.Parallel()
-	stranger, _ := serveTLS(t, fine)
+	untrusted, _ := serveTLS(t, serveLayers)
 	plain := serve(t, func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = io.WriteString(w, `{"layers":[{"key":"a"}],"operation":{"id":7}}`)
 	})
-	c, err := client.NewWith([]string{stranger, plain}, client.Options{TLS: &tls.Config{RootCAs: x509.NewCertPool(), MinVersion: tls.VersionTLS13}})
+	c, err := client.NewWith([]string{untrusted, plain}, client.Options{TLS: &tls.Config{RootCAs: x509.NewCertPool(), MinVersion: tls.VersionTLS13}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,13 +14,13 @@ import (
 	"github.com/xpd-platform/xpd/client"
 )
 
-// A balancer keeps the connections that it has on a host that hangs, and leads new ones to
-// another. The client knows its address only.
+// A load balancer keeps its existing connections to a hung host, but routes new connections to a healthy host. The
+// client knows only the load balancer's address, so it must open a new connection.
 func TestCall_abandonsHungConnections(t *testing.T) {
 	t.Parallel()
 	for name, call := range map[string]func(*client.Client) func(context.Context) error{
-		"a page": treatments,
-		"a change": func(c *client.Client) func(context.Context) error {
+		"treatment request": treatmentsCall,
+		"write request": func(c *client.Client) func(context.Context) error {
 			return func(ctx context.Context) error {
 				_, err := c.CreateLayer(ctx, "checkout", "user")
 				return err
@@ -29,8 +29,8 @@ func TestCall_abandonsHungConnections(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := behindHungConnections(t)
-			ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second) // less than an attempt may take
+			c := newClientWithHungConnections(t)
+			ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second) // shorter than the timeout of one attempt
 			defer cancel()
 			for i := range 5 {
 				if err := call(c)(ctx); err != nil {
@@ -41,8 +41,8 @@ func TestCall_abandonsHungConnections(t *testing.T) {
 	}
 }
 
-// behindHungConnections returns a client with 30 connections in its pool, none of which answers.
-func behindHungConnections(t *testing.T) *client.Client {
+// newClientWithHungConnections returns a client with 30 pooled connections that never respond. New connections work.
+func newClientWithHungConnections(t *testing.T) *client.Client {
 	t.Helper()
 	const pooled = 30
 	type numberKey struct{}

@@ -15,11 +15,11 @@ import (
 	"github.com/xpd-platform/xpd/client"
 )
 
-// While all nodes are down, one page in half a second waits and the others get their default at
-// once; when they are back, so are the treatments.
+// While all nodes are down, the circuit breaker lets about one call per half second wait for a node. All other calls
+// return the default value immediately. Treatments are served again soon after the nodes recover.
 func TestGiveUp(t *testing.T) {
 	t.Parallel()
-	for name, node := range map[string]refusing{"they refuse": {status: 503, retryAfter: "1"}, "nobody listens": {}} {
+	for name, node := range map[string]refusingTransport{"nodes return 503": {status: 503, retryAfter: "1"}, "connection refused": {}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
@@ -28,13 +28,13 @@ func TestGiveUp(t *testing.T) {
 			})
 		})
 	}
-	t.Run("they hang", func(t *testing.T) {
+	t.Run("nodes hang", func(t *testing.T) {
 		t.Parallel()
 		synctest.Test(t, func(t *testing.T) {
 			back := time.Now().Add(5 * time.Second)
 			until := func(string) time.Duration {
 				if left := time.Until(back); left > 0 {
-					return forEver
+					return forever
 				}
 				return 0
 			}
@@ -66,20 +66,20 @@ func testGiveUp(t *testing.T, nodes http.RoundTripper, back time.Time) {
 		time.Sleep(10 * time.Millisecond)
 	}
 	if late := time.Since(back); late < 0 || late > 800*time.Millisecond {
-		t.Errorf("treatments %s after the nodes were back", late)
+		t.Errorf("the first treatment was served %s after the nodes recovered", late)
 	}
 	if slow < 5 || slow > 10 {
-		t.Errorf("%d pages waited in 5 s, want one in about half a second", slow)
+		t.Errorf("%d calls waited in 5 s, want one in about half a second", slow)
 	}
 }
 
-// One slow answer among good ones stops nobody.
+// A single timeout does not open the circuit breaker while other calls succeed.
 func TestGiveUp_isForAllNodes(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		slow := func(path string) time.Duration {
 			if strings.HasSuffix(path, "exposures") {
-				return forEver
+				return forever
 			}
 			return 0
 		}
@@ -92,15 +92,16 @@ func TestGiveUp_isForAllNodes(t *testing.T) {
 			}
 		})
 		time.Sleep(100 * time.Millisecond)
-		took := pages(t, 1, treatments(c))
+		took := timeCalls(t, 1, treatmentsCall(c))
 		lost.Wait()
-		if took = append(took, pages(t, 3, treatments(c))...); slices.Max(took) > 0 {
-			t.Errorf("pages took %v, want nothing", took)
+		if took = append(took, timeCalls(t, 3, treatmentsCall(c))...); slices.Max(took) > 0 {
+			t.Errorf("the calls took %v, want no delay", took)
 		}
 	})
 }
 
-// withoutDatabase is a node that serves only the flag killed, as a node does during a database outage.
+// withoutDatabase simulates a node during a database outage. It serves only the flag "killed" and hangs on other
+// requests.
 type withoutDatabase struct{}
 
 func (withoutDatabase) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -133,13 +134,13 @@ func TestGiveUp_sparesFlagsThatNeedNoDatabase(t *testing.T) {
 	})
 }
 
-// Kept treatments spare the service, and serve when it is away.
+// Cached treatments avoid repeated requests. During an outage, the client serves expired entries for up to 10 minutes.
 func TestKeepTreatments(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		a := &answering{answers: map[string]string{"/v1/treatments": `{"treatments":[{"experiment":"button","values":{"colour":"green"}}]}`}}
+		a := &cannedTransport{answers: map[string]string{"/v1/treatments": `{"treatments":[{"experiment":"button","values":{"colour":"green"}}]}`}}
 		c := a.client(t, client.Options{KeepTreatments: time.Minute})
-		ask := func(want int) {
+		wantTreatment := func(want int) {
 			t.Helper()
 			ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 			defer cancel()
@@ -149,21 +150,21 @@ func TestKeepTreatments(t *testing.T) {
 			}
 			clear(got.Values)
 		}
-		ask(1)
-		ask(1)
+		wantTreatment(1)
+		wantTreatment(1)
 		time.Sleep(time.Minute)
-		ask(2)
+		wantTreatment(2)
 		time.Sleep(time.Minute)
 		a.down = true
-		ask(2)
+		wantTreatment(2)
 		time.Sleep(10 * time.Minute)
-		if _, err := c.Treatments(cancelled(t), client.Unit{Type: "user", ID: "u1"}, "button"); err == nil {
-			t.Error("treatments of more than 10 minutes ago were kept")
+		if _, err := c.Treatments(cancelledContext(t), client.Unit{Type: "user", ID: "u1"}, "button"); err == nil {
+			t.Error("the client served cached treatments that are older than 10 minutes")
 		}
 	})
 }
 
-func cancelled(t *testing.T) context.Context {
+func cancelledContext(t *testing.T) context.Context {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()

@@ -13,47 +13,47 @@ import (
 	"github.com/xpd-platform/xpd/client"
 )
 
-// refusing is a transport whose nodes refuse until a moment.
-type refusing struct {
+// refusingTransport simulates nodes that refuse all requests until a given time.
+type refusingTransport struct {
 	until      time.Time
-	status     int // 0: no connection
+	status     int // The status 0 means that the connection is refused.
 	retryAfter string
 	sent       []time.Time
 }
 
-func (r *refusing) RoundTrip(req *http.Request) (*http.Response, error) {
+func (r *refusingTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	r.sent = append(r.sent, time.Now())
 	switch {
 	case !time.Now().Before(r.until):
-		return answer(req, http.StatusOK, `{"layers":[]}`), nil
+		return newResponse(req, http.StatusOK, `{"layers":[]}`), nil
 	case r.status == 0:
 		return nil, errors.New("connection refused")
 	default:
-		refusal := answer(req, r.status, `{"title":"no"}`)
+		refusal := newResponse(req, r.status, `{"title":"no"}`)
 		refusal.Header.Set("Retry-After", r.retryAfter)
 		return refusal, nil
 	}
 }
 
-func answer(req *http.Request, status int, body string) *http.Response {
+func newResponse(req *http.Request, status int, body string) *http.Response {
 	return &http.Response{StatusCode: status, Header: http.Header{}, Body: io.NopCloser(strings.NewReader(body)), Request: req}
 }
 
-// TestCall_backsOff checks how long the client waits between rounds: as asked, but
-// never longer than a second, and longer each time if nobody asked.
+// Between rounds of attempts, the client waits as long as Retry-After requests, but at most one second. Without
+// Retry-After, the delay grows with each round.
 func TestCall_backsOff(t *testing.T) {
 	t.Parallel()
 	tests := []struct {
 		name             string
-		node             refusing
+		node             refusingTransport
 		refuses          time.Duration
 		minTries, maxTry int
 		maxLate          time.Duration
 	}{
-		{"asked for a second", refusing{status: 503, retryAfter: "1"}, 3 * time.Second, 6, 10, 1200 * time.Millisecond},
-		{"asked for an hour", refusing{status: 503, retryAfter: "3600"}, 3 * time.Second, 6, 10, 1200 * time.Millisecond},
-		{"asked for nothing", refusing{status: 502}, 300 * time.Millisecond, 6, 12, 700 * time.Millisecond},
-		{"nobody listens", refusing{}, 30 * time.Second, 60, 90, 1200 * time.Millisecond},
+		{"Retry-After of a second", refusingTransport{status: 503, retryAfter: "1"}, 3 * time.Second, 6, 10, 1200 * time.Millisecond},
+		{"Retry-After of an hour", refusingTransport{status: 503, retryAfter: "3600"}, 3 * time.Second, 6, 10, 1200 * time.Millisecond},
+		{"no Retry-After", refusingTransport{status: 502}, 300 * time.Millisecond, 6, 12, 700 * time.Millisecond},
+		{"connection refused", refusingTransport{}, 30 * time.Second, 60, 90, 1200 * time.Millisecond},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -69,23 +69,23 @@ func TestCall_backsOff(t *testing.T) {
 					t.Fatalf("Layers() = %v", err)
 				}
 				if late := time.Since(node.until); late > tt.maxLate {
-					t.Errorf("answered %s after the nodes were back, want at most %s", late, tt.maxLate)
+					t.Errorf("the call returned %s after the nodes recovered, want at most %s", late, tt.maxLate)
 				}
 				if n := len(node.sent); n < tt.minTries || n > tt.maxTry {
 					t.Errorf("sent %d times in %s, want %d to %d", n, tt.refuses, tt.minTries, tt.maxTry)
 				}
 				if !node.sent[1].Equal(node.sent[0]) {
-					t.Errorf("the second node was asked %s after the first, want at once", node.sent[1].Sub(node.sent[0]))
+					t.Errorf("the second node was tried %s after the first, want no delay", node.sent[1].Sub(node.sent[0]))
 				}
 			})
 		})
 	}
 }
 
-// Nothing but the context ends the tries, and the error then says both.
+// The client retries until the context ends. The error then includes both the context's error and the last failure.
 func TestCall_stopsWaitingWithItsContext(t *testing.T) {
 	t.Parallel()
-	for name, node := range map[string]refusing{
+	for name, node := range map[string]refusingTransport{
 		"503 Service Unavailable": {status: 503, retryAfter: "1"},
 		"connection refused":      {},
 	} {
@@ -105,10 +105,10 @@ func TestCall_stopsWaitingWithItsContext(t *testing.T) {
 					t.Errorf("error = %v after %s, want the deadline at 300ms", err, time.Since(began))
 				}
 				if p, ok := errors.AsType[*client.Problem](err); ok != (node.status != 0) || ok && p.Status != node.status {
-					t.Errorf("error = %v, want it to hold the last refusal", err)
+					t.Errorf("error = %v, want it to include the last refusal", err)
 				}
 				if node.status == 0 && !strings.Contains(err.Error(), name) {
-					t.Errorf("error = %v, want it to hold the last failure", err)
+					t.Errorf("error = %v, want it to include the last failure", err)
 				}
 				if got := c.Stats(); got.Failed != 1 || got.Retries != uint64(len(node.sent)-1) {
 					t.Errorf("Stats() = %+v, want one failed call of %d tries", got, len(node.sent))

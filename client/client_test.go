@@ -21,14 +21,14 @@ func serve(t *testing.T, h http.HandlerFunc) string {
 	return srv.URL
 }
 
-// gone returns the URL of a server that no longer listens.
-func gone() string {
+// closedServerURL returns the URL of a server that no longer listens.
+func closedServerURL() string {
 	srv := httptest.NewServer(http.NotFoundHandler())
 	defer srv.Close()
 	return srv.URL
 }
 
-// newClient returns a client that waits for a node however busy this machine is.
+// newClient returns a client that sends no hedged requests, even on a busy machine.
 func newClient(t *testing.T, urls ...string) *client.Client {
 	t.Helper()
 	c, err := client.NewWith(urls, client.Options{HedgeAfter: time.Hour})
@@ -38,7 +38,7 @@ func newClient(t *testing.T, urls ...string) *client.Client {
 	return c
 }
 
-func fine(w http.ResponseWriter, _ *http.Request) {
+func serveLayers(w http.ResponseWriter, _ *http.Request) {
 	_, _ = io.WriteString(w, `{"layers":[{"key":"a"}]}`)
 }
 
@@ -51,8 +51,7 @@ func TestNew_refuses(t *testing.T) {
 	}
 }
 
-// TestCall_triesNextNode breaks the first node in the ways in which nodes break, and
-// expects that the caller does not notice.
+// When the first node fails, the call succeeds on the next node and the caller sees no error.
 func TestCall_triesNextNode(t *testing.T) {
 	t.Parallel()
 	status := func(code int) http.HandlerFunc {
@@ -62,13 +61,13 @@ func TestCall_triesNextNode(t *testing.T) {
 		}
 	}
 	tests := map[string]string{
-		"it does not listen": gone(),
-		"it is overloaded":   serve(t, status(http.StatusServiceUnavailable)),
-		"its proxy is alone": serve(t, status(http.StatusBadGateway)),
-		"it dies before the answer": serve(t, func(http.ResponseWriter, *http.Request) {
+		"connection refused": closedServerURL(),
+		"node overloaded":    serve(t, status(http.StatusServiceUnavailable)),
+		"bad gateway":        serve(t, status(http.StatusBadGateway)),
+		"crash before the response": serve(t, func(http.ResponseWriter, *http.Request) {
 			panic(http.ErrAbortHandler)
 		}),
-		"it dies in the answer": serve(t, func(w http.ResponseWriter, _ *http.Request) {
+		"crash during the response": serve(t, func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Length", "100")
 			_, _ = io.WriteString(w, `{"layers":[`)
 			panic(http.ErrAbortHandler)
@@ -77,14 +76,14 @@ func TestCall_triesNextNode(t *testing.T) {
 	for name, broken := range tests {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := newClient(t, broken, serve(t, fine))
+			c := newClient(t, broken, serve(t, serveLayers))
 			for range 3 {
 				layers, err := c.Layers(t.Context())
 				if err != nil || len(layers) != 1 || layers[0].Key != "a" {
 					t.Fatalf("Layers() = %+v, %v", layers, err)
 				}
 			}
-			// Only the first call met the broken node: the client stays where it was answered.
+			// Only the first call tried the broken node, because the client keeps using the node that responded.
 			if got, want := c.Stats(), (client.Stats{Calls: 3, Retries: 1}); got != want {
 				t.Errorf("Stats() = %+v, want %+v", got, want)
 			}
@@ -92,7 +91,7 @@ func TestCall_triesNextNode(t *testing.T) {
 	}
 }
 
-// TestCall_sendsTheWholeRequestAgain reads half of a body before it breaks.
+// The first node fails after it has read part of the body. The retry must send the whole body.
 func TestCall_sendsTheWholeRequestAgain(t *testing.T) {
 	t.Parallel()
 	var bodies []string
@@ -113,8 +112,7 @@ func TestCall_sendsTheWholeRequestAgain(t *testing.T) {
 	}
 }
 
-// TestCall_doesNotRepeatARefusal checks that a request which cannot be accepted is
-// sent once, and that the caller learns why.
+// A request that the server rejects is not retried, and the caller receives the problem details.
 func TestCall_doesNotRepeatARefusal(t *testing.T) {
 	t.Parallel()
 	for _, code := range []int{400, 404, 409, 412, 413, 422, 428, 500} {

@@ -15,7 +15,7 @@ import (
 	"github.com/xpd-platform/xpd/failover"
 )
 
-// A node that was removed has done nothing: the next one is asked.
+// A node that was removed from the cluster has not applied the change, so the client tries the next node.
 func TestClient_changeSkipsRemovedNode(t *testing.T) {
 	t.Parallel()
 	serve := func(status int, kind, body string) string {
@@ -40,11 +40,11 @@ func TestClient_changeSkipsRemovedNode(t *testing.T) {
 	}
 }
 
-// leaderless is a transport whose nodes take most of a second to answer a change, and but for b
-// say that nobody leads.
-type leaderless struct{}
+// leaderlessTransport simulates nodes that take 700 ms to respond to a cluster change. Node b accepts the change, and
+// all other nodes report that there is no leader.
+type leaderlessTransport struct{}
 
-func (leaderless) RoundTrip(req *http.Request) (*http.Response, error) {
+func (leaderlessTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	if req.URL.Path == "/healthz" {
 		return &http.Response{StatusCode: http.StatusOK, Body: http.NoBody, Request: req}, nil
 	}
@@ -62,12 +62,12 @@ func (leaderless) RoundTrip(req *http.Request) (*http.Response, error) {
 	}, nil
 }
 
-// A change that is cut off may have been made. While every answer says that it was not, no
-// other attempt is begun that the deadline could cut off.
+// If the deadline interrupts a cluster change, the outcome is uncertain. So while every response confirms that nothing
+// changed, the client starts no attempt that the deadline could interrupt.
 func TestClient_changeStopsAtFirstResponse(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c, err := client.New([]string{"http://a"}, &http.Client{Transport: leaderless{}})
+		c, err := client.New([]string{"http://a"}, &http.Client{Transport: leaderlessTransport{}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -76,16 +76,16 @@ func TestClient_changeStopsAtFirstResponse(t *testing.T) {
 		_, err = c.Switchover(ctx, "n2", "")
 		if p, ok := errors.AsType[*client.Problem](err); !ok || p.Type != "/problems/no-leader" ||
 			!errors.Is(err, context.DeadlineExceeded) || errors.Is(err, failover.ErrUncertain) {
-			t.Errorf("Switchover() = %v, want the deadline and that nobody leads", err)
+			t.Errorf("Switchover() = %v, want the deadline error and the no-leader problem", err)
 		}
 	})
 }
 
-// However little time there is, every node is asked once.
+// The client tries every node once, even if the deadline is short.
 func TestClient_changeAsksEveryNode(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c, err := client.New([]string{"http://a", "http://b"}, &http.Client{Transport: leaderless{}})
+		c, err := client.New([]string{"http://a", "http://b"}, &http.Client{Transport: leaderlessTransport{}})
 		if err != nil {
 			t.Fatal(err)
 		}

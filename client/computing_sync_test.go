@@ -32,10 +32,10 @@ func (n *slowReports) RoundTrip(req *http.Request) (*http.Response, error) {
 		}
 		time.Sleep(min(requestWait, n.takes-time.Since(n.started)))
 		if finish(); !n.started.IsZero() {
-			return answer(req, http.StatusServiceUnavailable, `{"type": "/problems/computing", "title": "Computing"}`), nil
+			return newResponse(req, http.StatusServiceUnavailable, `{"type": "/problems/computing", "title": "Computing"}`), nil
 		}
 	}
-	return answer(req, http.StatusOK, fmt.Sprintf(`{"engine": "duckdb", "generated_at": %q, "watermark": %q}`, time.Now().Format(time.RFC3339Nano), n.stored.Format(time.RFC3339Nano))), nil
+	return newResponse(req, http.StatusOK, fmt.Sprintf(`{"engine": "duckdb", "generated_at": %q, "watermark": %q}`, time.Now().Format(time.RFC3339Nano), n.stored.Format(time.RFC3339Nano))), nil
 }
 
 func TestReportWith_recomputesOnce(t *testing.T) {

@@ -15,7 +15,7 @@ func TestFeedsAndSinks_doNotRetryRefusals(t *testing.T) {
 	var asked atomic.Int32
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		status := http.StatusForbidden
-		if asked.Add(1) > 4 { // so that a client that asks again ends, too
+		if asked.Add(1) > 4 { // A different status exposes a client that retries.
 			status = http.StatusBadRequest
 		}
 		w.WriteHeader(status)
@@ -32,7 +32,7 @@ func TestFeedsAndSinks_doNotRetryRefusals(t *testing.T) {
 	_, errSinks := c.Sinks().List(t.Context())
 	for _, err := range []error{errList, errGet, errRejects, errSinks} {
 		if p, ok := errors.AsType[*client.Problem](err); !ok || p.Status != http.StatusForbidden {
-			t.Errorf("got %v, want the first answer", err)
+			t.Errorf("got %v, want the 403 of the first response", err)
 		}
 	}
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// A node that has another one's address does not pass for it, whatever it answers.
+// A node that listens at another node's address cannot impersonate that node, whatever its response claims.
 func TestNodeClient_verifiesCertificates(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -49,16 +49,16 @@ func TestNodeClient_verifiesCertificates(t *testing.T) {
 	members := []pgcluster.Member{{ID: "n1", Host: "127.0.0.1", HTTPPort: port}, {ID: "n2", Host: "127.0.0.1", HTTPPort: port}}
 	c := client.NewNodeClient(members, "token", stores["n1"].NodeClientConfig)
 	if _, err := c.Identity(t.Context(), "n1"); err == nil || !strings.Contains(err.Error(), "certificate of n2") {
-		t.Errorf("Identity() of n1 at the address of n2 = %v, want an error that says who is there", err)
+		t.Errorf("Identity() of n1 at the address of n2 = %v, want an error that names n2", err)
 	}
 	if from.Load() != nil {
-		t.Error("n2 was sent what is for n1, with a token")
+		t.Error("n2 received a request for n1, including the token")
 	}
 	if _, err := c.Identity(t.Context(), "n2"); err != nil {
 		t.Errorf("Identity() of n2 = %v", err)
 	}
 	if _, err := c.Identity(t.Context(), "n1"); err == nil || !strings.Contains(err.Error(), "certificate of node n2") {
-		t.Errorf("Identity() of n1 on a connection to n2 that was kept = %v, want an error", err)
+		t.Errorf("Identity() of n1 on a reused connection to n2 = %v, want an error", err)
 	}
 	if from.Load() != pgcluster.NodeID("n1") {
 		t.Errorf("n2 saw the certificate of %v, want that of n1", from.Load())

@@ -163,7 +163,7 @@ func TestOpenRecorder_restoresADeletedDirectory(t *testing.T) {
 			t.Error(err)
 		}
 		s.service.SetDown(false)
-		if sendFolder(t, s.service, s.dir); len(s.service.Events()) != 90 {
+		if drainSpool(t, s.service, s.dir); len(s.service.Events()) != 90 {
 			t.Errorf("the next Recorder stored %d events, want 90", len(s.service.Events()))
 		}
 	})
@@ -197,14 +197,14 @@ func TestOpenRecorder_readsMixedAndDamagedFiles(t *testing.T) {
 	c := s.Client(client.Options{})
 	const event = `event {"id":"00000000-0000-4000-8000-00000000000%d","unit":{"type":"user","id":"u1"},"type":"cart"}`
 	text := fmt.Sprintf(event+"\n"+`exposure {"unit":{"type":"user","id":"u1"},"experiments":["button"]}`+"\nevent {\x00\x00\n"+event, 1, 2)
-	if err := errors.Join(treatments(c)(t.Context()), os.WriteFile(filepath.Join(dir, "1.xpd-queue"), []byte(text), 0o600)); err != nil {
+	if err := errors.Join(treatmentsCall(c)(t.Context()), os.WriteFile(filepath.Join(dir, "1.xpd-queue"), []byte(text), 0o600)); err != nil {
 		t.Fatal(err)
 	}
 	r, err := client.OpenRecorder(c, dir, client.RecorderOptions{Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := closeSoon(t, r); err == nil || r.Stats().Lost != 1 || len(s.Events()) != 2 || !s.Exposed(view.Unit, "button") {
+	if err := closeWithTimeout(t, r); err == nil || r.Stats().Lost != 1 || len(s.Events()) != 2 || !s.Exposed(view.Unit, "button") {
 		t.Errorf("Close() = %v with %+v and %d events, want the exposure, 2 events and 1 loss", err, r.Stats(), len(s.Events()))
 	}
 	if left, _ := os.ReadDir(dir); len(left) > 0 {

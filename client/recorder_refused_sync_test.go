@@ -21,8 +21,8 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// balancer stands before an xpd in memory, and itself answers with what status returns, unless
-// that is 0.
+// balancer simulates a load balancer in front of an in-memory xpd. If status returns a nonzero code, the balancer
+// responds with that code instead of forwarding the request.
 type balancer struct {
 	*clienttest.Service
 
@@ -35,7 +35,7 @@ func (b balancer) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	if status := b.status(r.URL.Host, body); status != 0 {
-		return answer(r, status, "<html>no</html>"), nil
+		return newResponse(r, status, "<html>no</html>"), nil
 	}
 	w, passed := httptest.NewRecorder(), r.Clone(r.Context())
 	passed.Body = io.NopCloser(bytes.NewReader(body))
@@ -61,31 +61,32 @@ func recordViews(t *testing.T, r *client.Recorder, n int) {
 	}
 }
 
-func closeSoon(t *testing.T, r *client.Recorder) error {
+func closeWithTimeout(t *testing.T, r *client.Recorder) error {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	return r.Close(ctx)
 }
 
-// Whatever refuses all requests for a while says nothing about the events in them.
+// A temporary refusal of all requests does not mean that the events are invalid, so the Recorder keeps them and
+// retries.
 func TestRecorder_waitsOutRefusals(t *testing.T) {
 	t.Parallel()
 	for _, status := range []int{200, 302, 400, 401, 403, 404, 408, 429, 500, 502, 504, 520} {
 		t.Run(fmt.Sprint(status), func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				mended := time.Now().Add(2 * time.Minute)
+				recovery := time.Now().Add(2 * time.Minute)
 				b := balancer{clienttest.New(), func(string, []byte) int {
-					if time.Now().Before(mended) {
+					if time.Now().Before(recovery) {
 						return status
 					}
 					return 0
 				}}
 				r := client.NewRecorder(b.client(t), client.RecorderOptions{})
 				recordViews(t, r, 100)
-				time.Sleep(time.Until(mended))
-				if err := closeSoon(t, r); err != nil || len(b.Events()) != 100 {
+				time.Sleep(time.Until(recovery))
+				if err := closeWithTimeout(t, r); err != nil || len(b.Events()) != 100 {
 					t.Errorf("Close() = %v with %d events stored, want 100", err, len(b.Events()))
 				}
 			})
@@ -93,14 +94,14 @@ func TestRecorder_waitsOutRefusals(t *testing.T) {
 	}
 }
 
-// shut is an xpd that takes no events from this token.
-type shut struct{ balancer }
+// eventsForbidden simulates an xpd that rejects events because the token does not have the ingest role.
+type eventsForbidden struct{ balancer }
 
-func (s shut) RoundTrip(r *http.Request) (*http.Response, error) {
+func (s eventsForbidden) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.URL.Path != "/v1/events" {
 		return s.balancer.RoundTrip(r)
 	}
-	refusal := answer(r, http.StatusForbidden, `{"type": "`+client.ProblemForbidden+`", "title": "No", "detail": "needs one of: ingest"}`)
+	refusal := newResponse(r, http.StatusForbidden, `{"type": "`+client.ProblemForbidden+`", "title": "No", "detail": "needs one of: ingest"}`)
 	refusal.Header.Set("Content-Type", "application/problem+json")
 	return refusal, nil
 }
@@ -110,7 +111,7 @@ func TestRecorder_forbiddenEventsDoNotBlockExposures(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := clienttest.New()
 		s.Assign("button", "green", nil)
-		c, err := client.New([]string{"http://a"}, &http.Client{Transport: shut{balancer{s, func(string, []byte) int { return 0 }}}})
+		c, err := client.New([]string{"http://a"}, &http.Client{Transport: eventsForbidden{balancer{s, func(string, []byte) int { return 0 }}}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -126,28 +127,29 @@ func TestRecorder_forbiddenEventsDoNotBlockExposures(t *testing.T) {
 		}
 		time.Sleep(3 * time.Second)
 		if r.Waiting() != 1 {
-			t.Errorf("%d wait, want the event alone", r.Waiting())
+			t.Errorf("%d entries are queued, want only the event", r.Waiting())
 		}
-		if err := closeSoon(t, r); !strings.Contains(fmt.Sprint(err), "ingest") || strings.Count(log.String(), "event delivery failed") != 1 {
+		if err := closeWithTimeout(t, r); !strings.Contains(fmt.Sprint(err), "ingest") || strings.Count(log.String(), "event delivery failed") != 1 {
 			t.Errorf("Close() = %v after:\n%s", err, &log)
 		}
 	})
 }
 
-// A new token has not reached every node yet.
+// Node a responds with 401, like a node that has not yet received a new token.
 func TestRecorder_avoidsRefusingNode(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := balancer{clienttest.New(), func(host string, _ []byte) int { return map[string]int{"a": 401}[host] }}
 		r := client.NewRecorder(b.client(t, "http://b"), client.RecorderOptions{})
 		recordViews(t, r, 3)
-		if err := closeSoon(t, r); err != nil || len(b.Events()) != 3 {
+		if err := closeWithTimeout(t, r); err != nil || len(b.Events()) != 3 {
 			t.Errorf("Close() = %v with %d events stored, want 3", err, len(b.Events()))
 		}
 	})
 }
 
-// A proxy takes small bodies only, and none with a certain word.
+// A proxy rejects large bodies and bodies that contain "select". The Recorder splits the batch, loses only the
+// offending event, and preserves the order.
 func TestRecorder_bisectsRejectedBatch(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -171,7 +173,7 @@ func TestRecorder_bisectsRejectedBatch(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		err := closeSoon(t, r)
+		err := closeWithTimeout(t, r)
 		stored := b.Events()
 		if !strings.Contains(fmt.Sprint(err), "400") || len(stored) != 99 || len(lost) != 1 || lost[0].Type != "select" {
 			t.Fatalf("Close() = %v with %d events stored and %d lost, want all but one", err, len(stored), len(lost))
@@ -184,7 +186,7 @@ func TestRecorder_bisectsRejectedBatch(t *testing.T) {
 	})
 }
 
-// Who records an event that can never be stored hears of it at once, and no other suffers.
+// Record returns an error for an invalid event immediately, and other events are not affected.
 func TestRecorder_validatesInput(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -206,14 +208,14 @@ func TestRecorder_validatesInput(t *testing.T) {
 				t.Errorf("Record() with a bad %s = %v", field, bad)
 			}
 		}
-		// The shop uses its map again, and one property is too long.
+		// One property is too long, and the application reuses the map after Record returns.
 		e := view
 		e.Properties = map[string]experiment.Value{"page": experiment.StringValue("cart"), "address": experiment.StringValue(huge)}
 		if err := r.Record(e); err != nil {
 			t.Error(err)
 		}
 		e.Properties["page"] = experiment.StringValue("home")
-		err := closeSoon(t, r)
+		err := closeWithTimeout(t, r)
 		stored := s.Events()
 		if err != nil || len(stored) != 61 || len(stored[60].Properties) != 1 || stored[60].Properties["page"].Any() != "cart" {
 			t.Errorf("Close() = %v with %d events stored, want 61, the last as it was recorded", err, len(stored))
@@ -221,14 +223,14 @@ func TestRecorder_validatesInput(t *testing.T) {
 	})
 }
 
-// What a load balancer says of one of its hosts is no answer for a page.
+// A treatment request is retried when the error comes from a load balancer and not from xpd.
 func TestCall_retriesLoadBalancerErrors(t *testing.T) {
 	t.Parallel()
 	for _, status := range []int{408, 429, 500, 504, 520} {
 		synctest.Test(t, func(t *testing.T) {
 			var asked atomic.Int64
 			b := balancer{clienttest.New(), func(string, []byte) int { return map[int64]int{1: status}[asked.Add(1)] }}
-			if err := treatments(b.client(t))(t.Context()); err != nil {
+			if err := treatmentsCall(b.client(t))(t.Context()); err != nil {
 				t.Errorf("after one %d: %v", status, err)
 			}
 		})

@@ -14,7 +14,7 @@ import (
 
 var view = client.Event{Unit: client.Unit{Type: "user", ID: "u1"}, Type: "page_view"}
 
-// Events are sent a while after they came, and through an outage, once each.
+// The Recorder sends events in the background and retries during an outage. Each event is stored once.
 func TestRecorder_sendsInTheBackground(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -47,12 +47,12 @@ func TestRecorder_sendsInTheBackground(t *testing.T) {
 			t.Errorf("Close() = %v with %d events, want 2503", err, len(s.Events()))
 		}
 		if err := r.Record(view); err == nil || r.Close(t.Context()) != nil {
-			t.Error("a closed recorder took an event, or failed to close again")
+			t.Error("a closed recorder accepted an event, or failed to close again")
 		}
 	})
 }
 
-// Nothing is lost in silence.
+// Every lost event is reported, either by an error from Record or through the Lost callback.
 func TestRecorder_reportsLosses(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -93,7 +93,7 @@ func TestRecorder_reportsLosses(t *testing.T) {
 	})
 }
 
-// Exposures wait like events, with the time at which the treatment was seen.
+// Exposures are queued like events, and keep the time at which the unit saw the treatment.
 func TestRecorder_exposes(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -115,13 +115,13 @@ func TestRecorder_exposes(t *testing.T) {
 			waiting int
 		}{{unanswered, 0}, {button, 1}, {button, 1}, {again, 2}, {gone, 3}} {
 			if err := r.Expose(view.Unit, tt.seen); err != nil || r.Waiting() != tt.waiting {
-				t.Errorf("Expose() %d = %v and %d wait, want %d", i, err, r.Waiting(), tt.waiting)
+				t.Errorf("Expose() %d = %v and %d entries are queued, want %d", i, err, r.Waiting(), tt.waiting)
 			}
 		}
 		time.Sleep(time.Minute)
 		s.SetDown(false)
 		if err := r.Close(t.Context()); err == nil || strings.Join(lost, ",") != "gone" {
-			t.Errorf("Close() = %v, lost %v, want the experiment that is gone", err, lost)
+			t.Errorf("Close() = %v, lost %v, want the exposure of the unknown experiment", err, lost)
 		}
 		got, err := c.Expose(t.Context(), view.Unit, time.Time{}, "button")
 		if err != nil || !got[0].ExposedAt.Equal(seen) {
@@ -139,7 +139,7 @@ func TestRecorder_generatesTimeOrderedIDs(t *testing.T) {
 			recordViews(t, r, 1)
 			time.Sleep(time.Millisecond)
 		}
-		if err := closeSoon(t, r); err != nil || len(s.Events()) != 20 {
+		if err := closeWithTimeout(t, r); err != nil || len(s.Events()) != 20 {
 			t.Fatalf("Close() = %v with %d events, want 20", err, len(s.Events()))
 		}
 		previous := ""

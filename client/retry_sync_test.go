@@ -17,21 +17,21 @@ import (
 	"github.com/xpd-platform/xpd/failover"
 )
 
-// network is a transport to nodes that take their time, each as its function says; one
-// without a function answers at once. A node that hangs lets callers wait for ever.
+// network is a transport that simulates node latency. The function of a node returns the delay for a path. A node
+// without a function responds immediately.
 type network struct {
 	nodes map[string]func(path string) time.Duration
 
 	mu    sync.Mutex
-	asked []string // host and path of every request, but for /healthz
+	asked []string // The host and path of every request except /healthz.
 }
 
-const forEver = 1000 * time.Hour
+const forever = 1000 * time.Hour
 
-func hangs(string) time.Duration { return forEver }
+func hangs(string) time.Duration { return forever }
 
-// alive answers /healthz at once and takes d for the rest.
-func alive(d time.Duration) func(string) time.Duration {
+// respondAfter simulates a node that responds to /healthz immediately and to other requests after d.
+func respondAfter(d time.Duration) func(string) time.Duration {
 	return func(path string) time.Duration {
 		if path == "/healthz" {
 			return 0
@@ -53,7 +53,7 @@ func (n *network) RoundTrip(req *http.Request) (*http.Response, error) {
 			return nil, req.Context().Err()
 		}
 	}
-	return answer(req, http.StatusOK, `{"operation":{"id":7}}`), nil
+	return newResponse(req, http.StatusOK, `{"operation":{"id":7}}`), nil
 }
 
 func (n *network) client(t *testing.T, o client.Options) *client.Client {
@@ -66,15 +66,15 @@ func (n *network) client(t *testing.T, o client.Options) *client.Client {
 	return c
 }
 
-// pages returns how long each of n calls took that had 300 ms.
-func pages(t *testing.T, n int, page func(context.Context) error) []time.Duration {
+// timeCalls makes n calls, each with a timeout of 300 ms, and returns their durations.
+func timeCalls(t *testing.T, n int, page func(context.Context) error) []time.Duration {
 	t.Helper()
 	var took []time.Duration
 	for i := range n {
 		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 		began := time.Now()
 		if err := page(ctx); err != nil {
-			t.Errorf("page %d after %s: %v", i, time.Since(began), err)
+			t.Errorf("call %d after %s: %v", i, time.Since(began), err)
 		}
 		cancel()
 		took = append(took, time.Since(began))
@@ -82,26 +82,26 @@ func pages(t *testing.T, n int, page func(context.Context) error) []time.Duratio
 	return took
 }
 
-func treatments(c *client.Client) func(context.Context) error {
+func treatmentsCall(c *client.Client) func(context.Context) error {
 	return func(ctx context.Context) error {
 		_, err := c.Treatments(ctx, client.Unit{Type: "user", ID: "u1"})
 		return err
 	}
 }
 
-// A node that hangs costs one page a moment, and no page its treatments.
+// A hung node delays only the first call, and no call fails.
 func TestCall_avoidsHungNode(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := &network{nodes: map[string]func(string) time.Duration{"a": hangs}}
-		took := pages(t, 5, treatments(n.client(t, client.Options{})))
+		took := timeCalls(t, 5, treatmentsCall(n.client(t, client.Options{})))
 		if want := []time.Duration{100 * time.Millisecond, 0, 0, 0, 0}; !slices.Equal(took, want) {
-			t.Errorf("pages took %v, want %v", took, want)
+			t.Errorf("the calls took %v, want %v", took, want)
 		}
 	})
 }
 
-// Where two hang, the page that met both is lost, and no other.
+// When two nodes hang, the call that tries both times out. Later calls avoid both nodes.
 func TestCall_penalizesSlowNodesWhenContextEnds(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -109,18 +109,18 @@ func TestCall_penalizesSlowNodesWhenContextEnds(t *testing.T) {
 		c := n.client(t, client.Options{})
 		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 		defer cancel()
-		err := treatments(c)(ctx)
+		err := treatmentsCall(c)(ctx)
 		if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "http://a, http://b") {
-			t.Errorf("error = %v, want the deadline and who did not answer", err)
+			t.Errorf("error = %v, want the deadline error and the nodes that did not respond", err)
 		}
-		if took := pages(t, 3, treatments(c)); slices.Max(took) > 0 {
-			t.Errorf("pages took %v, want nothing", took)
+		if took := timeCalls(t, 3, treatmentsCall(c)); slices.Max(took) > 0 {
+			t.Errorf("the calls took %v, want no delay", took)
 		}
 	})
 }
 
-// In a failover every node waits for the new primary. The calls wait, too: none is given
-// up and sent again, and few go to a second node.
+// During a failover, every node waits for the new primary. Calls wait too instead of being cancelled and retried, and
+// only a few are hedged to a second node.
 func TestCall_waitsThroughAFailover(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -131,14 +131,14 @@ func TestCall_waitsThroughAFailover(t *testing.T) {
 		var calls sync.WaitGroup
 		for range 500 {
 			calls.Go(func() {
-				if err := treatments(c)(t.Context()); err != nil {
+				if err := treatmentsCall(c)(t.Context()); err != nil {
 					t.Error(err)
 				}
 			})
 		}
 		calls.Wait()
 		if took := time.Until(open); took < 0 {
-			t.Errorf("answered %s after the new primary", -took)
+			t.Errorf("the calls returned %s after the failover ended", -took)
 		}
 		if sent := len(n.asked); sent > 600 {
 			t.Errorf("%d requests for 500 calls, want few that are sent twice", sent)
@@ -146,8 +146,7 @@ func TestCall_waitsThroughAFailover(t *testing.T) {
 	})
 }
 
-// What changes something is under way at one node only, unless that does not even say that
-// it is there.
+// A write or a report request is sent to one node only, unless that node also fails its health check.
 func TestCall_asksOneNodeForAChange(t *testing.T) {
 	t.Parallel()
 	create := func(t *testing.T, c *client.Client) {
@@ -162,7 +161,7 @@ func TestCall_asksOneNodeForAChange(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	slow := map[string]func(string) time.Duration{"a": alive(9 * time.Second)}
+	slow := map[string]func(string) time.Duration{"a": respondAfter(9 * time.Second)}
 	hung := map[string]func(string) time.Duration{"a": hangs}
 	tests := map[string]struct {
 		nodes map[string]func(string) time.Duration
@@ -172,8 +171,8 @@ func TestCall_asksOneNodeForAChange(t *testing.T) {
 	}{
 		"a node takes long": {slow, create, "a/v1/layers", 9 * time.Second},
 		"a node hangs":      {hung, create, "a/v1/layers b/v1/layers", 4 * time.Second},
-		"a report takes as long as it may": {
-			map[string]func(string) time.Duration{"a": alive(39 * time.Second)}, report, "a/v1/experiments/button/report", 39 * time.Second,
+		"a report takes almost its whole timeout": {
+			map[string]func(string) time.Duration{"a": respondAfter(39 * time.Second)}, report, "a/v1/experiments/button/report", 39 * time.Second,
 		},
 		"a report of a node that hangs": {hung, report, "a/v1/experiments/button/report b/v1/experiments/button/report", 4 * time.Second},
 	}
@@ -185,15 +184,14 @@ func TestCall_asksOneNodeForAChange(t *testing.T) {
 				began := time.Now()
 				tt.call(t, n.client(t, client.Options{}))
 				if asked := strings.Join(n.asked, " "); asked != tt.asked || time.Since(began) > tt.most {
-					t.Errorf("asked %s for %s, want %s within %s", asked, time.Since(began), tt.asked, tt.most)
+					t.Errorf("requested %s in %s, want %s within %s", asked, time.Since(began), tt.asked, tt.most)
 				}
 			})
 		})
 	}
 }
 
-// Nobody knows what became of a change of the cluster that was sent to a node which hangs:
-// it is not sent there.
+// A cluster change that is sent to a hung node has an uncertain outcome, so the client does not send it to that node.
 func TestClient_changeSkipsHungNode(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -206,36 +204,37 @@ func TestClient_changeSkipsHungNode(t *testing.T) {
 			t.Errorf("Switchover() = %+v, %v, want operation 7", op, err)
 		}
 		if want := []string{"b/v1/cluster/switchover"}; !slices.Equal(n.asked, want) {
-			t.Errorf("asked %q, want %q", n.asked, want)
+			t.Errorf("requested %q, want %q", n.asked, want)
 		}
 	})
 }
 
-// A client that asks one node at a time still leaves one that hangs.
+// With hedging disabled, the client waits for a slow node and does not try a second node.
 func TestCall_withoutHedges(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		n := &network{nodes: map[string]func(string) time.Duration{"a": alive(5 * time.Second)}}
-		if err := treatments(n.client(t, client.Options{HedgeAfter: -1}))(t.Context()); err != nil || len(n.asked) != 1 {
-			t.Errorf("error = %v after asking %q, want one node asked", err, n.asked)
+		n := &network{nodes: map[string]func(string) time.Duration{"a": respondAfter(5 * time.Second)}}
+		if err := treatmentsCall(n.client(t, client.Options{HedgeAfter: -1}))(t.Context()); err != nil || len(n.asked) != 1 {
+			t.Errorf("error = %v after the requests %q, want one request", err, n.asked)
 		}
 	})
 }
 
-// Thousands who wait for a primary must not all ask their nodes each second if they are there.
+// Treatment requests send no health checks while they wait. Otherwise, thousands of requests that wait for a primary
+// would each poll a node every second.
 func TestCall_waitsWithoutHealthChecks(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		var greeted atomic.Int64
+		var healthChecks atomic.Int64
 		n := &network{nodes: map[string]func(string) time.Duration{"a": func(path string) time.Duration {
 			if path == "/healthz" {
-				greeted.Add(1)
+				healthChecks.Add(1)
 				return 0
 			}
 			return 14 * time.Second
 		}}}
-		if err := treatments(n.client(t, client.Options{HedgeAfter: -1}))(t.Context()); err != nil || greeted.Load() > 0 || len(n.asked) != 1 {
-			t.Errorf("%v after %d greetings and the requests %v, want an answer to the first", err, greeted.Load(), n.asked)
+		if err := treatmentsCall(n.client(t, client.Options{HedgeAfter: -1}))(t.Context()); err != nil || healthChecks.Load() > 0 || len(n.asked) != 1 {
+			t.Errorf("%v after %d health checks and the requests %v, want one successful request and no health check", err, healthChecks.Load(), n.asked)
 		}
 	})
 }

@@ -16,14 +16,14 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// answering is a transport that answers from the bodies of its paths, and keeps what it was sent.
-type answering struct {
+// cannedTransport returns a fixed response body for each path, and records the request bodies.
+type cannedTransport struct {
 	answers map[string]string
 	sent    []string
-	down    bool // it refuses connections
+	down    bool // If down is set, connections are refused.
 }
 
-func (a *answering) RoundTrip(req *http.Request) (*http.Response, error) {
+func (a *cannedTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	if a.down {
 		return nil, errors.New("connection refused")
 	}
@@ -32,10 +32,10 @@ func (a *answering) RoundTrip(req *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	a.sent = append(a.sent, string(body))
-	return answer(req, http.StatusOK, a.answers[req.URL.Path]), nil
+	return newResponse(req, http.StatusOK, a.answers[req.URL.Path]), nil
 }
 
-func (a *answering) client(t *testing.T, o client.Options) *client.Client {
+func (a *cannedTransport) client(t *testing.T, o client.Options) *client.Client {
 	t.Helper()
 	o.HTTP = &http.Client{Transport: a}
 	c, err := client.NewWith([]string{"http://a"}, o)
@@ -45,15 +45,17 @@ func (a *answering) client(t *testing.T, o client.Options) *client.Client {
 	return c
 }
 
-// A shop asks and confirms on every page; the service hears of the first exposure in each run.
+// An application requests treatments and records exposures on every page view. The client sends only the first exposure
+// of a unit in each run.
 func TestExpose_cachesExposures(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		first := time.Date(2026, 5, 4, 3, 2, 1, 0, time.UTC)
-		a := &answering{answers: map[string]string{"/v1/exposures": `{"exposures":[
+		a := &cannedTransport{answers: map[string]string{"/v1/exposures": `{"exposures":[
 			{"experiment":"button","result":"confirmed","exposed_at":"2026-05-04T03:02:01Z"},{"experiment":"list","result":"not_assigned"}]}`}}
 		c, unit := a.client(t, client.Options{}), client.Unit{Type: "user", ID: "u1"}
-		// page asks, unless run is 0, and exposes. It returns what was sent for that.
+		// page simulates a page view. It requests treatments, unless run is 0, and then calls Expose. It returns the
+		// exposures and the request bodies that Expose sent.
 		page := func(u client.Unit, run int, experiments ...string) ([]client.Exposure, string) {
 			t.Helper()
 			if run > 0 {
@@ -79,19 +81,19 @@ func TestExpose_cachesExposures(t *testing.T) {
 			t.Error("the exposure to a new run was not sent")
 		}
 		if _, sent := page(unit, 0, "button"); sent == "" {
-			t.Error("an exposure was not sent, though another process has asked and this one cannot know the run")
+			t.Error("an exposure was not sent, though this client did not request the treatment and cannot know the run")
 		}
 		a.answers["/v1/exposures"] = `{"exposures":[{"experiment":"list","result":"not_assigned"}]}`
 		got, sent = page(unit, 2, "list", "button")
 		if len(got) != 2 || got[0].Experiment != "list" || got[1].Result != experiment.ExposureAlready || !strings.Contains(sent, `["list"]`) {
-			t.Errorf("one that is known and one that is not = %+v after sending %s, want both in their order", got, sent)
+			t.Errorf("an uncached and a cached exposure = %+v after sending %s, want both in their order", got, sent)
 		}
 		if _, sent := page(client.Unit{Type: "user", ID: "u2"}, 2, "button"); sent == "" {
 			t.Error("the exposure of another unit was not sent")
 		}
 		time.Sleep(time.Hour)
 		if _, sent := page(unit, 2, "button"); sent == "" {
-			t.Error("an exposure is remembered for an hour")
+			t.Error("an exposure is still cached after an hour")
 		}
 	})
 }
@@ -103,7 +105,7 @@ func TestStrict_returnsWhatWasNotStored(t *testing.T) {
 		"/v1/exposures": `{"exposures":[{"experiment":"buton","result":"unknown_experiment"},{"experiment":"list","result":"not_assigned"}]}`,
 	}
 	for _, strict := range []bool{false, true} {
-		a := &answering{answers: answers}
+		a := &cannedTransport{answers: answers}
 		c := a.client(t, client.Options{Strict: strict})
 		results, err := c.Record(t.Context(), make([]client.Event, 2))
 		e, rejected := errors.AsType[*client.RejectedError](err)
@@ -159,13 +161,13 @@ func TestTreatment_values(t *testing.T) {
 			t.Errorf("%s: BoolOr() = %t", tt.name, b)
 		}
 	}
-	for text, want := range map[string]int64{"4.0": 4, "-4e2": -400, "4.5": 3, "1e19": 3} { // as Python writes numbers
+	for text, want := range map[string]int64{"4.0": 4, "-4e2": -400, "4.5": 3, "1e19": 3} { // Python writes numbers in these forms.
 		var python client.Treatment
 		if err := json.Unmarshal([]byte(`{"values":{"columns":`+text+`}}`), &python); err != nil || python.IntOr("columns", 3) != want {
 			t.Errorf("IntOr() of %s = %d, %v, want %d", text, python.IntOr("columns", 3), err, want)
 		}
 	}
 	if s := got.StringOr("columns", "blue"); s != "blue" {
-		t.Errorf("StringOr() of a number = %q, want what was given", s)
+		t.Errorf("StringOr() of a number = %q, want the default value", s)
 	}
 }
