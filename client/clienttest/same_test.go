@@ -16,8 +16,8 @@ import (
 
 type request struct{ name, path, body, header string }
 
-// answer returns status and body, without what differs by nature: times, and versions.
-func (q request) answer(t *testing.T, h http.Handler) string {
+// send returns the status and body of the response. It removes timestamps and versions, which always differ.
+func (q request) send(t *testing.T, h http.Handler) string {
 	t.Helper()
 	r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, q.path, strings.NewReader(q.body))
 	r.Header.Set("Content-Type", "application/json")
@@ -29,7 +29,7 @@ func (q request) answer(t *testing.T, h http.Handler) string {
 	return regexp.MustCompile(`\d{4}-[\d:.T-]+Z|,"version":\d+`).ReplaceAllString(fmt.Sprint(w.Code, " ", w.Body), "")
 }
 
-// The same requests get the same answers as from an xpd on PostgreSQL.
+// The fake returns the same responses as a real xpd on PostgreSQL.
 func TestService_answersAsXPD(t *testing.T) {
 	t.Parallel()
 	xpd, s := apitest.Serve(t, apitest.NewDB(t)).Routes, clienttest.New()
@@ -41,7 +41,7 @@ func TestService_answersAsXPD(t *testing.T) {
 				"treatments":[{"key":"green","control":true,"weight":1,"values":{%[1]q:"green"}},{"key":"blue","weight":0}]}`, key)},
 			{path: "/v1/experiments/" + key + "/start"},
 		} {
-			if got := q.answer(t, xpd); got[0] != '2' {
+			if got := q.send(t, xpd); got[0] != '2' {
 				t.Fatalf("%s = %s", q.path, got)
 			}
 		}
@@ -52,21 +52,21 @@ func TestService_answersAsXPD(t *testing.T) {
 		button = `,"experiments":["button"]}`
 		event  = `{"events":[{"id":"7d444840-9dc0-11d1-b245-5ffdce74fad2","unit":{"type":"user","id":"ann"},"type":"view"}]}`
 	)
-	var packed bytes.Buffer
-	zw := gzip.NewWriter(&packed)
+	var compressed bytes.Buffer
+	zw := gzip.NewWriter(&compressed)
 	if _, err := zw.Write([]byte(ann + button)); err != nil || zw.Close() != nil {
 		t.Fatal(err)
 	}
 	for _, q := range []request{
 		{"an event without a time", "/v1/events", event, ""},
-		{"the same again", "/v1/events", event, ""},
-		{"the exposure of one who never asked", "/v1/exposures", ann + button, ""},
+		{"a duplicate event", "/v1/events", event, ""},
+		{"an exposure without an assignment", "/v1/exposures", ann + button, ""},
 		{"values", "/v1/treatments", ann + button, ""},
 		{"the exposure", "/v1/exposures", ann + button, ""},
 		{"the exposure again", "/v1/exposures", ann + button, ""},
 		{"a device in a user's experiment", "/v1/treatments", `{"unit":{"type":"device","id":"d1"}` + button, ""},
-		{"its exposure", "/v1/exposures", `{"unit":{"type":"device","id":"d1"}` + button, ""},
-		{"all of a user", "/v1/treatments", ann + `}`, ""},
+		{"the device's exposure", "/v1/exposures", `{"unit":{"type":"device","id":"d1"}` + button, ""},
+		{"all experiments of a user", "/v1/treatments", ann + `}`, ""},
 		{"two ids", "/v1/treatments", ann + `,"units":[{"type":"company","id":"acme"}]}`, ""},
 		{"two ids, by name", "/v1/treatments", ann + `,"units":[{"type":"company","id":"acme"}],"experiments":["prices","nope","prices"]}`, ""},
 		{"a batch", "/v1/treatments/batch", `{"requests":[` + ann + button + `,{}]}`, ""},
@@ -75,12 +75,12 @@ func TestService_answersAsXPD(t *testing.T) {
 		{"an unknown parameter", "/v1/treatments?user=ann", ann + button, ""},
 		{"no Content-Type", "/v1/treatments", ann + button, "Content-Type:"},
 		{"an id as a number", "/v1/treatments", `{"unit":{"type":"user","id":7}` + button, ""},
-		{"no id", "/v1/treatments", `{"unit":{"type":"user","id":"undefined"}` + button, ""},
-		{"gzip", "/v1/treatments", packed.String(), "Content-Encoding:gzip"},
+		{"a placeholder ID", "/v1/treatments", `{"unit":{"type":"user","id":"undefined"}` + button, ""},
+		{"gzip", "/v1/treatments", compressed.String(), "Content-Encoding:gzip"},
 		{"a sign-in", "/v1/aliases", `{"from":{"type":"user","id":"7"},"to":{"type":"user","id":"bob"}}`, ""},
 		{"an exposure by the other id", "/v1/exposures", `{"unit":{"type":"user","id":"bob"}` + button, ""},
 	} {
-		if got, want := q.answer(t, s), q.answer(t, xpd); got != want {
+		if got, want := q.send(t, s), q.send(t, xpd); got != want {
 			t.Errorf("%s:\n got %s\nwant %s", q.name, got, want)
 		}
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// What a shop gets wrong is refused as an xpd would refuse it.
+// The fake rejects invalid requests in the same way as a real xpd.
 func TestService_refuses(t *testing.T) {
 	t.Parallel()
 	s := clienttest.New()
@@ -42,7 +42,7 @@ func TestService_refuses(t *testing.T) {
 		t.Errorf("Record() = %+v, %v", results, err)
 	}
 	if events := s.Events(); len(events) != 2 || events[1].Properties != nil || events[0].Properties["device"] != good.Properties["device"] {
-		t.Errorf("Events() = %+v, want the good one, and the odd one without its property", events)
+		t.Errorf("Events() = %+v, want the valid event, and the other event without its invalid property", events)
 	}
 }
 
@@ -51,7 +51,7 @@ func isProblem(err error, kind string) bool {
 	return ok && p.Type == kind
 }
 
-// The shop has a chi router of its own, and knows its visitor by two ids.
+// The fake works when it is called from a handler of the application's own chi router, for a visitor with two unit IDs.
 func TestService_askedByAHandler(t *testing.T) {
 	t.Parallel()
 	s := clienttest.New()
