@@ -29,14 +29,14 @@ func cookieCatsMetrics() []experiment.Metric {
 	}
 }
 
-// flaky loses the answer of every third batch, and its caller stops.
-type flaky struct {
+// flakyService stores every batch but loses every third response, which aborts the import.
+type flakyService struct {
 	service
 
 	calls int
 }
 
-func (f *flaky) ImportEvents(ctx context.Context, batch client.EventImport) (client.ImportResult, error) {
+func (f *flakyService) ImportEvents(ctx context.Context, batch client.EventImport) (client.ImportResult, error) {
 	r, err := f.service.ImportEvents(ctx, batch)
 	if f.calls++; f.calls%3 == 0 {
 		return client.ImportResult{}, errLost
@@ -44,7 +44,7 @@ func (f *flaky) ImportEvents(ctx context.Context, batch client.EventImport) (cli
 	return r, err
 }
 
-func (f *flaky) LoadEvents(ctx context.Context, part client.ImportPart, batch client.EventImport) (client.ImportResult, error) {
+func (f *flakyService) LoadEvents(ctx context.Context, part client.ImportPart, batch client.EventImport) (client.ImportResult, error) {
 	r, err := f.service.LoadEvents(ctx, part, batch)
 	if f.calls++; f.calls%3 == 0 {
 		return client.ImportResult{}, errLost
@@ -52,15 +52,14 @@ func (f *flaky) LoadEvents(ctx context.Context, part client.ImportPart, batch cl
 	return r, err
 }
 
-// TestImport_cookieCats imports a real experiment and finds in the report what is
-// published about it.
+// TestImport_cookieCats imports a real experiment and compares the report with the published results.
 func TestImport_cookieCats(t *testing.T) {
 	t.Parallel()
 	if _, err := os.Stat(cookieCats); err != nil {
 		t.Skipf("this test needs a public data set: %v", err)
 	}
 	s := serve(t, apitest.WithEngine(t))
-	s.experiment(t, "gate", cookieCatsMetrics(), "gate_30", "gate_40")
+	s.startExperiment(t, "gate", cookieCatsMetrics(), "gate_30", "gate_40")
 	dir := t.TempDir()
 	o := csvimport.Options{File: filepath.Join(dir, "cats.csv.gz"), Rejects: filepath.Join(dir, "rejects.csv")}
 	input, err := os.ReadFile(cookieCats)
@@ -78,12 +77,12 @@ func TestImport_cookieCats(t *testing.T) {
 			{Type: "rounds", Column: "sum_gamerounds"},
 		},
 	}
-	a := versions()
+	a := gateAssignments()
 	got, err := csvimport.ImportAssignments(t.Context(), s, o, a)
 	wantResult(t, got, err, csvimport.Result{Lines: 90_189, Inserted: 90_189})
 
-	// Each try ends at a lost answer, the next one goes on from there.
-	unreliable := &flaky{service: s}
+	// Each attempt ends at a lost response, and the next attempt resumes from there.
+	unreliable := &flakyService{service: s}
 	for tries := 1; ; tries++ {
 		got, err = csvimport.ImportEvents(t.Context(), unreliable, o, events)
 		if err == nil {
@@ -100,8 +99,8 @@ func TestImport_cookieCats(t *testing.T) {
 	}
 	first := cookieCatsReport(t, s)
 
-	// A second time changes nothing, be it from another file.
-	o.File = head(t, filepath.Join(dir, "head.csv"), 20_000)
+	// Importing the same rows again changes nothing, even from a different file.
+	o.File = writeHead(t, filepath.Join(dir, "head.csv"), 20_000)
 	got, err = csvimport.ImportAssignments(t.Context(), s, o, a)
 	wantResult(t, got, err, csvimport.Result{Lines: 20_000, Present: 20_000})
 	got, err = csvimport.ImportEvents(t.Context(), s, o, events)
@@ -115,8 +114,8 @@ func TestImport_cookieCats(t *testing.T) {
 	}
 }
 
-// head writes the header and the first n lines below it into a plain file.
-func head(t *testing.T, path string, n int) string {
+// writeHead writes the header and the first n rows of the data set to path, uncompressed, and returns path.
+func writeHead(t *testing.T, path string, n int) string {
 	t.Helper()
 	f, err := os.Open(cookieCats)
 	if err != nil {
@@ -139,7 +138,7 @@ func head(t *testing.T, path string, n int) string {
 	return path
 }
 
-// cookieCatsReport returns the report after it has compared it.
+// cookieCatsReport recomputes the report, checks it against the known results, and returns it.
 func cookieCatsReport(t *testing.T, s service) report.Report {
 	t.Helper()
 	r, err := s.ReportWith(t.Context(), "gate", report.Settings{Afresh: true})
@@ -170,10 +169,10 @@ func cookieCatsReport(t *testing.T, s service) report.Report {
 			}
 		}
 	}
-	// Computed from the file by other means.
-	near(t, "p of the split", r.SRM.P, 0.00860798781083624, 1e-12)
+	// These values were computed from the file independently of xpd.
+	wantNear(t, "p of the SRM check", r.SRM.P, 0.00860798781083624, 1e-12)
 	if r.SRM.Mismatch {
-		t.Error("the split counts as a mismatch")
+		t.Error("the report shows a sample ratio mismatch")
 	}
 	for i, want := range []struct{ difference, statistic, p, tolerance float64 }{
 		{20119./45489 - 20034./44700, -1.7840862247974725, 0.07440965529691916, 1e-12},
@@ -182,14 +181,14 @@ func cookieCatsReport(t *testing.T, s service) report.Report {
 	} {
 		m := r.Metrics[i]
 		c := m.Results[1].Comparison
-		near(t, "difference of "+m.Metric, c.Difference.Estimate, want.difference, 1e-9)
-		near(t, "statistic of "+m.Metric, c.Statistic, want.statistic, 1e-9)
-		near(t, "p of "+m.Metric, c.P, want.p, want.tolerance)
+		wantNear(t, "difference of "+m.Metric, c.Difference.Estimate, want.difference, 1e-9)
+		wantNear(t, "statistic of "+m.Metric, c.Statistic, want.statistic, 1e-9)
+		wantNear(t, "p of "+m.Metric, c.P, want.p, want.tolerance)
 	}
 	return r
 }
 
-func near(t *testing.T, what string, got stats.Number, want, tolerance float64) {
+func wantNear(t *testing.T, what string, got stats.Number, want, tolerance float64) {
 	t.Helper()
 	if !got.Defined || math.Abs(got.Value-want) > tolerance {
 		t.Errorf("%s = %v, want %v", what, got.Value, want)

@@ -30,7 +30,7 @@ func (s service) export(t *testing.T, what string) string {
 	return string(text)
 }
 
-func (s service) stored(t *testing.T) []string {
+func (s service) storedRows(t *testing.T) []string {
 	t.Helper()
 	rows, err := s.pool.Query(t.Context(), `
 SELECT concat_ws(' ', unit_key, occurred_at, items_total, order_id, properties) FROM event
@@ -45,11 +45,11 @@ UNION ALL SELECT concat_ws(' ', unit_key, treatment) FROM assignment ORDER BY 1`
 	return all
 }
 
-// An export has no formulas, and an import of it has the same ids all the same.
+// An export escapes spreadsheet formulas, and importing the export restores the original IDs.
 func TestImport_ofAnExport(t *testing.T) {
 	t.Parallel()
 	from := serve(t)
-	from.experiment(t, "button", nil, "blue", "green")
+	from.startExperiment(t, "button", nil, "blue", "green")
 	ids := []string{"=1+1", "'=1+1", "a;=1+1;", "a;'=1+1;", `a;"@b`, "＝1+1", "-abc", "+4930123", "'plain", "007", "0.12345678901234567", "a_x0041_b", "<a&b>"}
 	for _, id := range ids {
 		total := int64(1999)
@@ -66,23 +66,23 @@ func TestImport_ofAnExport(t *testing.T) {
 		}
 	}
 	if found := regexp.MustCompile(`[,;]"*[=＝@].*`).FindString(from.export(t, "events?format=csv")); found != "" {
-		t.Errorf("a spreadsheet calculates %s", found)
+		t.Errorf("a spreadsheet would evaluate %s as a formula", found)
 	}
 	for _, format := range []string{"ndjson", "csv", "xlsx"} {
 		t.Run(format, func(t *testing.T) {
 			t.Parallel()
 			to, all := serve(t), csvimport.Result{Lines: int64(len(ids)), Inserted: int64(len(ids))}
-			to.experiment(t, "button", nil, "blue", "green")
-			got, err := csvimport.ImportAssignments(t.Context(), to, file(t, from.export(t, "assignments?format="+format)), csvimport.Assignments{
+			to.startExperiment(t, "button", nil, "blue", "green")
+			got, err := csvimport.ImportAssignments(t.Context(), to, writeInput(t, from.export(t, "assignments?format="+format)), csvimport.Assignments{
 				Experiment: "button", UnitType: "user", UnitColumn: "unit", TreatmentColumn: "treatment",
 			})
 			wantResult(t, got, err, all)
-			got, err = csvimport.ImportEvents(t.Context(), to, file(t, from.export(t, "events?format="+format)), csvimport.Events{
+			got, err = csvimport.ImportEvents(t.Context(), to, writeInput(t, from.export(t, "events?format="+format)), csvimport.Events{
 				UnitType: "user", UnitColumn: "unit", IDColumn: "id", OccurredAtColumn: "occurred_at", TypeColumn: "type",
 				ItemsTotalColumn: "items_total", CurrencyColumn: "currency", OrderColumn: "order_id",
 			})
 			wantResult(t, got, err, all)
-			if diff := cmp.Diff(from.stored(t), to.stored(t)); diff != "" {
+			if diff := cmp.Diff(from.storedRows(t), to.storedRows(t)); diff != "" {
 				t.Errorf("-exported +imported:\n%s", diff)
 			}
 		})

@@ -20,23 +20,23 @@ import (
 	"github.com/xpd-platform/xpd/client/csvimport"
 )
 
-// memory stores what it is sent, as the service does. From call failAt on it
-// carries a batch out and loses its answer.
-type memory struct {
+// memoryService is an in-memory fake of the import API. Starting with call number failAt, it stores each batch but
+// returns errLost, as if the response was lost.
+type memoryService struct {
 	treatments map[string]string
 	events     map[string]client.ImportedEvent
 	failAt     int
 	calls      int
-	largest    int // rows in one batch
+	largest    int // The number of rows in the largest batch.
 }
 
 var errLost = errors.New("connection reset")
 
-func newMemory() *memory {
-	return &memory{treatments: map[string]string{}, events: map[string]client.ImportedEvent{}}
+func newMemoryService() *memoryService {
+	return &memoryService{treatments: map[string]string{}, events: map[string]client.ImportedEvent{}}
 }
 
-func (m *memory) called(rows int) error {
+func (m *memoryService) recordCall(rows int) error {
 	m.calls++
 	m.largest = max(m.largest, rows)
 	if m.failAt > 0 && m.calls >= m.failAt {
@@ -45,7 +45,7 @@ func (m *memory) called(rows int) error {
 	return nil
 }
 
-func (m *memory) ImportAssignments(_ context.Context, batch client.AssignmentImport) (r client.ImportResult, _ error) {
+func (m *memoryService) ImportAssignments(_ context.Context, batch client.AssignmentImport) (r client.ImportResult, _ error) {
 	for i, row := range batch.Rows {
 		switch has := m.treatments[row.Unit]; {
 		case row.Treatment == "unheard":
@@ -59,10 +59,10 @@ func (m *memory) ImportAssignments(_ context.Context, batch client.AssignmentImp
 			r.Rejected = append(r.Rejected, client.RejectedImport{Row: i, Reason: "conflict: the unit already has the treatment " + has})
 		}
 	}
-	return r, m.called(len(batch.Rows))
+	return r, m.recordCall(len(batch.Rows))
 }
 
-func (m *memory) ImportEvents(_ context.Context, batch client.EventImport) (r client.ImportResult, _ error) {
+func (m *memoryService) ImportEvents(_ context.Context, batch client.EventImport) (r client.ImportResult, _ error) {
 	for _, row := range batch.Rows {
 		if _, ok := m.events[row.ID]; ok {
 			r.Present++
@@ -71,11 +71,11 @@ func (m *memory) ImportEvents(_ context.Context, batch client.EventImport) (r cl
 		m.events[row.ID] = row
 		r.Inserted++
 	}
-	return r, m.called(len(batch.Rows))
+	return r, m.recordCall(len(batch.Rows))
 }
 
-// file writes an input into a folder of its own.
-func file(t *testing.T, text string) csvimport.Options {
+// writeInput writes text to a file in a new temporary directory, and returns the options to import the file.
+func writeInput(t *testing.T, text string) csvimport.Options {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "in.csv")
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -84,7 +84,7 @@ func file(t *testing.T, text string) csvimport.Options {
 	return csvimport.Options{File: path, Rejects: path + csvimport.RejectsSuffix}
 }
 
-func read(t *testing.T, path string) string {
+func readFile(t *testing.T, path string) string {
 	t.Helper()
 	text, err := os.ReadFile(path)
 	if errors.Is(err, os.ErrNotExist) {
@@ -96,7 +96,7 @@ func read(t *testing.T, path string) string {
 	return string(text)
 }
 
-func versions() csvimport.Assignments {
+func gateAssignments() csvimport.Assignments {
 	return csvimport.Assignments{Experiment: "gate", UnitType: "user", UnitColumn: "userid", TreatmentColumn: "version"}
 }
 
@@ -115,10 +115,10 @@ func TestImportAssignments_rejects(t *testing.T) {
 	lines := []string{
 		"\ufeffuserid,version,extra",
 		"1,gate_30,x",
-		"2,gate_40",   // ragged
+		"2,gate_40",   // too few fields
 		",gate_40,x",  // no unit
 		"3,,x",        // no treatment
-		"4,unheard,x", // the service says no
+		"4,unheard,x", // rejected by the service
 		strings.Repeat("5", 257) + ",gate_40,x",
 		"6,\"gate_40,x", // open quote
 		"1,gate_40,x",   // contradicts line 2
@@ -128,10 +128,10 @@ func TestImportAssignments_rejects(t *testing.T) {
 		"9,gate_40,x,y",
 		"1,gate_30,again",
 	}
-	o := file(t, strings.Join(lines, "\r\n"))
+	o := writeInput(t, strings.Join(lines, "\r\n"))
 	o.BatchRows = 3
-	m := newMemory()
-	got, err := csvimport.ImportAssignments(t.Context(), m, o, versions())
+	m := newMemoryService()
+	got, err := csvimport.ImportAssignments(t.Context(), m, o, gateAssignments())
 	wantResult(t, got, err, csvimport.Result{Lines: 12, Rejected: 9, Inserted: 2, Present: 1})
 	if diff := cmp.Diff(map[string]string{"1": "gate_30", "8": "gate_40"}, m.treatments); diff != "" {
 		t.Errorf("stored (-want +got):\n%s", diff)
@@ -150,27 +150,27 @@ func TestImportAssignments_rejects(t *testing.T) {
 		`14,"the line has 4 fields, but the header has 3","9,gate_40,x,y",,,`,
 		"",
 	}, "\n")
-	if diff := cmp.Diff(want, read(t, o.Rejects)); diff != "" {
+	if diff := cmp.Diff(want, readFile(t, o.Rejects)); diff != "" {
 		t.Errorf("rejects (-want +got):\n%s", diff)
 	}
-	if read(t, o.File+".xpd-import") != "" {
-		t.Error("the notes of an import that is done are left")
+	if readFile(t, o.File+".xpd-import") != "" {
+		t.Error("the checkpoint file of a completed import still exists")
 	}
 }
 
 func TestImport_wrongColumns(t *testing.T) {
 	t.Parallel()
 	tests := []struct{ name, text, want string }{
-		{"a column that is not there", "user,version\n1,a\n", `the column "userid" does not exist; the columns are: user, version`},
-		{"a column twice", "userid,version,userid\n", `the column "userid" occurs twice`},
+		{"a missing column", "user,version\n1,a\n", `the column "userid" does not exist; the columns are: user, version`},
+		{"a duplicate column", "userid,version,userid\n", `the column "userid" occurs twice`},
 		{"an empty file", "", "its first line must name the columns"},
 		{"a broken header", "userid,\"version\n", "the header has an unclosed or misplaced quote"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			m := newMemory()
-			_, err := csvimport.ImportAssignments(t.Context(), m, file(t, tt.text), versions())
+			m := newMemoryService()
+			_, err := csvimport.ImportAssignments(t.Context(), m, writeInput(t, tt.text), gateAssignments())
 			if err == nil || !strings.Contains(err.Error(), tt.want) {
 				t.Errorf("import = %v, want …%s…", err, tt.want)
 			}
@@ -181,8 +181,8 @@ func TestImport_wrongColumns(t *testing.T) {
 	}
 }
 
-// numbered makes a file of n lines; every tenth is ragged.
-func numbered(n int) string {
+// numberedCSV returns a header and n rows. Every tenth row has too many fields.
+func numberedCSV(n int) string {
 	var b strings.Builder
 	b.WriteString("userid,version\n")
 	for i := range n {
@@ -198,24 +198,24 @@ func numbered(n int) string {
 // TestImport_resumes interrupts an import at each of its batches.
 func TestImport_resumes(t *testing.T) {
 	t.Parallel()
-	text := numbered(100)
-	whole := file(t, text)
+	text := numberedCSV(100)
+	whole := writeInput(t, text)
 	whole.BatchRows = 7
-	all := newMemory()
-	want, err := csvimport.ImportAssignments(t.Context(), all, whole, versions())
+	all := newMemoryService()
+	want, err := csvimport.ImportAssignments(t.Context(), all, whole, gateAssignments())
 	wantResult(t, want, err, csvimport.Result{Lines: 100, Rejected: 10, Inserted: 90})
 
 	for failAt := 1; failAt <= all.calls; failAt++ {
-		o := file(t, text)
+		o := writeInput(t, text)
 		o.BatchRows = 7
-		m := newMemory()
+		m := newMemoryService()
 		m.failAt = failAt
-		if _, err := csvimport.ImportAssignments(t.Context(), m, o, versions()); !errors.Is(err, errLost) {
+		if _, err := csvimport.ImportAssignments(t.Context(), m, o, gateAssignments()); !errors.Is(err, errLost) {
 			t.Fatalf("failing at %d: import = %v, want the error of the service", failAt, err)
 		}
 		m.failAt, m.calls = 0, 0
-		got, err := csvimport.ImportAssignments(t.Context(), m, o, versions())
-		// What the lost answer would have said is stored before, now.
+		got, err := csvimport.ImportAssignments(t.Context(), m, o, gateAssignments())
+		// The rows of the batch whose response was lost now count as Present instead of Inserted.
 		if got.Inserted+got.Present != want.Inserted || got.Lines != want.Lines || got.Rejected != want.Rejected || err != nil {
 			t.Errorf("failing at %d: resumed to %+v, %v, want %+v", failAt, got, err, want)
 		}
@@ -225,7 +225,7 @@ func TestImport_resumes(t *testing.T) {
 		if diff := cmp.Diff(all.treatments, m.treatments); diff != "" {
 			t.Errorf("failing at %d: stored (-whole +resumed):\n%s", failAt, diff)
 		}
-		if diff := cmp.Diff(read(t, whole.Rejects), read(t, o.Rejects)); diff != "" {
+		if diff := cmp.Diff(readFile(t, whole.Rejects), readFile(t, o.Rejects)); diff != "" {
 			t.Errorf("failing at %d: rejects (-whole +resumed):\n%s", failAt, diff)
 		}
 	}
@@ -233,27 +233,27 @@ func TestImport_resumes(t *testing.T) {
 
 func TestImport_mismatchedCheckpoint(t *testing.T) {
 	t.Parallel()
-	o := file(t, numbered(20))
+	o := writeInput(t, numberedCSV(20))
 	o.BatchRows = 5
-	m := newMemory()
+	m := newMemoryService()
 	m.failAt = 2
-	if _, err := csvimport.ImportAssignments(t.Context(), m, o, versions()); !errors.Is(err, errLost) {
+	if _, err := csvimport.ImportAssignments(t.Context(), m, o, gateAssignments()); !errors.Is(err, errLost) {
 		t.Fatal(err)
 	}
 	m.failAt = 0
-	other := versions()
+	other := gateAssignments()
 	other.Experiment = "other"
 	if _, err := csvimport.ImportAssignments(t.Context(), m, o, other); err == nil || !strings.Contains(err.Error(), "--restart") {
-		t.Errorf("import into another experiment with these notes = %v, want an error that names --restart", err)
+		t.Errorf("import into another experiment with this checkpoint = %v, want an error that names --restart", err)
 	}
-	if err := os.WriteFile(o.File, []byte(numbered(30)), 0o600); err != nil {
+	if err := os.WriteFile(o.File, []byte(numberedCSV(30)), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := csvimport.ImportAssignments(t.Context(), m, o, versions()); err == nil || !strings.Contains(err.Error(), "--restart") {
-		t.Errorf("import of a changed file with these notes = %v, want an error that names --restart", err)
+	if _, err := csvimport.ImportAssignments(t.Context(), m, o, gateAssignments()); err == nil || !strings.Contains(err.Error(), "--restart") {
+		t.Errorf("import of a changed file with this checkpoint = %v, want an error that names --restart", err)
 	}
 	o.Restart = true
-	got, err := csvimport.ImportAssignments(t.Context(), m, o, versions())
+	got, err := csvimport.ImportAssignments(t.Context(), m, o, gateAssignments())
 	if err != nil || got.Lines != 30 {
 		t.Errorf("restarted import = %+v, %v, want all 30 lines", got, err)
 	}
@@ -263,39 +263,39 @@ func TestImport_stdinGzip(t *testing.T) {
 	t.Parallel()
 	var zipped bytes.Buffer
 	w := gzip.NewWriter(&zipped)
-	if _, err := w.Write([]byte(numbered(50))); err != nil {
+	if _, err := w.Write([]byte(numberedCSV(50))); err != nil {
 		t.Fatal(err)
 	}
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	m := newMemory()
+	m := newMemoryService()
 	o := csvimport.Options{File: "-", Stdin: bytes.NewReader(zipped.Bytes()), Rejects: filepath.Join(dir, "rejects.csv")}
-	got, err := csvimport.ImportAssignments(t.Context(), m, o, versions())
+	got, err := csvimport.ImportAssignments(t.Context(), m, o, gateAssignments())
 	wantResult(t, got, err, csvimport.Result{Lines: 50, Rejected: 5, Inserted: 45})
 
 	o.Stdin = bytes.NewReader(zipped.Bytes()[:zipped.Len()/2])
-	if _, err := csvimport.ImportAssignments(t.Context(), m, o, versions()); err == nil {
-		t.Error("half of a gzip file was imported without a complaint")
+	if _, err := csvimport.ImportAssignments(t.Context(), m, o, gateAssignments()); err == nil {
+		t.Error("half of a gzip file was imported without an error")
 	}
 }
 
-// A slip of the hand must not cost the file that is imported.
+// A rejects path that points to the input file, directly or through a symlink, must not overwrite the input.
 func TestImport_rejectsOverInput(t *testing.T) {
 	t.Parallel()
 	const text = "userid,version\n1,gate_30\n2\n"
-	o := file(t, text)
+	o := writeInput(t, text)
 	link := filepath.Join(t.TempDir(), "link.csv")
 	if err := os.Symlink(o.File, link); err != nil {
 		t.Fatal(err)
 	}
 	for _, o.Rejects = range []string{o.File, link} {
-		m := newMemory()
-		if _, err := csvimport.ImportAssignments(t.Context(), m, o, versions()); err == nil || m.calls > 0 {
+		m := newMemoryService()
+		if _, err := csvimport.ImportAssignments(t.Context(), m, o, gateAssignments()); err == nil || m.calls > 0 {
 			t.Errorf("import with rejects in %s = %v after %d calls, want an error", o.Rejects, err, m.calls)
 		}
-		if got := read(t, o.File); got != text {
+		if got := readFile(t, o.File); got != text {
 			t.Fatalf("the input is now %q", got)
 		}
 	}
@@ -305,8 +305,8 @@ func TestImport_rejectsOverInput(t *testing.T) {
 func TestImport_byteOrderMark(t *testing.T) {
 	t.Parallel()
 	for _, text := range []string{"\ufeffuserid,version\n1,gate_30\n", "\ufeff\"userid\",\"version\"\r\n\"1\",\"gate_30\"\r\n"} {
-		m := newMemory()
-		got, err := csvimport.ImportAssignments(t.Context(), m, file(t, text), versions())
+		m := newMemoryService()
+		got, err := csvimport.ImportAssignments(t.Context(), m, writeInput(t, text), gateAssignments())
 		wantResult(t, got, err, csvimport.Result{Lines: 1, Inserted: 1})
 	}
 }
@@ -319,17 +319,17 @@ func TestImport_batches(t *testing.T) {
 	for i := range 12_000 {
 		fmt.Fprintf(&b, "%s%d,gate_30\n", long, i)
 	}
-	o := file(t, b.String())
+	o := writeInput(t, b.String())
 	o.BatchRows = client.MaxImportRows
-	m := newMemory()
-	got, err := csvimport.ImportAssignments(t.Context(), m, o, versions())
+	m := newMemoryService()
+	got, err := csvimport.ImportAssignments(t.Context(), m, o, gateAssignments())
 	wantResult(t, got, err, csvimport.Result{Lines: 12_000, Inserted: 12_000})
 	if m.largest*len(long) > client.MaxImportBytes {
 		t.Errorf("a batch of %d rows does not fit a body", m.largest)
 	}
 	o.BatchRows = client.MaxImportRows + 1
-	if _, err := csvimport.ImportAssignments(t.Context(), m, o, versions()); err == nil {
-		t.Error("batches beyond what the service takes are not refused")
+	if _, err := csvimport.ImportAssignments(t.Context(), m, o, gateAssignments()); err == nil {
+		t.Error("the import accepts a batch size above the service's limit")
 	}
 }
 
@@ -353,8 +353,8 @@ func TestImportEvents(t *testing.T) {
 		},
 		ItemsTotalColumn: "total", DiscountsColumn: "off", CurrencyColumn: "cur",
 	}
-	o := file(t, text)
-	m := newMemory()
+	o := writeInput(t, text)
+	m := newMemoryService()
 	got, err := csvimport.ImportEvents(t.Context(), m, o, e)
 	wantResult(t, got, err, csvimport.Result{Lines: 7, Rejected: 4, Inserted: 7})
 	var stored []string
@@ -379,13 +379,13 @@ func TestImportEvents(t *testing.T) {
 		t.Errorf("stored (-want +got):\n%s", diff)
 	}
 	for _, want := range []string{"5,retention must be a number, TRUE or FALSE", "6,rounds must be", "7,flag must be TRUE or FALSE, 1 or 0", "8,total must be an integer"} {
-		if got := read(t, o.Rejects); !strings.Contains(strings.ReplaceAll(got, `"`, ""), want) {
+		if got := readFile(t, o.Rejects); !strings.Contains(strings.ReplaceAll(got, `"`, ""), want) {
 			t.Errorf("rejects lack %q:\n%s", want, got)
 		}
 	}
 }
 
-// TestImportEvents_ids holds the ids to what makes an import idempotent.
+// Event IDs are derived deterministically from the rows, which makes an import idempotent.
 func TestImportEvents_ids(t *testing.T) {
 	t.Parallel()
 	at := time.Date(2026, 1, 2, 0, 0, 0, 0, time.UTC)
@@ -397,14 +397,15 @@ func TestImportEvents_ids(t *testing.T) {
 		if change != nil {
 			change(&e)
 		}
-		m := newMemory()
-		if _, err := csvimport.ImportEvents(t.Context(), m, file(t, text), e); err != nil {
+		m := newMemoryService()
+		if _, err := csvimport.ImportEvents(t.Context(), m, writeInput(t, text), e); err != nil {
 			t.Fatal(err)
 		}
 		return slices.Sorted(maps.Keys(m.events))
 	}
 	first := ids("u,n\n1,5\n2,5\n", nil)
-	// Computed by other means. Other ids would import what is stored a second time.
+	// These IDs were computed independently and must never change. With different IDs, a repeated import would store
+	// duplicates.
 	frozen := []string{"0328ad0e-ff0b-5b3c-bcae-ba275a2964df", "8b3f4e8b-210c-547e-88f0-3076b4c258e2"}
 	if diff := cmp.Diff(frozen, first); diff != "" {
 		t.Errorf("ids (-frozen +got):\n%s", diff)

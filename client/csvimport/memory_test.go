@@ -12,11 +12,11 @@ import (
 	"github.com/xpd-platform/xpd/client/csvimport"
 )
 
-// maxHeap is what an import may hold, in the service and its client together.
+// maxHeap is the memory limit of an import, for the service and the client combined.
 const maxHeap = 256 << 20
 
-// generate writes n players with made-up answers, like those of cookieCats.
-func generate(tb testing.TB, path string, n int) {
+// writePlayers writes n rows of synthetic players, with columns like those of the Cookie Cats data set.
+func writePlayers(tb testing.TB, path string, n int) {
 	tb.Helper()
 	f, err := os.Create(path)
 	if err != nil {
@@ -35,8 +35,8 @@ func generate(tb testing.TB, path string, n int) {
 	}
 }
 
-// watchHeap returns a function that returns the largest heap and memory from the
-// system since then, of this whole process.
+// watchHeap samples the memory use of the process until stop is called. The function stop returns the peak heap size
+// and the peak memory obtained from the OS.
 func watchHeap() (stop func() (heap, sys uint64)) {
 	done, stopped := make(chan struct{}), make(chan struct{})
 	var heap, sys uint64
@@ -62,17 +62,16 @@ func watchHeap() (stop func() (heap, sys uint64)) {
 	}
 }
 
-// importGenerated imports n lines as assignments and again as events, and returns
-// the largest heap on the way.
+// importGenerated imports n lines as assignments and again as events, and returns the peak memory use.
 func importGenerated(tb testing.TB, n int) (heap, sys uint64) {
 	tb.Helper()
 	s := serve(tb)
-	s.experiment(tb, "gate", nil, "gate_30", "gate_40")
+	s.startExperiment(tb, "gate", nil, "gate_30", "gate_40")
 	dir := tb.TempDir()
 	o := csvimport.Options{File: filepath.Join(dir, "big.csv"), Rejects: filepath.Join(dir, "rejects.csv")}
-	generate(tb, o.File, n)
+	writePlayers(tb, o.File, n)
 	stop := watchHeap()
-	got, err := csvimport.ImportAssignments(tb.Context(), s, o, versions())
+	got, err := csvimport.ImportAssignments(tb.Context(), s, o, gateAssignments())
 	if err != nil || got.Inserted != int64(n) {
 		tb.Fatalf("import = %+v, %v, want %d rows", got, err, n)
 	}
@@ -86,8 +85,8 @@ func importGenerated(tb testing.TB, n int) (heap, sys uint64) {
 	return stop()
 }
 
-// BenchmarkImport_millionRows measures what a large import holds in memory, the
-// service and its client together, and how fast it is.
+// BenchmarkImport_millionRows measures the throughput of a large import, and the peak memory use of the service and the
+// client combined.
 func BenchmarkImport_millionRows(b *testing.B) {
 	const rows = 1_000_000
 	var heap, sys uint64
@@ -102,9 +101,9 @@ func BenchmarkImport_millionRows(b *testing.B) {
 	}
 }
 
-// TestImport_constantMemory is the same on a small scale: what an import holds is
-// a few batches, however many there are.
-func TestImport_constantMemory(t *testing.T) { //nolint:paralleltest // what other tests hold would count
+// TestImport_constantMemory is a small version of BenchmarkImport_millionRows. An import keeps only a few batches in
+// memory, regardless of the file size.
+func TestImport_constantMemory(t *testing.T) { //nolint:paralleltest // the memory of parallel tests would be counted
 	if testing.Short() {
 		t.Skip("imports many lines")
 	}

@@ -17,30 +17,30 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-func visits() csvimport.Events {
+func visitEvents() csvimport.Events {
 	return csvimport.Events{UnitType: "user", UnitColumn: "user", Columns: []csvimport.EventColumn{{Type: "visit", Column: "visit"}}}
 }
 
-// What files say about events beside what flags name, in the forms in which they do.
+// Event properties can come from prefixed columns or from a JSON object, in CSV and in JSON files.
 func TestImportEvents_properties(t *testing.T) {
 	t.Parallel()
 	tests := []struct{ name, text, want string }{
 		{
-			"a column each", "user,visit,properties.device,Property_Items,other\na,1,mobile,3,x\nb,1,,,y\n",
+			"one column per property", "user,visit,properties.device,Property_Items,other\na,1,mobile,3,x\nb,1,,,y\n",
 			"a: visit 1, now, Items 3, device \"mobile\"; \nb: visit 1, now; \nevents have the properties Items, device",
 		},
 		{
-			"cells by themselves", "user,visit,property_p\n" + strings.Join([]string{
+			"types inferred per cell", "user,visit,property_p\n" + strings.Join([]string{
 				"a,1,TRUE", "a,1,false", "a,1,-1.50", "a,1,9007199254740993", "a,1,007", "a,1,12e5", `a,1,"1,5"`, "a,1,yes", "a,1,NA", "a,1,12345678901234567890", "a,1,1.2.3", "a,1, ",
 			}, "\n"),
 			`p true|p false|p -1.5|p 9007199254740993|p "007"|p "12e5"|p "1,5"|p "yes"|p "NA"|p "12345678901234567890"|p "1.2.3"|now; `,
 		},
 		{
-			"as CSV is exported", "user,visit,properties\na,1,\"{\"\"zip\"\":\"\"01\"\",\"\"rate\"\":3.0,\"\"none\"\":null}\"\nb,1,\n",
+			"JSON column of a CSV export", "user,visit,properties\na,1,\"{\"\"zip\"\":\"\"01\"\",\"\"rate\"\":3.0,\"\"none\"\":null}\"\nb,1,\n",
 			"a: visit 1, now, rate 3.0, zip \"01\"; \nb: visit 1, now; \nevents have the properties rate, zip",
 		},
 		{
-			"JSON, where texts of digits stay texts", `{"user":"a","visit":1,"properties":{"zip":"12345","items":3}}`,
+			"JSON strings of digits stay strings", `{"user":"a","visit":1,"properties":{"zip":"12345","items":3}}`,
 			`a: visit 1, now, items 3, zip "12345"; ` + "\nevents have the properties items, zip",
 		},
 		{
@@ -56,46 +56,46 @@ func TestImportEvents_properties(t *testing.T) {
 			"a: visit 1, now, items 3; \nevents have the properties items\ninvalid properties were dropped (2); first reason: properties.cart size: the name must be",
 		},
 		{
-			"no object", "user,visit,properties\na,1,red;large\n",
+			"properties that are not a JSON object", "user,visit,properties\na,1,red;large\n",
 			"a: visit 1, now; \ninvalid properties were dropped (1); first reason: properties must be a JSON object",
 		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			e := visits()
+			e := visitEvents()
 			if strings.Contains(tt.text, "User") {
 				e.UnitColumn = "properties.User"
 			}
-			got := understood(t, file(t, tt.text), e)
+			got := previewImport(t, writeInput(t, tt.text), e)
 			for want := range strings.SplitSeq(tt.want, "|") {
 				if !strings.Contains(got, want) {
-					t.Errorf("understood:\n%s\nwant:\n%s", got[max(0, len(got)-1000):], want)
+					t.Errorf("preview:\n%s\nwant:\n%s", got[max(0, len(got)-1000):], want)
 				}
 			}
 		})
 	}
 }
 
-// An event of which a later file says more is the same one.
+// Properties are not part of an event's identity, so a later file that adds properties creates no second event.
 func TestImportEvents_propertiesAddedLater(t *testing.T) {
 	t.Parallel()
-	m := newMemory()
+	m := newMemoryService()
 	for i, text := range []string{"user,visit\na,1\n", "user,visit,property_device\na,1,mobile\n"} {
-		got, err := csvimport.ImportEvents(t.Context(), m, file(t, text), visits())
+		got, err := csvimport.ImportEvents(t.Context(), m, writeInput(t, text), visitEvents())
 		wantResult(t, got, err, csvimport.Result{Lines: 1, Inserted: int64(1 - i), Present: int64(i)})
 	}
 }
 
-// One more property than an event can have does not cost the line.
+// A line with too many properties is still imported, without the excess property.
 func TestImportEvents_tooManyProperties(t *testing.T) {
 	t.Parallel()
 	header, row := "user,visit", "a,1"
 	for i := range experiment.MaxProperties + 1 {
 		header, row = fmt.Sprintf("%s,property_p%d", header, i), fmt.Sprintf("%s,%d", row, i)
 	}
-	m := newMemory()
-	got, err := csvimport.ImportEvents(t.Context(), m, file(t, header+"\n"+row+"\n"), visits())
+	m := newMemoryService()
+	got, err := csvimport.ImportEvents(t.Context(), m, writeInput(t, header+"\n"+row+"\n"), visitEvents())
 	wantResult(t, got, err, csvimport.Result{Lines: 1, Inserted: 1})
 	for _, e := range m.events {
 		if len(e.Properties) != experiment.MaxProperties {
@@ -104,11 +104,11 @@ func TestImportEvents_tooManyProperties(t *testing.T) {
 	}
 }
 
-// A part fits a request also where JSON needs more bytes for the properties than the file.
+// A part stays within the request size limit even if JSON escaping makes the properties larger than in the file.
 func TestImportEvents_partsWithProperties(t *testing.T) {
 	t.Parallel()
 	const rows = 20_000
-	var stored atomic.Int64 // parts come side by side
+	var stored atomic.Int64 // Parts arrive concurrently.
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(r.Body)
 		if err != nil || len(body) > client.MaxPartBytes {
@@ -128,20 +128,20 @@ func TestImportEvents_partsWithProperties(t *testing.T) {
 	for i := range rows {
 		fmt.Fprintf(&text, "u%d,1,%s\n", i, strings.Repeat("<", 80))
 	}
-	got, err := csvimport.ImportEvents(t.Context(), c, file(t, text.String()), visits())
+	got, err := csvimport.ImportEvents(t.Context(), c, writeInput(t, text.String()), visitEvents())
 	wantResult(t, got, err, csvimport.Result{Lines: rows, Inserted: rows})
 	if diff := cmp.Diff(rows, int(stored.Load())); diff != "" {
 		t.Errorf("events with their property (-want +got):\n%s", diff)
 	}
 }
 
-// The lines of an order differ in nothing but their item.
+// Lines of one order that differ only in their item are separate events.
 func TestImportEvents_items(t *testing.T) {
 	t.Parallel()
 	const text = "user,order,sku\na,7,1.10\na,7,1.1\na,7,0042\na,7,0042\n"
 	for _, id := range []string{"", "order"} {
-		m := newMemory()
-		got, err := csvimport.ImportEvents(t.Context(), m, file(t, text), csvimport.Events{UnitType: "user", UnitColumn: "user", Type: "bought", ItemColumn: "sku", IDColumn: id})
+		m := newMemoryService()
+		got, err := csvimport.ImportEvents(t.Context(), m, writeInput(t, text), csvimport.Events{UnitType: "user", UnitColumn: "user", Type: "bought", ItemColumn: "sku", IDColumn: id})
 		wantResult(t, got, err, csvimport.Result{Lines: 4, Inserted: 3, Present: 1})
 		items := map[any]bool{}
 		for _, e := range m.events {
@@ -169,9 +169,9 @@ func TestImportEvents_mangledItemIDs(t *testing.T) {
 		e := csvimport.Events{UnitType: "user", UnitColumn: "user", Type: "bought", ItemColumn: tt.column}
 		e.ExactIDs = tt.exact
 		var remarks []string
-		f := file(t, text)
+		f := writeInput(t, text)
 		f.Remark = func(text string) { remarks = append(remarks, text) }
-		got, err := csvimport.ImportEvents(t.Context(), newMemory(), f, e)
+		got, err := csvimport.ImportEvents(t.Context(), newMemoryService(), f, e)
 		if err != nil || got.Rejected != tt.rejected || !strings.Contains(strings.Join(remarks, "\n"), tt.remark) {
 			t.Errorf("%+v: %+v, %q, %v", tt, got, remarks, err)
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment/pgstore"
 )
 
-// service is xpd's experiment side over HTTP, on a database of its own.
+// service is a client of an xpd test server that has its own database.
 type service struct {
 	*client.Client
 
@@ -32,8 +32,8 @@ func serve(tb testing.TB, configure ...func(*api.Options)) service {
 	return service{c, server.Store, pool, server.URL}
 }
 
-// experiment creates one that only takes imports, and starts it.
-func (s service) experiment(tb testing.TB, key string, metrics []experiment.Metric, treatments ...string) {
+// startExperiment creates and starts an experiment without traffic slots, so its units come only from imports.
+func (s service) startExperiment(tb testing.TB, key string, metrics []experiment.Metric, treatments ...string) {
 	tb.Helper()
 	if _, err := s.store.CreateLayer(tb.Context(), experiment.Layer{Key: key, UnitType: "user"}); err != nil {
 		tb.Fatal(err)

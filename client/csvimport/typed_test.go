@@ -7,7 +7,7 @@ import (
 	"github.com/xpd-platform/xpd/client/csvimport"
 )
 
-// TestImportEvents_log reads what most programs write: an event in every line.
+// TestImportEvents_log imports a typical application log, with one event per line and the event type in a column.
 func TestImportEvents_log(t *testing.T) {
 	t.Parallel()
 	const log = `user,event,amount,seconds,Device Type
@@ -16,7 +16,7 @@ ann,order_completed,19.99,,mobile
 bob,,,,desktop
 bob,order_completed,,,desktop
 `
-	got := understood(t, file(t, log), csvimport.Events{
+	got := previewImport(t, writeInput(t, log), csvimport.Events{
 		UnitType: "user", UnitColumn: "user", TypeColumn: "event", PurchaseType: "Order_Completed", ValueColumn: "seconds",
 		ItemsTotalColumn: "amount", Currency: "EUR", PropertyColumns: []string{"Device Type"},
 	})
@@ -25,7 +25,7 @@ bob,order_completed,,,desktop
 		"event is empty", "a purchase needs a total", `"Product Viewed" became product_viewed`,
 	} {
 		if !strings.Contains(got, want) {
-			t.Errorf("understood as\n%s\nwant %s", got, want)
+			t.Errorf("preview:\n%s\nwant %s", got, want)
 		}
 	}
 }

@@ -32,7 +32,7 @@ func TestImportEvents_formulaWithoutResult(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got := understood(t, file(t, book.String()), csvimport.Events{
+		got := previewImport(t, writeInput(t, book.String()), csvimport.Events{
 			UnitType: "user", UnitColumn: "user", TypeColumn: "event", ItemsTotalColumn: "total", Currency: "EUR", PropertyColumns: []string{"color"},
 		})
 		if !strings.HasPrefix(got, want) {
