@@ -21,8 +21,8 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// bed is a node on a real PostgreSQL, with the layer shop.
-type bed struct {
+// testEnv is a node on a real PostgreSQL database, with a client and the layer "shop".
+type testEnv struct {
 	testing.TB
 	apitest.Server
 
@@ -30,9 +30,9 @@ type bed struct {
 	pool *pgxpool.Pool
 }
 
-func newBed(tb testing.TB, change ...func(*api.Options)) bed {
+func newTestEnv(tb testing.TB, change ...func(*api.Options)) testEnv {
 	tb.Helper()
-	b := bed{TB: tb, pool: apitest.NewDB(tb)}
+	b := testEnv{TB: tb, pool: apitest.NewDB(tb)}
 	b.Server = apitest.Serve(tb, b.pool, change...)
 	b.c = must(client.New([]string{b.URL}, nil))(tb)
 	must(b.c.CreateLayer(tb.Context(), "shop", "user"))(tb)
@@ -49,7 +49,7 @@ func must[T any](v T, err error) func(testing.TB) T {
 	}
 }
 
-func (b bed) check(err error) {
+func (b testEnv) check(err error) {
 	b.Helper()
 	if err != nil {
 		b.Fatal(err)
@@ -60,8 +60,9 @@ func user(i int) client.Unit { return client.Unit{Type: "user", ID: fmt.Sprint("
 
 func slots(from, to int) []experiment.SlotRange { return []experiment.SlotRange{{From: from, To: to}} }
 
-// start starts an experiment of two treatments for all of the layer shop, unless change says otherwise.
-func (b bed) start(key string, change func(*client.Definition)) {
+// startExperiment starts an experiment with the treatments blue and green on all slots of the layer "shop". If change
+// is not nil, it modifies the definition first.
+func (b testEnv) startExperiment(key string, change func(*client.Definition)) {
 	b.Helper()
 	d := client.Definition{Key: key, Layer: "shop", Slots: slots(0, 10000), Treatments: []client.Arm{
 		{Key: "blue", Control: true, Weight: 1, Values: map[string]experiment.Value{key: experiment.StringValue("blue")}},
@@ -71,15 +72,15 @@ func (b bed) start(key string, change func(*client.Definition)) {
 		change(&d)
 	}
 	must(b.c.CreateExperiment(b.Context(), d))(b)
-	b.move(key, client.Start)
+	b.moveExperiment(key, client.Start)
 }
 
-func (b bed) move(key string, step client.Step) {
+func (b testEnv) moveExperiment(key string, step client.Step) {
 	b.Helper()
 	must(b.c.MoveExperiment(b.Context(), key, step, must(b.c.Experiment(b.Context(), key))(b).Version))(b)
 }
 
-func (b bed) tryRevise(ctx context.Context, key string, change func(*client.Definition)) error {
+func (b testEnv) tryReviseExperiment(ctx context.Context, key string, change func(*client.Definition)) error {
 	e, err := b.c.Experiment(ctx, key)
 	if err == nil {
 		change(&e.Definition)
@@ -88,38 +89,39 @@ func (b bed) tryRevise(ctx context.Context, key string, change func(*client.Defi
 	return err
 }
 
-func (b bed) revise(key string, change func(*client.Definition)) {
+func (b testEnv) reviseExperiment(key string, change func(*client.Definition)) {
 	b.Helper()
-	b.check(b.tryRevise(b.Context(), key, change))
+	b.check(b.tryReviseExperiment(b.Context(), key, change))
 }
 
-// only gives all new units the treatment with a number.
-func only(no int) func(*client.Definition) {
+// assignOnly returns an edit that assigns all new units to the treatment with index no.
+func assignOnly(no int) func(*client.Definition) {
 	return func(d *client.Definition) { d.Treatments[no].Weight, d.Treatments[1-no].Weight = 1, 0 }
 }
 
-func (b bed) count(sql string) (n int) {
+func (b testEnv) countRows(sql string) (n int) {
 	b.Helper()
 	b.check(b.pool.QueryRow(b.Context(), "SELECT count(*) FROM "+sql).Scan(&n))
 	return n
 }
 
-// shop is a process whose line to the node can be cut.
-type shop struct {
+// process is an application process that uses local evaluation. Tests can break its connection to the node.
+type process struct {
 	*local.Client
 
-	b    bed
-	line *line
+	b         testEnv
+	transport *faultyTransport
 }
 
-type line struct {
-	cut     atomic.Bool
-	garbled atomic.Bool // renewals arrive, and their answers are a proxy's
-	mute    atomic.Bool // only decisions do not get through
+type faultyTransport struct {
+	// If cut is set, all requests fail.
+	cut           atomic.Bool
+	garbled       atomic.Bool // Renewals reach the node, but their responses are replaced with an empty object.
+	dropDecisions atomic.Bool // Only requests that upload decisions fail.
 }
 
-func (l *line) RoundTrip(r *http.Request) (*http.Response, error) {
-	if l.cut.Load() || l.mute.Load() && r.URL.Path == "/v1/decisions" {
+func (l *faultyTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	if l.cut.Load() || l.dropDecisions.Load() && r.URL.Path == "/v1/decisions" {
 		return nil, errors.New("the line is cut")
 	}
 	resp, err := http.DefaultTransport.RoundTrip(r)
@@ -129,86 +131,87 @@ func (l *line) RoundTrip(r *http.Request) (*http.Response, error) {
 	return resp, err
 }
 
-// open returns a shop that holds all layers. Its lease outlasts the test unless o says otherwise.
-func (b bed) open(o local.Options) shop {
+// openProcess starts a process and waits until it holds all layers. By default, its lease outlasts the test.
+func (b testEnv) openProcess(o local.Options) process {
 	b.Helper()
-	s := shop{b: b, line: new(line)}
+	s := process{b: b, transport: new(faultyTransport)}
 	if o.Logger = slog.New(slog.DiscardHandler); o.Lease == 0 {
 		o.Lease = time.Hour
 	}
 	o.Timeout = time.Minute // a busy machine must not make a test fail
-	s.Client = must(local.NewWith(b.Context(), must(client.New([]string{b.URL}, &http.Client{Transport: s.line}))(b), local.Hurried(o)))(b)
+	s.Client = must(local.NewWith(b.Context(), must(client.New([]string{b.URL}, &http.Client{Transport: s.transport}))(b), local.Hurried(o)))(b)
 	b.Cleanup(s.kill)
-	s.catchUp()
+	s.waitUntilCurrent()
 	return s
 }
 
-// kill ends the shop without a word to the node.
-func (s shop) kill() {
-	s.line.cut.Store(true)
+// kill stops the process without notifying the node, like a crash.
+func (s process) kill() {
+	s.transport.cut.Store(true)
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
-	_ = s.Close(ctx) // it cannot give its lease back
+	_ = s.Close(ctx) // Close fails because it cannot release the lease.
 }
 
-func (s shop) await(what string, so func(local.Status) bool) {
+func (s process) waitForStatus(what string, condition func(local.Status) bool) {
 	s.b.Helper()
 	for end := time.After(time.Minute); ; {
 		changed := s.Changed()
-		if so(s.Status()) {
+		if condition(s.Status()) {
 			return
 		}
 		select {
 		case <-changed:
 		case <-end:
-			s.b.Fatalf("never: %s; the status is %+v", what, s.Status())
+			s.b.Fatalf("timed out waiting for: %s; the status is %+v", what, s.Status())
 		}
 	}
 }
 
-// catchUp returns once the shop has the definitions as they are, and holds all layers.
-func (s shop) catchUp() {
+// waitUntilCurrent waits until the process has the current definitions and holds all layers.
+func (s process) waitUntilCurrent() {
 	s.b.Helper()
-	s.await("it holds all layers", func(st local.Status) bool {
-		return s.b.count(fmt.Sprint("definitions WHERE version = ", st.Version)) == 1 && len(st.Asking) == 0 && !st.Alone
+	s.waitForStatus("the process holds all layers", func(st local.Status) bool {
+		return s.b.countRows(fmt.Sprint("definitions WHERE version = ", st.Version)) == 1 && len(st.Asking) == 0 && !st.Alone
 	})
 }
 
-// hear returns once the shop has heard of all that is stored.
-func (s shop) hear() {
+// waitForRenewal waits for the next lease renewal, after which the process knows about everything stored before the
+// call.
+func (s process) waitForRenewal() {
 	s.b.Helper()
 	now := time.Now()
 	s.b.eventually("a renewal", func() bool { since := time.Since(now); return s.Status().Age < since })
 }
 
-func (b bed) eventually(what string, so func() bool) {
+func (b testEnv) eventually(what string, condition func() bool) {
 	b.Helper()
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
-	for end := time.After(time.Minute); !so(); {
+	for end := time.After(time.Minute); !condition(); {
 		select {
 		case <-tick.C:
 		case <-end:
-			b.Fatal("never: ", what)
+			b.Fatal("timed out waiting for: ", what)
 		}
 	}
 }
 
-// has returns what a unit gets of an experiment: its treatment, or else the reason.
-func (s shop) has(u client.Unit, key string, attributes map[string]any) string {
+// treatmentOf returns the unit's treatment in an experiment, or the reason why the unit has none.
+func (s process) treatmentOf(u client.Unit, key string, attributes map[string]any) string {
 	s.b.Helper()
-	return word(must(s.Ask(s.b.Context(), client.Question{Unit: u, Experiments: []string{key}, Attributes: attributes}))(s.b).Treatment(key))
+	return treatmentOrReason(must(s.Ask(s.b.Context(), client.Question{Unit: u, Experiments: []string{key}, Attributes: attributes}))(s.b).Treatment(key))
 }
 
-func word(t client.Treatment) string {
+func treatmentOrReason(t client.Treatment) string {
 	if t.Treatment != "" {
 		return t.Treatment
 	}
 	return string(t.Reason)
 }
 
-// asks returns how many of the questions of f the shop has passed on.
-func (s shop) asks(f func()) int {
+// countForwarded returns how many requests the process forwards to a node while f runs.
+func (s process) countForwarded(f func()) int {
 	before := s.Status().Asked
 	f()
 	return int(s.Status().Asked - before)

@@ -8,15 +8,16 @@ import (
 	"github.com/xpd-platform/xpd/client/local"
 )
 
-// BenchmarkTwenty asks about 20 experiments at once, each with a layer, a rule and values of its own.
+// BenchmarkTwenty evaluates 20 experiments in one request. Each experiment has its own layer, targeting rule and
+// values.
 func BenchmarkTwenty(b *testing.B) {
-	bed := newBed(b)
+	env := newTestEnv(b)
 	for i := range 20 {
 		key := fmt.Sprint("e", i)
-		must(bed.c.CreateLayer(b.Context(), key, "user"))(b)
-		bed.start(key, func(d *client.Definition) { d.Layer, d.Eligible = key, `country in ["DE", "AT"] && age >= 18` })
+		must(env.c.CreateLayer(b.Context(), key, "user"))(b)
+		env.startExperiment(key, func(d *client.Definition) { d.Layer, d.Eligible = key, `country in ["DE", "AT"] && age >= 18` })
 	}
-	s := bed.open(local.Options{})
+	s := env.openProcess(local.Options{})
 	const units = 2000
 	next := units
 	for _, c := range []struct {
@@ -33,9 +34,9 @@ func BenchmarkTwenty(b *testing.B) {
 			asked := s.Status().Asked
 			b.ReportAllocs()
 			for i := 0; b.Loop(); i++ {
-				if i%units == 0 && c.fresh { // the database is slower, and not what is measured
+				if i%units == 0 && c.fresh { // Exclude the slower database writes from the measurement.
 					b.StopTimer()
-					bed.check(s.Flush(b.Context()))
+					env.check(s.Flush(b.Context()))
 					for j := range ids {
 						ids[j], next = user(next), next+1
 					}

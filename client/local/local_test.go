@@ -16,34 +16,34 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-const people = 60
+const userCount = 60
 
 var germany = map[string]any{"country": "DE", "age": 34}
 
-// answers asks about the users from one number to another, in all experiments.
-func answers(b bed, ask func(context.Context, client.Question) (client.Answer, error), from, to int, attributes map[string]any) []client.Answer {
+// evaluateUsers evaluates all experiments for the users with numbers in the range [from, to).
+func evaluateUsers(b testEnv, evaluate func(context.Context, client.Question) (client.Answer, error), from, to int, attributes map[string]any) []client.Answer {
 	b.Helper()
 	var all []client.Answer
 	for i := from; i < to; i++ {
-		all = append(all, must(ask(b.Context(), client.Question{Unit: user(i), Attributes: attributes}))(b))
+		all = append(all, must(evaluate(b.Context(), client.Question{Unit: user(i), Attributes: attributes}))(b))
 	}
 	return all
 }
 
-func (b bed) ask(ctx context.Context, q client.Question) (client.Answer, error) {
+func (b testEnv) askNode(ctx context.Context, q client.Question) (client.Answer, error) {
 	return b.c.Ask(ctx, q)
 }
 
-func same(b bed, who string, want, got []client.Answer) {
+func wantSameAnswers(b testEnv, who string, want, got []client.Answer) {
 	b.Helper()
 	if diff := cmp.Diff(want, got, cmpopts.EquateEmpty()); diff != "" {
-		b.Errorf("%s answers otherwise than the node (-node +it):\n%s", who, diff)
+		b.Errorf("%s responds differently from the node (-node +process):\n%s", who, diff)
 	}
 }
 
 func TestAsk_matchesNodeWithoutRequests(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newTestEnv(t)
 	targets := b.c.Targets()
 	must(targets.PutSegment(t.Context(), experiment.Segment{Key: "adults", Rule: "age >= 18"}, 0))(t)
 	must(targets.PutDomain(t.Context(), experiment.Domain{
@@ -51,15 +51,15 @@ func TestAsk_matchesNodeWithoutRequests(t *testing.T) {
 	}, 0))(t)
 	must(targets.CreateLayer(t.Context(), experiment.Layer{Key: "inner", UnitType: "user", Domain: "half"}))(t)
 	must(b.c.CreateLayer(t.Context(), "devices", "device"))(t)
-	b.start("button", func(d *client.Definition) {
+	b.startExperiment("button", func(d *client.Definition) {
 		d.Slots, d.Eligible = slots(0, 6000), `country == "DE" && segment("adults")`
 	})
-	b.start("badge", func(d *client.Definition) { d.Slots, d.Eligible = slots(6000, 9000), `"vip" in tags` })
-	b.start("after", func(d *client.Definition) {
+	b.startExperiment("badge", func(d *client.Definition) { d.Slots, d.Eligible = slots(6000, 9000), `"vip" in tags` })
+	b.startExperiment("after", func(d *client.Definition) {
 		d.Layer, d.Requires = "inner", []experiment.Requirement{{Experiment: "button", Treatments: []string{"green"}}}
 	})
-	b.start("icon", func(d *client.Definition) { d.Layer = "devices" })
-	s := b.open(local.Options{})
+	b.startExperiment("icon", func(d *client.Definition) { d.Layer = "devices" })
+	s := b.openProcess(local.Options{})
 
 	var questions []client.Question
 	for i := range 150 {
@@ -79,67 +79,71 @@ func TestAsk_matchesNodeWithoutRequests(t *testing.T) {
 		got = append(got, must(s.Ask(t.Context(), q))(t))
 	}
 	if st := s.Status(); st.Asked != 0 || st.Answered != 150 {
-		t.Errorf("Status() = %+v, want all answered by itself", st)
+		t.Errorf("Status() = %+v, want all requests evaluated locally", st)
 	}
 	b.check(s.Flush(t.Context()))
-	stored := b.count("assignment")
+	stored := b.countRows("assignment")
 	for _, q := range questions {
-		want = append(want, must(b.ask(t.Context(), q))(t))
+		want = append(want, must(b.askNode(t.Context(), q))(t))
 	}
-	same(b, "the shop", want, got)
-	if now := b.count("assignment"); stored != now || stored < 80 {
-		t.Errorf("the shop has stored %d assignments, and the node made them %d: want the same, and many", stored, now)
+	wantSameAnswers(b, "the process", want, got)
+	if now := b.countRows("assignment"); stored != now || stored < 80 {
+		t.Errorf("the process stored %d assignments, and there are %d after the node's evaluation, want the same number and at least 80", stored, now)
 	}
 }
 
-// A shop has enrolled units a moment before the edit. Afterwards it, a new shop and the node agree on
-// them and on new ones, whatever attributes they come with.
+// A process enrolls units just before an edit. After the edit, those units keep their treatments. The process, a new
+// process and the node also agree on both the enrolled and new units.
 func TestEdits(t *testing.T) {
 	t.Parallel()
-	for name, edit := range map[string]func(b bed){
-		"weights": func(b bed) { b.revise("button", func(d *client.Definition) { d.Treatments[0].Weight = 9 }) },
-		"a rule":  func(b bed) { b.revise("button", func(d *client.Definition) { d.Eligible = `country == "FR"` }) },
-		"a pause": func(b bed) { b.move("button", client.Pause) },
-		"an end that passed": func(b bed) {
-			b.revise("button", func(d *client.Definition) { d.End = new(time.Now().Add(-time.Hour)) })
+	for name, edit := range map[string]func(b testEnv){
+		"weights": func(b testEnv) {
+			b.reviseExperiment("button", func(d *client.Definition) { d.Treatments[0].Weight = 9 })
 		},
-		"a ramp": func(b bed) {
-			b.revise("button", func(d *client.Definition) {
+		"a rule": func(b testEnv) {
+			b.reviseExperiment("button", func(d *client.Definition) { d.Eligible = `country == "FR"` })
+		},
+		"a pause": func(b testEnv) { b.moveExperiment("button", client.Pause) },
+		"an end that passed": func(b testEnv) {
+			b.reviseExperiment("button", func(d *client.Definition) { d.End = new(time.Now().Add(-time.Hour)) })
+		},
+		"a ramp": func(b testEnv) {
+			b.reviseExperiment("button", func(d *client.Definition) {
 				d.Ramp = []experiment.RampStep{{At: time.Now().Add(-time.Hour), Slots: 3000}}
 			})
 		},
-		"slots go to a neighbour": func(b bed) {
-			b.revise("button", func(d *client.Definition) { d.Slots = slots(0, 5000) })
-			b.start("badge", func(d *client.Definition) { d.Slots = slots(5000, 10000) })
+		"slots go to a neighbour": func(b testEnv) {
+			b.reviseExperiment("button", func(d *client.Definition) { d.Slots = slots(0, 5000) })
+			b.startExperiment("badge", func(d *client.Definition) { d.Slots = slots(5000, 10000) })
 		},
-		"stopped and kept": func(b bed) {
+		"stopped and kept": func(b testEnv) {
 			must(b.c.StopExperiment(b.Context(), "button", experiment.Outcome{Keep: true}, 0))(b)
-			b.start("badge", nil)
+			b.startExperiment("badge", nil)
 		},
-		"a holdout": func(b bed) {
+		"a holdout": func(b testEnv) {
 			must(b.c.Targets().PutDomain(b.Context(), experiment.Domain{Key: "everyone", Holdout: 5000}, 0))(b)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b := newBed(t)
-			b.start("button", nil)
-			old := b.open(local.Options{})
-			before := answers(b, old.Ask, 0, people, germany)
+			b := newTestEnv(t)
+			b.startExperiment("button", nil)
+			old := b.openProcess(local.Options{})
+			before := evaluateUsers(b, old.Ask, 0, userCount, germany)
 			edit(b)
-			old.catchUp()
-			fresh := b.open(local.Options{})
-			got, again := answers(b, fresh.Ask, 0, 2*people, germany), answers(b, old.Ask, 0, 2*people, germany)
-			want := answers(b, b.ask, 0, 2*people, germany)
-			same(b, "a new shop", want, got)
-			same(b, "the shop", want, again)
+			old.waitUntilCurrent()
+			fresh := b.openProcess(local.Options{})
+			got, again := evaluateUsers(b, fresh.Ask, 0, 2*userCount, germany), evaluateUsers(b, old.Ask, 0, 2*userCount, germany)
+			want := evaluateUsers(b, b.askNode, 0, 2*userCount, germany)
+			wantSameAnswers(b, "a new process", want, got)
+			wantSameAnswers(b, "the old process", want, again)
 			for i, a := range before {
-				if was, is := word(a.Treatment("button")), word(got[i].Treatment("button")); was != is {
+				if was, is := treatmentOrReason(a.Treatment("button")), treatmentOrReason(got[i].Treatment("button")); was != is {
 					t.Errorf("%s had %s, and has %s", user(i).ID, was, is)
 				}
 			}
-			if st := fresh.Status(); st.Asked == 0 || st.Asked > people {
-				t.Errorf("the new shop has passed on %d questions, want some, and none about new units", st.Asked)
+			if st := fresh.Status(); st.Asked == 0 || st.Asked > userCount {
+				t.Errorf("the new process forwarded %d requests, want some, but none for new units", st.Asked)
 			}
 		})
 	}
@@ -147,59 +151,59 @@ func TestEdits(t *testing.T) {
 
 func TestAsk_forwardsOnlyFilteredUnitsOnce(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
-	b.start("button", nil)
-	greens := len(slices.DeleteFunc(answers(b, b.ask, 0, people, nil), func(a client.Answer) bool { return a.Treatments[0].Treatment != "green" }))
-	b.revise("button", only(0))
-	s := b.open(local.Options{})
-	round := func() { answers(b, s.Ask, 0, people, nil) }
-	if n := s.asks(round); n != greens {
-		t.Errorf("%d questions were passed on, want those of the %d who have green", n, greens)
+	b := newTestEnv(t)
+	b.startExperiment("button", nil)
+	greens := len(slices.DeleteFunc(evaluateUsers(b, b.askNode, 0, userCount, nil), func(a client.Answer) bool { return a.Treatments[0].Treatment != "green" }))
+	b.reviseExperiment("button", assignOnly(0))
+	s := b.openProcess(local.Options{})
+	round := func() { evaluateUsers(b, s.Ask, 0, userCount, nil) }
+	if n := s.countForwarded(round); n != greens {
+		t.Errorf("%d requests were forwarded, want one for each of the %d units with green", n, greens)
 	}
-	b.eventually("all are answered from memory", func() bool { return s.asks(round) == 0 })
+	b.eventually("all units are served from the cache", func() bool { return s.countForwarded(round) == 0 })
 }
 
 func TestNewRun(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
-	b.start("button", nil)
-	s := b.open(local.Options{})
-	answers(b, s.Ask, 0, people, nil)
-	b.move("button", client.NewRun)
-	s.catchUp()
-	got := answers(b, s.Ask, 0, people, nil)
+	b := newTestEnv(t)
+	b.startExperiment("button", nil)
+	s := b.openProcess(local.Options{})
+	evaluateUsers(b, s.Ask, 0, userCount, nil)
+	b.moveExperiment("button", client.NewRun)
+	s.waitUntilCurrent()
+	got := evaluateUsers(b, s.Ask, 0, userCount, nil)
 	b.check(s.Flush(t.Context()))
-	if n := b.count("assignment"); n != 2*people || s.Status().Asked != 0 {
-		t.Errorf("%d assignments and %+v, want those of both runs without a question", n, s.Status())
+	if n := b.countRows("assignment"); n != 2*userCount || s.Status().Asked != 0 {
+		t.Errorf("%d assignments and %+v, want those of both runs without a forwarded request", n, s.Status())
 	}
-	same(b, "the shop", answers(b, b.ask, 0, people, nil), got)
+	wantSameAnswers(b, "the process", evaluateUsers(b, b.askNode, 0, userCount, nil), got)
 }
 
 func TestAsk_withOtherAttributes(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
-	b.start("button", func(d *client.Definition) { d.Eligible = `country == "DE"` })
-	one, other := b.open(local.Options{}), b.open(local.Options{})
+	b := newTestEnv(t)
+	b.startExperiment("button", func(d *client.Definition) { d.Eligible = `country == "DE"` })
+	one, other := b.openProcess(local.Options{}), b.openProcess(local.Options{})
 	france := map[string]any{"country": "FR"}
-	here := one.has(user(1), "button", germany)
-	if got := one.has(user(1), "button", nil); got != here {
-		t.Errorf("at once and without attributes it has %s, want %s", got, here)
+	here := one.treatmentOf(user(1), "button", germany)
+	if got := one.treatmentOf(user(1), "button", nil); got != here {
+		t.Errorf("in the next request, without attributes, the unit has %s, want %s", got, here)
 	}
-	there := word(must(b.ask(t.Context(), client.Question{Unit: user(2), Attributes: germany}))(t).Treatment("button"))
+	there := treatmentOrReason(must(b.askNode(t.Context(), client.Question{Unit: user(2), Attributes: germany}))(t).Treatment("button"))
 	b.check(one.Flush(t.Context()))
-	other.hear()
+	other.waitForRenewal()
 	var got []string
-	asked := other.asks(func() {
-		got = []string{other.has(user(1), "button", france), other.has(user(2), "button", nil), other.has(user(3), "button", france)}
+	asked := other.countForwarded(func() {
+		got = []string{other.treatmentOf(user(1), "button", france), other.treatmentOf(user(2), "button", nil), other.treatmentOf(user(3), "button", france)}
 	})
 	if want := []string{here, there, "not_eligible"}; !slices.Equal(got, want) || asked != 2 {
-		t.Errorf("another shop says %v by %d questions, want %v by 2", got, asked, want)
+		t.Errorf("another process returns %v with %d forwarded requests, want %v with 2", got, asked, want)
 	}
 }
 
 func TestAsk_forwardsWhatNeedsANode(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newTestEnv(t)
 	targets := b.c.Targets()
 	must(targets.PutSegment(t.Context(), experiment.Segment{Key: "staff"}, 0))(t)
 	must(targets.ListUnits(t.Context(), "staff", "user", []string{"u1"}))(t)
@@ -211,103 +215,103 @@ func TestAsk_forwardsWhatNeedsANode(t *testing.T) {
 		"bounded": func(d *client.Definition) { d.MaxUnits = 1000 }, "tried": func(*client.Definition) {},
 	} {
 		must(b.c.CreateLayer(t.Context(), key, "user"))(t)
-		b.start(key, func(d *client.Definition) { only(0)(d); change(d); d.Layer = key })
+		b.startExperiment(key, func(d *client.Definition) { assignOnly(0)(d); change(d); d.Layer = key })
 	}
-	s := b.open(local.Options{})
+	s := b.openProcess(local.Options{})
 	for _, key := range []string{"listed", "fed", "bounded"} {
 		var got string
-		if n := s.asks(func() { got = s.has(user(1), key, nil) }); n != 1 || got != "blue" {
-			t.Errorf("%s: %s by %d questions, want blue by one", key, got, n)
+		if n := s.countForwarded(func() { got = s.treatmentOf(user(1), key, nil) }); n != 1 || got != "blue" {
+			t.Errorf("%s: %s with %d forwarded requests, want blue with one", key, got, n)
 		}
 	}
-	if n := s.asks(func() { s.has(user(2), "fed", map[string]any{"plan": "free"}) }); n != 0 {
-		t.Error("it asks for an attribute that the question has")
+	if n := s.countForwarded(func() { s.treatmentOf(user(2), "fed", map[string]any{"plan": "free"}) }); n != 0 {
+		t.Error("the process forwarded a request that already contains the attribute")
 	}
-	s.has(user(3), "tried", nil)
+	s.treatmentOf(user(3), "tried", nil)
 	b.check(targets.TryTreatment(t.Context(), "tried", user(3), "green"))
-	s.catchUp()
+	s.waitUntilCurrent()
 	preview := must(targets.Preview(t.Context(), "tried", "green", 1))(t)
 	previewed := must(s.Ask(t.Context(), client.Question{Unit: user(4), Previews: []string{preview.Text}, Experiments: []string{"tried"}}))(t)
-	if got := []string{s.has(user(3), "tried", nil), word(previewed.Treatment("tried")), s.has(user(4), "tried", nil)}; !slices.Equal(got, []string{"green", "green", "blue"}) {
-		t.Errorf("a tester, somebody with a preview and the same without have %v", got)
+	if got := []string{s.treatmentOf(user(3), "tried", nil), treatmentOrReason(previewed.Treatment("tried")), s.treatmentOf(user(4), "tried", nil)}; !slices.Equal(got, []string{"green", "green", "blue"}) {
+		t.Errorf("a tester, a unit with a preview, and the same unit without it have %v", got)
 	}
 	if _, err := s.Treatment(t.Context(), client.Unit{Type: "user", ID: "undefined"}, "tried"); !errors.As(err, new(*client.Problem)) {
-		t.Errorf("Treatment() of no id = %v, want the node's refusal", err)
+		t.Errorf("Treatment() with a placeholder ID = %v, want the node's refusal", err)
 	}
 }
 
 func TestImports(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
-	b.start("button", only(0))
-	s := b.open(local.Options{})
-	s.has(user(1), "button", nil) // and not yet stored
+	b := newTestEnv(t)
+	b.startExperiment("button", assignOnly(0))
+	s := b.openProcess(local.Options{})
+	s.treatmentOf(user(1), "button", nil) // This assignment is not stored yet.
 	part := client.AssignmentImport{Experiment: "button", UnitType: "user", Rows: []client.ImportedAssignment{
 		{Unit: "u1", Treatment: "green"}, {Unit: "u2", Treatment: "green"},
 	}}
 	r := must(b.c.LoadAssignments(t.Context(), client.ImportPart{Import: uuid.NewString(), No: 1, Last: true}, part))(t)
 	if r.Inserted != 1 || len(r.Rejected) != 1 {
-		t.Errorf("LoadAssignments() = %+v, want it to find what the shop has decided", r)
+		t.Errorf("LoadAssignments() = %+v, want a conflict with the local assignment of u1", r)
 	}
-	for _, when := range []string{"at once", "with the layer"} {
-		if got := []string{s.has(user(1), "button", nil), s.has(user(2), "button", nil)}; !slices.Equal(got, []string{"blue", "green"}) {
+	for _, when := range []string{"right after the import", "after the process holds the layer again"} {
+		if got := []string{s.treatmentOf(user(1), "button", nil), s.treatmentOf(user(2), "button", nil)}; !slices.Equal(got, []string{"blue", "green"}) {
 			t.Errorf("%s: %v, want blue and green", when, got)
 		}
-		must(b.pool.Exec(t.Context(), "DELETE FROM lease_recall"))(t) // no more parts come
-		s.catchUp()
+		must(b.pool.Exec(t.Context(), "DELETE FROM lease_recall"))(t) // End the recall, because no more parts follow.
+		s.waitUntilCurrent()
 	}
 }
 
 func TestAlias(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
-	b.start("button", nil)
-	one, other := b.open(local.Options{}), b.open(local.Options{})
+	b := newTestEnv(t)
+	b.startExperiment("button", nil)
+	one, other := b.openProcess(local.Options{}), b.openProcess(local.Options{})
 	const n = 20
 	var had []string
 	for i := range n {
-		had = append(had, one.has(user(i), "button", nil))
+		had = append(had, one.treatmentOf(user(i), "button", nil))
 		b.check(one.Alias(t.Context(), user(i), user(n+i)))
-		if got := one.has(user(n+i), "button", nil); got != had[i] {
-			t.Errorf("signed in, %d has %s, want %s", i, got, had[i])
+		if got := one.treatmentOf(user(n+i), "button", nil); got != had[i] {
+			t.Errorf("after sign-in, user %d has %s, want %s", i, got, had[i])
 		}
 	}
-	other.hear()
-	for _, s := range []shop{other, b.open(local.Options{})} {
+	other.waitForRenewal()
+	for _, s := range []process{other, b.openProcess(local.Options{})} {
 		for i := range n {
-			if got := s.has(user(n+i), "button", nil); got != had[i] {
-				t.Errorf("elsewhere, %d has %s, want %s", i, got, had[i])
+			if got := s.treatmentOf(user(n+i), "button", nil); got != had[i] {
+				t.Errorf("in another process, user %d has %s, want %s", i, got, had[i])
 			}
 		}
 	}
 }
 
-// The join comes by another way, before the decisions are stored.
+// Another client creates the aliases before the process has stored its decisions.
 func TestAlias_beforeTheDecision(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
-	b.start("button", nil)
-	s := b.open(local.Options{})
-	s.line.mute.Store(true)
+	b := newTestEnv(t)
+	b.startExperiment("button", nil)
+	s := b.openProcess(local.Options{})
+	s.transport.dropDecisions.Store(true)
 	const n = 20
-	had := answers(b, s.Ask, 0, n, nil)
+	had := evaluateUsers(b, s.Ask, 0, n, nil)
 	for i := range n {
 		b.check(b.c.Alias(t.Context(), user(i), user(n+i)))
 	}
-	s.line.mute.Store(false)
+	s.transport.dropDecisions.Store(false)
 	b.check(s.Flush(t.Context()))
-	same(b, "the shop", answers(b, b.ask, n, 2*n, nil), had)
+	wantSameAnswers(b, "the process", evaluateUsers(b, b.askNode, n, 2*n, nil), had)
 }
 
 func TestErasedUnitIsStoredAgain(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
-	b.start("button", nil)
-	s := b.open(local.Options{})
-	s.has(user(1), "button", nil)
+	b := newTestEnv(t)
+	b.startExperiment("button", nil)
+	s := b.openProcess(local.Options{})
+	s.treatmentOf(user(1), "button", nil)
 	b.check(s.Flush(t.Context()))
 	must(b.Store.ForgetUnit(t.Context(), experiment.Unit(user(1))))(t)
-	s.catchUp()
+	s.waitUntilCurrent()
 	b.check(s.Expose(user(1), must(s.Treatment(t.Context(), user(1), "button"))(t)))
 	b.check(s.Close(t.Context()))
 	if h := must(b.c.UnitHistory(t.Context(), user(1)))(t); len(h.Assignments) != 1 || h.Assignments[0].ExposedAt == nil {

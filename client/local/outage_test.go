@@ -53,9 +53,9 @@ func TestFlush_storesACountedPurchase(t *testing.T) {
 	for name, behind := range map[string]time.Duration{"exact clock": 0, "clock behind": 10 * time.Minute} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b := newBed(t, func(o *api.Options) { o.Now = func() time.Time { return time.Now().Add(behind) } })
-			b.start("button", nil)
-			s := b.open(local.Options{Recorder: client.RecorderOptions{Every: time.Hour}})
+			b := newTestEnv(t, func(o *api.Options) { o.Now = func() time.Time { return time.Now().Add(behind) } })
+			b.startExperiment("button", nil)
+			s := b.openProcess(local.Options{Recorder: client.RecorderOptions{Every: time.Hour}})
 			b.check(s.Expose(user(1), must(s.Treatment(t.Context(), user(1), "button"))(t)))
 			b.check(s.Record(client.Event{Unit: user(1), Type: "purchase", ItemsTotal: new(int64(1999)), Currency: "EUR"}))
 			b.check(s.Flush(t.Context()))
@@ -73,19 +73,19 @@ func TestFlush_storesACountedPurchase(t *testing.T) {
 
 func TestNewWith_startsFromCachedDefinitions(t *testing.T) {
 	t.Parallel()
-	b, dir := newBed(t), t.TempDir()
+	b, dir := newTestEnv(t), t.TempDir()
 	b.shipToAudience("price", `country == "DE"`)
-	first := b.open(local.Options{Folder: dir})
-	b.start("button", only(0)) // the cache must follow edits
-	first.catchUp()
+	first := b.openProcess(local.Options{Folder: dir})
+	b.startExperiment("button", assignOnly(0)) // the cache must follow edits
+	first.waitUntilCurrent()
 	b.check(first.Close(t.Context()))
 
-	startOffline := func() (shop, error) {
-		s := shop{b: b, line: new(line)}
-		s.line.cut.Store(true)
+	startOffline := func() (process, error) {
+		s := process{b: b, transport: new(faultyTransport)}
+		s.transport.cut.Store(true)
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
-		c := must(client.New([]string{b.URL}, &http.Client{Transport: s.line}))(t)
+		c := must(client.New([]string{b.URL}, &http.Client{Transport: s.transport}))(t)
 		var err error
 		s.Client, err = local.NewWith(ctx, c, local.Hurried(local.Options{Folder: dir, Logger: slog.New(slog.DiscardHandler)}))
 		return s, err
@@ -93,14 +93,14 @@ func TestNewWith_startsFromCachedDefinitions(t *testing.T) {
 	s := must(startOffline())(t)
 	t.Cleanup(s.kill)
 	for key, want := range map[string]string{"price": "green", "button": string(experiment.ReasonLeaseEnded)} {
-		if got := s.has(user(1), key, germany); got != want || !s.Status().Alone {
+		if got := s.treatmentOf(user(1), key, germany); got != want || !s.Status().Alone {
 			t.Errorf("offline, %s is %s with %+v, want %s", key, got, s.Status(), want)
 		}
 	}
-	b.revise("button", only(1))
-	s.line.cut.Store(false)
-	s.catchUp()
-	if got := s.has(user(1), "button", nil); got != "green" {
+	b.reviseExperiment("button", assignOnly(1))
+	s.transport.cut.Store(false)
+	s.waitUntilCurrent()
+	if got := s.treatmentOf(user(1), "button", nil); got != "green" {
 		t.Errorf("online, button is %s, want green by the new weights", got)
 	}
 	b.check(s.Close(t.Context()))
@@ -116,16 +116,16 @@ func TestNewWith_startsFromCachedDefinitions(t *testing.T) {
 // An assignment that is only in memory would not survive a crash, so nodes assign once the spool is unwritable.
 func TestTreatment_withAnUnwritableFolder(t *testing.T) {
 	t.Parallel()
-	b, dir := newBed(t), filepath.Join(t.TempDir(), "spool")
-	b.start("button", only(0))
-	s := b.open(local.Options{Folder: dir})
+	b, dir := newTestEnv(t), filepath.Join(t.TempDir(), "spool")
+	b.startExperiment("button", assignOnly(0))
+	s := b.openProcess(local.Options{Folder: dir})
 	b.eventually("a file replaces the directory", func() bool { return os.RemoveAll(dir) == nil && os.WriteFile(dir, nil, 0o600) == nil })
 	n := 0
 	b.eventually("a node assigns", func() bool {
 		n++
-		return s.asks(func() { s.has(user(n), "button", nil) }) == 1
+		return s.countForwarded(func() { s.treatmentOf(user(n), "button", nil) }) == 1
 	})
-	if b.check(s.Flush(t.Context())); b.count("assignment") != n {
-		t.Errorf("%d of %d assignments are stored", b.count("assignment"), n)
+	if b.check(s.Flush(t.Context())); b.countRows("assignment") != n {
+		t.Errorf("%d of %d assignments are stored", b.countRows("assignment"), n)
 	}
 }
