@@ -19,9 +19,9 @@ func TestProvider_batchJob(t *testing.T) {
 	for name, folder := range map[string]string{"spool": t.TempDir(), "memory": ""} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			n, ctx := serve(t), patient(t)
-			p := n.provider(local.Options{Folder: folder, Recorder: client.RecorderOptions{Room: room, Every: time.Hour}})
-			c := sdk(t, "", p)
+			n, ctx := serve(t), contextWithTimeout(t)
+			p := n.newProvider(local.Options{Folder: folder, Recorder: client.RecorderOptions{Room: room, Every: time.Hour}})
+			c := newSDKClient(t, "", p)
 			for i := range units {
 				_, err := c.StringValue(ctx, "button", "", openfeature.NewEvaluationContext(fmt.Sprint("u", i), nil))
 				check(t, err)

@@ -20,7 +20,7 @@ func TestProvider_withClienttest(t *testing.T) {
 	ann, acme := client.Unit{Type: "user", ID: "ann"}, client.Unit{Type: "company", ID: "acme"}
 	s.Assign("checkout", "short", map[string]any{"button": "green"})
 	p := provider.New(s.Client(client.Options{}), local.Options{Logger: slog.New(slog.DiscardHandler)})
-	c := sdk(t, "", p)
+	c := newSDKClient(t, "", p)
 	s.Assign("plans", "large", map[string]any{"seats": 50}, acme) // after the provider has started
 	who := openfeature.NewEvaluationContext("ann", map[string]any{"company": "acme"})
 	got := fmt.Sprintln(c.String(ctx, "checkout", "", who), c.String(ctx, "button", "", who), c.Int(ctx, "seats", 0, who))
@@ -41,14 +41,14 @@ func TestProvider_withClienttest(t *testing.T) {
 		t.Errorf("in an outage, a cached unit gets %s, want green", got)
 	}
 	s.SetDown(false)
-	check(t, p.ShutdownWithContext(patient(t)))
+	check(t, p.ShutdownWithContext(contextWithTimeout(t)))
 }
 
 func TestTrack_acceptsUsualOpenFeatureCalls(t *testing.T) {
 	t.Parallel()
 	s, ctx := clienttest.New(), t.Context()
 	p := provider.New(s.Client(client.Options{}), local.Options{Logger: slog.New(slog.DiscardHandler)})
-	c, details := sdk(t, "", p), openfeature.NewTrackingEventDetails
+	c, details := newSDKClient(t, "", p), openfeature.NewTrackingEventDetails
 	for _, call := range []struct {
 		user    string
 		details openfeature.TrackingEventDetails
@@ -64,7 +64,7 @@ func TestTrack_acceptsUsualOpenFeatureCalls(t *testing.T) {
 	} {
 		c.Track(ctx, "purchase", openfeature.NewEvaluationContext(call.user, nil), call.details)
 	}
-	check(t, p.ShutdownWithContext(patient(t)))
+	check(t, p.ShutdownWithContext(contextWithTimeout(t)))
 	var got []string
 	for _, e := range s.Events() {
 		got = append(got, fmt.Sprint(e.Unit.ID, " ", *e.ItemsTotal, " ", e.Currency))

@@ -21,13 +21,13 @@ import (
 	"github.com/xpd-platform/xpd/client/local/provider"
 )
 
-// node is a real one, behind a door that can be shut.
+// node is a real xpd node behind a proxy. While down is set, the proxy aborts all requests.
 type node struct {
 	apitest.Server
 
 	t    *testing.T
-	shut atomic.Bool
-	c    *client.Client // through the door
+	down atomic.Bool
+	c    *client.Client // This client connects through the proxy.
 }
 
 func check(t *testing.T, err error) {
@@ -40,21 +40,21 @@ func check(t *testing.T, err error) {
 func serve(t *testing.T) *node {
 	t.Helper()
 	n := &node{t: t, Server: apitest.Serve(t, apitest.NewDB(t))}
-	door := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if n.shut.Load() {
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if n.down.Load() {
 			panic(http.ErrAbortHandler)
 		}
 		n.Routes.ServeHTTP(w, r)
 	}))
-	t.Cleanup(door.Close)
+	t.Cleanup(proxy.Close)
 	var err error
-	n.c, err = client.New([]string{door.URL}, nil)
+	n.c, err = client.New([]string{proxy.URL}, nil)
 	check(t, err)
-	n.start("button", "user", `"treatments":[{"key":"a","control":true,"weight":1,"values":{"columns":4.0,"share":0.5,"fast":true}},
+	n.startExperiment("button", "user", `"treatments":[{"key":"a","control":true,"weight":1,"values":{"columns":4.0,"share":0.5,"fast":true}},
 		{"key":"b","weight":1,"values":{"columns":3,"share":2,"fast":false}}]`)
-	n.start("gift", "user", `"eligible":"country == \"DE\" && age >= 18 && \"tea\" in likes",
+	n.startExperiment("gift", "user", `"eligible":"country == \"DE\" && age >= 18 && \"tea\" in likes",
 		"treatments":[{"key":"none","control":true,"weight":1},{"key":"tea","weight":1,"values":{"present":"tea"}}]`)
-	n.start("seats", "company", `"treatments":[{"key":"few","control":true,"weight":1},{"key":"many","weight":1}]`)
+	n.startExperiment("seats", "company", `"treatments":[{"key":"few","control":true,"weight":1},{"key":"many","weight":1}]`)
 	return n
 }
 
@@ -67,30 +67,30 @@ func (n *node) post(path, body string) {
 	}
 }
 
-func (n *node) start(key, unitType, rest string) {
+func (n *node) startExperiment(key, unitType, rest string) {
 	n.t.Helper()
 	n.post("/v1/layers", fmt.Sprintf(`{"key":%q,"unit_type":%q}`, key, unitType))
 	n.post("/v1/experiments", fmt.Sprintf(`{"key":%q,"layer":%[1]q,"slots":[{"from":0,"to":10000}],%s}`, key, rest))
 	n.post("/v1/experiments/"+key+"/start", "")
 }
 
-func (n *node) provider(o local.Options) *provider.Provider {
+func (n *node) newProvider(o local.Options) *provider.Provider {
 	o.Logger, o.Timeout = slog.New(slog.DiscardHandler), time.Minute // a busy machine must not make a test fail
 	p := provider.New(n.c, o)
 	n.t.Cleanup(func() {
-		n.shut.Store(false)
+		n.down.Store(false)
 		p.Shutdown()
 	})
 	return p
 }
 
-func sdk(t *testing.T, name string, p openfeature.FeatureProvider) *openfeature.Client {
+func newSDKClient(t *testing.T, name string, p openfeature.FeatureProvider) *openfeature.Client {
 	t.Helper()
-	check(t, openfeature.SetNamedProviderWithContextAndWait(patient(t), t.Name()+name, p))
+	check(t, openfeature.SetNamedProviderWithContextAndWait(contextWithTimeout(t), t.Name()+name, p))
 	return openfeature.NewClient(t.Name() + name)
 }
 
-func said[T any](d openfeature.GenericEvaluationDetails[T], _ error) string {
+func formatDetails[T any](d openfeature.GenericEvaluationDetails[T], _ error) string {
 	if d.ErrorCode != "" {
 		return fmt.Sprint(d.Value, " ", d.ErrorCode)
 	}
@@ -100,14 +100,14 @@ func said[T any](d openfeature.GenericEvaluationDetails[T], _ error) string {
 func TestProvider_answersAsNodesDo(t *testing.T) {
 	t.Parallel()
 	n, ctx := serve(t), t.Context()
-	here, there := sdk(t, "here", n.provider(local.Options{})), sdk(t, "there", ofrep.NewProvider(n.URL, ofrep.WithTimeout(time.Minute)))
+	viaProvider, viaOFREP := newSDKClient(t, "here", n.newProvider(local.Options{})), newSDKClient(t, "there", ofrep.NewProvider(n.URL, ofrep.WithTimeout(time.Minute)))
 	all := func(c *openfeature.Client, who openfeature.EvaluationContext) string {
 		return strings.Join([]string{
-			said(c.StringValueDetails(ctx, "button", "x", who)), said(c.StringValueDetails(ctx, "present", "x", who)),
-			said(c.StringValueDetails(ctx, "seats", "x", who)), said(c.StringValueDetails(ctx, "unknown", "x", who)),
-			said(c.IntValueDetails(ctx, "columns", 9, who)), said(c.IntValueDetails(ctx, "share", 9, who)),
-			said(c.FloatValueDetails(ctx, "share", 9, who)), said(c.ObjectValueDetails(ctx, "fast", nil, who)),
-			said(c.BooleanValueDetails(ctx, "fast", false, who)), said(c.BooleanValueDetails(ctx, "button", true, who)),
+			formatDetails(c.StringValueDetails(ctx, "button", "x", who)), formatDetails(c.StringValueDetails(ctx, "present", "x", who)),
+			formatDetails(c.StringValueDetails(ctx, "seats", "x", who)), formatDetails(c.StringValueDetails(ctx, "unknown", "x", who)),
+			formatDetails(c.IntValueDetails(ctx, "columns", 9, who)), formatDetails(c.IntValueDetails(ctx, "share", 9, who)),
+			formatDetails(c.FloatValueDetails(ctx, "share", 9, who)), formatDetails(c.ObjectValueDetails(ctx, "fast", nil, who)),
+			formatDetails(c.BooleanValueDetails(ctx, "fast", false, who)), formatDetails(c.BooleanValueDetails(ctx, "button", true, who)),
 		}, "\n")
 	}
 	var seen strings.Builder
@@ -120,9 +120,9 @@ func TestProvider_answersAsNodesDo(t *testing.T) {
 		if i == 0 {
 			id = ""
 		}
-		first, second, who := here, there, openfeature.NewEvaluationContext(id, attributes)
+		first, second, who := viaProvider, viaOFREP, openfeature.NewEvaluationContext(id, attributes)
 		if i%2 == 0 {
-			first, second = there, here
+			first, second = viaOFREP, viaProvider
 		}
 		a, b := all(first, who), all(second, who)
 		if a != b {
@@ -132,7 +132,7 @@ func TestProvider_answersAsNodesDo(t *testing.T) {
 	}
 	for _, want := range []string{"tea SPLIT tea", "x DISABLED none", "not_eligible", "4 SPLIT a", "2 SPLIT b", "many", "TYPE_MISMATCH", "FLAG_NOT_FOUND", "TARGETING_KEY_MISSING"} {
 		if !strings.Contains(seen.String(), want) {
-			t.Errorf("nobody has %s", want)
+			t.Errorf("no evaluation returned %s", want)
 		}
 	}
 }
@@ -140,8 +140,8 @@ func TestProvider_answersAsNodesDo(t *testing.T) {
 func TestProvider_flushesOnShutdown(t *testing.T) {
 	t.Parallel()
 	n, ctx := serve(t), t.Context()
-	p := n.provider(local.Options{})
-	c := sdk(t, "", p)
+	p := n.newProvider(local.Options{})
+	c := newSDKClient(t, "", p)
 	ann := openfeature.NewEvaluationContext("ann", map[string]any{"odd": math.NaN()})
 	got := map[string]string{
 		"ann": c.String(ctx, "button", "", ann),
@@ -149,13 +149,13 @@ func TestProvider_flushesOnShutdown(t *testing.T) {
 	}
 	c.Track(ctx, "purchase", ann, openfeature.NewTrackingEventDetails(2).Add("items_total", 1999).Add("currency", "EUR").Add("device", "phone").Add("cart", []int{1}))
 	c.Track(ctx, "purchase", ann, openfeature.NewTrackingEventDetails(0).Add("items_total", 19.99).Add("currency", "EUR"))
-	check(t, p.ShutdownWithContext(patient(t)))
+	check(t, p.ShutdownWithContext(contextWithTimeout(t)))
 
 	for id, want := range map[string]string{"ann": "exposed true [purchase 2 1999 EUR map[device:{phone}]]", "bob": "exposed false []"} {
 		h, err := n.c.UnitHistory(ctx, client.Unit{Type: "user", ID: id})
 		check(t, err)
 		if len(h.Assignments) != 1 || h.Assignments[0].Treatment != got[id] {
-			t.Fatalf("%s was told %q, and has %+v", id, got[id], h.Assignments)
+			t.Fatalf("%s received %q, but the stored assignments are %+v", id, got[id], h.Assignments)
 		}
 		var events []string
 		for _, e := range h.Events {
@@ -165,17 +165,18 @@ func TestProvider_flushesOnShutdown(t *testing.T) {
 			t.Errorf("%s: %s, want %s", id, got, want)
 		}
 	}
-	if got := said(c.StringValueDetails(ctx, "button", "x", ann)); got != "x PROVIDER_NOT_READY" {
-		t.Errorf("afterwards: %s", got)
+	if got := formatDetails(c.StringValueDetails(ctx, "button", "x", ann)); got != "x PROVIDER_NOT_READY" {
+		t.Errorf("after the shutdown: %s", got)
 	}
 }
 
-// A shop that starts while xpd is away has its defaults, and needs no restart.
+// An application that starts while xpd is unreachable becomes ready without a restart. The provider also reports
+// configuration changes and outages.
 func TestProvider_emitsStatusEvents(t *testing.T) {
 	t.Parallel()
-	n, ctx := serve(t), patient(t)
-	p := n.provider(local.Options{Lease: 2 * time.Second})
-	hears := func(want openfeature.EventType) {
+	n, ctx := serve(t), contextWithTimeout(t)
+	p := n.newProvider(local.Options{Lease: 2 * time.Second})
+	waitForEvent := func(want openfeature.EventType) {
 		t.Helper()
 		for {
 			select {
@@ -188,35 +189,35 @@ func TestProvider_emitsStatusEvents(t *testing.T) {
 			}
 		}
 	}
-	n.shut.Store(true)
+	n.down.Store(true)
 	soon, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
 	defer cancel()
 	if err := p.InitWithContext(soon, openfeature.EvaluationContext{}); err == nil {
-		t.Fatal("it is ready without a node")
+		t.Fatal("the provider is ready without a node")
 	}
 	p.Track(ctx, "purchase", openfeature.NewEvaluationContext("eve", nil),
 		openfeature.NewTrackingEventDetails(0).Add("items_total", 5).Add("currency", "EUR").Add("order_id", 4711))
-	n.shut.Store(false)
-	hears(openfeature.ProviderReady)
+	n.down.Store(false)
+	waitForEvent(openfeature.ProviderReady)
 
 	n.post("/v1/experiments/button/stop", "{}")
-	hears(openfeature.ProviderConfigChange)
+	waitForEvent(openfeature.ProviderConfigChange)
 	if got := p.StringEvaluation(ctx, "button", "x", openfeature.FlattenedContext{"targetingKey": "ann"}); got.Value != "x" || got.Reason != openfeature.DisabledReason {
 		t.Errorf("after the stop: %+v", got)
 	}
 
-	n.shut.Store(true)
-	hears(openfeature.ProviderStale)
-	n.shut.Store(false)
-	hears(openfeature.ProviderReady)
+	n.down.Store(true)
+	waitForEvent(openfeature.ProviderStale)
+	n.down.Store(false)
+	waitForEvent(openfeature.ProviderReady)
 
 	check(t, p.ShutdownWithContext(ctx))
 	if h, err := n.c.UnitHistory(ctx, client.Unit{Type: "user", ID: "eve"}); err != nil || len(h.Events) != 1 || h.Events[0].OrderID != "4711" {
-		t.Errorf("of a purchase before it was ready there is %+v, %v", h.Events, err)
+		t.Errorf("the purchase tracked before the provider was ready is stored as %+v, %v", h.Events, err)
 	}
 }
 
-func patient(t *testing.T) context.Context {
+func contextWithTimeout(t *testing.T) context.Context {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	t.Cleanup(cancel)
