@@ -33,7 +33,7 @@ experiments:
     state: running
 `
 
-func write(t *testing.T, files map[string]string) string {
+func writeFiles(t *testing.T, files map[string]string) string {
 	t.Helper()
 	dir := t.TempDir()
 	for name, text := range files {
@@ -51,8 +51,8 @@ func write(t *testing.T, files map[string]string) string {
 func TestRead(t *testing.T) {
 	t.Parallel()
 	crlf := "\ufeff" + strings.ReplaceAll(shop, "\n", "\r\n")
-	for name, text := range map[string]string{"as it is": shop, "as Windows saves it": crlf} {
-		dir := write(t, map[string]string{"a/shop.yaml": text, ".git/x.yaml": "nonsense", "README.md": "nonsense"})
+	for name, text := range map[string]string{"LF": shop, "CRLF with a byte order mark": crlf} {
+		dir := writeFiles(t, map[string]string{"a/shop.yaml": text, ".git/x.yaml": "nonsense", "README.md": "nonsense"})
 		got, problems := manifest.Read([]string{dir}, targeting.Rules())
 		if len(problems) > 0 {
 			t.Fatalf("%s: %v", name, problems)
@@ -78,18 +78,18 @@ func TestRead(t *testing.T) {
 func TestRead_problems(t *testing.T) {
 	t.Parallel()
 	tests := map[string]struct{ old, new, want string }{
-		"a weight":          {"weight: 1\n", "weight: -1\n", "shop.yaml:16: treatments[1].weight: must be between"},
-		"a weight is text":  {"weight: 1\n", "weight: one\n", "shop.yaml:16: treatments.weight:"},
-		"a wrong name":      {"layer: page", "layr: page", "shop.yaml:9: layr:"},
-		"a time":            {"2026-05-04T08:00:00Z", "tomorrow", "shop.yaml:12: start:"},
-		"a rule":            {`'!segment("staff")'`, `country = "DE"`, "shop.yaml:11: eligible:"},
-		"a state":           {"state: running", "state: walking", "shop.yaml:18: state: unknown value"},
-		"a list":            {"experiments:", "experiment:", "shop.yaml:7: experiment: is not a valid key: use layers, domains"},
-		"a rule of segment": {`email.endsWith("@shop.example")`, "email.endsWith(", "shop.yaml:6: rule:"},
-		"twice":             {"  - key: staff\n", "  - key: staff\n  - key: staff\n", "shop.yaml:6: key: segment staff is already declared in"},
-		"no YAML":           {"layers:\n", "layers: [\n", "shop.yaml:"},
-		"a tab":             {"    layer: page", "\tlayer: page", "shop.yaml:"},
-		"a name twice":      {"    layer: page", "    key: b\n    layer: page", "shop.yaml:9: the key key appears twice"},
+		"negative weight":       {"weight: 1\n", "weight: -1\n", "shop.yaml:16: treatments[1].weight: must be between"},
+		"a weight is text":      {"weight: 1\n", "weight: one\n", "shop.yaml:16: treatments.weight:"},
+		"unknown field":         {"layer: page", "layr: page", "shop.yaml:9: layr:"},
+		"invalid time":          {"2026-05-04T08:00:00Z", "tomorrow", "shop.yaml:12: start:"},
+		"invalid rule":          {`'!segment("staff")'`, `country = "DE"`, "shop.yaml:11: eligible:"},
+		"unknown state":         {"state: running", "state: walking", "shop.yaml:18: state: unknown value"},
+		"unknown top-level key": {"experiments:", "experiment:", "shop.yaml:7: experiment: is not a valid key: use layers, domains"},
+		"invalid segment rule":  {`email.endsWith("@shop.example")`, "email.endsWith(", "shop.yaml:6: rule:"},
+		"duplicate segment":     {"  - key: staff\n", "  - key: staff\n  - key: staff\n", "shop.yaml:6: key: segment staff is already declared in"},
+		"invalid YAML":          {"layers:\n", "layers: [\n", "shop.yaml:"},
+		"a tab":                 {"    layer: page", "\tlayer: page", "shop.yaml:"},
+		"duplicate key":         {"    layer: page", "    key: b\n    layer: page", "shop.yaml:9: the key key appears twice"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -97,7 +97,7 @@ func TestRead_problems(t *testing.T) {
 			if !strings.Contains(shop, tt.old) {
 				t.Fatalf("%q is not in the sample", tt.old)
 			}
-			dir := write(t, map[string]string{"shop.yaml": strings.Replace(shop, tt.old, tt.new, 1)})
+			dir := writeFiles(t, map[string]string{"shop.yaml": strings.Replace(shop, tt.old, tt.new, 1)})
 			_, problems := manifest.Read([]string{dir}, targeting.Rules())
 			var all []string
 			for _, p := range problems {
@@ -123,7 +123,7 @@ func TestRead_errorLineNumbers(t *testing.T) {
 		"    weight:\u00a01\n":                                                        "7: the line contains a no-break space",
 		"\u00a0\u00a0\u00a0\u00a0weight: 1\n":                                         "7: the line contains a no-break space",
 	} {
-		_, problems := manifest.Read([]string{write(t, map[string]string{"x.yaml": head + rest})}, nil)
+		_, problems := manifest.Read([]string{writeFiles(t, map[string]string{"x.yaml": head + rest})}, nil)
 		if len(problems) != 1 || !strings.Contains(problems[0].Error(), "x.yaml:"+want) {
 			t.Errorf("%q: %v, want %s", rest, problems, want)
 		}

@@ -23,7 +23,8 @@ experiments:
   - {key: plain, layer: page, treatments: *two}
 `
 
-// A shared metric from its file through API and PostgreSQL into runs, which keep what they began with.
+// TestSharedMetrics follows a shared metric from a manifest through the API and PostgreSQL into runs. A run keeps the
+// metric version with which it started.
 func TestSharedMetrics(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
@@ -49,7 +50,7 @@ func TestSharedMetrics(t *testing.T) {
 			t.Fatalf("steps: %s, want %s; %v", got, want, wrong)
 		}
 	}
-	has := func(key, want string) client.Experiment {
+	wantMetrics := func(key, want string) client.Experiment {
 		t.Helper()
 		e, err := c.Experiment(ctx, key)
 		must(nil, err)
@@ -62,7 +63,7 @@ func TestSharedMetrics(t *testing.T) {
 		}
 		return e
 	}
-	refused := func(field string) func(any, error) {
+	wantRefused := func(field string) func(any, error) {
 		return func(_ any, err error) {
 			t.Helper()
 			if p, ok := errors.AsType[*client.Problem](err); !ok || p.Field != field {
@@ -73,41 +74,41 @@ func TestSharedMetrics(t *testing.T) {
 
 	apply("conversion", "create layer page, create metric orders, create metric returns, create experiment live, start experiment live, create experiment plain")
 	apply("conversion", "")
-	live := has("live", "Orders conversion 1, returns count 1 pause")
-	has("plain", "conversion conversion 0, sales_per_unit sales 0, returns count 1 pause")
+	live := wantMetrics("live", "Orders conversion 1, returns count 1 pause")
+	wantMetrics("plain", "conversion conversion 0, sales_per_unit sales 0, returns count 1 pause")
 	draft := live.Definition
 	draft.Key, draft.Metrics = "draft", []client.Metric{{Key: "orders", Shared: true}}
 	must(c.CreateExperiment(ctx, draft))
-	must(c.CreateExperiment(ctx, draft)) // as after a lost answer
+	must(c.CreateExperiment(ctx, draft)) // This simulates a retry after a lost response.
 
 	apply("count", "change metric orders")
 	live.Description = "An edit takes no newer definition"
 	must(c.ReviseExperiment(ctx, live.Definition, live.Version))
-	live = has("live", "Orders conversion 1, returns count 1 pause")
+	live = wantMetrics("live", "Orders conversion 1, returns count 1 pause")
 	must(c.MoveExperiment(ctx, "draft", client.Start, 0))
-	has("draft", "Orders count 2, returns count 1 pause")
+	wantMetrics("draft", "Orders count 2, returns count 1 pause")
 	must(c.MoveExperiment(ctx, "live", client.NewRun, live.Version))
-	live = has("live", "Orders count 2, returns count 1 pause")
+	live = wantMetrics("live", "Orders count 2, returns count 1 pause")
 	first, err := c.ReportWith(ctx, "live", content.Settings{Run: 1})
 	if err != nil || first.Metrics[0].Kind != experiment.MetricConversion {
-		t.Errorf("the run before is reported by %+v: %v", first.Metrics, err)
+		t.Errorf("the report of the previous run has the metrics %+v: %v", first.Metrics, err)
 	}
 
 	live.Metrics[0].Event = "view"
-	refused("metrics[0].shared")(c.ReviseExperiment(ctx, live.Definition, live.Version))
+	wantRefused("metrics[0].shared")(c.ReviseExperiment(ctx, live.Definition, live.Version))
 	live.Metrics[0] = client.Metric{Key: "odres", Shared: true}
-	refused("metrics[0].shared")(c.ReviseExperiment(ctx, live.Definition, live.Version))
+	wantRefused("metrics[0].shared")(c.ReviseExperiment(ctx, live.Definition, live.Version))
 	orders := client.SharedMetric{Metric: client.Metric{Key: "orders", Kind: experiment.MetricSales, Event: "view"}}
-	refused("event")(c.SharedMetrics().Put(ctx, orders, 0))
+	wantRefused("event")(c.SharedMetrics().Put(ctx, orders, 0))
 
-	// One that is deleted stays in its runs, and its versions are not given again.
+	// A deleted shared metric stays in the runs that use it, and its version numbers are not reused.
 	must(nil, c.SharedMetrics().Delete(ctx, "orders", 2))
 	live.Metrics[0] = client.Metric{Key: "orders", Shared: true}
 	must(c.ReviseExperiment(ctx, live.Definition, live.Version))
-	live = has("live", "Orders count 2, returns count 1 pause")
+	live = wantMetrics("live", "Orders count 2, returns count 1 pause")
 	orders.Event = "purchase"
 	must(c.SharedMetrics().Put(ctx, orders, 0))
 	live.Metrics[0].SharedVersion = 4
 	must(c.ReviseExperiment(ctx, live.Definition, live.Version))
-	has("live", "orders sales 4, returns count 1 pause")
+	wantMetrics("live", "orders sales 4, returns count 1 pause")
 }
