@@ -26,7 +26,7 @@ func TestNew_chosenTablesOfASnapshot(t *testing.T) {
 	host.BinDir(t)
 	snapshot, err := pgtest.Snapshot(t.Context(), pgtest.New(t, pgtest.Schema{SQL: shop}).URL)
 	if err != nil || strings.Contains(snapshot, "TO shop") {
-		t.Fatalf("the snapshot has roles, or: %v", err)
+		t.Fatalf("Snapshot() failed or includes roles: %v", err)
 	}
 	schema := pgtest.Schema{SQL: snapshot, Tables: []string{"sales.orders"}}
 	a, b := pgtest.New(t, schema), pgtest.New(t, schema)
@@ -34,7 +34,7 @@ func TestNew_chosenTablesOfASnapshot(t *testing.T) {
 		t.Errorf("an order without the other tables: %v", err)
 	}
 	if _, err := a.Pool.Exec(t.Context(), `INSERT INTO sales.orders VALUES (2, 7, -5)`); err == nil {
-		t.Error("the table has lost its check")
+		t.Error("the table has lost its CHECK constraint")
 	}
 	var orders, tables int
 	const count = `SELECT (SELECT count(*) FROM sales.orders), (SELECT count(*) FROM pg_tables WHERE schemaname = 'public')`
