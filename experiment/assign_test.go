@@ -25,8 +25,9 @@ var layers = []experiment.Layer{
 	{ID: 3, Key: "wifi", UnitType: "device", Salt: []byte("layer-3")},
 }
 
-// running returns an experiment of run id that owns slots [from, to).
-func running(id int32, key, layer string, from, to int) experiment.Experiment {
+// runningExperiment returns a running experiment that owns the slots [from, to). Both the experiment and its run have
+// the given ID.
+func runningExperiment(id int32, key, layer string, from, to int) experiment.Experiment {
 	return experiment.Experiment{
 		ID: id,
 		Definition: experiment.Definition{
@@ -42,7 +43,7 @@ func running(id int32, key, layer string, from, to int) experiment.Experiment {
 	}
 }
 
-func snapshot(tb testing.TB, version int64, es ...experiment.Experiment) *experiment.Snapshot {
+func newSnapshot(tb testing.TB, version int64, es ...experiment.Experiment) *experiment.Snapshot {
 	tb.Helper()
 	s, err := experiment.NewSnapshot(version, layers, es)
 	if err != nil {
@@ -54,7 +55,7 @@ func snapshot(tb testing.TB, version int64, es ...experiment.Experiment) *experi
 func TestAssign_reasons(t *testing.T) {
 	t.Parallel()
 	with := func(change func(*experiment.Experiment)) experiment.Experiment {
-		e := running(1, "button", "page", 0, experiment.SlotCount)
+		e := runningExperiment(1, "button", "page", 0, experiment.SlotCount)
 		change(&e)
 		return e
 	}
@@ -66,28 +67,28 @@ func TestAssign_reasons(t *testing.T) {
 		existing []experiment.Assignment
 		want     experiment.Reason
 	}{
-		{"a running one enrols", with(func(*experiment.Experiment) {}), nil, experiment.ReasonAssigned},
-		{"a draft enrols nobody", with(func(e *experiment.Experiment) { e.State, e.Run = experiment.StateDraft, nil }), nil, experiment.ReasonDraft},
-		{"a paused one enrols nobody", with(func(e *experiment.Experiment) { e.State = experiment.StatePaused }), nil, experiment.ReasonPaused},
-		{"a paused one keeps its units", with(func(e *experiment.Experiment) { e.State = experiment.StatePaused }), row, experiment.ReasonAssigned},
-		{"a stopped one keeps nobody", with(func(e *experiment.Experiment) { e.State = experiment.StateStopped }), row, experiment.ReasonStopped},
-		{"an archived one keeps nobody", with(func(e *experiment.Experiment) { e.State = experiment.StateArchived }), row, experiment.ReasonArchived},
+		{"running experiment enrolls", with(func(*experiment.Experiment) {}), nil, experiment.ReasonAssigned},
+		{"draft enrolls no unit", with(func(e *experiment.Experiment) { e.State, e.Run = experiment.StateDraft, nil }), nil, experiment.ReasonDraft},
+		{"paused experiment enrolls no unit", with(func(e *experiment.Experiment) { e.State = experiment.StatePaused }), nil, experiment.ReasonPaused},
+		{"paused experiment keeps its units", with(func(e *experiment.Experiment) { e.State = experiment.StatePaused }), row, experiment.ReasonAssigned},
+		{"stopped experiment keeps no unit", with(func(e *experiment.Experiment) { e.State = experiment.StateStopped }), row, experiment.ReasonStopped},
+		{"archived experiment keeps no unit", with(func(e *experiment.Experiment) { e.State = experiment.StateArchived }), row, experiment.ReasonArchived},
 		{"before its start", with(func(e *experiment.Experiment) { e.Start = hours(1) }), nil, experiment.ReasonNotStarted},
 		{"at its start", with(func(e *experiment.Experiment) { e.Start = hours(0) }), nil, experiment.ReasonAssigned},
-		{"a start moved ahead takes nothing away", with(func(e *experiment.Experiment) { e.Start = hours(1) }), row, experiment.ReasonAssigned},
+		{"postponed start keeps enrolled units", with(func(e *experiment.Experiment) { e.Start = hours(1) }), row, experiment.ReasonAssigned},
 		{"at its end", with(func(e *experiment.Experiment) { e.End = hours(0) }), nil, experiment.ReasonEnded},
-		{"after its end it keeps its units", with(func(e *experiment.Experiment) { e.End = hours(-1) }), row, experiment.ReasonAssigned},
-		{"slots of nobody", with(func(e *experiment.Experiment) { e.Slots = nil }), nil, experiment.ReasonTraffic},
-		{"without slots it keeps its units", with(func(e *experiment.Experiment) { e.Slots = nil }), row, experiment.ReasonAssigned},
-		{"a unit of the neighbour", with(func(*experiment.Experiment) {}), claim, experiment.ReasonLayerClaimed},
+		{"ended experiment keeps its units", with(func(e *experiment.Experiment) { e.End = hours(-1) }), row, experiment.ReasonAssigned},
+		{"unit in an unowned slot", with(func(e *experiment.Experiment) { e.Slots = nil }), nil, experiment.ReasonTraffic},
+		{"experiment without slots keeps its units", with(func(e *experiment.Experiment) { e.Slots = nil }), row, experiment.ReasonAssigned},
+		{"unit in another experiment of the layer", with(func(*experiment.Experiment) {}), claim, experiment.ReasonLayerClaimed},
 		{"units of another type", with(func(e *experiment.Experiment) { e.Layer = "wifi" }), nil, experiment.ReasonWrongUnitType},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			neighbour := running(2, "neighbour", "page", 0, 0)
+			neighbour := runningExperiment(2, "neighbour", "page", 0, 0)
 			neighbour.Slots = nil
-			s := snapshot(t, 1, tt.e, neighbour)
+			s := newSnapshot(t, 1, tt.e, neighbour)
 			decisions, fresh := s.Assign(unit(1), tt.existing, []string{"button"}, epoch)
 			if len(decisions) != 1 || decisions[0].Reason != tt.want {
 				t.Fatalf("Assign() = %+v, want one decision with reason %s", decisions, tt.want)
@@ -109,15 +110,15 @@ func TestAssign_reasons(t *testing.T) {
 
 func TestAssign_claimEndsWithItsExperiment(t *testing.T) {
 	t.Parallel()
-	a, b := running(1, "a", "page", 0, experiment.SlotCount), running(2, "b", "page", 0, 0)
+	a, b := runningExperiment(1, "a", "page", 0, experiment.SlotCount), runningExperiment(2, "b", "page", 0, 0)
 	b.Slots = nil
 	u := unit(7)
-	_, rows := snapshot(t, 1, a, b).Assign(u, nil, nil, epoch)
+	_, rows := newSnapshot(t, 1, a, b).Assign(u, nil, nil, epoch)
 	if len(rows) != 1 || rows[0].RunID != 1 {
 		t.Fatalf("rows = %+v, want one of run 1", rows)
 	}
 	a.State, b.Slots = experiment.StateStopped, a.Slots
-	d, fresh := snapshot(t, 2, a, b).Assign(u, rows, []string{"a", "b"}, epoch)
+	d, fresh := newSnapshot(t, 2, a, b).Assign(u, rows, []string{"a", "b"}, epoch)
 	if d[0].Reason != experiment.ReasonStopped || d[1].Reason != experiment.ReasonAssigned || len(fresh) != 1 {
 		t.Errorf("after the stop: %+v, fresh %+v", d, fresh)
 	}
@@ -125,12 +126,12 @@ func TestAssign_claimEndsWithItsExperiment(t *testing.T) {
 
 func TestAssign_keys(t *testing.T) {
 	t.Parallel()
-	paused := running(4, "paused", "price", 0, 100)
+	paused := runningExperiment(4, "paused", "price", 0, 100)
 	paused.State = experiment.StatePaused
-	stopped := running(5, "stopped", "price", 0, 100)
+	stopped := runningExperiment(5, "stopped", "price", 0, 100)
 	stopped.State = experiment.StateStopped
-	s := snapshot(t, 1,
-		running(2, "b", "page", 5000, 10000), running(1, "a", "page", 0, 5000), running(3, "d", "wifi", 0, 10000), paused, stopped)
+	s := newSnapshot(t, 1,
+		runningExperiment(2, "b", "page", 5000, 10000), runningExperiment(1, "a", "page", 0, 5000), runningExperiment(3, "d", "wifi", 0, 10000), paused, stopped)
 	keys := func(ds []experiment.Decision) []string {
 		out := []string{}
 		for _, d := range ds {
@@ -142,9 +143,9 @@ func TestAssign_keys(t *testing.T) {
 		name       string
 		keys, want []string
 	}{
-		{"none named: all live ones of the unit's type", nil, []string{"a", "b", "paused"}},
-		{"an empty list names none", []string{}, []string{}},
-		{"each once in the order asked", []string{"b", "x", "a", "b", "x", "stopped"}, []string{"b", "x", "a", "stopped"}},
+		{"nil selects all live experiments of the unit type", nil, []string{"a", "b", "paused"}},
+		{"an empty list selects none", []string{}, []string{}},
+		{"keys are deduplicated and keep their order", []string{"b", "x", "a", "b", "x", "stopped"}, []string{"b", "x", "a", "stopped"}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -159,9 +160,9 @@ func TestAssign_keys(t *testing.T) {
 
 func TestAssign_returnsValuesAndVersion(t *testing.T) {
 	t.Parallel()
-	e := running(1, "a", "page", 0, experiment.SlotCount)
+	e := runningExperiment(1, "a", "page", 0, experiment.SlotCount)
 	e.Version = 7
-	s := snapshot(t, 1, e)
+	s := newSnapshot(t, 1, e)
 	got, _ := s.Assign(unit(1), []experiment.Assignment{{RunID: 1, Treatment: 1, Version: 2}}, nil, epoch)
 	want := []experiment.Decision{{
 		Experiment: "a", Treatment: "green", Values: map[string]experiment.Value{"button": experiment.StringValue("green")},
@@ -174,12 +175,12 @@ func TestAssign_returnsValuesAndVersion(t *testing.T) {
 
 func TestSnapshot_boundaries(t *testing.T) {
 	t.Parallel()
-	a, b := running(1, "a", "page", 0, 100), running(2, "b", "page", 100, 200)
+	a, b := runningExperiment(1, "a", "page", 0, 100), runningExperiment(2, "b", "page", 100, 200)
 	a.Start, a.End = hours(1), hours(3)
 	b.Start, b.End = hours(3), hours(5)
-	stopped := running(3, "c", "page", 0, 100)
+	stopped := runningExperiment(3, "c", "page", 0, 100)
 	stopped.State, stopped.End = experiment.StateStopped, hours(4)
-	s := snapshot(t, 1, a, b, stopped)
+	s := newSnapshot(t, 1, a, b, stopped)
 	for i, want := range []*time.Time{hours(1), hours(3), hours(3), hours(5), hours(5), nil} {
 		got := s.Boundary(*hours(i))
 		if want == nil {
@@ -200,11 +201,11 @@ func TestSnapshot_boundaries(t *testing.T) {
 
 func TestNewSnapshot_refuses(t *testing.T) {
 	t.Parallel()
-	noRun := running(1, "a", "page", 0, 100)
+	noRun := runningExperiment(1, "a", "page", 0, 100)
 	noRun.Run = nil
 	for name, es := range map[string][]experiment.Experiment{
-		"a slot with two owners": {running(1, "a", "page", 0, 101), running(2, "b", "page", 100, 200)},
-		"an unknown layer":       {running(1, "a", "nowhere", 0, 100)},
+		"a slot with two owners": {runningExperiment(1, "a", "page", 0, 101), runningExperiment(2, "b", "page", 100, 200)},
+		"an unknown layer":       {runningExperiment(1, "a", "nowhere", 0, 100)},
 		"running without a run":  {noRun},
 	} {
 		if _, err := experiment.NewSnapshot(1, layers, es); err == nil {

@@ -7,8 +7,8 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// The units that get what is shipped to the tested audience are those that the experiment would have
-// enrolled with all slots, and every other unit keeps its reason.
+// Shipping to the tested audience reaches exactly the units that the experiment would have enrolled with all slots.
+// Every other unit keeps its reason.
 func TestDecide_shippedToTheTestedAudience(t *testing.T) {
 	t.Parallel()
 	d := experiment.Definitions{
@@ -19,13 +19,13 @@ func TestDecide_shippedToTheTestedAudience(t *testing.T) {
 		Layers:   []experiment.Layer{{ID: 1, Key: "page", UnitType: "user", Domain: "half", Salt: []byte("1")}, {ID: 2, Key: "cart", UnitType: "user", Salt: []byte("2")}},
 		Segments: []experiment.Segment{{Key: "germans", Rule: "german"}},
 	}
-	parent, e := running(1, "parent", "cart", 0, experiment.SlotCount), running(2, "button", "page", 0, experiment.SlotCount)
+	parent, e := runningExperiment(1, "parent", "cart", 0, experiment.SlotCount), runningExperiment(2, "button", "page", 0, experiment.SlotCount)
 	e.Eligible, e.Requires = "segment:germans", []experiment.Requirement{{Experiment: "parent", Treatments: []string{"green"}}}
 	d.Experiments = []experiment.Experiment{parent, e}
-	tested := arranged(t, d)
+	tested := buildSnapshot(t, d)
 	e.State, e.Outcome, e.Slots = experiment.StateStopped, experiment.Outcome{Ship: "green", TestedAudience: true}, []experiment.SlotRange{{From: 0, To: 1}}
 	d.Experiments = []experiment.Experiment{parent, e}
-	shipped := arranged(t, d)
+	shipped := buildSnapshot(t, d)
 
 	seen := make(map[experiment.Reason]bool)
 	for i := range 600 {
@@ -64,7 +64,7 @@ func TestRestrictGrant(t *testing.T) {
 		"an older client, shipping to everyone": {1, experiment.Outcome{Ship: "green"}, false},
 		"a current client":                      {experiment.LeaseForm, experiment.Outcome{Ship: "green", TestedAudience: true}, false},
 	} {
-		s := snapshot(t, 1, whole(func(e *experiment.Experiment) { e.State, e.Outcome = experiment.StateStopped, c.outcome }))
+		s := newSnapshot(t, 1, buttonExperiment(func(e *experiment.Experiment) { e.State, e.Outcome = experiment.StateStopped, c.outcome }))
 		wantHolds, wantOutcome := map[string]int64{experiment.Catalogue: 0, "page": 1, "wifi": 2}, c.outcome
 		g := experiment.Grant{Holds: maps.Clone(wantHolds), Definitions: s.Portable()}
 		if c.restricted {

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestDiffFields: a field that the table lacks would change without anybody being told.
+// Every field of a definition must be in the diff table. Otherwise, an edit of that field would not be reported.
 func TestDiffFields(t *testing.T) {
 	t.Parallel()
 	var known []string
@@ -17,12 +17,12 @@ func TestDiffFields(t *testing.T) {
 	for _, p := range treatmentDiffFields("a") {
 		known = append(known, strings.TrimPrefix(p.field, "treatments.a."))
 	}
-	known = append(known, "key", "layer", "treatments") // the first two never change
+	known = append(known, "key", "layer", "treatments") // The key and the layer never change.
 	for _, typ := range []reflect.Type{reflect.TypeFor[Definition](), reflect.TypeFor[Treatment]()} {
 		for f := range typ.Fields() {
 			name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
 			if name != "-" && !slices.Contains(known, name) {
-				t.Errorf("nobody says what it does to change %s of a %s", name, typ.Name())
+				t.Errorf("the diff table has no entry for the field %s of %s", name, typ.Name())
 			}
 		}
 	}

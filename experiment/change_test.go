@@ -13,8 +13,9 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// briefly returns changes as field, from, to and effect.
-func briefly(t *testing.T, changes []experiment.Change) []string {
+// formatChanges formats each change as "field from to effect". It also checks that every biasing change has an
+// explanation.
+func formatChanges(t *testing.T, changes []experiment.Change) []string {
 	t.Helper()
 	var out []string
 	for _, c := range changes {
@@ -25,7 +26,7 @@ func briefly(t *testing.T, changes []experiment.Change) []string {
 		}
 		out = append(out, c.Field+" "+string(from)+" "+string(to)+" "+string(c.Effect))
 		if c.Effect == experiment.EffectBias && c.Why == "" {
-			t.Errorf("%s biases the result, and nobody says why", c.Field)
+			t.Errorf("%s biases the result, but has no explanation", c.Field)
 		}
 	}
 	return out
@@ -64,12 +65,12 @@ func TestChanges(t *testing.T) {
 			false,
 		},
 		{
-			"a ramp that has opened all", func(d *def) { d.Ramp = []experiment.RampStep{{At: epoch, Slots: 1000}} },
+			"a ramp that opens all slots", func(d *def) { d.Ramp = []experiment.RampStep{{At: epoch, Slots: 1000}} },
 			[]string{`ramp null [{"at":"2026-11-21T12:00:00Z","slots":1000}] new_units`},
 			false,
 		},
 		{
-			"a ramp that closes some", func(d *def) { d.Ramp = []experiment.RampStep{{At: epoch, Slots: 999}} },
+			"a ramp that closes some slots", func(d *def) { d.Ramp = []experiment.RampStep{{At: epoch, Slots: 999}} },
 			[]string{`ramp null [{"at":"2026-11-21T12:00:00Z","slots":999}] bias`},
 			true,
 		},
@@ -90,19 +91,19 @@ func TestChanges(t *testing.T) {
 			[]string{`treatments.control.weight 1 3 new_units`, `treatments.green.weight 1 3 new_units`},
 			false,
 		},
-		{"a closed treatment", func(d *def) { d.Treatments[1].Weight = 0 }, []string{`treatments.green.weight 1 0 new_units`}, false},
+		{"a treatment with weight 0", func(d *def) { d.Treatments[1].Weight = 0 }, []string{`treatments.green.weight 1 0 new_units`}, false},
 		{
-			"an emptied treatment", func(d *def) { d.Treatments[1].Weight, d.Treatments[1].Emptied = 0, true },
+			"a withdrawn treatment", func(d *def) { d.Treatments[1].Weight, d.Treatments[1].Emptied = 0, true },
 			[]string{`treatments.green.weight 1 0 new_units`, `treatments.green.emptied null true units`},
 			false,
 		},
 		{
-			"a treatment more", func(d *def) { d.Treatments = append(d.Treatments, experiment.Treatment{Key: "red", Weight: 1}) },
+			"an added treatment", func(d *def) { d.Treatments = append(d.Treatments, experiment.Treatment{Key: "red", Weight: 1}) },
 			[]string{`treatments.red null {"key":"red","weight":1} new_units`},
 			false,
 		},
 		{
-			"another order", func(d *def) { slices.Reverse(d.Treatments) },
+			"reordered treatments", func(d *def) { slices.Reverse(d.Treatments) },
 			[]string{`treatments ["control","green"] ["green","control"] nothing`},
 			false,
 		},
@@ -110,7 +111,7 @@ func TestChanges(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			old := running(1, "button", "page", 0, 1000)
+			old := runningExperiment(1, "button", "page", 0, 1000)
 			d := old.Definition
 			d.Treatments = slices.Clone(d.Treatments)
 			tt.edit(&d)
@@ -119,7 +120,7 @@ func TestChanges(t *testing.T) {
 				t.Fatal(err)
 			}
 			changes := experiment.Changes(&old, &next, 120)
-			if diff := cmp.Diff(tt.want, briefly(t, changes)); diff != "" {
+			if diff := cmp.Diff(tt.want, formatChanges(t, changes)); diff != "" {
 				t.Errorf("Changes() (-want +got):\n%s", diff)
 			}
 			bias, refused := errors.AsType[*experiment.BiasError](experiment.CheckBias(changes, 120))
@@ -136,7 +137,7 @@ func TestChanges(t *testing.T) {
 
 func TestChanges_steps(t *testing.T) {
 	t.Parallel()
-	draft, err := experiment.New(running(1, "button", "page", 0, 1000).Definition, epoch)
+	draft, err := experiment.New(runningExperiment(1, "button", "page", 0, 1000).Definition, epoch)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -161,25 +162,24 @@ func TestChanges_steps(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", tt.name, err)
 		}
-		if diff := cmp.Diff(tt.want, briefly(t, experiment.Changes(&at, &next, 120))); diff != "" {
+		if diff := cmp.Diff(tt.want, formatChanges(t, experiment.Changes(&at, &next, 120))); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", tt.name, diff)
 		}
 		at = next
 	}
 }
 
-// TestChanges_neverReassignUnits makes random edits of every field, and holds that nobody who has a
-// treatment gets another one: so there is no such effect.
+// Random edits never move an enrolled unit to another treatment, which is why no Effect describes a reassignment.
 func TestChanges_neverReassignUnits(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(200) {
 		rng := rand.New(rand.NewPCG(seed, 1))
-		e := running(1, "button", "page", 0, experiment.SlotCount)
+		e := runningExperiment(1, "button", "page", 0, experiment.SlotCount)
 		had := map[int]string{}
 		rows := map[int][]experiment.Assignment{}
 		for step := range 20 {
 			now := epoch.Add(time.Duration(step) * time.Hour)
-			s := arranged(t, experiment.Definitions{Version: 1, Experiments: []experiment.Experiment{e, running(2, "tea", "price", 0, 5000)}})
+			s := buildSnapshot(t, experiment.Definitions{Version: 1, Experiments: []experiment.Experiment{e, runningExperiment(2, "tea", "price", 0, 5000)}})
 			for i := range 20 {
 				decisions, fresh := s.Assign(unit(i), rows[i], []string{"button"}, now)
 				rows[i] = append(rows[i], fresh...)
@@ -191,15 +191,15 @@ func TestChanges_neverReassignUnits(t *testing.T) {
 					had[i] = d.Treatment
 				}
 			}
-			if next, err := e.Revise(shuffled(rng, e.Definition, now), now); err == nil {
+			if next, err := e.Revise(randomEdit(rng, e.Definition, now), now); err == nil {
 				e = next
 			}
 		}
 	}
 }
 
-// shuffled returns d with one thing changed.
-func shuffled(rng *rand.Rand, d experiment.Definition, now time.Time) experiment.Definition {
+// randomEdit returns a copy of d with one random edit.
+func randomEdit(rng *rand.Rand, d experiment.Definition, now time.Time) experiment.Definition {
 	d.Treatments = slices.Clone(d.Treatments)
 	t := &d.Treatments[rng.IntN(len(d.Treatments))]
 	switch rng.IntN(10) {

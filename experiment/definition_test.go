@@ -15,7 +15,7 @@ import (
 func TestDefinition_Validate(t *testing.T) {
 	t.Parallel()
 	tests := []struct {
-		field  string // "" for a valid one
+		field  string // empty if the definition is valid
 		change func(*experiment.Definition)
 	}{
 		{"", func(*experiment.Definition) {}},
@@ -80,13 +80,13 @@ func TestDefinition_Validate(t *testing.T) {
 		}},
 	}
 	for _, tt := range tests {
-		d := running(1, "a", "page", 0, 100).Definition
+		d := runningExperiment(1, "a", "page", 0, 100).Definition
 		tt.change(&d)
 		checkField(t, d.Validate(), tt.field)
 	}
 }
 
-// checkField checks that err is an *InvalidError of field, or nil for "".
+// checkField checks that err is an *InvalidError for field, or that err is nil if field is empty.
 func checkField(t *testing.T, err error, field string) {
 	t.Helper()
 	invalid, ok := errors.AsType[*experiment.InvalidError](err)
@@ -94,7 +94,7 @@ func checkField(t *testing.T, err error, field string) {
 	case field == "" && err != nil:
 		t.Errorf("error %v, want none", err)
 	case field != "" && (!ok || invalid.Field != field):
-		t.Errorf("error %v, want one of %s", err, field)
+		t.Errorf("error %v, want an InvalidError for the field %s", err, field)
 	}
 }
 
@@ -130,7 +130,7 @@ func TestExperiment_MoveTo(t *testing.T) {
 
 func TestExperiment_Revise(t *testing.T) {
 	t.Parallel()
-	draft, err := experiment.New(running(0, "a", "page", 0, 100).Definition, epoch)
+	draft, err := experiment.New(runningExperiment(0, "a", "page", 0, 100).Definition, epoch)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -155,14 +155,14 @@ func TestExperiment_Revise(t *testing.T) {
 		nos   map[string]int16
 		field string
 	}{
-		{"a draft numbers its treatments anew", draft, d("blue", "control"), map[string]int16{"blue": 0, "control": 1}, ""},
-		{"one that ran keeps its numbers", started, d("blue", "green", "control"), map[string]int16{"blue": 2, "green": 1, "control": 0}, ""},
-		{"one that ran keeps its treatments", started, d("control", "blue"), nil, "treatments"},
-		{"one that ran keeps its control", started, swapped, nil, "treatments[0].control"},
+		{"a draft renumbers its treatments", draft, d("blue", "control"), map[string]int16{"blue": 0, "control": 1}, ""},
+		{"a started experiment keeps its treatment numbers", started, d("blue", "green", "control"), map[string]int16{"blue": 2, "green": 1, "control": 0}, ""},
+		{"a started experiment keeps its treatments", started, d("control", "blue"), nil, "treatments"},
+		{"a started experiment keeps its control", started, swapped, nil, "treatments[0].control"},
 		{"a draft may change its control", draft, swapped, map[string]int16{"control": 0, "green": 1}, ""},
 		{"the layer is fixed", draft, moved, nil, "layer"},
 		{"the key is fixed", draft, renamed, nil, "key"},
-		{"it must be valid", draft, d(), nil, "treatments"},
+		{"the definition must be valid", draft, d(), nil, "treatments"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -194,16 +194,16 @@ func TestExperiment_Revise(t *testing.T) {
 
 func TestExperiment_CheckSlots(t *testing.T) {
 	t.Parallel()
-	mine := running(1, "mine", "page", 100, 200)
+	mine := runningExperiment(1, "mine", "page", 100, 200)
 	tests := []struct {
 		name  string
 		other experiment.Experiment
 		want  *experiment.SlotsError
 	}{
-		{"neighbours may touch", running(2, "other", "page", 200, 300), nil},
-		{"shared slots are named", running(2, "other", "page", 150, 300), &experiment.SlotsError{Owner: "other", Slots: experiment.SlotRange{From: 150, To: 200}}},
-		{"layers do not meet", running(2, "other", "price", 100, 200), nil},
-		{"it does not meet itself", running(1, "mine", "page", 0, 10000), nil},
+		{"adjacent ranges do not overlap", runningExperiment(2, "other", "page", 200, 300), nil},
+		{"the error names the overlapping slots", runningExperiment(2, "other", "page", 150, 300), &experiment.SlotsError{Owner: "other", Slots: experiment.SlotRange{From: 150, To: 200}}},
+		{"different layers do not overlap", runningExperiment(2, "other", "price", 100, 200), nil},
+		{"an experiment does not overlap itself", runningExperiment(1, "mine", "page", 0, 10000), nil},
 	}
 	for _, tt := range tests {
 		err := mine.CheckSlots([]experiment.Experiment{tt.other})
@@ -212,7 +212,7 @@ func TestExperiment_CheckSlots(t *testing.T) {
 			t.Errorf("%s (-want +got):\n%s", tt.name, diff)
 		}
 	}
-	other := running(2, "other", "page", 100, 200)
+	other := runningExperiment(2, "other", "page", 100, 200)
 	for state, free := range map[experiment.State]bool{
 		experiment.StateDraft: false, experiment.StateRunning: false, experiment.StatePaused: false,
 		experiment.StateStopped: true, experiment.StateArchived: true,

@@ -23,7 +23,7 @@ func TestEvent_Validate(t *testing.T) {
 		return experiment.Event{ID: experiment.EventID{1}, Unit: unit(1), Type: "page_view", OccurredAt: epoch}
 	}
 	tests := []struct {
-		field  string // "" for a valid one
+		field  string // empty if the event is valid
 		base   func() experiment.Event
 		change func(*experiment.Event)
 	}{
@@ -50,7 +50,7 @@ func TestEvent_Validate(t *testing.T) {
 		{"", purchase, func(e *experiment.Event) { e.Order = "A 17" }},
 		{"order_id", purchase, func(e *experiment.Event) { e.Order = "A\n17" }},
 		{"order_id", view, func(e *experiment.Event) { e.Order = "A 17" }},
-		{"", purchase, func(e *experiment.Event) { e.Currency = "HRK" }}, // until 2022
+		{"", purchase, func(e *experiment.Event) { e.Currency = "HRK" }}, // Croatia's currency until 2022
 		{"currency", purchase, func(e *experiment.Event) { e.Currency = "XYZ" }},
 		{"currency", purchase, func(e *experiment.Event) { e.Currency = "R U" }},
 		{"currency", purchase, func(e *experiment.Event) { e.Currency = "" }},
@@ -77,19 +77,19 @@ func TestEvent_Validate_properties(t *testing.T) {
 	tooMany["more"] = experiment.BoolValue(true)
 	for name, tt := range map[string]struct {
 		properties map[string]experiment.Value
-		field      string // "" for valid ones
+		field      string // empty if the properties are valid
 	}{
 		"none":                    {map[string]experiment.Value{}, ""},
 		"one of each type":        {map[string]experiment.Value{"Device.os-2": experiment.StringValue("iOS"), "items": experiment.IntValue(3), "off": experiment.FloatValue(0.5), "gift": experiment.BoolValue(true)}, ""},
-		"as many as there may be": {many, ""},
-		"one more":                {tooMany, "properties"},
+		"the maximum number":      {many, ""},
+		"too many":                {tooMany, "properties"},
 		"the longest text":        {text(strings.Repeat("ä", 128)), ""},
-		"a longer one":            {text(strings.Repeat("ä", 128) + "a"), "properties.device"},
+		"a text that is too long": {text(strings.Repeat("ä", 128) + "a"), "properties.device"},
 		"two lines":               {text("a\nb"), "properties.device"},
 		"broken UTF-8":            {text("\xff"), "properties.device"},
-		"no number":               {map[string]experiment.Value{"a": experiment.IntValue(1), "b": experiment.FloatValue(math.Inf(1))}, "properties.b"},
-		"nothing":                 {map[string]experiment.Value{"gift": {}}, "properties.gift"},
-		"a name with a blank":     {map[string]experiment.Value{"gift card": experiment.IntValue(1)}, "properties.gift card"},
+		"an infinite number":      {map[string]experiment.Value{"a": experiment.IntValue(1), "b": experiment.FloatValue(math.Inf(1))}, "properties.b"},
+		"an empty value":          {map[string]experiment.Value{"gift": {}}, "properties.gift"},
+		"a name with a space":     {map[string]experiment.Value{"gift card": experiment.IntValue(1)}, "properties.gift card"},
 		"no name":                 {map[string]experiment.Value{"": experiment.IntValue(1)}, "properties."},
 	} {
 		e := experiment.Event{ID: experiment.EventID{1}, Unit: unit(1), Type: "page_view", OccurredAt: epoch, Properties: tt.properties}

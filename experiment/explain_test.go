@@ -14,11 +14,11 @@ func TestAccounts(t *testing.T) {
 	t.Parallel()
 	type exp = experiment.Experiment
 	green := experiment.Known{Assignments: []experiment.Assignment{{RunID: 1, Treatment: 1}}}
-	neighbour := running(2, "other", "page", 0, experiment.SlotCount)
+	neighbour := runningExperiment(2, "other", "page", 0, experiment.SlotCount)
 	neighbour.Name = "The other one"
-	nobody := running(2, "other", "page", 0, 1)
-	nobody.Slots = nil
-	required := nobody
+	withoutSlots := runningExperiment(2, "other", "page", 0, 1)
+	withoutSlots.Slots = nil
+	required := withoutSlots
 	required.Layer = "price"
 	held := []experiment.Domain{{Key: "everyone", Holdout: experiment.SlotCount, Withhold: true}}
 	ships := func(e *exp) { e.State, e.Outcome.Ship = experiment.StateStopped, "green" }
@@ -45,7 +45,7 @@ func TestAccounts(t *testing.T) {
 		"gets only 0.01 % of":             {change: func(e *exp) { e.Slots[0].To = 1 }},
 		"rollout has not reached":         {change: func(e *exp) { e.Ramp = []experiment.RampStep{{At: *hours(1), Slots: 1}} }},
 		"with “The other one”":            {change: func(e *exp) { e.Slots = nil }, others: []exp{neighbour}},
-		"The unit is in “other”":          {change: func(*exp) {}, others: []exp{nobody}, known: experiment.Known{Assignments: []experiment.Assignment{{RunID: 2}}}},
+		"The unit is in “other”":          {change: func(*exp) {}, others: []exp{withoutSlots}, known: experiment.Known{Assignments: []experiment.Assignment{{RunID: 2}}}},
 		"match the targeting rule: young": {change: func(e *exp) { e.Eligible = "young" }},
 		"needs the attribute rich":        {change: func(e *exp) { e.Eligible = "rich" }},
 		"in “other” with green": {
@@ -54,17 +54,17 @@ func TestAccounts(t *testing.T) {
 			}, others: []exp{required},
 		},
 	} {
-		all := append([]exp{whole(tt.change), running(3, "for_devices", "wifi", 0, 1)}, tt.others...)
-		s := arranged(t, experiment.Definitions{Experiments: all, Domains: tt.domains})
+		all := append([]exp{buttonExperiment(tt.change), runningExperiment(3, "for_devices", "wifi", 0, 1)}, tt.others...)
+		s := buildSnapshot(t, experiment.Definitions{Experiments: all, Domains: tt.domains})
 		q := experiment.Question{Unit: unit(1), Attributes: map[string]any{"young": false}, Experiments: []string{"button"}}
 		got := s.Accounts(q, tt.known, epoch)
 		if len(got) != 1+len(tt.others) || !strings.Contains(got[0].Why, want) {
-			t.Errorf("want %q first, of all for users, in %+v", want, got)
+			t.Errorf("want one account per user experiment, the first containing %q, got %+v", want, got)
 			continue
 		}
 		decisions, fresh := s.Decide(q, tt.known, epoch)
 		if diff := cmp.Diff(decisions[0], got[0].Decision, cmp.Comparer(experiment.Value.Equal)); diff != "" || got[0].Pending != (len(fresh) > 0) {
-			t.Errorf("%s: pending %v (-decided +told):\n%s", want, got[0].Pending, diff)
+			t.Errorf("%s: pending %v (-decided +explained):\n%s", want, got[0].Pending, diff)
 		}
 	}
 }

@@ -36,7 +36,7 @@ func TestSnapshot_Flag(t *testing.T) {
 		{Key: "colour", Deciders: deciders{"user": {"one"}, "device": {"two"}}},
 		{Key: "later", Draft: true, Deciders: deciders{"device": {"two"}}},
 		{Key: "one", Experiment: true, Deciders: deciders{"user": {"one"}}},
-		{Key: "two", Experiment: true, Draft: true, Deciders: deciders{"device": {"two"}}}, // not the value
+		{Key: "two", Experiment: true, Draft: true, Deciders: deciders{"device": {"two"}}}, // The experiment takes precedence over the value with the same name.
 	}
 	if diff := cmp.Diff(want, s.Flags()); diff != "" || s.DomainUnits() != "user" {
 		t.Errorf("Flags() with domains by %s (-want +got):\n%s", s.DomainUnits(), diff)

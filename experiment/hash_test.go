@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// The expected numbers were computed with Python's hashlib. They freeze the
-// algorithm: another answer would move every unit of every experiment.
+// The expected values were computed with Python's hashlib. They freeze the hash algorithm, because any change would
+// rebucket every unit of every experiment.
 func TestHash_golden(t *testing.T) {
 	t.Parallel()
 	tests := []struct {
@@ -35,27 +35,27 @@ func TestHash_golden(t *testing.T) {
 			t.Errorf("slot of %v under another salt = %d, want %d", tt.unit, got, tt.inOther)
 		}
 		if got := hashToBucket([]byte("salt"), tt.unit, 3); got != tt.third {
-			t.Errorf("draw of %v below 3 = %d, want %d", tt.unit, got, tt.third)
+			t.Errorf("bucket of %v among 3 = %d, want %d", tt.unit, got, tt.third)
 		}
 	}
 }
 
-// sample is how many sequential ids the statistics below look at.
-const sample = 50_000
+// sampleSize is the number of sequential IDs in the statistical tests below.
+const sampleSize = 50_000
 
-func sequential(i int) Unit { return Unit{"user", fmt.Sprint(i)} }
+func sequentialUnit(i int) Unit { return Unit{"user", fmt.Sprint(i)} }
 
 func TestHashToBucket_isUniformOnSequentialIDs(t *testing.T) {
 	t.Parallel()
 	for _, salt := range []string{"a", "b", "layer-1", "layer-2", "\x00"} {
 		const bins = 100
 		var counts [bins]float64
-		for i := range sample {
-			counts[hashToBucket([]byte(salt), sequential(i), SlotCount)*bins/SlotCount]++
+		for i := range sampleSize {
+			counts[hashToBucket([]byte(salt), sequentialUnit(i), SlotCount)*bins/SlotCount]++
 		}
 		chi := 0.0
 		for _, n := range counts {
-			chi += (n - sample/bins) * (n - sample/bins) / (sample / bins)
+			chi += (n - sampleSize/bins) * (n - sampleSize/bins) / (sampleSize / bins)
 		}
 		if limit := chiSquareLimit(bins - 1); chi > limit {
 			t.Errorf("salt %q: chi-square %.1f > %.1f: slots are not uniform", salt, chi, limit)
@@ -63,8 +63,7 @@ func TestHashToBucket_isUniformOnSequentialIDs(t *testing.T) {
 	}
 }
 
-// Salts of two layers, of two experiments, of two runs of one experiment, of an
-// experiment and its layer: all of them are pairs of different salts.
+// Different salts must give independent buckets. Every layer and every run of an experiment has its own salt.
 func TestHashToBucket_isIndependentBetweenSalts(t *testing.T) {
 	t.Parallel()
 	salts := []string{"layer-1", "layer-2", "run-1", "run-2", "run-3", "run-10"}
@@ -72,19 +71,19 @@ func TestHashToBucket_isIndependentBetweenSalts(t *testing.T) {
 		for _, b := range salts[i+1:] {
 			const bins = 8
 			var counts [bins][bins]float64
-			for i := range sample {
-				u := sequential(i)
+			for i := range sampleSize {
+				u := sequentialUnit(i)
 				counts[hashToBucket([]byte(a), u, bins)][hashToBucket([]byte(b), u, bins)]++
 			}
-			chi := contingency(counts[:])
+			chi := chiSquareIndependence(counts[:])
 			if limit := chiSquareLimit((bins - 1) * (bins - 1)); chi > limit {
-				t.Errorf("salts %q and %q: chi-square %.1f > %.1f: draws are not independent", a, b, chi, limit)
+				t.Errorf("salts %q and %q: chi-square %.1f > %.1f: buckets are not independent", a, b, chi, limit)
 			}
 		}
 	}
 }
 
-// Two halves of a salt and an id must not be able to trade bytes.
+// Moving bytes between the salt, the unit type and the unit ID must change the hash.
 func TestHashToBucket_separatesItsInputs(t *testing.T) {
 	t.Parallel()
 	whole := hashToBucket([]byte("salt"), Unit{"user", "1"}, math.MaxUint64)
@@ -97,13 +96,13 @@ func TestHashToBucket_separatesItsInputs(t *testing.T) {
 		{"", Unit{"saltuser", "1"}},
 	} {
 		if hashToBucket([]byte(other.salt), other.unit, math.MaxUint64) == whole {
-			t.Errorf("%q %v draws the same as another salt and unit", other.salt, other.unit)
+			t.Errorf("%q %v has the same hash as another salt and unit", other.salt, other.unit)
 		}
 	}
 }
 
-// contingency returns the chi-square of independence of rows and columns.
-func contingency(counts [][8]float64) float64 {
+// chiSquareIndependence returns the chi-square statistic for the independence of the rows and columns.
+func chiSquareIndependence(counts [][8]float64) float64 {
 	var total float64
 	var rows, columns [8]float64
 	for i := range counts {
@@ -123,8 +122,8 @@ func contingency(counts [][8]float64) float64 {
 	return chi
 }
 
-// chiSquareLimit returns what a chi-square with df degrees of freedom exceeds once
-// in 10,000 times, by the approximation of Wilson and Hilferty.
+// chiSquareLimit returns the critical chi-square value for df degrees of freedom at p = 0.0001. It uses the
+// Wilson-Hilferty approximation.
 func chiSquareLimit(df int) float64 {
 	const z = 3.719
 	k := float64(df)

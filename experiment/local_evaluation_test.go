@@ -31,18 +31,18 @@ func TestFilter_hasNoFalseNegatives(t *testing.T) {
 	}
 	for _, p := range all {
 		if !f.Has(p) || f.Has(p+1) {
-			t.Fatalf("Has(%d) = %t, and %t of the next one", p, f.Has(p), f.Has(p+1))
+			t.Fatalf("Has(%d) = %t, and %t for the next value", p, f.Has(p), f.Has(p+1))
 		}
 	}
 	if half.Has(all[len(all)-1]) {
-		t.Error("With() has changed the filter that it began with")
+		t.Error("With() modified its receiver")
 	}
 }
 
-// wanted is the rule that the attribute of its name be true.
-type wanted string
+// trueAttribute is a rule that matches if the attribute with that name is true.
+type trueAttribute string
 
-func (w wanted) Match(f experiment.Facts) (bool, error) {
+func (w trueAttribute) Match(f experiment.Facts) (bool, error) {
 	v, ok := f.Attribute(string(w))
 	if !ok {
 		return false, errors.New("missing")
@@ -50,7 +50,7 @@ func (w wanted) Match(f experiment.Facts) (bool, error) {
 	return v == true, nil
 }
 
-// editAtRandom changes one of four experiments, of which two share each layer.
+// editAtRandom makes a random edit to one of four experiments or to their domain. Each layer has two experiments.
 func editAtRandom(rng *rand.Rand, d *experiment.Definitions, now time.Time) {
 	d.Version++
 	d.Experiments, d.Domains = slices.Clone(d.Experiments), slices.Clone(d.Domains)
@@ -86,13 +86,14 @@ func editAtRandom(rng *rand.Rand, d *experiment.Definitions, now time.Time) {
 	}
 }
 
-// filtered is a store of assignments whose filters are made anew only for the layers that an edit redraws.
-type filtered struct {
+// filteredStore stores assignments and the layer filters built from them. The test rebuilds a filter only when Redrawn
+// reports that an edit affects its layer.
+type filteredStore struct {
 	rows   map[experiment.Unit][]experiment.Assignment
 	layers map[string]*experiment.LayerFilter
 }
 
-func (f filtered) add(s *experiment.Snapshot, l experiment.LayerRuns, u experiment.Unit, rows []experiment.Assignment, now time.Time) {
+func (f filteredStore) add(s *experiment.Snapshot, l experiment.LayerRuns, u experiment.Unit, rows []experiment.Assignment, now time.Time) {
 	for _, row := range rows {
 		to := f.layers[l.Layer]
 		if slices.Contains(l.All, row.RunID) && s.Stray(u, row, now) {
@@ -103,14 +104,15 @@ func (f filtered) add(s *experiment.Snapshot, l experiment.LayerRuns, u experime
 	}
 }
 
-// Whatever was edited, a process that is sure decides as a node does that has all rows.
+// After any sequence of edits, a local evaluation that reports certainty gives the same decisions as a node that has
+// all assignments.
 func TestDecideAlone_matchesNode(t *testing.T) {
 	t.Parallel()
 	sure, asked := 0, 0
 	for seed := range uint64(15) {
 		rng, now := rand.New(rand.NewPCG(seed, 0)), time.Unix(1_800_000_000, 0)
 		d := experiment.Definitions{
-			Compile: func(text string) (experiment.Rule, error) { return wanted(text), nil },
+			Compile: func(text string) (experiment.Rule, error) { return trueAttribute(text), nil },
 			Domains: []experiment.Domain{{Key: experiment.EveryoneDomain, HoldoutSalt: []byte("h")}},
 			Layers:  []experiment.Layer{{Key: "l0", UnitType: "user", Salt: []byte("0")}, {Key: "l1", UnitType: "user", Salt: []byte("1")}},
 		}
@@ -122,15 +124,15 @@ func TestDecideAlone_matchesNode(t *testing.T) {
 				},
 			})
 		}
-		f := filtered{map[experiment.Unit][]experiment.Assignment{}, map[string]*experiment.LayerFilter{"l0": {}, "l1": {}}}
-		old, _ := d.Snapshot() // the next one is checked
+		f := filteredStore{map[experiment.Unit][]experiment.Assignment{}, map[string]*experiment.LayerFilter{"l0": {}, "l1": {}}}
+		old, _ := d.Snapshot() // The loop checks the error of the next snapshot.
 		for range 40 {
 			editAtRandom(rng, &d, now)
 			node, err := d.Snapshot()
 			if err != nil {
 				t.Fatal(err)
 			}
-			shop, err := node.Portable().Snapshot(d.Version, d.Compile)
+			sdk, err := node.Portable().Snapshot(d.Version, d.Compile)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -152,7 +154,7 @@ func TestDecideAlone_matchesNode(t *testing.T) {
 				if rng.IntN(2) == 0 {
 					q.Experiments = []string{fmt.Sprint("e", rng.IntN(5))}
 				}
-				got, drawn, ok := shop.DecideAlone(q, experiment.Alone{Layers: f.layers, Catalogue: true, Heard: now, Print: q.Unit.Key().Print()}, now)
+				got, drawn, ok := sdk.DecideAlone(q, experiment.Alone{Layers: f.layers, Catalogue: true, Heard: now, Print: q.Unit.Key().Print()}, now)
 				want, fresh := node.Decide(q, experiment.Known{Assignments: f.rows[q.Unit]}, now)
 				f.rows[q.Unit] = append(f.rows[q.Unit], fresh...)
 				for _, l := range node.LayerRuns() {
@@ -162,13 +164,13 @@ func TestDecideAlone_matchesNode(t *testing.T) {
 					continue
 				}
 				if sure++; !cmp.Equal(want, got) || len(drawn.Given) < len(fresh) {
-					t.Fatalf("seed %d, version %d, %+v: drawn %v for %v (-node +shop):\n%s", seed, d.Version, q, drawn.Given, fresh, cmp.Diff(want, got))
+					t.Fatalf("seed %d, version %d, %+v: assigned %v locally and %v on the node (-node +local):\n%s", seed, d.Version, q, drawn.Given, fresh, cmp.Diff(want, got))
 				}
 			}
 		}
 	}
 	if sure < asked/2 {
-		t.Errorf("it is sure of %d answers in %d, want most", sure, asked)
+		t.Errorf("local evaluation decided %d of %d requests, want most", sure, asked)
 	}
 }
 
@@ -185,18 +187,18 @@ func TestDecideAlone_leavesNewerRulesToNodes(t *testing.T) {
 			if text == "newer" {
 				return nil, errors.New("no such function")
 			}
-			return ofSegment("s"), nil
+			return segmentRule("s"), nil
 		})
 		if err != nil {
 			t.Fatal(err)
 		}
 		with := experiment.Alone{Layers: map[string]*experiment.LayerFilter{"l": {}}, Catalogue: true}
 		if got, _, sure := s.DecideAlone(experiment.Question{Unit: experiment.Unit{Type: "user", ID: "ann"}}, with, time.Time{}); sure {
-			t.Errorf("%s: it is sure of %v", rule, got)
+			t.Errorf("%s: local evaluation decided %v, want it to defer to a node", rule, got)
 		}
 	}
 }
 
-type ofSegment string
+type segmentRule string
 
-func (s ofSegment) Match(f experiment.Facts) (bool, error) { return f.InSegment(string(s)) }
+func (s segmentRule) Match(f experiment.Facts) (bool, error) { return f.InSegment(string(s)) }

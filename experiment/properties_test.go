@@ -12,7 +12,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// history is a seeded run of requests and edits against a store in memory.
+// history is a seeded random sequence of requests and edits against an in-memory store.
 type history struct {
 	t     *testing.T
 	seed  uint64
@@ -38,8 +38,8 @@ func TestAssign_invariants(t *testing.T) {
 			t: t, seed: seed, rng: rand.New(rand.NewPCG(seed, 0)), now: epoch,
 			rows: map[experiment.Unit][]experiment.Assignment{}, acked: map[ack]string{},
 			es: []experiment.Experiment{
-				running(1, "a", "page", 0, 4000), running(2, "b", "page", 4000, 8000), running(3, "c", "page", 8000, 9000),
-				running(4, "d", "price", 0, 9000),
+				runningExperiment(1, "a", "page", 0, 4000), runningExperiment(2, "b", "page", 4000, 8000), runningExperiment(3, "c", "page", 8000, 9000),
+				runningExperiment(4, "d", "price", 0, 9000),
 			},
 		}
 		for range 200 {
@@ -55,14 +55,14 @@ func TestAssign_invariants(t *testing.T) {
 	}
 }
 
-// edit revises or moves one experiment as a user may.
+// edit makes a random change to the definition or the state of one experiment. Invalid changes are skipped.
 func (h *history) edit() {
 	i := h.rng.IntN(len(h.es))
 	e := h.es[i]
 	if h.rng.IntN(4) == 0 {
 		to := []experiment.State{experiment.StatePaused, experiment.StateRunning, experiment.StateStopped}[h.rng.IntN(3)]
 		if to == experiment.StateStopped && h.rng.IntN(4) > 0 {
-			return // keep most of them alive
+			return // Keep most experiments live.
 		}
 		if e.MoveTo(to, h.now) == nil {
 			h.es[i] = e
@@ -94,7 +94,7 @@ func (h *history) edit() {
 
 func (h *history) request() {
 	if h.snap == nil {
-		h.snap = snapshot(h.t, 1, h.es...)
+		h.snap = newSnapshot(h.t, 1, h.es...)
 	}
 	u := unit(h.rng.IntN(40))
 	before := h.rows[u]
@@ -131,8 +131,8 @@ func (h *history) checkOrder(u experiment.Unit, want []experiment.Decision, want
 	}
 }
 
-// checkFresh checks P4: nobody new gets a closed treatment, and nobody enrols
-// where the state or the schedule says no.
+// checkFresh checks P4: no new unit gets a treatment with weight 0. It also checks that units enroll only while the
+// experiment is running and within its schedule.
 func (h *history) checkFresh(u experiment.Unit, fresh []experiment.Assignment) {
 	for _, a := range fresh {
 		e := h.experiment(a.RunID)
@@ -146,14 +146,14 @@ func (h *history) checkFresh(u experiment.Unit, fresh []experiment.Assignment) {
 	}
 }
 
-// checkAcked checks P1 and P2: whatever was edited, a live experiment answers what
-// it answered before. It checks P11: an answer without a treatment leaves no row.
+// checkAcked checks P1 and P2: a live experiment returns the same treatment as before, regardless of edits. It also
+// checks P11: a decision without a treatment stores no assignment.
 func (h *history) checkAcked(u experiment.Unit, decisions []experiment.Decision) {
 	for _, d := range decisions {
 		i := slices.IndexFunc(h.es, func(e experiment.Experiment) bool { return e.Key == d.Experiment })
 		k := ack{u, h.es[i].Run.ID}
 		if told, ok := h.acked[k]; ok && told != d.Treatment {
-			h.t.Errorf("seed %d: P1: unit %v of %q was told %q, now %q (%s)", h.seed, u, d.Experiment, told, d.Treatment, d.Reason)
+			h.t.Errorf("seed %d: P1: unit %v of %q received %q, now %q (%s)", h.seed, u, d.Experiment, told, d.Treatment, d.Reason)
 		}
 		stored := slices.ContainsFunc(h.rows[u], func(a experiment.Assignment) bool { return a.RunID == k.run })
 		if assigned := d.Reason == experiment.ReasonAssigned; assigned != stored {
@@ -183,12 +183,13 @@ func (h *history) experiment(run int32) experiment.Experiment {
 	return h.es[slices.IndexFunc(h.es, func(e experiment.Experiment) bool { return e.Run.ID == run })]
 }
 
-// TestAssign_moreTrafficOnlyAdds checks P3, and P7: the store is empty each time.
+// TestAssign_moreTrafficOnlyAdds checks P3: more traffic only adds units. It also checks P7: bucketing is
+// deterministic, because the test stores no assignments.
 func TestAssign_moreTrafficOnlyAdds(t *testing.T) {
 	t.Parallel()
 	was := map[int]string{}
 	for _, traffic := range []int{100, 1000, 5000, experiment.SlotCount} {
-		s := snapshot(t, 1, running(1, "a", "page", 0, traffic))
+		s := newSnapshot(t, 1, runningExperiment(1, "a", "page", 0, traffic))
 		enrolled := 0
 		for i := range 10_000 {
 			d, _ := s.Assign(unit(i), nil, nil, epoch)
@@ -206,13 +207,14 @@ func TestAssign_moreTrafficOnlyAdds(t *testing.T) {
 	}
 }
 
-// TestAssign_followsWeights checks the shares, and P8: a new run draws anew.
+// TestAssign_followsWeights checks that the shares match the weights. It also checks P8: a new run buckets units
+// independently of the previous run.
 func TestAssign_followsWeights(t *testing.T) {
 	t.Parallel()
 	const n = 40_000
-	first, second := running(1, "a", "page", 0, experiment.SlotCount), running(2, "a", "page", 0, experiment.SlotCount)
+	first, second := runningExperiment(1, "a", "page", 0, experiment.SlotCount), runningExperiment(2, "a", "page", 0, experiment.SlotCount)
 	first.Treatments[1].Weight, second.Treatments[1].Weight = 3, 3
-	s1, s2 := snapshot(t, 1, first), snapshot(t, 1, second)
+	s1, s2 := newSnapshot(t, 1, first), newSnapshot(t, 1, second)
 	var counts [2][2]float64
 	for i := range n {
 		_, a := s1.Assign(unit(i), nil, nil, epoch)
@@ -226,7 +228,7 @@ func TestAssign_followsWeights(t *testing.T) {
 			chi += (counts[i][j] - want) * (counts[i][j] - want) / want
 		}
 	}
-	if chi > 21.1 { // 3 degrees of freedom, once in 10,000
+	if chi > 21.1 { // the critical value for 3 degrees of freedom at p = 0.0001
 		t.Errorf("chi-square %.1f: shares are not 1:3 in each run or the runs depend on each other: %v", chi, counts)
 	}
 }

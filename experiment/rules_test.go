@@ -11,18 +11,18 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// attribute is a rule that matches units which have the attribute it names, and cannot tell
-// without it. A text that begins with segment: asks for that segment.
-type attribute string
+// attributeRule is a rule that matches if the boolean attribute with that name is true, and fails if the attribute is
+// missing. The rule "segment:KEY" checks membership in a segment instead.
+type attributeRule string
 
 func compile(text string) (experiment.Rule, error) {
 	if text == "broken" {
 		return nil, errors.New("does not compile")
 	}
-	return attribute(text), nil
+	return attributeRule(text), nil
 }
 
-func (a attribute) Match(f experiment.Facts) (bool, error) {
+func (a attributeRule) Match(f experiment.Facts) (bool, error) {
 	if segment, ok := strings.CutPrefix(string(a), "segment:"); ok {
 		return f.InSegment(segment)
 	}
@@ -33,7 +33,8 @@ func (a attribute) Match(f experiment.Facts) (bool, error) {
 	return has, nil
 }
 
-func arranged(t *testing.T, d experiment.Definitions) *experiment.Snapshot {
+// buildSnapshot builds a snapshot of d with the test's rule compiler. If d has no layers, it uses the default layers.
+func buildSnapshot(t *testing.T, d experiment.Definitions) *experiment.Snapshot {
 	t.Helper()
 	if d.Layers == nil {
 		d.Layers = layers
@@ -46,8 +47,9 @@ func arranged(t *testing.T, d experiment.Definitions) *experiment.Snapshot {
 	return s
 }
 
-func whole(change func(*experiment.Experiment)) experiment.Experiment {
-	e := running(1, "button", "page", 0, experiment.SlotCount)
+// buttonExperiment returns a running experiment that owns all slots of its layer, after applying change to it.
+func buttonExperiment(change func(*experiment.Experiment)) experiment.Experiment {
+	e := runningExperiment(1, "button", "page", 0, experiment.SlotCount)
 	change(&e)
 	return e
 }
@@ -55,7 +57,7 @@ func whole(change func(*experiment.Experiment)) experiment.Experiment {
 func TestDecide_reasons(t *testing.T) {
 	t.Parallel()
 	green := []experiment.Assignment{{RunID: 1, Treatment: 1, Version: 1, At: epoch}}
-	tries := experiment.Known{Forced: []experiment.Forced{{Experiment: 1, Treatment: "green"}}}
+	tester := experiment.Known{Forced: []experiment.Forced{{Experiment: 1, Treatment: "green"}}}
 	premium := map[string]any{"premium": true}
 	tests := []struct {
 		name          string
@@ -66,84 +68,84 @@ func TestDecide_reasons(t *testing.T) {
 		wantTreatment string
 	}{
 		{
-			"the rule matches", whole(func(e *experiment.Experiment) { e.Eligible = "premium" }), premium,
+			"the rule matches", buttonExperiment(func(e *experiment.Experiment) { e.Eligible = "premium" }), premium,
 			experiment.Known{},
 			experiment.ReasonAssigned, "",
 		},
 		{
-			"the rule does not match", whole(func(e *experiment.Experiment) { e.Eligible = "premium" }),
+			"the rule does not match", buttonExperiment(func(e *experiment.Experiment) { e.Eligible = "premium" }),
 			map[string]any{"premium": false},
 			experiment.Known{},
 			experiment.ReasonNotEligible, "",
 		},
 		{
-			"the rule cannot tell", whole(func(e *experiment.Experiment) { e.Eligible = "premium" }), nil,
+			"the rule needs a missing attribute", buttonExperiment(func(e *experiment.Experiment) { e.Eligible = "premium" }), nil,
 			experiment.Known{},
 			experiment.ReasonRuleFailed, "",
 		},
 		{
-			"the rule of a later version", whole(func(e *experiment.Experiment) { e.Eligible = "broken" }), nil,
+			"the rule does not compile", buttonExperiment(func(e *experiment.Experiment) { e.Eligible = "broken" }), nil,
 			experiment.Known{},
 			experiment.ReasonRuleFailed, "",
 		},
 		{
-			"who is assigned need not match any more", whole(func(e *experiment.Experiment) { e.Eligible = "premium" }), nil,
+			"an enrolled unit no longer needs to match", buttonExperiment(func(e *experiment.Experiment) { e.Eligible = "premium" }), nil,
 			experiment.Known{Assignments: green},
 			experiment.ReasonAssigned, "green",
 		},
 		{
-			"on the list of a segment", whole(func(e *experiment.Experiment) { e.Eligible = "segment:staff" }), nil,
+			"on the list of a segment", buttonExperiment(func(e *experiment.Experiment) { e.Eligible = "segment:staff" }), nil,
 			experiment.Known{Lists: []int32{17}},
 			experiment.ReasonAssigned, "",
 		},
 		{
-			"on no list", whole(func(e *experiment.Experiment) { e.Eligible = "segment:staff" }), nil,
+			"on no list", buttonExperiment(func(e *experiment.Experiment) { e.Eligible = "segment:staff" }), nil,
 			experiment.Known{Lists: []int32{8}},
 			experiment.ReasonNotEligible, "",
 		},
 		{
-			"the rule of a segment", whole(func(e *experiment.Experiment) { e.Eligible = "segment:rich" }), premium,
+			"the rule of a segment", buttonExperiment(func(e *experiment.Experiment) { e.Eligible = "segment:rich" }), premium,
 			experiment.Known{},
 			experiment.ReasonAssigned, "",
 		},
 		{
-			"a segment that asks for itself", whole(func(e *experiment.Experiment) { e.Eligible = "segment:snake" }), nil,
+			"a segment that refers to itself", buttonExperiment(func(e *experiment.Experiment) { e.Eligible = "segment:snake" }), nil,
 			experiment.Known{},
 			experiment.ReasonRuleFailed, "",
 		},
 		{
-			"a tester", whole(func(e *experiment.Experiment) { e.State = experiment.StateDraft; e.Run = nil }), nil,
-			tries, experiment.ReasonForced, "green",
+			"a tester", buttonExperiment(func(e *experiment.Experiment) { e.State = experiment.StateDraft; e.Run = nil }), nil,
+			tester, experiment.ReasonForced, "green",
 		},
-		{"a tester who is assigned otherwise", whole(func(*experiment.Experiment) {}), nil, experiment.Known{
-			Forced: tries.Forced, Assignments: []experiment.Assignment{{RunID: 1, Treatment: 0}},
+		{"a tester with another assignment", buttonExperiment(func(*experiment.Experiment) {}), nil, experiment.Known{
+			Forced: tester.Forced, Assignments: []experiment.Assignment{{RunID: 1, Treatment: 0}},
 		}, experiment.ReasonForced, "green"},
 		{
-			"switched off", whole(func(e *experiment.Experiment) { e.SwitchedOff = true }), nil,
+			"switched off", buttonExperiment(func(e *experiment.Experiment) { e.SwitchedOff = true }), nil,
 			experiment.Known{Assignments: green},
 			experiment.ReasonSwitchedOff, "",
 		},
 		{
-			"switched off for testers too", whole(func(e *experiment.Experiment) { e.SwitchedOff = true }), nil,
-			tries, experiment.ReasonSwitchedOff, "",
+			"switched off for testers too", buttonExperiment(func(e *experiment.Experiment) { e.SwitchedOff = true }), nil,
+			tester, experiment.ReasonSwitchedOff, "",
 		},
-		{"an emptied treatment", whole(func(e *experiment.Experiment) {
+		{"a withdrawn treatment", buttonExperiment(func(e *experiment.Experiment) {
 			e.Treatments[1].Weight, e.Treatments[1].Emptied = 0, true
 		}), nil, experiment.Known{Assignments: green}, experiment.ReasonEmptied, ""},
-		{"stopped and shipped", whole(func(e *experiment.Experiment) {
+		{"stopped and shipped", buttonExperiment(func(e *experiment.Experiment) {
 			e.State, e.Outcome.Ship = experiment.StateStopped, "green"
 		}), nil, experiment.Known{}, experiment.ReasonShipped, "green"},
-		{"stopped and kept", whole(func(e *experiment.Experiment) {
+		{"stopped and kept", buttonExperiment(func(e *experiment.Experiment) {
 			e.State, e.Outcome.Keep = experiment.StateStopped, true
 		}), nil, experiment.Known{Assignments: green}, experiment.ReasonAssigned, "green"},
-		{"stopped and kept, for others", whole(func(e *experiment.Experiment) {
+		{"stopped and kept, for a new unit", buttonExperiment(func(e *experiment.Experiment) {
 			e.State, e.Outcome.Keep = experiment.StateStopped, true
 		}), nil, experiment.Known{}, experiment.ReasonStopped, ""},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			s := arranged(t, experiment.Definitions{
+			s := buildSnapshot(t, experiment.Definitions{
 				Experiments: []experiment.Experiment{tt.e},
 				Segments:    []experiment.Segment{{ID: 7, Key: "staff", List: 17}, {ID: 8, Key: "rich", Rule: "premium"}, {ID: 9, Key: "snake", Rule: "segment:snake"}},
 			})
@@ -152,29 +154,29 @@ func TestDecide_reasons(t *testing.T) {
 				t.Errorf("Decide() = %+v, want %s %s", ds[0], tt.want, tt.wantTreatment)
 			}
 			if tt.want == experiment.ReasonRuleFailed && ds[0].Detail == "" {
-				t.Error("nobody learns why the rule cannot tell")
+				t.Error("the decision does not explain why the rule failed")
 			}
 			if enrolled := tt.want == experiment.ReasonAssigned && tt.known.Assignments == nil; enrolled != (len(fresh) == 1) {
-				t.Errorf("%d rows are to be stored", len(fresh))
+				t.Errorf("Decide() returned %d new assignments", len(fresh))
 			}
 		})
 	}
 }
 
-// TestDecide_keepSetAfterStop: an experiment gave up its units when it was stopped. If they are to keep
-// their treatments after all, those who are in another experiment of the layer by then stay there.
+// Stopping an experiment releases its units. If the outcome is later changed to keep the treatments, units that have
+// since joined another experiment of the layer stay in that experiment.
 func TestDecide_keepSetAfterStop(t *testing.T) {
 	t.Parallel()
-	old := whole(func(e *experiment.Experiment) { e.State, e.Outcome.Keep = experiment.StateStopped, true })
-	s := arranged(t, experiment.Definitions{Experiments: []experiment.Experiment{old, running(2, "offer", "page", 0, experiment.SlotCount)}})
+	old := buttonExperiment(func(e *experiment.Experiment) { e.State, e.Outcome.Keep = experiment.StateStopped, true })
+	s := buildSnapshot(t, experiment.Definitions{Experiments: []experiment.Experiment{old, runningExperiment(2, "offer", "page", 0, experiment.SlotCount)}})
 	first := experiment.Assignment{RunID: 1, Treatment: 1, Version: 1, At: epoch}
 	for _, tt := range []struct {
 		name string
 		rows []experiment.Assignment
-		want []experiment.Reason // of button and offer
+		want []experiment.Reason // the reasons for button and offer
 	}{
-		{"gone on", []experiment.Assignment{first, {RunID: 2, Treatment: 1, Version: 1, At: epoch.Add(time.Second)}}, []experiment.Reason{experiment.ReasonLayerClaimed, experiment.ReasonAssigned}},
-		{"still there", []experiment.Assignment{first}, []experiment.Reason{experiment.ReasonAssigned, experiment.ReasonLayerClaimed}},
+		{"joined another experiment", []experiment.Assignment{first, {RunID: 2, Treatment: 1, Version: 1, At: epoch.Add(time.Second)}}, []experiment.Reason{experiment.ReasonLayerClaimed, experiment.ReasonAssigned}},
+		{"joined no other experiment", []experiment.Assignment{first}, []experiment.Reason{experiment.ReasonAssigned, experiment.ReasonLayerClaimed}},
 	} {
 		ds, _ := s.Decide(experiment.Question{Unit: unit(1)}, experiment.Known{Assignments: tt.rows}, epoch.Add(time.Minute))
 		if got := []experiment.Reason{ds[0].Reason, ds[1].Reason}; !cmp.Equal(got, tt.want) {
@@ -183,13 +185,13 @@ func TestDecide_keepSetAfterStop(t *testing.T) {
 	}
 }
 
-// TestDecide_prerequisite: the answer is the same whatever was asked first, and who is asked
-// about a dependent experiment alone is enrolled in the other one, too.
+// A decision does not depend on which experiments are requested. A request for only the dependent experiment also
+// enrolls the unit in the prerequisite.
 func TestDecide_prerequisite(t *testing.T) {
 	t.Parallel()
-	first, second := running(1, "checkout", "page", 0, 6000), running(2, "wallet", "price", 0, 10000)
+	first, second := runningExperiment(1, "checkout", "page", 0, 6000), runningExperiment(2, "wallet", "price", 0, 10000)
 	second.Requires = []experiment.Requirement{{Experiment: "checkout", Treatments: []string{"green"}}}
-	s := arranged(t, experiment.Definitions{Experiments: []experiment.Experiment{first, second}})
+	s := buildSnapshot(t, experiment.Definitions{Experiments: []experiment.Experiment{first, second}})
 	got := map[experiment.Reason]int{} //nolint:exhaustive // it is filled below
 	for i := range 2000 {
 		together, rows := s.Assign(unit(i), nil, nil, epoch)
@@ -201,7 +203,7 @@ func TestDecide_prerequisite(t *testing.T) {
 			t.Fatalf("unit %d: %d rows together, %d alone", i, len(rows), len(fresh))
 		}
 		if enrolled := together[1].Treatment != ""; enrolled != (together[0].Treatment == "green") {
-			t.Fatalf("unit %d has %q, and so %+v", i, together[0].Treatment, together[1])
+			t.Fatalf("unit %d has %q in the prerequisite, but gets %+v", i, together[0].Treatment, together[1])
 		}
 		got[together[1].Reason]++
 	}
@@ -210,14 +212,14 @@ func TestDecide_prerequisite(t *testing.T) {
 	}
 }
 
-// TestDecide_domains: neighbours share nobody, the inner part of a domain is part of it, and
-// who is held out is in nothing below.
+// Sibling domains share no units, and the units of a child domain also belong to its parent. A unit in a holdout is in
+// no experiment of that domain or its children.
 func TestDecide_domains(t *testing.T) {
 	t.Parallel()
 	slots := func(from, to int) []experiment.SlotRange { return []experiment.SlotRange{{From: from, To: to}} }
 	domains := []experiment.Domain{
-		{Key: "everyone", Salt: []byte("e"), HoldoutSalt: []byte("h"), Holdout: 1000, Values: values("theme", "old", "size", "m")},
-		{Key: "web", Parent: "everyone", Slots: slots(0, 5000), Salt: []byte("w"), Values: values("theme", "web")},
+		{Key: "everyone", Salt: []byte("e"), HoldoutSalt: []byte("h"), Holdout: 1000, Values: stringValues("theme", "old", "size", "m")},
+		{Key: "web", Parent: "everyone", Slots: slots(0, 5000), Salt: []byte("w"), Values: stringValues("theme", "web")},
 		{Key: "shop", Parent: "web", Slots: slots(0, 5000), Salt: []byte("s"), HoldoutSalt: []byte("t"), Holdout: 2000},
 		{Key: "app", Parent: "everyone", Slots: slots(5000, 10000), Salt: []byte("a")},
 	}
@@ -225,9 +227,9 @@ func TestDecide_domains(t *testing.T) {
 	var es []experiment.Experiment
 	for i, d := range domains {
 		ls = append(ls, experiment.Layer{Key: d.Key, Domain: d.Key, UnitType: "user", Salt: []byte(d.Key)})
-		es = append(es, running(int32(i+1), "in-"+d.Key, d.Key, 0, experiment.SlotCount))
+		es = append(es, runningExperiment(int32(i+1), "in-"+d.Key, d.Key, 0, experiment.SlotCount))
 	}
-	s := arranged(t, experiment.Definitions{Domains: domains, Layers: ls, Experiments: es})
+	s := buildSnapshot(t, experiment.Definitions{Domains: domains, Layers: ls, Experiments: es})
 	const n = 20_000
 	in := map[string]int{}
 	for i := range n {
@@ -253,17 +255,16 @@ func TestDecide_domains(t *testing.T) {
 	}
 }
 
-// TestDecide_shippedToTheHoldout: only a domain that says so keeps from those whom it holds out what
-// was shipped.
+// Units in a holdout get shipped treatments, unless the domain sets Withhold.
 func TestDecide_shippedToTheHoldout(t *testing.T) {
 	t.Parallel()
 	d := experiment.Domain{Key: experiment.EveryoneDomain, Salt: []byte("e"), HoldoutSalt: []byte("h"), Holdout: 3000}
-	e := running(1, "button", "page", 0, experiment.SlotCount)
-	while := arranged(t, experiment.Definitions{Domains: []experiment.Domain{d}, Experiments: []experiment.Experiment{e}})
+	e := runningExperiment(1, "button", "page", 0, experiment.SlotCount)
+	whileRunning := buildSnapshot(t, experiment.Definitions{Domains: []experiment.Domain{d}, Experiments: []experiment.Experiment{e}})
 	e.State, e.Outcome = experiment.StateStopped, experiment.Outcome{Ship: "green"}
-	shipped := arranged(t, experiment.Definitions{Domains: []experiment.Domain{d}, Experiments: []experiment.Experiment{e}})
+	shipped := buildSnapshot(t, experiment.Definitions{Domains: []experiment.Domain{d}, Experiments: []experiment.Experiment{e}})
 	d.Withhold = true
-	withheld := arranged(t, experiment.Definitions{Domains: []experiment.Domain{d}, Experiments: []experiment.Experiment{e}})
+	withheld := buildSnapshot(t, experiment.Definitions{Domains: []experiment.Domain{d}, Experiments: []experiment.Experiment{e}})
 	reason := func(s *experiment.Snapshot, i int) experiment.Reason {
 		ds, _ := s.Assign(unit(i), nil, []string{"button"}, epoch)
 		return ds[0].Reason
@@ -271,12 +272,12 @@ func TestDecide_shippedToTheHoldout(t *testing.T) {
 	held := 0
 	for i := range 1000 {
 		want := experiment.ReasonShipped
-		if reason(while, i) == experiment.ReasonHoldout {
+		if reason(whileRunning, i) == experiment.ReasonHoldout {
 			want = experiment.ReasonHoldout
 			held++
 		}
 		if got := reason(shipped, i); got != experiment.ReasonShipped {
-			t.Fatalf("unit %d: %s, want that it gets what was shipped", i, got)
+			t.Fatalf("unit %d: %s, want the shipped treatment", i, got)
 		}
 		if got := reason(withheld, i); got != want {
 			t.Fatalf("unit %d: %s, want %s", i, got, want)
@@ -287,7 +288,7 @@ func TestDecide_shippedToTheHoldout(t *testing.T) {
 	}
 }
 
-func values(pairs ...string) map[string]experiment.Value {
+func stringValues(pairs ...string) map[string]experiment.Value {
 	out := map[string]experiment.Value{}
 	for i := 0; i < len(pairs); i += 2 {
 		out[pairs[i]] = experiment.StringValue(pairs[i+1])
@@ -295,17 +296,17 @@ func values(pairs ...string) map[string]experiment.Value {
 	return out
 }
 
-// TestDecide_ramp: traffic grows at the times given, and takes nobody out again.
+// A ramp increases traffic at the scheduled times and never removes a unit.
 func TestDecide_ramp(t *testing.T) {
 	t.Parallel()
-	e := whole(func(e *experiment.Experiment) {
+	e := buttonExperiment(func(e *experiment.Experiment) {
 		e.Slots = []experiment.SlotRange{{From: 100, To: 3100}, {From: 5000, To: 8000}}
 		e.Ramp = []experiment.RampStep{{At: *hours(1), Slots: 100}, {At: *hours(2), Slots: 500}, {At: *hours(5), Slots: 6000}}
 	})
 	if err := e.Validate(); err != nil {
 		t.Fatal(err)
 	}
-	s := arranged(t, experiment.Definitions{Experiments: []experiment.Experiment{e}})
+	s := buildSnapshot(t, experiment.Definitions{Experiments: []experiment.Experiment{e}})
 	const n = 20_000
 	was := map[int]bool{}
 	for hour, want := range map[int]float64{0: 0, 1: 0.01, 4: 0.05, 5: 0.6} {
@@ -325,6 +326,6 @@ func TestDecide_ramp(t *testing.T) {
 		}
 	}
 	if got := s.Boundary(epoch); !got.Equal(*hours(1)) {
-		t.Errorf("answers change at %s, want at the first step", got)
+		t.Errorf("Boundary() = %s, want the time of the first step", got)
 	}
 }

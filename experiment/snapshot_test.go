@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestSnapshot_owner compares every slot with a search through all ranges.
+// TestSnapshot_owner compares the owner of every slot with a table built from random slot ranges.
 func TestSnapshot_owner(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(20) {

@@ -6,10 +6,10 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// A new run draws anew, also where another system drew before.
+// A new run buckets units independently of the previous run, even if that run used another system's bucketing method.
 func TestTake_newRun(t *testing.T) {
 	t.Parallel()
-	e := whole(func(e *experiment.Experiment) {
+	e := buttonExperiment(func(e *experiment.Experiment) {
 		e.Bucketing = &experiment.Bucketing{Method: "growthbook_v2", Seed: "button"}
 	})
 	next, err := e.Take(experiment.Step{NewRun: true}, epoch)
@@ -18,7 +18,7 @@ func TestTake_newRun(t *testing.T) {
 	}
 	next.Run.ID, next.Run.Salt = 2, []byte("run-2")
 	var counts [2][2]float64
-	first, second := snapshot(t, 1, e), snapshot(t, 2, next)
+	first, second := newSnapshot(t, 1, e), newSnapshot(t, 2, next)
 	const n = 10_000
 	for i := range n {
 		_, a := first.Assign(unit(i), nil, nil, epoch)

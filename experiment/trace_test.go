@@ -11,11 +11,11 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// TestTrace: who asks why gets the same decision, whatever was defined and stored, and a last
-// step that fits it.
+// Tracing does not change the decision for any definition or stored state, and the last step of the trace explains the
+// decision's reason.
 func TestTrace(t *testing.T) {
 	t.Parallel()
-	last := map[experiment.Reason][]string{ //nolint:exhaustive // the others have no step that decides
+	last := map[experiment.Reason][]string{ //nolint:exhaustive // the other reasons have no deciding step
 		experiment.ReasonAssigned: {"draw", "assignment"}, experiment.ReasonTraffic: {"slot", "domain"}, experiment.ReasonEmptied: {"assignment"},
 		experiment.ReasonNotEligible: {"rule"}, experiment.ReasonRuleFailed: {"rule"}, experiment.ReasonPrerequisite: {"requires"},
 		experiment.ReasonNotStarted: {"schedule"}, experiment.ReasonEnded: {"schedule"}, experiment.ReasonHoldout: {"holdout"},
@@ -25,19 +25,19 @@ func TestTrace(t *testing.T) {
 	seen := map[experiment.Reason]bool{} //nolint:exhaustive // it is filled below
 	for seed := range uint64(300) {
 		rng := rand.New(rand.NewPCG(seed, 2))
-		e := running(1, "button", "page", 0, experiment.SlotCount)
+		e := runningExperiment(1, "button", "page", 0, experiment.SlotCount)
 		for step := range 10 {
 			now := epoch.Add(time.Duration(step) * time.Hour)
-			if next, err := e.Revise(shuffled(rng, e.Definition, now), now); err == nil {
+			if next, err := e.Revise(randomEdit(rng, e.Definition, now), now); err == nil {
 				e = next
 			}
 			e.SwitchedOff = rng.IntN(8) == 0
 			e.State = []experiment.State{experiment.StateRunning, experiment.StateRunning, experiment.StateRunning, experiment.StatePaused, experiment.StateStopped}[rng.IntN(5)]
 			e.Outcome = []experiment.Outcome{{}, {Keep: true}, {Ship: "green"}}[rng.IntN(3)]
-			s := arranged(t, experiment.Definitions{
+			s := buildSnapshot(t, experiment.Definitions{
 				Version:     1,
 				Domains:     []experiment.Domain{{Key: experiment.EveryoneDomain, Holdout: 500, HoldoutSalt: []byte("holdout")}},
-				Experiments: []experiment.Experiment{e, running(2, "tea", "price", 0, 5000)},
+				Experiments: []experiment.Experiment{e, runningExperiment(2, "tea", "price", 0, 5000)},
 			})
 			u := unit(rng.IntN(100))
 			known := experiment.Known{}
@@ -68,7 +68,7 @@ func TestTrace(t *testing.T) {
 		experiment.ReasonHoldout, experiment.ReasonForced, experiment.ReasonShipped, experiment.ReasonSwitchedOff, experiment.ReasonPaused,
 	} {
 		if !seen[r] {
-			t.Errorf("no history came to %s", r)
+			t.Errorf("no random history produced the reason %s", r)
 		}
 	}
 }
@@ -81,7 +81,7 @@ func TestTrace_ruleConditions(t *testing.T) {
 		`b || (a && b)`:         `b: false; (a && b): `,
 		`b && x == "p && \" q"`: `b: false; x == "p && \" q": `,
 	} {
-		s := arranged(t, experiment.Definitions{Version: 1, Experiments: []experiment.Experiment{whole(func(e *experiment.Experiment) { e.Eligible = rule })}})
+		s := buildSnapshot(t, experiment.Definitions{Version: 1, Experiments: []experiment.Experiment{buttonExperiment(func(e *experiment.Experiment) { e.Eligible = rule })}})
 		q := experiment.Question{Unit: unit(1), Experiments: []string{"button"}, Attributes: map[string]any{"a": true, "b": false}, Trace: &experiment.Trace{}}
 		s.Decide(q, experiment.Known{}, epoch)
 		if got := q.Trace.Findings[len(q.Trace.Findings)-1].Found; !strings.Contains(got, want) {
