@@ -15,40 +15,40 @@ import (
 	"github.com/xpd-platform/xpd/client/clienttest"
 )
 
-// A shop tells who signed in. From then on all that is asked about one id is about both.
+// An application creates an alias when a visitor signs in. After that, a request for either ID applies to both.
 func TestAliases(t *testing.T) {
 	t.Parallel()
-	a := withStore(t)
-	a.must(t, 201, "POST", "/v1/layers", `{"key":"page","unit_type":"user"}`)
-	a.must(t, 201, "POST", "/v1/experiments", `{"key":"button","layer":"page","slots":[{"from":0,"to":10000}],
+	a := newPGAPI(t)
+	a.mustSend(t, 201, "POST", "/v1/layers", `{"key":"page","unit_type":"user"}`)
+	a.mustSend(t, 201, "POST", "/v1/experiments", `{"key":"button","layer":"page","slots":[{"from":0,"to":10000}],
 		"treatments":[{"key":"blue","control":true,"weight":1},{"key":"green","weight":1}]}`)
-	a.must(t, 200, "POST", "/v1/experiments/button/start", "")
+	a.mustSend(t, 200, "POST", "/v1/experiments/button/start", "")
 	body := func(from, to string) string {
 		return `{"from":{"type":"user","id":"` + from + `"},"to":{"type":"user","id":"` + to + `"}}`
 	}
-	ask := func(id string) string {
+	getTreatment := func(id string) string {
 		t.Helper()
-		got := a.must(t, 200, "POST", "/v1/treatments", `{"unit":{"type":"user","id":"`+id+`"},"experiments":["button"]}`)
+		got := a.mustSend(t, 200, "POST", "/v1/treatments", `{"unit":{"type":"user","id":"`+id+`"},"experiments":["button"]}`)
 		var out struct{ Treatments []struct{ Treatment string } }
 		if err := json.Unmarshal([]byte(got.body), &out); err != nil {
 			t.Fatal(err)
 		}
 		return out.Treatments[0].Treatment
 	}
-	seen := ask("anon-1")
+	seen := getTreatment("anon-1")
 	for range 2 {
-		if got := a.must(t, 200, "POST", "/v1/aliases", body("anon-1", "ann")); strings.TrimSpace(got.body) != body("anon-1", "ann") {
-			t.Errorf("the answer is %s", got.body)
+		if got := a.mustSend(t, 200, "POST", "/v1/aliases", body("anon-1", "ann")); strings.TrimSpace(got.body) != body("anon-1", "ann") {
+			t.Errorf("the response is %s", got.body)
 		}
 	}
-	if got := ask("ann"); got != seen || seen == "" {
-		t.Errorf("who signed in gets %q, and saw %q", got, seen)
+	if got := getTreatment("ann"); got != seen || seen == "" {
+		t.Errorf("after sign-in, the user gets %q, but saw %q before", got, seen)
 	}
-	a.must(t, 200, "POST", "/v1/exposures", `{"unit":{"type":"user","id":"ann"},"experiments":["button"]}`)
-	a.must(t, 200, "POST", "/v1/events", `{"events":[{"id":"7d444840-9dc0-11d1-b245-5ffdce74fad2","unit":{"type":"user","id":"ann"},"type":"view"}]}`)
+	a.mustSend(t, 200, "POST", "/v1/exposures", `{"unit":{"type":"user","id":"ann"},"experiments":["button"]}`)
+	a.mustSend(t, 200, "POST", "/v1/events", `{"events":[{"id":"7d444840-9dc0-11d1-b245-5ffdce74fad2","unit":{"type":"user","id":"ann"},"type":"view"}]}`)
 
 	var h client.History
-	if err := json.Unmarshal([]byte(a.must(t, 200, "GET", "/v1/units/user/ann", "").body), &h); err != nil {
+	if err := json.Unmarshal([]byte(a.mustSend(t, 200, "GET", "/v1/units/user/ann", "").body), &h); err != nil {
 		t.Fatal(err)
 	}
 	visitor, ann := client.Unit{Type: "user", ID: "anon-1"}, client.Unit{Type: "user", ID: "ann"}
@@ -62,21 +62,21 @@ func TestAliases(t *testing.T) {
 		t.Errorf("events = %+v, want ann's", h.Events)
 	}
 
-	p := problemOf(t, a.must(t, 409, "POST", "/v1/aliases", body("anon-1", "bob")))
+	p := problemOf(t, a.mustSend(t, 409, "POST", "/v1/aliases", body("anon-1", "bob")))
 	if p.Type != client.ProblemNotJoined || p.Field != "from" {
-		t.Errorf("another person on the device: %+v", p)
+		t.Errorf("a second user on the device: %+v", p)
 	}
 	for field, refused := range map[string]string{
 		"from.id": body("undefined", "ann"),
 		"to.id":   body("anon-2", ""),
 		"to.type": `{"from":{"type":"device","id":"d"},"to":{"type":"user","id":"ann"}}`,
 	} {
-		if p := problemOf(t, a.must(t, 422, "POST", "/v1/aliases", refused)); p.Field != field {
+		if p := problemOf(t, a.mustSend(t, 422, "POST", "/v1/aliases", refused)); p.Field != field {
 			t.Errorf("%s: %+v, want field %s", refused, p, field)
 		}
 	}
 
-	// The xpd for unit tests says the same.
+	// The fake in package clienttest must behave in the same way.
 	c := clienttest.New()
 	c.Assign("button", "blue", nil)
 	c.Assign("button", "green", nil, client.Unit{Type: "user", ID: "s2"}, client.Unit{Type: "user", ID: "s4"})
@@ -85,11 +85,12 @@ func TestAliases(t *testing.T) {
 	}
 }
 
-// signIn has somebody sign in who has seen another treatment before, and returns what came of it.
+// signIn aliases two IDs that have different treatments, tries several invalid aliases, and returns a description of
+// each result.
 func signIn(t *testing.T, c *client.Client) (out []string) {
 	t.Helper()
 	id := func(i int) client.Unit { return client.Unit{Type: "user", ID: "s" + strconv.Itoa(i)} }
-	ask := func(u client.Unit) string {
+	getTreatment := func(u client.Unit) string {
 		t.Helper()
 		got, err := c.Treatment(t.Context(), u, "button")
 		if err != nil || got.Treatment == "" {
@@ -98,11 +99,11 @@ func signIn(t *testing.T, c *client.Client) (out []string) {
 		return got.Treatment
 	}
 	visitor, other := id(1), id(2)
-	seen := ask(visitor)
-	for i := 3; ask(other) == seen; i++ {
+	seen := getTreatment(visitor)
+	for i := 3; getTreatment(other) == seen; i++ {
 		other = id(i)
 	}
-	tell := func(what string, from, to client.Unit) {
+	createAlias := func(what string, from, to client.Unit) {
 		err := c.Alias(t.Context(), from, to)
 		p, _ := errors.AsType[*client.Problem](err)
 		if err != nil && p == nil {
@@ -113,18 +114,18 @@ func signIn(t *testing.T, c *client.Client) (out []string) {
 		}
 		out = append(out, what)
 	}
-	tell("signs in", visitor, other)
-	tell("again", visitor, other)
-	tell("as somebody else", visitor, client.Unit{Type: "user", ID: "eve"})
-	tell("without an id", client.Unit{Type: "user", ID: "null"}, other)
-	tell("as a device", client.Unit{Type: "device", ID: "d"}, other)
-	tell("as nobody", visitor, client.Unit{Type: "user"})
+	createAlias("signs in", visitor, other)
+	createAlias("again", visitor, other)
+	createAlias("as somebody else", visitor, client.Unit{Type: "user", ID: "eve"})
+	createAlias("without an id", client.Unit{Type: "user", ID: "null"}, other)
+	createAlias("as a device", client.Unit{Type: "device", ID: "d"}, other)
+	createAlias("as nobody", visitor, client.Unit{Type: "user"})
 	for _, u := range []client.Unit{other, visitor} {
 		x, err := c.Expose(t.Context(), u, time.Time{}, "button")
 		if err != nil {
 			t.Fatal(err)
 		}
-		out = append(out, fmt.Sprintf("keeps what was seen: %t, %s", ask(u) == seen, x[0].Result))
+		out = append(out, fmt.Sprintf("keeps what was seen: %t, %s", getTreatment(u) == seen, x[0].Result))
 	}
 	return out
 }

@@ -22,7 +22,7 @@ import (
 
 func clock() time.Time { return time.Date(2026, 5, 4, 3, 2, 1, 0, time.UTC) }
 
-// api is a served API over a memStore.
+// api is a test server for the HTTP API, backed by a memStore.
 type api struct {
 	url    string
 	store  *memStore
@@ -30,7 +30,7 @@ type api struct {
 	log    *logBuffer
 }
 
-// logBuffer holds what was logged, by several goroutines.
+// logBuffer collects log output. It is safe for concurrent use.
 type logBuffer struct {
 	mu  sync.Mutex
 	buf bytes.Buffer
@@ -74,7 +74,7 @@ func newAPI(t *testing.T, change ...func(*httpapi.Options)) *api {
 	return a
 }
 
-// openGuard asks nobody for a token.
+// openGuard returns a guard that requires no token.
 func openGuard() *access.Guard {
 	return access.New(access.Options{Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry()})
 }
@@ -85,8 +85,7 @@ type answer struct {
 	body string
 }
 
-// send sends a request; header is a list of names and values. A body goes as
-// JSON unless header says otherwise.
+// send sends a request. The header argument alternates names and values. The content type of a body defaults to JSON.
 func (a *api) send(t *testing.T, method, path, body string, header ...string) answer {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), method, a.url+path, strings.NewReader(body))
@@ -114,8 +113,8 @@ func (a *api) send(t *testing.T, method, path, body string, header ...string) an
 	return answer{resp, string(text)}
 }
 
-// must fails the test unless the answer has the wanted status.
-func (a *api) must(t *testing.T, want int, method, path, body string, header ...string) answer {
+// mustSend sends a request and fails the test unless the response has the status want.
+func (a *api) mustSend(t *testing.T, want int, method, path, body string, header ...string) answer {
 	t.Helper()
 	got := a.send(t, method, path, body, header...)
 	if got.StatusCode != want {
@@ -134,23 +133,23 @@ const (
 	oldJSON = `{"key":"old","layer":"checkout","slots":[],"treatments":[{"key":"a","control":true,"weight":1}]}`
 )
 
-// sample sets up a layer with a running, a draft and a stopped experiment, and a
-// unit that is in the running one, was exposed and bought something.
-func sample(t *testing.T, a *api) {
+// createSampleData creates a layer with a running, a draft and a stopped experiment. It also enrolls a unit in the
+// running experiment, with an exposure and a purchase.
+func createSampleData(t *testing.T, a *api) {
 	t.Helper()
-	a.must(t, 201, "POST", "/v1/layers", `{"key":"checkout","unit_type":"user"}`)
+	a.mustSend(t, 201, "POST", "/v1/layers", `{"key":"checkout","unit_type":"user"}`)
 	for _, d := range []string{buttonJSON, cartJSON, oldJSON} {
-		a.must(t, 201, "POST", "/v1/experiments", d)
+		a.mustSend(t, 201, "POST", "/v1/experiments", d)
 	}
-	a.must(t, 200, "POST", "/v1/experiments/button/start", "")
-	a.must(t, 200, "POST", "/v1/experiments/old/start", "")
-	a.must(t, 200, "POST", "/v1/experiments/old/stop", "")
-	got := a.must(t, 200, "POST", "/v1/treatments", `{"unit":{"type":"user","id":"`+inButton+`"}}`)
+	a.mustSend(t, 200, "POST", "/v1/experiments/button/start", "")
+	a.mustSend(t, 200, "POST", "/v1/experiments/old/start", "")
+	a.mustSend(t, 200, "POST", "/v1/experiments/old/stop", "")
+	got := a.mustSend(t, 200, "POST", "/v1/treatments", `{"unit":{"type":"user","id":"`+inButton+`"}}`)
 	if !strings.Contains(got.body, `"reason":"assigned"`) {
 		t.Fatalf("the sample unit is not in the sample experiment: %s", got.body)
 	}
-	a.must(t, 200, "POST", "/v1/exposures", `{"unit":{"type":"user","id":"`+inButton+`"},"experiments":["button"]}`)
-	a.must(t, 200, "POST", "/v1/events", `{"events":[`+purchase(1, inButton)+`]}`)
+	a.mustSend(t, 200, "POST", "/v1/exposures", `{"unit":{"type":"user","id":"`+inButton+`"},"experiments":["button"]}`)
+	a.mustSend(t, 200, "POST", "/v1/events", `{"events":[`+purchase(1, inButton)+`]}`)
 }
 
 // inButton is the id of a user whose slot belongs to the experiment "button".
@@ -163,8 +162,8 @@ func purchase(n int, user string) string {
 		`"occurred_at":"2026-05-04T03:00:00Z","items_total":1999,"discounts":200,"currency":"EUR"}`
 }
 
-// visible returns all that the API shows, to tell whether anything was written.
-func (a *api) visible(t *testing.T) string {
+// dumpState returns the layers, the experiments and the histories of the test units, so that a test can detect writes.
+func (a *api) dumpState(t *testing.T) string {
 	t.Helper()
 	var all strings.Builder
 	for _, path := range []string{
@@ -184,7 +183,7 @@ type problem struct {
 	Field  string
 }
 
-// problemOf reads a problem and checks what every one of them must have.
+// problemOf decodes a problem response and checks the fields that every problem must have.
 func problemOf(t *testing.T, got answer) problem {
 	t.Helper()
 	var p problem

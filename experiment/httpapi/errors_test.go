@@ -7,13 +7,12 @@ import (
 	"testing"
 )
 
-// TestErrors sends what cannot be accepted, and checks the answer and that
-// nothing at all was written.
+// TestErrors sends invalid requests. It checks each problem response, and that nothing was written.
 func TestErrors(t *testing.T) {
 	t.Parallel()
 	a := newAPI(t)
-	sample(t, a)
-	before := a.visible(t)
+	createSampleData(t, a)
+	before := a.dumpState(t)
 
 	define := func(slots, treatments string) string {
 		return `{"key":"new","layer":"checkout","slots":` + slots + `,"treatments":` + treatments + `}`
@@ -45,28 +44,28 @@ func TestErrors(t *testing.T) {
 		{"an unknown field", "POST", "/v1/treatments", u3 + `,"colour":1}`, nil, 400, "unknown-field", "colour"},
 		{"an unknown field of a definition", "POST", "/v1/experiments", `{"key":"new","state":"running"}`, nil, 400, "unknown-field", "state"},
 		{"a value of the wrong type", "POST", "/v1/treatments", `{"unit":{"type":"user","id":{}}}`, nil, 422, "invalid", "unit.id"},
-		{"a number that programs write in several ways", "POST", "/v1/treatments", `{"unit":{"type":"user","id":17.0}}`, nil, 422, "invalid", "unit.id"},
+		{"an id that is a floating-point number", "POST", "/v1/treatments", `{"unit":{"type":"user","id":17.0}}`, nil, 422, "invalid", "unit.id"},
 		{"a parameter that does not exist", "GET", "/v1/experiments?status=running", "", nil, 400, "unknown-parameter", "status"},
-		{"a parameter where there is none", "GET", "/v1/experiments/button?from=2026-01-01", "", nil, 400, "unknown-parameter", "from"},
-		{"a flag that is neither on nor off", "POST", "/v1/events?strict=maybe", `{"events":[` + purchase(2, "u1") + `]}`, nil, 422, "invalid", "strict"},
-		{"a batch that must be right", "POST", "/v1/events?strict=1", `{"events":[` + purchase(2, "u1") + `,{}]}`, nil, 422, "invalid", "events[1].id"},
-		{"packed as nobody reads it", "POST", "/v1/treatments", u3 + `}`, []string{"Content-Encoding", "br"}, 415, "media-type", ""},
-		{"not packed as it says", "POST", "/v1/treatments", u3 + `}`, []string{"Content-Encoding", "gzip"}, 400, "bad-json", ""},
+		{"a parameter on a route without parameters", "GET", "/v1/experiments/button?from=2026-01-01", "", nil, 400, "unknown-parameter", "from"},
+		{"an invalid boolean parameter", "POST", "/v1/events?strict=maybe", `{"events":[` + purchase(2, "u1") + `]}`, nil, 422, "invalid", "strict"},
+		{"an invalid event in a strict batch", "POST", "/v1/events?strict=1", `{"events":[` + purchase(2, "u1") + `,{}]}`, nil, 422, "invalid", "events[1].id"},
+		{"an unsupported content encoding", "POST", "/v1/treatments", u3 + `}`, []string{"Content-Encoding", "br"}, 415, "media-type", ""},
+		{"a body that is not gzip as declared", "POST", "/v1/treatments", u3 + `}`, []string{"Content-Encoding", "gzip"}, 400, "bad-json", ""},
 		{"another content type", "POST", "/v1/treatments", u3 + `}`, []string{"Content-Type", "text/plain"}, 415, "media-type", ""},
 		{"null", "POST", "/v1/treatments", `null`, nil, 422, "invalid", "unit.type"},
 
 		{"an id over 256 bytes", "POST", "/v1/treatments", `{"unit":{"type":"user","id":"` + long + `"}}`, nil, 422, "invalid", "unit.id"},
 		{"an id over 256 bytes of a unit", "GET", "/v1/units/user/" + long, "", nil, 422, "invalid", "unit.id"},
 		{"an id over 256 bytes to expose", "POST", "/v1/exposures", `{"unit":{"type":"user","id":"` + long + `"},"experiments":["button"]}`, nil, 422, "invalid", "unit.id"},
-		{"half a character", "POST", "/v1/treatments", `{"unit":{"type":"user","id":"\ud800x"}}`, nil, 422, "invalid", "unit.id"},
+		{"an unpaired surrogate", "POST", "/v1/treatments", `{"unit":{"type":"user","id":"\ud800x"}}`, nil, 422, "invalid", "unit.id"},
 		{"a control character", "POST", "/v1/treatments", `{"unit":{"type":"user","id":"a\u0000"}}`, nil, 422, "invalid", "unit.id"},
-		{"a type that is no key", "POST", "/v1/treatments", `{"unit":{"type":"User","id":"u3"}}`, nil, 422, "invalid", "unit.type"},
+		{"an invalid unit type", "POST", "/v1/treatments", `{"unit":{"type":"User","id":"u3"}}`, nil, 422, "invalid", "unit.type"},
 		{"too many experiments named", "POST", "/v1/treatments", u3 + `,"experiments":["a"` + strings.Repeat(`,"a"`, 1000) + `]}`, nil, 422, "invalid", "experiments"},
 
 		{"an unknown experiment", "GET", "/v1/experiments/nope", "", nil, 404, "not-found", ""},
 		{"an unknown experiment to start", "POST", "/v1/experiments/nope/start", "", nil, 404, "not-found", ""},
 		{"an unknown experiment to change", "PUT", "/v1/experiments/nope", strings.Replace(buttonJSON, `"button"`, `"nope"`, 1), []string{"If-Match", `"1"`}, 404, "not-found", ""},
-		{"a key that no database can hold", "GET", "/v1/experiments/%00", "", nil, 404, "not-found", ""},
+		{"a key with NUL", "GET", "/v1/experiments/%00", "", nil, 404, "not-found", ""},
 		{"a key that is not UTF-8", "GET", "/v1/layers/%FF%2F", "", nil, 404, "not-found", ""},
 		{"a unit that is not UTF-8", "GET", "/v1/units/user/%FF", "", nil, 422, "invalid", "unit.id"},
 		{"an unknown layer", "GET", "/v1/layers/nope", "", nil, 404, "not-found", ""},
@@ -85,22 +84,22 @@ func TestErrors(t *testing.T) {
 		{"a value that is a list", "POST", "/v1/experiments", define(noSlots, `[{"key":"a","control":true,"weight":1,"values":{"v":[1]}}]`), nil, 422, "invalid", "treatments[0].values.v"},
 		{"a key that is a number", "POST", "/v1/experiments", `{"key":7}`, nil, 422, "invalid", "key"},
 		{"a treatment's key that is a number", "PUT", "/v1/experiments/cart", `{"treatments":[{"key":7}]}`, []string{"If-Match", `"1"`}, 422, "invalid", "treatments.key"},
-		{"a number that the domain gives", "POST", "/v1/experiments", define(noSlots, `[{"key":"a","control":true,"weight":1,"no":1}]`), nil, 400, "unknown-field", "no"},
-		{"a start that is no time", "POST", "/v1/experiments", `{"key":"new","layer":"checkout","start":"soon","treatments":` + arms + `}`, nil, 422, "invalid", "start"},
+		{"a treatment number, which only the server sets", "POST", "/v1/experiments", define(noSlots, `[{"key":"a","control":true,"weight":1,"no":1}]`), nil, 400, "unknown-field", "no"},
+		{"an invalid start time", "POST", "/v1/experiments", `{"key":"new","layer":"checkout","start":"soon","treatments":` + arms + `}`, nil, 422, "invalid", "start"},
 		{"an end that has no JSON form in UTC", "POST", "/v1/experiments", `{"key":"new","layer":"checkout","end":"9999-12-31T23:59:59-01:00","treatments":` + arms + `}`, nil, 422, "invalid", "end"},
 		{"a description with NUL", "POST", "/v1/experiments", `{"key":"new","layer":"checkout","description":"a\u0000","treatments":` + arms + `}`, nil, 422, "invalid", "description"},
 		{"a taken key", "POST", "/v1/experiments", strings.Replace(buttonJSON, "green", "red", 2), nil, 409, "exists", "key"},
 		{"a taken key of a layer", "POST", "/v1/layers", `{"key":"checkout","unit_type":"device"}`, nil, 409, "exists", "key"},
-		{"a layer's key that is none", "POST", "/v1/layers", `{"key":"Check out","unit_type":"user"}`, nil, 422, "invalid", "key"},
+		{"an invalid layer key", "POST", "/v1/layers", `{"key":"Check out","unit_type":"user"}`, nil, 422, "invalid", "key"},
 
 		{"resuming a draft", "POST", "/v1/experiments/cart/resume", "", nil, 409, "bad-transition", ""},
 		{"pausing a draft", "POST", "/v1/experiments/cart/pause", "", nil, 409, "bad-transition", ""},
-		{"starting a stopped one", "POST", "/v1/experiments/old/start", "", nil, 409, "bad-transition", ""},
-		{"archiving a running one", "POST", "/v1/experiments/button/archive", "", nil, 409, "bad-transition", ""},
+		{"starting a stopped experiment", "POST", "/v1/experiments/old/start", "", nil, 409, "bad-transition", ""},
+		{"archiving a running experiment", "POST", "/v1/experiments/button/archive", "", nil, 409, "bad-transition", ""},
 		{"removing a treatment that has run", "PUT", "/v1/experiments/button", strings.Replace(buttonJSON, `"key":"green"`, `"key":"red"`, 1), []string{"If-Match", `"2"`}, 422, "invalid", "treatments"},
 		{"another key than the path's", "PUT", "/v1/experiments/cart", buttonJSON, []string{"If-Match", `"1"`}, 422, "invalid", "key"},
 		{"a stale ETag", "PUT", "/v1/experiments/button", revised, []string{"If-Match", `"1"`}, 412, "stale-etag", ""},
-		{"an ETag from nowhere", "PUT", "/v1/experiments/button", revised, []string{"If-Match", `"abc"`}, 412, "stale-etag", ""},
+		{"an ETag that is not a version", "PUT", "/v1/experiments/button", revised, []string{"If-Match", `"abc"`}, 412, "stale-etag", ""},
 		{"a stale ETag of a step", "POST", "/v1/experiments/button/stop", "", []string{"If-Match", `"1"`}, 412, "stale-etag", ""},
 		{"no ETag", "PUT", "/v1/experiments/button", revised, nil, 428, "if-match-missing", ""},
 		{"an ETag without quotes", "PUT", "/v1/experiments/button", revised, []string{"If-Match", `2`}, 400, "bad-if-match", ""},
@@ -110,7 +109,7 @@ func TestErrors(t *testing.T) {
 		{"1,001 events", "POST", "/v1/events", `{"events":[` + purchase(2, "u1") + strings.Repeat(`,{}`, 1000) + `]}`, nil, 422, "invalid", "events"},
 		{"no experiments to expose", "POST", "/v1/exposures", u3 + `}`, nil, 422, "invalid", "experiments"},
 		{"an exposure in the future", "POST", "/v1/exposures", u3 + `,"experiments":["button"],"exposed_at":"2026-05-04T03:08:00Z"}`, nil, 422, "invalid", "exposed_at"},
-		{"an exposure at no time", "POST", "/v1/exposures", u3 + `,"experiments":["button"],"exposed_at":"yesterday"}`, nil, 422, "invalid", "exposed_at"},
+		{"an invalid exposure time", "POST", "/v1/exposures", u3 + `,"experiments":["button"],"exposed_at":"yesterday"}`, nil, 422, "invalid", "exposed_at"},
 
 		{"a state in a definition", "PUT", "/v1/experiments/button", buttonJSON[:len(buttonJSON)-1] + `,"state":"paused"}`, []string{"If-Match", `"2"`}, 422, "invalid", "state"},
 		{"a state in a patch", "PATCH", "/v1/experiments/button", `{"state":"paused"}`, nil, 422, "invalid", "state"},
@@ -127,12 +126,12 @@ func TestErrors(t *testing.T) {
 			t.Errorf("%s: got %d %s field %q (%s), want %d %s field %q",
 				tt.name, got.StatusCode, p.Type, p.Field, p.Detail, tt.status, tt.kind, tt.field)
 		}
-		if after := a.visible(t); after != before {
+		if after := a.dumpState(t); after != before {
 			t.Fatalf("%s: something was written:\n%s\nbefore:\n%s", tt.name, after, before)
 		}
 	}
 	if logged := a.log.String(); logged != "" {
-		t.Errorf("mistakes of the client were logged:\n%s", logged)
+		t.Errorf("client errors were logged:\n%s", logged)
 	}
 }
 
@@ -144,8 +143,7 @@ func TestMethodNotAllowed_listsMethods(t *testing.T) {
 	}
 }
 
-// TestEvents_validatedIndependently checks that broken events of a batch are rejected with
-// their field, and that the others are stored.
+// Each invalid event of a batch is rejected with the name of the invalid field, and the other events are stored.
 func TestEvents_validatedIndependently(t *testing.T) {
 	t.Parallel()
 	a := newAPI(t)
@@ -157,34 +155,34 @@ func TestEvents_validatedIndependently(t *testing.T) {
 		return strings.Replace(text, old, repl, 1)
 	}
 	tests := []struct{ name, event, result, field string }{
-		{"fine", purchase(0, "u1"), "accepted", ""},
+		{"valid", purchase(0, "u1"), "accepted", ""},
 		{"no id", with(1, `"id":"00000000-0000-4000-8000-000000000001",`, ``), "rejected", "id"},
 		{"an id that is no UUID", with(2, `"00000000-0000-4000-8000-000000000002"`, `"2"`), "rejected", "id"},
 		{"an id that is a number", with(3, `"00000000-0000-4000-8000-000000000003"`, `3`), "rejected", "id"},
-		{"a refund with a discount that is none", with(4, `1999`, `-1`), "rejected", "discounts"},
+		{"a refund with a positive discount", with(4, `1999`, `-1`), "rejected", "discounts"},
 		{"an amount with a fraction", with(5, `1999`, `19.99`), "rejected", "items_total"},
 		{"a negative discount", with(6, `200,`, `-2000,`), "rejected", "discounts"},
-		{"a currency that is none", with(7, `EUR`, `eur`), "rejected", "currency"},
+		{"an invalid currency", with(7, `EUR`, `eur`), "rejected", "currency"},
 		{"the future", with(8, `03:00:00Z`, `03:07:02Z`), "rejected", "occurred_at"},
-		{"no time", with(9, `2026-05-04T03:00:00Z`, ``), "rejected", "occurred_at"},
-		{"now", with(10, `"occurred_at":"2026-05-04T03:00:00Z",`, ``), "accepted", ""},
+		{"an empty time", with(9, `2026-05-04T03:00:00Z`, ``), "rejected", "occurred_at"},
+		{"an omitted time", with(10, `"occurred_at":"2026-05-04T03:00:00Z",`, ``), "accepted", ""},
 		{"an id over 256 bytes", with(10, `"u1"`, `"`+strings.Repeat("x", 257)+`"`), "rejected", "unit.id"},
 		{"an unknown field", with(11, `"currency"`, `"money"`), "rejected", "money"},
 		{"money without a purchase", with(12, `"purchase"`, `"view"`), "rejected", "items_total"},
-		{"a number beyond all", with(13, `"items_total":1999`, `"value":1e999`), "rejected", "value"},
-		{"no object", `7`, "rejected", ""},
-		{"fine, just not too far ahead", with(15, `03:00:00Z`, `03:07:01Z`), "accepted", ""},
-		{"the first again", purchase(0, "u1"), "duplicate", ""},
+		{"a number out of range", with(13, `"items_total":1999`, `"value":1e999`), "rejected", "value"},
+		{"not an object", `7`, "rejected", ""},
+		{"the latest allowed time", with(15, `03:00:00Z`, `03:07:01Z`), "accepted", ""},
+		{"a duplicate of the first event", purchase(0, "u1"), "duplicate", ""},
 		{"a property that is an object", with(18, `"currency"`, `"properties":{"a":1,"shopCart":{"items":3}},"currency"`), "accepted", "properties.shopCart"},
-		{"a property with a name of another custom", with(19, `"currency"`, `"properties":{"cart size":3},"currency"`), "accepted", "properties.cart size"},
-		{"a property beyond all numbers", with(20, `"currency"`, `"properties":{"size":1e999},"currency"`), "accepted", "properties.size"},
+		{"a property with an invalid name", with(19, `"currency"`, `"properties":{"cart size":3},"currency"`), "accepted", "properties.cart size"},
+		{"a property out of range", with(20, `"currency"`, `"properties":{"size":1e999},"currency"`), "accepted", "properties.size"},
 		{"properties without names", with(21, `"currency"`, `"properties":["mobile"],"currency"`), "rejected", "properties"},
 	}
 	events := make([]string, len(tests))
 	for i, tt := range tests {
 		events[i] = tt.event
 	}
-	got := a.must(t, http.StatusOK, "POST", "/v1/events", `{"events":[`+strings.Join(events, ",")+`]}`)
+	got := a.mustSend(t, http.StatusOK, "POST", "/v1/events", `{"events":[`+strings.Join(events, ",")+`]}`)
 	var resp struct {
 		Results []struct{ ID, Result, Reason, Field string }
 	}

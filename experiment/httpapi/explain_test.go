@@ -14,8 +14,8 @@ import (
 func TestExplain(t *testing.T) {
 	t.Parallel()
 	a := newAPI(t)
-	sample(t, a)
-	before := a.visible(t)
+	createSampleData(t, a)
+	before := a.dumpState(t)
 	for i := range 20 {
 		u := client.Unit{Type: "user", ID: fmt.Sprintf("x%d", i)}
 		q := client.Question{Unit: client.Unit{Type: "device", ID: "d1"}, Units: []client.Unit{u}}
@@ -23,8 +23,8 @@ func TestExplain(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if i == 0 && a.visible(t) != before {
-			t.Error("to explain a decision stored it")
+		if i == 0 && a.dumpState(t) != before {
+			t.Error("Explain() stored the decision")
 		}
 		got, err := a.client.Treatment(t.Context(), u, "button")
 		if err != nil {
@@ -34,23 +34,23 @@ func TestExplain(t *testing.T) {
 			t.Errorf("%s is explained by %+v (-treatments +explained):\n%s", u.ID, why, diff)
 		}
 	}
-	a.must(t, 404, "POST", "/v1/experiments/nope/explain", `{"unit":{"type":"user","id":"u1"}}`)
-	a.must(t, 422, "POST", "/v1/experiments/button/explain", `{"unit":{"type":"user","id":"u1"},"experiments":["cart"]}`)
-	a.must(t, 422, "POST", "/v1/experiments/button/explain", `{"unit":{"type":"user","id":""}}`)
+	a.mustSend(t, 404, "POST", "/v1/experiments/nope/explain", `{"unit":{"type":"user","id":"u1"}}`)
+	a.mustSend(t, 422, "POST", "/v1/experiments/button/explain", `{"unit":{"type":"user","id":"u1"},"experiments":["cart"]}`)
+	a.mustSend(t, 422, "POST", "/v1/experiments/button/explain", `{"unit":{"type":"user","id":""}}`)
 
 	const question = `{"unit":{"type":"user","id":"x1"},"attributes":{"country":"DE"}}`
-	asked := a.must(t, 200, "POST", "/v1/experiments/button/explain", question)
-	if linked := a.must(t, 200, "GET", `/v1/experiments/button/explain?type=user&id=x1&attributes=%7B%22country%22%3A%22DE%22%7D`, ""); linked.body != asked.body {
-		t.Errorf("a link explains %s, the question %s", linked.body, asked.body)
+	asked := a.mustSend(t, 200, "POST", "/v1/experiments/button/explain", question)
+	if linked := a.mustSend(t, 200, "GET", `/v1/experiments/button/explain?type=user&id=x1&attributes=%7B%22country%22%3A%22DE%22%7D`, ""); linked.body != asked.body {
+		t.Errorf("GET returns %s, but POST returns %s", linked.body, asked.body)
 	}
-	a.must(t, 422, "GET", "/v1/experiments/button/explain?type=user&id=x1&attributes=DE", "")
-	a.must(t, 422, "GET", "/v1/experiments/button/explain", "")
+	a.mustSend(t, 422, "GET", "/v1/experiments/button/explain?type=user&id=x1&attributes=DE", "")
+	a.mustSend(t, 422, "GET", "/v1/experiments/button/explain", "")
 }
 
 func TestTreatmentsBatch(t *testing.T) {
 	t.Parallel()
 	a := newAPI(t)
-	sample(t, a)
+	createSampleData(t, a)
 	var questions []client.Question
 	for i := range 1000 {
 		questions = append(questions, client.Question{Unit: client.Unit{Type: "user", ID: fmt.Sprintf("m%d", i)}, Experiments: []string{"button"}})
@@ -63,7 +63,7 @@ func TestTreatmentsBatch(t *testing.T) {
 	for i, got := range answers {
 		if i == 7 {
 			if got.Problem == nil || got.Problem.Field != "requests[7].unit.id" || got.Problem.Status != 422 || got.Treatments != nil {
-				t.Errorf("a request without an id is answered %+v", got)
+				t.Errorf("a request without an id returns %+v", got)
 			}
 			continue
 		}
@@ -75,10 +75,10 @@ func TestTreatmentsBatch(t *testing.T) {
 			t.Errorf("request %d, %v (-alone +among others):\n%s", i, err, diff)
 		}
 	}
-	mixed := a.must(t, 200, "POST", "/v1/treatments/batch", `{"requests":[{"unit":{"type":"user","id":"u1"}},{"unti":1},7]}`)
+	mixed := a.mustSend(t, 200, "POST", "/v1/treatments/batch", `{"requests":[{"unit":{"type":"user","id":"u1"}},{"unti":1},7]}`)
 	if strings.Count(mixed.body, `"problem"`) != 2 || !strings.Contains(mixed.body, "/problems/unknown-field") {
 		t.Errorf("broken requests among others: %s", mixed.body)
 	}
-	a.must(t, 422, "POST", "/v1/treatments/batch", `{"requests":[]}`)
-	a.must(t, 422, "POST", "/v1/treatments/batch", `{"requests":[`+strings.Repeat("0,", 1000)+`0]}`)
+	a.mustSend(t, 422, "POST", "/v1/treatments/batch", `{"requests":[]}`)
+	a.mustSend(t, 422, "POST", "/v1/treatments/batch", `{"requests":[`+strings.Repeat("0,", 1000)+`0]}`)
 }

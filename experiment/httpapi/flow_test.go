@@ -32,7 +32,7 @@ func unmarshal(t *testing.T, text string, v any) {
 	}
 }
 
-func button() client.Definition {
+func buttonDefinition() client.Definition {
 	arm := func(key, color string, control bool) client.Arm {
 		return client.Arm{Key: key, Control: control, Weight: 1, Values: map[string]experiment.Value{
 			"button": experiment.StringValue(color), "columns": experiment.IntValue(4),
@@ -49,8 +49,8 @@ func button() client.Definition {
 	}
 }
 
-// TestClient_fullLifeCycle goes from a new layer to the history of a unit with the
-// typed client, which so proves that both sides speak the same language.
+// TestClient_fullLifeCycle uses the typed client for every step from a new layer to a unit's history. This shows that
+// the client and the server agree on the wire format.
 func TestClient_fullLifeCycle(t *testing.T) {
 	t.Parallel()
 	a, ctx := newAPI(t), t.Context()
@@ -59,12 +59,12 @@ func TestClient_fullLifeCycle(t *testing.T) {
 	if want := (client.Layer{Key: "checkout", UnitType: "user", CreatedAt: clock()}); err != nil || layer != want {
 		t.Fatalf("CreateLayer() = %+v, %v, want %+v", layer, err, want)
 	}
-	e, err := c.CreateExperiment(ctx, button())
+	e, err := c.CreateExperiment(ctx, buttonDefinition())
 	if err != nil {
 		t.Fatal(err)
 	}
 	want := client.Experiment{
-		Definition: button(), State: experiment.StateDraft, Version: 1, CreatedAt: clock(), UpdatedAt: clock(),
+		Definition: buttonDefinition(), State: experiment.StateDraft, Version: 1, CreatedAt: clock(), UpdatedAt: clock(),
 	}
 	values := cmp.Comparer(func(a, b experiment.Value) bool { return a.Equal(b) })
 	if diff := cmp.Diff(want, e, values); diff != "" {
@@ -78,7 +78,7 @@ func TestClient_fullLifeCycle(t *testing.T) {
 		checkUnit(t, c, client.Unit{Type: "user", ID: id})
 	}
 
-	d := button()
+	d := buttonDefinition()
 	d.Treatments[0].Weight = 0
 	if e, err = c.ReviseExperiment(ctx, d, e.Version); err != nil || e.Version != 3 || e.Treatments[0].Weight != 0 {
 		t.Fatalf("ReviseExperiment() = %+v, %v", e, err)
@@ -90,7 +90,7 @@ func TestClient_fullLifeCycle(t *testing.T) {
 	if drafts, err := c.Experiments(ctx, experiment.StateDraft); err != nil || len(drafts) != 0 {
 		t.Errorf("Experiments(draft) = %+v, %v, want none", drafts, err)
 	}
-	_, err = c.ReviseExperiment(ctx, button(), 1)
+	_, err = c.ReviseExperiment(ctx, buttonDefinition(), 1)
 	if p, ok := errors.AsType[*client.Problem](err); !ok || p.Type != "/problems/stale-etag" || p.Status != 412 {
 		t.Errorf("ReviseExperiment() from an old version = %v, want a stale-etag problem", err)
 	}
@@ -148,14 +148,14 @@ func checkUnit(t *testing.T, c *client.Client, u client.Unit) {
 	}
 }
 
-// TestRetries sends every change twice, as a client does that lost the answer.
+// TestRetries sends every change twice, like a client that lost the first response.
 func TestRetries(t *testing.T) {
 	t.Parallel()
 	a := newAPI(t)
 	twice := func(first, second int, method, path, body string, header ...string) {
 		t.Helper()
-		one := a.must(t, first, method, path, body, header...)
-		two := a.must(t, second, method, path, body, header...)
+		one := a.mustSend(t, first, method, path, body, header...)
+		two := a.mustSend(t, second, method, path, body, header...)
 		if one.body != two.body || one.Header.Get("ETag") != two.Header.Get("ETag") {
 			t.Errorf("%s %s differs when repeated:\n%s%s", method, path, one.body, two.body)
 		}
@@ -172,22 +172,22 @@ func TestRetries(t *testing.T) {
 	twice(200, 200, "POST", "/v1/experiments/button/archive", "")
 	twice(200, 200, "POST", "/v1/events", `{"events":[7]}`)
 
-	// What was asked for is there, but it took another way there.
-	a.must(t, 412, "PUT", "/v1/experiments/button", revised, "If-Match", `"1"`)
-	a.must(t, 412, "POST", "/v1/experiments/button/archive", "", "If-Match", `"1"`)
+	// The experiment is already in the requested state, but the ETag is too old for these requests to be retries.
+	a.mustSend(t, 412, "PUT", "/v1/experiments/button", revised, "If-Match", `"1"`)
+	a.mustSend(t, 412, "POST", "/v1/experiments/button/archive", "", "If-Match", `"1"`)
 
-	got := a.must(t, 200, "GET", "/v1/experiments/button", "")
+	got := a.mustSend(t, 200, "GET", "/v1/experiments/button", "")
 	if tag := got.Header.Get("ETag"); tag != `"8"` {
 		t.Errorf("ETag after seven changes = %s, want \"8\"", tag)
 	}
 }
 
-// TestRetries_concurrent sends every change many times at once, as a client does whose
-// first try is still on its way at another node.
+// TestRetries_concurrent sends every change many times at once, like a client that retries while its first attempt is
+// still running on another node.
 func TestRetries_concurrent(t *testing.T) {
 	t.Parallel()
 	a := newAPI(t)
-	a.must(t, 201, "POST", "/v1/layers", `{"key":"checkout","unit_type":"user"}`)
+	a.mustSend(t, 201, "POST", "/v1/layers", `{"key":"checkout","unit_type":"user"}`)
 	for _, change := range []struct{ method, path, body, tag string }{
 		{"POST", "/v1/experiments", buttonJSON, ""},
 		{"POST", "/v1/experiments/button/start", "", ""},
@@ -208,35 +208,35 @@ func TestRetries_concurrent(t *testing.T) {
 		wg.Wait()
 		for _, got := range answers {
 			if got.StatusCode > 201 || got.body != answers[0].body {
-				t.Errorf("%s %s = %d %s, want one answer for all: %s", change.method, change.path, got.StatusCode, got.body, answers[0].body)
+				t.Errorf("%s %s = %d %s, want the same response for all requests: %s", change.method, change.path, got.StatusCode, got.body, answers[0].body)
 			}
 		}
 	}
 }
 
-// meetingStore lets changes of state through only once all of them have arrived.
-type meetingStore struct {
+// barrierStore blocks each state change until all expected state changes have arrived.
+type barrierStore struct {
 	*memStore
 	awaited *sync.WaitGroup
 }
 
-func (m meetingStore) MoveExperiment(ctx context.Context, key string, to experiment.State, version int64) (experiment.Experiment, error) {
+func (m barrierStore) MoveExperiment(ctx context.Context, key string, to experiment.State, version int64) (experiment.Experiment, error) {
 	m.awaited.Done()
 	m.awaited.Wait()
 	return m.memStore.MoveExperiment(ctx, key, to, version)
 }
 
-// TestRetries_afterLaterChange has two requests find the same draft and start it.
+// Two concurrent requests read the same draft and start it. Both must succeed with the same version.
 func TestRetries_afterLaterChange(t *testing.T) {
 	t.Parallel()
 	var awaited sync.WaitGroup
 	awaited.Add(2)
 	a := newAPI(t, func(o *httpapi.Options) {
 		store, _ := o.Experiments.(*memStore)
-		o.Experiments = meetingStore{store, &awaited}
+		o.Experiments = barrierStore{store, &awaited}
 	})
-	a.must(t, 201, "POST", "/v1/layers", `{"key":"checkout","unit_type":"user"}`)
-	a.must(t, 201, "POST", "/v1/experiments", buttonJSON)
+	a.mustSend(t, 201, "POST", "/v1/layers", `{"key":"checkout","unit_type":"user"}`)
+	a.mustSend(t, 201, "POST", "/v1/experiments", buttonJSON)
 	answers := make([]answer, 2)
 	var wg sync.WaitGroup
 	for i := range answers {
@@ -250,14 +250,14 @@ func TestRetries_afterLaterChange(t *testing.T) {
 	}
 }
 
-// overtakenStore has somebody else revise an experiment just before each of the
-// first changes of its state.
-type overtakenStore struct {
+// racingStore simulates a concurrent edit. It revises the experiment just before each state change, until the counter
+// left reaches zero.
+type racingStore struct {
 	*memStore
 	left *atomic.Int64
 }
 
-func (o overtakenStore) MoveExperiment(ctx context.Context, key string, to experiment.State, version int64) (experiment.Experiment, error) {
+func (o racingStore) MoveExperiment(ctx context.Context, key string, to experiment.State, version int64) (experiment.Experiment, error) {
 	if o.left.Add(-1) >= 0 {
 		e, err := o.Experiment(ctx, key)
 		if err != nil {
@@ -270,40 +270,40 @@ func (o overtakenStore) MoveExperiment(ctx context.Context, key string, to exper
 	return o.memStore.MoveExperiment(ctx, key, to, version)
 }
 
-// A step that names no version is taken whatever else happens to the experiment.
+// A state change without a version in If-Match succeeds despite concurrent edits.
 func TestStep_concurrentChange(t *testing.T) {
 	t.Parallel()
 	var left atomic.Int64
 	a := newAPI(t, func(o *httpapi.Options) {
 		store, _ := o.Experiments.(*memStore)
-		o.Experiments = overtakenStore{store, &left}
+		o.Experiments = racingStore{store, &left}
 	})
-	a.must(t, 201, "POST", "/v1/layers", `{"key":"checkout","unit_type":"user"}`)
-	a.must(t, 201, "POST", "/v1/experiments", buttonJSON)
+	a.mustSend(t, 201, "POST", "/v1/layers", `{"key":"checkout","unit_type":"user"}`)
+	a.mustSend(t, 201, "POST", "/v1/experiments", buttonJSON)
 	left.Store(3)
-	if got := a.must(t, 200, "POST", "/v1/experiments/button/start", ""); got.Header.Get("ETag") != `"5"` {
+	if got := a.mustSend(t, 200, "POST", "/v1/experiments/button/start", ""); got.Header.Get("ETag") != `"5"` {
 		t.Errorf("ETag after three revisions and the start = %s, want 5", got.Header.Get("ETag"))
 	}
 	left.Store(1)
-	a.must(t, 200, "POST", "/v1/experiments/button/pause", "", "If-Match", "*")
+	a.mustSend(t, 200, "POST", "/v1/experiments/button/pause", "", "If-Match", "*")
 	left.Store(1)
-	a.must(t, 412, "POST", "/v1/experiments/button/resume", "", "If-Match", `"7"`)
+	a.mustSend(t, 412, "POST", "/v1/experiments/button/resume", "", "If-Match", `"7"`)
 }
 
 func TestCreate_setsLocation(t *testing.T) {
 	t.Parallel()
 	a := newAPI(t)
-	layer := a.must(t, 201, "POST", "/v1/layers", `{"key":"checkout","unit_type":"user"}`)
-	e := a.must(t, 201, "POST", "/v1/experiments", buttonJSON)
+	layer := a.mustSend(t, 201, "POST", "/v1/layers", `{"key":"checkout","unit_type":"user"}`)
+	e := a.mustSend(t, 201, "POST", "/v1/experiments", buttonJSON)
 	for _, got := range []answer{layer, e} {
 		path := got.Header.Get("Location")
-		if again := a.must(t, 200, "GET", path, ""); again.body != got.body {
+		if again := a.mustSend(t, 200, "GET", path, ""); again.body != got.body {
 			t.Errorf("GET %s = %s, want what was created: %s", path, again.body, got.body)
 		}
 	}
 }
 
-// TestStoreFailures breaks the store in the ways in which it may break.
+// Each kind of store failure has its own problem response, and no response reveals the internal cause.
 func TestStoreFailures(t *testing.T) {
 	t.Parallel()
 	tests := []struct {
@@ -315,7 +315,7 @@ func TestStoreFailures(t *testing.T) {
 	}{
 		{"overloaded", func(context.Context) error { return fmt.Errorf("queue: %w", experiment.ErrOverloaded) }, 503, "overloaded", 0},
 		{"no primary in time", func(ctx context.Context) error { <-ctx.Done(); return fmt.Errorf("wait: %w", ctx.Err()) }, 503, "unavailable", 0},
-		{"something else", func(context.Context) error { return errors.New("secret table is missing") }, 500, "internal", 1},
+		{"an unexpected error", func(context.Context) error { return errors.New("secret table is missing") }, 500, "internal", 1},
 		{"a panic", func(context.Context) error { panic("secret index out of range") }, 500, "internal", 1},
 	}
 	for _, tt := range tests {
@@ -332,7 +332,7 @@ func TestStoreFailures(t *testing.T) {
 				t.Errorf("Retry-After = %q with status %d", retry, tt.status)
 			}
 			if strings.Contains(got.body, "secret") {
-				t.Errorf("the answer shows the cause: %s", got.body)
+				t.Errorf("the response reveals the cause: %s", got.body)
 			}
 			if n := strings.Count(a.log.String(), "route=/v1/treatments"); n != tt.logged {
 				t.Errorf("logged %d times, want %d:\n%s", n, tt.logged, a.log)
@@ -363,17 +363,17 @@ func TestHealth(t *testing.T) {
 			return nil
 		}
 	})
-	a.must(t, 200, "GET", "/readyz", "")
-	a.must(t, 200, "GET", "/openapi.json", "")
+	a.mustSend(t, 200, "GET", "/readyz", "")
+	a.mustSend(t, 200, "GET", "/openapi.json", "")
 	for _, path := range []string{"/healthz", "/readyz", "/v1/layers"} {
-		if got := a.must(t, 200, "HEAD", path, ""); got.body != "" || got.ContentLength <= 0 {
-			t.Errorf("HEAD %s = %v %q, want the header of GET alone", path, got.Header, got.body)
+		if got := a.mustSend(t, 200, "HEAD", path, ""); got.body != "" || got.ContentLength <= 0 {
+			t.Errorf("HEAD %s = %v %q, want the headers of GET without a body", path, got.Header, got.body)
 		}
 	}
-	a.must(t, 405, "HEAD", "/v1/treatments", "")
+	a.mustSend(t, 405, "HEAD", "/v1/treatments", "")
 	down.Store(true)
-	a.must(t, 200, "GET", "/healthz", "")
-	got := a.must(t, 503, "GET", "/readyz", "")
+	a.mustSend(t, 200, "GET", "/healthz", "")
+	got := a.mustSend(t, 503, "GET", "/readyz", "")
 	if p := problemOf(t, got); p.Detail != "definitions are not loaded yet" {
 		t.Errorf("detail = %q, want the reason", p.Detail)
 	}
@@ -388,7 +388,7 @@ func TestHealth(t *testing.T) {
 	}
 }
 
-// TestMetrics checks that requests are counted under few names, whatever comes.
+// The labels of the request metrics have bounded cardinality, whatever paths and methods clients send.
 func TestMetrics(t *testing.T) {
 	t.Parallel()
 	a := newAPI(t, func(o *httpapi.Options) {
@@ -402,7 +402,7 @@ func TestMetrics(t *testing.T) {
 	a.send(t, "DELETE", "/v1/layers/page", "")
 	a.send(t, "DELETE", "/v1/extra/x", "")
 	a.send(t, "GET", "/v1/extra/x", "")
-	text := a.must(t, 200, "GET", "/metrics", "").body
+	text := a.mustSend(t, 200, "GET", "/metrics", "").body
 	for _, want := range []string{
 		`xpd_http_request_duration_seconds_bucket{code="200",method="GET",route="/v1/units/{type}/{id}",le="0.01"}`,
 		`xpd_http_request_duration_seconds_count{code="404",method="GET",route="none"} 1`,
@@ -411,12 +411,12 @@ func TestMetrics(t *testing.T) {
 		`xpd_http_request_duration_seconds_count{code="418",method="GET",route="/v1/extra/{name}"} 1`,
 	} {
 		if !strings.Contains(text, want) {
-			t.Errorf("metrics lack %s", want)
+			t.Errorf("the metrics do not contain %s", want)
 		}
 	}
 	for _, unwanted := range []string{"somebody", "12345", "BREW"} {
 		if strings.Contains(text, unwanted) {
-			t.Errorf("metrics hold %q", unwanted)
+			t.Errorf("the metrics contain %q", unwanted)
 		}
 	}
 }
@@ -442,8 +442,7 @@ func (c countingConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// TestResponse_isOneWrite checks that no answer leaves in two packets, the second
-// of which would wait for the acknowledgement of the first.
+// Each response is sent in a single write. A second write could wait for the TCP acknowledgement of the first.
 func TestResponse_isOneWrite(t *testing.T) {
 	t.Parallel()
 	store := newMemStore(clock)
@@ -457,10 +456,10 @@ func TestResponse_isOneWrite(t *testing.T) {
 	srv.Start()
 	t.Cleanup(srv.Close)
 	a := &api{url: srv.URL, store: store}
-	a.must(t, 201, "POST", "/v1/layers", `{"key":"checkout","unit_type":"user"}`)
-	a.must(t, 200, "POST", "/v1/treatments", `{"unit":{"type":"user","id":"u1"}}`)
-	a.must(t, 404, "GET", "/v1/experiments/nope", "")
+	a.mustSend(t, 201, "POST", "/v1/layers", `{"key":"checkout","unit_type":"user"}`)
+	a.mustSend(t, 200, "POST", "/v1/treatments", `{"unit":{"type":"user","id":"u1"}}`)
+	a.mustSend(t, 404, "GET", "/v1/experiments/nope", "")
 	if got := writes.Load(); got != 3 {
-		t.Errorf("3 answers took %d writes", got)
+		t.Errorf("3 responses took %d writes", got)
 	}
 }

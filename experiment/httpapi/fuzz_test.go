@@ -13,9 +13,9 @@ import (
 	"github.com/xpd-platform/xpd/experiment/httpapi"
 )
 
-// fuzzed returns a function that posts a body, without a network in between, and
-// fails the test if the answer is not one that any body may get.
-func fuzzed(store *memStore) func(t *testing.T, path, body string) (status int, answer string) {
+// newFuzzPoster returns a function that posts a body directly to the handler. The function fails the test on a 5xx
+// status, on invalid JSON, and on an error response that is not a problem.
+func newFuzzPoster(store *memStore) func(t *testing.T, path, body string) (status int, answer string) {
 	h := httpapi.New(httpapi.Options{
 		Assigner: store, Recorder: store, Layers: store, Experiments: store,
 		Ready: func() error { return nil }, Metrics: http.NotFoundHandler(), Guard: openGuard(),
@@ -31,7 +31,7 @@ func fuzzed(store *memStore) func(t *testing.T, path, body string) (status int, 
 			t.Fatalf("POST %s %q = %d %s", path, body, w.Code, w.Body)
 		}
 		if !json.Valid(w.Body.Bytes()) {
-			t.Fatalf("POST %s %q answers no JSON: %s", path, body, w.Body)
+			t.Fatalf("POST %s %q returns invalid JSON: %s", path, body, w.Body)
 		}
 		if w.Code >= http.StatusBadRequest && w.Header().Get("Content-Type") != "application/problem+json" {
 			t.Fatalf("POST %s %q = %d without a problem", path, body, w.Code)
@@ -47,12 +47,12 @@ func FuzzTreatments(f *testing.F) {
 	f.Add(`{"unit":null,"experiments":[null]}`)
 	f.Fuzz(func(t *testing.T, body string) {
 		store := newMemStore(clock)
-		post := fuzzed(store)
+		post := newFuzzPoster(store)
 		status, answer := post(t, "/v1/treatments", body)
 		if status != http.StatusOK {
 			return
 		}
-		// The unit comes back as it was understood; sent again it is the same one.
+		// The response contains the parsed unit, which must be accepted when it is sent again.
 		var resp struct {
 			Unit json.RawMessage `json:"unit"`
 		}
@@ -69,10 +69,10 @@ func FuzzEvents(f *testing.F) {
 	f.Add(`{"events":[{"occurred_at":"0000-01-01T00:00:00+23:59"}]}`)
 	f.Fuzz(func(t *testing.T, body string) {
 		store := newMemStore(clock)
-		status, answer := fuzzed(store)(t, "/v1/events", body)
+		status, answer := newFuzzPoster(store)(t, "/v1/events", body)
 		if got := strings.Count(answer, `"result":"accepted"`); status == http.StatusOK && got < len(store.events) ||
 			status != http.StatusOK && len(store.events) > 0 {
-			t.Errorf("status %d tells of %d events, %d are stored", status, got, len(store.events))
+			t.Errorf("status %d reports %d accepted events, but %d are stored", status, got, len(store.events))
 		}
 	})
 }
@@ -84,7 +84,7 @@ func FuzzDefinition(f *testing.F) {
 	f.Add(strings.Replace(cartJSON, `"slots"`, `"start":"2026-01-01T00:00:00.123456789+14:00","slots"`, 1))
 	f.Fuzz(func(t *testing.T, body string) {
 		store := newMemStore(clock)
-		post := fuzzed(store)
+		post := newFuzzPoster(store)
 		post(t, "/v1/layers", `{"key":"checkout","unit_type":"user"}`)
 		status, first := post(t, "/v1/experiments", body)
 		if (status == http.StatusCreated) != (len(store.experiments) == 1) {
@@ -94,7 +94,7 @@ func FuzzDefinition(f *testing.F) {
 			return
 		}
 		if again, second := post(t, "/v1/experiments", body); again != http.StatusOK || first != second {
-			t.Errorf("created again: %d %s, want the first answer %s", again, second, first)
+			t.Errorf("created again: %d %s, want the first response %s", again, second, first)
 		}
 	})
 }

@@ -16,7 +16,8 @@ import (
 	"github.com/xpd-platform/xpd/experiment/httpapi"
 )
 
-// importer takes what is valid and rejects units called bad.
+// importer is a fake that records imports. It rejects assignments of the unit "bad" and imports into the experiment
+// "draft".
 type importer struct {
 	assignments []experiment.AssignmentImport
 	events      []experiment.Event
@@ -83,7 +84,7 @@ func TestImportAssignments(t *testing.T) {
 		{Unit: experiment.Unit{Type: "user", ID: "4"}, Treatment: "blue"},
 	}
 	if diff := cmp.Diff([]experiment.AssignmentImport{{Experiment: "gate", UnitType: "user", Exposed: true, Rows: wantRows}}, m.assignments); diff != "" {
-		t.Errorf("what the store was given (-want +got):\n%s", diff)
+		t.Errorf("imports that the store received (-want +got):\n%s", diff)
 	}
 }
 
@@ -112,7 +113,7 @@ func TestImportEvents(t *testing.T) {
 	}
 }
 
-// loader takes large parts, too.
+// loader extends importer with the methods for the parts of a large import.
 type loader struct{ *importer }
 
 func (l loader) LoadAssignments(ctx context.Context, _ experiment.ImportPart, in experiment.AssignmentImport) (experiment.ImportResult, error) {

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// A list of units may be longer than what other requests send.
+// A segment's list of units has a higher body size limit than other requests.
 func TestLimitBodies(t *testing.T) {
 	t.Parallel()
 	h := limitBodies(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

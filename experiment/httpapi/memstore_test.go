@@ -13,11 +13,11 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// memStore keeps everything in memory and behaves as the API's store must: it
-// runs the real domain, and its changes are done wholly or not at all.
+// memStore is an in-memory implementation of the API's stores. It uses the real domain logic, and its changes are
+// atomic.
 type memStore struct {
 	now func() time.Time
-	// before, if set, may refuse or hold up any call.
+	// If before is set, it runs at the start of a call and can fail or block the call.
 	before func(context.Context) error
 
 	mu          sync.Mutex
@@ -47,6 +47,7 @@ func newMemStore(now func() time.Time) *memStore {
 	}
 }
 
+// enter runs the before hook and then locks m.mu. If enter returns nil, the caller must unlock m.mu.
 func (m *memStore) enter(ctx context.Context) error {
 	if m.before != nil {
 		if err := m.before(ctx); err != nil {
@@ -122,7 +123,7 @@ func (m *memStore) CreateExperiment(ctx context.Context, d experiment.Definition
 		return e, err
 	}
 	e.ID = int32(len(m.experiments) + 1)
-	return m.keep(ctx, e), nil
+	return m.save(ctx, e), nil
 }
 
 func (m *memStore) Experiment(ctx context.Context, key string) (experiment.Experiment, error) {
@@ -133,7 +134,7 @@ func (m *memStore) Experiment(ctx context.Context, key string) (experiment.Exper
 	return m.find(key, 0)
 }
 
-// find is called with the lock held.
+// find returns an experiment and checks its version, unless version is 0. The caller must hold m.mu.
 func (m *memStore) find(key string, version int64) (experiment.Experiment, error) {
 	e, ok := m.experiments[key]
 	if !ok {
@@ -168,11 +169,11 @@ func (m *memStore) ReviseExperiment(ctx context.Context, d experiment.Definition
 	if err := e.CheckSlots(byKey(m.experiments)); err != nil {
 		return e, err
 	}
-	return m.keep(ctx, e), nil
+	return m.save(ctx, e), nil
 }
 
-// keep stores e as a change, unless it is a dry run. It is called with the lock held.
-func (m *memStore) keep(ctx context.Context, e experiment.Experiment) experiment.Experiment {
+// save stores e as a new version, unless the request is a dry run. The caller must hold m.mu.
+func (m *memStore) save(ctx context.Context, e experiment.Experiment) experiment.Experiment {
 	note, all := experiment.NoteOf(ctx), m.past[e.Key]
 	if note.DryRun {
 		return e
@@ -231,7 +232,7 @@ func (m *memStore) StepExperiment(ctx context.Context, key string, step experime
 		m.lastRun++
 		e.Run.ID, e.Run.Salt = m.lastRun, salt(strings.Repeat("run ", e.Run.No)+key)
 	}
-	return m.keep(ctx, e), nil
+	return m.save(ctx, e), nil
 }
 
 func (m *memStore) Treatments(ctx context.Context, u experiment.Unit, keys []string) ([]experiment.Decision, error) {

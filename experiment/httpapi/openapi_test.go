@@ -101,7 +101,7 @@ func TestOpenAPI_isCurrent(t *testing.T) {
 	t.Parallel()
 	enums := listExplainedEnums()
 	enums["Version.state"], enums["Account.state"] = enums["Experiment.state"], enums["Experiment.state"]
-	enums["Bucketing.method"] = words(bucketing.Methods()...)
+	enums["Bucketing.method"] = toStrings(bucketing.Methods()...)
 	for _, k := range experiment.MetricKinds() {
 		enums["Metric.kind"] = append(enums["Metric.kind"], string(k.Kind))
 	}
@@ -221,16 +221,16 @@ func listExplainedEnums() map[string][]string {
 	}
 	return map[string][]string{
 		"Problem.type": problems,
-		"Decision.reason": words(
+		"Decision.reason": toStrings(
 			experiment.ReasonAssigned, experiment.ReasonUnknownExperiment, experiment.ReasonWrongUnitType,
 			experiment.ReasonDraft, experiment.ReasonPaused, experiment.ReasonStopped, experiment.ReasonArchived,
 			experiment.ReasonNotStarted, experiment.ReasonEnded, experiment.ReasonLayerClaimed, experiment.ReasonTraffic,
 			experiment.ReasonForced, experiment.ReasonShipped, experiment.ReasonSwitchedOff, experiment.ReasonEmptied,
 			experiment.ReasonHoldout, experiment.ReasonPrerequisite, experiment.ReasonNotEligible, experiment.ReasonRuleFailed),
-		"Exposure.result":    words(experiment.ExposureConfirmed, experiment.ExposureAlready, experiment.ExposureNotAssigned, experiment.ExposureUnknownExperiment),
-		"EventResult.result": words(experiment.EventAccepted, experiment.EventDuplicate, wire.EventRejected),
-		"Change.effect":      words(experiment.EffectNothing, experiment.EffectNewUnits, experiment.EffectBias, experiment.EffectUnits),
-		"Experiment.state":   words(experiment.StateDraft, experiment.StateRunning, experiment.StatePaused, experiment.StateStopped, experiment.StateArchived),
+		"Exposure.result":    toStrings(experiment.ExposureConfirmed, experiment.ExposureAlready, experiment.ExposureNotAssigned, experiment.ExposureUnknownExperiment),
+		"EventResult.result": toStrings(experiment.EventAccepted, experiment.EventDuplicate, wire.EventRejected),
+		"Change.effect":      toStrings(experiment.EffectNothing, experiment.EffectNewUnits, experiment.EffectBias, experiment.EffectUnits),
+		"Experiment.state":   toStrings(experiment.StateDraft, experiment.StateRunning, experiment.StatePaused, experiment.StateStopped, experiment.StateArchived),
 	}
 }
 
@@ -249,7 +249,7 @@ func TestOpenAPI_enumsAreExplained(t *testing.T) {
 	}
 }
 
-func words[S ~string](in ...S) []string {
+func toStrings[S ~string](in ...S) []string {
 	out := make([]string, len(in))
 	for i, s := range in {
 		out[i] = string(s)

@@ -14,9 +14,9 @@ import (
 func TestVersions(t *testing.T) {
 	t.Parallel()
 	a := newAPI(t)
-	sample(t, a)
-	a.must(t, 200, "PATCH", "/v1/experiments/button?reason=for%20the%20summer", `{"description":"summer"}`)
-	a.must(t, 200, "POST", "/v1/experiments/button/pause?reason=broken%20page", "")
+	createSampleData(t, a)
+	a.mustSend(t, 200, "PATCH", "/v1/experiments/button?reason=for%20the%20summer", `{"description":"summer"}`)
+	a.mustSend(t, 200, "POST", "/v1/experiments/button/pause?reason=broken%20page", "")
 	all, err := a.client.Versions().List(t.Context(), "button")
 	if err != nil {
 		t.Fatal(err)
@@ -36,7 +36,7 @@ func TestVersions(t *testing.T) {
 		t.Errorf("versions (-want +got):\n%s", diff)
 	}
 
-	// The definition of a version brings it back.
+	// Sending the definition of an old version reverts the experiment to that definition.
 	old, err := a.client.Versions().Get(t.Context(), "button", 2)
 	if err != nil || old.Definition == nil || old.Definition.Description != "" {
 		t.Fatalf("version 2 = %+v, %v", old, err)
@@ -45,33 +45,33 @@ func TestVersions(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := a.must(t, 200, "PUT", "/v1/experiments/button", string(back), "If-Match", `"4"`); strings.Contains(got.body, "summer") {
-		t.Errorf("after going back: %s", got.body)
+	if got := a.mustSend(t, 200, "PUT", "/v1/experiments/button", string(back), "If-Match", `"4"`); strings.Contains(got.body, "summer") {
+		t.Errorf("after the revert: %s", got.body)
 	}
 	for _, path := range []string{"/v1/experiments/nope/versions", "/v1/experiments/button/versions/9", "/v1/experiments/button/versions/x"} {
-		a.must(t, 404, "GET", path, "")
+		a.mustSend(t, 404, "GET", path, "")
 	}
-	a.must(t, 422, "PATCH", "/v1/experiments/button?reason=a%0Ab", `{"description":"x"}`)
+	a.mustSend(t, 422, "PATCH", "/v1/experiments/button?reason=a%0Ab", `{"description":"x"}`)
 }
 
-// TestDryRun tries every change, and finds everything as it was.
+// A dry run reports the effect of a change and stores nothing.
 func TestDryRun(t *testing.T) {
 	t.Parallel()
 	a := newAPI(t)
-	sample(t, a)
-	before := a.visible(t)
-	got := a.must(t, 200, "PATCH", "/v1/experiments/button?dry_run=1", `{"treatments":[{"key":"blue","control":true,"weight":3,"values":{"button":"blue","columns":4}},{"key":"green","weight":1,"values":{"button":"green","columns":4}}]}`)
+	createSampleData(t, a)
+	before := a.dumpState(t)
+	got := a.mustSend(t, 200, "PATCH", "/v1/experiments/button?dry_run=1", `{"treatments":[{"key":"blue","control":true,"weight":3,"values":{"button":"blue","columns":4}},{"key":"green","weight":1,"values":{"button":"green","columns":4}}]}`)
 	var tried client.Experiment
 	if err := json.Unmarshal([]byte(got.body), &tried); err != nil {
 		t.Fatal(err)
 	}
 	switch {
 	case tried.Version != 3 || tried.Treatments[0].Weight != 3:
-		t.Errorf("the answer is not what it would be: %s", got.body)
+		t.Errorf("the response does not show the edited experiment: %s", got.body)
 	case tried.Units == nil || *tried.Units != 1 || len(tried.Changes) != 1 || tried.Changes[0].Effect != experiment.EffectNewUnits || len(tried.Warnings) != 1:
-		t.Errorf("the answer does not say what it would do: %s", got.body)
+		t.Errorf("the response does not describe the effects: %s", got.body)
 	case got.Header.Get("ETag") != `"2"`:
-		t.Errorf("ETag %s, want that of the experiment as it is", got.Header.Get("ETag"))
+		t.Errorf("ETag %s, want the ETag of the unchanged experiment", got.Header.Get("ETag"))
 	}
 	for _, try := range []struct{ method, path, body string }{
 		{"POST", "/v1/experiments?dry_run=1", strings.Replace(oldJSON, `"old"`, `"other"`, 1)},
@@ -79,11 +79,11 @@ func TestDryRun(t *testing.T) {
 		{"POST", "/v1/experiments/cart/start?dry_run=1", ""},
 		{"POST", "/v1/experiments/button/switch-off?dry_run=1", ""},
 	} {
-		a.must(t, 200, try.method, try.path, try.body)
+		a.mustSend(t, 200, try.method, try.path, try.body)
 	}
-	a.must(t, 422, "POST", "/v1/experiments/button/stop?dry_run=perhaps", "")
-	a.must(t, 400, "GET", "/v1/experiments/button?dry_run=1", "")
-	if diff := cmp.Diff(before, a.visible(t)); diff != "" {
+	a.mustSend(t, 422, "POST", "/v1/experiments/button/stop?dry_run=perhaps", "")
+	a.mustSend(t, 400, "GET", "/v1/experiments/button?dry_run=1", "")
+	if diff := cmp.Diff(before, a.dumpState(t)); diff != "" {
 		t.Errorf("a dry run changed something (-before +after):\n%s", diff)
 	}
 }

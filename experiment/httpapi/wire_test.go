@@ -20,14 +20,14 @@ import (
 	"github.com/xpd-platform/xpd/migrations"
 )
 
-// everything has a value in each field that an experimenter may write.
+// everything returns a definition with a value in each field that an experimenter can set.
 func everything() client.Definition {
 	return client.Definition{
 		Key: "button", Name: "Grüner Knopf", Layer: "checkout", Description: "Does green sell?", Owner: "Checkout team", Tags: []string{"Q1 2027", "größe"},
 		Slots: []client.Slots{{From: 1, To: 5000}},
 		Treatments: []client.Arm{
 			{Key: "blue", Name: "As it is", Control: true, Weight: 3, Values: map[string]experiment.Value{"columns": experiment.IntValue(4)}},
-			{Key: "green", Emptied: true, Values: map[string]experiment.Value{"columns": experiment.IntValue(3)}}, // and so a warning
+			{Key: "green", Emptied: true, Values: map[string]experiment.Value{"columns": experiment.IntValue(3)}}, // A withdrawn treatment causes a warning.
 		},
 		Factors: []experiment.Factor{{Name: "columns", Levels: []experiment.Value{experiment.IntValue(3), experiment.IntValue(4)}}},
 		Start:   new(clock().Add(-time.Hour)), End: new(clock().Add(time.Hour)),
@@ -47,8 +47,8 @@ func everything() client.Definition {
 	}
 }
 
-// same is an A/A test, which everything cannot be.
-func same() client.Definition {
+// aaDefinition returns an A/A test. It covers the fields that the definition from everything leaves empty.
+func aaDefinition() client.Definition {
 	return client.Definition{
 		Key: "same", Layer: "page", AA: true, Slots: []client.Slots{{From: 0, To: 100}},
 		Treatments: []client.Arm{{Key: "a", Control: true, Weight: 1}, {Key: "b", Weight: 1}},
@@ -56,15 +56,15 @@ func same() client.Definition {
 	}
 }
 
-// TestWire_everyField takes a definition that has everything through client, API and
-// PostgreSQL and back. A field that is new has to be added to it, and cannot get lost then.
+// TestWire_everyField round-trips every field of a definition through the client, the API and PostgreSQL. The test
+// fails until a new field is added to the test definitions, so no field is lost unnoticed.
 func TestWire_everyField(t *testing.T) {
 	t.Parallel()
 	store := newPGStore(t, clock)
 	a := newAPI(t, func(o *httpapi.Options) { o.Layers, o.Experiments, o.Past = store, store, store })
 	ctx, want := t.Context(), everything()
-	if empty := emptyFields("Definition", reflect.ValueOf(want), reflect.ValueOf(same())); len(empty) > 0 {
-		t.Fatalf("everything() lacks %q", empty)
+	if empty := emptyFields("Definition", reflect.ValueOf(want), reflect.ValueOf(aaDefinition())); len(empty) > 0 {
+		t.Fatalf("everything() does not set %q", empty)
 	}
 	if _, err := store.PutDomain(ctx, experiment.Domain{Key: "web", Parent: "everyone"}, 0); err != nil {
 		t.Fatal(err)
@@ -73,7 +73,7 @@ func TestWire_everyField(t *testing.T) {
 	if _, err := store.PutSharedMetric(ctx, shared, 0); err != nil {
 		t.Fatal(err)
 	}
-	a.must(t, 201, "POST", "/v1/layers", `{"key":"checkout","unit_type":"user","domain":"web"}`)
+	a.mustSend(t, 201, "POST", "/v1/layers", `{"key":"checkout","unit_type":"user","domain":"web"}`)
 	layer, err := a.client.Layer(ctx, want.Layer)
 	if err != nil {
 		t.Fatal(err)
@@ -81,12 +81,12 @@ func TestWire_everyField(t *testing.T) {
 	if _, err := a.client.CreateLayer(ctx, "page", "user"); err != nil {
 		t.Fatal(err)
 	}
-	aa, err := a.client.CreateExperiment(ctx, same())
+	aa, err := a.client.CreateExperiment(ctx, aaDefinition())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff(same(), aa.Definition); diff != "" {
-		t.Errorf("an A/A test (-sent +answered):\n%s", diff)
+	if diff := cmp.Diff(aaDefinition(), aa.Definition); diff != "" {
+		t.Errorf("an A/A test (-sent +returned):\n%s", diff)
 	}
 	created, err := a.client.CreateExperiment(ctx, want)
 	if err != nil {
@@ -102,9 +102,9 @@ func TestWire_everyField(t *testing.T) {
 		t.Fatal(err)
 	}
 	if tried.Units == nil || *tried.Units != 0 {
-		t.Errorf("a dry run says %v units, want 0", tried.Units)
+		t.Errorf("a dry run reports %v units, want 0", tried.Units)
 	}
-	tried.Units = new(int64(1)) // not empty
+	tried.Units = new(int64(1)) // A nonzero value satisfies emptyFields.
 	kept, err := a.client.StopExperiment(ctx, want.Key, experiment.Outcome{Keep: true}, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -123,14 +123,14 @@ func TestWire_everyField(t *testing.T) {
 	values := cmp.Comparer(func(a, b experiment.Value) bool { return a.Equal(b) })
 	for name, got := range map[string]client.Experiment{"created": created, "stopped": stopped} {
 		if diff := cmp.Diff(want, got.Definition, values); diff != "" {
-			t.Errorf("%s (-sent +answered):\n%s", name, diff)
+			t.Errorf("%s (-sent +returned):\n%s", name, diff)
 		}
 	}
 	if empty := emptyFields("", reflect.ValueOf(layer)); len(empty) > 0 {
-		t.Errorf("a layer is answered without %q", empty)
+		t.Errorf("a layer is returned without %q", empty)
 	}
 	if empty := emptyFields("", reflect.ValueOf(created), reflect.ValueOf(kept), reflect.ValueOf(widened), reflect.ValueOf(stopped), reflect.ValueOf(aa), reflect.ValueOf(tried)); len(empty) > 0 {
-		t.Errorf("an experiment is answered without %q", empty)
+		t.Errorf("an experiment is returned without %q", empty)
 	}
 	stored, err := store.Experiment(ctx, want.Key)
 	if err != nil {
@@ -147,7 +147,7 @@ func newPGStore(t *testing.T, now func() time.Time) *pgstore.Store {
 	pool := pgtest.NewMigrated(t, migrations.Apply)
 	store, err := pgstore.New(pgstore.Options{
 		DB: pgtest.DB{Pool: pool}, Now: now, Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(),
-		Compile:    func(string) (experiment.Rule, error) { return nil, nil }, //nolint:nilnil // nothing is asked here
+		Compile:    func(string) (experiment.Rule, error) { return nil, nil }, //nolint:nilnil // these tests evaluate no rules
 		ListenConn: func(ctx context.Context) (*pgx.Conn, error) { return pgx.ConnectConfig(ctx, pool.Config().ConnConfig) },
 	})
 	if err != nil {
@@ -156,8 +156,8 @@ func newPGStore(t *testing.T, now func() time.Time) *pgstore.Store {
 	return store
 }
 
-// emptyFields returns the paths of the fields that are in JSON and zero in all of values,
-// which have one type. In a list it is enough that one element has something.
+// emptyFields returns the paths of the JSON fields that are zero in all values, which must have the same type. A field
+// of a slice element counts as set if any element sets it.
 func emptyFields(path string, values ...reflect.Value) []string {
 	if len(values) == 0 {
 		return []string{path}
@@ -178,7 +178,7 @@ func emptyFields(path string, values ...reflect.Value) []string {
 			}
 		}
 		return emptyFields(path, inner...)
-	case typ.Kind() == reflect.Struct && typ != reflect.TypeFor[time.Time]() && typ != reflect.TypeFor[experiment.Bucketing](): // whose fields depend on the method
+	case typ.Kind() == reflect.Struct && typ != reflect.TypeFor[time.Time]() && typ != reflect.TypeFor[experiment.Bucketing](): // The fields of Bucketing depend on its method.
 		var empty []string
 		for i := range typ.NumField() {
 			f := typ.Field(i)
