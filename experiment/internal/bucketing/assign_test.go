@@ -9,31 +9,31 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// drawn is what testdata/draws.py works out, apart from the code under test.
-type drawn struct {
+// referenceCase holds the treatments that testdata/draws.py computes independently of the code under test.
+type referenceCase struct {
 	Scheme  Scheme `json:"scheme"`
 	Weights []int  `json:"weights"`
-	Want    string `json:"want"` // one character a unit
+	Want    string `json:"want"` // One character per unit: the treatment's index, or "-" for none.
 }
 
-func loadDrawn(tb testing.TB) []drawn {
+func loadReferenceCases(tb testing.TB) []referenceCase {
 	tb.Helper()
 	file, err := os.ReadFile("testdata/draws.json")
 	if err != nil {
 		tb.Fatal(err)
 	}
-	var all []drawn
+	var all []referenceCase
 	if err := json.Unmarshal(file, &all); err != nil {
 		tb.Fatal(err)
 	}
 	return all
 }
 
-// A difference here means that units of a running experiment change treatment.
+// A failure of this test means that units of running experiments would change treatment.
 func TestDraw(t *testing.T) {
 	t.Parallel()
 	tested := map[Method]bool{} //nolint:exhaustive // it is filled below
-	for _, d := range loadDrawn(t) {
+	for _, d := range loadReferenceCases(t) {
 		if field, reason := d.Scheme.Validate(d.Weights); reason != "" {
 			t.Errorf("%+v: %s %s", d.Scheme, field, reason)
 			continue
@@ -52,12 +52,12 @@ func TestDraw(t *testing.T) {
 	}
 	for _, m := range Methods() {
 		if !tested[m] {
-			t.Errorf("testdata/draws.json has nothing for %s", m)
+			t.Errorf("testdata/draws.json has no case for %s", m)
 		}
 	}
 }
 
-// Units often fall on a bound of GrowthBook's: it has 1,000 or 10,000 positions.
+// GrowthBook's hash has only 1,000 or 10,000 values, so units often fall exactly on a range boundary.
 func TestDraw_matchesGrowthBookRounding(t *testing.T) {
 	t.Parallel()
 	tests := []struct {
@@ -71,8 +71,8 @@ func TestDraw_matchesGrowthBookRounding(t *testing.T) {
 		{"0.5 is a bound", 0.5, []int{1, 1}, 1, 1},
 		{"four decimals", 0.3333, []int{3333, 3333, 3334}, 1, 1},
 		{"equal thirds", 0.3333, []int{1, 1, 1}, 1, 0},
-		{"covered part ends", 0.25, []int{1, 1}, 0.5, -1},
-		{"coverage moves no start", 0.5, []int{1, 1}, 0.5, 1},
+		{"the end of the covered range", 0.25, []int{1, 1}, 0.5, -1},
+		{"coverage does not move the start of a range", 0.5, []int{1, 1}, 0.5, 1},
 	}
 	for _, tt := range tests {
 		total := int64(0)
@@ -85,7 +85,7 @@ func TestDraw_matchesGrowthBookRounding(t *testing.T) {
 	}
 }
 
-// Closing a treatment must work in every system, whatever its shares follow from.
+// Every bucketing method must skip a treatment with weight 0, even if explicit ranges define the shares.
 func TestDraw_skipsClosedTreatments(t *testing.T) {
 	t.Parallel()
 	schemes := []Scheme{{Method: Optimizely, Seed: "1", Ranges: [][]Range{{{0, 3000}}, {{3000, 6000}}, {{6000, 10_000}}}}}
@@ -98,15 +98,15 @@ func TestDraw_skipsClosedTreatments(t *testing.T) {
 			counts[s.Draw(strconv.Itoa(i), []int{1, 0, 1})]++
 		}
 		if counts[1] != 0 || counts[0] == 0 || counts[2] == 0 {
-			t.Errorf("%s drew %v with the second of three treatments closed", s.Method, counts)
+			t.Errorf("%s assigned %v, although the second of three treatments has weight 0", s.Method, counts)
 		}
 		if got := s.Draw("1", []int{0, 0, 0}); got != -1 {
-			t.Errorf("%s drew %d with all treatments closed", s.Method, got)
+			t.Errorf("%s assigned %d, although all weights are 0", s.Method, got)
 		}
 	}
 }
 
-// Every new unit is drawn once, within the time of a request: it should allocate nothing.
+// Draw runs in the request path for every new unit, so it should not allocate.
 func BenchmarkDraw(b *testing.B) {
 	weights := []int{3333, 3333, 3334}
 	for _, m := range Methods() {

@@ -14,17 +14,17 @@ func TestScheme_Validate(t *testing.T) {
 		weights       []int
 		field, reason string
 	}{
-		{name: "least", scheme: `{"method": "unleash", "seed": "a"}`},
+		{name: "minimal scheme", scheme: `{"method": "unleash", "seed": "a"}`},
 		{
 			name: "unknown method", scheme: `{"method": "dice", "seed": "a"}`,
 			field: "method", reason: `unknown bucketing method "dice"`,
 		},
 		{
-			name: "uneven weights of an even draw", scheme: `{"method": "planout_uniform", "seed": "a"}`, weights: []int{10, 90},
+			name: "unequal weights with a uniform method", scheme: `{"method": "planout_uniform", "seed": "a"}`, weights: []int{10, 90},
 			field: "method", reason: "gives all treatments the same share, so their weights must be equal or 0",
 		},
 		{
-			name: "closed treatment of an even draw", scheme: `{"method": "planout_uniform", "seed": "a"}`, weights: []int{0, 5, 0, 5},
+			name: "weight 0 with a uniform method", scheme: `{"method": "planout_uniform", "seed": "a"}`, weights: []int{0, 5, 0, 5},
 		},
 		{
 			name: "no seed", scheme: `{"method": "eppo"}`,
@@ -35,7 +35,7 @@ func TestScheme_Validate(t *testing.T) {
 			field: "coverage", reason: "must be between 0 and 1",
 		},
 		{
-			name: "coverage elsewhere", scheme: `{"method": "eppo", "seed": "a", "coverage": 0.4}`,
+			name: "coverage outside GrowthBook", scheme: `{"method": "eppo", "seed": "a", "coverage": 0.4}`,
 			field: "coverage", reason: "applies only to GrowthBook: use traffic or ranges instead",
 		},
 		{
@@ -43,7 +43,7 @@ func TestScheme_Validate(t *testing.T) {
 			field: "ranges", reason: "must have one list for each of the 2 treatments, but has 1",
 		},
 		{
-			name: "ranges that the system has not", scheme: `{"method": "unleash", "seed": "a", "ranges": [[], []]}`,
+			name: "ranges that the method does not support", scheme: `{"method": "unleash", "seed": "a", "ranges": [[], []]}`,
 			field: "ranges", reason: "are not supported by the method unleash: use the treatments' weights instead",
 		},
 		{
@@ -59,7 +59,7 @@ func TestScheme_Validate(t *testing.T) {
 			field: "traffic", reason: "is not supported by flagd, which has no separate traffic hash",
 		},
 		{
-			name: "nobody takes part", scheme: `{"method": "unleash", "seed": "a", "traffic": {"seed": "a", "ranges": []}}`,
+			name: "empty traffic ranges", scheme: `{"method": "unleash", "seed": "a", "traffic": {"seed": "a", "ranges": []}}`,
 			field: "traffic.ranges", reason: "must not be empty, because no unit would be enrolled",
 		},
 		{
@@ -67,11 +67,11 @@ func TestScheme_Validate(t *testing.T) {
 			field: "traffic.segments", reason: "must be above 0",
 		},
 		{
-			name: "segments elsewhere", scheme: `{"method": "eppo", "seed": "a", "traffic": {"seed": "a", "segments": 9, "ranges": [{"from": 0, "to": 1}]}}`,
+			name: "segments outside PlanOut", scheme: `{"method": "eppo", "seed": "a", "traffic": {"seed": "a", "segments": 9, "ranges": [{"from": 0, "to": 1}]}}`,
 			field: "traffic.segments", reason: "applies only to PlanOut",
 		},
 		{
-			name: "segment that is not there", scheme: `{"method": "planout_weighted", "seed": "a", "traffic": {"seed": "a", "segments": 9, "ranges": [{"from": 0, "to": 10}]}}`,
+			name: "segment out of range", scheme: `{"method": "planout_weighted", "seed": "a", "traffic": {"seed": "a", "segments": 9, "ranges": [{"from": 0, "to": 10}]}}`,
 			field: "traffic.ranges[0]", reason: "must satisfy 0 <= from < to <= 9, but is from 0 to 10",
 		},
 	}
@@ -93,7 +93,7 @@ func TestScheme_Validate(t *testing.T) {
 	}
 }
 
-// What is stored must come back as it was, and leave out what was not given.
+// A scheme survives a JSON round trip, and unset fields stay omitted.
 func TestScheme_json(t *testing.T) {
 	t.Parallel()
 	for _, want := range []string{
