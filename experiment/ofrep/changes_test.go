@@ -22,8 +22,8 @@ import (
 	"github.com/xpd-platform/xpd/internal/access"
 )
 
-// edit gives the store definitions of a version, in which everybody has a banner.
-func (m *memStore) edit(t *testing.T, version int64, banner string) {
+// setBanner replaces the definitions with the given version, in which the root domain sets the value banner.
+func (m *memStore) setBanner(t *testing.T, version int64, banner string) {
 	t.Helper()
 	d, err := experiment.Definitions{
 		Version: version, Domains: []experiment.Domain{{Key: experiment.EveryoneDomain, Values: values{"banner": experiment.StringValue(banner)}}},
@@ -36,54 +36,54 @@ func (m *memStore) edit(t *testing.T, version int64, banner string) {
 	m.definitions = d
 }
 
-func streamOf(t *testing.T, answer string) string {
+func streamURI(t *testing.T, answer string) string {
 	t.Helper()
 	var all struct {
 		EventStreams []struct{ Endpoint struct{ RequestURI string } }
 	}
 	if err := json.Unmarshal([]byte(answer), &all); err != nil || len(all.EventStreams) != 1 {
-		t.Fatalf("%s names no stream, %v", answer, err)
+		t.Fatalf("%s contains no event stream, %v", answer, err)
 	}
 	return all.EventStreams[0].Endpoint.RequestURI
 }
 
-func refetch(mark string) string {
+func refetchEvent(mark string) string {
 	return "id: " + mark + "\nevent: message\n" + `data: {"type":"refetchEvaluation","etag":"` + mark + `"}` + "\n\n"
 }
 
 func TestChanges(t *testing.T) {
 	t.Parallel()
 	s := serve(t)
-	_, answer, _ := s.post(t, "", ann)
-	s.store.edit(t, 2, "before the page listens")
-	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, s.url+streamOf(t, answer), nil)
+	_, answer, _ := s.post(t, "", annContext)
+	s.store.setBanner(t, 2, "before the page listens")
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, s.url+streamURI(t, answer), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	req.Header.Set("Origin", shop)
+	req.Header.Set("Origin", shopOrigin)
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer resp.Body.Close()
-	if h := resp.Header; h.Get("Content-Type") != "text/event-stream" || h.Get("Access-Control-Allow-Origin") != shop {
-		t.Fatalf("%s with %v, want a stream that the shop may read", resp.Status, h)
+	if h := resp.Header; h.Get("Content-Type") != "text/event-stream" || h.Get("Access-Control-Allow-Origin") != shopOrigin {
+		t.Fatalf("%s with %v, want a stream that the allowed origin can read", resp.Status, h)
 	}
 	lines := bufio.NewReader(resp.Body)
-	hears := func(want string) {
+	waitForEvent := func(want string) {
 		t.Helper()
 		for got := ""; !strings.HasSuffix(got, want); {
 			line, err := lines.ReadString('\n')
 			if got += line; err != nil {
-				t.Fatalf("heard %q and %v, want %q", got, err, want)
+				t.Fatalf("received %q and %v, want %q", got, err, want)
 			}
 		}
 	}
-	hears(refetch("2-0"))
-	s.store.edit(t, 3, "while it does")
-	hears(refetch("3-0"))
+	waitForEvent(refetchEvent("2-0"))
+	s.store.setBanner(t, 3, "while it does")
+	waitForEvent(refetchEvent("3-0"))
 
-	if err := s.server.Shutdown(t.Context()); err != nil { // which waits for every request
+	if err := s.server.Shutdown(t.Context()); err != nil { // Shutdown waits for all requests, so the stream must end.
 		t.Fatal(err)
 	}
 	if _, err := io.ReadAll(lines); err != nil {
@@ -95,23 +95,23 @@ func TestChanges_behindAProxy(t *testing.T) {
 	t.Parallel()
 	s := serve(t)
 	for prefix, want := range map[string]string{"/xpd/": "/xpd", "/a/b.c": "/a/b.c", "//other.example": "", `/\other.example`: "", "/..": "", "xpd": ""} {
-		_, answer, _ := s.post(t, "", ann, "X-Forwarded-Prefix", prefix)
-		if got := streamOf(t, answer); !strings.HasPrefix(got, want+"/ofrep/v1/changes?since=1-0&token=") {
-			t.Errorf("below %s the stream is %s", prefix, got)
+		_, answer, _ := s.post(t, "", annContext, "X-Forwarded-Prefix", prefix)
+		if got := streamURI(t, answer); !strings.HasPrefix(got, want+"/ofrep/v1/changes?since=1-0&token=") {
+			t.Errorf("with the prefix %s, the stream's URI is %s", prefix, got)
 		}
 	}
 }
 
-// bare serves a store without a network and without tokens.
-func bare(t *testing.T) (*memStore, func(ctx context.Context, method, path string, header ...string) string) {
+// newOpenHandler returns a store and a function that calls its routes directly, without a network or tokens.
+func newOpenHandler(t *testing.T) (*memStore, func(ctx context.Context, method, path string, header ...string) string) {
 	t.Helper()
 	store, logger, registry := newStore(t), slog.New(slog.DiscardHandler), prometheus.NewRegistry()
 	routes := chi.NewRouter()
-	guard := access.New(access.Options{Logger: logger, Registry: registry, Origins: []string{shop}})
+	guard := access.New(access.Options{Logger: logger, Registry: registry, Origins: []string{shopOrigin}})
 	routes.Group(ofrep.New(ofrep.Options{Store: store, Guard: guard, Now: time.Now, Logger: logger, Registry: registry}).Routes)
 	return store, func(ctx context.Context, method, path string, header ...string) string {
-		r, w := httptest.NewRequestWithContext(ctx, method, path, strings.NewReader(ann)), httptest.NewRecorder()
-		r.Header.Set("Origin", shop)
+		r, w := httptest.NewRequestWithContext(ctx, method, path, strings.NewReader(annContext)), httptest.NewRecorder()
+		r.Header.Set("Origin", shopOrigin)
 		for i := 0; i < len(header); i += 2 {
 			r.Header.Set(header[i], header[i+1])
 		}
@@ -123,11 +123,11 @@ func bare(t *testing.T) (*memStore, func(ctx context.Context, method, path strin
 func TestChanges_nothingNew(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		_, call := bare(t)
+		_, call := newOpenHandler(t)
 		ctx, leave := context.WithTimeout(t.Context(), time.Minute)
 		defer leave()
 		if got := call(ctx, http.MethodGet, "/ofrep/v1/changes?since=0-0", "Last-Event-ID", "1-0"); got != "retry: 2000\n\n:\n\n:\n\n" {
-			t.Errorf("a minute brings %q, want two signs of life", got)
+			t.Errorf("an idle minute returns %q, want two keepalive comments", got)
 		}
 	})
 }
@@ -135,39 +135,40 @@ func TestChanges_nothingNew(t *testing.T) {
 func TestChanges_manyPages(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		store, call := bare(t)
+		store, call := newOpenHandler(t)
 		ctx, leave := context.WithCancel(t.Context())
-		var pages sync.WaitGroup
+		var browsers sync.WaitGroup
 		for range 1000 {
-			pages.Go(func() {
-				if got := call(ctx, http.MethodGet, "/ofrep/v1/changes?since=1-0"); got != "retry: 2000\n\n"+refetch("2-0") {
-					t.Errorf("a page heard %q", got)
+			browsers.Go(func() {
+				if got := call(ctx, http.MethodGet, "/ofrep/v1/changes?since=1-0"); got != "retry: 2000\n\n"+refetchEvent("2-0") {
+					t.Errorf("a browser received %q", got)
 				}
 			})
 			synctest.Wait()
 		}
-		store.edit(t, 2, "new")
-		if got := call(ctx, http.MethodGet, "/ofrep/v1/changes?since=1-0"); got != "retry: 20000\n\n"+refetch("2-0") {
-			t.Errorf("one page too many heard %q, want the news and when to come back", got)
+		store.setBanner(t, 2, "new")
+		if got := call(ctx, http.MethodGet, "/ofrep/v1/changes?since=1-0"); got != "retry: 20000\n\n"+refetchEvent("2-0") {
+			t.Errorf("the browser over the limit received %q, want the change and a longer retry delay", got)
 		}
 		if got := call(ctx, http.MethodPost, "/ofrep/v1/evaluate/flags"); !strings.Contains(got, `"value":"new"`) {
-			t.Errorf("beside them a page is answered %s", got)
+			t.Errorf("while the streams are open, an evaluation returns %s", got)
 		}
 		<-time.After(time.Second)
 		leave()
-		pages.Wait()
+		browsers.Wait()
 	})
 }
 
-// A balancer may send the question to another node than the one that told of the change.
+// A load balancer may route an evaluation to a node that has not yet loaded the announced change. That node waits for
+// the change.
 func TestEvaluateAll_catchesUp(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		store, call := bare(t)
-		time.AfterFunc(time.Second, func() { store.edit(t, 2, "new") })
+		store, call := newOpenHandler(t)
+		time.AfterFunc(time.Second, func() { store.setBanner(t, 2, "new") })
 		for _, heard := range []string{"2-0", "99-0", "nonsense"} {
 			if got := call(t.Context(), http.MethodPost, "/ofrep/v1/evaluate/flags?flagConfigEtag="+heard); !strings.Contains(got, `"value":"new"`) {
-				t.Errorf("after hearing of %s: %s", heard, got)
+				t.Errorf("with flagConfigEtag %s: %s", heard, got)
 			}
 		}
 	})

@@ -10,17 +10,17 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// memStore answers from definitions as the real store does, and keeps in memory what it draws.
+// memStore decides from definitions like the real store, and keeps its assignments in memory.
 type memStore struct {
 	definitions *experiment.Snapshot
 	forced      map[experiment.Unit][]experiment.Forced
 
-	mu       sync.Mutex
-	failure  error // of each decision
-	lose     bool  // the next exposure
-	assigned map[experiment.Unit][]experiment.Assignment
-	asked    []experiment.Question
-	exposed  chan string // a line each
+	mu               sync.Mutex
+	failure          error // If set, every decision fails with this error.
+	loseNextExposure bool
+	assigned         map[experiment.Unit][]experiment.Assignment
+	asked            []experiment.Question
+	exposed          chan string // One line per recorded exposure.
 }
 
 func (m *memStore) Definitions(context.Context) (*experiment.Snapshot, error) {
@@ -44,8 +44,8 @@ func (m *memStore) Decide(_ context.Context, q experiment.Question) (experiment.
 func (m *memStore) Expose(_ context.Context, u experiment.Unit, reqs []experiment.ExposureRequest) ([]experiment.ExposureResult, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.lose {
-		m.lose = false
+	if m.loseNextExposure {
+		m.loseNextExposure = false
 		return nil, context.DeadlineExceeded
 	}
 	for _, r := range reqs {
@@ -54,12 +54,12 @@ func (m *memStore) Expose(_ context.Context, u experiment.Unit, reqs []experimen
 	return make([]experiment.ExposureResult, len(reqs)), nil
 }
 
-// values of a treatment, by name.
+// values holds the values of a treatment, by name.
 type values = map[string]experiment.Value
 
-// define returns an experiment that treats everybody in its layer with the first of its treatments,
-// which are called on, off and so on.
-func define(key, layer string, state experiment.State, first values, others ...values) experiment.Experiment {
+// defineExperiment returns an experiment with up to two treatments, named "on" and "off". It assigns every unit of its
+// layer to "on".
+func defineExperiment(key, layer string, state experiment.State, first values, others ...values) experiment.Experiment {
 	e := experiment.Experiment{State: state, Version: 3}
 	e.Key, e.Layer, e.Slots = key, layer, []experiment.SlotRange{{From: 0, To: experiment.SlotCount}}
 	for i, v := range slices.Concat([]values{first}, others) {
@@ -75,28 +75,28 @@ func define(key, layer string, state experiment.State, first values, others ...v
 	return e
 }
 
-// newStore has a flag of each sort.
+// newStore returns a store with one flag of each kind.
 func newStore(t *testing.T) *memStore {
 	t.Helper()
 	text, number, truth, part := experiment.StringValue("green"), experiment.IntValue(4), experiment.BoolValue(true), experiment.FloatValue(0.5)
-	shipped := define("shipped", "s", experiment.StateStopped, values{}, values{"old": experiment.IntValue(5), "stripes": truth})
+	shipped := defineExperiment("shipped", "s", experiment.StateStopped, values{}, values{"old": experiment.IntValue(5), "stripes": truth})
 	shipped.Outcome = experiment.Outcome{Ship: "off"}
-	german := define("german", "r", experiment.StateRunning, values{"greeting": experiment.StringValue("Hallo")})
+	german := defineExperiment("german", "r", experiment.StateRunning, values{"greeting": experiment.StringValue("Hallo")})
 	german.Eligible = "country is DE"
 	all := []experiment.Experiment{
-		define("button", "a", experiment.StateRunning, values{"checkout.colour": text, "checkout.columns": number, "fast": truth, "share": part, "whole": experiment.FloatValue(2), "order": number}),
-		define("seats", "c", experiment.StateRunning, values{"seats": number}),
-		define("silent", "b", experiment.StateRunning, values{}, values{"loud": truth}),
-		define("soon", "d", experiment.StateDraft, values{"secret": truth}, values{"secret": experiment.BoolValue(false)}),
-		define("gone", "e", experiment.StateArchived, values{"ancient": truth}),
-		define("over", "f", experiment.StateStopped, values{"past": truth}),
+		defineExperiment("button", "a", experiment.StateRunning, values{"checkout.colour": text, "checkout.columns": number, "fast": truth, "share": part, "whole": experiment.FloatValue(2), "order": number}),
+		defineExperiment("seats", "c", experiment.StateRunning, values{"seats": number}),
+		defineExperiment("silent", "b", experiment.StateRunning, values{}, values{"loud": truth}),
+		defineExperiment("soon", "d", experiment.StateDraft, values{"secret": truth}, values{"secret": experiment.BoolValue(false)}),
+		defineExperiment("gone", "e", experiment.StateArchived, values{"ancient": truth}),
+		defineExperiment("over", "f", experiment.StateStopped, values{"past": truth}),
 		shipped, german,
-		define("zebra", "g", experiment.StateRunning, values{"stripes": number, "order": experiment.IntValue(7)}),
+		defineExperiment("zebra", "g", experiment.StateRunning, values{"stripes": number, "order": experiment.IntValue(7)}),
 	}
 	d := experiment.Definitions{
 		Version: 1, Experiments: all, Trying: true,
 		Domains: []experiment.Domain{{Key: experiment.EveryoneDomain, Values: values{"banner": experiment.StringValue("hello"), "loud": experiment.BoolValue(false)}}},
-		Compile: func(string) (experiment.Rule, error) { return country("DE"), nil },
+		Compile: func(string) (experiment.Rule, error) { return countryRule("DE"), nil },
 	}
 	for i := range all {
 		all[i].ID = int32(i + 1)
@@ -119,9 +119,9 @@ func newStore(t *testing.T) *memStore {
 	}
 }
 
-// country is a rule that matches people from there.
-type country string
+// countryRule matches units whose attribute country has this value.
+type countryRule string
 
-func (c country) Match(f experiment.Facts) (bool, error) {
+func (c countryRule) Match(f experiment.Facts) (bool, error) {
 	return f.Attributes["country"] == string(c), nil
 }

@@ -23,19 +23,19 @@ import (
 	"github.com/xpd-platform/xpd/internal/route"
 )
 
-// served is xpd's API over a memStore, and a token for it.
-type served struct {
+// testServer is xpd's API backed by a memStore, with a valid token.
+type testServer struct {
 	url, token string
 	store      *memStore
 	server     *http.Server
 }
 
-func serve(t *testing.T) served {
+func serve(t *testing.T) testServer {
 	t.Helper()
 	return serveFrom(t, newStore(t))
 }
 
-func serveFrom(t *testing.T, store *memStore) served {
+func serveFrom(t *testing.T, store *memStore) testServer {
 	t.Helper()
 	logger, registry := slog.New(slog.DiscardHandler), prometheus.NewRegistry()
 	token, hash, err := access.NewToken()
@@ -53,7 +53,7 @@ func serveFrom(t *testing.T, store *memStore) served {
 	guard := access.New(access.Options{Tokens: tokens, Logger: logger, Registry: registry})
 	flags := ofrep.New(ofrep.Options{Store: store, Guard: guard, Now: time.Now, Logger: logger, Registry: registry})
 	server := httptest.NewServer(httpapi.New(httpapi.Options{
-		Guard: guard, Metrics: http.NotFoundHandler(), Logger: logger, Registry: registry, Origins: []string{shop},
+		Guard: guard, Metrics: http.NotFoundHandler(), Logger: logger, Registry: registry, Origins: []string{shopOrigin},
 		Tables: []route.Table{flags.Table()},
 	}))
 	ctx, stop := context.WithCancel(context.WithoutCancel(t.Context()))
@@ -66,11 +66,11 @@ func serveFrom(t *testing.T, store *memStore) served {
 			t.Errorf("Run() = %v, want nil", err)
 		}
 	})
-	return served{server.URL, token, store, server.Config}
+	return testServer{server.URL, token, store, server.Config}
 }
 
-// post sends a body to the path below that of all flags.
-func (s served) post(t *testing.T, path, body string, header ...string) (status int, text string, h http.Header) {
+// post sends body to /ofrep/v1/evaluate/flags followed by path.
+func (s testServer) post(t *testing.T, path, body string, header ...string) (status int, text string, h http.Header) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, s.url+"/ofrep/v1/evaluate/flags"+path, strings.NewReader(body))
 	if err != nil {
@@ -92,9 +92,9 @@ func (s served) post(t *testing.T, path, body string, header ...string) (status 
 	return resp.StatusCode, strings.TrimSpace(string(all)), resp.Header
 }
 
-const shop = "https://shop.example"
+const shopOrigin = "https://shop.example"
 
-const ann = `{"context":{"targetingKey":"ann"}}`
+const annContext = `{"context":{"targetingKey":"ann"}}`
 
 func TestEvaluate_wire(t *testing.T) {
 	t.Parallel()
@@ -110,39 +110,39 @@ func TestEvaluate_wire(t *testing.T) {
 		status          int
 		want            string
 	}{
-		{"an experiment", "button", ann, 200, drawn("button", `"on"`)},
-		{"a text", "checkout.colour", ann, 200, drawn("checkout.colour", `"green"`)},
-		{"an integer", "checkout.columns", ann, 200, drawn("checkout.columns", `4`)},
-		{"a truth", "fast", ann, 200, drawn("fast", `true`)},
-		{"a float", "share", ann, 200, drawn("share", `0.5`)},
-		{"a float without a fraction", "whole", ann, 200, drawn("whole", `2.0`)},
-		{"an escaped key", "checkout%2Ecolour", ann, 200, drawn("checkout.colour", `"green"`)},
-		{"a slash at the end", "button/", ann, 200, drawn("button", `"on"`)},
-		{"a value of a domain", "banner", ann, 200, `{"key":"banner","reason":"STATIC","value":"hello","metadata":{}}`},
-		{"a treatment that leaves it to the domain", "loud", ann, 200, `{"key":"loud","reason":"STATIC","value":false,"metadata":{}}`},
-		{"what was shipped", "shipped", ann, 200, `{"key":"shipped","reason":"STATIC","variant":"off","value":"off","metadata":{"experiment":"shipped","reason":"shipped","version":"3"}}`},
-		{"a value that was shipped", "old", ann, 200, `{"key":"old","reason":"STATIC","variant":"off","value":5,"metadata":{"experiment":"shipped","reason":"shipped","version":"3"}}`},
-		{"a draft", "soon", ann, 200, `{"key":"soon","reason":"DISABLED","metadata":{"experiment":"soon","reason":"draft","version":"3"}}`},
+		{"an experiment", "button", annContext, 200, drawn("button", `"on"`)},
+		{"a string", "checkout.colour", annContext, 200, drawn("checkout.colour", `"green"`)},
+		{"an integer", "checkout.columns", annContext, 200, drawn("checkout.columns", `4`)},
+		{"a boolean", "fast", annContext, 200, drawn("fast", `true`)},
+		{"a float", "share", annContext, 200, drawn("share", `0.5`)},
+		{"a float without a fraction", "whole", annContext, 200, drawn("whole", `2.0`)},
+		{"an escaped key", "checkout%2Ecolour", annContext, 200, drawn("checkout.colour", `"green"`)},
+		{"a slash at the end", "button/", annContext, 200, drawn("button", `"on"`)},
+		{"a value of a domain", "banner", annContext, 200, `{"key":"banner","reason":"STATIC","value":"hello","metadata":{}}`},
+		{"a domain's value that the treatment does not override", "loud", annContext, 200, `{"key":"loud","reason":"STATIC","value":false,"metadata":{}}`},
+		{"a shipped experiment", "shipped", annContext, 200, `{"key":"shipped","reason":"STATIC","variant":"off","value":"off","metadata":{"experiment":"shipped","reason":"shipped","version":"3"}}`},
+		{"a value that was shipped", "old", annContext, 200, `{"key":"old","reason":"STATIC","variant":"off","value":5,"metadata":{"experiment":"shipped","reason":"shipped","version":"3"}}`},
+		{"a draft", "soon", annContext, 200, `{"key":"soon","reason":"DISABLED","metadata":{"experiment":"soon","reason":"draft","version":"3"}}`},
 		{"a draft, for a tester", "soon", `{"context":{"targetingKey":"tester"}}`, 200, `{"key":"soon","reason":"TARGETING_MATCH","variant":"off","value":"off","metadata":{"experiment":"soon","reason":"forced","version":"3"}}`},
-		{"a stopped experiment", "over", ann, 200, `{"key":"over","reason":"DISABLED","metadata":{"experiment":"over","reason":"stopped","version":"3"}}`},
-		{"an archived experiment", "gone", ann, 200, `{"key":"gone","reason":"DISABLED","metadata":{"experiment":"gone","reason":"archived","version":"3"}}`},
-		{"a value of an archived experiment", "ancient", ann, 200, `{"key":"ancient","reason":"DISABLED","metadata":{}}`},
-		{"who is not eligible", "greeting", ann, 200, `{"key":"greeting","reason":"DISABLED","metadata":{"experiment":"german","reason":"not_eligible","version":"3"}}`},
+		{"a stopped experiment", "over", annContext, 200, `{"key":"over","reason":"DISABLED","metadata":{"experiment":"over","reason":"stopped","version":"3"}}`},
+		{"an archived experiment", "gone", annContext, 200, `{"key":"gone","reason":"DISABLED","metadata":{"experiment":"gone","reason":"archived","version":"3"}}`},
+		{"a value of an archived experiment", "ancient", annContext, 200, `{"key":"ancient","reason":"DISABLED","metadata":{}}`},
+		{"an ineligible unit", "greeting", annContext, 200, `{"key":"greeting","reason":"DISABLED","metadata":{"experiment":"german","reason":"not_eligible","version":"3"}}`},
 		{
-			"who is", "german", `{"context":{"targetingKey":"kai","country":"DE","cart":{"items":[{"id":1}]},"nothing":null}}`, 200,
+			"an eligible unit", "german", `{"context":{"targetingKey":"kai","country":"DE","cart":{"items":[{"id":1}]},"nothing":null}}`, 200,
 			`{"key":"german","reason":"SPLIT","variant":"on","value":"on","metadata":{"experiment":"german","reason":"assigned","run":2,"version":"3"}}`,
 		},
-		{"a key that no flag can have", "a%2Fb", ann, 404, failed("a/b", "FLAG_NOT_FOUND", "no flag or experiment has this key, and no treatment or domain sets a value with this name")},
-		{"an unknown flag", "nope", ann, 404, failed("nope", "FLAG_NOT_FOUND", "no flag or experiment has this key, and no treatment or domain sets a value with this name")},
+		{"a key that no flag can have", "a%2Fb", annContext, 404, failed("a/b", "FLAG_NOT_FOUND", "no flag or experiment has this key, and no treatment or domain sets a value with this name")},
+		{"an unknown flag", "nope", annContext, 404, failed("nope", "FLAG_NOT_FOUND", "no flag or experiment has this key, and no treatment or domain sets a value with this name")},
 		{"no context", "button", `{}`, 400, failed("button", "TARGETING_KEY_MISSING", "the context needs a targetingKey: the ID of the user, device or session")},
 		{"an empty targeting key", "button", `{"context":{"targetingKey":""}}`, 400, failed("button", "TARGETING_KEY_MISSING", "the context needs a targetingKey: the ID of the user, device or session")},
-		{"a targeting key that is none", "button", `{"context":{"targetingKey":{"id":1}}}`, 400, failed("button", "INVALID_CONTEXT", "targetingKey must be a string")},
-		{"a broken one", "button", `{"context":{"targetingKey":"\ud800"}}`, 400, failed("button", "INVALID_CONTEXT", "targetingKey must not contain U+FFFD, the replacement for an invalid character")},
-		{"a long one", "button", `{"context":{"targetingKey":"` + strings.Repeat("x", 300) + `"}}`, 400, failed("button", "INVALID_CONTEXT", "targetingKey must be at most 256 bytes long")},
-		{"a context that is none", "button", `{"context":[]}`, 400, failed("button", "INVALID_CONTEXT", "context must be an object")},
-		{"an exposure of another sort", "button", `{"context":{"targetingKey":"ann","xpd.exposure":"no"}}`, 400, failed("button", "INVALID_CONTEXT", "xpd.exposure must be true or false")},
-		{"no JSON", "button", `targetingKey=ann`, 400, failed("button", "PARSE_ERROR", "invalid character 'a' in literal true (expecting 'r') at byte 2")},
-		{"too much", "button", `{"context":{"targetingKey":"ann","x":"` + strings.Repeat("x", 70_000) + `"}}`, 400, failed("button", "PARSE_ERROR", "the body exceeds this route's limit of 65536 bytes")},
+		{"a targeting key that is an object", "button", `{"context":{"targetingKey":{"id":1}}}`, 400, failed("button", "INVALID_CONTEXT", "targetingKey must be a string")},
+		{"a targeting key with invalid Unicode", "button", `{"context":{"targetingKey":"\ud800"}}`, 400, failed("button", "INVALID_CONTEXT", "targetingKey must not contain U+FFFD, the replacement for an invalid character")},
+		{"a targeting key that is too long", "button", `{"context":{"targetingKey":"` + strings.Repeat("x", 300) + `"}}`, 400, failed("button", "INVALID_CONTEXT", "targetingKey must be at most 256 bytes long")},
+		{"a context that is an array", "button", `{"context":[]}`, 400, failed("button", "INVALID_CONTEXT", "context must be an object")},
+		{"xpd.exposure that is not a boolean", "button", `{"context":{"targetingKey":"ann","xpd.exposure":"no"}}`, 400, failed("button", "INVALID_CONTEXT", "xpd.exposure must be true or false")},
+		{"invalid JSON", "button", `targetingKey=ann`, 400, failed("button", "PARSE_ERROR", "invalid character 'a' in literal true (expecting 'r') at byte 2")},
+		{"a body that is too large", "button", `{"context":{"targetingKey":"ann","x":"` + strings.Repeat("x", 70_000) + `"}}`, 400, failed("button", "PARSE_ERROR", "the body exceeds this route's limit of 65536 bytes")},
 	} {
 		status, text, header := s.post(t, "/"+tt.key, tt.body)
 		if diff := cmp.Diff(tt.want, text); status != tt.status || diff != "" {
@@ -154,7 +154,7 @@ func TestEvaluate_wire(t *testing.T) {
 	}
 }
 
-// A store that cannot answer is told by the statuses that the protocol has.
+// Store failures map to the status codes that OFREP defines, and internal causes stay hidden.
 func TestEvaluate_storeFails(t *testing.T) {
 	t.Parallel()
 	s := serve(t)
@@ -171,7 +171,7 @@ func TestEvaluate_storeFails(t *testing.T) {
 		s.store.failure = tt.err
 		s.store.mu.Unlock()
 		for _, path := range []string{"", "/button"} {
-			status, text, header := s.post(t, path, ann)
+			status, text, header := s.post(t, path, annContext)
 			if status != tt.status || !strings.Contains(text, tt.want) || !strings.Contains(text, `"errorCode":"GENERAL"`) || strings.Contains(text, "secret") {
 				t.Errorf("%v: %d %s, want %d with %q", tt.err, status, text, tt.status, tt.want)
 			}
@@ -191,13 +191,13 @@ func TestEvaluate_access(t *testing.T) {
 	}{
 		{nil, 200},
 		{[]string{"Authorization", "", "X-API-Key", s.token}, 200},
-		{[]string{"Authorization", "Basic x", "X-API-Key", s.token}, 200}, // of a proxy
+		{[]string{"Authorization", "Basic x", "X-API-Key", s.token}, 200}, // A proxy uses the Authorization header.
 		{[]string{"Authorization", "", "X-API-Key", "wrong"}, 401},
 		{[]string{"Authorization", "Bearer wrong"}, 401},
 		{[]string{"Authorization", ""}, 401},
 	} {
 		for _, path := range []string{"", "/button"} {
-			if got, text, _ := s.post(t, path, ann, tt.header...); got != tt.want {
+			if got, text, _ := s.post(t, path, annContext, tt.header...); got != tt.want {
 				t.Errorf("with %v: %d %s, want %d", tt.header, got, text, tt.want)
 			}
 		}
@@ -230,12 +230,12 @@ func TestEvaluateAll(t *testing.T) {
 		return strings.Join(out, " ")
 	}
 	const common = "banner button checkout.colour checkout.columns fast (german) (greeting) loud old order (over) (past) seats secret share shipped silent stripes whole zebra"
-	if diff := cmp.Diff(strings.ReplaceAll(common, " secret", ""), keys(ann)); diff != "" {
-		t.Errorf("flags, in brackets those without a value (-want +got):\n%s", diff)
+	if diff := cmp.Diff(strings.ReplaceAll(common, " secret", ""), keys(annContext)); diff != "" {
+		t.Errorf("flags, in parentheses if they have no value (-want +got):\n%s", diff)
 	}
 	want := strings.Replace(common, "silent", "silent soon", 1)
 	if diff := cmp.Diff(want, keys(`{"context":{"targetingKey":"tester"}}`)); diff != "" {
-		t.Errorf("for who tries a draft (-want +got):\n%s", diff)
+		t.Errorf("flags for a tester of a draft (-want +got):\n%s", diff)
 	}
 	for _, body := range []string{`{"context":{}}`, ``} {
 		if status, text, _ := s.post(t, "", body); status != 400 || strings.Contains(text, `"key"`) {
@@ -247,28 +247,28 @@ func TestEvaluateAll(t *testing.T) {
 	}
 }
 
-// A page finds a list before there is anything in it.
+// Without any flags, the response contains an empty list and not null.
 func TestEvaluateAll_noFlags(t *testing.T) {
 	t.Parallel()
 	empty, err := experiment.Definitions{}.Snapshot()
 	if err != nil {
 		t.Fatal(err)
 	}
-	if status, text, _ := serveFrom(t, &memStore{definitions: empty}).post(t, "", ann); status != 200 || !strings.HasPrefix(text, `{"flags":[],`) {
+	if status, text, _ := serveFrom(t, &memStore{definitions: empty}).post(t, "", annContext); status != 200 || !strings.HasPrefix(text, `{"flags":[],`) {
 		t.Errorf("%d %s, want an empty list", status, text)
 	}
 }
 
-// Values are those that treatments are answered with.
+// Bulk evaluation returns the same values as the treatments API.
 func TestEvaluateAll_values(t *testing.T) {
 	t.Parallel()
 	s := serve(t)
 	u := experiment.Unit{Type: "user", ID: "ann"}
 	want, err := s.store.Decide(t.Context(), experiment.Question{Unit: u})
 	if err != nil || want.Values["order"] != experiment.IntValue(7) || want.Values["stripes"] != experiment.IntValue(4) {
-		t.Fatalf("%v, %v: no experiment covers another one's values", want.Values, err)
+		t.Fatalf("%v, %v: the fixture must have experiments that override each other's values", want.Values, err)
 	}
-	_, text, _ := s.post(t, "", ann)
+	_, text, _ := s.post(t, "", annContext)
 	var all struct {
 		Flags []struct {
 			Key   string
@@ -289,11 +289,11 @@ func TestEvaluateAll_values(t *testing.T) {
 	}
 }
 
-// A single flag is what it is among all of them.
+// Evaluating a single flag gives the same result as bulk evaluation.
 func TestEvaluateAll_matchesSingleEvaluation(t *testing.T) {
 	t.Parallel()
 	s := serve(t)
-	_, text, _ := s.post(t, "", ann)
+	_, text, _ := s.post(t, "", annContext)
 	var all struct{ Flags []json.RawMessage }
 	if err := json.Unmarshal([]byte(text), &all); err != nil || len(all.Flags) < 10 {
 		t.Fatalf("%d flags, %v", len(all.Flags), err)
@@ -303,7 +303,7 @@ func TestEvaluateAll_matchesSingleEvaluation(t *testing.T) {
 		if err := json.Unmarshal(f, &named); err != nil {
 			t.Fatal(err)
 		}
-		if _, one, _ := s.post(t, "/"+named.Key, ann); one != string(f) {
+		if _, one, _ := s.post(t, "/"+named.Key, annContext); one != string(f) {
 			t.Errorf("alone %s, among all %s", one, f)
 		}
 	}
@@ -312,31 +312,32 @@ func TestEvaluateAll_matchesSingleEvaluation(t *testing.T) {
 func TestEvaluateAll_etag(t *testing.T) {
 	t.Parallel()
 	s := serve(t)
-	_, _, header := s.post(t, "", ann)
+	_, _, header := s.post(t, "", annContext)
 	tag := header.Get("ETag")
 	const german = `{"context":{"targetingKey":"ann","country":"DE"}}`
 	for _, tt := range []struct {
 		given, body string
 		want        int
 	}{
-		{tag, ann, 304},
-		{"W/" + tag, ann, 304},
-		{strings.Trim(tag, `"`), ann, 304},
-		{`"x", ` + tag, ann, 304},
-		{`"x"`, ann, 200},
+		{tag, annContext, 304},
+		{"W/" + tag, annContext, 304},
+		{strings.Trim(tag, `"`), annContext, 304},
+		{`"x", ` + tag, annContext, 304},
+		{`"x"`, annContext, 200},
 		{tag, german, 200}, // only attributes changed
 	} {
-		status, text, header := s.post(t, "", tt.body, "If-None-Match", tt.given, "Origin", shop)
-		if status != tt.want || (text == "") != (status == 304) || (header.Get("ETag") == tag) != (tt.body == ann) {
+		status, text, header := s.post(t, "", tt.body, "If-None-Match", tt.given, "Origin", shopOrigin)
+		if status != tt.want || (text == "") != (status == 304) || (header.Get("ETag") == tag) != (tt.body == annContext) {
 			t.Errorf("%s with %s: %d %q, tag %s, want %d", tt.body, tt.given, status, text, header.Get("ETag"), tt.want)
 		}
-		if header.Get("Access-Control-Allow-Origin") != shop || !strings.Contains(strings.ToLower(header.Get("Access-Control-Expose-Headers")), "etag") {
-			t.Errorf("%d: a page's script does not see it: %v", status, header)
+		if header.Get("Access-Control-Allow-Origin") != shopOrigin || !strings.Contains(strings.ToLower(header.Get("Access-Control-Expose-Headers")), "etag") {
+			t.Errorf("%d: CORS does not expose the ETag to scripts: %v", status, header)
 		}
 	}
 }
 
-// An id of its own for a type of units counts for experiments with these, and stays an attribute.
+// If a context attribute is named after a unit type and holds an ID, experiments of that unit type use it instead of
+// the targeting key.
 func TestEvaluate_units(t *testing.T) {
 	t.Parallel()
 	for context, want := range map[string]string{
@@ -352,7 +353,7 @@ func TestEvaluate_units(t *testing.T) {
 			t.Fatalf("%s: %d %s", context, status, text)
 		}
 		if q := s.store.asked[0]; len(s.store.asked) != 1 || q.Unit.Type+" "+q.Unit.ID != want {
-			t.Errorf("%s: asked about %v, want %s", context, s.store.asked, want)
+			t.Errorf("%s: the store received %v, want %s", context, s.store.asked, want)
 		}
 	}
 }
@@ -362,9 +363,9 @@ func TestEvaluate_exposes(t *testing.T) {
 	s := serve(t)
 	quiet := `{"context":{"targetingKey":"ann","xpd.exposure":false}}`
 	for _, ask := range [][2]string{
-		{"/button", quiet}, {"/soon", `{"context":{"targetingKey":"tester"}}`}, {"/shipped", ann}, {"/banner", ann}, // nothing to confirm
-		{"/fast", ann}, {"/button", ann}, {"/fast", ann}, // once
-		{"/loud", ann}, // of a treatment that does not set it, too
+		{"/button", quiet}, {"/soon", `{"context":{"targetingKey":"tester"}}`}, {"/shipped", annContext}, {"/banner", annContext}, // These record no exposure.
+		{"/fast", annContext}, {"/button", annContext}, {"/fast", annContext}, // These record one exposure together.
+		{"/loud", annContext}, // This records an exposure, although the treatment does not set the value.
 		{"/seats", `{"context":{"targetingKey":"ann","company":"acme"}}`},
 	} {
 		if status, text, _ := s.post(t, ask[0], ask[1]); status != 200 {
@@ -381,18 +382,18 @@ func TestEvaluate_exposes(t *testing.T) {
 	}
 }
 
-// What could not be confirmed is when the flag is evaluated the next time.
+// An exposure that could not be stored is retried when the flag is next evaluated.
 func TestEvaluate_retriesLostExposure(t *testing.T) {
 	t.Parallel()
 	s := serve(t)
-	s.store.lose = true
+	s.store.loseNextExposure = true
 	tries := 0
 	for ; ; tries++ {
-		s.post(t, "/button", ann)
+		s.post(t, "/button", annContext)
 		select {
 		case <-s.store.exposed:
 			if tries == 0 {
-				t.Error("the first one was not lost")
+				t.Error("the first exposure was not lost")
 			}
 			return
 		default:
