@@ -17,7 +17,7 @@ import (
 	"github.com/xpd-platform/xpd/migrations"
 )
 
-// newSyncDB returns a migrated database that commits on a standby too.
+// newSyncDB returns a migrated database with one synchronous standby.
 func newSyncDB(b *testing.B) *pgxpool.Pool {
 	b.Helper()
 	cluster := pgtest.NewCluster(b, 2)
@@ -43,14 +43,13 @@ func newBenchStore(b *testing.B) *pgstore.Store {
 	return s
 }
 
-// BenchmarkTreatments_newUnits enrols new units in two experiments each, durable
-// on two servers.
+// BenchmarkTreatments_newUnits enrolls each new unit in two experiments, with synchronous replication to one standby.
 func BenchmarkTreatments_newUnits(b *testing.B) {
 	s := newBenchStore(b)
 	var next atomic.Int64
 	for _, callers := range []int{1, 8, 64, 256} {
 		b.Run(fmt.Sprintf("callers=%d", callers), func(b *testing.B) {
-			measure(b, callers, func() error {
+			measureLatency(b, callers, func() error {
 				_, err := s.Treatments(b.Context(), storetest.User(int(next.Add(1))), nil)
 				return err
 			})
@@ -58,19 +57,20 @@ func BenchmarkTreatments_newUnits(b *testing.B) {
 	}
 }
 
-// BenchmarkTreatments_returningUnits answers from the cache.
+// BenchmarkTreatments_returningUnits measures requests that are served from the cache.
 func BenchmarkTreatments_returningUnits(b *testing.B) {
 	s := newBenchStore(b)
 	if _, err := s.Treatments(b.Context(), storetest.User(0), nil); err != nil {
 		b.Fatal(err)
 	}
-	measure(b, 8, func() error {
+	measureLatency(b, 8, func() error {
 		_, err := s.Treatments(b.Context(), storetest.User(0), nil)
 		return err
 	})
 }
 
-// BenchmarkTreatments_coldUnits answers from rows that have to be read again, and proven.
+// BenchmarkTreatments_coldUnits measures requests for enrolled but uncached units. The store must read their rows and
+// confirm that a standby has them.
 func BenchmarkTreatments_coldUnits(b *testing.B) {
 	o := storetest.Options(newSyncDB(b))
 	o.CacheUnits = 1
@@ -84,7 +84,7 @@ func BenchmarkTreatments_coldUnits(b *testing.B) {
 	var next atomic.Int64
 	for _, callers := range []int{1, 64} {
 		b.Run(fmt.Sprintf("callers=%d", callers), func(b *testing.B) {
-			measure(b, callers, func() error {
+			measureLatency(b, callers, func() error {
 				_, err := s.Treatments(b.Context(), storetest.User(int(next.Add(1))%units), nil)
 				return err
 			})
@@ -97,7 +97,7 @@ func BenchmarkRecord(b *testing.B) {
 	s := newBenchStore(b)
 	var next atomic.Int64
 	const each = 100
-	measure(b, 16, func() error {
+	measureLatency(b, 16, func() error {
 		events := make([]experiment.Event, each)
 		for i := range events {
 			n := int(next.Add(1))
@@ -109,8 +109,9 @@ func BenchmarkRecord(b *testing.B) {
 	b.ReportMetric(float64(b.N*each)/b.Elapsed().Seconds(), "events/s")
 }
 
-// measure runs b.N requests from so many callers and reports their latencies.
-func measure(b *testing.B, callers int, request func() error) {
+// measureLatency runs b.N requests from the given number of concurrent callers, and reports latency percentiles and
+// throughput.
+func measureLatency(b *testing.B, callers int, request func() error) {
 	b.Helper()
 	latencies := make([]time.Duration, b.N)
 	var taken atomic.Int64

@@ -11,7 +11,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-func manyRunning(n int32) []*experiment.Experiment {
+func runningExperiments(n int32) []*experiment.Experiment {
 	var all []*experiment.Experiment
 	for i := range n {
 		e := &experiment.Experiment{Run: &experiment.Run{ID: i}}
@@ -23,7 +23,7 @@ func manyRunning(n int32) []*experiment.Experiment {
 
 func TestExperimentCounters_areBounded(t *testing.T) {
 	t.Parallel()
-	all, running := newExperimentCounters(promauto.With(prometheus.NewRegistry())), manyRunning(250)
+	all, running := newExperimentCounters(promauto.With(prometheus.NewRegistry())), runningExperiments(250)
 	want := func(experiments int) {
 		t.Helper()
 		got := [3]int{testutil.CollectAndCount(all.units), testutil.CollectAndCount(all.exposures), testutil.CollectAndCount(all.ruleFailures)}
@@ -42,13 +42,13 @@ func TestExperimentCounters_areBounded(t *testing.T) {
 	all.syncSeries(running[199:202])
 	want(3)
 	if got := testutil.ToFloat64(all.units.WithLabelValues("e199", "b")); got != 1 {
-		t.Errorf("an experiment that runs on has %v units, want 1", got)
+		t.Errorf("an experiment that keeps running has %v units, want 1", got)
 	}
 }
 
 func BenchmarkTallies(b *testing.B) {
 	all := newExperimentCounters(promauto.With(prometheus.NewRegistry()))
-	all.syncSeries(manyRunning(200))
+	all.syncSeries(runningExperiments(200))
 	for b.Loop() {
 		all.countEnrollments(experiment.Assignment{RunID: 7, Treatment: 1})
 		all.countExposure(experiment.ExposureResult{Experiment: "e007", Outcome: experiment.ExposureConfirmed})

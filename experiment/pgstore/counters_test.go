@@ -13,8 +13,8 @@ import (
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/storetest"
 )
 
-// series returns the values of a counter by its labels' values, summed over nodes.
-func series(t *testing.T, name string, nodes ...*prometheus.Registry) map[string]int {
+// sumSeries returns the values of a counter, summed over nodes and keyed by its two label values.
+func sumSeries(t *testing.T, name string, nodes ...*prometheus.Registry) map[string]int {
 	t.Helper()
 	all := map[string]int{}
 	for _, node := range nodes {
@@ -33,7 +33,7 @@ func series(t *testing.T, name string, nodes ...*prometheus.Registry) map[string
 	return all
 }
 
-// Two nodes are asked about the same units at once, and count each once between them.
+// Two nodes serve the same units concurrently. Together, they count each enrollment and first exposure once.
 func TestMetrics_ofExperiments(t *testing.T) {
 	t.Parallel()
 	pool := storetest.NewDB(t)
@@ -71,8 +71,8 @@ func TestMetrics_ofExperiments(t *testing.T) {
 			green++
 		}
 	}
-	got := series(t, "xpd_experiment_units_total", nodes...)
-	maps.Copy(got, series(t, "xpd_experiment_exposures_total", nodes...))
+	got := sumSeries(t, "xpd_experiment_units_total", nodes...)
+	maps.Copy(got, sumSeries(t, "xpd_experiment_exposures_total", nodes...))
 	maps.DeleteFunc(got, func(_ string, n int) bool { return n == 0 })
 	want := map[string]int{
 		"button/control": units - green, "button/green": green,

@@ -21,7 +21,7 @@ func TestForgetUnit(t *testing.T) {
 	storetest.MustLayer(t, s, "page")
 	storetest.MustRun(t, s, storetest.EvenSplit("button", "page", 0, 10000))
 	storetest.MustDecide(t, s, storetest.User(2), "button")
-	storetest.MustDecide(t, other, storetest.User(1), "button") // both remember it
+	storetest.MustDecide(t, other, storetest.User(1), "button") // Both stores cache unit 1.
 	storetest.MustDecide(t, s, storetest.User(1), "button")
 	if _, err := s.Expose(t.Context(), storetest.User(1), []experiment.ExposureRequest{{Experiment: "button", At: storetest.Noon}}); err != nil {
 		t.Fatal(err)
@@ -34,9 +34,9 @@ func TestForgetUnit(t *testing.T) {
 		t.Errorf("ForgetUnit() = %+v, %v, want %+v", got, err, want)
 	}
 	if n := storetest.Count(t, pool, "SELECT count(*) FROM unit WHERE id = 'u1'"); n != 0 {
-		t.Error("the id is still there")
+		t.Error("the unit's ID is still stored")
 	}
-	// What a report counts stays, and belongs together.
+	// The anonymized rows remain and still join, so reports do not change.
 	if n := storetest.Count(t, pool, `SELECT count(*) FROM assignment JOIN exposure USING (unit_key, run_id) JOIN event USING (unit_key)`); n != 2 {
 		t.Errorf("%d events belong to an exposed unit, want 2", n)
 	}
@@ -58,7 +58,7 @@ func TestForgetUnit(t *testing.T) {
 		assignments = storetest.Count(t, pool, "SELECT count(*) FROM assignment")
 	}
 	if assignments != 3 {
-		t.Errorf("%d assignments, want 3: another unit's, the forgotten one's and the new one's", assignments)
+		t.Errorf("%d assignments, want 3: another unit's, the erased unit's and the new enrollment", assignments)
 	}
 }
 
@@ -91,10 +91,10 @@ func TestExport(t *testing.T) {
 		AssignedAt: found["u1"].AssignedAt, ExposedAt: &seen,
 	}
 	if diff := cmp.Diff(want, found["u1"], cmp.Comparer(time.Time.Equal)); diff != "" {
-		t.Errorf("the first (-want +got):\n%s", diff)
+		t.Errorf("the assignment of u1 (-want +got):\n%s", diff)
 	}
 	if err := s.ExportAssignments(t.Context(), "nothing", nil); !errors.Is(err, experiment.ErrNotFound) {
-		t.Errorf("of an unknown experiment: %v, want ErrNotFound", err)
+		t.Errorf("export of an unknown experiment: %v, want ErrNotFound", err)
 	}
 
 	sent := storetest.PageView(1, storetest.User(1))
@@ -112,7 +112,7 @@ func TestExport(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	const many = 20_000 // with the one that is there, three pages
+	const many = 20_000 // Together with the existing event, these fill three pages.
 	_, err = pool.Exec(t.Context(), `INSERT INTO event (id, unit_key, occurred_at, received_at, type)
 		SELECT gen_random_uuid(), gen_random_uuid(), $1::timestamptz + n * interval '1 second', $1, CASE n WHEN 7 THEN 'click' ELSE 'view' END
 		FROM generate_series(0, $2 - 1) n`, storetest.Noon, many)
@@ -131,7 +131,7 @@ func TestExport(t *testing.T) {
 		err := s.ExportEvents(t.Context(), tt.filter, func(page []experiment.EventRow) error {
 			for _, e := range page {
 				if ids[e.ID] {
-					return fmt.Errorf("%v comes twice", e.ID)
+					return fmt.Errorf("%v is exported twice", e.ID)
 				}
 				ids[e.ID] = true
 			}

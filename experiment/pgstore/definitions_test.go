@@ -19,22 +19,21 @@ import (
 	"github.com/xpd-platform/xpd/migrations"
 )
 
-// lostReplies is a DB where the reply to every work is lost once: it has been
-// committed and runs again.
-type lostReplies struct{ pgtest.DB }
+// lostRepliesDB simulates a lost reply to every operation: the operation commits and then runs again.
+type lostRepliesDB struct{ pgtest.DB }
 
-func (d lostReplies) Do(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error {
+func (d lostRepliesDB) Do(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error {
 	if err := d.DB.Do(ctx, fn); err != nil {
 		return err
 	}
 	return d.DB.Do(ctx, fn)
 }
 
-func (d lostReplies) Read(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error {
+func (d lostRepliesDB) Read(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error {
 	return d.Do(ctx, fn)
 }
 
-// eachDB runs a test on a good and on a bad connection.
+// eachDB runs a test twice: with a reliable connection, and with a connection that loses replies.
 func eachDB(t *testing.T, test func(t *testing.T, pool *pgxpool.Pool, o pgstore.Options)) {
 	t.Helper()
 	t.Run("replies arrive", func(t *testing.T) {
@@ -46,7 +45,7 @@ func eachDB(t *testing.T, test func(t *testing.T, pool *pgxpool.Pool, o pgstore.
 		t.Parallel()
 		pool := storetest.NewDB(t)
 		o := storetest.Options(pool)
-		o.DB = lostReplies{pgtest.DB{Pool: pool}}
+		o.DB = lostRepliesDB{pgtest.DB{Pool: pool}}
 		test(t, pool, o)
 	})
 }
@@ -222,8 +221,8 @@ func TestExperiments_oneWriterWins(t *testing.T) {
 	}
 }
 
-// A change is answered from at once where it was made, and within a second on
-// another node, with and without notifications.
+// A definition change takes effect immediately on the node that made it. Another node follows, by notification or by
+// polling.
 func TestFollow(t *testing.T) {
 	t.Parallel()
 	for name, listens := range map[string]bool{"notified": true, "polling": false} {
@@ -239,16 +238,16 @@ func TestFollow(t *testing.T) {
 			other := storetest.Start(t, o)
 			storetest.MustDecide(t, other, storetest.User(1), "button")
 			if err := other.Ready(); err != nil {
-				t.Errorf("Ready() after the first answer = %v", err)
+				t.Errorf("Ready() after the first request = %v", err)
 			}
 			storetest.MustRun(t, s, storetest.EvenSplit("button", "page", 0, experiment.SlotCount))
 			if d := storetest.MustDecide(t, s, storetest.User(1), "button"); d.Reason != experiment.ReasonAssigned {
-				t.Errorf("where it was started: %s", d.Reason)
+				t.Errorf("on the node that started the experiment: %s", d.Reason)
 			}
 			tick := time.NewTicker(10 * time.Millisecond)
 			defer tick.Stop()
 			for begun := time.Now(); storetest.MustDecide(t, other, storetest.User(1), "button").Reason != experiment.ReasonAssigned; <-tick.C {
-				if time.Since(begun) > 30*time.Second { // the promise is 1 s, on a machine that is not crowded
+				if time.Since(begun) > 30*time.Second { // The guarantee is 1 s, but the test machine may be busy.
 					t.Fatal("the other node does not see the start")
 				}
 			}

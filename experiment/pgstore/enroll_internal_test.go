@@ -26,8 +26,8 @@ func (p onePool) Read(ctx context.Context, fn func(ctx context.Context, c *pgx.C
 	return p.Do(ctx, fn)
 }
 
-// idle returns a store that does not run: its flushes are called by hand.
-func idle(t *testing.T) (*Store, *pgxpool.Pool) {
+// newIdleStore returns a store that is not running, so the test calls the flush functions directly.
+func newIdleStore(t *testing.T) (*Store, *pgxpool.Pool) {
 	t.Helper()
 	pool := pgtest.NewMigrated(t, migrations.Apply)
 	s, err := New(Options{
@@ -43,11 +43,11 @@ func idle(t *testing.T) (*Store, *pgxpool.Pool) {
 	return s, pool
 }
 
-// The flush that the races of other tests hit by chance, step by step: a version
-// that is not in force stores nothing, in the database and beside a newer one.
+// A request that was decided under a definitions version other than the current one stores nothing, whether it is alone
+// or shares a batch with a current request. Other tests reach this case only through races.
 func TestEnroll_rejectsStaleDefinitions(t *testing.T) {
 	t.Parallel()
-	s, pool := idle(t)
+	s, pool := newIdleStore(t)
 	ctx := t.Context()
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	request := func(id string, version int64) enrollRequest {
@@ -61,21 +61,21 @@ func TestEnroll_rejectsStaleDefinitions(t *testing.T) {
 		}
 		return n
 	}
-	for _, version := range []int64{0, 2} { // version 1 is in force
+	for _, version := range []int64{0, 2} { // The current version is 1.
 		got, err := s.flushEnrollments(ctx, []enrollRequest{request("a", version)})
 		if err != nil || !got[0].stale || rows() != 0 {
-			t.Errorf("enrol() under version %d = %+v, %v with %d rows; want stale and no row", version, got, err, rows())
+			t.Errorf("flushEnrollments() under version %d = %+v, %v with %d rows; want stale and no row", version, got, err, rows())
 		}
 	}
 	got, err := s.flushEnrollments(ctx, []enrollRequest{request("a", 0), request("b", 1)})
 	if err != nil || !got[0].stale || got[1].stale || rows() != 2 {
-		t.Errorf("enrol() of both = %+v, %v with %d rows; want only the current one stored", got, err, rows())
+		t.Errorf("flushEnrollments() of both = %+v, %v with %d rows; want only the current one stored", got, err, rows())
 	}
 }
 
 func TestEnroll_returnsStoredRows(t *testing.T) {
 	t.Parallel()
-	s, _ := idle(t)
+	s, _ := newIdleStore(t)
 	u := experiment.Unit{Type: "user", ID: "a"}
 	first := experiment.Assignment{RunID: 7, Treatment: 1, Version: 3, At: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)}
 	second := experiment.Assignment{RunID: 7, Treatment: 2, Version: 4, At: first.At.Add(time.Hour)}
@@ -92,13 +92,13 @@ func TestEnroll_returnsStoredRows(t *testing.T) {
 	}
 	want := []enrollResult{{rows: []experiment.Assignment{first}}, {rows: []experiment.Assignment{fresh, first}}}
 	if diff := cmp.Diff(want, got, cmp.AllowUnexported(enrollResult{})); diff != "" {
-		t.Errorf("enrol() (-want +got):\n%s", diff)
+		t.Errorf("flushEnrollments() (-want +got):\n%s", diff)
 	}
 	found, err := s.flushLookups(t.Context(), []experiment.UnitKey{{1}, u.Key()})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if len(found) != 2 || len(found[0].known.Assignments) != 0 || len(found[1].known.Assignments) != 2 || found[0].version != 1 {
-		t.Errorf("lookUp() = %+v, want nothing for the first unit and two rows for the second", found)
+		t.Errorf("flushLookups() = %+v, want nothing for the first unit and two rows for the second", found)
 	}
 }

@@ -11,14 +11,13 @@ import (
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/storetest"
 )
 
-// asBeforeSQL stores one more version as nodes of an earlier xpd do, which know fewer fields.
-const asBeforeSQL = `
+// olderNodeEditSQL stores a new experiment version in the way of an older xpd release, which knows fewer fields.
+const olderNodeEditSQL = `
 WITH e AS (UPDATE experiment SET version = version + 1 RETURNING id, version, state)
 INSERT INTO experiment_version (experiment_id, version, definition, state, change_id, at)
 SELECT id, version, $1, state, gen_random_uuid(), now() FROM e`
 
-// TestForm_rollingUpgrade: a change on a node that is not upgraded yet takes nothing away
-// that one of the others stored.
+// During a rolling upgrade, an edit on an older node preserves the fields that only upgraded nodes know.
 func TestForm_rollingUpgrade(t *testing.T) {
 	t.Parallel()
 	pool := storetest.NewDB(t)
@@ -33,13 +32,13 @@ func TestForm_rollingUpgrade(t *testing.T) {
 	d.Owner, d.Name, d.Treatments[1].Name, d.Metrics[1].Name = "Checkout", "Green button", "Green", "Returns"
 	d.Tags = []string{"pricing"}
 	storetest.MustRun(t, s, d)
-	before := func(definition string) {
+	editOnOlderNode := func(definition string) {
 		t.Helper()
-		if _, err := pool.Exec(t.Context(), asBeforeSQL, definition); err != nil {
+		if _, err := pool.Exec(t.Context(), olderNodeEditSQL, definition); err != nil {
 			t.Fatal(err)
 		}
 	}
-	metrics := func(want ...experiment.Metric) {
+	wantMetrics := func(want ...experiment.Metric) {
 		t.Helper()
 		e, err := s.Experiment(t.Context(), "button")
 		if err != nil {
@@ -53,23 +52,24 @@ func TestForm_rollingUpgrade(t *testing.T) {
 		}
 	}
 	const begin = `{"slots": [[0, 5000]], "treatments": [{"no": 0, "key": "control", "control": true, "weight": 1}, {"no": 1, "key": "green", "weight": 2}], "metrics": [`
-	before(begin + `{"key": "sales", "kind": "sales", "event": "purchase"}, {"key": "returned", "kind": "conversion", "event": "returned"},
+	editOnOlderNode(begin + `{"key": "sales", "kind": "sales", "event": "purchase"}, {"key": "returned", "kind": "conversion", "event": "returned"},
 		{"key": "minutes", "kind": "mean", "event": "visit"}]}`)
-	metrics(d.Metrics...)
-	before(begin + `{"key": "returned", "kind": "conversion", "event": "returned"}, {"key": "minutes", "kind": "mean", "event": "play"}]}`)
-	metrics(d.Metrics[1], experiment.Metric{Key: "minutes", Kind: experiment.MetricMean, Event: "play"})
-	before(strings.Replace(begin, "{", `{"form": 4, "fixed_horizon": true, `, 1) + `{"key": "returned", "kind": "conversion", "event": "returned"}]}`)
-	metrics(experiment.Metric{Key: "returned", Name: "Returns", Kind: experiment.MetricConversion, Event: "returned", SkipUnsigned: true})
+	wantMetrics(d.Metrics...)
+	editOnOlderNode(begin + `{"key": "returned", "kind": "conversion", "event": "returned"}, {"key": "minutes", "kind": "mean", "event": "play"}]}`)
+	wantMetrics(d.Metrics[1], experiment.Metric{Key: "minutes", Kind: experiment.MetricMean, Event: "play"})
+	editOnOlderNode(strings.Replace(begin, "{", `{"form": 4, "fixed_horizon": true, `, 1) + `{"key": "returned", "kind": "conversion", "event": "returned"}]}`)
+	wantMetrics(experiment.Metric{Key: "returned", Name: "Returns", Kind: experiment.MetricConversion, Event: "returned", SkipUnsigned: true})
 
-	// What a node that knows the fields leaves out is gone.
+	// A field that an upgraded node removes stays removed.
 	d.Metrics = []experiment.Metric{{Key: "returned", Kind: experiment.MetricConversion, Event: "returned"}}
 	if _, err := s.ReviseExperiment(t.Context(), d, 0); err != nil {
 		t.Fatal(err)
 	}
-	before(begin + `{"key": "returned", "kind": "conversion", "event": "returned"}]}`)
-	metrics(d.Metrics...)
+	editOnOlderNode(begin + `{"key": "returned", "kind": "conversion", "event": "returned"}]}`)
+	wantMetrics(d.Metrics...)
 
-	// What a guardrail does stays while it is one; a shared metric that was changed is the experiment's own.
+	// OnHarm is preserved while the metric remains a guardrail. A shared metric that an older node changes becomes a
+	// metric of the experiment.
 	_, err := s.PutSharedMetric(t.Context(), experiment.SharedMetric{Metric: d.Metrics[0]}, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -82,11 +82,11 @@ func TestForm_rollingUpgrade(t *testing.T) {
 		t.Fatal(err)
 	}
 	seventh := strings.Replace(begin, "{", `{"form": 7, "owner": "Checkout", `, 1) + `{"key": "returned", "kind": "conversion", "event": "returned", `
-	before(seventh + `"guardrail": true}]}`)
-	metrics(guard)
-	before(seventh + `"lower_is_better": true}]}`)
+	editOnOlderNode(seventh + `"guardrail": true}]}`)
+	wantMetrics(guard)
+	editOnOlderNode(seventh + `"lower_is_better": true}]}`)
 	plain.LowerIsBetter = true
-	metrics(plain)
+	wantMetrics(plain)
 }
 
 // An edit on a node that does not know the follow-up period keeps the period, unless the edit removes the plan.
@@ -100,7 +100,7 @@ func TestForm_followUpSurvivesOlderNodes(t *testing.T) {
 	storetest.MustRun(t, s, d)
 	const rest = `"slots": [[0, 5000]], "treatments": [{"no": 0, "key": "control", "control": true, "weight": 1}, {"no": 1, "key": "green", "weight": 2}]}`
 	for record, want := range map[string]*float64{`{"form": 8, "planned_units": 1000, `: d.FollowUpHours, `{"form": 8, `: nil} {
-		if _, err := pool.Exec(t.Context(), asBeforeSQL, record+rest); err != nil {
+		if _, err := pool.Exec(t.Context(), olderNodeEditSQL, record+rest); err != nil {
 			t.Fatal(err)
 		}
 		e, err := s.Experiment(t.Context(), "button")
@@ -110,7 +110,7 @@ func TestForm_followUpSurvivesOlderNodes(t *testing.T) {
 	}
 }
 
-// A node of the release before would start experiments without the second person.
+// Approvals cannot be required while an older node runs, because that node would start experiments without approval.
 func TestForm_approvalWaitsForAllNodes(t *testing.T) {
 	t.Parallel()
 	pool := storetest.NewDB(t)
@@ -123,10 +123,10 @@ func TestForm_approvalWaitsForAllNodes(t *testing.T) {
 	if _, err := older.Exec(t.Context(), "LISTEN xpd_definitions /* form 3 */"); err != nil {
 		t.Fatal(err)
 	}
-	for _, asks := range []bool{true, false} {
-		_, err := s.PutDomain(t.Context(), experiment.Domain{Key: "everyone", Holdout: 100, SecondPerson: asks}, 0)
-		if asks && invalidField(err) != "second_person" || !asks && err != nil {
-			t.Errorf("with a second person %v: %v", asks, err)
+	for _, requiresApproval := range []bool{true, false} {
+		_, err := s.PutDomain(t.Context(), experiment.Domain{Key: "everyone", Holdout: 100, SecondPerson: requiresApproval}, 0)
+		if requiresApproval && invalidField(err) != "second_person" || !requiresApproval && err != nil {
+			t.Errorf("with SecondPerson = %v: %v", requiresApproval, err)
 		}
 	}
 }

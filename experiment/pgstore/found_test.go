@@ -15,7 +15,7 @@ import (
 	"github.com/xpd-platform/xpd/migrations"
 )
 
-// newPair returns a cluster that commits on a standby too, and a pool to its primary.
+// newPair returns a cluster with a primary and a synchronous standby, and a pool for the primary.
 func newPair(t *testing.T) (*pgtest.Cluster, *pgxpool.Pool) {
 	t.Helper()
 	cluster := pgtest.NewCluster(t, 2)
@@ -31,8 +31,8 @@ func newPair(t *testing.T) (*pgtest.Cluster, *pgxpool.Pool) {
 	return cluster, pool
 }
 
-// F33 between nodes: what another node left behind when the wait of its commit was cut
-// short is visible, but no answer before a standby has it.
+// If a node's wait for synchronous replication is interrupted, its rows are visible although no standby has them.
+// Another node that finds those rows must not respond until a standby has them (F33).
 func TestStore_waitsForStandbysOnExistingRows(t *testing.T) {
 	t.Parallel()
 	cancelled := "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
@@ -42,19 +42,19 @@ func TestStore_waitsForStandbysOnExistingRows(t *testing.T) {
 		return s.Treatments(t.Context(), storetest.User(1), []string{"button"})
 	}
 	tests := []struct {
-		name   string
-		end    string
-		before func(t *testing.T, first, second *pgstore.Store) // if set, while there is a standby
-		ask    func(t *testing.T, s *pgstore.Store) (any, error)
-		want   any // of the second store; nil: what the first decided
+		name    string
+		end     string
+		before  func(t *testing.T, first, second *pgstore.Store) // If set, this runs while the standby is still up.
+		request func(t *testing.T, s *pgstore.Store) (any, error)
+		want    any // The second store's result. If nil, it must equal the first store's result.
 	}{
-		{name: "an assignment whose commit was cancelled", end: cancelled, ask: treat},
-		{name: "an assignment whose session was ended", end: terminated, ask: treat},
+		{name: "an assignment whose commit was cancelled", end: cancelled, request: treat},
+		{name: "an assignment whose session was ended", end: terminated, request: treat},
 		{
-			name: "an assignment that it was about to make itself", end: cancelled, ask: treat,
+			name: "an assignment that the second store was about to make", end: cancelled, request: treat,
 			before: func(t *testing.T, _, second *pgstore.Store) {
 				t.Helper()
-				storetest.MustDecide(t, second, storetest.User(1), "nothing") // it remembers that there are no rows
+				storetest.MustDecide(t, second, storetest.User(1), "nothing") // The store caches that the unit has no rows.
 			},
 		},
 		{
@@ -63,7 +63,7 @@ func TestStore_waitsForStandbysOnExistingRows(t *testing.T) {
 				t.Helper()
 				storetest.MustDecide(t, first, storetest.User(1), "button")
 			},
-			ask: func(t *testing.T, s *pgstore.Store) (any, error) {
+			request: func(t *testing.T, s *pgstore.Store) (any, error) {
 				t.Helper()
 				got, err := s.Expose(t.Context(), storetest.User(1), []experiment.ExposureRequest{{Experiment: "button", At: time.Now()}})
 				for i := range got {
@@ -75,7 +75,7 @@ func TestStore_waitsForStandbysOnExistingRows(t *testing.T) {
 		},
 		{
 			name: "an event", end: cancelled,
-			ask: func(t *testing.T, s *pgstore.Store) (any, error) {
+			request: func(t *testing.T, s *pgstore.Store) (any, error) {
 				t.Helper()
 				return s.Record(t.Context(), []experiment.Event{storetest.PageView(1, storetest.User(1))})
 			},
@@ -89,7 +89,7 @@ func TestStore_waitsForStandbysOnExistingRows(t *testing.T) {
 			first, second := storetest.Start(t, storetest.Options(pool)), storetest.Start(t, storetest.Options(pool))
 			storetest.MustLayer(t, first, "page")
 			storetest.MustRun(t, first, storetest.EvenSplit("button", "page", 0, experiment.SlotCount))
-			storetest.MustDecide(t, second, storetest.User(0), "button") // it has the definitions
+			storetest.MustDecide(t, second, storetest.User(0), "button") // This loads the definitions.
 			if tt.before != nil {
 				tt.before(t, first, second)
 			}
@@ -99,24 +99,24 @@ func TestStore_waitsForStandbysOnExistingRows(t *testing.T) {
 				value any
 				err   error
 			}
-			ask := func(s *pgstore.Store) <-chan answer {
+			request := func(s *pgstore.Store) <-chan answer {
 				got := make(chan answer, 1)
 				go func() {
-					value, err := tt.ask(t, s)
+					value, err := tt.request(t, s)
 					got <- answer{value, err}
 				}()
 				return got
 			}
 			const waiting = "SELECT count(*) = 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
-			mine := ask(first)
+			mine := request(first)
 			cluster.WaitUntil(0, waiting)
 			cluster.Exec(0, tt.end)
-			left := <-mine // pgtest.DB believes it, unlike the pools
-			others := ask(second)
+			left := <-mine // Unlike the production pools, pgtest.DB trusts an interrupted commit.
+			others := request(second)
 			cluster.WaitUntil(0, waiting)
 			select {
 			case got := <-others:
-				t.Fatalf("%+v, %v without a standby", got.value, got.err)
+				t.Fatalf("the store returned %+v, %v without a standby", got.value, got.err)
 			default:
 			}
 			cluster.Start(1)
@@ -134,14 +134,14 @@ func TestStore_waitsForStandbysOnExistingRows(t *testing.T) {
 	}
 }
 
-// Most units that are looked up have no rows: they cost no commit, and need no standby.
+// A lookup that finds no rows, which is the common case, needs no commit and no standby.
 func TestTreatments_commitsOnlyIfRowsExist(t *testing.T) {
 	t.Parallel()
 	cluster, pool := newPair(t)
 	first, second := storetest.Start(t, storetest.Options(pool)), storetest.Start(t, storetest.Options(pool))
 	storetest.MustLayer(t, first, "page")
 	storetest.MustRun(t, first, storetest.EvenSplit("button", "page", 0, experiment.SlotCount/2))
-	storetest.MustDecide(t, second, storetest.User(0), "button") // it has the definitions
+	storetest.MustDecide(t, second, storetest.User(0), "button") // This loads the definitions.
 	out := 1
 	for storetest.MustDecide(t, first, storetest.User(out), "button").Reason != experiment.ReasonTraffic {
 		out++
@@ -151,6 +151,6 @@ func TestTreatments_commitsOnlyIfRowsExist(t *testing.T) {
 	defer cancel()
 	got, err := second.Treatments(ctx, storetest.User(out), []string{"button"})
 	if err != nil || got[0].Reason != experiment.ReasonTraffic {
-		t.Errorf("Treatments() = %+v, %v without a standby, want that the unit is not in", got, err)
+		t.Errorf("Treatments() = %+v, %v without a standby, want the reason traffic", got, err)
 	}
 }

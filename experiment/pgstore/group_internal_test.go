@@ -10,8 +10,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// While one flush is under way requests gather for the next; one that gave up in
-// the meantime is left out, and a store that stops answers those that are left.
+// Requests that arrive during a flush are batched into the next flush. A cancelled request is skipped, and a stopped
+// group returns errStopped.
 func TestGroup(t *testing.T) {
 	t.Parallel()
 	s := &Store{now: time.Now}
@@ -26,24 +26,24 @@ func TestGroup(t *testing.T) {
 	done := make(chan error, 1)
 	go func() { done <- g.run(ctx) }()
 	answers := make(chan int, 10)
-	ask := func(n int) {
+	submitRequest := func(n int) {
 		if a, err := g.submit(t.Context(), n, 1); err == nil {
 			answers <- a
 		}
 	}
-	go ask(1)
+	go submitRequest(1)
 	if got := <-flushes; !slices.Equal(got, []int{1}) {
-		t.Fatalf("first flush = %v, want 1 alone, at once", got)
+		t.Fatalf("first flush = %v, want only request 1", got)
 	}
 	impatient, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := g.submit(impatient, 2, 1); !errors.Is(err, context.Canceled) {
-		t.Errorf("do() = %v, want Canceled", err)
+		t.Errorf("submit() = %v, want Canceled", err)
 	}
 	for n := 3; n <= 5; n++ {
-		go ask(n)
+		go submitRequest(n)
 	}
-	for len(g.queue) < 4 { // 2, which gave up, still waits
+	for len(g.queue) < 4 { // The cancelled request 2 is still queued.
 		select {
 		case <-time.After(time.Millisecond):
 		case <-t.Context().Done():
@@ -51,7 +51,7 @@ func TestGroup(t *testing.T) {
 		}
 	}
 	if got := g.status(); got.Carried != 1 || got.Waiting != 3 {
-		t.Errorf("queueNow() = %+v, want 1 carried and 3 that wait", got)
+		t.Errorf("status() = %+v, want 1 in flight and 3 waiting", got)
 	}
 	release <- struct{}{}
 	second := <-flushes
@@ -63,13 +63,13 @@ func TestGroup(t *testing.T) {
 	got := []int{<-answers, <-answers, <-answers, <-answers}
 	slices.Sort(got)
 	if !slices.Equal(got, []int{1, 3, 4, 5}) {
-		t.Errorf("answers = %v, want each its own", got)
+		t.Errorf("results = %v, want each request's own result", got)
 	}
 	stop()
 	if err := <-done; err != nil {
 		t.Errorf("run() = %v, want nil", err)
 	}
 	if _, err := g.submit(t.Context(), 6, 1); !errors.Is(err, errStopped) {
-		t.Errorf("do() after run() = %v, want errStopped", err)
+		t.Errorf("submit() after run() = %v, want errStopped", err)
 	}
 }

@@ -15,15 +15,15 @@ import (
 	"github.com/xpd-platform/xpd/internal/pgtest"
 )
 
-// moving is a DB whose primary changes. While reads is locked nobody reads; the first work
-// that comes then unlocks it once it is done.
-type moving struct {
+// switchableDB is a DB whose pool a test can replace to simulate a failover. Locking reads blocks Read. The function in
+// unlock, if set, runs once after the next Do.
+type switchableDB struct {
 	pool   atomic.Pointer[pgxpool.Pool]
 	reads  sync.RWMutex
 	unlock atomic.Pointer[func()]
 }
 
-func (m *moving) Do(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error {
+func (m *switchableDB) Do(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error {
 	err := pgtest.DB{Pool: m.pool.Load()}.Do(ctx, fn)
 	if unlock := m.unlock.Swap(nil); unlock != nil {
 		(*unlock)()
@@ -31,15 +31,15 @@ func (m *moving) Do(ctx context.Context, fn func(ctx context.Context, c *pgx.Con
 	return err
 }
 
-func (m *moving) Read(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error {
+func (m *switchableDB) Read(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error {
 	m.reads.RLock()
 	defer m.reads.RUnlock()
 	return pgtest.DB{Pool: m.pool.Load()}.Read(ctx, fn)
 }
 
-// A change of definitions whose commit was cancelled is lost with its primary, after a node
-// has loaded it. The node must not take the next change, which another one makes on the new
-// primary before it looks again, for the one that it knows.
+// A node loads a definition change whose commit was cancelled, and that change is then lost in a failover. Another node
+// makes a different change on the new primary, with the same version number. The first node must not mistake that
+// change for the one it has loaded.
 func TestTreatments_lostDefinitions(t *testing.T) {
 	t.Parallel()
 	cluster, pool := newPair(t)
@@ -63,15 +63,15 @@ func TestTreatments_lostDefinitions(t *testing.T) {
 	}()
 	cluster.WaitUntil(0, "SELECT count(*) = 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep'")
 	cluster.Exec(0, "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'")
-	if err := <-changed; err != nil { // pgtest.DB believes it, unlike the pools
+	if err := <-changed; err != nil { // Unlike the production pools, pgtest.DB trusts an interrupted commit.
 		t.Fatal(err)
 	}
-	db := &moving{}
+	db := &switchableDB{}
 	db.pool.Store(pool)
 	o := storetest.Options(pool)
 	o.DB = db
 	second := storetest.Start(t, o)
-	storetest.MustDecide(t, second, storetest.User(0), "nothing") // it has the definitions
+	storetest.MustDecide(t, second, storetest.User(0), "nothing") // This loads the definitions.
 
 	db.reads.Lock()
 	unlock := db.reads.Unlock
@@ -91,12 +91,12 @@ func TestTreatments_lostDefinitions(t *testing.T) {
 	}
 	told := storetest.MustDecide(t, second, storetest.User(1), "button").Treatment
 	if now := storetest.MustDecide(t, third, storetest.User(1), "button").Treatment; told != now || now != "kept" {
-		t.Errorf("a unit was told %q by one node and %q by the other, want kept", told, now)
+		t.Errorf("a unit received %q from one node and %q from the other, want kept", told, now)
 	}
 }
 
-// Units are stored before the rest of their part, without waiting for a standby. If the primary
-// dies in between, its successor may lack them.
+// An import stores units before the rest of their part, without waiting for a standby. If the primary fails in between,
+// the new primary may be missing those units, so the import must store them again.
 func TestLoadAssignments_lostUnits(t *testing.T) {
 	t.Parallel()
 	cluster, pool := newPair(t)
@@ -105,7 +105,7 @@ func TestLoadAssignments_lostUnits(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(next.Close)
-	db := &moving{}
+	db := &switchableDB{}
 	db.pool.Store(pool)
 	o := storetest.Options(pool)
 	o.DB = db
@@ -126,6 +126,6 @@ func TestLoadAssignments_lostUnits(t *testing.T) {
 		t.Fatalf("LoadAssignments() = %v (-want +got):\n%s", err, diff)
 	}
 	if got := storetest.Count(t, next, "SELECT count(*) FROM unit JOIN assignment ON unit_key = key"); got != 2 {
-		t.Errorf("%d units are known by their ids, want 2", got)
+		t.Errorf("%d units have a stored ID, want 2", got)
 	}
 }

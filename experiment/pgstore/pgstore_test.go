@@ -19,7 +19,7 @@ func TestTreatments(t *testing.T) {
 	for i := range 200 {
 		first := storetest.MustDecide(t, s, storetest.User(i), "button")
 		if again := storetest.MustDecide(t, s, storetest.User(i), "button"); again.Treatment != first.Treatment || again.Reason != first.Reason {
-			t.Fatalf("second answer %+v differs from the first %+v", again, first)
+			t.Fatalf("second decision %+v differs from the first %+v", again, first)
 		}
 		if first.Reason == experiment.ReasonAssigned {
 			assigned++
@@ -37,7 +37,7 @@ func TestTreatments(t *testing.T) {
 		t.Errorf("%d units stored, want %d", got, assigned)
 	}
 
-	// A store that remembers nothing gives the same answers.
+	// A store with an empty cache returns the same decisions.
 	other := storetest.Start(t, storetest.Options(pool))
 	for i := range 200 {
 		a, b := storetest.MustDecide(t, s, storetest.User(i), "button"), storetest.MustDecide(t, other, storetest.User(i), "button")

@@ -10,7 +10,7 @@ import (
 	"github.com/xpd-platform/xpd/migrations"
 )
 
-// After a promotion everybody waits for sessions that were prepared on a standby.
+// Prepare also plans the statements on a standby, so that requests do not wait for planning after a promotion.
 func TestPrepare_plansOnAStandby(t *testing.T) {
 	t.Parallel()
 	cluster := pgtest.NewCluster(t, 2)

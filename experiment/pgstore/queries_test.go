@@ -14,8 +14,7 @@ import (
 	"github.com/xpd-platform/xpd/tuning/pgexplain"
 )
 
-// However many units and events there are, no statement of the store's lacks an index, and
-// no index is there twice.
+// With many units and events, the store's statements have the indexes that they need, and no index is duplicated.
 func TestStatements_haveTheirIndexes(t *testing.T) {
 	t.Parallel()
 	pool := storetest.NewDB(t)
@@ -49,17 +48,17 @@ INSERT INTO event (id, unit_key, occurred_at, received_at, type, value) SELECT g
 			t.Fatal(err)
 		}
 	}
-	exec("SELECT count(value) FROM event WHERE value = 7") // which lacks one
+	exec("SELECT count(value) FROM event WHERE value = 7") // This control query has no index and must be reported.
 
 	conf := pool.Config().ConnConfig
-	looker := conf.Database + "_looker" // whose own statements do not count
-	exec("CREATE ROLE " + looker + " SUPERUSER LOGIN")
+	inspector := conf.Database + "_looker" // The statements of this role are not analyzed.
+	exec("CREATE ROLE " + inspector + " SUPERUSER LOGIN")
 	t.Cleanup(func() {
-		if _, err := pool.Exec(context.WithoutCancel(t.Context()), "DROP ROLE "+looker); err != nil {
+		if _, err := pool.Exec(context.WithoutCancel(t.Context()), "DROP ROLE "+inspector); err != nil {
 			t.Error(err)
 		}
 	})
-	report, err := pgexplain.Reader{Admin: looker, AnyDatabase: conf.Database, Only: conf.Database, Connect: func(ctx context.Context, database, role string) (*pgx.Conn, error) {
+	report, err := pgexplain.Reader{Admin: inspector, AnyDatabase: conf.Database, Only: conf.Database, Connect: func(ctx context.Context, database, role string) (*pgx.Conn, error) {
 		c := conf.Copy()
 		c.Database, c.User = database, role
 		return pgx.ConnectConfig(ctx, c)
@@ -76,6 +75,6 @@ INSERT INTO event (id, unit_key, occurred_at, received_at, type, value) SELECT g
 		t.Errorf("%s: %s\n%s\n%v", f.Kind, f.Problem, f.Statement, f.Do)
 	}
 	if !found || report.Statements < 20 {
-		t.Errorf("of %d statements the one without an index was found: %t; %v", report.Statements, found, report.Notes)
+		t.Errorf("%d statements were analyzed, and the control query was reported: %t; %v", report.Statements, found, report.Notes)
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/storetest"
 )
 
-// pgctl top puts together what a queue and what PostgreSQL say: both have to call a commit a write.
+// pgctl top combines the queue status with pg_stat_activity, so both must classify a waiting commit as a write.
 func TestQueues_agreeWithPostgreSQL(t *testing.T) {
 	t.Parallel()
 	cluster, pool := newPair(t)
@@ -28,7 +28,7 @@ func TestQueues_agreeWithPostgreSQL(t *testing.T) {
 	}
 	for _, q := range pgstore.Queues(s) {
 		if reads, ok := pgstore.OfQueues(shown); q.Carried > 0 && (!ok || reads != q.Reads) {
-			t.Errorf("%+v waits in %q, which is of a queue: %t, and reads: %t", q, shown, ok, reads)
+			t.Errorf("%+v waits in %q, for which OfQueues reports queue = %t and reads = %t", q, shown, ok, reads)
 		}
 	}
 	cluster.Start(1)

@@ -19,8 +19,8 @@ import (
 	"github.com/xpd-platform/xpd/internal/pgtest"
 )
 
-// Many callers on two nodes ask for the same new units: all get one answer, and
-// every row is there once.
+// Many callers on two nodes request the same new units. All callers get the same decisions, and each row is stored
+// once.
 func TestTreatments_racingNodes(t *testing.T) {
 	t.Parallel()
 	pool := storetest.NewDB(t)
@@ -30,7 +30,7 @@ func TestTreatments_racingNodes(t *testing.T) {
 	storetest.MustRun(t, a, storetest.EvenSplit("button", "page", 0, 10000))
 	storetest.MustRun(t, a, storetest.EvenSplit("offer", "price", 0, 5000))
 	o := storetest.Options(pool)
-	o.DB = lostReplies{pgtest.DB{Pool: pool}}
+	o.DB = lostRepliesDB{pgtest.DB{Pool: pool}}
 	b := storetest.Start(t, o)
 
 	const units, callers = 100, 8
@@ -73,25 +73,24 @@ func TestTreatments_racingNodes(t *testing.T) {
 	}
 }
 
-// interrupting is a DB that, once armed, does something else before its next work.
-type interrupting struct {
+// interruptingDB runs the function in next, if set, once before its next operation.
+type interruptingDB struct {
 	pgtest.DB
 	next *atomic.Pointer[func()]
 }
 
-func (d interrupting) Do(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error {
+func (d interruptingDB) Do(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error {
 	if f := d.next.Swap(nil); f != nil {
 		(*f)()
 	}
 	return d.DB.Do(ctx, fn)
 }
 
-func (d interrupting) Read(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error {
+func (d interruptingDB) Read(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error {
 	return d.Do(ctx, fn)
 }
 
-// A pause that is acknowledged on one node holds on the other from that moment,
-// though its snapshot may be older: nobody is enrolled any more.
+// Once one node has acknowledged a pause, no other node enrolls units, even with an older snapshot.
 func TestTreatments_pausedElsewhere(t *testing.T) {
 	t.Parallel()
 	pool := storetest.NewDB(t)
@@ -100,7 +99,7 @@ func TestTreatments_pausedElsewhere(t *testing.T) {
 	storetest.MustRun(t, a, storetest.EvenSplit("button", "page", 0, 10000))
 	var next atomic.Pointer[func()]
 	o := storetest.Options(pool)
-	o.DB = interrupting{pgtest.DB{Pool: pool}, &next}
+	o.DB = interruptingDB{pgtest.DB{Pool: pool}, &next}
 	b := storetest.Start(t, o)
 	for i := range 40 {
 		storetest.MustDecide(t, b, storetest.User(1000+i), "button") // b serves the running experiment again
@@ -108,7 +107,7 @@ func TestTreatments_pausedElsewhere(t *testing.T) {
 		pause := func() {
 			defer close(paused)
 			if _, err := a.MoveExperiment(t.Context(), "button", experiment.StatePaused, 0); err != nil {
-				t.Error(err) // not Fatal: a flusher runs this
+				t.Error(err) // Fatal is not allowed on the flusher's goroutine.
 			}
 		}
 		next.Store(&pause)
@@ -126,8 +125,8 @@ func TestTreatments_pausedElsewhere(t *testing.T) {
 	}
 }
 
-// A unit whose rule one node could not tell, and whom another node enrols, has its treatment on
-// both, whatever attributes come with the next question.
+// A targeting rule fails for a unit on one node, and another node then enrolls the unit. Both nodes return the
+// treatment afterwards, whatever attributes a request has.
 func TestTreatments_eligibleElsewhere(t *testing.T) {
 	t.Parallel()
 	pool := storetest.NewDB(t)
@@ -141,21 +140,21 @@ func TestTreatments_eligibleElsewhere(t *testing.T) {
 	d := storetest.EvenSplit("button", "page", 0, experiment.SlotCount)
 	d.Eligible = `country == "DE"`
 	storetest.MustRun(t, a, d)
-	ask := func(s *pgstore.Store, attributes map[string]any, want experiment.Reason) {
+	wantReason := func(s *pgstore.Store, attributes map[string]any, want experiment.Reason) {
 		t.Helper()
 		got, err := s.Decide(t.Context(), experiment.Question{Unit: storetest.User(1), Attributes: attributes})
 		if err != nil || len(got.Decisions) != 1 || got.Decisions[0].Reason != want {
 			t.Errorf("with %v: %+v, %v; want %s", attributes, got.Decisions, err, want)
 		}
 	}
-	ask(b, nil, experiment.ReasonRuleFailed)
-	ask(a, map[string]any{"country": "DE"}, experiment.ReasonAssigned)
-	ask(b, nil, experiment.ReasonAssigned)
-	ask(b, map[string]any{"country": "FR"}, experiment.ReasonAssigned)
+	wantReason(b, nil, experiment.ReasonRuleFailed)
+	wantReason(a, map[string]any{"country": "DE"}, experiment.ReasonAssigned)
+	wantReason(b, nil, experiment.ReasonAssigned)
+	wantReason(b, map[string]any{"country": "FR"}, experiment.ReasonAssigned)
 }
 
-// Rows may name a treatment that the snapshot of this node does not have yet: they
-// are read with their version, so it is fetched first.
+// A stored assignment can refer to a treatment that this node's snapshot does not have yet. The node reads the
+// definitions version with the rows, and reloads the definitions first.
 func TestTreatments_addedElsewhere(t *testing.T) {
 	t.Parallel()
 	pool := storetest.NewDB(t)
@@ -164,7 +163,7 @@ func TestTreatments_addedElsewhere(t *testing.T) {
 	storetest.MustRun(t, a, storetest.EvenSplit("button", "page", 0, 10000))
 	var next atomic.Pointer[func()]
 	o := storetest.Options(pool)
-	o.DB = interrupting{pgtest.DB{Pool: pool}, &next}
+	o.DB = interruptingDB{pgtest.DB{Pool: pool}, &next}
 	b := storetest.Start(t, o)
 	d := storetest.EvenSplit("button", "page", 0, 10000)
 	for i := range 20 {
@@ -184,7 +183,7 @@ func TestTreatments_addedElsewhere(t *testing.T) {
 			}
 			ds, err := a.Treatments(t.Context(), storetest.User(i), []string{"button"})
 			if err != nil {
-				t.Error(err) // not Fatal: a flusher runs this
+				t.Error(err) // Fatal is not allowed on the flusher's goroutine.
 				return
 			}
 			told = ds[0]
@@ -198,8 +197,8 @@ func TestTreatments_addedElsewhere(t *testing.T) {
 	}
 }
 
-// Two nodes answer while a third edits: what a unit was told stays so as long as
-// its experiment lives, and it is in one experiment of the layer at most.
+// Two nodes serve requests while a third edits the experiments. Assignments stay sticky, and each unit is in at most
+// one experiment of the layer.
 func TestTreatments_whileDefinitionsChange(t *testing.T) {
 	t.Parallel()
 	pool := storetest.NewDB(t)
@@ -231,7 +230,7 @@ func TestTreatments_whileDefinitionsChange(t *testing.T) {
 					if !seen {
 						enrolled.Add(1)
 					} else if first != d.Treatment {
-						t.Errorf("unit %v of %s was told %v, now %s", u, d.Experiment, first, d.Treatment)
+						t.Errorf("unit %v of %s received %v, now %s", u, d.Experiment, first, d.Treatment)
 					}
 				}
 			}
@@ -241,7 +240,7 @@ func TestTreatments_whileDefinitionsChange(t *testing.T) {
 	for edits := 0; edits < 60 || enrolled.Load() < 200 && !t.Failed(); edits++ {
 		split := 1 + rng.IntN(9999)
 		weight := rng.IntN(3)
-		// One gives slots up before the other takes them.
+		// One experiment must release slots before the other takes them.
 		for _, d := range []experiment.Definition{storetest.EvenSplit("a", "page", 0, 1), storetest.EvenSplit("b", "page", split, 10000), storetest.EvenSplit("a", "page", 0, split)} {
 			d.Treatments[1].Weight = weight
 			if _, err := editor.ReviseExperiment(t.Context(), d, 0); err != nil {
@@ -256,17 +255,17 @@ func TestTreatments_whileDefinitionsChange(t *testing.T) {
 		t.Errorf("%d units are in two experiments of one layer", got)
 	}
 	if got := storetest.Count(t, pool, "SELECT count(DISTINCT version) FROM assignment"); got < 5 {
-		t.Errorf("units were enrolled under %d versions only: the test shows little", got)
+		t.Errorf("units were enrolled under only %d versions, too few to exercise the race", got)
 	}
 }
 
-// gated is a DB whose work waits until the gate opens.
-type gated struct {
+// gatedDB blocks every operation until gate is closed.
+type gatedDB struct {
 	pgtest.DB
 	gate <-chan struct{}
 }
 
-func (d gated) Do(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error {
+func (d gatedDB) Do(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error {
 	select {
 	case <-d.gate:
 		return d.DB.Do(ctx, fn)
@@ -275,38 +274,37 @@ func (d gated) Do(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn)
 	}
 }
 
-func (d gated) Read(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error {
+func (d gatedDB) Read(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error {
 	return d.Do(ctx, fn)
 }
 
-// entering is a gated DB that tells when somebody waits at the gate.
-type entering struct {
-	gated
+// signalingDB is a gatedDB that signals on entered when an operation reaches the gate.
+type signalingDB struct {
+	gatedDB
 	entered chan<- struct{}
 }
 
-func (d entering) Do(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error {
+func (d signalingDB) Do(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error {
 	select {
 	case d.entered <- struct{}{}:
 	default:
 	}
-	return d.gated.Do(ctx, fn)
+	return d.gatedDB.Do(ctx, fn)
 }
 
-func (d entering) Read(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error {
+func (d signalingDB) Read(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error {
 	return d.Do(ctx, fn)
 }
 
-// A request gives up in time though the definitions are being loaded by somebody
-// who has all the time in the world.
+// A request honors its own deadline while a caller without a deadline is loading the definitions.
 func TestDefinitions_deadline(t *testing.T) {
 	t.Parallel()
 	o := storetest.Options(storetest.NewDB(t))
 	db, _ := o.DB.(pgtest.DB)
 	gate, entered := make(chan struct{}), make(chan struct{}, 1)
-	o.DB = entering{gated{db, gate}, entered}
+	o.DB = signalingDB{gatedDB{db, gate}, entered}
 	s := storetest.Start(t, o)
-	<-entered // Run loads the first definitions
+	<-entered // Run has started to load the definitions.
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	answered := make(chan error, 1)
@@ -320,18 +318,18 @@ func TestDefinitions_deadline(t *testing.T) {
 			t.Errorf("Treatments() = %v, want DeadlineExceeded", err)
 		}
 	case <-time.After(30 * time.Second):
-		t.Error("Treatments() waits on, long after its deadline")
+		t.Error("Treatments() is still waiting long after its deadline")
 	}
 	close(gate)
 }
 
-// counting is a DB that knows how much runs at a time.
-type counting struct {
-	gated
+// countingDB is a gatedDB that records the peak number of concurrent operations.
+type countingDB struct {
+	gatedDB
 	running, most *atomic.Int64
 }
 
-func (d counting) Do(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error {
+func (d countingDB) Do(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error {
 	n := d.running.Add(1)
 	defer d.running.Add(-1)
 	for most := d.most.Load(); n > most; most = d.most.Load() {
@@ -339,14 +337,14 @@ func (d counting) Do(ctx context.Context, fn func(ctx context.Context, c *pgx.Co
 			break
 		}
 	}
-	return d.gated.Do(ctx, fn)
+	return d.gatedDB.Do(ctx, fn)
 }
 
-func (d counting) Read(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error {
+func (d countingDB) Read(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error {
 	return d.Do(ctx, fn)
 }
 
-// However many import at once, they leave the connections to everybody else.
+// Concurrent imports use only one connection, which leaves the pool to other requests.
 func TestImportAssignments_leavesConnections(t *testing.T) {
 	t.Parallel()
 	pool := storetest.NewDB(t)
@@ -356,8 +354,8 @@ func TestImportAssignments_leavesConnections(t *testing.T) {
 	o := storetest.Options(pool)
 	var running, most atomic.Int64
 	gate := make(chan struct{})
-	o.DB = counting{gated{pgtest.DB{Pool: pool}, gate}, &running, &most}
-	s, err := pgstore.New(o) // does not run, so that nothing else uses the database
+	o.DB = countingDB{gatedDB{pgtest.DB{Pool: pool}, gate}, &running, &most}
+	s, err := pgstore.New(o) // The store is not running, so nothing else uses the database.
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -374,7 +372,7 @@ func TestImportAssignments_leavesConnections(t *testing.T) {
 			case err == nil:
 				stored.Add(1)
 			case errors.Is(err, experiment.ErrOverloaded):
-				if refused.Add(1) == senders-wait { // what cannot wait is refused while the database stands still
+				if refused.Add(1) == senders-wait { // Imports that exceed the queue are refused while the database is blocked.
 					close(gate)
 				}
 			default:
@@ -391,14 +389,14 @@ func TestImportAssignments_leavesConnections(t *testing.T) {
 	}
 }
 
-// While the database stands still requests wait, a bounded number of them; the
-// others are refused at once. When it goes on, those that waited are answered.
+// While the database is blocked, a bounded number of requests wait and the others are refused immediately. The waiting
+// requests succeed when the database recovers.
 func TestRecord_overload(t *testing.T) {
 	t.Parallel()
 	pool := storetest.NewDB(t)
 	gate := make(chan struct{})
 	o := storetest.Options(pool)
-	o.DB, o.MaxQueue = gated{pgtest.DB{Pool: pool}, gate}, 1000
+	o.DB, o.MaxQueue = gatedDB{pgtest.DB{Pool: pool}, gate}, 1000
 	s := storetest.Start(t, o)
 	const senders, each = 40, 100 // 1,000 events may wait while up to 1,000 are being flushed
 	var refused, accepted atomic.Int64
@@ -423,10 +421,10 @@ func TestRecord_overload(t *testing.T) {
 		})
 	}
 	for range senders - 20 {
-		<-answered // what cannot fit is refused while the gate is closed
+		<-answered // Requests that exceed the queue are refused while the database is blocked.
 	}
 	if accepted.Load() != 0 {
-		t.Error("an event was acknowledged while the database stood still")
+		t.Error("an event was acknowledged while the database was blocked")
 	}
 	close(gate)
 	wg.Wait()
@@ -438,8 +436,7 @@ func TestRecord_overload(t *testing.T) {
 	}
 }
 
-// A request gives up when its time is over, and one that nobody waits for is not
-// carried out later.
+// A request fails at its deadline, and the store does not execute it later.
 func TestTreatments_deadline(t *testing.T) {
 	t.Parallel()
 	pool := storetest.NewDB(t)
@@ -448,7 +445,7 @@ func TestTreatments_deadline(t *testing.T) {
 	storetest.MustRun(t, setup, storetest.EvenSplit("button", "page", 0, 10000))
 	gate := make(chan struct{})
 	o := storetest.Options(pool)
-	o.DB = gated{pgtest.DB{Pool: pool}, gate}
+	o.DB = gatedDB{pgtest.DB{Pool: pool}, gate}
 	s := storetest.Start(t, o)
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()

@@ -61,7 +61,7 @@ func (r countedRule) Match(f experiment.Facts) (bool, error) {
 	return r.Rule.Match(f)
 }
 
-// Segments that each ask the one before twice must not double the work with each.
+// Each segment refers to the previous segment twice. The evaluation cost must not grow exponentially with the depth.
 func TestRules_segmentsOfSegments(t *testing.T) {
 	t.Parallel()
 	var asked atomic.Int64
@@ -82,6 +82,6 @@ func TestRules_segmentsOfSegments(t *testing.T) {
 	}
 	storetest.MustRun(t, s, d)
 	if got := storetest.MustDecide(t, s, storetest.User(1), "button"); got.Reason != experiment.ReasonAssigned || asked.Load() > 100 {
-		t.Errorf("%s after %d rules were asked, want a treatment after a few dozen", got.Reason, asked.Load())
+		t.Errorf("%s after %d rule evaluations, want a treatment after a few dozen", got.Reason, asked.Load())
 	}
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/storetest"
 )
 
-// A primary that no standby follows may have been replaced, and then cannot know
-// what is assigned: it must not say that nothing is, for that answer is final.
+// A primary without a standby may have been replaced, so it may be missing assignments. It must not return
+// not_assigned, because clients do not retry that result.
 func TestExpose_notAssignedNeedsCurrentPrimary(t *testing.T) {
 	t.Parallel()
 	cluster, pool := newPair(t)
@@ -37,17 +37,17 @@ func TestExpose_notAssignedNeedsCurrentPrimary(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), lull)
 	defer cancel()
 	if got, err := expose(ctx, storetest.User(2)); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("what is not stored, without a standby: %q, %v; want no answer", got, err)
+		t.Errorf("an unassigned unit without a standby: %q, %v; want a timeout", got, err)
 	}
 
 	cluster.Start(1)
 	if got, err := expose(t.Context(), storetest.User(2)); err != nil || got != experiment.ExposureNotAssigned {
-		t.Errorf("what is not stored, with a standby again: %q, %v; want %s", got, err, experiment.ExposureNotAssigned)
+		t.Errorf("an unassigned unit with a standby again: %q, %v; want %s", got, err, experiment.ExposureNotAssigned)
 	}
 }
 
-// A node may not know yet that an experiment was created or started. It must not say that a
-// unit is not in it, to which another node has given a treatment.
+// A node may not know yet that an experiment was created or started. It must still confirm the exposure of a unit that
+// another node has enrolled.
 func TestExpose_startedElsewhere(t *testing.T) {
 	t.Parallel()
 	pool := storetest.NewDB(t)
@@ -62,14 +62,14 @@ func TestExpose_startedElsewhere(t *testing.T) {
 	if _, err := a.CreateExperiment(t.Context(), whole("draft")); err != nil {
 		t.Fatal(err)
 	}
-	db := &moving{}
+	db := &switchableDB{}
 	db.pool.Store(pool)
 	o := storetest.Options(pool)
 	o.DB, o.Now = db, atNoon.Now
 	b := storetest.Start(t, o)
-	storetest.MustDecide(t, b, storetest.User(0), "nothing") // it has the definitions
+	storetest.MustDecide(t, b, storetest.User(0), "nothing") // This loads the definitions.
 
-	db.reads.Lock() // and learns of no others before it has asked for the exposures
+	db.reads.Lock() // Node b cannot reload the definitions before it tries to store the exposures.
 	unlock := db.reads.Unlock
 	db.unlock.Store(&unlock)
 	storetest.MustMove(t, a, "draft", experiment.StateRunning)
@@ -88,18 +88,18 @@ func TestExpose_startedElsewhere(t *testing.T) {
 		t.Fatal(err)
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("of a unit with three treatments (-want +got):\n%s", diff)
+		t.Errorf("exposures of a unit with three treatments (-want +got):\n%s", diff)
 	}
 }
 
-// A node that has not heard of a new run yet must not take an exposure for one to the run before.
+// A node that has not loaded a new run yet must not attribute an exposure to the previous run.
 func TestExpose_newRunElsewhere(t *testing.T) {
 	t.Parallel()
 	pool := storetest.NewDB(t)
 	a := storetest.Start(t, storetest.Options(pool))
 	storetest.MustLayer(t, a, "layer")
 	storetest.MustRun(t, a, storetest.EvenSplit("button", "layer", 0, experiment.SlotCount))
-	db := &moving{}
+	db := &switchableDB{}
 	db.pool.Store(pool)
 	o := storetest.Options(pool)
 	o.DB = db

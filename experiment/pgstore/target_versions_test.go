@@ -21,8 +21,8 @@ func changeText(t *testing.T, c experiment.Change) string {
 	return c.Field + " " + string(from) + " " + string(to) + " " + string(c.Effect)
 }
 
-// TestTargetVersions begins with a segment that an xpd made and changed which kept no versions. Of
-// its lists, only the numbers are kept.
+// TestTargetVersions starts with a segment that was created and edited by a release that kept no versions. For a list
+// of units, a version stores only the numbers of added and removed units.
 func TestTargetVersions(t *testing.T) {
 	t.Parallel()
 	pool := storetest.NewDB(t)
@@ -75,6 +75,6 @@ INSERT INTO segment (key, definition, version, list, listed, created_at, updated
 		t.Errorf("versions (-want +got):\n%s", diff)
 	}
 	if n := storetest.Count(t, pool, `SELECT count(*) FROM segment_unit`); n != 0 {
-		t.Errorf("%d rows of lists are left that no segment has", n)
+		t.Errorf("%d orphaned rows are left in segment_unit", n)
 	}
 }

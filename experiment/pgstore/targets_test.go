@@ -13,7 +13,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/storetest"
 )
 
-// inSegment is a rule that asks for one segment.
+// inSegment is a rule that matches the members of one segment.
 type inSegment string
 
 func (r inSegment) Match(f experiment.Facts) (bool, error) { return f.InSegment(string(r)) }
@@ -32,7 +32,8 @@ func invalidField(err error) string {
 	return fmt.Sprint(err)
 }
 
-// TestSegments: a list decides on every node from when it was answered, whoever asked before.
+// A new list of units takes effect as soon as it is stored, even for cached units. Enrolled units keep their
+// treatments.
 func TestSegments(t *testing.T) {
 	t.Parallel()
 	pool := storetest.NewDB(t)
@@ -49,7 +50,7 @@ func TestSegments(t *testing.T) {
 	d.Eligible = "staff"
 	storetest.MustRun(t, s, d)
 	if got := storetest.MustDecide(t, s, storetest.User(1), "button"); got.Reason != experiment.ReasonRuleFailed || got.Detail == "" {
-		t.Fatalf("without the segment: %+v, want that the rule failed, and why", got)
+		t.Fatalf("without the segment: %+v, want rule_failed with a detail", got)
 	}
 	if _, err := s.PutSegment(ctx, experiment.Segment{Key: "staff"}, 0); err != nil {
 		t.Fatal(err)
@@ -80,20 +81,21 @@ func TestSegments(t *testing.T) {
 		}
 	}
 	if got := storetest.Count(t, pool, "SELECT count(*) FROM segment_unit"); got != 1 {
-		t.Errorf("%d units are on lists, want that of the current one", got)
+		t.Errorf("%d units are on lists, want only the unit of the current list", got)
 	}
 	if _, err := s.ForgetUnit(ctx, storetest.User(3)); err != nil {
 		t.Fatal(err)
 	}
 	if all, err := s.Segments(ctx); err != nil || all[0].Listed != 0 || storetest.Count(t, pool, "SELECT count(*) FROM segment_unit") != 0 {
-		t.Errorf("a deleted person is still on the list: %+v, %v", all, err)
+		t.Errorf("an erased unit is still on the list: %+v, %v", all, err)
 	}
 	if _, err := s.ListUnits(ctx, "nobody", list(1)); !errors.Is(err, experiment.ErrNotFound) {
 		t.Errorf("ListUnits() without a segment = %v, want ErrNotFound", err)
 	}
 }
 
-// TestForceTreatment: a tester sees a draft, and is no unit that counts, then or later.
+// A tester gets the forced treatment even in a draft, and is not enrolled. An enrolled unit that becomes a tester is
+// excluded from reports.
 func TestForceTreatment(t *testing.T) {
 	t.Parallel()
 	pool := storetest.NewDB(t)
@@ -104,7 +106,7 @@ func TestForceTreatment(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := s.ForceTreatment(ctx, "button", storetest.User(1), "gren"); invalidField(err) != "treatment" {
-		t.Errorf("a treatment that is not there = %v", err)
+		t.Errorf("ForceTreatment() with an unknown treatment = %v", err)
 	}
 	if err := s.ForceTreatment(ctx, "button", storetest.User(1), "green"); err != nil {
 		t.Fatal(err)
@@ -122,19 +124,19 @@ func TestForceTreatment(t *testing.T) {
 		t.Fatalf("a unit that tries the other treatment: %+v", got)
 	}
 	if got := storetest.Count(t, pool, "SELECT count(*) FROM assignment_conflict"); got != 1 {
-		t.Errorf("%d units are left out of reports, want the one that saw both treatments", got)
+		t.Errorf("%d units are excluded from reports, want the one that saw both treatments", got)
 	}
 	if err := s.ForceTreatment(ctx, "button", storetest.User(2), ""); err != nil {
 		t.Fatal(err)
 	}
 	if got := storetest.MustDecide(t, s, storetest.User(2), "button"); got.Treatment != before.Treatment || got.Reason != experiment.ReasonAssigned {
-		t.Errorf("afterwards: %+v, want %+v", got, before)
+		t.Errorf("after the tester is removed: %+v, want %+v", got, before)
 	}
 	if got := storetest.Count(t, pool, "SELECT count(*) FROM assignment"); got != 1 {
-		t.Errorf("%d rows, want that of the unit which was assigned first", got)
+		t.Errorf("%d rows, want only the assignment made before the unit became a tester", got)
 	}
 
-	// Who follows a link has the treatment for that question, and does not count either.
+	// A preview link forces the treatment for one request, and also excludes an enrolled unit from reports.
 	storetest.MustDecide(t, s, storetest.User(3), "button")
 	preview, err := s.PreviewTreatment(ctx, "button", "green", time.Now().Add(time.Hour))
 	if err != nil {
@@ -145,11 +147,11 @@ func TestForceTreatment(t *testing.T) {
 		t.Errorf("Decide() with a preview = %+v, %v", a, err)
 	}
 	if got := storetest.Count(t, pool, "SELECT count(*) FROM assignment_conflict"); got != 2 {
-		t.Errorf("%d units are left out of reports, want the two that saw both treatments", got)
+		t.Errorf("%d units are excluded from reports, want the two that saw both treatments", got)
 	}
 }
 
-// TestStepExperiment takes an experiment through a second run, off and on, and to its outcome.
+// TestStepExperiment switches an experiment off and on, starts a second run, ships a treatment, and starts a third run.
 func TestStepExperiment(t *testing.T) {
 	t.Parallel()
 	s := storetest.Start(t, storetest.Options(storetest.NewDB(t)))
@@ -176,14 +178,14 @@ func TestStepExperiment(t *testing.T) {
 	}
 	step(experiment.Step{SwitchOn: true})
 	if again := treatments(); again != first {
-		t.Errorf("after it was off units have\n%s, before\n%s", again, first)
+		t.Errorf("after switching off and on, the units have\n%s, before\n%s", again, first)
 	}
 	second := step(experiment.Step{NewRun: true})
 	if second.Run.No != 2 || !second.Run.StoppedAt.IsZero() {
 		t.Errorf("the second run is %+v", second.Run)
 	}
 	if again := treatments(); again == first || len(strings.Fields(again)) != 40 {
-		t.Errorf("a new run draws\n%s, the first drew\n%s", again, first)
+		t.Errorf("the new run assigns\n%s, the first run assigned\n%s", again, first)
 	}
 	h, err := s.UnitHistory(t.Context(), storetest.User(1))
 	if err != nil || len(h.Assignments) != 2 {
@@ -191,7 +193,7 @@ func TestStepExperiment(t *testing.T) {
 	}
 	stopped := step(experiment.Step{To: experiment.StateStopped, Outcome: experiment.Outcome{Ship: "green"}})
 	if stopped.Run.StoppedAt.IsZero() {
-		t.Error("the run goes on after the stop")
+		t.Error("the run has no end time after the stop")
 	}
 	if got := storetest.MustDecide(t, s, storetest.User(99), "button"); got.Reason != experiment.ReasonShipped || got.Treatment != "green" {
 		t.Errorf("after green was shipped a new unit gets %+v", got)
@@ -201,7 +203,7 @@ func TestStepExperiment(t *testing.T) {
 	}
 }
 
-// TestTargets_olderNodes: what an older xpd would not heed waits until there is none.
+// Features that an older node would ignore are refused until every node is upgraded.
 func TestTargets_olderNodes(t *testing.T) {
 	t.Parallel()
 	pool := storetest.NewDB(t)
@@ -231,14 +233,14 @@ func TestTargets_olderNodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	for storetest.Count(t, pool, "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND query = 'LISTEN xpd_definitions'") > 0 {
-		continue // until the session has ended
+		continue // Wait until the session has ended.
 	}
 	if _, err := s.CreateExperiment(ctx, d); err != nil {
 		t.Errorf("once every node is upgraded: %v", err)
 	}
 }
 
-// TestDomains: everyone is there from the start, and values come from the innermost domain.
+// The root domain exists from the start. Invalid domains are refused, and units get the values of their domain.
 func TestDomains(t *testing.T) {
 	t.Parallel()
 	s := storetest.Start(t, storetest.Options(storetest.NewDB(t)))
@@ -255,7 +257,7 @@ func TestDomains(t *testing.T) {
 		t.Fatal(err)
 	}
 	if again, err := put(web, 0); err != nil || again.Version != created.Version {
-		t.Errorf("the same again = version %d, %v, want %d", again.Version, err, created.Version)
+		t.Errorf("a repeated PutDomain() = version %d, %v, want %d", again.Version, err, created.Version)
 	}
 	app := web
 	app.Key = "app"
@@ -268,13 +270,13 @@ func TestDomains(t *testing.T) {
 	}
 	web.Parent, web.Holdout = experiment.EveryoneDomain, 300
 	if _, err := put(web, created.Version+1); !errors.Is(err, experiment.ErrConflict) {
-		t.Errorf("a version that is not there = %v, want ErrConflict", err)
+		t.Errorf("a wrong version = %v, want ErrConflict", err)
 	}
 	if changed, err := put(web, created.Version); err != nil || changed.Holdout != 300 || string(changed.Salt) != string(created.Salt) {
 		t.Errorf("PutDomain() = %+v, %v", changed, err)
 	}
 	if _, err := s.CreateLayer(ctx, experiment.Layer{Key: "page", UnitType: "user", Domain: "wap"}); invalidField(err) != "domain" {
-		t.Errorf("a layer of no domain = %v", err)
+		t.Errorf("a layer in an unknown domain = %v", err)
 	}
 	if l, err := s.CreateLayer(ctx, experiment.Layer{Key: "page", UnitType: "user", Domain: "web"}); err != nil || l.Domain != "web" {
 		t.Errorf("CreateLayer() = %+v, %v", l, err)

@@ -15,22 +15,21 @@ import (
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/storetest"
 )
 
-// trips counts batches, which are the round trips of the queues.
-type trips struct{ atomic.Int64 }
+// roundTripCounter counts pgx batches. Each batch is one round trip of a queue.
+type roundTripCounter struct{ atomic.Int64 }
 
-func (*trips) TraceQueryStart(ctx context.Context, _ *pgx.Conn, _ pgx.TraceQueryStartData) context.Context {
+func (*roundTripCounter) TraceQueryStart(ctx context.Context, _ *pgx.Conn, _ pgx.TraceQueryStartData) context.Context {
 	return ctx
 }
-func (*trips) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData)     {}
-func (*trips) TraceBatchQuery(context.Context, *pgx.Conn, pgx.TraceBatchQueryData) {}
-func (*trips) TraceBatchEnd(context.Context, *pgx.Conn, pgx.TraceBatchEndData)     {}
-func (n *trips) TraceBatchStart(ctx context.Context, _ *pgx.Conn, _ pgx.TraceBatchStartData) context.Context {
+func (*roundTripCounter) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData)     {}
+func (*roundTripCounter) TraceBatchQuery(context.Context, *pgx.Conn, pgx.TraceBatchQueryData) {}
+func (*roundTripCounter) TraceBatchEnd(context.Context, *pgx.Conn, pgx.TraceBatchEndData)     {}
+func (n *roundTripCounter) TraceBatchStart(ctx context.Context, _ *pgx.Conn, _ pgx.TraceBatchStartData) context.Context {
 	n.Add(1)
 	return ctx
 }
 
-// A request takes one round trip, of statements that were prepared before it came and are not
-// planned for it.
+// A request takes at most one round trip. Its statements are prepared in advance and use generic plans.
 func TestRequests_takeOneRoundTrip(t *testing.T) {
 	t.Parallel()
 	pool := storetest.NewDB(t)
@@ -38,7 +37,7 @@ func TestRequests_takeOneRoundTrip(t *testing.T) {
 	storetest.MustLayer(t, other, "page")
 	storetest.MustRun(t, other, storetest.EvenSplit("button", "page", 0, experiment.SlotCount))
 	storetest.MustDecide(t, other, storetest.User(0), "button")
-	var made trips
+	var made roundTripCounter
 	config := pool.Config()
 	config.MaxConns, config.ConnConfig.Tracer, config.AfterConnect = 1, &made, pgstore.Prepare
 	one, err := pgxpool.NewWithConfig(t.Context(), config)
@@ -47,7 +46,7 @@ func TestRequests_takeOneRoundTrip(t *testing.T) {
 	}
 	t.Cleanup(one.Close)
 	s := storetest.Start(t, storetest.Options(one))
-	storetest.MustDecide(t, s, storetest.User(9), "button") // it has the definitions
+	storetest.MustDecide(t, s, storetest.User(9), "button") // This loads the definitions.
 	const preparedSQL = `SELECT count(*) FROM pg_prepared_statements WHERE statement NOT LIKE '%pg_prepared_statements%'`
 	prepared := storetest.Count(t, one, preparedSQL)
 	treat := func(u int) func() error {
@@ -59,8 +58,8 @@ func TestRequests_takeOneRoundTrip(t *testing.T) {
 		want int64
 	}{
 		{"a new unit", treat(1), 1},
-		{"one that another node has enrolled", treat(0), 1},
-		{"one that comes back", treat(1), 0},
+		{"a unit that another node has enrolled", treat(0), 1},
+		{"a cached unit", treat(1), 0},
 		{"an exposure", func() error {
 			_, err := s.Expose(t.Context(), storetest.User(1), []experiment.ExposureRequest{{Experiment: "button"}})
 			return err
@@ -76,7 +75,7 @@ func TestRequests_takeOneRoundTrip(t *testing.T) {
 		}
 	}
 	if n := storetest.Count(t, one, preparedSQL); n != prepared {
-		t.Errorf("%d statements were prepared on the way of a request", n-prepared)
+		t.Errorf("%d statements were prepared during a request", n-prepared)
 	}
 	const replannedSQL = `SELECT count(*) FROM pg_prepared_statements WHERE custom_plans > 0 AND 'uuid[]'::regtype = ANY (parameter_types)`
 	if n := storetest.Count(t, one, replannedSQL); n > 0 {
@@ -84,7 +83,8 @@ func TestRequests_takeOneRoundTrip(t *testing.T) {
 	}
 }
 
-// What a node would decide for a new unit is not stored for one that is known in any way.
+// A node optimistically decides for an uncached unit as if it were new. It must not store that decision if the unit
+// already has an assignment in the layer.
 func TestTreatments_storesNoWrongGuess(t *testing.T) {
 	t.Parallel()
 	pool := storetest.NewDB(t)
@@ -109,7 +109,7 @@ func TestTreatments_storesNoWrongGuess(t *testing.T) {
 	}
 }
 
-// While somebody holds the definitions, a known unit is answered and a new one is not enrolled.
+// While a change locks the definitions, an enrolled but uncached unit is served, and a new unit waits to be enrolled.
 func TestTreatments_strangersDuringAChange(t *testing.T) {
 	t.Parallel()
 	pool := storetest.NewDB(t)
@@ -117,12 +117,12 @@ func TestTreatments_strangersDuringAChange(t *testing.T) {
 	storetest.MustLayer(t, first, "page")
 	storetest.MustRun(t, first, storetest.EvenSplit("button", "page", 0, experiment.SlotCount))
 	want := storetest.MustDecide(t, first, storetest.User(1), "button")
-	storetest.MustDecide(t, second, storetest.User(0), "button") // it has the definitions
+	storetest.MustDecide(t, second, storetest.User(0), "button") // This loads the definitions.
 	change, err := pool.Begin(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer change.Rollback(context.WithoutCancel(t.Context())) //nolint:errcheck // it has ended
+	defer change.Rollback(context.WithoutCancel(t.Context())) //nolint:errcheck // the transaction is already committed
 	if _, err := change.Exec(t.Context(), `SELECT lock_definitions()`); err != nil {
 		t.Fatal(err)
 	}
@@ -139,22 +139,23 @@ func TestTreatments_strangersDuringAChange(t *testing.T) {
 		runtime.Gosched()
 	}
 	if n := storetest.Count(t, pool, `SELECT count(*) FROM unit`); n != 2 {
-		t.Errorf("%d units while the definitions are held, want the 2 from before", n)
+		t.Errorf("%d units while the definitions are locked, want the 2 from before", n)
 	}
 	if err := errors.Join(change.Commit(t.Context()), <-answered); err != nil {
 		t.Error(err)
 	}
 }
 
-// notOn is a rule that leaves out who is on the list of a segment.
-type notOn string
+// notInSegment is a rule that excludes the members of a segment.
+type notInSegment string
 
-func (segment notOn) Match(f experiment.Facts) (bool, error) {
+func (segment notInSegment) Match(f experiment.Facts) (bool, error) {
 	on, err := f.InSegment(string(segment))
 	return !on, err
 }
 
-// Nor for one that has no assignment of its own, but is known otherwise.
+// A node also discards its optimistic decision for a unit that has no assignment of its own, but is a tester, on a
+// segment's list, or an alias.
 func TestTreatments_storesNoGuessAboutWhoIsKnown(t *testing.T) {
 	t.Parallel()
 	for name, know := range map[string]func(*testing.T, *pgstore.Store) error{
@@ -167,7 +168,7 @@ func TestTreatments_storesNoGuessAboutWhoIsKnown(t *testing.T) {
 			_, err := s.ListUnits(t.Context(), "staff", []experiment.UnitKey{storetest.User(1).Key()})
 			return err
 		},
-		"another id of somebody": func(t *testing.T, s *pgstore.Store) error {
+		"an alias": func(t *testing.T, s *pgstore.Store) error {
 			t.Helper()
 			return s.Alias(t.Context(), storetest.User(0), storetest.User(1))
 		},
@@ -176,7 +177,7 @@ func TestTreatments_storesNoGuessAboutWhoIsKnown(t *testing.T) {
 			t.Parallel()
 			pool := storetest.NewDB(t)
 			o := storetest.Options(pool)
-			o.Compile = func(text string) (experiment.Rule, error) { return notOn(text), nil }
+			o.Compile = func(text string) (experiment.Rule, error) { return notInSegment(text), nil }
 			s := storetest.Start(t, o)
 			storetest.MustLayer(t, s, "page")
 			if _, err := s.PutSegment(t.Context(), experiment.Segment{Key: "staff"}, 0); err != nil {
@@ -191,7 +192,7 @@ func TestTreatments_storesNoGuessAboutWhoIsKnown(t *testing.T) {
 			}
 			storetest.MustDecide(t, s, storetest.User(1), "button")
 			if n := storetest.Count(t, pool, `SELECT count(*) FROM assignment`); n != 1 {
-				t.Errorf("%d assignments, want that of the other unit alone", n)
+				t.Errorf("%d assignments, want only the assignment of the other unit", n)
 			}
 		})
 	}

@@ -16,7 +16,7 @@ import (
 func TestExpose(t *testing.T) {
 	t.Parallel()
 	eachDB(t, func(t *testing.T, pool *pgxpool.Pool, o pgstore.Options) { //nolint:thelper // a test, not a helper
-		var clock atomic.Int64 // since noon
+		var clock atomic.Int64 // nanoseconds since noon
 		o.Now = func() time.Time { return storetest.Noon.Add(time.Duration(clock.Load())) }
 		s := storetest.Start(t, o)
 		storetest.MustLayer(t, s, "page")
@@ -53,7 +53,7 @@ func TestExpose(t *testing.T) {
 			{Experiment: "button", Outcome: none},
 		}
 		if diff := cmp.Diff(want, expose(storetest.User(2), storetest.Noon)); diff != "" {
-			t.Errorf("of a unit without assignment (-want +got):\n%s", diff)
+			t.Errorf("exposures of a unit without assignment (-want +got):\n%s", diff)
 		}
 		seen := storetest.Noon.Add(time.Minute)
 		want[1] = experiment.ExposureResult{Experiment: "button", Outcome: confirmed, At: seen}
@@ -108,7 +108,7 @@ func TestRecord(t *testing.T) {
 			t.Errorf("the second time (-want +got):\n%s", diff)
 		}
 		if got := record(); got != nil {
-			t.Errorf("nothing is recorded as %v", got)
+			t.Errorf("Record() without events = %v", got)
 		}
 		if n := storetest.Count(t, pool, "SELECT count(*) FROM event"); n != 4 {
 			t.Errorf("%d events are stored, want 4", n)
@@ -169,7 +169,7 @@ func TestUnitHistory(t *testing.T) {
 	}
 }
 
-// Requests of a page and of a server may share a commit.
+// Requests of a browser and of a server can share a commit. If their events have the same ID, the server's event wins.
 func TestRecord_mostTrustedSenderInOneCommit(t *testing.T) {
 	t.Parallel()
 	s := storetest.Start(t, storetest.Options(storetest.NewDB(t)))

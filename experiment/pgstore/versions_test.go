@@ -14,9 +14,12 @@ import (
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/storetest"
 )
 
-func note(ctx context.Context, n experiment.Note) context.Context { return experiment.WithNote(ctx, n) }
+func withNote(ctx context.Context, n experiment.Note) context.Context {
+	return experiment.WithNote(ctx, n)
+}
 
-// TestVersions_recordAuthorsAndChanges changes an experiment with units, and reads who did what and why.
+// TestVersions_recordAuthorsAndChanges edits an experiment with enrolled units, and checks the author, reason and
+// changes of each version.
 func TestVersions_recordAuthorsAndChanges(t *testing.T) {
 	t.Parallel()
 	pool := storetest.NewDB(t)
@@ -26,7 +29,7 @@ func TestVersions_recordAuthorsAndChanges(t *testing.T) {
 	ctx := t.Context()
 	storetest.MustLayer(t, s, "page")
 	d := storetest.EvenSplit("button", "page", 0, experiment.SlotCount)
-	anna := note(ctx, experiment.Note{Author: "anna (experimenter)", Reason: "more tea"})
+	anna := withNote(ctx, experiment.Note{Author: "anna (experimenter)", Reason: "more tea"})
 	if _, err := s.CreateExperiment(anna, d); err != nil {
 		t.Fatal(err)
 	}
@@ -35,14 +38,14 @@ func TestVersions_recordAuthorsAndChanges(t *testing.T) {
 		_, err := s.ReviseExperiment(ctx, d, 0)
 		return err
 	}
-	d.Treatments[0].Weight = 3 // nobody is enrolled yet
+	d.Treatments[0].Weight = 3 // No unit is enrolled yet.
 	if err := revise(ctx); err != nil {
 		t.Fatal(err)
 	}
 	for i := range 3 {
 		storetest.MustDecide(t, s, storetest.User(i), "button")
 	}
-	d.Treatments[0].Weight = 5 // was always allowed
+	d.Treatments[0].Weight = 5 // A weight change is allowed with enrolled units.
 	if err := revise(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -51,11 +54,11 @@ func TestVersions_recordAuthorsAndChanges(t *testing.T) {
 	if !ok || bias.Units != 3 || !strings.HasPrefix(bias.Error(), "3 units are enrolled; ") {
 		t.Fatalf("a rule for an experiment with 3 units: %v", bias)
 	}
-	if err := revise(note(ctx, experiment.Note{AcceptBias: true})); err != nil {
+	if err := revise(withNote(ctx, experiment.Note{AcceptBias: true})); err != nil {
 		t.Fatal(err)
 	}
 	d.Description = "harmless"
-	if err := revise(note(ctx, experiment.Note{AcceptBias: true})); err != nil {
+	if err := revise(withNote(ctx, experiment.Note{AcceptBias: true})); err != nil {
 		t.Fatal(err)
 	}
 
@@ -82,18 +85,18 @@ func TestVersions_recordAuthorsAndChanges(t *testing.T) {
 		t.Errorf("Versions() (-want +got):\n%s", diff)
 	}
 	if all[1].Treatments[0].Weight != 1 || all[1].Run == nil || all[0].Run != nil {
-		t.Errorf("version 2 = %+v, want it as it was", all[1])
+		t.Errorf("version 2 = %+v, want the definition at that version", all[1])
 	}
 	if units, err := s.Enrolled(ctx, all[5].Experiment); err != nil || units != 3 {
 		t.Errorf("Enrolled() = %d, %v, want 3", units, err)
 	}
 	if _, err := s.Versions(ctx, "nope"); !errors.Is(err, experiment.ErrNotFound) {
-		t.Errorf("Versions() of nothing = %v, want ErrNotFound", err)
+		t.Errorf("Versions() of an unknown experiment = %v, want ErrNotFound", err)
 	}
 }
 
-// contents returns all rows of the tables that definitions are in.
-func contents(t *testing.T, pool *pgxpool.Pool) string {
+// dumpDefinitions returns all rows of the tables that store definitions.
+func dumpDefinitions(t *testing.T, pool *pgxpool.Pool) string {
 	t.Helper()
 	var all strings.Builder
 	for _, table := range []string{
@@ -108,7 +111,7 @@ func contents(t *testing.T, pool *pgxpool.Pool) string {
 	return all.String()
 }
 
-// TestDryRun makes every sort of change, and nothing of it stays.
+// A dry run of each kind of change returns the result and stores nothing.
 func TestDryRun(t *testing.T) {
 	t.Parallel()
 	pool := storetest.NewDB(t)
@@ -119,8 +122,8 @@ func TestDryRun(t *testing.T) {
 	if _, err := s.PutSegment(t.Context(), experiment.Segment{Key: "staff"}, 0); err != nil {
 		t.Fatal(err)
 	}
-	before := contents(t, pool)
-	ctx := note(t.Context(), experiment.Note{Author: "anna", DryRun: true})
+	before := dumpDefinitions(t, pool)
+	ctx := withNote(t.Context(), experiment.Note{Author: "anna", DryRun: true})
 
 	d.Description = "tried"
 	revised, err := s.ReviseExperiment(ctx, d, 2)
@@ -137,7 +140,7 @@ func TestDryRun(t *testing.T) {
 	}
 	_, err = s.CreateExperiment(ctx, storetest.EvenSplit("new", "page", 4999, 6000))
 	if _, taken := errors.AsType[*experiment.SlotsError](err); !taken {
-		t.Errorf("CreateExperiment() with slots of another = %v, want a SlotsError", err)
+		t.Errorf("CreateExperiment() with taken slots = %v, want a SlotsError", err)
 	}
 	layer, err := s.CreateLayer(ctx, experiment.Layer{Key: "cart", UnitType: "user"})
 	if err != nil || layer.Key != "cart" {
@@ -155,12 +158,12 @@ func TestDryRun(t *testing.T) {
 	if segment, err = s.ListUnits(ctx, "staff", slices.Repeat(units, 2)); err != nil || segment.Listed != 2 {
 		t.Errorf("ListUnits() = %+v, %v", segment, err)
 	}
-	if diff := cmp.Diff(before, contents(t, pool)); diff != "" {
+	if diff := cmp.Diff(before, dumpDefinitions(t, pool)); diff != "" {
 		t.Errorf("a dry run stored something (-before +after):\n%s", diff)
 	}
 }
 
-// TestDecide_trace: to ask why stores nothing, and says what the shop is told then.
+// A traced request stores nothing, and returns the decision that an application then gets.
 func TestDecide_trace(t *testing.T) {
 	t.Parallel()
 	pool := storetest.NewDB(t)
