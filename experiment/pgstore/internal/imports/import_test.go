@@ -63,7 +63,7 @@ func TestImportAssignments(t *testing.T) {
 	before := storetest.Count(t, pool, "SELECT version FROM definitions")
 	wantResult(t, importInto(t, s, "button", true, rows...), experiment.ImportResult{Present: 4, Rejected: conflicts})
 	if after := storetest.Count(t, pool, "SELECT version FROM definitions"); after != before {
-		t.Errorf("definitions went from version %d to %d though nothing came in", before, after)
+		t.Errorf("definitions went from version %d to %d although nothing was imported", before, after)
 	}
 
 	h, err := s.UnitHistory(t.Context(), storetest.User(1))
@@ -95,7 +95,7 @@ func TestImportAssignments_withoutExposure(t *testing.T) {
 	if got := storetest.Count(t, pool, "SELECT count(*) FROM exposure"); got != 0 {
 		t.Errorf("%d exposures, want none", got)
 	}
-	// Importing it once more as exposed confirms it.
+	// Importing the unit again as exposed records the exposure.
 	importInto(t, s, "button", true, storetest.Imported(1, "green"), storetest.Imported(1, "control"))
 	if got := storetest.Count(t, pool, "SELECT count(*) FROM exposure"); got != 1 {
 		t.Errorf("%d exposures, want 1", got)
@@ -150,18 +150,18 @@ func TestImportAssignments_reachesCaches(t *testing.T) {
 	}
 	importInto(t, here, "button", true, storetest.Imported(1, "green"))
 	if d := storetest.MustDecide(t, here, storetest.User(1), "button"); d.Treatment != "green" {
-		t.Errorf("the importing node answers %+v right after the import, want green", d)
+		t.Errorf("the importing node returns %+v right after the import, want green", d)
 	}
 	deadline := time.Now().Add(30 * time.Second)
 	for storetest.MustDecide(t, there, storetest.User(1), "button").Treatment != "green" {
 		if time.Now().After(deadline) {
-			t.Fatal("the other node goes on answering from its cache")
+			t.Fatal("the other node still serves the unit from its cache")
 		}
 	}
 }
 
-// TestImportAssignments_exclusive lets nodes enrol units in one experiment while
-// the same units are imported into another one of the layer.
+// TestImportAssignments_exclusive enrolls units in one experiment while the same units are imported into another
+// experiment of the layer.
 func TestImportAssignments_exclusive(t *testing.T) {
 	t.Parallel()
 	pool := storetest.NewDB(t)
@@ -240,7 +240,7 @@ func TestImportEvents(t *testing.T) {
 		}
 	}
 	if got := storetest.Count(t, pool, "SELECT count(*) FROM event WHERE type = 'later'"); got != 0 {
-		t.Error("of two events with one id the second was stored")
+		t.Error("the second of two events with the same ID was stored")
 	}
 	h, err := s.UnitHistory(t.Context(), storetest.User(1))
 	if err != nil {

@@ -34,7 +34,7 @@ func TestLoadAssignments_whileDefinitionsChange(t *testing.T) {
 	if _, err := conn.Exec(ctx, "BEGIN; LOCK TABLE exposure IN EXCLUSIVE MODE"); err != nil {
 		t.Fatal(err)
 	}
-	waits := func(lock string) {
+	waitForLockWaiter := func(lock string) {
 		t.Helper()
 		err := poll.Until(ctx, 10*time.Millisecond, func(ctx context.Context) (waits bool, err error) {
 			err = conn.QueryRow(ctx, `SELECT EXISTS (SELECT FROM pg_locks WHERE NOT granted AND locktype = $1
@@ -42,7 +42,7 @@ func TestLoadAssignments_whileDefinitionsChange(t *testing.T) {
 			return waits, err
 		})
 		if err != nil {
-			t.Fatalf("nobody waits for a lock of type %s: %v", lock, err)
+			t.Fatalf("no session waits for a lock of type %s: %v", lock, err)
 		}
 	}
 	loaded, changed := make(chan error, 1), make(chan error, 1)
@@ -52,19 +52,19 @@ func TestLoadAssignments_whileDefinitionsChange(t *testing.T) {
 		})
 		loaded <- err
 	}()
-	waits("relation")
+	waitForLockWaiter("relation")
 	go func() {
 		_, err := a.CreateLayer(ctx, experiment.Layer{Key: "later", UnitType: "user"})
 		changed <- err
 	}()
-	waits("advisory")
+	waitForLockWaiter("advisory")
 	for i, s := range []*pgstore.Store{a, b} {
 		if _, err := s.Treatments(ctx, storetest.User(100+i), nil); err != nil {
 			t.Fatalf("a new unit gets %v while a change waits for an import", err)
 		}
 	}
 	if len(loaded)+len(changed) > 0 {
-		t.Error("the part or the change did not wait, so that this test shows nothing")
+		t.Error("the part or the change did not wait, so the test did not exercise the race")
 	}
 	if _, err := conn.Exec(ctx, "COMMIT"); err != nil {
 		t.Fatal(err)

@@ -61,7 +61,7 @@ func TestLoadAssignments(t *testing.T) {
 			t.Errorf("%s = %d, want %d", sql, got, want)
 		}
 	}
-	// The time that the first import did not have.
+	// A later import can supply the time that the first import did not have.
 	loadInto(t, s, "button", part(3), experiment.ImportedAssignment{Unit: storetest.User(4), Treatment: "green", At: at})
 	importInto(t, s, "button", true, experiment.ImportedAssignment{Unit: storetest.User(2), Treatment: "control", At: at}, experiment.ImportedAssignment{Unit: storetest.User(1), Treatment: "green", At: at.Add(time.Hour)})
 	if got := storetest.Count(t, pool, "SELECT count(*) FROM exposure x JOIN assignment a USING (unit_key, run_id) WHERE exposed_at = assigned_at AND assigned_at = '2026-01-02T03:04:05.000678Z'"); got != 3 {
@@ -69,8 +69,8 @@ func TestLoadAssignments(t *testing.T) {
 	}
 }
 
-// TestLoadAssignments_exclusive loads units that nodes enrol at the same time: in the same
-// run, in another one of the layer, and in one that starts meanwhile.
+// TestLoadAssignments_exclusive loads units while nodes enroll them, in the same run and in another experiment of the
+// layer that starts during the load.
 func TestLoadAssignments_exclusive(t *testing.T) {
 	t.Parallel()
 	pool := storetest.NewDB(t)
@@ -126,7 +126,7 @@ func TestLoadAssignments_exclusive(t *testing.T) {
 		n := 0
 		seen[i].Range(func(any, any) bool { n++; return true })
 		if n > 1 {
-			t.Errorf("unit %d was told %d treatments", i, n)
+			t.Errorf("unit %d received %d treatments", i, n)
 		}
 	}
 	if got := storetest.Count(t, pool, "SELECT count(*) FROM (SELECT unit_key FROM assignment GROUP BY unit_key HAVING count(*) > 1) twice"); got != 0 {
@@ -178,8 +178,8 @@ func TestLoadEvents(t *testing.T) {
 	}
 }
 
-// enrolNew enrolls new units sequentially until stop is called, which returns the p99 latency.
-func enrolNew(b *testing.B, s *pgstore.Store, who string) (stop func() time.Duration) {
+// enrollNewUnits enrolls new units sequentially until stop is called, which returns the p99 latency.
+func enrollNewUnits(b *testing.B, s *pgstore.Store, who string) (stop func() time.Duration) {
 	b.Helper()
 	done, result := make(chan struct{}), make(chan time.Duration)
 	go func() {
@@ -221,13 +221,13 @@ func BenchmarkLoad(b *testing.B) {
 	var bare, load, slowBare, slowLoad time.Duration
 	for n := 0; b.Loop(); n++ {
 		fill("copied", n)
-		stop := enrolNew(b, s, fmt.Sprint("a", n, "-"))
+		stop := enrollNewUnits(b, s, fmt.Sprint("a", n, "-"))
 		begin := time.Now()
-		bareCopy(b, pgtest.DB{Pool: pool}, rows)
+		copyRows(b, pgtest.DB{Pool: pool}, rows)
 		bare += time.Since(begin)
 		slowBare += stop()
 		fill("loaded", n)
-		stop = enrolNew(b, s, fmt.Sprint("b", n, "-"))
+		stop = enrollNewUnits(b, s, fmt.Sprint("b", n, "-"))
 		begin = time.Now()
 		loadInto(b, s, "button", experiment.ImportPart{Import: [16]byte{1}, No: n + 1}, rows...)
 		load += time.Since(begin)
@@ -235,15 +235,15 @@ func BenchmarkLoad(b *testing.B) {
 	}
 	b.ReportMetric(float64(size*b.N)/bare.Seconds(), "COPY-rows/s")
 	b.ReportMetric(float64(size*b.N)/load.Seconds(), "rows/s")
-	stop := enrolNew(b, s, "alone-")
-	<-time.After(2 * time.Second) // in which nothing else happens
+	stop := enrollNewUnits(b, s, "alone-")
+	<-time.After(2 * time.Second) // Measure the baseline without a concurrent load.
 	b.ReportMetric(stop().Seconds()*1000, "p99-ms-alone")
 	b.ReportMetric(slowBare.Seconds()*1000/float64(b.N), "p99-ms-COPY")
 	b.ReportMetric(slowLoad.Seconds()*1000/float64(b.N), "p99-ms")
 }
 
-// bareCopy copies rows into the tables in one transaction, by their keys.
-func bareCopy(b *testing.B, db pgtest.DB, rows []experiment.ImportedAssignment) {
+// copyRows copies rows into the unit, assignment and exposure tables in one transaction, in key order.
+func copyRows(b *testing.B, db pgtest.DB, rows []experiment.ImportedAssignment) {
 	b.Helper()
 	keys := make([][16]byte, len(rows))
 	for i, r := range rows {
@@ -300,9 +300,9 @@ func TestLoadEvents_byKey(t *testing.T) {
 		}
 		c.Release()
 	}
-	// Rows, not scans: from PostgreSQL 17 on one scan finds many keys of an array.
+	// Count rows and not scans, because since PostgreSQL 17 one index scan can find many keys of an array.
 	const stats = " FROM pg_stat_user_tables WHERE relname = 'unit'"
-	if byKey, inARow := storetest.Count(t, pool, "SELECT idx_tup_fetch::int"+stats), storetest.Count(t, pool, "SELECT seq_tup_read::int"+stats); byKey < len(events) || inARow > 0 {
-		t.Errorf("%d units were found by key and %d by reading the table, want at least %d and none", byKey, inARow, len(events))
+	if byKey, bySeqScan := storetest.Count(t, pool, "SELECT idx_tup_fetch::int"+stats), storetest.Count(t, pool, "SELECT seq_tup_read::int"+stats); byKey < len(events) || bySeqScan > 0 {
+		t.Errorf("%d units were found by key and %d by reading the table, want at least %d and none", byKey, bySeqScan, len(events))
 	}
 }
