@@ -15,20 +15,20 @@ import (
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/storetest"
 )
 
-// leased is a store that does not run, so that a test builds and cleans up the filters itself. The experiment
-// in the layer l has an end time, so the filter lists its members.
-type leased struct {
+// leaseFixture has a store that is not running, so a test builds and cleans up the filters itself. The experiment in
+// the layer l has an end time, so the filter lists its members.
+type leaseFixture struct {
 	*testing.T
 
 	s    *pgstore.Store
 	pool *pgxpool.Pool
 }
 
-func newLeased(t *testing.T) leased {
+func newLeaseFixture(t *testing.T) leaseFixture {
 	t.Helper()
 	pool := storetest.NewDB(t)
 	s, err := pgstore.New(storetest.Options(pool))
-	l := leased{T: t, s: s, pool: pool}
+	l := leaseFixture{T: t, s: s, pool: pool}
 	l.must(nil, err)
 	l.must(l.s.CreateLayer(t.Context(), experiment.Layer{Key: "l", UnitType: "user"}))
 	l.must(l.s.CreateExperiment(t.Context(), experiment.Definition{
@@ -39,43 +39,43 @@ func newLeased(t *testing.T) leased {
 	return l
 }
 
-func (l leased) must(_ any, err error) {
+func (l leaseFixture) must(_ any, err error) {
 	l.Helper()
 	if err != nil {
 		l.Fatal(err)
 	}
 }
 
-func (l leased) sql(text string) { l.Helper(); l.must(l.pool.Exec(l.Context(), text)) }
+func (l leaseFixture) execSQL(text string) { l.Helper(); l.must(l.pool.Exec(l.Context(), text)) }
 
-func (l leased) is(condition string) (so bool) {
+func (l leaseFixture) queryBool(condition string) (result bool) {
 	l.Helper()
-	l.must(nil, l.pool.QueryRow(l.Context(), "SELECT "+condition).Scan(&so))
-	return so
+	l.must(nil, l.pool.QueryRow(l.Context(), "SELECT "+condition).Scan(&result))
+	return result
 }
 
-func (l leased) renew(no int64, after experiment.Grant) experiment.Grant {
+func (l leaseFixture) renew(no int64, after experiment.Grant) experiment.Grant {
 	l.Helper()
 	g, err := l.tryRenew(no, after)
 	l.must(nil, err)
 	return g
 }
 
-func (l leased) tryRenew(no int64, after experiment.Grant) (experiment.Grant, error) {
+func (l leaseFixture) tryRenew(no int64, after experiment.Grant) (experiment.Grant, error) {
 	return l.s.Leases().Renew(l.Context(), [16]byte{1}, experiment.Renewal{
 		Form: 1, Name: "web", Seconds: 3600, No: no, Holds: after.Holds, Version: after.Version, Cursor: after.Cursor,
 	})
 }
 
-func (l leased) write(id string) experiment.Print {
+func (l leaseFixture) writeDecision(id string) experiment.Print {
 	l.Helper()
 	u := experiment.Unit{Type: "user", ID: id}
 	l.must(l.s.Leases().Write(l.Context(), []experiment.Decided{{Unit: u, At: time.Now(), Treatments: []experiment.Given{{Experiment: "e", Run: 1, Treatment: "a", Version: 2}}}}))
 	return u.Key().Print()
 }
 
-// held reports whether a lease would block a change of the layer l.
-func (l leased) held() bool {
+// isLayerHeld reports whether a lease would block a change of the layer l.
+func (l leaseFixture) isLayerHeld() bool {
 	l.Helper()
 	held, err := leases.IsHeld(l.Context(), l.pool, "l")
 	l.must(nil, err)
@@ -84,98 +84,98 @@ func (l leased) held() bool {
 
 func TestRenew_outOfOrder(t *testing.T) {
 	t.Parallel()
-	l := newLeased(t)
+	l := newLeaseFixture(t)
 	l.must(nil, l.s.Leases().BuildFilters(t.Context()))
 	l.renew(2, experiment.Grant{})
-	l.sql(`INSERT INTO lease_recall VALUES ('l', 'infinity')`)
+	l.execSQL(`INSERT INTO lease_recall VALUES ('l', 'infinity')`)
 	if _, err := l.tryRenew(1, experiment.Grant{}); !errors.Is(err, experiment.ErrConflict) {
-		t.Errorf("Renew() of an earlier one = %v, want ErrConflict", err)
+		t.Errorf("Renew() with an earlier number = %v, want ErrConflict", err)
 	}
-	if g := l.renew(2, experiment.Grant{}); g.Holds["l"] != 0 || !l.is(`'l' = ANY (holds) FROM lease`) {
-		t.Errorf("the same one again is granted %v; want no layer, and the lease to hold what the first was granted", g.Holds)
+	if g := l.renew(2, experiment.Grant{}); g.Holds["l"] != 0 || !l.queryBool(`'l' = ANY (holds) FROM lease`) {
+		t.Errorf("a repeated renewal is granted %v; want no layer, while the lease still holds the layer of the first attempt", g.Holds)
 	}
-	if l.renew(3, experiment.Grant{}); l.held() {
-		t.Error("the next one has not given the layer up")
+	if l.renew(3, experiment.Grant{}); l.isLayerHeld() {
+		t.Error("the next renewal did not release the layer")
 	}
 }
 
 func TestLease_onAnotherPrimary(t *testing.T) {
 	t.Parallel()
-	l := newLeased(t)
+	l := newLeaseFixture(t)
 	l.must(nil, l.s.Leases().BuildFilters(t.Context()))
 	l.renew(1, experiment.Grant{})
-	l.sql(`UPDATE lease SET ends_at = now() - interval '1 minute'`)
-	if l.held() {
+	l.execSQL(`UPDATE lease SET ends_at = now() - interval '1 minute'`)
+	if l.isLayerHeld() {
 		t.Error("a lease that has ended holds the layer")
 	}
-	l.sql(`UPDATE lease SET server = server - interval '1 day'`)
+	l.execSQL(`UPDATE lease SET server = server - interval '1 day'`)
 	if all, err := l.s.Leases().Leases(t.Context()); err != nil || len(all) != 1 {
 		t.Errorf("Leases() = %v, %v, want the one that an edit would wait for", all, err)
 	}
-	if !l.held() {
-		t.Error("a lease has ended by the clock of another server")
+	if !l.isLayerHeld() {
+		t.Error("a lease expired based on the clock of another server")
 	}
 }
 
 func TestRenew_printsSinceTheCursor(t *testing.T) {
 	t.Parallel()
-	l := newLeased(t)
-	ann := l.write("ann")
+	l := newLeaseFixture(t)
+	ann := l.writeDecision("ann")
 	l.must(nil, l.s.Leases().BuildFilters(t.Context()))
 	first := l.renew(1, experiment.Grant{})
-	bob := l.write("bob")
+	bob := l.writeDecision("bob")
 	second := l.renew(2, first)
-	cy := l.write("cy")
+	cy := l.writeDecision("cy")
 	members := func(g experiment.Grant) []experiment.Print { return experiment.ParsePrints(g.Members["l"]) }
 	if !slices.Equal(members(first), []experiment.Print{ann}) || !slices.Equal(members(second), []experiment.Print{bob}) || second.Definitions != nil {
 		t.Errorf("the grants have %v and %v, want %d and then only %d", members(first), members(second), ann, bob)
 	}
-	for !l.is(`count(*) = 1 FROM lease_print`) { // once the transactions of other tests have ended
+	for !l.queryBool(`count(*) = 1 FROM lease_print`) { // The merge succeeds once the transactions of other tests have ended.
 		l.must(nil, l.s.Leases().CleanUp(t.Context()))
 	}
 	third := l.renew(3, second)
 	if !slices.Contains(members(third), cy) {
 		t.Errorf("after a merge the grant has %v, want %d too", members(third), cy)
 	}
-	l.sql(`UPDATE lease SET no = 2`) // as in a backup
+	l.execSQL(`UPDATE lease SET no = 2`) // Simulate a restore from a backup.
 	if g := l.renew(4, third); !g.Whole || len(members(g)) != 3 || g.Definitions == nil {
-		t.Errorf("a database of before the cursor grants %+v, want all anew", g)
+		t.Errorf("a database that is older than the cursor grants %+v, want a full grant", g)
 	}
 
-	l.sql(`UPDATE lease SET ends_at = now() - interval '2 hours'`)
+	l.execSQL(`UPDATE lease SET ends_at = now() - interval '2 hours'`)
 	for range 2 {
 		l.must(nil, l.s.Leases().CleanUp(t.Context()))
 	}
-	if l.write("dee"); l.is(`EXISTS (SELECT FROM lease UNION ALL SELECT FROM lease_filter UNION ALL SELECT FROM lease_print)`) {
-		t.Error("something is kept for leases long after the last")
+	if l.writeDecision("dee"); l.queryBool(`EXISTS (SELECT FROM lease UNION ALL SELECT FROM lease_filter UNION ALL SELECT FROM lease_print)`) {
+		t.Error("lease data remains long after the last lease ended")
 	}
 }
 
 func TestRenew_largeFiltersOneByOne(t *testing.T) {
 	t.Parallel()
-	l := newLeased(t)
+	l := newLeaseFixture(t)
 	l.must(l.s.CreateLayer(t.Context(), experiment.Layer{Key: "m", UnitType: "user"}))
 	l.must(nil, l.s.Leases().BuildFilters(t.Context()))
-	l.sql(`INSERT INTO lease_print (filter, stray, prints) SELECT id, true, repeat('abcd', 1100000)::bytea FROM lease_filter`)
+	l.execSQL(`INSERT INTO lease_print (filter, stray, prints) SELECT id, true, repeat('abcd', 1100000)::bytea FROM lease_filter`)
 	first := l.renew(1, experiment.Grant{})
 	if second := l.renew(2, first); len(first.Holds) != 2 || len(first.Strays) != 1 || len(second.Holds) != 3 || len(second.Strays) != 1 {
 		t.Errorf("the grants hold %v and %v, want one layer more each time", first.Holds, second.Holds)
 	}
-	l.sql(`INSERT INTO lease_print (filter, stray, prints) SELECT id, true, repeat('abcd', 8 << 20)::bytea FROM lease_filter WHERE layer = 'm'`)
+	l.execSQL(`INSERT INTO lease_print (filter, stray, prints) SELECT id, true, repeat('abcd', 8 << 20)::bytea FROM lease_filter WHERE layer = 'm'`)
 	l.must(nil, l.s.Leases().CleanUp(t.Context()))
-	if !l.is(`array_agg(state ORDER BY layer) = '{ready,"too large"}' FROM lease_filter`) {
-		t.Error("a filter that has grown too large is still given out")
+	if !l.queryBool(`array_agg(state ORDER BY layer) = '{ready,"too large"}' FROM lease_filter`) {
+		t.Error("a filter that has grown too large is still granted")
 	}
 }
 
 func TestFilters_withAnOlderNode(t *testing.T) {
 	t.Parallel()
-	l := newLeased(t)
+	l := newLeaseFixture(t)
 	l.must(nil, l.s.Leases().BuildFilters(t.Context()))
 	older, err := pgx.ConnectConfig(t.Context(), l.pool.Config().ConnConfig)
 	l.must(nil, err)
 	defer older.Close(t.Context())
-	l.sql(`SELECT bump_definitions()`) // an edit on the older node
+	l.execSQL(`SELECT bump_definitions()`) // an edit on the older node
 	l.must(older.Exec(t.Context(), `LISTEN xpd_definitions /* form 8 */`))
 	if err := l.s.Leases().BuildFilters(t.Context()); !errors.As(err, new(*experiment.InvalidError)) {
 		t.Errorf("BuildFilters() = %v, want a refusal", err)
