@@ -9,8 +9,8 @@ import (
 	"github.com/xpd-platform/xpd/experiment/targeting"
 )
 
-// BenchmarkDecide50 answers for 50 experiments, each in a layer of its own, without rules and
-// with one each. The difference is what targeting adds to a request of a new unit.
+// BenchmarkDecide50 evaluates 50 experiments, each in its own layer, with and without targeting rules. The difference
+// is the cost of targeting for a new unit.
 func BenchmarkDecide50(b *testing.B) {
 	for _, rule := range []string{"", `country == "DE" && age >= 18`} {
 		d := experiment.Definitions{Compile: targeting.Rules()}

@@ -8,8 +8,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestCompile_errors has what people write who know another language, and what others
-// reported as a surprise of theirs.
+// TestCompile_errors covers syntax from other languages and other common mistakes. Each error gives the position, and
+// most suggest a fix.
 func TestCompile_errors(t *testing.T) {
 	t.Parallel()
 	tests := []struct{ rule, want string }{
@@ -87,7 +87,7 @@ func TestCompile_errors(t *testing.T) {
 	}
 }
 
-// TestCompile_long: what is long, or deep, is refused or compiled, and quickly.
+// Rules that are too long, too deeply nested or too expensive are refused. A long but valid rule compiles.
 func TestCompile_long(t *testing.T) {
 	t.Parallel()
 	if _, err := Compile(strings.Repeat(" ", maxBytes-4) + "true"); err != nil {
@@ -108,7 +108,7 @@ func TestCompile_long(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := r.Match(someFacts()); !got || err != nil {
+	if got, err := r.Match(sampleFacts()); !got || err != nil {
 		t.Errorf("Match() of a long list = %v, %v", got, err)
 	}
 }

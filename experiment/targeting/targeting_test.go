@@ -16,8 +16,8 @@ var _ experiment.Rule = (*Rule)(nil)
 
 var errBroken = errors.New("its own rule failed")
 
-// someFacts are of a request that sent one attribute of each kind.
-func someFacts() experiment.Facts {
+// sampleFacts returns the facts of a request with attributes of every type.
+func sampleFacts() experiment.Facts {
 	return experiment.Facts{
 		Unit: experiment.Unit{Type: "user", ID: "u-17"},
 		Attributes: map[string]any{
@@ -71,7 +71,7 @@ func TestMatch(t *testing.T) {
 		{`attributes["user.country"] == "AT"`, true},
 		{`attributes["user.country"].startsWith("A") && attributes["a:b"].endsWith("n")`, true},
 		{`"age" in attributes && !("height" in attributes)`, true},
-		{`type == "b2b" && string == "x"`, true}, // words of CEL
+		{`type == "b2b" && string == "x"`, true}, // These names are also CEL identifiers.
 		{`!("height" in attributes) || height > 180`, true},
 
 		{`"vip" in tags`, true},
@@ -92,7 +92,7 @@ func TestMatch(t *testing.T) {
 		{`timestamp(signup) >= timestamp("2026-03-01")`, true},
 		{`timestamp("2026-03-02") - timestamp(signup) < duration("24h")`, true},
 
-		// The side that is known decides, whatever the other one lacks.
+		// If one operand determines the result, a missing attribute in the other operand is not an error.
 		{`height > 180 || country == "DE"`, true},
 		{`height > 180 && country == "AT"`, false},
 	}
@@ -103,7 +103,7 @@ func TestMatch(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got, err := r.Match(someFacts()); got != tt.want || err != nil {
+			if got, err := r.Match(sampleFacts()); got != tt.want || err != nil {
 				t.Errorf("Match() = %v, %v; want %v", got, err, tt.want)
 			}
 		})
@@ -144,7 +144,7 @@ func TestMatch_evaluationErrors(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			got, err := r.Match(someFacts())
+			got, err := r.Match(sampleFacts())
 			if err == nil || got {
 				t.Fatalf("Match() = %v, %v; want an error", got, err)
 			}
@@ -161,7 +161,7 @@ func TestMatch_segmentError(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := r.Match(someFacts()); !errors.Is(err, errBroken) {
+	if _, err := r.Match(sampleFacts()); !errors.Is(err, errBroken) {
 		t.Errorf("Match() returned %v, want it to wrap the segment's error", err)
 	}
 }
@@ -180,10 +180,10 @@ func TestCompile_names(t *testing.T) {
 	}
 }
 
-// TestMatch_cost: lists and texts of a request may be as long as it can send them.
+// The cost limit stops expensive rules, because a request can send very long lists and strings.
 func TestMatch_cost(t *testing.T) {
 	t.Parallel()
-	f := someFacts()
+	f := sampleFacts()
 	long := make([]any, 10_000)
 	for i := range long {
 		long[i] = fmt.Sprint("tag-", i)
@@ -204,7 +204,7 @@ func TestMatch_cost(t *testing.T) {
 	}
 }
 
-// TestMatch_parallel is for the race detector. Errors are part of it: CEL shares some.
+// TestMatch_parallel is meant for the race detector. It includes failing rules, because CEL shares some error values.
 func TestMatch_parallel(t *testing.T) {
 	t.Parallel()
 	var rules []*Rule
@@ -221,7 +221,7 @@ func TestMatch_parallel(t *testing.T) {
 	outcome := func() string {
 		var b strings.Builder
 		for _, r := range rules {
-			got, err := r.Match(someFacts())
+			got, err := r.Match(sampleFacts())
 			fmt.Fprintln(&b, got, err)
 		}
 		return b.String()
@@ -235,7 +235,7 @@ func TestMatch_parallel(t *testing.T) {
 			}
 			for range 50 {
 				if diff := cmp.Diff(want, outcome()); diff != "" {
-					t.Errorf("another answer in parallel (-want +got):\n%s", diff)
+					t.Errorf("concurrent evaluation gives different results (-want +got):\n%s", diff)
 					return
 				}
 			}
@@ -245,8 +245,8 @@ func TestMatch_parallel(t *testing.T) {
 }
 
 func BenchmarkMatch(b *testing.B) {
-	f := someFacts()
-	f.Attributes["age"] = int64(1842) // Go has small numbers ready as interfaces
+	f := sampleFacts()
+	f.Attributes["age"] = int64(1842) // Go boxes small integers without allocating, which would hide allocations.
 	for _, rule := range []string{
 		`country == "DE" && age >= 18`,
 		`plan in ["pro", "team"]`,

@@ -7,7 +7,7 @@ import (
 
 func TestVersionKey(t *testing.T) {
 	t.Parallel()
-	// Each line is above the one before it, and its versions are the same.
+	// The lines are in ascending order, and the versions on one line are equal.
 	ascending := [][]string{
 		{"0", "0.0", "v0.0.0"},
 		{"0.0.1"},
