@@ -7,8 +7,8 @@ import (
 	"github.com/xpd-platform/xpd/migrations"
 )
 
-// Under a publication for all tables, which tools for change data capture make, PostgreSQL refuses
-// to update or delete in a table without a replica identity.
+// Change data capture tools create a publication for all tables. PostgreSQL then refuses updates and deletes in any
+// table without a replica identity.
 func TestSchema_canBePublished(t *testing.T) {
 	t.Parallel()
 	_, err := pgtest.NewMigrated(t, migrations.Apply).Exec(t.Context(), `
