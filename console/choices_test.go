@@ -18,8 +18,8 @@ import (
 	"github.com/xpd-platform/xpd/internal/poll"
 )
 
-// post sends a request to the API, as an application does.
-func (f *service) post(t *testing.T, path, body string) {
+// postJSON sends a request to the API, as an application does.
+func (f *service) postJSON(t *testing.T, path, body string) {
 	t.Helper()
 	r, w := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "http://localhost"+path, strings.NewReader(body)), httptest.NewRecorder()
 	r.Header.Set("Content-Type", "application/json")
@@ -48,11 +48,11 @@ func (f *service) awaitNames(t *testing.T, names ...string) {
 func TestReceivedNames_fromAllSources(t *testing.T) {
 	t.Parallel()
 	api, ctx := newService(t), t.Context()
-	api.post(t, "/v1/experiments/button/explain", `{"unit": {"type": "user", "id": "u1"}, "attributes": {"only_explained": 1}}`)
-	api.post(t, "/v1/treatments", `{"unit": {"type": "user", "id": "u1"}, "attributes": {"email": "ann@shop.example", "<script>": 1}}`)
-	api.post(t, "/v1/treatments/batch", `{"requests": [{"unit": {"type": "user", "id": "u1"}, "attributes": {"in_batch": true}}]}`)
-	api.post(t, "/ofrep/v1/evaluate/flags/button", `{"context": {"targetingKey": "u2", "from_ofrep": ["a"]}}`)
-	api.post(t, "/v1/events", `{"events": [{"id": "`+uuid.NewString()+`", "unit": {"type": "user", "id": "u1"}, "type": "signup"}, {"type": "rejected"}]}`)
+	api.postJSON(t, "/v1/experiments/button/explain", `{"unit": {"type": "user", "id": "u1"}, "attributes": {"only_explained": 1}}`)
+	api.postJSON(t, "/v1/treatments", `{"unit": {"type": "user", "id": "u1"}, "attributes": {"email": "ann@shop.example", "<script>": 1}}`)
+	api.postJSON(t, "/v1/treatments/batch", `{"requests": [{"unit": {"type": "user", "id": "u1"}, "attributes": {"in_batch": true}}]}`)
+	api.postJSON(t, "/ofrep/v1/evaluate/flags/button", `{"context": {"targetingKey": "u2", "from_ofrep": ["a"]}}`)
+	api.postJSON(t, "/v1/events", `{"events": [{"id": "`+uuid.NewString()+`", "unit": {"type": "user", "id": "u1"}, "type": "signup"}, {"type": "rejected"}]}`)
 	unit := experiment.Unit{Type: "user", ID: "u3"}
 	events := func(eventType string) []experiment.Event {
 		return []experiment.Event{{ID: experiment.EventID(uuid.New()), Unit: unit, Type: eventType, OccurredAt: began}}
@@ -77,7 +77,7 @@ func TestReceivedNames_fromAllSources(t *testing.T) {
 		"/console/new-segment":    {`list="attribute-names"`, `<option value="email">`},
 	} {
 		body := b.get(path).Body.String()
-		shows(t, body, want...)
+		checkPageShows(t, body, want...)
 		for _, unwanted := range []string{"<script>", "ann@shop", "only_explained", "targetingKey", `"rejected"`, ">rejected<"} {
 			if strings.Contains(body, unwanted) {
 				t.Errorf("%s shows %s", path, unwanted)
@@ -86,17 +86,17 @@ func TestReceivedNames_fromAllSources(t *testing.T) {
 	}
 }
 
-// The builder of each form quotes a value according to the received type, keeps invalid input, and needs no script.
+// The rule builder of each form quotes a value according to the attribute's received type, preserves invalid input, and works without JavaScript.
 func TestRuleBuilder(t *testing.T) {
 	t.Parallel()
 	api := newService(t)
-	api.post(t, "/v1/treatments", `{"unit": {"type": "user", "id": "u1"}, "attributes": {"zip": "10115", "age": 34}}`)
+	api.postJSON(t, "/v1/treatments", `{"unit": {"type": "user", "id": "u1"}, "attributes": {"zip": "10115", "age": 34}}`)
 	api.awaitNames(t, "zip", "age")
 	for _, tt := range []struct {
 		path, rule, builder, stored string
 		form                        url.Values
 	}{
-		{"/console/new-experiment", "eligible", "condition.", "/console/experiments/fresh/edit", filled(nil)},
+		{"/console/new-experiment", "eligible", "condition.", "/console/experiments/fresh/edit", newExperimentForm(nil)},
 		{"/console/new-segment", "rule", "condition.", "/console/segments/berlin", url.Values{"key": {"berlin"}}},
 		{"/console/new-flag", "rules[0].when", "rules[0].condition.", "/console/flags/beta", url.Values{
 			"key": {"beta"}, "type": {"boolean"}, "default": {"false"}, "rules[0].value": {"true"}, "rules[0].percent": {"100"},
@@ -112,7 +112,7 @@ func TestRuleBuilder(t *testing.T) {
 				maps.Copy(form, url.Values{
 					"do": {button}, tt.rule: {rule}, tt.builder + "attribute": {attribute}, tt.builder + "operator": {operator}, tt.builder + "value": {value},
 				})
-				w := b.send(tt.path, form)
+				w := b.submitForm(tt.path, form)
 				if w.Code != status {
 					t.Fatalf("%s: status %d, want %d: %s", button, w.Code, status, w.Body)
 				}
@@ -120,18 +120,18 @@ func TestRuleBuilder(t *testing.T) {
 			}
 			page := submit("add-condition "+tt.rule, "a || b", "zip", "in", "10115, 10117", http.StatusOK)
 			const first = `(a || b) && zip in ["10115", "10117"]`
-			if got := controls(t, page); got.Get(tt.rule) != first || got.Get(tt.builder+"attribute") != "" || strings.Count(page, " autofocus") != 1 {
+			if got := readFormValues(t, page); got.Get(tt.rule) != first || got.Get(tt.builder+"attribute") != "" || strings.Count(page, " autofocus") != 1 {
 				t.Errorf("after adding a condition, the form has %v", got)
 			}
 
 			page = submit("save", first, "age", "at-least", nasty, http.StatusUnprocessableEntity)
-			shows(t, page, "ondition value: Enter a number")
-			if got := controls(t, page); got.Get(tt.rule) != first || got.Get(tt.builder+"operator") != "at-least" || got.Get(tt.builder+"value") != nasty || inline.MatchString(page) {
+			checkPageShows(t, page, "ondition value: Enter a number")
+			if got := readFormValues(t, page); got.Get(tt.rule) != first || got.Get(tt.builder+"operator") != "at-least" || got.Get(tt.builder+"value") != nasty || inline.MatchString(page) {
 				t.Errorf("after invalid input, the form has %v", got)
 			}
 
-			submit("save", `zip == "1"`, "age", "at-least", "18", http.StatusSeeOther) // without pressing "Add condition"
-			if got, want := controls(t, b.get(tt.stored).Body.String()).Get(tt.rule), `zip == "1" && age >= 18`; got != want {
+			submit("save", `zip == "1"`, "age", "at-least", "18", http.StatusSeeOther) // The user saves without pressing "Add condition".
+			if got, want := readFormValues(t, b.get(tt.stored).Body.String()).Get(tt.rule), `zip == "1" && age >= 18`; got != want {
 				t.Errorf("the stored rule is %s, want %s", got, want)
 			}
 		})
@@ -143,13 +143,13 @@ func TestCreate_withDefaults(t *testing.T) {
 	t.Parallel()
 	api := newService(t)
 	b := newBrowser(t, api)
-	form := controls(t, b.get("/console/new-experiment").Body.String())
+	form := readFormValues(t, b.get("/console/new-experiment").Body.String())
 	maps.Copy(form, url.Values{"name": {"My first test"}, "treatments[0].weight": {"3"}, "tags": {"Mobile app,, q3 , mobile APP"}, "do": {"preview"}})
-	shows(t, b.send("/console/new-experiment", form).Body.String(), "Save draft", `weight-hint">75 %`, `weight-hint">25 %`)
+	checkPageShows(t, b.submitForm("/console/new-experiment", form).Body.String(), "Save draft", `weight-hint">75 %`, `weight-hint">25 %`)
 	maps.Copy(form, url.Values{"rate": {"4"}, "lift": {"10"}})
-	shows(t, b.send("/console/new-experiment", form).Body.String(), "No sample size is planned.")
+	checkPageShows(t, b.submitForm("/console/new-experiment", form).Body.String(), "No sample size is planned.")
 	form.Set("do", "save")
-	if w := b.send("/console/new-experiment", form); w.Code != http.StatusSeeOther {
+	if w := b.submitForm("/console/new-experiment", form); w.Code != http.StatusSeeOther {
 		t.Fatalf("status %d: %s", w.Code, w.Body)
 	}
 	if e, err := api.store.Experiment(t.Context(), "my_first_test"); err != nil || !slices.Equal(e.Tags, []string{"Mobile app", "q3"}) {

@@ -22,15 +22,15 @@ func testLogger(t *testing.T) *slog.Logger {
 	return slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelError}))
 }
 
-// send sends a form, with the token of a page unless the form has another one.
-func (b *browser) send(path string, form url.Values) *httptest.ResponseRecorder {
+// submitForm posts a form. It adds the browser's CSRF token, unless the form already has a token.
+func (b *browser) submitForm(path string, form url.Values) *httptest.ResponseRecorder {
 	b.t.Helper()
 	if !form.Has("form") {
 		form.Set("form", b.cookies["xpd_form"])
 	}
 	r := httptest.NewRequestWithContext(b.t.Context(), http.MethodPost, path, strings.NewReader(form.Encode()))
 	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	return b.do(r)
+	return b.sendRequest(r)
 }
 
 // inline matches markup that a strict Content Security Policy forbids, and unescaped user input.
@@ -68,11 +68,11 @@ func TestPages(t *testing.T) {
 			t.Parallel()
 			w := newBrowser(t, api).get(path)
 			body := w.Body.String()
-			keep(t, path, body)
+			savePage(t, path, body)
 			if w.Code != http.StatusOK {
 				t.Fatalf("status %d: %s", w.Code, body)
 			}
-			shows(t, body, want...)
+			checkPageShows(t, body, want...)
 			if found := inline.FindString(body); found != "" {
 				t.Errorf("the page has %q", found)
 			}
@@ -86,20 +86,20 @@ func TestPages(t *testing.T) {
 	}
 }
 
-// shows fails the test unless a page has each text as people read it.
-func shows(t *testing.T, page string, want ...string) {
+// checkPageShows fails the test unless the page contains each text. It first decodes HTML entities and non-breaking spaces.
+func checkPageShows(t *testing.T, page string, want ...string) {
 	t.Helper()
 	read := strings.ReplaceAll(html.UnescapeString(page), "\u00a0", " ")
 	for _, text := range want {
 		if !strings.Contains(read, text) {
 			_, main, _ := strings.Cut(page, "<main")
-			t.Errorf("no %q in:\n%s", text, main)
+			t.Errorf("%q is missing from:\n%s", text, main)
 		}
 	}
 }
 
-// keep writes a page to the directory that CONSOLE_PAGES names, for manual inspection.
-func keep(t *testing.T, path, body string) {
+// savePage writes a page to the directory that CONSOLE_PAGES names, for manual inspection.
+func savePage(t *testing.T, path, body string) {
 	t.Helper()
 	if dir := os.Getenv("CONSOLE_PAGES"); dir != "" {
 		if err := os.WriteFile(filepath.Join(dir, url.PathEscape(path)+".html"), []byte(body), 0o600); err != nil {
@@ -131,14 +131,14 @@ func TestSignIn(t *testing.T) {
 	b := newBrowser(t, api)
 	w := b.get("/console/experiments?q=a")
 	if to := w.Header().Get("Location"); to != "/console/sign-in?next=%2Fconsole%2Fexperiments%3Fq%3Da" {
-		t.Fatalf("sent to %q", to)
+		t.Fatalf("redirected to %q", to)
 	}
 	b.get("/console/sign-in")
-	if w := b.send("/console/sign-in", url.Values{"token": {"xpd_bad"}}); w.Code != http.StatusUnprocessableEntity || !strings.Contains(w.Body.String(), "Unknown token: the token is mistyped or has been revoked") {
+	if w := b.submitForm("/console/sign-in", url.Values{"token": {"xpd_bad"}}); w.Code != http.StatusUnprocessableEntity || !strings.Contains(w.Body.String(), "Unknown token: the token is mistyped or has been revoked") {
 		t.Errorf("a wrong token: %d %s", w.Code, w.Body)
 	}
-	if w := b.send("/console/sign-in", url.Values{"token": {"two words"}}); w.Code != http.StatusUnprocessableEntity {
-		t.Errorf("no token: %d", w.Code)
+	if w := b.submitForm("/console/sign-in", url.Values{"token": {"two words"}}); w.Code != http.StatusUnprocessableEntity {
+		t.Errorf("a malformed token: %d", w.Code)
 	}
 	for next, want := range map[string]string{
 		"/console/figures?by=week": "/console/figures?by=week", "https://evil.example/console/": "/console/experiments", "//evil.example": "/console/experiments",
@@ -146,7 +146,7 @@ func TestSignIn(t *testing.T) {
 		"/console/../../x": "/console/experiments", "/console/%2e%2E/v1/layers": "/console/experiments", "/console/..": "/console/experiments",
 		"/console/a#/../../x": "/console/a", "/console/.. ": "/console/..%20", "/console%2Fx": "/console/experiments",
 	} {
-		w := b.send("/console/sign-in", url.Values{"token": {" " + goodToken + "\n"}, "next": {next}})
+		w := b.submitForm("/console/sign-in", url.Values{"token": {" " + goodToken + "\n"}, "next": {next}})
 		if got := w.Header().Get("Location"); got != want {
 			t.Errorf("next %q leads to %q, want %q", next, got, want)
 		}
@@ -162,10 +162,10 @@ func TestSignIn(t *testing.T) {
 		t.Errorf("signed in: %d", w.Code)
 	}
 	b.header.Set("Origin", "https://example.com")
-	if w := b.send("/console/sign-in", url.Values{"token": {goodToken}}); !strings.Contains(strings.Join(w.Header().Values("Set-Cookie"), "\n"), "Secure") {
+	if w := b.submitForm("/console/sign-in", url.Values{"token": {goodToken}}); !strings.Contains(strings.Join(w.Header().Values("Set-Cookie"), "\n"), "Secure") {
 		t.Errorf("over TLS: %v", w.Header())
 	}
-	b.send("/console/sign-out", url.Values{})
+	b.submitForm("/console/sign-out", url.Values{})
 	if w := b.get("/console/experiments"); w.Code != http.StatusSeeOther {
 		t.Errorf("signed out: %d", w.Code)
 	}
@@ -180,42 +180,43 @@ func TestSignIn_byProxy(t *testing.T) {
 	}
 	api := newService(t, withTokens(t))
 	b := newBrowser(t, api, func(o *console.Options) { o.Proxy = proxy })
-	ask := func(peer string, users ...string) *httptest.ResponseRecorder {
+	requestFrom := func(peer string, users ...string) *httptest.ResponseRecorder {
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/console/experiments", nil)
 		r.RemoteAddr = peer + ":1234"
 		r.Header["X-Forwarded-User"] = users
-		return b.do(r)
+		return b.sendRequest(r)
 	}
-	if w := ask("10.0.0.8", "ann"); w.Code != http.StatusSeeOther {
-		t.Errorf("from elsewhere: %d %s", w.Code, w.Body)
+	if w := requestFrom("10.0.0.8", "ann"); w.Code != http.StatusSeeOther {
+		t.Errorf("from an untrusted address: %d %s", w.Code, w.Body)
 	}
-	if w := ask("10.0.0.9"); w.Code != http.StatusSeeOther {
+	if w := requestFrom("10.0.0.9"); w.Code != http.StatusSeeOther {
 		t.Errorf("without a name: %d %s", w.Code, w.Body)
 	}
-	if w := ask("10.0.0.9", "ann", "eva"); w.Code != http.StatusUnauthorized {
+	if w := requestFrom("10.0.0.9", "ann", "eva"); w.Code != http.StatusUnauthorized {
 		t.Errorf("with two names: %d %s", w.Code, w.Body)
 	}
-	b.signIn(goodToken) // somebody else, on a shared computer
-	w := ask("10.0.0.9", "ann")
-	if shows(t, w.Body.String(), "ann", "button"); strings.Contains(w.Body.String(), "Sign out") {
-		t.Error("she could sign out of what she has not signed in to")
+	b.signIn(goodToken) // Another user has signed in on this shared computer.
+	w := requestFrom("10.0.0.9", "ann")
+	if checkPageShows(t, w.Body.String(), "ann", "button"); strings.Contains(w.Body.String(), "Sign out") {
+		t.Error("the page offers a sign-out to a user whom the proxy authenticated")
 	}
 	if len(api.viewers) == 0 || slices.ContainsFunc(api.viewers, func(who string) bool { return who != "ann" }) {
-		t.Errorf("the API was asked by %q", api.viewers)
+		t.Errorf("the API was called as %q, want only ann", api.viewers)
 	}
 }
 
-// A person who follows a link in a mail comes without cookies, and must not lose them.
+// A browser omits SameSite cookies when it follows a link from another site, such as in an email. The console must reload the page
+// instead of overwriting those cookies.
 func TestCrossSiteLinks(t *testing.T) {
 	t.Parallel()
 	b := newBrowser(t, newService(t))
 	b.header.Set("Sec-Fetch-Site", "cross-site")
 	w := b.get("/console/figures?by=week")
 	if got := w.Header().Get("Refresh"); got != "0; url=/console/figures?by=week&followed=1" || len(w.Result().Cookies()) > 0 {
-		t.Errorf("sent to %q with %v", got, w.Result().Cookies())
+		t.Errorf("redirected to %q with the cookies %v", got, w.Result().Cookies())
 	}
 	if w := b.get("/console/figures?by=week&followed=1"); w.Header().Get("Refresh") != "" || w.Code != http.StatusOK {
-		t.Errorf("sent round: %v", w.Header())
+		t.Errorf("the reloaded page redirects again: %v", w.Header())
 	}
 }
 
@@ -229,27 +230,27 @@ func TestCSRF(t *testing.T) {
 	form := func(token string) url.Values { return url.Values{"form": {token}, "outcome": {"keep"}} }
 	own := b.cookies["xpd_form"]
 	for name, send := range map[string]func() *httptest.ResponseRecorder{
-		"no token":    func() *httptest.ResponseRecorder { return b.send(path, form("")) },
-		"a wrong one": func() *httptest.ResponseRecorder { return b.send(path, form("x"+own[1:])) },
+		"no token":      func() *httptest.ResponseRecorder { return b.submitForm(path, form("")) },
+		"a wrong token": func() *httptest.ResponseRecorder { return b.submitForm(path, form("x"+own[1:])) },
 		"another site": func() *httptest.ResponseRecorder {
 			b.header.Set("Sec-Fetch-Site", "cross-site")
 			defer b.header.Del("Sec-Fetch-Site")
-			return b.send(path, form(own))
+			return b.submitForm(path, form(own))
 		},
 		"no cookie": func() *httptest.ResponseRecorder {
 			delete(b.cookies, "xpd_form")
 			defer func() { b.cookies["xpd_form"] = own }()
-			return b.send(path, form(""))
+			return b.submitForm(path, form(""))
 		},
 	} {
 		if w := send(); w.Code != http.StatusForbidden {
 			t.Errorf("%s: %d", name, w.Code)
 		}
 	}
-	if got := api.changed(); len(got) > 0 {
-		t.Errorf("the API was asked for %v", got)
+	if got := api.listChanges(); len(got) > 0 {
+		t.Errorf("the API received the changes %v, want none", got)
 	}
-	if w := b.send(path, form(own)); w.Code != http.StatusSeeOther || len(api.changed()) != 1 {
-		t.Errorf("its own form: %d, %v", w.Code, api.changed())
+	if w := b.submitForm(path, form(own)); w.Code != http.StatusSeeOther || len(api.listChanges()) != 1 {
+		t.Errorf("a form with the correct token: status %d, changes %v", w.Code, api.listChanges())
 	}
 }

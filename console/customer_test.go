@@ -17,7 +17,7 @@ func TestCustomer_browserCannotCancelOrder(t *testing.T) {
 		Type: "purchase", ItemsTotal: new(int64(0)), Currency: "EUR", Order: "A1", Sender: experiment.SenderUnsignedPage,
 	}})
 	check(t, err)
-	shows(t, newBrowser(t, api).get("/console/customers?type=user&id=ann").Body.String(), "12.99 EUR", "partly refunded", "ignored because a more trusted sender")
+	checkPageShows(t, newBrowser(t, api).get("/console/customers?type=user&id=ann").Body.String(), "12.99 EUR", "partly refunded", "ignored because a more trusted sender")
 }
 
 // The customer page shows the treatment that the application currently gets, once for each experiment.
@@ -27,13 +27,13 @@ func TestCustomer_currentTreatments(t *testing.T) {
 	for key, step := range map[string]experiment.Step{
 		"shipped": {To: experiment.StateStopped, Outcome: experiment.Outcome{Ship: "new"}}, "stopped": {To: experiment.StateStopped}, "again": {NewRun: true},
 	} {
-		s.open(t, key)
-		s.expose(t, key, "old", daysAgo(2), "ann")
+		s.startInOwnLayer(t, key)
+		s.importExposures(t, key, "old", daysAgo(2), "ann")
 		_, err := s.store.StepExperiment(t.Context(), key, step, 0)
 		check(t, err)
 	}
-	s.expose(t, "again", "new", daysAgo(1), "ann")
-	gets, _, _ := strings.Cut(s.read("/console/customers?id=ann"), "Timeline")
-	has(t, gets, "again new The unit was randomly assigned to this treatment", "stopped none The experiment was stopped.", "shipped new The experiment has ended, and this treatment was shipped to everyone.")
-	lacks(t, gets, "old")
+	s.importExposures(t, "again", "new", daysAgo(1), "ann")
+	gets, _, _ := strings.Cut(s.readPageText("/console/customers?id=ann"), "Timeline")
+	checkContains(t, gets, "again new The unit was randomly assigned to this treatment", "stopped none The experiment was stopped.", "shipped new The experiment has ended, and this treatment was shipped to everyone.")
+	checkOmits(t, gets, "old")
 }

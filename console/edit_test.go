@@ -14,7 +14,8 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-func filled(more url.Values) url.Values {
+// newExperimentForm returns a valid form for a new experiment, with the fields in more added or replaced.
+func newExperimentForm(more url.Values) url.Values {
 	form := url.Values{
 		"key": {"fresh"}, "unit_type": {"user"}, "slots": {"100"}, "control": {"0"}, "do": {"save"},
 		"treatments[0].key": {"old"}, "treatments[0].weight": {"1"}, "treatments[0].values": {"button: blue"},
@@ -34,40 +35,40 @@ func TestCreate_problems(t *testing.T) {
 		field  string
 		text   string
 	}{
-		"no name":              {url.Values{"key": {""}}, "name", "Enter a name, such as"},
-		"a word as weight":     {url.Values{"treatments[1].weight": {"many"}}, "treatments[1].weight", "Must be a whole number."},
-		"too heavy":            {url.Values{"treatments[1].weight": {"9999999"}}, "treatments[1].weight", "Must be between 0 and 1000000."},
-		"a name twice":         {url.Values{"treatments[1].key": {"old"}}, "treatments[1].key", "Is used twice."},
-		"no control":           {url.Values{"control": {"7"}}, "treatments", "Exactly one treatment must be the control."},
-		"a value's name":       {url.Values{"treatments[0].values": {"a b: 1"}}, "treatments[0].values", "The name"},
-		"no window":            {url.Values{"metrics[0].kind": {"retention"}}, "metrics[0].window.from_hours", "Is required"},
-		"too much":             {url.Values{"layer": {"page"}}, "slots", "Only 50 % of this layer is free. Other experiments use the rest."},
-		"no share":             {url.Values{"slots": {""}}, "slots", "Must be between 0.01 and 100."},
-		"thousands or not":     {url.Values{"slots": {"1,000"}}, "slots", "Enter the number without a comma (1000)"},
-		"by the API":           {url.Values{"eligible": {`beta "<script>"`}}, "eligible", "Line 1, column 6: unexpected &#34;&lt;script&gt;&#34;"},
-		"two lines":            {url.Values{"owner": {"a\x00b"}}, "owner", "Must be one line"},
-		"a long tag":           {url.Values{"tags": {"a, " + strings.Repeat("x", 41)}}, "tags", "Must"},
-		"a long step":          {url.Values{"ramp[0].at": {"2026-05-04T08:00"}, "ramp[0].slots": {"100.5"}}, "ramp[0].slots", "Must be between 0.01 and 100, the experiment&#39;s traffic share"},
-		"no time of it":        {url.Values{"ramp[0].at": {""}, "ramp[0].slots": {"5"}}, "ramp[0].at", "Is required."},
-		"itself":               {url.Values{"requires[0].experiment": {"fresh"}}, "requires[0].experiment", "An experiment cannot be its own prerequisite."},
-		"one level":            {url.Values{"factors[0].name": {"n"}, "factors[0].levels": {"1"}}, "factors[0].levels", "Must have at least 2 levels."},
-		"no cell":              {url.Values{"factors[0].name": {"button"}, "factors[0].levels": {"1\n2"}}, "factors", "Each treatment must be one combination"},
-		"a key that is taken":  {url.Values{"key": {""}, "name": {"Button"}}, "key", "An experiment with the key button already exists"},
-		"no Latin letter":      {url.Values{"key": {""}, "name": {"按钮"}}, "key", "No key can be derived"},
-		"no number":            {url.Values{"slots": {"NaN"}}, "slots", "Must be a number."},
-		"an unknown field":     {url.Values{"more": {"\r\nbucketing:\r\n  method: unleash\r\n  sead: x"}}, "more", "Line 4: sead"},
-		"wrong in the text":    {url.Values{"more": {"aa: false\nmax_units: -1"}}, "more", "Line 2: max_units: must not be below 0."},
-		"wrong by the text":    {url.Values{"more": {"aa: true"}}, "treatments[1].values", "Must be the same"},
-		"no YAML":              {url.Values{"more": {"aa: false\n\tmax_units: 1"}}, "more", "Line 2: the line is indented with a tab"},
-		"the text, by the API": {url.Values{"more": {"aa: false\neligible: a b"}}, "more", "Line 2: eligible:"},
-		"beside the text":      {url.Values{"more": {"aa: false"}, "treatments[1].weight": {"9999999"}}, "treatments[1].weight", "Must be between"},
-		"a strange time":       {url.Values{"start": {"tomorrow"}}, "start", "Must be a date and time"},
+		"no name":                                  {url.Values{"key": {""}}, "name", "Enter a name, such as"},
+		"a word as weight":                         {url.Values{"treatments[1].weight": {"many"}}, "treatments[1].weight", "Must be a whole number."},
+		"a weight above the limit":                 {url.Values{"treatments[1].weight": {"9999999"}}, "treatments[1].weight", "Must be between 0 and 1000000."},
+		"a duplicate treatment key":                {url.Values{"treatments[1].key": {"old"}}, "treatments[1].key", "Is used twice."},
+		"no control":                               {url.Values{"control": {"7"}}, "treatments", "Exactly one treatment must be the control."},
+		"an invalid parameter name":                {url.Values{"treatments[0].values": {"a b: 1"}}, "treatments[0].values", "The name"},
+		"no window":                                {url.Values{"metrics[0].kind": {"retention"}}, "metrics[0].window.from_hours", "Is required"},
+		"more traffic than the layer has free":     {url.Values{"layer": {"page"}}, "slots", "Only 50 % of this layer is free. Other experiments use the rest."},
+		"no share":                                 {url.Values{"slots": {""}}, "slots", "Must be between 0.01 and 100."},
+		"an ambiguous thousands separator":         {url.Values{"slots": {"1,000"}}, "slots", "Enter the number without a comma (1000)"},
+		"a rule that the API rejects":              {url.Values{"eligible": {`beta "<script>"`}}, "eligible", "Line 1, column 6: unexpected &#34;&lt;script&gt;&#34;"},
+		"a control character in the owner":         {url.Values{"owner": {"a\x00b"}}, "owner", "Must be one line"},
+		"a long tag":                               {url.Values{"tags": {"a, " + strings.Repeat("x", 41)}}, "tags", "Must"},
+		"a ramp step above the traffic share":      {url.Values{"ramp[0].at": {"2026-05-04T08:00"}, "ramp[0].slots": {"100.5"}}, "ramp[0].slots", "Must be between 0.01 and 100, the experiment&#39;s traffic share"},
+		"a ramp step without a time":               {url.Values{"ramp[0].at": {""}, "ramp[0].slots": {"5"}}, "ramp[0].at", "Is required."},
+		"its own prerequisite":                     {url.Values{"requires[0].experiment": {"fresh"}}, "requires[0].experiment", "An experiment cannot be its own prerequisite."},
+		"one level":                                {url.Values{"factors[0].name": {"n"}, "factors[0].levels": {"1"}}, "factors[0].levels", "Must have at least 2 levels."},
+		"treatments that do not match the factors": {url.Values{"factors[0].name": {"button"}, "factors[0].levels": {"1\n2"}}, "factors", "Each treatment must be one combination"},
+		"a key that is taken":                      {url.Values{"key": {""}, "name": {"Button"}}, "key", "An experiment with the key button already exists"},
+		"no Latin letter":                          {url.Values{"key": {""}, "name": {"按钮"}}, "key", "No key can be derived"},
+		"NaN as the traffic share":                 {url.Values{"slots": {"NaN"}}, "slots", "Must be a number."},
+		"an unknown field":                         {url.Values{"more": {"\r\nbucketing:\r\n  method: unleash\r\n  sead: x"}}, "more", "Line 4: sead"},
+		"an invalid value in the YAML":             {url.Values{"more": {"aa: false\nmax_units: -1"}}, "more", "Line 2: max_units: must not be below 0."},
+		"YAML that makes a form field invalid":     {url.Values{"more": {"aa: true"}}, "treatments[1].values", "Must be the same"},
+		"malformed YAML":                           {url.Values{"more": {"aa: false\n\tmax_units: 1"}}, "more", "Line 2: the line is indented with a tab"},
+		"YAML that the API rejects":                {url.Values{"more": {"aa: false\neligible: a b"}}, "more", "Line 2: eligible:"},
+		"an invalid form field with valid YAML":    {url.Values{"more": {"aa: false"}, "treatments[1].weight": {"9999999"}}, "treatments[1].weight", "Must be between"},
+		"an invalid start time":                    {url.Values{"start": {"tomorrow"}}, "start", "Must be a date and time"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := newBrowser(t, api)
 			b.get("/console/new-experiment")
-			w := b.send("/console/new-experiment", filled(tt.change))
+			w := b.submitForm("/console/new-experiment", newExperimentForm(tt.change))
 			body := strings.ReplaceAll(w.Body.String(), "\u00a0", " ")
 			if w.Code != http.StatusUnprocessableEntity {
 				t.Fatalf("status %d: %s", w.Code, body)
@@ -88,25 +89,25 @@ func TestCreate(t *testing.T) {
 	api := newService(t)
 	b := newBrowser(t, api)
 	b.get("/console/new-experiment")
-	w := b.send("/console/new-experiment", filled(url.Values{"do": {"preview"}}))
-	shows(t, w.Body.String(), "After the start, 100 % of all users are enrolled. Of these, 50 % get old, 50 % get new.")
-	w = b.send("/console/new-experiment", filled(url.Values{
+	w := b.submitForm("/console/new-experiment", newExperimentForm(url.Values{"do": {"preview"}}))
+	checkPageShows(t, w.Body.String(), "After the start, 100 % of all users are enrolled. Of these, 50 % get old, 50 % get new.")
+	w = b.submitForm("/console/new-experiment", newExperimentForm(url.Values{
 		"do": {"preview"}, "eligible": {"age > 7"}, "requires[0].experiment": {"button"}, "ramp[0].at": {"2026-05-04T08:00"}, "ramp[0].slots": {"1"},
 	}))
-	shows(t, w.Body.String(), "1 % of all users who match the targeting rule and are in button are enrolled.", "The ramp starts on 4 May 2026, 08:00 at 1 %.")
-	w = b.send("/console/new-experiment", filled(nil))
+	checkPageShows(t, w.Body.String(), "1 % of all users who match the targeting rule and are in button are enrolled.", "The ramp starts on 4 May 2026, 08:00 at 1 %.")
+	w = b.submitForm("/console/new-experiment", newExperimentForm(nil))
 	if to := w.Header().Get("Location"); to != "/console/experiments/fresh?done=created" {
-		t.Errorf("sent to %q: %s", to, w.Body)
+		t.Errorf("redirected to %q: %s", to, w.Body)
 	}
 	want := []string{"POST /v1/experiments?dry_run=1", "POST /v1/experiments?dry_run=1", "POST /v1/layers", "POST /v1/experiments"}
-	if diff := cmp.Diff(want, api.changed()); diff != "" {
-		t.Errorf("asked of the API (-want +got):\n%s", diff)
+	if diff := cmp.Diff(want, api.listChanges()); diff != "" {
+		t.Errorf("API requests (-want +got):\n%s", diff)
 	}
 	for button, want := range map[string]string{
 		"add-treatment": "treatments[2].key", "add-metric": "metrics[1].key", "drop-metric 0": "treatments[1].key",
 		"add-factor": "factors[0].levels", "add-requirement": "requires[0].treatments", "add-step": "ramp[0].slots",
 	} {
-		if w := b.send("/console/new-experiment", filled(url.Values{"do": {button}})); !strings.Contains(w.Body.String(), `id="`+want+`"`) {
+		if w := b.submitForm("/console/new-experiment", newExperimentForm(url.Values{"do": {button}})); !strings.Contains(w.Body.String(), `id="`+want+`"`) {
 			t.Errorf("%s: no %s", button, want)
 		}
 	}
@@ -118,27 +119,27 @@ func TestChange_bias(t *testing.T) {
 	api := newService(t)
 	b := newBrowser(t, api)
 	const path = "/console/experiments/button/edit"
-	form := controls(t, b.get(path).Body.String())
+	form := readFormValues(t, b.get(path).Body.String())
 	maps.Copy(form, url.Values{"do": {"save"}, "eligible": {"age > 7"}, "reason": {"more"}})
-	w := b.send(path, form)
-	shows(t, w.Body.String(), "Save and accept bias", "Save and start new run", "7 units are enrolled")
+	w := b.submitForm(path, form)
+	checkPageShows(t, w.Body.String(), "Save and accept bias", "Save and start new run", "7 units are enrolled")
 	form.Set("do", "insist")
-	if w := b.send(path, form); w.Code != http.StatusSeeOther {
+	if w := b.submitForm(path, form); w.Code != http.StatusSeeOther {
 		t.Errorf("%d: %s", w.Code, w.Body)
 	}
 	want := []string{"PUT /v1/experiments/button?reason=more", "PUT /v1/experiments/button?accept_bias=1&reason=more"}
-	if diff := cmp.Diff(want, api.changed()); diff != "" {
-		t.Errorf("asked of the API (-want +got):\n%s", diff)
+	if diff := cmp.Diff(want, api.listChanges()); diff != "" {
+		t.Errorf("API requests (-want +got):\n%s", diff)
 	}
 }
 
-// A form that is sent as it was shown changes nothing, whatever an experiment has.
+// Submitting the edit form unchanged preserves every field of the definition.
 func TestChange_nothing(t *testing.T) {
 	t.Parallel()
 	whole, same := reflect.ValueOf(fullDefinition("whole")), reflect.ValueOf(fullDefinition("same"))
 	for i := range whole.NumField() {
 		if whole.Field(i).IsZero() && same.Field(i).IsZero() {
-			t.Errorf("wholeDefinition lacks %s", whole.Type().Field(i).Name)
+			t.Errorf("fullDefinition does not set %s", whole.Type().Field(i).Name)
 		}
 	}
 	api := newService(t)
@@ -146,13 +147,13 @@ func TestChange_nothing(t *testing.T) {
 	for _, key := range []string{"whole", "same"} {
 		_, err := api.store.CreateLayer(t.Context(), experiment.Layer{Key: key, UnitType: "user"})
 		check(t, err)
-		api.start(t, fullDefinition(key))
+		api.startExperiment(t, fullDefinition(key))
 		was, err := api.store.Experiment(t.Context(), key)
 		check(t, err)
 		path := "/console/experiments/" + key + "/edit"
-		form := controls(t, b.get(path).Body.String())
+		form := readFormValues(t, b.get(path).Body.String())
 		form.Set("do", "save")
-		w := b.send(path, form)
+		w := b.submitForm(path, form)
 		if w.Code != http.StatusSeeOther {
 			t.Fatalf("%s, %d: %s", key, w.Code, w.Body)
 		}
@@ -164,8 +165,8 @@ func TestChange_nothing(t *testing.T) {
 	}
 }
 
-// controls returns what a browser sends of the form on a page, but for its buttons.
-func controls(t *testing.T, page string) url.Values {
+// readFormValues returns the values that a browser would submit for the form on a page, without the buttons.
+func readFormValues(t *testing.T, page string) url.Values {
 	t.Helper()
 	doc, err := html.Parse(strings.NewReader(page))
 	if err != nil {
@@ -183,7 +184,7 @@ func controls(t *testing.T, page string) url.Values {
 		case n.Data == "input" && (checked || has["type"] != "checkbox" && has["type"] != "radio"):
 			form.Set(has["name"], has["value"])
 		case n.Data == "textarea":
-			form.Set(has["name"], strings.TrimPrefix(textOf(n), "\n"))
+			form.Set(has["name"], strings.TrimPrefix(extractText(n), "\n"))
 		case n.Data == "option" && selected:
 			for _, a := range n.Parent.Attr {
 				if a.Key == "name" {
@@ -195,7 +196,7 @@ func controls(t *testing.T, page string) url.Values {
 	return form
 }
 
-func textOf(n *html.Node) string {
+func extractText(n *html.Node) string {
 	var b strings.Builder
 	for d := range n.Descendants() {
 		if d.Type == html.TextNode {
@@ -211,14 +212,14 @@ func TestChange_concurrentEdit(t *testing.T) {
 	api := newService(t)
 	b := newBrowser(t, api)
 	const path = "/console/experiments/button/edit"
-	form := controls(t, b.get(path).Body.String())
+	form := readFormValues(t, b.get(path).Body.String())
 	_, err := api.store.MoveExperiment(t.Context(), "button", experiment.StatePaused, 0)
 	check(t, err)
 	maps.Copy(form, url.Values{"do": {"save"}, "slots": {"60"}, "accept_bias": {"on"}})
-	w := b.send(path, form)
-	shows(t, w.Body.String(), "Another user has changed the experiment in the meantime.", "<h2>Preview</h2>", `name="version" value="3"`)
+	w := b.submitForm(path, form)
+	checkPageShows(t, w.Body.String(), "Another user has changed the experiment in the meantime.", "<h2>Preview</h2>", `name="version" value="3"`)
 	want := []string{"PUT /v1/experiments/button?accept_bias=1", "PUT /v1/experiments/button?accept_bias=1&dry_run=1"}
-	if diff := cmp.Diff(want, api.changed()); diff != "" {
-		t.Errorf("asked of the API (-want +got):\n%s", diff)
+	if diff := cmp.Diff(want, api.listChanges()); diff != "" {
+		t.Errorf("API requests (-want +got):\n%s", diff)
 	}
 }

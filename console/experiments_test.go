@@ -13,8 +13,8 @@ import (
 
 var listedExperiment = regexp.MustCompile(`<th scope="row"><a href="/console/experiments/([^"]*)"`)
 
-// listed returns the keys in the experiment list at path, in alphabetical order.
-func (b *browser) listed(path string) string {
+// listExperimentKeys returns the keys in the experiment list at path, in alphabetical order.
+func (b *browser) listExperimentKeys(path string) string {
 	var keys []string
 	for _, found := range listedExperiment.FindAllStringSubmatch(b.get(path).Body.String(), -1) {
 		keys = append(keys, found[1])
@@ -27,12 +27,12 @@ func TestList_filters(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
 	for key, about := range map[string][]string{"a": {"R&D", "checkout", "mobile"}, "b": {"Search", "mobile"}, "c": {"R&D"}} {
-		s.draft(t, key, "", func(d *experiment.Definition) {
-			d.Owner, d.Tags, d.Metrics = about[0], about[1:], []experiment.Metric{buyers()}
+		s.createDraft(t, key, "", func(d *experiment.Definition) {
+			d.Owner, d.Tags, d.Metrics = about[0], about[1:], []experiment.Metric{newBuyersMetric()}
 		})
 	}
-	s.move(t, "a", client.Start)
-	s.move(t, "b", client.Start, client.Pause)
+	s.applySteps(t, "a", client.Start)
+	s.applySteps(t, "b", client.Start, client.Pause)
 	for key, bought := range map[string]int{"a": 300, "b": 100} {
 		s.exposeUsers(t, key, "old", daysAgo(3), 1000, 200)
 		s.exposeUsers(t, key, "new", daysAgo(3), 1000, bought)
@@ -42,31 +42,31 @@ func TestList_filters(t *testing.T) {
 		"experiments": "a b c", "experiments?" + owner: "a c", "experiments?tag=mobile": "a b", "experiments?tag=mobile&" + owner: "a", "experiments?q=checkout": "a",
 		"experiments?state=draft&" + owner: "c", "experiments?state=paused": "b", "experiments?tag=none": "", "experiments?approval=mine": "", "overview": "a b",
 	} {
-		if got := s.listed("/console/" + query); got != want {
+		if got := s.listExperimentKeys("/console/" + query); got != want {
 			t.Errorf("%s lists %q, want %q", query, got, want)
 		}
 	}
-	has(t, s.get("/console/experiments?tag=mobile&"+owner).Body.String(), `href="/console/experiments?owner=R%26D&amp;state=active&amp;tag=mobile"`)
+	checkContains(t, s.get("/console/experiments?tag=mobile&"+owner).Body.String(), `href="/console/experiments?owner=R%26D&amp;state=active&amp;tag=mobile"`)
 	if got := s.get("/console/experiments/a/summary").Header().Get("Location"); got != "/console/experiments/a" {
 		t.Errorf("the released URL of a summary leads to %q", got)
 	}
-	has(t, s.read("/console/experiments?wait=1"), "2,000 exposed ▲ better +50 % buyers ✓ healthy", "▼ worse -50 % buyers", "Search")
-	file := s.file(t, "/console/experiments?tag=mobile&sort=experiments.4&download=experiments.csv") // sorted by the page's column Lift
-	if got := column(file, slices.Index(file[0], "Tags")); !slices.Equal(got, []string{"mobile", "checkout, mobile"}) {
+	checkContains(t, s.readPageText("/console/experiments?wait=1"), "2,000 exposed ▲ better +50 % buyers ✓ healthy", "▼ worse -50 % buyers", "Search")
+	file := s.downloadCSV(t, "/console/experiments?tag=mobile&sort=experiments.4&download=experiments.csv") // The rows are sorted by the page's Lift column.
+	if got := extractColumn(file, slices.Index(file[0], "Tags")); !slices.Equal(got, []string{"mobile", "checkout, mobile"}) {
 		t.Errorf("the file has the tags %q", got)
 	}
-	if got := s.file(t, "/console/overview?download=running.csv"); len(got) != 3 || got[0][3] != "Took part" {
+	if got := s.downloadCSV(t, "/console/overview?download=running.csv"); len(got) != 3 || got[0][3] != "Took part" {
 		t.Errorf("the released download of the overview is %q", got)
 	}
 }
 
 func TestNavigation_showsWhatTheRoleCanUse(t *testing.T) {
 	t.Parallel()
-	s := guardedShop(t)
+	s := newGuardedShop(t)
 	for role, want := range map[string]string{
 		"viewer": "experiments flags metrics segments setup domains", "experimenter": "experiments flags metrics customers setup domains",
 	} {
-		paths := navigationPaths(s.signedIn(t, role).get("/console/experiments/mine").Body.String())
+		paths := navigationPaths(s.signInAs(t, role).get("/console/experiments/mine").Body.String())
 		if got := strings.ReplaceAll(strings.Join(paths, " "), "/console/", ""); got != want {
 			t.Errorf("the sections of %s lead to %q, want %q", role, got, want)
 		}

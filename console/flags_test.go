@@ -16,13 +16,13 @@ func TestFlags_fromCreationToDeletion(t *testing.T) {
 	submit := func(path, button string, form url.Values, status int, texts ...string) {
 		t.Helper()
 		form.Set("do", button)
-		w := s.send(path, form)
+		w := s.submitForm(path, form)
 		if w.Code != status || inline.MatchString(w.Body.String()) {
 			t.Fatalf("%s on %s: want status %d and escaped text, got %d: %s", button, path, status, w.Code, w.Body)
 		}
-		shows(t, w.Body.String(), texts...)
+		checkPageShows(t, w.Body.String(), texts...)
 	}
-	shows(t, s.get("/console/flags").Body.String(), "No flags yet")
+	checkPageShows(t, s.get("/console/flags").Body.String(), "No flags yet")
 	s.get("/console/new-flag")
 	form := url.Values{"key": {"New.search"}, "type": {"boolean"}, "default": {"false"}, "description": {"<script>x</script>"}}
 	submit("/console/new-flag", "add-rule", form, http.StatusOK, "Rule 1")
@@ -35,21 +35,21 @@ func TestFlags_fromCreationToDeletion(t *testing.T) {
 	submit("/console/new-flag", "save", form, http.StatusUnprocessableEntity, "already exists")
 	submit(page, "roll-back:0", form, http.StatusOK, "true for 12.5 %", "true for 0 %")
 	submit(page, "switch-off", url.Values{}, http.StatusSeeOther)
-	shows(t, s.get("/console/customers?id=ann").Body.String(), "New.search", "the kill switch is active")
+	checkPageShows(t, s.get("/console/customers?id=ann").Body.String(), "New.search", "the kill switch is active")
 	form["version"], form["default"] = []string{"1"}, []string{"true"}
 	submit(page, "save", form, http.StatusUnprocessableEntity, "Another user has made a change")
 	submit(page, "switch-on", url.Values{}, http.StatusSeeOther)
 
-	s.draft(t, "search", "", func(d *experiment.Definition) {
+	s.createDraft(t, "search", "", func(d *experiment.Definition) {
 		d.Treatments[1].Key, d.Treatments[1].Values = "new", map[string]experiment.Value{"New.search": experiment.BoolValue(true)}
 	})
-	s.move(t, "search", client.Start)
+	s.applySteps(t, "search", client.Start)
 	submit("/console/experiments/search/steps/stop", "", url.Values{"outcome": {"ship:new"}, "percent": {""}}, http.StatusConflict, "Rollout percentage")
 	submit("/console/experiments/search/steps/stop", "", url.Values{"outcome": {"ship:new"}, "percent": {"20"}}, http.StatusSeeOther)
-	shows(t, s.get(page).Body.String(), "true for 20 %", "shipped from search")
-	shows(t, s.get("/console/experiments/search").Body.String(), "is rolled out through the flag")
-	shows(t, s.get("/console/flags").Body.String(), "New.search", "never")
-	s.move(t, "search", client.Archive)
+	checkPageShows(t, s.get(page).Body.String(), "true for 20 %", "shipped from search")
+	checkPageShows(t, s.get("/console/experiments/search").Body.String(), "is rolled out through the flag")
+	checkPageShows(t, s.get("/console/flags").Body.String(), "New.search", "never")
+	s.applySteps(t, "search", client.Archive)
 	submit(page, "delete", url.Values{}, http.StatusSeeOther)
 	if code := s.get(page).Code; code != http.StatusNotFound {
 		t.Errorf("the deleted flag has status %d", code)

@@ -12,8 +12,8 @@ import (
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
-// samplePast has three weeks in which an interval narrows. On the 12th the split breaks.
-func samplePast() content.History {
+// sampleHistory returns three weeks of results with a narrowing confidence interval. A sample ratio mismatch begins on 12 May.
+func sampleHistory() content.History {
 	h := content.History{Experiment: "button", Run: 1, StartedAt: began, TimeZone: "UTC", EveryDays: 1, Alpha: 0.05, SplitBroke: "2026-05-12"}
 	m := content.MetricHistory{Metric: "buyers", Kind: experiment.MetricConversion}
 	for i := range 21 {
@@ -25,7 +25,7 @@ func samplePast() content.History {
 		h.Days = append(h.Days, content.HistoryDay{Date: date, Mismatch: i > 7, Treatments: units})
 		results := []content.HistoryResult{{Treatment: "blue"}, {Treatment: "green", Difference: &figure.Effect{}, Lift: &figure.Effect{}}}
 		if half := 1 / math.Sqrt(float64(i)+0.3); i > 0 {
-			e := effect(0.3+0.15*math.Sin(float64(i))/float64(i), 0.3+0.15*math.Sin(float64(i))/float64(i)-half, 0.3+0.15*math.Sin(float64(i))/float64(i)+half)
+			e := newEffect(0.3+0.15*math.Sin(float64(i))/float64(i), 0.3+0.15*math.Sin(float64(i))/float64(i)-half, 0.3+0.15*math.Sin(float64(i))/float64(i)+half)
 			results[1].Difference, results[1].Lift = &e, &e
 		}
 		m.Days = append(m.Days, content.MetricDay{Date: date, Results: results})

@@ -21,11 +21,11 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// timedShop is a shop whose clock the test moves.
+// timedShop is a shop with a clock that the test advances.
 type timedShop struct {
 	shop
 
-	postgres *report.Reporter // of a second node, which has no report engine
+	postgres *report.Reporter // the reporter of a second node, which has no report engine
 	passed   *atomic.Int64
 }
 
@@ -47,13 +47,13 @@ func (s timedShop) now() time.Time {
 	return time.Date(2024, 1, 1, 0, 30, 0, 0, time.UTC).Add(time.Duration(s.passed.Load()))
 }
 
-func (s timedShop) wait(d time.Duration) { s.passed.Add(int64(d)) }
+func (s timedShop) advanceClock(d time.Duration) { s.passed.Add(int64(d)) }
 
-// score counts the runs of TestKnownEffects by what they concluded.
+// score counts the runs of TestKnownEffects by their conclusion.
 type score struct{ runs, winners, wrongWinners, wrongSets, analyses int }
 
-// TestKnownEffects runs random experiments with known true effects through the store, the API and the
-// console. Each run is decided by its seed: see newTrial. XPD_BENCH=stats takes more seeds.
+// TestKnownEffects runs random experiments with known true effects through the store, the API and the console. The seed determines each
+// run (see newTrial). XPD_BENCH=stats uses more seeds.
 func TestKnownEffects(t *testing.T) { //nolint:tparallel // the runs share a score
 	t.Parallel()
 	const perDatabase = 12
@@ -67,7 +67,7 @@ func TestKnownEffects(t *testing.T) { //nolint:tparallel // the runs share a sco
 			s := newTimedShop(t)
 			for seed := first; seed < first+perDatabase && !t.Failed(); seed++ {
 				tr := newTrial(seed)
-				total.add(tr, tr.run(t, s))
+				total.add(tr, tr.simulateRun(t, s))
 			}
 		})
 	}
@@ -79,7 +79,7 @@ func TestKnownEffects(t *testing.T) { //nolint:tparallel // the runs share a sco
 		t.Errorf("more than %.1f %% of the runs are wrong", 100*limit)
 	}
 	if total.winners < total.runs/5 || total.analyses == 0 {
-		t.Error("too few runs name a winner or have an analysis for this test to show anything")
+		t.Error("too few runs have a winner or an analysis, so the simulation proves nothing")
 	}
 }
 
@@ -101,13 +101,13 @@ func (s *score) add(tr *trial, r content.Report) {
 	}
 }
 
-// run plays the trial day by day, checks every report, and returns the one after the stop.
-func (tr *trial) run(t *testing.T, s timedShop) content.Report {
+// simulateRun simulates the trial day by day, checks every report, and returns the report after the stop.
+func (tr *trial) simulateRun(t *testing.T, s timedShop) content.Report {
 	t.Helper()
-	tr.start(t, s)
+	tr.startExperiment(t, s)
 	for day := range tr.days {
-		tr.edit(t, s, day)
-		tr.live(t, s, day)
+		tr.applyEdits(t, s, day)
+		tr.simulateDay(t, s, day)
 		r := tr.computeReport(t, s)
 		if tr.checkCounts(t, r); day == tr.days/2 {
 			tr.checkViews(t, s, r)
@@ -116,12 +116,12 @@ func (tr *trial) run(t *testing.T, s timedShop) content.Report {
 			break
 		}
 	}
-	s.wait(time.Minute)
+	s.advanceClock(time.Minute)
 	_, err := s.store.MoveExperiment(t.Context(), tr.d.Key, experiment.StateStopped, 0)
 	check(t, err)
 	tr.stopped = s.now()
-	s.wait(3 * 24 * time.Hour)
-	tr.deliver(t, s) // what happens after the stop must not count
+	s.advanceClock(3 * 24 * time.Hour)
+	tr.sendPurchases(t, s) // Purchases after the stop must not count.
 	r := tr.computeReport(t, s)
 	tr.checkCounts(t, r)
 	tr.checkViews(t, s, r)
@@ -145,23 +145,23 @@ func (tr *trial) computeReport(t *testing.T, s timedShop) content.Report {
 	return r
 }
 
-// checkViews compares the text, the console and the CSV file with a report that came as JSON.
+// checkViews checks that the text report, the console page and the CSV file match the JSON report r.
 func (tr *trial) checkViews(t *testing.T, s timedShop, r content.Report) {
 	t.Helper()
 	var b strings.Builder
 	check(t, r.WriteText(&b))
 	path, m := "/console/experiments/"+tr.d.Key+"?wait=1", r.Metrics[0]
-	text, page, file, scale := flat(b.String()), s.read(path+"&part=1"), s.file(t, path+"&download=result.csv"), m.Scale(r.Method)
-	has(t, text, r.Answer)
-	has(t, page, r.Answer)
+	text, page, file, scale := normalizeText(b.String()), s.readPageText(path+"&part=1"), s.downloadCSV(t, path+"&download=result.csv"), m.Scale(r.Method)
+	checkContains(t, text, r.Answer)
+	checkContains(t, page, r.Answer)
 	if len(file) != 1+len(m.Results) {
 		t.Fatalf("%s: the file is %q", tr, file)
 	}
 	for i, result := range m.Results {
 		cell := func(name string) string { return file[i+1][slices.Index(file[0], name)] }
 		value := scale.Value(result.Shown())
-		has(t, text, fmt.Sprint(result.Treatment, " ", words.Count(result.Units), " ", value))
-		has(t, page, words.Count(result.Converted)+" of "+words.Count(result.Units))
+		checkContains(t, text, fmt.Sprint(result.Treatment, " ", words.Count(result.Units), " ", value))
+		checkContains(t, page, words.Count(result.Converted)+" of "+words.Count(result.Units))
 		got := []string{cell("Treatment"), cell("Units"), cell("Converted"), cell("Value")}
 		want := []string{result.Treatment, strconv.FormatInt(result.Units, 10), strconv.FormatInt(result.Converted, 10), strings.Trim(strings.ReplaceAll(value, " ", ""), "-")}
 		if c := result.Comparison; c != nil && c.Decided() {
@@ -171,8 +171,8 @@ func (tr *trial) checkViews(t *testing.T, s timedShop, r content.Report) {
 			if caveat != "" {
 				caveat = " (" + caveat + ")"
 			}
-			has(t, page, " "+change+" ", verdict.Label()+caveat+" "+shownPValue(words.PValue(p.Value)))
-			has(t, text, " "+words.PValue(p.Value)+" lift")
+			checkContains(t, page, " "+change+" ", verdict.Label()+caveat+" "+formatTablePValue(words.PValue(p.Value)))
+			checkContains(t, text, " "+words.PValue(p.Value)+" lift")
 			// The CSV file has the verdict's released value, not its label.
 			got, want = append(got, cell("Verdict"), cell("p")), append(want, string(verdict)+caveat, strconv.FormatFloat(p.Value, 'g', 4, 64))
 		}
@@ -181,7 +181,7 @@ func (tr *trial) checkViews(t *testing.T, s timedShop, r content.Report) {
 		}
 	}
 	for _, a := range r.AnalysisSummaries() {
-		has(t, text, a.Name+": "+words.Count(a.Units)+" units")
-		has(t, page, a.Name+" "+words.Count(a.Units))
+		checkContains(t, text, a.Name+": "+words.Count(a.Units)+" units")
+		checkContains(t, page, a.Name+" "+words.Count(a.Units))
 	}
 }

@@ -28,13 +28,13 @@ type trial struct {
 	rates          []float64          // the base rate of each day
 	delay          time.Duration      // the mean time from the exposure to the purchase
 	days           int
-	addsC          int // the day on which the treatment c is added; beyond the days: never
+	addsC          int // the day on which treatment c is added; a day after the end means never
 	reweighs       int // the day on which the weights change
 	importsPast    bool
 	stopsAtAnswer  bool
 	checksPostgres bool
 
-	units            []trialUnit // by exposure
+	units            []trialUnit // sorted by exposure time
 	started, stopped time.Time
 }
 
@@ -47,7 +47,8 @@ type trialUnit struct {
 
 func pick[T any](random *rand.Rand, options ...T) T { return options[random.IntN(len(options))] }
 
-// newTrial combines a method, a window, true effects, a season, edits, imports and a way to stop.
+// newTrial derives a trial from a seed: the analysis method, the window, the true effects, the seasonal rates, the edits, the imports
+// and the stopping rule.
 func newTrial(seed int) *trial {
 	r := rand.New(rand.NewPCG(uint64(seed), 50))
 	key := fmt.Sprint("seed", seed)
@@ -59,11 +60,11 @@ func newTrial(seed int) *trial {
 			map[string]float64{"b": 1.2}, map[string]float64{"b": 0.2, "c": 1.2}, map[string]float64{"b": -0.6, "c": -0.6},
 		),
 		d: experiment.Definition{
-			Key: key, Layer: key, Metrics: []experiment.Metric{buyers()},
+			Key: key, Layer: key, Metrics: []experiment.Metric{newBuyersMetric()},
 			Treatments: []experiment.Treatment{{Key: "a", Control: true, Weight: 1}, {Key: "b", Weight: 1}},
 		},
 	}
-	before, after := pick(r, 0.1, 0.25, 0.4), pick(r, 0.1, 0.25, 0.4) // the season changes on the third day
+	before, after := pick(r, 0.1, 0.25, 0.4), pick(r, 0.1, 0.25, 0.4) // The base rate changes on the third day.
 	tr.rates = []float64{before, before, after, after, after, pick(r, before, after)}
 	switch seed % 4 {
 	case 0, 1:
@@ -79,18 +80,18 @@ func newTrial(seed int) *trial {
 
 func (tr *trial) String() string { return tr.d.Key }
 
-func (tr *trial) start(t *testing.T, s timedShop) {
+func (tr *trial) startExperiment(t *testing.T, s timedShop) {
 	t.Helper()
 	_, err := s.store.CreateLayer(t.Context(), experiment.Layer{Key: tr.d.Layer, UnitType: "user"})
 	check(t, err)
-	s.start(t, tr.d)
+	s.startExperiment(t, tr.d)
 	if tr.started = s.now(); tr.importsPast {
-		tr.enrol(t, s, tr.started.Add(-2*oneDay), tr.rates[0])
+		tr.enrollUnits(t, s, tr.started.Add(-2*oneDay), tr.rates[0])
 	}
 }
 
-// edit makes the changes that are due at the beginning of a day.
-func (tr *trial) edit(t *testing.T, s timedShop, day int) {
+// applyEdits makes the changes that are due at the beginning of a day.
+func (tr *trial) applyEdits(t *testing.T, s timedShop, day int) {
 	t.Helper()
 	if day == tr.addsC {
 		tr.d.Treatments = append(tr.d.Treatments, experiment.Treatment{Key: "c", Weight: 1})
@@ -104,17 +105,17 @@ func (tr *trial) edit(t *testing.T, s timedShop, day int) {
 	}
 }
 
-// live lets a day pass, and then sends its exposures and purchases.
-func (tr *trial) live(t *testing.T, s timedShop, day int) {
+// simulateDay advances the clock by one day, and then sends that day's exposures and purchases.
+func (tr *trial) simulateDay(t *testing.T, s timedShop, day int) {
 	t.Helper()
 	begin := s.now()
-	s.wait(oneDay)
-	tr.enrol(t, s, begin, tr.rates[day])
-	tr.deliver(t, s)
+	s.advanceClock(oneDay)
+	tr.enrollUnits(t, s, begin, tr.rates[day])
+	tr.sendPurchases(t, s)
 }
 
-// enrol exposes the units of the day that begins at a time, and decides when each of them buys.
-func (tr *trial) enrol(t *testing.T, s timedShop, begin time.Time, rate float64) {
+// enrollUnits exposes the units of the day that starts at begin, and draws the purchase time of each buyer.
+func (tr *trial) enrollUnits(t *testing.T, s timedShop, begin time.Time, rate float64) {
 	t.Helper()
 	var lots []string
 	for _, arm := range tr.d.Treatments {
@@ -134,8 +135,8 @@ func (tr *trial) enrol(t *testing.T, s timedShop, begin time.Time, rate float64)
 	check(t, err)
 }
 
-// deliver sends the purchases that have happened by now, as an import or as live events.
-func (tr *trial) deliver(t *testing.T, s timedShop) {
+// sendPurchases sends the purchases that have happened by now, as an import or as live events.
+func (tr *trial) sendPurchases(t *testing.T, s timedShop) {
 	t.Helper()
 	var events []experiment.Event
 	for i := range tr.units {
@@ -147,7 +148,7 @@ func (tr *trial) deliver(t *testing.T, s timedShop) {
 		}
 	}
 	if tr.random.IntN(2) == 0 {
-		s.record(t, events...)
+		s.importEvents(t, events...)
 		return
 	}
 	for batch := range slices.Chunk(events, 200) {
@@ -156,14 +157,14 @@ func (tr *trial) deliver(t *testing.T, s timedShop) {
 	}
 }
 
-// span is the units and events that an analysis should count.
+// span holds the cutoff times for the exposures and events that an analysis should count.
 type span struct {
 	exposures, events time.Time
 	closed            time.Time // with a window, only units whose window ends before this time count
 }
 
-// count returns the units and the buyers of each treatment that has units, from the raw data alone.
-func (tr *trial) count(in span) map[string][2]int64 {
+// countUnitsAndBuyers returns the units and the buyers of each treatment that has units, from the raw data alone.
+func (tr *trial) countUnitsAndBuyers(in span) map[string][2]int64 {
 	out := map[string][2]int64{}
 	for _, u := range tr.units {
 		counts, buys := !u.exposed.After(in.exposures), !u.bought.IsZero() && !u.bought.After(in.events)
@@ -191,8 +192,8 @@ func (tr *trial) followUp() time.Duration {
 	return time.Duration(hours * float64(time.Hour))
 }
 
-// interimSpans returns what the interim analyses that are due by a time should count, by their numbers.
-// Quarters that the imported past reaches together make one analysis.
+// interimSpans returns the cutoffs of each interim analysis that is due by now, keyed by the number of the analysis. If the imported
+// history covers several quarters of the plan, those quarters form one analysis.
 func (tr *trial) interimSpans(now time.Time) map[int]span {
 	out := map[int]span{}
 	for look := 1; look <= 4 && tr.d.PlannedUnits > 0; look++ {
@@ -226,7 +227,7 @@ func (tr *trial) checkCounts(t *testing.T, r content.Report) {
 				got[result.Treatment] = [2]int64{result.Units, result.Converted}
 			}
 		}
-		if want := tr.count(in); !maps.Equal(got, want) {
+		if want := tr.countUnitsAndBuyers(in); !maps.Equal(got, want) {
 			t.Errorf("%s: %s has the units and buyers %v, want %v", tr, what, got, want)
 		}
 	}
@@ -238,7 +239,7 @@ func (tr *trial) checkCounts(t *testing.T, r content.Report) {
 	}
 	if p := r.Method.Plan; p != nil {
 		due := tr.interimSpans(shown.events)
-		if tr.stopped.IsZero() && p.Shown == content.AnalysisInterim { // after the stop, all outcomes count
+		if tr.stopped.IsZero() && p.Shown == content.AnalysisInterim { // After the stop, all outcomes count.
 			shown = due[p.Look]
 		}
 		for _, a := range r.Analyses {

@@ -11,10 +11,10 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-func (s shop) preview(form url.Values) string {
+func (s shop) previewExperiment(form url.Values) string {
 	form.Set("do", "preview")
 	s.get("/console/new-experiment")
-	return flat(html.UnescapeString(tags.ReplaceAllString(s.send("/console/new-experiment", filled(form)).Body.String(), " ")))
+	return normalizeText(html.UnescapeString(tags.ReplaceAllString(s.submitForm("/console/new-experiment", newExperimentForm(form)).Body.String(), " ")))
 }
 
 // Every page before the start shows the metrics, the analysis method and the real share of traffic.
@@ -23,9 +23,9 @@ func TestLaunchSummary(t *testing.T) {
 	s := newShop(t)
 	_, err := s.store.PutDomain(t.Context(), experiment.Domain{Key: "half", Parent: "everyone", Slots: []experiment.SlotRange{{From: 0, To: 5000}}}, 0)
 	check(t, err)
-	s.record(t, bought("ann", "first", daysAgo(1), 1000, "EUR"))
+	s.importEvents(t, newPurchase("ann", "first", daysAgo(1), 1000, "EUR"))
 	tomorrow := time.Now().Add(24 * time.Hour)
-	s.draft(t, "typo", "half", func(d *experiment.Definition) {
+	s.createDraft(t, "typo", "half", func(d *experiment.Definition) {
 		d.PlannedUnits, d.Ramp = 2000, []experiment.RampStep{{At: tomorrow, Slots: 500}, {At: tomorrow.Add(time.Hour), Slots: 1000}}
 		d.Metrics = []experiment.Metric{
 			{Key: "buyers", Kind: experiment.MetricConversion, Event: "purchse"},
@@ -33,9 +33,9 @@ func TestLaunchSummary(t *testing.T) {
 		}
 	})
 	for name, page := range map[string]string{
-		"draft": s.read("/console/experiments/typo"),
-		"start": s.read("/console/experiments/typo/steps/start"),
-		"preview": s.preview(url.Values{
+		"draft": s.readPageText("/console/experiments/typo"),
+		"start": s.readPageText("/console/experiments/typo/steps/start"),
+		"preview": s.previewExperiment(url.Values{
 			"domain": {"half"}, "slots": {"10"}, "planned_units": {"2000"}, "metrics[0].event": {"purchse"},
 			"ramp[0].at": {"2090-05-04T08:00"}, "ramp[0].slots": {"5"}, "ramp[1].at": {"2090-05-05T08:00"}, "ramp[1].slots": {"10"},
 			"metrics[1].key": {"err"}, "metrics[1].name": {"Errors"}, "metrics[1].kind": {"count"}, "metrics[1].event": {"purchase"}, "metrics[1].role": {"guardrail"},
@@ -43,33 +43,33 @@ func TestLaunchSummary(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			has(t, page, "Goal: buyers", "Guardrail: Errors", "A decrease counts as harm", "No “purchse” event has been received", "2,000 exposed units", "2.5 % of all users")
-			lacks(t, page, "10 % of all users", "No “purchase” event")
+			checkContains(t, page, "Goal: buyers", "Guardrail: Errors", "A decrease counts as harm", "No “purchse” event has been received", "2,000 exposed units", "2.5 % of all users")
+			checkOmits(t, page, "10 % of all users", "No “purchase” event")
 		})
 	}
-	has(t, s.read("/console/experiments"), "2.5 % of users")
+	checkContains(t, s.readPageText("/console/experiments"), "2.5 % of users")
 }
 
 func TestValues_areNotChangedSilently(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
 	form := url.Values{"treatments[0].values": {"zip: 12345"}, "treatments[1].values": {"version: 1.10\nprice: 9.5\nzip: 01234\nsku: 12345678901234567891"}}
-	page := s.preview(form)
-	has(t, page, "1.10 is saved as the number 1.1", "zip is a number in old and a string in new", `sku: "12345678901234567891"`, `zip: "01234"`)
-	lacks(t, page, "9.5 is saved")
+	page := s.previewExperiment(form)
+	checkContains(t, page, "1.10 is saved as the number 1.1", "zip is a number in old and a string in new", `sku: "12345678901234567891"`, `zip: "01234"`)
+	checkOmits(t, page, "9.5 is saved")
 
 	form.Set("do", "save")
-	saved(t, s.send("/console/new-experiment", filled(form)))
-	if got := s.move(t, "fresh").Treatments[1].Values["sku"].Any(); got != "12345678901234567891" {
+	checkSaved(t, s.submitForm("/console/new-experiment", newExperimentForm(form)))
+	if got := s.applySteps(t, "fresh").Treatments[1].Values["sku"].Any(); got != "12345678901234567891" {
 		t.Errorf("the id is stored as %v", got)
 	}
-	has(t, s.read("/console/experiments/fresh"), "zip is a number in old and a string in new")
+	checkContains(t, s.readPageText("/console/experiments/fresh"), "zip is a number in old and a string in new")
 }
 
 func TestList_showsHarmAndDownloadsResults(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
-	d := s.open(t, "checkout",
+	d := s.startInOwnLayer(t, "checkout",
 		experiment.Metric{Key: "buyers", Kind: experiment.MetricConversion, Event: "purchase"},
 		experiment.Metric{Key: "load", Kind: experiment.MetricCount, Event: "purchase", Guardrail: true, LowerIsBetter: true})
 	d.Name, d.Description, d.Owner = "New checkout", "fewer steps", "Payments"
@@ -78,8 +78,8 @@ func TestList_showsHarmAndDownloadsResults(t *testing.T) {
 	s.exposeUsers(t, "checkout", "old", daysAgo(2), 400, 40)
 	s.exposeUsers(t, "checkout", "new", daysAgo(2), 400, 200)
 
-	// Nobody has opened a page yet, so no result is cached.
-	file := s.file(t, "/console/experiments?download=experiments.csv")
+	// No page has been opened yet, so no result is cached.
+	file := s.downloadCSV(t, "/console/experiments?download=experiments.csv")
 	for name, want := range map[string]string{
 		"Experiment": "New checkout", "Key": "checkout", "Owner": "Payments", "Description": "fewer steps", "State": "running", "Exposed": "800", "Harmed guardrails": "load",
 	} {
@@ -88,8 +88,8 @@ func TestList_showsHarmAndDownloadsResults(t *testing.T) {
 		}
 	}
 
-	has(t, s.read("/console/experiments?part=1"), "harms load")
-	s.move(t, "checkout", client.Stop)
-	has(t, s.read("/console/overview/lessons?wait=1"), "harms load", "won but harmed a guardrail 1")
-	has(t, s.read("/console/experiments"), "harms load")
+	checkContains(t, s.readPageText("/console/experiments?part=1"), "harms load")
+	s.applySteps(t, "checkout", client.Stop)
+	checkContains(t, s.readPageText("/console/overview/lessons?wait=1"), "harms load", "won but harmed a guardrail 1")
+	checkContains(t, s.readPageText("/console/experiments"), "harms load")
 }

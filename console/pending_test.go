@@ -28,9 +28,9 @@ func newStoringShop(t *testing.T) (shop, *pgxpool.Pool) {
 	s.browser = newBrowser(t, s.service, func(o *console.Options) { o.Now = func() time.Time { return time.Now().Add(5 * time.Minute) } })
 	_, err := s.api.Targets().PutDomain(t.Context(), experiment.Domain{Key: experiment.EveryoneDomain, Holdout: 500}, 0)
 	check(t, err)
-	s.open(t, "large", buyers())
+	s.startInOwnLayer(t, "large", newBuyersMetric())
 	s.recordProperty(t, daysAgo(2), "device", "phone", slices.Concat(s.exposeUsers(t, "large", "old", daysAgo(2), 30, 6), s.exposeUsers(t, "large", "new", daysAgo(2), 30, 9)))
-	s.record(t, bought("visitor", "first", time.Now(), 1000, "EUR"))
+	s.importEvents(t, newPurchase("visitor", "first", time.Now(), 1000, "EUR"))
 	return s, pool
 }
 
@@ -40,7 +40,7 @@ func (s shop) findURL(t *testing.T, path, pattern string) string {
 	body := s.get(path).Body.String()
 	found := regexp.MustCompile(pattern).FindStringSubmatch(body)
 	if found == nil {
-		t.Fatalf("%s lacks %s: %s", path, pattern, flat(tags.ReplaceAllString(body, " ")))
+		t.Fatalf("%s lacks %s: %s", path, pattern, normalizeText(tags.ReplaceAllString(body, " ")))
 	}
 	return html.UnescapeString(found[1])
 }
@@ -54,8 +54,8 @@ func TestStoredResults_showTheirAgeAndCanBeRecomputed(t *testing.T) {
 		"experiments/large?", "experiments/large/breakdown?by=device&", "experiments/large/history?", "figures?experiment=large&", "domains/everyone/result?",
 	} {
 		path := "/console/" + page + "wait=1"
-		first := s.findURL(t, path, recomputeLink) // the link names the result that the page shows
-		has(t, s.read(path), "Computed 5 minutes ago")
+		first := s.findURL(t, path, recomputeLink) // The link identifies the result that the page shows.
+		checkContains(t, s.readPageText(path), "Computed 5 minutes ago")
 		if s.findURL(t, path, recomputeLink) != first {
 			t.Errorf("%s does not show the stored result", page)
 		}
@@ -68,13 +68,13 @@ func TestStoredResults_showTheirAgeAndCanBeRecomputed(t *testing.T) {
 		}
 	}
 
-	planned := s.open(t, "other", buyers())
+	planned := s.startInOwnLayer(t, "other", newBuyersMetric())
 	planned.Key, planned.PlannedUnits = "planned", 1000
-	s.start(t, planned)
+	s.startExperiment(t, planned)
 	s.exposeUsers(t, "planned", "old", daysAgo(2), 3, 1)
-	page := s.read("/console/experiments/planned?wait=1")
-	has(t, page, "Computed 5 minutes ago")
-	lacks(t, page, "Recompute now")
+	page := s.readPageText("/console/experiments/planned?wait=1")
+	checkContains(t, page, "Computed 5 minutes ago")
+	checkOmits(t, page, "Recompute now")
 }
 
 func TestPendingResults_fillIn(t *testing.T) {
@@ -100,16 +100,16 @@ func TestPendingResults_fillIn(t *testing.T) {
 	polls[s.findURL(t, page+"?part=1", `(?s)data-again="([^"]+)".*being computed: \w`)] = "9 of 30"
 	release()
 	for path, want := range polls {
-		has(t, s.read(path+"&wait=1"), want)
-		lacks(t, s.get(path+"&wait=1").Body.String(), "data-again", "http-equiv")
+		checkContains(t, s.readPageText(path+"&wait=1"), want)
+		checkOmits(t, s.get(path+"&wait=1").Body.String(), "data-again", "http-equiv")
 	}
 
 	recompute := s.findURL(t, page+"?wait=1", recomputeLink)
 	s.exposeUsers(t, "large", "new", daysAgo(1), 1, 1)
 	release = apitest.BlockReports(t, pool)
-	has(t, s.read(recompute+"&part=1"), "being recomputed", "9 of 30")
+	checkContains(t, s.readPageText(recompute+"&part=1"), "being recomputed", "9 of 30")
 	release()
-	has(t, s.read(recompute+"&wait=1"), "10 of 31")
+	checkContains(t, s.readPageText(recompute+"&wait=1"), "10 of 31")
 }
 
 func TestPendingResults_inChromium(t *testing.T) {
@@ -118,26 +118,26 @@ func TestPendingResults_inChromium(t *testing.T) {
 	s, pool := newStoringShop(t)
 	server := httptest.NewServer(s.h)
 	defer server.Close()
-	see := func(text string) chromedp.Action[chromedp.Void] {
-		return await(t, `document.body.textContent.includes("`+text+`")`)
+	awaitText := func(text string) chromedp.Action[chromedp.Void] {
+		return awaitScript(t, `document.body.textContent.includes("`+text+`")`)
 	}
 	page := server.URL + "/console/experiments/large"
 	release := apitest.BlockReports(t, pool)
-	check(t, chromedp.Do(tab, await(t, `location.href = "`+page+`", true`), await(t, `document.querySelector("[data-again*='poll=2']") !== null`)))
+	check(t, chromedp.Do(tab, awaitScript(t, `location.href = "`+page+`", true`), awaitScript(t, `document.querySelector("[data-again*='poll=2']") !== null`)))
 	release()
-	check(t, chromedp.Do(tab, see("9 of 30"), see("Computed 5 minutes ago")))
+	check(t, chromedp.Do(tab, awaitText("9 of 30"), awaitText("Computed 5 minutes ago")))
 
 	s.exposeUsers(t, "large", "new", daysAgo(1), 1, 1)
 	release = apitest.BlockReports(t, pool)
-	check(t, chromedp.Do(tab, await(t, `document.querySelector(".result-age a").click(), true`), see("being recomputed")))
+	check(t, chromedp.Do(tab, awaitScript(t, `document.querySelector(".result-age a").click(), true`), awaitText("being recomputed")))
 	release()
-	check(t, chromedp.Do(tab, see("10 of 31")))
+	check(t, chromedp.Do(tab, awaitText("10 of 31")))
 
 	release = apitest.BlockReports(t, pool)
 	check(t, chromedp.Do(tab, chromedp.Func(func(ctx context.Context, tab *chromedp.Target) error {
 		_, err := cdp.Call(ctx, tab, emulation.SetScriptExecutionDisabled, emulation.SetScriptExecutionDisabledParams{Value: true})
 		return err
-	}), chromedp.Navigate(page+"/history"), see("being computed")))
+	}), chromedp.Navigate(page+"/history"), awaitText("being computed")))
 	release()
-	check(t, chromedp.Do(tab, see("Data table"), await(t, `location.search.includes("poll=")`)))
+	check(t, chromedp.Do(tab, awaitText("Data table"), awaitScript(t, `location.search.includes("poll=")`)))
 }

@@ -14,22 +14,22 @@ func TestResultTable(t *testing.T) { //nolint:tparallel // the subtests share a 
 	t.Parallel()
 	s := newShop(t)
 	for name, test := range map[string]func(*testing.T, shop){ //nolint:paralleltest // see above
-		"groups": groupsShareAnAxis, "baseline": anotherBaseline, "chance": decisiveChanceIsExplained, "tabs": tabsOfAnExperiment, "actions": onePrimaryAction,
+		"groups": checkGroupsShareAnAxis, "baseline": checkOtherBaseline, "chance": checkHighChanceIsExplained, "tabs": checkExperimentTabs, "actions": checkOnePrimaryAction,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, s) })
 	}
 }
 
-func groupsShareAnAxis(t *testing.T, s shop) {
+func checkGroupsShareAnAxis(t *testing.T, s shop) {
 	t.Helper()
-	s.open(t, "groups",
+	s.startInOwnLayer(t, "groups",
 		experiment.Metric{Key: "orders", Kind: experiment.MetricCount, Event: "purchase", Observed: true},
 		experiment.Metric{Key: "sales", Kind: experiment.MetricSales, Event: "purchase", Guardrail: true, Margin: 0.1},
-		experiment.Metric{Key: "typo", Kind: experiment.MetricCount, Event: "purchse", Observed: true}, buyers())
+		experiment.Metric{Key: "typo", Kind: experiment.MetricCount, Event: "purchse", Observed: true}, newBuyersMetric())
 	s.exposeUsers(t, "groups", "old", daysAgo(3), 1000, 200)
 	s.exposeUsers(t, "groups", "new", daysAgo(3), 1000, 300)
 	const path = "/console/experiments/groups?part=1"
-	text, page := s.read(path), s.get(path).Body.String()
+	text, page := s.readPageText(path), s.get(path).Body.String()
 	if !regexp.MustCompile(`Goals .* buyers new 20 % 200 of 1,000 30 % 300 of 1,000 \+50 % .* Guardrails .* sales .* Secondary metrics .* orders .* typo No event "purchse"`).MatchString(text) {
 		t.Errorf("the metrics are not in their groups: %s", text)
 	}
@@ -38,34 +38,34 @@ func groupsShareAnAxis(t *testing.T, s shop) {
 		t.Errorf("the page has %d tables and the zero lines %q, want one table with three rows on one axis", tables, zeros)
 	}
 	for _, name := range []string{"buyers", "sales-EUR", "took-part", "treatments"} { // the released downloads of single tables
-		if got := column(s.file(t, "/console/experiments/groups?download="+name+".csv"), 0); len(got) != 2 || !strings.HasPrefix(got[1], "new") {
+		if got := extractColumn(s.downloadCSV(t, "/console/experiments/groups?download="+name+".csv"), 0); len(got) != 2 || !strings.HasPrefix(got[1], "new") {
 			t.Errorf("%s.csv has the rows %q", name, got)
 		}
 	}
 }
 
-func anotherBaseline(t *testing.T, s shop) {
+func checkOtherBaseline(t *testing.T, s shop) {
 	t.Helper()
-	s.draft(t, "three", "", func(d *experiment.Definition) {
-		d.Metrics, d.Treatments[1].Name = []experiment.Metric{buyers()}, nasty
+	s.createDraft(t, "three", "", func(d *experiment.Definition) {
+		d.Metrics, d.Treatments[1].Name = []experiment.Metric{newBuyersMetric()}, nasty
 		d.Treatments = append(d.Treatments, experiment.Treatment{Key: "third", Weight: 1})
 	})
-	s.move(t, "three", client.Start)
+	s.applySteps(t, "three", client.Start)
 	for treatment, bought := range map[string]int{"old": 100, "new": 400, "third": 200} {
 		s.exposeUsers(t, "three", treatment, daysAgo(3), 1000, bought)
 	}
 	const path = "/console/experiments/three?wait=1"
-	has(t, s.get(path).Body.String(), `href="/console/experiments/three?baseline=new"`)
-	has(t, s.read(path), "third 10 % 100 of 1,000 20 % 200 of 1,000 +100 %", "Download all results")
-	text := s.read(path + "&baseline=new")
-	has(t, text, "third 40 % 400 of 1,000 20 % 200 of 1,000 -50 %", "old 40 % 400 of 1,000 10 % 100 of 1,000 -75 %", "Chance to beat baseline",
+	checkContains(t, s.get(path).Body.String(), `href="/console/experiments/three?baseline=new"`)
+	checkContains(t, s.readPageText(path), "third 10 % 100 of 1,000 20 % 200 of 1,000 +100 %", "Download all results")
+	text := s.readPageText(path + "&baseline=new")
+	checkContains(t, text, "third 40 % 400 of 1,000 20 % 200 of 1,000 -50 %", "old 40 % 400 of 1,000 10 % 100 of 1,000 -75 %", "Chance to beat baseline",
 		"compares each treatment with "+nasty, "“"+nasty+"” beats old")
-	lacks(t, text, "Download all results")
-	lacks(t, s.get(path+"&baseline=new").Body.String(), nasty)
-	has(t, s.read(path+"&baseline=gone"), `The run has no treatment "gone": choose one of old, new, third.`)
+	checkOmits(t, text, "Download all results")
+	checkOmits(t, s.get(path+"&baseline=new").Body.String(), nasty)
+	checkContains(t, s.readPageText(path+"&baseline=gone"), `The run has no treatment "gone": choose one of old, new, third.`)
 }
 
-func decisiveChanceIsExplained(t *testing.T, s shop) {
+func checkHighChanceIsExplained(t *testing.T, s shop) {
 	t.Helper()
 	for key, tt := range map[string]struct {
 		buyers    int
@@ -75,23 +75,23 @@ func decisiveChanceIsExplained(t *testing.T, s shop) {
 		"likely": {246, "not significant yet", true}, "unlikely": {158, "not significant yet", true},
 		"level": {205, "not significant yet p > 0.99", false}, "clear": {320, "better p < 0.0001 >99 %", false},
 	} {
-		s.open(t, key, buyers())
+		s.startInOwnLayer(t, key, newBuyersMetric())
 		s.exposeUsers(t, key, "old", daysAgo(3), 1000, 200)
 		s.exposeUsers(t, key, "new", daysAgo(3), 1000, tt.buyers)
-		text := s.read("/console/experiments/" + key + "?part=1")
-		has(t, text, tt.row)
+		text := s.readPageText("/console/experiments/" + key + "?part=1")
+		checkContains(t, text, tt.row)
 		if strings.Contains(text, "% unconfirmed") != tt.explained || strings.Contains(text, "reaches 95 % by luck") != tt.explained {
 			t.Errorf("%s: want an explanation: %t, in: %s", key, tt.explained, text)
 		}
 	}
 }
 
-func tabsOfAnExperiment(t *testing.T, s shop) {
+func checkExperimentTabs(t *testing.T, s shop) {
 	t.Helper()
-	s.open(t, "tabs", buyers())
+	s.startInOwnLayer(t, "tabs", newBuyersMetric())
 	s.exposeUsers(t, "tabs", "old", daysAgo(3), 300, 30)
 	s.exposeUsers(t, "tabs", "new", daysAgo(3), 100, 30)
-	_, err := s.api.MoveExperiment(t.Context(), "tabs", client.NewRun, s.move(t, "tabs").Version)
+	_, err := s.api.MoveExperiment(t.Context(), "tabs", client.NewRun, s.applySteps(t, "tabs").Version)
 	check(t, err)
 	for path, want := range map[string][]string{
 		"?run=1":            {"Results", "1 health check failed", "Sample ratio mismatch (SRM): the numbers"},
@@ -102,15 +102,15 @@ func tabsOfAnExperiment(t *testing.T, s shop) {
 	} {
 		path = "/console/experiments/tabs" + path
 		link := `href="` + strings.ReplaceAll(path, "&", "&amp;") + `"`
-		has(t, s.get(path).Body.String(), link+` aria-current="page">`+want[0]+"<", "More actions")
-		has(t, s.get("/console/experiments/tabs?run=1").Body.String(), link)
-		has(t, s.read(path), want[1:]...)
+		checkContains(t, s.get(path).Body.String(), link+` aria-current="page">`+want[0]+"<", "More actions")
+		checkContains(t, s.get("/console/experiments/tabs?run=1").Body.String(), link)
+		checkContains(t, s.readPageText(path), want[1:]...)
 	}
 }
 
-func onePrimaryAction(t *testing.T, s shop) {
+func checkOnePrimaryAction(t *testing.T, s shop) {
 	t.Helper()
-	s.draft(t, "actions", "", nil)
+	s.createDraft(t, "actions", "", nil)
 	primary := regexp.MustCompile(`class="button primary" href="/console/experiments/actions/steps/([^"]*)"`)
 	for _, tt := range []struct{ after, want client.Step }{
 		{"", client.Start},
@@ -122,7 +122,7 @@ func onePrimaryAction(t *testing.T, s shop) {
 		{client.Archive, ""},
 	} {
 		if tt.after != "" {
-			s.move(t, "actions", tt.after)
+			s.applySteps(t, "actions", tt.after)
 		}
 		var got []string
 		for _, found := range primary.FindAllStringSubmatch(s.get("/console/experiments/actions").Body.String(), -1) {

@@ -23,27 +23,27 @@ import (
 func TestResults(t *testing.T) { //nolint:tparallel // they share a service
 	t.Parallel()
 	s := newShop(t)
-	s.get("/console/experiments")   // for the token of forms
+	s.get("/console/experiments")   // The first page sets the CSRF token.
 	for _, test := range []struct { //nolint:paralleltest // see above
 		name string
 		run  func(*testing.T, shop)
 	}{
-		{"overview", overviewOfAll},
-		{"outlook", outlookAsPlanned},
-		{"files", filesOfTables},
-		{"notes", notesOfPeople},
-		{"list", listInPages},
+		{"overview", checkOverview},
+		{"outlook", checkOutlookMatchesPlan},
+		{"files", checkTableDownloads},
+		{"notes", checkNotes},
+		{"list", checkListPagination},
 	} {
 		t.Run(test.name, func(t *testing.T) { test.run(t, s) })
 	}
 }
 
-func buyers() experiment.Metric {
+func newBuyersMetric() experiment.Metric {
 	return experiment.Metric{Key: "buyers", Kind: experiment.MetricConversion, Event: "purchase"}
 }
 
-// file returns the lines of a table as CSV.
-func (s shop) file(t *testing.T, path string) [][]string {
+// downloadCSV downloads a table as CSV and returns its rows.
+func (s shop) downloadCSV(t *testing.T, path string) [][]string {
 	t.Helper()
 	w := s.get(path)
 	text, marked := strings.CutPrefix(w.Body.String(), "\ufeff")
@@ -55,14 +55,14 @@ func (s shop) file(t *testing.T, path string) [][]string {
 	return lines
 }
 
-func column(lines [][]string, i int) (out []string) {
+func extractColumn(lines [][]string, i int) (out []string) {
 	for _, line := range lines[1:] {
 		out = append(out, line[i])
 	}
 	return out
 }
 
-// recordProperty has users come with a value of a property.
+// recordProperty records a session event with the given property value for each user.
 func (s shop) recordProperty(t *testing.T, at time.Time, property, value string, ids []string) {
 	t.Helper()
 	var events []experiment.Event
@@ -71,13 +71,13 @@ func (s shop) recordProperty(t *testing.T, at time.Time, property, value string,
 			ID: experiment.EventID(uuid.New()), Unit: user(id), Type: "session", OccurredAt: at, Properties: map[string]experiment.Value{property: experiment.StringValue(value)},
 		})
 	}
-	s.record(t, events...)
+	s.importEvents(t, events...)
 }
 
-func overviewOfAll(t *testing.T, s shop) {
+func checkOverview(t *testing.T, s shop) {
 	t.Helper()
 	for key, bought := range map[string][2]int{"wins": {20, 90}, "loses": {90, 20}, "even": {50, 52}, "goes_on": {20, 90}} {
-		s.open(t, key, buyers())
+		s.startInOwnLayer(t, key, newBuyersMetric())
 		s.exposeUsers(t, key, "old", daysAgo(3), 200, bought[0])
 		s.exposeUsers(t, key, "new", daysAgo(3), 200, bought[1])
 		if key != "goes_on" {
@@ -85,25 +85,25 @@ func overviewOfAll(t *testing.T, s shop) {
 			check(t, err)
 		}
 	}
-	s.open(t, "broken", buyers())
+	s.startInOwnLayer(t, "broken", newBuyersMetric())
 	s.exposeUsers(t, "broken", "old", daysAgo(3), 200, 20)
 	s.exposeUsers(t, "broken", "new", daysAgo(3), 60, 20)
 
-	s.cookies["xpd_zone"] = "UTC" // as the script sets it: the page does not wait for reports
-	has(t, s.read("/console/overview"), "Updating 2 results", "not computed yet")
+	s.cookies["xpd_zone"] = "UTC" // The script sets this cookie. With the cookie, the page does not wait for reports.
+	checkContains(t, s.readPageText("/console/overview"), "Updating 2 results", "not computed yet")
 	delete(s.cookies, "xpd_zone")
-	has(t, s.read("/console/overview?part=1&after=broken"), "not computed yet", "+35 points")
-	has(t, s.read("/console/overview?wait=1"), "Active 2", "260 exposed ⚠ unreliable ⚠ sample ratio mismatch (SRM)", "400 exposed ▲ better +35 points buyers ✓ healthy")
-	has(t, s.read("/console/overview/lessons?wait=1"), "ended in the last 12 months 3 had a significant result 2 won 1", "better 1 33.3 %", "worse 1 33.3 %", "not significant 1 33.3 %")
-	if got := column(s.file(t, "/console/overview/lessons?download=ended.csv&sort=ended.4"), 4); !slices.Equal(got, []string{"-77.8%", "4%", "'+35 points"}) {
+	checkContains(t, s.readPageText("/console/overview?part=1&after=broken"), "not computed yet", "+35 points")
+	checkContains(t, s.readPageText("/console/overview?wait=1"), "Active 2", "260 exposed ⚠ unreliable ⚠ sample ratio mismatch (SRM)", "400 exposed ▲ better +35 points buyers ✓ healthy")
+	checkContains(t, s.readPageText("/console/overview/lessons?wait=1"), "ended in the last 12 months 3 had a significant result 2 won 1", "better 1 33.3 %", "worse 1 33.3 %", "not significant 1 33.3 %")
+	if got := extractColumn(s.downloadCSV(t, "/console/overview/lessons?download=ended.csv&sort=ended.4"), 4); !slices.Equal(got, []string{"-77.8%", "4%", "'+35 points"}) {
 		t.Errorf("changes = %q", got)
 	}
 }
 
 // A report's outlook agrees with a power analysis of the same inputs.
-func outlookAsPlanned(t *testing.T, s shop) {
+func checkOutlookMatchesPlan(t *testing.T, s shop) {
 	t.Helper()
-	s.open(t, "pace", buyers())
+	s.startInOwnLayer(t, "pace", newBuyersMetric())
 	for _, ago := range []int{12, 5} {
 		s.exposeUsers(t, "pace", "old", daysAgo(ago), 350, 70)
 		s.exposeUsers(t, "pace", "new", daysAgo(ago), 350, 84)
@@ -118,10 +118,10 @@ func outlookAsPlanned(t *testing.T, s shop) {
 	if o.Needed < want-1 || o.Needed > want || o.Days != *plan.Plan.Watched.Days-14 || math.Abs(o.Detectable.Value-now.Plan.Watched.Lift.Value) > 1e-6 || !o.FirstExposure.Equal(daysAgo(12)) {
 		t.Errorf("outlook %+v, want %d units after %d days in all, and a lift of %v", o, want, *plan.Plan.Watched.Days, now.Plan.Watched.Lift)
 	}
-	has(t, s.read("/console/experiments/pace?wait=1"), "If the true lift equals the observed +20 %", "at 100 new users a day", "with imported users from")
+	checkContains(t, s.readPageText("/console/experiments/pace?wait=1"), "If the true lift equals the observed +20 %", "at 100 new users a day", "with imported users from")
 
 	for key, want := range map[string]string{"planned": "The next verdict is due at 1,000 users plus a follow-up period of 24h: in about 8 days", "once": "The result is available after you stop the experiment."} {
-		d := s.open(t, key, buyers())
+		d := s.startInOwnLayer(t, key, newBuyersMetric())
 		if d.FixedHorizon = key == "once"; !d.FixedHorizon {
 			d.PlannedUnits = 4000
 		}
@@ -129,16 +129,16 @@ func outlookAsPlanned(t *testing.T, s shop) {
 		check(t, err)
 		s.exposeUsers(t, key, "old", time.Now().Add(-73*time.Hour), 160, 32)
 		s.exposeUsers(t, key, "new", time.Now().Add(-73*time.Hour), 160, 64)
-		page := s.read("/console/experiments/" + key + "?part=1")
-		has(t, page, want, "% power. The test may miss a smaller lift.")
-		lacks(t, page, "+100 %") // the goal is not tested yet
+		page := s.readPageText("/console/experiments/" + key + "?part=1")
+		checkContains(t, page, want, "% power. The test may miss a smaller lift.")
+		checkOmits(t, page, "+100 %") // The goal has not been tested yet.
 	}
 }
 
 // Input from users and applications stays text in both download formats, and results are numbers.
-func filesOfTables(t *testing.T, s shop) {
+func checkTableDownloads(t *testing.T, s shop) {
 	t.Helper()
-	d := s.open(t, "files", buyers())
+	d := s.startInOwnLayer(t, "files", newBuyersMetric())
 	d.Treatments[1].Name = `=HYPERLINK("x")`
 	_, err := s.store.ReviseExperiment(t.Context(), d, 0)
 	check(t, err)
@@ -150,8 +150,8 @@ func filesOfTables(t *testing.T, s shop) {
 	if body := s.get(page + "&wait=1").Body.String(); inline.MatchString(body) || !strings.Contains(body, `aria-sort="descending"`) {
 		t.Errorf("page: %s", body)
 	}
-	lines := s.file(t, page+"&download=buyers.csv")
-	if got := column(lines, 2); !slices.Equal(got, []string{"65%", "50%", "50%", "50%", "50%", "45%", "25%", "5%"}) || !slices.Equal(lines[1][:6], []string{"Köln", `'=HYPERLINK("x")`, "65%", "", "40", "26"}) {
+	lines := s.downloadCSV(t, page+"&download=buyers.csv")
+	if got := extractColumn(lines, 2); !slices.Equal(got, []string{"65%", "50%", "50%", "50%", "50%", "45%", "25%", "5%"}) || !slices.Equal(lines[1][:6], []string{"Köln", `'=HYPERLINK("x")`, "65%", "", "40", "26"}) {
 		t.Errorf("lines = %q", lines)
 	}
 	book, err := excelize.OpenReader(s.get(page + "&download=buyers.xlsx").Body)
@@ -166,13 +166,13 @@ func filesOfTables(t *testing.T, s shop) {
 			t.Errorf("%s is %q of type %d, want %q", cell, got, kind, want)
 		}
 	}
-	if whole := s.file(t, "/console/experiments/files?download=result.csv"); len(whole) != 3 || !slices.Equal(whole[2][4:8], []string{"35%", "", "160", "56"}) {
+	if whole := s.downloadCSV(t, "/console/experiments/files?download=result.csv"); len(whole) != 3 || !slices.Equal(whole[2][4:8], []string{"35%", "", "160", "56"}) {
 		t.Errorf("the whole result is %q", whole)
 	}
-	if whole := s.file(t, page+"&download=result.csv"); len(whole) != 9 || whole[0][0] != "store" || whole[1][0] != "007" {
+	if whole := s.downloadCSV(t, page+"&download=result.csv"); len(whole) != 9 || whole[0][0] != "store" || whole[1][0] != "007" {
 		t.Errorf("the whole breakdown is %q", whole)
 	}
-	has(t, s.read("/console/experiments/files/breakdown?by=%00"), "Must be the name of an event property.")
+	checkContains(t, s.readPageText("/console/experiments/files/breakdown?by=%00"), "Must be the name of an event property.")
 	for _, file := range []string{"nothing.csv", "buyers.exe"} {
 		if w := s.get(page + "&download=" + file); w.Code != http.StatusNotFound {
 			t.Errorf("%s: %d", file, w.Code)
@@ -180,25 +180,25 @@ func filesOfTables(t *testing.T, s shop) {
 	}
 }
 
-func notesOfPeople(t *testing.T, s shop) {
+func checkNotes(t *testing.T, s shop) {
 	t.Helper()
-	s.open(t, "noted", buyers())
+	s.startInOwnLayer(t, "noted", newBuyersMetric())
 	s.exposeUsers(t, "noted", "old", daysAgo(9), 20, 5)
 	const form = "/console/experiments/noted/notes"
 	first, last := daysAgo(7).Format(time.DateOnly), daysAgo(5).Format(time.DateOnly)
-	if w := s.send(form, url.Values{"id": {"a"}, "text": {"kept as typed"}, "first_day": {last}, "last_day": {first}}); w.Code != http.StatusUnprocessableEntity {
+	if w := s.submitForm(form, url.Values{"id": {"a"}, "text": {"kept as typed"}, "first_day": {last}, "last_day": {first}}); w.Code != http.StatusUnprocessableEntity {
 		t.Errorf("days in the wrong order: %d", w.Code)
 	} else {
-		shows(t, w.Body.String(), "Must not be before the first day.", "kept as typed")
+		checkPageShows(t, w.Body.String(), "Must not be before the first day.", "kept as typed")
 	}
 	for range 2 {
-		s.send(form, url.Values{"id": {"a"}, "text": {nasty}, "first_day": {first}, "last_day": {last}})
+		s.submitForm(form, url.Values{"id": {"a"}, "text": {nasty}, "first_day": {first}, "last_day": {last}})
 	}
-	s.send(form, url.Values{"id": {"b"}, "text": {"long ago"}, "first_day": {"2001-01-01"}})
+	s.submitForm(form, url.Values{"id": {"b"}, "text": {"long ago"}, "first_day": {"2001-01-01"}})
 	if all, err := s.api.Notes().List(t.Context(), "noted"); err != nil || len(all) != 2 {
 		t.Errorf("notes = %+v, %v", all, err)
 	}
-	// Of ten days, the third to the fifth.
+	// The note marks the third to the fifth of the chart's ten days.
 	for _, path := range []string{"/console/experiments/noted/history?wait=1", "/console/figures?experiment=noted&wait=1"} {
 		body := s.get(path).Body.String()
 		marks := slices.Compact(regexp.MustCompile(`class="noted" x="[^>]*`).FindAllString(body, -1))
@@ -206,10 +206,10 @@ func notesOfPeople(t *testing.T, s shop) {
 			t.Errorf("%s marks %q", path, marks)
 		}
 	}
-	s.send(form, url.Values{"remove": {"a"}})
-	page := s.read("/console/experiments/noted")
-	has(t, page, "1 Jan 2001 : long ago")
-	lacks(t, page, daysAgo(7).Format("2 Jan 2006")+" to")
+	s.submitForm(form, url.Values{"remove": {"a"}})
+	page := s.readPageText("/console/experiments/noted")
+	checkContains(t, page, "1 Jan 2001 : long ago")
+	checkOmits(t, page, daysAgo(7).Format("2 Jan 2006")+" to")
 
 	draft := experiment.Definition{Key: "draft", Layer: "noted", Treatments: []experiment.Treatment{{Key: "a", Control: true, Weight: 1}}}
 	_, err := s.api.CreateExperiment(t.Context(), draft)
@@ -219,7 +219,7 @@ func notesOfPeople(t *testing.T, s shop) {
 	check(t, s.api.DeleteExperiment(t.Context(), "draft"))
 }
 
-func listInPages(t *testing.T, s shop) {
+func checkListPagination(t *testing.T, s shop) {
 	t.Helper()
 	_, err := s.store.CreateLayer(t.Context(), experiment.Layer{Key: "many", UnitType: "user"})
 	check(t, err)
@@ -228,13 +228,13 @@ func listInPages(t *testing.T, s shop) {
 		check(t, err)
 	}
 	const list = "/console/experiments?q=many&sort=experiments.0.down"
-	first, second := s.read(list), s.read(list+"&rows=experiments.9")
-	has(t, first, "many_51", "many_02", "Rows 1 to 50 of 52 Next")
-	has(t, second, "many_01", "Rows 51 to 52 of 52 Previous")
-	lacks(t, first, "many_01")
-	has(t, s.read("/console/experiments?q=many"), "Rows 1 to 50 of 52 Next")
-	has(t, s.read("/console/experiments/many_00?part=versions"), "Created")
-	if got := column(s.file(t, list+"&rows=experiments.2&download=experiments.csv"), 0); len(got) != 52 || got[0] != "many_51" {
+	first, second := s.readPageText(list), s.readPageText(list+"&rows=experiments.9")
+	checkContains(t, first, "many_51", "many_02", "Rows 1 to 50 of 52 Next")
+	checkContains(t, second, "many_01", "Rows 51 to 52 of 52 Previous")
+	checkOmits(t, first, "many_01")
+	checkContains(t, s.readPageText("/console/experiments?q=many"), "Rows 1 to 50 of 52 Next")
+	checkContains(t, s.readPageText("/console/experiments/many_00?part=versions"), "Created")
+	if got := extractColumn(s.downloadCSV(t, list+"&rows=experiments.2&download=experiments.csv"), 0); len(got) != 52 || got[0] != "many_51" {
 		t.Errorf("the file has %q", got)
 	}
 }

@@ -22,9 +22,9 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// guardedShop has the experiments theirs, of Marketing, and mine, of Search, both with a result,
-// and a draft. Its tokens are their own roles.
-func guardedShop(t *testing.T) shop {
+// newGuardedShop returns a shop that requires tokens. The experiment "theirs" belongs to Marketing and "mine" belongs to Search. Each
+// has a result and a draft copy. The secret of each token is the name of its role.
+func newGuardedShop(t *testing.T) shop {
 	t.Helper()
 	var lines []byte
 	for i, role := range []string{"viewer", "owner:search", "experimenter"} {
@@ -43,7 +43,7 @@ func guardedShop(t *testing.T) shop {
 	f.Handle("/", node.Routes)
 	s := shop{service: f}
 	for key, owner := range map[string]string{"theirs": "Marketing", "mine": "Search"} {
-		d := s.open(t, key, experiment.Metric{Key: "buyers", Kind: experiment.MetricConversion, Event: "purchase"})
+		d := s.startInOwnLayer(t, key, experiment.Metric{Key: "buyers", Kind: experiment.MetricConversion, Event: "purchase"})
 		d.Owner, d.Description = owner, "a plan of ours"
 		_, err := s.store.ReviseExperiment(t.Context(), d, 0)
 		check(t, err)
@@ -56,7 +56,7 @@ func guardedShop(t *testing.T) shop {
 	return s
 }
 
-func (s shop) signedIn(t *testing.T, role string) *browser {
+func (s shop) signInAs(t *testing.T, role string) *browser {
 	t.Helper()
 	b := newBrowser(t, s.service, func(o *console.Options) { o.Now = time.Now })
 	if role != "" && b.signIn(role) != http.StatusSeeOther {
@@ -70,16 +70,16 @@ var (
 	postedTo  = regexp.MustCompile(`<form[^>]* method="post"[^>]*>`)
 )
 
-// Each follows every link that they are shown, and is refused nowhere.
-func TestRights_showOnlyWhatOneMayUse(t *testing.T) {
+// Each role follows every link that the console shows to that role. No link may lead to a page that denies access.
+func TestRights_showOnlyPermittedLinksAndForms(t *testing.T) {
 	t.Parallel()
-	s := guardedShop(t)
+	s := newGuardedShop(t)
 	for _, role := range []string{"viewer", "owner:search", "experimenter"} {
-		b, from := s.signedIn(t, role), map[string]string{}
+		b, from := s.signInAs(t, role), map[string]string{}
 		for todo := []string{"/console/experiments"}; len(todo) > 0; todo = todo[1:] {
 			w := b.get(todo[0])
 			if w.Code == http.StatusForbidden || w.Code == http.StatusUnauthorized {
-				t.Errorf("%s is led from %s to %s, and refused", role, from[todo[0]], todo[0])
+				t.Errorf("%s follows a link from %s to %s, and is denied access", role, from[todo[0]], todo[0])
 			}
 			for _, form := range postedTo.FindAllString(w.Body.String(), -1) {
 				mayNot := role == "viewer" || role == "owner:search" && strings.Contains(todo[0], "/theirs") && !strings.Contains(todo[0], "/copy")
@@ -99,7 +99,7 @@ func TestRights_showOnlyWhatOneMayUse(t *testing.T) {
 			"experiments/theirs/steps/stop": role == "experimenter", "customers": role == "experimenter",
 		} {
 			if led, opens := from["/console/"+path] != "", b.get("/console/"+path).Code == http.StatusOK; led != want || opens != want && path != "customers" {
-				t.Errorf("%s is led to %s: %t, and it opens: %t; want %t", role, path, led, opens, want)
+				t.Errorf("%s has a link to %s: %t, and can open the page: %t; want %t", role, path, led, opens, want)
 			}
 		}
 	}
@@ -107,24 +107,24 @@ func TestRights_showOnlyWhatOneMayUse(t *testing.T) {
 
 func TestSharedResult_showsNothingElse(t *testing.T) {
 	t.Parallel()
-	s := guardedShop(t)
-	made := s.signedIn(t, "owner:search").send("/console/experiments/mine/links", url.Values{"days": {"1"}, "for": {nasty}}).Body.String()
+	s := newGuardedShop(t)
+	made := s.signInAs(t, "owner:search").submitForm("/console/experiments/mine/links", url.Values{"days": {"1"}, "for": {nasty}}).Body.String()
 	link := regexp.MustCompile(`/console/shared\?link=\w+`).FindString(made)
 	if link == "" || strings.Contains(made, nasty) {
-		t.Fatalf("no link, or markup, in %s", made)
+		t.Fatalf("the page has no link, or has unescaped markup: %s", made)
 	}
 	_, err := s.store.StepExperiment(t.Context(), "mine", experiment.Step{NewRun: true}, 0)
 	check(t, err)
 	s.exposeUsers(t, "mine", "old", daysAgo(0), 77, 0)
-	guest := s.signedIn(t, "")
+	guest := s.signInAs(t, "")
 	for _, more := range []string{"", "&run=2&by=device"} {
 		w := guest.get(link + more)
-		has(t, flat(w.Body.String()), "buyers", "30 %")
-		lacks(t, flat(w.Body.String()), "a plan of ours", "Search", "History", "Audience and treatments", "of 77", "Run 2")
-		lacks(t, w.Body.String(), "<form")
+		checkContains(t, normalizeText(w.Body.String()), "buyers", "30 %")
+		checkOmits(t, normalizeText(w.Body.String()), "a plan of ours", "Search", "History", "Audience and treatments", "of 77", "Run 2")
+		checkOmits(t, w.Body.String(), "<form")
 		for _, found := range addresses.FindAllStringSubmatch(w.Body.String(), -1) {
 			if to := found[1]; !strings.HasPrefix(to, "/console/static/") && !strings.Contains(to, "link=") && to != "/console/" && !strings.HasSuffix(to, ".md") {
-				t.Errorf("it leads to %s", to)
+				t.Errorf("the shared page links to %s", to)
 			}
 		}
 	}
@@ -143,8 +143,8 @@ func TestSharedResult_showsNothingElse(t *testing.T) {
 	for name, want := range map[string]int{"ann@shop.example": http.StatusOK, "gone@shop.example": http.StatusForbidden} {
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/console/experiments/mine", nil)
 		r.Header.Set("X-User", name)
-		if got := b.do(r).Code; got != want {
-			t.Errorf("%s, whom the proxy names, gets %d, want %d", name, got, want)
+		if got := b.sendRequest(r).Code; got != want {
+			t.Errorf("%s, authenticated by the proxy, gets status %d, want %d", name, got, want)
 		}
 	}
 }

@@ -37,8 +37,8 @@ const (
 
 var began = time.Date(2026, 5, 4, 8, 0, 0, 0, time.UTC)
 
-// service is the real API for experiments and units, and remembers what it was asked to change.
-// Reports and the cluster are samples, as pages are checked for particular figures and faults.
+// service serves the real API for experiments and units, and records the requests that make changes. The routes for reports and the
+// cluster return fixed samples, so that tests can check pages for specific results and faults.
 type service struct {
 	http.ServeMux
 
@@ -47,10 +47,10 @@ type service struct {
 
 	mu      sync.Mutex
 	changes []string // method, path and query
-	viewers []string // whom a proxy has named
+	viewers []string // the users that a proxy has authenticated
 }
 
-func answer(v any) http.HandlerFunc {
+func respondWith(v any) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, http.StatusOK, v) }
 }
 
@@ -61,7 +61,7 @@ func writeJSON(w http.ResponseWriter, status int, v any) {
 	}
 }
 
-func refuse(w http.ResponseWriter, status int, kind, field, detail string) {
+func writeProblem(w http.ResponseWriter, status int, kind, field, detail string) {
 	writeJSON(w, status, map[string]any{"type": "/problems/" + kind, "title": "No", "status": status, "field": field, "detail": detail})
 }
 
@@ -77,13 +77,13 @@ func (f *service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	f.ServeMux.ServeHTTP(w, r)
 }
 
-func (f *service) changed() []string {
+func (f *service) listChanges() []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return append([]string(nil), f.changes...)
 }
 
-// withTokens makes a service ask for goodToken.
+// withTokens makes a service require a token. goodToken has the roles experimenter and dba.
 func withTokens(t *testing.T) func(*api.Options) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "tokens")
@@ -110,30 +110,30 @@ func newService(t *testing.T, change ...func(*api.Options)) *service {
 		o.Now, f.tokens = func() time.Time { return began }, o.Guard.Tokens
 	})...)
 	f.store = node.Store
-	f.fill(t)
+	f.seedData(t)
 	f.Handle("/", node.Routes)
-	f.HandleFunc("GET /v1/experiments/{key}/report", answer(sampleReport()))
+	f.HandleFunc("GET /v1/experiments/{key}/report", respondWith(sampleReport()))
 	f.HandleFunc("GET /v1/experiments/{key}/report/history", func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Query().Get("metric") == "none" {
-			refuse(w, http.StatusUnprocessableEntity, "invalid", "metric", `there is no "none"`)
+			writeProblem(w, http.StatusUnprocessableEntity, "invalid", "metric", `there is no "none"`)
 			return
 		}
-		writeJSON(w, http.StatusOK, samplePast())
+		writeJSON(w, http.StatusOK, sampleHistory())
 	})
-	f.HandleFunc("GET /v1/series", answer(sampleSeries()))
-	f.HandleFunc("GET /v1/cluster", answer(sampleCluster()))
-	f.HandleFunc("GET /v1/node-view", answer(failover.NodeView{Node: "n1", Confirmed: true, Peers: []failover.Peer{{Node: "n2", Lost: time.Minute}}}))
-	f.HandleFunc("GET /v1/node-activity", answer(sampleActivity()))
-	f.HandleFunc("GET /v1/cluster/history", answer(map[string]any{"events": []failover.Event{{At: began, Epoch: 2, Kind: "failover", From: "n2", Node: "n1", Reason: nasty, Took: time.Second}}}))
-	f.HandleFunc("GET /v1/cluster/plan", answer(client.ClusterPlan{
+	f.HandleFunc("GET /v1/series", respondWith(sampleSeries()))
+	f.HandleFunc("GET /v1/cluster", respondWith(sampleCluster()))
+	f.HandleFunc("GET /v1/node-view", respondWith(failover.NodeView{Node: "n1", Confirmed: true, Peers: []failover.Peer{{Node: "n2", Lost: time.Minute}}}))
+	f.HandleFunc("GET /v1/node-activity", respondWith(sampleActivity()))
+	f.HandleFunc("GET /v1/cluster/history", respondWith(map[string]any{"events": []failover.Event{{At: began, Epoch: 2, Kind: "failover", From: "n2", Node: "n1", Reason: nasty, Took: time.Second}}}))
+	f.HandleFunc("GET /v1/cluster/plan", respondWith(client.ClusterPlan{
 		SeenBy: "n1", Confirmed: true, Plan: failover.Plan{Kind: failover.KindSwitchover, From: "n1", To: "n2", Why: "it is the furthest", Nodes: []failover.PlannedNode{{ID: "n2", State: "streaming"}}},
 	}))
-	f.HandleFunc("POST /v1/cluster/switchover", answer(map[string]any{"operation": failover.Operation{ID: 3}}))
+	f.HandleFunc("POST /v1/cluster/switchover", respondWith(map[string]any{"operation": failover.Operation{ID: 3}}))
 	return f
 }
 
-// start creates an experiment and starts it.
-func (f *service) start(t *testing.T, d experiment.Definition) {
+// startExperiment creates an experiment and starts it.
+func (f *service) startExperiment(t *testing.T, d experiment.Definition) {
 	t.Helper()
 	_, err := f.store.CreateExperiment(t.Context(), d)
 	check(t, err)
@@ -142,15 +142,15 @@ func (f *service) start(t *testing.T, d experiment.Definition) {
 	check(t, err)
 }
 
-// fill stores the experiment button with seven units, one of whom signs in as ann and buys.
-func (f *service) fill(t *testing.T) {
+// seedData stores the experiment button with seven units. One unit signs in as ann and makes a purchase.
+func (f *service) seedData(t *testing.T) {
 	t.Helper()
 	ctx := t.Context()
 	for _, l := range []experiment.Layer{{Key: "page", UnitType: "user"}, {Key: "staff", UnitType: "company"}} {
 		_, err := f.store.CreateLayer(ctx, l)
 		check(t, err)
 	}
-	f.start(t, sampleDefinition())
+	f.startExperiment(t, sampleDefinition())
 	in := experiment.AssignmentImport{Experiment: "button", UnitType: "user", Exposed: true}
 	for i := range 7 {
 		in.Rows = append(in.Rows, experiment.ImportedAssignment{Unit: experiment.Unit{Type: "user", ID: fmt.Sprint("anon-", i+1)}, Treatment: "green"})
@@ -186,8 +186,8 @@ func sampleDefinition() experiment.Definition {
 	}
 }
 
-// fullDefinition has a value in each field; only the one called same is an A/A test, and it
-// has a plan and no factors.
+// fullDefinition returns a definition with almost every field set. The key "same" gives an A/A test with a plan and without factors,
+// which covers the remaining fields.
 func fullDefinition(key string) experiment.Definition {
 	text, number, most := experiment.StringValue("7"), experiment.IntValue(7), 5000.5
 	end, coverage := began.Add(900*time.Hour), 0.5
@@ -219,7 +219,7 @@ func fullDefinition(key string) experiment.Definition {
 	return d
 }
 
-func effect(estimate, low, high float64) figure.Effect {
+func newEffect(estimate, low, high float64) figure.Effect {
 	return figure.Effect{Estimate: figure.Of(estimate), Interval: figure.Between(low, high)}
 }
 
@@ -233,14 +233,14 @@ func sampleReport() content.Report {
 		SRM:        content.SRM{ChiSquare: figure.ChiSquare{P: figure.Of(0.8)}},
 		Metrics: []content.Metric{
 			{Metric: "buyers", Kind: experiment.MetricConversion, Event: "purchase", Results: []content.Result{
-				{Treatment: "blue", Units: 990, Value: figure.Of(0.1)}, {Treatment: "green", Units: 985, Value: figure.Of(0.13), Comparison: compared(effect(0.3, 0.1, 0.5), 0.001)},
+				{Treatment: "blue", Units: 990, Value: figure.Of(0.1)}, {Treatment: "green", Units: 985, Value: figure.Of(0.13), Comparison: compared(newEffect(0.3, 0.1, 0.5), 0.001)},
 			}},
 			{Metric: "funnel", Kind: experiment.MetricFunnel, Event: "purchase", DefinedAs: &experiment.Metric{Steps: &experiment.Steps{"view", "cart"}, Observed: true}, Results: []content.Result{
 				{Treatment: "blue", Units: 990, Value: figure.Of(0.1), Steps: []int64{800, 300, 99}},
-				{Treatment: "green", Units: 985, Value: figure.Of(0.13), Steps: []int64{790, 340, 128}, Comparison: compared(effect(0.3, 0.1, 0.5), 0.001)},
+				{Treatment: "green", Units: 985, Value: figure.Of(0.13), Steps: []int64{790, 340, 128}, Comparison: compared(newEffect(0.3, 0.1, 0.5), 0.001)},
 			}},
 			{Metric: "sales", Kind: experiment.MetricSales, Event: "purchase", Currency: "EUR", Results: []content.Result{
-				{Treatment: "blue", Units: 990, Value: figure.Of(1234.5)}, {Treatment: "green", Units: 985, Value: figure.Of(1200), Comparison: compared(effect(-0.03, -0.2, 0.14), 0.7)},
+				{Treatment: "blue", Units: 990, Value: figure.Of(1234.5)}, {Treatment: "green", Units: 985, Value: figure.Of(1200), Comparison: compared(newEffect(-0.03, -0.2, 0.14), 0.7)},
 			}},
 		},
 	}
@@ -286,15 +286,15 @@ func sampleActivity() activity.Node {
 	}
 }
 
-// silent reaches no other node.
-type silent struct{}
+// unreachableTransport simulates other nodes that never respond.
+type unreachableTransport struct{}
 
-func (silent) RoundTrip(r *http.Request) (*http.Response, error) {
+func (unreachableTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	<-r.Context().Done()
 	return nil, r.Context().Err()
 }
 
-// browser is somebody who looks at the console. It keeps cookies and follows no redirect.
+// browser simulates a console user's browser. It keeps cookies and does not follow redirects.
 type browser struct {
 	t       *testing.T
 	h       http.Handler
@@ -311,7 +311,7 @@ func newBrowser(t *testing.T, api *service, change ...func(*console.Options)) *b
 	ended := make(chan error)
 	go func() { ended <- sessions.Run(t.Context()) }()
 	t.Cleanup(func() { check(t, <-ended) })
-	o := console.Options{Tokens: api.tokens, Sessions: sessions, Transport: silent{}, Now: func() time.Time { return began.Add(50 * time.Hour) }, Logger: testLogger(t)}
+	o := console.Options{Tokens: api.tokens, Sessions: sessions, Transport: unreachableTransport{}, Now: func() time.Time { return began.Add(50 * time.Hour) }, Logger: testLogger(t)}
 	for _, f := range change {
 		f(&o)
 	}
@@ -319,7 +319,7 @@ func newBrowser(t *testing.T, api *service, change ...func(*console.Options)) *b
 	return &browser{t: t, h: h, cookies: map[string]string{}, header: http.Header{}}
 }
 
-func (b *browser) do(r *http.Request) *httptest.ResponseRecorder {
+func (b *browser) sendRequest(r *http.Request) *httptest.ResponseRecorder {
 	b.t.Helper()
 	for name, value := range b.cookies {
 		r.AddCookie(&http.Cookie{Name: name, Value: value})
@@ -335,5 +335,5 @@ func (b *browser) do(r *http.Request) *httptest.ResponseRecorder {
 
 func (b *browser) get(path string) *httptest.ResponseRecorder {
 	b.t.Helper()
-	return b.do(httptest.NewRequestWithContext(b.t.Context(), http.MethodGet, path, nil))
+	return b.sendRequest(httptest.NewRequestWithContext(b.t.Context(), http.MethodGet, path, nil))
 }

@@ -13,14 +13,14 @@ import (
 func (b *browser) signIn(token string) int {
 	b.t.Helper()
 	b.get("/console/sign-in")
-	return b.send("/console/sign-in", url.Values{"token": {token}}).Code
+	return b.submitForm("/console/sign-in", url.Values{"token": {token}}).Code
 }
 
 func TestSession_isForTheConsoleAndEnds(t *testing.T) {
 	t.Parallel()
 	b := newBrowser(t, newService(t, withTokens(t)))
 	for how, end := range map[string]func(){
-		"signing out":      func() { b.send("/console/sign-out", url.Values{}) },
+		"signing out":      func() { b.submitForm("/console/sign-out", url.Values{}) },
 		"signing in again": func() { b.signIn(goodToken) },
 	} {
 		b.signIn(goodToken)
@@ -31,7 +31,7 @@ func TestSession_isForTheConsoleAndEnds(t *testing.T) {
 		for name, value := range b.cookies {
 			copied.header.Set("Authorization", "Bearer "+value)
 			if w := copied.get("/v1/layers"); w.Code != http.StatusUnauthorized {
-				t.Errorf("the API answers the cookie %s with %d", name, w.Code)
+				t.Errorf("the API responds to the cookie %s with status %d, want 401", name, w.Code)
 			}
 		}
 		end()
@@ -45,11 +45,11 @@ func TestSignIn_needsNoDatabase(t *testing.T) {
 	t.Parallel()
 	api := newService(t, withTokens(t))
 	api.HandleFunc("GET /v1/layers", func(w http.ResponseWriter, _ *http.Request) {
-		refuse(w, http.StatusInternalServerError, "internal", "", "there is no database")
+		writeProblem(w, http.StatusInternalServerError, "internal", "", "there is no database")
 	})
 	b := newBrowser(t, api)
 	if got := b.signIn(goodToken); got != http.StatusSeeOther || b.get("/console/cluster").Code != http.StatusOK {
-		t.Errorf("sign-in: %d, want to see the cluster then", got)
+		t.Errorf("sign-in: status %d, want a session that can open the cluster page", got)
 	}
 }
 
@@ -65,12 +65,12 @@ func TestSignIn_refusesPublicAndExpiredTokens(t *testing.T) {
 
 func TestSession_endsWithItsToken(t *testing.T) {
 	t.Parallel()
-	now := time.Date(2019, 12, 31, 23, 30, 0, 0, time.UTC) // before the token expired
+	now := time.Date(2019, 12, 31, 23, 30, 0, 0, time.UTC) // The token has not expired yet.
 	b := newBrowser(t, newService(t, withTokens(t)), func(o *console.Options) { o.Now = func() time.Time { return now } })
 	b.signIn(expiredToken)
 	for _, want := range []string{"/console/cluster", "/console/sign-in?next=%2Fconsole%2F"} {
 		if got := b.get("/console/").Header().Get("Location"); got != want {
-			t.Errorf("at %v sent to %q, want %q", now, got, want)
+			t.Errorf("at %v, redirected to %q, want %q", now, got, want)
 		}
 		now = now.Add(time.Hour)
 	}

@@ -41,8 +41,8 @@ func withApplicationTokens(t *testing.T) func(*api.Options) {
 	}
 }
 
-// snippetPart returns the text of a code block on the set-up page, or "" if the page has no such block.
-func snippetPart(page, id string) string {
+// extractSnippet returns the text of a code block on the set-up page, or "" if the page has no such block.
+func extractSnippet(page, id string) string {
 	if match := regexp.MustCompile(`(?s)<pre id="snippet-` + id + `"[^>]*>(.*?)</pre>`).FindStringSubmatch(page); match != nil {
 		return html.UnescapeString(match[1])
 	}
@@ -86,7 +86,7 @@ func testSnippet(t *testing.T, sdk string, secure bool) {
 	defer cancel()
 	_, err := api.store.CreateLayer(ctx, experiment.Layer{Key: "all", UnitType: unit.Type})
 	check(t, err)
-	api.start(t, experiment.Definition{
+	api.startExperiment(t, experiment.Definition{
 		Key: "banner", Layer: "all", Slots: []experiment.SlotRange{{From: 0, To: experiment.SlotCount}}, Eligible: `vip && age > 0 && size(tags) > 0 && attributes["a.b"] != ""`,
 		Treatments: []experiment.Treatment{{Key: "none", Control: true}, {Key: "small"}, {Key: "large", Weight: 1}},
 		Metrics:    []experiment.Metric{{Key: "returns", Kind: experiment.MetricCount, Event: "return", Guardrail: true}, goal},
@@ -109,7 +109,7 @@ func testSnippet(t *testing.T, sdk string, secure bool) {
 	if strings.Contains(page, goodToken) {
 		t.Error("the page shows the viewer's token")
 	}
-	code := strings.Replace(snippetPart(page, "code"), "SIGNED_USER_TOKEN", pageToken, 1)
+	code := strings.Replace(extractSnippet(page, "code"), "SIGNED_USER_TOKEN", pageToken, 1)
 	api.HandleFunc("GET /index.html", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "<!doctype html>"+code) })
 	var history experiment.History
 	isStored := func(ctx context.Context) (_ bool, err error) {
@@ -142,7 +142,7 @@ func testSnippet(t *testing.T, sdk string, secure bool) {
 // runSnippet saves the page's code and runs the page's command. It links to this checkout's SDKs instead of installing them.
 func runSnippet(ctx context.Context, t *testing.T, page, caFile string) string {
 	t.Helper()
-	dir, command := t.TempDir(), snippetPart(page, "run")
+	dir, command := t.TempDir(), extractSnippet(page, "run")
 	file := regexp.MustCompile(`Save this code as <code>([\w.]+)`).FindStringSubmatch(page)[1]
 	if program := map[string]string{"example.py": "python3", "example.mjs": "node", "example.sh": "curl"}[file]; program != "" {
 		if _, err := exec.LookPath(program); err != nil {
@@ -157,7 +157,7 @@ func runSnippet(ctx context.Context, t *testing.T, page, caFile string) string {
 	check(t, err)
 	const module = "github.com/xpd-platform/xpd"
 	for name, text := range map[string]string{
-		file: snippetPart(page, "code"), "go.sum": string(goSum),
+		file: extractSnippet(page, "code"), "go.sum": string(goSum),
 		"go.mod": strings.Replace(string(goMod), module, "example.com/app", 1) + fmt.Sprintf("\nrequire %s v0.0.0\nreplace %[1]s => %q\n", module, checkout),
 	} {
 		check(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
@@ -171,7 +171,7 @@ func runSnippet(ctx context.Context, t *testing.T, page, caFile string) string {
 		"XPD_TOKEN="+applicationToken, "XPD_CA="+caFile, "GOWORK=off", "PYTHONPATH="+filepath.Join(checkout, "sdk/python"), "PYTHONDONTWRITEBYTECODE=1")
 	output, err := shell.CombinedOutput()
 	if err != nil {
-		t.Fatalf("%s: %v\n%s\n%s", command, err, output, snippetPart(page, "code"))
+		t.Fatalf("%s: %v\n%s\n%s", command, err, output, extractSnippet(page, "code"))
 	}
 	return string(output)
 }
@@ -208,7 +208,7 @@ func TestSetup_address(t *testing.T) {
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/console/setup?sdk=http", nil)
 		r.Host = tt.host
 		r.Header.Set("X-Forwarded-Proto", tt.proto)
-		shows(t, b.do(r).Body.String(), tt.want, "my_experiment")
+		checkPageShows(t, b.sendRequest(r).Body.String(), tt.want, "my_experiment")
 	}
 	for _, query := range []string{"experiment=missing", "sdk=../go"} {
 		if code := b.get("/console/setup?" + query).Code; code != http.StatusNotFound {

@@ -20,9 +20,9 @@ import (
 	"github.com/xpd-platform/xpd/pipeline/outbox"
 )
 
-type nowhere struct{ pipeline.Writer }
+type stubWriter struct{ pipeline.Writer }
 
-func (nowhere) Close() error { return nil }
+func (stubWriter) Close() error { return nil }
 
 // newServiceWithSinks returns a service that also has the sink routes. Kafka sinks fail their connection test.
 func newServiceWithSinks(t *testing.T, change ...func(*api.Options)) *service {
@@ -35,7 +35,7 @@ func newServiceWithSinks(t *testing.T, change ...func(*api.Options)) *service {
 				if s.Kind() == pipeline.KindKafka {
 					return nil, errors.New(nasty)
 				}
-				return nowhere{}, nil
+				return stubWriter{}, nil
 			},
 		}).Mount)
 	})...)
@@ -47,7 +47,7 @@ func newServiceWithSinks(t *testing.T, change ...func(*api.Options)) *service {
 func TestSinks(t *testing.T) {
 	t.Parallel()
 	b := newBrowser(t, newServiceWithSinks(t))
-	shows(t, b.get("/console/sinks").Body.String(), "No sinks yet")
+	checkPageShows(t, b.get("/console/sinks").Body.String(), "No sinks yet")
 	for _, step := range []struct {
 		form   url.Values
 		status int
@@ -62,14 +62,14 @@ func TestSinks(t *testing.T) {
 		{url.Values{"do": {"replay"}, "from": {"2026-05-04T10:00"}}, http.StatusSeeOther, "0 B of 1 GB"},
 	} {
 		step.form.Set("name", "lake")
-		w := b.send("/console/sinks", step.form)
+		w := b.submitForm("/console/sinks", step.form)
 		if w.Code != step.status {
 			t.Fatalf("%v: status %d: %s", step.form, w.Code, w.Body)
 		}
 		if w.Code == http.StatusSeeOther {
 			w = b.get(w.Header().Get("Location"))
 		}
-		shows(t, w.Body.String(), step.want)
+		checkPageShows(t, w.Body.String(), step.want)
 		if found := inline.FindString(w.Body.String()); found != "" {
 			t.Errorf("the page has %q", found)
 		}
@@ -88,12 +88,12 @@ func TestSinks_offersChangesOnlyToDBAs(t *testing.T) {
 	experimenter, dba := newBrowser(t, f), newBrowser(t, f)
 	experimenter.signIn("eva")
 	dba.signIn("dan")
-	shows(t, experimenter.get("/console/sinks").Body.String(), "No sinks yet", "ask a colleague")
+	checkPageShows(t, experimenter.get("/console/sinks").Body.String(), "No sinks yet", "ask a colleague")
 
-	saved(t, dba.send("/console/sinks", url.Values{"do": {"add"}, "name": {"lake"}, "to": {"/exports"}}))
+	checkSaved(t, dba.submitForm("/console/sinks", url.Values{"do": {"add"}, "name": {"lake"}, "to": {"/exports"}}))
 	actions := []string{"Pause lake", "Replay rows", "Test and add sink"}
-	shows(t, dba.get("/console/sinks").Body.String(), actions...)
+	checkPageShows(t, dba.get("/console/sinks").Body.String(), actions...)
 	page := experimenter.get("/console/sinks").Body.String()
-	shows(t, page, "/exports")
-	lacks(t, page, actions...)
+	checkPageShows(t, page, "/exports")
+	checkOmits(t, page, actions...)
 }

@@ -17,14 +17,14 @@ import (
 	"github.com/xpd-platform/xpd/internal/pgtest"
 )
 
-// What a page may take.
+// These are the limits for a page's median response time and for its size in bytes.
 const (
 	slowest = 200 * time.Millisecond
 	largest = 150_000
 )
 
-// TestSpeed measures each page as a browser with its script asks for it, with many experiments of
-// which one has very many units. make bench-console runs it.
+// TestSpeed measures each page as a browser with JavaScript requests it. The database has many experiments, and one experiment has
+// millions of units. Run the test with make bench-console.
 func TestSpeed(t *testing.T) { //nolint:paralleltest // it takes the whole machine
 	if os.Getenv("XPD_BENCH") != "console" {
 		t.Skip("make bench-console runs this test")
@@ -37,14 +37,14 @@ func TestSpeed(t *testing.T) { //nolint:paralleltest // it takes the whole machi
 	}
 	pool := pgtest.New(t)
 	b := bench{newShopOn(t, pool, apitest.WithEngine(t)), t, pool}
-	b.exec(`ALTER SYSTEM SET jit = off`) // as a cluster has it
+	b.exec(`ALTER SYSTEM SET jit = off`) // A real cluster also disables JIT.
 	b.exec(`SELECT pg_reload_conf()`)
 	experiments, units := number("EXPERIMENTS", 1000), number("UNITS", 10_000_000)
-	b.timed(fmt.Sprintf("%d experiments are made", experiments), func() { b.define(experiments) })
-	b.timed(fmt.Sprintf("%d units are loaded, each with an event, a tenth with a purchase", units), func() { b.load(units) })
+	b.measureStep(fmt.Sprintf("%d experiments are made", experiments), func() { b.createExperiments(experiments) })
+	b.measureStep(fmt.Sprintf("%d units are loaded, each with an event, a tenth with a purchase", units), func() { b.loadUnits(units) })
 	b.cookies["xpd_zone"] = "Europe%2FBerlin"
 
-	b.page("experiments/large", "")
+	b.measurePage("experiments/large", "")
 	b.awaitResult("experiments/large?")
 	for _, page := range [][2]string{
 		{"experiments", "Rows 1 to 50"},
@@ -80,10 +80,10 @@ func TestSpeed(t *testing.T) { //nolint:paralleltest // it takes the whole machi
 		{"excluded", ""},
 		{"upload", ""},
 	} {
-		b.page(page[0], page[1])
+		b.measurePage(page[0], page[1])
 	}
 
-	say("Results that load after their page, and the same page afterwards:")
+	printProgress("Results that load after their page, and the same page afterwards:")
 	for _, page := range [][2]string{
 		{"experiments/experiment_0?", ""},
 		{"experiments/large/history?", "Data table"},
@@ -92,7 +92,7 @@ func TestSpeed(t *testing.T) { //nolint:paralleltest // it takes the whole machi
 		{"experiments/large/breakdown?by=country&", "other values"},
 	} {
 		b.awaitResult(page[0])
-		b.page(page[0], page[1])
+		b.measurePage(page[0], page[1])
 	}
 }
 
@@ -103,17 +103,17 @@ type bench struct {
 	pool *pgxpool.Pool
 }
 
-// say prints at once, as people wait for it.
-func say(format string, args ...any) { fmt.Fprintf(os.Stdout, format+"\n", args...) }
+// printProgress writes a line to standard output immediately, because the benchmark runs for a long time.
+func printProgress(format string, args ...any) { fmt.Fprintf(os.Stdout, format+"\n", args...) }
 
-func (b bench) timed(what string, do func()) {
+func (b bench) measureStep(what string, do func()) {
 	began := time.Now()
 	do()
-	say("%-70s %8s", what, time.Since(began).Round(100*time.Millisecond))
+	printProgress("%-70s %8s", what, time.Since(began).Round(100*time.Millisecond))
 }
 
-// page measures one, which has to show a text.
-func (b bench) page(path, text string) {
+// measurePage measures the response time and size of a page, and checks that the page contains text.
+func (b bench) measurePage(path, text string) {
 	took, size := make([]time.Duration, 7), 0
 	for i := range took {
 		began := time.Now()
@@ -124,7 +124,7 @@ func (b bench) page(path, text string) {
 	}
 	slices.Sort(took)
 	median := took[len(took)/2]
-	say("%-70s %8s, at most %6s %4d kB", path, median.Round(time.Millisecond), took[len(took)-1].Round(time.Millisecond), size/1000)
+	printProgress("%-70s %8s, at most %6s %4d kB", path, median.Round(time.Millisecond), took[len(took)-1].Round(time.Millisecond), size/1000)
 	if median > slowest || size > largest {
 		b.t.Errorf("%s takes %s and has %d bytes", path, median, size)
 	}
@@ -132,7 +132,7 @@ func (b bench) page(path, text string) {
 
 // awaitResult polls for a page's result as the script does, and prints how long that takes. path ends with ? or &.
 func (b bench) awaitResult(path string) {
-	b.timed(path+" is computed", func() {
+	b.measureStep(path+" is computed", func() {
 		for late := true; late; {
 			late = strings.Contains(b.get("/console/"+path+"part=1").Body.String(), "data-again")
 		}
@@ -144,9 +144,9 @@ func (b bench) exec(sql string, args ...any) {
 	check(b.t, err)
 }
 
-// define makes experiments, each in a layer of its own: a fifth of them run, the others have ended.
-// Two are made as people do and then copied, as each change takes the longer the more there are.
-func (b bench) define(n int) {
+// createExperiments creates n experiments, each in its own layer. A fifth of them are running, and the others have stopped. It creates
+// two through the store and copies them with SQL, because each change through the store gets slower as the number of experiments grows.
+func (b bench) createExperiments(n int) {
 	ctx := b.t.Context()
 	_, err := b.api.Targets().PutDomain(ctx, experiment.Domain{Key: experiment.EveryoneDomain, Holdout: 500}, 0)
 	check(b.t, err)
@@ -154,7 +154,7 @@ func (b bench) define(n int) {
 		{Key: "buyers", Name: "Buyers", Kind: experiment.MetricConversion, Event: "purchase"}, {Key: "sales", Name: "Sales", Kind: experiment.MetricSales, Event: "purchase"},
 	}
 	for i, key := range []string{"experiment_0", "experiment_1"} {
-		d := b.open(b.t, key, metrics...)
+		d := b.startInOwnLayer(b.t, key, metrics...)
 		d.Name, d.Owner, d.Description = "The name of "+key, "Team 3", "Whether more people buy if the page tells them early what shipping costs."
 		d.Slots, d.Treatments[1].Name, d.Treatments[1].Values = []experiment.SlotRange{{To: 5000}}, "The new one", map[string]experiment.Value{key: experiment.IntValue(1)}
 		_, err = b.store.ReviseExperiment(ctx, d, 0)
@@ -178,12 +178,12 @@ INSERT INTO experiment_version SELECT id, version, replace(definition::text, was
 INSERT INTO treatment SELECT id, no, t.key, control FROM copy JOIN treatment t ON experiment_id = model;
 INSERT INTO report_gist SELECT id, at, replace(gist::text, was, key)::jsonb FROM copy JOIN report_gist ON experiment_id = model;
 SELECT bump_definitions()`, n-2))
-	b.open(b.t, "large", metrics...)
+	b.startInOwnLayer(b.t, "large", metrics...)
 }
 
-// load has units come in the last 50 days. Their keys are spread as hashes are, and come in order,
-// which only makes the loading quick.
-func (b bench) load(units int) {
+// loadUnits inserts units that were exposed in the last 50 days. Their keys are evenly distributed, like hashes. The keys are inserted
+// in order only to make the load fast.
+func (b bench) loadUnits(units int) {
 	const crowd = `
 WITH unit AS (
 	SELECT (lpad(to_hex(i * (4294967295 / $1::bigint)), 8, '0') || repeat('0', 24))::uuid AS key, hashint8(i) & 2147483647 AS luck,

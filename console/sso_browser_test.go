@@ -13,8 +13,8 @@ import (
 	"github.com/xpd-platform/xpd/internal/poll"
 )
 
-// Only a real browser applies SameSite and the Content Security Policy to the round trip through the provider's site.
-// Chromium sends Sec-Fetch-Site to localhost, but not to xpd.test, which is no secure context.
+// Only a real browser applies SameSite and the Content Security Policy to the round trip through the provider's site. Chromium sends
+// Sec-Fetch-Site to localhost, but not to xpd.test, which is not a secure context.
 func TestSSO_inChromium(t *testing.T) {
 	t.Parallel()
 	ctx := openChromium(t)
@@ -23,13 +23,13 @@ func TestSSO_inChromium(t *testing.T) {
 	for _, host := range []string{"localhost", "xpd.test"} {
 		check(t, chromedp.Do(ctx,
 			chromedp.Navigate(strings.Replace(server.URL, "127.0.0.1", host, 1)+"/console/static/icon.svg"),
-			await(t, `location.href = "/console/flags", true`),
+			awaitScript(t, `location.href = "/console/flags", true`),
 			// The first page reloads itself once to learn the time zone, which can cancel a click.
-			await(t, `if (document.readyState == "complete" && !window.clicked && location.pathname == "/console/sign-in") {
+			awaitScript(t, `if (document.readyState == "complete" && !window.clicked && location.pathname == "/console/sign-in") {
 				window.clicked = true; document.querySelector("a[href*='/sign-in/oidc']").click()
 			}; location.pathname == "/auth"`),
-			await(t, `document.getElementById("continue").click(), true`),
-			await(t, `location.pathname == "/console/flags" && document.body.textContent.includes("ann@shop.example")`),
+			awaitScript(t, `document.getElementById("continue").click(), true`),
+			awaitScript(t, `location.pathname == "/console/flags" && document.body.textContent.includes("ann@shop.example")`),
 		))
 	}
 }
@@ -51,13 +51,13 @@ func openChromium(t *testing.T) context.Context {
 	return ctx
 }
 
-// await runs a script on the current page until the script returns true.
-func await(t *testing.T, script string) chromedp.Action[chromedp.Void] {
+// awaitScript runs a script on the current page until the script returns true.
+func awaitScript(t *testing.T, script string) chromedp.Action[chromedp.Void] {
 	t.Helper()
 	return chromedp.Func(func(ctx context.Context, tab *chromedp.Target) error {
 		t.Log(script)
 		return poll.Until(ctx, 50*time.Millisecond, func(ctx context.Context) (bool, error) {
-			done, _ := chromedp.Evaluate[bool](script)(ctx, tab) // fails while the browser navigates
+			done, _ := chromedp.Evaluate[bool](script)(ctx, tab) // The evaluation fails while the browser navigates.
 			return done, nil
 		})
 	})

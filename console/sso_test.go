@@ -102,7 +102,7 @@ func (b ssoBrowser) wantRefused(w *httptest.ResponseRecorder, text string) {
 	if w.Code != http.StatusForbidden && w.Code != http.StatusServiceUnavailable || strings.Contains(w.Body.String(), nasty) {
 		b.t.Errorf("status %d: %s", w.Code, w.Body)
 	}
-	shows(b.t, w.Body.String(), text, "Sign in with a token")
+	checkPageShows(b.t, w.Body.String(), text, "Sign in with a token")
 	b.wantStatus("/console/experiments", http.StatusSeeOther)
 }
 
@@ -110,7 +110,7 @@ func TestSSO_signsInAndOut(t *testing.T) {
 	t.Parallel()
 	api := newSSOService(t)
 	b := newSSOBrowser(t, api, newMockProvider(t, httptest.NewServer))
-	shows(t, b.get("/console/sign-in?next=/console/flags").Body.String(), `href="/console/sign-in/oidc?next=%2fconsole%2fflags"`)
+	checkPageShows(t, b.get("/console/sign-in?next=/console/flags").Body.String(), `href="/console/sign-in/oidc?next=%2fconsole%2fflags"`)
 
 	// Two tabs sign in at once, and another node handles the first callback.
 	first, second := b.beginSSO("/console/flags?a=1&b=2"), b.beginSSO("")
@@ -123,17 +123,17 @@ func TestSSO_signsInAndOut(t *testing.T) {
 		t.Errorf("the second tab continues with %q; log: %s", got, b.log)
 	}
 
-	shows(t, b.get("/console/experiments").Body.String(), "ann@shop.example", "Sign out")
+	checkPageShows(t, b.get("/console/experiments").Body.String(), "ann@shop.example", "Sign out")
 	b.wantStatus("/console/new-experiment", http.StatusOK)
 	b.wantStatus("/v1/layers", http.StatusUnauthorized)
-	if w := b.send("/console/sign-out", url.Values{"form": {"forged"}}); w.Code != http.StatusForbidden {
+	if w := b.submitForm("/console/sign-out", url.Values{"form": {"forged"}}); w.Code != http.StatusForbidden {
 		t.Errorf("a form without the CSRF token gets status %d", w.Code)
 	}
-	shows(t, b.send("/console/sign-in", url.Values{"token": {"xpd_wrong"}}).Body.String(), "Unknown token")
+	checkPageShows(t, b.submitForm("/console/sign-in", url.Values{"token": {"xpd_wrong"}}).Body.String(), "Unknown token")
 
 	copied := b.clone()
 	copied.wantStatus("/console/experiments", http.StatusOK)
-	b.send("/console/sign-out", url.Values{})
+	b.submitForm("/console/sign-out", url.Values{})
 	copied.wantStatus("/console/experiments", http.StatusSeeOther)
 
 	for _, next := range []string{"https://evil.example/console/", "//evil.example", "/console/../v1/layers", `/console/\evil.example`, "/console/?" + strings.Repeat("x", 5000)} {
@@ -151,22 +151,22 @@ func TestSSO_refusesWrongClaims(t *testing.T) {
 		claims        claims
 		shown, logged string
 	}{
-		"issuer":           {claims{"iss": "https://other.example"}, invalid, "different provider"},
-		"audience":         {claims{"aud": "other"}, invalid, "expected audience"},
-		"authorized party": {claims{"aud": []string{mockClientID, "other"}, "azp": "other"}, invalid, "(azp)"},
-		"nonce":            {claims{"nonce": "other"}, invalid, "nonce of another sign-in"},
-		"no nonce":         {claims{"nonce": nil}, invalid, "nonce of another sign-in"},
-		"expired":          {claims{"exp": time.Now().Add(-time.Minute).Unix()}, invalid, "token is expired"},
-		"no subject":       {claims{"sub": nil}, invalid, "no subject"},
-		"unverified email": {claims{"email_verified": false}, "has not verified the email address ann@shop.example", ""},
-		"unknown if valid": {claims{"email_verified": nil}, "has not verified", ""},
-		"no email":         {claims{"email": nil}, `did not send the claim "email"`, ""},
-		"unusable name":    {claims{"email": "ann\nbob"}, "cannot use the name", ""},
-		"no groups":        {claims{"groups": nil}, "ann@shop.example has no role in xpd, because the identity provider sent no groups", ""},
-		"other groups":     {claims{"groups": []string{"Growth", nasty}}, "none of your groups (Growth, " + nasty + ") grants access", ""},
-		"no console role":  {claims{"groups": []string{"robots"}}, "has no role", ""},
-		"blocked":          {claims{"email": "gone@shop.example"}, "An admin has blocked", ""},
-		"name of a token":  {claims{"email": "eva", "groups": nil}, "eva has no role", ""},
+		"issuer":                    {claims{"iss": "https://other.example"}, invalid, "different provider"},
+		"audience":                  {claims{"aud": "other"}, invalid, "expected audience"},
+		"authorized party":          {claims{"aud": []string{mockClientID, "other"}, "azp": "other"}, invalid, "(azp)"},
+		"nonce":                     {claims{"nonce": "other"}, invalid, "nonce of another sign-in"},
+		"no nonce":                  {claims{"nonce": nil}, invalid, "nonce of another sign-in"},
+		"expired":                   {claims{"exp": time.Now().Add(-time.Minute).Unix()}, invalid, "token is expired"},
+		"no subject":                {claims{"sub": nil}, invalid, "no subject"},
+		"unverified email":          {claims{"email_verified": false}, "has not verified the email address ann@shop.example", ""},
+		"email_verified is missing": {claims{"email_verified": nil}, "has not verified", ""},
+		"no email":                  {claims{"email": nil}, `did not send the claim "email"`, ""},
+		"unusable name":             {claims{"email": "ann\nbob"}, "cannot use the name", ""},
+		"no groups":                 {claims{"groups": nil}, "ann@shop.example has no role in xpd, because the identity provider sent no groups", ""},
+		"other groups":              {claims{"groups": []string{"Growth", nasty}}, "none of your groups (Growth, " + nasty + ") grants access", ""},
+		"no console role":           {claims{"groups": []string{"robots"}}, "has no role", ""},
+		"blocked":                   {claims{"email": "gone@shop.example"}, "An admin has blocked", ""},
+		"name of a token":           {claims{"email": "eva", "groups": nil}, "eva has no role", ""},
 		"too many groups": {
 			claims{"groups": nil, "_claim_names": claims{"groups": "a"}, "_claim_sources": claims{"a": claims{}}}, "because there are too many", "",
 		},
@@ -176,7 +176,7 @@ func TestSSO_refusesWrongClaims(t *testing.T) {
 			b := newSSOBrowser(t, api, newMockProvider(t, httptest.NewServer))
 			b.provider.sendClaims(c.claims)
 			b.wantRefused(b.signInBySSO(), c.shown)
-			shows(t, b.log.String(), "single sign-on failed", c.logged)
+			checkPageShows(t, b.log.String(), "single sign-on failed", c.logged)
 		})
 	}
 }
@@ -207,7 +207,7 @@ func TestSSO_refusesWrongCallbacks(t *testing.T) {
 	copied := b.clone()
 	b.get(callback)
 	b.wantStatus("/console/experiments", http.StatusOK)
-	b.send("/console/sign-out", url.Values{})
+	b.submitForm("/console/sign-out", url.Values{})
 	b.wantRefused(b.get(callback), unknown)
 	copied.wantRefused(copied.get(callback), "rejected the authorization code")
 
@@ -259,8 +259,8 @@ func TestSSO_findsNameAndGroups(t *testing.T) {
 			b.provider.set(func(p *mockProvider) { p.idClaims, p.userInfo = c.idClaims, c.userInfo })
 			b.signInBySSO()
 			user := cmp.Or(c.user, "ann@shop.example")
-			shows(t, b.log.String(), "name="+user+" roles="+c.roles)
-			shows(t, b.get("/console/experiments").Body.String(), user)
+			checkPageShows(t, b.log.String(), "name="+user+" roles="+c.roles)
+			checkPageShows(t, b.get("/console/experiments").Body.String(), user)
 			if mayEdit := b.get("/console/new-experiment").Code == http.StatusOK; mayEdit != strings.Contains(c.roles, "experimenter") {
 				t.Errorf("the user may create experiments: %t", mayEdit)
 			}
@@ -323,8 +323,8 @@ func TestSSO_providerProblems(t *testing.T) {
 	b.wantRefused(b.get(callback), "is not available")
 	w := b.get("/console/sign-in/oidc")
 	b.wantRefused(w, "is not available")
-	shows(t, w.Body.String(), "<details open>")
-	lacks(t, b.get(callback).Body.String(), "data-zone") // the script would reload the page and replace its message
+	checkPageShows(t, w.Body.String(), "<details open>")
+	checkOmits(t, b.get(callback).Body.String(), "data-zone") // The script would reload the page and replace its message.
 	dba := b.clone()
 	dba.signIn(goodToken)
 	dba.wantStatus("/console/cluster", http.StatusOK)

@@ -10,8 +10,8 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// draft creates a draft in a layer of its own, with the treatments old and new.
-func (s shop) draft(t *testing.T, key, domain string, change func(*experiment.Definition)) {
+// createDraft creates a draft in a layer of its own, with the treatments old and new.
+func (s shop) createDraft(t *testing.T, key, domain string, change func(*experiment.Definition)) {
 	t.Helper()
 	_, err := s.store.CreateLayer(t.Context(), experiment.Layer{Key: key, UnitType: "user", Domain: domain})
 	check(t, err)
@@ -26,7 +26,7 @@ func (s shop) draft(t *testing.T, key, domain string, change func(*experiment.De
 	check(t, err)
 }
 
-func (s shop) move(t *testing.T, key string, steps ...client.Step) client.Experiment {
+func (s shop) applySteps(t *testing.T, key string, steps ...client.Step) client.Experiment {
 	t.Helper()
 	for _, step := range steps {
 		_, err := s.api.MoveExperiment(t.Context(), key, step, 0)
@@ -40,13 +40,13 @@ func (s shop) move(t *testing.T, key string, steps ...client.Step) client.Experi
 func TestArchive_namesTheShippedTreatment(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
-	s.open(t, "done")
+	s.startInOwnLayer(t, "done")
 	const page, warning = "/console/experiments/done/steps/archive", "“new” is still shipped"
-	s.move(t, "done", client.Stop)
-	lacks(t, s.read(page), warning)
+	s.applySteps(t, "done", client.Stop)
+	checkOmits(t, s.readPageText(page), warning)
 	_, err := s.api.StopExperiment(t.Context(), "done", experiment.Outcome{Ship: "new"}, 0)
 	check(t, err)
-	has(t, s.read(page), warning)
+	checkContains(t, s.readPageText(page), warning)
 }
 
 // In every state, the page offers exactly the steps with which the API would change the experiment.
@@ -67,10 +67,10 @@ func TestSteps_matchTheAPI(t *testing.T) {
 		{client.Start, client.Stop, client.SwitchOff, client.Archive},
 	} {
 		key := fmt.Sprint("e", i)
-		s.draft(t, key, "", nil)
-		e := s.move(t, key, path...)
+		s.createDraft(t, key, "", nil)
+		e := s.applySteps(t, key, path...)
 		page := s.get("/console/experiments/" + key).Body.String()
-		lacks(t, page, "⏻") // common fonts such as DejaVu have no glyph for it
+		checkOmits(t, page, "⏻") // Common fonts such as DejaVu have no glyph for this symbol.
 		for _, step := range []client.Step{client.Start, client.Pause, client.Resume, client.Stop, client.Archive, client.SwitchOff, client.SwitchOn, client.NewRun} {
 			next, err := s.api.MoveExperiment(dryRun, key, step, e.Version)
 			if step == client.Stop {
@@ -90,32 +90,32 @@ func TestShipping(t *testing.T) {
 	s := newShop(t)
 	_, err := s.store.PutDomain(t.Context(), experiment.Domain{Key: "half", Parent: "everyone", Slots: []experiment.SlotRange{{From: 0, To: 5000}}}, 0)
 	check(t, err)
-	s.draft(t, "price", "half", func(d *experiment.Definition) { d.Eligible = `country == "DE"` })
-	s.move(t, "price", client.Start)
-	has(t, s.read(stop), `country == "DE"`, "outside the domain half")
-	s.move(t, "price", client.Stop)
-	has(t, s.read(page), "Ship treatment")
+	s.createDraft(t, "price", "half", func(d *experiment.Definition) { d.Eligible = `country == "DE"` })
+	s.applySteps(t, "price", client.Start)
+	checkContains(t, s.readPageText(stop), `country == "DE"`, "outside the domain half")
+	s.applySteps(t, "price", client.Stop)
+	checkContains(t, s.readPageText(page), "Ship treatment")
 
 	// The form's default is the tested audience.
-	saved(t, s.answer(stop, s.get(stop), url.Values{"outcome": {"ship:new"}}))
-	has(t, s.read(page), "new is shipped to the tested audience")
-	lacks(t, s.read(page), "is shipped to everyone", "All users get")
+	checkSaved(t, s.resubmitForm(stop, s.get(stop), url.Values{"outcome": {"ship:new"}}))
+	checkContains(t, s.readPageText(page), "new is shipped to the tested audience")
+	checkOmits(t, s.readPageText(page), "is shipped to everyone", "All users get")
 	if got, err := s.api.Treatment(t.Context(), client.Unit{Type: "user", ID: "no-country"}, "price"); err != nil || got.Treatment != "" {
 		t.Errorf("a unit outside the audience gets %+v, %v", got, err)
 	}
 
-	saved(t, s.answer(stop, s.get(stop), url.Values{"audience": {"everyone"}}))
-	has(t, s.read(page), "new is shipped to everyone")
+	checkSaved(t, s.resubmitForm(stop, s.get(stop), url.Values{"audience": {"everyone"}}))
+	checkContains(t, s.readPageText(page), "new is shipped to everyone")
 
 	// Sending the form unchanged changes nothing.
-	before := s.move(t, "price")
-	saved(t, s.answer(stop, s.get(stop), nil))
-	if after := s.move(t, "price"); after.Outcome != before.Outcome {
+	before := s.applySteps(t, "price")
+	checkSaved(t, s.resubmitForm(stop, s.get(stop), nil))
+	if after := s.applySteps(t, "price"); after.Outcome != before.Outcome {
 		t.Errorf("the outcome changed from %+v to %+v", before.Outcome, after.Outcome)
 	}
 }
 
-// The page claims that units get a treatment only while they do.
+// The page states that units get a treatment only as long as that is true.
 func TestOutcomeNotice(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
@@ -125,69 +125,69 @@ func TestOutcomeNotice(t *testing.T) {
 		archived string
 	}{"shipped": {experiment.Outcome{Ship: "new"}, "new was shipped until"}, "kept": {experiment.Outcome{Keep: true}, "kept their treatments until"}} {
 		page := "/console/experiments/" + key
-		s.draft(t, key, "", nil)
-		s.move(t, key, client.Start)
+		s.createDraft(t, key, "", nil)
+		s.applySteps(t, key, client.Start)
 		_, err := s.api.StopExperiment(t.Context(), key, c.outcome, 0)
 		check(t, err)
-		s.move(t, key, client.SwitchOff)
-		has(t, s.read("/console/experiments?q="+key), "switched off")
-		lacks(t, s.read(page), claims...)
-		s.move(t, key, client.SwitchOn, client.Archive)
-		has(t, s.read(page), c.archived)
-		lacks(t, s.read(page), claims...)
+		s.applySteps(t, key, client.SwitchOff)
+		checkContains(t, s.readPageText("/console/experiments?q="+key), "switched off")
+		checkOmits(t, s.readPageText(page), claims...)
+		s.applySteps(t, key, client.SwitchOn, client.Archive)
+		checkContains(t, s.readPageText(page), c.archived)
+		checkOmits(t, s.readPageText(page), claims...)
 	}
 }
 
 func TestSteps_withApproval(t *testing.T) {
 	t.Parallel()
 	const page = "/console/experiments/outside"
-	s := guardedShop(t)
+	s := newGuardedShop(t)
 	price := map[string]experiment.Value{"price": experiment.IntValue(0)}
 	_, err := s.store.PutDomain(t.Context(), experiment.Domain{
 		Key: "money", Parent: "everyone", Slots: []experiment.SlotRange{{From: 0, To: 5000}}, SecondPerson: true, Values: price,
 	}, 0)
 	check(t, err)
-	s.draft(t, "outside", "", func(d *experiment.Definition) { d.Treatments[1].Values = price })
+	s.createDraft(t, "outside", "", func(d *experiment.Definition) { d.Treatments[1].Values = price })
 	_, err = s.store.StepExperiment(t.Context(), "outside", experiment.Step{SwitchOff: true}, 0)
 	check(t, err)
-	s.browser = s.signedIn(t, "experimenter")
-	has(t, s.read(page), "sets the parameter price , which requires approval in the domain money", "There is no goal metric", "Approve version 2")
+	s.browser = s.signInAs(t, "experimenter")
+	checkContains(t, s.readPageText(page), "sets the parameter price , which requires approval in the domain money", "There is no goal metric", "Approve version 2")
 
-	// Switching a draft on gives nobody a treatment, so only the start waits for the approval.
+	// Switching a draft on assigns no treatments, so only the start requires the approval.
 	links := s.get(page).Body.String()
-	has(t, links, "/steps/switch-on")
-	lacks(t, links, "/steps/start")
+	checkContains(t, links, "/steps/switch-on")
+	checkOmits(t, links, "/steps/start")
 }
 
 func TestSwitchOn_namesTheShippedTreatment(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
-	s.draft(t, "price", "", nil)
-	s.move(t, "price", client.Start, client.SwitchOff)
+	s.createDraft(t, "price", "", nil)
+	s.applySteps(t, "price", client.Start, client.SwitchOff)
 	_, err := s.api.StopExperiment(t.Context(), "price", experiment.Outcome{Ship: "new"}, 0)
 	check(t, err)
-	page := s.read("/console/experiments/price/steps/switch-on")
-	has(t, page, "ships new to everyone")
-	lacks(t, page, "its previous treatment")
+	page := s.readPageText("/console/experiments/price/steps/switch-on")
+	checkContains(t, page, "ships new to everyone")
+	checkOmits(t, page, "its previous treatment")
 }
 
 func TestSteps_warnAboutDependentExperiments(t *testing.T) {
 	t.Parallel()
 	const warning = "the experiment upsell requires gift"
 	s := newShop(t)
-	s.draft(t, "gift", "", nil)
-	s.draft(t, "upsell", "", func(d *experiment.Definition) { d.Requires = []experiment.Requirement{{Experiment: "gift"}} })
-	s.move(t, "gift", client.Start)
-	s.move(t, "upsell", client.Start)
+	s.createDraft(t, "gift", "", nil)
+	s.createDraft(t, "upsell", "", func(d *experiment.Definition) { d.Requires = []experiment.Requirement{{Experiment: "gift"}} })
+	s.applySteps(t, "gift", client.Start)
+	s.applySteps(t, "upsell", client.Start)
 	shipped, err := s.api.StopExperiment(t.Context(), "gift", experiment.Outcome{Ship: "new"}, 0)
 	check(t, err)
-	lacks(t, strings.Join(shipped.Warnings, "\n"), warning)
+	checkOmits(t, strings.Join(shipped.Warnings, "\n"), warning)
 	_, err = s.api.StopExperiment(t.Context(), "upsell", experiment.Outcome{Ship: "new", TestedAudience: true}, 0)
 	check(t, err)
 	for _, step := range []string{"archive", "switch-off"} {
-		has(t, s.read("/console/experiments/gift/steps/"+step), warning)
+		checkContains(t, s.readPageText("/console/experiments/gift/steps/"+step), warning)
 	}
 	archived, err := s.api.MoveExperiment(t.Context(), "gift", client.Archive, 0)
 	check(t, err)
-	has(t, strings.Join(archived.Warnings, "\n"), warning)
+	checkContains(t, strings.Join(archived.Warnings, "\n"), warning)
 }

@@ -56,7 +56,7 @@ var releasedHeaders = map[string][]string{
 func TestTemplates_keepReleasedHeaders(t *testing.T) {
 	t.Parallel()
 	action, tableHead := regexp.MustCompile(`\{\{.*?\}\}`), regexp.MustCompile(`(?s)<thead>.*?</thead>`)
-	plainTable := regexp.MustCompile(`(?s)<table[^>]* data-plain.*?</table>`) // has no download
+	plainTable := regexp.MustCompile(`(?s)<table[^>]* data-plain.*?</table>`) // A plain table has no download.
 	files, err := pageFiles.ReadDir("pages")
 	if err != nil {
 		t.Fatal(err)

@@ -18,8 +18,7 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// views are all that people can see of a result. Texts are on one line, and in ASCII as far as
-// figures go.
+// views holds every presentation of one result. Each text is normalized by normalizeText.
 type views struct {
 	report                       content.Report
 	history                      content.History
@@ -28,12 +27,13 @@ type views struct {
 
 var tags = regexp.MustCompile(`<[^>]*>`)
 
-func flat(text string) string {
+// normalizeText collapses whitespace, and replaces the Unicode minus sign with a hyphen.
+func normalizeText(text string) string {
 	return strings.Join(strings.Fields(strings.ReplaceAll(text, "−", "-")), " ")
 }
 
-func (s shop) read(path string) string {
-	return flat(html.UnescapeString(tags.ReplaceAllString(s.get(path).Body.String(), " ")))
+func (s shop) readPageText(path string) string {
+	return normalizeText(html.UnescapeString(tags.ReplaceAllString(s.get(path).Body.String(), " ")))
 }
 
 func (s shop) readViews(t *testing.T, key string) (v views) {
@@ -46,35 +46,35 @@ func (s shop) readViews(t *testing.T, key string) (v views) {
 	v.history, err = s.api.Reports().History(t.Context(), key, content.HistoryQuery{})
 	check(t, err)
 	check(t, v.history.WriteText(&days))
-	v.text, v.days = flat(text.String()), flat(days.String())
-	v.page, v.pageOfDays = s.read("/console/experiments/"+key+"?part=1&wait=1"), s.read("/console/experiments/"+key+"/history?wait=1")
+	v.text, v.days = normalizeText(text.String()), normalizeText(days.String())
+	v.page, v.pageOfDays = s.readPageText("/console/experiments/"+key+"?part=1&wait=1"), s.readPageText("/console/experiments/"+key+"/history?wait=1")
 	return v
 }
 
-// shownPValue converts a p-value of the text report to its form in the table of results.
-func shownPValue(text string) string {
+// formatTablePValue converts a p-value of the text report to its form in the table of results.
+func formatTablePValue(text string) string {
 	return strings.NewReplacer("= <", "< ", "= 1.0000", "> 0.99").Replace("p = " + text)
 }
 
-func has(t *testing.T, text string, want ...string) {
+func checkContains(t *testing.T, text string, want ...string) {
 	t.Helper()
 	for _, w := range want {
 		if !strings.Contains(text, w) {
-			t.Errorf("no %q in: %s", w, text)
+			t.Errorf("%q is missing from: %s", w, text)
 		}
 	}
 }
 
-func lacks(t *testing.T, text string, unwanted ...string) {
+func checkOmits(t *testing.T, text string, unwanted ...string) {
 	t.Helper()
 	for _, w := range unwanted {
 		if strings.Contains(text, w) {
-			t.Errorf("%q in: %s", w, text)
+			t.Errorf("unexpected %q in: %s", w, text)
 		}
 	}
 }
 
-func (s shop) record(t *testing.T, events ...experiment.Event) {
+func (s shop) importEvents(t *testing.T, events ...experiment.Event) {
 	t.Helper()
 	_, err := s.store.ImportEvents(t.Context(), events)
 	check(t, err)
@@ -87,11 +87,11 @@ func (s shop) exposeUsers(t *testing.T, key, treatment string, at time.Time, use
 	var events []experiment.Event
 	for i := range ids {
 		if ids[i] = fmt.Sprint(key, treatment, at.Unix(), "-", i); i < buyers {
-			events = append(events, bought(ids[i], "first", at, int64(1000+100*(i%7)), "EUR"))
+			events = append(events, newPurchase(ids[i], "first", at, int64(1000+100*(i%7)), "EUR"))
 		}
 	}
-	s.expose(t, key, treatment, at, ids...)
-	s.record(t, events...)
+	s.importExposures(t, key, treatment, at, ids...)
+	s.importEvents(t, events...)
 	return ids
 }
 
@@ -103,18 +103,17 @@ func TestViews(t *testing.T) { //nolint:tparallel // they share a service
 	t.Parallel()
 	s := newShop(t)
 	for name, test := range map[string]func(*testing.T, shop){ //nolint:paralleltest // see above
-		"agree": viewsAgree, "young": viewsOfFew, "zero": viewsOfZero, "weights": viewsAfterNewWeights, "horizon": viewsBeforeTheHorizon,
-		"goals": viewsOfSeveralGoals, "negative": viewsOfRefunds, "runs": viewsOfAnEarlierRun, "form": formProposesASize,
+		"agree": checkViewsAgree, "young": checkViewsWithFewUnits, "zero": checkViewsWithoutConversions, "weights": checkViewsAfterNewWeights, "horizon": checkViewsBeforeTheHorizon,
+		"goals": checkViewsWithSeveralGoals, "negative": checkViewsWithRefunds, "runs": checkViewsOfAnEarlierRun, "form": checkFormProposesASize,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, s) })
 	}
 }
 
-// All views have the same figures of all kinds of metric, on a log with refunds, corrections, two
-// currencies and zeros.
-func viewsAgree(t *testing.T, s shop) {
+// All views show the same numbers for every kind of metric. The events include refunds, corrections, two currencies and zeros.
+func checkViewsAgree(t *testing.T, s shop) {
 	t.Helper()
-	s.open(t, "all",
+	s.startInOwnLayer(t, "all",
 		experiment.Metric{Key: "buyers", Kind: experiment.MetricConversion, Event: "purchase"},
 		experiment.Metric{Key: "sales", Kind: experiment.MetricSales, Event: "purchase", BaselineDays: 7},
 		experiment.Metric{Key: "basket", Kind: experiment.MetricSales, Event: "purchase", Per: "purchase", Cap: new(1500.0)},
@@ -128,22 +127,22 @@ func viewsAgree(t *testing.T, s shop) {
 	var events []experiment.Event
 	for j, treatment := range []string{"old", "new"} {
 		for i, id := range s.exposeUsers(t, "all", treatment, daysAgo(4), 600, 200+90*j) {
-			events = append(events, bought(id, "before", daysAgo(6), int64(1000-i), "EUR"))
+			events = append(events, newPurchase(id, "before", daysAgo(6), int64(1000-i), "EUR"))
 			switch i % 9 {
 			case 0:
-				events = append(events, bought(id, "first", daysAgo(3), -300, "EUR"))
+				events = append(events, newPurchase(id, "first", daysAgo(3), -300, "EUR"))
 			case 1:
-				e := bought(id, "first", daysAgo(3), 900, "EUR")
+				e := newPurchase(id, "first", daysAgo(3), 900, "EUR")
 				e.Discounts = new(int64(50 * j))
 				events = append(events, e)
 			case 2:
-				events = append(events, bought(id, "abroad", daysAgo(2), int64(500+i*j), "JPY"), bought(id, "first", daysAgo(2), 0, "EUR"))
+				events = append(events, newPurchase(id, "abroad", daysAgo(2), int64(500+i*j), "JPY"), newPurchase(id, "first", daysAgo(2), 0, "EUR"))
 			default:
 				events = append(events, experiment.Event{ID: experiment.EventID(uuid.New()), Unit: user(id), Type: "load", OccurredAt: daysAgo(3), Value: new(float64(i%50+j) / 8)})
 			}
 		}
 	}
-	s.record(t, events...)
+	s.importEvents(t, events...)
 	v := s.readViews(t, "all")
 	var file strings.Builder
 	check(t, v.history.WriteSheet(&file))
@@ -151,7 +150,7 @@ func viewsAgree(t *testing.T, s shop) {
 	check(t, err)
 	compared := 0
 	for _, whole := range v.report.Metrics {
-		pageOfDays := s.read("/console/experiments/all/history?metric=" + whole.Metric)
+		pageOfDays := s.readPageText("/console/experiments/all/history?metric=" + whole.Metric)
 		for i, m := range whole.Currencies() {
 			scale, r := m.Scale(v.report.Method), m.Results[1]
 			difference, lift, p := r.Comparison.Shown(v.report.Method)
@@ -162,17 +161,17 @@ func viewsAgree(t *testing.T, s shop) {
 			compared++
 			change, low, high := scale.Change(e.Estimate.Value), scale.Change(e.Interval.Low), scale.Change(e.Interval.High)
 			chance := strings.Replace(fmt.Sprintf("%.4f", p.Value), "0.0000", "<0.0001", 1)
-			has(t, v.page, "new "+scale.Value(m.Results[0].Value), " "+scale.Value(r.Value)+" ", change+" "+low+" to "+high+" ",
-				v.report.Find(m, *r.Comparison).Label()+" "+shownPValue(chance)+" "+content.Likelihood(r.Comparison.Likely))
-			has(t, v.text, " "+strings.TrimSuffix(scale.Value(r.Value), " "+m.Currency)+" ", "] "+chance+" lift")
+			checkContains(t, v.page, "new "+scale.Value(m.Results[0].Value), " "+scale.Value(r.Value)+" ", change+" "+low+" to "+high+" ",
+				v.report.Find(m, *r.Comparison).Label()+" "+formatTablePValue(chance)+" "+content.Likelihood(r.Comparison.Likely))
+			checkContains(t, v.text, " "+strings.TrimSuffix(scale.Value(r.Value), " "+m.Currency)+" ", "] "+chance+" lift")
 			if i == 0 {
-				has(t, m.Answer, change+" ["+low+", "+high+"]")
+				checkContains(t, m.Answer, change+" ["+low+", "+high+"]")
 			}
 			if m.Kind == experiment.MetricQuantile {
-				continue // it has no history
+				continue // A quantile metric has no history.
 			}
-			has(t, v.days, time.Now().UTC().Format(time.DateOnly)+" "+change+" ["+low+", "+high+"]")
-			has(t, pageOfDays, change+" "+low+" to "+high)
+			checkContains(t, v.days, time.Now().UTC().Format(time.DateOnly)+" "+change+" ["+low+", "+high+"]")
+			checkContains(t, pageOfDays, change+" "+low+" to "+high)
 			row := rows[slices.IndexFunc(rows, func(row []string) bool {
 				return row[0] == v.history.Days[len(v.history.Days)-1].Date && row[1] == "new" && row[5] == m.Metric && row[6] == m.Currency
 			})]
@@ -182,50 +181,51 @@ func viewsAgree(t *testing.T, s shop) {
 		}
 	}
 	if compared < 11 {
-		t.Errorf("only %d figures were compared", compared)
+		t.Errorf("only %d results were compared", compared)
 	}
 	for _, text := range []string{v.text, v.page} {
-		has(t, text, "CUPED-adjusted for the 7 days before exposure", "the differences and lifts are adjusted", "0.95 quantile", "units capped at 15.00 EUR per purchase", "cancelled or refunded in full")
+		checkContains(t, text, "CUPED-adjusted for the 7 days before exposure", "the differences and lifts are adjusted", "0.95 quantile", "units capped at 15.00 EUR per purchase", "cancelled or refunded in full")
 	}
 	plan, err := s.api.Reports().Power(t.Context(), content.PowerQuery{Experiment: "all", Metric: "sales", Lift: 0.1})
 	check(t, err)
 	var text strings.Builder
 	check(t, plan.WriteText(&text))
-	has(t, flat(text.String()), "a control mean of "+v.report.Metrics[1].Scale(v.report.Method).Value(v.report.Metrics[1].Results[0].Value))
+	checkContains(t, normalizeText(text.String()), "a control mean of "+v.report.Metrics[1].Scale(v.report.Method).Value(v.report.Metrics[1].Results[0].Value))
 }
 
-func viewsOfFew(t *testing.T, s shop) {
+func checkViewsWithFewUnits(t *testing.T, s shop) {
 	t.Helper()
 	for _, users := range []int{2, 5, 15} {
 		key := fmt.Sprint("young", users)
-		s.open(t, key, experiment.Metric{Key: "sales", Kind: experiment.MetricSales, Event: "purchase"})
+		s.startInOwnLayer(t, key, experiment.Metric{Key: "sales", Kind: experiment.MetricSales, Event: "purchase"})
 		s.exposeUsers(t, key, "old", daysAgo(2), users, 1)
 		s.exposeUsers(t, key, "new", daysAgo(2), users, 2)
 		v := s.readViews(t, key)
 		change := fmt.Sprintf("+%.2f EUR", 11/float64(users))
-		has(t, v.text, "No result yet: too few units to compare the treatments on sales.", "needs more data: new "+change+" run 1")
-		has(t, v.page, change+" … needs more data –")
-		lacks(t, v.text+v.days+v.page+v.pageOfDays, "[", "EUR to", "% to")
+		checkContains(t, v.text, "No result yet: too few units to compare the treatments on sales.", "needs more data: new "+change+" run 1")
+		checkContains(t, v.page, change+" … needs more data –")
+		checkOmits(t, v.text+v.days+v.page+v.pageOfDays, "[", "EUR to", "% to")
 	}
 }
 
-func viewsOfZero(t *testing.T, s shop) {
+func checkViewsWithoutConversions(t *testing.T, s shop) {
 	t.Helper()
-	s.open(t, "zero")
+	s.startInOwnLayer(t, "zero")
 	s.exposeUsers(t, "zero", "old", daysAgo(2), 500, 100)
 	s.exposeUsers(t, "zero", "new", daysAgo(2), 500, 0)
 	v := s.readViews(t, "zero")
 	for _, text := range []string{v.text, v.days, v.page} {
-		has(t, text, "-20 points", "-2.59 EUR")
+		checkContains(t, text, "-20 points", "-2.59 EUR")
 	}
-	has(t, v.pageOfDays, "-20 points")
-	has(t, v.page, "100 of 500", "-3.39 EUR to -1.79 EUR", "A row without a bar shows the absolute difference")
+	checkContains(t, v.pageOfDays, "-20 points")
+	checkContains(t, v.page, "100 of 500", "-3.39 EUR to -1.79 EUR", "A row without a bar shows the absolute difference")
 }
 
-// Old is better in each part, and worse in all together. A third one comes when few buy.
-func viewsAfterNewWeights(t *testing.T, s shop) {
+// The treatment new is better than old in each period, but has a lower pooled rate (Simpson's paradox). The treatment late is added in
+// the period in which few users buy.
+func checkViewsAfterNewWeights(t *testing.T, s shop) {
 	t.Helper()
-	d := s.open(t, "weights", experiment.Metric{Key: "buyers", Kind: experiment.MetricConversion, Event: "purchase"})
+	d := s.startInOwnLayer(t, "weights", experiment.Metric{Key: "buyers", Kind: experiment.MetricConversion, Event: "purchase"})
 	s.exposeUsers(t, "weights", "old", daysAgo(4), 2000, 400)
 	s.exposeUsers(t, "weights", "new", daysAgo(4), 2000, 560)
 	d.Treatments = []experiment.Treatment{{Key: "old", Control: true, Weight: 1}, {Key: "new", Weight: 8}, {Key: "late", Weight: 1}}
@@ -237,83 +237,83 @@ func viewsAfterNewWeights(t *testing.T, s shop) {
 	v := s.readViews(t, "weights")
 	// The periods weigh 1/(1/2000 + 1/2000) = 1000 and 1/(1/1000 + (1/8000 + 1/1000)/2) = 640.
 	const answer = "new beats old on buyers: 19 % vs 13.8 % ("
-	has(t, v.text, answer, "not significant yet: late 0 % [", "while late was enrolling units, the control's value was 4 %", "21.4 %")
-	has(t, v.text, "the data do not show that new is better than late", "new vs late, while both were enrolling units: 5 % vs 4 %")
-	has(t, v.page, "✓ "+answer, "19 % 960 of 10,000, weighted", "late 4 % in the same periods 4 % 40 of 1,000")
-	has(t, s.read("/console/experiments/weights?tab=health&part=1"), "old control 21.4 % 21.4 %", "late 7.14 % 7.14 %")
-	has(t, v.days, "+38.3 % [")
+	checkContains(t, v.text, answer, "not significant yet: late 0 % [", "while late was enrolling units, the control's value was 4 %", "21.4 %")
+	checkContains(t, v.text, "the data do not show that new is better than late", "new vs late, while both were enrolling units: 5 % vs 4 %")
+	checkContains(t, v.page, "✓ "+answer, "19 % 960 of 10,000, weighted", "late 4 % in the same periods 4 % 40 of 1,000")
+	checkContains(t, s.readPageText("/console/experiments/weights?tab=health&part=1"), "old control 21.4 % 21.4 %", "late 7.14 % 7.14 %")
+	checkContains(t, v.days, "+38.3 % [")
 }
 
-func viewsBeforeTheHorizon(t *testing.T, s shop) {
+func checkViewsBeforeTheHorizon(t *testing.T, s shop) {
 	t.Helper()
-	d := s.open(t, "horizon")
+	d := s.startInOwnLayer(t, "horizon")
 	d.FixedHorizon = true
 	_, err := s.store.ReviseExperiment(t.Context(), d, 0)
 	check(t, err)
 	s.exposeUsers(t, "horizon", "old", daysAgo(3), 500, 50)
 	s.exposeUsers(t, "horizon", "new", daysAgo(3), 500, 150)
 	v := s.readViews(t, "horizon")
-	lacks(t, v.text+v.days+v.page+v.pageOfDays, "+200 %", "0.0001", "above 0", ">99")
+	checkOmits(t, v.text+v.days+v.page+v.pageOfDays, "+200 %", "0.0001", "above 0", ">99")
 	_, err = s.store.MoveExperiment(t.Context(), "horizon", experiment.StateStopped, 0)
 	check(t, err)
-	has(t, s.readViews(t, "horizon").page, "✓ new beats old", "new is the winner.", "+200 %", "p < 0.0001 >99 %")
+	checkContains(t, s.readViews(t, "horizon").page, "✓ new beats old", "new is the winner.", "+200 %", "p < 0.0001 >99 %")
 }
 
 // If the correction for four goals makes an effect insignificant, its interval includes 0 and only the corrected p-value appears.
-func viewsOfSeveralGoals(t *testing.T, s shop) {
+func checkViewsWithSeveralGoals(t *testing.T, s shop) {
 	t.Helper()
 	var goals []experiment.Metric
 	for _, key := range []string{"a", "b", "c", "d"} {
 		goals = append(goals, experiment.Metric{Key: key, Kind: experiment.MetricConversion, Event: "purchase"})
 	}
-	s.open(t, "goals", goals...)
+	s.startInOwnLayer(t, "goals", goals...)
 	s.exposeUsers(t, "goals", "old", daysAgo(2), 2000, 200)
 	s.exposeUsers(t, "goals", "new", daysAgo(2), 2000, 266)
 	v := s.readViews(t, "goals")
 	c := v.report.Metrics[0].Results[1].Comparison
 	if c.Watched.P.Value >= 0.05 || c.Decisive.Value < 0.05 {
-		t.Fatalf("p = %v by itself, %v among four", c.Watched.P, c.Decisive)
+		t.Fatalf("p = %v without the correction, and %v with the correction for four goals", c.Watched.P, c.Decisive)
 	}
-	has(t, v.text, "not significant yet: new +33 % [-", fmt.Sprintf("(+33 %%, p = %.4f)", c.Decisive.Value), fmt.Sprintf("] %.4f lift", c.Decisive.Value))
-	lacks(t, v.text+v.page, fmt.Sprintf("%.4f", c.Watched.P.Value))
+	checkContains(t, v.text, "not significant yet: new +33 % [-", fmt.Sprintf("(+33 %%, p = %.4f)", c.Decisive.Value), fmt.Sprintf("] %.4f lift", c.Decisive.Value))
+	checkOmits(t, v.text+v.page, fmt.Sprintf("%.4f", c.Watched.P.Value))
 }
 
-func viewsOfRefunds(t *testing.T, s shop) {
+func checkViewsWithRefunds(t *testing.T, s shop) {
 	t.Helper()
-	s.open(t, "refunds")
-	s.expose(t, "refunds", "old", daysAgo(2), "returner")
-	s.record(t, bought("returner", "", daysAgo(1), -5000, "EUR"))
-	has(t, s.read("/console/figures?experiment=refunds"), "Sales in EUR old new dot: today so far 0.00 EUR -50.00 EUR")
-	has(t, s.get("/console/figures/series.csv?experiment=refunds").Body.String(), "EUR,0,-50.00,0.00,-50.00")
+	s.startInOwnLayer(t, "refunds")
+	s.importExposures(t, "refunds", "old", daysAgo(2), "returner")
+	s.importEvents(t, newPurchase("returner", "", daysAgo(1), -5000, "EUR"))
+	checkContains(t, s.readPageText("/console/figures?experiment=refunds"), "Sales in EUR old new dot: today so far 0.00 EUR -50.00 EUR")
+	checkContains(t, s.get("/console/figures/series.csv?experiment=refunds").Body.String(), "EUR,0,-50.00,0.00,-50.00")
 }
 
-func viewsOfAnEarlierRun(t *testing.T, s shop) {
+func checkViewsOfAnEarlierRun(t *testing.T, s shop) {
 	t.Helper()
-	s.open(t, "runs")
+	s.startInOwnLayer(t, "runs")
 	s.exposeUsers(t, "runs", "old", daysAgo(2), 500, 50)
 	s.exposeUsers(t, "runs", "new", daysAgo(2), 500, 150)
 	_, err := s.store.StepExperiment(t.Context(), "runs", experiment.Step{NewRun: true}, 0)
 	check(t, err)
-	has(t, s.read("/console/experiments/runs?wait=1"), "Run 1 Run 2", "no unit has been exposed to its treatment")
-	has(t, s.read("/console/experiments/runs?wait=1&run=1"), "results of run 1, which has ended", "✓ new beats old on conversion: 30 % vs 10 %", "new is the winner.")
-	has(t, s.read("/console/experiments/runs/history?run=1"), "+200 %")
-	has(t, s.read("/console/figures?experiment=runs&run=1"), "Sales in EUR")
-	has(t, s.read("/console/experiments/runs?wait=1&run=3"), "Run 3 was not found: the latest run is 2.")
+	checkContains(t, s.readPageText("/console/experiments/runs?wait=1"), "Run 1 Run 2", "no unit has been exposed to its treatment")
+	checkContains(t, s.readPageText("/console/experiments/runs?wait=1&run=1"), "results of run 1, which has ended", "✓ new beats old on conversion: 30 % vs 10 %", "new is the winner.")
+	checkContains(t, s.readPageText("/console/experiments/runs/history?run=1"), "+200 %")
+	checkContains(t, s.readPageText("/console/figures?experiment=runs&run=1"), "Sales in EUR")
+	checkContains(t, s.readPageText("/console/experiments/runs?wait=1&run=3"), "Run 3 was not found: the latest run is 2.")
 }
 
 // A fixed-horizon test needs 78,950 units to detect an increase from 4 % to 4.4 %.
-func formProposesASize(t *testing.T, s shop) {
+func checkFormProposesASize(t *testing.T, s shop) {
 	t.Helper()
-	form := controls(t, s.get("/console/new-experiment").Body.String())
+	form := readFormValues(t, s.get("/console/new-experiment").Body.String())
 	form.Set("rate", "4")
 	form.Set("lift", "10")
 	form.Set("do", "propose")
-	for name := range form { // one goal
+	for name := range form { // Keep only one goal.
 		if strings.HasPrefix(name, "metrics[1]") {
 			form.Del(name)
 		}
 	}
-	if got := controls(t, s.send("/console/new-experiment", form).Body.String()).Get("planned_units"); got != "80600" {
+	if got := readFormValues(t, s.submitForm("/console/new-experiment", form).Body.String()).Get("planned_units"); got != "80600" {
 		t.Errorf("planned units = %q, want 80600", got)
 	}
 }

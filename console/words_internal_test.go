@@ -34,7 +34,7 @@ func TestWords(t *testing.T) {
 	}
 }
 
-// Changes are told without the marks of JSON, and only what differs.
+// A change is displayed without JSON punctuation, and shows only the parts that differ.
 func TestFormatChange(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string][2]string{
@@ -55,8 +55,8 @@ func TestFormatChange(t *testing.T) {
 	}
 }
 
-// A form that is sent as it was shown changes nothing.
-func TestDraft_keeps(t *testing.T) {
+// Converting a definition to a form and back preserves the definition.
+func TestDraft_preservesTheDefinition(t *testing.T) {
 	t.Parallel()
 	start, most := time.Date(2026, 5, 4, 8, 0, 30, 5, time.UTC), 5000.5
 	want := experiment.Definition{
