@@ -9,7 +9,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment/targeting"
 )
 
-func matches(t *testing.T, text string, attributes map[string]any) bool {
+func evaluateRule(t *testing.T, text string, attributes map[string]any) bool {
 	t.Helper()
 	rule, err := targeting.Compile(text)
 	if err != nil {
@@ -71,7 +71,7 @@ func TestBuild(t *testing.T) {
 			if value != nil {
 				attributes[tt.attribute] = value
 			}
-			if matches(t, got, attributes) != want {
+			if evaluateRule(t, got, attributes) != want {
 				t.Errorf("%s for %v: want %t", got, value, want)
 			}
 		}
@@ -117,7 +117,7 @@ func TestAnd(t *testing.T) {
 	for _, rule := range []string{"", "a", "a || b", "a ? a : b", "a // only a", "a ||\nb // either"} {
 		text := rulebuilder.And(rule, "c")
 		for _, c := range []bool{true, false} {
-			if got := matches(t, text, map[string]any{"a": true, "b": false, "c": c}); got != c {
+			if got := evaluateRule(t, text, map[string]any{"a": true, "b": false, "c": c}); got != c {
 				t.Errorf("%q = %t if c is %t", text, got, c)
 			}
 		}
