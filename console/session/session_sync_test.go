@@ -18,20 +18,20 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// cluster is nodes n1 and n2 in one process.
+// cluster simulates the nodes n1 and n2 in one process.
 type cluster struct {
 	t      *testing.T
 	dir    string
 	secret string
-	up     sync.Map // stores that can be reached, by node
+	up     sync.Map // the reachable stores, by node
 }
 
-func inCluster(t *testing.T, test func(*cluster)) {
+func runInCluster(t *testing.T, test func(*cluster)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) { test(&cluster{t: t, dir: t.TempDir(), secret: "one"}) })
 }
 
-func (c *cluster) start(id pgcluster.NodeID) (s *session.Store, stop func()) {
+func (c *cluster) startNode(id pgcluster.NodeID) (s *session.Store, stop func()) {
 	c.t.Helper()
 	ctx, cancel := context.WithCancel(c.t.Context())
 	other := map[pgcluster.NodeID]pgcluster.NodeID{"n1": "n2", "n2": "n1"}[id]
@@ -62,7 +62,7 @@ func (c *cluster) exchange(ctx context.Context, peer pgcluster.Member, body []by
 	return w.Body.Bytes(), nil
 }
 
-func (c *cluster) want(when string, s *session.Store, cookie, token string) {
+func (c *cluster) wantToken(when string, s *session.Store, cookie, token string) {
 	c.t.Helper()
 	if got := s.Token(c.t.Context(), cookie); got != token {
 		c.t.Errorf("%s the session has the token %q, want %q", when, got, token)
@@ -71,67 +71,67 @@ func (c *cluster) want(when string, s *session.Store, cookie, token string) {
 
 func TestStore_endsOneSessionEverywhere(t *testing.T) {
 	t.Parallel()
-	inCluster(t, func(c *cluster) {
-		n1, stop1 := c.start("n1")
-		n2, stop2 := c.start("n2")
+	runInCluster(t, func(c *cluster) {
+		n1, stop1 := c.startNode("n1")
+		n2, stop2 := c.startNode("n2")
 		laptop := n1.Begin("ann")
-		c.want("on another node", n2, laptop, "ann")
+		c.wantToken("on another node", n2, laptop, "ann")
 		phone := n1.Begin("ann")
 		n1.End(c.t.Context(), laptop)
-		c.want("after the sign-out", n2, laptop, "")
+		c.wantToken("after the sign-out", n2, laptop, "")
 		stop1()
 		stop2()
-		n2, _ = c.start("n2")
-		c.want("after a restart alone", n2, laptop, "")
-		c.want("in another browser", n2, phone, "ann")
+		n2, _ = c.startNode("n2")
+		c.wantToken("after a restart without peers", n2, laptop, "")
+		c.wantToken("in another browser", n2, phone, "ann")
 	})
 }
 
 func TestStore_catchesUp(t *testing.T) {
 	t.Parallel()
-	inCluster(t, func(c *cluster) {
-		n1, _ := c.start("n1")
+	runInCluster(t, func(c *cluster) {
+		n1, _ := c.startNode("n1")
 		ann, bob := n1.Begin("ann"), n1.Begin("bob")
 		n1.End(c.t.Context(), ann)
 		if err := os.WriteFile(filepath.Join(c.dir, "n2"), []byte("{damaged"), 0o600); err != nil {
 			c.t.Fatal(err)
 		}
-		n2, _ := c.start("n2")
-		c.want("on a node that was down", n2, ann, "")
+		n2, _ := c.startNode("n2")
+		c.wantToken("on a node that was down", n2, ann, "")
 		c.up.Clear()
 		n1.End(c.t.Context(), bob)
-		c.want("on a node that is cut off", n2, bob, "bob")
+		c.wantToken("on a node that is cut off", n2, bob, "bob")
 		c.up.Store(pgcluster.NodeID("n1"), n1)
 		time.Sleep(3 * time.Second)
-		c.want("when it is back", n2, bob, "")
+		c.wantToken("after the node reconnects", n2, bob, "")
 	})
 }
 
 func TestStore_refusesForgedAndExpired(t *testing.T) {
 	t.Parallel()
-	inCluster(t, func(c *cluster) {
-		n1, stop1 := c.start("n1")
+	runInCluster(t, func(c *cluster) {
+		n1, stop1 := c.startNode("n1")
 		ann := n1.Begin("ann")
 		for _, forged := range []string{"", "ann", "!", ann[:len(ann)-4], strings.ToUpper(ann)} {
-			c.want("forged,", n1, forged, "")
+			c.wantToken("forged,", n1, forged, "")
 		}
 		c.secret = "two"
-		n2, stop2 := c.start("n2")
-		c.want("with another secret", n2, ann, "")
+		n2, stop2 := c.startNode("n2")
+		c.wantToken("with another secret", n2, ann, "")
 		stop1()
 		stop2()
 		time.Sleep(session.Lifetime - time.Minute)
-		c.want("shortly before its end", n1, ann, "ann")
+		c.wantToken("shortly before its expiry", n1, ann, "ann")
 		time.Sleep(time.Minute)
-		c.want("at its end", n1, ann, "")
+		c.wantToken("at its expiry", n1, ann, "")
 	})
 }
 
 func TestStore_isBoundedAndRevivesNothing(t *testing.T) {
 	t.Parallel()
-	inCluster(t, func(c *cluster) {
-		n1, stop := c.start("n1")
-		atMost := func(bytes int) {
+	runInCluster(t, func(c *cluster) {
+		n1, stop := c.startNode("n1")
+		checkFileSize := func(bytes int) {
 			if text, err := os.ReadFile(filepath.Join(c.dir, "n1")); err != nil || len(text) > bytes {
 				c.t.Errorf("the file has %d bytes, %v, want at most %d", len(text), err, bytes)
 			}
@@ -143,14 +143,14 @@ func TestStore_isBoundedAndRevivesNothing(t *testing.T) {
 			n1.End(c.t.Context(), ended[i])
 		}
 		for _, cookie := range ended {
-			c.want("after many sign-outs", n1, cookie, "")
+			c.wantToken("after many sign-outs", n1, cookie, "")
 		}
-		c.want("of somebody else", n1, ann, "ann")
-		c.want("after another sign-in", n1, n1.Begin("bob"), "bob")
-		atMost(1400)
+		c.wantToken("for another user", n1, ann, "ann")
+		c.wantToken("after another sign-in", n1, n1.Begin("bob"), "bob")
+		checkFileSize(1400)
 		stop()
 		time.Sleep(session.Lifetime)
 		n1.End(c.t.Context(), n1.Begin("ann"))
-		atMost(100)
+		checkFileSize(100)
 	})
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-func annIn(groups ...string) access.SignIn {
+func newSignIn(groups ...string) access.SignIn {
 	return access.SignIn{Name: "ann@shop.example", Account: "1", Groups: groups}
 }
 
@@ -27,23 +27,23 @@ func (c *cluster) wantGroups(when string, s *session.Store, cookie string, group
 
 func TestStore_sharesUserSessions(t *testing.T) {
 	t.Parallel()
-	inCluster(t, func(c *cluster) {
+	runInCluster(t, func(c *cluster) {
 		ctx := c.t.Context()
-		n1, stop1 := c.start("n1")
-		n2, stop2 := c.start("n2")
-		first := n1.BeginUser(ctx, annIn("growth"))
+		n1, stop1 := c.startNode("n1")
+		n2, stop2 := c.startNode("n2")
+		first := n1.BeginUser(ctx, newSignIn("growth"))
 		if _, ok := n2.LatestSignIn("ANN@shop.example"); !ok {
 			c.t.Error("the other node does not know the sign-in when BeginUser returns")
 		}
 		c.wantGroups("on another node", n2, first, "growth")
 
 		stop2()
-		second := n1.BeginUser(ctx, annIn("analysts"))
-		n2, stop2 = c.start("n2")
+		second := n1.BeginUser(ctx, newSignIn("analysts"))
+		n2, stop2 = c.startNode("n2")
 		c.wantGroups("after a sign-in while the node was down", n2, first, "analysts")
 
 		c.up.Delete(pgcluster.NodeID("n2"))
-		third := n1.BeginUser(ctx, annIn("dba"))
+		third := n1.BeginUser(ctx, newSignIn("dba"))
 		c.wantGroups("after a sign-in that did not reach the node", n2, third, "dba")
 		c.up.Store(pgcluster.NodeID("n2"), n2)
 
@@ -51,7 +51,7 @@ func TestStore_sharesUserSessions(t *testing.T) {
 		c.wantGroups("after a sign-out on another node", n1, first)
 		stop1()
 		stop2()
-		n2, _ = c.start("n2")
+		n2, _ = c.startNode("n2")
 		c.wantGroups("after a restart without peers", n2, second, "dba")
 		c.wantGroups("after a sign-out and a restart", n2, first)
 
@@ -65,12 +65,12 @@ func TestStore_sharesUserSessions(t *testing.T) {
 
 func TestStore_forgetsOldSignIns(t *testing.T) {
 	t.Parallel()
-	inCluster(t, func(c *cluster) {
-		n1, stop := c.start("n1")
-		n1.BeginUser(c.t.Context(), annIn("growth"))
+	runInCluster(t, func(c *cluster) {
+		n1, stop := c.startNode("n1")
+		n1.BeginUser(c.t.Context(), newSignIn("growth"))
 		stop()
 		time.Sleep(30 * 24 * time.Hour)
-		if n1, _ = c.start("n1"); len(n1.LatestSignIns()) != 0 {
+		if n1, _ = c.startNode("n1"); len(n1.LatestSignIns()) != 0 {
 			c.t.Errorf("after 30 days, the node knows %v", n1.LatestSignIns())
 		}
 	})
@@ -78,15 +78,15 @@ func TestStore_forgetsOldSignIns(t *testing.T) {
 
 func TestStore_acceptsValuesOnlyForTheirPurpose(t *testing.T) {
 	t.Parallel()
-	inCluster(t, func(c *cluster) {
+	runInCluster(t, func(c *cluster) {
 		const content = "1\nann@shop.example"
-		n1, _ := c.start("n1")
+		n1, _ := c.startNode("n1")
 		token, attempt := n1.Begin(content), n1.SealAttempt(content)
-		user := n1.BeginUser(c.t.Context(), annIn("growth"))
+		user := n1.BeginUser(c.t.Context(), newSignIn("growth"))
 		c.wantGroups("for a token's session", n1, token)
 		c.wantGroups("for an unfinished sign-in", n1, attempt)
-		c.want("for a user's session", n1, user, "")
-		c.want("for an unfinished sign-in", n1, attempt, "")
+		c.wantToken("for a user's session", n1, user, "")
+		c.wantToken("for an unfinished sign-in", n1, attempt, "")
 		if n1.OpenAttempt(attempt) != content || n1.OpenAttempt(user) != "" || n1.OpenAttempt(token) != "" {
 			c.t.Error("OpenAttempt does not accept exactly the unfinished sign-in")
 		}
@@ -100,9 +100,9 @@ func TestStore_acceptsValuesOnlyForTheirPurpose(t *testing.T) {
 // An earlier release sends only sign-outs, which must not remove sign-ins.
 func TestStore_keepsSignInsWithAnOlderPeer(t *testing.T) {
 	t.Parallel()
-	inCluster(t, func(c *cluster) {
-		n1, _ := c.start("n1")
-		user := n1.BeginUser(c.t.Context(), annIn("growth"))
+	runInCluster(t, func(c *cluster) {
+		n1, _ := c.startNode("n1")
+		user := n1.BeginUser(c.t.Context(), newSignIn("growth"))
 		w := httptest.NewRecorder()
 		n1.ServeHTTP(w, httptest.NewRequest(http.MethodPost, session.Path, strings.NewReader(`{"ended":{}}`)))
 		if w.Code != http.StatusOK {
