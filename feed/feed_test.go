@@ -67,8 +67,8 @@ func TestSchedule(t *testing.T) {
 		{"every 2 hours", "2026-03-28T10:00:00Z", "2026-03-28T12:00:00Z"},
 		{"1d", "2026-03-28T10:00:00Z", "2026-03-29T00:00:00Z"},
 		{"03:00", "2026-03-28T03:00:00Z", "2026-03-29T03:00:00Z"},
-		{"02:30 Europe/Berlin", "2026-03-28T10:00:00Z", "2026-03-29T01:30:00Z"}, // which clocks skip
-		{"02:30 Europe/Berlin", "2026-10-25T01:30:00Z", "2026-10-26T01:30:00Z"}, // and show twice
+		{"02:30 Europe/Berlin", "2026-03-28T10:00:00Z", "2026-03-29T01:30:00Z"}, // Daylight saving time skips 02:30 on the next day.
+		{"02:30 Europe/Berlin", "2026-10-25T01:30:00Z", "2026-10-26T01:30:00Z"}, // 02:30 occurs twice on this day.
 		{"0 6 * * 1-5 America/New_York", "2026-03-28T10:00:00Z", "2026-03-30T10:00:00Z"},
 		{"manual", "2026-03-28T10:00:00Z", "0001-01-01T00:00:00Z"},
 	} {
@@ -104,8 +104,8 @@ func TestCheckMended(t *testing.T) {
 	one := func(cell string) []client.FeedReject {
 		return []client.FeedReject{{ID: 1, Names: []string{"k"}, Cells: []string{cell}}}
 	}
-	for pair, spoilt := range map[[2]string]bool{{"007", "7"}: true, {"123456789012345", "1,23457E+14"}: true, {"007", "008"}: false, {"0", ""}: false} {
-		if err := feed.CheckMended(one(pair[0]), one(pair[1])); (err != nil) != spoilt {
+	for pair, isDamaged := range map[[2]string]bool{{"007", "7"}: true, {"123456789012345", "1,23457E+14"}: true, {"007", "008"}: false, {"0", ""}: false} {
+		if err := feed.CheckMended(one(pair[0]), one(pair[1])); (err != nil) != isDamaged {
 			t.Errorf("%s: %v", pair, err)
 		}
 	}
