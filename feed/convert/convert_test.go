@@ -14,7 +14,7 @@ import (
 	"github.com/xpd-platform/xpd/feed/convert"
 )
 
-func survey(t *testing.T, text, name, file string) (*convert.Plan, error) {
+func surveyFile(t *testing.T, text, name, file string) (*convert.Plan, error) {
 	t.Helper()
 	f, err := feed.Parse("name: a\nfrom: /a\nschedule: manual\n" + text)
 	if err != nil {
@@ -27,10 +27,10 @@ func survey(t *testing.T, text, name, file string) (*convert.Plan, error) {
 	return c.Survey(t.Context(), c.File(name, time.Time{}, []*io.SectionReader{io.NewSectionReader(strings.NewReader(file), 0, int64(len(file)))}), time.Now())
 }
 
-// outcome has a line for each row and reject, or the error.
-func outcome(t *testing.T, text, file string) string {
+// convertToText converts a file, and returns one line for each converted or rejected row, or the error message.
+func convertToText(t *testing.T, text, file string) string {
 	t.Helper()
-	plan, err := survey(t, text, "day=2026-01-31/a.csv", file)
+	plan, err := surveyFile(t, text, "day=2026-01-31/a.csv", file)
 	if err != nil {
 		return err.Error()
 	}
@@ -56,7 +56,7 @@ func outcome(t *testing.T, text, file string) string {
 		return nil
 	})
 	if err != nil || rejected != plan.Rejected {
-		t.Errorf("%d are rejected, and %d were to be: %v", rejected, plan.Rejected, err)
+		t.Errorf("%d rows were rejected, but the plan counted %d: %v", rejected, plan.Rejected, err)
 	}
 	return strings.Join(lines, "\n")
 }
@@ -82,7 +82,7 @@ func TestFormulas(t *testing.T) {
 		`Unit Price`:                                  `write a column whose name contains spaces as row["Unit Price"]`,
 		`price`:                                       `the column "price" does not exist; the columns are: n, Unit Price`,
 	} {
-		if got := outcome(t, "columns:\n  x: |-\n    "+formula+"\nto: {table: {name: t, columns: {x: text}}}", file); got != want && (len(want) < 40 || !strings.Contains(got, want)) {
+		if got := convertToText(t, "columns:\n  x: |-\n    "+formula+"\nto: {table: {name: t, columns: {x: text}}}", file); got != want && (len(want) < 40 || !strings.Contains(got, want)) {
 			t.Errorf("%s is %s, want %s", formula, got, want)
 		}
 	}
@@ -93,26 +93,26 @@ func TestLines(t *testing.T) {
 	const sums = "read: {time_zone: UTC}\nto: {events: {unit: u, occurred_at: at, items_total: sum, amounts: major, currency: EUR, order: o, sum_lines: true}}"
 	for _, tt := range []struct{ name, feed, file, want string }{
 		{
-			"lines of an order anywhere, also two alike", sums,
+			"the lines of an order may be scattered or identical", sums,
 			"o,u,at,sum\n1,a,2026-01-01 10:01,5\n2,b,2026-01-01 11:00,-1.50\n1,a,2026-01-01 10:00,2.25\n1,a,2026-01-01 10:00,2.25\nTotal,,,8\n",
 			"1 a 950 10:00\n2 b -150 11:00",
 		},
 		{
-			"an order goes as a whole", sums, "o,u,at,sum\n1,a,2026-01-01 10:00,5\n2,b,2026-01-01 11:00,1\n1,a,2026-01-01 10:00,\n,c,2026-01-01 10:00,1\n",
+			"one bad line rejects the whole order", sums, "o,u,at,sum\n1,a,2026-01-01 10:00,5\n2,b,2026-01-01 11:00,1\n1,a,2026-01-01 10:00,\n,c,2026-01-01 10:00,1\n",
 			"2: line 4 of the same order was rejected\n4: sum is empty\n5: o is empty\n2 b 100 11:00",
 		},
-		{"cents have no fraction", strings.Replace(sums, "major", "minor", 1), "o,u,at,sum\n1,a,2026-01-01,19.99\n", "2: sum: 19.99 has a fractional part, but to.events.amounts is minor, which requires whole numbers"},
-		{"a doubt names the field", sums, "o,u,at,sum\n1,a,03/04/2026,1\n", "read.date_order dmy or mdy"},
+		{"minor amounts must be whole numbers", strings.Replace(sums, "major", "minor", 1), "o,u,at,sum\n1,a,2026-01-01,19.99\n", "2: sum: 19.99 has a fractional part, but to.events.amounts is minor, which requires whole numbers"},
+		{"an ambiguous date names the setting", sums, "o,u,at,sum\n1,a,03/04/2026,1\n", "read.date_order dmy or mdy"},
 		{
 			"types", "read: {optional: [gone], date_order: dmy}\nwhere: b != 'skip'\nto: {table: {name: t, columns: {i: integer, b: bool, d: date, gone: text}}}",
 			"I;B;D\n17.0;ja;03.04.2026\n1;skip;\nN/A;0;\n1,5;1;\n1;2\n",
 			"17|true|2026-04-03|NULL\nNULL|false|NULL|NULL\n5: i: \"1,5\" is not a 64-bit integer\n6: the line has 2 fields, but the header has 3",
 		},
-		{"nothing", sums, "[]", ""},
-		{"a header alone is judged", sums, "o,u,at\n", `the column "sum" does not exist`},
+		{"an empty list", sums, "[]", ""},
+		{"a header without rows is validated", sums, "o,u,at\n", `the column "sum" does not exist`},
 		{"XML", sums, "<a/>", "set read.rows to the element of a row"},
 	} {
-		if got := outcome(t, tt.feed, tt.file); got != tt.want && (strings.Contains(tt.want, "\n") || tt.want == "" || !strings.Contains(got, tt.want)) {
+		if got := convertToText(t, tt.feed, tt.file); got != tt.want && (strings.Contains(tt.want, "\n") || tt.want == "" || !strings.Contains(got, tt.want)) {
 			t.Errorf("%s:\n%s\nwant\n%s", tt.name, got, tt.want)
 		}
 	}
@@ -125,7 +125,7 @@ func TestRealShop(t *testing.T) {
 	if errors.Is(err, fs.ErrNotExist) {
 		t.Skipf("this test needs a public data set: %v", err)
 	}
-	plan, err := survey(t, `
+	plan, err := surveyFile(t, `
 read: {time_zone: Europe/London}
 columns:
   buyer: id(CustomerID)

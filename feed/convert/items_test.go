@@ -9,7 +9,7 @@ import (
 
 func TestItems(t *testing.T) {
 	t.Parallel()
-	plan, err := survey(t, "to: {events: {unit: user, occurred_at: at, type: bought, item: sku}}", "a.csv", "user,at,sku\na,2026-01-01T00:00:00Z,007\na,2026-01-01T00:00:00Z,8\n")
+	plan, err := surveyFile(t, "to: {events: {unit: user, occurred_at: at, type: bought, item: sku}}", "a.csv", "user,at,sku\na,2026-01-01T00:00:00Z,007\na,2026-01-01T00:00:00Z,8\n")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -72,7 +72,7 @@ func writeWorkbookRows(out io.Writer, rows int) error {
 	return w.Close()
 }
 
-// watchMemory returns a function that returns the most memory that the process has held since.
+// watchMemory starts sampling the memory of the process. The returned function stops the sampling and returns the peak.
 func watchMemory() (stop func() uint64) {
 	debug.FreeOSMemory()
 	done, result := make(chan struct{}), make(chan uint64)

@@ -54,7 +54,7 @@ func TestNumbersStayNumbers(t *testing.T) {
 			"820982911946154508|7|A\n820982911946154508|7|B\n2|NULL|C",
 		},
 	} {
-		got := outcome(t, tt.feed, tt.file)
+		got := convertToText(t, tt.feed, tt.file)
 		if got != tt.want && (!strings.HasSuffix(tt.want, "rounded number") || !strings.HasPrefix(got, tt.want)) {
 			t.Errorf("%s:\n%s\nwant\n%s", tt.name, got, tt.want)
 		}
@@ -77,7 +77,7 @@ func compileFeed(tb testing.TB, text string) *convert.Converter {
 func TestRejectedNumbersKeepTheirValue(t *testing.T) {
 	t.Parallel()
 	const text = "read: {decimal_mark: comma}\nto: {table: {name: t, columns: {id: integer, kg: number, size: text}}}"
-	plan, err := survey(t, text, "a.json", `{"id":"x","kg":1.125,"size":2.125}`)
+	plan, err := surveyFile(t, text, "a.json", `{"id":"x","kg":1.125,"size":2.125}`)
 	if err != nil || len(plan.Sample) != 1 {
 		t.Fatal(plan, err)
 	}
@@ -98,7 +98,7 @@ func TestRejectedNumbersKeepTheirValue(t *testing.T) {
 
 func TestParts_largeLinesEndAPartEarly(t *testing.T) {
 	t.Parallel()
-	plan, err := survey(t, "to: {table: {name: t, columns: {id: integer}}}", "a.csv", "id,note\n"+strings.Repeat("1,"+strings.Repeat("x", 60_000)+"\n", 400))
+	plan, err := surveyFile(t, "to: {table: {name: t, columns: {id: integer}}}", "a.csv", "id,note\n"+strings.Repeat("1,"+strings.Repeat("x", 60_000)+"\n", 400))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -112,7 +112,7 @@ func TestParts_largeLinesEndAPartEarly(t *testing.T) {
 	}
 }
 
-// cancelingFile is an endless JSON list beside the rows. It cancels a context at its third read.
+// cancelingFile is a JSON file with an endless list outside the rows. The third read cancels a context.
 type cancelingFile struct {
 	cancel context.CancelFunc
 	reads  int
@@ -147,7 +147,7 @@ func TestSurvey_stopsWithinAValueWhenCanceled(t *testing.T) {
 
 func TestJSONCell_limitsItsValues(t *testing.T) {
 	t.Parallel()
-	got := outcome(t, "to: {table: {name: t, columns: {a: json}}}", `{"a":[`+strings.Repeat("{},", 300_000)+`{}]}`)
+	got := convertToText(t, "to: {table: {name: t, columns: {a: json}}}", `{"a":[`+strings.Repeat("{},", 300_000)+`{}]}`)
 	if !strings.HasPrefix(got, "1: a: the value exceeds the limit on JSON values in a cell (500000)") {
 		t.Errorf("got %.100s", got)
 	}

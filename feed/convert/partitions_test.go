@@ -13,7 +13,7 @@ func TestPartitions_areUnescaped(t *testing.T) {
 		"v=d%27Ivoire": "d'Ivoire", "v=2026-01-31 10%3A00%3a00": "2026-01-31 10:00:00", "v=a%2Fb%3Dc": "a/b=c", "v=K%C3%B6ln": "Köln",
 		"v=100%2525": "100%25", "v=50% off+1": "50% off+1", "v=100%fat": "100%fat", "%76=name": "name",
 	} {
-		plan, err := survey(t, "to: {table: {name: t, columns: {n: integer, v: text}}}", directory+"/a.csv", "n\n1\n")
+		plan, err := surveyFile(t, "to: {table: {name: t, columns: {n: integer, v: text}}}", directory+"/a.csv", "n\n1\n")
 		if err == nil {
 			err = plan.Parts(t.Context(), 2, 0, func(_ int, p *convert.Part, _ bool) error {
 				if got := *p.Table[0][1]; got != want {
@@ -31,7 +31,7 @@ func TestPartitions_areUnescaped(t *testing.T) {
 func TestRemarks_nameSettingsOfTheFeed(t *testing.T) {
 	t.Parallel()
 	const row = "ann,2026-01-01T00:00:00Z\n"
-	plan, err := survey(t, "to: {events: {unit: u, occurred_at: at, type: bought}}", "a.csv", "u,at\n"+row+row)
+	plan, err := surveyFile(t, "to: {events: {unit: u, occurred_at: at, type: bought}}", "a.csv", "u,at\n"+row+row)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,9 +15,9 @@ func TestColumns_thatFewRowsHave(t *testing.T) {
 		{"the column first occurs in line 11,001", "", filler + `{"id":1,"customer":{"id":7}}`, "1|7"},
 		{"the column never occurs", "", filler, `the column "customer_id" does not exist`},
 		{"the parent has other members", "", `[{"id":1,"customer":null},{"id":2,"customer":{"key":7}}]`, `the column "customer_id" does not exist`},
-		{"the parent is no object", "", `[{"id":1,"customer":[7]}]`, `the column "customer_id" does not exist`},
+		{"the parent is not an object", "", `[{"id":1,"customer":[7]}]`, `the column "customer_id" does not exist`},
 	} {
-		if got := outcome(t, tt.read+table, tt.file); !strings.HasPrefix(got, tt.want) {
+		if got := convertToText(t, tt.read+table, tt.file); !strings.HasPrefix(got, tt.want) {
 			t.Errorf("%s: %s, want %s", tt.name, got, tt.want)
 		}
 	}
@@ -25,7 +25,7 @@ func TestColumns_thatFewRowsHave(t *testing.T) {
 
 func TestOptional_warnsOfUnusedNames(t *testing.T) {
 	t.Parallel()
-	plan, err := survey(t, "read: {optional: [Tier, plam]}\nto: {table: {name: t, columns: {tier: text, plan: text}}}", "a.csv", "tier,plan\n1,2\n")
+	plan, err := surveyFile(t, "read: {optional: [Tier, plam]}\nto: {table: {name: t, columns: {tier: text, plan: text}}}", "a.csv", "tier,plan\n1,2\n")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,7 +15,7 @@ func TestTable_rejectsDamagedCells(t *testing.T) {
 		"<id>#REF!</id><n>1</n><note/>":                         "1: id: #REF! is a spreadsheet error",
 		"<id>a</id><n>1</n><note>#UNCALCULATED!</note>":         "1: note: is a formula with no saved result",
 	} {
-		if got := outcome(t, definition, "<r><o>"+row+"</o></r>"); !strings.HasPrefix(got, want) {
+		if got := convertToText(t, definition, "<r><o>"+row+"</o></r>"); !strings.HasPrefix(got, want) {
 			t.Errorf("%s gives %q, want %q", row, got, want)
 		}
 	}
