@@ -26,46 +26,46 @@ import (
 	"github.com/xpd-platform/xpd/internal/poll"
 )
 
-// bed is a database with the feed "f", which reads a folder in parts of two lines.
-type bed struct {
+// fixture is a database with the feed "f", which loads the files of a directory in parts of two lines.
+type fixture struct {
 	loader.Store
 
 	t     *testing.T
 	pool  *pgxpool.Pool
 	node  apitest.Server
 	dir   string
-	ahead atomic.Int64 // of its clock
+	ahead atomic.Int64 // how far the fixture's clock is ahead of the real time
 }
 
-// twice does all work twice, as a cluster does when the answer to a commit is lost.
-type twice struct{ pgtest.DB }
+// retryingDB runs every write twice, as a cluster does when the response to a commit is lost.
+type retryingDB struct{ pgtest.DB }
 
-func (d twice) Do(ctx context.Context, fn func(context.Context, *pgx.Conn) error) error {
+func (d retryingDB) Do(ctx context.Context, fn func(context.Context, *pgx.Conn) error) error {
 	if err := d.DB.Do(ctx, fn); err != nil {
 		return err
 	}
 	return d.DB.Do(ctx, fn)
 }
 
-func newBed(t *testing.T) *bed {
+func newFixture(t *testing.T) *fixture {
 	t.Helper()
-	b := &bed{t: t, pool: apitest.NewDB(t), dir: t.TempDir()}
+	b := &fixture{t: t, pool: apitest.NewDB(t), dir: t.TempDir()}
 	b.Store = loader.Store{DB: pgtest.DB{Pool: b.pool}, Now: func() time.Time { return time.Now().Add(time.Duration(b.ahead.Load())) }}
-	b.node = apitest.Serve(t, b.pool, func(o *api.Options) { o.DB = twice{pgtest.DB{Pool: b.pool}} })
+	b.node = apitest.Serve(t, b.pool, func(o *api.Options) { o.DB = retryingDB{pgtest.DB{Pool: b.pool}} })
 	return b
 }
 
-func (b *bed) must(err error) {
+func (b *fixture) must(err error) {
 	b.t.Helper()
 	if err != nil {
 		b.t.Fatal(err)
 	}
 }
 
-// start returns a node's runner, and what ends it.
-func (b *bed) start() (*loader.Runner, func()) {
+// startRunner starts the feed runner of one node. It returns the runner and a function that stops the runner.
+func (b *fixture) startRunner() (*loader.Runner, func()) {
 	r := loader.New(loader.Options{
-		Store: loader.Store{DB: twice{pgtest.DB{Pool: b.pool}}, Now: b.Now},
+		Store: loader.Store{DB: retryingDB{pgtest.DB{Pool: b.pool}}, Now: b.Now},
 		Rows:  b.node.Store.Feeding(), Here: func() bool { return true }, Tick: 10 * time.Millisecond, PartLines: 2,
 		Open: func(o source.Options) (loader.Source, error) {
 			o.Dir, o.Patience, o.Keys = b.dir, time.Minute, func(string) string { return "" }
@@ -85,7 +85,7 @@ func (b *bed) start() (*loader.Runner, func()) {
 	return r, func() { cancel(); wg.Wait() }
 }
 
-func (b *bed) apply(text string) {
+func (b *fixture) applyFeed(text string) {
 	b.t.Helper()
 	for field, usual := range map[string]string{"from:": "{address: " + b.dir + "/*.csv, settle: 0s}", "schedule:": "manual", "max_rejects:": "50%", "read:": "{time_zone: UTC}"} {
 		if !strings.Contains(text, field) {
@@ -97,13 +97,13 @@ func (b *bed) apply(text string) {
 	b.must(b.Apply(b.t.Context(), f))
 }
 
-// put writes a file whose lines are parted by blanks.
-func (b *bed) put(name, lines string) {
+// writeFile writes a file to the feed's directory. Each space in lines becomes a line break.
+func (b *fixture) writeFile(name, lines string) {
 	b.t.Helper()
 	b.must(os.WriteFile(filepath.Join(b.dir, name), []byte(strings.ReplaceAll(lines, " ", "\n")+"\n"), 0o600))
 }
 
-func (b *bed) await(what string, ok func(client.Feed) bool) (f client.Feed) {
+func (b *fixture) awaitFeed(what string, ok func(client.Feed) bool) (f client.Feed) {
 	b.t.Helper()
 	ctx, cancel := context.WithTimeout(b.t.Context(), 2*time.Minute)
 	defer cancel()
@@ -117,38 +117,40 @@ func (b *bed) await(what string, ok func(client.Feed) bool) (f client.Feed) {
 	return f
 }
 
-// over returns the feed once the runs are over that a call has asked for.
-func (b *bed) over(call error) client.Feed {
+// awaitRuns fails the test if the call that requested a run returned an error. It then waits until all requested runs have finished, and
+// returns the feed.
+func (b *fixture) awaitRuns(call error) client.Feed {
 	b.t.Helper()
 	b.must(call)
-	return b.await("the run", func(f client.Feed) bool { return f.Answered >= f.Asked })
+	return b.awaitFeed("the run", func(f client.Feed) bool { return f.Answered >= f.Asked })
 }
 
-func (b *bed) run() client.Feed {
+func (b *fixture) runFeed() client.Feed {
 	b.t.Helper()
-	return b.over(b.Run(b.t.Context(), "f", client.FeedRange{}))
+	return b.awaitRuns(b.Run(b.t.Context(), "f", client.FeedRange{}))
 }
 
-func (b *bed) query(sql string) (text string) {
+func (b *fixture) query(sql string) (text string) {
 	b.t.Helper()
 	b.must(b.pool.QueryRow(b.t.Context(), `SELECT coalesce(string_agg(q::text, ' '), '') FROM (`+sql+`) q`).Scan(&text))
 	return strings.NewReplacer("(", "", ")", "").Replace(text)
 }
 
-func (b *bed) execute(sql string, args ...any) {
+func (b *fixture) execute(sql string, args ...any) {
 	b.t.Helper()
 	_, err := b.pool.Exec(b.t.Context(), sql, args...)
 	b.must(err)
 }
 
-func (b *bed) expect(sql, want string) {
+func (b *fixture) expectQuery(sql, want string) {
 	b.t.Helper()
 	if got := b.query(sql); got != want {
 		b.t.Errorf("%s:\n got %s\nwant %s", sql, got, want)
 	}
 }
 
-func (b *bed) says(got, want string) {
+// expectContains checks that got contains want. If want is empty, got must be empty too.
+func (b *fixture) expectContains(got, want string) {
 	b.t.Helper()
 	if !strings.Contains(got, want) || want == "" && got != "" {
 		b.t.Errorf("got %q, want %q", got, want)

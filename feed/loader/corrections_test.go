@@ -29,24 +29,24 @@ import (
 
 const purchases = "to: {events: {unit: u, occurred_at: at, items_total: sum, amounts: major, currency: EUR, order: o}}\n"
 
-// orderLoader loads lines of order, unit, time and total, and returns the remarks on them.
+// orderLoader loads CSV lines with the columns order, unit, time and total, and returns the warnings of the load.
 type orderLoader func(lines ...string) string
 
 // newFeedLoader returns an orderLoader that writes a new file for the feed, which must have been applied.
-func (b *bed) newFeedLoader() orderLoader {
+func (b *fixture) newFeedLoader() orderLoader {
 	files := 0
 	return func(lines ...string) string {
 		b.t.Helper()
 		files++
-		b.put(fmt.Sprintf("%03d.csv", files), "o,u,at,sum "+strings.Join(lines, " "))
-		f := b.run()
-		b.says(f.LastRun.Error, "")
+		b.writeFile(fmt.Sprintf("%03d.csv", files), "o,u,at,sum "+strings.Join(lines, " "))
+		f := b.runFeed()
+		b.expectContains(f.LastRun.Error, "")
 		return strings.Join(f.Files[0].Remarks, "; ")
 	}
 }
 
 // newImportLoader returns an orderLoader that does what xpd import and the console's upload do.
-func (b *bed) newImportLoader(change ...func(*csvimport.Events)) orderLoader {
+func (b *fixture) newImportLoader(change ...func(*csvimport.Events)) orderLoader {
 	c, err := client.New([]string{b.node.URL}, nil)
 	b.must(err)
 	how := csvimport.Events{UnitType: "user", UnitColumn: "u", OccurredAtColumn: "at", ItemsTotalColumn: "sum", Currency: "EUR", OrderColumn: "o"}
@@ -68,7 +68,7 @@ func (b *bed) newImportLoader(change ...func(*csvimport.Events)) orderLoader {
 }
 
 // readOrder returns the total that counts for each buyer of an order, such as "ann=100".
-func (b *bed) readOrder(order string) string {
+func (b *fixture) readOrder(order string) string {
 	b.t.Helper()
 	rows, err := b.pool.Query(b.t.Context(), `
 		SELECT coalesce(u.id, 'erased'), items_total, occurred_at, received_at FROM event e LEFT JOIN unit u ON u.key = e.unit_key
@@ -90,7 +90,7 @@ func (b *bed) readOrder(order string) string {
 	return strings.Join(all, " ")
 }
 
-func (b *bed) expectOrder(order, want string) {
+func (b *fixture) expectOrder(order, want string) {
 	b.t.Helper()
 	if got := b.readOrder(order); got != want {
 		b.t.Errorf("order %s counts as %q, want %q", order, got, want)
@@ -105,7 +105,7 @@ func orderLine(order, row string) string {
 
 func TestOrders_lastLoadWins(t *testing.T) {
 	t.Parallel()
-	cases := []struct{ name, files, want, remark string }{ // files are separated by |
+	cases := []struct{ name, files, want, remark string }{ // A | separates the files.
 		{"total-returns", "ann:100 | ann:60 | ann:100", "ann=100", ""},
 		{"total-returns-twice", "ann:100 | ann:60 | ann:100 | ann:60", "ann=60", ""},
 		{"total-returns-in-one-file", "ann:100 ann:60 ann:100", "ann=100", "are not added up"},
@@ -131,11 +131,11 @@ func TestOrders_lastLoadWins(t *testing.T) {
 	for _, way := range []string{"feed", "import"} {
 		t.Run(way, func(t *testing.T) {
 			t.Parallel()
-			b := newBed(t)
+			b := newFixture(t)
 			load := b.newImportLoader()
 			if way == "feed" {
-				b.start()
-				b.apply(purchases)
+				b.startRunner()
+				b.applyFeed(purchases)
 				load = b.newFeedLoader()
 			}
 			for _, tt := range cases {
@@ -150,12 +150,12 @@ func TestOrders_lastLoadWins(t *testing.T) {
 				}
 				b.expectOrder(tt.name, tt.want)
 				if !strings.Contains(remarks, tt.remark) || tt.remark == "" && strings.Contains(remarks, tt.name) {
-					t.Errorf("%s: the remarks are %q, want %q", tt.name, remarks, tt.remark)
+					t.Errorf("%s: the warnings are %q, want %q", tt.name, remarks, tt.remark)
 				}
 				if way == "import" {
 					events := b.query(`SELECT count(*) FROM event`)
 					load(lines...)
-					b.expect(`SELECT count(*) FROM event`, events)
+					b.expectQuery(`SELECT count(*) FROM event`, events)
 					b.expectOrder(tt.name, tt.want)
 				}
 			}
@@ -165,7 +165,7 @@ func TestOrders_lastLoadWins(t *testing.T) {
 
 func TestOrders_filesDoNotOverruleOthers(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	ctx, store, load := t.Context(), b.node.Store, b.newImportLoader()
 	void := func(where string) {
 		id, err := experiment.ParseEventID(b.query(`SELECT id FROM event WHERE ` + where))
@@ -207,14 +207,14 @@ func TestOrders_filesDoNotOverruleOthers(t *testing.T) {
 
 func TestOrders_summedLines(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
-	b.start()
-	b.apply(orders)
+	b := newFixture(t)
+	b.startRunner()
+	b.applyFeed(orders)
 	load := b.newFeedLoader()
 	first, second, refund := orderLine("1", "ann:100"), orderLine("1", "ann:20"), orderLine("1", "ann:-10:11")
-	b.says(load(first, second), "")
+	b.expectContains(load(first, second), "")
 	load(refund)
-	b.says(load(first, second, refund), `order "1": the total changed, and the order's earlier refunds are still subtracted`)
+	b.expectContains(load(first, second, refund), `order "1": the total changed, and the order's earlier refunds are still subtracted`)
 
 	const nested = `{"orders":[{"id":"%s","u":"ann","at":"2026-01-01","off":5,"sum":60,"lines":[{"p":20,"d":{"off":1}},{"p":20,"d":{"off":1}},{"p":20,"d":{"off":1}}]}]}`
 	const xml = `<order><id>%s</id><u>ann</u><at>2026-01-01</at><off>5</off><line><p>20</p></line><line><p>40</p></line></order>`
@@ -226,14 +226,14 @@ func TestOrders_summedLines(t *testing.T) {
 		{xml, "line", "order", "p", "order.off", "6000,500"},
 	} {
 		order := fmt.Sprint("nested", i)
-		b.apply(fmt.Sprintf("read: {time_zone: UTC, rows: %s}\nto: {events: {unit: %[2]s.u, order: %[2]s.id, occurred_at: %[2]s.at, "+
+		b.applyFeed(fmt.Sprintf("read: {time_zone: UTC, rows: %s}\nto: {events: {unit: %[2]s.u, order: %[2]s.id, occurred_at: %[2]s.at, "+
 			"items_total: %s, discounts: %s, amounts: major, currency: EUR, sum_lines: true}}", tt.rows, tt.parent, tt.total, tt.discounts))
-		b.put(order+".csv", fmt.Sprintf(tt.file, order))
-		b.says(b.run().LastRun.Error, "")
-		b.expect(`SELECT items_total, discounts FROM event WHERE order_id = '`+order+`'`, tt.want)
+		b.writeFile(order+".csv", fmt.Sprintf(tt.file, order))
+		b.expectContains(b.runFeed().LastRun.Error, "")
+		b.expectQuery(`SELECT items_total, discounts FROM event WHERE order_id = '`+order+`'`, tt.want)
 	}
 	// Release e40197a4 derived the ID from the discount of each XML line.
-	b.expect(`SELECT id FROM event WHERE order_id = 'nested3'`, csvimport.Events{UnitType: "user"}.ID(client.ImportedEvent{
+	b.expectQuery(`SELECT id FROM event WHERE order_id = 'nested3'`, csvimport.Events{UnitType: "user"}.ID(client.ImportedEvent{
 		Unit: "ann", Type: "purchase", OccurredAt: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC),
 		ItemsTotal: new(int64(6000)), Discounts: new(int64(1000)), Currency: "EUR", OrderID: "nested3",
 	}))
@@ -241,7 +241,7 @@ func TestOrders_summedLines(t *testing.T) {
 
 func TestGiveBack_replacesNoNewerOrder(t *testing.T) {
 	t.Parallel()
-	cases := []struct{ name, files, want string }{ // the retry turns x into 1
+	cases := []struct{ name, files, want string }{ // The retry replaces x with 1.
 		{"newer-total", "ann:x00 | ann:60", "ann=60"},
 		{"newer-buyer", "ann:x00 | ben:100", "ben=100"},
 		{"moved-since", "ann:60 | ann:x00:11 | ben:60", "ben=60"},
@@ -251,9 +251,9 @@ func TestGiveBack_replacesNoNewerOrder(t *testing.T) {
 		{"two-rejected-versions", "ann:x00 | ann:x0", "ann=10"},
 	}
 	for _, to := range []string{purchases, orders} {
-		b := newBed(t)
-		b.start()
-		b.apply(to + "max_rejects: 100%")
+		b := newFixture(t)
+		b.startRunner()
+		b.applyFeed(to + "max_rejects: 100%")
 		load, files := b.newFeedLoader(), make([][]string, 3)
 		for _, tt := range cases {
 			for i, row := range strings.Split(tt.files, " | ") {
@@ -263,33 +263,33 @@ func TestGiveBack_replacesNoNewerOrder(t *testing.T) {
 		for _, lines := range files {
 			load(lines...)
 		}
-		b.apply(to + `columns: {sum: 'sum.replace("x", "1")'}`)
+		b.applyFeed(to + `columns: {sum: 'sum.replace("x", "1")'}`)
 		_, err := b.GiveBack(t.Context(), "f", nil)
-		b.says(b.over(err).LastRun.Error, "")
+		b.expectContains(b.awaitRuns(err).LastRun.Error, "")
 		for _, tt := range cases {
 			b.expectOrder(tt.name, tt.want)
 		}
-		b.expect(`SELECT cells[1] FROM feed_reject WHERE reason LIKE '%could overwrite%' AND NOT back ORDER BY 1`, "moved-since newer-buyer newer-total")
-		b.expect(`SELECT count(*) FROM feed_reject`, "3")
+		b.expectQuery(`SELECT cells[1] FROM feed_reject WHERE reason LIKE '%could overwrite%' AND NOT back ORDER BY 1`, "moved-since newer-buyer newer-total")
+		b.expectQuery(`SELECT count(*) FROM feed_reject`, "3")
 	}
 }
 
 func TestOrders_lineItemsGetARemark(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	for i, change := range []func(*csvimport.Events){
 		func(e *csvimport.Events) { e.ItemColumn = "sum" },
 		func(e *csvimport.Events) { e.IDColumn = "sum" },
 	} {
 		order := fmt.Sprint(i)
 		remarks := b.newImportLoader(change)(orderLine(order, "ann:10"), orderLine("other", "ann:10"), orderLine(order, "ann:20"), orderLine(order, "ann:30"))
-		b.says(remarks, `2 rows repeated the order ID of an earlier row, first for order "`+order+`"`)
+		b.expectContains(remarks, `2 rows repeated the order ID of an earlier row, first for order "`+order+`"`)
 	}
 }
 
 func TestOrders_withIDColumnOrWithoutTime(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	load := b.newImportLoader(func(e *csvimport.Events) { e.IDColumn = "sum" })
 	for _, row := range []string{"ann:100", "ann:60", "ann:100"} {
 		load(orderLine("first-id-wins", row))
@@ -303,14 +303,14 @@ func TestOrders_withIDColumnOrWithoutTime(t *testing.T) {
 	for _, row := range []string{"ann:100", "ann:60", "ann:100", "ann:100"} {
 		load(orderLine("no-time", row))
 	}
-	b.expect(`SELECT items_total FROM event WHERE order_id = 'no-time' ORDER BY received_at`, "10000 6000 10000")
+	b.expectQuery(`SELECT items_total FROM event WHERE order_id = 'no-time' ORDER BY received_at`, "10000 6000 10000")
 }
 
 func TestReload_changesNoOrderAndSkipsArchivedMonths(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
-	b.start()
-	b.apply(purchases)
+	b := newFixture(t)
+	b.startRunner()
+	b.applyFeed(purchases)
 	load := b.newFeedLoader()
 	load(orderLine("amount", "ann:100"), orderLine("buyer", "ann:100"), "old,ann,2025-05-01T00:00:00Z,5")
 	old := time.Now().Add(-48 * time.Hour)
@@ -318,32 +318,32 @@ func TestReload_changesNoOrderAndSkipsArchivedMonths(t *testing.T) {
 	load(orderLine("amount", "ann:60"), orderLine("buyer", "ben:100"))
 	b.execute(`DELETE FROM event WHERE order_id = 'old'; INSERT INTO moved_month VALUES ('2025-05', now(), 1, 0)`)
 
-	f := b.over(b.Run(t.Context(), "f", client.FeedRange{From: old.Add(-time.Hour), To: old.Add(time.Hour)}))
-	b.says(strings.Join(f.Files[0].Remarks, ""), "the reload skipped 1 event in months that xpd archive has removed")
+	f := b.awaitRuns(b.Run(t.Context(), "f", client.FeedRange{From: old.Add(-time.Hour), To: old.Add(time.Hour)}))
+	b.expectContains(strings.Join(f.Files[0].Remarks, ""), "the reload skipped 1 event in months that xpd archive has removed")
 	b.expectOrder("amount", "ann=60")
 	b.expectOrder("buyer", "ben=100")
 	b.expectOrder("old", "")
 
-	b.execute(`UPDATE feed_file SET state = 'loading', parts = 0 WHERE name = '001.csv'`) // as after a failover during the reload
-	b.run()
+	b.execute(`UPDATE feed_file SET state = 'loading', parts = 0 WHERE name = '001.csv'`) // This simulates a failover during the reload.
+	b.runFeed()
 	b.expectOrder("amount", "ann=60")
 	b.expectOrder("old", "")
 
-	b.put("002.csv", "o,u,at,sum "+orderLine("amount", "ann:100")) // new content is no reload, even if a reload finds it
-	b.over(b.Run(t.Context(), "f", client.FeedRange{From: old.Add(time.Hour)}))
+	b.writeFile("002.csv", "o,u,at,sum "+orderLine("amount", "ann:100")) // New content is loaded as new, even if a reload finds it.
+	b.awaitRuns(b.Run(t.Context(), "f", client.FeedRange{From: old.Add(time.Hour)}))
 	b.expectOrder("amount", "ann=100")
 
-	b.says(load("late,ann,2025-05-02T00:00:00Z,5"), "archived events may be in the database again")
+	b.expectContains(load("late,ann,2025-05-02T00:00:00Z,5"), "archived events may be in the database again")
 	b.expectOrder("late", "ann=5")
 }
 
 // The rows in this test are those that release e40197a4 stores.
 func TestUpgrade_loadsNothingAgain(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
-	b.apply(purchases)
+	b := newFixture(t)
+	b.applyFeed(purchases)
 	const line = "K1,ann,2026-01-01T00:00:00Z,100"
-	b.put("a.csv", "o,u,at,sum "+line)
+	b.writeFile("a.csv", "o,u,at,sum "+line)
 	info, err := os.Stat(b.dir + "/a.csv")
 	b.must(err)
 	ann := [16]byte(experiment.Unit{Type: "user", ID: "ann"}.Key())
@@ -353,17 +353,17 @@ func TestUpgrade_loadsNothingAgain(t *testing.T) {
 	// The checksum is wrong on purpose, so that reading the file would load it again.
 	b.execute(`INSERT INTO feed_file SELECT id, 'a.csv', $1, $2, 'sum', gen_random_uuid(), '', now(), 1, 'loaded', '{}', '{}' FROM feed`,
 		fmt.Sprint(info.Size(), " ", info.ModTime().UnixNano()), info.ModTime())
-	b.start()
+	b.startRunner()
 	for range 2 {
-		if run := b.run().LastRun; run.Files != 0 || run.Error != "" {
+		if run := b.runFeed().LastRun; run.Files != 0 || run.Error != "" {
 			t.Errorf("a run after the upgrade: %+v", run)
 		}
 	}
 	load := b.newImportLoader()
 	load(line)
-	b.expect(`SELECT count(*) FROM event`, "1")
+	b.expectQuery(`SELECT count(*) FROM event`, "1")
 
-	b.says(load(strings.Replace(line, "ann", "ben", 1)), "corrected the buyer of 1 order")
+	b.expectContains(load(strings.Replace(line, "ann", "ben", 1)), "corrected the buyer of 1 order")
 	b.expectOrder("K1", "ben=100")
 	load(line)
 	b.expectOrder("K1", "ann=100")
@@ -408,7 +408,7 @@ func (s *recordingSink) sumSales() map[string]int64 {
 	return sales
 }
 
-func (b *bed) startSink() *recordingSink {
+func (b *fixture) startSink() *recordingSink {
 	sink, store := &recordingSink{}, outbox.Store{DB: b.DB}
 	runner := outbox.New(outbox.Options{
 		Store: store, Tick: 20 * time.Millisecond, Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(),
@@ -430,7 +430,7 @@ func (b *bed) startSink() *recordingSink {
 // PostgreSQL, the report from the report engine and a sink must all show the latest version of each order.
 func TestOrders_reportsAndSinksShowCorrections(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	ctx, store, buyers := t.Context(), b.node.Store, []string{"ann", "ben"}
 	_, err := store.CreateLayer(ctx, experiment.Layer{Key: "l", UnitType: "user"})
 	b.must(err)
@@ -442,15 +442,15 @@ func TestOrders_reportsAndSinksShowCorrections(t *testing.T) {
 	_, err = store.MoveExperiment(ctx, "e", experiment.StateRunning, 0)
 	b.must(err)
 	exposed := time.Now().Add(-2 * time.Hour)
-	for _, buyer := range buyers { // each treatment has one unit, so its mean is that unit's sales
+	for _, buyer := range buyers { // Each treatment has one unit, so the treatment's mean is that unit's sales.
 		rows := []experiment.ImportedAssignment{{Unit: experiment.Unit{Type: "user", ID: buyer}, Treatment: buyer, At: exposed}}
 		_, err = store.ImportAssignments(ctx, experiment.AssignmentImport{Experiment: "e", UnitType: "user", Exposed: true, Rows: rows})
 		b.must(err)
 	}
 	reporters := map[string]*report.Reporter{"postgresql": b.node.Reporter, "duckdb": apitest.Serve(t, b.pool, apitest.WithEngine(t)).Reporter}
 	sink := b.startSink()
-	b.start()
-	b.apply(purchases)
+	b.startRunner()
+	b.applyFeed(purchases)
 
 	loaders, random := []orderLoader{b.newFeedLoader(), b.newImportLoader()}, rand.New(rand.NewPCG(52, 1))
 	orders := make([]struct{ buyer, total int }, 4)
@@ -459,7 +459,7 @@ func TestOrders_reportsAndSinksShowCorrections(t *testing.T) {
 		want := map[string]int64{}
 		for i := range orders {
 			o := &orders[i]
-			if i > 0 && random.IntN(2) == 0 { // the first order stays, so that the report always has a currency
+			if i > 0 && random.IntN(2) == 0 { // The first order never changes its buyer, so that the report always has a currency.
 				o.buyer = 1 - o.buyer
 			} else {
 				o.total = random.IntN(3)
@@ -480,6 +480,6 @@ func TestOrders_reportsAndSinksShowCorrections(t *testing.T) {
 				}
 			}
 		}
-		b.await(fmt.Sprint("the sink to have ", want), func(client.Feed) bool { return maps.Equal(sink.sumSales(), want) })
+		b.awaitFeed(fmt.Sprint("the sink to have ", want), func(client.Feed) bool { return maps.Equal(sink.sumSales(), want) })
 	}
 }

@@ -21,23 +21,23 @@ func TestFileWithoutTheRowElement_deletesNoRows(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b := newBed(t)
-			b.start()
-			b.apply(tt.to + "\nread: {rows: " + tt.rows + "}")
-			b.put("a.csv", tt.first)
-			b.run()
-			b.put("a.csv", tt.second)
+			b := newFixture(t)
+			b.startRunner()
+			b.applyFeed(tt.to + "\nread: {rows: " + tt.rows + "}")
+			b.writeFile("a.csv", tt.first)
+			b.runFeed()
+			b.writeFile("a.csv", tt.second)
 			for range 2 {
-				b.says(b.run().LastRun.Error, tt.want)
-				b.expect(selectNumbers, "1")
+				b.expectContains(b.runFeed().LastRun.Error, tt.want)
+				b.expectQuery(selectNumbers, "1")
 			}
-			b.put("a.csv", tt.empty)
-			b.says(b.run().LastRun.Error, "")
-			b.expect(selectNumbers, "")
+			b.writeFile("a.csv", tt.empty)
+			b.expectContains(b.runFeed().LastRun.Error, "")
+			b.expectQuery(selectNumbers, "")
 
 			// A new file can remove rows only from a snapshot.
-			b.put("b.csv", tt.second)
-			if failure := b.run().LastRun.Error; strings.Contains(failure, tt.want) != (tt.to == snapshot) {
+			b.writeFile("b.csv", tt.second)
+			if failure := b.runFeed().LastRun.Error; strings.Contains(failure, tt.want) != (tt.to == snapshot) {
 				t.Errorf("a new file without rows: error %q", failure)
 			}
 		})
@@ -46,14 +46,14 @@ func TestFileWithoutTheRowElement_deletesNoRows(t *testing.T) {
 
 func TestBlankFile_keepsTheRowsOfATableWithoutAKey(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
-	b.start()
-	b.apply(numbers)
-	b.put("a.csv", "n 1")
-	b.run()
-	b.put("a.csv", "")
-	b.says(b.run().LastRun.Error, "")
-	b.expect(selectNumbers, "1")
+	b := newFixture(t)
+	b.startRunner()
+	b.applyFeed(numbers)
+	b.writeFile("a.csv", "n 1")
+	b.runFeed()
+	b.writeFile("a.csv", "")
+	b.expectContains(b.runFeed().LastRun.Error, "")
+	b.expectQuery(selectNumbers, "1")
 }
 
 func TestSnapshot_withBlankFiles(t *testing.T) {
@@ -65,21 +65,21 @@ func TestSnapshot_withBlankFiles(t *testing.T) {
 	for name, blank := range map[string][]byte{"zero bytes": nil, "a line break": []byte("\n"), "gzip": compressed.Bytes()} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b := newBed(t)
-			b.start()
-			b.apply(snapshot)
-			b.put("a.csv", "n 1")
-			b.put("b.csv", "n 2")
-			b.run()
+			b := newFixture(t)
+			b.startRunner()
+			b.applyFeed(snapshot)
+			b.writeFile("a.csv", "n 1")
+			b.writeFile("b.csv", "n 2")
+			b.runFeed()
 			b.must(os.WriteFile(b.dir+"/b.csv", blank, 0o600))
-			b.says(findWarning(b.run()), "")
-			b.expect(selectNumbers, "1")
+			b.expectContains(findWarning(b.runFeed()), "")
+			b.expectQuery(selectNumbers, "1")
 			b.must(os.WriteFile(b.dir+"/a.csv", blank, 0o600))
-			b.says(findWarning(b.run()), "the source has no file with content")
-			b.expect(selectNumbers, "1")
-			b.put("c.csv", "n 3")
-			b.run()
-			b.expect(selectNumbers, "3")
+			b.expectContains(findWarning(b.runFeed()), "the source has no file with content")
+			b.expectQuery(selectNumbers, "1")
+			b.writeFile("c.csv", "n 3")
+			b.runFeed()
+			b.expectQuery(selectNumbers, "3")
 		})
 	}
 }

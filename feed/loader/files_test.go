@@ -14,44 +14,44 @@ import (
 
 func TestMarker_mustNotBeOlderThanItsFile(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
-	b.start()
-	b.apply(numbers + "from: {address: " + b.dir + "/*.csv, marker: .done}")
+	b := newFixture(t)
+	b.startRunner()
+	b.applyFeed(numbers + "from: {address: " + b.dir + "/*.csv, marker: .done}")
 	old := time.Now().Add(-48 * time.Hour)
-	b.put("a.csv", "n 1")
-	b.put("a.done", "")
+	b.writeFile("a.csv", "n 1")
+	b.writeFile("a.done", "")
 	b.must(os.Chtimes(b.dir+"/a.csv", old, old))
 	b.must(os.Chtimes(b.dir+"/a.done", old, old))
-	b.run()
-	b.remove("a.done") // a loaded file needs its marker no longer
-	b.says(findWarning(b.run()), "")
+	b.runFeed()
+	b.remove("a.done") // A loaded file no longer needs its marker.
+	b.expectContains(findWarning(b.runFeed()), "")
 
-	b.put("a.done", "")
+	b.writeFile("a.done", "")
 	b.must(os.Chtimes(b.dir+"/a.done", old, old))
-	b.put("a.csv", "n 2") // the upload has stalled in the middle of 25
-	b.says(findWarning(b.run()), "the marker .done is missing or older than the file for 1 file, such as a.csv")
-	b.expect(`SELECT n FROM feeds.t`, "1")
-	b.put("a.csv", "n 25")
-	b.put("a.done", "")
-	b.says(findWarning(b.run()), "")
-	b.expect(`SELECT n FROM feeds.t`, "25")
+	b.writeFile("a.csv", "n 2") // This simulates an upload that has stalled in the middle of the number 25.
+	b.expectContains(findWarning(b.runFeed()), "the marker .done is missing or older than the file for 1 file, such as a.csv")
+	b.expectQuery(`SELECT n FROM feeds.t`, "1")
+	b.writeFile("a.csv", "n 25")
+	b.writeFile("a.done", "")
+	b.expectContains(findWarning(b.runFeed()), "")
+	b.expectQuery(`SELECT n FROM feeds.t`, "25")
 }
 
 func TestFile_replacedWithTheSameSizeAndTime(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
-	b.start()
-	b.apply(numbers)
+	b := newFixture(t)
+	b.startRunner()
+	b.applyFeed(numbers)
 	old := time.Now().Add(-48 * time.Hour)
 	for _, n := range []string{"1", "2"} {
-		b.put("a.csv", "n "+n)
+		b.writeFile("a.csv", "n "+n)
 		b.must(os.Chtimes(b.dir+"/a.csv", old, old))
-		b.run()
-		b.expect(`SELECT n FROM feeds.t`, n)
+		b.runFeed()
+		b.expectQuery(`SELECT n FROM feeds.t`, n)
 	}
 	for _, mode := range []os.FileMode{0o200, 0o600} {
 		b.must(os.Chmod(b.dir+"/a.csv", mode))
-		if run := b.run().LastRun; run.Files != 0 || run.Error != "" {
+		if run := b.runFeed().LastRun; run.Files != 0 || run.Error != "" {
 			t.Errorf("the run after chmod %o: %+v", mode, run)
 		}
 	}
@@ -59,22 +59,22 @@ func TestFile_replacedWithTheSameSizeAndTime(t *testing.T) {
 
 func TestXML_rowsThatShareALine(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
-	b.start()
+	b := newFixture(t)
+	b.startRunner()
 	const text = "read: {rows: o}\n" + numbers
-	b.apply(text)
-	b.put("a.csv", "<os><o><n>1</n></o><o><n>x</n></o><o><n>3</n></o><o><n>y</n></o><o><n>5</n></o></os>")
-	b.run()
-	b.expect(`SELECT n FROM feeds.t ORDER BY n`, "1 3 5")
-	b.expect(`SELECT line FROM feed_reject ORDER BY line`, "2 4")
-	b.apply(text + "columns: {n: '9'}")
+	b.applyFeed(text)
+	b.writeFile("a.csv", "<os><o><n>1</n></o><o><n>x</n></o><o><n>3</n></o><o><n>y</n></o><o><n>5</n></o></os>")
+	b.runFeed()
+	b.expectQuery(`SELECT n FROM feeds.t ORDER BY n`, "1 3 5")
+	b.expectQuery(`SELECT line FROM feed_reject ORDER BY line`, "2 4")
+	b.applyFeed(text + "columns: {n: '9'}")
 	_, err := b.GiveBack(t.Context(), "f", nil)
-	b.over(err)
-	b.expect(`SELECT n FROM feeds.t ORDER BY _line`, "1 9 3 9 5")
-	b.apply(text)
-	b.put("a.csv", "<os><o><n>6</n></o><o><n>7</n></o></os>")
-	b.run()
-	b.expect(`SELECT n FROM feeds.t ORDER BY n`, "6 7")
+	b.awaitRuns(err)
+	b.expectQuery(`SELECT n FROM feeds.t ORDER BY _line`, "1 9 3 9 5")
+	b.applyFeed(text)
+	b.writeFile("a.csv", "<os><o><n>6</n></o><o><n>7</n></o></os>")
+	b.runFeed()
+	b.expectQuery(`SELECT n FROM feeds.t ORDER BY n`, "6 7")
 
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if page := r.URL.Query().Get("page"); page >= "1" && page <= "3" {
@@ -84,31 +84,31 @@ func TestXML_rowsThatShareALine(t *testing.T) {
 		}
 	}))
 	defer server.Close()
-	b.apply(text + "from: '" + server.URL + "?page={{page}}'")
-	b.says(b.run().LastRun.Error, "")
-	b.expect(`SELECT n FROM feeds.t WHERE n > 10 ORDER BY n`, "11 12 13 21 22 23 31 32 33")
+	b.applyFeed(text + "from: '" + server.URL + "?page={{page}}'")
+	b.expectContains(b.runFeed().LastRun.Error, "")
+	b.expectQuery(`SELECT n FROM feeds.t WHERE n > 10 ORDER BY n`, "11 12 13 21 22 23 31 32 33")
 }
 
 // Release e40197a4 gave all rows of one line the same position, so its parts of such a file are incomplete.
 func TestUpgrade_restartsAHalfLoadedXMLFile(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
-	_, kill := b.start()
-	b.apply("read: {rows: o}\n" + numbers)
-	b.put("a.csv", "<os><o><n>1</n></o><o><n>2</n></o><o><n>3</n></o></os>")
-	b.run()
+	b := newFixture(t)
+	_, kill := b.startRunner()
+	b.applyFeed("read: {rows: o}\n" + numbers)
+	b.writeFile("a.csv", "<os><o><n>1</n></o><o><n>2</n></o><o><n>3</n></o></os>")
+	b.runFeed()
 	kill()
 	b.execute(`
 		DELETE FROM feeds.t WHERE n <> 2; UPDATE feeds.t SET _line = 1;
 		UPDATE feed_file SET state = 'loading', parts = 1, reading = (SELECT encode(sha256(convert_to(text, 'UTF8')), 'hex') || ' 2' FROM feed)`)
-	b.start()
-	b.over(b.Run(t.Context(), "f", client.FeedRange{}))
-	b.expect(`SELECT n FROM feeds.t ORDER BY n`, "1 2 3")
+	b.startRunner()
+	b.awaitRuns(b.Run(t.Context(), "f", client.FeedRange{}))
+	b.expectQuery(`SELECT n FROM feeds.t ORDER BY n`, "1 2 3")
 }
 
 func TestApply_refusesAForbiddenDirectory(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	private := t.TempDir()
 	b.must(os.Symlink(private, b.dir+"/link"))
 	b.Forbidden = func() []string { return []string{private} }
@@ -118,6 +118,6 @@ func TestApply_refusesAForbiddenDirectory(t *testing.T) {
 	} {
 		f, err := feed.Parse("name: f\nschedule: manual\nfrom: " + address + "\n" + numbers)
 		b.must(err)
-		b.says(fmt.Sprint(b.Apply(t.Context(), f)), want)
+		b.expectContains(fmt.Sprint(b.Apply(t.Context(), f)), want)
 	}
 }

@@ -17,8 +17,8 @@ import (
 // Random typed rows give the same table in every format and layout, with either decimal mark.
 func TestLoad_everyFormatGivesTheSameTable(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
-	b.start()
+	b := newFixture(t)
+	b.startRunner()
 	for seed, mark := range [][2]string{{"point", "."}, {"comma", ","}} {
 		rows := tabletest.Generate(uint64(seed), 12)
 		files := tabletest.WriteFiles(t, rows, mark[1])
@@ -39,7 +39,7 @@ schedule: manual
 max_rejects: 0%%`, dir, mark[0], path, mark[0]))
 			b.must(err)
 			b.must(b.Apply(t.Context(), f))
-			if last := b.run().LastRun; last == nil || last.Error != "" {
+			if last := b.runFeed().LastRun; last == nil || last.Error != "" {
 				t.Fatalf("the run with the %s and the rows %q: %+v", mark[0], path, last)
 			}
 		}
@@ -62,26 +62,26 @@ func TestLoad_lineItemsBecomeOrdersAndEvents(t *testing.T) {
 	const orders = `{"orders":[{"id":820982911946154508,"at":"2026-01-20T10:00:00Z","customer":{"id":115310627314723954},` +
 		`"line_items":[{"sku":"A","price":"19,99","quantity":3},{"sku":"B","price":1.125,"quantity":2}]},{"id":3,"customer":null,"line_items":[]}]}`
 	const read = "read: {rows: orders.line_items, decimal_mark: comma}\ncolumns: {total: number(price) * number(quantity)}\n"
-	b := newBed(t)
-	b.start()
-	b.apply(read + "to: {events: {unit: orders.customer.id, occurred_at: orders.at, items_total: total, amounts: major, currency: EUR, order: orders.id, sum_lines: true}}")
-	b.put("a.csv", orders)
-	b.says(b.run().LastRun.Error, "")
-	b.expect(`SELECT u.id, order_id, items_total FROM event JOIN unit u ON u.key = unit_key`, "115310627314723954,820982911946154508,6222")
+	b := newFixture(t)
+	b.startRunner()
+	b.applyFeed(read + "to: {events: {unit: orders.customer.id, occurred_at: orders.at, items_total: total, amounts: major, currency: EUR, order: orders.id, sum_lines: true}}")
+	b.writeFile("a.csv", orders)
+	b.expectContains(b.runFeed().LastRun.Error, "")
+	b.expectQuery(`SELECT u.id, order_id, items_total FROM event JOIN unit u ON u.key = unit_key`, "115310627314723954,820982911946154508,6222")
 
-	b.apply(read + "to: {events: {unit: orders.customer.id, occurred_at: orders.at, type: bought, item: sku, value: price}}")
-	b.put("b.csv", orders)
-	b.says(b.run().LastRun.Error, "")
-	b.expect(`SELECT properties->>'item', value FROM event WHERE type = 'bought' ORDER BY 1`, "A,19.99 B,1.125")
+	b.applyFeed(read + "to: {events: {unit: orders.customer.id, occurred_at: orders.at, type: bought, item: sku, value: price}}")
+	b.writeFile("b.csv", orders)
+	b.expectContains(b.runFeed().LastRun.Error, "")
+	b.expectQuery(`SELECT properties->>'item', value FROM event WHERE type = 'bought' ORDER BY 1`, "A,19.99 B,1.125")
 }
 
 func TestLoad_loadsNothingFromAFileThatExceedsALimit(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
-	b.start()
-	b.apply("retries: 0\nto: {table: {name: t, columns: {n: integer}}}")
-	b.put("a.csv", `{"n":1}`)
-	b.put("b.csv", strings.Repeat(`{"n":2} `, 2000)+strings.Repeat(`{"a":`, 9000)+"1"+strings.Repeat("}", 9000))
-	b.says(b.run().LastRun.Error, "line 2001 exceeds the limit on nesting depth (100 levels)")
-	b.expect(`SELECT n FROM feeds.t`, "1")
+	b := newFixture(t)
+	b.startRunner()
+	b.applyFeed("retries: 0\nto: {table: {name: t, columns: {n: integer}}}")
+	b.writeFile("a.csv", `{"n":1}`)
+	b.writeFile("b.csv", strings.Repeat(`{"n":2} `, 2000)+strings.Repeat(`{"a":`, 9000)+"1"+strings.Repeat("}", 9000))
+	b.expectContains(b.runFeed().LastRun.Error, "line 2001 exceeds the limit on nesting depth (100 levels)")
+	b.expectQuery(`SELECT n FROM feeds.t`, "1")
 }

@@ -8,28 +8,28 @@ import (
 // An earlier version numbers the parts of a file with large lines differently, so its progress must not be used.
 func TestLoad_restartsALoadOfLargeLinesFromAnEarlierVersion(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
-	b.start()
-	b.apply("to: {table: {name: t, columns: {n: integer}}}")
-	b.put("a.csv", "n,note 1,a 2,b 3,"+strings.Repeat("x", 5000))
-	b.run()
+	b := newFixture(t)
+	b.startRunner()
+	b.applyFeed("to: {table: {name: t, columns: {n: integer}}}")
+	b.writeFile("a.csv", "n,note 1,a 2,b 3,"+strings.Repeat("x", 5000))
+	b.runFeed()
 	for suffix, want := range map[string]string{" 2": "1 2 3", " 2 2": "3"} {
 		_, err := b.pool.Exec(t.Context(), `DELETE FROM feeds.t`)
 		b.must(err)
 		_, err = b.pool.Exec(t.Context(), `UPDATE feed_file SET state = 'loading', parts = 1, reading = split_part(reading, ' ', 1) || $1`, suffix)
 		b.must(err)
-		b.run()
-		b.expect(`SELECT n FROM feeds.t ORDER BY n`, want)
+		b.runFeed()
+		b.expectQuery(`SELECT n FROM feeds.t ORDER BY n`, want)
 	}
 }
 
 func TestRejects_largeRowsAreBoundedInMemory(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
-	_, stop := b.start()
-	b.apply("to: {table: {name: t, columns: {n: integer}}}")
-	b.put("a.csv", "n 1 x")
-	b.run()
+	b := newFixture(t)
+	_, stop := b.startRunner()
+	b.applyFeed("to: {table: {name: t, columns: {n: integer}}}")
+	b.writeFile("a.csv", "n 1 x")
+	b.runFeed()
 	stop()
 	_, err := b.pool.Exec(t.Context(), `
 		INSERT INTO feed_reject (feed, file, modified, sum, line, reason, raw, names, cells, order_id, at)
@@ -42,5 +42,5 @@ func TestRejects_largeRowsAreBoundedInMemory(t *testing.T) {
 	if _, err := b.GiveBack(t.Context(), "f", nil); err == nil || !strings.Contains(err.Error(), "the limit is 64 MiB") {
 		t.Errorf("retrying all rows: %v", err)
 	}
-	b.expect(`SELECT count(*) FROM feed_reject WHERE back`, "0")
+	b.expectQuery(`SELECT count(*) FROM feed_reject WHERE back`, "0")
 }

@@ -26,16 +26,16 @@ func TestHTTP_showsPageProgressAndLoadsNothingOfAShortResponse(t *testing.T) {
 		}
 	}))
 	t.Cleanup(server.Close)
-	b := newBed(t)
-	b.start()
-	b.apply("to: {table: {name: t, columns: {n: integer}}}\nretries: 0\nfrom: " + server.URL + "?{{page}}")
+	b := newFixture(t)
+	b.startRunner()
+	b.applyFeed("to: {table: {name: t, columns: {n: integer}}}\nretries: 0\nfrom: " + server.URL + "?{{page}}")
 	b.must(b.Run(t.Context(), "f", client.FeedRange{}))
-	b.await("the first page", func(f client.Feed) bool {
+	b.awaitFeed("the first page", func(f client.Feed) bool {
 		return strings.Contains(strings.Join(f.Remarks(), "\n"), "pages fetched: 1, rows fetched: 2")
 	})
 	close(release)
-	last := b.over(nil).LastRun
-	b.says(last.Error, "fetched 2 rows, but the source reports 3 in X-Total-Count")
+	last := b.awaitRuns(nil).LastRun
+	b.expectContains(last.Error, "fetched 2 rows, but the source reports 3 in X-Total-Count")
 	if last.Lines != 0 {
 		t.Errorf("the run loaded %d lines, want 0", last.Lines)
 	}

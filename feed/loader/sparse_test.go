@@ -23,9 +23,9 @@ func TestOptionalColumn_keepsTheStoredValue(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b := newBed(t)
-			b.start()
-			b.apply("read: {optional: [tier]}\nmax_rejects: 100%\ncolumns: {label: 'tier == \"\" ? \"\" : \"t\" + tier'}\nto: " + tt.to)
+			b := newFixture(t)
+			b.startRunner()
+			b.applyFeed("read: {optional: [tier]}\nmax_rejects: 100%\ncolumns: {label: 'tier == \"\" ? \"\" : \"t\" + tier'}\nto: " + tt.to)
 			for i, step := range []struct{ lines, want string }{
 				{"u,plan,tier ann,gold,3 ben,gold,4", "ann,gold,3,t3 ben,gold,4,t4"},
 				{"u,plan ann,basic cem,basic", "ann,basic,3,t3 ben,gold,4,t4 cem,basic,,"},
@@ -33,9 +33,9 @@ func TestOptionalColumn_keepsTheStoredValue(t *testing.T) {
 				{"u,plan,tier cem,,", "ann,z,3,t3 ben,z,, cem,,,"},
 				{`{"u":"","plan":"retried"} {"u":"ben","plan":"z","tier":"x"}`, "ann,z,3,t3 ben,z,, cem,,,"},
 			} {
-				b.put(fmt.Sprint(i, ".csv"), step.lines)
-				b.says(b.run().LastRun.Error, "")
-				b.expect(tt.query, step.want)
+				b.writeFile(fmt.Sprint(i, ".csv"), step.lines)
+				b.expectContains(b.runFeed().LastRun.Error, "")
+				b.expectQuery(tt.query, step.want)
 			}
 
 			// The export of the two rejected rows has a column tier, which the first row never had.
@@ -47,20 +47,20 @@ func TestOptionalColumn_keepsTheStoredValue(t *testing.T) {
 			b.must(err)
 			edited[0].Cells[0], edited[1].Cells[2] = "ann", "6"
 			_, err = b.GiveBack(t.Context(), "f", edited)
-			b.over(err)
-			b.expect(tt.query, "ann,retried,3,t3 ben,z,6,t6 cem,,,")
+			b.awaitRuns(err)
+			b.expectQuery(tt.query, "ann,retried,3,t3 ben,z,6,t6 cem,,,")
 		})
 	}
 }
 
 func TestJSONColumns_doNotDependOnTheBatch(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
-	b.start()
+	b := newFixture(t)
+	b.startRunner()
 	const orders = "read: {rows: orders}\nmax_rejects: 100%\nto: {events: {unit: customer.id, occurred_at: at, type: ordered}}\n"
-	b.apply(orders)
-	b.put("a.csv", `{"orders":[{"at":"2026-01-01T10:00:00Z","customer":null}]}`)
-	if run := b.run().LastRun; run.Error != "" || run.Rejected != 1 {
+	b.applyFeed(orders)
+	b.writeFile("a.csv", `{"orders":[{"at":"2026-01-01T10:00:00Z","customer":null}]}`)
+	if run := b.runFeed().LastRun; run.Error != "" || run.Rejected != 1 {
 		t.Errorf("a file of guest orders: %+v, want 1 rejected row", run)
 	}
 
@@ -70,10 +70,10 @@ func TestJSONColumns_doNotDependOnTheBatch(t *testing.T) {
 	}))
 	defer server.Close()
 	from := "from: '" + server.URL + "?page={{page}}'"
-	b.apply(strings.Replace(orders, "customer.id", "customer.idd", 1) + from)
-	b.says(b.run().LastRun.Error, `the column "customer.idd" does not exist`)
-	b.apply(orders + from)
-	if run := b.run().LastRun; run.Error != "" || run.Rows != 1 || run.Rejected != 2 {
+	b.applyFeed(strings.Replace(orders, "customer.id", "customer.idd", 1) + from)
+	b.expectContains(b.runFeed().LastRun.Error, `the column "customer.idd" does not exist`)
+	b.applyFeed(orders + from)
+	if run := b.runFeed().LastRun; run.Error != "" || run.Rows != 1 || run.Rejected != 2 {
 		t.Errorf("pages of which one has customers: %+v, want 1 row and 2 rejected rows", run)
 	}
 }
@@ -99,13 +99,13 @@ func TestOptionalColumn_matchesInAnySpelling(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b := newBed(t)
-			b.start()
-			b.apply("read: {" + tt.read + "}\nto: " + tt.to)
-			b.put("a.csv", "u,c_x ann,old ben,old")
-			b.put("b.csv", tt.update)
-			b.says(b.run().LastRun.Error, "")
-			b.expect(queries[tt.to], tt.want)
+			b := newFixture(t)
+			b.startRunner()
+			b.applyFeed("read: {" + tt.read + "}\nto: " + tt.to)
+			b.writeFile("a.csv", "u,c_x ann,old ben,old")
+			b.writeFile("b.csv", tt.update)
+			b.expectContains(b.runFeed().LastRun.Error, "")
+			b.expectQuery(queries[tt.to], tt.want)
 		})
 	}
 }
