@@ -16,8 +16,8 @@ import (
 	"github.com/xpd-platform/xpd/feed/source"
 )
 
-// read returns each file's name and pages, or the error.
-func read(t *testing.T, from string, change ...func(*source.Options)) string {
+// readSource returns the name and the pages of each file of a source, or the error message.
+func readSource(t *testing.T, from string, change ...func(*source.Options)) string {
 	t.Helper()
 	f, err := feed.Parse("name: a\nschedule: manual\nto: {table: {name: t, columns: {x: text}, key: x}}\nfrom:\n  address: " + strings.ReplaceAll(from, "\n", "\n  "))
 	if err != nil {
@@ -66,18 +66,18 @@ func TestDirectory(t *testing.T) {
 			t.Fatal(path)
 		}
 	}
-	if got, want := read(t, dir), "a.csv a.done b.csv day=1/e.parquet day=2/f.parquet"; got != want {
+	if got, want := readSource(t, dir), "a.csv a.done b.csv day=1/e.parquet day=2/f.parquet"; got != want {
 		t.Errorf("all: %s, want %s", got, want)
 	}
 	if os.WriteFile(own+"/secret", nil, 0o600) != nil || os.Symlink(own+"/secret", dir+"/links/a") != nil {
-		t.Fatal("no link")
+		t.Fatal("cannot create the symbolic link")
 	}
 	for from, want := range map[string]string{
 		"/*.csv": "a.csv b.csv", "/b.csv": "b.csv", "/later.csv": "", "/**/*.parquet": "day=1/e.parquet day=2/f.parquet", "/*/": "feeds may not read from",
 		"/*.csv\nmarker: .done": "a.csv", "/day=*/*\nmarker: _SUCCESS": "day=1/e.parquet",
 		"/typo": "the directory must be shared by all hosts", "/.hidden": "feeds may not read hidden", "/links": "feeds may not read from " + own,
 	} {
-		got := read(t, dir+from, func(o *source.Options) { o.Forbidden = []string{own} })
+		got := readSource(t, dir+from, func(o *source.Options) { o.Forbidden = []string{own} })
 		if got != want && (!strings.Contains(want, " r") && !strings.Contains(want, "share") || !strings.Contains(got, want)) {
 			t.Errorf("%s: %s, want %s", from, got, want)
 		}
@@ -144,11 +144,11 @@ func TestPages(t *testing.T) {
 		"/temporary\nbody: <a/>": "if you trust that host, put it in from.address",
 		"/?k={{key.other}}":      "add feed.a.other = … to each host's credentials file",
 	} {
-		if got := read(t, server.URL+from); !strings.HasSuffix(got, want) {
+		if got := readSource(t, server.URL+from); !strings.HasSuffix(got, want) {
 			t.Errorf("%s: %s, want %s", from, got, want)
 		}
 	}
-	if got := read(t, server.URL+"/hang", func(o *source.Options) { o.Patience = 50 * time.Millisecond }); !strings.Contains(got, "has not responded for") {
+	if got := readSource(t, server.URL+"/hang", func(o *source.Options) { o.Patience = 50 * time.Millisecond }); !strings.Contains(got, "has not responded for") {
 		t.Errorf("a server that hangs: %s", got)
 	}
 }
