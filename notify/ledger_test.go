@@ -27,7 +27,7 @@ func TestLedger_ignoresDuplicates(t *testing.T) {
 		got, ids[e.ID], l = append(got, e.Over), true, l.Delivered(e, "ops")
 	}
 	if diff := cmp.Diff([]bool{false, true, false}, got); diff != "" || len(ids) != 3 {
-		t.Errorf("%d ids; whether each is over (-want +got):\n%s", len(ids), diff)
+		t.Errorf("%d distinct IDs; the Over flags (-want +got):\n%s", len(ids), diff)
 	}
 }
 
@@ -38,20 +38,20 @@ func TestLedger_bounds(t *testing.T) {
 		t.Errorf("the summary is %q", s)
 	}
 	if _, ok := l.Next("ops", noon.Add(notify.Stale)); ok {
-		t.Error("a message of yesterday is to be sent")
+		t.Error("Next returned a stale message")
 	}
 	if _, ok := l.Next("added later", noon); ok {
-		t.Error("a new receiver gets what was before it")
+		t.Error("a new receiver gets a message from before it was added")
 	}
-	for i := range 500 { // something that comes and goes pushes nothing else out
+	for i := range 500 { // A flapping subject must not evict the entries of other subjects.
 		l = l.Add(notify.Message{Subject: "flaps", Over: i%2 == 1, At: noon}, []string{"ops"})
 	}
 	if again := l.Add(notify.Message{Subject: "first", At: noon}, []string{"ops"}); len(l.Entries) != 101 || !cmp.Equal(l, again) {
-		t.Errorf("%d entries, and with the first one again:\n%s", len(l.Entries), cmp.Diff(l, again))
+		t.Errorf("the ledger has %d entries, want 101; changes from repeating the first message:\n%s", len(l.Entries), cmp.Diff(l, again))
 	}
 }
 
-// Whatever nodes wrote down apart from each other, they end with one ledger.
+// Nodes that update their ledgers independently converge on the same ledger after merging.
 func TestLedger_copiesConverge(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(20) {

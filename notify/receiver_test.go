@@ -11,7 +11,7 @@ import (
 	"github.com/xpd-platform/xpd/notify"
 )
 
-func parse(t *testing.T, fields string) ([]notify.Receiver, error) {
+func parseReceiver(t *testing.T, fields string) ([]notify.Receiver, error) {
 	t.Helper()
 	var value any
 	if err := json.Unmarshal([]byte(`{"ops":`+fields+`}`), &value); err != nil {
@@ -34,7 +34,7 @@ func TestParseReceivers(t *testing.T) {
 		`{` + mail + `"server":"m:587"}`:                   {To: to, TLS: "starttls"},
 		`{` + mail + `"server":"m:25","tls":"false"}`:      {To: to, TLS: "off"},
 	} {
-		got, err := parse(t, fields)
+		got, err := parseReceiver(t, fields)
 		if diff := cmp.Diff([]notify.Receiver{want}, got, cmpopts.IgnoreFields(want, "Name", "Way", "About", "From", "Server")); diff != "" {
 			t.Errorf("%s: %v\n%s", fields, err, diff)
 		}
@@ -54,7 +54,7 @@ func TestParseReceivers(t *testing.T) {
 		`{` + mail + `"server":"m:25","user":"u"}`:                            "both user and password",
 		`{` + mail + `"server":"m:25","user":"u","password":"p","tls":"off"}`: "does not send a password",
 	} {
-		if _, err := parse(t, fields); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "SECRET") {
+		if _, err := parseReceiver(t, fields); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "SECRET") {
 			t.Errorf("%s: %v, want %q", fields, err, want)
 		}
 	}
