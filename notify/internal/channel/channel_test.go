@@ -27,7 +27,7 @@ import (
 
 var message = notify.Message{ID: "msg_1", Kind: notify.KindFinding, Severity: "critical", Cluster: "shop", SeenBy: "n1", Summary: "größe <!channel> $(exit 3) `x`", Do: "look"}
 
-func write(t *testing.T, text string) string {
+func writeTempFile(t *testing.T, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "file")
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -50,7 +50,7 @@ func TestSend_overHTTP(t *testing.T) {
 	gone := httptest.NewServer(nil)
 	gone.Close()
 	const secret = "whsec_c2VjcmV0IG9mIHRoZSB0ZXN0"
-	keys := write(t, "sign = "+secret+"\ntoken = Bearer a=b\nchat = "+srv.URL+"/SECRET\nmoved = "+srv.URL+"/moved/SECRET\ngone = "+gone.URL+"/SECRET\nbare = SECRET\n")
+	keys := writeTempFile(t, "sign = "+secret+"\ntoken = Bearer a=b\nchat = "+srv.URL+"/SECRET\nmoved = "+srv.URL+"/moved/SECRET\ngone = "+gone.URL+"/SECRET\nbare = SECRET\n")
 
 	err := channel.Send(t.Context(), notify.Receiver{Way: notify.WayWebhook, Address: srv.URL, Secret: "sign", Authorization: "token"}, keys, message)
 	checker, _ := standard.NewWebhook(secret)
@@ -78,7 +78,7 @@ func TestSend_command(t *testing.T) {
 	run := func(ctx context.Context, script string) error {
 		return channel.Send(ctx, notify.Receiver{Way: notify.WayCommand, Command: []string{"/bin/sh", "-c", script}}, "", message)
 	}
-	out := write(t, "")
+	out := writeTempFile(t, "")
 	err := run(t.Context(), `{ printf '%s\n' "$XPD_MESSAGE_TITLE"; cat; } > `+out)
 	text, _ := os.ReadFile(out)
 	if title, rest, _ := strings.Cut(string(text), "\n"); err != nil || title != message.Title() || !json.Valid([]byte(rest)) {
@@ -89,23 +89,23 @@ func TestSend_command(t *testing.T) {
 	}
 }
 
-// postbox takes mails, from whoever knows the password if it has one.
-type postbox struct {
+// smtpSession is an SMTP session that accepts mail. If the session has a password, the client must authenticate first.
+type smtpSession struct {
 	password string
 	offers   []string // The authentication mechanisms. Only PLAIN and LOGIN work.
 	in       bool
 	letters  chan *mail.Message
 }
 
-func (p *postbox) AuthMechanisms() []string { return p.offers }
-func (p *postbox) Reset()                   {}
-func (p *postbox) Logout() error            { return nil }
+func (p *smtpSession) AuthMechanisms() []string { return p.offers }
+func (p *smtpSession) Reset()                   {}
+func (p *smtpSession) Logout() error            { return nil }
 
-func (p *postbox) Rcpt(string, *smtp.RcptOptions) error { return nil }
+func (p *smtpSession) Rcpt(string, *smtp.RcptOptions) error { return nil }
 
 // loginServer implements the LOGIN mechanism, in which the client sends the user and then the password.
 type loginServer struct {
-	box  *postbox
+	box  *smtpSession
 	step int
 }
 
@@ -117,7 +117,7 @@ func (s *loginServer) Next(response []byte) (challenge []byte, done bool, err er
 	return nil, true, nil
 }
 
-func (p *postbox) Auth(mechanism string) (sasl.Server, error) {
+func (p *smtpSession) Auth(mechanism string) (sasl.Server, error) {
 	if mechanism == sasl.Login {
 		return &loginServer{box: p}, nil
 	} else if mechanism != sasl.Plain {
@@ -131,14 +131,14 @@ func (p *postbox) Auth(mechanism string) (sasl.Server, error) {
 	}), nil
 }
 
-func (p *postbox) Mail(string, *smtp.MailOptions) error {
+func (p *smtpSession) Mail(string, *smtp.MailOptions) error {
 	if p.password != "" && !p.in {
 		return smtp.ErrAuthRequired
 	}
 	return nil
 }
 
-func (p *postbox) Data(r io.Reader) error {
+func (p *smtpSession) Data(r io.Reader) error {
 	m, err := mail.ReadMessage(r)
 	p.letters <- m
 	return err
@@ -146,18 +146,18 @@ func (p *postbox) Data(r io.Reader) error {
 
 func TestSend_mail(t *testing.T) {
 	t.Parallel()
-	web := httptest.NewTLSServer(nil) // for its certificate
+	web := httptest.NewTLSServer(nil) // The test needs only this server's certificate.
 	web.Close()
 	secure := &tls.Config{Certificates: web.TLS.Certificates}
-	ca := write(t, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: web.Certificate().Raw})))
-	keys := write(t, "right = p#ss wörd\nwrong = SECRET\n")
+	ca := writeTempFile(t, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: web.Certificate().Raw})))
+	keys := writeTempFile(t, "right = p#ss wörd\nwrong = SECRET\n")
 	for name, tt := range map[string]struct{ offers, tls, ca, password, want, mechanisms string }{
-		"a relay on the host":    {"off", "off", "", "", "", "PLAIN"},
-		"STARTTLS":               {"starttls", "starttls", ca, "right", "", "PLAIN"},
-		"port 465":               {"implicit", "implicit", ca, "right", "", "PLAIN"},
-		"a wrong password":       {"starttls", "starttls", ca, "wrong", "Authentication failed", "PLAIN"},
-		"an authority of theirs": {"starttls", "starttls", "", "right", "ca: FILE", "PLAIN"},
-		"no STARTTLS":            {"off", "starttls", "", "right", "STARTTLS", "PLAIN"},
+		"a relay on the host":                {"off", "off", "", "", "", "PLAIN"},
+		"STARTTLS":                           {"starttls", "starttls", ca, "right", "", "PLAIN"},
+		"port 465":                           {"implicit", "implicit", ca, "right", "", "PLAIN"},
+		"a wrong password":                   {"starttls", "starttls", ca, "wrong", "Authentication failed", "PLAIN"},
+		"an untrusted certificate authority": {"starttls", "starttls", "", "right", "ca: FILE", "PLAIN"},
+		"no STARTTLS":                        {"off", "starttls", "", "right", "STARTTLS", "PLAIN"},
 
 		"CRAM-MD5 that does not work": {"starttls", "starttls", ca, "right", "", "CRAM-MD5 PLAIN"},
 		"SCRAM that does not work":    {"implicit", "implicit", ca, "right", "", "SCRAM-SHA-256 NTLM LOGIN"},
@@ -168,7 +168,7 @@ func TestSend_mail(t *testing.T) {
 			t.Parallel()
 			letters := make(chan *mail.Message, 1)
 			r := notify.Receiver{Way: notify.WayMail, To: []string{"<a@x.example>"}, From: "xpd <xpd@x.example>", TLS: tt.tls, CA: tt.ca, Password: tt.password}
-			box := postbox{letters: letters, offers: strings.Fields(tt.mechanisms)}
+			box := smtpSession{letters: letters, offers: strings.Fields(tt.mechanisms)}
 			if tt.password != "" {
 				r.User, box.password = "xpd", "p#ss wörd"
 			}
