@@ -12,14 +12,14 @@ func TestWait(t *testing.T) {
 		over       bool
 	}{
 		{head: Place{1, 10}, sink: Place{1, 10}, lag: 2},
-		{head: Place{1, 15}, sink: Place{1, 12}, lag: 3}, // the two may be 14 and 15
+		{head: Place{1, 15}, sink: Place{1, 12}, lag: 3}, // The two pending rows may have received the positions 14 and 15.
 		{head: Place{1, 20}, sink: Place{1, 15}, lag: 5, copying: "events"},
 		{head: Place{1, 20}, sink: Place{1, 15}, lag: 5, over: true},
 		{head: Place{2, 30}, sink: Place{2, 16}, lag: 14},
 		{head: Place{2, 30}, sink: Place{2, 30}, over: true},
 	} {
 		if got := w.Over(Sinks{Place: &step.head}, Status{Place: step.sink, LagRows: step.lag, Copying: step.copying}); got != step.over {
-			t.Errorf("step %d: over is %v", i, got)
+			t.Errorf("step %d: Over() = %v", i, got)
 		}
 	}
 }
