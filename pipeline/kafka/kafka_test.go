@@ -21,12 +21,12 @@ import (
 	"github.com/xpd-platform/xpd/simulation/readback"
 )
 
-func as(user, password string) pipeline.Keys {
+func newCredentials(user, password string) pipeline.Keys {
 	return func(part string) string { return map[string]string{"user": user, "password": password}[part] }
 }
 
-// brokers returns some in this process, and the address of their topic.
-func brokers(t *testing.T, options ...kfake.Opt) (*kfake.Cluster, string) {
+// startFakeCluster starts in-process brokers, and returns the cluster and the URL of its topic.
+func startFakeCluster(t *testing.T, options ...kfake.Opt) (*kfake.Cluster, string) {
 	t.Helper()
 	c, err := kfake.NewCluster(append(options, kfake.SeedTopics(5, "xpd"))...)
 	if err != nil {
@@ -36,7 +36,7 @@ func brokers(t *testing.T, options ...kfake.Opt) (*kfake.Cluster, string) {
 	return c, "kafka://" + strings.Join(c.ListenAddrs(), ",") + "/xpd"
 }
 
-func killable(tb testing.TB) *kafkatest.Server {
+func startKillableServer(tb testing.TB) *kafkatest.Server {
 	tb.Helper()
 	s, err := kafkatest.Start(tb.Context(), tb.TempDir())
 	if err != nil {
@@ -46,9 +46,9 @@ func killable(tb testing.TB) *kafkatest.Server {
 	return s
 }
 
-func open(tb testing.TB, to string) pipeline.Writer {
+func openWriter(tb testing.TB, to string) pipeline.Writer {
 	tb.Helper()
-	w, err := kafka.Open(tb.Context(), pipeline.Sink{Name: "bus", To: to}, as("", ""))
+	w, err := kafka.Open(tb.Context(), pipeline.Sink{Name: "bus", To: to}, newCredentials("", ""))
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -56,7 +56,7 @@ func open(tb testing.TB, to string) pipeline.Writer {
 	return w
 }
 
-func write(t *testing.T, w pipeline.Writer, batches ...pipeline.Batch) {
+func writeBatches(t *testing.T, w pipeline.Writer, batches ...pipeline.Batch) {
 	t.Helper()
 	for _, b := range batches {
 		if err := w.Write(t.Context(), b); err != nil {
@@ -65,7 +65,7 @@ func write(t *testing.T, w pipeline.Writer, batches ...pipeline.Batch) {
 	}
 }
 
-func read(t *testing.T, brokers []string) readback.Content {
+func readTopic(t *testing.T, brokers []string) readback.Content {
 	t.Helper()
 	c, err := readback.Kafka(t.Context(), brokers, "xpd")
 	if err != nil {
@@ -74,33 +74,33 @@ func read(t *testing.T, brokers []string) readback.Content {
 	return c
 }
 
-func has(t *testing.T, brokers []string, batches ...pipeline.Batch) {
+func checkTopicHas(t *testing.T, brokers []string, batches ...pipeline.Batch) {
 	t.Helper()
-	if diff := read(t, brokers).Differ(batches...); diff != "" {
+	if diff := readTopic(t, brokers).Differ(batches...); diff != "" {
 		t.Error(diff)
 	}
 }
 
 func TestWrite(t *testing.T) {
 	t.Parallel()
-	c, to := brokers(t)
-	w := open(t, strings.Replace(to, "//", "//127.0.0.1:1, ", 1)) // one is down
+	c, to := startFakeCluster(t)
+	w := openWriter(t, strings.Replace(to, "//", "//127.0.0.1:1, ", 1)) // The first broker in the list is down.
 	none := pipeline.Batch{ID: "none", Through: pipeline.Place{Generation: 7}}
-	write(t, w, none)
-	has(t, c.ListenAddrs(), none)
+	writeBatches(t, w, none)
+	checkTopicHas(t, c.ListenAddrs(), none)
 	first, second := readback.Batch(readback.Awkward()...), readback.Batch(readback.Events(100, 500)...)
-	write(t, w, first, second)
-	has(t, c.ListenAddrs(), first, second)
+	writeBatches(t, w, first, second)
+	checkTopicHas(t, c.ListenAddrs(), first, second)
 }
 
 func TestWrite_order(t *testing.T) {
 	t.Parallel()
-	c, to := brokers(t)
+	c, to := startFakeCluster(t)
 	var versions []pipeline.Record
 	for n := range int64(200) {
 		versions = append(versions, readback.Row("units", n+1, fmt.Sprint(n%40), nil))
 	}
-	write(t, open(t, to), readback.Batch(versions[:100]...), readback.Batch(versions[100:]...))
+	writeBatches(t, openWriter(t, to), readback.Batch(versions[:100]...), readback.Batch(versions[100:]...))
 	client, err := kgo.NewClient(kgo.SeedBrokers(c.ListenAddrs()...), kgo.ConsumeTopics("xpd"))
 	if err != nil {
 		t.Fatal(err)
@@ -128,17 +128,17 @@ func TestWrite_order(t *testing.T) {
 
 func TestWrite_noOffsetMarkerWithoutAllRecords(t *testing.T) {
 	t.Parallel()
-	c, to := brokers(t)
+	c, to := startFakeCluster(t)
 	c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Topic: "xpd", Partitions: []int32{2}, Err: kerr.InvalidRecord})
-	if err := open(t, to).Write(t.Context(), readback.Batch(readback.Events(0, 100)...)); err == nil || !strings.Contains(err.Error(), "topic xpd: INVALID_RECORD") {
+	if err := openWriter(t, to).Write(t.Context(), readback.Batch(readback.Events(0, 100)...)); err == nil || !strings.Contains(err.Error(), "topic xpd: INVALID_RECORD") {
 		t.Errorf("Write() = %v", err)
 	}
-	if got := read(t, c.ListenAddrs()); len(got.Records) == 0 || got.Through.Position != 0 {
-		t.Errorf("the topic has %d records, and is through %s", len(got.Records), got.Through)
+	if got := readTopic(t, c.ListenAddrs()); len(got.Records) == 0 || got.Through.Position != 0 {
+		t.Errorf("the topic has %d records, and its offset marker is %s", len(got.Records), got.Through)
 	}
 }
 
-func ask(t *testing.T, c *kfake.Cluster, r kmsg.Request) {
+func sendRequest(t *testing.T, c *kfake.Cluster, r kmsg.Request) {
 	t.Helper()
 	client, err := kgo.NewClient(kgo.SeedBrokers(c.ListenAddrs()...))
 	if err != nil {
@@ -150,16 +150,16 @@ func ask(t *testing.T, c *kfake.Cluster, r kmsg.Request) {
 	}
 }
 
-// limited is brokers whose topic takes messages of so many bytes.
-func limited(t *testing.T, bytes string) (*kfake.Cluster, string) {
+// startClusterWithLimit starts brokers whose topic accepts messages of at most the given size.
+func startClusterWithLimit(t *testing.T, bytes string) (*kfake.Cluster, string) {
 	t.Helper()
-	c, to := brokers(t)
+	c, to := startFakeCluster(t)
 	alter := kmsg.NewPtrAlterConfigsRequest()
 	alter.Resources = []kmsg.AlterConfigsRequestResource{{
 		ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "xpd",
 		Configs: []kmsg.AlterConfigsRequestResourceConfig{{Name: "max.message.bytes", Value: &bytes}},
 	}}
-	ask(t, c, alter)
+	sendRequest(t, c, alter)
 	return c, to
 }
 
@@ -168,51 +168,51 @@ func TestWrite_sizes(t *testing.T) {
 	large := func(position int64, size int) pipeline.Record {
 		return readback.Row("targets", position, "large", map[string]any{"reason": strings.Repeat("x", size)})
 	}
-	c, to := limited(t, "3000")
-	w, b := open(t, to), readback.Batch(append(readback.Events(0, 500), large(501, 2700))...)
-	write(t, w, b)
+	c, to := startClusterWithLimit(t, "3000")
+	w, b := openWriter(t, to), readback.Batch(append(readback.Events(0, 500), large(501, 2700))...)
+	writeBatches(t, w, b)
 	err := w.Write(t.Context(), readback.Batch(append(readback.Events(501, 20), large(522, 2800))...))
 	if err == nil || !strings.Contains(err.Error(), "the record targets/large has") || !strings.Contains(err.Error(), "limit is 3,000: raise max.message.bytes") {
 		t.Errorf("Write() = %v", err)
 	}
-	has(t, c.ListenAddrs(), b)
+	checkTopicHas(t, c.ListenAddrs(), b)
 
-	c, to = limited(t, "3000000")
+	c, to = startClusterWithLimit(t, "3000000")
 	b = readback.Batch(large(1, 1_100_000))
-	write(t, open(t, to), b)
-	has(t, c.ListenAddrs(), b)
+	writeBatches(t, openWriter(t, to), b)
+	checkTopicHas(t, c.ListenAddrs(), b)
 }
 
-// As Azure's Event Hubs do.
+// Some brokers, such as Azure Event Hubs, reject compressed batches.
 func TestWrite_brokersRejectCompression(t *testing.T) {
 	t.Parallel()
-	c, to := brokers(t)
+	c, to := startFakeCluster(t)
 	c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Count: -1, Err: kerr.UnsupportedForMessageFormat, When: func(r kmsg.Request) bool {
 		var batch kmsg.RecordBatch
 		return batch.ReadFrom(r.(*kmsg.ProduceRequest).Topics[0].Partitions[0].Records) == nil && batch.Attributes&7 != 0
 	}})
 	b := readback.Batch(readback.Events(0, 100)...)
-	if err := open(t, to).Write(t.Context(), b); err == nil || !strings.Contains(err.Error(), "add compression=none") {
+	if err := openWriter(t, to).Write(t.Context(), b); err == nil || !strings.Contains(err.Error(), "add compression=none") {
 		t.Errorf("Write() = %v", err)
 	}
-	write(t, open(t, to+"?compression=none"), b)
+	writeBatches(t, openWriter(t, to+"?compression=none"), b)
 }
 
 func TestWrite_offsetMarkerReachesNewPartitions(t *testing.T) {
 	t.Parallel()
-	c, to := brokers(t)
-	w := open(t, to)
+	c, to := startFakeCluster(t)
+	w := openWriter(t, to)
 	grow := kmsg.NewPtrCreatePartitionsRequest()
 	grow.Topics = []kmsg.CreatePartitionsRequestTopic{{Topic: "xpd", Count: 8}}
-	ask(t, c, grow)
+	sendRequest(t, c, grow)
 	b := readback.Batch(readback.Events(0, 100)...)
-	write(t, w, b)
-	has(t, c.ListenAddrs(), b)
+	writeBatches(t, w, b)
+	checkTopicHas(t, c.ListenAddrs(), b)
 }
 
 func TestWrite_endsWithItsContext(t *testing.T) {
 	t.Parallel()
-	c, to := brokers(t)
+	c, to := startFakeCluster(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	c.ControlKey(kmsg.Produce.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
 		if acks := r.(*kmsg.ProduceRequest).Acks; acks != -1 {
@@ -220,36 +220,36 @@ func TestWrite_endsWithItsContext(t *testing.T) {
 		}
 		c.KeepControl()
 		cancel()
-		return nil, nil, true // and no answer
+		return nil, nil, true // The broker never responds.
 	})
-	if err := open(t, to).Write(ctx, readback.Batch(readback.Events(0, 100)...)); !errors.Is(err, context.Canceled) {
+	if err := openWriter(t, to).Write(ctx, readback.Batch(readback.Events(0, 100)...)); !errors.Is(err, context.Canceled) {
 		t.Errorf("Write() = %v", err)
 	}
 }
 
-func TestWrite_throughAKill(t *testing.T) {
+func TestWrite_survivesABrokerKill(t *testing.T) {
 	t.Parallel()
-	s := killable(t)
-	w, first, second := open(t, s.URL()), readback.Batch(readback.Events(0, 300)...), readback.Batch(readback.Events(300, 300)...)
-	write(t, w, first)
+	s := startKillableServer(t)
+	w, first, second := openWriter(t, s.URL()), readback.Batch(readback.Events(0, 300)...), readback.Batch(readback.Events(300, 300)...)
+	writeBatches(t, w, first)
 	s.Kill()
 	written := make(chan error, 1)
 	go func() { written <- w.Write(t.Context(), second) }()
-	if _, err := kafka.Open(t.Context(), pipeline.Sink{To: s.URL()}, as("", "")); err == nil || !strings.Contains(err.Error(), "start the server") {
+	if _, err := kafka.Open(t.Context(), pipeline.Sink{To: s.URL()}, newCredentials("", "")); err == nil || !strings.Contains(err.Error(), "start the server") {
 		t.Errorf("Open() = %v", err)
 	}
 	if err := s.Resume(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if err := <-written; err != nil { // on a machine so slow that it has given up
+	if err := <-written; err != nil { // On a slow machine, the write may time out before the broker is back.
 		t.Log(err)
-		write(t, open(t, s.URL()), second)
+		writeBatches(t, openWriter(t, s.URL()), second)
 	}
 	s.Kill()
 	if err := s.Resume(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	got := read(t, s.Brokers)
+	got := readTopic(t, s.Brokers)
 	if rows := len(pipeline.Current(got.Records, got.Through)["events"]); rows != 600 {
 		t.Errorf("the topic shows %d rows of 600 at %s", rows, got.Through)
 	}
@@ -257,22 +257,22 @@ func TestWrite_throughAKill(t *testing.T) {
 
 func TestOpen(t *testing.T) {
 	t.Parallel()
-	web := httptest.NewTLSServer(nil) // for its certificate
+	web := httptest.NewTLSServer(nil) // The test needs only this server's certificate.
 	defer web.Close()
-	noTLS := httptest.NewServer(nil) // kfake would wait for the rest of a request
+	noTLS := httptest.NewServer(nil) // kfake would wait for the rest of a request instead of failing.
 	defer noTLS.Close()
 	ca := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: web.Certificate().Raw}))
 	may := func(op kmsg.ACLOperation) kfake.ACL {
 		return kfake.ACL{Resource: kmsg.ACLResourceTypeTopic, Name: "xpd", Pattern: kmsg.ACLResourcePatternTypeLiteral, Operation: op, Allow: true}
 	}
 	writes := may(kmsg.ACLOperationWrite)
-	_, secured := brokers(t, kfake.TLS(&tls.Config{Certificates: web.TLS.Certificates}), kfake.EnableSASL(), kfake.EnableACLs(),
+	_, secured := startFakeCluster(t, kfake.TLS(&tls.Config{Certificates: web.TLS.Certificates}), kfake.EnableSASL(), kfake.EnableACLs(),
 		kfake.User("SCRAM-SHA-512", "hush512", "hush", writes), kfake.User("SCRAM-SHA-256", "hush256", "hush", writes),
 		kfake.User("PLAIN", "hush", "hush", writes), kfake.User("SCRAM-SHA-512", "hushreads", "hush", may(kmsg.ACLOperationRead)))
-	_, bare := brokers(t, kfake.AllowAutoTopicCreation())
-	_, inTheOpen := brokers(t, kfake.EnableSASL(), kfake.Superuser("SCRAM-SHA-512", "hush", "hush"))
-	refusing, refuses := brokers(t, kfake.EnableSASL())
-	refusing.ControlKey(kmsg.SASLAuthenticate.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) { // as Kafka does; kfake hangs up
+	_, bare := startFakeCluster(t, kfake.AllowAutoTopicCreation())
+	_, inTheOpen := startFakeCluster(t, kfake.EnableSASL(), kfake.Superuser("SCRAM-SHA-512", "hush", "hush"))
+	refusing, refuses := startFakeCluster(t, kfake.EnableSASL())
+	refusing.ControlKey(kmsg.SASLAuthenticate.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) { // Return an error as Kafka does. kfake would close the connection.
 		refusing.KeepControl()
 		answer := r.ResponseKind().(*kmsg.SASLAuthenticateResponse)
 		answer.ErrorCode, answer.ErrorMessage = kerr.SaslAuthenticationFailed.Code, new("who is hush?")
@@ -283,24 +283,24 @@ func TestOpen(t *testing.T) {
 		{"SCRAM 256", secured + "?sasl=SCRAM-SHA-256", ca, "hush256", "hush", ""},
 		{"PLAIN", secured + "?sasl=plain&tls=on", ca, "hush", "hush", ""},
 		{"SASL without TLS", inTheOpen + "?tls=off", "", "hush", "hush", ""},
-		{"not unless asked", "kafka://" + noTLS.Listener.Addr().String() + "/xpd", "", "hush", "hush", "check that they expect tls=on and sasl=scram-sha-512"},
+		{"credentials require TLS by default", "kafka://" + noTLS.Listener.Addr().String() + "/xpd", "", "hush", "hush", "check that they expect tls=on and sasl=scram-sha-512"},
 		{"wrong password", refuses + "?tls=off", "", "hush", "hushed", "reject sink.bus.user and sink.bus.password"},
-		{"no keys", secured, ca, "", "", "no SASL (to use SASL, set sink.bus.user"},
+		{"no credentials", secured, ca, "", "", "no SASL (to use SASL, set sink.bus.user"},
 		{"no TLS", secured, "", "", "", "check that they expect tls=off"},
 		{"no CA", secured, "", "hush512", "hush", "in the option ca"},
-		{"half the keys", secured, ca, "hush", "", "sink.bus.password = "},
-		{"no right", secured, ca, "hushreads", "hush", "grant Write on the topic to the user"},
-		{"no topic", bare + "2", "", "", "", "the topic xpd2 does not exist: create it"},
-		{"none named", "kafka://127.0.0.1:1", "", "", "", "with a topic"},
+		{"a user without a password", secured, ca, "hush", "", "sink.bus.password = "},
+		{"no write permission", secured, ca, "hushreads", "hush", "grant Write on the topic to the user"},
+		{"an unknown topic", bare + "2", "", "", "", "the topic xpd2 does not exist: create it"},
+		{"no topic in the URL", "kafka://127.0.0.1:1", "", "", "", "with a topic"},
 		{"user in the address", "kafka://hush@127.0.0.1:1/xpd", "", "", "", "put a user name in the credentials file as sink.bus.user"},
 		{"option", bare + "?hush=1", "", "", "", "may contain only tls=…&sasl=…"},
 		{"tls", bare + "?tls=hush", "", "", "", "must be tls=on or tls=off"},
 		{"codec", bare + "?compression=zip", "", "", "", "the compression option must be none"},
 		{"mechanism", bare + "?sasl=gssapi", "", "hush", "hush", "must be sasl=plain"},
 	} {
-		w, err := kafka.Open(t.Context(), pipeline.Sink{Name: "bus", To: tt.to, CA: tt.ca}, as(tt.user, tt.password))
+		w, err := kafka.Open(t.Context(), pipeline.Sink{Name: "bus", To: tt.to, CA: tt.ca}, newCredentials(tt.user, tt.password))
 		if err == nil {
-			write(t, w, readback.Batch(readback.Events(0, 3)...))
+			writeBatches(t, w, readback.Batch(readback.Events(0, 3)...))
 			_ = w.Close()
 		}
 		if (err == nil) != (tt.want == "") || err != nil && (!strings.Contains(err.Error(), tt.want) || strings.Contains(err.Error(), "hush")) {
@@ -309,4 +309,4 @@ func TestOpen(t *testing.T) {
 	}
 }
 
-func BenchmarkWrite(b *testing.B) { readback.Measure(b, open(b, killable(b).URL())) }
+func BenchmarkWrite(b *testing.B) { readback.Measure(b, openWriter(b, startKillableServer(b).URL())) }
