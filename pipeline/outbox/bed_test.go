@@ -26,48 +26,48 @@ import (
 	"github.com/xpd-platform/xpd/pipeline"
 )
 
-// memory is a sink.
-type memory struct {
-	down     atomic.Bool
-	forgets  atomic.Int64 // so many more batches are taken, and the answer is lost
-	refuses  atomic.Int64 // The number of further batches that fail without being stored.
-	unsure   atomic.Bool  // The answer to the next batch with records is lost.
-	warning  string
-	mu       sync.Mutex
-	batches  []pipeline.Batch
-	received []pipeline.Record
+// memorySink is a sink that stores batches in memory and can simulate failures.
+type memorySink struct {
+	down         atomic.Bool
+	acksToLose   atomic.Int64 // The number of further batches that are stored, but whose acknowledgment is lost.
+	refuses      atomic.Int64 // The number of further batches that fail without being stored.
+	losesNextAck atomic.Bool  // The acknowledgment of the next batch with records is lost.
+	warning      string
+	mu           sync.Mutex
+	batches      []pipeline.Batch
+	received     []pipeline.Record
 }
 
-func (m *memory) Write(_ context.Context, b pipeline.Batch) error {
+func (m *memorySink) Write(_ context.Context, b pipeline.Batch) error {
 	if m.down.Load() || m.refuses.Add(-1) >= 0 {
 		return errors.New("it is down")
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.batches, m.received = append(m.batches, b), append(m.received, b.Records...)
-	if m.forgets.Add(-1) >= 0 || len(b.Records) > 0 && m.unsure.Swap(false) {
+	if m.acksToLose.Add(-1) >= 0 || len(b.Records) > 0 && m.losesNextAck.Swap(false) {
 		return errors.New("no answer")
 	}
 	return nil
 }
 
-func (m *memory) Has(context.Context, pipeline.Place) (bool, error) {
-	batches, _ := m.all()
+func (m *memorySink) Has(context.Context, pipeline.Place) (bool, error) {
+	batches, _ := m.copyContents()
 	return len(batches) > 0, nil
 }
 
-func (m *memory) Warning() string { return m.warning }
+func (m *memorySink) Warning() string { return m.warning }
 
-func (*memory) Close() error { return nil }
+func (*memorySink) Close() error { return nil }
 
-func (m *memory) all() ([]pipeline.Batch, []pipeline.Record) {
+func (m *memorySink) copyContents() ([]pipeline.Batch, []pipeline.Record) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return slices.Clone(m.batches), slices.Clone(m.received)
 }
 
-// bed is a store with a running experiment, and a Runner.
-type bed struct {
+// fixture is a store with a running experiment, and a Runner.
+type fixture struct {
 	Store
 
 	t      testing.TB
@@ -79,7 +79,7 @@ type bed struct {
 	past   atomic.Int64
 }
 
-func newBed(tb testing.TB) *bed {
+func newFixture(tb testing.TB) *fixture {
 	tb.Helper()
 	config := pgtest.NewMigrated(tb, migrations.Apply).Config()
 	config.MaxConns = 16
@@ -88,7 +88,7 @@ func newBed(tb testing.TB) *bed {
 		tb.Fatal(err)
 	}
 	tb.Cleanup(pool.Close)
-	b, quiet := &bed{t: tb, pool: pool, Store: Store{pgtest.DB{Pool: pool}}}, slog.New(slog.DiscardHandler)
+	b, quiet := &fixture{t: tb, pool: pool, Store: Store{pgtest.DB{Pool: pool}}}, slog.New(slog.DiscardHandler)
 	b.shop, err = pgstore.New(pgstore.Options{
 		DB: b.DB, Now: time.Now, Logger: quiet, Registry: prometheus.NewRegistry(),
 		ListenConn: func(ctx context.Context) (*pgx.Conn, error) { return pgx.ConnectConfig(ctx, config.ConnConfig) },
@@ -116,25 +116,25 @@ func newBed(tb testing.TB) *bed {
 	return b
 }
 
-func (b *bed) must(err error) {
+func (b *fixture) must(err error) {
 	b.t.Helper()
 	if err != nil {
 		b.t.Fatal(err)
 	}
 }
 
-func (b *bed) exec(sql string, args ...any) {
+func (b *fixture) exec(sql string, args ...any) {
 	b.t.Helper()
 	_, err := b.pool.Exec(b.t.Context(), sql, args...)
 	b.must(err)
 }
 
-func (b *bed) sink(name string) *memory {
-	m, _ := b.sinks.LoadOrStore(name, &memory{})
-	return m.(*memory)
+func (b *fixture) sink(name string) *memorySink {
+	m, _ := b.sinks.LoadOrStore(name, &memorySink{})
+	return m.(*memorySink)
 }
 
-func (b *bed) add(name string, change ...func(*pipeline.Sink)) *memory {
+func (b *fixture) addSink(name string, change ...func(*pipeline.Sink)) *memorySink {
 	b.t.Helper()
 	s, err := pipeline.Sink{Name: name, To: "https://sink.example/" + name}.Checked()
 	b.must(err)
@@ -148,8 +148,8 @@ func (b *bed) add(name string, change ...func(*pipeline.Sink)) *memory {
 
 func unit(n int) experiment.Unit { return experiment.Unit{Type: "user", ID: fmt.Sprint("u", n)} }
 
-// visit has a unit see its treatment and buy.
-func (b *bed) visit(ctx context.Context, n int) (experiment.EventID, error) {
+// simulateVisit assigns and exposes unit n, and records a purchase.
+func (b *fixture) simulateVisit(ctx context.Context, n int) (experiment.EventID, error) {
 	e := experiment.Event{
 		ID: experiment.EventID(uuid.New()), Unit: unit(n), Type: experiment.EventPurchase, OccurredAt: time.Now(), ItemsTotal: new(int64(n)), Currency: "EUR",
 		Order: fmt.Sprint("o", n), Value: new(0.1 + float64(n)/3), Properties: map[string]experiment.Value{"note": experiment.StringValue("\"ü\\\n😀")},
@@ -160,14 +160,14 @@ func (b *bed) visit(ctx context.Context, n int) (experiment.EventID, error) {
 	return e.ID, errors.Join(assigned, exposed, recorded)
 }
 
-// fill adds events quickly.
-func (b *bed) fill(n int) {
+// insertEvents inserts n events with one statement.
+func (b *fixture) insertEvents(n int) {
 	b.t.Helper()
 	b.exec(`INSERT INTO event (id, unit_key, type, occurred_at, received_at) SELECT gen_random_uuid(), gen_random_uuid(), 'view', now(), now() FROM generate_series(1, $1)`, n)
 }
 
-// await returns the status of a sink once it is as wanted.
-func (b *bed) await(name string, ok func(pipeline.Status) bool) (found pipeline.Status) {
+// awaitStatus waits until the status of a sink satisfies ok, and returns that status.
+func (b *fixture) awaitStatus(name string, ok func(pipeline.Status) bool) (found pipeline.Status) {
 	b.t.Helper()
 	ctx, cancel := context.WithTimeout(b.t.Context(), 2*time.Minute)
 	defer cancel()
@@ -186,10 +186,10 @@ func (b *bed) await(name string, ok func(pipeline.Status) bool) (found pipeline.
 	return found
 }
 
-func caughtUp(s pipeline.Status) bool { return s.Whole && s.LagRows == 0 }
+func isCaughtUp(s pipeline.Status) bool { return s.Whole && s.LagRows == 0 }
 
-// moment is all rows at a place, by table and key.
-type moment struct {
+// tableSnapshot holds all rows at one offset, by table and key.
+type tableSnapshot struct {
 	place pipeline.Place
 	rows  map[string]string
 }
@@ -204,8 +204,8 @@ func flatten(tables map[string]map[string]pipeline.Record) map[string]string {
 	return out
 }
 
-// look reads the tables themselves, as a report does. It is not ok if that moment has no place.
-func (b *bed) look() (m moment, ok bool) {
+// readTables reads the source tables directly, as a report does. ok is false if the snapshot has no offset.
+func (b *fixture) readTables() (m tableSnapshot, ok bool) {
 	b.t.Helper()
 	ctx := b.t.Context()
 	b.must(b.DB.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
@@ -219,22 +219,23 @@ func (b *bed) look() (m moment, ok bool) {
 					return err
 				}
 			}
-			m = moment{*place, flatten(pipeline.Current(all, *place))}
+			m = tableSnapshot{*place, flatten(pipeline.Current(all, *place))}
 			return nil
 		})
 	}))
 	return m, ok
 }
 
-// expect checks that a sink shows what the tables did, or do now.
-func (b *bed) expect(name string, moments ...moment) {
+// expectSinkMatches waits until a sink has caught up. It then checks that the sink matches the tables, both now and at each of the
+// earlier snapshots.
+func (b *fixture) expectSinkMatches(name string, moments ...tableSnapshot) {
 	b.t.Helper()
-	b.await(name, caughtUp)
-	now, ok := b.look()
+	b.awaitStatus(name, isCaughtUp)
+	now, ok := b.readTables()
 	if !ok {
-		b.t.Fatal("a quiet database has no place")
+		b.t.Fatal("an idle database has no offset")
 	}
-	_, got := b.sink(name).all()
+	_, got := b.sink(name).copyContents()
 	for _, m := range append(moments, now) {
 		if shown := flatten(pipeline.Current(got, m.place)); !maps.Equal(m.rows, shown) {
 			b.t.Fatalf("%s at %v (-tables +sink):\n%.3000s", name, m.place, cmp.Diff(m.rows, shown))

@@ -4,23 +4,23 @@ import "testing"
 
 func TestRunner_resendsARefusedBatch(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
-	m := b.add("lake")
-	b.expect("lake")
+	b := newFixture(t)
+	m := b.addSink("lake")
+	b.expectSinkMatches("lake")
 	m.refuses.Store(2)
-	b.fill(3)
-	b.expect("lake")
+	b.insertEvents(3)
+	b.expectSinkMatches("lake")
 }
 
 func TestRunner_resendsAnUnconfirmedBatchUnderItsID(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
-	m := b.add("lake")
-	b.expect("lake")
-	m.unsure.Store(true)
-	b.fill(3)
-	b.expect("lake")
-	batches, _ := m.all()
+	b := newFixture(t)
+	m := b.addSink("lake")
+	b.expectSinkMatches("lake")
+	m.losesNextAck.Store(true)
+	b.insertEvents(3)
+	b.expectSinkMatches("lake")
+	batches, _ := m.copyContents()
 	ids, deliveries := map[string]bool{}, 0
 	for _, batch := range batches {
 		if len(batch.Records) == 3 && batch.Records[0].Table.Name == "events" {
@@ -34,25 +34,25 @@ func TestRunner_resendsAnUnconfirmedBatchUnderItsID(t *testing.T) {
 
 func TestRunner_keepsChangesForTheSlowestSink(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
-	b.add("fast")
-	b.add("slow")
-	b.expect("slow")
+	b := newFixture(t)
+	b.addSink("fast")
+	b.addSink("slow")
+	b.expectSinkMatches("slow")
 	b.must(b.Pause(t.Context(), "slow", true))
 	for range 3 { // The Runner deletes delivered changes in every round.
-		b.fill(2)
-		b.expect("fast")
+		b.insertEvents(2)
+		b.expectSinkMatches("fast")
 	}
 	b.must(b.Pause(t.Context(), "slow", false))
-	b.expect("slow")
+	b.expectSinkMatches("slow")
 }
 
 func TestRunner_reportsTheWarningOfASink(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newFixture(t)
 	b.sink("lake").warning = "the disk is not synced"
-	b.add("lake")
-	s := b.await("lake", caughtUp)
+	b.addSink("lake")
+	s := b.awaitStatus("lake", isCaughtUp)
 	if remarks := s.Remarks(); len(remarks) != 1 || remarks[0] != "warning: the disk is not synced" || s.State() != "streaming" {
 		t.Errorf("the sink is %s, with the remarks %q", s.State(), remarks)
 	}
