@@ -25,7 +25,7 @@ func TestDirectory_thatHangs(t *testing.T) {
 		}
 		close(back)
 		if err := try(); err != nil {
-			t.Errorf("do() = %v once the share is back", err)
+			t.Errorf("do() = %v after the network share has recovered", err)
 		}
 	})
 }

@@ -12,8 +12,7 @@ import (
 	"github.com/xpd-platform/xpd/simulation/readback"
 )
 
-// Spark and Trino pass over pages by what the file's index says of them. DuckDB and Arrow do not
-// look at it, so they would not show that it is wrong.
+// Spark and Trino use the page index to skip pages. DuckDB and Arrow ignore the index, so reading the file with them would not reveal a wrong index.
 func TestEncode_indexOfPages(t *testing.T) {
 	t.Parallel()
 	events := readback.Events(0, 9000)

@@ -19,7 +19,7 @@ import (
 	"github.com/xpd-platform/xpd/simulation/readback"
 )
 
-func march() pipeline.EventQuery {
+func newMarchQuery() pipeline.EventQuery {
 	return pipeline.EventQuery{Generation: 7, From: time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC), To: time.Date(2026, 4, 1, 0, 0, 0, 0, time.UTC)}
 }
 
@@ -29,7 +29,7 @@ func expectEvents(t *testing.T, w pipeline.Writer, want ...string) {
 	for _, id := range want {
 		wanted[pipeline.FingerprintEvent(id, "visit", "u")] = true
 	}
-	for q := march(); ; {
+	for q := newMarchQuery(); ; {
 		page, err := pipeline.ListEvents(t.Context(), w, q)
 		if err != nil || page.Unreadable != "" {
 			t.Fatalf("ListEvents() = %q, %v", page.Unreadable, err)
@@ -48,8 +48,8 @@ func expectEvents(t *testing.T, w pipeline.Writer, want ...string) {
 
 func TestListEvents_selectsTheGenerationAndThePeriod(t *testing.T) {
 	t.Parallel()
-	dir, q := t.TempDir(), march()
-	w := open(t, dir, "events")
+	dir, q := t.TempDir(), newMarchQuery()
+	w := openWriter(t, dir, "events")
 	expectEvents(t, w)
 	visit := func(position int64, id string, change map[string]any) pipeline.Record {
 		values := map[string]any{"type": "visit", "unit_key": "u", "occurred_at": q.From}
@@ -58,7 +58,7 @@ func TestListEvents_selectsTheGenerationAndThePeriod(t *testing.T) {
 	}
 	early := readback.Batch(visit(1, "sent before its time", nil))
 	early.Day = q.From.AddDate(0, -1, 0)
-	write(t, w, early, readback.Batch(
+	writeBatches(t, w, early, readback.Batch(
 		visit(2, "first", nil), visit(3, "last", map[string]any{"occurred_at": q.To.Add(-time.Microsecond)}),
 		visit(4, "too early", map[string]any{"occurred_at": q.From.Add(-time.Microsecond)}), visit(5, "too late", map[string]any{"occurred_at": q.To}),
 		visit(6, "deleted", map[string]any{"deleted": true}), visit(7, "other generation", map[string]any{"generation": int64(6)}),
@@ -93,7 +93,7 @@ func TestListEvents_readsManyFilesAndCompactedFiles(t *testing.T) {
 		events := make([]compactedEvent, rows)
 		for i := range events {
 			ids = append(ids, fmt.Sprint(file, "/", i))
-			events[i] = compactedEvent{padding, march().From, new(int64(7)), new(ids[len(ids)-1]), new(false), new("u"), new("visit")}
+			events[i] = compactedEvent{padding, newMarchQuery().From, new(int64(7)), new(ids[len(ids)-1]), new(false), new("u"), new("visit")}
 		}
 		day := filepath.Join(dir, fmt.Sprintf("events/day=2026-03-0%d", 1+file%3))
 		err := errors.Join(os.MkdirAll(day, 0o700), parquetgo.WriteFile(fmt.Sprintf("%s/%03d.parquet", day, file), events, parquetgo.MaxRowsPerRowGroup(50_000)))
@@ -101,7 +101,7 @@ func TestListEvents_readsManyFilesAndCompactedFiles(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	expectEvents(t, open(t, dir), ids...)
+	expectEvents(t, openWriter(t, dir), ids...)
 }
 
 func TestListEvents_namesTheMissingS3Permission(t *testing.T) {
@@ -112,7 +112,7 @@ func TestListEvents_namesTheMissingS3Permission(t *testing.T) {
 		}
 	}))
 	defer writeOnly.Close()
-	page, err := pipeline.ListEvents(t.Context(), open(t, "s3://lake/shop?endpoint="+writeOnly.URL), march())
+	page, err := pipeline.ListEvents(t.Context(), openWriter(t, "s3://lake/shop?endpoint="+writeOnly.URL), newMarchQuery())
 	if err != nil || !strings.HasSuffix(page.Unreadable, "the action s3:ListBucket on lake") {
 		t.Errorf("ListEvents() = %+v, %v", page, err)
 	}

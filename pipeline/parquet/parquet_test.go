@@ -22,11 +22,11 @@ import (
 	"github.com/xpd-platform/xpd/simulation/readback"
 )
 
-func someKeys(part string) string { return "hush-" + part }
+func lookUpCredential(part string) string { return "hush-" + part }
 
-func open(tb testing.TB, to string, tables ...string) pipeline.Writer {
+func openWriter(tb testing.TB, to string, tables ...string) pipeline.Writer {
 	tb.Helper()
-	w, err := parquet.Open(tb.Context(), pipeline.Sink{Name: "lake", To: to, Tables: tables}, someKeys)
+	w, err := parquet.Open(tb.Context(), pipeline.Sink{Name: "lake", To: to, Tables: tables}, lookUpCredential)
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -34,7 +34,7 @@ func open(tb testing.TB, to string, tables ...string) pipeline.Writer {
 	return w
 }
 
-func write(t *testing.T, w pipeline.Writer, batches ...pipeline.Batch) {
+func writeBatches(t *testing.T, w pipeline.Writer, batches ...pipeline.Batch) {
 	t.Helper()
 	for _, b := range batches {
 		if err := w.Write(t.Context(), b); err != nil {
@@ -43,7 +43,7 @@ func write(t *testing.T, w pipeline.Writer, batches ...pipeline.Batch) {
 	}
 }
 
-func has(t *testing.T, dir string, batches ...pipeline.Batch) {
+func checkDirectoryHas(t *testing.T, dir string, batches ...pipeline.Batch) {
 	t.Helper()
 	c, err := readback.Parquet(dir)
 	if err != nil {
@@ -54,7 +54,7 @@ func has(t *testing.T, dir string, batches ...pipeline.Batch) {
 	}
 }
 
-func filesIn(t *testing.T, dir string) (names []string) {
+func listFiles(t *testing.T, dir string) (names []string) {
 	t.Helper()
 	err := fs.WalkDir(os.DirFS(dir), ".", func(name string, e fs.DirEntry, err error) error {
 		if err == nil && !e.IsDir() {
@@ -71,44 +71,44 @@ func filesIn(t *testing.T, dir string) (names []string) {
 func TestWrite(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	first, second := readback.Batch(readback.Awkward()...), readback.Batch(readback.Events(100, 9000)...) // of several pages
+	first, second := readback.Batch(readback.Awkward()...), readback.Batch(readback.Events(100, 9000)...) // The second batch spans several pages.
 	first.Whole = false
-	write(t, open(t, dir), first)
-	has(t, dir, first)
+	writeBatches(t, openWriter(t, dir), first)
+	checkDirectoryHas(t, dir, first)
 	none := pipeline.Batch{ID: "later", Through: pipeline.Place{Generation: 7, Position: 10_000}, Whole: true}
-	write(t, open(t, dir), first, second, second, none)
-	has(t, dir, first, second, none)
+	writeBatches(t, openWriter(t, dir), first, second, second, none)
+	checkDirectoryHas(t, dir, first, second, none)
 }
 
 func TestHas(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	w := open(t, dir)
+	w := openWriter(t, dir)
 	has := func(generation int64) string {
 		return fmt.Sprint(pipeline.Has(t.Context(), w, pipeline.Place{Generation: generation}))
 	}
 	empty := has(7)
-	write(t, w, readback.Batch(readback.Events(0, 1)...))
+	writeBatches(t, w, readback.Batch(readback.Events(0, 1)...))
 	if got := []string{empty, has(7), has(8)}; !slices.Equal(got, []string{"false <nil>", "true <nil>", "false <nil>"}) {
 		t.Errorf("empty, written, and of a later generation: %q", got)
 	}
 	if os.RemoveAll(dir) != nil || !strings.Contains(has(7), "does not exist: create it") {
-		t.Errorf("without its share: %s", has(7))
+		t.Errorf("Has() without the directory = %s", has(7))
 	}
 }
 
 func TestWrite_layout(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	w := open(t, dir+"/", "units", "events")
-	if left := filesIn(t, dir); left != nil {
+	w := openWriter(t, dir+"/", "units", "events")
+	if left := listFiles(t, dir); left != nil {
 		t.Errorf("Open() leaves %q", left)
 	}
 	b := readback.Batch(readback.Events(0, 2)...)
 	b.Day = b.Day.In(time.FixedZone("east", 3600))
-	write(t, w, b)
+	writeBatches(t, w, b)
 	want := []string{"_place.json", "events/day=1970-01-01/columns.parquet", "events/day=2026-03-01/7-0000000000002.parquet", "units/day=1970-01-01/columns.parquet"}
-	if diff := cmp.Diff(want, filesIn(t, dir)); diff != "" {
+	if diff := cmp.Diff(want, listFiles(t, dir)); diff != "" {
 		t.Errorf("files (-want +got):\n%s", diff)
 	}
 }
@@ -116,23 +116,23 @@ func TestWrite_layout(t *testing.T) {
 func TestWrite_offsetMarkerFollowsAllFiles(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	w, first, second := open(t, dir), readback.Batch(readback.Events(0, 2)...), readback.Batch(readback.Events(2, 2)...)
-	write(t, w, first)
+	w, first, second := openWriter(t, dir), readback.Batch(readback.Events(0, 2)...), readback.Batch(readback.Events(2, 2)...)
+	writeBatches(t, w, first)
 	obstacle := filepath.Join(dir, "events/day=2026-03-01", second.ID+".parquet")
 	if err := os.Mkdir(obstacle, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	before := filesIn(t, dir)
+	before := listFiles(t, dir)
 	if err := w.Write(t.Context(), second); err == nil {
-		t.Error("Write() over a folder succeeds")
+		t.Error("Write() succeeded although a directory has the file's name")
 	}
-	if diff := cmp.Diff(before, filesIn(t, dir)); diff != "" || os.Remove(obstacle) != nil {
+	if diff := cmp.Diff(before, listFiles(t, dir)); diff != "" || os.Remove(obstacle) != nil {
 		t.Errorf("files (-before +after):\n%s", diff)
 	}
-	has(t, dir, first)
+	checkDirectoryHas(t, dir, first)
 }
 
-// The old primary and the new one write the same batch, and somebody reads. Two paths stand for two hosts.
+// The old and the new primary write the same batch while a consumer reads the directory. The two paths simulate two hosts.
 func TestWrite_exposesNoPartialFile(t *testing.T) {
 	t.Parallel()
 	dir, link := t.TempDir(), filepath.Join(t.TempDir(), "share")
@@ -140,10 +140,10 @@ func TestWrite_exposesNoPartialFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	b := readback.Batch(readback.Events(0, 300)...)
-	write(t, open(t, dir, "events"), b)
+	writeBatches(t, openWriter(t, dir, "events"), b)
 	var writers sync.WaitGroup
 	var done atomic.Int32
-	for _, w := range []pipeline.Writer{open(t, dir, "events"), open(t, link, "events")} {
+	for _, w := range []pipeline.Writer{openWriter(t, dir, "events"), openWriter(t, link, "events")} {
 		writers.Go(func() {
 			defer done.Add(1)
 			for range 15 {
@@ -155,14 +155,14 @@ func TestWrite_exposesNoPartialFile(t *testing.T) {
 	}
 	defer writers.Wait()
 	for done.Load() < 2 {
-		has(t, dir, b)
+		checkDirectoryHas(t, dir, b)
 	}
 }
 
 func TestWrite_doesNotCreateMissingDirectory(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	w := open(t, dir)
+	w := openWriter(t, dir)
 	if err := os.Remove(dir); err != nil {
 		t.Fatal(err)
 	}
@@ -173,7 +173,7 @@ func TestWrite_doesNotCreateMissingDirectory(t *testing.T) {
 
 func TestWrite_refusesAValueOfAnotherType(t *testing.T) {
 	t.Parallel()
-	err := open(t, t.TempDir(), "events").Write(t.Context(), readback.Batch(readback.Row("events", 1, "e", map[string]any{"occurred_at": "infinity"})))
+	err := openWriter(t, t.TempDir(), "events").Write(t.Context(), readback.Batch(readback.Row("events", 1, "e", map[string]any{"occurred_at": "infinity"})))
 	if err == nil || !strings.Contains(err.Error(), "occurred_at of events row e") {
 		t.Errorf("Write() = %v", err)
 	}
@@ -188,14 +188,15 @@ func TestOpen_removesAbandonedFiles(t *testing.T) {
 			t.Fatal("cannot make", file)
 		}
 	}
-	open(t, dir)
-	if diff := cmp.Diff([]string{".unfinished-new", "notes"}, filesIn(t, dir)); diff != "" {
+	openWriter(t, dir)
+	if diff := cmp.Diff([]string{".unfinished-new", "notes"}, listFiles(t, dir)); diff != "" {
 		t.Errorf("files (-want +got):\n%s", diff)
 	}
 }
 
-// answering returns the address of a bucket whose server always says the same. simulation/lake has a real one.
-func answering(t *testing.T, status int, body string) string {
+// startStubS3 starts a server that always sends the same response, and returns the URL of a bucket on that server. The tests in
+// simulation/lake use a real S3 server.
+func startStubS3(t *testing.T, status int, body string) string {
 	t.Helper()
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(status)
@@ -216,15 +217,15 @@ func TestOpen_errorsGiveAdvice(t *testing.T) {
 		"s3://lake" + nowhere + "&hush=1":           "may contain only endpoint=…&region=…",
 		"s3://lake" + nowhere + "/path":             "expected the endpoint as HOST",
 		"s3://lake" + nowhere + "&region=EU%20west": "expected a region",
-		answering(t, 403, "<Error><Code>AccessDenied</Code><Message>hush-id may not</Message></Error>"):                                                          "allow sink.lake.id the action s3:PutObject on lake/shop/*",
-		answering(t, 400, "<Error><Code>AuthorizationHeaderMalformed</Code><Region>eu-west-1</Region></Error>"):                                                  "set region=eu-west-1",
-		answering(t, 403, "<Error><Code>AccessDenied</Code><Message>User: hush is not authorized to perform: kms:GenerateDataKey on resource</Message></Error>"): "allow sink.lake.id the action kms:GenerateDataKey on that key",
-		answering(t, 400, "<Error><Code>KMS.DisabledException</Code></Error>"):                                                                                   "KMS key exists and is enabled",
+		startStubS3(t, 403, "<Error><Code>AccessDenied</Code><Message>hush-id may not</Message></Error>"):                                                          "allow sink.lake.id the action s3:PutObject on lake/shop/*",
+		startStubS3(t, 400, "<Error><Code>AuthorizationHeaderMalformed</Code><Region>eu-west-1</Region></Error>"):                                                  "set region=eu-west-1",
+		startStubS3(t, 403, "<Error><Code>AccessDenied</Code><Message>User: hush is not authorized to perform: kms:GenerateDataKey on resource</Message></Error>"): "allow sink.lake.id the action kms:GenerateDataKey on that key",
+		startStubS3(t, 400, "<Error><Code>KMS.DisabledException</Code></Error>"):                                                                                   "KMS key exists and is enabled",
 
-		answering(t, 400, "<html>hush</html>"):                   "400 Bad Request: check that the endpoint is an S3 server",
-		strings.Replace(answering(t, 400, ""), "http://", "", 1): "set endpoint=http://",
+		startStubS3(t, 400, "<html>hush</html>"):                   "400 Bad Request: check that the endpoint is an S3 server",
+		strings.Replace(startStubS3(t, 400, ""), "http://", "", 1): "set endpoint=http://",
 	} {
-		_, err := parquet.Open(t.Context(), pipeline.Sink{Name: "lake", To: to}, someKeys)
+		_, err := parquet.Open(t.Context(), pipeline.Sink{Name: "lake", To: to}, lookUpCredential)
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hush") {
 			t.Errorf("Open(%s) = %v, want %q", to, err, want)
 		}
@@ -243,7 +244,7 @@ func TestOpen_usesTheHostRoleOnlyIfConfigured(t *testing.T) { //nolint:parallelt
 		signed.Store(r.Header.Get("Authorization"))
 	}))
 	defer s.Close()
-	for name, value := range map[string]string{ // so that the role is asked for here, and nowhere else
+	for name, value := range map[string]string{ // These variables make the client request the role only from the test's server.
 		"AWS_CONTAINER_CREDENTIALS_FULL_URI": s.URL + "/role", "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI": "", "AWS_WEB_IDENTITY_TOKEN_FILE": "",
 		"AWS_CONTAINER_AUTHORIZATION_TOKEN": "", "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE": "", "AWS_ACCESS_KEY_ID": "ENV", "AWS_SECRET_ACCESS_KEY": "ENV",
 	} {
@@ -252,7 +253,7 @@ func TestOpen_usesTheHostRoleOnlyIfConfigured(t *testing.T) { //nolint:parallelt
 	sink := pipeline.Sink{Name: "lake", To: "s3://lake?endpoint=" + s.URL}
 	_, err := parquet.Open(t.Context(), sink, func(string) string { return "" })
 	if err == nil || !strings.Contains(err.Error(), "add sink.lake.id = ") || asked.Load() > 0 || signed.Load() != nil {
-		t.Fatalf("Open() without keys = %v, asks %d times for the role and signs %q", err, asked.Load(), signed.Load())
+		t.Fatalf("Open() without credentials = %v, with %d role requests and the signature %q", err, asked.Load(), signed.Load())
 	}
 	w, err := parquet.Open(t.Context(), sink, func(part string) string { return map[string]string{"id": "instance-role"}[part] })
 	if err != nil {
@@ -271,14 +272,14 @@ func TestOpen_endsWithItsContext(t *testing.T) {
 	s := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { cancel(); <-over }))
 	defer s.Close()
 	defer close(over)
-	if _, err := parquet.Open(ctx, pipeline.Sink{To: "s3://lake?endpoint=" + s.URL}, someKeys); err == nil {
-		t.Error("Open() succeeds")
+	if _, err := parquet.Open(ctx, pipeline.Sink{To: "s3://lake?endpoint=" + s.URL}, lookUpCredential); err == nil {
+		t.Error("Open() succeeded, want an error")
 	}
 }
 
 func BenchmarkWrite(b *testing.B) {
 	dir := b.TempDir()
-	readback.Measure(b, open(b, dir))
+	readback.Measure(b, openWriter(b, dir))
 	if info, err := os.Stat(dir + "/events/day=2026-03-01/7-0000000050000.parquet"); err == nil {
 		b.ReportMetric(float64(info.Size())/50_000, "B/row")
 	}
