@@ -8,7 +8,7 @@ import (
 	"github.com/xpd-platform/xpd/client"
 )
 
-// BenchmarkRecommend asks the largest model that there can be about a unit with a full basis.
+// BenchmarkRecommend queries a model with the maximum number of items, for a unit with the maximum history (MaxBasis items).
 func BenchmarkRecommend(b *testing.B) {
 	for _, factors := range []int{32, maxFactors} {
 		b.Run(strconv.Itoa(factors)+" factors", func(b *testing.B) {

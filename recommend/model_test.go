@@ -24,23 +24,25 @@ func must(t testing.TB, err error) { //nolint:thelper // as in all tests here
 	}
 }
 
-func same[T any](t *testing.T, what string, got, want T) {
+func checkEqual[T any](t *testing.T, what string, got, want T) {
 	t.Helper()
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("%s (-want +got):\n%s", what, diff)
 	}
 }
 
-func did(eventType string, daysAgo int, items ...string) (deeds []recommend.Deed) {
+func newInteractions(eventType string, daysAgo int, items ...string) (deeds []recommend.Deed) {
 	for _, item := range items {
 		deeds = append(deeds, recommend.Deed{Item: item, Type: eventType, Count: 1, Last: today.AddDate(0, 0, -daysAgo)})
 	}
 	return deeds
 }
 
-func bought(items ...string) []recommend.Deed { return did(client.EventBought, 1, items...) }
+func newPurchases(items ...string) []recommend.Deed {
+	return newInteractions(client.EventBought, 1, items...)
+}
 
-func gather(tb testing.TB, s client.ModelSettings, l recommend.Limits, people [][]recommend.Deed) *recommend.Data {
+func gatherData(tb testing.TB, s client.ModelSettings, l recommend.Limits, people [][]recommend.Deed) *recommend.Data {
 	tb.Helper()
 	s, err := recommend.Complete("any", s)
 	must(tb, err)
@@ -54,8 +56,8 @@ func gather(tb testing.TB, s client.ModelSettings, l recommend.Limits, people []
 	return g.Data()
 }
 
-// learn returns the model as another node would read it.
-func learn(tb testing.TB, data *recommend.Data) (*recommend.Model, client.ModelVersion) {
+// trainAndReload trains a model, and returns the model after encoding and decoding it, as another node would load it.
+func trainAndReload(tb testing.TB, data *recommend.Data) (*recommend.Model, client.ModelVersion) {
 	tb.Helper()
 	m, v, err := recommend.Train(data, recommend.Watcher{Step: func(string) {}, GoOn: func() error { return nil }})
 	must(tb, err)
@@ -66,30 +68,32 @@ func learn(tb testing.TB, data *recommend.Data) (*recommend.Model, client.ModelV
 	return m, v
 }
 
-func train(tb testing.TB, s client.ModelSettings, people [][]recommend.Deed) (*recommend.Model, client.ModelVersion) {
+func trainModel(tb testing.TB, s client.ModelSettings, people [][]recommend.Deed) (*recommend.Model, client.ModelVersion) {
 	tb.Helper()
-	return learn(tb, gather(tb, s, recommend.DefaultLimits(), people))
+	return trainAndReload(tb, gatherData(tb, s, recommend.DefaultLimits(), people))
 }
 
-func names(all []client.Recommended) (items []string) {
+func listItemNames(all []client.Recommended) (items []string) {
 	for _, one := range all {
 		items = append(items, one.Item)
 	}
 	return items
 }
 
-func grocer() [][]recommend.Deed {
+func newGroceryHistories() [][]recommend.Deed {
 	return slices.Concat(
-		slices.Repeat([][]recommend.Deed{bought("milk")}, 30),
-		slices.Repeat([][]recommend.Deed{bought("tea", "pot")}, 12),
-		slices.Repeat([][]recommend.Deed{bought("nail", "hammer")}, 10),
-		[][]recommend.Deed{bought("tea"), bought("nail")},
+		slices.Repeat([][]recommend.Deed{newPurchases("milk")}, 30),
+		slices.Repeat([][]recommend.Deed{newPurchases("tea", "pot")}, 12),
+		slices.Repeat([][]recommend.Deed{newPurchases("nail", "hammer")}, 10),
+		[][]recommend.Deed{newPurchases("tea"), newPurchases("nail")},
 	)
 }
 
 func TestRecommend(t *testing.T) {
 	t.Parallel()
-	viewed := func(daysAgo int, item string) []recommend.Deed { return did(client.EventViewed, daysAgo, item) }
+	viewed := func(daysAgo int, item string) []recommend.Deed {
+		return newInteractions(client.EventViewed, daysAgo, item)
+	}
 	unsigned := []recommend.Deed{{Item: "nail", Type: client.EventBought, Count: 1, Last: today, Unsigned: true}}
 	tests := []struct {
 		name string
@@ -98,21 +102,21 @@ func TestRecommend(t *testing.T) {
 		rule client.ItemRule
 		want []string
 	}{
-		{name: "somebody unknown", want: []string{"milk", "tea"}},
-		{name: "only unknown items", q: recommend.Question{Deeds: bought("new")}, want: []string{"milk", "tea"}},
-		{name: "what was bought stays out", q: recommend.Question{Deeds: bought("nail", "milk")}, want: []string{"hammer"}},
+		{name: "an unknown unit", want: []string{"milk", "tea"}},
+		{name: "only unknown items", q: recommend.Question{Deeds: newPurchases("new")}, want: []string{"milk", "tea"}},
+		{name: "purchased items are excluded", q: recommend.Question{Deeds: newPurchases("nail", "milk")}, want: []string{"hammer"}},
 		{name: "a view counts", q: recommend.Question{Deeds: viewed(0, "nail")}, want: []string{"hammer"}},
 		{name: "the later view counts more", q: recommend.Question{Deeds: slices.Concat(viewed(60, "tea"), viewed(0, "nail"))}, want: []string{"hammer"}},
-		{name: "a return takes it back", q: recommend.Question{Deeds: slices.Concat(bought("tea"), did(client.EventReturned, 0, "tea"))}, want: []string{"milk", "pot", "nail"}},
-		{name: "bought anew", q: recommend.Question{Deeds: slices.Concat(bought("nail"), did(client.EventReturned, 9, "nail"))}, want: []string{"hammer"}},
-		{name: "a product's page", q: recommend.Question{Deeds: bought("tea"), Items: []string{"nail"}}, want: []string{"hammer"}},
-		{name: "the shop excludes", q: recommend.Question{Exclude: []string{"milk", "none"}}, want: []string{"tea", "pot"}},
-		{name: "again", s: client.ModelSettings{AgainDays: 7}, q: recommend.Question{Deeds: did(client.EventBought, 8, "milk"), Items: []string{"new"}}, want: []string{"milk"}},
-		{name: "not yet again", s: client.ModelSettings{AgainDays: 7}, q: recommend.Question{Deeds: did(client.EventBought, 6, "milk"), Items: []string{"new"}}, want: []string{"tea"}},
+		{name: "a return cancels a purchase", q: recommend.Question{Deeds: slices.Concat(newPurchases("tea"), newInteractions(client.EventReturned, 0, "tea"))}, want: []string{"milk", "pot", "nail"}},
+		{name: "a purchase after a return counts", q: recommend.Question{Deeds: slices.Concat(newPurchases("nail"), newInteractions(client.EventReturned, 9, "nail"))}, want: []string{"hammer"}},
+		{name: "a product page", q: recommend.Question{Deeds: newPurchases("tea"), Items: []string{"nail"}}, want: []string{"hammer"}},
+		{name: "the request excludes items", q: recommend.Question{Exclude: []string{"milk", "none"}}, want: []string{"tea", "pot"}},
+		{name: "again", s: client.ModelSettings{AgainDays: 7}, q: recommend.Question{Deeds: newInteractions(client.EventBought, 8, "milk"), Items: []string{"new"}}, want: []string{"milk"}},
+		{name: "too early for a repeat purchase", s: client.ModelSettings{AgainDays: 7}, q: recommend.Question{Deeds: newInteractions(client.EventBought, 6, "milk"), Items: []string{"new"}}, want: []string{"tea"}},
 		{name: "unsigned", q: recommend.Question{Deeds: unsigned}, want: []string{"hammer"}},
 		{name: "unsigned skipped", s: client.ModelSettings{SkipUnsigned: true}, q: recommend.Question{Deeds: unsigned}, want: []string{"milk"}},
 		{name: "a rule", rule: client.ItemRule{Items: []string{"milk"}, Prefixes: []string{"te"}}, want: []string{"pot", "nail"}},
-		{name: "a rule of only", rule: client.ItemRule{Items: []string{"pot"}, Only: true}, q: recommend.Question{Deeds: bought("nail")}, want: []string{"pot"}},
+		{name: "an allowlist rule", rule: client.ItemRule{Items: []string{"pot"}, Only: true}, q: recommend.Question{Deeds: newPurchases("nail")}, want: []string{"pot"}},
 		{name: "another model's rule", rule: client.ItemRule{Items: []string{"milk"}, Models: []string{"other"}}, want: []string{"milk"}},
 	}
 	for _, kind := range []string{client.ModelBoughtTogether, client.ModelALS} {
@@ -120,24 +124,24 @@ func TestRecommend(t *testing.T) {
 			t.Run(kind+"/"+tt.name, func(t *testing.T) {
 				t.Parallel()
 				tt.s.Kind = kind
-				m, _ := train(t, tt.s, grocer())
+				m, _ := trainModel(t, tt.s, newGroceryHistories())
 				tt.q.Limit, tt.q.Now, tt.q.Barred = len(tt.want), today, m.Bar("any", []client.ItemRule{tt.rule})
-				same(t, "items", names(m.Recommend(tt.q)), tt.want)
+				checkEqual(t, "items", listItemNames(m.Recommend(tt.q)), tt.want)
 			})
 		}
 	}
 }
 
-// Items that have nothing to do with the unit's must not be given out as personal, by what rounding leaves.
+// Rounding errors must not make items that are unrelated to the unit's history appear as personalized recommendations.
 func TestRecommend_why(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []string{client.ModelBoughtTogether, client.ModelALS} {
-		m, _ := train(t, client.ModelSettings{Kind: kind}, grocer())
-		same(t, kind, m.Recommend(recommend.Question{Deeds: bought("nail"), Limit: 10, Why: true}), []client.Recommended{
+		m, _ := trainModel(t, client.ModelSettings{Kind: kind}, newGroceryHistories())
+		checkEqual(t, kind, m.Recommend(recommend.Question{Deeds: newPurchases("nail"), Limit: 10, Why: true}), []client.Recommended{
 			{Item: "hammer", Because: []string{"nail"}}, {Item: "milk", Popular: true}, {Item: "tea", Popular: true}, {Item: "pot", Popular: true},
 		})
-		for _, one := range m.Recommend(recommend.Question{Deeds: bought("nail", "tea"), Limit: 2, Why: true}) {
-			same(t, kind+": why "+one.Item, one.Because, map[string][]string{"hammer": {"nail"}, "pot": {"tea"}}[one.Item])
+		for _, one := range m.Recommend(recommend.Question{Deeds: newPurchases("nail", "tea"), Limit: 2, Why: true}) {
+			checkEqual(t, kind+": why "+one.Item, one.Because, map[string][]string{"hammer": {"nail"}, "pot": {"tea"}}[one.Item])
 		}
 	}
 }
@@ -146,15 +150,15 @@ func TestGatherer_exclusions(t *testing.T) {
 	t.Parallel()
 	var crawled []recommend.Deed
 	for i := range 50_000 {
-		crawled = append(crawled, bought(fmt.Sprint("page", i))...)
+		crawled = append(crawled, newPurchases(fmt.Sprint("page", i))...)
 	}
-	people := append(grocer(), crawled, []recommend.Deed{{Item: "spam", Type: client.EventBought, Count: 100_000, Last: today}})
+	people := append(newGroceryHistories(), crawled, []recommend.Deed{{Item: "spam", Type: client.EventBought, Count: 100_000, Last: today}})
 	people = append(people, slices.Repeat([][]recommend.Deed{
-		bought("undefined"), did(client.EventViewed, 1, "poster"), slices.Concat(bought("lemon"), did(client.EventReturned, 0, "lemon")),
+		newPurchases("undefined"), newInteractions(client.EventViewed, 1, "poster"), slices.Concat(newPurchases("lemon"), newInteractions(client.EventReturned, 0, "lemon")),
 	}, 50)...)
-	m, v := train(t, client.ModelSettings{Kind: client.ModelMostPopular}, people)
-	same(t, "items", m.Items, []string{"milk", "tea", "pot", "nail", "hammer", "spam"})
-	same(t, "remarks", v.Remarks, []string{"excluded as bots: 1 unit with more than 1,000 items"})
+	m, v := trainModel(t, client.ModelSettings{Kind: client.ModelMostPopular}, people)
+	checkEqual(t, "items", m.Items, []string{"milk", "tea", "pot", "nail", "hammer", "spam"})
+	checkEqual(t, "remarks", v.Remarks, []string{"excluded as bots: 1 unit with more than 1,000 items"})
 }
 
 func TestGatherer_limits(t *testing.T) {
@@ -169,23 +173,23 @@ func TestGatherer_limits(t *testing.T) {
 		{recommend.Limits{People: 99, Pairs: 35, Items: 9, Met: 9, OneHas: 9}, 32, []string{"milk", "pot", "tea"}, 1},
 		{recommend.Limits{People: 99, Pairs: 99, Items: 2, Met: 4, OneHas: 9}, 43, []string{"milk", "tea"}, 1},
 	} {
-		m, v := learn(t, gather(t, client.ModelSettings{Kind: client.ModelALS}, tt.limits, grocer()))
+		m, v := trainAndReload(t, gatherData(t, client.ModelSettings{Kind: client.ModelALS}, tt.limits, newGroceryHistories()))
 		if v.People != tt.people || !slices.Equal(m.Items, tt.items) || len(v.Remarks) != tt.remarks {
-			t.Errorf("%+v: %d people, %q, %q; want %d, %q and a remark", tt.limits, v.People, m.Items, v.Remarks, tt.people, tt.items)
+			t.Errorf("%+v: %d units, %q, %q; want %d, %q and one warning", tt.limits, v.People, m.Items, v.Remarks, tt.people, tt.items)
 		}
 	}
 }
 
-func TestTrain_ends(t *testing.T) {
+func TestTrain_returnsErrors(t *testing.T) {
 	t.Parallel()
 	stop := errors.New("stop")
 	w := recommend.Watcher{Step: func(string) {}, GoOn: func() error { return stop }}
 	for _, kind := range []string{client.ModelBoughtTogether, client.ModelALS} {
-		if _, _, err := recommend.Train(gather(t, client.ModelSettings{Kind: kind}, recommend.DefaultLimits(), grocer()), w); !errors.Is(err, stop) {
+		if _, _, err := recommend.Train(gatherData(t, client.ModelSettings{Kind: kind}, recommend.DefaultLimits(), newGroceryHistories()), w); !errors.Is(err, stop) {
 			t.Errorf("%s: %v, want the watcher's error", kind, err)
 		}
 	}
-	_, _, err := recommend.Train(gather(t, client.ModelSettings{Kind: client.ModelMostPopular}, recommend.DefaultLimits(), nil), w)
+	_, _, err := recommend.Train(gatherData(t, client.ModelSettings{Kind: client.ModelMostPopular}, recommend.DefaultLimits(), nil), w)
 	if err == nil || !strings.Contains(err.Error(), "no event of the type bought with the property item") {
 		t.Errorf("without events: %v", err)
 	}
@@ -193,11 +197,11 @@ func TestTrain_ends(t *testing.T) {
 
 func TestDecode_refusesTruncatedModel(t *testing.T) {
 	t.Parallel()
-	m, _ := train(t, client.ModelSettings{Kind: client.ModelALS}, grocer())
+	m, _ := trainModel(t, client.ModelSettings{Kind: client.ModelALS}, newGroceryHistories())
 	stored, err := m.Encode()
 	must(t, err)
 	if _, err := recommend.Decode(stored[:len(stored)-1]); err == nil {
-		t.Error("a model without its end was read")
+		t.Error("Decode accepted a truncated model")
 	}
 }
 

@@ -15,12 +15,12 @@ import (
 	"github.com/xpd-platform/xpd/simulation/tastes"
 )
 
-// Customers that the training has never seen are shown their own shelves, from their deeds alone.
+// Customers who were not in the training data get items from their preferred shelves, based only on their own interactions.
 func TestKnownTastes(t *testing.T) {
 	t.Parallel()
 	shop := tastes.Shop{Seed: 1, Customers: 3000, Shelves: 12, PerShelf: 40}
 	deeds := func(c tastes.Customer) []recommend.Deed {
-		return slices.Concat(bought(c.Bought...), did(client.EventViewed, 1, c.Viewed...))
+		return slices.Concat(newPurchases(c.Bought...), newInteractions(client.EventViewed, 1, c.Viewed...))
 	}
 	var people [][]recommend.Deed
 	for no := range shop.Customers {
@@ -30,14 +30,14 @@ func TestKnownTastes(t *testing.T) {
 	var popular []bool
 	for _, tt := range []struct {
 		kind     string
-		from, to float64 // share of items from the two shelves, of twelve, that a customer likes
+		from, to float64 // the bounds for the share of items from the customer's two preferred shelves, out of twelve
 	}{{client.ModelMostPopular, 0.1, 0.2}, {client.ModelBoughtTogether, 0.6, 1}, {client.ModelALS, 0.8, 1}} {
-		m, v := train(t, client.ModelSettings{Kind: tt.kind}, people)
+		m, v := trainModel(t, client.ModelSettings{Kind: tt.kind}, people)
 		var found []bool
 		var wanted float64
 		for no := range strangers {
 			c := shop.Customer(shop.Customers + no)
-			items := names(m.Recommend(recommend.Question{Deeds: deeds(c), Limit: 10}))
+			items := listItemNames(m.Recommend(recommend.Question{Deeds: deeds(c), Limit: 10}))
 			next := shop.Pick(c)
 			for slices.Contains(c.Bought, next) {
 				next = shop.Pick(c)
@@ -51,15 +51,15 @@ func TestKnownTastes(t *testing.T) {
 		check := recommend.Compare(found, popular)
 		t.Logf("%-15s  from their shelves %.1f %%, next purchase %s, lead %s", tt.kind, 100*wanted, recommend.SayShare(check.Found), recommend.SayShare(check.Lead))
 		if wanted < tt.from || wanted > tt.to {
-			t.Errorf("%s: %.2f of the items are wanted, not %g to %g", tt.kind, wanted, tt.from, tt.to)
+			t.Errorf("%s: %.2f of the items are from preferred shelves, want %g to %g", tt.kind, wanted, tt.from, tt.to)
 		}
 		if tt.kind != client.ModelMostPopular && (check.Lead.Low <= 0 || v.Check.Lead.Share <= 0) {
-			t.Errorf("%s leads by %+v, and by its own check %+v", tt.kind, check.Lead, v.Check.Lead)
+			t.Errorf("%s: the lead over most popular is %+v, and %+v in the training's own evaluation; want both positive", tt.kind, check.Lead, v.Check.Lead)
 		}
 	}
 }
 
-// Where there are no tastes, a training's own check must not find any.
+// If all customers have the same preferences, the training's evaluation must not find a lead over the most popular items.
 func TestCheck_withoutTastes(t *testing.T) {
 	t.Parallel()
 	shop := tastes.Shop{Seed: 1, Shelves: 2, PerShelf: 100}
@@ -67,12 +67,12 @@ func TestCheck_withoutTastes(t *testing.T) {
 	for no := range 4000 {
 		c := shop.Customer(no)
 		c.Likes = [2]string{"tea", "tea"}
-		people = append(people, bought(shop.Pick(c), shop.Pick(c), shop.Pick(c), shop.Pick(c)))
+		people = append(people, newPurchases(shop.Pick(c), shop.Pick(c), shop.Pick(c), shop.Pick(c)))
 	}
 	for _, s := range []client.ModelSettings{{Kind: client.ModelBoughtTogether}, {Kind: client.ModelALS, Factors: 16}} {
-		_, v := train(t, s, people)
+		_, v := trainModel(t, s, people)
 		if t.Log(s.Kind, recommend.SayCheck(v)); v.Check.Lead.Low > 0 {
-			t.Errorf("%s has seen what was hidden", s.Kind)
+			t.Errorf("%s has a lead, which suggests that held-out items leaked into the training", s.Kind)
 		}
 	}
 }
@@ -95,7 +95,7 @@ func TestCompare(t *testing.T) {
 		}
 	}
 	if math.Abs(covered[0]-0.95) > 0.02 || math.Abs(covered[1]-0.95) > 0.02 {
-		t.Errorf("the intervals of share and lead hold in %.3f of all cases, want 0.95", covered)
+		t.Errorf("the intervals of the hit rate and the lead have the coverage %.3f, want 0.95", covered)
 	}
 }
 
@@ -116,11 +116,11 @@ func readBaskets(t *testing.T) [][]string {
 	return baskets
 }
 
-// Each fifth of the baskets is asked about with one item missing, of models that have learnt from the other four.
+// TestBaskets runs a five-fold cross-validation. For each held-out basket, the models must predict one item from the basket's other items.
 func TestBaskets(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
-		t.Skip("it trains fifteen models")
+		t.Skip("this test trains fifteen models")
 	}
 	baskets, found := readBaskets(t), map[string][]bool{}
 	var missing []string
@@ -130,24 +130,24 @@ func TestBaskets(t *testing.T) {
 		random := rand.New(rand.NewPCG(5, uint64(fold)))
 		for i, basket := range baskets {
 			if i%5 != fold {
-				known = append(known, bought(basket...))
+				known = append(known, newPurchases(basket...))
 			} else if basket = slices.Clone(basket); len(basket) > 1 {
 				random.Shuffle(len(basket), func(i, j int) { basket[i], basket[j] = basket[j], basket[i] })
 				asked, missing = append(asked, basket), append(missing, basket[0])
 			}
 		}
 		for _, kind := range tastes.Models() {
-			m, _ := train(t, client.ModelSettings{Kind: kind}, known)
+			m, _ := trainModel(t, client.ModelSettings{Kind: kind}, known)
 			for _, basket := range asked {
-				found[kind] = append(found[kind], slices.Contains(names(m.Recommend(recommend.Question{Deeds: bought(basket[1:]...), Limit: 10})), basket[0]))
+				found[kind] = append(found[kind], slices.Contains(listItemNames(m.Recommend(recommend.Question{Deeds: newPurchases(basket[1:]...), Limit: 10})), basket[0]))
 			}
 		}
 	}
 	var all [][]recommend.Deed
 	for _, basket := range baskets {
-		all = append(all, bought(basket...))
+		all = append(all, newPurchases(basket...))
 	}
-	m, _ := train(t, client.ModelSettings{Kind: client.ModelMostPopular}, all)
+	m, _ := trainModel(t, client.ModelSettings{Kind: client.ModelMostPopular}, all)
 	staple := func(item string) bool { return slices.Contains(m.Items[:min(10, len(m.Items))], item) }
 	for _, part := range []struct {
 		name string
