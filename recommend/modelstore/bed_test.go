@@ -45,7 +45,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func same[T any](t *testing.T, what string, got, want T) {
+func checkEqual[T any](t *testing.T, what string, got, want T) {
 	t.Helper()
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("%s (-want +got):\n%s", what, diff)
@@ -57,25 +57,25 @@ func await(t *testing.T, what string, ok func() bool) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	if poll.Until(ctx, 5*time.Millisecond, func(context.Context) (bool, error) { return ok(), nil }) != nil {
-		t.Fatalf("no %s", what)
+		t.Fatalf("timed out waiting for: %s", what)
 	}
 }
 
-// node is one with its own clock, which only the test moves.
+// node is an xpd node with its own clock, which only the test advances.
 type node struct {
 	*client.Client
 	pgtest.DB
 
 	t       *testing.T
 	url     string
-	origin  string // of the shop's pages, which are empty
+	origin  string // the origin of the application's web pages, which are empty
 	models  client.Models
-	signing string // the key
+	signing string // the key that signs user tokens
 
-	ahead        atomic.Int64 // of the clock
+	ahead        atomic.Int64 // how far the test has advanced the clock
 	here, down   atomic.Bool
-	calls, looks atomic.Int64                  // of the database; at the clock
-	reading      atomic.Pointer[chan struct{}] // holds up a training after it has read
+	calls, looks atomic.Int64                  // the numbers of database calls and of clock reads
+	reading      atomic.Pointer[chan struct{}] // blocks a training after it has read its data
 	read         atomic.Int64
 }
 
@@ -91,7 +91,7 @@ func (n *node) Read(ctx context.Context, fn func(context.Context, *pgx.Conn) err
 	return n.DB.Read(ctx, fn)
 }
 
-// ReadLong runs fn twice, as when a standby is lost at its end.
+// ReadLong runs fn twice, as happens when a standby fails at the end of a read.
 func (n *node) ReadLong(ctx context.Context, _ string, fn func(context.Context, *pgx.Conn) error) error {
 	_ = n.DB.Read(ctx, fn)
 	err := n.DB.Read(ctx, fn)
@@ -120,7 +120,7 @@ func newGuard(t *testing.T, logger *slog.Logger, origin string) (_ *access.Guard
 	return access.New(access.Options{Tokens: tokens, SigningSecret: secret, Origins: []string{origin}, Logger: logger, Registry: prometheus.NewRegistry()}), signing
 }
 
-func start(t *testing.T, pool *pgxpool.Pool, trains bool) *node {
+func startNode(t *testing.T, pool *pgxpool.Pool, trains bool) *node {
 	t.Helper()
 	must(t, migrations.Apply(t.Context(), pool.Config().ConnConfig))
 	n, logger, began := &node{t: t, DB: pgtest.DB{Pool: pool}}, slog.New(slog.DiscardHandler), time.Now()
@@ -163,7 +163,7 @@ func start(t *testing.T, pool *pgxpool.Pool, trains bool) *node {
 
 func user(id string) client.Unit { return client.Unit{Type: "user", ID: id} }
 
-func (n *node) did(id, eventType string, items ...string) {
+func (n *node) recordInteractions(id, eventType string, items ...string) {
 	n.t.Helper()
 	var events []client.Event
 	for _, item := range items {
@@ -178,8 +178,8 @@ func (n *node) record(events ...client.Event) {
 	must(n.t, err)
 }
 
-// many has so many people buy the same.
-func (n *node) many(people int, items ...string) {
+// recordPurchases records that the given number of units each bought all the items.
+func (n *node) recordPurchases(people int, items ...string) {
 	n.t.Helper()
 	var events []client.Event
 	for i := range people {
@@ -192,42 +192,42 @@ func (n *node) many(people int, items ...string) {
 
 const together = client.ModelBoughtTogether
 
-// grocer has a model in which milk is popular, tea goes with the pot and nails with the hammer.
-func grocer(t *testing.T) *node {
+// startGroceryNode starts a node with a trained model. Milk is the most popular item, tea is bought with a pot, and nails are bought with a hammer.
+func startGroceryNode(t *testing.T) *node {
 	t.Helper()
-	n := start(t, pgtest.New(t), true)
-	n.many(9, "milk")
-	n.many(6, "tea", "pot")
-	n.many(3, "nail", "hammer")
-	n.train(together)
+	n := startNode(t, pgtest.New(t), true)
+	n.recordPurchases(9, "milk")
+	n.recordPurchases(6, "tea", "pot")
+	n.recordPurchases(3, "nail", "hammer")
+	n.trainModel(together)
 	return n
 }
 
-func (n *node) train(name string) client.Model {
+func (n *node) trainModel(name string) client.Model {
 	n.t.Helper()
-	_, _ = n.models.Train(n.t.Context(), name) // it may be new
+	_, _ = n.models.Train(n.t.Context(), name) // The call fails if the model does not exist yet.
 	m, err := tastes.Train(n.t.Context(), n.Client, name, client.ModelSettings{})
 	must(n.t, err)
-	await(n.t, "new version", func() bool { return n.ask("nobody", name, 1).Version == m.Serving.Version })
+	await(n.t, "new version", func() bool { return n.fetchRecommendations("nobody", name, 1).Version == m.Serving.Version })
 	return m
 }
 
-func (n *node) ask(id, model string, limit int) client.Recommendations {
+func (n *node) fetchRecommendations(id, model string, limit int) client.Recommendations {
 	n.t.Helper()
 	answer, err := n.Client.Models().Recommend(n.t.Context(), client.RecommendQuery{Unit: user(id), Model: model, Limit: limit})
 	must(n.t, err)
 	return answer
 }
 
-func (n *node) items(id string, limit int) (items []string) {
+func (n *node) fetchItems(id string, limit int) (items []string) {
 	n.t.Helper()
-	for _, one := range n.ask(id, together, limit).Items {
+	for _, one := range n.fetchRecommendations(id, together, limit).Items {
 		items = append(items, one.Item)
 	}
 	return items
 }
 
-func (n *node) count(sql string) (found int) {
+func (n *node) queryCount(sql string) (found int) {
 	n.t.Helper()
 	must(n.t, n.Pool.QueryRow(n.t.Context(), sql).Scan(&found))
 	return found

@@ -18,8 +18,8 @@ func TestScript_inChromium(t *testing.T) {
 	if err != nil {
 		t.Skip("Chromium is not installed: make test-cluster installs it")
 	}
-	n := grocer(t)
-	n.did("ann/ü", client.EventViewed, "nail")
+	n := startGroceryNode(t)
+	n.recordInteractions("ann/ü", client.EventViewed, "nail")
 	signed, err := client.SignUnit(n.signing, time.Now().Add(time.Hour), user("ann/ü"))
 	must(t, err)
 
@@ -50,6 +50,6 @@ func TestScript_inChromium(t *testing.T) {
 		return [own, beside, none].map((a) => a.items.map((i) => i.item)).join(" | ") + said;
 	}).catch(String).then((text) => (window.got = text)), ""`, n.url, signed))
 	await(t, "end of the script", func() bool { return run(`window.got || ""`) != "" })
-	same(t, "what the page got", run(`got`), "hammer,pot | pot | 404")
-	same(t, "events", n.count(`SELECT count(*) FROM event WHERE type = 'recommended' AND sender = 2 AND properties ->> 'model' = 'bought_together'`), 2)
+	checkEqual(t, "the browser's results", run(`got`), "hammer,pot | pot | 404")
+	checkEqual(t, "events", n.queryCount(`SELECT count(*) FROM event WHERE type = 'recommended' AND sender = 2 AND properties ->> 'model' = 'bought_together'`), 2)
 }

@@ -18,37 +18,37 @@ import (
 
 func TestNewBehaviour(t *testing.T) {
 	t.Parallel()
-	n := grocer(t)
+	n := startGroceryNode(t)
 	const ann = "ann/ü 100%"
-	same(t, "for somebody unknown", n.items(ann, 2), []string{"milk", "pot"})
-	n.did(ann, client.EventViewed, "nail")
-	same(t, "from memory", n.items(ann, 1), []string{"milk"})
+	checkEqual(t, "for an unknown unit", n.fetchItems(ann, 2), []string{"milk", "pot"})
+	n.recordInteractions(ann, client.EventViewed, "nail")
+	checkEqual(t, "from the cache", n.fetchItems(ann, 1), []string{"milk"})
 	n.ahead.Add(int64(6 * time.Second))
-	await(t, "renewal beside the answers", func() bool { return n.items(ann, 1)[0] == "hammer" })
+	await(t, "background refresh of the cache", func() bool { return n.fetchItems(ann, 1)[0] == "hammer" })
 
-	n.did(ann, client.EventBought, "hammer", "nail", "milk", "tea")
+	n.recordInteractions(ann, client.EventBought, "hammer", "nail", "milk", "tea")
 	n.ahead.Add(int64(50 * time.Second))
-	answer := n.ask(ann, together, 10)
-	same(t, "the first answer after 50 s", answer.Items, []client.Recommended{{Item: "pot", Because: []string{"tea"}}})
+	answer := n.fetchRecommendations(ann, together, 10)
+	checkEqual(t, "the first response after 50 s", answer.Items, []client.Recommended{{Item: "pot", Because: []string{"tea"}}})
 
 	n.record(answer.Shown()...)
-	same(t, "events of what was shown", n.count(`SELECT count(*) FROM event WHERE type = 'recommended'
+	checkEqual(t, "events for the shown items", n.queryCount(`SELECT count(*) FROM event WHERE type = 'recommended'
 		AND properties = '{"item": "pot", "model": "bought_together", "version": 1, "position": 1}'`), 1)
 
 	back := client.ItemEvent(user(ann), client.EventBought, "tea")
 	back.Value = new(-1.0)
 	n.record(back)
 	n.ahead.Add(int64(50 * time.Second))
-	same(t, "after a return", n.ask(ann, together, 10).Items, []client.Recommended{{Item: "pot", Popular: true}})
+	checkEqual(t, "after a return", n.fetchRecommendations(ann, together, 10).Items, []client.Recommended{{Item: "pot", Popular: true}})
 
 	n.down.Store(true)
 	n.ahead.Add(int64(50 * time.Second))
-	if answer := n.ask(ann, together, 10); !answer.Stale || len(answer.Items) != 1 {
-		t.Errorf("without the database: %+v, want what is remembered, as stale", answer)
+	if answer := n.fetchRecommendations(ann, together, 10); !answer.Stale || len(answer.Items) != 1 {
+		t.Errorf("without the database: %+v, want the cached result, marked as stale", answer)
 	}
 }
 
-func (n *node) call(method, path, token, body string) (status int, text string, header http.Header) {
+func (n *node) sendRequest(method, path, token, body string) (status int, text string, header http.Header) {
 	n.t.Helper()
 	req, err := http.NewRequest(method, n.url+path, strings.NewReader(body))
 	must(n.t, err)
@@ -61,46 +61,46 @@ func (n *node) call(method, path, token, body string) (status int, text string, 
 	return resp.StatusCode, string(all), resp.Header
 }
 
-func (n *node) change(method, path, body string) {
+func (n *node) mustSendRequest(method, path, body string) {
 	n.t.Helper()
-	if status, text, _ := n.call(method, path, shopToken, body); status/100 != 2 {
+	if status, text, _ := n.sendRequest(method, path, shopToken, body); status/100 != 2 {
 		n.t.Fatalf("%s %s: %d %s", method, path, status, text)
 	}
 }
 
 func TestMergedIdentities(t *testing.T) {
 	t.Parallel()
-	n := grocer(t)
-	n.did("cookie", client.EventBought, "nail", "saw")
-	n.did("ann", client.EventBought, "milk", "glue")
-	n.change(http.MethodPost, "/v1/aliases", `{"from": {"type": "user", "id": "cookie"}, "to": {"type": "user", "id": "ann"}}`)
+	n := startGroceryNode(t)
+	n.recordInteractions("cookie", client.EventBought, "nail", "saw")
+	n.recordInteractions("ann", client.EventBought, "milk", "glue")
+	n.mustSendRequest(http.MethodPost, "/v1/aliases", `{"from": {"type": "user", "id": "cookie"}, "to": {"type": "user", "id": "ann"}}`)
 	for _, id := range []string{"ann", "cookie"} {
-		same(t, "for "+id, n.items(id, 2), []string{"hammer", "pot"})
+		checkEqual(t, "for "+id, n.fetchItems(id, 2), []string{"hammer", "pot"})
 	}
 
-	n.did("phone", client.EventBought, "secret")
-	n.did("staff", client.EventBought, "sample")
-	n.change(http.MethodPost, "/v1/aliases", `{"from": {"type": "user", "id": "phone"}, "to": {"type": "user", "id": "staff"}}`)
-	n.change(http.MethodPut, "/v1/units/user/phone/exclusion", `{"reason": "staff"}`)
-	m := n.train(together)
-	same(t, "people and items, without staff", [2]int{m.Serving.People, m.Serving.Items}, [2]int{19, 7})
-	n.did("bob", client.EventViewed, "saw")
-	if got := n.items("bob", 3); !slices.Contains(got, "glue") {
-		t.Errorf("beside the saw: %q, want what its buyer has bought under another id", got)
+	n.recordInteractions("phone", client.EventBought, "secret")
+	n.recordInteractions("staff", client.EventBought, "sample")
+	n.mustSendRequest(http.MethodPost, "/v1/aliases", `{"from": {"type": "user", "id": "phone"}, "to": {"type": "user", "id": "staff"}}`)
+	n.mustSendRequest(http.MethodPut, "/v1/units/user/phone/exclusion", `{"reason": "staff"}`)
+	m := n.trainModel(together)
+	checkEqual(t, "units and items, without staff", [2]int{m.Serving.People, m.Serving.Items}, [2]int{19, 7})
+	n.recordInteractions("bob", client.EventViewed, "saw")
+	if got := n.fetchItems("bob", 3); !slices.Contains(got, "glue") {
+		t.Errorf("items related to the saw = %q, want the item that the saw's buyer bought under another ID", got)
 	}
 
-	other := start(t, n.Pool, false)
-	await(t, "personal answer", func() bool { return other.items("cookie", 1)[0] == "hammer" })
-	n.change(http.MethodDelete, "/v1/units/user/ann", "")
+	other := startNode(t, n.Pool, false)
+	await(t, "personalized response", func() bool { return other.fetchItems("cookie", 1)[0] == "hammer" })
+	n.mustSendRequest(http.MethodDelete, "/v1/units/user/ann", "")
 	for _, id := range []string{"ann", "cookie"} {
-		same(t, "for the erased "+id, n.items(id, 1), []string{"milk"})
+		checkEqual(t, "for the erased "+id, n.fetchItems(id, 1), []string{"milk"})
 	}
-	await(t, "erasure on the other node", func() bool { return other.items("cookie", 1)[0] == "milk" })
+	await(t, "erasure on the other node", func() bool { return other.fetchItems("cookie", 1)[0] == "milk" })
 }
 
 func TestRealWorldItemIDs(t *testing.T) {
 	t.Parallel()
-	n := start(t, pgtest.New(t), true)
+	n := startNode(t, pgtest.New(t), true)
 	const odd = `Größe 42/ä&b=c+d;"x" 5%`
 	for i, item := range []experiment.Value{
 		experiment.IntValue(4711), experiment.FloatValue(4711), experiment.StringValue("4711"), experiment.BoolValue(true), experiment.StringValue("null"),
@@ -109,59 +109,59 @@ func TestRealWorldItemIDs(t *testing.T) {
 		e.Properties[client.ItemProperty] = item
 		n.record(e)
 	}
-	n.did("0", client.EventBought, odd)
-	n.did("9", client.EventBought, "04711", "9007199254740993")
-	n.train(together)
-	same(t, "all", n.items("new", 10), []string{"4711", "04711", "9007199254740993", odd})
-	same(t, "for who has bought 4711.0", n.items("1", 1), []string{odd})
+	n.recordInteractions("0", client.EventBought, odd)
+	n.recordInteractions("9", client.EventBought, "04711", "9007199254740993")
+	n.trainModel(together)
+	checkEqual(t, "all", n.fetchItems("new", 10), []string{"4711", "04711", "9007199254740993", odd})
+	checkEqual(t, "for the unit that bought 4711.0", n.fetchItems("1", 1), []string{odd})
 	answer, err := n.Client.Models().Recommend(t.Context(), client.RecommendQuery{Unit: user("new"), Model: together, Items: []string{odd}, Exclude: []string{"04711"}, Limit: 2})
 	must(t, err)
-	same(t, "beside it", answer.Items, []client.Recommended{{Item: "4711", Because: []string{odd}}, {Item: "9007199254740993", Popular: true}})
+	checkEqual(t, "related to the unusual ID", answer.Items, []client.Recommended{{Item: "4711", Because: []string{odd}}, {Item: "9007199254740993", Popular: true}})
 
-	other := start(t, n.Pool, false)
-	same(t, "on a new node", other.items("new", 1), []string{"4711"})
-	n.change(http.MethodPut, "/v1/item-rules/sold_out", `{"items": [4711, 9007199254740993], "prefixes": ["Größe"]}`)
-	same(t, "with a rule", n.items("new", 10), []string{"04711"})
-	await(t, "rule on the other node", func() bool { return len(other.items("new", 10)) == 1 })
-	n.train(together)
-	same(t, "of the next version", n.items("new", 10), []string{"04711"})
+	other := startNode(t, n.Pool, false)
+	checkEqual(t, "on a new node", other.fetchItems("new", 1), []string{"4711"})
+	n.mustSendRequest(http.MethodPut, "/v1/item-rules/sold_out", `{"items": [4711, 9007199254740993], "prefixes": ["Größe"]}`)
+	checkEqual(t, "with a rule", n.fetchItems("new", 10), []string{"04711"})
+	await(t, "rule on the other node", func() bool { return len(other.fetchItems("new", 10)) == 1 })
+	n.trainModel(together)
+	checkEqual(t, "with the next model version", n.fetchItems("new", 10), []string{"04711"})
 	must(t, n.models.RemoveRule(t.Context(), "sold_out"))
-	same(t, "without it", len(n.items("new", 10)), 4)
+	checkEqual(t, "after removing the rule", len(n.fetchItems("new", 10)), 4)
 }
 
-// Ids of more than 64 bits are not rounded into one.
+// Numeric item IDs that exceed 64 bits stay distinct, and are not rounded to the same value.
 func TestLongNumbers(t *testing.T) {
 	t.Parallel()
-	n := grocer(t)
+	n := startGroceryNode(t)
 	const one, other = "98765432109876543210", "98765432109876543211"
 	for _, item := range []string{one, other} {
-		n.change(http.MethodPost, "/v1/events",
+		n.mustSendRequest(http.MethodPost, "/v1/events",
 			`{"events": [{"id": "7d444840-9dc0-11d1-b245-`+item[8:]+`", "unit": {"type": "user", "id": "ann"}, "type": "bought", "properties": {"item": `+item+`}}]}`)
 	}
-	n.train(together)
-	n.change(http.MethodPut, "/v1/item-rules/few", `{"only": true, "items": [`+one+`, `+other+`]}`)
-	same(t, "items", n.items("new", 10), []string{one, other})
+	n.trainModel(together)
+	n.mustSendRequest(http.MethodPut, "/v1/item-rules/few", `{"only": true, "items": [`+one+`, `+other+`]}`)
+	checkEqual(t, "items", n.fetchItems("new", 10), []string{one, other})
 }
 
-// What was bought stays out behind thousands of later events, and their sender teaches no model.
+// A purchased item stays excluded even after thousands of later events. Training excludes the unit that sent those events as a bot.
 func TestBot(t *testing.T) {
 	t.Parallel()
-	n := grocer(t)
-	n.did("bot", client.EventBought, "milk")
+	n := startGroceryNode(t)
+	n.recordInteractions("bot", client.EventBought, "milk")
 	_, err := n.Pool.Exec(t.Context(), `INSERT INTO event (id, unit_key, occurred_at, received_at, type, properties)
 		SELECT gen_random_uuid(), $1, now() + '1 minute', now(), 'viewed', jsonb_build_object('item', i) FROM generate_series(1, 5000) i`,
 		[16]byte(experiment.Unit(user("bot")).Key()))
 	must(t, err)
-	same(t, "for it", n.items("bot", 1), []string{"pot"})
-	if v := n.train(client.ModelALS).Serving; v.Items != 5 || len(v.Remarks) != 1 {
-		t.Errorf("%+v, want five items and a remark", v)
+	checkEqual(t, "for the bot", n.fetchItems("bot", 1), []string{"pot"})
+	if v := n.trainModel(client.ModelALS).Serving; v.Items != 5 || len(v.Remarks) != 1 {
+		t.Errorf("%+v, want five items and one warning", v)
 	}
 }
 
-// Units that ask at once are read together, and each gets its own.
+// The histories of concurrent requests are read in batches, and each unit still gets its own recommendations.
 func TestConcurrentRequests(t *testing.T) {
 	t.Parallel()
-	n := grocer(t)
+	n := startGroceryNode(t)
 	pairs := [][2]string{{"nail", "hammer"}, {"hammer", "nail"}, {"tea", "pot"}, {"pot", "tea"}}
 	var events []client.Event
 	for i := range 100 {
@@ -173,7 +173,7 @@ func TestConcurrentRequests(t *testing.T) {
 		asking.Go(func() {
 			answer, err := n.Client.Models().Recommend(t.Context(), client.RecommendQuery{Unit: e.Unit, Model: together, Limit: 1})
 			if err != nil || answer.Items[0].Item != pairs[i%4][1] {
-				t.Errorf("beside %s: %+v, %v", pairs[i%4][0], answer, err)
+				t.Errorf("for a unit that viewed %s: %+v, %v", pairs[i%4][0], answer, err)
 			}
 		})
 	}
@@ -182,8 +182,8 @@ func TestConcurrentRequests(t *testing.T) {
 
 func TestRequests(t *testing.T) {
 	t.Parallel()
-	n := grocer(t)
-	n.did("ann", client.EventBought, "nail")
+	n := startGroceryNode(t)
+	n.recordInteractions("ann", client.EventBought, "nail")
 	signed, err := client.SignUnit(n.signing, time.Now().Add(time.Hour), user("ann"))
 	must(t, err)
 	const ann = "/v1/units/user/ann/recommendations?model=bought_together"
@@ -202,37 +202,37 @@ func TestRequests(t *testing.T) {
 		{shopToken, ann + "&count=5", 400, "this route accepts only model, limit, item, exclude"},
 		{shopToken, ann + strings.Repeat("&item=a", 51), 422, "at most 50"},
 	} {
-		status, text, header := n.call(http.MethodGet, tt.path, tt.token, "")
+		status, text, header := n.sendRequest(http.MethodGet, tt.path, tt.token, "")
 		if status != tt.status || !strings.Contains(text, tt.has) || header.Get("Access-Control-Allow-Origin") != n.origin {
-			t.Errorf("%s: %d %s %v, want %d %s that a page may read", tt.path, status, text, header, tt.status, tt.has)
+			t.Errorf("%s: %d %s %v, want %d %s with a CORS header", tt.path, status, text, header, tt.status, tt.has)
 		}
 	}
-	if _, _, header := n.call(http.MethodGet, "/v1/units/user/recommendations", shopToken, ""); header.Get("Access-Control-Allow-Origin") != "" {
-		t.Error("pages may read the history of the unit that is called recommendations")
+	if _, _, header := n.sendRequest(http.MethodGet, "/v1/units/user/recommendations", shopToken, ""); header.Get("Access-Control-Allow-Origin") != "" {
+		t.Error("browsers can read the history of the unit whose ID is recommendations")
 	}
 }
 
 func TestUnused_runsNoQueries(t *testing.T) {
 	t.Parallel()
 	pool := pgtest.New(t)
-	n, other := start(t, pool, true), start(t, pool, false)
-	await(t, "first look", func() bool { return n.calls.Load() > 0 })
+	n, other := startNode(t, pool, true), startNode(t, pool, false)
+	await(t, "first database call", func() bool { return n.calls.Load() > 0 })
 	ticks := n.looks.Load()
 	await(t, "ticks", func() bool { return n.looks.Load() > ticks+10 })
-	same(t, "calls of the database", n.calls.Load(), 1)
+	checkEqual(t, "database calls", n.calls.Load(), 1)
 
 	_, err := other.models.Apply(t.Context(), client.ModelALS, client.ModelSettings{})
 	must(t, err)
-	await(t, "training of what another node has made", func() bool { return n.read.Load() > 0 })
+	await(t, "training of a model that another node created", func() bool { return n.read.Load() > 0 })
 }
 
 func TestTooManyModels(t *testing.T) {
 	t.Parallel()
-	n := start(t, pgtest.New(t), false)
+	n := startNode(t, pgtest.New(t), false)
 	_, err := n.Pool.Exec(t.Context(), `INSERT INTO model SELECT 'm' || i, '{}' FROM generate_series(1, 20) i`)
 	must(t, err)
 	_, err = n.models.Apply(t.Context(), client.ModelALS, client.ModelSettings{})
 	if p, ok := errors.AsType[*client.Problem](err); !ok || !strings.Contains(p.Detail, "the maximum of 20 models") {
-		t.Errorf("one more: %v", err)
+		t.Errorf("creating model 21 = %v, want an error that names the limit", err)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/xpd-platform/xpd/client"
 )
 
-func (n *node) get() client.Model {
+func (n *node) getModel() client.Model {
 	n.t.Helper()
 	m, err := n.models.Get(n.t.Context(), together)
 	must(n.t, err)
@@ -16,60 +16,60 @@ func (n *node) get() client.Model {
 
 func TestRollback(t *testing.T) {
 	t.Parallel()
-	n := grocer(t)
-	other := start(t, n.Pool, false)
-	n.many(20, "spam")
+	n := startGroceryNode(t)
+	other := startNode(t, n.Pool, false)
+	n.recordPurchases(20, "spam")
 	n.ahead.Add(int64(6 * time.Hour))
-	await(t, "training by the clock", func() bool { return other.items("new", 1)[0] == "spam" })
+	await(t, "scheduled training", func() bool { return other.fetchItems("new", 1)[0] == "spam" })
 
 	m, err := other.models.Serve(t.Context(), together, 1)
 	must(t, err)
-	same(t, "state", m.State, "held")
-	same(t, "after going back", other.items("new", 1), []string{"milk"})
-	await(t, "way back on the node that trains", func() bool { return n.items("new", 1)[0] == "milk" })
+	checkEqual(t, "state", m.State, "held")
+	checkEqual(t, "after the rollback", other.fetchItems("new", 1), []string{"milk"})
+	await(t, "rollback on the training node", func() bool { return n.fetchItems("new", 1)[0] == "milk" })
 
-	m = n.train(together)
-	same(t, "versions", [2]int{m.Serving.Version, m.Other.Version}, [2]int{3, 1})
-	same(t, "stored versions", n.count(`SELECT count(DISTINCT run) FROM model_part`), 2)
+	m = n.trainModel(together)
+	checkEqual(t, "versions", [2]int{m.Serving.Version, m.Other.Version}, [2]int{3, 1})
+	checkEqual(t, "stored versions", n.queryCount(`SELECT count(DISTINCT run) FROM model_part`), 2)
 
 	n.ahead.Add(int64(100 * 24 * time.Hour))
-	await(t, "failure for want of events", func() bool { return n.get().State == "failing" })
-	same(t, "the version that serves on", n.ask("new", together, 1).Version, 3)
+	await(t, "failure due to missing events", func() bool { return n.getModel().State == "failing" })
+	checkEqual(t, "the version that keeps serving", n.fetchRecommendations("new", together, 1).Version, 3)
 
 	must(t, n.models.Remove(t.Context(), together))
-	same(t, "parts", n.count(`SELECT count(*) FROM model_part`), 0)
+	checkEqual(t, "parts", n.queryCount(`SELECT count(*) FROM model_part`), 0)
 }
 
-// The first node does not even learn that it is no longer the one.
+// The old node never learns that it is no longer the primary. Its late training must not replace the version from the new primary.
 func TestTrainingOutlivesItsPrimary(t *testing.T) {
 	t.Parallel()
-	old := grocer(t)
+	old := startGroceryNode(t)
 	held := make(chan struct{})
 	old.reading.Store(&held)
 	_, err := old.models.Train(t.Context(), together)
 	must(t, err)
 	await(t, "training", func() bool { return old.read.Load() == 2 })
 
-	old.many(20, "new")
-	next := start(t, old.Pool, true)
-	await(t, "version of the next node", func() bool { return old.items("ann", 1)[0] == "new" })
+	old.recordPurchases(20, "new")
+	next := startNode(t, old.Pool, true)
+	await(t, "version of the next node", func() bool { return old.fetchItems("ann", 1)[0] == "new" })
 	next.here.Store(false)
 	old.reading.Store(nil)
 	close(held)
-	old.train(client.ModelMostPopular) // so the first one is over
-	if m := old.get(); m.State != "serving" || m.Serving.Version != 2 || m.Serving.Items != 6 {
+	old.trainModel(client.ModelMostPopular) // Trainings run one at a time, so the blocked training has ended after this call.
+	if m := old.getModel(); m.State != "serving" || m.Serving.Version != 2 || m.Serving.Items != 6 {
 		t.Errorf("%+v, %+v: want the version of the next node", m, m.Serving)
 	}
 }
 
 func TestDamagedVersion(t *testing.T) {
 	t.Parallel()
-	n := grocer(t)
-	n.train(client.ModelMostPopular)
+	n := startGroceryNode(t)
+	n.trainModel(client.ModelMostPopular)
 	_, err := n.Pool.Exec(t.Context(), `UPDATE model_part SET data = substr(data, 1, 100) WHERE model = $1`, together)
 	must(t, err)
-	other := start(t, n.Pool, false)
-	same(t, "versions", [2]int{other.ask("ann", together, 1).Version, other.ask("ann", client.ModelMostPopular, 1).Version}, [2]int{0, 1})
-	n.train(together)
-	await(t, "mended model", func() bool { return other.ask("ann", together, 1).Version == 2 })
+	other := startNode(t, n.Pool, false)
+	checkEqual(t, "versions", [2]int{other.fetchRecommendations("ann", together, 1).Version, other.fetchRecommendations("ann", client.ModelMostPopular, 1).Version}, [2]int{0, 1})
+	n.trainModel(together)
+	await(t, "retrained model", func() bool { return other.fetchRecommendations("ann", together, 1).Version == 2 })
 }
