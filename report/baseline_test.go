@@ -10,10 +10,10 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// readAgainst returns the report with a baseline treatment, and checks that the baseline does not change the verdict.
-func (s *story) readAgainst(baseline string) report.Report {
+// readWithBaseline returns the report with a baseline treatment, and checks that the baseline does not change the verdict.
+func (s *story) readWithBaseline(baseline string) report.Report {
 	s.t.Helper()
-	want := s.read()
+	want := s.readCurrentReport()
 	r, err := s.ReportWith(s.t.Context(), "button", report.Settings{Baseline: baseline})
 	s.must(err)
 	if r.Answer != want.Answer || r.Winner != want.Winner || r.Metrics[0].Results[0].Comparison != nil || want.AgainstBaseline != nil {
@@ -28,13 +28,13 @@ func TestBaseline_comparesWithinSharedPeriods(t *testing.T) {
 	for method, change := range map[string]func(*experiment.Definition){"always valid": nil, "planned": withPlan(10_000)} {
 		t.Run(method, func(t *testing.T) {
 			t.Parallel()
-			onBothPaths(t, change, func(s *story) {
-				s.wave(2000, 100, 150)
-				s.wait(day)
-				s.revise(addC)
-				s.wave(2000, 600, 900, 720)
-				s.wait(2 * day)
-				r := s.readAgainst("b")
+			runOnBothEngines(t, change, func(s *story) {
+				s.simulateWave(2000, 100, 150)
+				s.advanceClock(day)
+				s.revise(addTreatmentC)
+				s.simulateWave(2000, 600, 900, 720)
+				s.advanceClock(2 * day)
+				r := s.readWithBaseline("b")
 				m := r.AgainstBaseline.Metrics[0]
 				if m.Results[1].Comparison != nil {
 					s.t.Error("the baseline is compared with itself")
@@ -54,12 +54,12 @@ func TestBaseline_comparesWithinSharedPeriods(t *testing.T) {
 func TestBaseline_withholdsAFixedHorizonTest(t *testing.T) {
 	t.Parallel()
 	s := newStory(t, func(d *experiment.Definition) { d.FixedHorizon = true })
-	s.wave(2000, 100, 300)
-	if c := s.readAgainst("b").AgainstBaseline.Metrics[0].Results[0].Comparison; c.Withheld != content.NotYet || c.Likely.Defined {
+	s.simulateWave(2000, 100, 300)
+	if c := s.readWithBaseline("b").AgainstBaseline.Metrics[0].Results[0].Comparison; c.Withheld != content.NotYet || c.Likely.Defined {
 		t.Errorf("a running fixed-horizon test has a result: %+v", c)
 	}
-	s.move(experiment.StateStopped)
-	if c := s.readAgainst("b").AgainstBaseline.Metrics[0].Results[0].Comparison; !c.Decided() {
+	s.moveToState(experiment.StateStopped)
+	if c := s.readWithBaseline("b").AgainstBaseline.Metrics[0].Results[0].Comparison; !c.Decided() {
 		t.Errorf("a stopped fixed-horizon test has no result: %+v", c)
 	}
 }

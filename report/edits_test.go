@@ -8,12 +8,12 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// TestReport_edits: a report lists exactly the edits that bias it.
+// A report lists exactly the edits that can bias its result.
 func TestReport_edits(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
-	d := f.define(t, nil, map[string]int{"blue": 1, "green": 1}, "blue", "green")
-	f.start(t)
+	d := f.createDraft(t, nil, map[string]int{"blue": 1, "green": 1}, "blue", "green")
+	f.startExperiment(t)
 	revise := func() {
 		t.Helper()
 		anna := experiment.WithNote(t.Context(), experiment.Note{Author: "anna"})
@@ -21,58 +21,58 @@ func TestReport_edits(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	d.Treatments[0].Values = map[string]experiment.Value{"size": experiment.IntValue(2)} // before the first unit
+	d.Treatments[0].Values = map[string]experiment.Value{"size": experiment.IntValue(2)} // No unit is enrolled yet.
 	revise()
-	f.assign(t, "blue", time.Now(), units("b", 6)...)
-	f.assign(t, "green", time.Now(), units("g", 3)...)
+	f.importExposures(t, "blue", time.Now(), units("b", 6)...)
+	f.importExposures(t, "green", time.Now(), units("g", 3)...)
 	d.Description, d.Treatments[0].Weight = "harmless", 2
 	revise()
-	if r := f.report(t); len(r.Edits) != 0 {
-		t.Errorf("edits that bias nothing: %+v", r.Edits)
+	if r := f.readReport(t); len(r.Edits) != 0 {
+		t.Errorf("the report lists harmless edits: %+v", r.Edits)
 	}
 	d.Treatments[0].Values = nil
 	revise()
-	r := f.report(t)
+	r := f.readReport(t)
 	if len(r.Edits) != 1 || r.Edits[0].Field != "treatments.blue.values" || r.Edits[0].Author != "anna" || r.Edits[0].Version != 5 || r.Edits[0].Why == "" {
-		t.Fatalf("edits = %+v, want that of the values", r.Edits)
+		t.Fatalf("edits = %+v, want the edit of blue's values", r.Edits)
 	}
 	var text strings.Builder
 	if err := r.WriteText(&text); err != nil || !strings.Contains(text.String(), "possible bias: treatments.blue.values was changed") {
-		t.Errorf("the text does not tell of it: %v\n%s", err, text.String())
+		t.Errorf("the text does not mention the edit: %v\n%s", err, text.String())
 	}
 	if _, err := f.StepExperiment(t.Context(), "button", experiment.Step{NewRun: true}, 0); err != nil {
 		t.Fatal(err)
 	}
-	if r := f.report(t); len(r.Edits) != 0 {
-		t.Errorf("a new run has the edits of the one before: %+v", r.Edits)
+	if r := f.readReport(t); len(r.Edits) != 0 {
+		t.Errorf("a new run lists the edits of the previous run: %+v", r.Edits)
 	}
 
-	// What the experiment asks for is edited, too: before the first unit, and then in earnest.
+	// Edits of the segments and domains that the experiment uses also count, but only after the first unit is enrolled.
 	bob := experiment.WithNote(t.Context(), experiment.Note{Author: "bob"})
-	segment := func(rule string) {
+	putSegment := func(rule string) {
 		t.Helper()
 		if _, err := f.PutSegment(bob, experiment.Segment{Key: "staff", Rule: rule}, 0); err != nil {
 			t.Fatal(err)
 		}
 	}
-	segment(`age > 1`)
+	putSegment(`age > 1`)
 	d.Eligible = `!segment("staff")`
 	revise()
-	segment(`age > 2`)
-	f.assign(t, "blue", time.Now(), units("c", 2)...)
-	segment(`age > 3`)
+	putSegment(`age > 2`)
+	f.importExposures(t, "blue", time.Now(), units("c", 2)...)
+	putSegment(`age > 3`)
 	for _, id := range []string{"x", "y", "z"} {
 		if _, err := f.ListUnits(bob, "staff", []experiment.UnitKey{unit(id).Key()}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	for _, holdout := range []int{500, 0} { // to hold out fewer only adds units
+	for _, holdout := range []int{500, 0} { // Reducing the holdout only adds units, so the report does not list that edit.
 		if _, err := f.PutDomain(bob, experiment.Domain{Key: experiment.EveryoneDomain, Holdout: holdout}, 0); err != nil {
 			t.Fatal(err)
 		}
 	}
 	var fields []string
-	for _, e := range f.report(t).Edits {
+	for _, e := range f.readReport(t).Edits {
 		if e.Author != "bob" {
 			t.Errorf("edit %+v, want bob's", e)
 		}
@@ -80,6 +80,6 @@ func TestReport_edits(t *testing.T) {
 	}
 	if len(fields) != 3 || !strings.HasPrefix(fields[0], "segments.staff.rule enrolled units stay enrolled") ||
 		fields[1] != "segments.staff.units later changes to the same field: 2" || !strings.HasPrefix(fields[2], "domains.everyone.holdout ") {
-		t.Errorf("edits of targets: %q", fields)
+		t.Errorf("edits of segments and domains = %q", fields)
 	}
 }

@@ -76,7 +76,7 @@ func TestHistory_matchesReports(t *testing.T) {
 	w.changeWeights()
 	w.simulate(100)
 	w.stop()
-	w.onEngine(t).compareHistory(t)
+	w.withEngine(t).compareHistory(t)
 }
 
 // resultSource has the methods of a Reporter that read events.
@@ -142,7 +142,7 @@ func TestEngine_sumsBeyond128Bits(t *testing.T) {
 		t.Run(string(kind), func(t *testing.T) {
 			t.Parallel()
 			s := newStory(t, func(d *experiment.Definition) { d.Metrics[0].Kind = kind })
-			s.expose("a", 2)
+			s.exposeNewUnits("a", 2)
 			s.exec(`
 INSERT INTO event (id, unit_key, occurred_at, received_at, type, currency, items_total, discounts, value)
 SELECT gen_random_uuid(), unit_key, exposed_at, exposed_at, 'purchase', 'EUR', ` + columns + ` FROM exposure, generate_series(1, 50000) n`)

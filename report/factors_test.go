@@ -9,7 +9,7 @@ import (
 	"github.com/xpd-platform/xpd/report"
 )
 
-// TestReport_factors: each factor is judged by all units, whatever else they saw.
+// The effect of each factor is estimated from all units, across the levels of the other factor.
 func TestReport_factors(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
@@ -21,7 +21,7 @@ func TestReport_factors(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cells[1], cells[2] = cells[2], cells[1] // the order does not matter
+	cells[1], cells[2] = cells[2], cells[1] // The order of the treatments must not matter.
 	d := experiment.Definition{
 		Key: "button", Layer: "shop", Factors: factors, Treatments: cells,
 		Metrics: []experiment.Metric{{Key: "rounds", Kind: experiment.MetricMean, Event: "rounds"}},
@@ -29,28 +29,28 @@ func TestReport_factors(t *testing.T) {
 	if _, err := f.CreateExperiment(t.Context(), d); err != nil {
 		t.Fatal(err)
 	}
-	f.start(t)
+	f.startExperiment(t)
 	at := time.Now().Add(-time.Hour)
-	// Green adds 2, big adds 1, and both together another 4.
+	// Green adds 2, big adds 1, and their interaction adds another 4.
 	for key, mean := range map[string]float64{"blue-false": 10, "green-false": 12, "blue-true": 11, "green-true": 17} {
 		ids := units(key, 200)
-		f.assign(t, key, at, ids...)
+		f.importExposures(t, key, at, ids...)
 		var events []experiment.Event
 		for i, id := range ids {
-			events = append(events, valued(id, at, mean+float64(i%2)))
+			events = append(events, newRoundsEvent(id, at, mean+float64(i%2)))
 		}
-		f.record(t, events...)
+		f.importEvents(t, events...)
 	}
-	r := f.report(t)
+	r := f.readReport(t)
 	got := map[string]float64{}
 	for _, e := range r.Metrics[0].Factors {
 		got[strings.Join(e.Factors, "+")] = e.Contrasts[0].Difference.Estimate.Value
 		if !e.P.Defined || e.P.Value > 1e-6 || !e.Contrasts[0].Difference.Interval.Defined {
-			t.Errorf("%v = %+v, want it to be clear", e.Factors, e)
+			t.Errorf("%v = %+v, want a significant effect", e.Factors, e)
 		}
 	}
 	if got["color"] != 4 || got["big"] != 3 || got["color+big"] != 4 || len(got) != 3 {
-		t.Errorf("effects = %v, want 4, 3 and 4 together", got)
+		t.Errorf("effects = %v, want 4 for color, 3 for big and 4 for the interaction", got)
 	}
 	var text strings.Builder
 	if err := r.WriteText(&text); err != nil || !strings.Contains(text.String(), "color with big green, true: +4 [") {
@@ -58,17 +58,17 @@ func TestReport_factors(t *testing.T) {
 	}
 }
 
-// TestReport_days: an effect of the first day only is seen to wear off.
+// The breakdown by day since exposure shows an effect that lasts only for the first day.
 func TestReport_days(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
-	f.define(t, nil, map[string]int{"blue": 1, "green": 1}, "blue", "green")
-	f.start(t)
+	f.createDraft(t, nil, map[string]int{"blue": 1, "green": 1}, "blue", "green")
+	f.startExperiment(t)
 	at := time.Now().Add(-50 * time.Hour)
-	f.assign(t, "blue", at, units("b", 10)...)
-	f.assign(t, "green", at, units("g", 10)...)
-	f.assign(t, "green", time.Now().Add(-30*time.Hour), "late") // whose second day is not over
-	f.record(t, purchase("b0", at.Add(time.Hour), 100, "EUR"), purchase("b0", at.Add(25*time.Hour), 100, "EUR"),
+	f.importExposures(t, "blue", at, units("b", 10)...)
+	f.importExposures(t, "green", at, units("g", 10)...)
+	f.importExposures(t, "green", time.Now().Add(-30*time.Hour), "late") // This unit's second day has not ended.
+	f.importEvents(t, purchase("b0", at.Add(time.Hour), 100, "EUR"), purchase("b0", at.Add(25*time.Hour), 100, "EUR"),
 		purchase("g0", at.Add(time.Hour), 100, "EUR"), purchase("g1", at.Add(time.Hour), 100, "EUR"), purchase("g2", at.Add(25*time.Hour), 100, "EUR"))
 	r, err := f.ReportWith(t.Context(), "button", report.Settings{Days: 3})
 	if err != nil {
@@ -85,7 +85,7 @@ func TestReport_days(t *testing.T) {
 	}
 }
 
-// TestReport_aaTest: the report says whether an A/A test passes.
+// The report states whether an A/A test passes.
 func TestReport_aaTest(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
@@ -93,20 +93,20 @@ func TestReport_aaTest(t *testing.T) {
 	if _, err := f.CreateExperiment(t.Context(), d); err != nil {
 		t.Fatal(err)
 	}
-	f.start(t)
+	f.startExperiment(t)
 	at := time.Now().Add(-time.Hour)
-	f.assign(t, "a", at, units("a", 100)...)
-	f.assign(t, "b", at, units("b", 100)...)
-	f.record(t, purchase("a1", at, 100, "EUR"), purchase("b1", at, 100, "EUR"))
-	if got := f.report(t).Answer; !strings.Contains(got, "The A/A test passes so far") {
+	f.importExposures(t, "a", at, units("a", 100)...)
+	f.importExposures(t, "b", at, units("b", 100)...)
+	f.importEvents(t, purchase("a1", at, 100, "EUR"), purchase("b1", at, 100, "EUR"))
+	if got := f.readReport(t).Answer; !strings.Contains(got, "The A/A test passes so far") {
 		t.Errorf("answer = %q", got)
 	}
 	var events []experiment.Event
 	for _, id := range units("b", 60) {
 		events = append(events, purchase(id, at, 100, "EUR"))
 	}
-	f.record(t, events...)
-	if got := f.report(t).Answer; !strings.Contains(got, "The A/A test failed") {
-		t.Errorf("answer = %q, want the alarm", got)
+	f.importEvents(t, events...)
+	if got := f.readReport(t).Answer; !strings.Contains(got, "The A/A test failed") {
+		t.Errorf("answer = %q, want a failed A/A test", got)
 	}
 }

@@ -11,15 +11,15 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// compareHistory holds the history of a stopped run against its reports: the last day is what the
-// report says now, and each one what it said at its end, where nothing was corrected later.
+// compareHistory compares the history of a stopped run with the run's reports. The last day must equal the current report. Without later
+// corrections, every other day must equal the report as of the end of that day.
 func (f fixture) compareHistory(t *testing.T) {
 	t.Helper()
 	f.compareDays(t, "with corrected orders", 1)
 	if _, err := f.pool.Exec(t.Context(), `UPDATE event SET received_at = occurred_at, order_id = NULL;`+notImportedSQL); err != nil {
 		t.Fatal(err)
 	}
-	f.compareDays(t, "as it happened", 100)
+	f.compareDays(t, "without late data", 100)
 }
 
 func (f fixture) compareDays(t *testing.T, when string, days int) {
@@ -57,7 +57,7 @@ func compareDay(t *testing.T, when string, r report.Report, h content.History, d
 	t.Helper()
 	now := h.Days[day]
 	if now.Split != r.SRM.Watched || now.Mismatch != r.SRM.Mismatch {
-		t.Errorf("%s: split %+v, want %+v", when, now, r.SRM)
+		t.Errorf("%s: SRM check = %+v, want %+v", when, now, r.SRM)
 	}
 	for i, u := range now.Treatments {
 		if u.Treatment != r.Treatments[i].Treatment || u.Exposed != r.Treatments[i].Exposed {
@@ -67,14 +67,14 @@ func compareDay(t *testing.T, when string, r report.Report, h content.History, d
 	compared := 0
 	for _, m := range h.Metrics {
 		if (m.Metric == "capped" || m.Metric == "usual_order") && day < len(h.Days)-1 {
-			continue // by what the cap is now
+			continue // The history applies the current quantile cap to earlier days.
 		}
 		if m.Problem != "" {
-			continue // as of the quantile
+			continue // For example, a quantile metric has no history.
 		}
-		want := resultsIn(r, m)
+		want := extractResults(r, m)
 		if want == nil {
-			continue // nothing was sold in this currency yet
+			continue // There were no sales in this currency yet.
 		}
 		compared++
 		if diff := cmp.Diff(want, m.Days[day].Results); diff != "" {
@@ -86,8 +86,8 @@ func compareDay(t *testing.T, when string, r report.Report, h content.History, d
 	}
 }
 
-// resultsIn returns what a report says of a metric in a currency.
-func resultsIn(r report.Report, of content.MetricHistory) []content.HistoryResult {
+// extractResults returns a report's results for one metric and currency, in the format of a history.
+func extractResults(r report.Report, of content.MetricHistory) []content.HistoryResult {
 	var found []report.Result
 	for _, m := range r.Metrics {
 		if m.Metric != of.Metric {

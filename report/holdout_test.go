@@ -10,8 +10,8 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// TestHoldout compares the sides that SQL makes out with what package experiment decides about
-// each unit, in a domain within another that holds units out, too.
+// The holdout report's SQL must put each unit in the same group as package experiment does. The domain under test is nested in a domain
+// that has its own holdout.
 func TestHoldout(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
@@ -40,19 +40,19 @@ func TestHoldout(t *testing.T) {
 		}
 	}
 
-	snapshot := f.snapshot(t)
+	snapshot := f.loadSnapshot(t)
 	at := time.Now()
-	var want [2]int64 // units held out, and others
+	var want [2]int64 // the numbers of held-out units and of other units
 	var events []experiment.Event
 	for i, id := range units("ünit ", 3000) {
 		got, _ := snapshot.Assign(unit(id), nil, []string{"button", "search"}, at)
-		events = append(events, valued(id, at.Add(-24*time.Hour), 100)) // before the time range
+		events = append(events, newRoundsEvent(id, at.Add(-24*time.Hour), 100)) // This event precedes the time range.
 		if i%10 == 0 {
-			continue // not seen in it, whether or not an experiment has the unit
+			continue // This unit has no event in the time range, so it must not count.
 		}
-		rounds := 50.0 // of whom neither side has
+		rounds := 50.0 // the value for units that belong to neither group
 		switch {
-		case got[1].Reason == experiment.ReasonHoldout: // by everyone
+		case got[1].Reason == experiment.ReasonHoldout: // The parent domain holds out the unit.
 		case got[0].Reason == experiment.ReasonHoldout:
 			rounds = 2
 			want[0]++
@@ -60,9 +60,9 @@ func TestHoldout(t *testing.T) {
 			rounds = 3
 			want[1]++
 		}
-		events = append(events, valued(id, at, rounds))
+		events = append(events, newRoundsEvent(id, at, rounds))
 	}
-	f.record(t, events...)
+	f.importEvents(t, events...)
 
 	r, err := f.Holdout(t.Context(), content.HoldoutQuery{Domain: "redesign", Experiment: "button"})
 	if err != nil {
@@ -73,11 +73,11 @@ func TestHoldout(t *testing.T) {
 		t.Errorf("%v units with means %v and %v, want %v with 2 and 3", got, means[0].Value, means[1].Value, want)
 	}
 	if r.SRM.Mismatch || len(r.Edits) != 0 || r.Metrics[0].LeftOut.BeforeExposure != want[0]+want[1] {
-		t.Errorf("split %+v, edits %+v, left out %+v", r.SRM, r.Edits, r.Metrics[0].LeftOut)
+		t.Errorf("SRM check %+v, edits %+v, excluded events %+v", r.SRM, r.Edits, r.Metrics[0].LeftOut)
 	}
 
-	// Some of those who are held out only now had been in an experiment.
-	f.assign(t, "green", at, units("ünit ", 100)...)
+	// The larger holdout includes some units that were already in an experiment.
+	f.importExposures(t, "green", at, units("ünit ", 100)...)
 	if _, err := f.PutDomain(t.Context(), experiment.Domain{Key: experiment.EveryoneDomain, Holdout: 5000}, 0); err != nil {
 		t.Fatal(err)
 	}
@@ -86,12 +86,12 @@ func TestHoldout(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(r.Edits) != 2 {
-		t.Errorf("edits after the holdout grew = %+v, want that it did, and who had been in an experiment", r.Edits)
+		t.Errorf("edits after the holdout grew = %+v, want one for the change and one for the previously enrolled units", r.Edits)
 	}
 }
 
-// snapshot decides as the service does, and stores nothing.
-func (f fixture) snapshot(t *testing.T) *experiment.Snapshot {
+// loadSnapshot returns the current definitions, which assign units as the service does but store nothing.
+func (f fixture) loadSnapshot(t *testing.T) *experiment.Snapshot {
 	t.Helper()
 	domains, err := f.Domains(t.Context())
 	if err != nil {
@@ -137,9 +137,9 @@ func TestHoldout_takesTheTypeOfUnitOfItsExperiment(t *testing.T) {
 	if err := errors.Join(held, layer, made); err != nil {
 		t.Fatal(err)
 	}
-	customer := valued("7", time.Now(), 1)
+	customer := newRoundsEvent("7", time.Now(), 1)
 	customer.Unit.Type = "cust"
-	f.record(t, customer, valued("ann", time.Now(), 1), valued("bob", time.Now(), 1))
+	f.importEvents(t, customer, newRoundsEvent("ann", time.Now(), 1), newRoundsEvent("bob", time.Now(), 1))
 	r, err := f.Holdout(t.Context(), content.HoldoutQuery{Domain: experiment.EveryoneDomain, Experiment: "queue"})
 	if err != nil || r.Treatments[0].Exposed+r.Treatments[1].Exposed != 1 {
 		t.Errorf("Holdout() = %+v, %v, want the one customer and no user", r.Treatments, err)

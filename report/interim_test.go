@@ -24,7 +24,7 @@ import (
 
 const day = 24 * time.Hour
 
-// story is a running experiment called button, whose clock the test moves. It begins on 1 June 2025.
+// story is a running experiment called button, with a clock that the test advances. The clock starts on 1 June 2025.
 type story struct {
 	fixture
 
@@ -34,7 +34,7 @@ type story struct {
 	waves  int
 }
 
-func bought() experiment.Metric {
+func newBoughtMetric() experiment.Metric {
 	return experiment.Metric{Key: "bought", Kind: experiment.MetricConversion, Event: "purchase"}
 }
 
@@ -54,7 +54,7 @@ func newStory(t *testing.T, change func(*experiment.Definition)) *story {
 	s.Reporter, err = report.New(report.Options{DB: db, Writer: db, Experiments: s.Store, Past: s.Store, Domains: s.Store, Now: s.now, StoreAbove: math.MaxInt64})
 	s.must(err)
 	s.d = experiment.Definition{
-		Key: "button", Layer: "shop", Metrics: []experiment.Metric{bought()},
+		Key: "button", Layer: "shop", Metrics: []experiment.Metric{newBoughtMetric()},
 		Treatments: []experiment.Treatment{{Key: "a", Control: true, Weight: 1}, {Key: "b", Weight: 1}},
 	}
 	if change != nil {
@@ -62,8 +62,8 @@ func newStory(t *testing.T, change func(*experiment.Definition)) *story {
 	}
 	_, err = s.CreateExperiment(t.Context(), s.d)
 	s.must(err)
-	s.start(t)
-	s.wait(time.Hour)
+	s.startExperiment(t)
+	s.advanceClock(time.Hour)
 	return s
 }
 
@@ -71,8 +71,8 @@ func withPlan(size int64) func(*experiment.Definition) {
 	return func(d *experiment.Definition) { d.PlannedUnits = size }
 }
 
-// onBothPaths tells a story twice: with reports from PostgreSQL, and with reports from the engine.
-func onBothPaths(t *testing.T, change func(*experiment.Definition), tell func(*story)) {
+// runOnBothEngines runs a scenario twice: with reports from PostgreSQL, and with reports from DuckDB.
+func runOnBothEngines(t *testing.T, change func(*experiment.Definition), scenario func(*story)) {
 	t.Helper()
 	for _, path := range []string{"postgresql", "duckdb"} {
 		t.Run(path, func(t *testing.T) {
@@ -81,7 +81,7 @@ func onBothPaths(t *testing.T, change func(*experiment.Definition), tell func(*s
 			if path == "duckdb" {
 				s.useEngine()
 			}
-			tell(s)
+			scenario(s)
 		})
 	}
 }
@@ -95,7 +95,7 @@ func (s *story) now() time.Time {
 	return time.Date(2025, 6, 1, 0, 0, 0, 0, time.UTC).Add(time.Duration(s.passed.Load()))
 }
 
-func (s *story) wait(d time.Duration) { s.passed.Add(int64(d)) }
+func (s *story) advanceClock(d time.Duration) { s.passed.Add(int64(d)) }
 
 func (s *story) must(err error) {
 	s.t.Helper()
@@ -112,60 +112,61 @@ func (s *story) exec(sql string, args ...any) {
 
 func (s *story) revise(change func(*experiment.Definition)) {
 	s.t.Helper()
-	s.wait(time.Minute)
+	s.advanceClock(time.Minute)
 	s.d.Treatments = slices.Clone(s.d.Treatments)
 	change(&s.d)
 	_, err := s.ReviseExperiment(s.t.Context(), s.d, 0)
 	s.must(err)
-	s.wait(time.Minute)
+	s.advanceClock(time.Minute)
 }
 
-func (s *story) move(to experiment.State) {
+func (s *story) moveToState(to experiment.State) {
 	s.t.Helper()
-	s.wait(time.Minute)
+	s.advanceClock(time.Minute)
 	_, err := s.MoveExperiment(s.t.Context(), "button", to, 0)
 	s.must(err)
-	s.wait(time.Minute)
+	s.advanceClock(time.Minute)
 }
 
-// expose has so many new units see a treatment now.
-func (s *story) expose(treatment string, n int) []string {
+// exposeNewUnits exposes n new units to a treatment at the current time, and returns their IDs.
+func (s *story) exposeNewUnits(treatment string, n int) []string {
 	s.t.Helper()
 	s.waves++
 	ids := units(fmt.Sprint(treatment, s.waves, "-"), n)
-	s.assign(s.t, treatment, s.now(), ids...)
+	s.importExposures(s.t, treatment, s.now(), ids...)
 	return ids
 }
 
-func (s *story) buy(at time.Time, ids ...string) {
+func (s *story) recordPurchases(at time.Time, ids ...string) {
 	s.t.Helper()
 	var events []experiment.Event
 	for _, id := range ids {
 		events = append(events, purchase(id, at, 100, "EUR"))
 	}
-	s.record(s.t, events...)
+	s.importEvents(s.t, events...)
 }
 
-// wave exposes so many units to each of a, b, c and so on, of which the given numbers buy an hour later.
-func (s *story) wave(each int, buyers ...int) {
+// simulateWave exposes the same number of new units to the treatments a, b, c and so on. An hour later, the given number of units in
+// each treatment make a purchase.
+func (s *story) simulateWave(each int, buyers ...int) {
 	s.t.Helper()
 	var all []string
 	for i, n := range buyers {
-		all = append(all, s.expose(string(rune('a'+i)), each)[:n]...)
+		all = append(all, s.exposeNewUnits(string(rune('a'+i)), each)[:n]...)
 	}
-	s.wait(time.Hour)
-	s.buy(s.now(), all...)
+	s.advanceClock(time.Hour)
+	s.recordPurchases(s.now(), all...)
 }
 
-func (s *story) read() report.Report {
+func (s *story) readCurrentReport() report.Report {
 	s.t.Helper()
-	return s.report(s.t)
+	return s.readReport(s.t)
 }
 
-// expect reads the report, and checks the counts of its first metric and phrases of its text.
-func (s *story) expect(counts string, phrases ...string) report.Report {
+// expectReport reads the report, and checks the counts of its first metric and phrases of its text.
+func (s *story) expectReport(counts string, phrases ...string) report.Report {
 	s.t.Helper()
-	r := s.read()
+	r := s.readCurrentReport()
 	var got []string
 	for _, result := range r.Metrics[0].Results {
 		got = append(got, fmt.Sprint(result.Converted, "/", result.Units))
@@ -200,27 +201,27 @@ func (s *story) expectWinner(r report.Report, want string) {
 	}
 }
 
-// A newsletter exposes all units at once, and they buy afterwards.
+// A newsletter exposes all units at once, and the purchases follow later.
 func TestInterim_waitsForOutcomes(t *testing.T) {
 	t.Parallel()
-	onBothPaths(t, withPlan(2000), func(s *story) {
-		s.wave(1000, 100, 200)
-		r := s.expect("100/1000 200/1000", "No result yet: the first verdict is due at 2025-06-02 01:00 UTC", "interim 4 of 4: 2,000 units, waiting for outcomes until")
+	runOnBothEngines(t, withPlan(2000), func(s *story) {
+		s.simulateWave(1000, 100, 200)
+		r := s.expectReport("100/1000 200/1000", "No result yet: the first verdict is due at 2025-06-02 01:00 UTC", "interim 4 of 4: 2,000 units, waiting for outcomes until")
 		if r.Answered() {
 			s.t.Errorf("the run has an answer before the follow-up period has ended: %s", r.Answer)
 		}
-		s.wait(day)
-		s.expect("100/1000 200/1000", "b beats a on bought: 20 % vs 10 %", "The goal metrics show interim analysis 4 of 4")
-		s.move(experiment.StateStopped)
-		s.expectWinner(s.expect("100/1000 200/1000", "b is the winner"), "b")
+		s.advanceClock(day)
+		s.expectReport("100/1000 200/1000", "b beats a on bought: 20 % vs 10 %", "The goal metrics show interim analysis 4 of 4")
+		s.moveToState(experiment.StateStopped)
+		s.expectWinner(s.expectReport("100/1000 200/1000", "b is the winner"), "b")
 	})
 }
 
 func TestInterim_stopCountsAllOutcomes(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
-		early int           // units of each treatment that buy at once
-		after time.Duration // the others buy this late
+		early int           // the number of units per treatment that buy immediately
+		after time.Duration // the delay until the other buyers buy
 	}{
 		"before the follow-up ends":   {0, time.Hour},
 		"after an empty analysis":     {0, 3 * day},
@@ -228,36 +229,36 @@ func TestInterim_stopCountsAllOutcomes(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			onBothPaths(t, withPlan(2000), func(s *story) {
-				a, b := s.expose("a", 1000), s.expose("b", 1000)
+			runOnBothEngines(t, withPlan(2000), func(s *story) {
+				a, b := s.exposeNewUnits("a", 1000), s.exposeNewUnits("b", 1000)
 				if tt.early > 0 {
-					s.buy(s.now(), slices.Concat(a[:tt.early], b[:tt.early])...)
+					s.recordPurchases(s.now(), slices.Concat(a[:tt.early], b[:tt.early])...)
 				}
-				s.wait(tt.after)
-				s.read()
-				s.buy(s.now(), slices.Concat(a[:100], b[:200])...)
-				s.move(experiment.StateStopped)
-				s.expectWinner(s.expect("100/1000 200/1000", "The goal metrics show the final analysis", "at the stop: 2,000 units"), "b")
+				s.advanceClock(tt.after)
+				s.readCurrentReport()
+				s.recordPurchases(s.now(), slices.Concat(a[:100], b[:200])...)
+				s.moveToState(experiment.StateStopped)
+				s.expectWinner(s.expectReport("100/1000 200/1000", "The goal metrics show the final analysis", "at the stop: 2,000 units"), "b")
 			})
 		})
 	}
 }
 
-// A goal with a window waits for that window, also for the very last unit, and not for the follow-up period.
+// An analysis of a goal with a window waits until the last unit's window closes. The follow-up period does not apply.
 func TestInterim_waitsForTheWindow(t *testing.T) {
 	t.Parallel()
 	for _, hours := range []float64{0.01, 48} {
 		t.Run(fmt.Sprint(hours), func(t *testing.T) {
 			t.Parallel()
-			onBothPaths(t, func(d *experiment.Definition) {
+			runOnBothEngines(t, func(d *experiment.Definition) {
 				d.PlannedUnits, d.Metrics[0].Window = 1000, &experiment.Window{ToHours: hours}
 			}, func(s *story) {
-				s.wait(10 * time.Minute)
-				s.buy(s.now(), slices.Concat(s.expose("a", 500)[:50], s.expose("b", 500)[:150])...)
-				s.wait(time.Duration(hours*float64(time.Hour)) - time.Second)
-				expectText(s.t, s.read(), "No result yet")
-				s.wait(2 * time.Second)
-				s.expect("50/500 150/500", "b beats a on bought: 30 % vs 10 %")
+				s.advanceClock(10 * time.Minute)
+				s.recordPurchases(s.now(), slices.Concat(s.exposeNewUnits("a", 500)[:50], s.exposeNewUnits("b", 500)[:150])...)
+				s.advanceClock(time.Duration(hours*float64(time.Hour)) - time.Second)
+				expectText(s.t, s.readCurrentReport(), "No result yet")
+				s.advanceClock(2 * time.Second)
+				s.expectReport("50/500 150/500", "b beats a on bought: 30 % vs 10 %")
 			})
 		})
 	}
@@ -265,15 +266,15 @@ func TestInterim_waitsForTheWindow(t *testing.T) {
 
 func TestInterim_pastThePlan(t *testing.T) {
 	t.Parallel()
-	onBothPaths(t, withPlan(400), func(s *story) {
-		s.wave(100, 10, 12)
-		s.wait(day)
-		s.wave(100, 10, 12)
-		s.wave(1000, 100, 50)
-		s.expect("10/100 12/100", "has continued past its plan", "current data: 2,400 units", "b 6.17 % not tested yet")
-		s.wait(day)
-		s.wave(1000, 100, 50)
-		r := s.expect("220/2200 124/2200", "has continued past its plan", "The goal metrics show the current data", "a (control) beats b", "interim 4 of 4: 400 units")
+	runOnBothEngines(t, withPlan(400), func(s *story) {
+		s.simulateWave(100, 10, 12)
+		s.advanceClock(day)
+		s.simulateWave(100, 10, 12)
+		s.simulateWave(1000, 100, 50)
+		s.expectReport("10/100 12/100", "has continued past its plan", "current data: 2,400 units", "b 6.17 % not tested yet")
+		s.advanceClock(day)
+		s.simulateWave(1000, 100, 50)
+		r := s.expectReport("220/2200 124/2200", "has continued past its plan", "The goal metrics show the current data", "a (control) beats b", "interim 4 of 4: 400 units")
 		if troubles := r.Gist().Troubles; !slices.Contains(troubles, "past its planned sample size") {
 			s.t.Errorf("the overview has the problems %q", troubles)
 		}
@@ -284,65 +285,65 @@ func TestInterim_pastThePlan(t *testing.T) {
 func TestInterim_stopSpendsNoExtraAlpha(t *testing.T) {
 	t.Parallel()
 	s := newStory(t, withPlan(2000))
-	s.wave(1000, 100, 110)
-	s.wait(day)
-	s.wave(1000, 100, 145)
-	s.move(experiment.StateStopped)
-	s.expectWinner(s.expect("200/2000 255/2000", "No winner", "a new verdict needs much stronger evidence"), "") // z is 2.7
+	s.simulateWave(1000, 100, 110)
+	s.advanceClock(day)
+	s.simulateWave(1000, 100, 145)
+	s.moveToState(experiment.StateStopped)
+	s.expectWinner(s.expectReport("200/2000 255/2000", "No winner", "a new verdict needs much stronger evidence"), "") // z is 2.7
 }
 
 func TestInterim_verdictStays(t *testing.T) {
 	t.Parallel()
-	onBothPaths(t, withPlan(2000), func(s *story) {
+	runOnBothEngines(t, withPlan(2000), func(s *story) {
 		for range 3 {
-			s.wave(250, 25, 36)
-			s.wait(day)
+			s.simulateWave(250, 25, 36)
+			s.advanceClock(day)
 		}
-		s.expect("75/750 108/750", "b beats a on bought") // z is 2.6
-		s.wave(250, 50, 15)
-		s.wait(day)
+		s.expectReport("75/750 108/750", "b beats a on bought") // z is 2.6
+		s.simulateWave(250, 50, 15)
+		s.advanceClock(day)
 		history := []string{
 			"14.4 % vs 10 % at interim analysis 3 of 4", "the later data do not confirm it: 12.3 % in b vs 12.5 % in a",
 			"interim 1 of 4: 500 units", "interim 2 of 4: 1,000 units", "interim 3 of 4: 1,500 units", "interim 4 of 4: 2,000 units",
 		}
-		s.expect("125/1000 123/1000", append(history, "b beats a")...)
-		s.move(experiment.StateStopped)
-		s.expectWinner(s.expect("125/1000 123/1000", history...), "b")
-		s.move(experiment.StateArchived)
-		s.expectWinner(s.expect("125/1000 123/1000", history...), "b")
+		s.expectReport("125/1000 123/1000", append(history, "b beats a")...)
+		s.moveToState(experiment.StateStopped)
+		s.expectWinner(s.expectReport("125/1000 123/1000", history...), "b")
+		s.moveToState(experiment.StateArchived)
+		s.expectWinner(s.expectReport("125/1000 123/1000", history...), "b")
 	})
 }
 
-// An analysis is evaluated once. Only a rebuild, which users ask for after correcting data, evaluates it again.
+// An analysis is evaluated once. Only a rebuild, which users request after correcting data, evaluates the analysis again.
 func TestInterim_isEvaluatedOnce(t *testing.T) {
 	t.Parallel()
-	onBothPaths(t, withPlan(4000), func(s *story) {
-		began, a, b := s.now(), s.expose("a", 1000), s.expose("b", 1000)
-		s.buy(began, slices.Concat(a[:100], b[:200])...)
-		s.wait(2 * day)
-		s.expect("100/1000 200/1000", "b beats a")
-		s.buy(began, a[100:200]...)
-		s.wait(2 * time.Hour)
-		s.expect("100/1000 200/1000", "b beats a")
+	runOnBothEngines(t, withPlan(4000), func(s *story) {
+		began, a, b := s.now(), s.exposeNewUnits("a", 1000), s.exposeNewUnits("b", 1000)
+		s.recordPurchases(began, slices.Concat(a[:100], b[:200])...)
+		s.advanceClock(2 * day)
+		s.expectReport("100/1000 200/1000", "b beats a")
+		s.recordPurchases(began, a[100:200]...)
+		s.advanceClock(2 * time.Hour)
+		s.expectReport("100/1000 200/1000", "b beats a")
 		s.must(s.RebuildSums(s.t.Context(), "button"))
-		s.expect("200/1000 200/1000", "No winner yet")
+		s.expectReport("200/1000 200/1000", "No winner yet")
 	})
 }
 
 // History is imported in parts: the assignments, then the events of one treatment, then those of the other.
 func TestInterim_followsAnImport(t *testing.T) {
 	t.Parallel()
-	onBothPaths(t, withPlan(4000), func(s *story) {
+	runOnBothEngines(t, withPlan(4000), func(s *story) {
 		past, a, b := s.now().Add(-10*day), units("a", 1000), units("b", 1000)
-		s.assign(s.t, "a", past, a...)
-		s.assign(s.t, "b", past, b...)
-		s.wait(3 * time.Hour)
-		s.read()
-		s.buy(past, a[:100]...)
-		s.wait(time.Minute)
-		s.expect("100/1000 0/1000")
-		s.buy(past, b[:200]...)
-		s.wait(2 * time.Hour)
-		s.expect("100/1000 200/1000", "b beats a")
+		s.importExposures(s.t, "a", past, a...)
+		s.importExposures(s.t, "b", past, b...)
+		s.advanceClock(3 * time.Hour)
+		s.readCurrentReport()
+		s.recordPurchases(past, a[:100]...)
+		s.advanceClock(time.Minute)
+		s.expectReport("100/1000 0/1000")
+		s.recordPurchases(past, b[:200]...)
+		s.advanceClock(2 * time.Hour)
+		s.expectReport("100/1000 200/1000", "b beats a")
 	})
 }

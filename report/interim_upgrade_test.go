@@ -14,8 +14,8 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// upgrade applies the migration that brought follow-up periods again, as if the run were older than it.
-func (s *story) upgrade() {
+// reapplyMigration reapplies the migration that introduced follow-up periods, as if the run had started before that migration.
+func (s *story) reapplyMigration() {
 	s.t.Helper()
 	migration, err := os.ReadFile("../migrations/00024_interim_analyses.sql")
 	s.must(err)
@@ -23,7 +23,7 @@ func (s *story) upgrade() {
 	s.exec(`UPDATE legacy_plan SET upgraded_at = $1`, s.now())
 }
 
-// storedScope returns the scope that release e40197a4 stored with the sums of fadingVerdict.
+// storedScope returns the scope that release e40197a4 stored with the aggregates of simulateFadingVerdict.
 func (s *story) storedScope(name string) string {
 	s.t.Helper()
 	text, err := os.ReadFile("testdata/scopes/" + name + ".json")
@@ -31,50 +31,50 @@ func (s *story) storedScope(name string) string {
 	return strings.TrimSpace(string(text))
 }
 
-// fadingVerdict makes a run that has a verdict without a follow-up period, and none with it.
-func (s *story) fadingVerdict() {
+// simulateFadingVerdict records data that give a verdict only if the analysis has no follow-up period.
+func (s *story) simulateFadingVerdict() {
 	s.t.Helper()
-	a, b := s.expose("a", 1000), s.expose("b", 1000)
-	s.buy(s.now(), slices.Concat(a[:100], b[:200])...)
-	s.buy(s.now().Add(30*time.Second), a[100:200]...)
+	a, b := s.exposeNewUnits("a", 1000), s.exposeNewUnits("b", 1000)
+	s.recordPurchases(s.now(), slices.Concat(a[:100], b[:200])...)
+	s.recordPurchases(s.now().Add(30*time.Second), a[100:200]...)
 }
 
 func TestUpgrade_keepsAVerdict(t *testing.T) {
 	t.Parallel()
-	onBothPaths(t, withPlan(4000), func(s *story) {
-		s.fadingVerdict()
-		s.wait(time.Hour)
-		s.upgrade()
-		s.expect("100/1000 200/1000", "b beats a")
-		s.wait(2 * day)
-		s.move(experiment.StateStopped)
-		s.expectWinner(s.expect("200/1000 200/1000", "at interim analysis 2 of 4", "the later data do not confirm it"), "b")
+	runOnBothEngines(t, withPlan(4000), func(s *story) {
+		s.simulateFadingVerdict()
+		s.advanceClock(time.Hour)
+		s.reapplyMigration()
+		s.expectReport("100/1000 200/1000", "b beats a")
+		s.advanceClock(2 * day)
+		s.moveToState(experiment.StateStopped)
+		s.expectWinner(s.expectReport("200/1000 200/1000", "at interim analysis 2 of 4", "the later data do not confirm it"), "b")
 	})
 }
 
 // The first analysis had no verdict and would still wait, while the second one has given a verdict.
 func TestUpgrade_verdictOvertakesAWaitingAnalysis(t *testing.T) {
 	t.Parallel()
-	onBothPaths(t, withPlan(4000), func(s *story) {
+	runOnBothEngines(t, withPlan(4000), func(s *story) {
 		for range 2 {
-			s.buy(s.now(), slices.Concat(s.expose("a", 500)[:50], s.expose("b", 500)[:85])...)
-			s.wait(time.Hour)
+			s.recordPurchases(s.now(), slices.Concat(s.exposeNewUnits("a", 500)[:50], s.exposeNewUnits("b", 500)[:85])...)
+			s.advanceClock(time.Hour)
 		}
-		s.upgrade()
+		s.reapplyMigration()
 		for range 2 {
-			s.expect("100/1000 170/1000", "b beats a", "The next verdict is due at 3,000 units")
-			s.wait(2 * day)
+			s.expectReport("100/1000 170/1000", "b beats a", "The next verdict is due at 3,000 units")
+			s.advanceClock(2 * day)
 		}
 	})
 }
 
 func TestUpgrade_correctsAnEmptyAnalysis(t *testing.T) {
 	t.Parallel()
-	onBothPaths(t, withPlan(2000), func(s *story) {
-		s.wave(1000, 100, 200)
-		s.move(experiment.StateStopped)
-		s.upgrade()
-		s.expectWinner(s.expect("100/1000 200/1000"), "b")
+	runOnBothEngines(t, withPlan(2000), func(s *story) {
+		s.simulateWave(1000, 100, 200)
+		s.moveToState(experiment.StateStopped)
+		s.reapplyMigration()
+		s.expectWinner(s.expectReport("100/1000 200/1000"), "b")
 	})
 }
 
@@ -93,20 +93,20 @@ func (s *story) dropAggregates(olderNodes ...string) (dropped bool) {
 func TestUpgrade_convertsAStoredAnalysis(t *testing.T) {
 	t.Parallel()
 	s := newStory(t, withPlan(4000))
-	s.fadingVerdict()
-	s.wait(2 * day)
+	s.simulateFadingVerdict()
+	s.advanceClock(2 * day)
 	s.exec(`INSERT INTO kept_run SELECT id, $1, now() FROM run`, s.storedScope("planned_running"))
 	if !s.dropAggregates() {
 		t.Error("the aggregates were not dropped")
 	}
-	s.expect("100/1000 200/1000", "b beats a", "interim 2 of 4: 2,000 units")
+	s.expectReport("100/1000 200/1000", "b beats a", "interim 2 of 4: 2,000 units")
 	s.exec(`SELECT start_event_partition('event_next')`) // A new partition must not need the dropped trigger function.
 }
 
 // moveEventsOut archives the experiment and moves its events out of the database.
 func (s *story) moveEventsOut() {
 	s.t.Helper()
-	s.move(experiment.StateArchived)
+	s.moveToState(experiment.StateArchived)
 	s.archiveEvents()
 }
 
@@ -127,8 +127,8 @@ func (s *story) archiveEvents() {
 func TestUpgrade_readsAFrozenAnalysis(t *testing.T) {
 	t.Parallel()
 	s := newStory(t, withPlan(4000))
-	s.fadingVerdict()
-	s.move(experiment.StateStopped)
+	s.simulateFadingVerdict()
+	s.moveToState(experiment.StateStopped)
 	s.moveEventsOut()
 	s.exec(`
 DELETE FROM interim_analysis; DELETE FROM frozen_result;
@@ -139,11 +139,11 @@ INSERT INTO kept_sum SELECT id, 0, treatment, '', 200, 200, 0, 0, 0, 0, 0, 0, 0,
 		if dropped := s.dropAggregates(olderNodes...); dropped != (olderNodes == nil) {
 			t.Errorf("with the older nodes %v, dropped = %v", olderNodes, dropped)
 		}
-		s.expectWinner(s.expect("200/1000 200/1000", "events were archived", "20 % vs 10 % at interim analysis 2 of 4"), "b")
+		s.expectWinner(s.expectReport("200/1000 200/1000", "events were archived", "20 % vs 10 % at interim analysis 2 of 4"), "b")
 	}
 }
 
-// All analyses outlive the events.
+// All analyses remain available after the events are archived.
 func TestInterim_withoutEvents(t *testing.T) {
 	t.Parallel()
 	s := newStory(t, func(d *experiment.Definition) {
@@ -151,14 +151,14 @@ func TestInterim_withoutEvents(t *testing.T) {
 	})
 	s.useEngine()
 	for range 2 {
-		s.wave(600, 60, 90)
-		s.wait(day)
+		s.simulateWave(600, 60, 90)
+		s.advanceClock(day)
 	}
-	s.wave(100, 10, 15)
-	s.wait(day)
-	s.move(experiment.StateStopped)
+	s.simulateWave(100, 10, 15)
+	s.advanceClock(day)
+	s.moveToState(experiment.StateStopped)
 	s.moveEventsOut()
-	r := s.expect("130/1300 195/1300", "events were archived", "interim 1 of 4: 1,200 units", "interim 2 of 4: 2,400 units", "at the stop: 2,600 units")
+	r := s.expectReport("130/1300 195/1300", "events were archived", "interim 1 of 4: 1,200 units", "interim 2 of 4: 2,400 units", "at the stop: 2,600 units")
 	if s.expectWinner(r, "b"); r.Method.Plan.Shown != content.AnalysisStop {
 		t.Errorf("the goals show the analysis %q", r.Method.Plan.Shown)
 	}

@@ -8,15 +8,15 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// TestReport_afterALoad: PostgreSQL still believes that the tables are nearly empty.
+// A report must finish after a bulk load, while the planner statistics still describe nearly empty tables.
 func TestReport_afterALoad(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
-	f.define(t, nil, map[string]int{"blue": 1, "green": 1}, "blue", "green")
-	f.start(t)
+	f.createDraft(t, nil, map[string]int{"blue": 1, "green": 1}, "blue", "green")
+	f.startExperiment(t)
 	at := time.Now().Add(-time.Hour)
-	f.assign(t, "blue", at, "b")
-	f.record(t, purchase("b", at, 100, "EUR"))
+	f.importExposures(t, "blue", at, "b")
+	f.importEvents(t, purchase("b", at, 100, "EUR"))
 	if _, err := f.pool.Exec(t.Context(), `ANALYZE assignment, exposure, event`); err != nil {
 		t.Fatal(err)
 	}
@@ -25,14 +25,14 @@ func TestReport_afterALoad(t *testing.T) {
 	for _, treatment := range []string{"blue", "green"} {
 		ids := units(treatment, many)
 		for batch := range slices.Chunk(ids, 5000) {
-			f.assign(t, treatment, at, batch...)
+			f.importExposures(t, treatment, at, batch...)
 		}
 		for _, id := range ids {
 			events = append(events, purchase(id, at, 100, "EUR"))
 		}
 	}
-	f.record(t, events...)
-	for _, r := range f.report(t).Metrics[0].Results {
+	f.importEvents(t, events...)
+	for _, r := range f.readReport(t).Metrics[0].Results {
 		if r.Converted < many {
 			t.Errorf("%s: %d units converted, want %d", r.Treatment, r.Converted, many)
 		}

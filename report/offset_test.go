@@ -20,14 +20,14 @@ import (
 	"github.com/xpd-platform/xpd/report"
 )
 
-// lake is a sink.
-type lake struct {
+// memorySink is a sink that keeps its records in memory.
+type memorySink struct {
 	mu      sync.Mutex
 	records []pipeline.Record
-	through pipeline.Place // once it is whole
+	through pipeline.Place // the offset, which is set once the backfill is complete
 }
 
-func (l *lake) Write(_ context.Context, b pipeline.Batch) error {
+func (l *memorySink) Write(_ context.Context, b pipeline.Batch) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.records = append(l.records, b.Records...); b.Whole {
@@ -36,10 +36,10 @@ func (l *lake) Write(_ context.Context, b pipeline.Batch) error {
 	return nil
 }
 
-func (*lake) Close() error { return nil }
+func (*memorySink) Close() error { return nil }
 
-// sales waits for a place, and adds up what there is by then.
-func (l *lake) sales(t *testing.T, at pipeline.Place) (sum int64) {
+// awaitSales waits until the sink reaches an offset, and returns the total sales up to that offset.
+func (l *memorySink) awaitSales(t *testing.T, at pipeline.Place) (sum int64) {
 	t.Helper()
 	if err := poll.Until(t.Context(), 10*time.Millisecond, func(context.Context) (bool, error) {
 		l.mu.Lock()
@@ -57,13 +57,13 @@ func (l *lake) sales(t *testing.T, at pipeline.Place) (sum int64) {
 	return sum
 }
 
-// While orders keep coming, a report has just those up to its place: on PostgreSQL and on the engine.
+// While orders keep arriving, a report includes exactly the orders up to its export offset, on PostgreSQL and on DuckDB.
 func TestReport_exportOffset(t *testing.T) {
 	t.Parallel()
 	f, quiet := newSlowFixture(t), slog.New(slog.DiscardHandler)
-	f.define(t, []experiment.Metric{{Key: "sales", Kind: experiment.MetricSales, Event: "purchase"}}, map[string]int{"blue": 1, "green": 1}, "blue", "green")
-	f.start(t)
-	f.assign(t, "blue", time.Now().Add(-time.Hour), units("blue", 20)...)
+	f.createDraft(t, []experiment.Metric{{Key: "sales", Kind: experiment.MetricSales, Event: "purchase"}}, map[string]int{"blue": 1, "green": 1}, "blue", "green")
+	f.startExperiment(t)
+	f.importExposures(t, "blue", time.Now().Add(-time.Hour), units("blue", 20)...)
 	db, must := pgtest.DB{Pool: f.pool}, func(err error) {
 		if err != nil {
 			t.Fatal(err)
@@ -72,9 +72,9 @@ func TestReport_exportOffset(t *testing.T) {
 	reporter, err := report.New(report.Options{DB: db, Writer: db, Experiments: f.Store, Now: time.Now, Timeout: time.Hour})
 	must(err)
 	if r, err := reporter.Report(t.Context(), "button"); err != nil || r.Place != nil {
-		t.Fatalf("without a sink the place is %v: %v", r.Place, err)
+		t.Fatalf("without a sink, the offset is %v: %v", r.Place, err)
 	}
-	sink, sinks := &lake{}, outbox.Store{DB: db}
+	sink, sinks := &memorySink{}, outbox.Store{DB: db}
 	must(sinks.Add(t.Context(), pipeline.Sink{Name: "lake", MaxBacklog: 1 << 30}, nil, false))
 	ctx, stop := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
@@ -87,15 +87,15 @@ func TestReport_exportOffset(t *testing.T) {
 			Open: func(context.Context, pipeline.Sink) (pipeline.Writer, error) { return sink, nil },
 		}).Run(ctx)
 	})
-	sink.sales(t, pipeline.Place{})
+	sink.awaitSales(t, pipeline.Place{})
 	wg.Go(func() {
 		for i := 0; ctx.Err() == nil; i++ {
 			e := purchase(units("blue", 20)[i%20], time.Now(), int64(1+i), "EUR")
 			e.ID = experiment.EventID(uuid.New())
-			_, _ = f.Record(ctx, []experiment.Event{e}) // what is not stored is in neither
+			_, _ = f.Record(ctx, []experiment.Event{e}) // An event that is not stored reaches neither the report nor the sink.
 		}
 	})
-	for _, reporter := range []*report.Reporter{reporter, f.onEngine(t).Reporter} {
+	for _, reporter := range []*report.Reporter{reporter, f.withEngine(t).Reporter} {
 		for places := map[string]bool{}; len(places) < 4; {
 			r, err := reporter.Report(ctx, "button")
 			if must(err); r.Place == nil {
@@ -103,8 +103,8 @@ func TestReport_exportOffset(t *testing.T) {
 			}
 			places[fmt.Sprint(r.Place)] = true
 			blue := r.Metrics[0].Results[0]
-			if got, want := int64(math.Round(blue.Value.Value*float64(blue.Units))), sink.sales(t, *r.Place); got != want {
-				t.Fatalf("from %s; at %v the report has sales of %d, and the sink of %d", r.Engine, r.Place, got, want)
+			if got, want := int64(math.Round(blue.Value.Value*float64(blue.Units))), sink.awaitSales(t, *r.Place); got != want {
+				t.Fatalf("%s: at offset %v, the report has sales of %d, and the sink has %d", r.Engine, r.Place, got, want)
 			}
 		}
 	}

@@ -21,38 +21,38 @@ import (
 	"github.com/xpd-platform/xpd/stats"
 )
 
-// nobody is a stub without a database or experiments.
-type nobody struct{}
+// emptyBackend is a stub without a database or experiments.
+type emptyBackend struct{}
 
-func (nobody) Read(context.Context, func(context.Context, *pgx.Conn) error) error {
+func (emptyBackend) Read(context.Context, func(context.Context, *pgx.Conn) error) error {
 	return errors.New("there is no database")
 }
 
-func (nobody) Experiment(context.Context, string) (experiment.Experiment, error) {
+func (emptyBackend) Experiment(context.Context, string) (experiment.Experiment, error) {
 	return experiment.Experiment{}, experiment.ErrNotFound
 }
 
-// byHand answers from figures that are given by hand.
-func byHand(t *testing.T, q content.PowerQuery) (content.Power, error) {
+// computePower runs a power analysis from the numbers in the query alone, without a database.
+func computePower(t *testing.T, q content.PowerQuery) (content.Power, error) {
 	t.Helper()
-	r, err := report.New(report.Options{DB: nobody{}, Experiments: nobody{}, Now: time.Now})
+	r, err := report.New(report.Options{DB: emptyBackend{}, Experiments: emptyBackend{}, Now: time.Now})
 	if err != nil {
 		t.Fatal(err)
 	}
 	return r.Power(t.Context(), q)
 }
 
-func planned(t *testing.T, q content.PowerQuery) content.Power {
+func mustComputePower(t *testing.T, q content.PowerQuery) content.Power {
 	t.Helper()
-	p, err := byHand(t, q)
+	p, err := computePower(t, q)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return p
 }
 
-// TestPower_textbook: half a standard deviation takes 63 units in each arm, by every textbook; the
-// shop is that of the examples in package stats.
+// The textbook sample size for an effect of half a standard deviation is 63 units per treatment. The shop query uses the numbers of the
+// examples in package stats.
 func TestPower_textbook(t *testing.T) {
 	t.Parallel()
 	half := content.PowerQuery{UnitsPerDay: 10, Mean: new(100.), SD: new(20.), Lift: 0.1}
@@ -63,28 +63,28 @@ func TestPower_textbook(t *testing.T) {
 		q           content.PowerQuery
 		units, days int
 	}{
-		"half a standard deviation":   {half, 126, 13},
-		"a fall is as hard to find":   {content.PowerQuery{UnitsPerDay: 10, Mean: new(100.), SD: new(20.), Lift: -0.1}, 126, 13},
-		"a rate":                      {shop, 78_950, 10},
-		"a quarter treated":           {quarter, 168, 17},
-		"half of the traffic":         {share, 126, 26},
-		"two treatments, so two wins": {three, 229, 23}, // 3/2 as many, times 9.5052 / 7.8489 for the alpha that they share
+		"half a standard deviation":      {half, 126, 13},
+		"a decrease needs the same size": {content.PowerQuery{UnitsPerDay: 10, Mean: new(100.), SD: new(20.), Lift: -0.1}, 126, 13},
+		"a rate":                         {shop, 78_950, 10},
+		"a quarter treated":              {quarter, 168, 17},
+		"half of the traffic":            {share, 126, 26},
+		"two treatments share alpha":     {three, 229, 23}, // 126 × 3/2 for the third group, × 9.5052 / 7.8489 for the shared alpha
 	} {
-		plan := planned(t, tt.q).Plan.FixedHorizon
+		plan := mustComputePower(t, tt.q).Plan.FixedHorizon
 		if plan.Units == nil || plan.Days == nil || *plan.Units != int64(tt.units) || *plan.Days != tt.days {
-			t.Errorf("%s: %s, want %d units in %d days", name, told(plan), tt.units, tt.days)
+			t.Errorf("%s: %s, want %d units in %d days", name, formatPlan(plan), tt.units, tt.days)
 		}
 	}
-	saved := planned(t, shop).Savings
+	saved := mustComputePower(t, shop).Savings
 	if got := saved[0].With.FixedHorizon; *got.Units != 59_213 {
-		t.Errorf("with a correlation of 0.5: %s, want 59213 units", told(got))
+		t.Errorf("with a correlation of 0.5: %s, want 59213 units", formatPlan(got))
 	}
 	if with, without := *saved[1].With.Watched.Units, *saved[1].Without.Watched.Units; math.Abs(float64(with)/float64(without)-2./3) > 0.001 {
 		t.Errorf("two factors take %d units, two treatments %d, want 2/3", with, without)
 	}
 }
 
-func told(p content.PowerPlan) string {
+func formatPlan(p content.PowerPlan) string {
 	text := fmt.Sprintf("lift %v", p.Lift)
 	if p.Units != nil {
 		text += fmt.Sprintf(", %d units", *p.Units)
@@ -95,22 +95,22 @@ func told(p content.PowerPlan) string {
 	return text
 }
 
-// TestPower_simulated: experiments with the units of the plan find the lift as often as it says, by
-// the tests of reports; who looks every day finds it at least as often.
+// Simulated experiments of the planned size reach the planned power with the tests that reports use. Checking the sequential test every
+// day detects the lift even more often.
 func TestPower_simulated(t *testing.T) {
 	t.Parallel()
 	const rate, lift, runs, perDay = 0.1, 0.2, 2000, 1000
-	plan := planned(t, content.PowerQuery{UnitsPerDay: perDay, Rate: new(rate), Lift: lift}).Plan
+	plan := mustComputePower(t, content.PowerQuery{UnitsPerDay: perDay, Rate: new(rate), Lift: lift}).Plan
 	watched, once := *plan.Watched.Units, *plan.FixedHorizon.Units
 	if ratio := float64(watched) / float64(once); ratio < 1.4 || ratio > 2 {
-		t.Errorf("%d units to look at any time, %d to judge once", watched, once)
+		t.Errorf("the sequential test needs %d units and the fixed-horizon test %d, want a ratio of 1.4 to 2", watched, once)
 	}
 	source := rand.NewPCG(1, 2)
 	var atOnce, atEnd, ever int
 	for range runs {
 		var control, treatment stats.Proportion
 		found := false
-		grow := func(units int64) stats.ProportionTest {
+		growSample := func(units int64) stats.ProportionTest {
 			for arm, p := range map[*stats.Proportion]float64{&control: rate, &treatment: rate * (1 + lift)} {
 				more := units/2 - arm.N
 				arm.N += more
@@ -122,23 +122,23 @@ func TestPower_simulated(t *testing.T) {
 			}
 			return z
 		}
-		look := func(units int64) bool {
-			_, p, err := stats.Sequence(grow(units).Z.Value, 1, units, 5000, 0.05)
+		isSignificantAt := func(units int64) bool {
+			_, p, err := stats.Sequence(growSample(units).Z.Value, 1, units, 5000, 0.05)
 			if err != nil {
 				t.Fatal(err)
 			}
 			return p.Value < 0.05
 		}
 		for units := int64(perDay); units < once; units += perDay {
-			found = look(units) || found
+			found = isSignificantAt(units) || found
 		}
-		if grow(once).P.Value < 0.05 {
+		if growSample(once).P.Value < 0.05 {
 			atOnce++
 		}
 		for units := once + perDay; units < watched; units += perDay {
-			found = look(units) || found
+			found = isSignificantAt(units) || found
 		}
-		last := look(watched)
+		last := isSignificantAt(watched)
 		if last {
 			atEnd++
 		}
@@ -148,13 +148,13 @@ func TestPower_simulated(t *testing.T) {
 	}
 	const noise = 3 * 0.4 * 0.0224 // three standard errors of a share of 0.8
 	if got := float64(atOnce) / runs; math.Abs(got-0.8) > noise {
-		t.Errorf("judged once, %g found the lift, want 0.8", got)
+		t.Errorf("the power of the fixed-horizon test is %g, want 0.8", got)
 	}
 	if got := float64(atEnd) / runs; math.Abs(got-0.8) > noise {
-		t.Errorf("looked at after the planned time, %g had found the lift, want 0.8", got)
+		t.Errorf("the power of the sequential test at the planned size is %g, want 0.8", got)
 	}
 	if ever <= atEnd {
-		t.Errorf("%d found it on the way, %d at the end: want more who stop early", ever, atEnd)
+		t.Errorf("%d runs detected the lift at any analysis and %d at the last analysis, want more at any analysis", ever, atEnd)
 	}
 }
 
@@ -166,27 +166,27 @@ func TestPower_refuses(t *testing.T) {
 		field, reason string
 	}{
 		"neither lift nor days": {func(q *content.PowerQuery) { q.Lift = 0 }, "lift", "or the available days"},
-		"both":                  {func(q *content.PowerQuery) { q.Days = 3 }, "days", "set one of the two"},
-		"percent":               {func(q *content.PowerQuery) { q.Lift = 10 }, "lift", "0.05 for 5 %"},
-		"more than all":         {func(q *content.PowerQuery) { q.Rate = new(0.95) }, "lift", "conversion rate above 100 %"},
+		"both lift and days":    {func(q *content.PowerQuery) { q.Days = 3 }, "days", "set one of the two"},
+		"a lift in percent":     {func(q *content.PowerQuery) { q.Lift = 10 }, "lift", "0.05 for 5 %"},
+		"a rate above 100 %":    {func(q *content.PowerQuery) { q.Rate = new(0.95) }, "lift", "conversion rate above 100 %"},
 		"no traffic":            {func(q *content.PowerQuery) { q.UnitsPerDay = 0 }, "units_per_day", "choose an experiment"},
 		"no baseline":           {func(q *content.PowerQuery) { q.Rate = nil }, "rate", "choose an experiment"},
 		"no variation":          {func(q *content.PowerQuery) { q.Rate, q.Mean, q.SD = nil, new(1.), new(0.) }, "sd", "needs a metric that varies"},
-		"a mean alone":          {func(q *content.PowerQuery) { q.Rate, q.Mean = nil, new(1.) }, "sd", "must be set together"},
+		"a mean without sd":     {func(q *content.PowerQuery) { q.Rate, q.Mean = nil, new(1.) }, "sd", "must be set together"},
 		"no such experiment":    {func(q *content.PowerQuery) { q.Experiment = "buton" }, "experiment", "lists all"},
 		"one arm":               {func(q *content.PowerQuery) { q.Weights = []int{1} }, "weights", "control first"},
 		"too many cells":        {func(q *content.PowerQuery) { q.Levels = []int{8, 8} }, "levels", "at most 32"},
 	} {
 		q := good
 		tt.change(&q)
-		_, err := byHand(t, q)
-		if refused, ok := errors.AsType[*experiment.InvalidError](err); !ok || refused.Field != tt.field || !strings.Contains(refused.Reason, tt.reason) {
+		_, err := computePower(t, q)
+		if expectRefusal, ok := errors.AsType[*experiment.InvalidError](err); !ok || expectRefusal.Field != tt.field || !strings.Contains(expectRefusal.Reason, tt.reason) {
 			t.Errorf("%s = %v, want %s: %s", name, err, tt.field, tt.reason)
 		}
 	}
 }
 
-// TestPower_text: each kind of answer says what to do.
+// Each kind of result recommends an action.
 func TestPower_text(t *testing.T) {
 	t.Parallel()
 	slow := content.PowerQuery{UnitsPerDay: 100, Rate: new(0.04)}
@@ -202,17 +202,17 @@ func TestPower_text(t *testing.T) {
 		"is detectable after 8 weeks. Or give the experiment more":     with(0.01, 0),
 		"In 28 days, the default sequential test can detect a lift of": with(0, 28),
 	} {
-		if got := planned(t, q).Answer; !strings.Contains(got, want) {
+		if got := mustComputePower(t, q).Answer; !strings.Contains(got, want) {
 			t.Errorf("%s: want %q", got, want)
 		}
 	}
 	few := content.PowerQuery{UnitsPerDay: 1, Rate: new(0.5), Days: 2}
-	if got := planned(t, few).Answer; !strings.Contains(got, "In 2 days, no lift is detectable: 2 units are too few") {
+	if got := mustComputePower(t, few).Answer; !strings.Contains(got, "In 2 days, no lift is detectable: 2 units are too few") {
 		t.Error(got)
 	}
 }
 
-// TestPower_experiment plans with what an experiment had whose new units became fewer every day.
+// The power analysis uses the data of an existing experiment, whose number of new units falls every day.
 func TestPower_experiment(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
@@ -228,17 +228,17 @@ func TestPower_experiment(t *testing.T) {
 	if _, err := f.CreateExperiment(t.Context(), d); err != nil {
 		t.Fatal(err)
 	}
-	c := f.serve(t)
-	refused := func(q content.PowerQuery, reason string) {
+	c := f.serveAPI(t)
+	expectRefusal := func(q content.PowerQuery, reason string) {
 		t.Helper()
 		if _, err := c.Reports().Power(t.Context(), q); err == nil || !strings.Contains(err.Error(), reason) {
 			t.Errorf("%+v = %v, want %s", q, err, reason)
 		}
 	}
 	ask := content.PowerQuery{Experiment: "button", Lift: 0.5}
-	refused(ask, "has not run yet")
-	f.start(t)
-	refused(ask, "has no exposed units")
+	expectRefusal(ask, "has not run yet")
+	f.startExperiment(t)
+	expectRefusal(ask, "has no exposed units")
 
 	first := time.Date(2026, 3, 10, 12, 0, 0, 0, time.UTC)
 	seen, total := []int64{}, int64(0)
@@ -246,15 +246,15 @@ func TestPower_experiment(t *testing.T) {
 		at := first.AddDate(0, 0, day)
 		for _, treatment := range []string{"blue", "green"} {
 			ids := units(fmt.Sprintf("%s-%d-", treatment, day), n)
-			f.assign(t, treatment, at, ids...)
+			f.importExposures(t, treatment, at, ids...)
 			var events []experiment.Event
 			for i, id := range ids {
-				events = append(events, valued(id, at.AddDate(0, 0, -1), float64(i%4)), valued(id, at.Add(time.Hour), float64(i%4+i%3)))
+				events = append(events, newRoundsEvent(id, at.AddDate(0, 0, -1), float64(i%4)), newRoundsEvent(id, at.Add(time.Hour), float64(i%4+i%3)))
 				if i%4 == 0 {
 					events = append(events, purchase(id, at.Add(time.Hour), 100, "EUR"))
 				}
 			}
-			f.record(t, events...)
+			f.importEvents(t, events...)
 		}
 		total += int64(2 * n)
 		seen = append(seen, total)
@@ -272,15 +272,15 @@ func TestPower_experiment(t *testing.T) {
 		t.Errorf("after = %+v, want %d units in a week and %d in two", p.After, seen[6], seen[13])
 	}
 	if later := p.After[2].Units; later <= seen[13]+50 || later >= seen[13]+2*(seen[13]-seen[6]) {
-		t.Errorf("%d units in 4 weeks, want fewer new ones than before", later)
+		t.Errorf("%d units in 4 weeks, want the enrollment to keep slowing", later)
 	}
-	control := f.report(t).Metrics[0].Results[0]
+	control := f.readReport(t).Metrics[0].Results[0]
 	if q := p.Question; q.Metric != "bought" || *q.Rate != control.Value.Value || q.Traffic != 0.5 || q.Goals != 2 || p.Run != 1 {
 		t.Errorf("planned for %+v of run %d, want the control's rate %v, half of the layer and 2 goals", q, p.Run, control.Value)
 	}
-	byHand := planned(t, content.PowerQuery{UnitsPerDay: 1, Rate: p.Question.Rate, Goals: 2, Lift: 0.5})
-	if *byHand.Plan.Watched.Units != *p.Plan.Watched.Units {
-		t.Errorf("%s, by hand %s", told(p.Plan.Watched), told(byHand.Plan.Watched))
+	fromNumbers := mustComputePower(t, content.PowerQuery{UnitsPerDay: 1, Rate: p.Question.Rate, Goals: 2, Lift: 0.5})
+	if *fromNumbers.Plan.Watched.Units != *p.Plan.Watched.Units {
+		t.Errorf("the plan from the experiment is %s, but the plan from the same numbers is %s", formatPlan(p.Plan.Watched), formatPlan(fromNumbers.Plan.Watched))
 	}
 	ask.Traffic = 1
 	if whole := plan(ask).After[1]; whole.Units != 2*seen[13] {
@@ -289,21 +289,21 @@ func TestPower_experiment(t *testing.T) {
 
 	// The correlation with pre-exposure behavior is measured, and the plan for a CUPED metric uses it.
 	rounds := plan(content.PowerQuery{Experiment: "button", Metric: "rounds", Days: 14})
-	measured := f.report(t).Metrics[1].Results[1].Comparison.Adjusted.Reduction.Value
+	measured := f.readReport(t).Metrics[1].Results[1].Comparison.Adjusted.Reduction.Value
 	if got := *rounds.Question.Correlation; math.Abs(got*got-measured) > 1e-9 || measured < 0.3 || rounds.Question.BaselineDays != 7 {
-		t.Errorf("correlation %g, want the root of %g", got, measured)
+		t.Errorf("correlation = %g, want the square root of %g", got, measured)
 	}
 	saved := rounds.Savings[0]
 	if with, without := saved.With.Watched.Lift, saved.Without.Watched.Lift; with != rounds.Plan.Watched.Lift || !(with.Value < 0.9*without.Value) {
-		t.Errorf("lift %v with what they did before, %v without, %v as planned", with, without, rounds.Plan.Watched.Lift)
+		t.Errorf("the detectable lift is %v with CUPED, %v without CUPED, and %v in the plan", with, without, rounds.Plan.Watched.Lift)
 	}
 	if got := plan(ask).Savings[0].How; !strings.Contains(got, "as measured for rounds") {
 		t.Errorf("savings of another metric: %s", got)
 	}
-	refused(content.PowerQuery{Experiment: "button", Metric: "never", Days: 14}, `never: no event "refund" was ever received`)
-	refused(content.PowerQuery{Experiment: "button", Metric: "bougt", Days: 14}, "choose one of bought, rounds, never")
+	expectRefusal(content.PowerQuery{Experiment: "button", Metric: "never", Days: 14}, `never: no event "refund" was ever received`)
+	expectRefusal(content.PowerQuery{Experiment: "button", Metric: "bougt", Days: 14}, "choose one of bought, rounds, never")
 
-	// It stays so when the events of the run have been moved out.
+	// The result does not change after the run's events are archived.
 	before := plan(ask)
 	if _, err := f.MoveExperiment(t.Context(), "button", experiment.StateStopped, 0); err != nil {
 		t.Fatal(err)

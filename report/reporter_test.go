@@ -26,7 +26,7 @@ import (
 	"github.com/xpd-platform/xpd/report/reporttest"
 )
 
-// fixture is a store, which runs until the test ends, with a reporter.
+// fixture combines an experiment store and a reporter on a test database.
 type fixture struct {
 	*pgstore.Store
 	*report.Reporter
@@ -39,16 +39,16 @@ func newFixture(t *testing.T) fixture {
 	return newFixtureWith(t, 0)
 }
 
-// newSlowFixture has reports that may take long.
+// newSlowFixture returns a fixture with a running store and a report timeout of one hour.
 func newSlowFixture(t *testing.T) fixture {
 	t.Helper()
 	f := newFixtureWith(t, time.Hour)
-	f.follow(t)
+	f.runStore(t)
 	return f
 }
 
-// follow has the store hear of changes until the test ends.
-func (f fixture) follow(t *testing.T) {
+// runStore runs the store, so that it receives changes of the definitions, until the test ends.
+func (f fixture) runStore(t *testing.T) {
 	t.Helper()
 	running := make(chan error, 1)
 	go func() { running <- f.Store.Run(t.Context()) }()
@@ -100,15 +100,15 @@ func (f fixture) runReporter(t *testing.T, o report.Options) *report.Reporter {
 	return reporter
 }
 
-// onEngine returns the fixture with a reporter that computes every result on the report engine.
-func (f fixture) onEngine(t *testing.T) fixture {
+// withEngine returns the fixture with a reporter that computes every result on the report engine.
+func (f fixture) withEngine(t *testing.T) fixture {
 	t.Helper()
 	f.Reporter = f.runReporter(t, report.Options{Engine: reporttest.Engine(t), StoreAbove: math.MaxInt64})
 	return f
 }
 
-// define creates a draft with these weights; the first treatment is the control.
-func (f fixture) define(t *testing.T, metrics []experiment.Metric, weights map[string]int, order ...string) experiment.Definition {
+// createDraft creates the experiment button as a draft with the given weights. The first treatment is the control.
+func (f fixture) createDraft(t *testing.T, metrics []experiment.Metric, weights map[string]int, order ...string) experiment.Definition {
 	t.Helper()
 	d := experiment.Definition{Key: "button", Layer: "shop", Metrics: metrics}
 	for i, key := range order {
@@ -120,15 +120,15 @@ func (f fixture) define(t *testing.T, metrics []experiment.Metric, weights map[s
 	return d
 }
 
-func (f fixture) start(t *testing.T) {
+func (f fixture) startExperiment(t *testing.T) {
 	t.Helper()
 	if _, err := f.MoveExperiment(t.Context(), "button", experiment.StateRunning, 0); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// assign gives units a treatment, which they saw at the same time.
-func (f fixture) assign(t *testing.T, treatment string, at time.Time, ids ...string) {
+// importExposures assigns units to a treatment and exposes them, both at the given time.
+func (f fixture) importExposures(t *testing.T, treatment string, at time.Time, ids ...string) {
 	t.Helper()
 	in := experiment.AssignmentImport{Experiment: "button", UnitType: "user", Exposed: true}
 	for _, id := range ids {
@@ -140,7 +140,7 @@ func (f fixture) assign(t *testing.T, treatment string, at time.Time, ids ...str
 	}
 }
 
-func (f fixture) record(t *testing.T, events ...experiment.Event) {
+func (f fixture) importEvents(t *testing.T, events ...experiment.Event) {
 	t.Helper()
 	for i := range events {
 		events[i].ID = experiment.EventID(uuid.New())
@@ -150,7 +150,7 @@ func (f fixture) record(t *testing.T, events ...experiment.Event) {
 	}
 }
 
-func (f fixture) report(t *testing.T) report.Report {
+func (f fixture) readReport(t *testing.T) report.Report {
 	t.Helper()
 	r, err := f.Report(t.Context(), "button")
 	if err != nil {
@@ -173,39 +173,39 @@ func purchase(id string, at time.Time, total int64, currency string) experiment.
 	return experiment.Event{Unit: unit(id), Type: "purchase", OccurredAt: at, ItemsTotal: &total, Currency: currency}
 }
 
-func valued(id string, at time.Time, value float64) experiment.Event {
+func newRoundsEvent(id string, at time.Time, value float64) experiment.Event {
 	return experiment.Event{Unit: unit(id), Type: "rounds", OccurredAt: at, Value: &value}
 }
 
 func TestReport_countsFromTheExposure(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
-	f.define(t, nil, map[string]int{"blue": 1, "green": 1}, "blue", "green")
-	f.start(t)
+	f.createDraft(t, nil, map[string]int{"blue": 1, "green": 1}, "blue", "green")
+	f.startExperiment(t)
 	at := time.Now().Add(-time.Hour).Truncate(time.Microsecond)
-	f.assign(t, "blue", at, "b1", "b2")
-	f.assign(t, "green", at, "g1", "g2", "g3")
-	// An assigned unit that never saw its treatment is in the split, and nowhere else.
+	f.importExposures(t, "blue", at, "b1", "b2")
+	f.importExposures(t, "green", at, "g1", "g2", "g3")
+	// A unit that is assigned but never exposed counts only as assigned, and not in any metric.
 	unseen := experiment.AssignmentImport{
 		Experiment: "button", UnitType: "user", Rows: []experiment.ImportedAssignment{{Unit: unit("b3"), Treatment: "blue", At: at}},
 	}
 	if _, err := f.ImportAssignments(t.Context(), unseen); err != nil {
 		t.Fatal(err)
 	}
-	f.record(t,
-		purchase("b1", at.Add(-time.Minute-time.Microsecond), 10_000, "EUR"), // before, by more than clocks differ
-		purchase("g1", at.Add(-time.Minute), 500, "EUR"),                     // equality counts
+	f.importEvents(t,
+		purchase("b1", at.Add(-time.Minute-time.Microsecond), 10_000, "EUR"), // earlier than the clock skew tolerance allows
+		purchase("g1", at.Add(-time.Minute), 500, "EUR"),                     // exactly at the tolerance, so it counts
 		purchase("g1", at.Add(time.Minute), 700, "EUR"),
 		purchase("b3", at.Add(time.Minute), 10_000, "EUR"),
 		purchase("stranger", at.Add(time.Minute), 10_000, "EUR"),
-		valued("b2", at.Add(time.Minute), 5), // another type
+		newRoundsEvent("b2", at.Add(time.Minute), 5), // an event type that no metric uses
 	)
-	r := f.report(t)
+	r := f.readReport(t)
 	if got := r.Treatments[0]; got.Assigned != 3 || got.Exposed != 2 || !got.Control {
 		t.Errorf("control = %+v, want 3 assigned and 2 exposed", got)
 	}
 	if len(r.Metrics) != 2 || r.Metrics[0].Metric != "conversion" || r.Metrics[1].Metric != "sales_per_unit" {
-		t.Fatalf("metrics = %+v, want conversion and sales_per_unit where none is named", r.Metrics)
+		t.Fatalf("metrics = %+v, want the default metrics conversion and sales_per_unit", r.Metrics)
 	}
 	conversion, sales := r.Metrics[0].Results, r.Metrics[1].Results
 	if conversion[0].Converted != 0 || conversion[0].Units != 2 || conversion[1].Converted != 1 || conversion[1].Units != 3 {
@@ -215,17 +215,17 @@ func TestReport_countsFromTheExposure(t *testing.T) {
 		t.Errorf("sales per unit = %+v, want 0 and 400 EUR", r.Metrics[1])
 	}
 	if sales[0].Comparison != nil || sales[1].Comparison == nil {
-		t.Error("want comparisons of all but the control")
+		t.Error("want a comparison for every treatment except the control")
 	}
 	if got := r.Metrics[1].LeftOut; got.BeforeExposure != 1 || got.AfterStop != 0 {
-		t.Errorf("left out = %+v, want the event before the exposure", got)
+		t.Errorf("excluded events = %+v, want the event before the exposure", got)
 	}
 	strict, err := f.ReportWith(t.Context(), "button", report.Settings{Tolerance: new(time.Duration(0))})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if got := strict.Metrics[1]; got.Results[1].Value.Value*3 != 700 || got.LeftOut.BeforeExposure != 2 {
-		t.Errorf("without tolerance = %+v, want 700 EUR and two events left out", got)
+		t.Errorf("without tolerance = %+v, want 700 EUR and two events excluded", got)
 	}
 }
 
@@ -233,16 +233,16 @@ func TestReport_countsFromTheExposure(t *testing.T) {
 func TestReport_looksBackFourteenDays(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
-	f.define(t, []experiment.Metric{
+	f.createDraft(t, []experiment.Metric{
 		{Key: "rounds", Kind: experiment.MetricCount, Event: "rounds"},
 		{Key: "bought", Kind: experiment.MetricConversion, Event: "purchase"},
 	}, map[string]int{"blue": 1, "green": 1}, "blue", "green")
-	f.start(t)
+	f.startExperiment(t)
 	at := time.Now().Add(-time.Hour).Truncate(time.Microsecond)
 	limit := at.Add(-14 * 24 * time.Hour)
-	f.assign(t, "blue", at, "b1")
-	f.record(t, valued("b1", limit, 1), valued("b1", limit.Add(-time.Microsecond), 1), purchase("b1", at.AddDate(-1, 0, 0), 500, "EUR"))
-	for _, r := range []report.Report{f.report(t), f.onEngine(t).report(t)} {
+	f.importExposures(t, "blue", at, "b1")
+	f.importEvents(t, newRoundsEvent("b1", limit, 1), newRoundsEvent("b1", limit.Add(-time.Microsecond), 1), purchase("b1", at.AddDate(-1, 0, 0), 500, "EUR"))
+	for _, r := range []report.Report{f.readReport(t), f.withEngine(t).readReport(t)} {
 		for _, m := range r.Metrics {
 			if m.LeftOut.BeforeExposure != 1 {
 				t.Errorf("%s counts %d events before the exposure for %s, want 1", r.Engine, m.LeftOut.BeforeExposure, m.Metric)
@@ -254,21 +254,21 @@ func TestReport_looksBackFourteenDays(t *testing.T) {
 func TestReport_exact(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
-	f.define(t, []experiment.Metric{{Key: "rounds", Kind: experiment.MetricMean, Event: "rounds"}}, map[string]int{"blue": 1, "green": 1}, "blue", "green")
-	f.start(t)
+	f.createDraft(t, []experiment.Metric{{Key: "rounds", Kind: experiment.MetricMean, Event: "rounds"}}, map[string]int{"blue": 1, "green": 1}, "blue", "green")
+	f.startExperiment(t)
 	at := time.Now().Add(-time.Hour)
-	f.assign(t, "blue", at, units("b", 300)...)
-	f.assign(t, "green", at, units("g", 300)...)
+	f.importExposures(t, "blue", at, units("b", 300)...)
+	f.importExposures(t, "green", at, units("g", 300)...)
 	var events []experiment.Event
 	for _, prefix := range []string{"b", "g"} {
 		for _, id := range units(prefix, 300) {
-			events = append(events, valued(id, at, 0.1), valued(id, at.Add(time.Second), 0.2))
+			events = append(events, newRoundsEvent(id, at, 0.1), newRoundsEvent(id, at.Add(time.Second), 0.2))
 		}
 	}
-	f.record(t, events...)
-	m := f.report(t).Metrics[0]
+	f.importEvents(t, events...)
+	m := f.readReport(t).Metrics[0]
 	for _, r := range m.Results {
-		// A float8 sum of tenths would end in …04 and vary.
+		// A float8 sum of 0.1 and 0.2 would be 0.30000000000000004, and the variance would not be exactly 0.
 		if r.Value.Value != 0.3 || r.Variance.Value != 0 {
 			t.Errorf("%s: mean %v, variance %v, want exactly 0.3 and 0", r.Treatment, r.Value.Value, r.Variance.Value)
 		}
@@ -278,7 +278,7 @@ func TestReport_exact(t *testing.T) {
 func TestReport_problems(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
-	f.define(t, []experiment.Metric{
+	f.createDraft(t, []experiment.Metric{
 		{Key: "sales", Kind: experiment.MetricSales, Event: "purchase"},
 		{Key: "rounds", Kind: experiment.MetricMean, Event: "rounds"},
 		{Key: "conversion", Kind: experiment.MetricConversion, Event: "purchase"},
@@ -291,68 +291,68 @@ func TestReport_problems(t *testing.T) {
 	if _, err := f.Report(t.Context(), "nothing"); !errors.Is(err, experiment.ErrNotFound) {
 		t.Errorf("report on an unknown experiment = %v, want ErrNotFound", err)
 	}
-	f.start(t)
-	empty := f.report(t)
+	f.startExperiment(t)
+	empty := f.readReport(t)
 	if empty.SRM.P.Defined || empty.Metrics[0].Results[0].Value.Defined {
 		t.Errorf("report without units = %+v, want undefined results", empty)
 	}
 	at := time.Now().Add(-time.Hour)
-	f.assign(t, "blue", at, "b1", "b2")
-	f.assign(t, "green", at, "g1", "g2")
-	f.record(t, purchase("b1", at, 100, "EUR"), purchase("g1", at, 100, "USD"), valued("b1", at, 1e200), valued("g1", at, 1))
-	r := f.report(t)
+	f.importExposures(t, "blue", at, "b1", "b2")
+	f.importExposures(t, "green", at, "g1", "g2")
+	f.importEvents(t, purchase("b1", at, 100, "EUR"), purchase("g1", at, 100, "USD"), newRoundsEvent("b1", at, 1e200), newRoundsEvent("g1", at, 1))
+	r := f.readReport(t)
 	if got := r.Metrics[0]; got.Problem != "" || got.Currency != "EUR" || len(got.Others) != 1 || got.Others[0].Currency != "USD" ||
 		got.Results[0].Value.Value != 50 || got.Results[1].Value.Value != 0 || got.Others[0].Results[1].Value.Value != 50 {
-		t.Errorf("sales in two currencies = %+v, want figures for each", got)
+		t.Errorf("sales in two currencies = %+v, want results for each currency", got)
 	}
 	if got := r.Metrics[1]; got.LeftOut.OutOfRange != 1 || got.Results[0].Value.Value != 0 || got.Results[1].Value.Value != 0.5 {
-		t.Errorf("rounds = %+v, want results without the absurd value", got)
+		t.Errorf("rounds = %+v, want results without the out-of-range value", got)
 	}
 	if got := r.Metrics[2]; got.Problem != "" || got.Results[1].Converted != 1 {
 		t.Errorf("the other metric = %+v, want results", got)
 	}
 }
 
-// TestReport_srmAfterReweighting would be a mismatch by today's weights.
+// The SRM check uses the weights that applied when each unit was assigned. The current weights alone would give a mismatch.
 func TestReport_srmAfterReweighting(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
-	d := f.define(t, nil, map[string]int{"blue": 3, "green": 1}, "blue", "green")
-	f.start(t)
+	d := f.createDraft(t, nil, map[string]int{"blue": 3, "green": 1}, "blue", "green")
+	f.startExperiment(t)
 	at := time.Now().Add(-time.Hour)
-	f.assign(t, "blue", at, units("b", 300)...)
-	f.assign(t, "green", at, units("g", 100)...)
-	if got := f.report(t).SRM; got.Mismatch || got.P.Value < 0.99 {
-		t.Errorf("split by the weights = %+v, want no doubt", got)
+	f.importExposures(t, "blue", at, units("b", 300)...)
+	f.importExposures(t, "green", at, units("g", 100)...)
+	if got := f.readReport(t).SRM; got.Mismatch || got.P.Value < 0.99 {
+		t.Errorf("SRM check with the original weights = %+v, want no mismatch", got)
 	}
-	d.Treatments[0].Weight, d.Treatments[1].Weight = 0, 1 // closes blue
+	d.Treatments[0].Weight, d.Treatments[1].Weight = 0, 1 // A weight of 0 closes blue.
 	if _, err := f.ReviseExperiment(t.Context(), d, 0); err != nil {
 		t.Fatal(err)
 	}
-	if got := f.report(t).SRM; got.Mismatch || got.P.Value < 0.99 {
-		t.Errorf("split after a change of weights = %+v, want no doubt", got)
+	if got := f.readReport(t).SRM; got.Mismatch || got.P.Value < 0.99 {
+		t.Errorf("SRM check after a change of weights = %+v, want no mismatch", got)
 	}
-	f.assign(t, "green", at, units("h", 100)...)
-	if got := f.report(t).SRM; got.Mismatch || got.P.Value < 0.99 {
-		t.Errorf("split with units of both weights = %+v, want no doubt", got)
+	f.importExposures(t, "green", at, units("h", 100)...)
+	if got := f.readReport(t).SRM; got.Mismatch || got.P.Value < 0.99 {
+		t.Errorf("SRM check with units from both periods = %+v, want no mismatch", got)
 	}
-	f.assign(t, "blue", at, units("c", 100)...) // where the weight says none
-	if got := f.report(t).SRM; !got.Mismatch {
-		t.Errorf("split against the weights = %+v, want a mismatch", got)
+	f.importExposures(t, "blue", at, units("c", 100)...) // Blue must get no units at weight 0.
+	if got := f.readReport(t).SRM; !got.Mismatch {
+		t.Errorf("SRM check with units in a closed treatment = %+v, want a mismatch", got)
 	}
 }
 
-func TestReport_bounded(t *testing.T) {
+func TestReport_timesOut(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
-	f.define(t, nil, map[string]int{"blue": 1, "green": 1}, "blue", "green")
-	f.start(t)
+	f.createDraft(t, nil, map[string]int{"blue": 1, "green": 1}, "blue", "green")
+	f.startExperiment(t)
 	tx, err := f.pool.Begin(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = tx.Rollback(t.Context()) }()
-	if _, err := tx.Exec(t.Context(), "LOCK TABLE event"); err != nil { // stands for a query that takes long
+	if _, err := tx.Exec(t.Context(), "LOCK TABLE event"); err != nil { // The lock simulates a slow query.
 		t.Fatal(err)
 	}
 	hasty, err := report.New(report.Options{DB: pgtest.DB{Pool: f.pool}, Experiments: f.Store, Now: time.Now, Timeout: 50 * time.Millisecond})
@@ -364,14 +364,14 @@ func TestReport_bounded(t *testing.T) {
 	}
 }
 
-// gated is a DB whose reads wait until the gate opens.
-type gated struct {
+// gatedDB is a DB whose reads wait until the gate opens.
+type gatedDB struct {
 	pgtest.DB
 	gate          <-chan struct{}
 	running, most *atomic.Int64
 }
 
-func (d gated) Read(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error {
+func (d gatedDB) Read(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error {
 	n := d.running.Add(1)
 	defer d.running.Add(-1)
 	for most := d.most.Load(); n > most; most = d.most.Load() {
@@ -387,17 +387,17 @@ func (d gated) Read(ctx context.Context, fn func(ctx context.Context, c *pgx.Con
 	}
 }
 
-// However many reports are asked for, few run at a time, a few more wait, and the
-// rest is refused at once: connections are left to what must be quick.
+// Only a few reports run concurrently, and a few more wait in a queue. Further requests are rejected immediately, so that connections
+// remain available for latency-sensitive requests.
 func TestReport_limitsConcurrency(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
-	f.define(t, nil, map[string]int{"blue": 1, "green": 1}, "blue", "green")
-	f.start(t)
+	f.createDraft(t, nil, map[string]int{"blue": 1, "green": 1}, "blue", "green")
+	f.startExperiment(t)
 	gate := make(chan struct{})
 	var running, most atomic.Int64
 	r, err := report.New(report.Options{
-		DB: gated{pgtest.DB{Pool: f.pool}, gate, &running, &most}, Experiments: f.Store, Now: time.Now,
+		DB: gatedDB{pgtest.DB{Pool: f.pool}, gate, &running, &most}, Experiments: f.Store, Now: time.Now,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -414,7 +414,7 @@ func TestReport_limitsConcurrency(t *testing.T) {
 		select {
 		case err := <-results:
 			if !errors.Is(err, experiment.ErrOverloaded) {
-				t.Errorf("report beyond the bound = %v, want ErrOverloaded", err)
+				t.Errorf("report beyond the queue limit = %v, want ErrOverloaded", err)
 			}
 		case <-time.After(30 * time.Second):
 			t.Fatalf("%d reports run at a time, and none is refused", running.Load())

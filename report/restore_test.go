@@ -20,11 +20,11 @@ func TestReport_namesTheMonthsToRestore(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	f.define(t, nil, map[string]int{"blue": 1, "green": 1}, "blue", "green")
-	f.start(t)
+	f.createDraft(t, nil, map[string]int{"blue": 1, "green": 1}, "blue", "green")
+	f.startExperiment(t)
 	at := time.Date(2026, 1, 10, 0, 0, 0, 0, time.UTC)
-	f.assign(t, "blue", at, "ann")
-	f.record(t, purchase("ann", at, 1000, "EUR"))
+	f.importExposures(t, "blue", at, "ann")
+	f.importEvents(t, purchase("ann", at, 1000, "EUR"))
 	must(f.MoveExperiment(ctx, "button", experiment.StateStopped, 0))
 	archive := report.Archive{DB: pgtest.DB{Pool: f.pool}, Experiments: f.Store, Now: time.Now}
 	must(archive.Prepare(ctx, []string{"2025-06", "2026-01", "2026-03"}))

@@ -12,7 +12,7 @@ import (
 	"github.com/xpd-platform/xpd/report"
 )
 
-// The result of a run outlives edits after its stop, a new run, the archiving and its events.
+// The result of a run survives edits after the stop, new runs, archiving the experiment and archiving the events.
 func TestReport_everyRunKeepsItsResult(t *testing.T) {
 	t.Parallel()
 	f, ctx := newFixture(t), t.Context()
@@ -22,22 +22,22 @@ func TestReport_everyRunKeepsItsResult(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	d := f.define(t, nil, map[string]int{"blue": 1, "green": 1}, "blue", "green")
-	f.start(t)
+	d := f.createDraft(t, nil, map[string]int{"blue": 1, "green": 1}, "blue", "green")
+	f.startExperiment(t)
 	var want []report.Report
 	for run, winner := range []string{"green", "blue", "green"} {
 		at := time.Date(2026, 1, 10+run, 0, 0, 0, 0, time.UTC)
 		var events []experiment.Event
 		for _, treatment := range []string{"blue", "green"} {
 			ids := units(fmt.Sprint(treatment, run, "-"), 200)
-			f.assign(t, treatment, at, ids...)
+			f.importExposures(t, treatment, at, ids...)
 			for _, id := range ids[:map[bool]int{true: 150, false: 20 + run}[treatment == winner]] {
 				events = append(events, purchase(id, at, 1000, "EUR"))
 			}
 		}
-		f.record(t, events...)
+		f.importEvents(t, events...)
 		must(f.MoveExperiment(ctx, "button", experiment.StateStopped, 0))
-		if want = append(want, f.report(t)); want[run].Winner != winner {
+		if want = append(want, f.readReport(t)); want[run].Winner != winner {
 			t.Fatalf("run %d: %s", run+1, want[run].Answer)
 		}
 		d.Treatments[1].Values = map[string]experiment.Value{"try": experiment.IntValue(int64(run))}
@@ -46,7 +46,7 @@ func TestReport_everyRunKeepsItsResult(t *testing.T) {
 			must(f.StepExperiment(ctx, "button", experiment.Step{NewRun: true}, 0))
 		}
 	}
-	same := func(when string, by report.Settings, gone bool) {
+	expectSameResults := func(when string, by report.Settings, gone bool) {
 		t.Helper()
 		for i, w := range want {
 			by.Run = i + 1
@@ -57,12 +57,12 @@ func TestReport_everyRunKeepsItsResult(t *testing.T) {
 			}
 		}
 	}
-	same("after new runs", report.Settings{}, false)
+	expectSameResults("after new runs", report.Settings{}, false)
 
 	db, past := pgtest.DB{Pool: f.pool}, f.Store
 	must(f.MoveExperiment(ctx, "button", experiment.StateArchived, 0))
-	same("archived", report.Settings{}, false)
-	same("archived, by day", report.Settings{Days: 1}, false)
+	expectSameResults("archived", report.Settings{}, false)
+	expectSameResults("archived, by day", report.Settings{Days: 1}, false)
 
 	a := report.Archive{DB: db, Experiments: f.Store, Past: past, Now: time.Now}
 	for left := 1; left > 0; {
@@ -73,5 +73,5 @@ func TestReport_everyRunKeepsItsResult(t *testing.T) {
 	found, err := a.Sums(ctx, "2026-02", 0)
 	must(nil, err)
 	must(a.Remove(ctx, 0, found.Months))
-	same("without events", report.Settings{}, true)
+	expectSameResults("without events", report.Settings{}, true)
 }

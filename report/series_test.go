@@ -25,8 +25,8 @@ import (
 	"github.com/xpd-platform/xpd/report/httpapi"
 )
 
-// serve returns a client of the reporter.
-func (f fixture) serve(t *testing.T) *client.Client {
+// serveAPI serves the report API until the test ends, and returns a client.
+func (f fixture) serveAPI(t *testing.T) *client.Client {
 	t.Helper()
 	logger := slog.New(slog.DiscardHandler)
 	r := chi.NewRouter()
@@ -41,7 +41,7 @@ func (f fixture) serve(t *testing.T) *client.Client {
 	return c
 }
 
-func series(t *testing.T, c *client.Client, q content.SeriesQuery) content.Series {
+func fetchSeries(t *testing.T, c *client.Client, q content.SeriesQuery) content.Series {
 	t.Helper()
 	s, err := c.Reports().Series(t.Context(), q)
 	if err != nil {
@@ -50,20 +50,19 @@ func series(t *testing.T, c *client.Client, q content.SeriesQuery) content.Serie
 	return s
 }
 
-func did(id, what string, at time.Time) experiment.Event {
+func newEvent(id, what string, at time.Time) experiment.Event {
 	return experiment.Event{Unit: unit(id), Type: what, OccurredAt: at}
 }
 
-// TestSeries_rules: the figures of an experiment count by the rules of its report, each order on
-// the day on which it was placed.
+// The time series of an experiment uses the counting rules of the report. Each order counts on the day on which it was placed.
 func TestSeries_rules(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
-	f.define(t, nil, map[string]int{"blue": 1, "green": 1}, "blue", "green")
-	f.start(t)
+	f.createDraft(t, nil, map[string]int{"blue": 1, "green": 1}, "blue", "green")
+	f.startExperiment(t)
 	day := func(n int) time.Time { return time.Date(2026, 3, 10+n, 12, 0, 0, 0, time.UTC) }
-	f.assign(t, "blue", day(0), "corrected", "refunded", "early", "staff", "mixed")
-	f.assign(t, "green", day(0), "cancelled", "plain")
+	f.importExposures(t, "blue", day(0), "corrected", "refunded", "early", "staff", "mixed")
+	f.importExposures(t, "green", day(0), "cancelled", "plain")
 	again := experiment.AssignmentImport{
 		Experiment: "button", UnitType: "user", Exposed: true, Rows: []experiment.ImportedAssignment{{Unit: unit("mixed"), Treatment: "green", At: day(0)}},
 	}
@@ -73,21 +72,21 @@ func TestSeries_rules(t *testing.T) {
 	if err := f.ExcludeUnit(t.Context(), unit("staff"), "staff"); err != nil {
 		t.Fatal(err)
 	}
-	f.record(t,
-		order("corrected", "1", day(0), 5000), order("corrected", "1", day(2), 900),
-		order("refunded", "2", day(1), 1000), order("refunded", "2", day(5), -300),
-		order("early", "3", day(-1), 700), order("early", "3", day(2), 600), // placed before the exposure
-		purchase("early", day(0).Add(-time.Minute), 50, "EUR"), // as clocks differ
-		order("cancelled", "4", day(0), 400), order("cancelled", "4", day(1), 0),
+	f.importEvents(t,
+		newOrder("corrected", "1", day(0), 5000), newOrder("corrected", "1", day(2), 900),
+		newOrder("refunded", "2", day(1), 1000), newOrder("refunded", "2", day(5), -300),
+		newOrder("early", "3", day(-1), 700), newOrder("early", "3", day(2), 600), // The order precedes the exposure.
+		purchase("early", day(0).Add(-time.Minute), 50, "EUR"), // The purchase is within the clock skew tolerance.
+		newOrder("cancelled", "4", day(0), 400), newOrder("cancelled", "4", day(1), 0),
 		purchase("plain", day(0), 500, "EUR"), purchase("plain", day(1), -200, "EUR"), purchase("plain", day(1), 800, "USD"),
 		purchase("staff", day(0), 10_000, "EUR"), purchase("mixed", day(0), 10_000, "EUR"),
-		did("plain", "session", day(0)), did("stranger", "session", day(0)), did("staff", "session", day(0)),
+		newEvent("plain", "session", day(0)), newEvent("stranger", "session", day(0)), newEvent("staff", "session", day(0)),
 	)
-	c := f.serve(t)
+	c := f.serveAPI(t)
 	check := func(name string, q content.SeriesQuery, want string) {
 		t.Helper()
 		var got bytes.Buffer
-		if err := series(t, c, q).WriteCSV(&got); err != nil {
+		if err := fetchSeries(t, c, q).WriteCSV(&got); err != nil {
 			t.Fatal(err)
 		}
 		if diff := cmp.Diff(want, "\n"+got.String()); diff != "" {
@@ -115,8 +114,8 @@ date,sessions,units,buyers,currency,orders,items_total,discounts,sales
 2026-03-10,2,6,4,EUR,4,11450,0,11450
 `)
 
-	r := f.report(t)
-	whole := series(t, c, content.SeriesQuery{Experiment: "button", By: content.ByMonth, From: "2026-03-01", To: "2026-04-01"})
+	r := f.readReport(t)
+	whole := fetchSeries(t, c, content.SeriesQuery{Experiment: "button", By: content.ByMonth, From: "2026-03-01", To: "2026-04-01"})
 	for i, p := range whole.Points {
 		buyers, sales := r.Metrics[0].Results[i], r.Metrics[1].Results[i]
 		if p.Treatment != buyers.Treatment || p.Buyers != buyers.Converted {
@@ -128,27 +127,27 @@ date,sessions,units,buyers,currency,orders,items_total,discounts,sales
 	}
 }
 
-// TestSeries_mergedIdentities: what all ids of a person did is what one unit did.
+// The events of all IDs of a merged identity count for one unit.
 func TestSeries_mergedIdentities(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
-	f.follow(t)
-	f.define(t, nil, map[string]int{"blue": 1, "green": 1}, "blue", "green")
-	f.start(t)
+	f.runStore(t)
+	f.createDraft(t, nil, map[string]int{"blue": 1, "green": 1}, "blue", "green")
+	f.startExperiment(t)
 	at := time.Date(2026, 3, 10, 12, 0, 0, 0, time.UTC)
-	f.assign(t, "blue", at, "ann", "ben")
-	f.record(t,
-		did("ann", "session", at), did("phone", "session", at), did("ben", "view", at),
-		order("phone", "1", at, 900), order("ann", "1", at.AddDate(0, 0, 1), 700), purchase("ann", at, 50, "EUR"),
+	f.importExposures(t, "blue", at, "ann", "ben")
+	f.importEvents(t,
+		newEvent("ann", "session", at), newEvent("phone", "session", at), newEvent("ben", "view", at),
+		newOrder("phone", "1", at, 900), newOrder("ann", "1", at.AddDate(0, 0, 1), 700), purchase("ann", at, 50, "EUR"),
 		purchase("bot", at, 10_000, "EUR"), purchase("anon-bot", at, 10_000, "EUR"),
 	)
-	f.alias(t, "phone", "ann")
-	f.alias(t, "anon-bot", "bot")
+	f.mergeIdentities(t, "phone", "ann")
+	f.mergeIdentities(t, "anon-bot", "bot")
 	if err := f.ExcludeUnit(t.Context(), unit("anon-bot"), "bot"); err != nil {
 		t.Fatal(err)
 	}
 	for _, key := range []string{"", "button"} {
-		got := series(t, f.serve(t), content.SeriesQuery{Experiment: key, Event: "view", From: "2026-03-10", To: "2026-03-11"})
+		got := fetchSeries(t, f.serveAPI(t), content.SeriesQuery{Experiment: key, Event: "view", From: "2026-03-10", To: "2026-03-11"})
 		want := content.SeriesPoint{
 			Date: "2026-03-10", Sessions: 2, Units: 2, Events: new(int64(1)), Orders: 2, Buyers: 1,
 			Money: []content.SeriesMoney{{Currency: "EUR", Orders: 2, ItemsTotal: 750, Sales: 750}},
@@ -165,25 +164,25 @@ func TestSeries_mergedIdentities(t *testing.T) {
 func TestSeries_problems(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
-	f.define(t, nil, map[string]int{"blue": 1, "green": 1}, "blue", "green")
-	refused := func(q content.SeriesQuery, field, reason string) {
+	f.createDraft(t, nil, map[string]int{"blue": 1, "green": 1}, "blue", "green")
+	expectRefusal := func(q content.SeriesQuery, field, reason string) {
 		t.Helper()
 		_, err := f.Series(t.Context(), q)
 		if invalid, ok := errors.AsType[*experiment.InvalidError](err); !ok || invalid.Field != field || !strings.Contains(invalid.Reason, reason) {
 			t.Errorf("%+v = %v, want %s: %s", q, err, field, reason)
 		}
 	}
-	refused(content.SeriesQuery{Experiment: "buton"}, "experiment", "GET /v1/experiments")
-	refused(content.SeriesQuery{Experiment: "button"}, "experiment", "start the experiment")
-	refused(content.SeriesQuery{From: "2026-03-10", To: "2026-03-09"}, "from", "must be before")
-	f.start(t)
-	c := f.serve(t)
-	if got := series(t, c, content.SeriesQuery{Experiment: "button"}); len(got.Points) != 2 || got.Points[0].Money[0] != (content.SeriesMoney{}) {
+	expectRefusal(content.SeriesQuery{Experiment: "buton"}, "experiment", "GET /v1/experiments")
+	expectRefusal(content.SeriesQuery{Experiment: "button"}, "experiment", "start the experiment")
+	expectRefusal(content.SeriesQuery{From: "2026-03-10", To: "2026-03-09"}, "from", "must be before")
+	f.startExperiment(t)
+	c := f.serveAPI(t)
+	if got := fetchSeries(t, c, content.SeriesQuery{Experiment: "button"}); len(got.Points) != 2 || got.Points[0].Money[0] != (content.SeriesMoney{}) {
 		t.Errorf("without exposures = %+v, want today with zeros", got)
 	}
 
 	at := time.Now().Add(-time.Minute)
-	wrong := did("ann", "view", at)
+	wrong := newEvent("ann", "view", at)
 	wrong.ID = experiment.EventID(uuid.New())
 	if _, err := f.ImportEvents(t.Context(), []experiment.Event{wrong}); err != nil {
 		t.Fatal(err)
@@ -191,8 +190,8 @@ func TestSeries_problems(t *testing.T) {
 	if err := f.VoidEvent(t.Context(), wrong.ID); err != nil {
 		t.Fatal(err)
 	}
-	f.record(t, did("ben", "view", at))
-	got := series(t, c, content.SeriesQuery{Event: "veiw"})
+	f.importEvents(t, newEvent("ben", "view", at))
+	got := fetchSeries(t, c, content.SeriesQuery{Event: "veiw"})
 	want := []string{`no event "session" was ever received; the known event types are view`, `no event "veiw" was ever received; the known event types are view`}
 	if diff := cmp.Diff(want, got.Problems); diff != "" {
 		t.Errorf("problems (-want +got):\n%s", diff)
@@ -202,7 +201,7 @@ func TestSeries_problems(t *testing.T) {
 		units += p.Units
 	}
 	if len(got.Points) != 30 || units != 1 {
-		t.Errorf("%d days with %d units, want 30 with 1: an event that was taken back is none", len(got.Points), units)
+		t.Errorf("%d days with %d units, want 30 days with 1 unit, because a voided event does not count", len(got.Points), units)
 	}
 	if _, err := f.pool.Exec(t.Context(), `
 INSERT INTO event (id, unit_key, occurred_at, received_at, type, currency, items_total)
@@ -215,7 +214,7 @@ SELECT gen_random_uuid(), gen_random_uuid(), $1, $1, 'purchase', 'EUR', $2 FROM 
 	}
 }
 
-// shopDays is what expected.json says of days, at one moment.
+// shopDays holds the daily results in expected.json, as of one point in time.
 type shopDays struct {
 	AsOf        *time.Time       `json:"as_of"`
 	Sessions    map[string]int64 `json:"sessions_by_day"`
@@ -226,11 +225,11 @@ type shopDays struct {
 	}
 }
 
-// TestSeries_shop holds the whole way from the log to the answer to figures that two other
-// implementations agree on: at the end of the log, and as they were known on the way.
+// The time series from the API must match the results of two independent implementations, both at the end of the reference log and as of
+// an earlier time.
 func TestSeries_shop(t *testing.T) {
 	t.Parallel()
-	rows := shopAssignments(t)
+	rows := loadShopAssignments(t)
 	text, err := os.ReadFile(filepath.Join(shop, "expected.json"))
 	if err != nil {
 		t.Fatal(err)
@@ -243,19 +242,19 @@ func TestSeries_shop(t *testing.T) {
 		t.Fatal(err)
 	}
 	f := newFixture(t)
-	f.define(t, nil, map[string]int{"control": 50, "banner_red": 25, "banner_blue": 25}, "control", "banner_red", "banner_blue")
-	f.start(t)
+	f.createDraft(t, nil, map[string]int{"control": 50, "banner_red": 25, "banner_blue": 25}, "control", "banner_red", "banner_blue")
+	f.startExperiment(t)
 	in := experiment.AssignmentImport{Experiment: "button", UnitType: "user", Exposed: true, Rows: rows}
 	if _, err := f.ImportAssignments(t.Context(), in); err != nil {
 		t.Fatal(err)
 	}
-	events := append(shopEvents(t), shopSessions(t)...)
+	events := append(loadShopEvents(t), loadShopSessions(t)...)
 	if _, err := f.ImportEvents(t.Context(), events); err != nil {
 		t.Fatal(err)
 	}
-	f.receive(t)
-	c := f.serve(t)
-	checkUnits(t, series(t, c, content.SeriesQuery{From: "2026-01-30", To: "2026-04-05"}), events)
+	f.backdateArrivals(t)
+	c := f.serveAPI(t)
+	checkUnits(t, fetchSeries(t, c, content.SeriesQuery{From: "2026-01-30", To: "2026-04-05"}), events)
 	checkDays(t, c, want.Full)
 	checkDays(t, c, want.AsOf)
 }
@@ -264,12 +263,12 @@ func checkDays(t *testing.T, c *client.Client, figures shopDays) {
 	t.Helper()
 	want := figures.Experiments["exp_banner"]
 	if min(len(figures.Sessions), len(figures.InNewYork), len(want.Sessions), len(want.Purchases)) < 30 {
-		t.Fatalf("expected.json has too little: %+v", figures)
+		t.Fatalf("expected.json has fewer than 30 rows in a series: %+v", figures)
 	}
 	settings := content.Settings{AsOf: figures.AsOf}
 	for zone, want := range map[string]map[string]int64{"UTC": figures.Sessions, "America/New_York": figures.InNewYork} {
 		got := map[string]int64{}
-		for _, p := range series(t, c, content.SeriesQuery{From: "2026-01-30", To: "2026-04-05", TimeZone: zone, Settings: settings}).Points {
+		for _, p := range fetchSeries(t, c, content.SeriesQuery{From: "2026-01-30", To: "2026-04-05", TimeZone: zone, Settings: settings}).Points {
 			if p.Sessions > 0 {
 				got[p.Date] = p.Sessions
 			}
@@ -281,7 +280,7 @@ func checkDays(t *testing.T, c *client.Client, figures shopDays) {
 
 	settings.Tolerance = new(time.Duration(0))
 	sessions, purchases := map[[2]string]int64{}, map[[2]string][4]int64{}
-	for _, p := range series(t, c, content.SeriesQuery{Experiment: "button", Settings: settings}).Points {
+	for _, p := range fetchSeries(t, c, content.SeriesQuery{Experiment: "button", Settings: settings}).Points {
 		at := [2]string{p.Date, p.Treatment}
 		if p.Sessions > 0 {
 			sessions[at] = p.Sessions
@@ -296,7 +295,7 @@ func checkDays(t *testing.T, c *client.Client, figures shopDays) {
 	}
 	for _, row := range want.Purchases {
 		wantPurchases[[2]string{row[0].(string), row[1].(string)}] = [4]int64{
-			int64(row[2].(float64)), *cents(t, row[3].(string)), *cents(t, row[4].(string)), *cents(t, row[5].(string)),
+			int64(row[2].(float64)), *parseCents(t, row[3].(string)), *parseCents(t, row[4].(string)), *parseCents(t, row[5].(string)),
 		}
 	}
 	if diff := cmp.Diff(wantSessions, sessions); diff != "" {
@@ -307,7 +306,7 @@ func checkDays(t *testing.T, c *client.Client, figures shopDays) {
 	}
 }
 
-// checkUnits counts in another way what expected.json does not tell.
+// checkUnits counts the daily units and buyers directly from the events, because expected.json does not include them.
 func checkUnits(t *testing.T, got content.Series, events []experiment.Event) {
 	t.Helper()
 	units, buyers := map[string]map[string]bool{}, map[string]map[string]bool{}

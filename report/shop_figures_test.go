@@ -24,7 +24,7 @@ import (
 	"github.com/xpd-platform/xpd/stats"
 )
 
-// shopFigures is what expected.json says of one moment, but for what is by day.
+// shopFigures holds the results in expected.json as of one point in time, except the daily results.
 type shopFigures struct {
 	AsOf        *time.Time `json:"as_of"`
 	Experiments map[string]struct {
@@ -84,8 +84,8 @@ func shopMetrics() []experiment.Metric {
 	}
 }
 
-// shopSessions are the sessions of the log, each with the device that it was on.
-func shopSessions(t *testing.T) []experiment.Event {
+// loadShopSessions returns the sessions of the reference log as events with a device property.
+func loadShopSessions(t *testing.T) []experiment.Event {
 	t.Helper()
 	var out []experiment.Event
 	for _, row := range readCSV(t, "sessions.csv") {
@@ -98,11 +98,11 @@ func shopSessions(t *testing.T) []experiment.Event {
 	return out
 }
 
-// TestReport_everyFigure asks the API for all that the shop's log comes to, by two other programs:
-// at its end, and as it was known on the way.
+// Every result from the API must match the results of two independent implementations, both at the end of the reference log and as of an
+// earlier time.
 func TestReport_everyFigure(t *testing.T) {
 	t.Parallel()
-	rows := shopAssignments(t)
+	rows := loadShopAssignments(t)
 	text, err := os.ReadFile(filepath.Join(shop, "expected.json"))
 	if err != nil {
 		t.Fatal(err)
@@ -115,27 +115,27 @@ func TestReport_everyFigure(t *testing.T) {
 		t.Fatal(err)
 	}
 	f := newFixture(t)
-	f.define(t, shopMetrics(), map[string]int{"control": 50, "banner_red": 25, "banner_blue": 25}, "control", "banner_red", "banner_blue")
-	f.start(t)
+	f.createDraft(t, shopMetrics(), map[string]int{"control": 50, "banner_red": 25, "banner_blue": 25}, "control", "banner_red", "banner_blue")
+	f.startExperiment(t)
 	if _, err := f.ImportAssignments(t.Context(), experiment.AssignmentImport{Experiment: "button", UnitType: "user", Exposed: true, Rows: rows}); err != nil {
 		t.Fatal(err)
 	}
-	events := append(shopEvents(t), shopSessions(t)...)
+	events := append(loadShopEvents(t), loadShopSessions(t)...)
 	if _, err := f.ImportEvents(t.Context(), events); err != nil {
 		t.Fatal(err)
 	}
-	f.receive(t)
+	f.backdateArrivals(t)
 	for name, figures := range map[string]shopFigures{"full": want.Full, "as of": want.AsOf} {
 		q := url.Values{"tolerance_seconds": {"0"}, "by": {"device"}}
 		if figures.AsOf != nil {
 			q.Set("as_of", figures.AsOf.Format(time.RFC3339Nano))
 		}
-		checkShop(t, name, f.ask(t, q), figures)
+		checkShop(t, name, f.fetchReport(t, q), figures)
 	}
 }
 
-// receive has events arrive when they did, and not now.
-func (f fixture) receive(t *testing.T) {
+// backdateArrivals replaces the import time of events and assignments with their original arrival time.
+func (f fixture) backdateArrivals(t *testing.T) {
 	t.Helper()
 	ids, ats := []uuid.UUID{}, []time.Time{}
 	seen := map[string]bool{}
@@ -156,12 +156,12 @@ UPDATE event e SET received_at = r.at FROM unnest($1::uuid[], $2::timestamptz[])
 	}
 }
 
-// notImportedSQL has assignments known from their own time on.
+// notImportedSQL clears the import times, so that as-of reports include assignments and exposures from their own timestamps.
 const notImportedSQL = `
 UPDATE assignment SET imported_at = NULL; UPDATE exposure SET imported_at = NULL; UPDATE assignment_conflict SET imported_at = NULL`
 
-// ask takes the report the way that others do.
-func (f fixture) ask(t *testing.T, q url.Values) content.Report {
+// fetchReport requests the report through the HTTP API.
+func (f fixture) fetchReport(t *testing.T, q url.Values) content.Report {
 	t.Helper()
 	router := chi.NewRouter()
 	logger := slog.New(slog.DiscardHandler)
@@ -180,8 +180,8 @@ func checkShop(t *testing.T, at string, r content.Report, figures shopFigures) {
 	t.Helper()
 	t.Log("figures:", at)
 	want := figures.Experiments["exp_banner"]
-	near(t, "chi-square", r.SRM.Statistic, want.SRM.Chi2)
-	near(t, "p of the split", r.SRM.P, want.SRM.P)
+	checkNear(t, "chi-square", r.SRM.Statistic, want.SRM.Chi2)
+	checkNear(t, "p of the SRM check", r.SRM.P, want.SRM.P)
 	by := map[string]map[string]report.Result{}
 	for _, m := range r.Metrics {
 		by[m.Metric] = map[string]report.Result{}
@@ -193,46 +193,46 @@ func checkShop(t *testing.T, at string, r content.Report, figures shopFigures) {
 		if got := by["conversion"][name]; got.Units != w.Units || got.Converted != w.Purchasing {
 			t.Errorf("%s: %d of %d units converted, want %d of %d", name, got.Converted, got.Units, w.Purchasing, w.Units)
 		}
-		near(t, name+" rate", by["conversion"][name].Value, w.Rate)
-		near(t, name+" mean", by["sales"][name].Value, 100*w.Mean)
-		near(t, name+" variance", by["sales"][name].Variance, 1e4*w.Variance)
-		near(t, name+" order value", by["order_value"][name].Value, 100*w.OrderValue)
+		checkNear(t, name+" rate", by["conversion"][name].Value, w.Rate)
+		checkNear(t, name+" mean", by["sales"][name].Value, 100*w.Mean)
+		checkNear(t, name+" variance", by["sales"][name].Variance, 1e4*w.Variance)
+		checkNear(t, name+" order value", by["order_value"][name].Value, 100*w.OrderValue)
 		if diff := cmp.Diff([][]int64{w.Funnel, w.FunnelWindow}, [][]int64{by["funnel"][name].Steps, by["quick_funnel"][name].Steps}); diff != "" {
 			t.Errorf("%s: steps (-want +got):\n%s", name, diff)
 		}
 		if got := by["retention"][name]; got.Units != w.Retention.Eligible || got.Converted != w.Retention.Retained {
-			t.Errorf("%s: %d of %d units came back, want %d of %d", name, got.Converted, got.Units, w.Retention.Retained, w.Retention.Eligible)
+			t.Errorf("%s: %d of %d units were retained, want %d of %d", name, got.Converted, got.Units, w.Retention.Retained, w.Retention.Eligible)
 		}
 	}
 	for name, w := range want.Comparisons {
 		conversion := by["conversion"][name].Comparison
-		near(t, name+" difference of rates", conversion.Difference.Estimate, w.Conversion.Diff)
-		near(t, name+" z", conversion.Statistic, w.Conversion.Z)
-		near(t, name+" p of z", conversion.P, w.Conversion.P)
-		nearInterval(t, name+" rates", conversion.Difference.Interval, w.Conversion.Newcombe, 1)
+		checkNear(t, name+" difference of rates", conversion.Difference.Estimate, w.Conversion.Diff)
+		checkNear(t, name+" z", conversion.Statistic, w.Conversion.Z)
+		checkNear(t, name+" p of z", conversion.P, w.Conversion.P)
+		checkInterval(t, name+" rates", conversion.Difference.Interval, w.Conversion.Newcombe, 1)
 		sales := by["sales"][name].Comparison
-		nearTest(t, name+" sales", sales.Difference, sales.P, w.Sales, 100)
-		near(t, name+" t", sales.Statistic, w.Sales.T)
-		near(t, name+" df", sales.DF, w.Sales.DF)
+		checkTestResult(t, name+" sales", sales.Difference, sales.P, w.Sales, 100)
+		checkNear(t, name+" t", sales.Statistic, w.Sales.T)
+		checkNear(t, name+" df", sales.DF, w.Sales.DF)
 		for metric, test := range map[string]shopTest{"order_value": w.Order, "per_session": w.Session} {
 			scale := map[string]float64{"order_value": 100, "per_session": 1}[metric]
 			c := by[metric][name].Comparison
-			nearTest(t, name+" "+metric, c.Difference, c.P, test, scale)
-			near(t, name+" lift of "+metric, c.Lift.Estimate, test.Lift)
-			nearInterval(t, name+" lift of "+metric, c.Lift.Interval, test.LiftCI, 1)
+			checkTestResult(t, name+" "+metric, c.Difference, c.P, test, scale)
+			checkNear(t, name+" lift of "+metric, c.Lift.Estimate, test.Lift)
+			checkInterval(t, name+" lift of "+metric, c.Lift.Interval, test.LiftCI, 1)
 		}
 		adjusted := by["adjusted"][name].Comparison.Adjusted
-		nearTest(t, name+" adjusted sales", adjusted.Difference, adjusted.P, w.Adjust.shopTest, 100)
-		near(t, name+" reduction", adjusted.Reduction, w.Adjust.Reduction)
+		checkTestResult(t, name+" adjusted sales", adjusted.Difference, adjusted.P, w.Adjust.shopTest, 100)
+		checkNear(t, name+" reduction", adjusted.Reduction, w.Adjust.Reduction)
 	}
 	checkDevices(t, r, want.Segments)
 }
 
-func nearTest(t *testing.T, what string, got stats.Effect, p stats.Number, want shopTest, scale float64) {
+func checkTestResult(t *testing.T, what string, got stats.Effect, p stats.Number, want shopTest, scale float64) {
 	t.Helper()
-	near(t, what+", difference", got.Estimate, scale*want.Diff)
-	near(t, what+", p", p, want.P)
-	nearInterval(t, what, got.Interval, want.CI, scale)
+	checkNear(t, what+", difference", got.Estimate, scale*want.Diff)
+	checkNear(t, what+", p", p, want.P)
+	checkInterval(t, what, got.Interval, want.CI, scale)
 }
 
 // checkDevices compares rows of device, treatment, units, purchasing units and sales.
@@ -250,7 +250,7 @@ func checkDevices(t *testing.T, r content.Report, want [][5]any) {
 					t.Errorf("%s, %s: %d of %d units, want %v of %v", s.Segment, result.Treatment, result.Converted, result.Units, row[3], row[2])
 				}
 				sales := s.Metrics[1].Results[i]
-				near(t, s.Segment+" "+result.Treatment, sales.Value, float64(*cents(t, row[4].(string)))/float64(result.Units))
+				checkNear(t, s.Segment+" "+result.Treatment, sales.Value, float64(*parseCents(t, row[4].(string)))/float64(result.Units))
 			}
 		}
 	}

@@ -50,7 +50,7 @@ func parseTime(t *testing.T, text string) time.Time {
 	return at
 }
 
-func cents(t *testing.T, text string) *int64 {
+func parseCents(t *testing.T, text string) *int64 {
 	t.Helper()
 	if text == "" {
 		return nil
@@ -62,9 +62,8 @@ func cents(t *testing.T, text string) *int64 {
 	return &v
 }
 
-// shopAssignments returns one assignment per unit that is not conflicting, at its
-// earliest time.
-func shopAssignments(t *testing.T) []experiment.ImportedAssignment {
+// loadShopAssignments returns the earliest assignment of each unit, and omits units with conflicting treatments.
+func loadShopAssignments(t *testing.T) []experiment.ImportedAssignment {
 	t.Helper()
 	byUnit := map[string]*experiment.ImportedAssignment{}
 	conflicting := map[string]bool{}
@@ -92,15 +91,15 @@ func shopAssignments(t *testing.T) []experiment.ImportedAssignment {
 	return rows
 }
 
-// shopEvents returns all events, copies too, in the order of their arrival.
-func shopEvents(t *testing.T) []experiment.Event {
+// loadShopEvents returns all events, including duplicates, in the order of their arrival.
+func loadShopEvents(t *testing.T) []experiment.Event {
 	t.Helper()
 	var events []experiment.Event
 	for _, row := range readCSV(t, "events.csv") {
 		e := experiment.Event{
 			ID: experiment.EventID(uuid.NewSHA1(uuid.NameSpaceOID, []byte(row["event_id"]))), Unit: unit(row["unit_id"]),
 			Type: row["type"], OccurredAt: parseTime(t, row["occurred_at"]),
-			ItemsTotal: cents(t, row["items_total"]), Discounts: cents(t, row["discounts"]),
+			ItemsTotal: parseCents(t, row["items_total"]), Discounts: parseCents(t, row["discounts"]),
 		}
 		if e.Type == experiment.EventPurchase {
 			e.Currency = "EUR"
@@ -110,15 +109,15 @@ func shopEvents(t *testing.T) []experiment.Event {
 	return events
 }
 
-func near(t *testing.T, what string, got stats.Number, want float64) {
+func checkNear(t *testing.T, what string, got stats.Number, want float64) {
 	t.Helper()
 	if !got.Defined || math.Abs(got.Value-want) > 1e-9*math.Abs(want) {
 		t.Errorf("%s = %v, want %v", what, got.Value, want)
 	}
 }
 
-func nearInterval(t *testing.T, what string, got stats.Interval, want [2]float64, scale float64) {
+func checkInterval(t *testing.T, what string, got stats.Interval, want [2]float64, scale float64) {
 	t.Helper()
-	near(t, what+" from", stats.Number{Value: got.Low, Defined: got.Defined}, scale*want[0])
-	near(t, what+" to", stats.Number{Value: got.High, Defined: got.Defined}, scale*want[1])
+	checkNear(t, what+" from", stats.Number{Value: got.Low, Defined: got.Defined}, scale*want[0])
+	checkNear(t, what+" to", stats.Number{Value: got.High, Defined: got.Defined}, scale*want[1])
 }

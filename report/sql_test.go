@@ -17,24 +17,24 @@ import (
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
 )
 
-// TestSQL holds every statement that reports send, whole and as PostgreSQL got it, in testdata/sql.
-// After a change, run it with -update and read the difference as SQL.
+// TestSQL compares every statement that reports send to PostgreSQL with the golden files in testdata/sql. After a change, run the test
+// with -update and review the diff of the SQL.
 func TestSQL(t *testing.T) {
 	t.Parallel()
 	s := newSQLStory(t)
-	s.fromEvents()
-	s.ofArchivedExperiment()
-	s.ofPeople()
-	s.aroundReports()
-	s.archive()
-	s.besideAnother()
+	s.queryEvents()
+	s.reportArchivedExperiment()
+	s.reportAliasesAndHoldout()
+	s.querySummariesAndNotes()
+	s.archiveAndRestoreEvents()
+	s.reportWithConcurrentExperiment()
 	s.freezePlanned()
 	s.maintainStorage()
 	s.log.checkComplete(t)
 }
 
-// sqlStory asks for one of everything. It is also the definition that reports see, so that each
-// kind of metric can have a file of its own.
+// sqlStory makes every kind of request. It also supplies the experiment's definition to the reporter, so that each kind of metric can
+// have its own golden file.
 type sqlStory struct {
 	t *testing.T
 	f fixture
@@ -49,15 +49,15 @@ type sqlStory struct {
 func newSQLStory(t *testing.T) sqlStory {
 	t.Helper()
 	s := sqlStory{t: t, f: newFixture(t), at: time.Date(2026, 1, 10, 0, 0, 0, 0, time.UTC)}
-	s.f.follow(t)
-	s.f.define(t, nil, map[string]int{"blue": 1, "green": 1}, "blue", "green")
-	s.f.start(t)
+	s.f.runStore(t)
+	s.f.createDraft(t, nil, map[string]int{"blue": 1, "green": 1}, "blue", "green")
+	s.f.startExperiment(t)
 	for _, treatment := range []string{"blue", "green"} {
-		s.f.assign(t, treatment, s.at, units(treatment, 20)...)
+		s.f.importExposures(t, treatment, s.at, units(treatment, 20)...)
 		for i, id := range units(treatment, 20) {
 			bought := purchase(id, s.at, int64(100+i), "EUR")
 			bought.Properties = map[string]experiment.Value{"device": experiment.StringValue("mobile")}
-			s.f.record(t, bought, valued(id, s.at, float64(i)))
+			s.f.importEvents(t, bought, newRoundsEvent(id, s.at, float64(i)))
 		}
 	}
 	e, err := s.f.Experiment(t.Context(), "button")
@@ -76,14 +76,14 @@ func (s sqlStory) must(_ any, err error) {
 	}
 }
 
-func (s sqlStory) report(file string, by report.Settings) {
+func (s sqlStory) checkReportSQL(file string, by report.Settings) {
 	s.t.Helper()
 	s.must(s.reporter.ReportWith(s.t.Context(), "button", by))
-	s.log.golden(s.t, file)
+	s.log.checkGolden(s.t, file)
 }
 
-// shapes are metrics whose statements differ.
-func shapes() []experiment.Metric {
+// metricVariants returns metrics that each produce different SQL.
+func metricVariants() []experiment.Metric {
 	mobile := &experiment.Conditions{"device": experiment.StringValue("mobile")}
 	return []experiment.Metric{
 		{Key: "conversion", Kind: experiment.MetricConversion, Event: "visit", Where: mobile, SkipUnsigned: true},
@@ -98,36 +98,36 @@ func shapes() []experiment.Metric {
 	}
 }
 
-func (s sqlStory) fromEvents() {
+func (s sqlStory) queryEvents() {
 	ctx := s.t.Context()
 	s.e.Metrics = []experiment.Metric{{Key: "none", Kind: "unknown"}}
-	s.report("report", report.Settings{})
-	for _, m := range shapes() {
+	s.checkReportSQL("report", report.Settings{})
+	for _, m := range metricVariants() {
 		s.e.Metrics = []experiment.Metric{m}
-		s.report("metric_"+m.Key, report.Settings{})
+		s.checkReportSQL("metric_"+m.Key, report.Settings{})
 		s.must(s.reporter.History(ctx, "button", content.HistoryQuery{}))
-		s.log.golden(s.t, "history_"+m.Key)
+		s.log.checkGolden(s.t, "history_"+m.Key)
 	}
-	s.e.Metrics = shapes()[:1]
-	s.report("report_by_segment", report.Settings{By: "device"})
-	s.report("report_by_day", report.Settings{Days: 1})
-	s.largeBreakdown()
-	s.stratified()
+	s.e.Metrics = metricVariants()[:1]
+	s.checkReportSQL("report_by_segment", report.Settings{By: "device"})
+	s.checkReportSQL("report_by_day", report.Settings{Days: 1})
+	s.reportLargeBreakdown()
+	s.reportStratified()
 	s.e.PlannedUnits = 100
-	s.report("report_planned", report.Settings{})
+	s.checkReportSQL("report_planned", report.Settings{})
 	s.e.PlannedUnits = 0
-	s.report("report_as_of", report.Settings{AsOf: new(s.at.AddDate(100, 0, 0))})
+	s.checkReportSQL("report_as_of", report.Settings{AsOf: new(s.at.AddDate(100, 0, 0))})
 	s.must(s.reporter.Series(ctx, content.SeriesQuery{}))
 	s.must(s.reporter.Series(ctx, content.SeriesQuery{Experiment: "button"}))
-	s.log.golden(s.t, "series")
+	s.log.checkGolden(s.t, "series")
 	s.must(s.reporter.Power(ctx, content.PowerQuery{Experiment: "button", Lift: 0.1, Rate: new(0.1)}))
-	s.log.golden(s.t, "power")
+	s.log.checkGolden(s.t, "power")
 	s.must(s.reporter.Outliers(ctx, content.OutlierQuery{}))
-	s.log.golden(s.t, "outliers")
+	s.log.checkGolden(s.t, "outliers")
 }
 
-// largeBreakdown reports on an attribute with so many values and units that the checks take samples.
-func (s sqlStory) largeBreakdown() {
+// reportLargeBreakdown reports on an attribute with so many values and units that the checks take samples.
+func (s sqlStory) reportLargeBreakdown() {
 	metrics := s.e.Metrics
 	s.e.Metrics = []experiment.Metric{{Key: "quantile", Kind: experiment.MetricQuantile, Event: "purchase", Quantile: 0.5}}
 	s.must(s.f.pool.Exec(s.t.Context(), `
@@ -138,7 +138,7 @@ INSERT INTO exposure SELECT unit_key, since, id FROM unit_attribute, run;
 ALTER TABLE assignment SET (autovacuum_enabled = false);
 ALTER TABLE exposure SET (autovacuum_enabled = false);
 SELECT pg_stat_force_next_flush()`)) // Otherwise the timing decides which report finds the statistics outdated.
-	s.report("report_by_attribute", report.Settings{By: "city"})
+	s.checkReportSQL("report_by_attribute", report.Settings{By: "city"})
 	s.must(s.f.pool.Exec(s.t.Context(), `
 DELETE FROM assignment WHERE unit_key IN (SELECT unit_key FROM unit_attribute);
 DELETE FROM exposure WHERE unit_key IN (SELECT unit_key FROM unit_attribute);
@@ -146,45 +146,45 @@ SELECT pg_stat_force_next_flush()`))
 	s.e.Metrics = metrics
 }
 
-// freezePlanned evaluates and stores the analyses of a planned run that is over.
+// freezePlanned evaluates and stores the analyses of a planned run that has stopped.
 func (s sqlStory) freezePlanned() {
 	s.e.PlannedUnits, s.e.Metrics = 100, []experiment.Metric{{Key: "conversion", Kind: experiment.MetricConversion, Event: "rounds"}}
 	s.e.Run.StoppedAt = time.Now()
 	s.must(s.f.pool.Exec(s.t.Context(), `DELETE FROM frozen_result; UPDATE assignment SET assigned_at = '2026-01-10T00:00:00Z'`))
 	s.must(report.Archive{DB: s.db, Experiments: s, Now: time.Now}.Prepare(s.t.Context(), []string{"2026-01"}))
-	s.log.golden(s.t, "freeze_planned")
+	s.log.checkGolden(s.t, "freeze_planned")
 }
 
-// stratified reports on a version with other weights, which the rest of the story does not know.
-func (s sqlStory) stratified() {
+// reportStratified reports on a version with changed weights. The other steps keep using the previous version.
+func (s sqlStory) reportStratified() {
 	d := s.e.Definition
 	d.Treatments = slices.Clone(d.Treatments)
 	d.Treatments[1].Weight = 3
 	s.must(s.f.ReviseExperiment(s.t.Context(), d, 0))
 	s.e.Version++
-	s.report("report_stratified", report.Settings{})
+	s.checkReportSQL("report_stratified", report.Settings{})
 	s.e.Version--
 }
 
-func (s sqlStory) ofArchivedExperiment() {
-	s.f.assign(s.t, "blue", s.at, "late")
+func (s sqlStory) reportArchivedExperiment() {
+	s.f.importExposures(s.t, "blue", s.at, "late")
 	s.e.State = experiment.StateArchived
-	s.report("report_archived", report.Settings{})
+	s.checkReportSQL("report_archived", report.Settings{})
 	s.e.State = experiment.StateRunning
 }
 
-func (s sqlStory) ofPeople() {
+func (s sqlStory) reportAliasesAndHoldout() {
 	ctx := s.t.Context()
 	s.must(nil, s.f.Alias(ctx, unit("late"), unit("blue0")))
 	s.must(s.reporter.Series(ctx, content.SeriesQuery{}))
-	s.report("with_aliases", report.Settings{})
+	s.checkReportSQL("with_aliases", report.Settings{})
 	s.must(s.f.PutDomain(ctx, experiment.Domain{Key: "outer", Parent: experiment.EveryoneDomain, Slots: []experiment.SlotRange{{From: 0, To: 5000}}}, 0))
 	s.must(s.f.PutDomain(ctx, experiment.Domain{Key: "inner", Parent: "outer", Holdout: 1000, Slots: []experiment.SlotRange{{From: 0, To: 5000}}}, 0))
 	s.must(s.reporter.Holdout(ctx, content.HoldoutQuery{Domain: "inner", Experiment: "button", From: "2026-01-01", To: "2026-02-01"}))
-	s.log.golden(s.t, "holdout")
+	s.log.checkGolden(s.t, "holdout")
 }
 
-func (s sqlStory) aroundReports() {
+func (s sqlStory) querySummariesAndNotes() {
 	ctx := s.t.Context()
 	r, err := report.New(report.Options{DB: s.db, Writer: s.db, Experiments: s, Timeout: time.Hour, Now: func() time.Time { return s.at.AddDate(1, 0, 0) }})
 	s.must(nil, err)
@@ -192,26 +192,26 @@ func (s sqlStory) aroundReports() {
 	s.must(r.Gists(ctx))
 	s.must(nil, r.RebuildSums(ctx, "button"))
 	s.must(r.Preview(ctx, "button", report.Settings{By: "device"}))
-	s.must(nil, s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error { // as a report asks that a sink may answer
+	s.must(nil, s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error { // A report sends this query before it reads from a ClickHouse sink.
 		return pgx.BeginFunc(ctx, c, func(tx pgx.Tx) error {
 			_, err := eventsql.IsAttribute(ctx, eventsql.View{Tx: tx}, "device")
 			return err
 		})
 	}))
-	s.log.golden(s.t, "gists_and_preview")
+	s.log.checkGolden(s.t, "gists_and_preview")
 	s.must(r.PutNote(ctx, "button", content.Note{ID: "a", Text: "a note"}))
 	s.must(r.Notes(ctx, "button"))
 	s.must(nil, r.DeleteNote(ctx, "button", "a"))
-	s.log.golden(s.t, "notes")
+	s.log.checkGolden(s.t, "notes")
 }
 
-// besideAnother has units in a second experiment, of which one is left out.
-func (s sqlStory) besideAnother() {
-	s.f.startIn(s.t, experiment.Definition{Key: "banner", Treatments: s.e.Treatments})
+// reportWithConcurrentExperiment starts a second experiment that shares a unit with the first, and marks another unit as overridden.
+func (s sqlStory) reportWithConcurrentExperiment() {
+	s.f.startInOwnLayer(s.t, experiment.Definition{Key: "banner", Treatments: s.e.Treatments})
 	s.must(s.f.Treatments(s.t.Context(), unit("green0"), nil))
 	s.e.State, s.e.Run.StoppedAt = experiment.StateRunning, time.Time{}
 	s.must(s.f.pool.Exec(s.t.Context(), `DELETE FROM frozen_result`))
-	s.report("report_beside_another_with_aliases", report.Settings{})
+	s.checkReportSQL("report_beside_another_with_aliases", report.Settings{})
 	banner, err := s.f.Experiment(s.t.Context(), "banner")
 	s.must(nil, err)
 	banner.Treatments[1].Weight++
@@ -219,12 +219,12 @@ func (s sqlStory) besideAnother() {
 	s.must(s.f.pool.Exec(s.t.Context(), `
 INSERT INTO assignment_conflict (run_id, unit_key, overridden) VALUES ($1, $2, true)`, s.e.Run.ID, [16]byte(unit("green1").Key())))
 	s.must(s.f.pool.Exec(s.t.Context(), `DELETE FROM alias; UPDATE assignment SET assigned_at = '2026-02-03T00:00:00Z'`))
-	s.report("report_beside_another", report.Settings{})
+	s.checkReportSQL("report_beside_another", report.Settings{})
 	s.must(report.Archive{DB: s.db, Experiments: s, Now: time.Now}.Prepare(s.t.Context(), []string{"2026-01"}))
-	s.log.golden(s.t, "archive_before_a_run")
+	s.log.checkGolden(s.t, "archive_before_a_run")
 }
 
-func (s sqlStory) archive() {
+func (s sqlStory) archiveAndRestoreEvents() {
 	ctx, january := s.t.Context(), []string{"2026-01"}
 	s.e.State, s.e.Run.StoppedAt = experiment.StateStopped, time.Now()
 	a := report.Archive{DB: s.db, Experiments: s, Now: time.Now}
@@ -236,7 +236,7 @@ func (s sqlStory) archive() {
 	s.must(nil, err)
 	s.must(a.Remove(ctx, 0, found.Months))
 	s.must(a.Restore(ctx, events.Rows))
-	s.log.golden(s.t, "archive")
+	s.log.checkGolden(s.t, "archive")
 }
 
 // maintainStorage runs the background work that a large cluster needs.
@@ -249,7 +249,7 @@ func (s sqlStory) maintainStorage() {
 	s.must(a.SetRetention(ctx, 1))
 	noSinks := func(context.Context) (pipeline.Sinks, error) { return pipeline.Sinks{}, nil }
 	s.must(nil, (&report.Expirer{Archive: a, Sinks: noSinks, Logger: quiet}).Step(ctx))
-	s.log.golden(s.t, "partitions_and_retention")
+	s.log.checkGolden(s.t, "partitions_and_retention")
 }
 
 type oneExperiment struct{ e experiment.Experiment }

@@ -23,7 +23,7 @@ import (
 
 var update = flag.Bool("update", false, "write the statements that are sent into testdata/sql")
 
-// sqlLog records the statements of one goroutine, each the first time that it is sent.
+// sqlLog records the statements that one goroutine sends. Each distinct statement appears in only one golden file.
 type sqlLog struct {
 	sent  []pgx.TraceQueryStartData
 	shown []string
@@ -49,7 +49,7 @@ func (l *sqlLog) TraceQueryStart(ctx context.Context, _ *pgx.Conn, data pgx.Trac
 
 func (*sqlLog) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData) {}
 
-func (l *sqlLog) forget() { l.sent = nil }
+func (l *sqlLog) clearSent() { l.sent = nil }
 
 var (
 	salted      = regexp.MustCompile(`sha256\('\\x\w+'`)
@@ -60,19 +60,19 @@ var (
 	placeholder = regexp.MustCompile(`%(\[\d])?[a-z]|@`)
 )
 
-// golden compares what was sent since the last call with a file.
-func (l *sqlLog) golden(t *testing.T, name string) {
+// checkGolden compares the statements that were sent since the last call with a golden file.
+func (l *sqlLog) checkGolden(t *testing.T, name string) {
 	t.Helper()
 	var statements []string
 	for _, s := range l.sent {
 		sql := salted.ReplaceAllLiteralString(s.SQL, `sha256('salt'`)
-		if sql == strings.ToLower(sql) || slices.Contains(l.shown, oneLine(sql)) { // pgx writes begin and commit
+		if sql == strings.ToLower(sql) || slices.Contains(l.shown, collapseWhitespace(sql)) { // Only the statements of pgx itself, such as begin and commit, are in lower case.
 			continue
 		}
-		l.shown = append(l.shown, oneLine(sql))
-		statements = append(statements, namesAndSpans(s.Args)+indented(sql)+";\n")
+		l.shown = append(l.shown, collapseWhitespace(sql))
+		statements = append(statements, formatStableArgs(s.Args)+indentSQL(sql)+";\n")
 	}
-	if l.forget(); statements == nil {
+	if l.clearSent(); statements == nil {
 		return
 	}
 	file, got := "testdata/sql/"+name+".sql", strings.Join(statements, "\n")
@@ -84,12 +84,13 @@ func (l *sqlLog) golden(t *testing.T, name string) {
 	}
 	want, err := os.ReadFile(file)
 	if diff := cmp.Diff(string(want), got); err != nil || diff != "" {
-		t.Errorf("%s (-file +sent), %v; if that is meant, run go test ./report -run SQL -update:\n%s", file, err, diff)
+		t.Errorf("%s (-file +sent), %v; if the change is intended, run go test ./report -run SQL -update:\n%s", file, err, diff)
 	}
 }
 
-// namesAndSpans shows the arguments that help to read a statement, and are the same in every run.
-func namesAndSpans(args []any) string {
+// formatStableArgs formats the names and durations among a statement's arguments. These arguments help to read the statement and are the
+// same in every test run.
+func formatStableArgs(args []any) string {
 	var shown []string
 	for i, arg := range args {
 		text, _ := arg.(string)
@@ -103,8 +104,8 @@ func namesAndSpans(args []any) string {
 	return "-- " + strings.Join(shown, ", ") + "\n"
 }
 
-// indented indents lines by the parentheses that are open.
-func indented(sql string) string {
+// indentSQL indents each line by the number of open parentheses.
+func indentSQL(sql string) string {
 	var lines []string
 	depth := 0
 	for line := range strings.Lines(strings.TrimSpace(sql)) {
@@ -124,16 +125,16 @@ func indented(sql string) string {
 	return strings.Join(lines, "\n")
 }
 
-func oneLine(sql string) string { return strings.Join(strings.Fields(sql), " ") }
+func collapseWhitespace(sql string) string { return strings.Join(strings.Fields(sql), " ") }
 
-// testedElsewhere matches the files whose SQL is not part of a report on PostgreSQL: the SQL for ClickHouse and DuckDB, the upkeep of
-// the columnar copy and of stored results, and the conversion of earlier formats.
+// testedElsewhere matches the files whose SQL is not part of a report on PostgreSQL: the SQL for ClickHouse and DuckDB, the maintenance
+// of the columnar copy and of stored results, and the conversion of earlier formats.
 var testedElsewhere = regexp.MustCompile(`^internal/(warehouse/|columnar/|results/|eventsql/(duckdb|decimal)\.go|frozen/(legacy|convert)\.go)`)
 
-// checkComplete fails for SQL in the source that no file shows, and for files that are left over.
+// checkComplete fails if the source code has SQL that no golden file contains, or if a golden file is obsolete.
 func (l *sqlLog) checkComplete(t *testing.T) {
 	t.Helper()
-	files, _ := filepath.Glob("testdata/sql/*") // only a malformed pattern fails
+	files, _ := filepath.Glob("testdata/sql/*") // Glob fails only for a malformed pattern.
 	if diff := cmp.Diff(slices.Sorted(slices.Values(l.files)), files); diff != "" {
 		t.Errorf("files of statements (-want +got):\n%s", diff)
 	}
@@ -144,7 +145,7 @@ func (l *sqlLog) checkComplete(t *testing.T) {
 		if strings.HasSuffix(file, "_test.go") || testedElsewhere.MatchString(file) {
 			continue
 		}
-		for _, piece := range piecesOfSQL(t, file) {
+		for _, piece := range extractSQLFragments(t, file) {
 			if !strings.Contains(shown, piece) {
 				t.Errorf("%s has SQL that TestSQL never sends: %s", file, piece)
 			}
@@ -152,7 +153,7 @@ func (l *sqlLog) checkComplete(t *testing.T) {
 	}
 }
 
-func piecesOfSQL(t *testing.T, file string) (pieces []string) {
+func extractSQLFragments(t *testing.T, file string) (pieces []string) {
 	t.Helper()
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -166,7 +167,7 @@ func piecesOfSQL(t *testing.T, file string) (pieces []string) {
 			return pieces
 		}
 		if kind == token.STRING && keyword.MatchString(literal) {
-			pieces = append(pieces, placeholder.Split(oneLine(literal[1:len(literal)-1]), -1)...)
+			pieces = append(pieces, placeholder.Split(collapseWhitespace(literal[1:len(literal)-1]), -1)...)
 		}
 	}
 }

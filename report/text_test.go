@@ -18,7 +18,7 @@ import (
 
 const alpha = 0.05
 
-// arm is what one treatment did, by one metric.
+// arm holds the aggregates of one metric for one treatment.
 type arm struct {
 	key          string
 	units        int64
@@ -112,7 +112,7 @@ func sampleReport(t *testing.T) report.Report {
 	}
 }
 
-// TestReport_WriteText compares with testdata/report.txt; UPDATE=1 rewrites it.
+// TestReport_WriteText compares the text with testdata/report.txt. Set UPDATE=1 to rewrite the file.
 func TestReport_WriteText(t *testing.T) {
 	t.Parallel()
 	var b strings.Builder
@@ -159,9 +159,9 @@ func TestReport_JSON(t *testing.T) {
 		t.Fatal(err)
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("after its way through JSON (-want +got):\n%s", diff)
+		t.Errorf("after a JSON round trip (-want +got):\n%s", diff)
 	}
 	if !strings.Contains(string(text), `"srm":{"statistic":`) {
-		t.Errorf("the check of the split is not one object: %s", text)
+		t.Errorf("the SRM check is not a flat JSON object: %s", text)
 	}
 }

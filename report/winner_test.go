@@ -8,11 +8,11 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-func addC(d *experiment.Definition) {
+func addTreatmentC(d *experiment.Definition) {
 	d.Treatments = append(d.Treatments, experiment.Treatment{Key: "c", Weight: 1})
 }
 
-// Treatments are ranked over the periods that they share, by every method and in either direction of a season.
+// With every method, treatments are ranked over the periods that they share, whether the seasonal rate rises or falls.
 func TestWinner_treatmentAddedLater(t *testing.T) {
 	t.Parallel()
 	for method, change := range map[string]func(*experiment.Definition){
@@ -29,13 +29,13 @@ func TestWinner_treatmentAddedLater(t *testing.T) {
 				t.Parallel()
 				s := newStory(t, change)
 				s.useEngine()
-				s.wave(2000, tt.before...)
-				s.wait(day)
-				s.revise(addC)
-				s.wave(2000, tt.after...)
-				s.wait(day)
-				s.move(experiment.StateStopped)
-				r := s.read()
+				s.simulateWave(2000, tt.before...)
+				s.advanceClock(day)
+				s.revise(addTreatmentC)
+				s.simulateWave(2000, tt.after...)
+				s.advanceClock(day)
+				s.moveToState(experiment.StateStopped)
+				r := s.readCurrentReport()
 				s.expectWinner(r, tt.winner)
 				expectText(t, r, tt.note, "do not compare them across rows")
 			})
@@ -50,16 +50,16 @@ func TestWinner_needsEvidenceAgainstTheOthers(t *testing.T) {
 		winner, answer string
 		beatControl    []string
 	}{
-		"two alike":      {[]int{200, 320, 330}, "", "b and c beat a on bought", []string{"b", "c"}},
-		"one in between": {[]int{200, 290, 250}, "", "the data do not show that b is better than c", []string{"b"}},
-		"one far ahead":  {[]int{200, 320, 480}, "c", "c also beats b", []string{"b", "c"}},
+		"two similar treatments": {[]int{200, 320, 330}, "", "b and c beat a on bought", []string{"b", "c"}},
+		"one in between":         {[]int{200, 290, 250}, "", "the data do not show that b is better than c", []string{"b"}},
+		"one far ahead":          {[]int{200, 320, 480}, "c", "c also beats b", []string{"b", "c"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := newStory(t, addC)
-			s.wave(2000, tt.buyers...)
-			s.move(experiment.StateStopped)
-			r := s.read()
+			s := newStory(t, addTreatmentC)
+			s.simulateWave(2000, tt.buyers...)
+			s.moveToState(experiment.StateStopped)
+			r := s.readCurrentReport()
 			if s.expectWinner(r, tt.winner); !strings.Contains(r.Answer, tt.answer) {
 				t.Errorf("the answer is %q, want %q", r.Answer, tt.answer)
 			}
@@ -75,11 +75,11 @@ func TestWinner_withoutASharedPeriod(t *testing.T) {
 	t.Parallel()
 	for winner, buyersOfB := range map[string]int{"": 320, "c": 100} {
 		s := newStory(t, nil)
-		s.wave(2000, 200, buyersOfB)
-		s.revise(func(d *experiment.Definition) { addC(d); d.Treatments[1].Weight = 0 })
-		s.buy(s.now(), slices.Concat(s.expose("a", 2000)[:600], s.expose("c", 2000)[:900])...)
-		s.move(experiment.StateStopped)
-		r := s.read()
+		s.simulateWave(2000, 200, buyersOfB)
+		s.revise(func(d *experiment.Definition) { addTreatmentC(d); d.Treatments[1].Weight = 0 })
+		s.recordPurchases(s.now(), slices.Concat(s.exposeNewUnits("a", 2000)[:600], s.exposeNewUnits("c", 2000)[:900])...)
+		s.moveToState(experiment.StateStopped)
+		r := s.readCurrentReport()
 		s.expectWinner(r, winner)
 		expectText(t, r, "never enrolled units at the same time")
 	}
@@ -88,11 +88,11 @@ func TestWinner_withoutASharedPeriod(t *testing.T) {
 // A treatment that has beaten all others at an interim analysis stays the winner.
 func TestWinner_ofAnInterimAnalysisStays(t *testing.T) {
 	t.Parallel()
-	s := newStory(t, func(d *experiment.Definition) { addC(d); d.PlannedUnits = 6000 })
-	s.wave(1000, 100, 200, 130)
-	s.wait(day)
-	s.wave(1000, 100, 130, 205)
-	s.wait(day)
-	s.move(experiment.StateStopped)
-	s.expectWinner(s.expect("200/2000 330/2000 335/2000"), "b")
+	s := newStory(t, func(d *experiment.Definition) { addTreatmentC(d); d.PlannedUnits = 6000 })
+	s.simulateWave(1000, 100, 200, 130)
+	s.advanceClock(day)
+	s.simulateWave(1000, 100, 130, 205)
+	s.advanceClock(day)
+	s.moveToState(experiment.StateStopped)
+	s.expectWinner(s.expectReport("200/2000 330/2000 335/2000"), "b")
 }

@@ -66,9 +66,9 @@ func newWorldWith(t *testing.T, seed uint64, define func(*world, *experiment.Def
 	define(w, &w.definition)
 	w.must(w.PutDomain(t.Context(), experiment.Domain{Key: experiment.EveryoneDomain, Holdout: 3000}, 0))
 	w.must(w.CreateExperiment(t.Context(), w.definition))
-	w.start(t)
-	w.startIn(t, experiment.Definition{Key: "banner", Treatments: treatments})
-	w.assign(t, "blue", w.begin, "first") // A history then has all days.
+	w.startExperiment(t)
+	w.startInOwnLayer(t, experiment.Definition{Key: "banner", Treatments: treatments})
+	w.importExposures(t, "blue", w.begin, "first") // A history then has all days.
 	return w
 }
 
@@ -156,10 +156,10 @@ func (w *world) randomTime(halfHours int) time.Time {
 
 func (w *world) randomEvent(id string) experiment.Event {
 	at := pick(w, w.randomTime(200), w.randomTime(200), w.randomTime(200), w.randomTime(200), w.begin.Add(50*time.Hour), time.Now())
-	e := valued(id, at, w.value())
+	e := newRoundsEvent(id, at, w.value())
 	switch w.random.IntN(6) {
 	case 0, 1:
-		e = order(id, pick(w, "", "", "a", "b"), at, int64(w.random.IntN(1000)-200)*w.amount*pick[int64](w, 0, 1, 1, 1, 1, 1))
+		e = newOrder(id, pick(w, "", "", "a", "b"), at, int64(w.random.IntN(1000)-200)*w.amount*pick[int64](w, 0, 1, 1, 1, 1, 1))
 		e.Currency, e.Value = pick(w, "EUR", "EUR", "EUR", "USD"), pick(w, nil, new(w.value()))
 		e.Discounts = pick(w, nil, new(*e.ItemsTotal/10))
 	case 2, 3:
