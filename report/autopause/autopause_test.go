@@ -14,7 +14,7 @@ import (
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
-func ramped() experiment.Experiment {
+func newRampedExperiment() experiment.Experiment {
 	return experiment.Experiment{
 		State: experiment.StateRunning, Version: 3,
 		Definition: experiment.Definition{
@@ -25,8 +25,8 @@ func ramped() experiment.Experiment {
 	}
 }
 
-// found returns a report whose split has a chi-square statistic, and whose returns have a z.
-func found(chi, z float64) content.Report {
+// newReport returns a report whose SRM check has the chi-square statistic chi, and whose metrics have the z-score z.
+func newReport(chi, z float64) content.Report {
 	compared := func(key string, lower bool) content.Metric {
 		return content.Metric{Metric: key, LowerIsBetter: lower, Results: []content.Result{
 			{Treatment: "blue", Units: 5000, Converted: 500},
@@ -44,22 +44,22 @@ func found(chi, z float64) content.Report {
 
 func TestWhy(t *testing.T) {
 	t.Parallel()
-	capped := ramped()
+	capped := newRampedExperiment()
 	capped.Ramp, capped.MaxUnits = nil, 10_000
-	free := ramped()
+	free := newRampedExperiment()
 	free.Ramp = nil
 	tests := map[string]struct {
 		e    experiment.Experiment
 		r    content.Report
 		want string
 	}{
-		"all is well":               {ramped(), found(3, 1), ""},
-		"a split by chance":         {ramped(), found(9, 0), ""},
-		"a broken split":            {ramped(), found(40, 0), "sample ratio mismatch"},
-		"more returns":              {ramped(), found(0, 6), "returns is worse in green"},
-		"fewer returns, less sales": {ramped(), found(0, -6), ""},
-		"without a ramp":            {free, found(40, 6), ""},
-		"all units that it wants":   {capped, found(0, 0), "10000 units"},
+		"no problem":                {newRampedExperiment(), newReport(3, 1), ""},
+		"an imbalance by chance":    {newRampedExperiment(), newReport(9, 0), ""},
+		"a sample ratio mismatch":   {newRampedExperiment(), newReport(40, 0), "sample ratio mismatch"},
+		"more returns":              {newRampedExperiment(), newReport(0, 6), "returns is worse in green"},
+		"fewer returns, less sales": {newRampedExperiment(), newReport(0, -6), ""},
+		"without a ramp":            {free, newReport(40, 6), ""},
+		"the unit limit is reached": {capped, newReport(0, 0), "10000 units"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -75,16 +75,16 @@ func TestWhy(t *testing.T) {
 	}
 }
 
-type one struct {
+type singleExperimentStore struct {
 	experiment.Experiment
 	paused chan int64
 }
 
-func (o one) Experiments(context.Context) ([]experiment.Experiment, error) {
+func (o singleExperimentStore) Experiments(context.Context) ([]experiment.Experiment, error) {
 	return []experiment.Experiment{o.Experiment}, nil
 }
 
-func (o one) StepExperiment(_ context.Context, _ string, s experiment.Step, version int64) (experiment.Experiment, error) {
+func (o singleExperimentStore) StepExperiment(_ context.Context, _ string, s experiment.Step, version int64) (experiment.Experiment, error) {
 	if s.To == experiment.StatePaused {
 		o.paused <- version
 	}
@@ -94,18 +94,18 @@ func (o one) StepExperiment(_ context.Context, _ string, s experiment.Step, vers
 func TestRun(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
-	o := one{ramped(), make(chan int64)}
+	o := singleExperimentStore{newRampedExperiment(), make(chan int64)}
 	done := make(chan error, 1)
 	go func() {
 		done <- autopause.Run(ctx, autopause.Options{
 			Experiments: o, Here: func() bool { return true }, Every: time.Millisecond, Logger: slog.New(slog.DiscardHandler),
-			Report: func(context.Context, string) (content.Report, error) { return found(40, 0), nil },
+			Report: func(context.Context, string) (content.Report, error) { return newReport(40, 0), nil },
 		})
 	}()
 	if version := <-o.paused; version != 3 {
-		t.Errorf("paused version %d, want the one that was looked at", version)
+		t.Errorf("paused version %d, want the version that was evaluated", version)
 	}
-	go func() { // it may be about to pause it again
+	go func() { // Run may be about to pause the experiment again, so drain the channel.
 		for range o.paused {
 		}
 	}()

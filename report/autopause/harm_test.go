@@ -11,7 +11,7 @@ import (
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
-// sales are those of a treatment's units.
+// sales holds the aggregates of one treatment's sales.
 type sales struct{ units, buyers, sum, squares float64 }
 
 func (s sales) result(treatment string) content.Result {
@@ -22,7 +22,7 @@ func (s sales) result(treatment string) content.Result {
 	}
 }
 
-func reportOn(control, treated sales) content.Report {
+func newSalesReport(control, treated sales) content.Report {
 	a, b := control.result("blue"), treated.result("green")
 	difference := b.Value.Value - a.Value.Value
 	z := difference / math.Sqrt(a.Variance.Value/control.units+b.Variance.Value/treated.units)
@@ -33,22 +33,22 @@ func reportOn(control, treated sales) content.Report {
 	return content.Report{Metrics: []content.Metric{{Metric: "sales", Results: []content.Result{a, b}}}}
 }
 
-// Sales are skewed: 5 % buy, for amounts that are log-normal. Each run is looked at 200 times.
+// The simulated sales are skewed: 5 % of the units buy, and the amounts are log-normal. Each run is checked 200 times.
 func TestHarms_areAlwaysValid(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
-		share, factor, margin float64 // of the units that get green; of its buyers
+		share, factor, margin float64 // green's share of the units, the factor on green's buyer rate, and the guardrail's margin
 		runs                  int
-		least, most           float64 // share of the runs that are stopped
+		least, most           float64 // the bounds for the share of stopped runs
 	}{
 		"no harm":                    {0.5, 1, 0, 300, 0, 0.01},
 		"no harm, a small treatment": {0.02, 1, 0, 300, 0, 0.01},
-		"as much as the margin":      {0.5, 0.7, 0.3, 300, 0, 0.01},
+		"harm equal to the margin":   {0.5, 0.7, 0.3, 300, 0, 0.01},
 		"half of the buyers":         {0.5, 0.5, 0, 50, 0.9, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			e, rng, stopped := ramped(), rand.New(rand.NewPCG(1, 2)), 0.0
+			e, rng, stopped := newRampedExperiment(), rand.New(rand.NewPCG(1, 2)), 0.0
 			e.Ramp, e.Metrics = nil, []experiment.Metric{{Key: "sales", Guardrail: true, Margin: tt.margin, OnHarm: experiment.OnHarmSwitchOff}}
 			add := func(s *sales, units, rate float64) {
 				s.units += units
@@ -62,7 +62,7 @@ func TestHarms_areAlwaysValid(t *testing.T) {
 				for range 200 {
 					add(&control, 100*(1-tt.share), 0.05)
 					add(&treated, 100*tt.share, 0.05*tt.factor)
-					if len(autopause.Harms(e, reportOn(control, treated))) > 0 {
+					if len(autopause.Harms(e, newSalesReport(control, treated))) > 0 {
 						stopped++
 						break
 					}
@@ -82,17 +82,17 @@ func TestHarms_excludeMitigatedTreatments(t *testing.T) {
 		change func(*experiment.Experiment)
 		want   int
 	}{
-		"nothing": {func(*experiment.Experiment) {}, 1},
-		"emptied": {func(e *experiment.Experiment) { e.Treatments[1].Emptied = true }, 0},
-		"closed":  {func(e *experiment.Experiment) { e.Treatments[1].Weight = 0 }, 0},
-		"closed, but had": {func(e *experiment.Experiment) {
+		"no mitigation": {func(*experiment.Experiment) {}, 1},
+		"emptied":       {func(e *experiment.Experiment) { e.Treatments[1].Emptied = true }, 0},
+		"closed":        {func(e *experiment.Experiment) { e.Treatments[1].Weight = 0 }, 0},
+		"closed, but the guardrail switches off": {func(e *experiment.Experiment) {
 			e.Treatments[1].Weight, e.Metrics[1].OnHarm = 0, experiment.OnHarmSwitchOff
 		}, 1},
 		"switched off": {func(e *experiment.Experiment) { e.SwitchedOff = true }, 0},
 	} {
-		e := ramped()
+		e := newRampedExperiment()
 		tt.change(&e)
-		if got := autopause.Harms(e, found(0, 6)); len(got) != tt.want {
+		if got := autopause.Harms(e, newReport(0, 6)); len(got) != tt.want {
 			t.Errorf("%s: Harms() = %v, want %d", name, got, tt.want)
 		}
 	}
@@ -101,10 +101,10 @@ func TestHarms_excludeMitigatedTreatments(t *testing.T) {
 func TestHarms_ofASmallTreatment(t *testing.T) {
 	t.Parallel()
 	for returns, want := range map[int64]int{1: 0, 25: 1} {
-		r := found(0, 10)
+		r := newReport(0, 10)
 		results := r.Metrics[1].Results
 		results[0].Units, results[0].Converted, results[1].Units, results[1].Converted = 20_000, 0, 200, returns
-		if got := autopause.Harms(ramped(), r); len(got) != want {
+		if got := autopause.Harms(newRampedExperiment(), r); len(got) != want {
 			t.Errorf("with %d returns against none: Harms() = %v, want %d", returns, got, want)
 		}
 	}
