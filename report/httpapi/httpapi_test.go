@@ -26,10 +26,10 @@ import (
 	"github.com/xpd-platform/xpd/stats"
 )
 
-// reports are known by the key of their experiment.
-type reports map[string]report.Report
+// stubReporter is a reporter that returns fixed reports by experiment key.
+type stubReporter map[string]report.Report
 
-func (r reports) ReportWith(_ context.Context, key string, _ report.Settings) (report.Report, error) {
+func (r stubReporter) ReportWith(_ context.Context, key string, _ report.Settings) (report.Report, error) {
 	switch found, ok := r[key]; {
 	case ok:
 		return found, nil
@@ -43,19 +43,19 @@ func (r reports) ReportWith(_ context.Context, key string, _ report.Settings) (r
 	return report.Report{}, experiment.ErrNotFound
 }
 
-// Holdout returns the report that is called as the domain.
-func (r reports) Holdout(ctx context.Context, q content.HoldoutQuery) (report.Report, error) {
+// Holdout returns the report whose key is the name of the domain.
+func (r stubReporter) Holdout(ctx context.Context, q content.HoldoutQuery) (report.Report, error) {
 	return r.ReportWith(ctx, q.Domain, report.Settings{})
 }
 
-func (reports) RebuildSums(context.Context, string) error { return nil }
+func (stubReporter) RebuildSums(context.Context, string) error { return nil }
 
-func (reports) Outliers(context.Context, content.OutlierQuery) (content.Outliers, error) {
+func (stubReporter) Outliers(context.Context, content.OutlierQuery) (content.Outliers, error) {
 	return content.Outliers{Events: []content.Outlier{{Value: new(1.5), ItemsTotal: new(int64), Discounts: new(int64), Currency: "EUR"}}}, nil
 }
 
-// Series returns one that has everything, whatever it is asked for.
-func (r reports) Series(_ context.Context, q content.SeriesQuery) (content.Series, error) {
+// Series returns a series with every field set, or an error for the time zone Mars.
+func (r stubReporter) Series(_ context.Context, q content.SeriesQuery) (content.Series, error) {
 	if q.TimeZone == "Mars" {
 		return content.Series{}, &experiment.InvalidError{Field: "tz", Reason: "there is no such time zone"}
 	}
@@ -69,8 +69,8 @@ func (r reports) Series(_ context.Context, q content.SeriesQuery) (content.Serie
 	}, nil
 }
 
-// History returns one that has everything, whatever it is asked for.
-func (r reports) History(_ context.Context, _ string, q content.HistoryQuery) (content.History, error) {
+// History returns a history with every field set, or an error if the query names several metrics.
+func (r stubReporter) History(_ context.Context, _ string, q content.HistoryQuery) (content.History, error) {
 	if len(q.Metrics) > 1 {
 		return content.History{}, &experiment.InvalidError{Field: "metric", Reason: "there is none of that name"}
 	}
@@ -88,8 +88,8 @@ func (r reports) History(_ context.Context, _ string, q content.HistoryQuery) (c
 	}, nil
 }
 
-// Power returns an answer that has everything.
-func (r reports) Power(_ context.Context, q content.PowerQuery) (content.Power, error) {
+// Power returns a result with every field set, or an error for more than 366 days.
+func (r stubReporter) Power(_ context.Context, q content.PowerQuery) (content.Power, error) {
 	if q.Days > 366 {
 		return content.Power{}, &experiment.InvalidError{Field: "days", Reason: "must be 1 to 366"}
 	}
@@ -152,7 +152,7 @@ func send(t *testing.T, req *http.Request, accept ...string) *httptest.ResponseR
 	r := chi.NewRouter()
 	logger := slog.New(slog.DiscardHandler)
 	guard := access.New(access.Options{Logger: logger, Registry: prometheus.NewRegistry()})
-	httpapi.Table(httpapi.Options{Reports: reports{"button": full}, Guard: guard, Logger: logger}).Mount(r)
+	httpapi.Table(httpapi.Options{Reports: stubReporter{"button": full}, Guard: guard, Logger: logger}).Mount(r)
 	w := httptest.NewRecorder()
 	req.Header["Accept"] = accept
 	r.ServeHTTP(w, req)
@@ -173,7 +173,7 @@ func TestReport_status(t *testing.T) {
 	}
 }
 
-// schema is the part of a JSON schema that the description uses.
+// schema is the subset of JSON Schema that the OpenAPI document uses.
 type schema struct {
 	Ref        string             `json:"$ref"`
 	Type       any                `json:"type"`
@@ -182,7 +182,7 @@ type schema struct {
 	Items      *schema            `json:"items"`
 }
 
-// TestOpenAPI checks answers that have everything against their description.
+// TestOpenAPI checks responses that have every field set against the OpenAPI document.
 func TestOpenAPI(t *testing.T) {
 	t.Parallel()
 	var doc struct {
@@ -198,14 +198,14 @@ func TestOpenAPI(t *testing.T) {
 	check = func(path string, s *schema, v any) {
 		if name, ok := strings.CutPrefix(s.Ref, "#/components/schemas/"); ok {
 			if s = doc.Components.Schemas[name]; s == nil {
-				return // described with the experiments
+				return // The OpenAPI document of the experiments describes this schema.
 			}
 		}
 		switch v := v.(type) {
 		case map[string]any:
 			names, described := slices.Sorted(maps.Keys(v)), slices.Sorted(maps.Keys(s.Properties))
 			if !slices.Equal(names, described) {
-				t.Errorf("%s has %v, described are %v", path, names, described)
+				t.Errorf("%s has the fields %v, but the schema has %v", path, names, described)
 				return
 			}
 			for name, inner := range v {
@@ -217,7 +217,7 @@ func TestOpenAPI(t *testing.T) {
 			}
 		default:
 			if want := fmt.Sprint(s.Type); !strings.Contains(want, typeName(v)) {
-				t.Errorf("%s is %v, described as %s", path, v, want)
+				t.Errorf("%s is %v, but the schema has the type %s", path, v, want)
 			}
 		}
 	}
@@ -244,7 +244,7 @@ func typeName(v any) string {
 		return "boolean"
 	case float64:
 		if v == float64(int64(v)) {
-			return "" // integer or number
+			return "" // A whole number matches both integer and number.
 		}
 		return "number"
 	}
