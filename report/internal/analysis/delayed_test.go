@@ -16,14 +16,14 @@ import (
 // simulatedUnit is exposed at some time, and may convert later.
 type simulatedUnit struct {
 	treatment          int16
-	exposed, converted time.Time // converted is zero if it never does
+	exposed, converted time.Time // converted is zero if the unit never converts.
 }
 
 // simulatedRun is a Source and a LookSource of a conversion without a window.
 type simulatedRun struct {
-	Source // nil: nothing asks for segments, days or quantiles
+	Source // The Source is nil, because the test requests no segments, days or quantiles.
 
-	units             []simulatedUnit // by exposure
+	units             []simulatedUnit // sorted by exposure time
 	exposures, events time.Time
 }
 
@@ -39,7 +39,7 @@ func (s simulatedRun) NeverReceived(context.Context, experiment.Metric) (string,
 	return "", nil
 }
 
-func (s simulatedRun) tally() (exposed, converted [2]int64) {
+func (s simulatedRun) countUnits() (exposed, converted [2]int64) {
 	for _, u := range s.units {
 		if u.exposed.After(s.exposures) {
 			break
@@ -52,12 +52,12 @@ func (s simulatedRun) tally() (exposed, converted [2]int64) {
 }
 
 func (s simulatedRun) Counts(context.Context) ([]Count, error) {
-	n, _ := s.tally()
+	n, _ := s.countUnits()
 	return []Count{{Assigned: n[0], Exposed: n[0]}, {Treatment: 1, Assigned: n[1], Exposed: n[1]}}, nil
 }
 
 func (s simulatedRun) Sums(context.Context, experiment.Metric, Caps) (rows []SumsRow, _ error) {
-	_, converted := s.tally()
+	_, converted := s.countUnits()
 	for i, n := range converted {
 		sum := strconv.FormatInt(n, 10)
 		rows = append(rows, SumsRow{Treatment: int16(i), Counted: n, Converted: n, Sum: sum, Squares: sum})
@@ -86,9 +86,9 @@ func (simulatedRun) ReceivedSince(context.Context, time.Time, time.Time, time.Ti
 // delayedCase is a planned run of 2,000 units without an effect. Times are in days.
 type delayedCase struct {
 	name          string
-	enrolment     float64 // until the planned units have come
+	enrolment     float64 // the time until the planned number of units is enrolled
 	delay         float64 // the mean time to a conversion
-	stop, traffic float64 // traffic is in planned sizes
+	stop, traffic float64 // the time of the stop, and the total traffic as a multiple of the planned size
 }
 
 // hasVerdict simulates one run, and reports whether any of its analyses gives a verdict.
@@ -105,7 +105,7 @@ func (c delayedCase) hasVerdict(t *testing.T, random *rand.Rand) bool {
 			u.converted = after(u.exposed, c.delay*random.ExpFloat64())
 		}
 	}
-	e := twoArms(experiment.Metric{Key: "bought", Kind: experiment.MetricConversion})
+	e := newTwoArmExperiment(experiment.Metric{Key: "bought", Kind: experiment.MetricConversion})
 	e.PlannedUnits, e.Run = size, &experiment.Run{StartedAt: start, StoppedAt: s.events}
 	interim, err := ComputeInterimAnalyses(t.Context(), s, e, Interim{}, s.events)
 	if err != nil {
@@ -121,8 +121,8 @@ func (c delayedCase) hasVerdict(t *testing.T, random *rand.Rand) bool {
 	return r.Metrics[0].Direction(*r.Metrics[0].Results[1].Comparison, Alpha) != 0
 }
 
-// Without an effect, 5 % of planned runs get a verdict at an interim analysis or at the stop, however
-// late their outcomes come and whenever they are stopped. XPD_BENCH=stats simulates more runs.
+// Without an effect, 5 % of planned runs get a verdict at an interim analysis or at the stop, regardless of the delay of the outcomes
+// and the time of the stop. XPD_BENCH=stats simulates more runs.
 func TestPlan_typeIErrorWithDelayedOutcomes(t *testing.T) {
 	t.Parallel()
 	runs := 40

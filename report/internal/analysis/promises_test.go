@@ -14,14 +14,14 @@ import (
 	"github.com/xpd-platform/xpd/stats"
 )
 
-func twoArms(m experiment.Metric) experiment.Experiment {
+func newTwoArmExperiment(m experiment.Metric) experiment.Experiment {
 	e := experiment.Experiment{Run: &experiment.Run{}}
 	e.Treatments, e.Metrics = []experiment.Treatment{{Key: "old", Control: true, Weight: 1}, {No: 1, Key: "new", Weight: 1}}, []experiment.Metric{m}
 	return e
 }
 
-// measured compares two treatments of so many units each, whose values have these sums.
-func measured(tb testing.TB, d *Design, units int64, sum, squares [2]float64) content.Metric {
+// compareSums compares two treatments of equal size, given the sums and the sums of squares of their values.
+func compareSums(tb testing.TB, d *Design, units int64, sum, squares [2]float64) content.Metric {
 	tb.Helper()
 	m := d.e.Metrics[0]
 	out, rows := newMetric(m), make([]SumsRow, 2)
@@ -35,11 +35,11 @@ func measured(tb testing.TB, d *Design, units int64, sum, squares [2]float64) co
 	return out
 }
 
-// Without an effect, at most 5 % of experiments are ever said to differ between segments.
+// Without an effect, the heterogeneity test is significant at any analysis in at most 5 % of experiments.
 func TestHeterogeneity_isAlwaysValid(t *testing.T) {
 	t.Parallel()
 	const experiments, looks, step = 100, 20, 200
-	random, e := rand.New(rand.NewPCG(1, 2)), twoArms(experiment.Metric{Key: "m", Kind: experiment.MetricMean})
+	random, e := rand.New(rand.NewPCG(1, 2)), newTwoArmExperiment(experiment.Metric{Key: "m", Kind: experiment.MetricMean})
 	wrong := 0
 	for range experiments {
 		var sums [3][2]float64
@@ -49,11 +49,11 @@ func TestHeterogeneity_isAlwaysValid(t *testing.T) {
 			for i := range sums {
 				s := &sums[i]
 				s[0], s[1] = s[0]+random.NormFloat64()*math.Sqrt(step), s[1]+random.NormFloat64()*math.Sqrt(step)
-				r.Segments = append(r.Segments, content.Segment{Metrics: []content.Metric{measured(t, d, look*step, *s, [2]float64{n, n})}})
+				r.Segments = append(r.Segments, content.Segment{Metrics: []content.Metric{compareSums(t, d, look*step, *s, [2]float64{n, n})}})
 			}
 			p := d.checkHeterogeneity(r)[0].P
 			if !p.Defined {
-				t.Fatal("nothing was tested")
+				t.Fatal("the heterogeneity test has no p-value")
 			}
 			if p.Value < Alpha {
 				wrong++
@@ -66,7 +66,7 @@ func TestHeterogeneity_isAlwaysValid(t *testing.T) {
 	}
 }
 
-// The interval of the lift of an order value holds the truth as often as it says, with 30 buyers each.
+// The confidence interval for the lift of the average order value has its nominal coverage with 30 buyers per treatment.
 func TestCompareRatios_coverage(t *testing.T) {
 	t.Parallel()
 	const experiments, buyers = 3000, 30
@@ -84,7 +84,7 @@ func TestCompareRatios_coverage(t *testing.T) {
 	}
 	m := experiment.Metric{Kind: experiment.MetricSales, Per: "purchase"}
 	by, _ := methodOf(m)
-	arms, covered := NewDesign(twoArms(m), nil).arms(nil, nil), 0
+	arms, covered := NewDesign(newTwoArmExperiment(m), nil).arms(nil, nil), 0
 	for range experiments {
 		c, err := comparePooled(by, m, arms, map[int16]sums{0: draw(), 1: draw()}, arms[0], arms[1]).intervals(Alpha)
 		if err != nil {
@@ -95,21 +95,21 @@ func TestCompareRatios_coverage(t *testing.T) {
 		}
 	}
 	if share := float64(covered) / experiments; share < 0.94 {
-		t.Errorf("%.1f %% of the intervals hold the truth", 100*share)
+		t.Errorf("%.1f %% of the intervals contain the true lift, want at least 94 %%", 100*share)
 	}
 }
 
-// With 1.02 times the units of one look, a plan finds an effect as often, and one that is not there
-// in at most 5 %. XPD_BENCH=stats takes more experiments, and says what each method needs.
+// Each method reaches 80 % power at its stated multiple of the fixed-horizon sample size, with a type I error of at most 5 %.
+// XPD_BENCH=stats simulates more experiments.
 func TestRules_controlErrorRate(t *testing.T) {
 	t.Parallel()
-	const one, drift = 80_000, 2.8016 // the units of one look, and the z that it expects for a power of 80 %
+	const one, drift = 80_000, 2.8016 // the fixed-horizon sample size, and the expected z for a power of 80 %
 	experiments := 20_000
 	if os.Getenv("XPD_BENCH") == "stats" {
 		experiments = 1_000_000
 	}
-	// found is the share of experiments with an answer at any of so many looks.
-	found := func(by func(look int) rule, looks int, times, effect float64) float64 {
+	// simulateVerdictRate returns the share of experiments that get a verdict at any of the analyses.
+	simulateVerdictRate := func(by func(look int) rule, looks int, times, effect float64) float64 {
 		random, bounds, answers := rand.New(rand.NewPCG(5, 6)), make([]float64, looks), 0
 		for i := range bounds {
 			bounds[i] = zFromP(by(i+1).alpha(Alpha, int64(times*one)*int64(i+1)/int64(looks))) * math.Sqrt(float64(i+1))
@@ -134,24 +134,25 @@ func TestRules_controlErrorRate(t *testing.T) {
 	}{
 		{"planned_units", func(look int) rule { return equalInformationRule{look} }, PlannedAnalyses, 1.02},
 		{"expected_units", func(int) rule { return sequentialRule{one * 3 / 2} }, 28, 1.85},
-		{"any time", func(int) rule { return sequentialRule{TunedUnits} }, 28, 2.25},
+		{"always valid", func(int) rule { return sequentialRule{TunedUnits} }, 28, 2.25},
 	} {
-		power, wrong := found(c.by, c.looks, c.times, drift), found(c.by, c.looks, c.times, 0)
-		t.Logf("%-14s %2d looks, %.2f times the units of one: finds %.1f %%, false answers %.2f %%", c.name, c.looks, c.times, 100*power, 100*wrong)
+		power, wrong := simulateVerdictRate(c.by, c.looks, c.times, drift), simulateVerdictRate(c.by, c.looks, c.times, 0)
+		t.Logf("%-14s %2d analyses, %.2f times the fixed-horizon size: power %.1f %%, type I error %.2f %%", c.name, c.looks, c.times, 100*power, 100*wrong)
 		if power < 0.8-chance || wrong > Alpha+chance/2 {
-			t.Errorf("%s breaks its promise", c.name)
+			t.Errorf("%s has too little power or too high a type I error", c.name)
 		}
 	}
-	if p := (equalInformationRule{PlannedAnalyses}).p(pFromZ(2.0141), 0); math.Abs(p-Alpha) > 1e-4 { // the published bound
+	if p := (equalInformationRule{PlannedAnalyses}).p(pFromZ(2.0141), 0); math.Abs(p-Alpha) > 1e-4 { // 2.0141 is the published boundary.
 		t.Errorf("p at the last bound = %v", p)
 	}
 }
 
-// The published 90,189 players with a p of 0.0016 are chance by default, and not where so many are expected.
+// A published result with 90,189 players has a fixed-horizon p of 0.0016. The result is not significant with the default tuning, but is
+// significant if the test is tuned to 90,000 expected units.
 func TestSequentialRule_isTunedToExpectedUnits(t *testing.T) {
 	t.Parallel()
 	for expected, want := range map[int64]float64{0: 0.083, 90_000: 0.035} {
-		e := twoArms(experiment.Metric{})
+		e := newTwoArmExperiment(experiment.Metric{})
 		e.ExpectedUnits, e.MaxUnits = expected, 90_000
 		if got := NewDesign(e, nil).defaultRule().p(0.001554, 90_189); math.Abs(got-want) > 0.001 {
 			t.Errorf("%d expected: p = %v, want %v", expected, got, want)
