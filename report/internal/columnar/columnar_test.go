@@ -37,7 +37,7 @@ type harness struct {
 	stop func()
 }
 
-// newHarness prepares a copy with tiny steps, and a database with some rows. The test must call start.
+// newHarness prepares a copy with tiny steps, and a database with some rows. The test must call startCopy.
 func newHarness(t *testing.T) *harness {
 	t.Helper()
 	h := &harness{t: t, pool: pgtest.NewMigrated(t, migrations.Apply)}
@@ -49,7 +49,7 @@ func newHarness(t *testing.T) *harness {
 	return h
 }
 
-func (h *harness) start() {
+func (h *harness) startCopy() {
 	ctx, cancel := context.WithCancel(h.t.Context())
 	var running sync.WaitGroup
 	running.Go(func() { h.Run(ctx) })
@@ -157,7 +157,7 @@ func TestCopy_equalsPostgreSQL(t *testing.T) {
 			late, err := pgx.ConnectConfig(ctx, h.pool.Config().ConnConfig)
 			h.must(err)
 			defer late.Close(ctx)
-			h.start()
+			h.startCopy()
 			for round := range 8 {
 				_, err := late.Exec(ctx, `BEGIN;`+insertEventsSQL(1000*(round+1), 1+random.IntN(100)))
 				h.must(err)
@@ -167,7 +167,7 @@ func TestCopy_equalsPostgreSQL(t *testing.T) {
 				}
 				if round%2 == 1 {
 					h.stop() // Stopping kills the engine, often within a step.
-					h.start()
+					h.startCopy()
 				}
 				h.checkEqual()
 				_, err = late.Exec(ctx, `COMMIT`)
@@ -206,7 +206,7 @@ func TestCopy_rebuildsItself(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			h := newHarness(t)
-			h.start()
+			h.startCopy()
 			h.checkEqual()
 			s, err := h.follower.Load().process.Connect(t.Context())
 			h.must(err)
@@ -214,7 +214,7 @@ func TestCopy_rebuildsItself(t *testing.T) {
 			s.Close()
 			h.stop()
 			damage(h)
-			h.start()
+			h.startCopy()
 			h.checkEqual()
 			h.checkBuilds(2)
 		})
@@ -235,13 +235,13 @@ func TestCopy_removesErasedRowsFromItsFiles(t *testing.T) {
 			return bytes.Contains(data, []byte(secret))
 		})
 	}
-	h.start()
+	h.startCopy()
 	h.checkEqual()
 	if h.stop(); !filesHaveSecret() {
 		t.Fatal("the search does not find the order before the erasure")
 	}
 	h.exec(`UPDATE event SET order_id = 'erased' WHERE items_total = 7`)
-	h.start()
+	h.startCopy()
 	h.await("the order is in no file", func() bool { return !filesHaveSecret() })
 	h.checkEqual()
 	h.checkBuilds(1)
@@ -262,7 +262,7 @@ func TestCopy_reportsFailures(t *testing.T) {
 			t.Parallel()
 			h := newHarness(t)
 			tt.configure(&h.o)
-			if h.start(); tt.signal != 0 {
+			if h.startCopy(); tt.signal != 0 {
 				h.checkEqual()
 				h.must(syscall.Kill(h.follower.Load().process.PID(), tt.signal))
 			}
@@ -280,7 +280,7 @@ func TestCopy_reportsFailures(t *testing.T) {
 func TestCopy_doesNotCountRebuildsAsCrashes(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
-	h.start()
+	h.startCopy()
 	h.checkEqual()
 	for builds := int64(2); builds <= 5; builds++ {
 		h.exec(`DELETE FROM columnar_copy`)
@@ -313,7 +313,7 @@ func TestCopy_stopsServingWhileWritesAreBlocked(t *testing.T) {
 	h := newHarness(t)
 	db := &blockableDB{DB: pgtest.DB{Pool: h.pool}}
 	h.o.DB, h.o.CommitTimeout = db, 2*time.Second
-	h.start()
+	h.startCopy()
 	h.checkEqual()
 	db.isBlocked.Store(true)
 	h.exec(insertEventsSQL(500, 1))
@@ -330,7 +330,7 @@ func TestEngine_accessesOnlyItsDirectory(t *testing.T) {
 	t.Parallel()
 	h, outside := newHarness(t), filepath.Join(t.TempDir(), "outside.txt")
 	h.must(os.WriteFile(outside, []byte("text"), 0o600))
-	h.start()
+	h.startCopy()
 	h.checkEqual()
 	s, err := h.follower.Load().process.Connect(t.Context())
 	h.must(err)
