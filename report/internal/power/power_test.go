@@ -10,12 +10,12 @@ import (
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
-// TestForecast: of people who come as often as they like, and whom nobody joins, the curve of the
-// first two weeks tells more about the next two than its last week does.
+// In a fixed population with varying visit rates, a forecast from the first two weeks predicts the next two weeks better than a linear
+// extrapolation of the last week.
 func TestForecast(t *testing.T) {
 	t.Parallel()
 	const people, days = 1e5, 14
-	for _, often := range []struct{ visits, alike float64 }{{0.05, 1}, {0.2, 0.5}, {1, 2}} { // a day; gamma distributed
+	for _, often := range []struct{ visits, alike float64 }{{0.05, 1}, {0.2, 0.5}, {1, 2}} { // the mean visits per day, and the shape of their gamma distribution
 		seen := func(day float64) float64 {
 			return people * (1 - math.Pow(1+day*often.visits/often.alike, -often.alike))
 		}
@@ -34,12 +34,12 @@ func TestForecast(t *testing.T) {
 		day  int
 		want int64
 	}{
-		"what is known stays": {[]float64{10, 15, 18, 20}, 2, 7},
-		"one day":             {[]float64{10}, 30, 150},
-		"all have been seen":  {[]float64{10, 20, 20, 20}, 300, 10},
-		"as many every day":   {[]float64{10, 20, 30, 40}, 100, 500},
-		"more and more":       {[]float64{1, 2, 4, 40}, 8, 40},
-		"a late beginning":    {[]float64{0, 0, 0, 40}, 8, 40},
+		"observed days are unchanged": {[]float64{10, 15, 18, 20}, 2, 7},
+		"one day":                     {[]float64{10}, 30, 150},
+		"no more new units":           {[]float64{10, 20, 20, 20}, 300, 10},
+		"constant enrollment":         {[]float64{10, 20, 30, 40}, 100, 500},
+		"growing enrollment":          {[]float64{1, 2, 4, 40}, 8, 40},
+		"a late start":                {[]float64{0, 0, 0, 40}, 8, 40},
 	} {
 		if got := forecast(tt.seen, 0.5)[tt.day-1]; got != tt.want {
 			t.Errorf("%s: %d by day %d, want %d", name, got, tt.day, tt.want)
@@ -47,10 +47,10 @@ func TestForecast(t *testing.T) {
 	}
 }
 
-// past has the versions of every experiment.
-type past []experiment.Version
+// versionHistory lists the versions of an experiment.
+type versionHistory []experiment.Version
 
-// TestEnrolled: days on which nobody could join say nothing about the traffic.
+// Days on which the experiment could not enroll units do not count toward the traffic estimate.
 func TestEnrolled(t *testing.T) {
 	t.Parallel()
 	day := func(n int) time.Time { return time.Date(2026, 3, n, 0, 0, 0, 0, time.UTC) }
@@ -65,17 +65,17 @@ func TestEnrolled(t *testing.T) {
 	off.SwitchedOff = true
 	const running, paused, stopped = experiment.StateRunning, experiment.StatePaused, experiment.StateStopped
 	for name, tt := range map[string]struct {
-		versions past
+		versions versionHistory
 		share    float64
 		until    int
 	}{
-		"it runs":                     {past{old, version(1, running, 5000)}, 0.5, 20},
-		"it was paused, then stopped": {past{version(1, running, 5000), version(4, paused, 5000), version(9, stopped, 5000)}, 0.5, 4},
-		"it went on after a pause":    {past{version(1, running, 5000), version(4, paused, 5000), version(9, running, 5000)}, 0.5, 20},
-		"it gave up slots":            {past{version(1, running, 5000), version(4, running, 1000)}, 0.5, 20},
-		"it is switched off":          {past{version(1, running, 1000), off}, 0.1, 6},
-		"its ramp has not ended": {
-			past{version(1, running, 5000, experiment.RampStep{At: day(2), Slots: 100}, experiment.RampStep{At: day(25), Slots: 5000})}, 0.01, 20,
+		"running":               {versionHistory{old, version(1, running, 5000)}, 0.5, 20},
+		"paused, then stopped":  {versionHistory{version(1, running, 5000), version(4, paused, 5000), version(9, stopped, 5000)}, 0.5, 4},
+		"resumed after a pause": {versionHistory{version(1, running, 5000), version(4, paused, 5000), version(9, running, 5000)}, 0.5, 20},
+		"slots reduced":         {versionHistory{version(1, running, 5000), version(4, running, 1000)}, 0.5, 20},
+		"switched off":          {versionHistory{version(1, running, 1000), off}, 0.1, 6},
+		"ramp in progress": {
+			versionHistory{version(1, running, 5000, experiment.RampStep{At: day(2), Slots: 100}, experiment.RampStep{At: day(25), Slots: 5000})}, 0.01, 20,
 		},
 	} {
 		p := PastExperiment{Experiment: tt.versions[len(tt.versions)-1].Experiment}
@@ -86,19 +86,19 @@ func TestEnrolled(t *testing.T) {
 	}
 }
 
-// TestCumulativeUnits: a day that is not over does not count, unless there is no other.
+// An incomplete day does not count, unless it is the only day.
 func TestCumulativeUnits(t *testing.T) {
 	t.Parallel()
 	at := func(hours int) time.Time { return time.Date(2026, 3, 1, hours, 0, 0, 0, time.UTC) }
 	came := []Newcomers{{at(7), 4}, {at(30), 3}, {at(31), 2}, {at(24 + 24 + 9), 1}}
 	for name, tt := range map[string]struct {
-		started, until int // hours
+		started, until int // in hours
 		want           []float64
 	}{
-		"the third day goes on":                 {0, 60, []float64{7, 9}},
-		"the first day goes on":                 {0, 10, []float64{7}},
-		"nobody new for a week":                 {0, 7 + 5*24, []float64{7, 9, 10, 10, 10}},
-		"the history of another system is over": {1000, 2000, []float64{7, 9, 10}},
+		"the third day is incomplete":        {0, 60, []float64{7, 9}},
+		"the first day is incomplete":        {0, 10, []float64{7}},
+		"no new units for days":              {0, 7 + 5*24, []float64{7, 9, 10, 10, 10}},
+		"an imported history that has ended": {1000, 2000, []float64{7, 9, 10}},
 	} {
 		p := PastExperiment{HourlyNewUnits: came, until: at(tt.until), Experiment: experiment.Experiment{Run: &experiment.Run{StartedAt: at(tt.started)}}}
 		got := p.cumulativeUnits()
@@ -108,19 +108,18 @@ func TestCumulativeUnits(t *testing.T) {
 	}
 }
 
-// TestPrecedent: half a standard deviation takes 126 units, of those that have a part in the metric
-// and whose window has ended.
-func TestPrecedent(t *testing.T) {
+// An effect of half a standard deviation needs 126 units that contribute to the metric and whose window has closed.
+func TestAnalyze_countsContributingUnits(t *testing.T) {
 	t.Parallel()
 	begin := time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
 	for name, tt := range map[string]struct {
 		metric      experiment.Metric
-		units       int64 // of each treatment
+		units       int64 // per treatment
 		days, needs int
 	}{
-		"a mean":                            {experiment.Metric{}, 500, 1, 126},
-		"a ratio in which half have a part": {experiment.Metric{Per: "visit"}, 250, 1, 252},
-		"a window of ten days":              {experiment.Metric{Window: &experiment.Window{ToHours: 240}}, 500, 11, 126},
+		"a mean": {experiment.Metric{}, 500, 1, 126},
+		"a ratio to which half of the units contribute": {experiment.Metric{Per: "visit"}, 250, 1, 252},
+		"a window of ten days":                          {experiment.Metric{Window: &experiment.Window{ToHours: 240}}, 500, 11, 126},
 	} {
 		tt.metric.Key, tt.metric.Kind = "m", experiment.MetricMean
 		p := PastExperiment{
