@@ -50,8 +50,8 @@ func expectValue(t *testing.T, s *results.Store, job results.Job, recompute bool
 	}
 }
 
-// abandon repeats a short request until the request ends with the progress of the computation.
-func abandon(t *testing.T, s *results.Store, job results.Job) {
+// abandonRequest repeats a short request until the request ends with the progress of the computation.
+func abandonRequest(t *testing.T, s *results.Store, job results.Job) {
 	t.Helper()
 	await(t, func(ctx context.Context) (bool, error) {
 		_, _, err := results.Get[int64](ctx, s, job, results.Wait{Timeout: 200 * time.Millisecond})
@@ -77,12 +77,12 @@ func TestStore_sharesALongComputation(t *testing.T) {
 			db, c := pgtest.DB{Pool: pgtest.NewMigrated(t, migrations.Apply)}, &counter{refreshAfter: time.Hour, release: make(chan struct{})}
 			first, stopFirst := startNode(t, db)
 			second, _ := startNode(t, db)
-			abandon(t, first, c.job("v1"))
+			abandonRequest(t, first, c.job("v1"))
 			await(t, func(ctx context.Context) (bool, error) {
 				state, err := second.State(ctx, c.job("v1"))
 				return state.Progress != nil, err
 			})
-			abandon(t, second, c.job("v1"))
+			abandonRequest(t, second, c.job("v1"))
 			want := int64(1)
 			if losesNode {
 				stopFirst()
@@ -114,7 +114,7 @@ func TestStore_replacesAStoredResult(t *testing.T) {
 	expectValue(t, s, c.job("v2"), false, 3)
 	refresh(`computed_at = now() - interval '59 minutes'`, nil)
 	expectValue(t, s, c.job("v2"), false, 3)
-	refresh(`computed_at = now() - interval '61 minutes', requested_at = now() - interval '1 day'`, nil) // Nobody wants the result.
+	refresh(`computed_at = now() - interval '61 minutes', requested_at = now() - interval '1 day'`, nil) // No client has requested the result recently.
 	expectValue(t, s, c.job("v2"), false, 3)
 	refresh(`computed_at = now() - interval '61 minutes'`, nil)
 	expectValue(t, s, c.job("v2"), false, 4)
@@ -127,7 +127,7 @@ func TestStore_repeatsASmallComputation(t *testing.T) {
 	t.Parallel()
 	c := &counter{release: make(chan struct{})}
 	s, _ := startNode(t, pgtest.DB{Pool: pgtest.NewMigrated(t, migrations.Apply)})
-	abandon(t, s, c.job("v1"))
+	abandonRequest(t, s, c.job("v1"))
 	time.AfterFunc(100*time.Millisecond, func() { close(c.release) }) // The next request normally arrives first. Either order is valid.
 	expectValue(t, s, c.job("v1"), false, 2)
 	expectValue(t, s, c.job("v1"), false, 3)
