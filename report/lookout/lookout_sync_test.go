@@ -21,8 +21,8 @@ import (
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
-// reportOn returns what the key says.
-func reportOn(e experiment.Experiment) content.Report {
+// buildReport returns a report with the properties that the experiment's key names: wins, broken or edited.
+func buildReport(e experiment.Experiment) content.Report {
 	p, split := 0.5, 0.4
 	if strings.Contains(e.Key, "wins") {
 		p = 0.001
@@ -60,7 +60,7 @@ func TestRun(t *testing.T) {
 			e.SwitchedOff = strings.HasPrefix(key, "off-")
 			all[key] = e
 		}
-		told, reports, registry := map[string]bool{}, map[string]int{}, prometheus.NewRegistry()
+		notified, reports, registry := map[string]bool{}, map[string]int{}, prometheus.NewRegistry()
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		time.AfterFunc(10*time.Minute, func() {
@@ -84,19 +84,19 @@ func TestRun(t *testing.T) {
 				if reports[key]++; key == "a-fails" {
 					return content.Report{}, errors.New("too slow")
 				}
-				return reportOn(all[key]), nil
+				return buildReport(all[key]), nil
 			},
 			Tell: func(m notify.Message) bool {
 				taken := time.Since(began) > 15*time.Second
-				told[m.Subject] = told[m.Subject] || taken
+				notified[m.Subject] = notified[m.Subject] || taken
 				return taken
 			},
 			Here: func() bool { return true }, Logger: slog.New(slog.DiscardHandler), Registry: registry,
 		})
 		want := map[string]bool{"experiment/wins/answer/1": true, "experiment/ended/answer/1": true, "experiment/wins-broken/split/1": true, "experiment/by-xpd/paused/3": true}
 		want["experiment/off-by-xpd/switched-off/3"] = true
-		if diff := cmp.Diff(want, told); diff != "" {
-			t.Errorf("told (-want +got):\n%s", diff)
+		if diff := cmp.Diff(want, notified); diff != "" {
+			t.Errorf("notifications (-want +got):\n%s", diff)
 		}
 		if reports["open"] != 10 || reports["ended"] != 2 || reports["ended-long-ago"] != 0 {
 			t.Errorf("reports in ten minutes: %v", reports)
