@@ -12,7 +12,7 @@ import (
 	"github.com/xpd-platform/xpd/report/months"
 )
 
-func rows() []months.Row {
+func sampleRows() []months.Row {
 	return []months.Row{
 		{"a", "user", "=1+1", "visit", "2026-04-30T23:59:59.999999Z", "2026-05-01T00:00:00.000000Z", "-1.5", "", "", "", "", "", "k1"},
 		{"b", "", "", "purchase", "2026-04-01T00:00:00.000000Z", "2026-05-01T00:00:00.000000Z", "", "-100", "0", "EUR", "'quoted", `{"a": "b, c"}`, "k2"},
@@ -20,7 +20,7 @@ func rows() []months.Row {
 	}
 }
 
-func write(t *testing.T, rows ...months.Row) string {
+func writeFile(t *testing.T, rows ...months.Row) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "events.csv.gz")
 	w, err := months.Create(path)
@@ -41,14 +41,14 @@ func write(t *testing.T, rows ...months.Row) string {
 func TestFile(t *testing.T) {
 	t.Parallel()
 	var got []months.Row
-	path := write(t, rows()...)
+	path := writeFile(t, sampleRows()...)
 	if err := months.Read(path, func(r months.Row) error {
 		got = append(got, slices.Clone(r))
 		return nil
 	}); err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff(rows(), got); diff != "" {
+	if diff := cmp.Diff(sampleRows(), got); diff != "" {
 		t.Errorf("read (-written +read):\n%s", diff)
 	}
 	whole, err := os.ReadFile(path)
@@ -56,7 +56,7 @@ func TestFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	none := func(months.Row) error { return nil }
-	for name, text := range map[string][]byte{"cut off": whole[:len(whole)-9], "something else": []byte("id,unit\n"), "empty": nil} {
+	for name, text := range map[string][]byte{"cut off": whole[:len(whole)-9], "in another format": []byte("id,unit\n"), "empty": nil} {
 		if err := os.WriteFile(path, text, 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -64,15 +64,15 @@ func TestFile(t *testing.T) {
 			t.Errorf("a file that is %s: %v", name, err)
 		}
 	}
-	if err := months.Read(write(t, append(rows()[0][:4:4], slices.Repeat([]string{"x"}, 9)...)), none); err == nil || !strings.Contains(err.Error(), "line 2: occurred_at") {
+	if err := months.Read(writeFile(t, append(sampleRows()[0][:4:4], slices.Repeat([]string{"x"}, 9)...)), none); err == nil || !strings.Contains(err.Error(), "line 2: occurred_at") {
 		t.Errorf("an event without a time: %v", err)
 	}
 }
 
-// The order of events does not matter, and each of their values does.
+// The checksum does not depend on the order of the events, but depends on each of their values.
 func TestTally(t *testing.T) {
 	t.Parallel()
-	all := rows()
+	all := sampleRows()
 	var forth, back months.Tally
 	for i := range all {
 		forth, back = forth.Plus(months.Of(all[i])), back.Plus(months.Of(all[len(all)-1-i]))
@@ -82,12 +82,12 @@ func TestTally(t *testing.T) {
 	}
 	for i := range all[0] {
 		if i == 1 || i == 2 {
-			continue // their key tells
+			continue // The unit key covers the unit's type and ID.
 		}
 		other := slices.Clone(all[0])
 		other[i] += "0"
 		if months.Of(other) == months.Of(all[0]) {
-			t.Errorf("value %d does not matter", i)
+			t.Errorf("column %d does not affect the checksum", i)
 		}
 	}
 	text, err := forth.Checksum.MarshalText()
@@ -99,6 +99,6 @@ func TestTally(t *testing.T) {
 		t.Errorf("%s is read as %v, %v", text, again, err)
 	}
 	if err := again.UnmarshalText([]byte("ffffffffffffffff")); err == nil {
-		t.Error("64 bits are accepted")
+		t.Error("UnmarshalText accepted a 64-bit checksum")
 	}
 }
