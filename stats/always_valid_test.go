@@ -7,10 +7,10 @@ import (
 	"github.com/xpd-platform/xpd/stats"
 )
 
-// TestWatched looks at a fair coin and at a biased one a hundred times each.
+// The always-valid SRM test is checked 100 times per run. It must rarely flag a 50:50 split, and must usually detect a 52:48 split.
 func TestWatched(t *testing.T) {
 	t.Parallel()
-	alarmed := func(share float64) float64 {
+	simulateAlarmRate := func(share float64) float64 {
 		const runs, looks, between = 2000, 100, 200
 		rng := rand.New(rand.NewPCG(7, 7))
 		alarms := 0
@@ -35,10 +35,10 @@ func TestWatched(t *testing.T) {
 		}
 		return float64(alarms) / runs
 	}
-	if got := alarmed(0.5); got > 0.05 {
-		t.Errorf("a fair split is called unfair in %.3f of all runs, want at most 0.05", got)
+	if got := simulateAlarmRate(0.5); got > 0.05 {
+		t.Errorf("a 50:50 split is flagged in %.3f of the runs, want at most 0.05", got)
 	}
-	if got := alarmed(0.52); got < 0.9 {
-		t.Errorf("a split of 52:48 is noticed in %.3f of all runs, want most", got)
+	if got := simulateAlarmRate(0.52); got < 0.9 {
+		t.Errorf("a 52:48 split is detected in %.3f of the runs, want at least 0.9", got)
 	}
 }

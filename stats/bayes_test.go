@@ -7,7 +7,7 @@ import (
 	"github.com/xpd-platform/xpd/stats"
 )
 
-// TestBelieveRates_several: the wanted values were computed with 25 digits.
+// The expected values were computed with 25 significant digits.
 func TestBelieveRates_several(t *testing.T) {
 	t.Parallel()
 	got, err := stats.BelieveRates([]stats.Proportion{{Successes: 30, N: 1000}, {Successes: 40, N: 1000}, {Successes: 8, N: 200}}, 1, 1, 0.05)
@@ -21,8 +21,7 @@ func TestBelieveRates_several(t *testing.T) {
 	}
 }
 
-// TestBelieveRates_equal: each of equal arms is the best as often as the others, however many
-// units there are and whatever is believed before.
+// Identical arms have the same probability of being best, for any sample size and any prior.
 func TestBelieveRates_equal(t *testing.T) {
 	t.Parallel()
 	for _, arm := range []stats.Proportion{{}, {N: 3}, {N: 100_000}, {Successes: 7, N: 7}, {Successes: 40_000_000, N: 1_000_000_000}} {
@@ -42,7 +41,7 @@ func TestBelieveRates_equal(t *testing.T) {
 	}
 }
 
-// TestBelieveMeans has the closed forms for two arms.
+// The results must match the closed-form expressions for two arms.
 func TestBelieveMeans(t *testing.T) {
 	t.Parallel()
 	estimate := func(value, se float64) stats.Estimate {
@@ -64,7 +63,7 @@ func TestBelieveMeans(t *testing.T) {
 			want{"loss with treatment", got[2].Loss, &loss}, want{"loss with control", got[0].Loss, &lost},
 			want{"arm without data", got[1].Best, nil})
 	}
-	// Data and prior of the same weight meet half-way.
+	// If the data and the prior have equal precision, the posterior mean is halfway between them.
 	got, err := stats.BelieveMeans([]stats.Estimate{estimate(4, 1)}, estimate(0, 1), 0.05)
 	if err != nil {
 		t.Fatal(err)

@@ -8,7 +8,7 @@ import (
 	"github.com/xpd-platform/xpd/stats"
 )
 
-// TestBounds has the published bounds of evenly spaced looks, which give three digits.
+// The expected values are the published boundaries for equally spaced interim analyses, to three decimal places.
 func TestBounds(t *testing.T) {
 	t.Parallel()
 	for _, published := range [][]float64{
@@ -32,7 +32,7 @@ func TestBounds(t *testing.T) {
 	}
 }
 
-// TestBounds_uneven has bounds from a second program, by Simpson's rule.
+// The expected boundaries come from an independent implementation that uses Simpson's rule.
 func TestBounds_uneven(t *testing.T) {
 	t.Parallel()
 	got, err := stats.Bounds([]float64{0.1, 0.15, 0.7, 1}, 0.01)
@@ -58,7 +58,7 @@ func isInvalid(err error, field string) bool {
 	return ok && invalid.Field == field
 }
 
-// TestWatchedSplit: the wanted values were computed with 50 digits.
+// The expected values were computed with 50 significant digits.
 func TestWatchedSplit(t *testing.T) {
 	t.Parallel()
 	number := func(v float64) *float64 { return &v }
@@ -89,7 +89,7 @@ func TestWatchedSplit(t *testing.T) {
 	}
 }
 
-// A look that is skipped leaves its alpha to the next, and less correlated looks need a higher bound.
+// A skipped analysis leaves its alpha to the next analysis, and less correlated analyses need a higher boundary.
 func TestSpendingBounds(t *testing.T) {
 	t.Parallel()
 	last := func(schedule, information []float64) float64 {
@@ -101,7 +101,7 @@ func TestSpendingBounds(t *testing.T) {
 		return bounds[len(bounds)-1].Value
 	}
 	if got := last([]float64{1}, []float64{0.3}); math.Abs(got-1.95996) > 1e-4 {
-		t.Errorf("the bound of a single look is %v", got)
+		t.Errorf("the boundary of a single analysis is %v, want 1.96", got)
 	}
 	schedule := []float64{0.75, 1}
 	planned, scaled, delayed := last(schedule, schedule), last(schedule, []float64{0.375, 0.5}), last(schedule, []float64{0.3, 1})
@@ -109,6 +109,6 @@ func TestSpendingBounds(t *testing.T) {
 		t.Errorf("the last bound is %v as planned, %v with half the information, and %v with delayed information", planned, scaled, delayed)
 	}
 	if _, err := stats.SpendingBounds([]float64{1}, schedule, 0.05); err == nil {
-		t.Error("a schedule of another length is accepted")
+		t.Error("SpendingBounds accepted a schedule and information of different lengths")
 	}
 }

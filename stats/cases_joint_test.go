@@ -32,7 +32,7 @@ func checkRatio(t *testing.T, c workedCase) {
 	}
 	decode(t, c.Inputs, &in)
 	decode(t, c.Expected, &out)
-	control, treatment := jointly(t, in.NumC, in.DenC), jointly(t, in.NumT, in.DenT)
+	control, treatment := parseJoint(t, in.NumC, in.DenC), parseJoint(t, in.NumT, in.DenT)
 	got, err := stats.Ratios(control, treatment, in.Alpha)
 	if err != nil {
 		t.Fatal(err)
@@ -79,7 +79,7 @@ func checkAdjusted(t *testing.T, c workedCase) {
 	decode(t, c.Expected, &out)
 	arms := make([]stats.Joint, len(in.Arms))
 	for i, arm := range in.Arms {
-		arms[i] = jointly(t, arm.Y, arm.X) // the covariate is x there and y here
+		arms[i] = parseJoint(t, arm.Y, arm.X) // The test data call the covariate x, but in a Joint the covariate is y.
 	}
 	got, err := stats.Adjusted(arms, in.Alpha)
 	if err != nil || len(got) != len(out.Comparisons) {
@@ -112,7 +112,7 @@ func checkCorrections(t *testing.T, c workedCase) {
 	}
 	decode(t, c.Inputs, &in)
 	decode(t, c.Expected, &out)
-	// One that is undefined changes nothing, wherever it stands.
+	// An undefined p-value at any position does not change the other adjusted p-values.
 	for at := range len(in.P) + 1 {
 		p := slices.Insert(slices.Clone(in.P), at, stats.Number{})
 		for name, correction := range map[string]struct {
@@ -150,8 +150,8 @@ func checkSequence(t *testing.T, c workedCase) {
 	tolerance{Rel: c.Tolerance.Rel}.check(t, want{"p", p, out.P})
 }
 
-// jointly takes decimals as they are written.
-func jointly(t *testing.T, x, y []json.Number) stats.Joint {
+// parseJoint returns the sums of paired values. It parses the decimals exactly, without rounding them to float64.
+func parseJoint(t *testing.T, x, y []json.Number) stats.Joint {
 	t.Helper()
 	if len(x) != len(y) {
 		t.Fatalf("%d and %d values", len(x), len(y))
@@ -161,14 +161,14 @@ func jointly(t *testing.T, x, y []json.Number) stats.Joint {
 		a, okX := new(big.Rat).SetString(x[i].String())
 		b, okY := new(big.Rat).SetString(y[i].String())
 		if !okX || !okY {
-			t.Fatalf("%s or %s is no number", x[i], y[i])
+			t.Fatalf("%s or %s is not a number", x[i], y[i])
 		}
-		j = j.Merge(unit(a, b))
+		j = j.Merge(newUnitJoint(a, b))
 	}
 	return j
 }
 
-func unit(x, y *big.Rat) stats.Joint {
+func newUnitJoint(x, y *big.Rat) stats.Joint {
 	product := func(a, b *big.Rat) *big.Rat { return new(big.Rat).Mul(a, b) }
 	return stats.ExactJoint(1, x, y, product(x, x), product(x, y), product(y, y))
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/xpd-platform/xpd/stats"
 )
 
-// workedCase is one case of the shared examples, as far as this package goes.
+// workedCase holds the fields that this package needs from one case in testdata/cases.json.
 type workedCase struct {
 	ID        string          `json:"id"`
 	Method    string          `json:"method"`
@@ -24,7 +24,7 @@ type tolerance struct {
 	Abs float64 `json:"abs"`
 }
 
-// want is an expected number; nil means undefined.
+// want pairs a computed number with its expected value. A nil value means that the number must be undefined.
 type want struct {
 	name string
 	got  stats.Number
@@ -41,13 +41,13 @@ func (tol tolerance) check(t *testing.T, wants ...want) {
 			}
 		case !w.got.Defined:
 			t.Errorf("%s is undefined, want %g", w.name, *w.want)
-		case !(math.Abs(w.got.Value-*w.want) <= max(tol.Abs, tol.Rel*math.Abs(*w.want))): // NaN fails
+		case !(math.Abs(w.got.Value-*w.want) <= max(tol.Abs, tol.Rel*math.Abs(*w.want))): // The negated comparison also fails for NaN.
 			t.Errorf("%s = %.17g, want %.17g", w.name, w.got.Value, *w.want)
 		}
 	}
 }
 
-// checkInterval takes the expected ends, or nil if there is no interval.
+// checkInterval compares an interval with the expected bounds. If ends is nil, the interval must be undefined.
 func (tol tolerance) checkInterval(t *testing.T, name string, got stats.Interval, ends []float64) {
 	t.Helper()
 	if len(ends) != 2 {
@@ -57,16 +57,15 @@ func (tol tolerance) checkInterval(t *testing.T, name string, got stats.Interval
 		return
 	}
 	if got.Low > got.High {
-		t.Errorf("%s = %+v is upside down", name, got)
+		t.Errorf("%s = %+v, want Low <= High", name, got)
 	}
 	tol.check(t,
 		want{name + ".low", stats.Number{Value: got.Low, Defined: got.Defined}, &ends[0]},
 		want{name + ".high", stats.Number{Value: got.High, Defined: got.Defined}, &ends[1]})
 }
 
-// TestWorkedCases compares with the examples that Python and R agree on. A p-value
-// far below the absolute tolerance would pass as zero there, so it is held to the
-// relative one.
+// TestWorkedCases compares the results with reference values on which Python and R agree. P-values must meet the relative tolerance,
+// because the absolute tolerance would accept zero for a very small p-value.
 func TestWorkedCases(t *testing.T) {
 	t.Parallel()
 	checks := map[string]func(*testing.T, workedCase){
@@ -224,7 +223,7 @@ func checkLift(t *testing.T, c workedCase) {
 	}
 	decode(t, c.Inputs, &in)
 	decode(t, c.Expected, &out)
-	got, err := stats.WelchT(fromMoments(in.NC, in.MeanC, in.VarC), fromMoments(in.NT, in.MeanT, in.VarT), in.Alpha)
+	got, err := stats.WelchT(summarizeMoments(in.NC, in.MeanC, in.VarC), summarizeMoments(in.NT, in.MeanT, in.VarT), in.Alpha)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -253,7 +252,7 @@ func checkSRM(t *testing.T, c workedCase) {
 	if got.DF != out.DF {
 		t.Errorf("DF = %d, want %d", got.DF, out.DF)
 	}
-	// The order of the treatments says nothing.
+	// The order of the treatments does not affect the result.
 	slices.Reverse(in.Observed)
 	slices.Reverse(in.Weights)
 	if reversed, err := stats.ChiSquareGOF(in.Observed, in.Weights); err != nil || reversed.DF != got.DF {
@@ -271,7 +270,7 @@ func summarize(values []float64) stats.Summary {
 	return s
 }
 
-func fromMoments(n int64, mean, variance float64) stats.Summary {
+func summarizeMoments(n int64, mean, variance float64) stats.Summary {
 	units := float64(n)
 	return stats.Summary{N: n, Sum: units * mean, SumSquares: (units-1)*variance + units*mean*mean}
 }

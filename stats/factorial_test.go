@@ -26,7 +26,7 @@ type coefficients struct {
 	} `json:"interaction_wald_hc3"`
 }
 
-// checkFactorial takes the coefficients of a linear model from its cells.
+// checkFactorial compares the effects that Factorial derives from the cells with the coefficients of a linear model.
 func checkFactorial(t *testing.T, c workedCase) {
 	t.Helper()
 	var in struct {
@@ -50,7 +50,7 @@ func checkFactorial(t *testing.T, c workedCase) {
 		y, err := strconv.ParseFloat(row.Y.String(), 64)
 		exactly, ok := new(big.Rat).SetString(row.Y.String())
 		if err != nil || !ok {
-			t.Fatalf("%s is no number", row.Y)
+			t.Fatalf("%s is not a number", row.Y)
 		}
 		values[cell] = values[cell].Merge(stats.Summary{N: 1, Sum: y, SumSquares: y * y})
 		if clusters[cell] == nil {
@@ -66,7 +66,7 @@ func checkFactorial(t *testing.T, c workedCase) {
 	units := make([]stats.Joint, 4)
 	for cell, sums := range clusters {
 		for _, s := range sums {
-			units[cell] = units[cell].Merge(unit(s.y, s.rows))
+			units[cell] = units[cell].Merge(newUnitJoint(s.y, s.rows))
 		}
 	}
 	for kind, errors := range map[stats.Robust][2][]float64{
@@ -99,27 +99,26 @@ func checkFactorial(t *testing.T, c workedCase) {
 	}
 }
 
-// checkEffects: treatment coding has the first cell and the interaction, sum coding half of
-// each main effect, from the other side.
+// checkEffects compares the effects with the coefficients of two codings. Treatment coding gives the first cell and the interaction. Sum
+// coding gives half of each main effect, with the opposite sign.
 func checkEffects(t *testing.T, tol tolerance, first stats.Estimate, effects []stats.FactorialEffect, coefficients, errors [2][]float64) {
 	t.Helper()
 	treatment, sum := coefficients[0], coefficients[1]
 	a, b, ab := effects[0].Contrasts[0], effects[1].Contrasts[0], effects[2].Contrasts[0]
 	mainA, mainB, errorA, errorB := -2*sum[1], -2*sum[2], 2*errors[1][1], 2*errors[1][2]
 	tol.check(t,
-		want{"intercept", first.Value, &treatment[0]}, want{"its error", first.SE, &errors[0][0]},
-		want{"a", a.Difference.Estimate, &mainA}, want{"its error", a.SE, &errorA},
-		want{"b", b.Difference.Estimate, &mainB}, want{"its error", b.SE, &errorB},
-		want{"interaction", ab.Difference.Estimate, &treatment[3]}, want{"its error", ab.SE, &errors[0][3]})
+		want{"intercept", first.Value, &treatment[0]}, want{"intercept se", first.SE, &errors[0][0]},
+		want{"a", a.Difference.Estimate, &mainA}, want{"a se", a.SE, &errorA},
+		want{"b", b.Difference.Estimate, &mainB}, want{"b se", b.SE, &errorB},
+		want{"interaction", ab.Difference.Estimate, &treatment[3]}, want{"interaction se", ab.SE, &errors[0][3]})
 }
 
-// TestFactorial_pilotPlant has the example of Box, Hunter and Hunter, Statistics for
-// Experimenters, section 5: effects of temperature, concentration and catalyst on a yield,
-// each with a standard error of 1.4. Interactions are halved there as often as they have
-// factors beyond the first.
+// The data are the pilot plant example in Box, Hunter and Hunter, Statistics for Experimenters, section 5: the effects of temperature,
+// concentration and catalyst on a yield, each with a standard error of 1.4. The book halves an interaction once for each factor after
+// the first.
 func TestFactorial_pilotPlant(t *testing.T) {
 	t.Parallel()
-	// Two runs each, with a pooled variance of 8. Temperature changes last here.
+	// Each cell has two runs, with a pooled variance of 8. Temperature is the factor that varies slowest in this list.
 	var cells []stats.Estimate
 	for _, yield := range []float64{60, 52, 54, 45, 72, 83, 68, 80} {
 		cells = append(cells, stats.Estimate{Value: stats.Number{Value: yield, Defined: true}, SE: stats.Number{Value: 2, Defined: true}})
@@ -148,13 +147,13 @@ func TestFactorial_undefined(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// A level without units leaves the others alone.
+	// A level without units does not affect the contrasts of the other levels.
 	effects, err := stats.Factorial([]int{3}, []stats.Estimate{cells[0], cells[1], cells[4]}, 0.05)
 	if err != nil {
 		t.Fatal(err)
 	}
-	wantDefined(t, "p of the second level", effects[0].Contrasts[0].P.Defined, true)
-	wantDefined(t, "p of the third level", effects[0].Contrasts[1].P.Defined || effects[0].Test.P.Defined, false)
+	checkDefined(t, "p of the second level", effects[0].Contrasts[0].P.Defined, true)
+	checkDefined(t, "p of the third level", effects[0].Contrasts[1].P.Defined || effects[0].Test.P.Defined, false)
 	for _, tt := range []struct {
 		cells            []stats.Estimate
 		difference, test bool
@@ -164,17 +163,17 @@ func TestFactorial_undefined(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := effects[0]
-		wantDefined(t, "difference", got.Contrasts[0].Difference.Estimate.Defined, tt.difference)
-		wantDefined(t, "interval", got.Contrasts[0].Difference.Interval.Defined, tt.test)
-		wantDefined(t, "p", got.Contrasts[0].P.Defined, tt.test)
-		wantDefined(t, "joint p", got.Test.P.Defined, tt.test)
-		wantJSON(t, got)
+		checkDefined(t, "difference", got.Contrasts[0].Difference.Estimate.Defined, tt.difference)
+		checkDefined(t, "interval", got.Contrasts[0].Difference.Interval.Defined, tt.test)
+		checkDefined(t, "p", got.Contrasts[0].P.Defined, tt.test)
+		checkDefined(t, "joint p", got.Test.P.Defined, tt.test)
+		checkMarshals(t, got)
 	}
 }
 
 func TestFactorial_invalid(t *testing.T) {
 	t.Parallel()
-	cells := vaccine()[:4]
+	cells := vaccineTrialEstimates()[:4]
 	factorial := func(levels ...int) error { _, err := stats.Factorial(levels, cells, 0.05); return err }
 	_, alpha := stats.Factorial([]int{2, 2}, cells, 0)
 	_, kind := stats.RobustCells(nil, stats.CR1)

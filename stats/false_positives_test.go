@@ -10,8 +10,8 @@ import (
 	"github.com/xpd-platform/xpd/stats"
 )
 
-// TestFalsePositiveRate runs experiments in which the treatment does nothing. Each test must call 5 % of
-// them significant; 0.016 is more than three standard errors of that share.
+// TestFalsePositiveRate simulates experiments without an effect. Each statistical test must be significant in 5 % of the experiments.
+// The tolerance of 0.016 is more than three standard errors of that rate.
 func TestFalsePositiveRate(t *testing.T) {
 	t.Parallel()
 	const runs, units = 2000, 400
@@ -30,15 +30,15 @@ func TestFalsePositiveRate(t *testing.T) {
 			return got.P, err
 		},
 		"means": func(rng *rand.Rand) (stats.Number, error) {
-			// Half as many in treatment, as if for a careful start.
-			got, err := stats.WelchT(spend(rng, units), spend(rng, units/2), 0.05)
+			// The treatment has half as many units as the control, as in a cautious rollout.
+			got, err := stats.WelchT(sampleSpending(rng, units), sampleSpending(rng, units/2), 0.05)
 			return got.P, err
 		},
 		"ratios": func(rng *rand.Rand) (stats.Number, error) {
 			arm := func() stats.Joint {
-				return draws(units, func() (x, y int64) {
+				return sampleJoint(units, func() (x, y int64) {
 					sessions := 1 + rng.Int64N(6)
-					return sessions * rng.Int64N(4), sessions // so sessions of a unit are alike
+					return sessions * rng.Int64N(4), sessions // The sessions of one unit are correlated.
 				})
 			}
 			got, err := stats.Ratios(arm(), arm(), 0.05)
@@ -46,7 +46,7 @@ func TestFalsePositiveRate(t *testing.T) {
 		},
 		"adjusted means": func(rng *rand.Rand) (stats.Number, error) {
 			arm := func() stats.Joint {
-				return draws(units, func() (x, y int64) {
+				return sampleJoint(units, func() (x, y int64) {
 					before := rng.Int64N(100)
 					return before + rng.Int64N(60), before
 				})
@@ -89,7 +89,7 @@ func TestFalsePositiveRate(t *testing.T) {
 	}
 }
 
-func draws(units int64, draw func() (x, y int64)) stats.Joint {
+func sampleJoint(units int64, draw func() (x, y int64)) stats.Joint {
 	var x, y, xx, xy, yy int64
 	for range units {
 		a, b := draw()
@@ -99,8 +99,8 @@ func draws(units int64, draw func() (x, y int64)) stats.Joint {
 	return stats.ExactJoint(units, rat(x), rat(y), rat(xx), rat(xy), rat(yy))
 }
 
-// spend is nothing for most units.
-func spend(rng *rand.Rand, units int64) stats.Summary {
+// sampleSpending returns the summary of random amounts, of which most are zero.
+func sampleSpending(rng *rand.Rand, units int64) stats.Summary {
 	s := stats.Summary{N: units}
 	for range units {
 		if v := float64(rng.IntN(100) - 60); v > 0 {
@@ -111,8 +111,7 @@ func spend(rng *rand.Rand, units int64) stats.Summary {
 	return s
 }
 
-// TestFalsePositiveRate_sequential looks at each experiment a hundred times. A test for one look would be
-// wrong in a third of them.
+// Each experiment is analyzed 100 times. A fixed-horizon test would give a false positive in about a third of the experiments.
 func TestFalsePositiveRate_sequential(t *testing.T) {
 	t.Parallel()
 	const runs, looks, between = 2000, 100, 25
@@ -122,7 +121,7 @@ func TestFalsePositiveRate_sequential(t *testing.T) {
 		var control, treatment stats.Summary
 		wrong, wrongOnce := false, false
 		for range looks {
-			control, treatment = control.Merge(spend(rng, between)), treatment.Merge(spend(rng, between))
+			control, treatment = control.Merge(sampleSpending(rng, between)), treatment.Merge(sampleSpending(rng, between))
 			estimates, err := stats.RobustCells([]stats.Summary{control, treatment}, stats.HC2)
 			if err != nil {
 				t.Fatal(err)
@@ -147,9 +146,9 @@ func TestFalsePositiveRate_sequential(t *testing.T) {
 		}
 	}
 	if share := float64(sequence) / runs; share > 0.05 {
-		t.Errorf("%.4f of the experiments are significant at one of the looks", share)
+		t.Errorf("%.4f of the experiments are significant in at least one analysis, want at most 0.05", share)
 	}
 	if share := float64(naive) / runs; share < 0.25 {
-		t.Errorf("looking so often is wrong in %.4f only, so this test shows nothing", share)
+		t.Errorf("the fixed-horizon test has a false positive rate of only %.4f, so the simulation proves nothing", share)
 	}
 }

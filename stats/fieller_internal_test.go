@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestFieller has a published example, which takes the normal quantile.
+// The expected interval comes from a published example that uses the normal quantile.
 func TestFieller(t *testing.T) {
 	t.Parallel()
 	const meanC, meanT = 8.2, 8.75

@@ -10,23 +10,23 @@ import (
 	"github.com/xpd-platform/xpd/stats"
 )
 
-// whole has one unit for each pair of x and y.
-func whole(values ...int64) stats.Joint {
+// newIntegerJoint returns the sums of one unit for each consecutive pair of x and y.
+func newIntegerJoint(values ...int64) stats.Joint {
 	var j stats.Joint
 	for i := 0; i < len(values); i += 2 {
-		j = j.Merge(unit(big.NewRat(values[i], 1), big.NewRat(values[i+1], 1)))
+		j = j.Merge(newUnitJoint(big.NewRat(values[i], 1), big.NewRat(values[i+1], 1)))
 	}
 	return j
 }
 
-// TestJoint_exact: a shift far beyond the digits of a float64 changes no variance.
+// Shifting all values by a constant that exceeds the precision of a float64 changes no variance.
 func TestJoint_exact(t *testing.T) {
 	t.Parallel()
 	const far = 4_000_000_000_000_000_000
-	near := []stats.Joint{whole(1, 2, 4, 3, 2, 5, 9, 8), whole(5, 3, 1, 1, 7, 9)}
+	near := []stats.Joint{newIntegerJoint(1, 2, 4, 3, 2, 5, 9, 8), newIntegerJoint(5, 3, 1, 1, 7, 9)}
 	shifted := []stats.Joint{
-		whole(far+1, far+2, far+4, far+3, far+2, far+5, far+9, far+8),
-		whole(far+5, far+3, far+1, far+1, far+7, far+9),
+		newIntegerJoint(far+1, far+2, far+4, far+3, far+2, far+5, far+9, far+8),
+		newIntegerJoint(far+5, far+3, far+1, far+1, far+7, far+9),
 	}
 	a, err := stats.Adjusted(near, 0.05)
 	if err != nil {
@@ -41,10 +41,10 @@ func TestJoint_exact(t *testing.T) {
 	}
 }
 
-// TestRatios_ofOnes: where every unit counts once, the ratio is a mean.
+// If every unit's denominator is 1, the ratio equals the mean.
 func TestRatios_ofOnes(t *testing.T) {
 	t.Parallel()
-	got, err := stats.Ratios(whole(1, 1, 4, 1, 2, 1), whole(3, 1, 9, 1, 5, 1, 5, 1), 0.05)
+	got, err := stats.Ratios(newIntegerJoint(1, 1, 4, 1, 2, 1), newIntegerJoint(3, 1, 9, 1, 5, 1, 5, 1), 0.05)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,19 +59,19 @@ func TestRatios_ofOnes(t *testing.T) {
 
 func TestRatios_edges(t *testing.T) {
 	t.Parallel()
-	varied := whole(1, 2, 4, 3, 2, 5)
+	varied := newIntegerJoint(1, 2, 4, 3, 2, 5)
 	tests := []struct {
 		name                       string
 		control, treatment         stats.Joint
-		diff, test, lift, liftEnds bool // what is defined
+		diff, test, lift, liftEnds bool // whether each result is defined
 	}{
 		{"no units at all", stats.Joint{}, stats.Joint{}, false, false, false, false},
 		{"no units in control", stats.Joint{}, varied, false, false, false, false},
-		{"one unit in treatment", varied, whole(1, 2), true, false, true, false},
-		{"nothing to divide by", whole(1, 0, 2, 0), varied, false, false, false, false},
-		{"the same ratio in every unit", whole(1, 3, 2, 6), whole(2, 3, 6, 9), true, false, true, false},
-		{"control is zero", whole(0, 3, 0, 6), varied, true, true, false, false},
-		{"treatment is zero", varied, whole(0, 3, 0, 6), true, true, true, false},
+		{"one unit in treatment", varied, newIntegerJoint(1, 2), true, false, true, false},
+		{"the denominator is zero", newIntegerJoint(1, 0, 2, 0), varied, false, false, false, false},
+		{"the same ratio in every unit", newIntegerJoint(1, 3, 2, 6), newIntegerJoint(2, 3, 6, 9), true, false, true, false},
+		{"control is zero", newIntegerJoint(0, 3, 0, 6), varied, true, true, false, false},
+		{"treatment is zero", varied, newIntegerJoint(0, 3, 0, 6), true, true, true, false},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -80,21 +80,21 @@ func TestRatios_edges(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			wantDefined(t, "difference", got.Difference.Estimate.Defined, tt.diff)
+			checkDefined(t, "difference", got.Difference.Estimate.Defined, tt.diff)
 			for _, defined := range []bool{got.Difference.Interval.Defined, got.SE.Defined, got.Z.Defined, got.P.Defined} {
-				wantDefined(t, "test", defined, tt.test)
+				checkDefined(t, "test", defined, tt.test)
 			}
-			wantDefined(t, "lift", got.Lift.Estimate.Defined, tt.lift)
-			wantDefined(t, "lift interval", got.Lift.Interval.Defined, tt.liftEnds)
-			wantJSON(t, got)
+			checkDefined(t, "lift", got.Lift.Estimate.Defined, tt.lift)
+			checkDefined(t, "lift interval", got.Lift.Interval.Defined, tt.liftEnds)
+			checkMarshals(t, got)
 		})
 	}
 }
 
-// TestAdjusted_noPreExperimentData: without a covariate the plain difference is left.
+// Without a covariate, the adjusted difference equals the unadjusted difference.
 func TestAdjusted_noPreExperimentData(t *testing.T) {
 	t.Parallel()
-	got, err := stats.Adjusted([]stats.Joint{whole(1, 0, 4, 0, 2, 0), whole(3, 0, 9, 0, 5, 0, 5, 0), {}, whole(3, 0)}, 0.05)
+	got, err := stats.Adjusted([]stats.Joint{newIntegerJoint(1, 0, 4, 0, 2, 0), newIntegerJoint(3, 0, 9, 0, 5, 0, 5, 0), {}, newIntegerJoint(3, 0)}, 0.05)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -107,23 +107,22 @@ func TestAdjusted_noPreExperimentData(t *testing.T) {
 		want{"se", got[0].SE, &mean.SE.Value},
 		want{"difference without units", got[1].Difference.Estimate, nil},
 		want{"p of one unit", got[2].P, nil})
-	wantDefined(t, "difference of one unit", got[2].Difference.Estimate.Defined, true)
+	checkDefined(t, "difference of one unit", got[2].Difference.Estimate.Defined, true)
 }
 
-// TestAdjusted_negativeControl: a lift keeps the sign of the difference, and its interval is
-// mirrored with it.
+// With a negative control mean, the lift has the sign of the difference, and the lift's interval is mirrored too.
 func TestAdjusted_negativeControl(t *testing.T) {
 	t.Parallel()
-	up, err := stats.Adjusted([]stats.Joint{whole(7, 2, 4, 1, 9, 3), whole(9, 1, 8, 3, 12, 3)}, 0.05)
+	up, err := stats.Adjusted([]stats.Joint{newIntegerJoint(7, 2, 4, 1, 9, 3), newIntegerJoint(9, 1, 8, 3, 12, 3)}, 0.05)
 	if err != nil {
 		t.Fatal(err)
 	}
-	down, err := stats.Adjusted([]stats.Joint{whole(-7, 2, -4, 1, -9, 3), whole(-9, 1, -8, 3, -12, 3)}, 0.05)
+	down, err := stats.Adjusted([]stats.Joint{newIntegerJoint(-7, 2, -4, 1, -9, 3), newIntegerJoint(-9, 1, -8, 3, -12, 3)}, 0.05)
 	if err != nil {
 		t.Fatal(err)
 	}
-	mirrored(t, 0, up[0].Difference, down[0].Difference)
-	mirrored(t, 0, up[0].Lift, down[0].Lift)
+	checkMirrored(t, 0, up[0].Difference, down[0].Difference)
+	checkMirrored(t, 0, up[0].Lift, down[0].Lift)
 }
 
 func TestSequence_narrowest(t *testing.T) {
@@ -133,20 +132,20 @@ func TestSequence_narrowest(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return ends.High * math.Sqrt(float64(units)) // compared with the interval for one look
+		return ends.High * math.Sqrt(float64(units)) // the width in standard errors
 	}
 	for _, units := range []int64{10, 5_000, 9_000, 11_000, 20_000, 1e9} {
 		if width(units) <= width(10_000) {
-			t.Errorf("narrower after %d units than where it is tuned", units)
+			t.Errorf("the interval after %d units is narrower than at the tuned sample size", units)
 		}
 	}
 }
 
-// TestSequence_intervalMatchesPValue: the p-value is below alpha where the interval excludes zero.
+// The p-value is below alpha if and only if the interval excludes zero.
 func TestSequence_intervalMatchesPValue(t *testing.T) {
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(5, 5))
-	told := 0
+	significant := 0
 	for range 2000 {
 		ends, p, err := stats.Sequence(4*rng.NormFloat64(), 1, 1+rng.Int64N(20_000), 10_000, 0.05)
 		if err != nil {
@@ -156,32 +155,32 @@ func TestSequence_intervalMatchesPValue(t *testing.T) {
 			t.Errorf("p %g, and the interval is %+v", p.Value, ends)
 		}
 		if excludesZero(ends) {
-			told++
+			significant++
 		}
 	}
-	if told < 100 {
-		t.Errorf("only %d intervals exclude zero", told)
+	if significant < 100 {
+		t.Errorf("only %d intervals exclude zero", significant)
 	}
 }
 
-// TestQuantileRanks has the lung volumes of 57 students from Bland, An Introduction to
-// Medical Statistics: the interval of their median is from the 22nd to the 36th.
+// The example has the lung volumes of 57 students, from Bland, An Introduction to Medical Statistics. The confidence interval of the
+// median runs from the 22nd to the 36th value.
 func TestQuantileRanks(t *testing.T) {
 	t.Parallel()
 	low, high, ok := stats.QuantileRanks(57, 0.5, 0.05)
 	if !ok || math.Ceil(57*low) != 22 || math.Ceil(57*high) != 36 {
 		t.Errorf("from %g to %g, %t", 57*low, 57*high, ok)
 	}
-	// A 99th percentile asks for more than z²·99 units.
+	// The interval of a 99th percentile needs more than z²·99 units.
 	if _, _, ok := stats.QuantileRanks(380, 0.99, 0.05); ok {
-		t.Error("380 units are enough")
+		t.Error("QuantileRanks accepted 380 units, want too few")
 	}
 	if _, _, ok := stats.QuantileRanks(381, 0.99, 0.05); !ok {
-		t.Error("381 units are not enough")
+		t.Error("QuantileRanks rejected 381 units, want enough")
 	}
 }
 
-// TestQuantiles_normal: the median of n normal values has the standard error sqrt(pi/2n).
+// The median of n standard normal values has the standard error sqrt(pi/2n).
 func TestQuantiles_normal(t *testing.T) {
 	t.Parallel()
 	const n = 1_000_000
@@ -197,7 +196,7 @@ func TestQuantiles_normal(t *testing.T) {
 	se := math.Sqrt(math.Pi / n)
 	p := math.Erfc(0.004 / se / math.Sqrt2)
 	tolerance{Rel: 1e-5}.check(t, want{"se", got.SE, &se}, want{"p", got.P, &p}, want{"df", got.DF, nil})
-	if agrees(t, got.P, got.Difference, got.Lift) != 2 {
+	if checkConsistency(t, got.P, got.Difference, got.Lift) != 2 {
 		t.Errorf("%+v lacks an interval", got)
 	}
 }
@@ -206,16 +205,16 @@ func TestQuantiles_edges(t *testing.T) {
 	t.Parallel()
 	fine := stats.QuantilePoints{N: 100, Q: 0.5, At: 3, Low: 2, High: 5}
 	for name, treatment := range map[string]stats.QuantilePoints{
-		"too few units":     {N: 3, Q: 0.5, At: 4},
-		"most units equal":  {N: 100, Q: 0.5, At: 4, Low: 4, High: 4},
-		"no units to speak": {Q: 0.5},
+		"too few units":    {N: 3, Q: 0.5, At: 4},
+		"most units equal": {N: 100, Q: 0.5, At: 4, Low: 4, High: 4},
+		"no units":         {Q: 0.5},
 	} {
 		got, err := stats.Quantiles(fine, treatment, 0.05)
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
-		wantDefined(t, name+": difference", got.Difference.Estimate.Defined, treatment.N > 0)
-		wantDefined(t, name+": p", got.P.Defined || got.SE.Defined || got.Difference.Interval.Defined || got.Lift.Interval.Defined, false)
+		checkDefined(t, name+": difference", got.Difference.Estimate.Defined, treatment.N > 0)
+		checkDefined(t, name+": p", got.P.Defined || got.SE.Defined || got.Difference.Interval.Defined || got.Lift.Interval.Defined, false)
 	}
 }
 
@@ -228,13 +227,13 @@ func TestNonInferior_undefined(t *testing.T) {
 		stats.NonInferior(1, inf, 1, stats.Number{}),
 		stats.NonInferior(1, 1, 1, stats.Number{Defined: true}),
 	} {
-		wantDefined(t, "p", p.Defined, false)
+		checkDefined(t, "p", p.Defined, false)
 	}
 }
 
 func TestInvalidInput_joint(t *testing.T) {
 	t.Parallel()
-	fine := whole(1, 2, 4, 3, 2, 5)
+	fine := newIntegerJoint(1, 2, 4, 3, 2, 5)
 	rat := func(v int64) *big.Rat { return big.NewRat(v, 1) }
 	ratios := func(c, t stats.Joint, alpha float64) error { _, err := stats.Ratios(c, t, alpha); return err }
 	adjusted := func(alpha float64, arms ...stats.Joint) error { _, err := stats.Adjusted(arms, alpha); return err }

@@ -9,8 +9,8 @@ import (
 	"github.com/xpd-platform/xpd/stats"
 )
 
-// A shop with 4 % conversion wants to find a rise to 4.4 %, and has seen so many different
-// visitors by the end of each day.
+// A shop with a conversion rate of 4 % wants to detect an increase to 4.4 %. The slice seen holds the cumulative number of distinct
+// visitors at the end of each day.
 func ExampleRuntime() {
 	seen := []int64{9000, 16500, 23000, 29000, 34500, 39500, 44000, 48500, 52500, 56500, 60500, 64500, 68000, 71500, 75000, 78500, 82000}
 	for _, correlation := range []float64{0, 0.5} {
@@ -29,7 +29,7 @@ func ExampleRuntime() {
 	// correlation 0.5: 59213 visitors, 11 days, true
 }
 
-// TestSampleSize_means: 63 in each arm find half a standard deviation, by every textbook.
+// The textbook sample size for an effect of half a standard deviation is 63 units per arm.
 func TestSampleSize_means(t *testing.T) {
 	t.Parallel()
 	half := stats.Baseline{Mean: 100, Variance: 400}
@@ -45,7 +45,7 @@ func TestSampleSize_means(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !(rise.Value <= 10 && rise.Value > 9.9) || lift.Value != rise.Value/100 {
-			t.Errorf("%g units find %+v, %+v", units.Value, rise, lift)
+			t.Errorf("the minimum detectable effect of %g units is %+v, %+v", units.Value, rise, lift)
 		}
 		return units.Value
 	}
@@ -62,7 +62,7 @@ func TestSampleSize_means(t *testing.T) {
 	}{
 		"a quarter treated":                {stats.Design{Shares: []float64{3, 1}}, half, 4. / 3},
 		"three treatments":                 {stats.Design{Shares: []float64{1, 1, 1, 1}}, half, 2},
-		"the smallest of them counts":      {stats.Design{Shares: []float64{2, 4, 2}}, half, 2},
+		"the smallest treatment decides":   {stats.Design{Shares: []float64{2, 4, 2}}, half, 2},
 		"a covariate":                      {stats.Design{Shares: []float64{1, 1}}, covariate, 0.51},
 		"alpha shared by two (z² of 2.5%)": {stats.Design{Shares: []float64{1, 1}, Tests: 2}, half, 9.5052 / 7.8489},
 	} {
@@ -72,7 +72,7 @@ func TestSampleSize_means(t *testing.T) {
 	}
 }
 
-// TestFactorialShare: three changes at once, or each against a common control.
+// FactorialShare compares the sample size of a factorial design with that of testing each change against a common control.
 func TestFactorialShare(t *testing.T) {
 	t.Parallel()
 	half, third := 0.5, 3./5
@@ -94,10 +94,10 @@ func TestPlan_edges(t *testing.T) {
 		}
 	}
 	if rise, _, err := stats.Detectable(design, rate, 4); err != nil || rise.Defined {
-		t.Errorf("4 units find %+v, %v", rise, err)
+		t.Errorf("the minimum detectable effect of 4 units is %+v, %v, want it undefined", rise, err)
 	}
 	if days, ok := stats.Runtime(10, []int64{4, 8}); ok {
-		t.Errorf("done on day %d", days)
+		t.Errorf("Runtime() = %d days, want the sample size not to be reached", days)
 	}
 	with := func(change func(*stats.Design, *stats.Baseline)) error {
 		d, b := design, rate
@@ -143,7 +143,7 @@ func checkSampleSize(t *testing.T, c workedCase) {
 	}
 	both := 2 * out.Pooled
 	c.Tolerance.check(t, want{"units", units, &both})
-	// What is large enough is so by the other two functions as well, and one unit less is not.
+	// Power and Detectable must agree that the sample size is sufficient, and that one unit less per arm is not.
 	for less, enough := range []bool{true, false} {
 		n := 2*out.Units - 2*int64(less)
 		power, err := stats.Power(design, rate, in.P2-in.P1, n)
@@ -155,7 +155,7 @@ func checkSampleSize(t *testing.T, c workedCase) {
 			t.Fatal(err)
 		}
 		if (power.Value >= in.Power) != enough || (rise.Value <= in.P2-in.P1) != enough || !rise.Defined {
-			t.Errorf("%d units have power %g and find %g", n, power.Value, rise.Value)
+			t.Errorf("%d units have the power %g and the minimum detectable effect %g", n, power.Value, rise.Value)
 		}
 		relative := rise.Value / in.P1
 		c.Tolerance.check(t, want{"lift", lift, &relative})

@@ -7,9 +7,9 @@ import (
 	"github.com/xpd-platform/xpd/stats"
 )
 
-// vaccine has the 13 trials of BCG against tuberculosis (Colditz et al. 1994, JAMA 271:698):
-// ill and healthy with the vaccine, then without. The estimates are log risk ratios.
-func vaccine() []stats.Estimate {
+// vaccineTrialEstimates returns the log risk ratios of the 13 trials of BCG against tuberculosis (Colditz et al. 1994, JAMA 271:698).
+// Each row has the numbers of ill and healthy participants with the vaccine, and then without the vaccine.
+func vaccineTrialEstimates() []stats.Estimate {
 	var estimates []stats.Estimate
 	for _, trial := range [][4]float64{
 		{4, 119, 11, 128},
@@ -35,19 +35,19 @@ func vaccine() []stats.Estimate {
 	return estimates
 }
 
-// TestHeterogeneous has what the R package metafor prints for these trials.
+// The expected values are the output of the R package metafor for these trials.
 func TestHeterogeneous(t *testing.T) {
 	t.Parallel()
-	got := stats.Heterogeneous(append(vaccine(), stats.Estimate{}))
+	got := stats.Heterogeneous(append(vaccineTrialEstimates(), stats.Estimate{}))
 	q, share, common, se := 152.2330, 0.9212, -0.4303, 0.0405
 	tolerance{Abs: 0.00005}.check(t,
 		want{"q", got.Test.Statistic, &q}, want{"share", got.Share, &share},
-		want{"common effect", got.Common.Value, &common}, want{"its error", got.Common.SE, &se})
+		want{"common effect", got.Common.Value, &common}, want{"common effect se", got.Common.SE, &se})
 	if got.Test.DF != 12 || !(got.Test.P.Value < 1e-20) || got.Test.P.Value == 0 {
 		t.Errorf("%+v", got.Test)
 	}
-	// Levels of one factor are told apart by the same test, by another way.
-	effects, err := stats.Factorial([]int{13}, vaccine(), 0.05)
+	// With the trials as the levels of one factor, the Wald test of Factorial must give the same statistic.
+	effects, err := stats.Factorial([]int{13}, vaccineTrialEstimates(), 0.05)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -62,14 +62,13 @@ func TestHeterogeneous_undefined(t *testing.T) {
 	if got := stats.Heterogeneous(nil); got != (stats.Heterogeneity{}) {
 		t.Errorf("%+v", got)
 	}
-	one := stats.Heterogeneous(vaccine()[:1])
-	wantDefined(t, "common effect of one", one.Common.Value.Defined, true)
-	wantDefined(t, "test of one", one.Test.P.Defined || one.Share.Defined, false)
+	one := stats.Heterogeneous(vaccineTrialEstimates()[:1])
+	checkDefined(t, "common effect of one", one.Common.Value.Defined, true)
+	checkDefined(t, "test of one", one.Test.P.Defined || one.Share.Defined, false)
 }
 
-// TestPostStratified has the kidney stones of Charig et al. (1986, BMJ 292:879), a case of
-// Simpson's paradox: surgery is better for small and for large stones, and seems worse in all,
-// as it was done for the large ones.
+// The kidney stone data of Charig et al. (1986, BMJ 292:879) show Simpson's paradox. Surgery is better for both small and large stones,
+// but looks worse overall because it was mostly used for large stones.
 func TestPostStratified(t *testing.T) {
 	t.Parallel()
 	healed := func(x, n int64) stats.Summary { return stats.Proportion{Successes: x, N: n}.Summary() }
@@ -86,12 +85,12 @@ func TestPostStratified(t *testing.T) {
 	if plain.Difference.Estimate.Value >= 0 {
 		t.Errorf("the plain difference is %+v", plain.Difference)
 	}
-	if agrees(t, got.P, got.Difference, got.Lift) != 2 {
+	if checkConsistency(t, got.P, got.Difference, got.Lift) != 2 {
 		t.Errorf("%+v lacks an interval", got)
 	}
 }
 
-// TestPostStratified_singleSegment: with one segment it is the plain comparison.
+// With one segment, the post-stratified comparison equals the unstratified comparison.
 func TestPostStratified_singleSegment(t *testing.T) {
 	t.Parallel()
 	control, treatment := summarize([]float64{1, 4, 2}), summarize([]float64{3, 9, 5, 5})
@@ -112,8 +111,8 @@ func TestPostStratified_singleSegment(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		wantDefined(t, name+": difference", got.Difference.Estimate.Defined, tt.difference)
-		wantDefined(t, name+": test", got.P.Defined || got.SE.Defined || got.Difference.Interval.Defined, false)
+		checkDefined(t, name+": difference", got.Difference.Estimate.Defined, tt.difference)
+		checkDefined(t, name+": test", got.P.Defined || got.SE.Defined || got.Difference.Interval.Defined, false)
 	}
 }
 
@@ -131,6 +130,6 @@ func TestStratified(t *testing.T) {
 		t.Errorf("Stratified() = %+v, %v", got, err)
 	}
 	if _, err := stats.Stratified([]stats.Stratum{{Control: of(1, 1), Treatment: of(1, 1)}}, 0.05); err == nil {
-		t.Error("a stratum without a weight was taken")
+		t.Error("Stratified accepted a stratum without a weight")
 	}
 }

@@ -16,8 +16,7 @@ var (
 	inf   = math.Inf(1)
 )
 
-// TestTwoProportions_newcombe has the examples of Newcombe's table II, which gives
-// four digits; the larger rate is the treatment's.
+// The examples are from Newcombe's table II, which has four decimal places. The treatment has the larger rate.
 func TestTwoProportions_newcombe(t *testing.T) {
 	t.Parallel()
 	tests := []struct {
@@ -44,38 +43,38 @@ func TestTwoProportions_edges(t *testing.T) {
 	tests := []struct {
 		name                                  string
 		control, treatment                    stats.Proportion
-		diff, diffInterval, p, lift, liftEnds bool // what is defined
+		diff, diffInterval, p, lift, liftEnds bool // whether each result is defined
 	}{
 		{"no units at all", stats.Proportion{}, stats.Proportion{}, false, false, false, false, false},
 		{"no units in control", stats.Proportion{}, stats.Proportion{Successes: 1, N: 9}, false, false, false, false, false},
-		{"nobody converted", stats.Proportion{N: 9}, stats.Proportion{N: 9}, true, true, false, false, false},
-		{"everybody converted", stats.Proportion{Successes: 9, N: 9}, stats.Proportion{Successes: 7, N: 7}, true, true, false, true, false},
-		{"nobody in control", stats.Proportion{N: 9}, stats.Proportion{Successes: 2, N: 9}, true, true, true, false, false},
-		{"nobody in treatment", stats.Proportion{Successes: 2, N: 9}, stats.Proportion{N: 9}, true, true, true, true, false},
-		{"everybody in treatment", stats.Proportion{Successes: 2, N: 9}, stats.Proportion{Successes: 9, N: 9}, true, true, true, true, true},
+		{"no conversions", stats.Proportion{N: 9}, stats.Proportion{N: 9}, true, true, false, false, false},
+		{"all units converted", stats.Proportion{Successes: 9, N: 9}, stats.Proportion{Successes: 7, N: 7}, true, true, false, true, false},
+		{"no conversions in control", stats.Proportion{N: 9}, stats.Proportion{Successes: 2, N: 9}, true, true, true, false, false},
+		{"no conversions in treatment", stats.Proportion{Successes: 2, N: 9}, stats.Proportion{N: 9}, true, true, true, true, false},
+		{"all units converted in treatment", stats.Proportion{Successes: 2, N: 9}, stats.Proportion{Successes: 9, N: 9}, true, true, true, true, true},
 		{"one unit each", stats.Proportion{Successes: 1, N: 1}, stats.Proportion{N: 1}, true, true, true, true, false},
-		{"as many units as fit", stats.Proportion{Successes: 1, N: math.MaxInt64}, stats.Proportion{Successes: math.MaxInt64 - 1, N: math.MaxInt64}, true, true, true, true, true},
+		{"the maximum number of units", stats.Proportion{Successes: 1, N: math.MaxInt64}, stats.Proportion{Successes: math.MaxInt64 - 1, N: math.MaxInt64}, true, true, true, true, true},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			got := mustProportions(t, tt.control, tt.treatment)
-			wantDefined(t, "difference", got.Difference.Estimate.Defined, tt.diff)
-			wantDefined(t, "difference interval", got.Difference.Interval.Defined, tt.diffInterval)
-			wantDefined(t, "z", got.Z.Defined, tt.p)
-			wantDefined(t, "p", got.P.Defined, tt.p)
-			wantDefined(t, "lift", got.Lift.Estimate.Defined, tt.lift)
-			wantDefined(t, "lift interval", got.Lift.Interval.Defined, tt.liftEnds)
-			wantJSON(t, got)
+			checkDefined(t, "difference", got.Difference.Estimate.Defined, tt.diff)
+			checkDefined(t, "difference interval", got.Difference.Interval.Defined, tt.diffInterval)
+			checkDefined(t, "z", got.Z.Defined, tt.p)
+			checkDefined(t, "p", got.P.Defined, tt.p)
+			checkDefined(t, "lift", got.Lift.Estimate.Defined, tt.lift)
+			checkDefined(t, "lift interval", got.Lift.Interval.Defined, tt.liftEnds)
+			checkMarshals(t, got)
 		})
 	}
 }
 
-// TestTwoProportions_pearson: the square of z is the chi-square of the 2x2 table.
+// The square of z equals Pearson's chi-square statistic of the 2x2 table.
 func TestTwoProportions_pearson(t *testing.T) {
 	t.Parallel()
 	got := mustProportions(t, stats.Proportion{Successes: 30, N: 100}, stats.Proportion{Successes: 45, N: 110})
-	// n (ad - bc)² over the product of the four margins.
+	// The statistic is n (ad - bc)² divided by the product of the four margins.
 	chi := 210.0 * (45*70 - 30*65) * (45*70 - 30*65) / (100 * 110 * 75 * 135)
 	if z := got.Z.Value; math.Abs(z*z-chi) > 1e-12 {
 		t.Errorf("z² = %.15g, want %.15g", z*z, chi)
@@ -88,18 +87,18 @@ func TestTwoProportions_swap(t *testing.T) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		a, b := randomProportion(rng), randomProportion(rng)
 		ab, ba := mustProportions(t, a, b), mustProportions(t, b, a)
-		mirrored(t, seed, ab.Difference, ba.Difference)
+		checkMirrored(t, seed, ab.Difference, ba.Difference)
 		if ab.P != ba.P {
 			t.Errorf("seed %d: p %v and %v", seed, ab.P, ba.P)
 		}
 		if i := ab.Difference.Interval; i.Defined && (i.Low < -1 || i.High > 1) {
 			t.Errorf("seed %d: %+v is outside [-1, 1]", seed, i)
 		}
-		contains(t, seed, ab.Difference)
-		contains(t, seed, ab.Lift)
+		checkContainsEstimate(t, seed, ab.Difference)
+		checkContainsEstimate(t, seed, ab.Lift)
 		if l, r := ab.Lift.Interval, ba.Lift.Interval; l.Defined {
 			ends := []float64{1/(1+r.High) - 1, 1/(1+r.Low) - 1}
-			exact.checkInterval(t, "lift of the swapped", l, ends)
+			exact.checkInterval(t, "lift after swapping", l, ends)
 		}
 	}
 }
@@ -110,7 +109,7 @@ func TestWelchT_edges(t *testing.T) {
 	tests := []struct {
 		name                       string
 		control, treatment         stats.Summary
-		diff, test, lift, liftEnds bool // what is defined
+		diff, test, lift, liftEnds bool // whether each result is defined
 	}{
 		{"no units at all", stats.Summary{}, stats.Summary{}, false, false, false, false},
 		{"no units in control", stats.Summary{}, varied, false, false, false, false},
@@ -127,7 +126,7 @@ func TestWelchT_edges(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			got := mustWelch(t, tt.control, tt.treatment)
-			wantDefined(t, "difference", got.Difference.Estimate.Defined, tt.diff)
+			checkDefined(t, "difference", got.Difference.Estimate.Defined, tt.diff)
 			for name, n := range map[string]bool{
 				"difference interval": got.Difference.Interval.Defined,
 				"se":                  got.SE.Defined,
@@ -135,17 +134,17 @@ func TestWelchT_edges(t *testing.T) {
 				"t":                   got.T.Defined,
 				"p":                   got.P.Defined,
 			} {
-				wantDefined(t, name, n, tt.test)
+				checkDefined(t, name, n, tt.test)
 			}
-			wantDefined(t, "lift", got.Lift.Estimate.Defined, tt.lift)
-			wantDefined(t, "lift se", got.LiftSE.Defined, tt.liftEnds)
-			wantDefined(t, "lift interval", got.Lift.Interval.Defined, tt.liftEnds)
-			wantJSON(t, got)
+			checkDefined(t, "lift", got.Lift.Estimate.Defined, tt.lift)
+			checkDefined(t, "lift se", got.LiftSE.Defined, tt.liftEnds)
+			checkDefined(t, "lift interval", got.Lift.Interval.Defined, tt.liftEnds)
+			checkMarshals(t, got)
 		})
 	}
 }
 
-// TestWelchT_oneConstant: what does not vary has no part in the degrees of freedom.
+// An arm without variance does not contribute to the degrees of freedom.
 func TestWelchT_oneConstant(t *testing.T) {
 	t.Parallel()
 	got := mustWelch(t, summarize([]float64{3, 3}), summarize([]float64{1, 2, 4, 9}))
@@ -153,13 +152,13 @@ func TestWelchT_oneConstant(t *testing.T) {
 	exact.check(t, want{"df", got.DF, &df})
 }
 
-// TestWelchT_negativeControl: a lift keeps the sign of the difference.
+// With a negative control mean, the lift has the sign of the difference.
 func TestWelchT_negativeControl(t *testing.T) {
 	t.Parallel()
 	got := mustWelch(t, summarize([]float64{-4, -2, -6}), summarize([]float64{-1, -3, -2}))
 	lift := 0.5
 	exact.check(t, want{"lift", got.Lift.Estimate, &lift})
-	contains(t, 0, got.Lift)
+	checkContainsEstimate(t, 0, got.Lift)
 }
 
 func TestWelchT_swap(t *testing.T) {
@@ -168,10 +167,10 @@ func TestWelchT_swap(t *testing.T) {
 		rng := rand.New(rand.NewPCG(seed, 2))
 		a, b := summarize(randomValues(rng)), summarize(randomValues(rng))
 		ab, ba := mustWelch(t, a, b), mustWelch(t, b, a)
-		mirrored(t, seed, ab.Difference, ba.Difference)
-		contains(t, seed, ab.Difference)
-		contains(t, seed, ab.Lift)
-		tolerance{Rel: 1e-12}.check(t, want{"p of the swapped", ab.P, value(ba.P)})
+		checkMirrored(t, seed, ab.Difference, ba.Difference)
+		checkContainsEstimate(t, seed, ab.Difference)
+		checkContainsEstimate(t, seed, ab.Lift)
+		tolerance{Rel: 1e-12}.check(t, want{"p after swapping", ab.P, definedOrNil(ba.P)})
 		if ab.P.Defined && (ab.P.Value < 0.05) != excludesZero(ab.Difference.Interval) {
 			t.Errorf("seed %d: p %g but interval %+v", seed, ab.P.Value, ab.Difference.Interval)
 		}
@@ -181,8 +180,7 @@ func TestWelchT_swap(t *testing.T) {
 	}
 }
 
-// TestSummary_merge: with whole numbers the sums are exact, so merging is
-// associative, commutative and equal to counting all at once.
+// Sums of integers are exact, so merging summaries is associative, commutative and equal to summarizing all values at once.
 func TestSummary_merge(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(500) {
@@ -197,8 +195,7 @@ func TestSummary_merge(t *testing.T) {
 	}
 }
 
-// TestSummary_variance compares with the sum of squared deviations, for values far
-// from zero too.
+// The variance must match the one computed from squared deviations, even for values far from zero.
 func TestSummary_variance(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(500) {
@@ -210,7 +207,7 @@ func TestSummary_variance(t *testing.T) {
 		}
 		s := summarize(values)
 		if s.N < 2 {
-			wantDefined(t, "variance", s.Variance().Defined, false)
+			checkDefined(t, "variance", s.Variance().Defined, false)
 			continue
 		}
 		var deviations float64
@@ -245,16 +242,16 @@ func TestChiSquareGOF(t *testing.T) {
 		statistic, p *float64
 		mismatch     bool
 	}{
-		{"as the weights say", []int64{50, 50}, []float64{1, 1}, 1, number(0), number(1), false},
-		{"weights need no sum of one", []int64{20, 30, 50}, []float64{1, 1, 2}, 2, number(2), number(math.Exp(-1)), false},
-		{"far out", []int64{600, 200}, []float64{3, 3}, 1, number(200), number(2.0884875837625448e-45), true},
+		{"counts match the weights", []int64{50, 50}, []float64{1, 1}, 1, number(0), number(1), false},
+		{"weights need not sum to one", []int64{20, 30, 50}, []float64{1, 1, 2}, 2, number(2), number(math.Exp(-1)), false},
+		{"extreme mismatch", []int64{600, 200}, []float64{3, 3}, 1, number(200), number(2.0884875837625448e-45), true},
 		{"cookie cats", []int64{44700, 45489}, []float64{0.5, 0.5}, 1, number(789.0 * 789 / 90189), number(math.Erfc(789 / math.Sqrt(2*90189))), false},
 		{"nothing observed", []int64{0, 0}, []float64{1, 1}, 1, nil, nil, false},
 		{"one treatment", []int64{7}, []float64{1}, 0, nil, nil, false},
 		{"closed treatment without units", []int64{50, 0, 50}, []float64{1, 0, 1}, 1, number(0), number(1), false},
-		{"units where there is no weight", []int64{50, 1, 50}, []float64{1, 0, 1}, 1, nil, number(0), true},
-		{"units where there is hardly a weight", []int64{5, 5}, []float64{1e300, 1e-300}, 0, nil, number(0), true},
-		{"many units where there is hardly a weight", []int64{5, 1e10}, []float64{1, 1e-300}, 1, nil, number(0), true},
+		{"units with a zero weight", []int64{50, 1, 50}, []float64{1, 0, 1}, 1, nil, number(0), true},
+		{"units with a tiny weight", []int64{5, 5}, []float64{1e300, 1e-300}, 0, nil, number(0), true},
+		{"many units with a tiny weight", []int64{5, 1e10}, []float64{1, 1e-300}, 1, nil, number(0), true},
 		{"huge weights", []int64{50, 50}, []float64{math.MaxFloat64, math.MaxFloat64}, 1, number(0), number(1), false},
 		{"huge counts", []int64{math.MaxInt64, math.MaxInt64}, []float64{1, 3}, 1, number(math.MaxInt64 * 2.0 / 3), number(0), true},
 	}
@@ -270,7 +267,7 @@ func TestChiSquareGOF(t *testing.T) {
 			if got.DF != tt.df || got.Mismatch() != tt.mismatch {
 				t.Errorf("got %+v, mismatch %t; want df %d, mismatch %t", got, got.Mismatch(), tt.df, tt.mismatch)
 			}
-			wantJSON(t, got)
+			checkMarshals(t, got)
 		})
 	}
 }
@@ -369,7 +366,7 @@ func mustWelch(t *testing.T, control, treatment stats.Summary) stats.MeanTest {
 	return got
 }
 
-// randomProportion is often at an edge.
+// randomProportion returns a random proportion, which often has no successes or only successes.
 func randomProportion(rng *rand.Rand) stats.Proportion {
 	n := rng.Int64N(1 << rng.IntN(40))
 	switch rng.IntN(5) {
@@ -382,7 +379,7 @@ func randomProportion(rng *rand.Rand) stats.Proportion {
 	}
 }
 
-// randomValues are up to 30 whole numbers, possibly none or all the same.
+// randomValues returns fewer than 30 integers. The result may be empty, or all values may be equal.
 func randomValues(rng *rand.Rand) []float64 {
 	values := make([]float64, rng.IntN(30))
 	spread := 1 + rng.IntN(100)
@@ -392,7 +389,7 @@ func randomValues(rng *rand.Rand) []float64 {
 	return values
 }
 
-func mirrored(t *testing.T, seed uint64, a, b stats.Effect) {
+func checkMirrored(t *testing.T, seed uint64, a, b stats.Effect) {
 	t.Helper()
 	if a.Estimate.Defined != b.Estimate.Defined || a.Interval.Defined != b.Interval.Defined ||
 		a.Estimate.Value != -b.Estimate.Value ||
@@ -401,7 +398,7 @@ func mirrored(t *testing.T, seed uint64, a, b stats.Effect) {
 	}
 }
 
-func contains(t *testing.T, seed uint64, e stats.Effect) {
+func checkContainsEstimate(t *testing.T, seed uint64, e stats.Effect) {
 	t.Helper()
 	const rounding = 1e-12
 	if e.Interval.Defined && (!e.Estimate.Defined ||
@@ -412,22 +409,22 @@ func contains(t *testing.T, seed uint64, e stats.Effect) {
 
 func excludesZero(i stats.Interval) bool { return i.Low > 0 || i.High < 0 }
 
-func value(n stats.Number) *float64 {
+func definedOrNil(n stats.Number) *float64 {
 	if !n.Defined {
 		return nil
 	}
 	return &n.Value
 }
 
-func wantDefined(t *testing.T, name string, got, want bool) {
+func checkDefined(t *testing.T, name string, got, want bool) {
 	t.Helper()
 	if got != want {
 		t.Errorf("%s defined: %t, want %t", name, got, want)
 	}
 }
 
-// wantJSON: a report must never fail on a result.
-func wantJSON(t *testing.T, v any) {
+// checkMarshals checks that a result can be encoded as JSON. A NaN or an infinity would make a whole report fail.
+func checkMarshals(t *testing.T, v any) {
 	t.Helper()
 	if _, err := json.Marshal(v); err != nil {
 		t.Errorf("Marshal(%+v): %v", v, err)

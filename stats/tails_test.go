@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// The wanted values were computed with 40 to 60 digits.
+// The expected values were computed with 40 to 60 significant digits.
 
 func TestStudentTwoSided(t *testing.T) {
 	t.Parallel()
@@ -15,7 +15,7 @@ func TestStudentTwoSided(t *testing.T) {
 		{30, 14.4, 5.162556446073671e-15},
 		{81.4, 30, 9.0762194785128846e-46},
 		{500, 1.96, 0.050550789819765945},
-		{1999.5, 8, 2.0867007143912698e-15}, // either side of manyDF
+		{1999.5, 8, 2.0867007143912698e-15}, // This case and the next are on either side of manyDF.
 		{2000.5, 8, 2.0861725246898047e-15},
 		{5000, 14.4, 4.2787279515095625e-46},
 		{1e6, 4, 6.3347034010048105e-5},
@@ -40,7 +40,7 @@ func TestStudentCritical(t *testing.T) {
 		{1.5, 0.05, 6.0166631044279317},
 		{10, 0.9, 0.12889018929327376},
 		{300, 1e-12, 7.4502222166323619},
-		{1999, 1e-9, 6.1388135170828655}, // either side of manyDF
+		{1999, 1e-9, 6.1388135170828655}, // This case and the next are on either side of manyDF.
 		{2001, 1e-9, 6.1387840074213288},
 		{5000, 0.05, 1.9604385517065079},
 		{1e5, 1e-9, 6.1099956092534665},
@@ -53,8 +53,7 @@ func TestStudentCritical(t *testing.T) {
 	}
 }
 
-// TestStudentCritical_inverse goes through degrees of freedom and alphas: the tail
-// beyond the critical value is alpha.
+// For a wide range of degrees of freedom and alphas, the tail probability beyond the critical value equals alpha.
 func TestStudentCritical_inverse(t *testing.T) {
 	t.Parallel()
 	for df := 1.0; df < 1e12; df *= 1.37 {
