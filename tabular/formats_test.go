@@ -17,8 +17,8 @@ import (
 	"github.com/xpd-platform/xpd/tabular"
 )
 
-// allOf returns the header and each row, a line each, and then the error, if any.
-func allOf(file []byte, o tabular.Options) string {
+// readAsText returns the header and each row on separate lines, followed by the error message, if any.
+func readAsText(file []byte, o tabular.Options) string {
 	table, err := tabular.Open(bytes.NewReader(file), o)
 	if err != nil {
 		return err.Error()
@@ -43,7 +43,7 @@ func TestOpen_rowsAtPath(t *testing.T) {
 		{"JSON", "data.orders", `{"n":[1],"data":{"orders":[{"id":1},{"id":2,"a":{"b":3}}]},"next":1}`, "id|a.b\n1 1|\n2 2|3"},
 		{"a wrong path", "orders", `{"error":"no","code":1}`, "has no member named orders; the members are: error, code"},
 		{"an empty list", "orders", `{"orders":[]}`, "is empty"},
-		{"no list", "orders", `{"orders":{}}`, "has no list at orders"},
+		{"an object instead of a list", "orders", `{"orders":{}}`, "has no list at orders"},
 		{"XML", "order", "<all>\n<order id='1'><to><city> A &amp; B </city></to></order>\n<order id='2'/></all>", "id|to.city\n2 1|A & B\n3 2|"},
 		{
 			"lines in orders", "order/line", `<all><order id="1"><by>ann</by><line n="2"/><line n="3"/></order><order id="2"><line n="4"/></order></all>`,
@@ -55,12 +55,12 @@ func TestOpen_rowsAtPath(t *testing.T) {
 		{"an XML row that starts where another ends", "o", "<os><o>\n<id>1</id>\n</o><o>\n<id>2</id>\n</o></os>", "id\n1 1\n3 2"},
 		{"declared encoding", "a", "<?xml version='1.0' encoding='ISO-8859-2'?><r><a><n>\xa3\xf3d\xbc</n></a></r>", "n\n1 Łódź"},
 		{"SOAP", "m:Item", fmt.Sprintf(soap, `<m:Item xmlns:m="x"><m:id>7</m:id></m:Item>`), "id\n1 7"},
-		{"a fault", "Item", fmt.Sprintf(soap, `<s:Fault><faultstring>wrong password</faultstring></s:Fault>`), "is a SOAP fault: wrong password"},
-		{"another element", "Item", `<all><order id="1"/></all>`, "is empty: the document has no element Item; the elements with values include: order, all"},
-		{"cut off", "a", `<r><a n="1"/><a n=`, "n\n1 1\nXML syntax error on line 1: unexpected EOF"},
-		{"a page", "a", `<!DOCTYPE html><html><a href="x"/></html>`, "is a web page, such as a sign-in page, instead of data"},
+		{"a SOAP fault", "Item", fmt.Sprintf(soap, `<s:Fault><faultstring>wrong password</faultstring></s:Fault>`), "is a SOAP fault: wrong password"},
+		{"a missing row element", "Item", `<all><order id="1"/></all>`, "is empty: the document has no element Item; the elements with values include: order, all"},
+		{"a truncated document", "a", `<r><a n="1"/><a n=`, "n\n1 1\nXML syntax error on line 1: unexpected EOF"},
+		{"a web page", "a", `<!DOCTYPE html><html><a href="x"/></html>`, "is a web page, such as a sign-in page, instead of data"},
 	} {
-		if got := allOf([]byte(tt.file), tabular.Options{Rows: tt.rows}); got != tt.want {
+		if got := readAsText([]byte(tt.file), tabular.Options{Rows: tt.rows}); got != tt.want {
 			t.Errorf("%s:\n%s\nwant\n%s", tt.name, got, tt.want)
 		}
 	}
@@ -82,7 +82,7 @@ func TestFind(t *testing.T) {
 	}
 }
 
-func parquetFile(t *testing.T) []byte {
+func buildParquetFile(t *testing.T) []byte {
 	t.Helper()
 	type order struct {
 		ID    uint64    `parquet:"id"`
@@ -111,26 +111,26 @@ func TestOpen_parquet(t *testing.T) {
 	const want = `id|total|wide|at|day|score|note|tags
 1 18446744073709551615|-19.99|-0.005|2026-01-31T08:00:00.000005Z|2026-01-31|0.1|ü|["a","b"]
 2 2|0.00|0.000|2026-01-31T08:00:00.000005Z|1970-01-01|||[]`
-	file := parquetFile(t)
+	file := buildParquetFile(t)
 	packer, err := zstd.NewWriter(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, file := range [][]byte{file, packer.EncodeAll(file, nil)} {
-		if got := allOf(file, tabular.Options{}); got != want {
+		if got := readAsText(file, tabular.Options{}); got != want {
 			t.Errorf("got\n%s\nwant\n%s", got, want)
 		}
 	}
 }
 
-// A node reads what others put into a folder.
+// Nodes read files that other systems write, so a corrupt file must cause an error and not a panic.
 func TestOpen_corruptParquetIsAnError(t *testing.T) {
 	t.Parallel()
-	file, r, refused := parquetFile(t), rand.New(rand.NewPCG(1, 2)), 0
+	file, r, refused := buildParquetFile(t), rand.New(rand.NewPCG(1, 2)), 0
 	for range 300 {
-		spoilt := bytes.Clone(file)
-		spoilt[4+r.IntN(len(file)-12)] ^= 1 << r.IntN(8)
-		if strings.Contains(allOf(spoilt, tabular.Options{}), "truncated or corrupt") {
+		corrupt := bytes.Clone(file)
+		corrupt[4+r.IntN(len(file)-12)] ^= 1 << r.IntN(8)
+		if strings.Contains(readAsText(corrupt, tabular.Options{}), "truncated or corrupt") {
 			refused++
 		}
 	}

@@ -25,8 +25,8 @@ func (f memoryFile) Stat() (os.FileInfo, error) { return f, nil }
 func (f memoryFile) Size() int64                { return f.Reader.Size() }
 func (memoryFile) Mode() fs.FileMode            { return 0 }
 
-// checkInvariants reads any bytes. The reader must not panic, and each row must have its own position.
-// It reports whether the file was read to its end.
+// checkInvariants reads arbitrary bytes, and checks that the reader does not panic and that each row has its own position. The result
+// reports whether the file was read to its end.
 func checkInvariants(t *testing.T, data []byte, rows string) bool {
 	t.Helper()
 	table, err := tabular.Open(memoryFile{Reader: bytes.NewReader(data)}, tabular.Options{Rows: rows, Columns: []string{"id"}, Later: []string{"items.sku"}})

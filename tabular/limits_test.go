@@ -42,7 +42,7 @@ func listOversized(tb testing.TB) []oversized {
 	// A gzip file can consist of many members, so one compressed MiB gives a GiB.
 	bomb := func(head, middle string) func() string {
 		return func() string {
-			return gzipped(head) + strings.Repeat(gzipped(strings.Repeat(middle, 1<<20/len(middle))), 1024)
+			return compressGzip(head) + strings.Repeat(compressGzip(strings.Repeat(middle, 1<<20/len(middle))), 1024)
 		}
 	}
 	nest := func(head, open, end string, n int, tail string) func() string {
@@ -84,13 +84,13 @@ func listOversized(tb testing.TB) []oversized {
 		{"compressed empty lines", "", empty, bomb("id\n", "\n")},
 		{"a compressed open quote", "", size, bomb("id\n\"", "x")},
 		{"compressed Parquet", "", ratio, bomb("PAR1", "\x00")},
-		{"twice compressed Parquet", "", ratio, func() string { return gzipped(bomb("PAR1", "\x00")()) }},
+		{"twice compressed Parquet", "", ratio, func() string { return compressGzip(bomb("PAR1", "\x00")()) }},
 		{"a shared string", "", size, workbook(none, repeat("<si><t>", "x", 8<<20, "</t></si>"))},
 		{"a row of repeated strings", "", size, workbook(repeat("<row>", `<c r="A2" t="s"><v>0</v></c>`, 100, "</row>"), repeat("<si><t>", "x", 1<<20, "</t></si>"))},
 		{"a distant row", "", empty, workbook(repeat(`<row r="99999999999"><c><v>1</v></c></row>`, "", 0, ""), none)},
 		{"a distant column", "", "the number of columns", workbook(repeat(`<row><c r="ZZZZZZZZ2"><v>1</v></c></row>`, "", 0, ""), none)},
 		{"a ZIP directory", "", "the directory of a ZIP archive", func() string {
-			return zipped(tb, strings.Fields(strings.Repeat(strings.Repeat("n", 60_000)+" x ", 80))...)
+			return buildZip(tb, strings.Fields(strings.Repeat(strings.Repeat("n", 60_000)+" x ", 80))...)
 		}},
 	}
 }
@@ -127,13 +127,13 @@ func TestOpen_readsLargeFilesBelowTheLimits(t *testing.T) {
 	t.Parallel()
 	large := `{"id":"` + strings.Repeat("x", 3<<20) + `"}`
 	for name, tt := range map[string]struct{ rows, file string }{
-		"large lines":                  {"", `{"id":1}` + "\n" + large},
-		"large objects":                {"", "[" + large + "," + large + "]"},
-		"a large list beside the rows": {"rows", `{"other":[` + large + "," + large + `],"rows":[{"id":1},{"id":2}]}`},
-		"100 levels":                   {"", `{"id":1}` + "\n" + strings.Repeat(`{"a":`, 100) + "1" + strings.Repeat("}", 100)},
-		"a small file that packs well": {"", gzipped("id\n1\n" + strings.Repeat("\n", 1_048_576) + "2\n")},
+		"large lines":                     {"", `{"id":1}` + "\n" + large},
+		"large objects":                   {"", "[" + large + "," + large + "]"},
+		"a large list beside the rows":    {"rows", `{"other":[` + large + "," + large + `],"rows":[{"id":1},{"id":2}]}`},
+		"100 levels":                      {"", `{"id":1}` + "\n" + strings.Repeat(`{"a":`, 100) + "1" + strings.Repeat("}", 100)},
+		"a small, highly compressed file": {"", compressGzip("id\n1\n" + strings.Repeat("\n", 1_048_576) + "2\n")},
 	} {
-		got := allOf([]byte(tt.file), tabular.Options{Rows: tt.rows})
+		got := readAsText([]byte(tt.file), tabular.Options{Rows: tt.rows})
 		if strings.Count(got, "\n") != 2 || strings.Contains(got, "limit") || strings.Contains(got, "not a JSON") || strings.Contains(got, "not valid JSON") {
 			t.Errorf("%s: %.200s", name, got)
 		}

@@ -13,8 +13,7 @@ import (
 	"github.com/xpd-platform/xpd/tabular/internal/limit"
 )
 
-// readRecords returns what a reader makes of text, in a short form: line number,
-// and fields or what is wrong.
+// readRecords parses text, and returns the fields and the line number of each record. A malformed record has the fields "BAD" and the reason.
 func readRecords(t *testing.T, text string) (got [][]string, lines []int64) {
 	t.Helper()
 	r := newRecordReader(strings.NewReader(text), ',')
@@ -44,14 +43,14 @@ func TestRecordReader(t *testing.T) {
 		wantLines  []int64
 	}{
 		{"plain", "a,b\nc,d\n", [][]string{{"a", "b"}, {"c", "d"}}, []int64{1, 2}},
-		{"no end of the last line", "a,b\nc,d", [][]string{{"a", "b"}, {"c", "d"}}, []int64{1, 2}},
+		{"no final line break", "a,b\nc,d", [][]string{{"a", "b"}, {"c", "d"}}, []int64{1, 2}},
 		{"carriage returns and empty lines", "a,b\r\n\r\n\nc,\r\n", [][]string{{"a", "b"}, {"c", ""}}, []int64{1, 4}},
 		{"quotes", "\"a,1\",\"say \"\"b\"\"\"\n", [][]string{{"a,1", `say "b"`}}, []int64{1}},
 		{"a field that spans lines", "\"a\n1\n\",b\nc,d\n", [][]string{{"a\n1\n", "b"}, {"c", "d"}}, []int64{1, 4}},
-		{"a quote that nothing closes", "a,b\n\"c,d\ne,f\n", [][]string{{"a", "b"}, bad, {"e", "f"}}, []int64{1, 2, 3}},
-		{"two of them", "\"c,d\ne,f\n\"g,h\ni,j\n", [][]string{bad, {"e", "f"}, bad, {"i", "j"}}, []int64{1, 2, 3, 4}},
+		{"an unclosed quote", "a,b\n\"c,d\ne,f\n", [][]string{{"a", "b"}, bad, {"e", "f"}}, []int64{1, 2, 3}},
+		{"two unclosed quotes", "\"c,d\ne,f\n\"g,h\ni,j\n", [][]string{bad, {"e", "f"}, bad, {"i", "j"}}, []int64{1, 2, 3, 4}},
 		{"a quote in the middle", "5\" screen,b\nc,d\n", [][]string{bad, {"c", "d"}}, []int64{1, 2}},
-		{"a closed field goes on", "\"a\"x,b\nc,d\n", [][]string{bad, {"c", "d"}}, []int64{1, 2}},
+		{"text after a closing quote", "\"a\"x,b\nc,d\n", [][]string{bad, {"c", "d"}}, []int64{1, 2}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -67,10 +66,10 @@ func TestRecordReader(t *testing.T) {
 	}
 }
 
-// endless repeats a text for ever.
-type endless struct{ text string }
+// repeatingReader repeats a text forever.
+type repeatingReader struct{ text string }
 
-func (e endless) Read(p []byte) (int, error) {
+func (e repeatingReader) Read(p []byte) (int, error) {
 	n := 0
 	for n < len(p) {
 		n += copy(p[n:], e.text)
@@ -78,12 +77,12 @@ func (e endless) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// TestRecordReader_bounded reads what would fill the memory of encoding/csv.
+// The reader's memory stays bounded on input for which encoding/csv would run out of memory.
 func TestRecordReader_bounded(t *testing.T) {
 	t.Parallel()
 	const size = 64 << 20
 	for _, text := range []string{"x", "x,", "\"x,\n,", "\"\n", "\"\"\n\""} {
-		r := newRecordReader(io.LimitReader(endless{strings.Repeat(text, 1000)}, size), ',')
+		r := newRecordReader(io.LimitReader(repeatingReader{strings.Repeat(text, 1000)}, size), ',')
 		largest, kept := 0, 0
 		for range 2000 {
 			rec, err := r.next()
@@ -104,13 +103,12 @@ func TestRecordReader_bounded(t *testing.T) {
 			t.Errorf("%q repeated: a record of %d bytes", text, largest)
 		}
 		if kept > 2*maxRecord {
-			t.Errorf("%q repeated: the reader keeps %d bytes for the lines to come", text, kept)
+			t.Errorf("%q repeated: the reader holds %d bytes of read-ahead", text, kept)
 		}
 	}
 }
 
-// FuzzRecordReader compares with encoding/csv on what both can read, and checks
-// that no line gets lost.
+// FuzzRecordReader compares the reader with encoding/csv on input that both accept, and checks that the line numbers increase.
 func FuzzRecordReader(f *testing.F) {
 	f.Add("a,b\n\"c\nd\",e\n")
 	f.Add("\"a\r\nb\"\n\n\"x")

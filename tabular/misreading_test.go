@@ -12,7 +12,7 @@ import (
 	"github.com/xpd-platform/xpd/tabular"
 )
 
-// readRemarks reads a file to its end and returns the remarks.
+// readRemarks reads a file to its end and returns the reader's warnings.
 func readRemarks(t *testing.T, file string, o tabular.Options) string {
 	t.Helper()
 	table, err := tabular.Open(strings.NewReader(file), o)
@@ -42,7 +42,7 @@ func TestOpen_prefersVisibleSheets(t *testing.T) {
 			t.Fatal(err)
 		}
 		for sheet, want := range map[string]string{"": "id\n2 new", "Sheet1": "id|extra\n2 old|x"} {
-			if got := allOf(file.Bytes(), tabular.Options{Columns: []string{"id"}, Sheet: sheet}); got != want {
+			if got := readAsText(file.Bytes(), tabular.Options{Columns: []string{"id"}, Sheet: sheet}); got != want {
 				t.Errorf("sheet %q: got %q, want %q", sheet, got, want)
 			}
 		}
@@ -63,7 +63,7 @@ func TestOpen_formulasWithoutResults(t *testing.T) {
 		`<c><v></v></c>`:                  "",
 	} {
 		file := buildWorkbook(t, `<row><c><v>1</v></c><c><v>2</v></c></row><row><c><v>7</v></c>`+cell+`</row>`, "")
-		if got := allOf(file, tabular.Options{}); got != "1|2\n2 7|"+want {
+		if got := readAsText(file, tabular.Options{}); got != "1|2\n2 7|"+want {
 			t.Errorf("%s: got %q, want %q", cell, got, want)
 		}
 		if got := readRemarks(t, string(file), tabular.Options{}); strings.Contains(got, "no saved result") != strings.HasPrefix(want, "#") {
@@ -95,7 +95,7 @@ func TestOpen_mergesSpellingsOfAColumn(t *testing.T) {
 			tabular.Options{Objects: []string{"p"}, Needed: func(string) bool { return true }},
 		},
 	} {
-		if got := allOf([]byte(tt.file), tt.options); !strings.HasSuffix(got, tt.want) {
+		if got := readAsText([]byte(tt.file), tt.options); !strings.HasSuffix(got, tt.want) {
 			t.Errorf("%s: the rows end in %q, want %q", tt.name, got[max(0, len(got)-80):], tt.want)
 		}
 	}
@@ -103,11 +103,11 @@ func TestOpen_mergesSpellingsOfAColumn(t *testing.T) {
 
 func TestOpen_namesTheLimitOnNestedArchives(t *testing.T) {
 	t.Parallel()
-	file := gzipped(gzipped(gzipped("id\n1\n")))
-	if got := allOf([]byte(file), tabular.Options{}); got != "id\n2 1" {
+	file := compressGzip(compressGzip(compressGzip("id\n1\n")))
+	if got := readAsText([]byte(file), tabular.Options{}); got != "id\n2 1" {
 		t.Errorf("three archives: %s", got)
 	}
-	if got := allOf([]byte(gzipped(file)), tabular.Options{}); !strings.Contains(got, "exceeds the limit on nested archives (3 levels)") {
+	if got := readAsText([]byte(compressGzip(file)), tabular.Options{}); !strings.Contains(got, "exceeds the limit on nested archives (3 levels)") {
 		t.Errorf("four archives: %s", got)
 	}
 }

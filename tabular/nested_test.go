@@ -27,13 +27,13 @@ func TestOpen_nestedRows(t *testing.T) {
 		{"an object after the list", "", "", `[{"n":"a"}] {"n":"b"}`, "n\n1 a\nhas more data after its list of rows: remove that data, or put each list in its own file"},
 		{"a wrong inner name", "orders.itemz", "", `{"orders":[{"items":[{"n":1}]}]}`, "is empty: no object has a list called itemz"},
 		{"no inner list", "orders.items", "", `{"orders":[{"items":3}]}`, "has no list at items"},
-		{"cut off in a parent", "orders.items", "", `{"orders":[{"items":[{"n":1}]},{"items":[`, "n\n1 1\nunexpected EOF"},
-		{"a name twice", "", "", `[{"n":1},{"n":1,"n":2}]`, "n\n1 1\n2 the name \"n\" occurs twice"},
+		{"truncated inside a parent", "orders.items", "", `{"orders":[{"items":[{"n":1}]},{"items":[`, "n\n1 1\nunexpected EOF"},
+		{"a duplicate name", "", "", `[{"n":1},{"n":1,"n":2}]`, "n\n1 1\n2 the name \"n\" occurs twice"},
 		{"brackets in strings", "", "", `[{"a":"}\"[","b":["]",{"c":"\\"}],"d":"\u00fc"}]`, `a|b|d` + "\n" + `1 }"[|["]",{"c":"\\"}]|ü`},
 		{"an attribute and an element", "records", "", xsi + `<records xsi:type="sf:Order"><sf:type>Order</sf:type></records></r>`, "@type|type\n1 sf:Order|Order"},
 		{"two attributes", "records", "", xsi + `<records xsi:type="sf:Order" type="Order"/></r>`, "@type|type\n1 sf:Order|Order"},
 	} {
-		if got := allOf([]byte(tt.file), tabular.Options{Rows: tt.rows, Columns: strings.Fields(tt.column)}); got != tt.want {
+		if got := readAsText([]byte(tt.file), tabular.Options{Rows: tt.rows, Columns: strings.Fields(tt.column)}); got != tt.want {
 			t.Errorf("%s:\n%s\nwant\n%s", tt.name, got, tt.want)
 		}
 	}
@@ -42,7 +42,7 @@ func TestOpen_nestedRows(t *testing.T) {
 func TestOpen_lateColumnMatchesInAnyCase(t *testing.T) {
 	t.Parallel()
 	file := strings.Repeat(`{"id":1}`+"\n", 1000) + `{"id":2,"UnitPrice":5}`
-	if got := allOf([]byte(file), tabular.Options{Later: []string{"unit_price"}}); !strings.HasSuffix(got, "\n1001 2|5") {
+	if got := readAsText([]byte(file), tabular.Options{Later: []string{"unit_price"}}); !strings.HasSuffix(got, "\n1001 2|5") {
 		t.Errorf("the last row is %q", got[strings.LastIndex(got, "\n"):])
 	}
 }
@@ -58,7 +58,7 @@ func TestOpen_realWorldFileVariants(t *testing.T) {
 		`{"id":1}` + "\n" + `{"id":NaN}`: "JSON has no NaN or Infinity, so export such values as null",
 		`[{"id":1},]`:                    "remove the comma before the closing bracket",
 	} {
-		if got := allOf([]byte(file), tabular.Options{Columns: []string{"id"}}); !strings.HasSuffix(got, want) {
+		if got := readAsText([]byte(file), tabular.Options{Columns: []string{"id"}}); !strings.HasSuffix(got, want) {
 			t.Errorf("%s:\n%s\nwant\n%s", file, got, want)
 		}
 	}

@@ -27,7 +27,7 @@ func TestOpen_largeRowGroupHasOnlyNeededColumns(t *testing.T) {
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
-	got := allOf(file.Bytes(), tabular.Options{Columns: []string{"ID"}, Needed: func(column string) bool { return column == "other" }})
+	got := readAsText(file.Bytes(), tabular.Options{Columns: []string{"ID"}, Needed: func(column string) bool { return column == "other" }})
 	if !strings.HasPrefix(got, "id|other\n1 0|0\n") || !strings.HasSuffix(got, "\n50 49|-49") {
 		t.Errorf("got %.100q", got)
 	}

@@ -61,7 +61,7 @@ func TestOpen_parquetKeepsNestingAndNulls(t *testing.T) {
 			"sku|discount|sizes|_parent.id|_parent.buyer.id|_parent.stock.a\n" + `1 a"||[1,2]|1|866550311766439021|` + "\n2 b|1.125|[]|1|866550311766439021|",
 		},
 	} {
-		if got := allOf(writeNestedParquet(t), tt.options); got != tt.want {
+		if got := readAsText(writeNestedParquet(t), tt.options); got != tt.want {
 			t.Errorf("with %+v:\n%s\nwant\n%s", tt.options, got, tt.want)
 		}
 	}
@@ -73,8 +73,8 @@ type rawParquet struct {
 	codec    format.CompressionCodec
 	encoding format.Encoding
 	page     []byte
-	unpacked int32 // 0: the length of page
-	rows     int32 // 0: 1
+	unpacked int32 // The default is the length of page.
+	rows     int32 // The default is 1.
 }
 
 func (p rawParquet) build(tb testing.TB) []byte {
@@ -134,14 +134,14 @@ func TestOpen_parquetTypes(t *testing.T) {
 		"codec LZO (3) is not support": {column: integer, codec: format.LZO, page: encodeInt64(7)},
 		"column v is not supported":    {column: describeColumn(fixed, 3, &format.UUIDType{}), page: []byte("abc")},
 	} {
-		got := allOf(file.build(t), tabular.Options{Columns: []string{"v"}})
+		got := readAsText(file.build(t), tabular.Options{Columns: []string{"v"}})
 		if got != "v\n"+want && (strings.HasPrefix(want, "1 ") || !strings.Contains(got, want)) {
 			t.Errorf("got\n%s\nwant\n%s", got, want)
 		}
 	}
 }
 
-// listParquetBombs returns small files that request gigabytes, with the text that reading must give.
+// listParquetBombs returns small files that claim to need gigabytes of memory. Each key is text that the result of reading the file must contain.
 func listParquetBombs(tb testing.TB) map[string][]byte {
 	tb.Helper()
 	integer, optional := describeColumn(format.Int64, 0, nil), describeColumn(format.Int64, 0, nil)
@@ -172,7 +172,7 @@ func listParquetBombs(tb testing.TB) map[string][]byte {
 func TestOpen_parquetBombs(t *testing.T) {
 	t.Parallel()
 	for want, file := range listParquetBombs(t) {
-		if got := allOf(file, tabular.Options{}); !strings.Contains(got, want) {
+		if got := readAsText(file, tabular.Options{}); !strings.Contains(got, want) {
 			t.Errorf("got %.300q, want %q", got, want)
 		}
 	}

@@ -19,8 +19,8 @@ import (
 
 const clean = "id,Größe,assigned_at\n1,a,x\n2,ü,y\n"
 
-// read returns the rows of a table with their lines, in the order of the columns.
-func read(tb testing.TB, in io.Reader, o tabular.Options) (string, error) {
+// readColumns returns each row's line number and fields. The fields are in the order of o.Columns.
+func readColumns(tb testing.TB, in io.Reader, o tabular.Options) (string, error) {
 	tb.Helper()
 	if o.Columns == nil {
 		o.Columns = []string{"id", "größe", "assigned_at"}
@@ -57,7 +57,7 @@ func read(tb testing.TB, in io.Reader, o tabular.Options) (string, error) {
 	}
 }
 
-func encode(tb testing.TB, text string) string {
+func encodeUTF16(tb testing.TB, text string) string {
 	tb.Helper()
 	out, err := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(text)
 	if err != nil {
@@ -66,7 +66,7 @@ func encode(tb testing.TB, text string) string {
 	return out
 }
 
-func zipped(tb testing.TB, files ...string) string {
+func buildZip(tb testing.TB, files ...string) string {
 	tb.Helper()
 	var out bytes.Buffer
 	w := zip.NewWriter(&out)
@@ -83,7 +83,7 @@ func zipped(tb testing.TB, files ...string) string {
 	return out.String()
 }
 
-func gzipped(text string) string {
+func compressGzip(text string) string {
 	var out bytes.Buffer
 	w := gzip.NewWriter(&out)
 	_, _ = io.WriteString(w, text)
@@ -91,7 +91,7 @@ func gzipped(text string) string {
 	return out.String()
 }
 
-func workbook(tb testing.TB) string {
+func buildSampleWorkbook(tb testing.TB) string {
 	tb.Helper()
 	f := excelize.NewFile()
 	defer f.Close()
@@ -118,9 +118,9 @@ func TestOpen(t *testing.T) {
 	const want, later = "2 1 a x\n3 2 ü y\n", "3 1 a x\n4 2 ü y\n"
 	tests := []struct{ name, text, want string }{
 		{"plain", clean, want},
-		{"UTF-16", encode(t, clean), want},
+		{"UTF-16", encodeUTF16(t, clean), want},
 		{"Windows-1252", "id,Gr\xf6\xdfe,assigned_at\n1,a,x\n2,\xfc,y\n", want},
-		{"Windows-1252 far down", "id,b,c\n" + strings.Repeat("1,a,x\n", 10_000) + "2,\xfc,y\n", ""},
+		{"Windows-1252 late in the file", "id,b,c\n" + strings.Repeat("1,a,x\n", 10_000) + "2,\xfc,y\n", ""},
 		{"semicolons", strings.ReplaceAll(clean, ",", ";"), want},
 		{"tabs", strings.ReplaceAll(clean, ",", "\t"), want},
 		{"a line that names the separator", "sep=;\r\n" + strings.ReplaceAll(clean, ",", ";"), later},
@@ -128,30 +128,30 @@ func TestOpen(t *testing.T) {
 		{"a title", "All, of December;\n" + clean, later},
 		{"empty rows", "id,Größe,assigned_at\n1,a,x\n,,\n  \n2,ü,y\n,,\n", "2 1 a x\n5 2 ü y\n"},
 		{"other names", "ID, grösse ,Assigned at\n", "does not exist; the columns are"},
-		{"other case and blanks", strings.Replace(clean, "id,Größe,assigned_at", "ID, GRÖßE ,Assigned at", 1), want},
-		{"blanks before quotes", "id, \"Größe\", \"assigned_at\"\n1, \"a\", \"x\"\n2,ü,y\n", want},
-		{"gzip", gzipped(clean), want},
-		{"zip", zipped(t, "__MACOSX/._a.csv", "?", "a.csv", clean), want},
-		{"zip in gzip", gzipped(zipped(t, "a.csv", clean)), want},
-		{"two files in a zip", zipped(t, "a.csv", clean, "b.csv", clean), "ZIP archive with 2 files"},
-		{"a workbook", workbook(t), "3 1 a x\n4 2 ü y\n"},
+		{"different case and spaces", strings.Replace(clean, "id,Größe,assigned_at", "ID, GRÖßE ,Assigned at", 1), want},
+		{"spaces before quotes", "id, \"Größe\", \"assigned_at\"\n1, \"a\", \"x\"\n2,ü,y\n", want},
+		{"gzip", compressGzip(clean), want},
+		{"zip", buildZip(t, "__MACOSX/._a.csv", "?", "a.csv", clean), want},
+		{"zip in gzip", compressGzip(buildZip(t, "a.csv", clean)), want},
+		{"two files in a zip", buildZip(t, "a.csv", clean, "b.csv", clean), "ZIP archive with 2 files"},
+		{"a workbook", buildSampleWorkbook(t), "3 1 a x\n4 2 ü y\n"},
 		{"JSON lines", `{"id":1,"größe":"a","assigned_at":"x"}` + "\n[]\n\n" + `{"größe":"ü","id":"2","assigned_at":"y","more":{"x":1}}`, "1 1 a x\n2is not a JSON object\n4 2 ü y\n"},
 		{"a JSON array", `[{"id":1,"größe":"a","assigned_at":"x"},` + "\n" + `{"größe":"ü","id":"2","assigned_at":"y"}]`, "1 1 a x\n2 2 ü y\n"},
-		{"half a JSON array", `[{"id":1,"größe":"a","assigned_at":"x"},`, "EOF"},
+		{"a truncated JSON array", `[{"id":1,"größe":"a","assigned_at":"x"},`, "EOF"},
 		{"an old workbook", "\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1", "save it as .xlsx"},
 		{"Parquet", "PAR1\x15\x04", "truncated or corrupt"},
 		{"HTML", "<html><table>", "is an HTML or XML document"},
-		{"nothing", " \n", "is empty"},
+		{"only whitespace", " \n", "is empty"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			o := tabular.Options{}
-			if tt.want == "" { // only that it is read to its end
+			if tt.want == "" { // For the large file, check only the last row.
 				o.Columns = []string{"id", "b", "c"}
 				tt.want = "10002 2 ü y\n"
 			}
-			got, err := read(t, strings.NewReader(tt.text), o)
+			got, err := readColumns(t, strings.NewReader(tt.text), o)
 			if err != nil {
 				got = err.Error()
 			}
@@ -165,23 +165,23 @@ func TestOpen(t *testing.T) {
 func TestOpen_explicitOptions(t *testing.T) {
 	t.Parallel()
 	o := tabular.Options{Columns: []string{"id", "größe"}, Separator: "tab", Encoding: "iso-8859-2"}
-	got, err := read(t, strings.NewReader("id\tgr\xf6\xdfe\n1,5\t\xb1\n"), o)
+	got, err := readColumns(t, strings.NewReader("id\tgr\xf6\xdfe\n1,5\t\xb1\n"), o)
 	if err != nil || got != "2 1,5 ą\n" {
 		t.Errorf("rows = %q, %v", got, err)
 	}
 	for _, o := range []tabular.Options{{Separator: "dots"}, {Encoding: "klingon"}} {
-		if _, err := read(t, strings.NewReader(clean), o); err == nil {
+		if _, err := readColumns(t, strings.NewReader(clean), o); err == nil {
 			t.Errorf("%+v is not refused", o)
 		}
 	}
 }
 
-// A sheet says what it would as CSV, where the workbook stores a number.
+// A workbook stores booleans and dates as numbers. The reader must return them as text, as a CSV export would.
 func TestOpen_booleansAndDatesOfWorkbooks(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		value    any
-		format   any // the number of one that is built in, or its code
+		format   any // the ID of a built-in format, or a custom format code
 		from1904 bool
 		want     string
 	}{
@@ -213,7 +213,7 @@ func TestOpen_booleansAndDatesOfWorkbooks(t *testing.T) {
 		if err := errors.Join(err, f.Close()); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := read(t, file, tabular.Options{Columns: []string{"is"}}); got != "3 "+c.want+"\n" || err != nil {
+		if got, err := readColumns(t, file, tabular.Options{Columns: []string{"is"}}); got != "3 "+c.want+"\n" || err != nil {
 			t.Errorf("%v as %v = %q, %v; want %s", c.value, c.format, got, err, c.want)
 		}
 	}

@@ -13,7 +13,7 @@ func buildWorkbook(tb testing.TB, rows, shared string) []byte {
 	tb.Helper()
 	const relations = "http://schemas.openxmlformats.org/officeDocument/2006/relationships"
 	const main = `xmlns="http://schemas.openxmlformats.org/spreadsheetml/2006/main"`
-	return []byte(zipped(tb,
+	return []byte(buildZip(tb,
 		"xl/workbook.xml", `<workbook `+main+` xmlns:r="`+relations+`"><sheets><sheet name="S" sheetId="1" r:id="a"/></sheets></workbook>`,
 		"_rels/.rels", `<Relationships><Relationship Id="a" Type="`+relations+`/officeDocument" Target="xl/workbook.xml"/></Relationships>`,
 		"xl/_rels/workbook.xml.rels", `<Relationships><Relationship Id="a" Type="`+relations+`/worksheet" Target="/xl/worksheets/sheet1.xml"/></Relationships>`,
@@ -32,7 +32,7 @@ func TestOpen_workbookCells(t *testing.T) {
 		`<row><c><v>8.6655031176643904E+17</v></c><c t="b"><v>0</v></c></row>`:                       "3 8.6655031176643904E+17|FALSE",
 		`<row><c t="s"><v>3</v></c></row>`:                                                           `read row 3 of the workbook: a cell refers to the missing shared string "3": save the workbook again`,
 	} {
-		if got := allOf(buildWorkbook(t, header+rows, shared), tabular.Options{}); got != "a|b\n"+want {
+		if got := readAsText(buildWorkbook(t, header+rows, shared), tabular.Options{}); got != "a|b\n"+want {
 			t.Errorf("%s:\n%s\nwant\n%s", rows, got, want)
 		}
 	}
@@ -47,7 +47,7 @@ func TestOpen_sharedStringsBeyondMemory(t *testing.T) {
 		fmt.Fprintf(&rows, `<row><c t="s"><v>%d</v></c></row>`, i*7%200)
 		fmt.Fprintf(&want, "\n%d %s", i+1, text(i*7%200))
 	}
-	if got := allOf(buildWorkbook(t, rows.String(), shared.String()), tabular.Options{}); got != strings.TrimPrefix(want.String(), "\n1 ") {
+	if got := readAsText(buildWorkbook(t, rows.String(), shared.String()), tabular.Options{}); got != strings.TrimPrefix(want.String(), "\n1 ") {
 		t.Errorf("the rows differ: %.100s", got)
 	}
 }
