@@ -14,14 +14,14 @@ func TestClock(t *testing.T) {
 	t.Parallel()
 	berlin, err := time.LoadLocation("Europe/Berlin")
 	if err != nil {
-		t.Skip(err) // a host without time zones
+		t.Skip(err) // The host has no time zone database.
 	}
 	in := cells.Clock{Zone: berlin}
 	const want = "2026-12-01T08:00:00Z"
 	tests := []struct {
 		clock cells.Clock
 		cell  string
-		want  string // or a part of the error
+		want  string // the time, or a part of the error
 	}{
 		{cells.Clock{}, "2026-12-01T08:00:00Z", want},
 		{cells.Clock{}, "2026-12-01 08:00:00+00", want},
@@ -139,11 +139,11 @@ func TestParseDecimal(t *testing.T) {
 		}
 	}
 	if _, err := cells.ParseDecimal("1,234", cells.MarkUnknown); err == nil || !strings.Contains(err.Error(), "1,234 is ambiguous and may be 1.234 or 1234") {
-		t.Errorf("1,234 = %v, want both readings", err)
+		t.Errorf("1,234 = %v, want an error that names both interpretations", err)
 	}
 	for _, cell := range []string{"", "-", "1,23.4", "0x10", "5%", "NaN", "1e", "1e99999", "--5", "1.2.3"} {
 		if d, err := cells.ParseDecimal(cell, cells.MarkUnknown); !errors.Is(err, cells.ErrNotNumber) {
-			t.Errorf("ParseDecimal(%q) = %v, %v, want no number", cell, d, err)
+			t.Errorf("ParseDecimal(%q) = %v, %v, want ErrNotNumber", cell, d, err)
 		}
 	}
 }
