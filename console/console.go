@@ -18,7 +18,9 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/console/session"
+	"github.com/xpd-platform/xpd/docs"
 	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/internal/manual"
 	"github.com/xpd-platform/xpd/internal/openid"
 )
 
@@ -132,15 +134,19 @@ func (c *console) routes() map[string]handler {
 	}
 }
 
-// Beside returns a handler that serves the console below Root, and api for all other paths. It redirects a browser from
-// / to the console.
+// Beside returns a handler that serves the console below Root, the manual below /docs/, and api for all other paths. It redirects
+// a browser from / to the console.
 func Beside(api http.Handler, o Options) http.Handler {
 	o.API = api
-	pages := New(o)
+	pages, manualPages := New(o), withSecurityHeaders(http.StripPrefix(manualURL, manual.New(docs.Files)))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case strings.HasPrefix(r.URL.Path, Root):
 			pages.ServeHTTP(w, r)
+		case strings.HasPrefix(r.URL.Path, manualURL):
+			manualPages.ServeHTTP(w, r)
+		case r.URL.Path+"/" == manualURL:
+			http.Redirect(w, r, manualURL, http.StatusSeeOther)
 		case r.URL.Path+"/" == Root, r.URL.Path == "/" && strings.Contains(r.Header.Get("Accept"), "text/html"):
 			http.Redirect(w, r, Root, http.StatusSeeOther)
 		default:

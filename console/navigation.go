@@ -7,8 +7,8 @@ import (
 	"github.com/xpd-platform/xpd/internal/access"
 )
 
-// manualURL is the address of the manual, which the navigation links to.
-const manualURL = "https://github.com/xpd-platform/xpd/blob/main/docs/"
+// manualURL is the URL path prefix of the manual, which needs no sign-in.
+const manualURL = "/docs/"
 
 // consoleManual is the page of the manual for console pages that have no page of their own.
 const consoleManual = "experiments/console.md"

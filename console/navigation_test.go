@@ -2,7 +2,7 @@ package console_test
 
 import (
 	"net/http"
-	"os"
+	"path"
 	"regexp"
 	"strings"
 	"testing"
@@ -11,7 +11,7 @@ import (
 var (
 	navigationBar = regexp.MustCompile(`(?s)<nav[^>]* aria-label="(Console|Section)">(.*?)</nav>`)
 	consoleLink   = regexp.MustCompile(`href="(/console/[^"]*)"`)
-	manualLink    = regexp.MustCompile(`class="manual" href="https://github.com/xpd-platform/xpd/blob/main/docs/([^"#]+)#?([^"]*)"`)
+	manualLink    = regexp.MustCompile(`class="manual" href="(/docs/[^"#]+)#?([^"]*)"`)
 )
 
 // navigationPaths returns the targets of all links in the navigation bars of a page.
@@ -40,9 +40,8 @@ func TestNavigation_linksToTheManual(t *testing.T) {
 		if link == nil {
 			t.Fatalf("%s has no link to the manual", queue[0])
 		}
-		text, err := os.ReadFile("../docs/" + link[1])
-		check(t, err)
-		if heading := "# " + strings.ReplaceAll(link[2], "-", " "); !strings.Contains(strings.ToLower(string(text)), heading) {
+		target := b.get(path.Join(path.Dir(link[1]), b.get(link[1]).Header().Get("Location")))
+		if target.Code != http.StatusOK || !strings.Contains(target.Body.String(), `<h1 id=`) || !strings.Contains(target.Body.String(), ` id="`+link[2]) {
 			t.Errorf("%s links to the missing heading %s of %s", queue[0], link[2], link[1])
 		}
 	}

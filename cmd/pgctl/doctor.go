@@ -43,7 +43,7 @@ func (c *doctorCmd) Run(ctx context.Context, env *env) error {
 		return err
 	}
 	d := diagnose(cluster, env.fetchNodeViews(ctx, cluster.Members))
-	err = env.print(d, diagnosisText(d))
+	err = env.print(d, diagnosisText(d, env.manualURL(cluster, d.SeenBy)))
 	switch {
 	case err != nil:
 		return err
@@ -127,7 +127,16 @@ func pickReportingView(c client.Cluster, views []failover.NodeView) (failover.No
 	return failover.NodeView{}, false
 }
 
-func diagnosisText(d diagnosis) string {
+// manualURL returns the address at which a node serves the manual, or "" if the node is not a member.
+func (e *env) manualURL(c client.Cluster, node pgcluster.NodeID) string {
+	i := slices.IndexFunc(c.Members, func(m client.ClusterMember) bool { return m.ID == node })
+	if i < 0 {
+		return ""
+	}
+	return e.conn.URL(c.Members[i].HTTP) + "/docs/"
+}
+
+func diagnosisText(d diagnosis, manualURL string) string {
 	var b strings.Builder
 	seen := "seen by " + string(d.SeenBy)
 	if !d.Confirmed {
@@ -137,6 +146,9 @@ func diagnosisText(d diagnosis) string {
 	for _, f := range d.Findings {
 		b.WriteByte('\n')
 		printFinding(&b, f)
+		if manualURL != "" {
+			writeWrapped(&b, "  ", "  manual: %s%s", manualURL, f.Code)
+		}
 	}
 	b.WriteString("\nconnectivity between nodes:\n")
 	printConnectivity(&b, d)

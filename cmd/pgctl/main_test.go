@@ -231,6 +231,7 @@ func (r result) transcript(args ...string) string {
 func golden(t *testing.T, name, got string) {
 	t.Helper()
 	path := filepath.Join("testdata", name)
+	got = regexp.MustCompile(`127\.0\.0\.1:\d+/docs/`).ReplaceAllString(got, "10.0.0.2:8300/docs/") // The test servers have random ports.
 	if *update {
 		if err := os.WriteFile(path, []byte(got), 0o644); err != nil {
 			t.Fatal(err)

@@ -21,7 +21,7 @@ const module = "github.com/xpd-platform/xpd"
 // dependencyOrder lists the top-level directories in dependency order. A package may import only from its own top-level
 // directory and from earlier ones.
 var dependencyOrder = []string{
-	"internal", "migrations", "pgcluster", "experiment", "stats", "tabular", "failover", "notify", "pipeline", "tuning", "report", "api", "client", "feed", "recommend", "console", "simulation", "cmd",
+	"docs", "internal", "migrations", "pgcluster", "experiment", "stats", "tabular", "failover", "notify", "pipeline", "tuning", "report", "api", "client", "feed", "recommend", "console", "simulation", "cmd",
 }
 
 // pure lists the domain packages. They may import each other, gonum, and standard packages without side effects.

@@ -1,0 +1,81 @@
+package manual_test
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/chromedp/chromedp"
+
+	"github.com/xpd-platform/xpd/docs"
+	"github.com/xpd-platform/xpd/internal/manual"
+)
+
+func openBrowser(t *testing.T) context.Context {
+	t.Helper()
+	program, err := exec.LookPath("chromium")
+	if err != nil {
+		t.Skip("Chromium is not installed: make test-cluster installs it")
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	t.Cleanup(cancel)
+	ctx, cancel = chromedp.NewExecAllocator(ctx, append(chromedp.DefaultExecAllocatorOptions[:],
+		chromedp.ExecPath(program), chromedp.NoSandbox, chromedp.WSURLReadTimeout(2*time.Minute))...)
+	t.Cleanup(cancel)
+	tab, cancel := chromedp.NewContext(ctx)
+	t.Cleanup(cancel)
+	return tab
+}
+
+// The site is opened from a directory, which is the case in which browsers allow the least.
+func TestSite_inChromium(t *testing.T) {
+	t.Parallel()
+	tab := openBrowser(t)
+	home, err := manual.New(docs.Files).Write(t.TempDir())
+	check(t, err)
+	root := "file://" + filepath.Dir(home) + "/"
+	evaluate := func(script string) string {
+		result, err := chromedp.Run(tab, chromedp.Evaluate[string](script))
+		check(t, err)
+		return result
+	}
+
+	const markup = `<img src=x> & "zzzz"`
+	check(t, chromedp.Do(tab, chromedp.EmulateViewport(400, 800), chromedp.Navigate(root+"search.html?q="+url.QueryEscape(markup))))
+	if status := evaluate(`document.getElementById("search-status").textContent`); !strings.Contains(status, markup) {
+		t.Errorf("the status %q does not show the query as text", status)
+	}
+	for query, want := range map[string]string{
+		"XPD-D021":                            "reference/doctor-codes.html#xpd-d021",
+		"point-in-time recovery":              "operations/backups.html",
+		"How do I delete a user's data? GDPR": "data/privacy.html",
+		"sample ratio mismatch":               "experiments/results.html",
+		"split brain":                         "operations/high-availability.html",
+		"pgbounc":                             "operations/endpoints.html",
+		"mutually exclusive experiments":      "experiments/layers.html",
+		"rotating certificates":               "operations/security.html",
+	} {
+		results := strings.Fields(evaluate(fmt.Sprintf(`{
+			const box = document.querySelector("input");
+			box.value = %q;
+			box.dispatchEvent(new Event("input"));
+			[...document.querySelectorAll("#search-results a")].slice(0, 5).map((a) => a.getAttribute("href")).join(" ")
+		}`, query)))
+		if !slices.ContainsFunc(results, func(address string) bool { return strings.HasPrefix(address, want) }) {
+			t.Errorf("the first results for %q are %q, which lack %s", query, results, want)
+		}
+	}
+
+	for _, page := range []string{"index.html", "quickstart.html", "experiments/console.html", "reference/pgctl-cli.html", "reference/benchmarks.html"} {
+		check(t, chromedp.Do(tab, chromedp.Navigate(root+page)))
+		if got := evaluate(`[document.documentElement.scrollWidth <= 400, document.querySelector("details").open].join()`); got != "true,false" {
+			t.Errorf("%s on a phone: the page fits and the contents are open: %s, want true,false", page, got)
+		}
+	}
+}

@@ -1,0 +1,109 @@
+package manual_test
+
+import (
+	"html"
+	"io/fs"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"os"
+	"path"
+	"regexp"
+	"strings"
+	"testing"
+	"testing/fstest"
+
+	"github.com/xpd-platform/xpd/docs"
+	"github.com/xpd-platform/xpd/internal/manual"
+)
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func get(site http.Handler, address string) *httptest.ResponseRecorder {
+	w := httptest.NewRecorder()
+	site.ServeHTTP(w, httptest.NewRequest(http.MethodGet, address, nil))
+	return w
+}
+
+// The written site has every page of the repository, equals the served site, and has a target for every link.
+func TestSite_isComplete(t *testing.T) {
+	t.Parallel()
+	site, dir, files := manual.New(docs.Files), t.TempDir(), map[string]string{}
+	_, err := site.Write(dir)
+	check(t, err)
+	check(t, fs.WalkDir(os.DirFS(dir), ".", func(name string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() {
+			return err
+		}
+		text, err := os.ReadFile(path.Join(dir, name))
+		if files[name] = string(text); get(site, "/"+name).Body.String() != files[name] {
+			t.Errorf("the served file %s differs from the written file", name)
+		}
+		return err
+	}))
+	checkLink := func(from, address string) {
+		target, err := url.Parse(html.UnescapeString(address))
+		check(t, err)
+		file := from
+		if target.Path != "" {
+			file = path.Join(path.Dir(from), target.Path)
+		}
+		if text, ok := files[file]; target.Host == "" && (!ok || target.Fragment != "" && !strings.Contains(text, ` id="`+target.Fragment+`"`)) {
+			t.Errorf("%s: the link to %q is broken", from, address)
+		}
+	}
+	links := regexp.MustCompile(`<[^>]* (?:href|src|action)="([^"]*)"|"address":"([^"]*)"`)
+	for name, text := range files {
+		if path.Ext(name) == ".html" || name == "search-index.js" {
+			for _, match := range links.FindAllStringSubmatch(text, -1) {
+				checkLink(name, match[1]+match[2])
+			}
+		}
+	}
+
+	// Messages and the console name Markdown files and the codes of findings.
+	codes, err := fs.ReadFile(docs.Files, "reference/doctor-codes.md")
+	check(t, err)
+	names := regexp.MustCompile(`XPD-D\d+`).FindAllString(string(codes), -1)
+	check(t, fs.WalkDir(os.DirFS("../../docs"), ".", func(name string, _ fs.DirEntry, err error) error {
+		if path.Ext(name) == ".md" {
+			names = append(names, name)
+		}
+		return err
+	}))
+	for _, name := range names {
+		checkLink(name, get(site, "/"+name).Header().Get("Location"))
+	}
+}
+
+func TestSite_rendersMarkdown(t *testing.T) {
+	t.Parallel()
+	site := manual.New(fstest.MapFS{
+		"README.md": {Data: []byte("# Manual\n\n## Guides\n\n| Page | Contents |\n|---|---|\n| [Backups](ops/backups.md) | Restores |\n")},
+		"ops/backups.md": {Data: []byte("# Backups\n\n## The `--to` flag\n\n## Limits\n\n## Limits\n\n<script>alert(1)</script>\n\n" +
+			"See [the index](../README.md#guides) and [the *role*](../../ansible/README.md).\n\n```sql\nSELECT '<b>'\n```\n")},
+	})
+	page := get(site, "/ops/backups.html").Body.String()
+	for _, want := range []string{
+		`<title>Backups · xpd manual</title>`, `<h2 id="the---to-flag">`, `<h2 id="limits-1">`, `<a href="../index.html#guides">`,
+		`the <em>role</em> (ansible/README.md in the source tree).`, `<span class="k">SELECT</span>`, `&lt;b&gt;`,
+		`<h2>Guides</h2>`, `<a href="../ops/backups.html" aria-current="page">Backups</a>`,
+	} {
+		if !strings.Contains(page, want) {
+			t.Errorf("the page lacks %s:\n%s", want, page)
+		}
+	}
+	if strings.Contains(page, "alert(1)") {
+		t.Error("the page has the raw HTML of its source")
+	}
+	for address, want := range map[string]int{"/": http.StatusOK, "/ops/": http.StatusNotFound, "/page.html": http.StatusNotFound} {
+		if got := get(site, address).Code; got != want {
+			t.Errorf("%s has status %d, want %d", address, got, want)
+		}
+	}
+}
