@@ -13,7 +13,10 @@ import (
 	"github.com/xpd-platform/xpd/cmd/internal/clihelp"
 )
 
-const indexHeader = "\n| Command | Description |\n|---|---|\n"
+const (
+	indexHeader     = "\n| Command | Description |\n|---|---|\n"
+	parameterHeader = "\n| Argument or flag | Default | Description |\n|---|---|---|\n"
+)
 
 // Commands renders an index of the application's commands, its global flags, and one section per command.
 // Hidden commands and flags are omitted, as they are in --help.
@@ -32,9 +35,13 @@ func Commands(app *kong.Application, examples clihelp.Examples) string {
 		fmt.Fprintf(&b, "| [`%s`](#%s) | %s |\n", name, strings.ReplaceAll(name, " ", "-"), escapeText(command.Help))
 	}
 	b.WriteString("\n## Global flags\n")
-	writeParameters(&b, app.Node)
+	writeParameters(&b, app.Node, nil)
+	common := findCommonFlags(app.Node)
+	if len(common) > 0 {
+		b.WriteString("\n## Common flags\n\nMany commands have these flags. Each command names the ones that it has.\n" + parameterHeader + strings.Join(common, ""))
+	}
 	for _, command := range visibleChildren(app.Node) {
-		writeCommand(&b, command, examples, "##")
+		writeCommand(&b, command, examples, common, "##")
 	}
 	return b.String()
 }
@@ -54,7 +61,7 @@ func Settings(command *kong.Node, fileFlag string) string {
 	return b.String()
 }
 
-func writeCommand(b *strings.Builder, command *kong.Node, examples clihelp.Examples, heading string) {
+func writeCommand(b *strings.Builder, command *kong.Node, examples clihelp.Examples, common []string, heading string) {
 	fmt.Fprintf(b, "\n%s %s\n\n%s\n", heading, commandName(command), escapeText(command.Help))
 	if command.Detail != "" {
 		fmt.Fprintf(b, "\n%s\n", escapeText(command.Detail))
@@ -71,35 +78,61 @@ func writeCommand(b *strings.Builder, command *kong.Node, examples clihelp.Examp
 	if len(command.Children) > 0 && len(visibleFlags(command)) > 0 {
 		b.WriteString("\nThese flags apply to every subcommand:\n")
 	}
-	writeParameters(b, command)
+	writeParameters(b, command, common)
 	if own := examples.For(command); len(own) > 0 && len(command.Children) == 0 {
 		fmt.Fprintf(b, "\nExamples:\n\n```sh\n%s\n```\n", own)
 	}
 	for _, child := range visibleChildren(command) {
-		writeCommand(b, child, examples, heading+"#")
+		writeCommand(b, child, examples, common, heading+"#")
 	}
 }
 
-// writeParameters writes a table of the command's own arguments and flags, if it has any.
-func writeParameters(b *strings.Builder, command *kong.Node) {
-	flags := visibleFlags(command)
-	if len(command.Positional)+len(flags) == 0 {
-		return
+// findCommonFlags returns the table rows of the flags that many commands have with the same default and description.
+func findCommonFlags(root *kong.Node) (rows []string) {
+	const minUses = 20
+	uses := map[string]int{}
+	for queue := visibleChildren(root); len(queue) > 0; queue = append(queue[1:], visibleChildren(queue[0])...) {
+		for _, flag := range visibleFlags(queue[0]) {
+			row := formatFlagRow(flag)
+			if uses[row]++; uses[row] == minUses {
+				rows = append(rows, row)
+			}
+		}
 	}
-	b.WriteString("\n| Argument or flag | Default | Description |\n|---|---|---|\n")
+	slices.Sort(rows)
+	return rows
+}
+
+// writeParameters writes a table of the command's own arguments and flags. It only names the flags whose rows are in common.
+func writeParameters(b *strings.Builder, command *kong.Node, common []string) {
+	var rows, commonNames []string
 	for _, argument := range command.Positional {
-		fmt.Fprintf(b, "| %s | %s | %s |\n", formatCode(argument.Summary()), describeDefault(argument), describeValue(argument))
+		rows = append(rows, fmt.Sprintf("| %s | %s | %s |\n", formatCode(argument.Summary()), describeDefault(argument), describeValue(argument)))
 	}
-	for _, flag := range flags {
-		description := describeValue(flag.Value)
-		if len(flag.Aliases) > 0 {
-			description += " Alias: " + formatCode("--"+strings.Join(flag.Aliases, ", --")) + "."
+	for _, flag := range visibleFlags(command) {
+		if row := formatFlagRow(flag); slices.Contains(common, row) {
+			commonNames = append(commonNames, "--"+flag.Name)
+		} else {
+			rows = append(rows, row)
 		}
-		if len(flag.Envs) > 0 {
-			description += " Environment: " + formatCode(flag.Envs...) + "."
-		}
-		fmt.Fprintf(b, "| %s | %s | %s |\n", formatCode(flagSyntax(flag)), describeDefault(flag.Value), description)
 	}
+	if len(rows) > 0 {
+		b.WriteString(parameterHeader + strings.Join(rows, ""))
+	}
+	if len(commonNames) > 0 {
+		fmt.Fprintf(b, "\n[Common flags](#common-flags): %s.\n", formatCode(commonNames...))
+	}
+}
+
+func formatFlagRow(flag *kong.Flag) string {
+	description := describeValue(flag.Value)
+	if len(flag.Aliases) > 0 {
+		description += " Alias: " + formatCode("--"+strings.Join(flag.Aliases, ", --")) + "."
+	}
+	if len(flag.Envs) > 0 {
+		description += " Environment: " + formatCode(flag.Envs...) + "."
+	}
+	return fmt.Sprintf("| %s | %s | %s |\n", formatCode(flagSyntax(flag)), describeDefault(flag.Value), description)
 }
 
 func visibleChildren(command *kong.Node) []*kong.Node {

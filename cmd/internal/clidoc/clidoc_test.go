@@ -57,6 +57,30 @@ func TestCommands(t *testing.T) {
 	}
 }
 
+func TestCommands_describesCommonFlagsOnce(t *testing.T) {
+	t.Parallel()
+	type command struct {
+		Server string `help:"Address of a node."`
+	}
+	var cli struct {
+		A, B, C, D, E, F, G, H, I, J, K, L, M, N, O, P, Q, R, S, T command `cmd:""`
+
+		Other struct {
+			Server string `help:"Address of a proxy."`
+		} `cmd:""`
+	}
+	parser, err := kong.New(&cli, kong.Name("tool"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := Commands(parser.Model, clihelp.ParseExamples(""))
+	for text, want := range map[string]int{"Address of a node.": 1, "Address of a proxy.": 1, "(#common-flags): `--server`.": 20} {
+		if n := strings.Count(got, text); n != want {
+			t.Errorf("the reference has %q %d times, want %d", text, n, want)
+		}
+	}
+}
+
 func TestSettings(t *testing.T) {
 	t.Parallel()
 	got := Settings(sampleModel(t).Children[0], "config")
