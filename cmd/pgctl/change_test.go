@@ -123,7 +123,7 @@ func TestChanges(t *testing.T) {
 		"node_set_back":            {args: []string{"node", "set", "n3", "zone=", "nosync=false", "--yes"}},
 		"node_set_bad":             {args: []string{"node", "set", "n3", "colour=red"}, code: exitFailed},
 		"settings":                 {args: []string{"settings"}},
-		"settings_set":             {args: []string{"settings", "set", "--k", "1", "work_mem=64MB", "log_statement=ddl"}, change: taking("log_statement")},
+		"settings_set":             {args: []string{"settings", "set", "--k", "1", "work_mem=64MB", "shared_buffers=4GB"}, change: taking("shared_buffers")},
 		"settings_set_no_wait":     {args: []string{"settings", "set", "work_mem=64MB", "--no-wait"}},
 		"settings_set_refused":     {args: []string{"settings", "set", "log_statement=dll"}, change: refusing, code: exitFailed},
 		"settings_set_mended":      {args: []string{"settings", "set", "log_statement=ddl"}, change: absentRefusing},

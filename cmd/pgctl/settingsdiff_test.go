@@ -24,11 +24,11 @@ func (a agent) Submit(context.Context, pgcluster.Order) error { return errors.Ne
 func tuned(nodes map[pgcluster.NodeID]*node) {
 	const conf = "/var/lib/xpd/pg/conf/postgresql.conf"
 	for id, n := range nodes {
-		n.state.Settings.Postgres = map[string]string{"work_mem": "64MB", "max_connections": "300", "log_statement": "ddl"}
+		n.state.Settings.Postgres = map[string]string{"work_mem": "64MB", "max_connections": "300", "lc_time": "de_DE.utf8"}
 		n.state.Settings.Version = 12
 		n.change(id, func(r *pgcluster.Report) { r.Config = 12 })
 		n.running = []pgcluster.RunningSetting{
-			{Name: "log_statement", Value: "ddl", Written: "ddl", File: conf},
+			{Name: "lc_time", Value: "de_DE.utf8", Written: "de_DE.utf8", File: conf},
 			{Name: "max_connections", Value: "300", Written: "300", File: conf},
 			{Name: "shared_buffers", Value: "4GB", Written: "4096MB", File: conf},
 			{Name: "work_mem", Value: "64MB", Written: "64MB", File: conf},
@@ -45,7 +45,7 @@ func detuned(nodes map[pgcluster.NodeID]*node) {
 	}
 	nodes["n1"].change("n1", func(r *pgcluster.Report) { r.Overrides = []string{"fsync=off"} })
 	nodes["n2"].change("n2", func(r *pgcluster.Report) {
-		r.Refused = []string{"log_statement=ddl: invalid value for parameter"}
+		r.Refused = []string{"lc_time=de_DE.utf8: invalid value for parameter"}
 	})
 	nodes["n2"].running = append(nodes["n2"].running[1:], pgcluster.RunningSetting{
 		Name: "random_page_cost", Value: "1.1", Written: "1.1", File: "/var/lib/xpd/pg/data/postgresql.auto.conf",

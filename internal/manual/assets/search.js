@@ -7,7 +7,7 @@
   const maxResultsPerPage = 3;
   const snippetLength = 220;
   const wordPattern = /[\p{L}\p{N}]+/gu;
-  const stopWords = new Set(`a an and are as at be by can could do does for from how i if in is it my of on or our should that the there this
+  const stopWords = new Set(`a an and are as at be by can could do does for from how i if in is it my of on one or our should that the there this
     to we what when where which why will with you your`.split(/\s+/));
 
   // stem removes common English endings, so that "restores", "restored" and "restoring" match "restore".
