@@ -5,13 +5,13 @@
 #
 # The script always checks Go, which it never installs. It normally provides PostgreSQL's server
 # binaries, the C and C++ compilers and, for root, the tools that partition networks. A purpose adds:
-#   test        zsh, fish, OpenSSL, curl, Python, Node.js and PgBouncer, which some tests run
+#   test        zsh, fish, OpenSSL, curl, Python, Django, Node.js and PgBouncer, which some tests run
 #   sdks        curl, Python with venv, Node.js with npm, and PHP and Java for the examples
 #   lint        flake8, mypy, ESLint and TypeScript, instead of PostgreSQL
 #   engine      only the C++ compiler, which links the report engine
 #   package     only the C++ compilers for the architectures in ARCHS (default: amd64 and arm64)
 #   backups     pgBackRest and the AWS CLI
-#   endpoints   PgBouncer and HAProxy, without their services, and the drivers psycopg and JDBC
+#   endpoints   PgBouncer and HAProxy, without their services, Django, and the drivers psycopg and JDBC
 #   soak        pgBackRest and PgBouncer
 #   compat      pgBackRest, and PostgreSQL 15, which all releases support
 #   cluster     the packages of test, sdks, endpoints, compat and patroni, Chromium, Ansible and ansible-lint
@@ -147,6 +147,10 @@ missing_packages() {
   fi
   if is_for test endpoints cluster soak; then
     [[ -x /usr/sbin/pgbouncer ]] || echo pgbouncer
+  fi
+  if is_for test endpoints cluster; then
+    is_installed python3-django || echo python3-django
+    is_installed python3-psycopg2 || echo python3-psycopg2
   fi
   if is_for endpoints cluster; then
     [[ -x /usr/sbin/haproxy ]] || echo haproxy
