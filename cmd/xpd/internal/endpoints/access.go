@@ -21,14 +21,6 @@ type hbaRule struct {
 	Invalid          bool // PostgreSQL cannot parse the line
 }
 
-// loginRole is a role that may use the endpoints if a rule admits it.
-type loginRole struct {
-	Name      string
-	Verifier  string   // the SCRAM verifier
-	Groups    []string // the role itself, and all roles of which it is a direct or indirect member
-	Databases []string // the databases on which the role has the CONNECT privilege
-}
-
 // accessFiles is PgBouncer's access configuration. The zero value admits nobody.
 type accessFiles struct {
 	hba         string   // the content of auth_hba_file
@@ -36,20 +28,13 @@ type accessFiles struct {
 	unsupported []string // the rules that were made stricter, each with the reason
 }
 
-// maxVerifierLength is below the limit at which PgBouncer would stop reading its auth_file. Any role can store a long
-// verifier for itself.
-const maxVerifierLength = 512
-
 // translateAccess converts PostgreSQL's rules for PgBouncer. The result never admits a login that the rules reject, that
 // comes from outside the allowed networks, or that lacks the role's password.
 //
-// PgBouncer skips lines that it cannot parse, even those that reject. The result therefore contains only quoted names and
-// numeric networks. Naming each role and database also rejects logins that an already open server connection would
-// otherwise serve, such as those of a role that has lost its CONNECT privilege.
+// PgBouncer skips lines that it cannot parse, even those that reject. The result therefore contains only quoted names,
+// numeric networks and the keyword all. The result does not depend on which databases exist, so a client can log in
+// immediately after CREATE DATABASE. PostgreSQL checks the CONNECT privilege when PgBouncer logs in.
 func translateAccess(rules []hbaRule, roles []loginRole, allowed []netip.Prefix) *accessFiles {
-	roles = slices.DeleteFunc(slices.Clone(roles), func(r loginRole) bool {
-		return !isQuotable(r.Name) || !isQuotable(r.Verifier) || len(r.Verifier) > maxVerifierLength
-	})
 	var hba, users strings.Builder
 	for _, role := range roles {
 		fmt.Fprintf(&users, "%s %s\n", quoteName(role.Name), quoteName(role.Verifier))
@@ -139,16 +124,20 @@ func (r hbaRule) intersectNetworks(allowed []netip.Prefix) (networks []netip.Pre
 	return networks, true
 }
 
-// matchDatabases returns the quoted list of the role's databases for which the rule might match the role.
+// matchDatabases returns PgBouncer's list of the databases for which the rule might match the role.
 func (r hbaRule) matchDatabases(role loginRole) string {
 	if !slices.ContainsFunc(r.Users, func(token string) bool { return r.isAmbiguous(token) || matchesUser(token, role) }) {
 		return ""
 	}
 	var quoted []string
-	for _, name := range role.Databases {
-		matches := func(token string) bool { return r.isAmbiguous(token) || matchesDatabase(token, name, role) }
-		if name != consoleDatabase && isQuotable(name) && slices.ContainsFunc(r.Databases, matches) {
-			quoted = append(quoted, quoteName(name))
+	for _, token := range r.Databases {
+		if token == "all" || r.isAmbiguous(token) {
+			return "all"
+		}
+		for _, name := range expandDatabase(token, role) {
+			if isQuotable(name) {
+				quoted = append(quoted, quoteName(name))
+			}
 		}
 	}
 	return strings.Join(quoted, ",")
@@ -161,18 +150,17 @@ func matchesUser(token string, role loginRole) bool {
 	return token == "all" || token == role.Name
 }
 
-func matchesDatabase(token, database string, role loginRole) bool {
+// expandDatabase returns the databases that a token other than all stands for.
+func expandDatabase(token string, role loginRole) []string {
 	switch token {
-	case "all":
-		return true
 	case "sameuser":
-		return database == role.Name
+		return []string{role.Name}
 	case "samerole", "samegroup":
-		return slices.Contains(role.Groups, database)
+		return role.Groups
 	case "replication": // The keyword matches only physical replication.
-		return false
+		return nil
 	}
-	return token == database
+	return []string{token}
 }
 
 // isAmbiguous reports whether the matches of a token are unknown. This applies to a regular expression, and to a keyword

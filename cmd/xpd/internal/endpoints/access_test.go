@@ -3,6 +3,7 @@ package endpoints
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"os"
 	"strings"
@@ -70,27 +71,35 @@ func TestTranslateAccess(t *testing.T) {
 	m, err := New(validOptions())
 	must(t, err)
 	for _, tt := range []struct{ rules, want, unsupported string }{
-		{"host all all all scram-sha-256", "host ann,postgres ann 10.0.0.0/8 scram-sha-256\nhost ann,postgres bob 10.0.0.0/8 scram-sha-256", ""},
+		{"host all all all scram-sha-256", "host all ann 10.0.0.0/8 scram-sha-256\nhost all bob 10.0.0.0/8 scram-sha-256", ""},
 		{"host ann bob 10.1.2.3/16 reject\nhost ann bob 0.0.0.0/0 md5", "host ann bob 10.1.0.0/16 reject\nhost ann bob 10.0.0.0/8 scram-sha-256", ""},
 		{"hostnossl ann +staff 10.1.0.0 255.255.0.0 trust", "hostnossl ann ann 10.1.0.0/16 scram-sha-256", ""},
-		{"hostnogssenc sameuser all all md5", "host ann ann 10.0.0.0/8 scram-sha-256", ""},
-		{"host samerole all all reject", "host ann ann 10.0.0.0/8 reject", ""},
+		{"hostnogssenc sameuser all all md5", "host ann ann 10.0.0.0/8 scram-sha-256\nhost bob bob 10.0.0.0/8 scram-sha-256", ""},
+		{"host samerole ann all reject", "host staff,team,ann ann 10.0.0.0/8 reject", ""},
 		{"local all all trust\nhost replication all all md5\nhost all xpd all ident\nhost all all ::/0 md5\nhost all all 11.0.0.0/8 md5", "", ""},
 		{"host ann bob 10.1.0.0/16 ident", "host ann bob 10.1.0.0/16 reject", "line 1 (method ident)"},
 		{"host ann bob samenet reject", "host ann bob 10.0.0.0/8 reject", "line 1 (address samenet)"},
 		{"host ann bob 10.0.0.1 255.0.0.255 reject", "host ann bob 10.0.0.0/8 reject", "line 1 (address 10.0.0.1)"},
 		{"host ann bob app.invalid md5", "", "line 1 (address app.invalid)"},
 		{`host ann "all" all md5`, "", "line 1 (regular expression or quoted keyword)"},
-		{"host /^a bob all reject", "host ann,postgres bob 10.0.0.0/8 reject", "line 1 (regular expression or quoted keyword)"},
+		{"host /^a bob all reject", "host all bob 10.0.0.0/8 reject", "line 1 (regular expression or quoted keyword)"},
 		{"host all all all md5\nnonsense", "", "line 2 (invalid, so all logins are rejected)"},
 	} {
 		must(t, os.WriteFile(s.hbaFile, []byte(tt.rules+"\n"), 0o600))
-		rules, roles, err := readCatalog(t.Context(), conn)
+		c, err := readCatalog(t.Context(), conn, m.networks, "")
 		must(t, err)
-		files := translateAccess(rules, roles, m.networks)
+		files := c.access
 		got := []string{strings.TrimSpace(strings.ReplaceAll(files.hba, `"`, "")), strings.Join(files.unsupported, ",")}
 		if diff := cmp.Diff([]string{tt.want, tt.unsupported}, got); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", tt.rules, diff)
+		}
+	}
+	for method, want := range map[string]bool{"md5": true, "scram-sha-256": false} {
+		must(t, os.WriteFile(s.hbaFile, []byte("host all all all "+method+"\n"), 0o600))
+		c, err := readCatalog(t.Context(), conn, m.networks, "")
+		must(t, err)
+		if findings := fmt.Sprint(c.diagnose()); strings.Contains(findings, "MD5 hashes: old") != want {
+			t.Errorf("with the method %s, the findings are %s", method, findings)
 		}
 	}
 }
@@ -109,13 +118,13 @@ func TestCatalogWatcher_rejectsLoginsWhenRulesAreOutdated(t *testing.T) {
 	m, err := New(o)
 	must(t, err)
 	w, start := m.catalogs[0], time.Now()
-	w.access = &accessFiles{hba: "earlier rules"}
+	w.catalog = &catalog{access: &accessFiles{hba: "earlier rules"}}
 	w.followRoute(route{action: actionServe, target: target{o.Self, 1}})
 	for _, elapsed := range []time.Duration{0, maxCatalogFailure - 1, maxCatalogFailure} {
-		w.refreshAccess(t.Context(), start.Add(elapsed))
-		access, err := w.currentAccess()
-		if outdated := elapsed == maxCatalogFailure; (access.hba == "") != outdated || (err != nil) != outdated {
-			t.Errorf("after %v: rules %q, error %v", elapsed, access.hba, err)
+		w.refresh(t.Context(), start.Add(elapsed))
+		c, err := w.current()
+		if outdated := elapsed == maxCatalogFailure; (c.access.hba == "") != outdated || (err != nil) != outdated {
+			t.Errorf("after %v: rules %q, error %v", elapsed, c.access.hba, err)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"regexp"
 	"time"
 
 	"github.com/xpd-platform/xpd/pgcluster"
@@ -16,10 +17,14 @@ type Config struct {
 	Allow        []string      `name:"endpoint-allow" env:"XPD_ENDPOINT_ALLOW" placeholder:"NETWORK" help:"Address or network from which clients can log in through the endpoints, if pg_hba.conf also admits them. Required unless the node listens on loopback. Repeatable."`
 	MaxLag       time.Duration `name:"endpoint-max-lag" default:"10s" env:"XPD_ENDPOINT_MAX_LAG" placeholder:"DURATION" help:"Maximum replay lag of the standby behind the standby endpoint."`
 	DrainTimeout time.Duration `name:"endpoint-drain" default:"500ms" env:"XPD_ENDPOINT_DRAIN" placeholder:"DURATION" help:"Time that transactions on the pooled endpoint get to finish before a switchover or restart."`
-	PoolSize     int           `name:"endpoint-pool-size" default:"10" env:"XPD_ENDPOINT_POOL_SIZE" placeholder:"N" help:"Server connections of this node's pooled endpoint for each pair of role and database."`
-	MaxClients   int           `name:"endpoint-max-clients" default:"2000" env:"XPD_ENDPOINT_MAX_CLIENTS" placeholder:"N" help:"Maximum number of client connections to each endpoint of this node."`
+	PoolSize     int           `name:"endpoint-pool-size" default:"10" env:"XPD_ENDPOINT_POOL_SIZE" placeholder:"N" help:"Server connections of this node's pooled endpoint for each pair of role and database, unless the role has the setting xpd.pool_size."`
+	MaxClients   int           `name:"endpoint-max-clients" default:"2000" env:"XPD_ENDPOINT_MAX_CLIENTS" placeholder:"N" help:"Client connections of one role to each endpoint of this node, unless the role has the setting xpd.max_clients."`
 	Program      string        `name:"pgbouncer" env:"XPD_PGBOUNCER" type:"path" placeholder:"FILE" help:"PgBouncer binary for the endpoints (default: pgbouncer on PATH or in /usr/sbin)."`
+
+	IgnoredParameters []string `name:"endpoint-ignore-startup-parameters" env:"XPD_ENDPOINT_IGNORE_STARTUP_PARAMETERS" placeholder:"NAME" help:"Connection parameter, such as options, that the endpoints ignore instead of rejecting the client. The parameter then has no effect. Repeatable."`
 }
+
+var parameterName = regexp.MustCompile(`^[A-Za-z0-9_.]+$`)
 
 const (
 	minMaxLag       = 3 * time.Second // The lag is measured with status reports, which can be a second old.
@@ -40,6 +45,11 @@ func (c Config) check(self pgcluster.Member) error {
 		return fmt.Errorf("--endpoint-pool-size must be at least 1, got %d", c.PoolSize)
 	case c.MaxClients < 1:
 		return fmt.Errorf("--endpoint-max-clients must be at least 1, got %d", c.MaxClients)
+	}
+	for _, name := range c.IgnoredParameters {
+		if !parameterName.MatchString(name) {
+			return fmt.Errorf("--endpoint-ignore-startup-parameters %q is not the name of a parameter, such as options", name)
+		}
 	}
 	for _, used := range []int{self.HTTPPort, self.RaftPort, self.PGPort} {
 		if c.Port <= used && used <= last {

@@ -2,8 +2,9 @@
 //
 // Each port is a PgBouncer process that this package configures and steers. A router (route.go) derives the port's
 // destination from the cluster state, and the port (port.go) makes PgBouncer follow. The destination's pg_hba.conf rules
-// and roles (catalog.go) become PgBouncer's access rules (access.go). docs/internals/decisions/endpoints.md explains the
-// design.
+// and roles (catalog.go) become PgBouncer's access rules (access.go) and limits (limits.go). When a change makes the
+// server sessions of a pool differ from a new direct session, the port reconnects the pool (renewal.go).
+// docs/internals/decisions/endpoints.md explains the design.
 package endpoints
 
 import (
@@ -35,6 +36,8 @@ type Options struct {
 	Observe func() (Observation, <-chan struct{})
 	// Connect opens a superuser session on a member's PostgreSQL.
 	Connect func(context.Context, pgcluster.Member) (*pgx.Conn, error)
+	// ConnectDatabase is like Connect, but for an application's database on a server of the given major version.
+	ConnectDatabase func(ctx context.Context, m pgcluster.Member, database string, major int) (*pgx.Conn, error)
 
 	Logger   *slog.Logger
 	Registry *prometheus.Registry
@@ -56,10 +59,12 @@ type Manager struct {
 	metrics  *metrics
 	ports    []*port
 	catalogs []*catalogWatcher
+	schemas  *schemaWatcher
 
 	mu          sync.Mutex
 	drained     uint64        // see pgcluster.Endpoints.Drained
 	drainSignal chan struct{} // closed and replaced when drained changes
+	orders      poolOrders
 }
 
 // New validates the options. A missing PgBouncer is a finding and not an error, because the cluster still needs the node.
@@ -70,7 +75,7 @@ func New(o Options) (*Manager, error) {
 	}
 	m := &Manager{options: o, networks: networks, metrics: newMetrics(o.Registry), drainSignal: make(chan struct{})}
 	primary, standby := newCatalogWatcher(m), newCatalogWatcher(m)
-	m.catalogs = []*catalogWatcher{primary, standby}
+	m.catalogs, m.schemas = []*catalogWatcher{primary, standby}, newSchemaWatcher(m, primary)
 	for i, kind := range pgcluster.EndpointKinds() {
 		catalog := primary
 		if kind == pgcluster.EndpointStandby {
@@ -87,6 +92,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	for _, catalog := range m.catalogs {
 		wg.Go(func() { catalog.run(ctx) })
 	}
+	wg.Go(func() { m.schemas.run(ctx) })
 	for _, p := range m.ports {
 		wg.Go(func() { p.run(ctx) })
 	}
@@ -112,4 +118,22 @@ func (m *Manager) confirmDrain(epoch uint64) bool {
 	close(m.drainSignal)
 	m.drained, m.drainSignal = epoch, make(chan struct{})
 	return true
+}
+
+// wakeup makes a loop run its next step without delay. Calls before that step are merged.
+type wakeup chan struct{}
+
+func newWakeup() wakeup { return make(wakeup, 1) }
+
+func (w wakeup) send() {
+	select {
+	case w <- struct{}{}:
+	default:
+	}
+}
+
+func (m *Manager) wakePorts() {
+	for _, p := range m.ports {
+		p.wakeup.send()
+	}
 }

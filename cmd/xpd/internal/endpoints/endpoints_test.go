@@ -1,22 +1,17 @@
 package endpoints
 
 import (
-	"context"
 	"fmt"
 	"net"
 	"os"
-	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/xpd-platform/xpd/failover/wire"
 	"github.com/xpd-platform/xpd/internal/finding"
-	"github.com/xpd-platform/xpd/internal/pgtemp"
-	"github.com/xpd-platform/xpd/internal/pgtest"
-	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -29,6 +24,7 @@ func TestNew_rejectsInvalidFlags(t *testing.T) {
 		"--endpoint-drain":          func(o *Options) { o.DrainTimeout = time.Hour },
 		"--endpoint-pool-size":      func(o *Options) { o.PoolSize = 0 },
 		"--endpoint-max-clients":    func(o *Options) { o.MaxClients = 0 },
+		`"a b" is not`:              func(o *Options) { o.IgnoredParameters = []string{"a b"} },
 		`"office" is not`:           func(o *Options) { o.Allow = []string{"10.0.0.1", "office"} },
 		"requires --endpoint-allow": func(o *Options) { o.Allow, o.Self.Host = nil, "10.0.0.1" },
 	} {
@@ -53,7 +49,7 @@ func TestDiagnose(t *testing.T) {
 		{portStatus{since: now, failure: missing}, codeUnavailable},
 		{portStatus{Endpoint: open, program: Program{"pgbouncer", 1, 21}}, ""},
 		{portStatus{Endpoint: open, program: Program{"pgbouncer", 1, 20}}, codePreparedStatements},
-		{portStatus{Endpoint: open, longestWait: waitingAfter}, codeClientsWaiting},
+		{portStatus{Endpoint: open, slowest: wire.EndpointPool{LongestWait: waitingAfter}}, codeClientsWaiting},
 		{portStatus{Endpoint: open, refusal: "rejected", refusedAt: now.Add(-refusalMemory)}, ""},
 	} {
 		var got finding.Code
@@ -78,34 +74,8 @@ host all all 127.0.0.4/32 ident
 host ann all 127.0.0.0/24 scram-sha-256
 `), 0o600))
 	s.Exec(0, "SELECT pg_reload_conf()")
-	dir, err := pgtemp.NewDir()
-	must(t, err)
-	t.Cleanup(func() { must(t, dir.Remove()) })
-	o := validOptions()
-	o.Allow, o.Dir, o.Connect = nil, dir.Path+"/pooler", s.connect
-	o.User, err = pgtest.Credential()
-	must(t, err)
-	o.Observe = func() (Observation, <-chan struct{}) {
-		observation := observeHealthy(time.Minute)
-		observation.State.Members = []pgcluster.Member{{ID: "n1", Host: "127.0.0.1", PGPort: s.Ports()[0]}}
-		return observation, nil
-	}
-	m, err := New(o)
-	must(t, err)
-	number := pgtest.FreePorts(t, 1)[0]
-	m.ports = []*port{newPort(m, pgcluster.EndpointPrimary, number, m.catalogs[0])}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	defer cancel()
-	wg.Go(func() { _ = m.Run(ctx) })
-	waitUntil := func(done func() bool) {
-		t.Helper()
-		if poll.Until(ctx, 20*time.Millisecond, func(context.Context) (bool, error) { return done(), nil }) != nil {
-			t.Fatalf("timed out with the findings %v", m.Findings())
-		}
-	}
-	waitUntil(func() bool { return m.Status().Ports[0].State == pgcluster.EndpointOpen })
+	f := startNode(t, s, func(*Options) {})
+	ctx, number := t.Context(), f.ports[0].number
 
 	for _, tt := range []struct{ from, login, want string }{
 		{"127.0.0.2", "user=ann password=p dbname=ann", "<nil>"},
@@ -127,9 +97,29 @@ host ann all 127.0.0.0/24 scram-sha-256
 			t.Errorf("%s from %s: got %v, want %s", tt.login, tt.from, err, tt.want)
 		}
 	}
-	for _, code := range []finding.Code{codeUnsupportedRules, codeNodeRejected} {
-		waitUntil(func() bool {
-			return slices.ContainsFunc(m.Findings(), func(f finding.Finding) bool { return f.Code == code })
-		})
+	f.awaitFinding(t, codeUnsupportedRules, "line 5")
+	f.awaitFinding(t, codeNodeRejected, "bob")
+}
+
+func TestPort_backsOffInACrashLoop(t *testing.T) {
+	t.Parallel()
+	f := startNode(t, startServer(t), func(*Options) {})
+	f.stop()
+	p, ctx := f.ports[0], t.Context()
+	r := p.router.chooseRoute(f.observe())
+	var previous time.Duration
+	for crash := range 3 {
+		p.retryAt = time.Time{}
+		must(t, p.serveTarget(ctx, r))
+		now := time.Now()
+		if crash == 2 {
+			now = now.Add(stableAfter)
+		}
+		p.delayRestart(now)
+		p.stopPgBouncer(ctx)
+		if grew := p.retryDelay > previous; grew != (crash < 2) {
+			t.Errorf("crash %d: the delay went from %v to %v", crash, previous, p.retryDelay)
+		}
+		previous = p.retryDelay
 	}
 }

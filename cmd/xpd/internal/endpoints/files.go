@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
+	"strings"
 
 	"github.com/xpd-platform/xpd/pgcluster"
 )
@@ -15,6 +17,8 @@ type settings struct {
 	port        int
 	hba, users  string
 	ca, keyPair string // in PEM format; empty without TLS
+	limits      poolLimits
+	peers       peerList
 }
 
 // commonINI applies to all ports. File names are relative to PgBouncer's working directory. The TCP timeouts close
@@ -33,11 +37,13 @@ auth_hba_file = %s
 auth_file = %s
 admin_users = %s
 max_client_conn = %d
-ignore_startup_parameters = extra_float_digits
+default_pool_size = %d
+max_user_connections = %d
+ignore_startup_parameters = %s
+query_wait_timeout = %d
 server_connect_timeout = 5
 server_login_retry = 0.1
 server_idle_timeout = 60
-query_wait_timeout = 60
 tcp_keepidle = 10
 tcp_keepintvl = 5
 tcp_keepcnt = 4
@@ -57,6 +63,10 @@ server_tls_sslmode = verify-full
 server_tls_ca_file = %[2]s
 `
 
+// consoleRules keeps clients out of the admin console, which the keyword all in later rules would match.
+const consoleRules = "local " + consoleDatabase + " " + consoleUser + " scram-sha-256\n" +
+	"host " + consoleDatabase + " all 0.0.0.0/0 reject\nhost " + consoleDatabase + " all ::/0 reject\n"
+
 // finalRules makes all versions of PgBouncer give the same error for a login that no other rule matches.
 const finalRules = "host all all 0.0.0.0/0 reject\nhost all all ::/0 reject\n"
 
@@ -67,19 +77,24 @@ func (b *pgbouncer) usersFile() string { return b.fileName(fmt.Sprintf("users%d"
 
 func (b *pgbouncer) renderINI(s settings) string {
 	o := b.options
-	ini := fmt.Sprintf(commonINI, s.host, s.port, o.Self.Host, b.port, b.fileName("hba"), b.usersFile(), consoleUser, o.MaxClients+1)
+	ignored := strings.Join(slices.Concat([]string{"extra_float_digits"}, o.IgnoredParameters), ",")
+	ini := fmt.Sprintf(commonINI, s.host, s.port, o.Self.Host, b.port, b.fileName("hba"), b.usersFile(), consoleUser,
+		s.limits.totalClients+1, s.limits.largestPool, s.limits.roleServers, ignored, waitSeconds)
 	if b.kind == pgcluster.EndpointPooled {
-		ini += fmt.Sprintf("pool_mode = transaction\ndefault_pool_size = %d\n", o.PoolSize)
+		ini += "pool_mode = transaction\n"
 		if b.program.tracksPreparedStatements() {
 			ini += "max_prepared_statements = 200\n"
 		}
 	} else { // With a lifetime of 0, each server connection serves one client and ends with that client.
-		ini += fmt.Sprintf("pool_mode = session\ndefault_pool_size = %d\nserver_lifetime = 0\nserver_reset_query =\n", o.MaxClients)
+		ini += "pool_mode = session\nserver_lifetime = 0\nserver_reset_query =\n"
 	}
 	if s.ca != "" {
 		ini += fmt.Sprintf(tlsINI, b.fileName("pem"), b.fileName("ca"))
 	}
-	return ini
+	if b.program.forwardsCancelRequests() {
+		ini += s.peers.renderINI()
+	}
+	return ini + "\n[users]\n" + s.limits.users
 }
 
 // writeFiles writes PgBouncer's configuration. The files need no fsync, because each start writes them again.
@@ -103,7 +118,7 @@ func (b *pgbouncer) writeFiles(s settings) error {
 	b.generation++
 	files := map[string]string{
 		b.fileName("ini"): b.renderINI(s),
-		b.fileName("hba"): fmt.Sprintf("local %s %s scram-sha-256\n%s", consoleDatabase, consoleUser, s.hba+finalRules),
+		b.fileName("hba"): consoleRules + s.hba + finalRules,
 		b.usersFile():     fmt.Sprintf("%s %s\n%s", quoteName(consoleUser), quoteName(b.password), s.users),
 	}
 	if s.ca != "" {

@@ -1,10 +1,6 @@
 package endpoints
 
 import (
-	"context"
-	"strconv"
-	"time"
-
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
@@ -43,38 +39,18 @@ func newMetrics(registry *prometheus.Registry) *metrics {
 	return m
 }
 
-// collectStats updates the port's gauges once per statsInterval. The query also detects a hanging PgBouncer.
-func (p *port) collectStats(ctx context.Context) (err error) {
-	if time.Since(p.statsAt) < statsInterval {
-		return nil
+// observePools updates the gauges of a port.
+func (m *metrics) observePools(kind pgcluster.EndpointKind, pools []pool) {
+	var sum pool
+	for _, p := range pools {
+		sum.clients, sum.waiting = sum.clients+p.clients, sum.waiting+p.waiting
+		sum.active, sum.idle = sum.active+p.active, sum.idle+p.idle
+		sum.longestWait = max(sum.longestWait, p.longestWait)
 	}
-	p.statsAt = time.Now()
-	var pools []consoleRow
-	if p.pgbouncer != nil {
-		if pools, err = p.pgbouncer.runCommands(ctx, "SHOW POOLS"); err != nil {
-			return err
-		}
-	}
-	sums, longestWait := map[string]float64{}, 0.0
-	for _, pool := range pools {
-		if pool["database"] == consoleDatabase {
-			continue
-		}
-		values := map[string]float64{}
-		for column, text := range pool {
-			values[column], _ = strconv.ParseFloat(text, 64) // The text columns are not used.
-			sums[column] += values[column]
-		}
-		longestWait = max(longestWait, values["maxwait"]+values["maxwait_us"]/1e6)
-	}
-	m, kind := p.manager.metrics, string(p.kind)
-	m.clients.WithLabelValues(kind, "active").Set(sums["cl_active"])
-	m.clients.WithLabelValues(kind, "waiting").Set(sums["cl_waiting"])
-	m.servers.WithLabelValues(kind, "active").Set(sums["sv_active"])
-	m.servers.WithLabelValues(kind, "idle").Set(sums["sv_idle"] + sums["sv_used"])
-	m.longestWait.WithLabelValues(kind).Set(longestWait)
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.status.longestWait = time.Duration(longestWait * float64(time.Second))
-	return nil
+	label := string(kind)
+	m.clients.WithLabelValues(label, "active").Set(float64(sum.clients - sum.waiting))
+	m.clients.WithLabelValues(label, "waiting").Set(float64(sum.waiting))
+	m.servers.WithLabelValues(label, "active").Set(float64(sum.active))
+	m.servers.WithLabelValues(label, "idle").Set(float64(sum.idle))
+	m.longestWait.WithLabelValues(label).Set(sum.longestWait.Seconds())
 }

@@ -36,6 +36,8 @@ func FindProgram(ctx context.Context, path string) (Program, error) {
 			path = "/usr/sbin/pgbouncer"
 		}
 	}
+	ctx, cancel := context.WithTimeout(ctx, consoleTimeout)
+	defer cancel()
 	out, err := exec.CommandContext(ctx, path, "--version").Output()
 	if err != nil {
 		return Program{}, fmt.Errorf("cannot run PgBouncer (install it with apt-get install pgbouncer): %w", err)
@@ -48,20 +50,29 @@ func FindProgram(ctx context.Context, path string) (Program, error) {
 	return p, nil
 }
 
-func (p Program) tracksPreparedStatements() bool { return p.major > 1 || p.minor >= 21 }
+func (p Program) isAtLeast(minor int) bool { return p.major > 1 || p.minor >= minor }
+
+func (p Program) forwardsCancelRequests() bool   { return p.isAtLeast(19) }
+func (p Program) tracksPreparedStatements() bool { return p.isAtLeast(21) }
+func (p Program) limitsClientsPerRole() bool     { return p.isAtLeast(24) }
+func (p Program) killsSingleClients() bool       { return p.isAtLeast(24) }
 
 // pgbouncer is one PgBouncer process. It is not safe for concurrent use.
 type pgbouncer struct {
 	options *Options
+	program Program
 	kind    pgcluster.EndpointKind
 	port    int
 	onLog   func(line string) // called from another goroutine
 
-	program    Program
 	password   string // for the admin console
 	generation int    // the number of times that the files were written
 	loaded     settings
 	paused     bool
+	startedAt  time.Time
+
+	pausedDatabases map[string]bool // the databases that an operator has paused
+	shortWait       bool            // true while query_wait_timeout is lowered
 
 	process *os.Process
 	console *pgconn.PgConn
@@ -73,14 +84,12 @@ type pgbouncer struct {
 func (b *pgbouncer) start(ctx context.Context, s settings) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, consoleTimeout)
 	defer cancel()
-	if b.program, err = FindProgram(ctx, b.options.Program); err != nil {
-		return err
-	}
 	// PgBouncer's last message would not name the cause of a failure to listen.
 	if err := tcpport.Probe(ctx, net.JoinHostPort(b.options.Self.Host, strconv.Itoa(b.port))); err != nil {
 		return err
 	}
 	b.password, b.loaded, b.exited = rand.Text(), s, make(chan struct{})
+	b.startedAt, b.pausedDatabases = time.Now(), map[string]bool{}
 	if err := b.writeFiles(s); err != nil {
 		return fmt.Errorf("write PgBouncer's configuration: %w", err)
 	}
@@ -91,7 +100,7 @@ func (b *pgbouncer) start(ctx context.Context, s settings) (err error) {
 	}
 	var connectErr error
 	err = poll.Until(ctx, 10*time.Millisecond, func(ctx context.Context) (bool, error) {
-		connectErr = b.connectConsole(ctx)
+		b.console, connectErr = b.connectConsole(ctx)
 		return connectErr == nil, b.checkRunning()
 	})
 	if err != nil {

@@ -35,6 +35,9 @@ type route struct {
 	target    target // set for actionServe
 	nextEpoch uint64 // set for actionDrain
 	reason    string // set for actionClose
+
+	// usable lists the standbys on which existing sessions may continue. It is set for the standby port.
+	usable []pgcluster.NodeID
 }
 
 const (
@@ -43,6 +46,8 @@ const (
 	// drainGrace is added to the longest possible drain. After that time, the operation has evidently lost its Raft
 	// leader, and the port serves again.
 	drainGrace = 3 * time.Second
+	// rebalanceAfter is how long the local standby must be usable before new sessions return to it.
+	rebalanceAfter = 10 * time.Second
 )
 
 // walSample is the primary's WAL position at one time.
@@ -63,6 +68,7 @@ type router struct {
 	samples    []walSample                        // oldest first
 	freshUntil map[pgcluster.NodeID]time.Duration // until when each standby is known to be within maxLag
 	standby    pgcluster.NodeID                   // the last chosen standby
+	returnAt   time.Duration                      // when new sessions can return to the local standby
 }
 
 func newRouter(kind pgcluster.EndpointKind, self pgcluster.NodeID, maxLag time.Duration) *router {
@@ -112,21 +118,34 @@ func longestDrain(v failover.View) (longest time.Duration) {
 	return longest
 }
 
-// routeToStandby keeps the current standby while it is eligible, because a change ends all sessions. Otherwise it
-// prefers the local standby.
+// routeToStandby chooses among the usable standbys whose hosts lack the fewest libraries and locales. It prefers the local
+// standby once that standby is stable, and otherwise keeps its choice.
 func (r *router) routeToStandby(o Observation) route {
 	r.measureLag(o)
-	candidates := []pgcluster.NodeID{r.standby, r.self}
+	var usable []pgcluster.NodeID
 	for _, m := range o.State.Members {
-		candidates = append(candidates, m.ID)
-	}
-	for _, id := range candidates {
-		if m, ok := o.State.Member(id); ok && servesReads(o, m) && o.View.Now < r.freshUntil[id] {
-			r.standby = id
-			return route{action: actionServe, target: target{member: m}}
+		if servesReads(o, m) && o.View.Now < r.freshUntil[m.ID] {
+			usable = append(usable, m.ID)
 		}
 	}
-	return route{reason: "no reachable standby lags by less than " + r.maxLag.String()}
+	countMissing := func(id pgcluster.NodeID) int { return len(o.View.Reports[id].Report.Lacks) }
+	best := slices.DeleteFunc(slices.Clone(usable), func(id pgcluster.NodeID) bool {
+		return slices.ContainsFunc(usable, func(other pgcluster.NodeID) bool { return countMissing(other) < countMissing(id) })
+	})
+	hasLocal, hasCurrent := slices.Contains(best, r.self), slices.Contains(best, r.standby)
+	if !hasLocal {
+		r.returnAt = o.View.Now + rebalanceAfter
+	}
+	switch {
+	case len(best) == 0:
+		return route{reason: "no reachable standby lags by less than " + r.maxLag.String()}
+	case hasLocal && (!hasCurrent || o.View.Now >= r.returnAt):
+		r.standby = r.self
+	case !hasCurrent:
+		r.standby = best[0]
+	}
+	m, _ := o.State.Member(r.standby)
+	return route{action: actionServe, target: target{member: m}, usable: usable}
 }
 
 // servesReads reports whether m is a responsive standby in regular service.

@@ -61,6 +61,15 @@ func TestRouter_standby(t *testing.T) {
 		o.View.Reports["n3"] = seen
 	}
 	losePrimary := func(o *Observation) { delete(o.View.Reports, "n1") }
+	lackLibrary := func(ids ...pgcluster.NodeID) func(*Observation) {
+		return func(o *Observation) {
+			for _, id := range ids {
+				seen := o.View.Reports[id]
+				seen.Report.Lacks = []string{"library citext"}
+				o.View.Reports[id] = seen
+			}
+		}
+	}
 	r := newRouter(pgcluster.EndpointStandby, "n3", 10*time.Second)
 	for _, step := range []struct {
 		name   string
@@ -75,6 +84,10 @@ func TestRouter_standby(t *testing.T) {
 		{"a delayed standby is skipped", 13, func(o *Observation) { o.State.Members[1].Delay = time.Hour }, "n3"},
 		{"reads continue during a failover", 22, losePrimary, "n3"},
 		{"the lag is unknown", 23, losePrimary, ""},
+		{"the local standby lacks a library", 24, lackLibrary("n3"), "n2"},
+		{"the library was just installed", 33, func(*Observation) {}, "n2"},
+		{"new sessions return to the local standby", 34, func(*Observation) {}, "n3"},
+		{"all standbys lack the library", 35, lackLibrary("n2", "n3"), "n3"},
 	} {
 		o := observeHealthy(time.Duration(step.second) * time.Second)
 		step.change(&o)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/xpd-platform/xpd/failover/wire"
 	"github.com/xpd-platform/xpd/internal/finding"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
@@ -18,6 +19,10 @@ const (
 	codePreparedStatements finding.Code = "XPD-D065"
 	codeNodeRejected       finding.Code = "XPD-D066"
 	codeClientsWaiting     finding.Code = "XPD-D067"
+	codeClientLimit        finding.Code = "XPD-D075"
+	codeMD5Roles           finding.Code = "XPD-D076"
+	codeInvalidLimit       finding.Code = "XPD-D077"
+	codePoolsPaused        finding.Code = "XPD-D078"
 )
 
 const (
@@ -29,13 +34,19 @@ const (
 // portStatus is the state that a port shares with other goroutines.
 type portStatus struct {
 	pgcluster.Endpoint
-	since       time.Time // the last change of State
-	reason      string    // why the router closes the port
-	failure     error     // why PgBouncer does not run
-	program     Program   // the zero value before the first start
-	longestWait time.Duration
-	refusal     string // PostgreSQL's message for the last login that its rules rejected
-	refusedAt   time.Time
+	since     time.Time // the last change of State
+	reason    string    // why the router closes the port
+	failure   error     // why PgBouncer does not run
+	program   Program   // the zero value before the first start
+	refusal   string    // PostgreSQL's message for the last login that its rules rejected
+	refusedAt time.Time
+
+	loginFailedAt time.Time // when PostgreSQL last rejected a login for any reason
+	steppedAt     time.Time // the start of the last completed step
+	pools         []wire.EndpointPool
+	slowest       wire.EndpointPool // the pool with the longest wait, apart from paused pools
+	crowding      string            // which client limit was last reached
+	crowdedAt     time.Time
 }
 
 func (p *port) readStatus() portStatus {
@@ -62,7 +73,7 @@ func (p *port) publishStatus(ctx context.Context, r route, failure error) {
 		if before.State == pgcluster.EndpointPaused {
 			p.manager.metrics.paused.WithLabelValues(string(p.kind)).Add(time.Since(s.since).Seconds())
 		}
-		s.since, s.longestWait = time.Now(), 0
+		s.since = time.Now()
 	}
 	after := s.Endpoint
 	p.manager.metrics.up.WithLabelValues(string(p.kind)).Set(up)
@@ -90,20 +101,30 @@ func (m *Manager) Status() *pgcluster.Endpoints {
 // Findings returns the problems of this node's endpoints.
 func (m *Manager) Findings() []finding.Finding {
 	var findings []finding.Finding
-	var unsupported []string
 	for _, p := range m.ports {
 		s := p.readStatus()
-		access, err := p.catalog.currentAccess()
-		if err != nil {
+		if _, err := p.catalog.current(); err != nil {
 			s.failure = err
-		} else if access != nil && p.kind == pgcluster.EndpointPrimary {
-			unsupported = access.unsupported
 		}
 		findings = append(findings, s.diagnose(time.Now())...)
 	}
-	return slices.Concat(findings, finding.WarnAbout(unsupported, codeUnsupportedRules,
-		"the endpoints admit no clients by pg_hba.conf rules that PgBouncer cannot enforce",
-		"connect the affected clients directly to PostgreSQL, or give them an earlier scram-sha-256 rule with a numeric address"))
+	if c, _ := m.catalogs[0].current(); c != nil {
+		findings = append(findings, c.diagnose()...)
+	}
+	return append(findings, finding.WarnAbout(m.listPausedDatabases(time.Now()), codePoolsPaused,
+		"an operator has paused the pooled endpoint for these databases", "run pgctl pools resume when the maintenance is complete")...)
+}
+
+func (c *catalog) diagnose() []finding.Finding {
+	return slices.Concat(
+		finding.WarnAbout(c.access.unsupported, codeUnsupportedRules,
+			"the endpoints admit no clients by pg_hba.conf rules that PgBouncer cannot enforce",
+			"connect the affected clients directly to PostgreSQL, or give them an earlier scram-sha-256 rule with a numeric address"),
+		finding.WarnAbout(c.md5Roles, codeMD5Roles, "these roles cannot log in through the endpoints, because their passwords are stored as MD5 hashes",
+			`set each password again in psql, with SET password_encryption = 'scram-sha-256' and \password NAME`),
+		finding.WarnAbout(c.invalidLimits, codeInvalidLimit, "the endpoints ignore these role settings",
+			fmt.Sprintf("set a number from 1 to %d with ALTER ROLE NAME SET, without IN DATABASE; "+
+				"xpd.pool_size also needs a role name of ASCII letters, digits, dots, dashes and underscores", maxLimit)))
 }
 
 func (s portStatus) diagnose(now time.Time) (findings []finding.Finding) {
@@ -116,10 +137,16 @@ func (s portStatus) diagnose(now time.Time) (findings []finding.Finding) {
 	case s.State != pgcluster.EndpointOpen && now.Sub(s.since) >= unavailableAfter:
 		add(codeUnavailable, finding.SeverityWarning, fmt.Sprintf("is %s: %s", s.State, cmp.Or(s.reason, "its PostgreSQL server does not accept clients")),
 			"run pgctl why to find the unhealthy node; the endpoint reopens automatically")
-	case s.State == pgcluster.EndpointOpen && s.longestWait >= waitingAfter:
-		add(codeClientsWaiting, finding.SeverityWarning, fmt.Sprintf("has clients that have waited %v for a server connection", s.longestWait.Round(time.Second)),
-			"run pgctl top to find long transactions, and check --endpoint-pool-size and the connection limits; "+
+	case s.State == pgcluster.EndpointOpen && s.slowest.LongestWait >= waitingAfter:
+		add(codeClientsWaiting, finding.SeverityWarning,
+			fmt.Sprintf("has clients of the role %s that have waited %v for a server connection to the database %s",
+				s.slowest.Role, s.slowest.LongestWait.Round(time.Second), s.slowest.Database),
+			"run pgctl pools, and pgctl top to find long transactions; check the role's xpd.pool_size and connection limit; "+
 				"if a password, LOGIN or a pg_hba.conf rule has changed, reconnect the affected clients")
+	}
+	if s.crowding != "" && now.Sub(s.crowdedAt) < refusalMemory {
+		add(codeClientLimit, finding.SeverityWarning, s.crowding,
+			"run pgctl pools to see the clients; make the application open fewer connections, or raise the role's xpd.max_clients or --endpoint-max-clients")
 	}
 	if s.refusal != "" && now.Sub(s.refusedAt) < refusalMemory {
 		add(codeNodeRejected, finding.SeverityWarning, "admitted a client, but PostgreSQL rejected the node's address: "+s.refusal,
