@@ -71,6 +71,7 @@ type Options struct {
 	Surveyor     Surveyor     // Runs the preflight check of a major upgrade. Nil on a witness.
 	Upgrades     UpgradeSource
 	Declarative  Declarative
+	Pools        Pools
 }
 
 const (
@@ -89,7 +90,7 @@ type server struct {
 // Table returns all routes of the cluster.
 func Table(o Options) route.Table {
 	s := newServer(o)
-	return newTable(o, s.listCoreRoutes(), s.listBackupRoutes(), s.listPreflightRoutes(), s.listUpgradeRoutes(), s.listDeclarativeRoutes())
+	return newTable(o, s.listCoreRoutes(), s.listBackupRoutes(), s.listPreflightRoutes(), s.listUpgradeRoutes(), s.listDeclarativeRoutes(), s.listPoolRoutes())
 }
 
 // Health returns a function that adds only the health checks for load balancers to a router. They need no Guard.
