@@ -262,6 +262,7 @@ func clusterRoutes(d *daemon) route.Table {
 	o.Surveyor, _ = d.agent.(clusterapi.Surveyor)
 	o.Declarative = clusterapi.Declarative{Peers: d.nodes, CredentialsFile: d.Keys}
 	o.Declarative.Postgres, _ = d.agent.(clusterapi.LocalPostgres)
+	o.Pools = d.poolOptions()
 	return clusterapi.Table(o)
 }
 
