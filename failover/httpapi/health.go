@@ -37,6 +37,28 @@ func serveCheck(check func(*http.Request) (string, error)) route.Handler {
 	})
 }
 
+// AcceptOptions lets a load balancer request the health checks with OPTIONS, which is HAProxy's default method. With that
+// method, Patroni's paths for the primary work too, so that a configuration for Patroni only needs another port.
+func AcceptOptions(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodOptions {
+			switch r.URL.Path {
+			case "/", "/master", "/read-write":
+				r = convertToGet(r, "/primary")
+			case "/live", "/ready", "/readyz", "/primary", "/replica", "/sync":
+				r = convertToGet(r, r.URL.Path)
+			}
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+func convertToGet(r *http.Request, path string) *http.Request {
+	get := r.Clone(r.Context())
+	get.Method, get.URL.Path, get.URL.RawPath = http.MethodGet, path, ""
+	return get
+}
+
 // checkFailedError is the reason why a health check failed.
 type checkFailedError struct{ reason string }
 
