@@ -138,7 +138,7 @@ func (lis listener) serve(ctx context.Context, drain time.Duration, logger *slog
 	limiter := newConnLimiter(lis.maxConns, lis.watchCert)
 	limiter.public = lis.public
 	srv := &http.Server{
-		Handler:           limitUnreadBody(lis.handler()),
+		Handler:           limitUnreadBody(clusterapi.AcceptOptions(lis.handler())),
 		Protocols:         &protocols,
 		TLSConfig:         lis.tls,
 		ReadHeaderTimeout: headerTimeout,
