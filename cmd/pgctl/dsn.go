@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/xpd-platform/xpd/client"
@@ -43,9 +44,13 @@ func (c *dsnCmd) Run(ctx context.Context, env *env) error {
 	if err != nil {
 		return env.explainReadError(err)
 	}
+	released := isReleased(ctx, env, cluster)
+	if released && slices.Contains(ownRoles(), c.User) {
+		return fmt.Errorf("%s was released to plain PostgreSQL, which removes xpd's roles: name your application's role and database with --user and --database", cluster.Primary)
+	}
 	var hosts []string
 	for _, m := range cluster.Members {
-		if !m.Witness && m.Delay == 0 {
+		if !m.Witness && m.Delay == 0 && (!released || m.ID == cluster.Primary) {
 			hosts = append(hosts, m.Postgres)
 		}
 	}
@@ -73,6 +78,17 @@ func (c *dsnCmd) Run(ctx context.Context, env *env) error {
 		dsn = c.formatJDBC(hosts) + c.tlsParams(cluster)
 	}
 	return env.print(map[string]string{"dsn": dsn}, dsn+"\n")
+}
+
+func ownRoles() []string { return []string{serviceRole, "xpd_admin", "xpd_replication"} }
+
+// isReleased reports whether pgctl release has ended the cluster. Older nodes lack the route, and cannot release.
+func isReleased(ctx context.Context, env *env, cluster client.Cluster) bool {
+	if cluster.Primary == "" {
+		return false
+	}
+	release, err := env.reader.ReleaseStatus(ctx, cluster.Primary)
+	return err == nil && release.Started
 }
 
 // formatLibpq builds a libpq URI by hand, because net/url does not support a list of hosts.

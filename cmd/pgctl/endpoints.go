@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/cmd/internal/output"
@@ -40,13 +41,36 @@ func printEndpoints(b *strings.Builder, c client.Cluster) {
 	}
 }
 
+// endpointsTimeout limits the wait for endpoints to reopen. A node can be down, which must not fail the command.
+const endpointsTimeout = 15 * time.Second
+
+// awaitEndpoints waits until the primary and pooled endpoints are open. They close during a restore, which restarts xpd.
+func (e *env) awaitEndpoints(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, endpointsTimeout)
+	defer cancel()
+	_, err := e.pollCluster(ctx, "the endpoints opened", func(c client.Cluster) (bool, string) {
+		i := slices.IndexFunc(c.Nodes, func(n failover.NodeStatus) bool {
+			return n.Age < 0 || n.Endpoints != nil && slices.ContainsFunc(n.Endpoints.Ports, func(port pgcluster.Endpoint) bool {
+				return port.Kind != pgcluster.EndpointStandby && port.State != pgcluster.EndpointOpen
+			})
+		})
+		if i < 0 || requireEndpoints(c) != "" {
+			return true, ""
+		}
+		return false, "waiting for the endpoints of " + string(c.Nodes[i].ID)
+	})
+	if err != nil {
+		fmt.Fprintln(e.err, "Warning: some endpoints are still closed. Run pgctl doctor to see why.")
+	}
+}
+
 func (c *dsnCmd) checkEndpointFlags() error {
 	switch {
 	case !slices.Contains(pgcluster.EndpointKinds(), c.Endpoint):
 		return fmt.Errorf("--endpoint must be primary, standby or pooled, got %q", c.Endpoint)
 	case c.ReadOnly && c.Endpoint != pgcluster.EndpointStandby:
 		return fmt.Errorf("--read-only does not apply to the %s endpoint: use --endpoint standby", c.Endpoint)
-	case slices.Contains([]string{serviceRole, "xpd_admin", "xpd_replication"}, c.User) || c.Format == "pgpass" || c.SecretFile != "":
+	case slices.Contains(ownRoles(), c.User) || c.Format == "pgpass" || c.SecretFile != "":
 		return errors.New("the endpoints do not admit xpd's own roles: name your application's role and database with --user and --database, " +
 			"and use --format uri or jdbc")
 	}
@@ -64,6 +88,9 @@ func (c *dsnCmd) printEndpointDSN(ctx context.Context, env *env) error {
 	cluster, err := env.reader.Cluster(ctx)
 	if err != nil {
 		return env.explainReadError(err)
+	}
+	if isReleased(ctx, env, cluster) {
+		return fmt.Errorf("%s was released to plain PostgreSQL, so the endpoints are closed: omit --endpoint", cluster.Primary)
 	}
 	var hosts []string
 	var notes strings.Builder

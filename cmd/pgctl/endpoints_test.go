@@ -38,3 +38,21 @@ func TestEndpoints(t *testing.T) {
 	}
 	golden(t, "endpoints.txt", transcript.String())
 }
+
+func withEndpoints(n *node) {
+	n.change("n1", func(r *pgcluster.Report) { r.Endpoints = &pgcluster.Endpoints{} })
+}
+
+func TestPools_refusals(t *testing.T) {
+	t.Parallel()
+	url := serve(t, healthy(t))
+	for command, want := range map[string]string{
+		"pools pause shop --yes":          "refused: no node serves endpoints",
+		"pools reconnect --dry-run":       "refused: no node serves endpoints",
+		"pools pause shop --yes --for 2h": "--for must be between 1s and 1h",
+	} {
+		if got := pgctl(t.Context(), url, nil, strings.Fields(command)...); got.code != exitFailed || !strings.Contains(got.err, want) {
+			t.Error(got.transcript(command))
+		}
+	}
+}

@@ -34,16 +34,20 @@ func (c *psqlCmd) Run(ctx context.Context, env *env) error {
 	if err != nil {
 		return err
 	}
-	var conninfo []string
+	// The parameters are in the environment, because psql would drop a whole connection string in favor of a later -d.
+	// PGHOSTADDR and PGSERVICE would take precedence over the parameters.
+	environ := slices.DeleteFunc(os.Environ(), func(variable string) bool {
+		name, _, _ := strings.Cut(variable, "=")
+		return params[name] != "" || slices.Contains([]string{tokenEnv, "PGHOSTADDR", "PGSERVICE"}, name)
+	})
 	for name, value := range spec.Sorted(params) {
-		conninfo = append(conninfo, name+"='"+strings.NewReplacer(`\`, `\\`, "'", `\'`).Replace(value)+"'")
+		environ = append(environ, name+"="+value)
 	}
-	environ := slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, tokenEnv+"=") })
-	err = syscall.Exec(program, append([]string{program, "--dbname", strings.Join(conninfo, " ")}, c.Args...), environ)
+	err = syscall.Exec(program, append([]string{program}, c.Args...), environ)
 	return fmt.Errorf("cannot start %s: %w", program, err)
 }
 
-// buildParams returns the libpq parameters of a connection to the primary.
+// buildParams returns libpq's environment variables for a connection to the primary.
 func (c *psqlCmd) buildParams(ctx context.Context, env *env) (map[string]string, error) {
 	ctx, cancel := env.withTimeout(ctx, readTimeout)
 	defer cancel()
@@ -60,18 +64,17 @@ func (c *psqlCmd) buildParams(ctx context.Context, env *env) (map[string]string,
 		return nil, fmt.Errorf("invalid PostgreSQL address: %w", err)
 	}
 	params := map[string]string{
-		"host": host, "port": port, "user": cmp.Or(c.User, "xpd_admin"), "dbname": cmp.Or(c.Database, c.User, "xpd"),
-		"hostaddr":             "",        // PGHOSTADDR would take precedence over the host.
-		"target_session_attrs": "primary", // After a failover, psql must not reconnect to what is now a standby.
+		"PGHOST": host, "PGPORT": port, "PGUSER": cmp.Or(c.User, "xpd_admin"), "PGDATABASE": cmp.Or(c.Database, c.User, "xpd"),
+		"PGTARGETSESSIONATTRS": "primary", // After a failover, psql must not reconnect to what is now a standby.
 	}
 	switch {
 	case c.User == "":
-		params["host"], err = findSocketDir(ctx, env, primary, host, port)
+		params["PGHOST"], err = findSocketDir(ctx, env, primary, host, port)
 	case !cluster.PostgresTLS || os.Getenv("PGSSLMODE") != "":
 	case env.caFile != "":
-		params["sslmode"], params["sslrootcert"] = "verify-full", env.caFile
+		params["PGSSLMODE"], params["PGSSLROOTCERT"] = "verify-full", env.caFile
 	default:
-		params["sslmode"] = "require"
+		params["PGSSLMODE"] = "require"
 	}
 	return params, err
 }

@@ -17,7 +17,12 @@ func TestPsql_advice(t *testing.T) {
 	for command, want := range map[string]string{
 		"psql":         "run psql -p 5432 -U postgres2 postgres",
 		"psql -c TRUE": "unknown flag -c Put the options for psql after --",
-		"status":       "was released to plain PostgreSQL: requested (by root)",
+		"dsn":          "which removes xpd's roles",
+		"dsn --user a": "postgresql://a@127.0.0.1:5432/xpd?",
+
+		"dsn --user a --endpoint pooled": "the endpoints are closed",
+
+		"status": "was released to plain PostgreSQL: requested (by root)",
 	} {
 		got := pgctl(t.Context(), url, nil, strings.Fields(command)...)
 		if text := strings.Join(strings.Fields(got.out+got.err), " "); !strings.Contains(text, want) {
