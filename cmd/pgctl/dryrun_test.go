@@ -39,6 +39,7 @@ func TestDryRun_changesNothing(t *testing.T) {
 		"unfence n3":                    left("n3", failover.AbsenceFence),
 		"resume":                        func(n *node) { n.state.Paused = &failover.Pause{Until: wall} },
 		"backup create":                 backedUp, "backup test": backedUp, "backup cancel": backedUp, "backup disable": backedUp,
+		"pools pause shop": withEndpoints, "pools resume": withEndpoints, "pools reconnect shop": withEndpoints,
 		"tune confirm": onTrial, "tune undo": onTrial,
 		"failover --accept-data-loss": nil, "restart --all": nil, "pause": nil, "maintenance n3 --for 1h": nil, "fence n1": nil,
 		"node add n4=127.0.0.1:5:6:7": nil, "node remove n3": nil, "node replace n3 n4=127.0.0.1:5:6:7": nil, "node set n3 nosync": nil,

@@ -77,6 +77,7 @@ type cli struct {
 	Apply    applyCmd    `cmd:"" group:"Configuration and upgrades" help:"Make settings, rules, roles and databases match a file." detail:"Objects that the file does not name stay unchanged. Exit codes of --dry-run: 0 no changes, 1 changes, 3 unknown, 4 invalid or refused."`
 	Export   exportCmd   `cmd:"" group:"Configuration and upgrades" help:"Print the current state as a file for pgctl apply."`
 	HBA      hbaCmd      `cmd:"" name:"hba" group:"Configuration and upgrades" help:"Show or change the pg_hba.conf rules for applications."`
+	Pools    poolsCmd    `cmd:"" group:"Configuration and upgrades" help:"List, pause or reconnect the endpoints' connection pools."`
 	Tune     tuneCmd     `cmd:"" group:"Configuration and upgrades" help:"Recommend settings for PostgreSQL, the kernel and disks."`
 	Upgrade  upgradeCmd  `cmd:"" group:"Configuration and upgrades" help:"Upgrade PostgreSQL to a newer major version, or roll back." detail:"Without flags, this command shows the status of the last upgrade."`
 
