@@ -162,6 +162,7 @@ func (a *applier) apply(ctx context.Context, want clusterfile.Content) error {
 	if err := a.commitObjects(ctx); err != nil {
 		return err
 	}
+	env.refreshEndpoints(ctx)
 	if result.Applied = true; rollout != "" {
 		result.Warnings = append(result.Warnings, strings.TrimSpace(rollout))
 	}
