@@ -177,6 +177,7 @@ func (c *restoreCmd) restoreCluster(ctx context.Context, env *env, p pgcluster.R
 	if run.Warning != "" {
 		fmt.Fprintf(env.err, "WARNING: %s.\n", run.Warning)
 	}
+	env.awaitEndpoints(ctx)
 	return env.print(event, eventText(event)+"The cluster accepts writes again.\nThe other nodes copy the data automatically, and a full backup follows.\n")
 }
 
