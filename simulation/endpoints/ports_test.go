@@ -27,6 +27,11 @@ func TestPorts(t *testing.T) {
 	t.Run("sessions", c.testSessions)
 	t.Run("rejected logins", c.testRejectedLogins)
 	t.Run("revoked access", c.testRevokedAccess)
+	t.Run("pgctl apply and settings", c.testChangedDefaults)
+	t.Run("pgctl pools", c.testPoolCommands)
+	t.Run("migration", c.testMigration)
+	t.Run("pgctl psql", c.testPsql)
+	t.Run("OPTIONS", c.testOptions)
 	t.Run("lagging standby", c.testLaggingStandby)
 	t.Run("long transaction", c.testLongTransaction)
 	t.Run("PgBouncer killed", c.testPgBouncerKilled)
@@ -67,7 +72,7 @@ func (c *cluster) testRejectedLogins(t *testing.T) {
 			{"xpd_admin", secret.Password(pgcluster.PasswordAdmin), "xpd", "login rejected"},
 			{"xpd_replication", secret.Password(pgcluster.PasswordReplication), "postgres", "login rejected"},
 			{"xpd_admin", secret.Password(pgcluster.PasswordAdmin), "pgbouncer", "login rejected"},
-			{"shop", password, "xpd", "login rejected"},
+			{"shop", password, "xpd", "permission denied for database"},
 			{"shop", "wrong", "shop", "authentication failed"},
 		} {
 			must(t, checkLogin(t.Context(), c.nodeDSN(witness, kind, login.user, login.password, login.database), login.want))
@@ -89,7 +94,7 @@ func (c *cluster) testRevokedAccess(t *testing.T) {
 	for _, step := range []struct{ sql, password, want string }{
 		{"CREATE ROLE NAME LOGIN PASSWORD 'one'", "one", ""},
 		{"ALTER ROLE NAME PASSWORD 'two'", "one", "authentication failed"},
-		{"REVOKE CONNECT ON DATABASE NAME FROM PUBLIC", "two", "login rejected"},
+		{"REVOKE CONNECT ON DATABASE NAME FROM PUBLIC", "two", "permission denied for database"},
 		{"GRANT CONNECT ON DATABASE NAME TO NAME", "two", ""},
 		{"ALTER ROLE NAME NOLOGIN", "two", "login rejected"},
 	} {

@@ -23,6 +23,10 @@ func TestRestore(t *testing.T) { //nolint:paralleltest // see TestDrivers
 	c.execAsAdmin(t, c.status.Primary, "SELECT pg_create_restore_point('before')", "ALTER ROLE shop NOLOGIN", "SELECT pg_switch_wal()")
 	awaitLogin(t, c.shopDSN("n1", pooled), "login rejected")
 	c.retryPgctl(t, "restore", "--cluster", "--restore-point=before", "--yes", "--primary", string(c.status.Primary))
+	for _, m := range c.Members() { // pgctl has said that writes are accepted.
+		must(t, checkLogin(t.Context(), c.shopDSN(m.ID, primary), ""))
+		must(t, checkLogin(t.Context(), c.shopDSN(m.ID, pooled), ""))
+	}
 	c.awaitHealthy(t)
 	awaitProgress(t, []*writer{c.startPgx(t, pooled, c.shopDSN("n1", pooled))})
 	awaitLogin(t, c.shopDSN("n1", standby), "")
