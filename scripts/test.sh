@@ -73,6 +73,9 @@ run_suite() {
   debians)
     timeout=40m stage debians -p 1 $(all_packages | only "$debians")
     stage exporter -run "$other_debians" ./simulation/alerts
+    # Debian 13 has PgBouncer 1.24, whose prepared statements and client limits Debian 12 lacks.
+    record pgbouncer scripts/in-debian.sh 17 sh -c \
+      'scripts/install-deps.sh test >&2 && go test -json -vet=off -count=1 ./cmd/xpd/internal/endpoints'
     ;;
   short)
     stage short -short -skip $browser $(all_packages | except "$replication|$tools|$clusters|$servers")
