@@ -54,7 +54,7 @@ var settings = []Setting{ //nolint:gochecknoglobals // a constant table
 	{Name: "log_line_prefix", Default: "%m [%p] %b %q%u@%d/%a "},
 	{Name: "log_min_messages", Not: "panic", Why: "xpd reads a standby's log to detect that the standby needs a rewind or a clone"},
 	{Name: "logging_collector", Owner: OwnedByAgent, Default: "off"},
-	{Name: "max_connections", Default: "200", AdoptIf: atLeast(50), StandbyNeeds: "max_connections setting"},
+	{Name: "max_connections", Default: "200", StandbyNeeds: "max_connections setting"}, // adoption adds the connections that xpd needs
 	{Name: "max_locks_per_transaction", BuiltIn: "64", StandbyNeeds: "max_locks_per_xact setting"},
 	{Name: "max_prepared_transactions", BuiltIn: "0", StandbyNeeds: "max_prepared_xacts setting"},
 	{Name: "max_replication_slots", Default: "32", Least: 16, AdoptIf: atLeast(32)}, // the slots of a new epoch coexist with the slots that they are copied from

@@ -17,18 +17,19 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/spec"
 )
 
-// connectionsPerNode is the number of connections that one xpd needs on the primary: 16 for its pool, and 8 for
-// listeners and background tasks.
-const connectionsPerNode = 24
-
 // SocketDir returns the directory of PostgreSQL's Unix socket.
 func (a *Agent) SocketDir() string { return a.paths.run }
 
 // ApplicationRules returns this node's pg_hba.conf rules for applications, without their secrets.
 func (a *Agent) ApplicationRules() []string { return a.userSettings.ApplicationRules() }
 
-// CheckProposal returns the proposed settings and pg_hba.conf rules that this node rejects. It changes nothing.
+// CheckProposal returns the proposed settings, pg_hba.conf rules and locales that this node rejects. It changes nothing.
 func (a *Agent) CheckProposal(ctx context.Context, p spec.Proposal) ([]spec.Problem, error) {
+	if len(p.Locales) > 0 {
+		if problems, err := a.checkLocales(ctx, p.Locales); err != nil || len(problems) > 0 || len(p.Settings)+len(p.Rules) == 0 {
+			return problems, err
+		}
+	}
 	problems, err := a.userSettings.CheckProposal(ctx, p)
 	if err != nil || len(problems) > 0 || !a.userSettings.ForbidsPrograms() {
 		return problems, err
@@ -66,7 +67,7 @@ func (a *Agent) checkPrivilegedLogins(ctx context.Context, rules []string) (prob
 // ReconcileObjects makes the roles and databases of this primary match their desired state.
 func (a *Agent) ReconcileObjects(ctx context.Context, run spec.Run) spec.Plan {
 	return objects.Reconcile(ctx, objects.Server{
-		WithConn: a.withReplicatedSession, Reserved: connectionsPerNode * len(a.userSettings.Members()),
+		WithConn: a.withReplicatedSession, Budget: a.userSettings.Budget(run.Settings),
 		CheckWritable: func() error {
 			if !a.conf.state.get().Settings.Writable {
 				return fmt.Errorf("PostgreSQL on %s does not accept writes: run pgctl why", a.self)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/pgcluster/spec"
 )
 
 // An adopted rule keeps its hidden secret, and a rule that the node cannot load rejects its clients.
@@ -35,4 +36,9 @@ func TestAgent_managesAdoptedRules(t *testing.T) {
 		t.Errorf("pg_hba.conf has the rules %s", got)
 	}
 	exec(t, s.connect(t, s.dsn), "INSERT INTO orders VALUES (1001)")
+
+	problems, err := n1.CheckProposal(t.Context(), spec.Proposal{Locales: []spec.Locale{{Provider: "libc", Name: "xx_XX.UTF-8"}, {Provider: "icu", Name: "sv", Version: "1.0"}}})
+	if len(problems) != 2 || !strings.Contains(problems[0].Message, "cannot load the locale") || !strings.Contains(problems[1].Message, "the primary has 1.0") {
+		t.Errorf("a missing locale and another ICU version cause %q, %v", problems, err)
+	}
 }

@@ -39,12 +39,14 @@ type Role struct {
 	State string `json:"state,omitempty"` // Either present or absent.
 	Login *bool  `json:"login,omitempty"` // By default, a new role can log in if the role has a password.
 	// The name of the password in the credentials file of the primary's host.
-	PasswordCredential string   `json:"password_credential,omitempty"`
-	CreateDB           *bool    `json:"createdb,omitempty"`
-	Inherit            *bool    `json:"inherit,omitempty"`
-	ConnectionLimit    *int32   `json:"connection_limit,omitempty"` // The value -1 means no limit.
-	MemberOf           []string `json:"member_of,omitzero"`         // All groups of the role.
-	Settings           Settings `json:"settings,omitempty"`         // The defaults of the role's sessions. The value null resets a default.
+	PasswordCredential string `json:"password_credential,omitempty"`
+	CreateDB           *bool  `json:"createdb,omitempty"`
+	Inherit            *bool  `json:"inherit,omitempty"`
+	ConnectionLimit    *int32 `json:"connection_limit,omitempty"` // The value -1 means no limit.
+	// The time at which the password expires, or infinity. A time without a zone is UTC.
+	ValidUntil string   `json:"valid_until,omitempty"`
+	MemberOf   []string `json:"member_of,omitzero"` // All groups of the role.
+	Settings   Settings `json:"settings,omitempty"` // The defaults of the role's sessions. The value null resets a default.
 }
 
 // Database is a PostgreSQL database.
@@ -53,7 +55,13 @@ type Role struct {
 type Database struct {
 	State           string               `json:"state,omitempty"` // Either present or absent.
 	Owner           string               `json:"owner,omitempty"`
+	Encoding        string               `json:"encoding,omitempty"`        // The encoding and the locale cannot change after the database is created.
+	LocaleProvider  string               `json:"locale_provider,omitempty"` // One of libc, icu and builtin.
+	Locale          string               `json:"locale,omitempty"`          // The provider's locale. For libc, this is the default of lc_collate and lc_ctype.
+	LCCollate       string               `json:"lc_collate,omitempty"`
+	LCCtype         string               `json:"lc_ctype,omitempty"`
 	ConnectionLimit *int32               `json:"connection_limit,omitempty"` // The value -1 means no limit.
+	Settings        Settings             `json:"settings,omitempty"`         // The defaults of the database's sessions. The value null resets a default.
 	Grants          Grants               `json:"grants,omitempty"`           // The privileges on the database, by role.
 	Extensions      map[string]Extension `json:"extensions,omitempty"`
 	Schemas         map[string]Schema    `json:"schemas,omitempty"`
@@ -78,12 +86,22 @@ type Schema struct {
 	Sequences map[string]Grants `json:"sequences,omitempty"` // The privileges by sequence, and by role. The name * stands for all sequences.
 }
 
-// Proposal holds the settings and pg_hba.conf rules that a node validates before they take effect.
+// Proposal holds the settings, pg_hba.conf rules and locales that a node validates before they take effect.
 //
 //openapi:name ConfigProposal
 type Proposal struct {
 	Settings map[string]string `json:"settings,omitempty"`
 	Rules    []string          `json:"rules,omitempty"`
+	Locales  []Locale          `json:"locales,omitempty"`
+}
+
+// Locale is a locale that a new database needs on every node.
+//
+//openapi:name ConfigLocale
+type Locale struct {
+	Provider string `json:"provider"` // Either libc or icu.
+	Name     string `json:"name"`
+	Version  string `json:"version,omitempty"` // The collation version on the primary. It is empty if the sort order never changes.
 }
 
 // Path holds the keys and list indexes that lead to a value of the desired state.
@@ -156,4 +174,7 @@ type Run struct {
 	Credentials func(name string) (string, error) // returns a password from the credentials file
 	Commit      bool                              // if false, every change is rolled back
 	AllowDrop   bool                              // a run that commits may drop objects
+
+	Settings     Settings            // pending changes of the cluster's settings, for the check of the connection limits
+	CheckLocales func([]Locale) Plan // has every node check the locales of a new database; nil checks only the primary
 }

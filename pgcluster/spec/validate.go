@@ -62,9 +62,20 @@ func IsReservedSchema(name string) bool {
 	return strings.HasPrefix(name, "pg_") || name == "information_schema"
 }
 
-// IsAllowedRoleSetting reports whether a role may have the setting as a default of its sessions.
-func IsAllowedRoleSetting(name, value string) bool {
-	return !pgcluster.OwnedSetting(name) && !pgcluster.RunsCode(name, value) && name != "session_authorization"
+// IsAllowedRoleSetting reports whether a role or a database may have the setting as a default of its sessions.
+func IsAllowedRoleSetting(name, value string) bool { return explainForbiddenSetting(name, value) == "" }
+
+// explainForbiddenSetting returns why a setting cannot be a default of sessions, or "".
+func explainForbiddenSetting(name, value string) string {
+	switch {
+	case pgcluster.OwnedSetting(name):
+		return "xpd manages this setting"
+	case pgcluster.RunsCode(name, value):
+		return "this setting can run code on the hosts"
+	case name == "session_authorization":
+		return "this setting changes the user of a session"
+	}
+	return ""
 }
 
 type validator struct {
@@ -118,13 +129,30 @@ func (v *validator) checkRole(name string, role Role) {
 	for _, group := range role.MemberOf {
 		v.checkReference(at.Child("member_of"), group)
 	}
-	for setting, value := range Sorted(role.Settings) {
+	v.checkSettings(at, "role", role.Settings)
+}
+
+// checkSettings checks the session defaults of a role or a database, as kind selects.
+func (v *validator) checkSettings(at Path, kind string, settings Settings) {
+	for setting, value := range Sorted(settings) {
 		at := at.Child("settings", setting)
 		v.require(pgcluster.ValidSettingName(setting), at, "%q is not a valid setting name", setting)
 		if value != nil {
-			v.require(pgcluster.ValidSettingValue(*value), at, "the value must be a single line of at most 1024 bytes")
-			v.require(IsAllowedRoleSetting(setting, *value), at, "a role cannot have this setting, because xpd manages the setting or the setting can run code")
+			v.require(pgcluster.ValidSettingValue(*value), at, "the value of %s must be a single line of at most 1024 bytes", setting)
+			reason := explainForbiddenSetting(setting, *value)
+			v.require(reason == "", at, "a %s cannot set %s, because %s: remove the setting", kind, setting, reason)
 		}
+	}
+}
+
+func (v *validator) checkLocale(at Path, db Database) {
+	v.require(slices.Contains([]string{"", "libc", "icu", "builtin"}, db.LocaleProvider), at.Child("locale_provider"),
+		"unknown locale provider %q: use libc, icu or builtin", db.LocaleProvider)
+	v.require(db.Locale != "" || db.LocaleProvider != "icu" && db.LocaleProvider != "builtin", at.Child("locale_provider"),
+		"the provider %s needs a locale: add the field locale", db.LocaleProvider)
+	for field, value := range Sorted(map[string]string{"encoding": db.Encoding, "locale": db.Locale, "lc_collate": db.LCCollate, "lc_ctype": db.LCCtype}) {
+		v.require(!strings.ContainsFunc(value, func(c rune) bool { return c <= ' ' || c > '~' || c == '/' }), at.Child(field),
+			"invalid %s %q: use a name of ASCII characters, without spaces or slashes", field, value)
 	}
 }
 
@@ -136,6 +164,9 @@ func (v *validator) checkDatabase(name string, db Database) {
 	if db.State == Absent {
 		return
 	}
+	v.require(name != "postgres" || len(db.Settings) == 0, at.Child("settings"), "xpd connects to the database postgres, so the database cannot have settings: move them to a role")
+	v.checkSettings(at, "database", db.Settings)
+	v.checkLocale(at, db)
 	v.checkAccess(at, KindDatabase, db.Owner, db.Grants)
 	for name, extension := range Sorted(db.Extensions) {
 		v.checkObject(at.Child("extensions", name), extension.State, nil)

@@ -25,8 +25,26 @@ type role struct {
 	Privileged bool // the role can act as a superuser or as xpd, or can stream WAL
 	Limit      int32
 	Verifier   string
-	Groups     map[string][]string // the grantors of each membership; "" is a grantor that was dropped
+	ValidUntil string
+	Groups     map[string][]membership
 	Settings   map[string]string
+}
+
+// membership is one grant of a group. Since PostgreSQL 16, each grantor's grant is separate.
+type membership struct {
+	Grantor string // "" is a grantor that was dropped
+	Inherit *bool  // nil before PostgreSQL 16, where the attribute of the role applies to all its memberships
+}
+
+// differsFrom reports whether the membership has its own inherit option with another value.
+func (m membership) differsFrom(inherit bool) bool { return m.Inherit != nil && *m.Inherit != inherit }
+
+// grantedBySQL returns the clause with which GRANT and REVOKE select this grant.
+func (m membership) grantedBySQL() string {
+	if m.Grantor == "" {
+		return ""
+	}
+	return " GRANTED BY " + quoteName(m.Grantor)
 }
 
 func readRoles(ctx context.Context, conn *pgx.Conn) (map[string]role, error) {
@@ -38,11 +56,12 @@ WITH RECURSIVE privileged AS (
 )
 SELECT rolname AS name, rolcanlogin AS login, rolcreatedb AS createdb, rolinherit AS inherit, rolsuper AS superuser,
 	oid IN (SELECT oid FROM privileged) AS privileged, rolconnlimit AS limit, rolpassword AS verifier,
-	(SELECT json_object_agg(pg_get_userbyid(roleid), grantors) FROM (
-		SELECT roleid, array_agg(g.rolname) AS grantors FROM pg_auth_members m LEFT JOIN pg_authid g ON g.oid = m.grantor
+	coalesce(rolvaliduntil, 'infinity') AS validuntil,
+	(SELECT json_object_agg(pg_get_userbyid(roleid), grants) FROM (
+		SELECT roleid, json_agg(json_build_object('grantor', g.rolname, 'inherit', to_jsonb(m) -> 'inherit_option')) AS grants
+		FROM pg_auth_members m LEFT JOIN pg_authid g ON g.oid = m.grantor
 		WHERE m.member = a.oid GROUP BY 1) m) AS groups,
-	(SELECT json_object_agg(lower(split_part(c, '=', 1)), substr(c, strpos(c, '=') + 1))
-		FROM pg_db_role_setting, unnest(setconfig) c WHERE setrole = a.oid AND setdatabase = 0) AS settings
+	`+settingsSQL("a.oid", "0")+`
 FROM pg_authid a`)
 }
 
@@ -63,15 +82,17 @@ func accessSQL(owner, acl, kind string) string {
 
 type database struct {
 	access
+	textRules
 
 	Limit          int32
 	Open, Template bool
+	Settings       map[string]string
 }
 
 func readDatabases(ctx context.Context, conn *pgx.Conn) (map[string]database, error) {
 	// The limit -2 marks a database whose DROP DATABASE was interrupted.
 	return queryByName[database](ctx, conn, `SELECT datname AS name, datconnlimit AS limit, datallowconn AND datconnlimit <> -2 AS open,
-		datistemplate AS template, `+accessSQL("datdba", "datacl", "d")+` FROM pg_database`)
+		datistemplate AS template, `+accessSQL("datdba", "datacl", "d")+`, `+textRulesSQL+`, `+settingsSQL("0", "d.oid")+` FROM pg_database d`)
 }
 
 type schema struct {

@@ -27,12 +27,13 @@ func (r *reconciler) reconcileDatabase(ctx context.Context, name string, want sp
 	case exists && !have.Open:
 		return errorAt(d.at, "the database does not accept connections: allow connections, or remove the database from the file")
 	case exists:
-	case r.Commit:
-		if err := r.inSession(ctx, "", func(s *session) error { return s.execute(ctx, d.planCreation()) }); err != nil {
+	default:
+		if err := r.inSession(ctx, "", func(s *session) error { d.session = s; return d.create(ctx) }); err != nil {
 			return err
 		}
-	default:
-		connectTo, reconcileProperties = "template1", d.recordCreation
+		if !r.Commit {
+			connectTo, reconcileProperties = "template1", d.tryProperties
+		}
 	}
 	return r.inTransaction(ctx, connectTo, func(s *session) error {
 		d.session = s
@@ -45,23 +46,35 @@ func (r *reconciler) reconcileDatabase(ctx context.Context, name string, want sp
 	})
 }
 
-func (d *databaseSession) planCreation() step {
-	create := step{d.at, spec.Add, d.object, "", "CREATE DATABASE " + quoteName(d.name)}
-	if d.want.Owner != "" {
-		create.detail, create.sql = "owner "+d.want.Owner, create.sql+" OWNER "+quoteName(d.want.Owner)
+// create creates the database. A dry run only validates and records the statement.
+func (d *databaseSession) create(ctx context.Context) error {
+	rules, options, err := d.planTextRules(ctx)
+	if err != nil {
+		return err
 	}
-	return create
+	create := step{d.at, spec.Add, d.object, rules.String(), "CREATE DATABASE " + quoteName(d.name) + options}
+	if d.want.Owner != "" {
+		create.detail, create.sql = "owner "+d.want.Owner+", "+create.detail, create.sql+" OWNER "+quoteName(d.want.Owner)
+	}
+	if !d.Commit {
+		d.record(create)
+		return nil
+	}
+	return d.execute(ctx, create)
 }
 
-// recordCreation stands in for reconcileProperties in the dry run of a database that does not exist yet.
-func (d *databaseSession) recordCreation(context.Context) error {
+// tryProperties stands in for reconcileProperties in the dry run of a database that does not exist yet.
+func (d *databaseSession) tryProperties(ctx context.Context) error {
 	d.owner = cmp.Or(d.want.Owner, d.conn.Config().User)
 	steps, err := d.planProperties(database{Limit: -1, access: access{d.owner, spec.Grants{spec.Public: {"connect", "temporary"}}}})
-	d.record(append([]step{d.planCreation()}, steps...)...)
-	return err
+	if err != nil {
+		return err
+	}
+	d.record(steps...)
+	return d.execute(ctx, planSettings(d.at, d.object, "ALTER DATABASE template1", nil, d.want.Settings)...)
 }
 
-// reconcileProperties changes the database's owner, connection limit and privileges.
+// reconcileProperties changes the database's owner, connection limit, privileges and settings.
 func (d *databaseSession) reconcileProperties(ctx context.Context) error {
 	if have, exists := d.databases[d.name]; exists && d.want.Owner != "" && d.want.Owner != have.Owner {
 		sql := "ALTER DATABASE " + quoteName(d.name) + " OWNER TO " + quoteName(d.want.Owner)
@@ -73,12 +86,16 @@ func (d *databaseSession) reconcileProperties(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.owner = databases[d.name].Owner
-	steps, err := d.planProperties(databases[d.name])
+	have := databases[d.name]
+	if err := d.requireTextRules(ctx, have.textRules); err != nil {
+		return err
+	}
+	d.owner = have.Owner
+	steps, err := d.planProperties(have)
 	if err != nil {
 		return err
 	}
-	return d.execute(ctx, steps...)
+	return d.execute(ctx, append(steps, planSettings(d.at, d.object, "ALTER DATABASE "+quoteName(d.name), have.Settings, d.want.Settings)...)...)
 }
 
 func (d *databaseSession) planProperties(have database) ([]step, error) {

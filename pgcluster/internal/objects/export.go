@@ -8,7 +8,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/spec"
 )
 
@@ -50,11 +49,14 @@ func Export(ctx context.Context, server Server) (spec.Objects, error) {
 func exportRole(r role) spec.Role {
 	out := spec.Role{
 		Login: &r.Login, CreateDB: &r.CreateDB, Inherit: &r.Inherit, ConnectionLimit: &r.Limit,
-		MemberOf: append([]string{}, slices.Sorted(maps.Keys(r.Groups))...), Settings: spec.Settings{},
+		MemberOf: append([]string{}, slices.Sorted(maps.Keys(r.Groups))...), Settings: exportSettings(r.Settings),
 	}
-	for name, value := range r.Settings {
-		if pgcluster.ValidSettingName(name) && pgcluster.ValidSettingValue(value) && spec.IsAllowedRoleSetting(name, value) {
-			out.Settings[name] = &value
+	if expiry, valid := normalizeExpiry(r.ValidUntil); valid && expiry != noExpiry {
+		out.ValidUntil = expiry
+	}
+	for _, grants := range r.Groups {
+		if slices.ContainsFunc(grants, func(m membership) bool { return m.differsFrom(r.Inherit) }) {
+			out.Inherit = nil // No single value describes the role and all its memberships.
 		}
 	}
 	return out
@@ -63,7 +65,8 @@ func exportRole(r role) spec.Role {
 func exportDatabase(ctx context.Context, conn *pgx.Conn, name string, db database) (out spec.Database, err error) {
 	out = spec.Database{ConnectionLimit: &db.Limit, Grants: exportGrants(spec.KindDatabase, db.access, spec.Public), Schemas: map[string]spec.Schema{}}
 	if name != "postgres" {
-		out.Owner = db.Owner
+		out.Owner, out.Settings = db.Owner, exportSettings(db.Settings)
+		db.export(&out)
 	}
 	if out.Extensions, err = readExtensions(ctx, conn); err != nil {
 		return out, err
@@ -89,7 +92,9 @@ func exportDatabase(ctx context.Context, conn *pgx.Conn, name string, db databas
 		}
 		out.Schemas[name] = exported
 	}
-	return out, nil
+	graph, err := readTableGraph(ctx, conn)
+	addEntriesBeyondLimits(graph, out.Schemas)
+	return out, err
 }
 
 // exportGrants returns the privileges of all roles except the owner. The roles in always appear even without privileges.

@@ -3,8 +3,6 @@ package objects
 import (
 	"context"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 
 	"github.com/xpd-platform/xpd/pgcluster/spec"
@@ -16,6 +14,7 @@ type target struct {
 	label  string // the object in a plan
 	sql    string // the object after ON
 	prefix string // the text before GRANT or REVOKE
+	reason string // the text after a change in a plan
 }
 
 // planGrants gives each role in want exactly the listed privileges. The owner keeps its privileges.
@@ -26,11 +25,11 @@ func (d *databaseSession) planGrants(at spec.Path, on target, have access, want 
 			return nil, err
 		}
 		add := func(format string, from, without []string) {
-			list := strings.Join(slices.DeleteFunc(slices.Clone(from), func(p string) bool { return slices.Contains(without, p) }), ", ")
+			list := strings.Join(subtract(from, without), ", ")
 			if list != "" && role != have.Owner {
 				// PostgreSQL reads the quoted name "public" as all roles too.
 				sql := on.prefix + fmt.Sprintf(format, list, on.sql, quoteName(role))
-				steps = append(steps, step{at.Child(role), spec.Alter, d.object, fmt.Sprintf(format, list, on.label, role), sql})
+				steps = append(steps, step{at.Child(role), spec.Alter, d.object, fmt.Sprintf(format, list, on.label, role) + on.reason, sql})
 			}
 		}
 		current, wanted := spec.ExpandPrivileges(on.kind, have.Grants[role]), spec.ExpandPrivileges(on.kind, names)
@@ -54,52 +53,29 @@ func (d *databaseSession) reconcileSchemaGrants(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for name, want := range spec.Sorted(d.want.Schemas) {
-		on, creator := target{kind: spec.KindSchema, label: "schema " + name, sql: "SCHEMA " + quoteName(name)}, schemas[name].creator(d.owner)
-		if err := d.reconcileGrants(ctx, d.at.Child("schemas", name, "grants"), on, schemas[name].access, want.Grants); err != nil {
-			return err
-		}
-		if err := d.reconcileRelations(ctx, spec.KindTable, name, creator, want.Tables); err != nil {
-			return err
-		}
-		if err := d.reconcileRelations(ctx, spec.KindSequence, name, creator, want.Sequences); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// reconcileRelations changes the privileges on the tables or sequences of a schema. For each role, the entry of a
-// relation takes precedence over the wildcard.
-func (d *databaseSession) reconcileRelations(ctx context.Context, kind, schema, creator string, want map[string]spec.Grants) error {
-	if len(want) == 0 {
-		return nil
-	}
-	have, err := readRelations(ctx, d.conn, kind, schema, creator)
+	graph, err := readTableGraph(ctx, d.conn)
 	if err != nil {
 		return err
 	}
-	at := d.at.Child("schemas", schema, kind+"s")
-	future := target{
-		kind: kind, label: fmt.Sprintf("new %ss of %s in %s", kind, creator, schema), sql: kind + "s",
-		prefix: "ALTER DEFAULT PRIVILEGES FOR ROLE " + quoteName(creator) + " IN SCHEMA " + quoteName(schema) + " ",
+	limits := map[string]map[string][]tableLimit{} // by schema and table
+	for _, l := range graph.listLimits(d.want.Schemas) {
+		if limits[l.table.Schema] == nil {
+			limits[l.table.Schema] = map[string][]tableLimit{}
+		}
+		limits[l.table.Schema][l.table.Table] = append(limits[l.table.Schema][l.table.Table], l)
 	}
-	if err := d.reconcileGrants(ctx, at.Child(spec.Wildcard), future, have.future, want[spec.Wildcard]); err != nil {
-		return err
-	}
-	for name, current := range spec.Sorted(have.existing) {
-		grants := spec.Grants{}
-		maps.Copy(grants, want[spec.Wildcard])
-		maps.Copy(grants, want[name])
-		on := target{kind: kind, label: kind + " " + schema + "." + name, sql: kind + " " + quoteName(schema, name)}
-		if err := d.reconcileGrants(ctx, at.Child(name), on, current, grants); err != nil {
+	for name, have := range spec.Sorted(schemas) { // A partition can be in a schema that the file does not name.
+		want, creator := d.want.Schemas[name], have.creator(d.owner)
+		on := target{kind: spec.KindSchema, label: "schema " + name, sql: "SCHEMA " + quoteName(name)}
+		if err := d.reconcileGrants(ctx, d.at.Child("schemas", name, "grants"), on, have.access, want.Grants); err != nil {
+			return err
+		}
+		if err := d.reconcileRelations(ctx, relationSet{spec.KindTable, name, creator, want.Tables, limits[name]}); err != nil {
+			return err
+		}
+		if err := d.reconcileRelations(ctx, relationSet{spec.KindSequence, name, creator, want.Sequences, nil}); err != nil {
 			return err
 		}
 	}
-	for name := range spec.Sorted(want) {
-		if _, exists := have.existing[name]; !exists && name != spec.Wildcard { // The application's migrations may run later.
-			d.plan.Warnings = append(d.plan.Warnings, at.Child(name).Problem("the %s does not exist or belongs to an extension, so these privileges are skipped", kind))
-		}
-	}
-	return d.warnAboutLeftovers(ctx, at, kind, schema, want)
+	return d.warnAboutOpenPaths(ctx)
 }

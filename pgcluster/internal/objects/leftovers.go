@@ -20,8 +20,9 @@ type leftover struct {
 	Privileges       []string
 }
 
-// leftoversSQL lists column privileges, privileges from a grantor other than the owner, and default privileges. Its parameters
-// are the schema, the relkinds, and the word table or sequence. REVOKE on a table also revokes the privileges on its columns.
+// leftoversSQL lists column privileges, privileges from a grantor other than the owner, default privileges, and the privilege
+// MAINTAIN of PostgreSQL 17. Its parameters are the schema, the relkinds, and the word table or sequence.
+// REVOKE on a table also revokes the privileges on its columns.
 const leftoversSQL = `
 WITH relation AS (
 	SELECT c.* FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE nspname = $1 AND strpos($2, relkind::text) > 0
@@ -33,7 +34,7 @@ WITH relation AS (
 	FROM relation c, LATERAL (
 		SELECT 'columns of ' AS part, attacl AS acl FROM pg_attribute WHERE attrelid = c.oid AND NOT attisdropped
 		UNION ALL SELECT '', relacl) acls, aclexplode(acl) a
-	WHERE grantee <> relowner AND (part <> '' OR grantor <> relowner)
+	WHERE grantee <> relowner AND (part <> '' OR grantor <> relowner OR privilege_type = 'MAINTAIN')
 	UNION ALL
 	SELECT '', a.*, format('on new %ss of %s in %s', $3, defaclrole::regrole, coalesce(nspname, 'all schemas')),
 		format('ALTER DEFAULT PRIVILEGES FOR ROLE %s %s', defaclrole::regrole, 'IN SCHEMA ' || quote_ident(nspname) || ' '), upper($3) || 'S'
@@ -46,24 +47,21 @@ FROM entry GROUP BY 1, 2, 3, 4, 5, 6 ORDER BY 1, 2, 4, 5`
 
 // warnAboutLeftovers warns about privileges that a listed role has beyond its list, after the changes of the schema's tables or
 // sequences. They are not revoked, because an export omits them, and applying an export must change nothing.
-func (d *databaseSession) warnAboutLeftovers(ctx context.Context, at spec.Path, kind, schema string, want map[string]spec.Grants) error {
-	rows, _ := d.conn.Query(ctx, leftoversSQL, schema, relkindsOf(kind), kind) // CollectRows returns the error.
+func (d *databaseSession) warnAboutLeftovers(ctx context.Context, set relationSet) error {
+	rows, _ := d.conn.Query(ctx, leftoversSQL, set.schema, relkindsOf(set.kind), set.kind) // CollectRows returns the error.
 	leftovers, err := pgx.CollectRows(rows, pgx.RowToStructByPos[leftover])
 	if err != nil {
 		return fmt.Errorf("read PostgreSQL's catalog: %w", err)
 	}
 	for _, l := range leftovers {
-		entry := l.Relation
-		if _, listed := want[entry][l.Role]; !listed {
-			entry = spec.Wildcard
+		rule, listed := set.findRules(d.at, l.Relation)[l.Role]
+		extra := subtract(spec.ExpandPrivileges(set.kind, l.Privileges), rule.privileges)
+		if slices.Contains(l.Privileges, "MAINTAIN") && len(rule.privileges) < len(spec.Privileges(set.kind)) {
+			extra = append(extra, "maintain")
 		}
-		names, listed := want[entry][l.Role]
-		wanted := spec.ExpandPrivileges(kind, names)
-		extra := slices.DeleteFunc(spec.ExpandPrivileges(kind, l.Privileges), func(p string) bool { return slices.Contains(wanted, p) })
 		if list := strings.Join(extra, ", "); listed && list != "" {
-			d.plan.Warnings = append(d.plan.Warnings, at.Child(entry, l.Role).Problem(
-				"%s keeps %s %s, because a file cannot revoke that grant: in the %s, run %sREVOKE %s ON %s FROM %s",
-				l.Role, list, l.Place, d.object, l.Prefix, strings.ToUpper(list), l.Target, l.QuotedRole))
+			d.warn(rule.at.Child(l.Role), "%s keeps %s %s, because a file cannot revoke that grant: in the %s, run %sREVOKE %s ON %s FROM %s",
+				l.Role, list, l.Place, d.object, l.Prefix, strings.ToUpper(list), l.Target, l.QuotedRole)
 		}
 	}
 	return nil

@@ -1,7 +1,6 @@
 package objects
 
 import (
-	"context"
 	"fmt"
 	"math"
 
@@ -37,13 +36,8 @@ func maxConnectionsOf(limit int32) int64 {
 }
 
 // warnAboutLimits adds a warning if neither the roles' nor the databases' limits leave enough connections for xpd.
-func (s *session) warnAboutLimits(ctx context.Context) error {
-	var available, total int64
-	err := s.conn.QueryRow(ctx, `SELECT greatest(0, current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int
-		- coalesce(current_setting('reserved_connections', true)::int, 0) - $1)`, s.Reserved).Scan(&available)
-	if err != nil {
-		return fmt.Errorf("read max_connections: %w", err)
-	}
+func (s *session) warnAboutLimits() {
+	var total int64
 	var limits []string
 	for name, r := range spec.Sorted(s.roles) {
 		if r.Login && !r.Superuser && !spec.IsReservedRole(name) && s.Objects.Roles[name].State != spec.Absent {
@@ -51,11 +45,10 @@ func (s *session) warnAboutLimits(ctx context.Context) error {
 			limits = append(limits, name+": "+formatLimit(r.Limit))
 		}
 	}
-	if min(total, s.sumDatabaseLimits()) > available {
-		s.plan.Warnings = append(s.plan.Warnings, spec.Path{"roles"}.Problem("applications can use up the connections that xpd needs: "+
-			"make the connection_limit of all login roles (%s) add up to at most %d, or raise max_connections", words.ShortList(limits), available))
+	if available := s.Budget.ForApplications(); min(total, s.sumDatabaseLimits()) > int64(available) {
+		s.warn(spec.Path{"roles"}, "applications can use up the connections that xpd needs: %s; "+
+			"make the connection_limit of all login roles (%s) add up to at most %d, or raise max_connections", s.Budget, words.ShortList(limits), available)
 	}
-	return nil
 }
 
 // sumDatabaseLimits returns the number of connections that the applications' databases allow after the changes.

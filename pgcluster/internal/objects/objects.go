@@ -3,7 +3,8 @@
 //
 // A dry run executes the same statements as a real run, and rolls them back. PostgreSQL itself therefore finds invalid
 // values, circular memberships and dependent objects before anything is committed. CREATE DATABASE cannot be rolled
-// back, so a dry run tries the contents of a new database in template1, which the new database will be a copy of.
+// back, so a dry run tries the contents of a new database in template1. The new database will be a copy of template1,
+// or of template0 if it has another encoding or locale.
 package objects
 
 import (
@@ -16,6 +17,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/xpd-platform/xpd/internal/connbudget"
 	"github.com/xpd-platform/xpd/pgcluster/spec"
 )
 
@@ -26,7 +28,7 @@ type Server struct {
 	WithConn func(ctx context.Context, database string, f func(*pgx.Conn) error) error
 	// CheckWritable returns an error unless the server accepts writes from clients.
 	CheckWritable func() error
-	Reserved      int // the number of connections that xpd needs
+	Budget        connbudget.Budget // the connections of the server, with the settings of the run
 }
 
 // problemError is an error that a value of the desired state has caused.
@@ -63,6 +65,10 @@ func Reconcile(ctx context.Context, server Server, run spec.Run) spec.Plan {
 		r.plan.Errors = []spec.Problem{{Message: err.Error()}}
 	}
 	return r.plan
+}
+
+func (r *reconciler) warn(at spec.Path, format string, args ...any) {
+	r.plan.Warnings = append(r.plan.Warnings, at.Problem(format, args...))
 }
 
 func (r *reconciler) reconcileAll(ctx context.Context) error {
@@ -156,14 +162,21 @@ func (s *session) execute(ctx context.Context, steps ...step) error {
 		if st.action == spec.Drop && s.Commit && !s.AllowDrop {
 			return errorAt(st.at, "dropping this object requires --allow-drop")
 		}
-		_, err := s.conn.Exec(ctx, st.sql)
-		if pgErr, ok := errors.AsType[*pgconn.PgError](err); ok {
-			return errorAt(st.at, "%s", describeError(pgErr))
-		}
-		if err != nil {
-			return fmt.Errorf("%s: %w", st.object, err)
+		if _, err := s.conn.Exec(ctx, st.sql); err != nil {
+			return locateError(st.at, st.object, err)
 		}
 		s.record(st)
+	}
+	return nil
+}
+
+// locateError attributes an error from PostgreSQL to the value at a path, and any other error to an object. It keeps nil.
+func locateError(at spec.Path, object string, err error) error {
+	if pgErr, ok := errors.AsType[*pgconn.PgError](err); ok {
+		return errorAt(at, "%s", describeError(pgErr))
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", object, err)
 	}
 	return nil
 }

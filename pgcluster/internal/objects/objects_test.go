@@ -173,7 +173,7 @@ databases:
 	f.apply(`databases: {d: {schemas: {util: {}}, extensions: {earthdistance: {state: absent}, cube: {state: absent}, hstore: {version: "1.8", schema: util}}}}`)
 
 	f.exec("d", `CREATE TABLE public.t (h util.hstore); ALTER TABLE public.t OWNER TO a; CREATE ROLE boss SUPERUSER; CREATE ROLE deputy IN ROLE boss`)
-	for text, want := range map[string]string{
+	f.expectErrors(map[string]string{
 		`roles: {b: {member_of: [a]}}`:                            "roles.b.member_of: role",
 		`roles: {b: {member_of: [deputy]}}`:                       "administrative privileges",
 		`roles: {b: {member_of: [pg_execute_server_program]}}`:    "administrative privileges",
@@ -185,11 +185,7 @@ databases:
 		`databases: {d: {extensions: {hstore: {state: absent}}}}`: "remove the dependent objects",
 		`databases: {e: {extensions: {earthdistance: {}}}}`:       "requires cube",
 		`databases: {e: {extensions: {cube: {version: "99"}}}}`:   "databases.e.extensions.cube: extension",
-	} {
-		if got := f.reconcile(text, false).Errors; !strings.Contains(fmt.Sprint(got), want) {
-			t.Errorf("%s: the errors are %v, want %q", text, got, want)
-		}
-	}
+	})
 }
 
 // The primary stops accepting writes at each possible point, and a second run completes the work.

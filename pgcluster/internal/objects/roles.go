@@ -3,9 +3,10 @@ package objects
 import (
 	"cmp"
 	"context"
-	"regexp"
+	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -51,7 +52,8 @@ func (s *session) reconcileRoles(ctx context.Context) (err error) {
 	if err := s.checkRolesUnused(ctx, func(db string) bool { _, named := s.Objects.Databases[db]; return !named }); err != nil {
 		return err
 	}
-	return s.warnAboutLimits(ctx)
+	s.warnAboutLimits()
+	return nil
 }
 
 func (s *session) executeForRoles(ctx context.Context, plan func(string, spec.Role) ([]step, error)) error {
@@ -75,7 +77,7 @@ func (r *reconciler) planRole(name string, want spec.Role) ([]step, error) {
 	at, object := spec.Path{"roles", name}, "role "+name
 	have, exists := r.roles[name]
 	if !exists {
-		have = role{Inherit: true, Limit: -1}
+		have = role{Inherit: true, Limit: -1, ValidUntil: noExpiry}
 		want.Login = cmp.Or(want.Login, new(want.PasswordCredential != ""))
 		steps = append(steps, step{at, spec.Add, object, "", "CREATE ROLE " + quoteName(name)})
 	}
@@ -95,7 +97,16 @@ func (r *reconciler) planRole(name string, want spec.Role) ([]step, error) {
 	} else if verifier != "" {
 		alter("password_credential", "password from the credential "+want.PasswordCredential, "PASSWORD "+quoteText(verifier))
 	}
-	steps = append(steps, planRoleSettings(name, have.Settings, want.Settings)...)
+	if want.ValidUntil != "" {
+		expiry, valid := normalizeExpiry(want.ValidUntil)
+		if !valid {
+			return nil, errorAt(at.Child("valid_until"), "invalid time %q: write a date such as 2027-06-30, a time such as 2027-06-30 18:00+02:00, or infinity", want.ValidUntil)
+		}
+		if current, _ := normalizeExpiry(have.ValidUntil); current != expiry {
+			alter("valid_until", describeTransition("valid_until", current, expiry), "VALID UNTIL "+quoteText(expiry))
+		}
+	}
+	steps = slices.Concat(steps, planInheritance(name, have, want), planSettings(at, object, "ALTER ROLE "+quoteName(name), have.Settings, want.Settings))
 	if have.Privileged && len(steps) > 0 {
 		return nil, errorAt(steps[0].at, privilegedRefusal, name)
 	}
@@ -114,52 +125,54 @@ func (r *reconciler) newVerifier(current, credential string) (string, error) {
 	return scram.NewVerifier(password)
 }
 
-func planRoleSettings(role string, have map[string]string, want spec.Settings) []step {
+// planInheritance changes the inherit option of the memberships that a role keeps. Since PostgreSQL 16, the attribute of
+// the role is only the default for new memberships.
+func planInheritance(name string, have role, want spec.Role) []step {
+	if want.Inherit == nil {
+		return nil
+	}
 	var steps []step
-	for name, value := range spec.Sorted(want) {
-		at, alter := spec.Path{"roles", role, "settings", name}, "ALTER ROLE "+quoteName(role)
-		switch current, isSet := have[name]; {
-		case value == nil && isSet:
-			steps = append(steps, step{at, spec.Alter, "role " + role, describeTransition(name, current, "default"), alter + " RESET " + quoteName(name)})
-		case value != nil && (!isSet || quoteSetting(name, current) != quoteSetting(name, *value)):
-			detail := describeTransition(name, cmp.Or(current, "default"), *value)
-			steps = append(steps, step{at, spec.Alter, "role " + role, detail, alter + " SET " + quoteName(name) + " = " + quoteSetting(name, *value)})
+	for group, grants := range spec.Sorted(have.Groups) {
+		var statements []string
+		for _, m := range grants {
+			if m.differsFrom(*want.Inherit) {
+				statements = append(statements, fmt.Sprintf("GRANT %s TO %s WITH INHERIT %t%s", quoteName(group), quoteName(name), *want.Inherit, m.grantedBySQL()))
+			}
+		}
+		if len(statements) > 0 && (want.MemberOf == nil || slices.Contains(want.MemberOf, group)) {
+			detail := describeTransition("membership in "+group+", inherit", !*want.Inherit, *want.Inherit)
+			steps = append(steps, step{spec.Path{"roles", name, "inherit"}, spec.Alter, "role " + name, detail, strings.Join(statements, ";")})
 		}
 	}
 	return steps
 }
 
-var listElement = regexp.MustCompile(`"((?:[^"]|"")*)"|[^,\s]+`)
+// noExpiry is the expiry of a password that stays valid.
+const noExpiry = "infinity"
 
-// quoteSetting returns a value for SET. For settings that hold a list of names, one literal would count as one name.
-func quoteSetting(name, value string) string {
-	if name != "search_path" && name != "temp_tablespaces" && !strings.HasSuffix(name, "_preload_libraries") {
-		return quoteText(value)
+// normalizeExpiry returns the canonical form of a password's expiry, and whether the text is valid.
+func normalizeExpiry(text string) (string, bool) {
+	if text == noExpiry || text == "-"+noExpiry {
+		return text, true
 	}
-	var elements []string
-	for _, m := range listElement.FindAllStringSubmatch(value, -1) {
-		element := strings.ToLower(m[0])
-		if m[0][0] == '"' {
-			element = strings.ReplaceAll(m[1], `""`, `"`)
+	t, err := time.Parse(time.DateOnly, text)
+	if err != nil {
+		if t, err = pgcluster.ParseMoment(text, time.UTC); err != nil {
+			return text, false
 		}
-		elements = append(elements, quoteText(element))
 	}
-	return cmp.Or(strings.Join(elements, ", "), "''")
+	return pgcluster.Moment(t), true
 }
 
 func (r *reconciler) planRevokedGroups(name string, want spec.Role) ([]step, error) {
 	var steps []step
-	for group, grantors := range spec.Sorted(r.roles[name].Groups) {
+	for group, grants := range spec.Sorted(r.roles[name].Groups) {
 		if want.MemberOf == nil || slices.Contains(want.MemberOf, group) {
 			continue
 		}
 		var statements []string
-		for _, grantor := range grantors { // Since PostgreSQL 16, each grantor's grant is separate.
-			sql := "REVOKE " + quoteName(group) + " FROM " + quoteName(name)
-			if grantor != "" {
-				sql += " GRANTED BY " + quoteName(grantor)
-			}
-			statements = append(statements, sql)
+		for _, m := range grants {
+			statements = append(statements, "REVOKE "+quoteName(group)+" FROM "+quoteName(name)+m.grantedBySQL())
 		}
 		steps = append(steps, step{spec.Path{"roles", name, "member_of"}, spec.Alter, "role " + name, "revoke membership in " + group, strings.Join(statements, ";")})
 	}

@@ -49,11 +49,14 @@ func (f autoConf) reset(drop func(Assignment) bool) ([]Assignment, error) {
 	return dropped, f.files.Replace(f.path, []byte(b.String()))
 }
 
+// backupSuffix ends the name of the copy that backUp saves.
+const backupSuffix = ".before-xpd"
+
 // backUp saves a copy of the file in the same directory.
 func (f autoConf) backUp() error {
 	before, err := f.files.ReadFile(f.path)
 	if err != nil {
 		return err
 	}
-	return f.files.Replace(f.path+".before-xpd", before)
+	return f.files.Replace(f.path+backupSuffix, before)
 }

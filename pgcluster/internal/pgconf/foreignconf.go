@@ -26,18 +26,12 @@ type Foreign struct {
 // server's command line. Unreadable parts are logged and skipped, because adopting the data matters more.
 func (f Foreign) Read(ctx context.Context, log *slog.Logger) *Adopted {
 	ad := &Adopted{DataDir: f.Data, Settings: map[string]string{}}
-	given := f.commandLineSettings()
-	file := given["config_file"]
-	if file == "" {
-		file = filepath.Join(cmp.Or(given["data_directory"], f.Data), "postgresql.conf")
-	}
-	found := map[string]string{}
-	if err := f.readConfFile(file, found, 0); err != nil {
+	found, given, err := f.readSettings()
+	if err != nil {
 		log.WarnContext(ctx, "failed to read part of the adopted server's configuration; skipping that part", "error", err)
 	}
 	maps.Copy(found, given)
-	var err error
-	if ad.Environment, err = f.readEnvironment(file); err != nil {
+	if ad.Environment, err = f.readEnvironment(f.locateConfFile(given)); err != nil {
 		log.WarnContext(ctx, "failed to read the adopted server's environment; continuing without it", "error", err)
 	}
 	for name, value := range found {
@@ -67,6 +61,17 @@ func (f Foreign) Read(ctx context.Context, log *slog.Logger) *Adopted {
 		*rules.to = slices.DeleteFunc(lines, func(line string) bool { return !rules.keep(line) })
 	}
 	return ad
+}
+
+// readSettings returns the settings in postgresql.conf with its includes, and on the command line. After an error, files
+// holds the settings that were read.
+func (f Foreign) readSettings() (files, commandLine map[string]string, err error) {
+	files, commandLine = map[string]string{}, f.commandLineSettings()
+	return files, commandLine, f.readConfFile(f.locateConfFile(commandLine), files, 0)
+}
+
+func (f Foreign) locateConfFile(commandLine map[string]string) string {
+	return cmp.Or(commandLine["config_file"], filepath.Join(cmp.Or(commandLine["data_directory"], f.Data), "postgresql.conf"))
 }
 
 // isAdoptableSetting reports whether a setting of the foreign server is kept.

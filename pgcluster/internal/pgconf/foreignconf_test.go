@@ -74,7 +74,6 @@ func TestAdoptable(t *testing.T) {
 		{"wal_level", "logical", true},
 		{"wal_level", "minimal", false},
 		{"max_connections", "100", true},
-		{"max_connections", "10", false},
 		{"max_wal_senders", "0", false},
 		{"superuser_reserved_connections", "3", false},
 		{"wal_receiver_timeout", "60s", false},

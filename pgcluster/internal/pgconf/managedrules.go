@@ -126,8 +126,9 @@ func (c *UserSettings) CheckProposal(ctx context.Context, p spec.Proposal) ([]sp
 	var problems []spec.Problem
 	for i, s := range assignments {
 		reason := results[s]
-		if reason == "" && s.Name == "shared_preload_libraries" { // Only a start shows that a library is missing.
-			if reason, err = c.tryStart(ctx, []Assignment{s}); err != nil {
+		// Only a start shows that a library is missing. A trial start has no sessions, so it preloads their libraries too.
+		if reason == "" && (s.Name == "shared_preload_libraries" || s.Name == "session_preload_libraries") {
+			if reason, err = c.tryStart(ctx, []Assignment{{"shared_preload_libraries", s.Value}}); err != nil {
 				return nil, err
 			}
 		}
@@ -135,5 +136,8 @@ func (c *UserSettings) CheckProposal(ctx context.Context, p spec.Proposal) ([]sp
 			problems = append(problems, paths[i].Problem("%s", reason))
 		}
 	}
-	return problems, nil
+	if len(problems) > 0 {
+		return problems, nil
+	}
+	return c.checkBudget(p.Settings), nil
 }
