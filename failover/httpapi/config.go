@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -98,7 +99,7 @@ func (d *declarative) planSettings(st failover.State, settings spec.Settings) (p
 
 // checkOnNodes has every node with PostgreSQL validate the proposal, and adds the results to plan.
 func (d *declarative) checkOnNodes(ctx context.Context, st failover.State, p spec.Proposal, skipUnreachable bool, plan *spec.Plan) error {
-	if len(p.Settings)+len(p.Rules) == 0 {
+	if len(p.Settings)+len(p.Rules)+len(p.Locales) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
@@ -106,7 +107,12 @@ func (d *declarative) checkOnNodes(ctx context.Context, st failover.State, p spe
 	members := slices.DeleteFunc(slices.Clone(st.Members), func(m pgcluster.Member) bool { return !m.Data() })
 	problems, errs := make([][]spec.Problem, len(members)), make([]error, len(members))
 	var wg sync.WaitGroup
+	view := d.s.View()
 	for i, m := range members {
+		if o, seen := view.Reports[m.ID]; skipUnreachable && seen && view.Now-o.At >= d.s.Policy.Silence {
+			errs[i] = errors.New("the node is unreachable") // A request to a host that is down would take the whole timeout.
+			continue
+		}
 		wg.Go(func() { problems[i], errs[i] = d.Peers.CheckProposal(ctx, m.ID, p) })
 	}
 	wg.Wait()

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"net/http"
+	"strings"
 
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/failover/wire"
@@ -71,7 +72,14 @@ func (d *declarative) applyObjects(ctx context.Context, a changeRequest[wire.Obj
 	if err := d.requireIdlePrimary(); err != nil {
 		return wire.ObjectsResult{}, err
 	}
-	run := spec.Run{Objects: a.in.Objects, Credentials: d.readCredential, AllowDrop: a.in.AllowDrop}
+	run := spec.Run{Objects: a.in.Objects, Credentials: d.readCredential, AllowDrop: a.in.AllowDrop, Settings: a.in.Settings}
+	run.CheckLocales = func(locales []spec.Locale) (plan spec.Plan) {
+		st, _ := d.s.State()
+		if err := d.checkOnNodes(ctx, st, spec.Proposal{Locales: locales}, a.in.SkipUnreachable, &plan); err != nil {
+			plan.Errors = append(plan.Errors, spec.Problem{Message: strings.TrimPrefix(err.Error(), "refused: ")})
+		}
+		return plan
+	}
 	plan := d.Postgres.ReconcileObjects(ctx, run)
 	if st, _ := d.s.State(); st.Upgrade != nil && st.Upgrade.Stage == failover.StageUpgraded && len(plan.Changes) > 0 {
 		plan.Warnings = append(plan.Warnings, spec.Problem{

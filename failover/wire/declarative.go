@@ -35,6 +35,11 @@ type ObjectsRequest struct {
 	AllowDrop bool         `json:"allow_drop,omitempty"` // Required to drop a database, a role or an extension.
 	Digest    string       `json:"digest,omitempty"`     // The digest of a dry run. The request is refused if the changes differ by now.
 	Reason    string       `json:"reason,omitempty"`
+
+	// Pending changes of the cluster's settings, with which the connection limits are checked. The request does not make these changes.
+	Settings spec.Settings `json:"settings,omitempty"`
+	// If true, a database can be created although some nodes are unreachable and cannot check its locale.
+	SkipUnreachable bool `json:"skip_unreachable,omitempty"`
 }
 
 // ObjectsResult is the response to a change of roles and databases.
