@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/xpd-platform/xpd/internal/connbudget"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/datadir"
 	"github.com/xpd-platform/xpd/pgcluster/internal/disk"
@@ -182,6 +183,7 @@ func (t *adopter) warnAboutPort(ctx context.Context) {
 // reportForeign publishes the state of a foreign server. The agent cannot log in to that server, so it reads the
 // server's files.
 func (t *adopter) reportForeign(ctx context.Context) error {
+	t.reportAdoptionBudget()
 	s := t.postmaster.Server()
 	if s == nil {
 		_, err := t.server.findServer(ctx) // the server's owner may have restarted it
@@ -253,12 +255,9 @@ func (t *adopter) adoptData(ctx context.Context, o pgcluster.Order) error {
 	case o.SystemID != "" && d.control.SystemID != o.SystemID:
 		return fmt.Errorf("%w: this node has system identifier %s, but the cluster has %s", pgcluster.ErrWrongSystem, d.control.SystemID, o.SystemID)
 	}
-	foreign := pgconf.Foreign{Data: t.paths.data, Version: t.userSettings.Node().Version, Owner: t.owner}
-	if s := t.postmaster.Server(); s != nil {
-		foreign.PID = s.PID
-		foreign.Command, _ = s.CommandLine() // without the command line, Read relies on the files
-	}
+	foreign := t.describeForeign()
 	ad := foreign.Read(ctx, t.log)
+	ad.Settings[connbudget.Max] = strconv.Itoa(t.userSettings.PlanAdoptionBudget(foreign).Adopted)
 	ad.Roles = o.Kind == pgcluster.OrderFollow // a standby replicates the roles from the primary
 	t.publisher.setStep("stopping PostgreSQL for adoption")
 	if err := t.checkOrphans(ctx); err != nil {
@@ -298,8 +297,19 @@ func (t *adopter) adoptData(ctx context.Context, o pgcluster.Order) error {
 		return err
 	}
 	t.log.InfoContext(ctx, "adopted a data directory", "data", t.paths.data, "role", string(d.role),
-		"settings", len(ad.Settings), "hba_rules", len(ad.HBA))
-	return t.userSettings.Validate(ctx)
+		"settings", len(ad.Settings), "hba_rules", len(ad.HBA), "max_connections", ad.Settings[connbudget.Max])
+	// The old value is removed only now, because a repeated attempt would need that value for the budget.
+	return errors.Join(t.userSettings.ResetSystemMaxConnections(), t.userSettings.Validate(ctx))
+}
+
+// describeForeign returns what is needed to read the configuration of the server that is to be adopted.
+func (t *adopter) describeForeign() pgconf.Foreign {
+	foreign := pgconf.Foreign{Data: t.paths.data, Version: t.userSettings.Node().Version, Owner: t.owner}
+	if s := t.postmaster.Server(); s != nil {
+		foreign.PID = s.PID
+		foreign.Command, _ = s.CommandLine() // without the command line, the files are used
+	}
+	return foreign
 }
 
 // checkOrphans returns an error if PostgreSQL processes use the foreign data but there is no postmaster to stop

@@ -14,12 +14,13 @@ import (
 // TestLifecycle takes an application from a single server through a cluster with TLS and back to a single server.
 func TestLifecycle(t *testing.T) { //nolint:paralleltest // a cluster that competes for the CPU misses its deadlines
 	f := newFixture(t, localcluster.Options{Secure: true})
-	old := f.startOldServer("work_mem = 7MB\nmax_connections = 120")
+	old := f.startOldServer("work_mem = 7MB\nmax_connections = 150")
 	app := f.startApplication("sslmode=prefer")
 
 	// The adoption waits for the clones, which lack their password.
 	f.startNodes()
 	f.awaitOutput("XPD-D068", "doctor")
+	f.awaitOutput("XPD-D084", "doctor")
 	f.awaitOutput("password authentication failed", "status")
 	if failures := app.verify("failed clone"); failures != 0 {
 		t.Errorf("the application got %d errors before the adoption", failures)
@@ -58,7 +59,8 @@ roles:
 	data := f.release("n3", "dba")
 	app.verify("release")
 	f.expectRows(data, "dba", map[string]string{
-		"SHOW work_mem": "7MB", "SHOW lock_timeout": "41s", "SHOW ssl": "on", "SELECT rolconnlimit FROM pg_roles WHERE rolname = 'shop'": "30",
+		"SHOW max_connections": "229", // 147 for the application, 10 for superusers and 72 for xpd
+		"SHOW work_mem":        "7MB", "SHOW lock_timeout": "41s", "SHOW ssl": "on", "SELECT rolconnlimit FROM pg_roles WHERE rolname = 'shop'": "30",
 		"SELECT type || user_name::text FROM pg_hba_file_rules WHERE type <> 'local'": "hostssl{shop}", // The adopted rules must not return.
 	})
 	for _, args := range [][]string{{"unfence", "n3"}, {"switchover", "-y"}, {"failover", "--accept-data-loss", "-y"}} {

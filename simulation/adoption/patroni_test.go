@@ -100,7 +100,7 @@ func TestPatroni(t *testing.T) { //nolint:paralleltest // see TestLifecycle
 	for _, m := range f.Members() {
 		f.psql(dataOf(m.ID), "xpd_admin", "select pg_drop_replication_slot(slot_name) from pg_replication_slots where slot_name in ('n1', 'n2', 'n3')")
 		f.expectRows(dataOf(m.ID), "xpd_admin", map[string]string{
-			"SHOW work_mem": "7MB", "SHOW max_connections": "120", "SHOW cluster_name": "my-shop",
+			"SHOW work_mem": "7MB", "SHOW max_connections": "200", "SHOW cluster_name": "my-shop",
 			"SELECT slot_name FROM pg_replication_slots WHERE slot_name !~ '^xpd_'": "",
 			"SELECT pg_read_file('origin')":                                         string(m.ID), // A clone would have the primary's file.
 		})
