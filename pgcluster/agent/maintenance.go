@@ -85,6 +85,7 @@ func (mt *maintainer) runChecks(ctx context.Context, l *maintenanceState) error 
 	if mt.adopter.isForeign() {
 		return mt.adopter.reportForeign(ctx)
 	}
+	mt.reportBudget()
 	s := mt.postmaster.Server()
 	if l.conn != nil && (s != l.connServer || l.conn.IsClosed()) {
 		l.close(ctx)
@@ -181,7 +182,7 @@ func (mt *maintainer) checkSettingsAndSlots(ctx context.Context, conn *pgx.Conn)
 
 // checkHost checks the host's dependencies. It runs last, so that a slow database does not delay the other checks.
 func (mt *maintainer) checkHost(ctx context.Context, l *maintenanceState) {
-	if err := errors.Join(mt.host.checkVersion(l.conn), mt.host.checkDatabases(ctx, l.conn, l.databases)); err != nil {
+	if err := errors.Join(mt.host.checkVersion(l.conn), mt.host.checkDatabases(ctx, l.conn, l.databases), mt.reportDefaultLocales(ctx, l.conn)); err != nil {
 		mt.log.DebugContext(ctx, "cannot check the host's PostgreSQL version, locales and libraries, will retry", "error", err)
 	}
 }

@@ -1,0 +1,43 @@
+package agent_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/xpd-platform/xpd/pgcluster"
+)
+
+// hasFinding accepts a report that has a finding with the code and the text.
+func hasFinding(code, text string) func(pgcluster.Report) bool {
+	return func(r pgcluster.Report) bool {
+		return slices.ContainsFunc(r.Findings, func(f pgcluster.ReportedFinding) bool {
+			return f.Code == code && strings.Contains(f.Severity+": "+f.Problem, text)
+		})
+	}
+}
+
+// The value of max_connections comes from ALTER SYSTEM, which overrides the files that xpd writes.
+func TestAgent_adoptionKeepsTheConnectionsOfApplications(t *testing.T) {
+	t.Parallel()
+	nodes := newNodes(t, 1)
+	n := nodes[0]
+	s := newShop(t, []int{n.m.PGPort})
+	exec(t, s.connect(t, s.local("user=dba dbname=postgres", n.m.PGPort)), "ALTER SYSTEM SET max_connections = 250")
+	adopting(nodes, s)
+	n.end(false)
+	n.o.Settings = map[string]string{"max_connections": "100"}
+	n.start()
+	n.await("the warning", hasFinding("XPD-D084", "warning: applications have 247 connections now, but after the adoption max_connections = 100 leaves 66"))
+
+	adopting(nodes, s)
+	n.await("the notice", hasFinding("XPD-D084", "notice: the adoption will change max_connections from 250 to 281"))
+	n.do(pgcluster.Order{Kind: pgcluster.OrderLead, Stamp: stamp(1, 1), Barrier: true, Open: true})
+	n.awaitShow("max_connections", "281") // 247 for applications, 10 for superusers and 24 for xpd
+	n.awaitShow("maintenance_work_mem", "33MB")
+
+	exec(t, n.admin(), "ALTER SYSTEM SET max_connections = 30")
+	n.await("the warning", hasFinding("XPD-D085", "max_connections = 30 leaves 0 connections"))
+	exec(t, n.admin(), "ALTER SYSTEM RESET max_connections")
+	n.await("no findings about connections", func(r pgcluster.Report) bool { return !hasFinding("XPD-D084", "")(r) && !hasFinding("XPD-D085", "")(r) })
+}
