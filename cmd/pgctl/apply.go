@@ -14,6 +14,7 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/cmd/pgctl/internal/clusterfile"
+	"github.com/xpd-platform/xpd/internal/connbudget"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/pgcluster/spec"
 )
@@ -25,7 +26,7 @@ const applyTimeout = 2 * time.Minute
 type applyFlags struct {
 	Yes             bool `short:"y" help:"Skip the confirmation prompt."`
 	DryRun          bool `help:"Validate and show the changes, without making them. Exit with 1 if there are changes."`
-	SkipUnreachable bool `help:"Continue if some nodes cannot validate the settings and rules. These nodes apply the change when they return."`
+	SkipUnreachable bool `help:"Continue if some nodes cannot validate the settings, rules and locales. These nodes apply the change when they return."`
 	reasonFlag
 }
 
@@ -100,10 +101,13 @@ func (e *env) findPrimary(ctx context.Context) (primaryNode, error) {
 
 var errNoPrimary = errors.New("the cluster has no primary: run pgctl why")
 
-// explainOldNode replaces the response of a node that does not have the requested route.
+// explainOldNode replaces the response of a node that does not have the requested route or field.
 func explainOldNode(err error) error {
-	if p, ok := errors.AsType[*client.Problem](err); ok && p.Status == http.StatusNotFound {
+	switch p, responded := errors.AsType[*client.Problem](err); {
+	case responded && p.Status == http.StatusNotFound:
 		return errors.New("a node runs an xpd that is too old for this command: upgrade all nodes first")
+	case responded && p.Type == client.ProblemUnknownField:
+		return fmt.Errorf("a node runs an xpd that is too old for the field %s: upgrade all nodes first", p.Field)
 	}
 	return err
 }
@@ -219,16 +223,35 @@ func (a *applier) planChanges(ctx context.Context, want clusterfile.Content) err
 	if err := a.planConfig(ctx, want); err != nil {
 		return err
 	}
-	if len(want.Roles)+len(want.Databases) > 0 {
-		result, err := a.primary.client.ApplyObjects(ctx, client.ObjectsRequest{Objects: want.Objects, DryRun: true, Reason: a.Reason})
-		if err != nil {
-			return err
-		}
-		if a.addToPlan(result.Plan); len(result.Plan.Changes) > 0 {
-			a.objects = &client.ObjectsRequest{Objects: want.Objects, AllowDrop: a.allowDrop, Digest: result.Digest, Reason: a.Reason}
-		}
+	if err := a.planObjects(ctx, want); err != nil {
+		return err
 	}
 	return a.checkPlan(a.plan)
+}
+
+// planObjects also runs for a file that only has settings of the connection budget, to check the connection limits.
+func (a *applier) planObjects(ctx context.Context, want clusterfile.Content) error {
+	q := client.ObjectsRequest{
+		Objects: want.Objects, DryRun: true, Reason: a.Reason, Settings: connbudget.SelectSettings(want.Settings), SkipUnreachable: a.SkipUnreachable,
+	}
+	if len(want.Roles)+len(want.Databases) == 0 {
+		if len(a.plan.Errors) == 0 {
+			a.plan.Warnings = append(a.plan.Warnings, findBudgetWarnings(ctx, a.env, want.Settings)...)
+		}
+		return nil
+	}
+	result, err := a.primary.client.ApplyObjects(ctx, q)
+	if p, ok := errors.AsType[*client.Problem](err); ok && p.Type == client.ProblemUnknownField { // An older xpd lacks these two fields.
+		q.Settings, q.SkipUnreachable = nil, false
+		result, err = a.primary.client.ApplyObjects(ctx, q)
+	}
+	if err != nil {
+		return err
+	}
+	if a.addToPlan(result.Plan); len(result.Plan.Changes) > 0 {
+		q.DryRun, q.AllowDrop, q.Digest, a.objects = false, a.allowDrop, result.Digest, &q
+	}
+	return nil
 }
 
 func (a *applier) planConfig(ctx context.Context, want clusterfile.Content) error {

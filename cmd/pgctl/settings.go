@@ -68,6 +68,9 @@ func (c *settingsSetCmd) Run(ctx context.Context, env *env) error {
 	if err != nil {
 		return err
 	}
+	if err := checkSettings(ctx, env, change.Postgres); err != nil {
+		return err
+	}
 	if c.DryRun {
 		return c.preview(ctx, env)
 	}

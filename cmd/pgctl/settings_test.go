@@ -1,12 +1,49 @@
 package main
 
 import (
+	"context"
+	"errors"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
+
+	"github.com/xpd-platform/xpd/failover/httpapi"
+	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/pgcluster/spec"
 )
+
+// acceptingPeers are nodes that accept every setting.
+type acceptingPeers struct{ httpapi.ConfigPeers }
+
+func (acceptingPeers) CheckProposal(context.Context, pgcluster.NodeID, spec.Proposal) ([]spec.Problem, error) {
+	return nil, nil
+}
+
+func withDefaultPeers(d httpapi.Declarative) httpapi.Declarative {
+	if d.Peers == nil {
+		d.Peers = acceptingPeers{}
+	}
+	return d
+}
+
+// failingPeers are nodes that cannot validate settings.
+type failingPeers struct{ httpapi.ConfigPeers }
+
+func (failingPeers) CheckProposal(context.Context, pgcluster.NodeID, spec.Proposal) ([]spec.Problem, error) {
+	return nil, errors.New("no trial start is possible")
+}
+
+func TestSettingsSet_worksWithoutValidation(t *testing.T) {
+	t.Parallel()
+	n := healthy(t)
+	n.declarative.Peers = failingPeers{}
+	got := pgctl(t.Context(), serve(t, n), nil, "settings", "set", "--no-wait", "work_mem=8MB")
+	if got.code != exitOK || !strings.Contains(got.out, "work_mem = 8MB") || !strings.Contains(got.err, "the settings were not validated") {
+		t.Errorf("got %+v, want the change and a warning", got)
+	}
+}
 
 // An xpd that does not say yet what k comes to is asked to lower it only by people.
 func TestSettingsSet_olderNode(t *testing.T) {

@@ -33,6 +33,8 @@ func TestApply(t *testing.T) { //nolint:paralleltest // one cluster at a time
 	}{
 		{"invalid files", testInvalidFiles},
 		{"example", testExample},
+		{"setting checks", testSettingChecks},
+		{"default locale", testDefaultLocale},
 		{"connection limits", testLimits},
 		{"export and drop", testExportAndDrop},
 		{"ansible", testAnsible},
@@ -55,8 +57,8 @@ func testInvalidFiles(f fixture) {
 		{"[readers]", "[xpd_admin]", "14: the role xpd_admin has administrative privileges"},
 		{"5min", "soon", `16: invalid value for parameter "statement_timeout"`},
 		{"owner: shop", "owner: shpo", "19: the role shpo does not exist"},
-		{"pg_trgm", "pg_trigram", "21: the extension pg_trigram is not available"},
-		{"readers: [select]", "raeders: [select]", "29: the role raeders does not exist"},
+		{"pg_trgm", "pg_trigram", "23: the extension pg_trigram is not available"},
+		{"readers: [select]", "raeders: [select]", "31: the role raeders does not exist"},
 	} {
 		f.apply(strings.Replace(f.readExample(), c.old, c.bad, 1), "-y", 4, "cluster.yaml:"+c.want, "Nothing was changed")
 	}
@@ -178,6 +180,10 @@ func testFailover(f fixture) {
 	f.pgctl("hba remove -y 2", 0, "+readers")
 	f.pgctl(add, 4, string(old)+" could not validate", "Nothing was changed")
 	f.pgctl(add+" --skip-unreachable", 0)
+	const swedish = "databases: {sv: {locale_provider: icu, locale: sv}}"
+	f.apply(swedish, "-y", 4, string(old)+" could not validate", "Nothing was changed")
+	f.apply(swedish, "-y --skip-unreachable", 0, string(old)+" could not validate", "Made 1 change.")
+	f.pgctl("settings set work_mem=12MB", 0, string(old)+" is unreachable")
 	f.must(f.StartNode(old))
 	f.must(f.WaitReady(f.newContext()))
 	f.awaitLogin(old, "shop", "postgres", "")
@@ -202,9 +208,12 @@ func TestHBA(t *testing.T) { //nolint:paralleltest // one cluster at a time
 
 	f.pgctl("restart --all -y", 0)
 	f.must(f.WaitReady(f.newContext()))
+	f.apply(versionedLocale, "--dry-run", 1, "+ database crm")
+	f.simulateOtherGlibc()
 	added, err := f.AddNode(f.newContext(), localcluster.Newcomer{})
 	f.must(err)
 	f.must(f.WaitReady(f.newContext()))
+	testOtherGlibc(f, added)
 	for _, id := range []pgcluster.NodeID{"n1", "n2", added} {
 		f.awaitLogin(id, "shop", "postgres", "pg_hba.conf rejects connection")
 	}
