@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -16,7 +17,10 @@ func serveReadOnly(t *testing.T, n *node) string {
 	t.Helper()
 	routes := n.routes()
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Method != http.MethodGet {
+		body, _ := io.ReadAll(r.Body)
+		r.Body = io.NopCloser(strings.NewReader(string(body)))
+		validates := r.URL.Path == "/v1/cluster/config" && strings.Contains(string(body), `"dry_run":true`)
+		if r.Method != http.MethodGet && !validates {
 			t.Errorf("a dry run sent %s %s", r.Method, r.URL.Path)
 		}
 		routes.ServeHTTP(w, r)

@@ -98,7 +98,7 @@ func (n *node) routes() http.Handler {
 		Lost:    func() map[pgcluster.NodeID]time.Duration { return n.lost },
 		Change:  n.decide,
 
-		Declarative: n.declarative,
+		Declarative: withDefaultPeers(n.declarative),
 	}).Mount)
 	guard := access.New(access.Options{Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry()})
 	r.Group(tuningapi.Table(tuningapi.Options{
