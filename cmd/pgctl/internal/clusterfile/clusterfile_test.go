@@ -64,7 +64,7 @@ func TestParse_namesTheLine(t *testing.T) {
 		"databases:\n  a: {grants: {b: [usage]}}": "2: unknown database privilege",
 
 		"roles:\n  " + strings.Repeat("a", 64) + ":":         "2: invalid name",
-		"roles:\n  a: {settings: {synchronous_commit: off}}": "2: a role cannot have this setting",
+		"roles:\n  a: {settings: {synchronous_commit: off}}": "2: a role cannot set synchronous_commit",
 	} {
 		_, err := clusterfile.Parse("f", []byte(text))
 		if got := fmt.Sprint(err); !strings.HasPrefix(got, "f:"+want) || strings.Contains(got, "SECRET") {
