@@ -125,6 +125,9 @@ type Report struct {
 	Replayed      LSN      `json:"replayed"`          // The replay position of a standby.
 	Lineage       Lineage  `json:"lineage,omitempty"` // The timeline switches, oldest first.
 
+	// The partial WAL record that a standby had when it last detached for a failover, if there was one.
+	Partial PartialRecord `json:"partial_record,omitzero"`
+
 	Pledged   Stamp  `json:"pledged"`   // The highest stamp that the node has stored durably.
 	Recruited uint64 `json:"recruited"` // The epoch for which the node is detached: it has promised to reject older epochs, does not stream, and is not the primary.
 	Led       uint64 `json:"led"`       // The last epoch in which the node became the primary. A clone resets it to 0.
