@@ -216,13 +216,21 @@ SELECT pg_last_wal_receive_lsn() IS NOT NULL OR EXISTS (
 	})
 }
 
-// publishFinalPosition reports where the WAL of a detached standby ends.
+// publishFinalPosition reports where the WAL of a detached standby ends, and whether the WAL ends within a record.
 func (rc *recruiter) publishFinalPosition(ctx context.Context) error {
 	o, err := rc.observer.observeNow(ctx)
-	if err == nil && o.role != pgcluster.RoleStandby {
-		err = errors.New("expected a standby, but the local PostgreSQL server is a primary")
+	if err != nil {
+		return err
 	}
-	return err
+	if o.role != pgcluster.RoleStandby {
+		return errors.New("expected a standby, but the local PostgreSQL server is a primary")
+	}
+	var partial pgcluster.PartialRecord
+	if o.replayed < o.position.LSN { // a replayed record is complete
+		partial = rc.wal.FindPartialRecord(o.position)
+	}
+	rc.publisher.publish(func(r *pgcluster.Report) { r.Partial = partial })
+	return nil
 }
 
 // observeNow probes the server and publishes the result. It invalidates probes that began earlier, which may have seen

@@ -69,6 +69,42 @@ func TestAgent_recruitIsAtTheEndOfItsWAL(t *testing.T) {
 	}
 }
 
+// A standby that has received only the beginning of a record reports where its complete records end. After a restart, its WAL
+// ends exactly there.
+func TestAgent_recruitReportsAPartialRecord(t *testing.T) {
+	t.Parallel()
+	nodes := initialized(t, 2, true)
+	n1, n2 := nodes[0], nodes[1]
+	conn := n1.service()
+	exec(t, conn, "CREATE TABLE acknowledged ()")
+	acknowledged := query[int64](t, conn, "SELECT (pg_current_wal_flush_lsn() - '0/0')::int8")
+
+	// A frozen walreceiver fills the socket's buffers, so the walsender dies long before it has sent the whole record.
+	receiver := query[int](t, n2.admin(), "SELECT pid FROM pg_stat_wal_receiver")
+	sender := query[int](t, n1.admin(), "SELECT pid FROM pg_stat_replication")
+	exec(t, conn, "SET synchronous_commit = local")
+	t.Cleanup(func() { _ = syscall.Kill(receiver, syscall.SIGCONT) })
+	if err := syscall.Kill(receiver, syscall.SIGSTOP); err != nil {
+		t.Fatal(err)
+	}
+	exec(t, conn, "SELECT pg_logical_emit_message(true, 'long', repeat('x', 48 << 20))")
+	if err := errors.Join(syscall.Kill(sender, syscall.SIGKILL), syscall.Kill(receiver, syscall.SIGCONT)); err != nil {
+		t.Fatal(err)
+	}
+	n2.await("a part of the record", func(r pgcluster.Report) bool { return !r.Receiver.Streaming && r.Position.LSN > r.Replayed+8192 })
+
+	before := n2.do(pgcluster.Order{Kind: pgcluster.OrderRecruit, Stamp: stamp(2, 20)})
+	if p := before.Partial; p.Received != before.Position || p.Start >= before.Position.LSN || int64(p.Start) < acknowledged {
+		t.Fatalf("the WAL ends at %v with the partial record %+v; the last commit ends at or before %d", before.Position, p, acknowledged)
+	}
+	n2.kill9()
+	n2.await("crash", pgcluster.Report.Down)
+	after := n2.do(pgcluster.Order{Kind: pgcluster.OrderRecruit, Stamp: stamp(3, 21)})
+	if after.Position.LSN != before.Partial.Start || after.Partial != (pgcluster.PartialRecord{}) {
+		t.Errorf("after a restart, the WAL ends at %v with the partial record %+v, want %v and none", after.Position, after.Partial, before.Partial.Start)
+	}
+}
+
 // notRecruited watches for a while.
 func notRecruited(t *testing.T, n *node, why string) {
 	t.Helper()

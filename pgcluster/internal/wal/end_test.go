@@ -40,6 +40,10 @@ func (w *written) put(size int, info byte) {
 	binary.NativeEndian.PutUint32(record[recordCRC:], crc32.Update(sum, castagnoli, record[:recordCRC]))
 	for i, b := range record {
 		if w.at%walPage == 0 {
+			if page := w.wal[w.at-smallSegment:]; i > 0 {
+				binary.NativeEndian.PutUint16(page[2:], continuationFlag)
+				binary.NativeEndian.PutUint32(page[continuationSize:], uint32(len(record)-i))
+			}
 			w.begin()
 		}
 		if i == 0 {
@@ -56,7 +60,7 @@ func (w *written) begin() {
 	page := w.wal[w.at-smallSegment:]
 	binary.NativeEndian.PutUint64(page[8:], w.at)
 	if w.at%smallSegment == 0 {
-		binary.NativeEndian.PutUint16(page[2:], longHeaderFlag)
+		binary.NativeEndian.PutUint16(page[2:], binary.NativeEndian.Uint16(page[2:])|longHeaderFlag)
 		binary.NativeEndian.PutUint32(page[headerSegmentSize:], smallSegment)
 		w.at += longPageHeader
 	} else {
