@@ -270,6 +270,8 @@ type Refusal struct {
 	For   time.Duration `json:"for"` // The nanoseconds since the first refused write.
 	Error string        `json:"error"`
 	Disk  bool          `json:"disk,omitempty"` // True if the node's disk is the cause, so that another node may be able to accept writes.
+
+	Guarded bool `json:"guarded,omitempty"` // True if xpd restricts writes to keep a disk from filling up. An operator can still drop data.
 }
 
 // LockQueue describes sessions that have waited several seconds for a lock, and the session that blocks them.
@@ -318,8 +320,22 @@ type SlotWAL struct {
 	Lost  bool   `json:"lost,omitempty"` // True if the slot exceeded its WAL limit, so that its consumer cannot continue.
 }
 
+// MinFree returns the free space, in bytes, below which the disk is scarce.
+func (d Disk) MinFree() uint64 { return min(d.Total/8, 256<<20) }
+
 // Scarce reports whether the disk is so full that writes are about to be rejected.
-func (d Disk) Scarce() bool { return d.Total > 0 && d.Free < min(d.Total/8, 256<<20) }
+func (d Disk) Scarce() bool { return d.Free < d.MinFree() }
+
+// Tight reports whether the disk is scarce or close to being scarce.
+func (d Disk) Tight() bool { return d.Free < 2*d.MinFree() }
+
+// HasAmpleSpace reports whether the node has so much free disk space that the data that fills another node's disk cannot explain the
+// difference. Nodes with the same data differ by the WAL that they keep. A dedicated WAL disk is meant to be mostly in use.
+func (r Report) HasAmpleSpace() bool {
+	return !slices.ContainsFunc(r.Disks, func(d Disk) bool {
+		return d.Use == "wal" && d.Tight() || d.Use == "data" && d.Free < min(d.Total/3, 2<<30)
+	})
+}
 
 // SetAside is diverged WAL that a node keeps, although it is not part of the cluster's history. None of its commits was
 // acknowledged.
