@@ -23,6 +23,7 @@ func (d *decision) switchOverForDisk(r pgcluster.Report) bool {
 	d.beginOperation(Operation{
 		Kind: KindSwitchover, From: r.Node, To: to, Reason: f.reason, Evidence: f.evidence, Unwell: explain.Tenths(f.since),
 	}, PhaseStop)
+	d.v.PhaseSince = d.v.Now // The timeout of the stop begins now.
 	d.stopPrimary()
 	return true
 }
@@ -49,26 +50,48 @@ func (d *evaluator) diskSwitchoverTarget(r pgcluster.Report) (pgcluster.NodeID, 
 	if to == "" {
 		return "", formatRefusals(refusals)
 	}
-	if d.lowOnDisk(to) {
-		return "", "no standby has enough disk space either"
+	for _, id := range slices.Concat([]pgcluster.NodeID{to}, d.s.Sync.Durable.Members) {
+		hasSpace := !d.lowOnDisk(id) && (!hasScarceDisk(r) || d.v.Reports[id].Report.HasAmpleSpace())
+		if eligible, _ := d.switchoverTarget(r, id); eligible == id && hasSpace {
+			return id, ""
+		}
 	}
-	return to, ""
+	return "", "no standby has enough disk space either"
+}
+
+// fillsWithPrimary reports whether the primary or its sync set is short of disk space, and the standby has too little space to
+// justify a change of primary. See docs/internals/decisions/full-disks.md.
+func fillsWithPrimary(primary, standby pgcluster.Report) bool {
+	guarded := primary.WriteRefused != nil && primary.WriteRefused.Guarded
+	tight := slices.ContainsFunc(primary.Disks, func(f pgcluster.Disk) bool { return f.Use != "state" && f.Tight() })
+	return (guarded || tight) && !standby.HasAmpleSpace()
+}
+
+// allFillWithPrimary reports whether every other data node is reachable and satisfies fillsWithPrimary.
+func (d *snapshot) allFillWithPrimary(primary pgcluster.Report) bool {
+	return !slices.ContainsFunc(d.s.dataMembers(), func(m pgcluster.Member) bool {
+		r, ok := d.v.report(m.ID, d.p)
+		return m.ID != primary.Node && (!ok || !fillsWithPrimary(primary, r))
+	})
 }
 
 // isFullLikePrimary reports whether both standby r and the stopped, restartable primary are out of disk space. The
 // standby would fail in the same way after a promotion, and the other nodes would need a rewind that they have no space
-// for. The old primary is restarted instead.
+// for. The old primary is restarted instead. Once that restart has failed, any standby that can still write is preferred.
 func isFullLikePrimary(s State, v View, p Policy, r pgcluster.Report) bool {
 	from, ok := v.report(s.Op.From, p)
 	stoppedPrimary := ok && from.Role == pgcluster.RolePrimary && (from.Down() || from.Ending)
 	restartable := stoppedPrimary && !hasUnusableData(from) && !s.isFenced(from.Node)
-	return restartable && s.Op.Forced == nil && from.OutOfRoom() && r.OutOfRoom()
+	bothFull := from.OutOfRoom() && r.OutOfRoom() || s.Op.Failed != from.Node && fillsWithPrimary(from, r)
+	return restartable && s.Op.Forced == nil && bothFull
 }
 
 // lowOnDisk reports whether the disk of r's node refuses writes, or its data or WAL disk is nearly full. It ignores the disk
 // that holds only xpd's own state.
-func lowOnDisk(r pgcluster.Report) bool {
-	return refusesForDisk(r) || slices.ContainsFunc(r.Disks, func(f pgcluster.Disk) bool { return f.Use != "state" && f.Scarce() })
+func lowOnDisk(r pgcluster.Report) bool { return refusesForDisk(r) || hasScarceDisk(r) }
+
+func hasScarceDisk(r pgcluster.Report) bool {
+	return slices.ContainsFunc(r.Disks, func(f pgcluster.Disk) bool { return f.Use != "state" && f.Scarce() })
 }
 
 func (d *snapshot) lowOnDisk(id pgcluster.NodeID) bool { return lowOnDisk(d.v.Reports[id].Report) }

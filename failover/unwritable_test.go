@@ -105,3 +105,85 @@ func TestExplain_writesRefused(t *testing.T) {
 		t.Errorf("a standby that could not write as a primary: %+v", s)
 	}
 }
+
+// withFree is a node with the given free space on a data disk of 100 GB.
+func withFree(mb uint64) change {
+	return func(r *pgcluster.Report) { r.Disks = []pgcluster.Disk{{Use: "data", Free: mb << 20, Total: 100 << 30}} }
+}
+
+func TestStep_disksFillTogether(t *testing.T) {
+	t.Parallel()
+	const long = 1500 * time.Millisecond
+	n2, n3 := standby("n2", pledged(2), withFree(900)), standby("n3", pledged(2), withFree(700))
+	ended := primary(crashed, pledged(2), refusing(long), withFree(200))
+	runSteps(t, []stepCase{
+		{
+			name: "the standbys have only a little more space: the primary stays", state: steady(),
+			view: see(primary(refusing(long), withFree(200)), standby("n2", withFree(900)), standby("n3", withFree(700))), want: stays,
+		},
+		{
+			name: "the second standby has ample space: it takes over", state: steady(),
+			view: see(primary(refusing(long), withFree(200)), standby("n2", withFree(900)), standby("n3", withFree(2048))),
+			want: `
+				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
+				switchover e2 stop n3 with none
+				> n1 stop e2`,
+		},
+		{
+			name: "the last operation was long ago: the primary still gets time to stop", state: steady(),
+			view: waited(see(primary(refusing(long), withFree(200)), standby("n2"), standby("n3")), time.Hour),
+			want: `
+				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
+				switchover e2 stop n2 with none
+				> n1 stop e2`,
+		},
+		{
+			name: "the primary crashes shortly before the limit: it restarts", state: failing(failover.PhaseRecruit),
+			view: waited(see(primary(crashed, pledged(2), withFree(400)), n2, n3), time.Second),
+			want: `
+				n1 closed e1 ANY 1 (n2, n3) floor 1:0/64
+				failover e2 promote n1 with ANY 1 (n2, n3)
+				> n1 lead e2 ANY 1 (n2, n3) barrier true open false`,
+		},
+		{
+			name: "the primary's disk is broken and not full: a standby with little space takes over", state: steady(),
+			view: see(primary(refusing(long), withFree(900)), standby("n2", withFree(900)), standby("n3", withFree(700))),
+			want: `
+				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
+				switchover e2 stop n2 with none
+				> n1 stop e2`,
+		},
+		{
+			name: "the primary crashes: it restarts without the long wait", state: failing(failover.PhaseRecruit),
+			view: waited(see(ended, n2, n3), time.Second),
+			want: `
+				n1 closed e1 ANY 1 (n2, n3) floor 1:0/64
+				failover e2 promote n1 with ANY 1 (n2, n3)
+				> n1 lead e2 ANY 1 (n2, n3) barrier true open false`,
+		},
+		{
+			name:  "the restart has failed: a standby takes over",
+			state: failing(failover.PhaseRecruit, func(op *failover.Operation) { op.Failed = "n1" }),
+			view:  see(ended, n2, n3),
+			want: `
+				n1 closed e1 ANY 1 (n2, n3) floor 1:0/64
+				failover e2 promote n2 with ANY 1 (n3)
+				> n2 lead e2 ANY 1 (n3) barrier true open false`,
+		},
+	})
+}
+
+func TestExamine_saysHowToDropData(t *testing.T) {
+	t.Parallel()
+	for _, ownDisk := range []bool{true, false} {
+		guarded := func(r *pgcluster.Report) {
+			r.WriteRefused = &pgcluster.Refusal{For: time.Minute, Error: "disk space is low", Disk: ownDisk, Guarded: true}
+		}
+		v := see(primary(healthyReport, withFree(200), guarded), standby("n2", healthyReport, withFree(200)), standby("n3", healthyReport, withFree(200)))
+		v.Wall = examined
+		got := findingsText(steady(), v)
+		if !strings.Contains(got, "on n1, run sudo pgctl psql -d DATABASE") || strings.Contains(got, "XPD-D014") || strings.Contains(got, "fix the primary") {
+			t.Errorf("the primary's own disk is the cause: %t; the findings are\n%s", ownDisk, got)
+		}
+	}
+}
