@@ -50,7 +50,7 @@ func (d *evaluator) safePosition(pledged map[pgcluster.NodeID]pgcluster.Report) 
 	for _, id := range d.s.Sync.Durable.Members {
 		// A node with an unknown position may hold commits that the others lack.
 		if r, ok := pledged[id]; ok && isPositionedStandby(r) && d.onLineage(r) {
-			held = append(held, r.Position)
+			held = append(held, endOfCompleteRecords(r))
 		}
 	}
 	quorum := d.s.Sync.Durable.Quorum()
@@ -65,6 +65,17 @@ func (d *evaluator) safePosition(pledged map[pgcluster.NodeID]pgcluster.Report) 
 	return floor, false
 }
 
+// endOfCompleteRecords returns the end of the last complete WAL record in r. A commit is acknowledged only once its whole record
+// is flushed, so the result includes every commit that r's node has confirmed. Unlike r.Position, the result stays in the node's
+// WAL through a restart and through a change of timeline. If the node reports no partial record for its current position, as
+// earlier releases never do, the result is r.Position. See docs/internals/decisions/partial-records.md.
+func endOfCompleteRecords(r pgcluster.Report) pgcluster.Position {
+	if r.Partial.Received != r.Position {
+		return r.Position
+	}
+	return pgcluster.Position{Timeline: r.Position.Timeline, LSN: r.Partial.Start}
+}
+
 func maxPosition(a, b pgcluster.Position) pgcluster.Position {
 	if a.Compare(b) < 0 {
 		return b
@@ -74,8 +85,8 @@ func maxPosition(a, b pgcluster.Position) pgcluster.Position {
 
 // restartCandidate returns a stopped former primary that is certain to have every acknowledged commit. Once the
 // standbys have had time to pledge, restarting that node in place is better than waiting. The wait is longer if the
-// node's disk refused writes. A node whose promotion has just failed, perhaps because of a full disk, is chosen only if
-// there is no other node. The boolean result is false if no node qualifies yet.
+// node's disk refused writes and another node may have more space. A node whose promotion has just failed, perhaps because
+// of a full disk, is chosen only if there is no other node. The boolean result is false if no node qualifies yet.
 func (d *evaluator) restartCandidate(pledged map[pgcluster.NodeID]pgcluster.Report) (pgcluster.NodeID, bool) {
 	if !d.waitedForStandbys() {
 		return "", false
@@ -85,7 +96,7 @@ func (d *evaluator) restartCandidate(pledged map[pgcluster.NodeID]pgcluster.Repo
 		r, ok := pledged[id]
 		switch {
 		case !ok || !r.Down() || r.Role != pgcluster.RolePrimary || d.s.isFenced(id):
-		case refusesForDisk(r) && d.v.Now-d.v.PhaseSince < d.p.PromoteWait:
+		case refusesForDisk(r) && d.v.Now-d.v.PhaseSince < d.p.PromoteWait && !d.allFillWithPrimary(r):
 		case id == d.s.Op.Failed:
 			failed = id
 		default:

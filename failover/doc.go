@@ -16,7 +16,8 @@
 //   - A pledge is a node's durable promise to reject orders and WAL from older epochs. To recruit a node is to ask it
 //     for a pledge.
 //   - The barrier is a small commit that the standbys of a new primary must acknowledge before the primary opens.
-//   - The floor is the lowest WAL position that a standby must have reached to be promoted.
+//   - The floor is the lowest WAL position that a standby must have reached to be promoted. The floor is the end of a
+//     complete WAL record, because a standby can drop a partial record.
 //   - The lineage is the record of the timelines and epochs that wrote a node's WAL.
 //   - A stamp is the sequence number of an order: its epoch, Raft term and Raft index.
 //

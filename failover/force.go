@@ -80,7 +80,7 @@ func (d *evaluator) bestForcedCandidate(f Forced) (pgcluster.Report, bool) {
 	}), true
 }
 
-// acceptDataLoss moves the floor (the lowest position to promote) to the end of r's WAL and records the loss. Later WAL
+// acceptDataLoss moves the floor (the lowest position to promote) to r's last complete record, and records the loss. Later WAL
 // on other nodes is diverged WAL from now on. Diverged WAL on r's own timeline is recognized by its position and rewound.
 // Timelines that r never had cannot be recognized, because r's promotion may reuse their numbers. Their epochs are
 // therefore dropped from State.Epochs, which causes the nodes that followed those epochs to be recloned.
@@ -100,7 +100,7 @@ func (d *decision) acceptDataLoss(r pgcluster.Report) {
 	forced := *d.s.Op.Forced
 	forced.Loss = &loss
 	d.s.Op.Forced = &forced
-	d.s.Floor = r.Position
+	d.s.Floor = endOfCompleteRecords(r)
 	noteDivergence(&d.s)
 	d.s.Epochs = slices.DeleteFunc(slices.Clone(d.s.Epochs), func(e Epoch) bool {
 		return e.Epoch > lastEpoch(r) || e.Timeline > r.Position.Timeline

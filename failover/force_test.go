@@ -221,7 +221,8 @@ func TestForceFailover_refused(t *testing.T) {
 }
 
 // Both standbys had received a part of a WAL record when n2 was chosen. The promotion of n2 failed, and n3 dropped the partial
-// record in a restart. The controller cannot distinguish that record from an acknowledged commit.
+// record in a restart. The standbys run an earlier release, which does not report partial records, so the controller cannot
+// distinguish that record from an acknowledged commit.
 func TestStep_floorInsidePartialRecord(t *testing.T) {
 	t.Parallel()
 	const lastCompleteRecord, received = 90, 100

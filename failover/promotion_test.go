@@ -283,3 +283,32 @@ func TestStep_promotion(t *testing.T) {
 		},
 	})
 }
+
+func TestStep_floorExcludesPartialRecords(t *testing.T) {
+	t.Parallel()
+	partial := func(start, received pgcluster.LSN) change {
+		return func(r *pgcluster.Report) {
+			r.Partial = pgcluster.PartialRecord{Start: start, Received: pgcluster.Position{Timeline: 1, LSN: received}}
+		}
+	}
+	n2 := standby("n2", pledged(2), at(100), partial(90, 100))
+	for _, tt := range []struct {
+		name   string
+		view   failover.View
+		forced *failover.Forced
+		want   pgcluster.LSN
+	}{
+		{"both standbys have the partial record", see(n2, standby("n3", pledged(2), at(100), partial(90, 100))), nil, 90},
+		{"one standby is behind", see(n2, standby("n3", pledged(2), at(80))), nil, 90},
+		{"one standby has the whole record", see(n2, standby("n3", pledged(2), at(110))), nil, 110},
+		{"one standby runs an earlier release", see(n2, standby("n3", pledged(2), at(100))), nil, 100},
+		{"one standby has received WAL since it found the record", see(n2, standby("n3", pledged(2), at(110), partial(90, 100))), nil, 110},
+		{"the failover is forced", see(n2), &failover.Forced{}, 90},
+	} {
+		s := failing(failover.PhaseRecruit)
+		s.Op.Forced = tt.forced
+		if s, _ = failover.Decide(s, waited(tt.view, time.Minute), policy); s.Op.To == "" || s.Floor.LSN != tt.want {
+			t.Errorf("%s: the candidate is %q with the floor %d, want a candidate and the floor %d", tt.name, s.Op.To, s.Floor.LSN, tt.want)
+		}
+	}
+}

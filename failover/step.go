@@ -221,7 +221,7 @@ func (d *decision) promoteTo(to pgcluster.NodeID) {
 	if least, ok := d.safePosition(d.pledgedReports()); ok {
 		d.s.Floor = maxPosition(d.s.Floor, least)
 	} else if r, ok := d.v.report(to, d.p); ok && r.PositionKnown {
-		d.s.Floor = maxPosition(d.s.Floor, r.Position)
+		d.s.Floor = maxPosition(d.s.Floor, endOfCompleteRecords(r))
 	}
 	op.Base = d.baseOf(to)
 	d.setSync(d.nextSync(to))

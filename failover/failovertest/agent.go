@@ -167,7 +167,7 @@ func (n *node) fence() {
 
 // recordPledge reports that the node has detached from all epochs before the order's epoch.
 func (n *node) recordPledge() {
-	n.recruited = n.order.Stamp.Epoch
+	n.recruited, n.partial = n.order.Stamp.Epoch, n.pg.findPartialRecord()
 	n.done = true
 	n.publishReport()
 }

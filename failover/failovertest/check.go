@@ -76,6 +76,7 @@ func (c *cluster) onCommit(prev, next failover.State) {
 	}
 	if next.Op != nil && next.Op.Phase == failover.PhasePromote && !isAlreadyChosen(prev, next.Op) {
 		c.checkChoice(prev, c.nodeOf(next.Op.To), next.Op.Epoch)
+		c.checkFloor(next, c.nodeOf(next.Op.To))
 		c.checkChosenNotAbsent(next)
 	}
 	if next.Primary.Epoch > prev.Primary.Epoch {

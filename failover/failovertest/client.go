@@ -48,6 +48,9 @@ func (c *cluster) runClient() {
 	if p.standby || p.stopping > 0 || n.isWALStalled() || n.lowOnDisk() {
 		return
 	}
+	if c.replacing == nil && c.chance(2) { // The models of the WAL archive and of logical decoding have no partial records.
+		n.beginLongRecord()
+	}
 	c.commits++
 	epoch, incarnation, lsn, seen := n.led, p.incarnation, p.end()+1, p.visibleUnacked()
 	n.commit(c.commits, func() {

@@ -8,7 +8,9 @@
 //     have the same number. Each walsender has its own copy of the sync rule and reloads
 //     it late. As in SyncRepReleaseWaiters, the walsender alone decides when a commit is
 //     acknowledged. Each standby has one slot, and so at most one walsender. Waiting
-//     commits survive a crash. A standby checks only timeline numbers and LSNs.
+//     commits survive a crash. A standby checks only timeline numbers and LSNs. A long record
+//     takes two entries of the list. A standby that has only the first entry drops that
+//     entry when it restarts or is promoted.
 //   - The agent, which runs a node's PostgreSQL, carries out orders (the leader's commands)
 //     by the contract of pgcluster.OrderKind, one slow step at a time.
 //     It can die between any two steps. Its pledge (the promise to reject older epochs)

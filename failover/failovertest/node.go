@@ -55,6 +55,8 @@ type node struct {
 	reportPool           []pgcluster.Report // Preallocated reports.
 	lastResponsiveReport *pgcluster.Report  // The last report from while PostgreSQL responded.
 
+	partial pgcluster.PartialRecord // The partial record at the end of the WAL when the node last pledged.
+
 	attempt    attempt // The progress on the current upgrade or restore order.
 	canConvert bool    // True if an upgrade's prepare step ran in this incarnation of xpd.
 	upgrade    pgcluster.UpgradeReport
@@ -114,6 +116,7 @@ func (n *node) resetVolatileState() {
 	n.closePool()
 	n.order, n.busy, n.done, n.recloned, n.refused, n.heldDown = pgcluster.Order{}, false, false, false, false, false
 	n.recruited, n.barrier, n.barrierAt, n.barrierPending, n.leading, n.saving = 0, 0, 0, 0, 0, false
+	n.partial = pgcluster.PartialRecord{}
 	n.attempt, n.canConvert, n.upgrade, n.backups = attempt{}, false, pgcluster.UpgradeReport{}, nil
 	if s := n.files.rollback; s != nil {
 		s.running = false
@@ -214,7 +217,7 @@ func (n *node) buildReport() *pgcluster.Report {
 	n.reportPool = n.reportPool[1:]
 	r.Node, r.Seq, r.SystemID, r.Process, r.Role = n.id, n.seq, p.systemID, p.proc, pgcluster.RoleNone
 	r.Pledged, r.Led, r.Followed, r.Restarted, r.Cloned = n.pledged, n.led, n.followed, n.restarted, n.cloned
-	r.Order = n.orderStatus()
+	r.Order, r.Partial = n.orderStatus(), n.partial
 	n.reportPendingSettings(r)
 	reportConfig(n, r)
 	n.reportReplacements(r)

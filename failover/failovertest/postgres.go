@@ -12,6 +12,7 @@ type record struct {
 	timeline pgcluster.Timeline
 	lsn      pgcluster.LSN // The end of the record.
 	commit   uint64        // The ID of a client's commit, or 0 for any other record.
+	partial  bool          // True if this is only the first part of a record, which the next entry completes.
 	acked    bool          // True once a client has got the acknowledgement or has read the commit.
 	epoch    uint64        // The epoch of the primary that wrote the record.
 	node     pgcluster.NodeID
@@ -227,6 +228,7 @@ func (n *node) startPostgres() {
 	p.started = n.c.now
 	loadBuffers(n)
 	n.heldDown = false
+	n.dropPartialRecord()
 	p.loadSyncRule()
 	p.locked = !p.standby
 	p.syncRequired = p.loaded.K > 0
@@ -304,6 +306,7 @@ func (n *node) promote() {
 		if p.receiver != nil {
 			p.receiver.loseReceiver()
 		}
+		n.dropPartialRecord()
 		p.hasPassword, p.upstream, p.promoting, p.standby = false, "", false, false
 		p.newest = max(p.newest, p.position().Timeline) + 1
 		p.lineage = append(slices.Clone(p.lineage), pgcluster.Switch{Parent: p.position().Timeline, At: p.end(), Child: p.newest})
