@@ -13,6 +13,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/datadir"
+	"github.com/xpd-platform/xpd/pgcluster/internal/diskguard"
 	"github.com/xpd-platform/xpd/pgcluster/internal/postmaster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
@@ -32,13 +33,14 @@ type storage struct {
 	log        *slog.Logger
 }
 
-const diskInterval = 2 * time.Second // between the rounds of watchDisks
+const diskInterval = 2 * time.Second // between the rounds of watchDisks, unless a disk is nearly full
 
 // watchDisks reports disk usage and damaged data, maintains the reserve file (space that is freed when the disk is
 // full) and limits the size of the server's log, until ctx ends. It runs in its own goroutine, so that a hanging
 // filesystem blocks nothing else.
 func (sg *storage) watchDisks(ctx context.Context) {
 	trends, bursts := map[string]*diskTrend{}, map[string]*diskBurst{}
+	var nextMaintenance time.Time
 	for {
 		disks, now := sg.disks(), time.Now()
 		for i, d := range disks {
@@ -48,19 +50,39 @@ func (sg *storage) watchDisks(ctx context.Context) {
 			disks[i].FullIn = cmp.Or(bursts[d.Use].fullIn(now, d.Free), trends[d.Use].fullIn(now, d.Free))
 		}
 		sg.publisher.publish(func(r *pgcluster.Report) { r.Disks = disks })
-		sg.reportDamage()
-		if err := sg.ensureReserve(ctx, disks); err != nil {
-			sg.log.WarnContext(ctx, "cannot reserve emergency space on the data disk", "error", err)
-		}
-		if err := sg.postmaster.TrimLog(); err != nil {
-			sg.log.WarnContext(ctx, "cannot rotate PostgreSQL's log, log lines may be lost", "error", err)
+		interval := diskguard.Interval(disks, diskInterval)
+		if interval == diskInterval || !now.Before(nextMaintenance) {
+			nextMaintenance = now.Add(diskInterval)
+			sg.maintainFiles(ctx, disks)
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-poll.Tick(diskInterval):
+		case <-poll.Tick(interval):
 		}
 	}
+}
+
+// maintainFiles does the work of watchDisks that need not run more often when a disk is nearly full.
+func (sg *storage) maintainFiles(ctx context.Context, disks []pgcluster.Disk) {
+	sg.reportDamage()
+	if err := sg.ensureReserve(ctx, disks); err != nil {
+		sg.log.WarnContext(ctx, "cannot reserve emergency space on the data disk", "error", err)
+	}
+	if err := sg.postmaster.TrimLog(); err != nil {
+		sg.log.WarnContext(ctx, "cannot rotate PostgreSQL's log, log lines may be lost", "error", err)
+	}
+}
+
+// scarceDisks returns the scarce disks without their measurements. A change of the result must reach the primary immediately.
+func scarceDisks(disks []pgcluster.Disk) []pgcluster.Disk {
+	var scarce []pgcluster.Disk
+	for _, d := range disks {
+		if d.Scarce() {
+			scarce = append(scarce, pgcluster.Disk{Use: d.Use})
+		}
+	}
+	return scarce
 }
 
 // disks lists the filesystems that the node depends on. Disk.Use is "data", "state" (for the agent's state file) or "wal".

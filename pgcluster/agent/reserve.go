@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/pgcluster/internal/diskguard"
 )
 
 // maxReserve is the largest size of the reserve file. It covers the few WAL files that a server needs to stop and
@@ -71,9 +72,7 @@ func (sg *storage) ensureReserve(ctx context.Context, disks []pgcluster.Disk) er
 		return nil
 	}
 	size := min(maxReserve, disk.Total/16)
-	after := disk
-	after.Free -= min(size, after.Free)
-	if after.Scarce() {
+	if disk.Free < size+diskguard.ResumeAt(disk) { // the reserve itself must not restrict writes
 		return nil
 	}
 	if err := sg.makeReserve(int64(size)); err != nil {
