@@ -54,6 +54,7 @@ type Agent struct {
 	monitor      *monitor          // checks that connections, writes and WAL flushes succeed
 	mover        *environmentMover // moves an adopted server's environment variables out of the data directory
 	unblocker    *replayUnblocker  // terminates standby queries that block WAL replay
+	diskGuard    *diskGuard        // restricts writes before the disks are full
 	hosts        *hostResolver
 	upgrader     *upgrader
 	releases     chan pgcluster.NodeID // passes the argument of Release to Run
@@ -134,6 +135,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	loops.Go(func() { a.conf.watchCerts(ctx) })
 	loops.Go(func() { a.maintainer.run(ctx) })
 	loops.Go(func() { a.storage.watchDisks(ctx) })
+	loops.Go(func() { a.diskGuard.run(ctx) })
 	loops.Go(func() { a.publisher.health.reads.watch(ctx, a.owner, a.paths.data) })
 	loops.Go(func() { a.monitor.checkWrites(ctx) })
 	loops.Go(func() { a.archive.Run(ctx) })

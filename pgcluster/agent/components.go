@@ -98,7 +98,7 @@ func (p *components) assemble(o Options) *Agent {
 		slotManager: p.slotManager, observer: p.observer, server: p.server, leader: p.leader, recruiter: p.recruiter,
 		joiner: p.joiner, adopter: p.adopter, maintainer: p.maintainer, monitor: p.monitor, mover: p.mover, unblocker: unblocker, log: o.Logger,
 		hosts: &hostResolver{lookup: o.lookup, userSettings: p.userSettings, conf: p.conf, log: o.Logger}, upgrader: p.makeUpgrader(o),
-		releases: make(chan pgcluster.NodeID, 1),
+		releases: make(chan pgcluster.NodeID, 1), diskGuard: p.makeDiskGuard(o),
 	}
 }
 

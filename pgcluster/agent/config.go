@@ -42,6 +42,7 @@ type configuration struct {
 	writing         sync.Mutex    // serializes writers of the files
 	dirty           atomic.Bool   // the files or the running server may lag behind the saved state
 	reloadRequested atomic.Int64  // when the last reload was requested, in Unix microseconds
+	diskLevel       atomic.Int32  // the diskguard.Level that the files impose
 }
 
 // Configure sets the members and the cluster-wide settings. It returns immediately, and Report.Config shows when the
@@ -181,7 +182,7 @@ func (c *configuration) write() error {
 			return err
 		}
 	}
-	if err := c.files.Write(n, st.Settings, c.userSettings.AdoptedWithValidRules()); err != nil {
+	if err := c.files.Write(n, restrictForDisk(st.Settings, c.diskLevel.Load()), c.userSettings.AdoptedWithValidRules()); err != nil {
 		return err
 	}
 	stopped, forbids := c.server() == nil, c.userSettings.ForbidsPrograms()

@@ -73,6 +73,10 @@ type Options struct {
 	Backups Backups // nil disables backups
 	Peer    Peer    // nil disables major upgrades
 
+	// Standbys returns the recent reports of the other nodes, and whether commits may continue without standbys. A primary
+	// restricts writes before its own disk or the disks of the standbys that it needs are full. Nil disables that restriction.
+	Standbys func() (reports []pgcluster.Report, optional bool)
+
 	binarySearch installed.Criteria // the search criteria that found BinDir
 	version      pgcluster.Version
 

@@ -134,7 +134,7 @@ func (m *monitor) recordTestWrite(ctx context.Context, err error) {
 		m.publisher.health.refusals.reset()
 		m.log.InfoContext(ctx, "PostgreSQL accepts writes again", "refused_for", before.For)
 	}
-	m.publisher.metrics.refused.Set(boolToFloat(m.publisher.health.refusals.current() != nil))
+	m.publisher.metrics.refused.Set(boolToFloat(m.publisher.Report().WriteRefused != nil))
 }
 
 // refusalOf converts err to a Refusal (the reason why writes are rejected), and reports whether the error is of a kind that would

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"reflect"
 	"slices"
@@ -17,6 +18,8 @@ type health struct {
 	streamed   flushTracker   // flushes of the WAL that a standby receives
 	reads      diskReads      // reads from the data disk
 	refusals   refusalTracker // rejected writes
+
+	restriction refusalTracker // writes that diskGuard restricts
 }
 
 // publisher holds the node's report, and notifies waiters of each change.
@@ -65,7 +68,7 @@ func (p *publisher) snapshot() pgcluster.Report {
 		r.WriteStalled = max(p.health.heartbeats.stalledFor(), p.health.streamed.stalledFor())
 		r.DataStalled = p.health.reads.stalledFor()
 	}
-	r.WriteRefused = p.health.refusals.current()
+	r.WriteRefused = cmp.Or(p.health.refusals.current(), p.health.restriction.current())
 	return r
 }
 
@@ -142,7 +145,7 @@ func withoutVolatile(r pgcluster.Report) pgcluster.Report {
 	r.Position.LSN = 0
 	r.Replayed = 0
 	r.Receiver.HeardAgo = 0
-	r.Disks, r.Slots, r.Archive, r.Locks, r.DataBytes = nil, nil, nil, nil, 0
+	r.Disks, r.Slots, r.Archive, r.Locks, r.DataBytes = scarceDisks(r.Disks), nil, nil, nil, 0
 	r.Senders = slices.Clone(r.Senders)
 	for i := range r.Senders {
 		s := &r.Senders[i]

@@ -170,7 +170,7 @@ func (d *daemon) initAgent() error {
 		Peer: func(ctx context.Context, node pgcluster.NodeID, stream string, in io.Reader, out io.Writer) error {
 			return d.nodes.UpgradePeer(ctx, node, stream, in, out)
 		},
-		TLS: d.certs, Logger: d.Logger, Registry: d.Registry,
+		Standbys: d.standbyReports, TLS: d.certs, Logger: d.Logger, Registry: d.Registry,
 	})
 	if err != nil {
 		return err
