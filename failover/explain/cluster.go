@@ -212,6 +212,8 @@ func (ck *checker) heldFailoverRemedy() string {
 		return "run pgctl resume to let the failover start"
 	case h.Wait > 0:
 		return "wait: the failover starts automatically"
+	case ck.isGuarded():
+		return dropDataRemedy(ck.Primary)
 	}
 	return "fix the problem that prevents the standbys from taking over, or fix the primary"
 }
@@ -220,6 +222,9 @@ func (ck *checker) heldFailoverRemedy() string {
 func (ck *checker) blockedWritesRemedy() string {
 	if ck.Held != nil && (ck.Held.Fenced || ck.Held.Pause != nil) {
 		return ck.heldFailoverRemedy()
+	}
+	if ck.isGuarded() {
+		return dropDataRemedy(ck.Primary)
 	}
 	if full := ck.fullDiskNodes(); slices.Contains(full, ck.Primary) && len(full) > 1 {
 		return "free disk space on " + List(full) + ": enlarge the disk, or delete files that do not belong to PostgreSQL; writes then resume automatically"

@@ -219,7 +219,7 @@ func (ck *checker) checkStalls(r pgcluster.Report) {
 	if r.DataStalled >= ck.Bounds.Hung {
 		ck.add(CodeNoWAL, finding.SeverityCritical, r.Node, StalledData{r.Node, r.DataStalled}.String(), diskRemedy)
 	}
-	if r.WriteRefused != nil && r.WriteRefused.Disk {
+	if r.WriteRefused != nil && r.WriteRefused.Disk && !r.WriteRefused.Guarded {
 		ck.add(CodeNoWAL, finding.SeverityCritical, r.Node, "the node's disk rejects writes: "+r.WriteRefused.Error,
 			"free disk space on the node; if the disk is not full, check the host's kernel log")
 	}
