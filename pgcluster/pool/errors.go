@@ -2,6 +2,7 @@ package pool
 
 import (
 	"errors"
+	"strings"
 
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -90,6 +91,10 @@ func retryReason(err error, connLost bool) reason {
 		return reasonTooManyClients
 	case pgerrcode.DiskFull:
 		return reasonFull
+	case pgerrcode.InternalError:
+		if strings.HasPrefix(pgErr.Message, "could not write init file") { // a new session cannot write its catalog cache on a full disk
+			return reasonFull
+		}
 	case pgerrcode.InvalidAuthorizationSpecification:
 		return reasonClosed
 	case pgerrcode.InvalidPassword:
