@@ -246,7 +246,8 @@ func lastReason(ctx context.Context, s *simulation.Session) (string, error) {
 func exhaustWAL(ctx context.Context, s *simulation.Session, primary pgcluster.NodeID) error {
 	conn, err := s.Cluster.Admin(ctx, primary)
 	if err != nil {
-		return err
+		s.Say("PostgreSQL of %s is down already: %v", primary, err)
+		return nil // The clients' own writes have needed a WAL file. The caller checks the failover.
 	}
 	defer conn.Close(context.WithoutCancel(ctx))
 	for range 200 {
