@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
 )
 
 // TestAgent_recruitEndsItsReceiver has a walreceiver that cannot end for a while. Until it
@@ -79,21 +80,22 @@ func TestAgent_recruitReportsAPartialRecord(t *testing.T) {
 	exec(t, conn, "CREATE TABLE acknowledged ()")
 	acknowledged := query[int64](t, conn, "SELECT (pg_current_wal_flush_lsn() - '0/0')::int8")
 
-	// A frozen walreceiver fills the socket's buffers, so the walsender dies long before it has sent the whole record.
-	receiver := query[int](t, n2.admin(), "SELECT pid FROM pg_stat_wal_receiver")
-	sender := query[int](t, n1.admin(), "SELECT pid FROM pg_stat_replication")
+	// The standby cannot create WAL files, so its WAL ends within a record that is longer than its existing files.
+	walDir := filepath.Join(n2.o.Dir, "pg", "data", "pg_wal")
+	t.Cleanup(func() { _ = os.Chmod(walDir, 0o700) })
+	if err := os.Chmod(walDir, 0o500); err != nil {
+		t.Fatal(err)
+	}
 	exec(t, conn, "SET synchronous_commit = local")
-	t.Cleanup(func() { _ = syscall.Kill(receiver, syscall.SIGCONT) })
-	if err := syscall.Kill(receiver, syscall.SIGSTOP); err != nil {
-		t.Fatal(err)
-	}
-	exec(t, conn, "SELECT pg_logical_emit_message(true, 'long', repeat('x', 48 << 20))")
-	if err := errors.Join(syscall.Kill(sender, syscall.SIGKILL), syscall.Kill(receiver, syscall.SIGCONT)); err != nil {
-		t.Fatal(err)
-	}
-	n2.await("a part of the record", func(r pgcluster.Report) bool { return !r.Receiver.Streaming && r.Position.LSN > r.Replayed+8192 })
+	exec(t, conn, "SELECT pg_logical_emit_message(true, 'long', repeat('x', 24 << 20))")
+	n2.await("the beginning of the record", func(r pgcluster.Report) bool {
+		return int64(r.Position.LSN) > acknowledged && r.Position.LSN%wal.NewSegmentSize == 0
+	})
 
 	before := n2.do(pgcluster.Order{Kind: pgcluster.OrderRecruit, Stamp: stamp(2, 20)})
+	if err := os.Chmod(walDir, 0o700); err != nil {
+		t.Fatal(err)
+	}
 	if p := before.Partial; p.Received != before.Position || p.Start >= before.Position.LSN || int64(p.Start) < acknowledged {
 		t.Fatalf("the WAL ends at %v with the partial record %+v; the last commit ends at or before %d", before.Position, p, acknowledged)
 	}
