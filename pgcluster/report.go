@@ -196,6 +196,7 @@ type Report struct {
 	Lacks          []string    `json:"lacks,omitempty"`            // The locales and libraries that databases need and that are missing on this host.
 	MD5Roles       []string    `json:"md5_roles,omitempty"`        // The roles that cannot log in because their password is an MD5 hash. Only a primary reports them.
 	Locks          []LockQueue `json:"locks,omitempty"`            // The lock queues on a primary. Queues in which xpd waits come first.
+	Unlogged       []string    `json:"unlogged,omitempty"`         // The unlogged tables and sequences of a primary whose contents a change of primary would lose.
 
 	CertificateEnds time.Time `json:"certificate_ends,omitzero"` // The expiry of the node's certificate, or of its CA if that is earlier.
 	RunsSince       time.Time `json:"runs_since,omitzero"`       // The time since which xpd has seen PostgreSQL respond, by the node's clock.

@@ -62,6 +62,7 @@ const (
 	CodeWayBack      finding.Code = "XPD-D054" // A major upgrade still keeps the old version for a rollback.
 	CodeWALMissing   finding.Code = "XPD-D055" // A repository cannot restore the current data.
 	CodeWALGap       finding.Code = "XPD-D056" // A repository cannot restore a past period.
+	CodeUnlogged     finding.Code = "XPD-D089" // A change of primary would empty unlogged tables.
 	// CodeMD5Password means that roles cannot log in because their passwords are MD5 hashes.
 	CodeMD5Password  finding.Code = "XPD-D058" //nolint:gosec // a finding code, not a password
 	CodePlannedPause finding.Code = "XPD-D059" // Writes are paused for a major upgrade, a rollback or a restore.

@@ -180,6 +180,10 @@ func (ck *checker) checkReportedLists(n Node) {
 			CodeUnready, r.Unready, "a failover or switchover would fail on this node",
 			"fix the listed problems in the node's PostgreSQL; xpd checks again every few seconds",
 		},
+		{
+			CodeUnlogged, r.Unlogged, "a failover, a switchover or a crash empties these unlogged tables",
+			"to keep the rows, run ALTER TABLE name SET LOGGED; if the rows may be lost, run COMMENT ON TABLE name IS 'xpd:disposable'",
+		},
 		{CodeUncopied, r.UncopiedSlots, "the standby needs a restart to copy these logical slots from the primary", restart},
 	} {
 		if len(l.items) > 0 {
