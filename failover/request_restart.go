@@ -65,6 +65,10 @@ func (d *request) refuseRestart(id pgcluster.NodeID) string {
 		if ok && (id == "" || id == m.ID || m.ID == primary) && f.Config < d.s.Settings.Version {
 			return fmt.Sprintf("%s has not written the latest settings yet", m.ID)
 		}
+		if ok && id == primary && m.ID != primary && len(r.Unlogged) > 0 && len(r.Higher) > 0 && len(f.Higher) > 0 {
+			return fmt.Sprintf("%s stays primary to keep its unlogged tables, so the standbys must get the raised %s first: restart all nodes",
+				primary, words.ShortList(r.Higher))
+		}
 	}
 	return ""
 }

@@ -25,6 +25,8 @@ func restarted(r *pgcluster.Report) {
 	r.Order = pgcluster.OrderStatus{Kind: pgcluster.OrderRestart, Stamp: pgcluster.Stamp{Epoch: 1}, Done: true}
 }
 
+func unlogged(r *pgcluster.Report) { r.Unlogged = []string{"public.carts (database shop)"} }
+
 func TestStep_restart(t *testing.T) {
 	t.Parallel()
 	down := func(r *pgcluster.Report) { stopped(r); r.Receiver.Streaming = false }
@@ -135,6 +137,14 @@ func TestStep_restart(t *testing.T) {
 			want: stays + `
 				restart e2 checkpoint in place
 				> n1 checkpoint e1`,
+		},
+		{
+			name: "a primary with unlogged tables restarts in place", state: rolling("n3", "n3", "n1"),
+			view: see(primary(unlogged), standby("n2"), standby("n3", restarted)),
+			want: stays + `
+				restart e2 checkpoint in place
+				> n1 checkpoint e1
+				> n3 follow e1 n1`,
 		},
 		{
 			name: "F42 a setting gets higher: the role moves to who has it", state: rolling("n3", "n3", "n1"),
@@ -282,6 +292,11 @@ func TestRestart(t *testing.T) {
 		{"F42 lower: the primary alone", settled, all(lower), "n1", "[n1]"},
 		{"F42 higher: the primary alone", settled, all(higher), "n1", "[n1]"},
 		{"F42 both: the primary alone would leave standbys with less", settled, all(lower, higher), "n1", "max_connections raised"},
+		{"unlogged tables, and the standbys have the higher value", settled, all(higher, unlogged), "n1", "[n1]"},
+		{
+			"unlogged tables, and a standby lacks the higher value", settled,
+			see(primary(higher, unlogged, wrote(4)), standby("n2", higher, wrote(4)), standby("n3", wrote(4))), "n1", "restart all nodes",
+		},
 		{"one standby", settled, all(), "n2", "[n2]"},
 		{"a node that is gone is left out", settled, see(primary(wrote(4)), standby("n2", wrote(4))), "", "[n2 n1]"},
 		{"a standby that does not stream", settled, see(primary(alone, wrote(4)), standby("n2", wrote(4))), "n2", "is not streaming"},
