@@ -129,6 +129,7 @@ var settings = []Setting{ //nolint:gochecknoglobals // a constant table
 		Why: "an unreachable standby counts as streaming for this long, and writes wait for that standby",
 	},
 	{Name: "xpd.copy_logical_slots", OneOf: []string{"on", "off"}}, // read only by xpd; PostgreSQL just stores the value
+	{Name: "xpd.synchronous_subscriptions", OneOf: []string{"on", "off"}},
 }
 
 // never is a Setting.AdoptIf function that keeps no value of an adopted server. isLogical and atLeast serve the same field.

@@ -65,6 +65,8 @@ type cli struct {
 	Restore restoreCmd `cmd:"" group:"Nodes and disaster recovery" help:"Restore a backup into a new cluster." detail:"Use this command when all hosts are lost. To restore a running cluster, use pgctl restore."`
 	Fence   fenceCmd   `cmd:"" hidden:"" group:"Nodes and disaster recovery" help:"Fence PostgreSQL when xpd cannot. Started by xpd run."`
 
+	OrphanGuard orphanGuardCmd `cmd:"" hidden:"" group:"Nodes and disaster recovery" help:"Kill PostgreSQL's processes when their postmaster dies. Started by xpd run."`
+
 	Docs docsCmd `cmd:"" group:"Shell and version" help:"Write this release's manual as a static website." detail:"Every node also serves the manual at /docs/."`
 
 	Completion completion.Command `cmd:"" group:"Shell and version" help:"Print a completion script for bash, zsh or fish."`

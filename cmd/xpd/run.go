@@ -133,7 +133,8 @@ func (c *runCmd) Run(ctx context.Context, s streams) error {
 	}
 	return runDaemon(ctx, daemon.Options{
 		Fence: c.Fence, FenceCommand: command, Endpoints: c.Endpoints, ReportEngine: c.ReportEngine,
-		Node: node, Members: members, Join: c.Join, Dir: dir, Replaced: c.Replaced, Secret: secret, Keys: credentials.PathNextTo(c.SecretFile),
+		OrphanGuardCommand: []string{"/proc/self/exe", "orphan-guard"},
+		Node:               node, Members: members, Join: c.Join, Dir: dir, Replaced: c.Replaced, Secret: secret, Keys: credentials.PathNextTo(c.SecretFile),
 		PGBin: c.PGBin, PGUntried: c.PGUntried, PGUser: c.PGUser, PGSettings: c.PGSetting, HostShare: c.HostShare,
 		PGData: cmp.Or(c.Adopt, c.PGData), Adopt: c.Adopt != "", AdoptFrom: c.AdoptFrom, StopPostgres: c.StopPostgres,
 		// ForbidPrograms omits PostgreSQL settings that run programs. With --program-settings=auto it is nil, and the choice

@@ -77,6 +77,10 @@ type Options struct {
 	// restricts writes before its own disk or the disks of the standbys that it needs are full. Nil disables that restriction.
 	Standbys func() (reports []pgcluster.Report, optional bool)
 
+	// OrphanGuardCommand is the command line of the process that protects subscriptions if the postmaster is killed. If it is
+	// empty, the agent starts no such process.
+	OrphanGuardCommand []string
+
 	binarySearch installed.Criteria // the search criteria that found BinDir
 	version      pgcluster.Version
 

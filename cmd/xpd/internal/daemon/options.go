@@ -54,6 +54,8 @@ type Options struct {
 	Fence        FenceMode
 	FenceCommand []string // command line of "xpd fence"; empty disables the fence helper
 
+	OrphanGuardCommand []string // command line of "xpd orphan-guard"; empty disables the guard
+
 	TLSDir      string // directory of this node's certificate; "" disables TLS
 	TokenFile   string // tokens of services and users; "" disables authentication
 	Unprotected bool   // allow non-loopback addresses even if TLS or tokens are missing
