@@ -33,6 +33,7 @@ type maintainer struct {
 	server       *server
 	adopter      *adopter
 	host         *hostCheck
+	applications *applicationChecks
 	log          *slog.Logger
 }
 
@@ -106,6 +107,7 @@ func (mt *maintainer) runChecks(ctx context.Context, l *maintenanceState) error 
 		}
 		l.conn, l.connServer = conn, s
 	}
+	defer mt.applications.run(ctx, l.conn, r.Role) // runs even if another check fails
 	if err := errors.Join(mt.checkConnections(ctx, l.conn), mt.checkLocks(ctx, l.conn, r.Role), mt.checkSettingsAndSlots(ctx, l.conn)); err != nil {
 		return err
 	}
