@@ -37,7 +37,7 @@ type Agent interface {
 }
 
 // Options holds the dependencies of the routes. All fields are required, except Transport, Secure, Folder,
-// Repositories and Surveyor.
+// Repositories, Surveyor and Impact.
 type Options struct {
 	Self    pgcluster.NodeID
 	Members []pgcluster.Member // The initial members, used until the state has members.
@@ -69,6 +69,7 @@ type Options struct {
 
 	Repositories Repositories // Nil on a witness.
 	Surveyor     Surveyor     // Runs the preflight check of a major upgrade. Nil on a witness.
+	Impact       ImpactSource // Nil on a witness.
 	Upgrades     UpgradeSource
 	Declarative  Declarative
 	Pools        Pools

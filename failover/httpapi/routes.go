@@ -62,6 +62,9 @@ func (s *server) listStatusRoutes() []route.Route {
 			route.Query[string]("to", "The node to promote."),
 		},
 	}, {
+		Pattern: "GET /v1/cluster/switchover-impact", ID: "getSwitchoverImpact", Summary: "List the unlogged tables and long transactions that a switchover would lose",
+		Description: "Only the primary's node accepts this request.", Access: dba, Handler: serveRedacted(s.switchoverImpact),
+	}, {
 		Pattern: "GET /v1/cluster/history", ID: "getClusterHistory", Summary: "List the events of the cluster, oldest first",
 		Access: dba, Handler: serveRedacted(s.history), Params: limit,
 	}, {

@@ -170,7 +170,8 @@ func (d *daemon) initAgent() error {
 		Peer: func(ctx context.Context, node pgcluster.NodeID, stream string, in io.Reader, out io.Writer) error {
 			return d.nodes.UpgradePeer(ctx, node, stream, in, out)
 		},
-		Standbys: d.standbyReports, TLS: d.certs, Logger: d.Logger, Registry: d.Registry,
+		Standbys: d.standbyReports,
+		TLS: d.certs, Logger: d.Logger, Registry: d.Registry, OrphanGuardCommand: d.OrphanGuardCommand,
 	})
 	if err != nil {
 		return err
@@ -260,6 +261,7 @@ func clusterRoutes(d *daemon) route.Table {
 	o.Repositories, o.Upgrades = d.backups.repositories(), d.agent
 	// A Surveyor runs the preflight check for a major upgrade. A witness has none.
 	o.Surveyor, _ = d.agent.(clusterapi.Surveyor)
+	o.Impact, _ = d.agent.(clusterapi.ImpactSource)
 	o.Declarative = clusterapi.Declarative{Peers: d.nodes, CredentialsFile: d.Keys}
 	o.Declarative.Postgres, _ = d.agent.(clusterapi.LocalPostgres)
 	o.Pools = d.poolOptions()
