@@ -30,6 +30,10 @@ func (c *planCmd) Run(ctx context.Context, env *env) error {
 	if err := env.print(plan, planText(plan)); err != nil {
 		return err
 	}
+	if plan.Confirmed && plan.Refused == "" && plan.To != plan.From {
+		impact := env.fetchImpact(ctx)
+		fmt.Fprint(env.err, impact.describeEmptiedTables(), impact.describeTransactions())
+	}
 	switch {
 	case !plan.Confirmed:
 		return exitError{code: exitUnknown}

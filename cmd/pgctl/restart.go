@@ -26,6 +26,9 @@ func (c *restartCmd) Run(ctx context.Context, env *env) error {
 	if c.All {
 		target = "all nodes, one at a time"
 	}
+	if impact := env.fetchImpact(ctx); c.All || c.Node == string(impact.primary) {
+		fmt.Fprint(env.err, impact.describeKeptTables(), impact.describeTransactions())
+	}
 	if c.DryRun {
 		return env.dryRun(ctx, "restart PostgreSQL on "+target, requireDataNode(pgcluster.NodeID(c.Node)))
 	}

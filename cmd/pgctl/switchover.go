@@ -17,6 +17,8 @@ type switchoverCmd struct {
 	Yes    bool   `short:"y" help:"Skip the confirmation prompt."`
 	DryRun bool   `help:"Show the plan without changing anything, like pgctl plan switchover. Exit codes: 0 possible, 3 unknown, 4 refused."`
 	reasonFlag
+
+	WaitForTransactions time.Duration `placeholder:"DURATION" help:"Wait up to this long until no transaction has been open for a second. If one remains, change nothing."`
 }
 
 const (
@@ -29,8 +31,21 @@ func (c *switchoverCmd) Run(ctx context.Context, env *env) error {
 	if c.DryRun {
 		return (&planCmd{What: string(failover.KindSwitchover), Node: c.To}).Run(ctx, env)
 	}
+	if c.WaitForTransactions < 0 {
+		return fmt.Errorf("--wait-for-transactions must not be negative, but is %s", c.WaitForTransactions)
+	}
+	impact := env.fetchImpact(ctx)
+	fmt.Fprint(env.err, impact.describeEmptiedTables())
+	if c.WaitForTransactions == 0 {
+		fmt.Fprint(env.err, impact.describeTransactions())
+	}
 	if err := c.confirm(ctx, env); err != nil {
 		return err
+	}
+	if c.WaitForTransactions > 0 {
+		if err := env.awaitNoLongTransactions(ctx, c.WaitForTransactions); err != nil {
+			return err
+		}
 	}
 	ctx, cancel := env.withTimeout(ctx, switchoverTimeout)
 	defer cancel()

@@ -1,0 +1,115 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/cmd/internal/output"
+	"github.com/xpd-platform/xpd/failover/explain"
+	"github.com/xpd-platform/xpd/internal/words"
+	"github.com/xpd-platform/xpd/pgcluster"
+)
+
+// impactInterval is the time between two requests for the primary's long transactions.
+const impactInterval = time.Second
+
+// primaryImpact is what applications lose if the primary stops or changes.
+type primaryImpact struct {
+	pgcluster.SwitchoverImpact
+
+	primary pgcluster.NodeID
+	err     error // why the primary could not be queried; Unlogged then comes from the findings
+}
+
+// fetchImpact queries the primary. If that fails, as with an older xpd, the result has the unlogged tables that the cluster last
+// reported.
+func (e *env) fetchImpact(ctx context.Context) primaryImpact {
+	ctx, cancel := context.WithTimeout(ctx, min(readTimeout, cmp.Or(e.timeout, readTimeout)))
+	defer cancel()
+	now, err := e.fetchCluster(ctx)
+	if err != nil {
+		return primaryImpact{err: err}
+	}
+	impact := primaryImpact{primary: now.Primary, err: errors.New("the cluster has no primary")}
+	if m, ok := findMember(now, now.Primary); ok {
+		impact.SwitchoverImpact, impact.err = queryNode(ctx, e, requestTimeout, m, func(ctx context.Context, c *client.Client) (pgcluster.SwitchoverImpact, error) {
+			return c.SwitchoverImpact(ctx)
+		})
+	}
+	for _, f := range now.Findings {
+		if _, tables, _ := strings.Cut(f.Problem, ": "); impact.err != nil && f.Code == explain.CodeUnlogged {
+			impact.Unlogged = []string{tables}
+		}
+	}
+	return impact
+}
+
+// describeEmptiedTables returns the warning about unlogged tables for a change of primary, or "".
+func (i primaryImpact) describeEmptiedTables() string {
+	var b strings.Builder
+	if len(i.Unlogged) > 0 {
+		writeWrapped(&b, "  ", "warning: these unlogged tables will be empty on the new primary: %s", output.OneLine(words.ShortList(i.Unlogged)))
+		writeWrapped(&b, "  ", "  to keep their rows, first run ALTER TABLE name SET LOGGED")
+	}
+	return b.String()
+}
+
+// describeKeptTables returns the note about unlogged tables for a restart of the primary, or "".
+func (i primaryImpact) describeKeptTables() string {
+	var b strings.Builder
+	if len(i.Unlogged) > 0 {
+		writeWrapped(&b, "  ", "%s restarts without a switchover, so writes pause for a few seconds. A switchover would empty these unlogged tables: %s",
+			i.primary, output.OneLine(words.ShortList(i.Unlogged)))
+	}
+	return b.String()
+}
+
+// describeTransactions returns the warning about long transactions, or "".
+func (i primaryImpact) describeTransactions() string {
+	if len(i.Transactions) == 0 {
+		return ""
+	}
+	rows := [][]string{{"PID", "AGE", "WROTE", "ROLE", "DATABASE", "APPLICATION", "STATE"}}
+	for _, t := range i.Transactions {
+		wrote := "no"
+		if t.Wrote {
+			wrote = "yes"
+		}
+		rows = append(rows, []string{fmt.Sprint(t.PID), formatDuration(t.Age), wrote, t.Role, t.Database, t.Application, t.State})
+	}
+	return fmt.Sprintf("warning: these transactions on %s will be rolled back unless they end first:\n%s", i.primary, output.FormatTable(rows))
+}
+
+// awaitNoLongTransactions waits for a moment at which the primary has no long transaction. It returns an error after limit.
+func (e *env) awaitNoLongTransactions(ctx context.Context, limit time.Duration) error {
+	deadline := time.NewTimer(limit)
+	defer deadline.Stop()
+	awaited := 0 // the process of the oldest transaction that was announced
+	for {
+		impact := e.fetchImpact(ctx)
+		if impact.err != nil {
+			return fmt.Errorf("cannot list the primary's transactions: %w\nNothing was changed", impact.err)
+		}
+		if len(impact.Transactions) == 0 {
+			return nil
+		}
+		oldest := impact.Transactions[0]
+		if oldest.PID != awaited {
+			awaited = oldest.PID
+			fmt.Fprintf(e.err, "waiting for the transaction of session %d (%s), open for %s\n", oldest.PID, output.OneLine(oldest.Role), formatDuration(oldest.Age))
+		}
+		select {
+		case <-ctx.Done():
+			return fmt.Errorf("%s while waiting for transactions\nNothing was changed", describeContextEnd(ctx))
+		case <-deadline.C:
+			return fmt.Errorf("after %s, session %d still has an open transaction\n"+
+				"Nothing was changed. Wait longer, or omit --wait-for-transactions to roll the transaction back", limit, oldest.PID)
+		case <-time.After(impactInterval):
+		}
+	}
+}
