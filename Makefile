@@ -185,7 +185,7 @@ hosts: deps build gotestsum s3-server ## as root, with Docker: test deployment, 
 
 .PHONY: backups
 backups: deps build gotestsum s3-server ## run all backup and restore tests; PG=17 uses the pgBackRest of Debian 13, PG=18 that of Debian testing; options: RUN=pattern
-	@$(if $(XPD_PG),,scripts/install-deps.sh backups)
+	@scripts/install-deps.sh $(if $(XPD_PG),extensions,backups)
 	@scripts/test.sh backups
 
 .PHONY: upgrades

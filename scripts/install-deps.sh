@@ -10,8 +10,9 @@
 #   lint        flake8, mypy, ESLint and TypeScript, instead of PostgreSQL
 #   engine      only the C++ compiler, which links the report engine
 #   package     only the C++ compilers for the architectures in ARCHS (default: amd64 and arm64)
-#   backups     pgBackRest and the AWS CLI
 #   endpoints   PgBouncer and HAProxy, without their services, Django, and the drivers psycopg and JDBC
+#   backups     pgBackRest, the AWS CLI and the packages of extensions
+#   extensions  pg_cron, PostGIS and, if this Debian release has it, pgvector
 #   soak        pgBackRest and PgBouncer
 #   compat      pgBackRest, and PostgreSQL 15, which all releases support
 #   cluster     the packages of test, sdks, endpoints, compat and patroni, Chromium, Ansible and ansible-lint
@@ -109,6 +110,18 @@ missing_compilers() {
   done
 }
 
+# missing_extensions prints the missing packages of the tested extensions, for the PostgreSQL version that the tests use.
+missing_extensions() {
+  local version name
+  for version in ${XPD_PG:-${pg_versions[@]}}; do
+    [[ -x /usr/lib/postgresql/$version/bin/postgres ]] || continue
+    for name in cron postgis-3 pgvector; do
+      [[ $version-$name == 15-pgvector ]] || is_installed "postgresql-$version-$name" || echo "postgresql-$version-$name" # Debian 12 has no pgvector.
+    done
+    return 0
+  done
+}
+
 # missing_packages prints the Debian packages that are missing on this host, one per line.
 # It checks for the binaries, so it does not matter how they were installed.
 missing_packages() {
@@ -174,6 +187,9 @@ missing_packages() {
   fi
   if is_for backups; then
     command -v aws >/dev/null || echo awscli
+  fi
+  if is_for backups extensions; then
+    missing_extensions
   fi
   if is_for servers hosts roots && ((EUID == 0)); then
     need debootstrap
