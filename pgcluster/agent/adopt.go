@@ -286,6 +286,11 @@ func (t *adopter) adoptData(ctx context.Context, o pgcluster.Order) error {
 	if err := t.postmaster.KillOrphans(ctx); err != nil {
 		return err
 	}
+	if d.role == pgcluster.RoleStandby {
+		if err := t.server.slotManager.slots.RemovePatroniCopies(ctx); err != nil {
+			return err
+		}
+	}
 	if err := t.userSettings.CleanSystem(); err != nil {
 		return err
 	}
