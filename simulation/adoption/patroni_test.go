@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 	"sync"
 	"syscall"
@@ -69,8 +70,10 @@ func TestPatroni(t *testing.T) { //nolint:paralleltest // see TestLifecycle
 	stopEtcd := f.startService("etcd", "etcd", "--data-dir", f.path("etcd"), "--listen-client-urls", "http://"+etcd, "--advertise-client-urls", "http://"+etcd,
 		"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", "default="+peer)
 	stopPatroni := map[pgcluster.NodeID]func(){}
+	restAPI := map[pgcluster.NodeID]string{}
 	for _, m := range f.Members() {
-		config := f.writeFile(string(m.ID)+".yml", fmt.Sprintf(patroniConfig, m.ID, f.findFreeAddress(), etcd, m.PGAddr(), f.path(""), f.bin))
+		restAPI[m.ID] = f.findFreeAddress()
+		config := f.writeFile(string(m.ID)+".yml", fmt.Sprintf(patroniConfig, m.ID, restAPI[m.ID], etcd, m.PGAddr(), f.path(""), f.bin))
 		stopPatroni[m.ID] = f.startService(string(m.ID), "patroni", config)
 		f.flags[m.ID] = []string{"--adopt", dataOf(m.ID)}
 		if m.ID == "n1" {
@@ -84,8 +87,12 @@ func TestPatroni(t *testing.T) { //nolint:paralleltest // see TestLifecycle
 	f.createApplication(dataOf("n2"), "postgres")
 	app := f.startApplication("sslmode=disable")
 
+	if out, paused := f.checkPaused(restAPI["n1"]); paused {
+		t.Errorf("the guide's check passes before the pause: %s", out)
+	}
 	patronictl("paused", "pause", "--wait")
 	for _, id := range []pgcluster.NodeID{"n1", "n3", "n2"} {
+		f.await("the pause on "+string(id), func() (string, bool) { return f.checkPaused(restAPI[id]) })
 		stopPatroni[id]()
 		f.writeFile("patroni-"+string(id)+"/origin", string(id))
 	}
@@ -114,6 +121,19 @@ func TestPatroni(t *testing.T) { //nolint:paralleltest // see TestLifecycle
 	f.awaitOutput("end the cluster", "release", string(primary), "--dry-run")
 	f.release(primary, "postgres")
 	app.verify("release")
+}
+
+// checkPaused runs the guide's check that the Patroni member with the given REST address knows of the pause.
+func (f *fixture) checkPaused(address string) (output string, paused bool) {
+	f.t.Helper()
+	page, err := os.ReadFile("../../docs/operations/migrating-from-patroni.md")
+	f.must(err)
+	check := regexp.MustCompile(`(?m)^ +(curl .*) &&$`).FindSubmatch(page)
+	if check == nil {
+		f.t.Fatal("the guide has no curl command that checks the pause")
+	}
+	out, err := f.command("sh", "-c", strings.Replace(string(check[1]), "localhost:8008", address, 1)).CombinedOutput()
+	return string(out), err == nil
 }
 
 func (f *fixture) findFreeAddress() string {
