@@ -55,6 +55,7 @@ func newWeek(t *testing.T) *week {
 		"xpd": {Hosts: nodes, Vars: map[string]any{
 			"cluster_name": w.name, "xpd_package": filepath.Join(checkout, "bin", "xpd_*.deb"), "certificates_program": filepath.Join(checkout, "bin", "xpd"),
 			"xpd_keys": map[string]string{"slack.url": "https://chat.example/hook"}, "firewall_api": []string{},
+			"postgresql_extensions": []string{"pg_cron"},
 		}},
 		"monitoring": {Hosts: map[string]map[string]any{ // Docker tells the hosts that name, and nobody else
 			net.name + "-m1": {"ansible_ssh_common_args": "-o StrictHostKeyChecking=accept-new -o HostName=" + net.addr("m1")},
@@ -160,6 +161,9 @@ func (w *week) hasAllInForce(t *testing.T) {
 	t.Helper()
 	w.want(t, "db-2", "sudo pgctl status", "DB-1")
 	w.want(t, "db-2", "ls /var/lib/xpd/columnar", "copy.duckdb")
+	for _, host := range []string{"DB-1", "db-2", "db-3"} {
+		w.want(t, host, "ls /usr/lib/postgresql/15/lib", "pg_cron.so")
+	}
 	w.want(t, "db-2", "sysctl vm.swappiness", "= 1")
 	w.want(t, "db-2", "cat /sys/kernel/mm/transparent_hugepage/enabled", "madvise")
 	w.want(t, "db-2", "nft list table inet xpd", "9100 } drop")

@@ -5,6 +5,7 @@ xpd:
     cluster_name: shop
     # xpd_package: bin/xpd_1.2.3_amd64.deb
     # xpd_settings: {shared_buffers: 8GB, work_mem: 64MB}
+    # postgresql_extensions: [pg_cron, postgis]
   hosts:
     n1: {ansible_host: 10.0.0.1, cluster_tags: [zone=a]}
     n2: {ansible_host: 10.0.0.2, cluster_tags: [zone=b]}

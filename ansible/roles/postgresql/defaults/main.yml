@@ -1,3 +1,4 @@
 ---
 postgresql_version: ""
 postgresql_beside: ""
+postgresql_extensions: []

@@ -13,3 +13,10 @@ argument_specs:
         description: An additional major version to install, for pgctl upgrade. The cluster keeps running the version of its data.
         type: raw
         default: ""
+      postgresql_extensions:
+        description: >-
+          The extensions to install on every host, for each installed major version. An entry is pg_cron, postgis, vector, or the NAME of
+          any Debian package postgresql-VERSION-NAME. Removing an entry uninstalls nothing.
+        type: list
+        elements: str
+        default: []

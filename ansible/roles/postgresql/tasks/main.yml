@@ -72,6 +72,10 @@
     install_recommends: false
   when: postgresql_beside | string != ''
 
+- name: Install the extensions' packages
+  ansible.builtin.include_tasks: extensions.yml
+  when: postgresql_extensions | length > 0
+
 - name: Check whether needrestart is installed
   ansible.builtin.stat:
     path: /etc/needrestart/conf.d

@@ -7,3 +7,12 @@ postgresql_of_hosts: >-
      | map(attribute='ansible_distribution_major_version') | map('extract', postgresql_of_debian) | list }}
 postgresql_major: "{{ postgresql_version | string or postgresql_of_data | first | default(postgresql_of_hosts | min) }}"
 postgresql_own: "{{ postgresql_of_debian[ansible_distribution_major_version] }}"
+
+# The extensions whose Debian package, postgresql-VERSION-NAME, has another name than the extension.
+postgresql_package_names: {pg_cron: cron, postgis: postgis-3, vector: pgvector}
+postgresql_extension_packages: >-
+  {{ ['postgresql'] | product(
+       [postgresql_major, postgresql_beside] | map('string') | select | unique,
+       postgresql_extensions | select('in', postgresql_package_names) | map('extract', postgresql_package_names) | list
+       + postgresql_extensions | reject('in', postgresql_package_names) | list
+     ) | map('join', '-') | unique | list }}
