@@ -1,9 +1,7 @@
 package agent
 
 import (
-	"cmp"
 	"fmt"
-	"slices"
 
 	"github.com/xpd-platform/xpd/internal/finding"
 	"github.com/xpd-platform/xpd/pgcluster"
@@ -29,7 +27,7 @@ func (t *adopter) reportAdoptionBudget() {
 		f.Do = fmt.Sprintf("before the adoption, remove max_connections from pg-setting in xpd.yaml or raise the value to %d, and restart xpd",
 			plan.Before.ForApplications()+plan.After.Overhead())
 	}
-	t.publisher.replaceFindings(codeAdoptionBudget, []finding.Finding{f})
+	t.publisher.publishFindings(codeAdoptionBudget, []finding.Finding{f})
 }
 
 // reportBudget warns about a budget that has become too small in ways that pgctl cannot refuse, such as ALTER SYSTEM, a
@@ -43,23 +41,6 @@ func (mt *maintainer) reportBudget() {
 				"reset a value from ALTER SYSTEM first", b.Overhead()),
 		})
 	}
-	mt.publisher.replaceFindings(codeNoBudget, findings)
-	mt.publisher.replaceFindings(codeAdoptionBudget, nil)
-}
-
-// replaceFindings replaces the findings with one code in the node's report.
-func (p *publisher) replaceFindings(code finding.Code, findings []finding.Finding) {
-	p.publish(func(r *pgcluster.Report) {
-		var others []pgcluster.ReportedFinding
-		for _, f := range r.Findings {
-			if f.Code != string(code) {
-				others = append(others, f)
-			}
-		}
-		r.Findings = others
-		finding.AddToReport(r, findings)
-		// A fixed order keeps an unchanged report equal. Readers append to the list, so it must have no spare capacity.
-		slices.SortStableFunc(r.Findings, func(a, b pgcluster.ReportedFinding) int { return cmp.Compare(a.Code, b.Code) })
-		r.Findings = slices.Clip(r.Findings)
-	})
+	mt.publisher.publishFindings(codeNoBudget, findings)
+	mt.publisher.publishFindings(codeAdoptionBudget, nil)
 }
