@@ -41,6 +41,8 @@ func TestExtensions(t *testing.T) {
 		extensions = append(extensions, pgvector)
 	}
 	b := open(t, localcluster.Options{Settings: []string{"shared_preload_libraries=pg_stat_statements,pg_cron", "cron.database_name=xpd"}}).start()
+	b.pgctl("settings", "set", "cron.use_background_workers=on")
+	b.pgctl("restart", "--all", "-y")
 	b.sql("CREATE EXTENSION pg_cron", "CREATE ROLE shop LOGIN PASSWORD 'shop'", "GRANT CONNECT ON DATABASE xpd TO shop", "GRANT USAGE ON SCHEMA cron, public TO shop",
 		"CREATE TABLE runs (port int DEFAULT current_setting('port')::int, who text DEFAULT current_user, at timestamptz DEFAULT now())",
 		"GRANT INSERT ON runs TO shop")

@@ -21,7 +21,6 @@ func (n Node) PostgreSQLConf(s Ordered) string {
 	self := cmp.Or(n.Listen, member)
 	settings := staticDefaults(pgcluster.OwnedByPeople)
 	maps.Copy(settings, n.Defaults)
-	maps.Copy(settings, n.extensionDefaults())
 	maps.Copy(settings, n.Settings)
 	maps.Copy(settings, staticDefaults(pgcluster.OwnedByAgent))
 	maps.Copy(settings, map[string]string{
