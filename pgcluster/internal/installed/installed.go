@@ -1,5 +1,5 @@
 // Package installed finds the PostgreSQL installation that matches a node's data. If there is none, the error names the
-// package to install.
+// package to install. The package also maintains the private copy of an installation from which a server runs.
 package installed
 
 import (
@@ -109,6 +109,11 @@ func (w Criteria) checkDir(dir string) (PostgreSQL, error) {
 
 const versionTimeout = 30 * time.Second
 
+// programEnv returns the environment for the programs that describe an installation.
+func programEnv() []string {
+	return []string{"LC_ALL=C", "LD_LIBRARY_PATH=" + os.Getenv("LD_LIBRARY_PATH")}
+}
+
 // QueryVersion runs "postgres --version" in dir and returns the full version, including the minor version.
 func QueryVersion(dir string, user *syscall.Credential) (string, error) {
 	program, err := filepath.Abs(filepath.Join(dir, "postgres"))
@@ -117,7 +122,7 @@ func QueryVersion(dir string, user *syscall.Credential) (string, error) {
 	}
 	cmd := exec.Command(program, "--version") //nolint:noctx // the timer below kills a process that hangs
 	cmd.Dir, cmd.SysProcAttr = "/", &syscall.SysProcAttr{Credential: user}
-	cmd.Env = []string{"LC_ALL=C", "LD_LIBRARY_PATH=" + os.Getenv("LD_LIBRARY_PATH")}
+	cmd.Env = programEnv()
 	var out strings.Builder
 	cmd.Stdout, cmd.WaitDelay = &out, time.Second
 	if err := cmd.Start(); err != nil {

@@ -61,7 +61,9 @@ func (s *RollbackServer) Start(ctx context.Context, pg installed.PostgreSQL, ext
 		return err
 	}
 	defer log.Close()
-	cmd := exec.Command(filepath.Join(pg.Dir, "postgres"), args...) //nolint:noctx // Stop ends the process
+	private := installed.Copy{Root: filepath.Join(s.Dir, "running-postgresql"), Owner: s.Owner}
+	binDir, _ := private.Prepare(ctx, pg.Dir)                       // After an error, the server runs from the installed files.
+	cmd := exec.Command(filepath.Join(binDir, "postgres"), args...) //nolint:noctx // Stop ends the process
 	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = s.Data, s.Env, log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Credential: s.Owner.Credential, Pdeathsig: syscall.SIGINT}
 	started, ended := make(chan error), make(chan struct{})

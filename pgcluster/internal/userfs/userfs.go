@@ -73,6 +73,10 @@ func setFSIDs(uid, gid int) error {
 	return nil
 }
 
+// Run calls f with the owner's permissions, for work on many files. f must not start goroutines or processes, or call other
+// methods of an Owner.
+func (o Owner) Run(f func() error) error { return o.runAs(f) }
+
 func callAs[T any](owner Owner, f func(string) (T, error), path string) (v T, err error) {
 	err = owner.runAs(func() (err error) {
 		v, err = f(path)
