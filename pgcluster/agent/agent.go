@@ -143,6 +143,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	loops.Go(func() { a.mover.run(ctx) })
 	loops.Go(func() { a.unblocker.run(ctx) })
 	loops.Go(func() { a.hosts.run(ctx) })
+	loops.Go(func() { a.server.binaryCopy.run(ctx) })
 	loops.Go(func() { a.upgrader.rollback.run(ctx) })
 	select {
 	case <-ctx.Done():

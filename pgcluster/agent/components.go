@@ -209,5 +209,8 @@ func (p *components) makeServer(o Options) {
 		binDir: p.binaries.dir, limits: o.limits, paths: p.paths, owner: p.owner, state: p.state, publisher: p.publisher, orders: p.orders, work: p.work,
 		rules: p.rules, userSettings: p.userSettings, guard: p.guard, conf: p.conf, roles: p.roles, postmaster: p.postmaster,
 		storage: p.storage, slotManager: p.slotManager, observer: p.observer, log: o.Logger,
+		binaryCopy: &binaryCopy{
+			files: installed.Copy{Root: p.paths.binaryCopy(), Owner: p.owner}, postmaster: p.postmaster, publisher: p.publisher, log: o.Logger,
+		},
 	}
 }

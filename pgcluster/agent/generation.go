@@ -168,7 +168,6 @@ func (c *generationSwitcher) moveIn(g pgcluster.Generation) error {
 		return err
 	}
 	c.binaries.Store(&pg)
-	c.postmaster.UseBinaries(pg.Dir)
 	c.userSettings.UseBinaries(pg.Dir, pg.Version)
 	return nil
 }

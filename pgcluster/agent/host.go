@@ -80,7 +80,7 @@ WHERE datallowconn AND datcollversion IS NOT NULL AND datcollversion IS DISTINCT
 	// library names, which could be anywhere in dynamic_library_path. OIDs below 16384 belong to built-in objects.
 	missingLibrariesSQL = `
 SELECT probin FROM (SELECT DISTINCT probin FROM pg_proc WHERE oid >= 16384 AND probin ~ '^(\$libdir)?/') p,
-	replace(probin, '$libdir', (SELECT setting FROM pg_config WHERE name = 'PKGLIBDIR')) path
+	replace(probin, '$libdir', ` + installedLibDirSQL + `) path
 WHERE (pg_stat_file(path || '.so', true)).size IS NULL AND (pg_stat_file(path, true)).size IS NULL`
 
 	// usedCollationsSQL lists the collations in use: the qualified name, the locale, and whether the version differs on this host.

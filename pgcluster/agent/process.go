@@ -36,6 +36,7 @@ type server struct {
 	storage      *storage
 	slotManager  *slotManager
 	observer     *observer
+	binaryCopy   *binaryCopy
 	log          *slog.Logger
 
 	findMu     sync.Mutex               // serializes findServer
@@ -146,6 +147,7 @@ func (sv *server) launch(ctx context.Context) error {
 	if err := sv.postmaster.KillOrphans(ctx); err != nil {
 		return err
 	}
+	sv.postmaster.UseBinaries(sv.binaryCopy.prepare(ctx, sv.binDir()))
 	if d, ok := dataDisk(sv.storage.disks()); ok && d.Scarce() {
 		sv.storage.freeReserve(ctx) // recovery needs disk space, and may then free some
 	}

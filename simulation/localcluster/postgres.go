@@ -218,7 +218,7 @@ func (c *Cluster) listProcesses(dir string) []int {
 func isPostgresBinary(program string) bool {
 	dir := filepath.Dir(program)
 	_, err := os.Stat(filepath.Join(dir, "pg_upgrade"))
-	return err == nil && dir != "/usr/bin"
+	return filepath.Base(program) == "postgres" || err == nil && dir != "/usr/bin"
 }
 
 // poll calls check until it returns nil. If ctx ends first, the result includes the last error of check.
