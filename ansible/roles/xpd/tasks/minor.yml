@@ -12,8 +12,9 @@
     state: latest # noqa: package-latest
     update_cache: true
 
-# A server runs an old version if its binary has been replaced, no matter who installed the update or when. The command runs as
-# postgres, because root in a container may not inspect the processes of other users.
+# A server runs an old version if the installed binary has been replaced, no matter who installed the update or when. xpd runs
+# a private copy of that binary, and earlier releases ran the binary itself. The command runs as postgres, because root in a
+# container may not inspect the processes of other users.
 - name: Check whether the running binaries have been replaced
   ansible.builtin.command:
     argv:
@@ -22,7 +23,14 @@
       - --
       - sh
       - -c
-      - cd / && for p in $(grep -ls '/xpd\.service$' /proc/[0-9]*/cgroup); do readlink "${p%/cgroup}/exe"; done; true
+      - |
+        cd / && for p in $(grep -ls '/xpd\.service$' /proc/[0-9]*/cgroup); do
+          exe=$(readlink "${p%/cgroup}/exe")
+          case $exe in
+          */running-postgresql/*) cmp -s "$exe" "/${exe#*/running-postgresql/}" || exe="$exe (deleted)" ;;
+          esac
+          echo "$exe"
+        done; true
   register: xpd_programs
   changed_when: false
   check_mode: false
