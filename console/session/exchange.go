@@ -12,6 +12,7 @@ import (
 
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/certs"
+	"github.com/xpd-platform/xpd/internal/panics"
 	"github.com/xpd-platform/xpd/internal/problem"
 	"github.com/xpd-platform/xpd/internal/route"
 	"github.com/xpd-platform/xpd/pgcluster"
@@ -22,6 +23,7 @@ const Path = "/v1/node/sign-outs"
 
 const (
 	exchangeEvery   = 2 * time.Second
+	exchangeWorker  = "the exchange of console sign-outs"
 	exchangeTimeout = time.Second
 	maxRecord       = access.MaxTokens * maxPerToken * 24 // the size limit of a request or response; a sign-out takes under 24 bytes of JSON
 )
@@ -42,7 +44,8 @@ func Table(s *Store, guard *access.Guard) route.Table {
 
 // Run exchanges sign-outs with the peers periodically until ctx ends.
 func (s *Store) Run(ctx context.Context) error {
-	s.exchange(ctx)
+	exchange := func() { panics.Contain(ctx, exchangeWorker, func() { s.exchange(ctx) }) }
+	exchange()
 	close(s.caughtUp)
 	tick := time.NewTicker(exchangeEvery)
 	defer tick.Stop()
@@ -51,7 +54,7 @@ func (s *Store) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
-			s.exchange(ctx)
+			exchange()
 		}
 	}
 }
@@ -66,7 +69,10 @@ func (s *Store) exchange(ctx context.Context, newSignIns ...access.SignIn) {
 		wg.Go(func() {
 			theirs, err := s.o.Exchange(ctx, peer, own)
 			if err == nil {
-				_, err = s.addEncoded(theirs)
+				err = panics.Catch(ctx, exchangeWorker, func() (err error) {
+					_, err = s.addEncoded(theirs)
+					return err
+				})
 			}
 			if err != nil { // the peer is down, which is reported elsewhere, or too old for sessions
 				s.o.Logger.DebugContext(ctx, "failed to exchange console sign-outs with a peer, will retry", "peer", peer.ID, "error", err)

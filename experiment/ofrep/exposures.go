@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/panics"
 )
 
 // Limits of background exposure recording.
@@ -87,7 +88,9 @@ func (x *exposureRecorder) run(ctx context.Context) error {
 	g.SetLimit(maxConcurrentWrites)
 	confirm := func(e exposure) {
 		g.Go(func() error {
-			x.record(work, e)
+			if panics.Contain(ctx, "the recording of OFREP exposures", func() { x.record(work, e) }) {
+				x.markLost(exposureKey{e.unit.Key(), e.run})
+			}
 			return nil
 		})
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/flagstore"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
+	"github.com/xpd-platform/xpd/internal/panics"
 	"github.com/xpd-platform/xpd/internal/pgtx"
 	"github.com/xpd-platform/xpd/internal/poll"
 )
@@ -140,12 +141,12 @@ func (s *Store) followDefinitions(ctx context.Context) error {
 	stopped := make(chan struct{})
 	go func() {
 		defer close(stopped)
-		s.listenUntil(ctx, notified)
+		panics.Loop(ctx, "the listener for definitions", func(ctx context.Context) { s.listenUntil(ctx, notified) })
 	}()
 	defer func() { <-stopped }()
 	failing := false
 	for {
-		err := s.pollChanges(ctx)
+		err := panics.Catch(ctx, "the refresh of definitions", func() error { return s.pollChanges(ctx) })
 		switch {
 		case ctx.Err() != nil:
 			return nil

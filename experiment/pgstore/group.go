@@ -8,6 +8,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/dbtrace"
+	"github.com/xpd-platform/xpd/internal/panics"
 )
 
 // maxFlush limits the number of units or events in one transaction.
@@ -150,7 +151,12 @@ func (g *group[Q, A]) flushBatch(ctx context.Context, batch []*queuedRequest[Q, 
 	g.flushing.Store(int64(len(waiting)))
 	var results []A
 	var err error
-	g.breaker.watch(func() { results, err = g.flush(ctx, requests) })
+	g.breaker.watch(func() {
+		err = panics.Catch(ctx, g.span.Name, func() (err error) {
+			results, err = g.flush(ctx, requests)
+			return err
+		})
+	})
 	g.flushing.Store(0)
 	g.metrics.size.Observe(float64(size))
 	end := g.now()

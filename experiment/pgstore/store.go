@@ -20,6 +20,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/links"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/received"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
+	"github.com/xpd-platform/xpd/internal/panics"
 )
 
 // DB runs functions on the primary.
@@ -165,8 +166,8 @@ func (s *Store) Run(ctx context.Context) error {
 	g.Go(func() error { return s.events.run(ctx) })
 	g.Go(func() error { return s.aliases.run(ctx) })
 	g.Go(func() error { return leases.Run(ctx, s.leases) })
-	g.Go(func() error { return s.flags.RecordUsage(ctx) })
-	g.Go(func() error { return s.received.Run(ctx) })
+	g.Go(func() error { return panics.Restart(ctx, "the recording of flag usage", s.flags.RecordUsage) })
+	g.Go(func() error { return panics.Restart(ctx, "the recording of received names", s.received.Run) })
 	return g.Wait()
 }
 

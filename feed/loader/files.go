@@ -16,6 +16,7 @@ import (
 	"github.com/xpd-platform/xpd/feed/convert"
 	"github.com/xpd-platform/xpd/feed/source"
 	"github.com/xpd-platform/xpd/feed/wire"
+	"github.com/xpd-platform/xpd/internal/panics"
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
@@ -246,7 +247,11 @@ func (r *run) storeParts(ctx context.Context, f file, plan *convert.Plan, reload
 			stored <- nil
 			return err
 		}
-		go func() { stored <- r.storePart(ctx, part, reload, partRecorder{r, f, plan, no, part, last}.storeOnce) }()
+		go func() {
+			stored <- panics.Catch(ctx, "feed "+r.Name, func() error {
+				return r.storePart(ctx, part, reload, partRecorder{r, f, plan, no, part, last}.storeOnce)
+			})
+		}()
 		return nil
 	})
 	if failed := <-stored; failed != nil {

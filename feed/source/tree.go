@@ -15,6 +15,7 @@ import (
 	"syscall"
 
 	"github.com/xpd-platform/xpd/feed"
+	"github.com/xpd-platform/xpd/internal/panics"
 )
 
 // fileSystem is a local or an SFTP file system.
@@ -141,7 +142,7 @@ type localFS struct{ forbidden []string }
 // do abandons work when ctx ends, because a network file system can hang.
 func (localFS) do(ctx context.Context, work func() error) error {
 	done := make(chan error, 1)
-	go func() { done <- work() }()
+	go func() { done <- panics.Catch(ctx, "the file access of a feed", work) }()
 	select {
 	case err := <-done:
 		return err

@@ -24,7 +24,10 @@ func (r *Runner) Findings() []finding.Finding {
 	var failing []string
 	for _, t := range r.tasks {
 		if t.Findings != nil {
-			findings = append(findings, t.Findings()...)
+			_ = t.recorder.Catch("the findings of "+t.workerName(), func() error { // The recorder reports a panic.
+				findings = append(findings, t.Findings()...)
+				return nil
+			})
 		}
 		// Check IsPrimary too, because a long step or pause can delay the reset of the failure count after the primary has moved.
 		s := t.streak.Load()

@@ -2,7 +2,7 @@
 // feeds and guardrails.
 //
 // A feature describes its work as a [Task]. The [Runner] decides when each step runs, backs off
-// after failures, exports metrics, and reports a task that keeps failing to pgctl doctor.
+// after failures and panics, exports metrics, and reports a task that keeps failing to pgctl doctor.
 package task
 
 import (
@@ -18,6 +18,7 @@ import (
 
 	"github.com/xpd-platform/xpd/internal/backoff"
 	"github.com/xpd-platform/xpd/internal/finding"
+	"github.com/xpd-platform/xpd/internal/panics"
 	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/internal/throttle"
 )
@@ -41,7 +42,7 @@ type Task struct {
 	// while another node runs the same task. The context ends when the runner stops.
 	Step func(ctx context.Context) error
 	// Stop is optional. It ends the task's workers and clears its state. The runner calls Stop
-	// at every interval while the node is not the primary's node, and at shutdown.
+	// at every interval while the node is not the primary's node, after a panic in Step, and at shutdown.
 	Stop func()
 	// Findings is optional. It returns the feature's own findings. Every node calls Findings for
 	// each report, concurrently with Step, so the function must not block.
@@ -58,6 +59,8 @@ type Options struct {
 	Logger     *slog.Logger
 	// Registry is optional.
 	Registry prometheus.Registerer
+	// Panics is optional. Without it, a panic in a task ends the process.
+	Panics *panics.Recorder
 }
 
 // Runner runs tasks, each in its own goroutine.
@@ -69,6 +72,8 @@ type Runner struct {
 // scheduledTask is a task with the runner's state for it.
 type scheduledTask struct {
 	Task
+
+	recorder *panics.Recorder
 
 	steps, failures, busySeconds prometheus.Counter
 
@@ -99,7 +104,8 @@ func NewRunner(o Options, tasks ...Task) *Runner {
 	for _, t := range tasks {
 		t.Interval = cmp.Or(t.Interval, time.Second)
 		r.tasks = append(r.tasks, &scheduledTask{
-			Task: t, steps: steps.WithLabelValues(t.Name), failures: failures.WithLabelValues(t.Name), busySeconds: busySeconds.WithLabelValues(t.Name),
+			Task: t, recorder: o.Panics,
+			steps: steps.WithLabelValues(t.Name), failures: failures.WithLabelValues(t.Name), busySeconds: busySeconds.WithLabelValues(t.Name),
 		})
 	}
 	return r
@@ -116,6 +122,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	for _, t := range r.tasks {
 		wg.Go(func() {
 			defer t.stop()
+			ctx := context.WithValue(panics.NewContext(ctx, r.o.Panics), workerNameKey{}, t.workerName())
 			poll.Every(ctx, t.Interval, t.PauseFactor, func(ctx context.Context) { r.stepIfDue(ctx, t) })
 		})
 	}
@@ -139,12 +146,12 @@ func (r *Runner) stepIfDue(ctx context.Context, t *scheduledTask) {
 // An expected error restarts the streak instead. An error is logged only if it differs from the previous step's error.
 func (r *Runner) runStep(ctx context.Context, t *scheduledTask) {
 	started := time.Now()
-	var err error
-	if t.Throttled {
-		err = throttle.Run(ctx, t.Name, t.Step)
-	} else {
-		err = t.Step(ctx)
-	}
+	err := panics.Catch(ctx, t.workerName(), func() error {
+		if t.Throttled {
+			return throttle.Run(ctx, t.Name, t.Step)
+		}
+		return t.Step(ctx)
+	})
 	t.steps.Inc()
 	t.busySeconds.Add(time.Since(started).Seconds())
 	if err == nil || ctx.Err() != nil {
@@ -161,14 +168,24 @@ func (r *Runner) runStep(ctx context.Context, t *scheduledTask) {
 		streak.count, streak.first = previous.count+1, previous.first
 	}
 	t.streak.Store(&streak)
-	t.remaining = backoff.Delay(streak.count, t.Interval, maxBackoff)
+	t.remaining = max(backoff.Delay(streak.count, t.Interval, maxBackoff), panics.Delay(err))
+	if panics.Is(err) {
+		t.callStop() // The panic may have left the task's state inconsistent.
+	}
 }
+
+// workerName returns the name under which the task's panics are reported.
+func (t *scheduledTask) workerName() string { return "task " + t.Name }
 
 // stop calls Task.Stop, if set. It also clears the task's failures and backoff, because a change of primary often causes failures.
 func (t *scheduledTask) stop() {
 	t.streak.Store(nil)
 	t.remaining = 0
+	t.callStop()
+}
+
+func (t *scheduledTask) callStop() {
 	if t.Stop != nil {
-		t.Stop()
+		_ = t.recorder.Catch(t.workerName(), func() error { t.Stop(); return nil }) // The recorder reports a panic.
 	}
 }

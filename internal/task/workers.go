@@ -1,6 +1,11 @@
 package task
 
-import "context"
+import (
+	"context"
+	"fmt"
+
+	"github.com/xpd-platform/xpd/internal/panics"
+)
 
 // Workers is a set of goroutines that outlive the step that starts them, such as one for each sink.
 // Each worker has a key and a value that describes its work. The zero value is an empty set.
@@ -15,7 +20,11 @@ type worker[V any] struct {
 	done   chan struct{}
 }
 
-// Start runs a worker in a new goroutine. The key must not be in the set.
+// workerNameKey is the context key for the name under which the running task's panics are reported.
+type workerNameKey struct{}
+
+// Start runs a worker in a new goroutine. The key must not be in the set. A worker that panics counts as finished after a
+// backoff, so that the task replaces it with a worker in a clean state.
 func (ws *Workers[K, V]) Start(ctx context.Context, key K, value V, run func(ctx context.Context)) {
 	if ws.byKey == nil {
 		ws.byKey = map[K]worker[V]{}
@@ -26,7 +35,8 @@ func (ws *Workers[K, V]) Start(ctx context.Context, key K, value V, run func(ctx
 	go func() {
 		defer close(done)
 		defer cancel()
-		run(ctx)
+		name := fmt.Sprintf("%v, worker %v", ctx.Value(workerNameKey{}), key)
+		panics.BackOff(ctx, panics.Catch(ctx, name, func() error { run(ctx); return nil }))
 	}()
 }
 

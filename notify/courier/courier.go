@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/internal/atomicfile"
+	"github.com/xpd-platform/xpd/internal/panics"
 	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/notify"
 	"github.com/xpd-platform/xpd/pgcluster"
@@ -92,10 +93,17 @@ func (c *Courier) Run(ctx context.Context) error {
 		return nil
 	}
 	var wg sync.WaitGroup
-	wg.Go(func() { c.persistLedger(ctx) })
+	wg.Go(func() { panics.Loop(ctx, "the record of notifications", c.persistLedger) })
 	for _, sn := range c.senders {
-		wg.Go(func() { sn.run(ctx) })
+		wg.Go(func() { panics.Loop(ctx, "the notification receiver "+sn.Name, sn.run) })
 	}
+	panics.Loop(ctx, "notifications", c.watchCluster)
+	wg.Wait()
+	return nil
+}
+
+// watchCluster queues the notifications that become due, until ctx ends.
+func (c *Courier) watchCluster(ctx context.Context) {
 	var watch notify.Watch
 	poll.Every(ctx, roundInterval, 0, func(ctx context.Context) {
 		round, snapshot := c.syncWithPeers(ctx)
@@ -109,8 +117,6 @@ func (c *Courier) Run(ctx context.Context) error {
 			}
 		}
 	})
-	wg.Wait()
-	return nil
 }
 
 // Tell queues m for delivery, unless it is a duplicate, and returns without waiting. It returns false if m could not be
@@ -244,7 +250,8 @@ func (c *Courier) Test(ctx context.Context, receiver string) []notify.Tried {
 	for i, sn := range chosen {
 		wg.Go(func() {
 			results[i] = notify.Tried{Node: c.o.Self, Receiver: sn.Name, Way: sn.Way, Warning: sn.findWarning()}
-			if err := sn.send(ctx, sn.transientMessage(notify.KindTest, "this is a test: messages from "+string(c.o.Self)+" reach "+sn.Name)); err != nil {
+			m := sn.transientMessage(notify.KindTest, "this is a test: messages from "+string(c.o.Self)+" reach "+sn.Name)
+			if err := panics.Catch(ctx, "the notification receiver "+sn.Name, func() error { return sn.send(ctx, m) }); err != nil {
 				results[i].Error = err.Error()
 			}
 		})

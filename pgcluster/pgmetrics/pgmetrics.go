@@ -19,6 +19,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/xpd-platform/xpd/internal/backoff"
+	"github.com/xpd-platform/xpd/internal/panics"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -121,6 +122,7 @@ func (c *Collector) requestRound() <-chan struct{} {
 
 // Run runs a round of queries whenever a scrape requests one, until ctx ends.
 func (c *Collector) Run(ctx context.Context) error {
+	const worker = "the collection of PostgreSQL metrics"
 	defer c.disconnect(ctx)
 	for wait := minRoundInterval; ; {
 		select {
@@ -130,9 +132,13 @@ func (c *Collector) Run(ctx context.Context) error {
 			c.disconnect(ctx)
 		case <-c.wake:
 			wasConnected := c.conn != nil
-			err := c.readAll(ctx)
+			read := func() error { return c.readAll(ctx) }
+			err := panics.Catch(ctx, worker, read)
+			if panics.Is(err) {
+				c.disconnect(ctx) // The state of the session is unknown.
+			}
 			if err != nil && wasConnected && !errors.Is(err, context.DeadlineExceeded) { // the server may have been restarted since
-				err = c.readAll(ctx)
+				err = panics.Catch(ctx, worker, read)
 			}
 			// Back off after a timeout. An abandoned session may live on in a server whose disk hangs, and each scrape
 			// would add another.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/xpd-platform/xpd/internal/backoff"
 	"github.com/xpd-platform/xpd/internal/dbtrace"
+	"github.com/xpd-platform/xpd/internal/panics"
 )
 
 const (
@@ -24,8 +25,8 @@ type Func = func(ctx context.Context, c *pgx.Conn) error
 
 // Do runs fn on the open primary until the outcome is certain. It retries after a change of primary, a lost connection,
 // an unconfirmed commit or a conflict. It returns nil, a non-retryable error from fn or from connecting, ErrOverloaded,
-// ErrClosed, or an error that wraps ctx.Err(). If ctx ends or the pools close after fn may have written something, the
-// error also wraps ErrUnknown.
+// ErrClosed, or an error that wraps ctx.Err(). If an attempt may have written something, the error also wraps
+// ErrUnknown.
 //
 // The context passed to fn does not end with ctx, because a statement that could be a commit must never be cancelled.
 // After ErrUnknown, fn may still be running, so the caller must not access variables that fn writes.
@@ -86,7 +87,7 @@ func (p *Pools) runWithRetries(ctx context.Context, writes bool, try func(attemp
 		case errors.Is(o.err, ErrClosed), ctx.Err() != nil && errors.Is(o.err, ctx.Err()):
 			return outcome{err: last.err, ambiguous: o.ambiguous}.finalError(o.err)
 		case o.retry == reasonNone:
-			return o.err
+			return outcome{ambiguous: o.ambiguous}.finalError(o.err)
 		}
 		p.metrics.retries.WithLabelValues(string(o.retry)).Inc()
 		last = o
@@ -223,12 +224,16 @@ func (a attempt) run(ctx context.Context, fn Func) outcome {
 	defer a.node.releaseSession(a.session)
 	a.session.currentUse.Store(&sessionUse{a.span, time.Now()})
 	defer a.session.currentUse.Store(nil)
-	err := a.callAndConfirm(ctx, fn)
+	err := panics.Catch(ctx, "a database operation", func() error { return a.callAndConfirm(ctx, fn) })
 	if err == nil {
 		return outcome{}
 	}
-	o := outcome{err: err, retry: retryReason(err, a.session.lost())}
-	if a.writes && !o.retry.wroteNothing() {
+	o, panicked := outcome{err: err, retry: retryReason(err, a.session.lost())}, panics.Is(err)
+	if panicked {
+		a.session.closeSocket() // The state of the session is unknown.
+		o.retry = reasonNone
+	}
+	if a.writes && (panicked || !o.retry.wroteNothing()) {
 		o.ambiguous = true
 		a.node.markAmbiguous()
 	}

@@ -12,7 +12,7 @@ import (
 var (
 	// ErrOverloaded means that too many callers are waiting. The function did not run.
 	ErrOverloaded = errors.New("too many requests are waiting for the database")
-	// ErrUnknown means that the caller's context ended, or the pools closed, while the outcome was unknown. The function's
+	// ErrUnknown means that the outcome of an attempt is unknown, and that no later attempt has succeeded. The function's
 	// writes may have been committed, or may still be committed.
 	ErrUnknown = errors.New("the outcome of the database operation is unknown")
 	// ErrClosed means that the pools are closed.

@@ -116,6 +116,7 @@ func sameDefinition(a, b pipeline.Sink) bool { return reflect.DeepEqual(a, b) }
 // syncSenders runs one sender for each sink that is not paused, and stops all other senders.
 func (r *Runner) syncSenders(ctx context.Context, sinks []pipeline.Status) {
 	r.last.Store(&sinks)
+	r.senders.RemoveFinished() // A sender finishes only after a panic.
 	r.senders.StopUnless(func(f *sender) bool {
 		return slices.ContainsFunc(sinks, func(s pipeline.Status) bool { return sameDefinition(s.Sink, f.def) && !s.Paused })
 	})

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/internal/atomicfile"
+	"github.com/xpd-platform/xpd/internal/panics"
 )
 
 const (
@@ -134,7 +135,7 @@ func (d directory) do(ctx context.Context, call func() error) error {
 		case lock <- struct{}{}:
 			go func() {
 				defer func() { <-lock }()
-				done <- call()
+				done <- panics.Catch(ctx, "the file access of a sink", call)
 			}()
 		case <-ctx.Done():
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/panics"
 	"github.com/xpd-platform/xpd/recommend"
 	"github.com/xpd-platform/xpd/recommend/wire"
 )
@@ -161,7 +162,11 @@ func (ic *interactionCache) run(ctx context.Context) {
 // have been erased in the meantime.
 func (ic *interactionCache) refresh(ctx context.Context, units []experiment.UnitKey) (retry bool) {
 	version, asOf := ic.o.Definitions.Version(), ic.o.Now()
-	found, err := ic.read(ctx, units)
+	found := make([][]recommend.Deed, len(units))
+	err := panics.Catch(ctx, "the interaction cache", func() (err error) { // The waiting requests must be released.
+		found, err = ic.read(ctx, units)
+		return err
+	})
 	if err != nil && ctx.Err() == nil {
 		ic.o.Logger.DebugContext(ctx, "failed to read the units' events for recommendations", "error", err)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore"
+	"github.com/xpd-platform/xpd/internal/panics"
 	"github.com/xpd-platform/xpd/internal/pgtx"
 	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/recommend"
@@ -77,8 +78,13 @@ func (s *Server) Run(ctx context.Context) error {
 	var readers sync.WaitGroup
 	defer readers.Wait()
 	for range maxReads {
-		readers.Go(func() { s.interactions.run(ctx) })
+		readers.Go(func() { panics.Loop(ctx, "the interaction cache", s.interactions.run) })
 	}
+	return panics.Restart(ctx, "the refresh of models", s.followModels)
+}
+
+// followModels loads changed models until ctx ends.
+func (s *Server) followModels(ctx context.Context) error {
 	for failing := false; ; {
 		select {
 		case <-ctx.Done():

@@ -13,6 +13,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/xpd-platform/xpd/internal/panics"
 	"github.com/xpd-platform/xpd/internal/pgtx"
 	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/internal/task"
@@ -93,8 +94,13 @@ func (t *training) run(ctx context.Context) error {
 	}
 	var watcher sync.WaitGroup
 	runCtx, stop := context.WithCancelCause(ctx)
-	watcher.Go(func() { stop(t.watch(runCtx)) })
-	version, err := t.trainAndStore(runCtx, settings)
+	worker := "the training of model " + t.name
+	watcher.Go(func() { stop(panics.Catch(ctx, worker, func() error { return t.watch(runCtx) })) })
+	var version wire.ModelVersion
+	err = panics.Catch(ctx, worker, func() (err error) { // A recorded failure lets the other models train.
+		version, err = t.trainAndStore(runCtx, settings)
+		return err
+	})
 	interruption := context.Cause(runCtx)
 	stop(nil)
 	watcher.Wait()

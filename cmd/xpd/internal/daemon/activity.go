@@ -13,6 +13,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/internal/dbtrace"
+	"github.com/xpd-platform/xpd/internal/panics"
 	"github.com/xpd-platform/xpd/pgcluster/agent"
 	"github.com/xpd-platform/xpd/tuning/activity"
 	"github.com/xpd-platform/xpd/tuning/hostfacts"
@@ -67,7 +68,11 @@ func sampleActivity(ctx context.Context, d *daemon) activity.Node {
 	ticks, until := hostfacts.ReadTicks(), time.Now().Add(activity.Window)
 	var wg sync.WaitGroup
 	// Unseen is the reason why PostgreSQL could not be sampled, or "".
-	wg.Go(func() { n.Postgres, n.Unseen = samplePostgres(ctx, d.agent, until) })
+	wg.Go(func() {
+		if panics.Contain(ctx, "the sampling for pgctl top", func() { n.Postgres, n.Unseen = samplePostgres(ctx, d.agent, until) }) {
+			n.Unseen = "xpd recovered from a panic: see pgctl doctor"
+		}
+	})
 
 	var inFlight, samples float64
 	tick := time.NewTicker(sampleInterval)

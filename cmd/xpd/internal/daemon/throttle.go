@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/internal/panics"
 	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/internal/throttle"
 	"github.com/xpd-platform/xpd/pgcluster"
@@ -17,7 +18,9 @@ const maxLoadAge = 2 * throttle.Interval
 // runThrottle adjusts the throttle of the background jobs until ctx ends.
 func (d *daemon) runThrottle(ctx context.Context) error {
 	poll.Every(ctx, throttle.Interval, 0, func(context.Context) {
-		d.throttle.Adjust(sampleCluster(d.Node, d.requestStats.lastSecond(time.Now()), d.controller.View()))
+		panics.Contain(ctx, "the throttle", func() {
+			d.throttle.Adjust(sampleCluster(d.Node, d.requestStats.lastSecond(time.Now()), d.controller.View()))
+		})
 	})
 	return nil
 }

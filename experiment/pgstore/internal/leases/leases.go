@@ -17,6 +17,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 	"github.com/xpd-platform/xpd/internal/flagusage"
+	"github.com/xpd-platform/xpd/internal/panics"
 	"github.com/xpd-platform/xpd/internal/pgtx"
 )
 
@@ -58,8 +59,8 @@ func NewManager(db pgtx.DB, store Store, now func() time.Time, log *slog.Logger)
 // Run maintains the filters and ends the leases of revoked tokens, until ctx ends.
 func Run(ctx context.Context, m *Manager) error {
 	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return m.maintainFilters(ctx) })
-	g.Go(func() error { return m.watchTokens(ctx) })
+	g.Go(func() error { return panics.Restart(ctx, "the maintenance of unit filters", m.maintainFilters) })
+	g.Go(func() error { return panics.Restart(ctx, "the check of SDK leases", m.watchTokens) })
 	return g.Wait()
 }
 
