@@ -28,6 +28,7 @@ import (
 	"github.com/xpd-platform/xpd/failover/raftstore"
 	feedapi "github.com/xpd-platform/xpd/feed/httpapi"
 	"github.com/xpd-platform/xpd/feed/loader"
+	"github.com/xpd-platform/xpd/internal/panics"
 	"github.com/xpd-platform/xpd/internal/route"
 	"github.com/xpd-platform/xpd/internal/task"
 	"github.com/xpd-platform/xpd/internal/throttle"
@@ -67,6 +68,7 @@ type daemon struct {
 	models       *modelstore.Server
 	tasks        *task.Runner
 	throttle     *throttle.Throttle // paces the background jobs
+	panics       *panics.Recorder   // reports the panics of workers outside cluster control
 	endpoints    *endpoints.Manager // nil if the endpoints are disabled
 	protection
 }
@@ -77,7 +79,8 @@ func Run(ctx context.Context, o Options) error {
 	if err := errors.Join(err, o.checkSize(), o.ReportEngine.check()); err != nil {
 		return err
 	}
-	d := &daemon{Options: o, self: self, policy: failover.DefaultPolicy(), throttle: throttle.New(o.Registry)}
+	d := &daemon{Options: o, self: self, policy: failover.DefaultPolicy(), throttle: throttle.New(o.Registry), panics: panics.NewRecorder(o.Logger)}
+	ctx = panics.NewContext(ctx, d.panics)
 	ctx = throttle.NewContext(ctx, d.throttle) // The contexts of all stages and requests derive from ctx.
 	if err := d.openNodeDir(); err != nil {
 		return err

@@ -36,7 +36,9 @@ func (d *daemon) newTaskRunner() *task.Runner {
 		d.sinks.Task(),
 		d.feeds.Task(),
 	)
-	return task.NewRunner(task.Options{IsPrimary: d.isPrimary, IsExpected: d.isExpectedTaskError, Logger: d.Logger, Registry: d.Registry}, tasks...)
+	return task.NewRunner(task.Options{
+		IsPrimary: d.isPrimary, IsExpected: d.isExpectedTaskError, Logger: d.Logger, Registry: d.Registry, Panics: d.panics,
+	}, tasks...)
 }
 
 // isPrimary reports whether this node runs the primary, the primary accepts clients, and the node can serve requests.
