@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/xpd-platform/xpd/internal/panics"
 	"github.com/xpd-platform/xpd/internal/pgtx"
 	"github.com/xpd-platform/xpd/report/internal/columnar"
 )
@@ -49,6 +50,6 @@ func (d database) ReadLong(ctx context.Context, tables string, fn func(ctx conte
 func (r *Reporter) Run(ctx context.Context) error {
 	stop := r.results.Start()
 	defer stop()
-	r.copy.Run(ctx)
+	panics.Loop(ctx, "the report engine's supervisor", r.copy.Run)
 	return nil
 }

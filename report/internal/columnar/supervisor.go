@@ -14,6 +14,7 @@ import (
 
 	"github.com/xpd-platform/xpd/internal/backoff"
 	"github.com/xpd-platform/xpd/internal/engine"
+	"github.com/xpd-platform/xpd/internal/panics"
 	"github.com/xpd-platform/xpd/internal/pgtx"
 	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/internal/throttle"
@@ -160,8 +161,10 @@ func (c *Copy) serve(ctx context.Context) error {
 	c.status.clearProblem(errMissing)
 	c.follower.Store(f)
 	var workers sync.WaitGroup
-	workers.Go(func() { fail(f.watch(ctx)) })
-	workers.Go(func() { fail(f.follow(ctx)) })
+	workers.Go(func() { fail(panics.Catch(ctx, "the report engine's watchdog", func() error { return f.watch(ctx) })) })
+	workers.Go(func() {
+		fail(panics.Catch(ctx, "the update of the columnar copy", func() error { return f.follow(ctx) }))
+	})
 	<-ctx.Done()
 	c.follower.Store(nil)
 	process.Stop()
