@@ -13,6 +13,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/xpd-platform/xpd/internal/panics"
 	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
@@ -31,7 +32,11 @@ func (r *Runner) runAssignedJob(ctx context.Context, g Goal) {
 	}
 	r.updateReport(func(s *pgcluster.BackupReport) { s.Job, s.Step, s.Result = job.ID, "beginning", nil })
 	ctx, stop := r.whileJobRuns(ctx, job.ID)
-	result, err := r.runWithWatchdog(ctx, g)
+	var result pgcluster.JobResult
+	err := panics.Catch(ctx, "a backup job", func() (err error) { // The cluster must learn that the job has failed.
+		result, err = r.runWithWatchdog(ctx, g)
+		return err
+	})
 	interrupted := ctx.Err() != nil
 	stop()
 	if interrupted {

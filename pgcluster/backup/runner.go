@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/internal/credentials"
+	"github.com/xpd-platform/xpd/internal/panics"
 	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/pgconf"
@@ -120,7 +121,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	for _, step := range steps {
 		loops.Go(func() {
 			for ctx.Err() == nil {
-				step(ctx, r.Goal())
+				panics.BackOff(ctx, panics.Catch(ctx, "backups", func() error { step(ctx, r.Goal()); return nil }))
 				select {
 				case <-ctx.Done():
 				case <-poll.Tick(tick):
