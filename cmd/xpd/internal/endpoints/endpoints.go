@@ -21,6 +21,7 @@ import (
 
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/internal/certs"
+	"github.com/xpd-platform/xpd/internal/panics"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -90,11 +91,11 @@ func New(o Options) (*Manager, error) {
 func (m *Manager) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	for _, catalog := range m.catalogs {
-		wg.Go(func() { catalog.run(ctx) })
+		wg.Go(func() { panics.Loop(ctx, "the access rules of the endpoints", catalog.run) })
 	}
 	wg.Go(func() { m.schemas.run(ctx) })
 	for _, p := range m.ports {
-		wg.Go(func() { p.run(ctx) })
+		wg.Go(func() { panics.Loop(ctx, "an endpoint", p.run) })
 	}
 	wg.Wait()
 	return nil
