@@ -19,8 +19,13 @@ func CopyInstallation(tb testing.TB) Installation {
 		tb.Fatal(err)
 	}
 	root, dirs := Dir(tb), strings.Fields(string(out))
-	if out, err := exec.CommandContext(tb.Context(), "cp", "-a", "--parents", dirs[0], dirs[1], dirs[2], root).CombinedOutput(); err != nil {
-		tb.Fatalf("cp: %v: %s", err, out)
+	for _, dir := range dirs {
+		if err := os.MkdirAll(root+dir, 0o755); err != nil {
+			tb.Fatal(err)
+		}
+		if out, err := exec.CommandContext(tb.Context(), "cp", "-R", dir+"/.", root+dir).CombinedOutput(); err != nil {
+			tb.Fatalf("cp: %v: %s", err, out)
+		}
 	}
 	return Installation{Bin: root + dirs[0], Lib: root + dirs[1], Share: root + dirs[2]}
 }

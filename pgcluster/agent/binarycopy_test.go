@@ -76,7 +76,7 @@ func TestAgent_isolatesTheServerFromPackageChanges(t *testing.T) {
 
 	// The next start uses the installed files.
 	pgtest.Install(t, plpgsql, append(compatible, 0))
-	n.do(pgcluster.Order{Kind: pgcluster.OrderStop, Stamp: stamp(1, 100)})
+	n.do(pgcluster.Order{Kind: pgcluster.OrderStop, Stamp: stamp(2, 100)})
 	n.do(pgcluster.Order{Kind: pgcluster.OrderLead, Stamp: stamp(2, 101), Barrier: true, Open: true})
 	size := query[int](t, n.admin(), "SELECT (pg_stat_file(setting || '/plpgsql.so')).size FROM pg_config WHERE name = 'PKGLIBDIR'")
 	if size != len(compatible)+1 {
