@@ -5,10 +5,11 @@
 // the requests on all nodes:
 //
 //   - Without requests, jobs run at full speed.
-//   - Seconds in which no job runs give the baseline latency.
+//   - Seconds in which no job runs give the baseline latency. During a long job, an occasional pause of four
+//     seconds renews the baseline.
 //   - If more than 1 % of the requests are clearly slower than the baseline's p99, the share halves. Otherwise it grows
 //     slowly.
-//   - The share never falls below 5 %, and no pause is longer than two seconds, so every job makes progress.
+//   - The share never falls below 5 %, and no pause after a batch is longer than two seconds, so every job makes progress.
 //
 // Pauses alone cannot protect the p99, because every request that coincides with a long batch is slow. Jobs therefore
 // also use smaller batches while [IsLimited] returns true.

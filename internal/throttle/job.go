@@ -103,15 +103,17 @@ func (j *job) endBatch(atLeast time.Duration) bool {
 // extend the wait, so no job starves.
 func (j *job) resume(ctx context.Context) error {
 	t := j.throttle
-	t.mu.Lock()
-	pause := time.Until(t.resumeAt)
-	t.mu.Unlock()
-	if pause > 0 {
-		select {
-		case <-time.After(pause):
-			t.pausedSeconds.WithLabelValues(j.name).Add(pause.Seconds())
-		case <-ctx.Done():
-			return ctx.Err()
+	for _, until := range []*time.Time{&t.resumeAt, &t.heldUntil} { // The second pause may begin during the first.
+		t.mu.Lock()
+		pause := time.Until(*until)
+		t.mu.Unlock()
+		if pause > 0 {
+			select {
+			case <-time.After(pause):
+				t.pausedSeconds.WithLabelValues(j.name).Add(pause.Seconds())
+			case <-ctx.Done():
+				return ctx.Err()
+			}
 		}
 	}
 	t.mu.Lock()

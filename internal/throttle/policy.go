@@ -23,6 +23,10 @@ const (
 	maxLagBytes = 64 << 20
 	// baselineSeconds is the number of seconds without jobs that form the baseline.
 	baselineSeconds = 30
+	// A baseline is outdated after this many seconds in which jobs worked. The lower limit applies at minShare, where the
+	// latency may have another cause than the jobs.
+	maxBaselineAge           = 300
+	maxBaselineAgeAtMinShare = 10
 	// slowingSeconds is the number of consecutive seconds with delayed requests after which the jobs are named as the cause.
 	slowingSeconds = 2
 )
@@ -41,6 +45,7 @@ type policy struct {
 	hadJobs        bool        // the previous sample had jobs
 	delayedSeconds int         // consecutive samples in which jobs worked and requests were delayed
 	baseline       []Histogram // the latest samples without jobs, oldest first
+	baselineAge    int         // the samples with jobs and requests since the baseline's last sample
 }
 
 func newPolicy() policy { return policy{loadedShare: initialShare, idleFor: idleSeconds} }
@@ -68,14 +73,26 @@ func (p *policy) observe(s Sample) {
 	if p.delayedSeconds++; !areDelayed {
 		p.delayedSeconds = 0
 	}
+	if s.HasJobs && hasRequests {
+		p.baselineAge++
+	}
 	switch {
 	case isQuiet && hasRequests:
+		if p.isBaselineOutdated() {
+			p.baseline = nil
+		}
+		p.baselineAge = 0
 		p.baseline = append(p.baseline[max(0, len(p.baseline)-baselineSeconds+1):], s.Latencies)
 	case areDelayed, s.HasJobs && isLagging:
 		p.loadedShare = max(p.loadedShare/2, minShare)
 	case s.HasJobs && hasRequests:
 		p.loadedShare = min(p.loadedShare+shareStep, maxShare)
 	}
+}
+
+// isBaselineOutdated reports whether the jobs should pause, so that the baseline can be measured again.
+func (p *policy) isBaselineOutdated() bool {
+	return p.baselineAge >= maxBaselineAge || p.baselineAge >= maxBaselineAgeAtMinShare && p.loadedShare == minShare
 }
 
 // areDelayed reports whether more than 1 % of the requests exceed the latency limit. A single slow request never counts.

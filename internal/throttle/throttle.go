@@ -13,8 +13,12 @@ import (
 const (
 	// Interval is the time between two calls of Throttle.Adjust.
 	Interval = time.Second
-	// maxPause limits every pause, because jobs have timeouts of ten seconds and more.
+	// maxPause limits the pause after a batch, because jobs have timeouts of ten seconds and more.
 	maxPause = 2 * time.Second
+	// While the baseline is outdated, all jobs pause for the first baselinePause of each baselinePeriod. The periods follow
+	// the wall clock, so that the jobs of all nodes pause together.
+	baselinePeriod = 30 * time.Second
+	baselinePause  = 4 * time.Second
 	// minBusy is the work per Interval from which a job counts as running. Most tasks only find that nothing is to be done.
 	minBusy = Interval / 40
 )
@@ -23,12 +27,13 @@ const (
 type Throttle struct {
 	pausedSeconds *prometheus.CounterVec
 
-	mu       sync.Mutex
-	policy   policy
-	resumeAt time.Time                // when the jobs have paused long enough for their work so far
-	working  map[*job]bool            // the jobs that are neither paused nor finished
-	busy     map[string]time.Duration // the work of each job since the last call of Adjust
-	jobs     []string                 // the jobs that ran in the previous interval, sorted
+	mu        sync.Mutex
+	policy    policy
+	resumeAt  time.Time                // when the jobs have paused long enough for their work so far
+	heldUntil time.Time                // the end of the pause in which the baseline is measured
+	working   map[*job]bool            // the jobs that are neither paused nor finished
+	busy      map[string]time.Duration // the work of each job since the last call of Adjust
+	jobs      []string                 // the jobs that ran in the previous interval, sorted
 }
 
 // New returns a Throttle that lets jobs run at full speed until Adjust is called. registry may be nil.
@@ -58,6 +63,9 @@ func (t *Throttle) Adjust(s Sample) {
 	clear(t.busy)
 	s.HasJobs = s.HasJobs || len(t.jobs) > 0
 	t.policy.observe(s)
+	if elapsed := now.Sub(now.Truncate(baselinePeriod)); elapsed < Interval && t.policy.isBaselineOutdated() && t.policy.share() < 1 {
+		t.heldUntil = now.Add(baselinePause - elapsed)
+	}
 }
 
 // recordWork adds the work that j has done since the previous call to t.busy. The caller must hold t.mu.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -146,4 +147,52 @@ func TestRun_endsWhileAGoroutineOfTheJobPauses(t *testing.T) {
 			t.Errorf("the jobs %v still count as running", jobs)
 		}
 	})
+}
+
+func TestAdjust_renewsTheBaselineDuringALongJob(t *testing.T) {
+	t.Parallel()
+	const fast, slow = 3 * time.Millisecond, 40 * time.Millisecond
+	for _, tt := range []struct {
+		name                         string
+		before, withJob, duringPause time.Duration
+		wantShare                    float64
+	}{
+		{"latency with another cause", fast, slow, slow, maxShare},
+		{"latency that the job causes", fast, slow, fast, minShare},
+		{"a baseline from a slow period", slow, slow, fast, minShare},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			throttle := New(nil)
+			for range baselineSeconds {
+				throttle.Adjust(second(tt.before, 0, false))
+			}
+			ctx, cancel := context.WithCancel(NewContext(t.Context(), throttle))
+			defer cancel()
+			var worked atomic.Bool
+			go func() {
+				_ = Run(ctx, "import", func(ctx context.Context) error {
+					for Yield(ctx) == nil {
+						worked.Store(true)
+						select {
+						case <-ctx.Done():
+						case <-time.After(30 * time.Millisecond):
+						}
+					}
+					return nil
+				})
+			}()
+			time.Sleep(Interval / 2) // Otherwise the job would resume at the instant of a sample.
+			for range 500 {
+				time.Sleep(Interval)
+				latency := tt.duringPause
+				if worked.Swap(false) {
+					latency = tt.withJob
+				}
+				throttle.Adjust(second(latency, 0, false))
+			}
+			if s := throttle.Status(); s.Share != tt.wantShare || s.IsSlowing != (tt.wantShare == minShare) {
+				t.Errorf("%s: Status() = %+v, want the share %v", tt.name, s, tt.wantShare)
+			}
+		})
+	}
 }
