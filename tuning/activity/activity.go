@@ -203,6 +203,7 @@ type Session struct {
 	Wait      string        `json:"wait"`
 	Table     string        `json:"table,omitempty"`      // The table whose lock the session waits for.
 	For       time.Duration `json:"for_ns"`               // The age of the transaction.
+	Waited    time.Duration `json:"waited_ns,omitempty"`  // How long the session has waited for its lock. Earlier releases omit the field.
 	Text      string        `json:"text"`                 // The latest statement, without its constants.
 	BlockedBy []int         `json:"blocked_by,omitempty"` // The PIDs of the sessions that block this session.
 }
@@ -215,7 +216,7 @@ func (s Session) String() string {
 	case s.State == "":
 		return fmt.Sprintf("%d %s", s.PID, s.Who)
 	case len(s.BlockedBy) > 0:
-		return fmt.Sprintf("%d %s, waiting, %s", s.PID, s.Who, words.Elapsed(s.For))
+		return fmt.Sprintf("%d %s, waiting, %s", s.PID, s.Who, words.Elapsed(s.lockWait()))
 	}
 	return fmt.Sprintf("%d %s, %s, %s", s.PID, s.Who, s.State, words.Elapsed(s.For))
 }

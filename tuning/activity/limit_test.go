@@ -237,3 +237,14 @@ func TestPartOf(t *testing.T) {
 		}
 	}
 }
+
+func TestJudge_ignoresAShortLockWaitInAnOldTransaction(t *testing.T) {
+	t.Parallel()
+	for waited, wantBottleneck := range map[time.Duration]bool{time.Millisecond: false, time.Minute: true} {
+		sessions := []activity.Session{{PID: 7, State: "active"}, {PID: 8, For: time.Hour, Waited: waited, BlockedBy: []int{7}}}
+		p := activity.Judge("n1", nil, []activity.Node{{Node: "n1", Postgres: &activity.Server{Sessions: sessions}}}, nil)
+		if got := strings.Contains(p.Limit.Says, "session 7"); got != wantBottleneck {
+			t.Errorf("after a wait of %v, the bottleneck is %+v", waited, p.Limit)
+		}
+	}
+}

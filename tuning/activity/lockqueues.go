@@ -31,10 +31,14 @@ func (b Block) isAdvisoryOnly() bool {
 	return !slices.ContainsFunc(b.Waiting, func(w Waiter) bool { return w.Wait != "Lock:advisory" })
 }
 
-// longestWait returns the age of the oldest waiting transaction, which is an upper bound for how long any session has waited.
+// longestWait returns the longest time for which a session of the queue has waited.
 func (b Block) longestWait() time.Duration {
-	return slices.MaxFunc(b.Waiting, func(a, b Waiter) int { return cmp.Compare(a.For, b.For) }).For
+	return slices.MaxFunc(b.Waiting, func(a, b Waiter) int { return cmp.Compare(a.lockWait(), b.lockWait()) }).lockWait()
 }
+
+// lockWait returns how long a blocked session has waited. A node with an earlier release reports only the age of the
+// transaction, which is an upper bound.
+func (s Session) lockWait() time.Duration { return cmp.Or(s.Waited, s.For) }
 
 // findLockQueues returns the lock queues, those with xpd's sessions first, and then by length. Deadlocked sessions are
 // omitted, because PostgreSQL resolves deadlocks itself.

@@ -26,6 +26,10 @@ func TestJudge_advice(t *testing.T) {
 		"other libraries stay loaded": {func(f *checks.Facts) {
 			f.Counted, f.Server.Settings["shared_preload_libraries"] = false, "timescaledb, pg_cron"
 		}, "=timescaledb,pg_cron,pg_stat_statements", "=pg_stat_statements"},
+		"the table with the oldest multixact is vacuumed first": {func(f *checks.Facts) {
+			f.Databases[0].MXIDAge = 2_000_000_000
+			f.Databases[0].Tables = []checks.Table{{Name: "orders", XIDAge: 9000, MXIDAge: 5}, {Name: "accounts", XIDAge: 5, MXIDAge: 2_000_000_000}}
+		}, "VACUUM accounts", "VACUUM orders"},
 		"freezing makes the emergency longer": {func(f *checks.Facts) { f.Databases[0].XIDAge = 2_000_000_000 }, "VACUUM", "FREEZE"},
 		"the server is running":               {func(f *checks.Facts) { f.Host.HugePages, f.Host.HugePagesFree = 512, 512 }, "SHOW shared", "postgres -C"},
 	} {

@@ -52,6 +52,7 @@ type Table struct {
 	Identified bool     `json:"identified"` // The table has a primary key or another replica identity.
 	Manual     bool     `json:"manual"`     // Autovacuum is off.
 	XIDAge     int64    `json:"xid_age"`
+	MXIDAge    int64    `json:"mxid_age,omitempty"`
 	Scans      int64    `json:"scans"`     // The number of sequential scans.
 	ScanRows   int64    `json:"scan_rows"` // Rows read by sequential scans.
 	Lookups    int64    `json:"lookups"`   // The number of index scans.

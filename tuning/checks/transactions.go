@@ -1,6 +1,7 @@
 package checks
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -23,9 +24,13 @@ func transactionChecks() []Check {
 func checkWraparound(f *collector, _ Facts, d Database) {
 	const wraparoundLimit = 1 << 31 // the age at which 32-bit IDs wrap around
 	for _, n := range []struct {
-		name string
-		age  int64
-	}{{"transaction IDs", d.XIDAge}, {"multixact IDs", d.MXIDAge}} {
+		name  string
+		age   int64
+		ageOf func(Table) int64
+	}{
+		{"transaction IDs", d.XIDAge, func(t Table) int64 { return t.XIDAge }},
+		{"multixact IDs", d.MXIDAge, func(t Table) int64 { return t.MXIDAge }},
+	} {
 		used := share(float64(n.age), wraparoundLimit)
 		s := Warning
 		switch {
@@ -35,7 +40,7 @@ func checkWraparound(f *collector, _ Facts, d Database) {
 			s = Critical
 		}
 		sql := []string{"VACUUM"} // VACUUM FREEZE would do more than is needed, and take longer.
-		if oldest := slices.MaxFunc(append(d.Tables, Table{}), func(a, b Table) int { return int(a.XIDAge - b.XIDAge) }); oldest.XIDAge > 0 {
+		if oldest := slices.MaxFunc(append(d.Tables, Table{}), func(a, b Table) int { return cmp.Compare(n.ageOf(a), n.ageOf(b)) }); n.ageOf(oldest) > 0 {
 			sql = []string{"VACUUM " + oldest.Name, sql[0]}
 		}
 		f.add(s, fmt.Sprintf("%s of the %s are used; at 100 %%, the database stops accepting writes to prevent wraparound", words.Percent(used), n.name),

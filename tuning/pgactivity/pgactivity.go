@@ -70,15 +70,16 @@ WITH waits AS MATERIALIZED (
 	) oldest
 ), blockers AS (
 	SELECT DISTINCT unnest(blockers) AS pid FROM waits
-), tables AS MATERIALIZED (
-	SELECT pid, min(relation::regclass::text) AS name FROM pg_locks
-	WHERE EXISTS (SELECT FROM waits) AND (NOT granted OR locktype = 'tuple')
-		AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
+), locks AS MATERIALIZED (
+	SELECT pid, min(waitstart) AS since,
+		min(relation::regclass::text) FILTER (WHERE database = (SELECT oid FROM pg_database WHERE datname = current_database())) AS name
+	FROM pg_locks WHERE EXISTS (SELECT FROM waits) AND (NOT granted OR locktype = 'tuple')
 	GROUP BY pid
 )
 SELECT ` + sessionColumnsSQL + `, pid, coalesce(a.state, ''), coalesce(t.name, ''), coalesce(w.blockers, '{}'), count(*) OVER (),
-	coalesce((extract(epoch FROM clock_timestamp() - coalesce(a.xact_start, a.state_change)) * 1e9)::int8, 0)
-FROM pg_stat_activity a FULL JOIN blockers b USING (pid) LEFT JOIN waits w USING (pid) LEFT JOIN tables t USING (pid)
+	coalesce((extract(epoch FROM clock_timestamp() - coalesce(a.xact_start, a.state_change)) * 1e9)::int8, 0),
+	CASE WHEN w.pid IS NULL THEN 0 ELSE greatest((extract(epoch FROM clock_timestamp() - t.since) * 1e9)::int8, 1) END
+FROM pg_stat_activity a FULL JOIN blockers b USING (pid) LEFT JOIN waits w USING (pid) LEFT JOIN locks t USING (pid)
 WHERE b.pid IS NOT NULL OR a.state <> 'idle' AND a.backend_type <> 'walsender' AND a.leader_pid IS NULL
 	AND NOT coalesce(a.usename = $1 AND a.application_name = 'xpd_agent', false) AND pid <> pg_backend_pid()
 ORDER BY b.pid IS NULL, b.pid IS NOT NULL AND w.pid IS NOT NULL, w.pid IS NULL, a.usename = $2 DESC, a.xact_start, pid
@@ -230,7 +231,8 @@ func (r Reader) readSessions(ctx context.Context, c *pgx.Conn, server *activity.
 	total := 0
 	server.Sessions, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (s activity.Session, err error) {
 		var w waitEvent
-		err = row.Scan(&s.User, &s.Program, &s.Database, &w.kind, &w.event, &s.Text, &s.PID, &s.State, &s.Table, &s.BlockedBy, &total, (*int64)(&s.For))
+		err = row.Scan(&s.User, &s.Program, &s.Database, &w.kind, &w.event, &s.Text, &s.PID, &s.State, &s.Table, &s.BlockedBy, &total,
+			(*int64)(&s.For), (*int64)(&s.Waited))
 		s.Who, s.Wait, s.Text = r.markService(s.Who), w.String(), maskAndTruncate(s.Text)
 		return s, err
 	})

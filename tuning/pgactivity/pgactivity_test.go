@@ -58,7 +58,7 @@ func TestRead(t *testing.T) {
 	session("shop", db, "prepared", "BEGIN", "LOCK b", "PREPARE TRANSACTION 'left'")
 	session("shop", db, "advisory", "SELECT pg_advisory_lock(1)")
 	session("shop", db, "idle")
-	wait(session("shop", db, "behind the row"), "UPDATE a SET x = 2")
+	wait(session("shop", db, "behind the row", "BEGIN", "SELECT pg_sleep(0.2)"), "UPDATE a SET x = 2")
 	wait(session("shop", db, "behind advisory"), "SELECT pg_advisory_lock(1)")
 	wait(session("service", db, "queue"), "INSERT INTO b VALUES (1)")
 	wait(session("shop", "old", "latin"), "SELECT pg_sleep(600) AS gr\xf6\xdfe, '"+strings.Repeat(`secret\`, 1000)+"'")
@@ -82,6 +82,11 @@ func TestRead(t *testing.T) {
 	slices.Sort(queues)
 	if want := []string{"//queue/b", "advisory/SELECT pg_advisory_lock(?)/behind advisory/", "row/UPDATE a SET x = ?/behind the row/a"}; !slices.Equal(queues, want) {
 		t.Errorf("queues %q, want %q", queues, want)
+	}
+	for _, s := range seen.Sessions {
+		if s.Program == "behind the row" && (s.Waited <= 0 || s.For-s.Waited < 100*time.Millisecond) {
+			t.Errorf("a transaction of age %v has waited for %v, want the time before the wait to be excluded", s.For, s.Waited)
+		}
 	}
 	all := fmt.Sprintf("%+v %+v", seen.Statements, seen.Sessions)
 	if !slices.ContainsFunc(seen.Statements, func(s activity.Statement) bool { return s.Text == "SELECT pg_sleep(?) AS gr_e, ?" }) {

@@ -14,6 +14,7 @@ SELECT c.oid::bigint AS id, quote_ident(n.nspname) || '.' || quote_ident(c.relna
 	c.relkind = 'm' OR c.relreplident IN ('f', 'i') OR EXISTS (SELECT FROM pg_index i WHERE i.indrelid = c.oid AND i.indisprimary) AS identified,
 	lower(coalesce(c.options ->> 'autovacuum_enabled', 'true')) IN ('false', 'off', 'no', '0', 'f', 'n') AS manual,
 	CASE WHEN c.relfrozenxid = '0' THEN 0 ELSE age(c.relfrozenxid) END AS xid_age,
+	CASE WHEN c.relminmxid = '0' THEN 0 ELSE mxid_age(c.relminmxid) END AS mxid_age,
 	s.seq_scan AS scans, s.seq_tup_read AS scan_rows, s.idx_scan AS lookups, s.n_tup_upd AS updates, s.n_tup_hot_upd AS hot_updates,
 	s.n_live_tup AS live, s.n_dead_tup AS dead, s.n_mod_since_analyze AS modified,
 	coalesce((c.options ->> 'autovacuum_vacuum_threshold')::float8, o.threshold)

@@ -1,7 +1,10 @@
 package daemon
 
 import (
+	"math"
+
 	"github.com/prometheus/client_golang/prometheus"
+	dto "github.com/prometheus/client_model/go"
 
 	"github.com/xpd-platform/xpd/tuning/queries"
 )
@@ -30,7 +33,9 @@ func gatherLatencies(from prometheus.Gatherer) ([]queries.Latency, error) {
 				byRoute[name], order = l, append(order, name)
 			}
 			previousCumulative := uint64(0)
-			for i, b := range m.GetHistogram().GetBucket() {
+			// The gathered histogram omits the bucket for the requests above the highest bound.
+			overflow := &dto.Bucket{UpperBound: new(math.Inf(1)), CumulativeCount: new(m.GetHistogram().GetSampleCount())}
+			for i, b := range append(m.GetHistogram().GetBucket(), overflow) {
 				if i == len(l.Counts) {
 					l.Upper, l.Counts = append(l.Upper, b.GetUpperBound()), append(l.Counts, 0)
 				}

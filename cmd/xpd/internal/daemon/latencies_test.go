@@ -3,6 +3,7 @@ package daemon
 import (
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -27,8 +28,9 @@ func TestLatencies_nameTheRouteWithDelayedAcks(t *testing.T) {
 		took.WithLabelValues("/v1/treatments", "POST", "200").Observe(0.044)
 		took.WithLabelValues("/v1/events", "POST", "200").Observe(float64(i) / 3000)
 	}
+	took.WithLabelValues("/v1/treatments", "POST", "503").Observe(30)
 	all, err := gatherLatencies(registry)
-	if got := queries.DelayedAcks(all); err != nil || len(got) != 1 || got[0].Route != "POST /v1/treatments" {
-		t.Errorf("findings: %+v, %v; want one about treatments", got, err)
+	if got := queries.DelayedAcks(all); err != nil || len(got) != 1 || got[0].Route != "POST /v1/treatments" || !strings.HasPrefix(got[0].Problem, "300 of 601 ") {
+		t.Errorf("findings: %+v, %v; want one about treatments that counts the request of 30 s", got, err)
 	}
 }
