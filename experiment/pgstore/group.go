@@ -9,6 +9,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/dbtrace"
 	"github.com/xpd-platform/xpd/internal/panics"
+	"github.com/xpd-platform/xpd/internal/writehealth"
 )
 
 // maxFlush limits the number of units or events in one transaction.
@@ -36,6 +37,7 @@ type group[Q, A any] struct {
 	active   atomic.Int64 // requests that are queued or being flushed
 	flushing atomic.Int64 // requests in the current flush
 	span     dbtrace.Span // traces the database work of the current flush
+	health   writehealth.Tracker
 }
 
 // queuedRequest is one request in the queue.
@@ -72,6 +74,14 @@ func newGroup[Q, A any](s *Store, name string, limit int64, flush func(context.C
 // submit queues a request and returns its result once that is durable. cost is the request's number of units or events.
 // submit returns experiment.ErrOverloaded immediately if the queue is full, and a blockedError if the breaker is tripped.
 func (g *group[Q, A]) submit(ctx context.Context, request Q, cost int) (A, error) {
+	result, err := g.enqueueAndWait(ctx, request, cost)
+	if err != nil {
+		g.health.RecordFailure(g.now(), err)
+	}
+	return result, err
+}
+
+func (g *group[Q, A]) enqueueAndWait(ctx context.Context, request Q, cost int) (A, error) {
 	var zero A
 	w := &queuedRequest[Q, A]{
 		request: request, cost: int64(cost), queuedAt: g.now(), canceled: ctx.Done(), result: make(chan flushResult[A], 1),
@@ -158,6 +168,9 @@ func (g *group[Q, A]) flushBatch(ctx context.Context, batch []*queuedRequest[Q, 
 		})
 	})
 	g.flushing.Store(0)
+	if err == nil {
+		g.health.RecordSuccess() // This also ends the streak after an outage that no caller has waited out.
+	}
 	g.metrics.size.Observe(float64(size))
 	end := g.now()
 	g.metrics.duration.Observe(end.Sub(start).Seconds())

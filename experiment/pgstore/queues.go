@@ -6,6 +6,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 	"github.com/xpd-platform/xpd/internal/dbtrace"
+	"github.com/xpd-platform/xpd/internal/writehealth"
 )
 
 // Queue is the status of one group commit queue, which batches requests into a single transaction.
@@ -14,19 +15,26 @@ type Queue struct {
 	Waiting int          // the number of queued requests
 	Carried int          // the number of requests in the transaction that is in progress
 	Step    dbtrace.Step // the current phase of that transaction
+
+	Purpose  string             // what the queue does, such as "store events"
+	Merges   bool               // true for the queue of identity merges
+	Failures writehealth.Streak // the requests that have failed since the queue's last success
 }
 
 // Queues returns the status of all group commits. It takes no lock and does no I/O.
 func Queues(s *Store) []Queue {
-	queues := []Queue{s.lookups.status(), s.uncached.status(), s.assignments.status(), s.exposures.status(), s.events.status(), s.aliases.status()}
-	queues[0].Reads = true
+	queues := []Queue{
+		s.lookups.status("look up assignments"), s.uncached.status("store assignments"), s.assignments.status("store assignments"),
+		s.exposures.status("store exposures"), s.events.status("store events"), s.aliases.status("merge identities"),
+	}
+	queues[0].Reads, queues[len(queues)-1].Merges = true, true
 	return queues
 }
 
-func (g *group[Q, A]) status() Queue {
+func (g *group[Q, A]) status(purpose string) Queue {
 	active := g.active.Load()
 	flushing := min(g.flushing.Load(), active) // Callers may have stopped waiting.
-	return Queue{Waiting: int(active - flushing), Carried: int(flushing), Step: g.span.Step()}
+	return Queue{Waiting: int(active - flushing), Carried: int(flushing), Step: g.span.Step(), Purpose: purpose, Failures: g.health.Streak()}
 }
 
 // OfQueues reports whether sql is a statement of the group commits (ok), and whether it belongs to a lookup (reads).

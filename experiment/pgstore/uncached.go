@@ -107,5 +107,8 @@ func (s *Store) flushUncached(ctx context.Context, requests []enrollRequest) ([]
 	if err == nil {
 		s.metrics.experiments.countEnrollments(inserted...)
 	}
+	if err == nil && len(inserted) > 0 {
+		s.assignments.health.RecordSuccess() // That queue has seen the failures, but gets few requests while this insert works.
+	}
 	return found, err
 }

@@ -21,6 +21,7 @@ type requestStats struct {
 	seconds [requestSeconds + 1]secondStats // ring buffer; a slot is cleared when its second begins
 
 	inFlight atomic.Int64
+	routes   routeHealth
 }
 
 type secondStats struct {
@@ -37,6 +38,7 @@ func isUnitRoute(path string) bool {
 
 // observe records a response.
 func (q *requestStats) observe(route string, code int, now time.Time, took time.Duration) {
+	q.routes.observe(route, code, now)
 	if !isUnitRoute(route) {
 		return
 	}
