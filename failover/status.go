@@ -149,6 +149,9 @@ func Explain(s State, v View, p Policy) Status {
 	if !healthy || finding.Verdict(explain.Findings(clusterFacts(&d, Group{Confirmed: true}))) == string(SeverityCritical) {
 		out.Level = LevelDegraded
 	}
+	if failing := d.failingAPIWrites(); failing != nil {
+		out.Level, out.Writes = LevelNoWrites, explain.Writes(failing)
+	}
 	return out
 }
 

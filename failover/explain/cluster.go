@@ -97,6 +97,9 @@ func Findings(c Cluster) []finding.Finding {
 	ck.checkLostSlots()
 	ck.checkBackups()
 	ck.checkUpgrade()
+	if c.Obstacle != nil { // The obstacle is the cause of failing API writes.
+		ck.findings = slices.DeleteFunc(ck.findings, isAboutFailingWrites)
+	}
 	if c.Planned != nil {
 		ck.findings = slices.DeleteFunc(ck.findings, ck.isExpectedDuringPause)
 	}
