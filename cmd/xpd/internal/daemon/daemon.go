@@ -253,7 +253,7 @@ func (d *daemon) clusterOptions() clusterapi.Options {
 		Self: d.Node, Members: d.Members, Policy: d.policy, Agent: d.newReportingAgent(), Guard: d.guard,
 		Transport: client.NodeTransport(d.clientTLS()), Secure: d.certs != nil,
 		Logger: d.Logger, State: d.raft.State, View: d.controller.View, Leader: d.raft.Leader,
-		Servers: d.raft.Servers, Change: d.controller.Change, Identify: d.nodes.IdentityAt, Lost: d.pools.Lost, Lease: d.lease, Ready: d.checkReady,
+		Servers: d.raft.Servers, Change: d.controller.Change, Identify: d.nodes.IdentityAt, Lost: d.pools.Lost, Lease: d.lease, Ready: d.checkHealth,
 		RunningSettings: d.agent.RunningSettings, Folder: d.knownDirID,
 	}
 }
@@ -274,7 +274,7 @@ func clusterRoutes(d *daemon) route.Table {
 // handler serves every route of the daemon.
 func (d *daemon) handler() http.Handler {
 	return d.service.Handler(api.Node{
-		Ready: d.checkReady, Metrics: d.metricsHandler(), Served: d.requestStats.observe,
+		Ready: d.checkHealth, Metrics: d.metricsHandler(), Served: d.requestStats.observe,
 		Tables: []route.Table{
 			clusterRoutes(d),
 			sinkRoutes(d),
