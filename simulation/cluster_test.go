@@ -139,7 +139,7 @@ func (b *bed) close() error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), stopPatience)
 	defer cancel()
-	err := errors.Join(b.cluster.Stop(ctx), faulttest.KeepLogs(b.cluster))
+	err := errors.Join(b.cluster.Stop(ctx), faulttest.KeepLogs(b.cluster), faulttest.CheckNoPanics(b.cluster))
 	if b.ruin != nil {
 		err = errors.Join(err, b.ruin(b.cluster))
 	}

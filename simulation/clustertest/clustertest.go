@@ -61,7 +61,7 @@ func Open(tb testing.TB, o localcluster.Options) *localcluster.Cluster {
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
 		defer cancel()
-		if err := errors.Join(c.Stop(ctx), faulttest.KeepLogs(c)); err != nil {
+		if err := errors.Join(c.Stop(ctx), faulttest.KeepLogs(c), faulttest.CheckNoPanics(c)); err != nil {
 			tb.Errorf("stop the cluster: %v", err)
 		}
 	})

@@ -145,7 +145,7 @@ func (b *bed) close() error {
 	defer cancel()
 	var errs []error
 	if b.cluster != nil {
-		errs = append(errs, b.network.Heal(ctx), b.cluster.Stop(ctx), faulttest.KeepLogs(b.cluster))
+		errs = append(errs, b.network.Heal(ctx), b.cluster.Stop(ctx), faulttest.KeepLogs(b.cluster), faulttest.CheckNoPanics(b.cluster))
 	}
 	if b.network != nil {
 		errs = append(errs, b.network.Close())
