@@ -3,11 +3,14 @@ package pgstore
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/xpd-platform/xpd/internal/panics"
 )
 
 // Requests that arrive during a flush are batched into the next flush. A cancelled request is skipped, and a stopped
@@ -50,7 +53,7 @@ func TestGroup(t *testing.T) {
 			t.Fatal("requests do not queue")
 		}
 	}
-	if got := g.status(); got.Carried != 1 || got.Waiting != 3 {
+	if got := g.status(""); got.Carried != 1 || got.Waiting != 3 {
 		t.Errorf("status() = %+v, want 1 in flight and 3 waiting", got)
 	}
 	release <- struct{}{}
@@ -71,5 +74,22 @@ func TestGroup(t *testing.T) {
 	}
 	if _, err := g.submit(t.Context(), 6, 1); !errors.Is(err, errStopped) {
 		t.Errorf("submit() after run() = %v, want errStopped", err)
+	}
+}
+
+func TestGroup_failsOnlyTheBatchThatPanics(t *testing.T) {
+	t.Parallel()
+	s := &Store{now: time.Now}
+	s.metrics = newMetrics(s, prometheus.NewRegistry())
+	g := newGroup(s, groupEvent, 100, func(_ context.Context, qs []int) ([]int, error) { return []int{10 / qs[0]}, nil })
+	ctx, stop := context.WithCancel(panics.NewContext(t.Context(), panics.NewRecorder(slog.New(slog.DiscardHandler))))
+	done := make(chan error, 1)
+	go func() { done <- g.run(ctx) }()
+	defer func() { stop(); <-done }()
+	if _, err := g.submit(ctx, 0, 1); !panics.Is(err) || g.health.Streak().Count != 1 {
+		t.Errorf("submit() = %v with the streak %+v, want the panic as one failure", err, g.health.Streak())
+	}
+	if got, err := g.submit(ctx, 2, 1); err != nil || got != 5 || g.health.Streak().Count != 0 {
+		t.Errorf("submit() = %d, %v with the streak %+v after the panic", got, err, g.health.Streak())
 	}
 }
