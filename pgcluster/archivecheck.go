@@ -9,13 +9,31 @@ import (
 // MaxRepositories is the number of backup repositories that a cluster can have.
 const MaxRepositories = 2
 
-// MissingWAL is the first WAL file that is missing from a repository between a backup and the end of
-// the WAL archive. The zero value means that no file is missing.
+// MissingWAL is the first WAL file that is missing from a repository, or is known to be damaged, between a backup and
+// the end of the WAL archive. The zero value means that no file is missing.
 type MissingWAL struct {
 	File string `json:"file"`
 	From LSN    `json:"from"` // The WAL position at which the file starts. It is 0 for a timeline history file.
 	// The last time that can be restored from the backup. It is absent if the backup itself needs the file.
-	After time.Time `json:"after,omitzero"`
+	After   time.Time `json:"after,omitzero"`
+	Damaged bool      `json:"damaged,omitempty"` // True if the file exists, but its content is not the WAL that was archived.
+}
+
+// Describe returns a clause that names the file and says whether the file is missing or damaged.
+func (m MissingWAL) Describe() string {
+	if m.Damaged {
+		return "the repository has the damaged WAL file " + m.File
+	}
+	return "the repository is missing WAL file " + m.File
+}
+
+// DamagedWAL is a WAL file that a node has found to be damaged. Nodes read the file again before they treat it as missing,
+// so the entry has no effect once the file is intact or has expired.
+//
+//openapi:inline
+type DamagedWAL struct {
+	Place string `json:"place"` // The location of the repository.
+	File  string `json:"file"`
 }
 
 // Restorable reports whether the repository has the WAL that the backup needs to become consistent.
@@ -25,9 +43,9 @@ func (b Backup) Restorable() bool { return b.Missing.File == "" || b.Missing.Fro
 // of the latest state ends at the missing WAL, which is not an error.
 func (b Backup) checkReachesTarget(t RestoreTarget) error {
 	if m := b.Missing; m.File != "" && (t.At.After(m.After) || t.Before >= m.From) {
-		return fmt.Errorf("cannot restore to %s: the repository is missing WAL file %s. "+
+		return fmt.Errorf("cannot restore to %s: %s. "+
 			"Choose a target up to %s, or after a later backup (see pgctl backup list), or use --latest for the latest restorable point",
-			t, m.File, Moment(m.After))
+			t, m.Describe(), Moment(m.After))
 	}
 	return nil
 }
@@ -69,6 +87,8 @@ type RepositoryReport struct {
 	Usable bool         `json:"usable,omitempty"` // True if the node's last attempt to read the repository succeeded.
 	Gap    Gap          `json:"gap,omitzero"`     // The last WAL that this node discarded or could not supply.
 	Check  ArchiveCheck `json:"check,omitzero"`   // This node's last archive check.
+
+	Damaged string `json:"damaged_wal,omitempty"` // The last damaged WAL file that this node found.
 }
 
 // CanUse reports whether the node can use a repository, even if it has a problem with the other one.

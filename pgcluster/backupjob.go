@@ -111,6 +111,7 @@ type Heritage struct {
 	Plan      *BackupPlan       `json:"plan,omitempty"`
 	Gaps      []Gap             `json:"gaps,omitempty"`
 	Abandoned []Abandoned       `json:"abandoned,omitempty"` // The abandoned timelines, oldest first.
+	Damaged   []DamagedWAL      `json:"damaged_wal,omitempty"`
 }
 
 // The first pgBackRest versions with a given fix or feature.

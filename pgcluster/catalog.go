@@ -115,8 +115,8 @@ func (c Catalog) For(t RestoreTarget, l Lineage, gaps []Gap) (Backup, error) {
 	}
 	switch {
 	case incomplete.Name != "":
-		return Backup{}, fmt.Errorf("cannot restore backup %s: the repository is missing WAL file %s. See pgctl backup list for the periods that you can restore",
-			incomplete.Name, incomplete.Missing.File)
+		return Backup{}, fmt.Errorf("cannot restore backup %s: %s. See pgctl backup list for the periods that you can restore",
+			incomplete.Name, incomplete.Missing.Describe())
 	case len(c) == 0:
 		return Backup{}, errors.New("the repository has no backups yet")
 	case !t.At.IsZero() && c[0].Ended.After(t.At):

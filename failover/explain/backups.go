@@ -111,7 +111,7 @@ func (ck *checker) checkArchive(i int) {
 	case check.Broken() && !repaired:
 		ck.add(CodeWALMissing, finding.SeverityWarning, "",
 			fmt.Sprintf("the current data cannot be restored from %s: %s", repository, DescribeMissing(check.Missing)),
-			"xpd takes a new backup unless the cluster is paused; find out what removed the files, such as a lifecycle rule or a missing mount")
+			"xpd takes a new backup unless the cluster is paused; find out what removed or damaged the files, such as a lifecycle rule or a missing mount")
 	case check.Missing.File != "":
 		ck.add(CodeWALGap, finding.SeverityNotice, "", fmt.Sprintf("a past period cannot be restored from %s: %s", repository, DescribeMissing(check.Missing)),
 			"pgctl backup list shows the periods that you can restore; this notice ends when the backups before the gap expire")
@@ -125,9 +125,9 @@ func DescribeMissing(m pgcluster.MissingWAL) string {
 	case m.File == "":
 		return "the repository has no backup"
 	case m.After.IsZero():
-		return fmt.Sprintf("the repository is missing WAL file %s, which a backup needs", m.File)
+		return m.Describe() + ", which a backup needs"
 	}
-	return fmt.Sprintf("the repository is missing WAL file %s, so recovery ends at %s", m.File, Time(m.After))
+	return fmt.Sprintf("%s, so recovery ends at %s", m.Describe(), Time(m.After))
 }
 
 // checkNodeBackups reports an unusable repository and, on the primary, a growing WAL queue and an outdated pgBackRest.
