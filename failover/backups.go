@@ -28,6 +28,8 @@ type Backups struct {
 	Abandoned []pgcluster.Abandoned `json:"abandoned,omitempty"` // The timelines that a restore, an upgrade or a rollback has ended.
 
 	Checks []pgcluster.ArchiveCheck `json:"checks,omitempty"` // The latest archive check of each repository.
+
+	Damaged []pgcluster.DamagedWAL `json:"damaged_wal,omitempty"` // The WAL files that nodes have found to be damaged, oldest first.
 }
 
 // Proposal is a backup plan that the nodes validate before it replaces the current plan.
@@ -62,7 +64,7 @@ func (r BackupRun) Failure() string {
 
 const (
 	maxRuns = 30 // The limit of Backups.Runs.
-	maxGaps = 50 // The limit of Backups.Gaps, Backups.Unused and Backups.Abandoned.
+	maxGaps = 50 // The limit of Backups.Gaps, Backups.Unused, Backups.Abandoned and Backups.Damaged.
 
 	proposalTimeout       = 2 * time.Minute  // The time that the nodes have to validate a proposed plan.
 	jobUnreachableTimeout = 15 * time.Second // Longer than a restart of xpd, after which the node starts the job again.
@@ -99,7 +101,7 @@ func HeritageOf(s State) pgcluster.Heritage {
 	maps.DeleteFunc(settings, func(name, _ string) bool { return pgcluster.NamesCommand(name) })
 	return pgcluster.Heritage{
 		Members: pgcluster.FormatMembers(s.Members), Mode: string(s.Settings.Mode), K: s.Settings.K, Settings: settings,
-		Plan: b.Plan, Gaps: b.Gaps, Abandoned: b.Abandoned, HBA: s.HBA,
+		Plan: b.Plan, Gaps: b.Gaps, Abandoned: b.Abandoned, Damaged: b.Damaged, HBA: s.HBA,
 	}
 }
 

@@ -17,7 +17,8 @@ const (
 	maxRepairsPerHour = 3
 )
 
-// recordGaps records the periods whose WAL the nodes have discarded or could not supply to a repository.
+// recordGaps records the periods whose WAL the nodes have discarded or could not supply to a repository, and the damaged
+// WAL files that the nodes have found.
 func (x *scheduler) recordGaps() {
 	if x.b.Plan == nil {
 		return
@@ -26,8 +27,17 @@ func (x *scheduler) recordGaps() {
 		r, _ := x.report(m.ID)
 		for _, repository := range r.Repositories {
 			x.recordGap(m.ID, repository.Gap)
+			x.recordDamagedWAL(pgcluster.DamagedWAL{Place: repository.Place, File: repository.Damaged})
 		}
 		x.recordGap(m.ID, r.Gap) // Nodes of older releases report only this gap.
+	}
+}
+
+// recordDamagedWAL remembers a damaged WAL file, so that the archive checks of all nodes read the file.
+func (x *scheduler) recordDamagedWAL(file pgcluster.DamagedWAL) {
+	if file.File != "" && !slices.Contains(x.b.Damaged, file) {
+		damaged := append(slices.Clip(x.b.Damaged), file)
+		x.b.Damaged = damaged[max(0, len(damaged)-maxGaps):]
 	}
 }
 

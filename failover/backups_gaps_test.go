@@ -101,3 +101,17 @@ func TestBeginBackupJob_refusesAnUnresolvedRestorePoint(t *testing.T) {
 		t.Errorf("with a position: %v", err)
 	}
 }
+
+func TestAdvanceBackups_remembersDamagedWAL(t *testing.T) {
+	t.Parallel()
+	n := newBackedUpNight(t, "/a")
+	place := n.s.Backups.Plan.Repositories[0].Place()
+	for _, file := range []string{"000000010000000000000007", "000000010000000000000007", "000000010000000000000005", ""} {
+		n.nodes["n3"].Backups.Repositories[0] = pgcluster.RepositoryReport{Place: place, Damaged: file}
+		n.after(time.Second, "")
+	}
+	want := []pgcluster.DamagedWAL{{Place: place, File: "000000010000000000000007"}, {Place: place, File: "000000010000000000000005"}}
+	if got := failover.HeritageOf(n.s).Damaged; !slices.Equal(got, want) {
+		t.Errorf("the damaged files are %v, want %v", got, want)
+	}
+}

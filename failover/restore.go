@@ -138,7 +138,7 @@ func inheritSettings(d *draft) bool {
 			return r.Config < d.s.Settings.Version
 		}
 		h := r.Backups.Heritage
-		d.s.Backups = &Backups{Plan: h.Plan, Gaps: slices.Clone(h.Gaps), Abandoned: slices.Clone(h.Abandoned)}
+		d.s.Backups = &Backups{Plan: h.Plan, Gaps: slices.Clone(h.Gaps), Abandoned: slices.Clone(h.Abandoned), Damaged: slices.Clone(h.Damaged)}
 		if h.Plan != nil {
 			d.s.Backups.Since = d.v.Wall.UTC()
 		}
