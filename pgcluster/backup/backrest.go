@@ -3,6 +3,7 @@ package backup
 import (
 	"cmp"
 	"context"
+	"crypto/sha1" //nolint:gosec // pgBackRest names WAL files after this checksum
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -36,7 +37,9 @@ const shortIOTimeout = "--io-timeout=10"
 // Exit codes of pgBackRest.
 const (
 	exitMissing   = 1  // the requested file is not in the repository
+	exitFormat    = 29 // a file cannot be decompressed or parsed
 	exitDuplicate = 45 // the repository already has a WAL file with this name and different content
+	exitCrypto    = 95 // a file cannot be decrypted
 )
 
 func repoOption(n int) string { return "--repo=" + strconv.Itoa(n) }
@@ -123,24 +126,47 @@ func (b *backrest) readArchive(ctx context.Context, repository int, timeout time
 }
 
 // ListWAL implements tool.
-func (b *backrest) ListWAL(ctx context.Context, repository int, path string) ([]string, error) {
-	out, err := b.readArchive(ctx, repository, callTimeout, path, "repo-ls")
-	return strings.Fields(string(out)), err
-}
-
-// ReadWAL implements tool.
-func (b *backrest) ReadWAL(ctx context.Context, repository int, path string) ([]byte, error) {
-	content, err := b.readArchive(ctx, repository, transferTimeout, path, "--ignore-missing", "repo-get")
-	if err != nil || filepath.Ext(path) == "" {
-		return content, err
-	}
-	decoder, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(maxSegmentSize))
+func (b *backrest) ListWAL(ctx context.Context, repository int, path string) (map[string]int64, error) {
+	out, err := b.readArchive(ctx, repository, callTimeout, path, "--output=json", "repo-ls")
 	if err != nil {
 		return nil, err
 	}
-	defer decoder.Close()
-	if content, err = decoder.DecodeAll(content, nil); err != nil {
-		return nil, fmt.Errorf("decompress WAL file %s: %w", path, err)
+	var entries map[string]struct {
+		Size int64 `json:"size"`
+	}
+	if err := json.Unmarshal(out, &entries); err != nil {
+		return nil, fmt.Errorf("parse the output of pgbackrest repo-ls: %w", err)
+	}
+	sizes := make(map[string]int64, len(entries))
+	for name, entry := range entries {
+		sizes[name] = entry.Size
+	}
+	return sizes, nil
+}
+
+// ReadWAL implements tool. It compares the content with the checksum in the file's name.
+func (b *backrest) ReadWAL(ctx context.Context, repository int, path string) ([]byte, error) {
+	content, err := b.readArchive(ctx, repository, transferTimeout, path, "--ignore-missing", "repo-get")
+	if code := exitCode(err); code == exitFormat || code == exitCrypto {
+		return nil, fmt.Errorf("%w: %w", errDamaged, err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if filepath.Ext(path) != "" {
+		decoder, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(maxSegmentSize))
+		if err != nil {
+			return nil, err
+		}
+		defer decoder.Close()
+		if content, err = decoder.DecodeAll(content, nil); err != nil && filepath.Ext(path) == ".zst" {
+			return nil, fmt.Errorf("%w: %w", errDamaged, err)
+		} else if err != nil {
+			return nil, fmt.Errorf("decompress WAL file %s: %w", path, err)
+		}
+	}
+	if !strings.Contains(path, fmt.Sprintf("-%x", sha1.Sum(content))) { //nolint:gosec // pgBackRest chose the algorithm
+		return nil, fmt.Errorf("%w: its checksum is wrong", errDamaged)
 	}
 	return content, nil
 }

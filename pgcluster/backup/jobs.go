@@ -159,7 +159,10 @@ func (r *Runner) backUp(ctx context.Context, s source, g Goal) (pgcluster.JobRes
 
 // newServer returns a temporary PostgreSQL server, not yet started, that recovers the restored directory data to the plan's target.
 func (r *Runner) newServer(data string, plan restorePlan, restored restoreResult, p progress) server {
-	return server{owner: r.owner, binDir: r.BinDir(), data: data, dir: filepath.Join(r.Folder, "cpy"), settings: recoverySettings(plan, restored), progress: p}
+	return server{
+		owner: r.owner, binDir: r.BinDir(), data: data, dir: filepath.Join(r.Folder, "cpy"),
+		plan: plan, settings: recoverySettings(plan, restored), progress: p,
+	}
 }
 
 // clearRestoredCopy removes the directory of a restore job, but only while the node's PostgreSQL runs.

@@ -8,17 +8,16 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-func TestExplainFailure_keepsTheCauseOfAMultiLineError(t *testing.T) {
+func TestReadFailure_keepsTheCauseOfAMultiLineError(t *testing.T) {
 	t.Parallel()
 	const (
 		get = "ERROR: [042]: unable to get 000000050000000000000046:\n" +
 			"       repo1: 15-1/0000000500000000/000000050000000000000046-f326ade60d621b827ff9ca6701403026d9c62bb7.zst "
-		end    = "\n2026-12-28 06:00:00.000 UTC [7] FATAL:  could not restore file \"000000050000000000000046\" from archive: exit code 200\n"
-		advice = "; the file may be damaged: restore to an earlier time or from another repository, and run pgctl backup create --full"
+		end = "\n2026-12-28 06:00:00.000 UTC [7] FATAL:  could not restore file \"000000050000000000000046\" from archive: exit code 200\n"
 	)
 	for output, want := range map[string]string{
-		get + "[FormatError] unexpected eof in compressed data": "unexpected eof in compressed data" + advice,
-		get + "[CryptoError] cipher header missing":             "cipher header missing" + advice,
+		get + "[FormatError] unexpected eof in compressed data": "unexpected eof in compressed data",
+		get + "[CryptoError] cipher header missing":             "cipher header missing",
 		get + "[FileOpenError] Permission denied":               "Permission denied",
 
 		"ERROR: [103]: no valid repository:\n       repo1: [HostConnectError] refused\n       HINT: is it up?": "refused HINT: is it up?",
@@ -28,7 +27,7 @@ func TestExplainFailure_keepsTheCauseOfAMultiLineError(t *testing.T) {
 			t.Fatal(err)
 		}
 		// errorText shortens the error for the node's report, which XPD-D046 quotes.
-		if got := errorText(s.explainFailure()); !strings.HasSuffix(got, want) {
+		if got := errorText(s.readFailure()); !strings.HasSuffix(got, want) {
 			t.Errorf("got %q, want the suffix %q", got, want)
 		}
 	}

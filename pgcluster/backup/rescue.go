@@ -27,6 +27,8 @@ type Rescue struct {
 	OSUser     string // the user that runs PostgreSQL if this process is root
 	BinDir     string // empty to search for the binaries of the backup's version
 	Progress   func(step string)
+
+	Damaged []pgcluster.DamagedWAL // the damaged WAL files that the cluster knows of, if the cluster is reachable
 }
 
 // Rescued is the result of a Rescue.
@@ -90,6 +92,7 @@ func (r Rescue) prepare(ctx context.Context, owner userfs.Owner, dir string) (*r
 		}
 		run.Heritage = newest.clusterConfig
 	}
+	run.source.damaged = slices.Concat(r.Damaged, run.Heritage.Damaged)
 	if run.plan, err = run.source.planRestore(ctx, r.Target.On(run.Heritage.Abandoned), run.Heritage.Gaps); err != nil {
 		return nil, err
 	}
@@ -101,7 +104,7 @@ func (r Rescue) prepare(ctx context.Context, owner userfs.Owner, dir string) (*r
 func (run *rescueRun) newServer(restored restoreResult) server {
 	return server{
 		owner: run.source.owner, binDir: run.BinDir, data: run.Data, dir: run.dir,
-		settings: recoverySettings(run.plan, restored), progress: run.source.progress,
+		plan: run.plan, settings: recoverySettings(run.plan, restored), progress: run.source.progress,
 	}
 }
 
@@ -138,14 +141,27 @@ func (r Rescue) Look(ctx context.Context, dir string, liveTablespaces map[string
 			}
 		}
 	}()
-	run, err := r.prepare(ctx, owner, dir)
+	run, srv, err := r.restoreFiles(ctx, owner, dir, liveTablespaces)
 	if err != nil {
 		return Rescued{}, err
+	}
+	if err := srv.recoverAndDetach(ctx); err != nil {
+		return run.Rescued, err
+	}
+	run.LastCommit, run.Warning = srv.lastLogMatch(lastCommit), srv.collectWarnings(ctx, run.plan)
+	return run.Rescued, nil
+}
+
+// restoreFiles restores the backup's files into subdirectories of dir, and returns the server that recovers them.
+func (r Rescue) restoreFiles(ctx context.Context, owner userfs.Owner, dir string, liveTablespaces map[string]string) (*rescueRun, server, error) {
+	run, err := r.prepare(ctx, owner, dir)
+	if err != nil {
+		return nil, server{}, err
 	}
 	run.Data = filepath.Join(dir, "data")
 	restored, err := run.source.restore(ctx, run.plan, run.Data, filepath.Join(dir, "tablespaces"))
 	if err != nil {
-		return Rescued{}, err
+		return nil, server{}, err
 	}
 	var localOIDs []string
 	for oid, path := range liveTablespaces {
@@ -154,14 +170,9 @@ func (r Rescue) Look(ctx context.Context, dir string, liveTablespaces map[string
 		}
 	}
 	if err := checkLiveTablespaces(owner, run.Data, localOIDs); err != nil {
-		return Rescued{}, err
+		return nil, server{}, err
 	}
-	srv := run.newServer(restored)
-	if err := srv.recoverAndDetach(ctx); err != nil {
-		return run.Rescued, err
-	}
-	run.LastCommit, run.Warning = srv.lastLogMatch(lastCommit), srv.collectWarnings(ctx, run.plan)
-	return run.Rescued, nil
+	return run, run.newServer(restored), nil
 }
 
 // clusterConfigFile holds the backup's cluster configuration (a pgcluster.Heritage) in a restored data directory, until
@@ -231,7 +242,7 @@ func (run *rescueRun) restoreForNewCluster(ctx context.Context, plan pgcluster.B
 		h.Plan = &plan
 		h.Abandoned = append(h.Abandoned, pgcluster.Abandoned{At: time.Now().UTC(), Timeline: run.plan.newestTimeline()})
 	} else {
-		h.Plan, h.Gaps, h.Abandoned = nil, nil, nil
+		h.Plan, h.Gaps, h.Abandoned, h.Damaged = nil, nil, nil, nil
 	}
 	err = srv.recoverAndRun(ctx, func(ctx context.Context) error {
 		run.LastCommit, run.Warning = srv.lastLogMatch(lastCommit), srv.collectWarnings(ctx, run.plan)

@@ -148,6 +148,7 @@ func (r *Runner) source(b *backrest, repository int, scratchName string, p progr
 		return source{}, fmt.Errorf("the backup plan has no repository %d", repository)
 	}
 	s := source{tool: b, repository: repository, repo: b.plan.Repositories[repository-1], owner: r.owner, scratch: filepath.Join(r.dir, scratchName), progress: p}
+	r.trackDamage(&s)
 	return s, r.owner.Mkdir(s.scratch)
 }
 

@@ -34,6 +34,7 @@ type server struct {
 	binDir   string
 	data     string
 	dir      string // the directory for the socket, configuration and log
+	plan     restorePlan
 	settings map[string]string
 	progress progress
 }
@@ -47,6 +48,9 @@ func (s server) file(name string) string { return filepath.Join(s.dir, name) }
 func recoverySettings(plan restorePlan, r restoreResult) map[string]string {
 	settings := map[string]string{
 		"restore_command": r.restoreCommand, "recovery_target_timeline": strconv.Itoa(int(plan.target.Timeline)), "recovery_target_action": "promote",
+	}
+	if m := plan.backup.Missing; m.Damaged { // Exit code 1 makes recovery end at the file, as it does at a missing file.
+		settings["restore_command"] = "[ %f != " + m.File + " ] || exit 1; " + r.restoreCommand
 	}
 	switch t := plan.target; {
 	case r.stop != 0:
@@ -140,14 +144,14 @@ func (s server) recoverAndRun(ctx context.Context, do func(context.Context) erro
 		if err := <-exit; ctx.Err() != nil || (err == nil && do == nil) {
 			return ctx.Err()
 		}
-		return s.explainFailure()
+		return s.explainFailure(ctx)
 	}
-	if do != nil {
+	if err = s.checkLatestReached(ctx); err == nil && do != nil {
 		err = do(running)
 	}
 	_ = cmd.Process.Signal(syscall.SIGINT) // if the server has already exited, its exit status reports that
 	if <-exit != nil && err == nil {
-		return errors.Join(ctx.Err(), s.explainFailure())
+		return errors.Join(ctx.Err(), s.explainFailure(ctx))
 	}
 	return err
 }
@@ -168,13 +172,15 @@ func (s server) recoverAndDetach(ctx context.Context) error {
 	exited := make(chan struct{})
 	go func() { _ = cmd.Wait(); close(exited); cancel() }() // the server's log explains a failure
 	if s.awaitRecovery(running) == nil {
-		return nil
+		if err = s.checkLatestReached(ctx); err == nil {
+			return nil
+		}
 	}
 	_ = cmd.Process.Signal(syscall.SIGQUIT) // the server may have exited
-	if <-exited; ctx.Err() != nil {
-		return ctx.Err()
+	if <-exited; ctx.Err() != nil || err != nil {
+		return cmp.Or(ctx.Err(), err)
 	}
-	return s.explainFailure()
+	return s.explainFailure(ctx)
 }
 
 // Patterns for the server's log. toolFailed matches an error of pgBackRest, which runs as restore_command. The match includes
@@ -232,18 +238,16 @@ func (s server) incompleteWarning(plan restorePlan) string {
 	return ""
 }
 
-// damagedWAL matches the errors of pgBackRest for a WAL file that it has found but cannot decrypt, decompress or verify.
-var damagedWAL = regexp.MustCompile(`unable to get .*\[(Crypto|Format|Checksum)Error\]`)
+// explainFailure returns the reason for a failed recovery.
+func (s server) explainFailure(ctx context.Context) error {
+	return cmp.Or(s.findDamageAtEnd(ctx), s.readFailure())
+}
 
-// explainFailure returns the reason for a failed recovery, based on the server's log.
-func (s server) explainFailure() error {
+// readFailure returns the reason for a failed recovery that the server's log gives.
+func (s server) readFailure() error {
 	reason := s.lastLogMatch(fatal)
 	if strings.Contains(reason, "could not restore file") {
-		cause := summarize(cmp.Or(s.lastLogMatch(toolFailed), reason))
-		if damagedWAL.MatchString(cause) {
-			cause += "; the file may be damaged: restore to an earlier time or from another repository, and run pgctl backup create --full"
-		}
-		return fmt.Errorf("cannot fetch WAL from the backup repository: %s", cause)
+		return fmt.Errorf("cannot fetch WAL from the backup repository: %s", summarize(cmp.Or(s.lastLogMatch(toolFailed), reason)))
 	}
 	if !strings.Contains(reason, "recovery ended before") {
 		return fmt.Errorf("PostgreSQL failed on the restored data: %s", summarize(reason))

@@ -26,6 +26,9 @@ type source struct {
 	progress   progress
 	anyVersion bool // allows backups from before an upgrade, for a copy that does not join this cluster
 
+	damaged  []pgcluster.DamagedWAL // the WAL files of any repository that were found to be damaged earlier
+	onDamage func(file string)      // if set, receives the name of each WAL file that turns out to be damaged
+
 	searchDeadline time.Time // when planRestore pauses the search for a restore point; zero for no deadline
 }
 
@@ -88,6 +91,12 @@ func (s source) planRestore(ctx context.Context, t pgcluster.RestoreTarget, gaps
 	if plan.wal, err = s.openArchive(ctx, backupSeries, plan.lineage); err != nil {
 		return restorePlan{}, fmt.Errorf("list the WAL archive of repository %d: %w", s.repository, err)
 	}
+	if t.Before != 0 { // Recovery must read the target's segment, so damage in that segment is worth knowing in advance.
+		name := plan.wal.segment(plan.wal.numberOf(t.Before)).Name()
+		if damaged, _ := plan.wal.isDamaged(ctx, name); damaged { // Recovery reports any other error.
+			plan.wal.source.damaged = append(slices.Clip(s.damaged), pgcluster.DamagedWAL{Place: s.repo.Place(), File: name})
+		}
+	}
 	if t.Name != "" && t.Before == 0 {
 		if err := plan.wal.findRestorePoint(ctx, &plan.target, s.searchDeadline); err != nil {
 			return plan, err
@@ -119,10 +128,14 @@ func (plan restorePlan) chooseBackup(ctx context.Context, gaps []pgcluster.Gap) 
 	}
 }
 
-// missingWALWarning returns a warning if a restore of the latest state ends at a missing WAL file, and "" otherwise.
+// missingWALWarning returns a warning if a restore of the latest state ends at a missing or damaged WAL file, and "" otherwise.
 func (plan restorePlan) missingWALWarning() string {
 	if m := plan.backup.Missing; m.File != "" && plan.target.IsLatest() {
-		return fmt.Sprintf("WAL file %s is missing from the repository, so recovery ends at %s and later commits are not restored", m.File, pgcluster.Moment(m.After))
+		problem := "missing from the repository"
+		if m.Damaged {
+			problem = "damaged"
+		}
+		return fmt.Sprintf("WAL file %s is %s, so recovery ends at %s and later commits are not restored", m.File, problem, pgcluster.Moment(m.After))
 	}
 	return ""
 }

@@ -12,9 +12,9 @@ import (
 type tool interface { //nolint:interfacebloat // one program implements all methods
 	// Keep archives a WAL file to a repository, and returns once the repository has the file.
 	Keep(ctx context.Context, repository int, path string) error
-	// ListWAL returns the names in a directory of the WAL archive. Paths start with the archive ID of a series.
-	ListWAL(ctx context.Context, repository int, path string) ([]string, error)
-	// ReadWAL returns the decrypted and decompressed content of a segment, or errNotArchived.
+	// ListWAL returns the sizes of the entries in a directory of the WAL archive, by name. Paths start with the archive ID of a series.
+	ListWAL(ctx context.Context, repository int, path string) (map[string]int64, error)
+	// ReadWAL returns the decrypted and decompressed content of a segment, errNotArchived or errDamaged.
 	ReadWAL(ctx context.Context, repository int, path string) ([]byte, error)
 	// Fetch copies a WAL file to the path to, or returns errNotArchived.
 	Fetch(ctx context.Context, repository int, name, to string) error
@@ -28,6 +28,7 @@ type tool interface { //nolint:interfacebloat // one program implements all meth
 
 var (
 	errNotArchived = errors.New("the WAL file is missing from the backup repository")
+	errDamaged     = errors.New("the WAL file is damaged")
 	errEmpty       = errors.New("no cluster has initialized the repository: if the repository is a directory, check that the directory is mounted")
 )
 

@@ -11,7 +11,7 @@ import (
 )
 
 // verifyArchive returns the backups of a repository, each with the first WAL file that is missing after the start of
-// that backup. It checks only that the files exist. The list abandoned has the timelines that restores have left behind.
+// that backup. It reads only files that may be damaged. The list abandoned has the timelines that restores have left behind.
 func (s source) verifyArchive(ctx context.Context, c contents, abandoned []pgcluster.Abandoned) (pgcluster.Catalog, error) {
 	out := slices.Clone(c.backups)
 	for _, backupSeries := range c.series {

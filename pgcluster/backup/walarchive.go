@@ -25,9 +25,15 @@ type walArchive struct {
 	size    uint64 // the WAL segment size
 	last    uint64 // the number of the lineage's last segment in the repository
 
-	dirs     []string                     // the names of the archive's directories, sorted
-	listings map[string]map[string]string // cached directory listings, which map segment names to file names
-	contents map[uint64][]byte            // cached segments by number
+	dirs     []string                           // the names of the archive's directories, sorted
+	listings map[string]map[string]archivedFile // cached directory listings, by directory and segment name
+	contents map[uint64][]byte                  // cached segments by number
+}
+
+// archivedFile is the file that holds a segment in the repository.
+type archivedFile struct {
+	name string
+	size int64
 }
 
 const (
@@ -54,23 +60,22 @@ func (s source) readLineage(ctx context.Context, backupSeries *series, t pgclust
 
 // openArchive returns the WAL of a lineage.
 func (s source) openArchive(ctx context.Context, backupSeries *series, l pgcluster.Lineage) (*walArchive, error) {
-	names, err := s.tool.ListWAL(ctx, s.repository, backupSeries.archive)
+	entries, err := s.tool.ListWAL(ctx, s.repository, backupSeries.archive)
 	if err != nil {
 		return nil, err
 	}
 	a := &walArchive{
 		source: s, series: backupSeries, lineage: l, size: backupSeries.segmentSize,
-		listings: map[string]map[string]string{}, contents: map[uint64][]byte{},
+		listings: map[string]map[string]archivedFile{}, contents: map[uint64][]byte{},
 	}
-	a.dirs = slices.DeleteFunc(names, func(name string) bool { return !archiveDir.MatchString(name) })
-	slices.Sort(a.dirs)
+	a.dirs = slices.DeleteFunc(slices.Sorted(maps.Keys(entries)), func(name string) bool { return !archiveDir.MatchString(name) })
 	name, err := a.findLastSegment(ctx)
 	if err == nil && a.size == 0 && name != "" {
 		var content []byte
 		content, err = a.readFile(ctx, name)
 		a.size = uint64(len(content))
 	}
-	if err != nil {
+	if err != nil && !errors.Is(err, errDamaged) {
 		return nil, err
 	}
 	a.size = cmp.Or(a.size, wal.NewSegmentSize) // Without any WAL, the size makes no difference.
@@ -99,21 +104,21 @@ func (a *walArchive) findLastSegment(ctx context.Context) (string, error) {
 	return "", nil
 }
 
-func (a *walArchive) listDir(ctx context.Context, dir string) (map[string]string, error) {
+func (a *walArchive) listDir(ctx context.Context, dir string) (map[string]archivedFile, error) {
 	if files, ok := a.listings[dir]; ok {
 		return files, nil
 	}
-	files := map[string]string{}
+	files := map[string]archivedFile{}
 	if _, exists := slices.BinarySearch(a.dirs, dir); !exists {
 		return files, nil
 	}
-	names, err := a.source.tool.ListWAL(ctx, a.source.repository, a.series.archive+"/"+dir)
+	sizes, err := a.source.tool.ListWAL(ctx, a.source.repository, a.series.archive+"/"+dir)
 	if err != nil {
 		return nil, err
 	}
-	for _, name := range names {
+	for name, size := range sizes {
 		if m := archiveFile.FindStringSubmatch(name); m != nil {
-			files[m[1]] = name
+			files[m[1]] = archivedFile{name, size}
 		}
 	}
 	if len(a.listings) >= cachedEntries {
@@ -131,7 +136,7 @@ func (a *walArchive) segment(number uint64) wal.Segment {
 	return wal.Segment{Timeline: timelineAt(a.lineage, pgcluster.LSN((number+1)*a.size-1)), Number: number, Size: a.size}
 }
 
-// findMissing returns the first segment from first to last that is missing from the repository.
+// findMissing returns the first segment from first to last that is missing from the repository or is known to be damaged.
 func (a *walArchive) findMissing(ctx context.Context, first, last uint64) (pgcluster.MissingWAL, error) {
 	for n := first; n <= last; n++ {
 		name := a.segment(n).Name()
@@ -139,30 +144,47 @@ func (a *walArchive) findMissing(ctx context.Context, first, last uint64) (pgclu
 		if err != nil {
 			return pgcluster.MissingWAL{}, err
 		}
-		if files[name] == "" {
-			return pgcluster.MissingWAL{File: name, From: pgcluster.LSN(n * a.size)}, nil
+		missing := pgcluster.MissingWAL{File: name, From: pgcluster.LSN(n * a.size)}
+		if _, exists := files[name]; !exists {
+			return missing, nil
+		}
+		if a.isSuspect(name, files[name]) {
+			if missing.Damaged, err = a.isDamaged(ctx, name); err != nil || missing.Damaged {
+				return missing, err
+			}
 		}
 	}
 	return pgcluster.MissingWAL{}, nil
 }
 
-// readFile returns the content of a segment, or errNotArchived.
+// readFile returns the content of a segment, errNotArchived or errDamaged. It reports a damaged file.
 func (a *walArchive) readFile(ctx context.Context, name string) ([]byte, error) {
 	dir := name[:dirNameLength]
 	files, err := a.listDir(ctx, dir)
-	if err != nil || files[name] == "" {
+	if err != nil || files[name].name == "" {
 		return nil, cmp.Or(err, errNotArchived)
 	}
-	return a.source.tool.ReadWAL(ctx, a.source.repository, a.series.archive+"/"+dir+"/"+files[name])
+	content, err := a.source.tool.ReadWAL(ctx, a.source.repository, a.series.archive+"/"+dir+"/"+files[name].name)
+	if errors.Is(err, errDamaged) && a.source.onDamage != nil {
+		a.source.onDamage(name)
+	}
+	return content, err
 }
 
-// readSegment returns the content of a segment, or nil if the segment is missing from the repository.
+// readSegment returns the content of a segment, or nil if the segment is missing from the repository or was already known
+// to be damaged.
 func (a *walArchive) readSegment(ctx context.Context, number uint64) ([]byte, error) {
 	if content, ok := a.contents[number]; ok {
 		return content, nil
 	}
-	content, err := a.readFile(ctx, a.segment(number).Name())
-	if err != nil && !errors.Is(err, errNotArchived) {
+	name := a.segment(number).Name()
+	content, err := a.readFile(ctx, name)
+	switch {
+	case errors.Is(err, errDamaged):
+		if !a.isSuspect(name, a.listings[name[:dirNameLength]][name]) {
+			return nil, a.newDamageError(number)
+		}
+	case err != nil && !errors.Is(err, errNotArchived):
 		return nil, err
 	}
 	maps.DeleteFunc(a.contents, func(n uint64, _ []byte) bool { return n+1 != number && n != number+1 })

@@ -103,6 +103,8 @@ type watcher struct {
 	backfilled       pgcluster.Timeline // the timeline up to which the WAL of former primaries has been archived
 	job              uint64             // the job that was running at the last step
 	failed           bool               // the last check failed
+
+	damaged pgcluster.DamagedWAL // the cluster's last damaged WAL file at the last step
 }
 
 const (
@@ -160,6 +162,9 @@ func (w *watcher) isDue(g Goal, digest string, repo pgcluster.Repository) bool {
 	}
 	if jobEnded := w.job != 0 && job != w.job; primary && (jobEnded || (w.backfilled != g.Lineage.Current() && !w.failed)) {
 		w.next, w.nextVerify = time.Time{}, time.Time{}
+	}
+	if n := len(g.Damaged); n > 0 && g.Damaged[n-1] != w.damaged { // The last check may have started before the damage was known.
+		w.damaged, w.next, w.nextVerify = g.Damaged[n-1], time.Time{}, time.Time{}
 	}
 	w.job = job
 	return !time.Now().Before(w.next) || (state.verifyRequested && !w.failed)

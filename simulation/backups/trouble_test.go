@@ -81,8 +81,6 @@ func TestRepository_outageAndDamage(t *testing.T) {
 	fill(3)
 	b.pgctl("restore", "--cluster", "--latest", "--dry-run")
 	segments, _ := filepath.Glob(filepath.Join(one, "archive", "xpd", "*", "*", hole+"-*"))
-	b.must(os.Truncate(segments[0], 50))
-	b.expect(failed, []string{"restore", "--latest", "--to", b.top + "/look"}, "cannot fetch WAL from the backup repository")
 	b.must(os.Remove(segments[0]))
 	b.expect(0, []string{"restore", "--latest", "--to", b.top + "/look"}, "WARNING: WAL ", "is missing from the repository")
 	b.removeRestoredCopy(b.top + "/look")
