@@ -1,0 +1,250 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+	"sync"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/internal/words"
+)
+
+// stagingDatabase is the name of a database until it is complete. The name is fixed, so that a restore can remove what a
+// killed restore has left.
+const stagingDatabase = "xpd_restoring"
+
+const dropStagingSQL = "DROP DATABASE IF EXISTS " + stagingDatabase + " WITH (FORCE)"
+
+// DatabaseRequest names the database to create on the primary.
+type DatabaseRequest struct {
+	Name    string
+	Replace bool // allows a live database of that name to be replaced
+	DryRun  bool
+}
+
+// DatabaseResult describes the restore of a database.
+type DatabaseResult struct {
+	Database string   `json:"database"`
+	Bytes    int64    `json:"bytes"` // the size of the source database
+	Tables   int      `json:"tables"`
+	KeptAs   string   `json:"kept_as,omitempty"` // the new name of the replaced database
+	Warnings []string `json:"warnings,omitempty"`
+}
+
+// LiveDatabase describes the database that a restore would replace.
+type LiveDatabase struct {
+	Exists   bool
+	Sessions int
+	Warnings []string
+}
+
+const liveDatabaseSQL = `
+SELECT datconnlimit = -2,
+	(SELECT count(*) FROM pg_stat_activity WHERE datid = d.oid AND backend_type = 'client backend'),
+	ARRAY(SELECT quote_literal(gid) FROM pg_prepared_xacts WHERE database = datname ORDER BY 1),
+	ARRAY(SELECT quote_ident(subname) FROM pg_subscription WHERE subdbid = d.oid AND subenabled ORDER BY 1),
+	ARRAY(SELECT slot_name::text FROM pg_replication_slots WHERE datoid = d.oid AND NOT starts_with(slot_name, '` + upgradePrefix + `') ORDER BY 1)
+FROM pg_database d WHERE datname = $1`
+
+// InspectDatabase describes a database of the primary. It returns an error if a restore could not replace the database.
+func (r *Restorer) InspectDatabase(ctx context.Context, name string) (LiveDatabase, error) {
+	if len(name) > maxNameBytes || name == stagingDatabase {
+		return LiveDatabase{}, fmt.Errorf("a restored database cannot have the name %q: choose a name of at most %d bytes other than %s", name, maxNameBytes, stagingDatabase)
+	}
+	live := LiveDatabase{Exists: true}
+	var invalid bool
+	var prepared, subscriptions, slots []string
+	switch err := r.lock.QueryRow(ctx, liveDatabaseSQL, name).Scan(&invalid, &live.Sessions, &prepared, &subscriptions, &slots); {
+	case errors.Is(err, pgx.ErrNoRows):
+		return LiveDatabase{}, nil
+	case err != nil:
+		return live, fmt.Errorf("inspect database %q on the primary: %w", name, err)
+	case invalid:
+		return live, fmt.Errorf("database %q is invalid, because a DROP DATABASE was interrupted: run DROP DATABASE again first", name)
+	case len(prepared) > 0:
+		return live, fmt.Errorf("database %q has prepared transactions (%s): commit them or roll them back first", name, words.ShortList(prepared))
+	case len(subscriptions) > 0:
+		return live, fmt.Errorf("database %q has enabled subscriptions (%s): run ALTER SUBSCRIPTION ... DISABLE first", name, words.ShortList(subscriptions))
+	case len(slots) > 0:
+		live.Warnings = append(live.Warnings, "these logical replication slots stay with the replaced database and retain WAL until you drop them, "+
+			"and their consumers must start from scratch: "+words.ShortList(slots))
+	}
+	return live, nil
+}
+
+// RestoreDatabase copies the source database into the primary. The sessions of a replaced database end, and that
+// database is renamed and closed. After an error other than ErrUnknownOutcome, the primary is unchanged.
+func (r *Restorer) RestoreDatabase(ctx context.Context, conninfo Conninfo, request DatabaseRequest) (DatabaseResult, error) {
+	from, err := openSource(ctx, conninfo)
+	if err != nil {
+		return DatabaseResult{}, err
+	}
+	defer from.conn.Close(ctx)
+	admin, err := r.connectToPrimary(ctx, "")
+	if err != nil {
+		return DatabaseResult{}, err
+	}
+	defer admin.Close(ctx)
+	if !request.DryRun {
+		if err := execAll(ctx, admin, dropStagingSQL); err != nil {
+			return DatabaseResult{}, fmt.Errorf("drop what an interrupted restore has left: %w", err)
+		}
+	}
+	p, result, err := r.planDatabase(ctx, from, admin, request)
+	if err != nil || request.DryRun {
+		return result, err
+	}
+	cron, err := r.setCronAside(ctx, from)
+	if err != nil {
+		return result, err
+	}
+	err = execAll(ctx, admin, "CREATE DATABASE "+stagingDatabase+" TEMPLATE template0 CONNECTION LIMIT 0 "+p.CreateOptions)
+	if err == nil {
+		err = r.loadDatabase(ctx, from, p)
+	}
+	if err == nil {
+		err = r.swapDatabase(ctx, admin, p, &result)
+	}
+	if err != nil {
+		return result, errors.Join(err, r.dropStaging(ctx))
+	}
+	if cron != nil {
+		if err := r.restoreCron(ctx, cron, request.Name); err != nil {
+			result.Warnings = append(result.Warnings, "the extension pg_cron and its jobs are not restored: "+err.Error())
+		}
+	}
+	return result, nil
+}
+
+// planDatabase checks that the restore is possible, and returns the expected result.
+func (r *Restorer) planDatabase(ctx context.Context, from *source, admin *pgx.Conn, request DatabaseRequest) (properties, DatabaseResult, error) {
+	found, err := queryStructs[properties](ctx, from.conn, propertiesSQL)
+	if err != nil {
+		return properties{}, DatabaseResult{}, fmt.Errorf("read the properties of the restored database: %w", err)
+	}
+	p, name := found[0], request.Name
+	live, err := r.InspectDatabase(ctx, name)
+	result := DatabaseResult{Database: name, Bytes: p.Bytes, Tables: p.Tables, Warnings: live.Warnings}
+	if live.Exists && !request.Replace {
+		return p, result, newCreatedMeanwhileError(name)
+	}
+	if err == nil && live.Exists {
+		result.KeptAs, err = chooseKeptName(ctx, admin, name, databaseExistsSQL)
+	}
+	if len(p.Unlogged) > 0 {
+		result.Warnings = append(result.Warnings, unloggedWarning+words.ShortList(p.Unlogged))
+	}
+	if len(p.Subscriptions) > 0 {
+		result.Warnings = append(result.Warnings, "subscriptions are not restored, because they cannot resume at an earlier position: "+words.ShortList(p.Subscriptions))
+	}
+	return p, result, errors.Join(err, checkRequirements(ctx, from, admin), checkDiskSpace(ctx, admin, p.Bytes))
+}
+
+func newCreatedMeanwhileError(name string) error {
+	return fmt.Errorf("database %q was created during the restore: stop whatever has created that database, and run the restore again", name)
+}
+
+const unloggedWarning = "backups and standbys do not have the rows of unlogged tables, so these tables are restored empty: "
+
+// dropStaging drops the incomplete database, even if ctx has ended.
+func (r *Restorer) dropStaging(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+	defer cancel()
+	conn, err := r.connectToPrimary(ctx, "")
+	if err == nil {
+		defer conn.Close(ctx)
+		err = execAll(ctx, conn, dropStagingSQL)
+	}
+	if err != nil {
+		return fmt.Errorf("cannot drop the incomplete database %s, which the next restore of a database will drop: %w", stagingDatabase, err)
+	}
+	return nil
+}
+
+// eventTriggerEntry matches the entries of event triggers in a table of contents.
+var eventTriggerEntry = regexp.MustCompile(`^\d+; \d+ \d+ ((COMMENT|SECURITY LABEL) - )?EVENT TRIGGER `)
+
+// loadDatabase fills the empty staging database. Event triggers are created last, so that they cannot fire.
+func (r *Restorer) loadDatabase(ctx context.Context, from *source, p properties) error {
+	path, err := from.readSearchPath(ctx)
+	if err != nil {
+		return err
+	}
+	searchPaths, err := queryStructs[override](ctx, from.conn, searchPathsSQL, path)
+	if err != nil {
+		return err
+	}
+	staged, err := r.connectToPrimary(ctx, stagingDatabase)
+	if err != nil {
+		return err
+	}
+	defer staged.Close(ctx)
+	r.progress("creating the schema")
+	archive, err := collectOutput(r.dumpCommand(ctx, from, "--section=post-data"))
+	if err != nil {
+		return err
+	}
+	entries, err := r.listEntries(ctx, archive, "post-data")
+	if err != nil {
+		return err
+	}
+	eventTriggers, others := splitEntries(entries, eventTriggerEntry)
+	ignore := transferObserver{func([]byte) {}, func(string) {}}
+	if err := r.transfer(ctx, from, ignore, "--section=pre-data"); err != nil {
+		return err
+	}
+	err = withOverrides(ctx, staged, searchPaths, func() error {
+		observer := r.observeLoad(p.Tables)
+		if err := r.transfer(ctx, from, observer, "--section=data"); err != nil {
+			return err
+		}
+		if err := restoreEntries(r.restoreCommand(ctx, stagingDatabase), archive, others, observer.onMessage); err != nil {
+			return err
+		}
+		r.progress("collecting statistics")
+		return execAll(ctx, staged, "ANALYZE", "DROP PUBLICATION IF EXISTS "+upgradePrefix+"back")
+	})
+	if err != nil {
+		return err
+	}
+	if err := copyProperties(ctx, from, staged); err != nil {
+		return err
+	}
+	return restoreEntries(r.restoreCommand(ctx, stagingDatabase), archive, eventTriggers, ignore.onMessage)
+}
+
+// observeLoad returns an observer that reports the progress of loading the given number of tables.
+func (r *Restorer) observeLoad(tables int) transferObserver {
+	var mu sync.Mutex
+	var bytes int64
+	var started int
+	var current string // the table that is being loaded
+	report := func() {
+		if current != "" {
+			r.progress(fmt.Sprintf("copying rows: table %d of %d, %s, %s in total so far", started, max(started, tables), current, words.Size(bytes)))
+		}
+	}
+	return transferObserver{
+		onData: func(data []byte) {
+			mu.Lock()
+			defer mu.Unlock()
+			bytes += int64(len(data))
+			report()
+		},
+		onMessage: func(message string) {
+			mu.Lock()
+			defer mu.Unlock()
+			if name, ok := strings.CutPrefix(message, "processing data for table "); ok {
+				current, started = name, started+1
+				report()
+			} else if object, ok := strings.CutPrefix(message, "creating "); ok {
+				current = ""
+				r.progress("creating indexes and constraints: " + object)
+			}
+		},
+	}
+}
