@@ -20,6 +20,7 @@ import (
 
 type restoreCmd struct {
 	restoreflags.Flags
+	databaseRestoreFlags
 
 	To  string `xor:"where" type:"path" placeholder:"DIR" help:"Restore into this empty local directory, and start a PostgreSQL server there. The cluster is not changed, and --reason is not recorded."`
 	Kit string `type:"existingfile" placeholder:"FILE" help:"With --to: read the repositories and credentials from this recovery bundle instead of contacting the cluster."`
@@ -32,32 +33,34 @@ type restoreCmd struct {
 	reasonFlag
 }
 
-// Run restores a backup into a local directory, or replaces the data of the whole cluster.
+// Run restores a database or tables into the running cluster, restores a backup into a local directory, or replaces the
+// data of the whole cluster.
 func (c *restoreCmd) Run(ctx context.Context, env *env) error {
+	if err := c.checkCombination(); err != nil {
+		return err
+	}
 	target, err := c.Target(time.Local)
 	switch {
-	case err != nil:
+	case err != nil && c.From == "":
 		return err
-	case c.To == "" && !c.Cluster:
-		return errors.New("give a destination: --to DIR restores a local copy without changing the cluster, and --cluster replaces the cluster's data")
-	case c.Kit != "" && (c.Cluster || c.DryRun):
-		return errors.New("--kit works only with --to, not with --cluster or --dry-run: to create a new cluster from a recovery bundle, use xpd restore")
+	case c.To == "" && !c.Cluster && c.Database == "":
+		return errors.New("give a destination: --database NAME restores one database or its tables, " +
+			"--to DIR restores a local copy without changing the cluster, and --cluster replaces the cluster's data")
+	case c.Kit != "" && (c.To == "" || c.DryRun):
+		return errors.New("--kit works only with --to, not with --database, --cluster or --dry-run: to create a new cluster from a recovery bundle, use xpd restore")
 	case c.Kit != "":
 		plan, k, err := backup.ReadKit(c.Kit)
 		if err != nil {
 			return err
 		}
 		return c.restoreToDirectory(ctx, env, c.Rescue(plan, k, target, env.err), nil)
+	case c.Database != "":
+		return c.restoreIntoCluster(ctx, env, target)
 	}
-	s, err := env.fetchBackupStatus(ctx)
-	if err != nil {
-		return err
-	}
-	p, err := previewRestore(ctx, env, c.Repository, target)
-	if err != nil {
-		return explainChangeError(err)
-	}
+	s, p, err := c.previewBackup(ctx, env, target)
 	switch {
+	case err != nil:
+		return err
 	case c.Cluster && len(p.Tablespaces) > 0:
 		return errors.New("--cluster cannot restore a backup that has tablespaces: restore the backup on empty hosts with xpd restore")
 	case c.DryRun:
@@ -65,16 +68,49 @@ func (c *restoreCmd) Run(ctx context.Context, env *env) error {
 	case c.Cluster:
 		return c.restoreCluster(ctx, env, p)
 	}
+	rescue, err := c.prepareRescue(env, s, p)
+	if err != nil {
+		return err
+	}
+	return c.reportDamage(ctx, env, c.restoreToDirectory(ctx, env, rescue, p.Tablespaces))
+}
+
+// previewBackup returns the backup status, and the backup that a restore to the target would use.
+func (c *restoreCmd) previewBackup(ctx context.Context, env *env, target pgcluster.RestoreTarget) (failover.BackupStatus, pgcluster.RestorePreview, error) {
+	s, err := env.fetchBackupStatus(ctx)
+	if err != nil {
+		return s, pgcluster.RestorePreview{}, err
+	}
+	p, err := previewRestore(ctx, env, c.Repository, target)
+	if err != nil {
+		return s, p, explainChangeError(err)
+	}
+	return s, p, nil
+}
+
+// prepareRescue prints the preview p, and returns a restore on this host that uses the host's credentials.
+func (c *restoreCmd) prepareRescue(env *env, s failover.BackupStatus, p pgcluster.RestorePreview) (backup.Rescue, error) {
 	if _, err := os.Stat(c.SecretFile); err != nil && len(s.Plan.Keys()) > 0 {
-		return fmt.Errorf("cannot find the repository credentials: %w\nRun this command on a cluster host, as root or postgres. "+
+		return backup.Rescue{}, fmt.Errorf("cannot find the repository credentials: %w\nRun this command on a cluster host, as root or postgres. "+
 			"Use --secret-file if the cluster secret is elsewhere, or --kit to read the credentials from a recovery bundle", err)
 	}
 	k, err := credentials.Read(credentials.PathNextTo(c.SecretFile))
 	if err != nil {
-		return err
+		return backup.Rescue{}, err
 	}
 	fmt.Fprint(env.err, previewText(p, false))
-	return c.restoreToDirectory(ctx, env, c.Rescue(*s.Plan, k, p.Target, env.err), p.Tablespaces)
+	rescue := c.Rescue(*s.Plan, k, p.Target, env.err)
+	rescue.Damaged = s.Damaged
+	return rescue, nil
+}
+
+// reportDamage returns err. If err names a damaged WAL file, it first makes a node read that file, so that the cluster
+// shortens the restorable period and takes a new backup.
+func (c *restoreCmd) reportDamage(ctx context.Context, env *env, err error) error {
+	if damage, ok := errors.AsType[*backup.DamagedWALError](err); ok {
+		_, _ = previewRestore(ctx, env, c.Repository, damage.Start) // The node refuses the target, because the file is damaged.
+	}
+	return err
 }
 
 // previewRestore returns the preview of a restore, and continues the search for a restore point until that search ends.
@@ -137,7 +173,8 @@ func (c *restoreCmd) restoreToDirectory(ctx context.Context, env *env, r backup.
 	}
 	return env.print(restored, fmt.Sprintf(`%sPostgreSQL accepts connections only through its Unix socket:
   psql -h %[2]s -p 5432 -U xpd_admin xpd
-  pg_dump -h %[2]s -p 5432 -U xpd_admin --table NAME DATABASE
+To copy a database or a table into the cluster, on the primary's host:
+  pgctl restore --from %[2]s --database NAME [--table NAME]
 When you are done:
   %[3]s%[4]s/pg_ctl stop -D %[5]s && rm -r %[2]s
 `, restored.Reached(), shellQuote(c.To), runAs, shellQuote(restored.BinDir), shellQuote(restored.Data)))

@@ -77,11 +77,16 @@ func (b *bed) writeCredentials(text string) {
 	clustertest.WriteCredentials(b.t, b.Cluster, text)
 }
 
+// programEnv returns the environment in which xpd and pgctl use the test's cluster.
+func (b *bed) programEnv() []string {
+	return slices.Concat(os.Environ(), b.Env(), []string{"TZ=UTC", "XPD_SECRET_FILE=" + filepath.Join(b.Dir(), "secret")})
+}
+
 // try returns what a program printed, on both streams, and its exit code.
 func (b *bed) try(program, typed string, args ...string) (string, int) {
 	b.t.Helper()
 	cmd := exec.CommandContext(b.t.Context(), clustertest.Program(b.t, program), args...)
-	cmd.Env = slices.Concat(os.Environ(), b.Env(), []string{"TZ=UTC", "XPD_SECRET_FILE=" + filepath.Join(b.Dir(), "secret")})
+	cmd.Env = b.programEnv()
 	cmd.Stdin = strings.NewReader(typed)
 	out, err := cmd.CombinedOutput()
 	if _, exited := errors.AsType[*exec.ExitError](err); err != nil && !exited {

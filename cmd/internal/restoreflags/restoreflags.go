@@ -54,17 +54,19 @@ func (f Flags) Target(local *time.Location) (t pgcluster.RestoreTarget, err erro
 	return t, nil
 }
 
-// Rescue returns a restore that runs on this host and needs no running cluster. The restore reports each new step to w,
-// and reports a long step again every few seconds.
+// Rescue returns a restore that runs on this host and needs no running cluster. The restore reports its progress to w.
 func (f Flags) Rescue(plan pgcluster.BackupPlan, k credentials.File, t pgcluster.RestoreTarget, w io.Writer) backup.Rescue {
+	return backup.Rescue{Plan: plan, Keys: k, Repository: f.Repository, Target: t, OSUser: f.PGUser, BinDir: f.PGBin, Progress: NewProgress(w)}
+}
+
+// NewProgress returns a function that prints each new step to w, and prints a long step again every few seconds. A step
+// has the form "name" or "name: detail".
+func NewProgress(w io.Writer) func(step string) {
 	began, lastPhase, lastPrinted := time.Now(), "", time.Time{}
-	return backup.Rescue{
-		Plan: plan, Keys: k, Repository: f.Repository, Target: t, OSUser: f.PGUser, BinDir: f.PGBin,
-		Progress: func(step string) {
-			if phase, _, _ := strings.Cut(step, ": "); phase != lastPhase || time.Since(lastPrinted) > 5*time.Second {
-				lastPhase, lastPrinted = phase, time.Now()
-				fmt.Fprintf(w, "%6.0f s  %s\n", time.Since(began).Seconds(), step)
-			}
-		},
+	return func(step string) {
+		if phase, _, _ := strings.Cut(step, ": "); phase != lastPhase || time.Since(lastPrinted) > 5*time.Second {
+			lastPhase, lastPrinted = phase, time.Now()
+			fmt.Fprintf(w, "%6.0f s  %s\n", time.Since(began).Seconds(), step)
+		}
 	}
 }
