@@ -63,7 +63,7 @@ type cli struct {
 	Failover   failoverCmd   `cmd:"" group:"Switchover and failover" help:"Force a failover that may lose acknowledged writes." detail:"Use this command only as a last resort. Run pgctl why first."`
 
 	Backup  backupCmd  `cmd:"" group:"Backup and restore" help:"Configure, create, list and test backups."`
-	Restore restoreCmd `cmd:"" group:"Backup and restore" help:"Restore data to a point in time." detail:"Restore into a local directory with --to, or replace the whole cluster's data with --cluster."`
+	Restore restoreCmd `cmd:"" group:"Backup and restore" help:"Restore data to a point in time." detail:"Restore one database or its tables with --database, restore into a local directory with --to, or replace the whole cluster's data with --cluster."`
 
 	Node        nodeCmd        `cmd:"" group:"Nodes" help:"Add, remove, replace or tag nodes."`
 	Restart     restartCmd     `cmd:"" group:"Nodes" help:"Restart PostgreSQL on one node, or on all nodes in turn."`
