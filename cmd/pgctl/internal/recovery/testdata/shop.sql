@@ -7,6 +7,12 @@ INSERT INTO balance VALUES (100);
 -- These functions name other objects without a schema.
 CREATE FUNCTION minimum() RETURNS int LANGUAGE sql IMMUTABLE AS 'SELECT 0';
 CREATE FUNCTION is_valid(n int) RETURNS boolean LANGUAGE plpgsql IMMUTABLE AS 'BEGIN RETURN n > minimum(); END';
+CREATE FUNCTION is_large(n int) RETURNS boolean LANGUAGE plpgsql IMMUTABLE AS 'BEGIN RETURN n > minimum() + 5; END';
+DO $$ BEGIN -- From version 17 on, indexes and materialized views ignore the session's search path.
+	IF current_setting('server_version_num')::int >= 170000 THEN
+		ALTER FUNCTION is_large SET search_path = public;
+	END IF;
+END $$;
 CREATE FUNCTION book() RETURNS trigger LANGUAGE plpgsql AS $$
 BEGIN
 	UPDATE balance SET cents = balance.cents + NEW.cents;
@@ -31,7 +37,7 @@ CREATE TABLE payments (
 ALTER TABLE payments DROP COLUMN gone;
 INSERT INTO payments (customer, cents, written, details, ratio)
 SELECT CASE WHEN i > 8 THEN 'cy@example.com' ELSE 'Ann@example.com' END, 10, '2026-03-04 05:06:07.123456Z', '{"a":  1}', 1 / 3.0 FROM generate_series(1, 10) i;
-CREATE INDEX ON payments (is_valid(cents));
+CREATE INDEX ON payments (is_large(cents));
 CREATE TRIGGER book BEFORE INSERT ON payments FOR EACH ROW EXECUTE FUNCTION book();
 COMMENT ON TABLE payments IS 'It''s money';
 GRANT SELECT, UPDATE (cents) ON payments TO pg_monitor;
@@ -41,7 +47,7 @@ CREATE POLICY small ON payments USING (cents < 5);
 CREATE TABLE refunds (payment int PRIMARY KEY REFERENCES payments);
 INSERT INTO refunds VALUES (1);
 CREATE VIEW large_payments AS SELECT id FROM payments WHERE cents > 5;
-CREATE MATERIALIZED VIEW totals AS SELECT count(*), is_valid(1) FROM large_payments;
+CREATE MATERIALIZED VIEW totals AS SELECT count(*), is_large(max(id)) FROM large_payments;
 
 CREATE TABLE orders (id serial, year int, customer citext REFERENCES customers, PRIMARY KEY (id, year)) PARTITION BY LIST (year);
 CREATE TABLE orders_2025 PARTITION OF orders FOR VALUES IN (2025);
