@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"github.com/xpd-platform/xpd/internal/finding"
-	"github.com/xpd-platform/xpd/pgcluster"
 )
 
 const (
