@@ -85,7 +85,12 @@ func TestGroup_failsOnlyTheBatchThatPanics(t *testing.T) {
 	ctx, stop := context.WithCancel(panics.NewContext(t.Context(), panics.NewRecorder(slog.New(slog.DiscardHandler))))
 	done := make(chan error, 1)
 	go func() { done <- g.run(ctx) }()
-	defer func() { stop(); <-done }()
+	defer func() {
+		stop()
+		if err := <-done; err != nil {
+			t.Errorf("run() = %v, want nil", err)
+		}
+	}()
 	if _, err := g.submit(ctx, 0, 1); !panics.Is(err) || g.health.Streak().Count != 1 {
 		t.Errorf("submit() = %v with the streak %+v, want the panic as one failure", err, g.health.Streak())
 	}

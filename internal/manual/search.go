@@ -71,7 +71,7 @@ func (d document) splitSections(summary string) (sections []section) {
 			return next, nil
 		}
 		if isEntering && len(texts) > 0 {
-			texts[len(texts)-1].WriteString(d.ownText(n))
+			_, _ = texts[len(texts)-1].WriteString(d.ownText(n))
 		}
 		return ast.WalkContinue, nil
 	})

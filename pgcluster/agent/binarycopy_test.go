@@ -4,7 +4,6 @@ import (
 	"context"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -14,12 +13,6 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/agent"
 )
-
-func hasFinding(code, text string) func(pgcluster.Report) bool {
-	return func(r pgcluster.Report) bool {
-		return slices.ContainsFunc(r.Findings, func(f pgcluster.ReportedFinding) bool { return f.Code == code && strings.Contains(f.Problem, text) })
-	}
-}
 
 func TestAgent_isolatesTheServerFromPackageChanges(t *testing.T) {
 	t.Parallel()

@@ -108,10 +108,9 @@ func (mt *maintainer) runChecks(ctx context.Context, l *maintenanceState) error 
 		l.conn, l.connServer = conn, s
 	}
 	defer mt.applications.run(ctx, l.conn, r.Role) // runs even if another check fails
-	if err := endReplacedSessions(ctx, l.conn, r.Role); err != nil {
-		return err
-	}
-	if err := errors.Join(mt.checkConnections(ctx, l.conn), mt.checkLocks(ctx, l.conn, r.Role), mt.checkSettingsAndSlots(ctx, l.conn)); err != nil {
+	err := errors.Join(endReplacedSessions(ctx, l.conn, r.Role), mt.checkConnections(ctx, l.conn), mt.checkLocks(ctx, l.conn, r.Role),
+		mt.checkSettingsAndSlots(ctx, l.conn))
+	if err != nil {
 		return err
 	}
 	defer mt.checkHost(ctx, l)

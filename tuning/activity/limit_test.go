@@ -240,7 +240,7 @@ func TestPartOf(t *testing.T) {
 
 func TestJudge_ignoresAShortLockWaitInAnOldTransaction(t *testing.T) {
 	t.Parallel()
-	for waited, wantBottleneck := range map[time.Duration]bool{time.Millisecond: false, time.Minute: true} {
+	for waited, wantBottleneck := range map[time.Duration]bool{time.Millisecond: false, time.Minute: true} { //nolint:exhaustive // A duration is not an enumeration.
 		sessions := []activity.Session{{PID: 7, State: "active"}, {PID: 8, For: time.Hour, Waited: waited, BlockedBy: []int{7}}}
 		p := activity.Judge("n1", nil, []activity.Node{{Node: "n1", Postgres: &activity.Server{Sessions: sessions}}}, nil)
 		if got := strings.Contains(p.Limit.Says, "session 7"); got != wantBottleneck {

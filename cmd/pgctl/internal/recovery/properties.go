@@ -103,12 +103,16 @@ type requirement struct {
 
 func requirements() []requirement {
 	return []requirement{
-		{"roles", `SELECT DISTINCT pg_get_userbyid(refobjid)::text FROM pg_shdepend WHERE refclassid = 'pg_authid'::regclass
+		{
+			"roles", `SELECT DISTINCT pg_get_userbyid(refobjid)::text FROM pg_shdepend WHERE refclassid = 'pg_authid'::regclass
 			AND classid <> 'pg_subscription'::regclass AND ` + currentDatabaseSQL + ` = CASE classid WHEN 'pg_database'::regclass THEN objid ELSE dbid END`,
-			`SELECT rolname::text FROM pg_roles`, "create them first"},
-		{"tablespaces", `SELECT spcname::text FROM pg_tablespace WHERE oid IN
+			`SELECT rolname::text FROM pg_roles`, "create them first",
+		},
+		{
+			"tablespaces", `SELECT spcname::text FROM pg_tablespace WHERE oid IN
 			(SELECT reltablespace FROM pg_class UNION SELECT dattablespace FROM pg_database WHERE datname = current_database())`,
-			`SELECT spcname::text FROM pg_tablespace`, "create them first"},
+			`SELECT spcname::text FROM pg_tablespace`, "create them first",
+		},
 		{"extensions", `SELECT extname::text FROM pg_extension`, `SELECT name::text FROM pg_available_extensions`, "install them on every host first"},
 	}
 }

@@ -229,12 +229,12 @@ func queryValue[T any](ctx context.Context, conn *pgx.Conn, sql string, args ...
 }
 
 func queryValues[T any](ctx context.Context, conn *pgx.Conn, sql string, args ...any) ([]T, error) {
-	rows, _ := conn.Query(ctx, sql, args...) //nolint:rowserrcheck // CollectRows returns the error
+	rows, _ := conn.Query(ctx, sql, args...) // CollectRows returns the error
 	return pgx.CollectRows(rows, pgx.RowTo[T])
 }
 
 func queryStructs[T any](ctx context.Context, conn *pgx.Conn, sql string, args ...any) ([]T, error) {
-	rows, _ := conn.Query(ctx, sql, args...) //nolint:rowserrcheck // CollectRows returns the error
+	rows, _ := conn.Query(ctx, sql, args...) // CollectRows returns the error
 	return pgx.CollectRows(rows, pgx.RowToStructByPos[T])
 }
 

@@ -174,7 +174,7 @@ func (d *daemon) initAgent() error {
 			return d.nodes.UpgradePeer(ctx, node, stream, in, out)
 		},
 		Standbys: d.standbyReports,
-		TLS: d.certs, Logger: d.Logger, Registry: d.Registry, OrphanGuardCommand: d.OrphanGuardCommand,
+		TLS:      d.certs, Logger: d.Logger, Registry: d.Registry, OrphanGuardCommand: d.OrphanGuardCommand,
 	})
 	if err != nil {
 		return err
