@@ -38,7 +38,7 @@ func TestRunner_survivesPanics(t *testing.T) {
 					return nil
 				},
 			})
-		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute+interval/2) // A step must not coincide with the end.
 		defer cancel()
 		if err := runner.Run(ctx); err != nil {
 			t.Fatal(err)

@@ -204,7 +204,7 @@ func (c *Copy) compare(entries []entry) (missing, changed []entry) {
 		if info.Mode().IsRegular() {
 			copied.size, copied.modified = info.Size(), info.ModTime().Unix()
 		} else {
-			copied.link, _ = os.Readlink(c.Root + e.path) // After an error, the entries differ.
+			copied.link, _ = os.Readlink(c.Root + e.path) // In Owner.Run. After an error, the entries differ.
 		}
 		if copied != e {
 			changed = append(changed, e)
@@ -225,12 +225,12 @@ func (c *Copy) writeAll(entries []entry) error {
 // write copies one entry atomically, because a running server may read the file at any time.
 func (c *Copy) write(e entry) error {
 	to, temp := c.Root+e.path, filepath.Join(c.Root, "incomplete")
-	if err := errors.Join(os.MkdirAll(filepath.Dir(to), 0o700), os.RemoveAll(temp)); err != nil {
+	if err := errors.Join(os.MkdirAll(filepath.Dir(to), 0o700), os.RemoveAll(temp)); err != nil { // In Owner.Run.
 		return err
 	}
 	var err error
 	if e.link != "" {
-		err = os.Symlink(e.link, temp)
+		err = os.Symlink(e.link, temp) // In Owner.Run.
 	} else {
 		err = copyFile(e, temp)
 	}
@@ -238,15 +238,15 @@ func (c *Copy) write(e entry) error {
 	case errors.Is(err, fs.ErrNotExist): // The file was uninstalled meanwhile.
 		return nil
 	case err != nil:
-		return errors.Join(err, os.RemoveAll(temp))
+		return errors.Join(err, os.RemoveAll(temp)) // In Owner.Run.
 	}
-	return os.Rename(temp, to)
+	return os.Rename(temp, to) // In Owner.Run.
 }
 
 // copyFile copies the content and the modification time. It makes no hard link, through which a recursive chown of the
 // node's directory would change the installed file.
 func copyFile(e entry, to string) error {
-	from, err := os.Open(e.path)
+	from, err := os.Open(e.path) // In Owner.Run.
 	if err != nil {
 		return err
 	}
@@ -260,10 +260,10 @@ func copyFile(e entry, to string) error {
 		syscall.ForkLock.RLock()
 		defer syscall.ForkLock.RUnlock()
 	}
-	f, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o400|info.Mode()&0o100)
+	f, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o400|info.Mode()&0o100) // In Owner.Run.
 	if err != nil {
 		return err
 	}
 	_, err = io.Copy(f, from)
-	return errors.Join(err, f.Close(), os.Chtimes(to, time.Time{}, info.ModTime()))
+	return errors.Join(err, f.Close(), os.Chtimes(to, time.Time{}, info.ModTime())) // In Owner.Run.
 }

@@ -56,7 +56,7 @@ var linkedDirs = []string{"tsearch_data", "timezonesets", "man", "pgxs", "contri
 // list returns the files that a server needs, apart from the bitcode. Files that vanish or are unreadable are omitted.
 func (l layout) list() []entry {
 	var entries []entry
-	programs, _ := os.ReadDir(l.bin) // Without a program, the copy fails its test run.
+	programs, _ := os.ReadDir(l.bin) // In Owner.Run. Without a program, the copy fails its test run.
 	for _, p := range programs {
 		if path := filepath.Join(l.bin, p.Name()); p.Name() == "postgres" || p.Name() == "pg_config" {
 			entries = appendFile(entries, path)
@@ -75,7 +75,7 @@ func (l layout) bitcode() string { return filepath.Join(l.lib, "bitcode") }
 // listTree returns the files below dir in lexical order, which puts bitcode modules before their index.
 func (l layout) listTree(dir string) []entry {
 	var entries []entry
-	children, _ := os.ReadDir(dir) // The server could not read the directory either.
+	children, _ := os.ReadDir(dir) // In Owner.Run. The server could not read the directory either.
 	for _, child := range children {
 		name, path := child.Name(), filepath.Join(dir, child.Name())
 		switch {
@@ -96,7 +96,7 @@ func (l layout) listTree(dir string) []entry {
 
 // appendLink keeps a link within a directory as a link, because PostGIS has hundreds of links to one large script.
 func appendLink(entries []entry, path string) []entry {
-	if target, err := os.Readlink(path); err == nil && !strings.Contains(target, "/") {
+	if target, err := os.Readlink(path); err == nil && !strings.Contains(target, "/") { // In Owner.Run.
 		return append(entries, entry{path: path, link: target})
 	}
 	return appendFile(entries, path)

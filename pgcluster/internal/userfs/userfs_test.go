@@ -74,7 +74,7 @@ func TestOwner_Provide(t *testing.T) {
 func TestAgent_reachesFilesAsTheOwner(t *testing.T) {
 	t.Parallel()
 	direct := regexp.MustCompile(`\b(os\.(Open|Read|Write|Create|Mkdir|Remove|Rename|Ch|Lch|Link|Symlink|Truncate)|unix\.Open|atomicfile\.|filepath\.(Glob|Walk))\w*\(`)
-	allowed := regexp.MustCompile(`"/proc"|"/sys/|Join\(proc, |// as root: `)
+	allowed := regexp.MustCompile(`"/proc"|"/sys/|Join\(proc, |// as root: |// In Owner\.Run`)
 	agent, _ := filepath.Glob("../../agent/*.go")
 	others, _ := filepath.Glob("../*/*.go")
 	if len(agent) == 0 {
