@@ -146,7 +146,8 @@ func previewText(p pgcluster.RestorePreview, replacesCluster bool) string {
 			words.CountNoun(p.Rows["assignment"], "assignment"), words.CountNoun(p.Rows["exposure"], "exposure"), words.CountNoun(p.Rows["event"], "event"))
 	}
 	writeWrapped(&b, "  ", "The cluster keeps serving requests while one node restores the backup. "+
-		"The cluster is then unavailable until a second node has a copy. Logical replication slots are lost.")
+		"The cluster is then unavailable until a second node has a copy. Logical replication slots are lost. "+
+		"Subscriptions do not receive the lost rows again, so copy their tables again afterward.")
 	return b.String()
 }
 
