@@ -7,7 +7,6 @@ import (
 	"math"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
@@ -16,8 +15,10 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/client/csvimport"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/report"
+	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
@@ -77,15 +78,16 @@ func TestImport_whileThePrimaryIsKilled(t *testing.T) { //nolint:paralleltest //
 	for _, m := range cluster.Members() { // the primary, too
 		reportOver(ctx, t, c, func() error { return errors.Join(cluster.KillPostgres(m.ID), cluster.WaitReady(ctx)) })
 	}
-	onStandbys := 0
-	for _, m := range cluster.Members() {
-		_, metrics := cluster.Get(ctx, m.ID, "/metrics")
-		if strings.Contains(metrics, `xpd_pool_long_reads_total{on="standby"}`) {
-			onStandbys++
+	// PostgreSQL may have computed some reports during the failures. Afterwards, the report engine must give the same figures.
+	err = poll.Until(ctx, 100*time.Millisecond, func(ctx context.Context) (bool, error) {
+		r, err := c.ReportWith(ctx, cookieCatsKey, content.Settings{Afresh: true})
+		if err == nil {
+			checkCookieCats(t, r)
 		}
-	}
-	if onStandbys == 0 {
-		t.Error("no report was read on a standby")
+		return r.Engine == content.FromDuckDB, err
+	})
+	if err != nil {
+		t.Errorf("wait for a report from the engine: %v", err)
 	}
 	checkCookieCatsRows(ctx, t, cluster, rows)
 }
