@@ -34,7 +34,7 @@ func (p *components) makeApplicationChecks(o Options) *applicationChecks {
 	}
 }
 
-// run runs the checks that are due. It only logs errors, so that one database cannot hold up the maintainer's other checks.
+// run runs the checks that are due. It only logs errors, so that one database cannot block the maintainer's other checks.
 func (c *applicationChecks) run(ctx context.Context, conn *pgx.Conn, role pgcluster.Role) {
 	isPrimary := role == pgcluster.RolePrimary
 	err := errors.Join(c.subscriptions.run(ctx, conn, isPrimary), c.cron.run(ctx, conn, isPrimary), c.unlogged.run(ctx, conn, isPrimary))
