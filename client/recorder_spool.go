@@ -37,6 +37,7 @@ type spool struct {
 	mu         sync.Mutex
 	segments   map[*segment]bool   // the open segments; true if written since the last sync
 	current    map[string]*segment // by kind, the segment that receives new entries
+	newestName string              // the file name of the segment that was started last
 	bytes      int64               // the size of all segments
 	dirChanged bool                // a file was created since the last sync
 	nextSync   *syncRound
@@ -111,17 +112,29 @@ func (f *spool) currentSegment(kind string) (*segment, error) {
 	if s := f.current[kind]; s != nil && s.size < min(maxSegmentBytes, f.maxBytes/minSegments) {
 		return s, nil
 	}
-	s := &segment{}
-	select {
-	case s.file = <-f.spares:
-	default:
-		var err error
-		if s.file, err = createQueueFile(f.dir); err != nil {
-			return nil, err
+	file, err := f.takeFile()
+	if err != nil {
+		return nil, err
+	}
+	s := &segment{file: file}
+	f.current[kind], f.segments[s], f.dirChanged, f.newestName = s, false, true, file.Name()
+	return s, nil
+}
+
+// takeFile returns an empty file whose name sorts after the earlier segments, because the next Recorder sends the files
+// in that order. The caller must hold f.mu.
+func (f *spool) takeFile() (*os.File, error) {
+	for {
+		select {
+		case file := <-f.spares:
+			if file.Name() > f.newestName {
+				return file, nil
+			}
+			deleteFile(file)
+		default:
+			return createQueueFile(f.dir)
 		}
 	}
-	f.current[kind], f.segments[s], f.dirChanged = s, false, true
-	return s, nil
 }
 
 // createSpares creates files in advance until ctx ends. Creating a file on a busy disk can take tens of milliseconds, which
