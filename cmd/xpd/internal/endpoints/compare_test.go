@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/xpd-platform/xpd/failover/wire"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -88,6 +89,8 @@ func TestEndpoints_matchDirectSessions(t *testing.T) {
 				}
 				return nil
 			})
+			// A pooled client that logs in before the pools notice a refusal would wait for a server connection.
+			must(t, n.ChangePools(t.Context(), wire.PoolRequest{Action: wire.PoolRefresh}))
 			eventually(t, func() error {
 				for _, kind := range pgcluster.EndpointKinds() {
 					if got := n.describeSession(t.Context(), kind); got != previous {
