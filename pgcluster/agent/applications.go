@@ -43,10 +43,10 @@ func (c *applicationChecks) run(ctx context.Context, conn *pgx.Conn, role pgclus
 	}
 }
 
-// publishFindings replaces the report's findings that have the given code.
-func (p *publisher) publishFindings(code finding.Code, findings []finding.Finding) {
+// publishFindings replaces the report's findings that have one of the codes.
+func (p *publisher) publishFindings(findings []finding.Finding, codes ...finding.Code) {
 	p.publish(func(r *pgcluster.Report) {
-		r.Findings = slices.DeleteFunc(slices.Clone(r.Findings), func(f pgcluster.ReportedFinding) bool { return f.Code == string(code) })
+		r.Findings = slices.DeleteFunc(slices.Clone(r.Findings), func(f pgcluster.ReportedFinding) bool { return slices.Contains(codes, finding.Code(f.Code)) })
 		finding.AddToReport(r, findings)
 		slices.SortStableFunc(r.Findings, func(a, b pgcluster.ReportedFinding) int { return cmp.Compare(a.Code, b.Code) })
 		r.Findings = slices.Clip(r.Findings) // the daemon appends to its copies of the report

@@ -5,12 +5,10 @@ import (
 	"fmt"
 	"log/slog"
 	"path/filepath"
-	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/xpd-platform/xpd/internal/finding"
-	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/installed"
 	"github.com/xpd-platform/xpd/pgcluster/internal/postmaster"
 )
@@ -122,13 +120,5 @@ func (b *binaryCopy) describeDifference(d installed.Difference, err error) []fin
 
 // publish replaces this component's findings in the node's report.
 func (b *binaryCopy) publish(findings []finding.Finding) {
-	b.publisher.publish(func(r *pgcluster.Report) {
-		r.Findings = slices.DeleteFunc(slices.Clone(r.Findings), func(f pgcluster.ReportedFinding) bool {
-			return f.Code == string(codeFilesReplaced) || f.Code == string(codeNoBinaryCopy)
-		})
-		finding.AddToReport(r, findings)
-		if r.Findings = slices.Clip(r.Findings); len(r.Findings) == 0 { // The daemon appends to its copy of the report.
-			r.Findings = nil
-		}
-	})
+	b.publisher.publishFindings(findings, codeFilesReplaced, codeNoBinaryCopy)
 }

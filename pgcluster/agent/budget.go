@@ -26,7 +26,7 @@ func (t *adopter) reportAdoptionBudget() {
 		f.Do = fmt.Sprintf("before the adoption, remove max_connections from pg-setting in xpd.yaml or raise the value to %d, and restart xpd",
 			plan.Before.ForApplications()+plan.After.Overhead())
 	}
-	t.publisher.publishFindings(codeAdoptionBudget, []finding.Finding{f})
+	t.publisher.publishFindings([]finding.Finding{f}, codeAdoptionBudget)
 }
 
 // reportBudget warns about a budget that has become too small in ways that pgctl cannot refuse, such as ALTER SYSTEM, a
@@ -40,6 +40,6 @@ func (mt *maintainer) reportBudget() {
 				"reset a value from ALTER SYSTEM first", b.Overhead()),
 		})
 	}
-	mt.publisher.publishFindings(codeNoBudget, findings)
-	mt.publisher.publishFindings(codeAdoptionBudget, nil)
+	mt.publisher.publishFindings(findings, codeNoBudget)
+	mt.publisher.publishFindings(nil, codeAdoptionBudget)
 }

@@ -53,7 +53,7 @@ ORDER BY jobid`
 
 func (c *cronCheck) run(ctx context.Context, conn *pgx.Conn, isPrimary bool) error {
 	if !isPrimary {
-		c.publisher.publishFindings(codeCronJobs, nil)
+		c.publisher.publishFindings(nil, codeCronJobs)
 		return nil
 	}
 	if time.Now().Before(c.due) {
@@ -71,7 +71,7 @@ func (c *cronCheck) run(ctx context.Context, conn *pgx.Conn, isPrimary bool) err
 	if err != nil {
 		return fmt.Errorf("check the jobs of pg_cron: %w", err)
 	}
-	c.publisher.publishFindings(codeCronJobs, findings)
+	c.publisher.publishFindings(findings, codeCronJobs)
 	return nil
 }
 

@@ -59,6 +59,6 @@ func (mt *maintainer) reportDefaultLocales(ctx context.Context, conn *pgx.Conn) 
 				"of pgctl apply, or with CREATE DATABASE name TEMPLATE template0 LOCALE_PROVIDER icu ICU_LOCALE 'en-US'",
 		})
 	}
-	mt.publisher.publishFindings(codeDefaultLocale, findings)
+	mt.publisher.publishFindings(findings, codeDefaultLocale)
 	return nil
 }

@@ -64,7 +64,7 @@ func (c *subscriptionCheck) run(ctx context.Context, conn *pgx.Conn, isPrimary b
 			"a failover can lose rows of these subscriptions, because they confirm changes to the publisher before a standby has them",
 			"run ALTER SUBSCRIPTION name SET (synchronous_commit = on); otherwise, compare the tables with the publisher after each failover")...)
 	}
-	c.publisher.publishFindings(codeUnsafeSubscription, findings)
+	c.publisher.publishFindings(findings, codeUnsafeSubscription)
 	return nil
 }
 
