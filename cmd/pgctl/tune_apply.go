@@ -10,6 +10,8 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/internal/connbudget"
+	"github.com/xpd-platform/xpd/pgcluster/spec"
 	"github.com/xpd-platform/xpd/tuning"
 )
 
@@ -43,6 +45,16 @@ func (c *tuneApplyCmd) Run(ctx context.Context, env *env) error {
 	if err != nil {
 		return err
 	}
+	// A Wish is the request to start a trial.
+	request := failover.Wish{Set: map[string]string{}, Watch: c.Watch, Within: c.Within, Reason: c.Reason}
+	settings := spec.Settings{}
+	for _, change := range plan.Changes {
+		request.Set[change.Name], settings[change.Name] = change.To, &change.To
+	}
+	// The trial detects other bad values itself, but not that applications lack connections at their next peak.
+	if err := checkSettings(ctx, env, connbudget.SelectSettings(settings)); err != nil {
+		return err
+	}
 	if c.DryRun || len(plan.Changes) == 0 {
 		return env.print(plan, plan.text(c)+hostChangesText(plan.Hosts))
 	}
@@ -54,11 +66,6 @@ func (c *tuneApplyCmd) Run(ctx context.Context, env *env) error {
 		if err := env.confirm(ctx, "Start the trial?"); err != nil {
 			return err
 		}
-	}
-	// A Wish is the request to start a trial.
-	request := failover.Wish{Set: map[string]string{}, Watch: c.Watch, Within: c.Within, Reason: c.Reason}
-	for _, change := range plan.Changes {
-		request.Set[change.Name] = change.To
 	}
 	requestCtx, cancel := env.withTimeout(ctx, changeTimeout)
 	defer cancel()
@@ -101,6 +108,9 @@ func (c *tuneApplyCmd) buildPlan(ctx context.Context, env *env, a advice) (apply
 	plan.Refused = now.Refused
 	// Order says in which order the nodes get the settings. Canary is the standby that gets them first.
 	plan.Steps = tuning.Steps(plan.Changes, tuning.Order{Canary: now.Canary, Standbys: now.Standbys, Primary: now.Primary})
+	if i := slices.IndexFunc(plan.Steps, func(s tuning.Step) bool { return s.Kind == tuning.StepHandover }); i >= 0 && len(env.fetchImpact(ctx).Unlogged) > 0 {
+		plan.Steps[i].Kind = tuning.StepInPlace // A switchover would empty the unlogged tables.
+	}
 	if events, err := env.reader.ClusterHistory(ctx, maxEvents); err == nil {
 		plan.Pause = lastWritePause(events)
 	}

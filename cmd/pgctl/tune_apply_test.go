@@ -31,6 +31,13 @@ func trying(nodes map[pgcluster.NodeID]*node) {
 	}
 }
 
+func tryingWithUnloggedTable(nodes map[pgcluster.NodeID]*node) {
+	trying(nodes)
+	for _, n := range nodes {
+		n.change(n.state.Primary.Node, func(r *pgcluster.Report) { r.Unlogged = []string{"cart (database shop)"} })
+	}
+}
+
 func TestTuneApply(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
@@ -40,6 +47,7 @@ func TestTuneApply(t *testing.T) {
 		code   int
 	}{
 		"steps":     {args: []string{"tune", "apply", "--dry-run"}, change: trying},
+		"unlogged":  {args: []string{"tune", "apply", "--dry-run", "shared_buffers"}, change: tryingWithUnloggedTable},
 		"lower":     {args: []string{"tune", "apply", "--dry-run", "max_connections=50", "work_mem"}, change: trying},
 		"older_xpd": {args: []string{"tune", "apply", "-y", "work_mem"}, code: exitFailed},
 		"declined":  {args: []string{"tune", "apply", "work_mem"}, in: "n\n", change: trying, code: exitFailed},

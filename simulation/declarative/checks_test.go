@@ -25,6 +25,8 @@ func testSettingChecks(f fixture) {
 	const tooFew = "max_connections = 100 leaves 18 connections"
 	f.pgctl("settings set --dry-run max_connections=100", 0, tooFew, "shop: 40")
 	f.apply("settings: {max_connections: 100}", "--dry-run", 1, tooFew, "shop: 40")
+	f.pgctl("tune apply --dry-run max_connections=100", 0, tooFew, "shop: 40")
+	f.pgctl("tune apply -y max_connections=30", 4, "leaves 0 connections for applications", "Nothing was changed")
 	const large = "roles: {shop: {connection_limit: 150}}\ndatabases: {shop: {connection_limit: 150}}\n"
 	f.apply(large, "--dry-run", 1, "max_connections = 200 leaves 118 connections")
 	f.apply(large+"settings: {max_connections: 300}", "--dry-run --json", 1, `"warnings": []`)
