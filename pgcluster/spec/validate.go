@@ -4,6 +4,7 @@ import (
 	"iter"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode"
 
@@ -141,8 +142,21 @@ func (v *validator) checkSettings(at Path, kind string, settings Settings) {
 			v.require(pgcluster.ValidSettingValue(*value), at, "the value of %s must be a single line of at most 1024 bytes", setting)
 			reason := explainForbiddenSetting(setting, *value)
 			v.require(reason == "", at, "a %s cannot set %s, because %s: remove the setting", kind, setting, reason)
+			v.checkPoolLimit(at, kind, strings.ToLower(setting), *value)
 		}
 	}
+}
+
+// checkPoolLimit checks the limits of the endpoints. PostgreSQL accepts any name and value for these settings.
+func (v *validator) checkPoolLimit(at Path, kind, setting, value string) {
+	const maxLimit = 20000
+	if !strings.HasPrefix(setting, "xpd.pool") && !strings.HasPrefix(setting, "xpd.max") {
+		return
+	}
+	n, err := strconv.Atoi(value)
+	v.require(kind == "role" && (setting == "xpd.pool_size" || setting == "xpd.max_clients"), at,
+		"%s has no effect on a %s: the endpoints read only the role settings xpd.pool_size and xpd.max_clients", setting, kind)
+	v.require(err == nil && n >= 1 && n <= maxLimit, at, "%s must be a whole number from 1 to %d, got %q", setting, maxLimit, value)
 }
 
 func (v *validator) checkLocale(at Path, db Database) {

@@ -64,6 +64,8 @@ func TestParse_namesTheLine(t *testing.T) {
 		"databases:\n  a: {grants: {b: [usage]}}": "2: unknown database privilege",
 
 		"roles:\n  " + strings.Repeat("a", 64) + ":":         "2: invalid name",
+		"roles:\n  a: {settings: {xpd.pool_size: -3}}":       "2: xpd.pool_size must be a whole number from 1",
+		"roles:\n  a: {settings: {xpd.max_client: 3}}":       "2: xpd.max_client has no effect",
 		"roles:\n  a: {settings: {synchronous_commit: off}}": "2: a role cannot set synchronous_commit",
 	} {
 		_, err := clusterfile.Parse("f", []byte(text))
