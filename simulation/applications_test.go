@@ -60,6 +60,9 @@ func (c appCluster) checkUnloggedTables() {
 		c.t.Fatalf("after the restart, %s is primary and has %d rows, want %s and 100", now, rows, primary)
 	}
 	awaitOutput(c.newContext(), c.t, c.Cluster, "doctor", "XPD-D089", named, "SET LOGGED")
+	if queryPrimary[int](c, "SELECT current_setting('server_version_num')::int") < 150019 {
+		awaitOutput(c.newContext(), c.t, c.Cluster, "doctor", "XPD-D079", "public.carts_id_seq (database xpd)")
+	}
 	c.must(c.WaitReady(c.newContext()))
 	for _, command := range []string{"plan switchover", "plan failover", "switchover -y"} {
 		c.pgctl(command, "will be empty on the new primary: public.carts")

@@ -2,14 +2,19 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/xpd-platform/xpd/internal/finding"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
+
+// codeFragileSequences means that this minor version of PostgreSQL can damage unlogged sequences at a promotion.
+const codeFragileSequences finding.Code = "XPD-D079"
 
 // unloggedCheck reports a primary's unlogged tables and sequences, whose contents no standby has.
 type unloggedCheck struct {
@@ -49,6 +54,13 @@ WHERE relpersistence = 'u' AND relkind IN ('r', 'S') AND (pg_stat_file(pg_relati
 	SELECT FROM pg_depend JOIN pg_class owner ON owner.oid = refobjid
 	WHERE classid = 'pg_class'::regclass AND objid = c.oid AND refclassid = classid AND owner.relpersistence = 'u'))
 ORDER BY 1 LIMIT $1`
+
+	// fragileSequencesSQL lists up to $1 unlogged sequences, if the server is older than the fix for their recovery.
+	fragileSequencesSQL = `
+SELECT format('%s (database %s)', oid::regclass, current_database()) FROM pg_class
+WHERE relpersistence = 'u' AND relkind = 'S'
+  AND current_setting('server_version_num')::int <@ '{[150000,150019), [160000,160015), [170000,170011), [180000,180005)}'::int4multirange
+ORDER BY 1 LIMIT $1`
 )
 
 // run refreshes the report if that is due.
@@ -56,6 +68,7 @@ func (c *unloggedCheck) run(ctx context.Context, conn *pgx.Conn, isPrimary bool)
 	if !isPrimary {
 		c.due = time.Time{}
 		c.publisher.publish(func(r *pgcluster.Report) { r.Unlogged = nil })
+		c.publisher.publishFindings(nil, codeFragileSequences)
 		return nil
 	}
 	began := time.Now()
@@ -75,16 +88,19 @@ func (c *unloggedCheck) refresh(ctx context.Context, conn *pgx.Conn) ([]string, 
 	if err != nil {
 		return nil, fmt.Errorf("list the databases with unlogged tables: %w", err)
 	}
-	var found []string
+	var found, fragile []string
 	for _, name := range databases {
 		if len(found) >= maxUnlogged {
 			break
 		}
 		err := c.dialer.withDatabase(ctx, name, func(conn *pgx.Conn) error {
-			rows, _ := conn.Query(ctx, unloggedSQL, maxUnlogged-len(found)) // CollectRows returns the error
-			names, err := pgx.CollectRows(rows, pgx.RowTo[string])
-			found = append(found, names...)
-			return err
+			list := func(sql string, to *[]string) error {
+				rows, _ := conn.Query(ctx, sql, maxUnlogged-len(*to)) // CollectRows returns the error
+				names, err := pgx.CollectRows(rows, pgx.RowTo[string])
+				*to = append(*to, names...)
+				return err
+			}
+			return errors.Join(list(unloggedSQL, &found), list(fragileSequencesSQL, &fragile))
 		})
 		if ctx.Err() != nil {
 			return nil, fmt.Errorf("list the unlogged tables of database %s: %w", name, ctx.Err())
@@ -94,5 +110,8 @@ func (c *unloggedCheck) refresh(ctx context.Context, conn *pgx.Conn) ([]string, 
 		}
 	}
 	c.publisher.publish(func(r *pgcluster.Report) { r.Unlogged = found })
+	c.publisher.publishFindings(finding.WarnAbout(fragile, codeFragileSequences,
+		"this version of PostgreSQL can damage these unlogged sequences in a failover, a switchover or a restore, and inserts then fail",
+		"upgrade all nodes to PostgreSQL 15.19, 16.15, 17.11, 18.5 or later, or run ALTER SEQUENCE name SET LOGGED"), codeFragileSequences)
 	return found, nil
 }

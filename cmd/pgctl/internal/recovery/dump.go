@@ -62,6 +62,9 @@ func explainExit(cmd *exec.Cmd, err error, messages string) error {
 		return fmt.Errorf("%s: %w", filepath.Base(cmd.Path), err)
 	}
 	reason = strings.Join(strings.Fields(reason), " ")
+	if strings.HasPrefix(reason, "query to get data of sequence") || strings.Contains(reason, "bad magic number in sequence") {
+		reason += ": PostgreSQL before 15.19, 16.15, 17.11 and 18.5 damages unlogged sequences during recovery, so install the current minor version on this host"
+	}
 	return fmt.Errorf("%s: %s", filepath.Base(cmd.Path), strings.ToValidUTF8(reason[:min(len(reason), maxBytes)], ""))
 }
 
