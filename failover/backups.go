@@ -433,6 +433,6 @@ func (x *scheduler) explainNoNode(kind pgcluster.JobKind) string {
 // report is primary.
 func hasRoomForCopy(r, primary pgcluster.Report) bool {
 	return !slices.ContainsFunc(r.Disks, func(d pgcluster.Disk) bool {
-		return d.Use == "data" && d.Free < pgcluster.RoomToRestore(primary.DataBytes)
+		return d.Use == "data" && d.Free < pgcluster.RoomToRestore(primary.DataBytes)+d.MinFree()
 	})
 }

@@ -88,6 +88,8 @@ func (c *restoreCmd) restoreIntoCluster(ctx context.Context, env *env, target pg
 		ctx, cancel = context.WithTimeout(ctx, env.timeout)
 		defer cancel()
 	}
+	ctx, stopWatching := r.WatchDiskSpace(ctx)
+	defer stopWatching()
 	x := &liveRestore{restoreCmd: c, env: env, restorer: r, question: question, outcome: restoreOutcome{DryRun: c.DryRun}}
 	if c.From == "" {
 		err = x.copyFromBackup(ctx, target, cmp.Or(c.WorkDir, filepath.Dir(socketDir)), progress)
@@ -97,6 +99,8 @@ func (c *restoreCmd) restoreIntoCluster(ctx context.Context, env *env, target pg
 	switch {
 	case errors.Is(err, recovery.ErrUnknownOutcome):
 		return fmt.Errorf("%w\nWait until pgctl status shows that writes are open, and check the data. You can run the same command again", err)
+	case err != nil && errors.Is(context.Cause(ctx), recovery.ErrNoSpace):
+		return fmt.Errorf("%w\nThe live data is unchanged", context.Cause(ctx))
 	case err != nil && ctx.Err() != nil:
 		return errors.New("the restore was interrupted, and the live data is unchanged: run the same command again to start over")
 	case err != nil:

@@ -146,8 +146,10 @@ var errNoSpace = errors.New("not enough disk space")
 // restore restores the files of the plan's backup into the directory data, which must not exist yet. Tablespaces go
 // into tablespaceDir, or to their original locations if tablespaceDir is empty.
 func (s source) restore(ctx context.Context, plan restorePlan, data, tablespaceDir string) (restoreResult, error) {
-	free, err := disk.Free(filepath.Dir(data))
-	if need := pgcluster.RoomToRestore(uint64(plan.backup.Bytes)); err == nil && free < need { //nolint:gosec // a size is never negative
+	free, total, err := disk.Measure(filepath.Dir(data))
+	// A node that shares the disk would restrict writes if the copy used the reserve.
+	reserve := pgcluster.Disk{Total: total}.MinFree()
+	if need := pgcluster.RoomToRestore(uint64(plan.backup.Bytes)) + reserve; err == nil && free < need { //nolint:gosec // a size is never negative
 		return restoreResult{}, fmt.Errorf("%w in %s: the restore needs %s, but only %s is free",
 			errNoSpace, filepath.Dir(data), words.Size(int64(need)), words.Size(int64(free))) //nolint:gosec // sizes fit in int64
 	}

@@ -10,11 +10,17 @@ import (
 
 // Free returns the number of available bytes on the file system that contains dir.
 func Free(dir string) (uint64, error) {
+	free, _, err := Measure(dir)
+	return free, err
+}
+
+// Measure returns the available and the total bytes of the file system that contains dir.
+func Measure(dir string) (free, total uint64, err error) {
 	var fs unix.Statfs_t
 	if err := unix.Statfs(dir, &fs); err != nil {
-		return 0, fmt.Errorf("cannot measure free disk space in %s: %w", dir, err)
+		return 0, 0, fmt.Errorf("cannot measure free disk space in %s: %w", dir, err)
 	}
-	return fs.Bavail * uint64(fs.Bsize), nil //nolint:gosec // a block's size is positive
+	return fs.Bavail * uint64(fs.Bsize), fs.Blocks * uint64(fs.Bsize), nil //nolint:gosec // a block's size is positive
 }
 
 // Mounted reports whether dir is a mount point, including a bind mount. A rename cannot replace a mount point.

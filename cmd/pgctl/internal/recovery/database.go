@@ -107,7 +107,7 @@ func (r *Restorer) RestoreDatabase(ctx context.Context, conninfo Conninfo, reque
 		err = r.loadDatabase(ctx, from, p)
 	}
 	if err == nil {
-		err = r.swapDatabase(ctx, admin, p, &result)
+		err = r.swapDatabase(ctx, from, admin, p, &result)
 	}
 	if err != nil {
 		return result, errors.Join(err, r.dropStaging(ctx))
@@ -141,7 +141,7 @@ func (r *Restorer) planDatabase(ctx context.Context, from *source, admin *pgx.Co
 	if len(p.Subscriptions) > 0 {
 		result.Warnings = append(result.Warnings, "subscriptions are not restored, because they cannot resume at an earlier position: "+words.ShortList(p.Subscriptions))
 	}
-	return p, result, errors.Join(err, checkRequirements(ctx, from, admin), checkDiskSpace(ctx, admin, p.Bytes))
+	return p, result, errors.Join(err, checkRequirements(ctx, from, admin), r.checkDiskSpace(p.Bytes))
 }
 
 func newCreatedMeanwhileError(name string) error {

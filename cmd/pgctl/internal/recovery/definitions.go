@@ -19,6 +19,7 @@ type definitions struct {
 	index      string // indexes and unique constraints
 	finish     string // attachment of partitions, triggers, foreign keys and policies
 	dependents []dependent
+	omitted    []string // the other objects that CASCADE has dropped
 }
 
 // dependent is an object that DROP TABLE ... CASCADE has removed together with a table.
@@ -57,7 +58,14 @@ func (r *Restorer) planDefinitions(ctx context.Context, from *source, live *pgx.
 			return d, err
 		}
 	}
-	d.dependents, err = r.planDependents(ctx, from, live, dropped)
+	var oids []uint32
+	for _, rel := range dropped {
+		oids = append(oids, rel.OID)
+	}
+	if d.omitted, err = queryValues[string](ctx, from.conn, omittedSQL, oids); err != nil {
+		return d, err
+	}
+	d.dependents, err = r.planDependents(ctx, from, live, oids)
 	return d, err
 }
 
@@ -95,14 +103,27 @@ func (r *Restorer) renderScript(ctx context.Context, archive []byte, args ...str
 	return script, err
 }
 
-// viewsSQL returns the relations $1 and the views that depend on them, directly or through other views.
-const viewsSQL = `
+// withViewsSQL selects the relations $1 and the views that depend on them, directly or through other views.
+const withViewsSQL = `
 WITH RECURSIVE selected (oid) AS (
 	SELECT unnest($1::oid[])
 	UNION SELECT ev_class FROM selected s
 	JOIN pg_depend ON (classid, refclassid, refobjid) = ('pg_rewrite'::regclass, 'pg_class'::regclass, s.oid)
 	JOIN pg_rewrite r ON r.oid = objid AND rulename = '_RETURN'
-)` + relationsSQL
+)`
+
+// omittedSQL describes the objects that depend on the tables $1 or their views, and belong to neither. It leaves out
+// constraints and publications, which planDependents restores.
+const omittedSQL = withViewsSQL + `, lost (class, id, part) AS (
+	SELECT 'pg_class'::regclass::oid, oid, 0 FROM selected
+	UNION SELECT classid, objid, objsubid FROM lost JOIN pg_depend ON (refclassid, refobjid) = (class, id) WHERE part = 0
+)
+SELECT pg_describe_object(class, id, part) FROM lost
+WHERE (class = ANY ('{pg_policy,pg_attrdef,pg_proc,pg_rewrite}'::regclass[]) OR part > 0 AND id NOT IN (TABLE selected)
+		OR class = 'pg_trigger'::regclass AND id IN (SELECT oid FROM pg_trigger WHERE NOT tgisinternal))
+	AND NOT EXISTS (SELECT FROM pg_depend WHERE (classid, objid, refclassid) = (class, id, 'pg_class'::regclass)
+		AND deptype IN ('a', 'i') AND refobjid IN (TABLE selected))
+ORDER BY 1`
 
 // referencesSQL returns the foreign keys of other tables that refer to the tables $1, or to their partitioned tables.
 const referencesSQL = `
@@ -120,11 +141,7 @@ FROM pg_publication_rel JOIN pg_publication p ON p.oid = prpubid
 WHERE prrelid = ANY ($1::oid[]) AND NOT starts_with(pubname, '` + upgradePrefix + `') ORDER BY 1`
 
 // planDependents returns the publication entries, foreign keys and views that the live database has lost with the dropped tables.
-func (r *Restorer) planDependents(ctx context.Context, from *source, live *pgx.Conn, dropped []relation) ([]dependent, error) {
-	var oids []uint32
-	for _, rel := range dropped {
-		oids = append(oids, rel.OID)
-	}
+func (r *Restorer) planDependents(ctx context.Context, from *source, live *pgx.Conn, oids []uint32) ([]dependent, error) {
 	dependents, err := queryStructs[dependent](ctx, from.conn, publicationsSQL, oids)
 	if err != nil {
 		return nil, err
@@ -150,7 +167,7 @@ func (r *Restorer) planDependents(ctx context.Context, from *source, live *pgx.C
 // planViews returns one dependent for all lost views, because only pg_dump knows their order, and one for the rows of each
 // materialized view.
 func (r *Restorer) planViews(ctx context.Context, from *source, live *pgx.Conn, tables []uint32) ([]dependent, error) {
-	candidates, err := queryStructs[relation](ctx, from.conn, viewsSQL, tables)
+	candidates, err := queryStructs[relation](ctx, from.conn, withViewsSQL+relationsSQL, tables)
 	if err != nil {
 		return nil, err
 	}

@@ -25,6 +25,8 @@ type properties struct {
 	Tables        int
 	Unlogged      []string
 	Subscriptions []string
+
+	sequences []namedObject
 }
 
 // propertiesSQL reads the locale from JSON, because the names of the columns differ between versions.

@@ -13,6 +13,7 @@
 //	foreignkeys.go  the foreign key checks that replace PostgreSQL's triggers
 //	sequences.go    moving sequences forward
 //	usercode.go     triggers, rules and the search path of user-defined functions
+//	diskspace.go    leaving the primary enough disk space
 //	dump.go         running pg_dump and pg_restore
 //	archive.go      selecting the entries of a dump
 package recovery
@@ -29,9 +30,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
-	"golang.org/x/sys/unix"
 
-	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -51,6 +50,9 @@ type Restorer struct {
 	version  pgcluster.Version
 	progress func(step string)
 	lock     *pgx.Conn // holds the advisory lock that excludes other restores
+
+	dataDir     string
+	measureDisk func(dir string) (pgcluster.Disk, error)
 
 	unreplicated atomic.Bool // a commit has returned without the confirmation of the standbys
 }
@@ -88,10 +90,11 @@ func Open(ctx context.Context, primary Conninfo, progress func(step string)) (*R
 	if err != nil {
 		return nil, fmt.Errorf("connect to the primary: %w", err)
 	}
-	r := &Restorer{primary: primary, progress: progress, lock: conn}
+	r := &Restorer{primary: primary, progress: progress, lock: conn, measureDisk: measureDisk}
 	var locked bool
 	var major string
-	err = conn.QueryRow(ctx, "SELECT pg_try_advisory_lock($1), (current_setting('server_version_num')::int / 10000)::text", lockKey).Scan(&locked, &major)
+	err = conn.QueryRow(ctx, "SELECT pg_try_advisory_lock($1), (current_setting('server_version_num')::int / 10000)::text, current_setting('data_directory')",
+		lockKey).Scan(&locked, &major, &r.dataDir)
 	if err == nil && !locked {
 		err = errors.New("another restore of a database or table is running: wait until it has ended")
 	}
@@ -168,24 +171,6 @@ func (r *Restorer) commit(ctx context.Context, tx pgx.Tx) error {
 	return nil
 }
 
-// checkDiskSpace returns an error if the primary's data disk cannot take size more bytes and their WAL.
-func checkDiskSpace(ctx context.Context, conn *pgx.Conn, size int64) error {
-	dir, err := queryValue[string](ctx, conn, "SHOW data_directory")
-	if err != nil {
-		return err
-	}
-	var fs unix.Statfs_t
-	if err := unix.Statfs(dir, &fs); err != nil {
-		return fmt.Errorf("measure the free disk space in %s: %w", dir, err)
-	}
-	free, need := int64(fs.Bavail)*fs.Bsize, int64(pgcluster.RoomToRestore(uint64(size))) //nolint:gosec // sizes fit in both types
-	if free < need {
-		return fmt.Errorf("the restore needs %s in %s, but only %s is free: free some space, or put the temporary copy on another disk with --work-dir",
-			words.Size(need), dir, words.Size(free))
-	}
-	return nil
-}
-
 // source is a read-only transaction in the database from which a restore copies.
 type source struct {
 	conn     *pgx.Conn
@@ -251,6 +236,9 @@ func execAll(ctx context.Context, conn *pgx.Conn, statements ...string) error {
 	}
 	return nil
 }
+
+// identitySQL, followed by an OID, identifies an object in a cluster and in the cluster's backups, whatever its name.
+const identitySQL = `(SELECT system_identifier FROM pg_control_system()) || '/' || `
 
 func quoteName(parts ...string) string { return pgx.Identifier(parts).Sanitize() }
 

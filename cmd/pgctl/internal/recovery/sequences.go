@@ -3,6 +3,7 @@ package recovery
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/jackc/pgx/v5"
 )
@@ -29,10 +30,61 @@ WHERE seqrelid = $1::text::regclass AND $2 BETWEEN seqmin AND seqmax
 	return nil
 }
 
-// readSequences returns the positions of all sequences in a database. An unused sequence has Called set to false.
-func readSequences(ctx context.Context, conn *pgx.Conn) ([]sequenceState, error) {
-	return queryStructs[sequenceState](ctx, conn,
-		"SELECT format('%I.%I', schemaname, sequencename), coalesce(last_value, start_value), last_value IS NOT NULL FROM pg_sequences")
+// namedObject is an object's identity, as identitySQL defines it, with its qualified and quoted name.
+type namedObject struct{ Identity, Name string }
+
+const sequenceNamesSQL = `SELECT ` + identitySQL + `oid, oid::regclass::text FROM pg_class WHERE relkind = 'S' AND relpersistence <> 't' ORDER BY 2`
+
+// sequence is the state of a sequence, with its identity and its limits.
+type sequence struct {
+	sequenceState
+
+	Identity string
+	Min, Max int64
+}
+
+// readSequences returns all sequences of a database. An unused sequence has Called set to false.
+func readSequences(ctx context.Context, conn *pgx.Conn) ([]sequence, error) {
+	return queryStructs[sequence](ctx, conn, `
+SELECT oid::regclass::text, coalesce(value, seqstart), value IS NOT NULL, `+identitySQL+`oid, seqmin, seqmax
+FROM (SELECT c.oid, s.*, pg_sequence_last_value(c.oid) AS value FROM pg_sequence s JOIN pg_class c ON c.oid = seqrelid WHERE relpersistence <> 't') s
+ORDER BY 1`)
+}
+
+// advanceStagedSequences moves the sequences of the staging database forward to those of the live database. The source's
+// identities find the sequences that were renamed since. It returns the sequences that have no usable live position.
+func (r *Restorer) advanceStagedSequences(ctx context.Context, sources []namedObject, live []sequence) (behind []string, err error) {
+	staged, err := r.connectToPrimary(ctx, stagingDatabase)
+	if err != nil {
+		return nil, err
+	}
+	defer staged.Close(ctx)
+	restored, err := readSequences(ctx, staged)
+	if err != nil {
+		return nil, err
+	}
+	earlierNames, successors := map[string]string{}, map[string][]sequence{}
+	for _, s := range sources {
+		earlierNames[s.Identity] = s.Name
+	}
+	for _, s := range live {
+		for _, name := range slices.Compact([]string{s.Name, earlierNames[s.Identity]}) {
+			successors[name] = append(successors[name], s)
+		}
+	}
+	var positions []sequenceState
+	for _, s := range restored {
+		exceeds := func(l sequence) bool { return l.Called && (l.Value < s.Min || l.Value > s.Max) }
+		if len(successors[s.Name]) == 0 || slices.ContainsFunc(successors[s.Name], exceeds) {
+			behind = append(behind, s.Name)
+		}
+		for _, l := range successors[s.Name] {
+			if l.Name = s.Name; l.Called && l.sequenceState != s.sequenceState {
+				positions = append(positions, l.sequenceState)
+			}
+		}
+	}
+	return behind, pgx.BeginFunc(ctx, staged, func(pgx.Tx) error { return advanceSequences(ctx, staged, positions) })
 }
 
 // columnSequence is a sequence that a column owns or takes its default from.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -21,8 +21,11 @@ const (
 
 // swapDatabase gives the staging database its final name, and renames the live database if there is one. Both happen in one
 // transaction, so an interruption at any point leaves the live database open under its name.
-func (r *Restorer) swapDatabase(ctx context.Context, admin *pgx.Conn, p properties, result *DatabaseResult) error {
+func (r *Restorer) swapDatabase(ctx context.Context, from *source, admin *pgx.Conn, p properties, result *DatabaseResult) (err error) {
 	r.progress("switching to the restored database")
+	if p.sequences, err = queryStructs[namedObject](ctx, from.conn, sequenceNamesSQL); err != nil {
+		return err
+	}
 	for attempt := 1; ; attempt++ {
 		live, err := r.InspectDatabase(ctx, result.Database)
 		if err != nil {
@@ -50,7 +53,7 @@ func (r *Restorer) trySwap(ctx context.Context, admin *pgx.Conn, p properties, r
 		return err
 	}
 	if result.KeptAs != "" {
-		if err := r.retireDatabase(ctx, admin, result); err != nil {
+		if err := r.retireDatabase(ctx, admin, p, result); err != nil {
 			return fmt.Errorf("rename the live database: %w", err)
 		}
 	}
@@ -65,8 +68,8 @@ func (r *Restorer) trySwap(ctx context.Context, admin *pgx.Conn, p properties, r
 
 // retireDatabase renames and closes the live database. It carries the final positions of the database's sequences over to
 // the staging database, because other systems may know the IDs that were issued after the restore target.
-func (r *Restorer) retireDatabase(ctx context.Context, admin *pgx.Conn, result *DatabaseResult) error {
-	var positions []sequenceState
+func (r *Restorer) retireDatabase(ctx context.Context, admin *pgx.Conn, p properties, result *DatabaseResult) error {
+	var positions []sequence
 	reader, readErr := r.connectToPrimary(ctx, result.Database) // The database may be too damaged to read.
 	if readErr == nil {
 		defer reader.Close(ctx)
@@ -82,32 +85,13 @@ func (r *Restorer) retireDatabase(ctx context.Context, admin *pgx.Conn, result *
 	}
 	if readErr != nil {
 		result.Warnings = append(result.Warnings, "sequences may issue IDs a second time, because those of the replaced database could not be read: "+readErr.Error())
-	}
-	if err := r.advanceStagedSequences(ctx, positions); err != nil {
+	} else if behind, err := r.advanceStagedSequences(ctx, p.sequences, positions); err != nil {
 		return err
+	} else if len(behind) > 0 {
+		result.Warnings = append(result.Warnings, "these sequences may issue IDs a second time, because the replaced database lacks them "+
+			"or has a value beyond their limits: "+strings.Join(behind, ", "))
 	}
 	return execAll(ctx, admin, "ALTER DATABASE "+quoteName(result.KeptAs)+" ALLOW_CONNECTIONS false IS_TEMPLATE false")
-}
-
-func (r *Restorer) advanceStagedSequences(ctx context.Context, positions []sequenceState) error {
-	staged, err := r.connectToPrimary(ctx, stagingDatabase)
-	if err != nil {
-		return err
-	}
-	defer staged.Close(ctx)
-	restored, err := readSequences(ctx, staged)
-	if err != nil {
-		return err
-	}
-	byName := map[string]sequenceState{}
-	for _, s := range restored {
-		byName[s.Name] = s
-	}
-	positions = slices.DeleteFunc(positions, func(s sequenceState) bool {
-		current, exists := byName[s.Name]
-		return !exists || !s.Called || current == s
-	})
-	return pgx.BeginFunc(ctx, staged, func(pgx.Tx) error { return advanceSequences(ctx, staged, positions) })
 }
 
 const (

@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -21,7 +22,8 @@ type relation struct {
 	Populated     bool
 	Parent        uint32 // the partitioned table of a partition, or 0
 	Bytes         int64
-	Rows          int64 // an estimate, or a negative number
+	Rows          int64  // an estimate, or a negative number
+	Identity      string // see identitySQL
 }
 
 const (
@@ -33,7 +35,8 @@ const (
 // relationsSQL describes the relations in a preceding query named selected.
 const relationsSQL = `
 SELECT c.oid, c.oid::regclass::text, nspname::text, relname::text, relkind::text, relpersistence = 'u', relispopulated,
-	coalesce((SELECT inhparent FROM pg_inherits WHERE inhrelid = c.oid AND relispartition), 0), pg_total_relation_size(c.oid), reltuples::bigint
+	coalesce((SELECT inhparent FROM pg_inherits WHERE inhrelid = c.oid AND relispartition), 0), pg_total_relation_size(c.oid), reltuples::bigint,
+	` + identitySQL + `c.oid
 FROM selected JOIN pg_class c USING (oid) JOIN pg_namespace n ON n.oid = relnamespace ORDER BY c.oid`
 
 // findTableSQL finds the relations with the name $1, with or without a schema and with or without quotes.
@@ -89,7 +92,8 @@ type table struct {
 	retyped  []string // the columns whose type has changed
 	key      string   // the condition that a live row l has the key of a source row s; empty to compare whole rows
 
-	change TableChange
+	subscriptions []string // the subscriptions that write to the live table
+	change        TableChange
 }
 
 // onlyTable returns a table for a FROM clause that includes its partitions, but not its inheritance children.
@@ -105,10 +109,36 @@ func readLiveKind(ctx context.Context, live *pgx.Conn, name string) (string, err
 	return queryValue[string](ctx, live, "SELECT coalesce((SELECT relkind::text FROM pg_class WHERE oid = to_regclass($1)), '')", name)
 }
 
+// checkPlace returns an error if the live database has the relation under another name, or no longer as a partition. A
+// restore would otherwise create a second copy of its rows.
+func checkPlace(ctx context.Context, live *pgx.Conn, rel relation, withParent bool) error {
+	var name string
+	var isPartition bool
+	switch err := live.QueryRow(ctx, "SELECT oid::regclass::text, relispartition FROM pg_class WHERE oid = $1 AND "+identitySQL+"oid = $2",
+		rel.OID, rel.Identity).Scan(&name, &isPartition); {
+	case errors.Is(err, pgx.ErrNoRows):
+		return nil
+	case err != nil:
+		return err
+	case withParent && !isPartition:
+		return fmt.Errorf("%s is no longer a partition: attach it again first, or name each partition to restore with --table", name)
+	case name == rel.Name:
+		return nil
+	}
+	if kind, err := readLiveKind(ctx, live, rel.Name); err != nil || kind != "" { // Another table has taken its place.
+		return err
+	}
+	return fmt.Errorf("table %s is now named %s: rename it back first, or restore the database under another name with --as", rel.Name, name)
+}
+
 // groupTables decides which relations to create and which to compare.
 func groupTables(ctx context.Context, live *pgx.Conn, relations []relation) ([]*table, error) {
 	byOID := map[uint32]*table{}
 	for i, rel := range relations {
+		withParent := slices.ContainsFunc(relations, func(parent relation) bool { return parent.OID == rel.Parent })
+		if err := checkPlace(ctx, live, rel, withParent); err != nil {
+			return nil, err
+		}
 		kind, err := readLiveKind(ctx, live, rel.Name)
 		if err != nil {
 			return nil, err

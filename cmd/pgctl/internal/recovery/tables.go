@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -153,8 +154,35 @@ func (x *tableRestore) plan(ctx context.Context, r *Restorer) error {
 	if x.published, err = queryValue[bool](ctx, x.live, "SELECT EXISTS (SELECT FROM pg_publication WHERE puballtables)"); err != nil {
 		return err
 	}
-	return checkDiskSpace(ctx, x.live, size)
+	if x.Where != "" {
+		if err := r.useLiveTimeSettings(ctx, x.from, x.Database); err != nil {
+			return err
+		}
+	}
+	return r.checkDiskSpace(size)
 }
+
+// useLiveTimeSettings makes the source read the dates and times in a condition as the live database does by default. The
+// output format stays ISO, which is unambiguous.
+func (r *Restorer) useLiveTimeSettings(ctx context.Context, from *source, database string) error {
+	settings := r.primarySettings()
+	delete(settings, "timezone")
+	delete(settings, "datestyle")
+	conn, err := connect(ctx, r.primary.With("dbname", database), settings, nil)
+	if err != nil {
+		return err
+	}
+	defer conn.Close(ctx)
+	_, err = from.conn.Exec(ctx, "SELECT set_config('timezone', $1, true), set_config('datestyle', 'ISO,' || split_part($2, ',', 2), true)",
+		conn.PgConn().ParameterStatus("TimeZone"), conn.PgConn().ParameterStatus("DateStyle"))
+	return err
+}
+
+// subscriptionsSQL lists the subscriptions that write to the table $1, its partitions or its parents.
+const subscriptionsSQL = `
+SELECT DISTINCT quote_ident(subname) FROM pg_subscription s JOIN pg_subscription_rel ON srsubid = s.oid
+WHERE NOT starts_with(subname, '` + upgradePrefix + `') AND srrelid IN (
+	SELECT $1::text::regclass UNION SELECT relid FROM pg_partition_tree($1::text::regclass) UNION SELECT relid FROM pg_partition_ancestors($1::text::regclass))`
 
 func (x *tableRestore) planTable(ctx context.Context, t *table) error {
 	warnings, err := t.planColumns(ctx, x.from, x.live, x.MissingRows)
@@ -173,6 +201,9 @@ func (x *tableRestore) planTable(ctx context.Context, t *table) error {
 		if err := t.planKey(ctx, x.live, x.WithoutKey); err != nil {
 			return err
 		}
+	}
+	if t.subscriptions, err = queryValues[string](ctx, x.live, subscriptionsSQL, t.Name); err != nil {
+		return err
 	}
 	triggers, err := queryStructs[override](ctx, x.live, tableTriggersSQL, t.Name)
 	if err != nil {
@@ -357,9 +388,12 @@ func (x *tableRestore) createDependents(ctx context.Context) error {
 
 // summarize completes the result.
 func (x *tableRestore) summarize() {
-	var cascaded []string
+	var cascaded, subscribed []string
 	for _, t := range x.tables {
 		x.result.Tables = append(x.result.Tables, t.change)
+		if len(t.subscriptions) > 0 && t.change.Removed > 0 {
+			subscribed = append(subscribed, fmt.Sprintf("%s (subscription %s)", t.Name, words.ShortList(t.subscriptions)))
+		}
 		for _, k := range x.foreignKeys[t] {
 			selected := slices.ContainsFunc(x.tables, func(other *table) bool { return other.Name == k.Child })
 			if k.Incoming && k.Cascades && t.change.Inserted > 0 && !selected && !slices.Contains(cascaded, k.Child) {
@@ -370,6 +404,14 @@ func (x *tableRestore) summarize() {
 	if len(cascaded) > 0 {
 		x.result.Warnings = append(x.result.Warnings,
 			"deletions cascade to tables that are not part of this restore, so those tables may need a restore too: "+words.ShortList(cascaded))
+	}
+	if len(subscribed) > 0 {
+		x.result.Warnings = append(x.result.Warnings,
+			"a publisher does not send the removed rows again, so compare these tables with their publishers: "+words.ShortList(subscribed))
+	}
+	if omitted := x.definitions.omitted; len(omitted) > 0 {
+		x.result.Warnings = append(x.result.Warnings,
+			"these objects depended on the dropped tables and are not restored, so copy their definitions from a restore with --as: "+strings.Join(omitted, ", "))
 	}
 	if x.published && x.result.KeptSchema != "" {
 		x.result.Warnings = append(x.result.Warnings,

@@ -1,0 +1,67 @@
+package recovery_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/recovery"
+	"github.com/xpd-platform/xpd/internal/pgtest"
+)
+
+func expectWarning(t *testing.T, warnings []string, parts ...string) {
+	t.Helper()
+	for _, part := range parts {
+		if !strings.Contains(strings.Join(warnings, "\n"), part) {
+			t.Errorf("no warning contains %q: %q", part, warnings)
+		}
+	}
+}
+
+// The live database is a copy of the source, so its objects have the same OIDs, as after the restore of a backup.
+func TestRestore_afterMigrations(t *testing.T) {
+	t.Parallel()
+	primary := recovery.Conninfo(pgtest.NewCluster(t, 1).DSN(0))
+	then, live := primary.With("dbname", "earlier"), primary.With("dbname", "shop")
+	execute(t, primary, "CREATE DATABASE earlier TEMPLATE template0")
+	execute(t, then, `
+CREATE TABLE renamed (id serial); CREATE TABLE widened (id serial); CREATE SEQUENCE dropped;
+CREATE TABLE logs (year int) PARTITION BY LIST (year);
+CREATE TABLE logs_2025 PARTITION OF logs FOR VALUES IN (2025); CREATE TABLE other_logs PARTITION OF logs DEFAULT;
+CREATE TABLE visits (id int PRIMARY KEY, at timestamptz, day date);
+INSERT INTO visits VALUES (1, '2026-06-01 23:30Z', '2026-03-04'), (2, '2026-06-01 12:00Z', '2026-04-03'), (3, '2026-06-01 12:00Z', '2026-03-04');
+CREATE TABLE owners (id serial); CREATE POLICY own ON owners USING (id > 0);
+CREATE TABLE shares (id int DEFAULT nextval('owners_id_seq')); CREATE POLICY known ON shares AS RESTRICTIVE USING (id IN (TABLE owners));
+CREATE FUNCTION list_owners() RETURNS SETOF owners LANGUAGE sql AS 'TABLE owners'; CREATE VIEW all_owners AS TABLE owners`)
+	execute(t, primary, "CREATE DATABASE shop TEMPLATE earlier", "ALTER DATABASE shop SET timezone = 'Europe/Berlin'", "ALTER DATABASE shop SET datestyle = 'SQL, DMY'")
+	execute(t, live, `
+ALTER TABLE renamed RENAME TO new_name; ALTER SEQUENCE renamed_id_seq RENAME TO new_name_id_seq; SELECT setval('new_name_id_seq', 5000);
+ALTER SEQUENCE widened_id_seq AS bigint; SELECT setval('widened_id_seq', 3000000000); DROP SEQUENCE dropped;
+ALTER TABLE logs DETACH PARTITION logs_2025; DELETE FROM visits; DROP TABLE owners CASCADE`)
+	s := &shops{t: t, then: then, live: live, name: "shop", restorer: open(t, primary, nil)}
+
+	_, err := s.restore(t.Context(), wholeTables("renamed"))
+	expectError(t, err, "public.renamed is now named public.new_name")
+	_, err = s.restore(t.Context(), wholeTables("logs"))
+	expectError(t, err, "public.logs_2025 is no longer a partition")
+
+	request := missingRows("visits")
+	request.Where = "at::date = '2026-06-02' OR day = '03/04/2026'"
+	_, err = s.restore(t.Context(), request)
+	must(t, err)
+	expectValue(t, live, "SELECT concat(id, '/', at = '2026-06-01 23:30Z', '/', day = '2026-04-03') FROM visits ORDER BY id", "1/t/f 2/f/t")
+
+	tables, err := s.restore(t.Context(), wholeTables("owners"))
+	must(t, err)
+	expectWarning(t, tables.Warnings, ": default value for column id of table public.shares, function public.list_owners(), policy known on table public.shares")
+
+	execute(t, live, "CREATE SUBSCRIPTION feed CONNECTION '' PUBLICATION p WITH (connect = false, slot_name = NONE)",
+		"INSERT INTO pg_subscription_rel SELECT oid, 'visits'::regclass, 'r' FROM pg_subscription", "INSERT INTO visits VALUES (4)")
+	tables, err = s.restore(t.Context(), wholeTables("visits"))
+	must(t, err)
+	expectWarning(t, tables.Warnings, "public.visits (subscription feed)")
+
+	database, err := s.restorer.RestoreDatabase(t.Context(), then, recovery.DatabaseRequest{Name: "shop", Replace: true})
+	must(t, err)
+	expectValue(t, live, "SELECT nextval('renamed_id_seq')", "5001")
+	expectWarning(t, database.Warnings, ": public.dropped, public.widened_id_seq")
+}
