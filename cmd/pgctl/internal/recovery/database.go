@@ -47,6 +47,7 @@ SELECT datconnlimit = -2,
 	(SELECT count(*) FROM pg_stat_activity WHERE datid = d.oid AND backend_type = 'client backend'),
 	ARRAY(SELECT quote_literal(gid) FROM pg_prepared_xacts WHERE database = datname ORDER BY 1),
 	ARRAY(SELECT quote_ident(subname) FROM pg_subscription WHERE subdbid = d.oid AND subenabled ORDER BY 1),
+	ARRAY(SELECT quote_ident(subname) FROM pg_subscription WHERE subdbid = d.oid AND NOT subenabled ORDER BY 1),
 	ARRAY(SELECT slot_name::text FROM pg_replication_slots WHERE datoid = d.oid AND NOT starts_with(slot_name, '` + upgradePrefix + `') ORDER BY 1)
 FROM pg_database d WHERE datname = $1`
 
@@ -57,8 +58,8 @@ func (r *Restorer) InspectDatabase(ctx context.Context, name string) (LiveDataba
 	}
 	live := LiveDatabase{Exists: true}
 	var invalid bool
-	var prepared, subscriptions, slots []string
-	switch err := r.lock.QueryRow(ctx, liveDatabaseSQL, name).Scan(&invalid, &live.Sessions, &prepared, &subscriptions, &slots); {
+	var prepared, subscriptions, disabled, slots []string
+	switch err := r.lock.QueryRow(ctx, liveDatabaseSQL, name).Scan(&invalid, &live.Sessions, &prepared, &subscriptions, &disabled, &slots); {
 	case errors.Is(err, pgx.ErrNoRows):
 		return LiveDatabase{}, nil
 	case err != nil:
@@ -72,6 +73,10 @@ func (r *Restorer) InspectDatabase(ctx context.Context, name string) (LiveDataba
 	case len(slots) > 0:
 		live.Warnings = append(live.Warnings, "these logical replication slots stay with the replaced database and retain WAL until you drop them, "+
 			"and their consumers must start from scratch: "+words.ShortList(slots))
+	}
+	if len(disabled) > 0 {
+		live.Warnings = append(live.Warnings, "these subscriptions stay with the replaced database, and their publishers retain WAL until you open "+
+			"that database with ALLOW_CONNECTIONS true and run DROP SUBSCRIPTION there: "+words.ShortList(disabled))
 	}
 	return live, nil
 }

@@ -16,8 +16,9 @@ type foreignKey struct {
 	Name               string
 	Child, ChildKind   string
 	Parent, ParentKind string
-	Outgoing, Incoming bool   // the restored table has the referencing rows, the referenced rows, or both
-	Cascades           bool   // deleting a referenced row deletes or changes the referencing rows
+	Outgoing, Incoming bool // the restored table has the referencing rows, the referenced rows, or both
+	Cascades           bool // deleting a referenced row deletes or changes the referencing rows
+	Validated          bool
 	Match              string // the condition that c refers to p
 	Applies            string // the condition that c must have a referenced row
 	Columns, Values    string // the referencing columns, for a message and as an expression
@@ -29,7 +30,7 @@ WITH family (oid) AS (
 	SELECT $1::text::regclass UNION SELECT relid FROM pg_partition_tree($1::text::regclass) UNION SELECT relid FROM pg_partition_ancestors($1::text::regclass)
 )
 SELECT quote_ident(conname), conrelid::regclass::text, child.relkind::text, confrelid::regclass::text, parent.relkind::text,
-	conrelid IN (SELECT oid FROM family), confrelid IN (SELECT oid FROM family), confdeltype NOT IN ('a', 'r'), k.*
+	conrelid IN (SELECT oid FROM family), confrelid IN (SELECT oid FROM family), confdeltype NOT IN ('a', 'r'), convalidated, k.*
 FROM pg_constraint f JOIN pg_class child ON child.oid = conrelid JOIN pg_class parent ON parent.oid = confrelid, LATERAL (
 	SELECT string_agg(format('p.%I OPERATOR(%s.%s) c.%I%s', p.attname, oprnamespace::regnamespace, oprname, c.attname,
 			CASE WHEN p.attcollation NOT IN (0, c.attcollation) AND c.attcollation <> 0 THEN ' COLLATE ' || p.attcollation::regcollation::text END), ' AND '),
@@ -51,6 +52,10 @@ func (k foreignKey) check(ctx context.Context, live *pgx.Conn, t *table) error {
 		key, err := k.findOrphan(ctx, live, "(c.tableoid, c.ctid) IN (SELECT * FROM "+insertedRows+")", "FOR KEY SHARE")
 		if err != nil {
 			return err
+		}
+		if key != "" && !k.Validated {
+			return fmt.Errorf("a restored row of %s would violate foreign key %s, because %s has no row for %s: the key is NOT VALID, "+
+				"so if the row is older than the key, drop the key for the restore, and otherwise add --table %[3]s", k.Child, k.Name, k.Parent, key)
 		}
 		if key != "" {
 			return fmt.Errorf("a restored row of %s would violate foreign key %s, because %s has no row for %s: restore both tables together by adding --table %[3]s",

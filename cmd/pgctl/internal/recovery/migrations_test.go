@@ -25,8 +25,8 @@ func TestRestore_afterMigrations(t *testing.T) {
 	execute(t, primary, "CREATE DATABASE earlier TEMPLATE template0")
 	execute(t, then, `
 CREATE TABLE renamed (id serial); CREATE TABLE widened (id serial); CREATE SEQUENCE dropped;
-CREATE TABLE logs (year int) PARTITION BY LIST (year);
-CREATE TABLE logs_2025 PARTITION OF logs FOR VALUES IN (2025); CREATE TABLE other_logs PARTITION OF logs DEFAULT;
+CREATE TABLE logs (id int GENERATED ALWAYS AS IDENTITY, year int, PRIMARY KEY (id, year)) PARTITION BY LIST (year);
+CREATE TABLE logs_2025 PARTITION OF logs FOR VALUES IN (2025); CREATE TABLE other_logs PARTITION OF logs DEFAULT; INSERT INTO logs (year) VALUES (1), (1);
 CREATE TABLE visits (id int PRIMARY KEY, at timestamptz, day date);
 INSERT INTO visits VALUES (1, '2026-06-01 23:30Z', '2026-03-04'), (2, '2026-06-01 12:00Z', '2026-04-03'), (3, '2026-06-01 12:00Z', '2026-03-04');
 CREATE TABLE owners (id serial); CREATE POLICY own ON owners USING (id > 0);
@@ -36,13 +36,17 @@ CREATE FUNCTION list_owners() RETURNS SETOF owners LANGUAGE sql AS 'TABLE owners
 	execute(t, live, `
 ALTER TABLE renamed RENAME TO new_name; ALTER SEQUENCE renamed_id_seq RENAME TO new_name_id_seq; SELECT setval('new_name_id_seq', 5000);
 ALTER SEQUENCE widened_id_seq AS bigint; SELECT setval('widened_id_seq', 3000000000); DROP SEQUENCE dropped;
-ALTER TABLE logs DETACH PARTITION logs_2025; DELETE FROM visits; DROP TABLE owners CASCADE`)
+ALTER TABLE logs DETACH PARTITION logs_2025; TRUNCATE logs RESTART IDENTITY; DELETE FROM visits; DROP TABLE owners CASCADE`)
 	s := &shops{t: t, then: then, live: live, name: "shop", restorer: open(t, primary, nil)}
 
 	_, err := s.restore(t.Context(), wholeTables("renamed"))
 	expectError(t, err, "public.renamed is now named public.new_name")
 	_, err = s.restore(t.Context(), wholeTables("logs"))
 	expectError(t, err, "public.logs_2025 is no longer a partition")
+
+	_, err = s.restore(t.Context(), missingRows("other_logs"))
+	must(t, err)
+	expectValue(t, live, "INSERT INTO logs (year) VALUES (1) RETURNING id", "3")
 
 	request := missingRows("visits")
 	request.Where = "at::date = '2026-06-02' OR day = '03/04/2026'"
@@ -63,5 +67,5 @@ ALTER TABLE logs DETACH PARTITION logs_2025; DELETE FROM visits; DROP TABLE owne
 	database, err := s.restorer.RestoreDatabase(t.Context(), then, recovery.DatabaseRequest{Name: "shop", Replace: true})
 	must(t, err)
 	expectValue(t, live, "SELECT nextval('renamed_id_seq')", "5001")
-	expectWarning(t, database.Warnings, ": public.dropped, public.widened_id_seq")
+	expectWarning(t, database.Warnings, ": public.dropped, public.widened_id_seq", "DROP SUBSCRIPTION there: feed")
 }

@@ -90,15 +90,17 @@ func (r *Restorer) advanceStagedSequences(ctx context.Context, sources []namedOb
 // columnSequence is a sequence that a column owns or takes its default from.
 type columnSequence struct{ Column, Sequence string }
 
+// columnSequencesSQL covers the table $1 and its parents, because a partition takes its identity column's values from there.
 const columnSequencesSQL = `
-SELECT quote_ident(attname), s.oid::regclass::text
+WITH family (oid) AS (SELECT $1::text::regclass::oid UNION SELECT relid FROM pg_partition_ancestors($1::text::regclass))
+SELECT DISTINCT quote_ident(attname), s.oid::regclass::text
 FROM (
-	SELECT refobjsubid, objid FROM pg_depend WHERE (classid, refclassid, refobjid) = ('pg_class'::regclass, 'pg_class'::regclass, $1::text::regclass)
-	UNION SELECT adnum, refobjid FROM pg_attrdef a JOIN pg_depend ON (classid, objid, refclassid) = (a.tableoid, a.oid, 'pg_class'::regclass)
-	WHERE adrelid = $1::text::regclass
-) uses (number, sequence)
+	SELECT refobjid, refobjsubid, objid FROM pg_depend WHERE (classid, refclassid) = ('pg_class'::regclass, 'pg_class'::regclass) AND refobjid IN (TABLE family)
+	UNION SELECT adrelid, adnum, refobjid FROM pg_attrdef a JOIN pg_depend ON (classid, objid, refclassid) = (a.tableoid, a.oid, 'pg_class'::regclass)
+	WHERE adrelid IN (TABLE family)
+) uses (rel, number, sequence)
 JOIN pg_class s ON s.oid = sequence AND relkind = 'S'
-JOIN pg_attribute ON (attrelid, attnum) = ($1::text::regclass, number)`
+JOIN pg_attribute ON (attrelid, attnum) = (rel, number)`
 
 // planSequences returns the positions that the live sequences of a table must at least have. It matches sequences by
 // column, because a table that was created again may have a sequence with another name.
