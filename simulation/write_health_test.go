@@ -58,6 +58,32 @@ func TestAPIWrites(t *testing.T) { //nolint:tparallel // The subtests share a cl
 		must(t, assign("known"))
 	})
 
+	t.Run("leave the node ready if only events fail", func(t *testing.T) { //nolint:paralleltest // see above
+		_, err := admin.Exec(ctx, "ALTER TABLE event ADD CONSTRAINT rejects_events CHECK (false) NOT VALID")
+		must(t, err)
+		record := func() error {
+			ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+			defer cancel()
+			_, err := api.Record(ctx, []client.Event{{Unit: client.Unit{Type: "user", ID: "known"}, Type: "view"}})
+			return err
+		}
+		must(t, poll.Until(ctx, 200*time.Millisecond, func(ctx context.Context) (bool, error) {
+			_ = record() // The finding shows that the request has failed.
+			status, err := api.Cluster(ctx)
+			return slices.ContainsFunc(status.Findings, func(f failover.Finding) bool { return strings.Contains(f.Problem, "rejects_events") }), err
+		}))
+		if code, text := c.Get(ctx, primary, "/ready"); code != http.StatusOK {
+			t.Errorf("/ready responds with %d %s", code, text)
+		}
+		_, err = admin.Exec(ctx, "ALTER TABLE event DROP CONSTRAINT rejects_events")
+		must(t, err)
+		must(t, record())
+		must(t, poll.Until(ctx, 200*time.Millisecond, func(ctx context.Context) (bool, error) {
+			status, err := api.Cluster(ctx)
+			return status.Level != failover.LevelNoWrites, err
+		}))
+	})
+
 	t.Run("are reported while they keep failing", func(t *testing.T) { //nolint:paralleltest // see above
 		must(t, assign("known"))
 		_, err := admin.Exec(ctx, "ALTER TABLE assignment ADD CONSTRAINT rejects_new_rows CHECK (false) NOT VALID")

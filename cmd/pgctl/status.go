@@ -116,7 +116,7 @@ func printVerdict(b *strings.Builder, c client.Cluster) {
 	case f.Problem != "" && c.Level == failover.LevelOK:
 		writeWrapped(b, "  ", "%s: writes are %s; %s", f.Severity, c.Writes, formatProblem(f))
 	case f.Problem != "":
-		writeWrapped(b, "  ", "%s: writes are %s; %s", c.Level, c.Writes, formatProblem(f))
+		writeWrapped(b, "  ", "%s: writes are %s; %s", strings.ReplaceAll(string(c.Level), "_", " "), c.Writes, formatProblem(f))
 	default:
 		writeWrapped(b, "  ", "%s: writes are %s", c.Level, c.Writes)
 	}

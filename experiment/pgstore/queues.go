@@ -17,7 +17,7 @@ type Queue struct {
 	Step    dbtrace.Step // the current phase of that transaction
 
 	Purpose  string             // what the queue does, such as "store events"
-	Merges   bool               // true for the queue of identity merges
+	Assigns  bool               // true for the queues that a request for treatments needs
 	Failures writehealth.Streak // the requests that have failed since the queue's last success
 }
 
@@ -27,7 +27,7 @@ func Queues(s *Store) []Queue {
 		s.lookups.status("look up assignments"), s.uncached.status("store assignments"), s.assignments.status("store assignments"),
 		s.exposures.status("store exposures"), s.events.status("store events"), s.aliases.status("merge identities"),
 	}
-	queues[0].Reads, queues[len(queues)-1].Merges = true, true
+	queues[0].Reads, queues[0].Assigns, queues[1].Assigns, queues[2].Assigns = true, true, true, true
 	return queues
 }
 

@@ -38,7 +38,7 @@ type writePath struct {
 	writehealth.Streak
 
 	purpose string // such as "store events"
-	// isVital is false for the rare kinds of write. One client's requests could make them fail on all nodes, which is no reason
+	// isVital is true for the writes that treatments need. The other kinds usually fail on all nodes at once, which is no reason
 	// for a load balancer to withhold treatments from users.
 	isVital bool
 }
@@ -47,10 +47,10 @@ type writePath struct {
 func (d *daemon) listWritePaths() []writePath {
 	var paths []writePath
 	for _, q := range pgstore.Queues(d.service.Store) {
-		paths = append(paths, writePath{q.Failures, q.Purpose, !q.Merges})
+		paths = append(paths, writePath{q.Failures, q.Purpose, q.Assigns})
 	}
 	for i, route := range writeRoutes {
-		paths = append(paths, writePath{d.requestStats.routes[i].Streak(), "serve " + route, isUnitRoute(route) && !strings.HasSuffix(route, "/batch")})
+		paths = append(paths, writePath{d.requestStats.routes[i].Streak(), "serve " + route, route == "/v1/treatments"})
 	}
 	return paths
 }
