@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
-	"sync"
 
 	"github.com/jackc/pgx/v5"
 
@@ -109,7 +107,9 @@ func (r *Restorer) RestoreDatabase(ctx context.Context, conninfo Conninfo, reque
 	}
 	err = execAll(ctx, admin, "CREATE DATABASE "+stagingDatabase+" TEMPLATE template0 CONNECTION LIMIT 0 "+p.CreateOptions)
 	if err == nil {
-		err = r.loadDatabase(ctx, from, p)
+		var warnings []string
+		warnings, err = r.loadDatabase(ctx, from, p)
+		result.Warnings = append(result.Warnings, warnings...)
 	}
 	if err == nil {
 		err = r.swapDatabase(ctx, from, admin, p, &result)
@@ -146,6 +146,12 @@ func (r *Restorer) planDatabase(ctx context.Context, from *source, admin *pgx.Co
 	if len(p.Subscriptions) > 0 {
 		result.Warnings = append(result.Warnings, "subscriptions are not restored, because they cannot resume at an earlier position: "+words.ShortList(p.Subscriptions))
 	}
+	if len(p.Extensions) > 0 {
+		result.Warnings = append(result.Warnings, "extensions are restored in their default versions: "+strings.Join(p.Extensions, ", "))
+	}
+	if len(p.Generated) > 0 {
+		result.Warnings = append(result.Warnings, generatedWarning+words.ShortList(p.Generated))
+	}
 	return p, result, errors.Join(err, checkRequirements(ctx, from, admin), r.checkDiskSpace(p.Bytes))
 }
 
@@ -154,6 +160,8 @@ func newCreatedMeanwhileError(name string) error {
 }
 
 const unloggedWarning = "backups and standbys do not have the rows of unlogged tables, so these tables are restored empty: "
+
+const generatedWarning = "generated columns are computed again, so these columns change if their functions were replaced after the rows were written: "
 
 // dropStaging drops the incomplete database, even if ctx has ended.
 func (r *Restorer) dropStaging(ctx context.Context) error {
@@ -168,88 +176,4 @@ func (r *Restorer) dropStaging(ctx context.Context) error {
 		return fmt.Errorf("cannot drop the incomplete database %s, which the next restore of a database will drop: %w", stagingDatabase, err)
 	}
 	return nil
-}
-
-// eventTriggerEntry matches the entries of event triggers in a table of contents.
-var eventTriggerEntry = regexp.MustCompile(`^\d+; \d+ \d+ ((COMMENT|SECURITY LABEL) - )?EVENT TRIGGER `)
-
-// loadDatabase fills the empty staging database. Event triggers are created last, so that they cannot fire.
-func (r *Restorer) loadDatabase(ctx context.Context, from *source, p properties) error {
-	path, err := from.readSearchPath(ctx)
-	if err != nil {
-		return err
-	}
-	searchPaths, err := queryStructs[override](ctx, from.conn, searchPathsSQL, path)
-	if err != nil {
-		return err
-	}
-	staged, err := r.connectToPrimary(ctx, stagingDatabase)
-	if err != nil {
-		return err
-	}
-	defer staged.Close(ctx)
-	r.progress("creating the schema")
-	archive, err := collectOutput(r.dumpCommand(ctx, from, "--section=post-data"))
-	if err != nil {
-		return err
-	}
-	entries, err := r.listEntries(ctx, archive, "post-data")
-	if err != nil {
-		return err
-	}
-	eventTriggers, others := splitEntries(entries, eventTriggerEntry)
-	ignore := transferObserver{func([]byte) {}, func(string) {}}
-	if err := r.transfer(ctx, from, ignore, "--section=pre-data"); err != nil {
-		return err
-	}
-	err = withOverrides(ctx, staged, searchPaths, func() error {
-		observer := r.observeLoad(p.Tables)
-		if err := r.transfer(ctx, from, observer, "--section=data"); err != nil {
-			return err
-		}
-		if err := restoreEntries(r.restoreCommand(ctx, stagingDatabase), archive, others, observer.onMessage); err != nil {
-			return err
-		}
-		r.progress("collecting statistics")
-		return execAll(ctx, staged, "ANALYZE", "DROP PUBLICATION IF EXISTS "+upgradePrefix+"back")
-	})
-	if err != nil {
-		return err
-	}
-	if err := copyProperties(ctx, from, staged); err != nil {
-		return err
-	}
-	return restoreEntries(r.restoreCommand(ctx, stagingDatabase), archive, eventTriggers, ignore.onMessage)
-}
-
-// observeLoad returns an observer that reports the progress of loading the given number of tables.
-func (r *Restorer) observeLoad(tables int) transferObserver {
-	var mu sync.Mutex
-	var bytes int64
-	var started int
-	var current string // the table that is being loaded
-	report := func() {
-		if current != "" {
-			r.progress(fmt.Sprintf("copying rows: table %d of %d, %s, %s in total so far", started, max(started, tables), current, words.Size(bytes)))
-		}
-	}
-	return transferObserver{
-		onData: func(data []byte) {
-			mu.Lock()
-			defer mu.Unlock()
-			bytes += int64(len(data))
-			report()
-		},
-		onMessage: func(message string) {
-			mu.Lock()
-			defer mu.Unlock()
-			if name, ok := strings.CutPrefix(message, "processing data for table "); ok {
-				current, started = name, started+1
-				report()
-			} else if object, ok := strings.CutPrefix(message, "creating "); ok {
-				current = ""
-				r.progress("creating indexes and constraints: " + object)
-			}
-		},
-	}
 }

@@ -69,3 +69,34 @@ ALTER TABLE logs DETACH PARTITION logs_2025; TRUNCATE logs RESTART IDENTITY; DEL
 	expectValue(t, live, "SELECT nextval('renamed_id_seq')", "5001")
 	expectWarning(t, database.Warnings, ": public.dropped, public.widened_id_seq", "DROP SUBSCRIPTION there: feed")
 }
+
+// Each of these objects makes a plain pg_restore fail, or gets other values.
+func TestRestoreDatabase_loadsWhatPgRestoreRejects(t *testing.T) {
+	t.Parallel()
+	primary := recovery.Conninfo(pgtest.NewCluster(t, 1).DSN(0))
+	then, live := primary.With("dbname", "earlier"), primary.With("dbname", "shop")
+	execute(t, primary, "CREATE DATABASE earlier TEMPLATE template0", "CREATE ROLE app LOGIN", "ALTER DATABASE earlier SET quote_all_identifiers = on")
+	execute(t, then, `
+CREATE EXTENSION earthdistance CASCADE; CREATE EXTENSION unaccent; CREATE EXTENSION hstore VERSION '1.4';
+CREATE FUNCTION plain(text) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT unaccent($1)';
+CREATE TABLE places (id int PRIMARY KEY, name text, search text GENERATED ALWAYS AS (plain(name)) STORED, lat float8, lon float8);
+CREATE INDEX ON places USING gist (ll_to_earth(lat, lon)); INSERT INTO places (id, name, lat, lon) VALUES (1, 'Köln', 51, 7);
+CREATE TABLE offers (ends timestamptz CHECK (ends > now())); INSERT INTO offers VALUES (now() + '1 ms');
+CREATE TABLE notes AS SELECT generate_series(1, 2) AS n; CREATE POLICY first ON notes USING (n = 1);
+ALTER TABLE notes OWNER TO app, ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY;
+CREATE MATERIALIZED VIEW visible AS TABLE notes; ALTER MATERIALIZED VIEW visible OWNER TO app;
+CREATE MATERIALIZED VIEW broken AS SELECT 1 / (3 - count(*)) FROM notes; INSERT INTO notes VALUES (3); ALTER TABLE places OWNER TO app`)
+	s := &shops{t: t, then: then, live: live, name: "shop", restorer: open(t, primary, nil)}
+	result, err := s.restorer.RestoreDatabase(t.Context(), then, recovery.DatabaseRequest{Name: "shop"})
+	must(t, err)
+	expectWarning(t, result.Warnings, "instead of 1.4", "public.places.search", "division by zero", "public.broken")
+	expectValue(t, live, "SELECT concat_ws(' ', search, (SELECT count(*) FROM offers), (TABLE visible)) FROM places", "Koln 1 1")
+	expectValue(t, live, "SELECT count(proconfig) FROM pg_proc WHERE proname IN ('plain', 'll_to_earth')", "0")
+	_, err = connect(t, live).Exec(t.Context(), "INSERT INTO offers VALUES ('2000-01-01')")
+	expectError(t, err, "offers_ends_check")
+
+	execute(t, live, "UPDATE places SET lat = 0")
+	tables, err := s.restore(t.Context(), wholeTables("places"))
+	must(t, err)
+	expectValue(t, live.With("user", "app"), "SELECT lat FROM "+tables.Tables[0].KeptIn, "0")
+}

@@ -25,6 +25,8 @@ type properties struct {
 	Tables        int
 	Unlogged      []string
 	Subscriptions []string
+	Extensions    []string // the extensions whose default version is not the installed version
+	Generated     []string // the generated columns that call user-defined functions
 
 	sequences []namedObject
 }
@@ -41,7 +43,10 @@ SELECT concat_ws(' ',
 	pg_database_size(d.oid),
 	(SELECT count(*) FROM pg_class WHERE oid >= 16384 AND relkind = 'r' AND relpersistence <> 't'),
 	ARRAY(SELECT oid::regclass::text FROM pg_class WHERE relkind = 'r' AND relpersistence = 'u' ORDER BY 1),
-	ARRAY(SELECT quote_ident(subname) FROM pg_subscription WHERE subdbid = d.oid ORDER BY 1)
+	ARRAY(SELECT quote_ident(subname) FROM pg_subscription WHERE subdbid = d.oid ORDER BY 1),
+	ARRAY(SELECT format('%I %s instead of %s', name, default_version, installed_version) FROM pg_available_extensions
+		WHERE installed_version <> default_version ORDER BY 1),
+	ARRAY(SELECT format('%s.%I', attrelid::regclass, attname) FROM pg_attribute WHERE ` + callsUserCodeSQL + ` ORDER BY 1)
 FROM pg_database d, to_jsonb(d) j, quote_literal(coalesce(j ->> 'datlocale', j ->> 'daticulocale')) locale
 WHERE datname = current_database()`
 

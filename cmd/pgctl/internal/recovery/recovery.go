@@ -2,7 +2,8 @@
 // a temporary server on a restored backup. Applications see a restore completely or not at all, no trigger fires, and the
 // data that a restore replaces is kept. docs/internals/decisions/backups.md explains the design.
 //
-//	database.go     loading a database under a temporary name
+//	database.go     restoring a database under a temporary name
+//	load.go         loading the schema and the rows in stages
 //	properties.go   a database's locale, settings and privileges, and what it needs from the cluster
 //	swap.go         replacing the live database in one transaction
 //	cron.go         the extension pg_cron, which depends on the database's name
@@ -119,7 +120,7 @@ func (r *Restorer) Close(ctx context.Context) {
 // withCopySettings adds the settings with which every value has the same text form on both servers.
 func withCopySettings(settings map[string]string) map[string]string {
 	maps.Copy(settings, map[string]string{
-		"search_path": "pg_catalog", "row_security": "off", "lc_monetary": "C", "xmloption": "content", "array_nulls": "on",
+		"search_path": "pg_catalog", "row_security": "off", "lc_monetary": "C", "xmloption": "content", "array_nulls": "on", "quote_all_identifiers": "off",
 	})
 	return settings
 }

@@ -148,6 +148,12 @@ func (t *table) compareRows(ctx context.Context, live *pgx.Conn, missingRows boo
 	return nil
 }
 
+// ownerAccessSQL returns the statements that let the owner of the table $1 read the table $2. The owner's pg_dump would
+// otherwise fail from then on.
+const ownerAccessSQL = `
+SELECT unnest(ARRAY[format('GRANT USAGE ON SCHEMA %I TO %s', (parse_ident($2))[1], relowner::regrole), format('GRANT SELECT ON %s TO %s', $2, relowner::regrole)])
+FROM pg_class WHERE oid = $1::text::regclass`
+
 // applyDifferences moves the live rows that the source lacks into the table change.KeptIn, and inserts the missing rows.
 func (t *table) applyDifferences(ctx context.Context, live *pgx.Conn) error {
 	var statements []string
@@ -158,6 +164,11 @@ func (t *table) applyDifferences(ctx context.Context, live *pgx.Conn) error {
 			fmt.Sprintf("DELETE FROM %s l USING %s d WHERE %s", t.live, t.temporary("differences"), same),
 			"ANALYZE " + t.change.KeptIn,
 		}
+		grants, err := queryValues[string](ctx, live, ownerAccessSQL, t.Name, t.change.KeptIn)
+		if err != nil {
+			return err
+		}
+		statements = append(statements, grants...)
 	}
 	if t.change.Inserted > 0 {
 		statements = append(statements, fmt.Sprintf(

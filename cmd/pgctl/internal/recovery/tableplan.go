@@ -175,9 +175,10 @@ type column struct {
 	Name      string // quoted
 	Type      string
 	Generated bool
+	UserCode  bool // the generation expression calls a user-defined function
 }
 
-const columnsSQL = `SELECT quote_ident(attname), format_type(atttypid, atttypmod), attgenerated <> '' FROM pg_attribute
+const columnsSQL = `SELECT quote_ident(attname), format_type(atttypid, atttypmod), attgenerated <> '', ` + callsUserCodeSQL + ` FROM pg_attribute
 WHERE attrelid = $1::text::regclass AND attnum > 0 AND NOT attisdropped ORDER BY attnum`
 
 // planColumns matches the source's columns with the live columns by name, and returns warnings.
@@ -199,6 +200,9 @@ func (t *table) planColumns(ctx context.Context, from *source, live *pgx.Conn, m
 		if i >= 0 {
 			t.addColumn(c, now[i])
 			now = slices.Delete(now, i, i+1)
+		}
+		if c.UserCode {
+			warnings = append(warnings, generatedWarning+t.Name+"."+c.Name)
 		}
 		if c.Type == "oid" || strings.HasSuffix(c.Type, ".lo") {
 			warnings = append(warnings, fmt.Sprintf("large objects that column %s of %s refers to are not restored", c.Name, t.Name))

@@ -56,14 +56,22 @@ WHERE (rel = $1::text::regclass OR rel IN (SELECT relid FROM pg_partition_tree($
 // Functions in constraints, indexes, generated columns and materialized views run while rows are loaded. Many of them name
 // other objects without a schema, and would fail with the empty search path of pg_restore.
 
-// searchPathsSQL returns overrides that give each such function the search path $1, followed by the function's own schema.
+// callsUserCodeSQL is the condition that a row of pg_attribute is a generated column that calls a user-defined function.
+const callsUserCodeSQL = `attgenerated <> '' AND EXISTS (
+	SELECT FROM pg_attrdef a JOIN pg_depend used ON (used.classid, used.objid, used.refclassid) = (a.tableoid, a.oid, 'pg_proc'::regclass)
+	WHERE (adrelid, adnum) = (attrelid, attnum)
+		AND NOT EXISTS (SELECT FROM pg_depend WHERE (classid, objid, deptype) = (used.refclassid, used.refobjid, 'e')))`
+
+// searchPathsSQL returns overrides that give each such function the search path $1, followed by the function's own schema. It omits
+// the functions that the load may not create: those of pg_cron, and of an extension that gets another version.
 const searchPathsSQL = `
 SELECT format('ALTER FUNCTION %s SET search_path = %s, %s', p.oid::regprocedure, $1::text, pronamespace::regnamespace),
 	format('ALTER FUNCTION %s RESET search_path', p.oid::regprocedure)
 FROM pg_proc p JOIN pg_language l ON l.oid = prolang
 WHERE p.oid >= 16384 AND prokind = 'f' AND lanname NOT IN ('c', 'internal') AND prosqlbody IS NULL
 	AND NOT EXISTS (SELECT FROM unnest(proconfig) c WHERE starts_with(c, 'search_path='))
-	AND NOT EXISTS (SELECT FROM pg_depend WHERE (classid, objid, deptype) = (p.tableoid, p.oid, 'e'))
+	AND NOT EXISTS (SELECT FROM pg_depend JOIN pg_extension e ON e.oid = refobjid JOIN pg_available_extensions ON name = extname
+		WHERE (classid, objid, deptype) = (p.tableoid, p.oid, 'e') AND (default_version <> extversion OR extname = 'pg_cron'))
 	AND EXISTS (SELECT FROM pg_depend WHERE (refclassid, refobjid) = (p.tableoid, p.oid) AND classid <> 'pg_trigger'::regclass)`
 
 // readSearchPath returns the search path that applications probably have in the source database, as a list for SET.
