@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -47,6 +48,27 @@ func (e *env) withTimeout(ctx context.Context, defaultTimeout time.Duration) (co
 		defaultTimeout = e.timeout
 	}
 	return context.WithTimeout(ctx, defaultTimeout)
+}
+
+// preferConfirmedServer returns the --server nodes, starting with the first node that is in contact with the Raft leader. A
+// node that is cut off or has a full disk still responds, but would never show the progress of a change.
+func preferConfirmedServer(ctx context.Context, conn *clientflags.Connection, transport http.RoundTripper) []string {
+	if len(conn.Servers) < 2 {
+		return conn.Servers
+	}
+	ctx, cancel := context.WithTimeout(ctx, fallbackTimeout)
+	defer cancel()
+	for i, server := range conn.Servers {
+		attempt, stop := context.WithCancel(ctx)
+		var cluster client.Cluster
+		if c, err := conn.Client([]string{server}, &http.Client{Transport: noRetryTransport{transport, stop}}); err == nil {
+			cluster, _ = c.Cluster(attempt) // The command itself reports errors.
+		}
+		if stop(); cluster.Confirmed {
+			return slices.Concat(conn.Servers[i:], conn.Servers[:i])
+		}
+	}
+	return conn.Servers
 }
 
 // fetchCluster returns the cluster status, preferably from a node that is in contact with the Raft leader. It queries

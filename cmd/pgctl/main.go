@@ -164,6 +164,7 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 		return err
 	}
 	direct := &http.Client{Transport: conn.Transport()}
+	conn.Servers = preferConfirmedServer(ctx, conn, direct.Transport)
 	reader, err := conn.Client(conn.Servers, &http.Client{Transport: direct.Transport, Timeout: requestTimeout})
 	if err != nil {
 		return conn.Explain(err)

@@ -219,6 +219,16 @@ func TestStatus_prefersConfirmedNode(t *testing.T) {
 	}
 }
 
+func TestHistory_prefersConfirmedServer(t *testing.T) {
+	t.Parallel()
+	current, outdated := healthy(t), healthy(t)
+	outdated.leader = ""
+	current.state.History = append(current.state.History, failover.Event{At: wall, Epoch: 4, Kind: "switchover", Node: "n1", Reason: "latest"})
+	if got := pgctl(t.Context(), serve(t, outdated)+","+serve(t, current), nil, "history"); !strings.Contains(got.out, "latest") {
+		t.Errorf("the history lacks the latest event:\n%s%s", got.out, got.err)
+	}
+}
+
 func TestExplainReadError(t *testing.T) {
 	t.Parallel()
 	for _, args := range [][]string{{"status"}, {"history"}, {"dsn"}, {"switchover"}} {
