@@ -166,8 +166,11 @@ func (r *router) measureLag(o Observation) {
 	r.samples = slices.DeleteFunc(r.samples, func(s walSample) bool { return o.View.Now-s.at > r.maxLag })
 	seen := o.View.Reports[primary.Node]
 	sample := walSample{seen.At - seen.Report.AnsweredAgo, seen.Report.Position.LSN}
-	isNew := len(r.samples) == 0 || sample.at > r.samples[len(r.samples)-1].at
-	if isNew && seen.Report.Running() && seen.Report.Open == primary.Epoch {
+	isValid := seen.Report.Running() && seen.Report.Open == primary.Epoch
+	if o.View.Now-seen.At > time.Second {
+		sample, isValid = sampleSyncSet(o)
+	}
+	if isValid && (len(r.samples) == 0 || sample.at > r.samples[len(r.samples)-1].at) {
 		r.samples = append(r.samples, sample)
 	}
 	for id, standby := range o.View.Reports {
@@ -181,4 +184,19 @@ func (r *router) measureLag(o Observation) {
 			}
 		}
 	}
+}
+
+// sampleSyncSet stands in for the primary's report while its xpd is down and its PostgreSQL still streams. Every acknowledged
+// commit is on a member of the sync set, so the highest position of all members bounds these commits.
+func sampleSyncSet(o Observation) (sample walSample, isValid bool) {
+	sync := o.State.Sync.Durable
+	sample.at = o.View.Now
+	for _, id := range sync.Members {
+		seen := o.View.Reports[id]
+		if !seen.Report.Receiver.Streaming || seen.Report.Followed != o.State.Primary.Epoch {
+			return sample, false
+		}
+		sample.at, sample.lsn = min(sample.at, seen.At-seen.Report.AnsweredAgo), max(sample.lsn, seen.Report.Position.LSN)
+	}
+	return sample, sync.K > 0 && len(sync.Members) > 0
 }

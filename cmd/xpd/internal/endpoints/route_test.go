@@ -61,6 +61,14 @@ func TestRouter_standby(t *testing.T) {
 		o.View.Reports["n3"] = seen
 	}
 	losePrimary := func(o *Observation) { delete(o.View.Reports, "n1") }
+	losePrimaryXpd := func(o *Observation) {
+		losePrimary(o)
+		o.State.Sync.Durable = pgcluster.SyncSet{Members: []pgcluster.NodeID{"n2", "n3"}, K: 1}
+		for id, seen := range o.View.Reports {
+			seen.Report.Receiver.Streaming, seen.Report.Position.LSN = true, seen.Report.Replayed
+			o.View.Reports[id] = seen
+		}
+	}
 	lackLibrary := func(ids ...pgcluster.NodeID) func(*Observation) {
 		return func(o *Observation) {
 			for _, id := range ids {
@@ -88,6 +96,8 @@ func TestRouter_standby(t *testing.T) {
 		{"the library was just installed", 33, func(*Observation) {}, "n2"},
 		{"new sessions return to the local standby", 34, func(*Observation) {}, "n3"},
 		{"all standbys lack the library", 35, lackLibrary("n2", "n3"), "n3"},
+		{"the standbys stream while the primary's xpd is down", 50, losePrimaryXpd, "n3"},
+		{"a standby stops replaying meanwhile", 61, func(o *Observation) { losePrimaryXpd(o); stall(o) }, "n2"},
 	} {
 		o := observeHealthy(time.Duration(step.second) * time.Second)
 		step.change(&o)
