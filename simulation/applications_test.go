@@ -52,7 +52,7 @@ func (c appCluster) checkUnloggedTables() {
 	c.exec("CREATE UNLOGGED TABLE carts (id serial)", "INSERT INTO carts SELECT generate_series(1, 100)",
 		"CREATE UNLOGGED TABLE cache AS SELECT 1", "COMMENT ON TABLE cache IS 'Rebuilt on demand (xpd:disposable).'",
 		"CREATE UNLOGGED TABLE staging (id int)", "CREATE UNLOGGED SEQUENCE tickets")
-	const named = "unlogged tables: public.carts (database xpd), sequence public.tickets (database xpd)"
+	const named = "unlogged tables: public.carts (database xpd), public.staging (database xpd), sequence public.tickets (database xpd)"
 	primary := c.findPrimary()
 	c.pgctl("restart --dry-run "+string(primary), "without a switchover", named+" ")
 	c.pgctl("restart -y --all", named)
@@ -188,7 +188,7 @@ func (c appCluster) checkMigrationGuide() {
 		}
 	}
 	const insert = `INSERT INTO "Order Lines" SELECT FROM generate_series(1, 100)`
-	old.Exec(0, `CREATE TABLE "Order Lines" (id serial PRIMARY KEY)`)
+	old.Exec(0, `CREATE TABLE "Order Lines" (id serial PRIMARY KEY); CREATE SEQUENCE unused; ALTER SEQUENCE unused RESTART 9000`)
 	old.Exec(0, insert)
 	c.exec("CREATE ROLE postgres", "CREATE DATABASE shop")
 	copying, cutover, _ := strings.Cut(string(page), "## Cutover")
@@ -199,9 +199,9 @@ func (c appCluster) checkMigrationGuide() {
 	c.await("a failover", func() bool { return c.findPrimary() != primary })
 	old.Exec(0, insert)
 	runCommands(cutover)
-	out, err := pgctl(c.newContext(), c.Env(), "psql", "-d", "shop", "--", "-Atc", `SELECT count(*), nextval('"Order Lines_id_seq"') FROM "Order Lines"`)
-	if err != nil || out != "300|301\n" {
-		c.t.Errorf("the number of rows and the next ID are %q (%v), want 300|301", out, err)
+	out, err := pgctl(c.newContext(), c.Env(), "psql", "-d", "shop", "--", "-Atc", `SELECT count(*), nextval('"Order Lines_id_seq"'), nextval('unused') FROM "Order Lines"`)
+	if err != nil || out != "300|301|9000\n" {
+		c.t.Errorf("the number of rows and the next IDs are %q (%v), want 300|301|9000", out, err)
 	}
 }
 

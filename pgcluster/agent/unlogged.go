@@ -43,12 +43,12 @@ WHERE datallowconn AND datconnlimit <> -2
   AND EXISTS (SELECT FROM directories, pg_ls_dir(path || '/' || d.oid, true, false) file WHERE file LIKE '%\_init')
 ORDER BY 1`
 
-	// unloggedSQL lists up to $1 unlogged tables that have data, and unlogged sequences that do not belong to such a table. It
-	// omits the relations that a comment marks as disposable. Unlike pg_relation_size, pg_stat_file waits for no lock.
+	// unloggedSQL lists up to $1 unlogged tables, and unlogged sequences that do not belong to such a table. It omits the
+	// relations that a comment marks as disposable. An empty table counts, because it can get rows at any moment.
 	unloggedSQL = `
 SELECT format('%s%s (database %s)', CASE relkind WHEN 'S' THEN 'sequence ' END, c.oid::regclass, current_database())
 FROM pg_class c
-WHERE relpersistence = 'u' AND relkind IN ('r', 'S') AND (pg_stat_file(pg_relation_filepath(c.oid), true)).size > 0
+WHERE relpersistence = 'u' AND relkind IN ('r', 'S')
   AND strpos(coalesce(obj_description(c.oid, 'pg_class'), ''), 'xpd:disposable') = 0
   AND NOT (relkind = 'S' AND EXISTS (
 	SELECT FROM pg_depend JOIN pg_class owner ON owner.oid = refobjid
