@@ -26,7 +26,8 @@ const (
 
 	// copyInterval is the time between two updates of the copy if the kernel reports no change. A new server also runs
 	// for this long before it gets the JIT bitcode, which would otherwise triple the cost of the copy at each start.
-	copyInterval = time.Minute
+	copyInterval   = time.Minute
+	prepareTimeout = 30 * time.Second
 )
 
 func (p paths) binaryCopy() string { return filepath.Join(filepath.Dir(p.pg), binaryCopyDir) }
@@ -42,8 +43,10 @@ type binaryCopy struct {
 }
 
 // prepare returns the directory from which to start the server. If the copy fails, as on a full disk, the server must
-// still start, so prepare returns binDir.
+// still start, so prepare returns binDir. A new order does not cancel the copy, because the start continues too.
 func (b *binaryCopy) prepare(ctx context.Context, binDir string) string {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), prepareTimeout)
+	defer cancel()
 	dir, err := b.files.Prepare(ctx, binDir)
 	if b.failure.Store(&err); err != nil {
 		b.log.WarnContext(ctx, "cannot copy the PostgreSQL binaries, so a package upgrade can break the running server", "error", err)
