@@ -22,15 +22,15 @@ func TestExplain_failingAPIWrites(t *testing.T) {
 		writes      string
 		wantFinding bool
 	}{
-		{"the other nodes are idle", see(primary(), standby("n2", failing), standby("n3")), failover.LevelNoWrites, "blocked: API requests keep failing on n2", true},
-		{"another node serves requests", see(primary(serving), standby("n2", failing), standby("n3")), failover.LevelDegraded, "open", true},
+		{"the other nodes are idle", newView(primary(), standby("n2", failing), standby("n3")), failover.LevelNoWrites, "blocked: API requests keep failing on n2", true},
+		{"another node serves requests", newView(primary(serving), standby("n2", failing), standby("n3")), failover.LevelDegraded, "open", true},
 		{
-			"the primary is the cause", see(primary(), standby("n2", cut, failing), standby("n3", cut)), failover.LevelNoWrites,
+			"the primary is the cause", newView(primary(), standby("n2", notStreaming, failing), standby("n3", notStreaming)), failover.LevelNoWrites,
 			"blocked: the primary n1 may have failed: these standbys report that they do not stream from it: n2, n3", false,
 		},
 	} {
-		s := failover.Explain(steady(), tt.view, policy)
-		findings := failover.Examine(steady(), tt.view, policy, failover.Group{Confirmed: true})
+		s := failover.Explain(steadyState(), tt.view, policy)
+		findings := failover.Examine(steadyState(), tt.view, policy, failover.Group{Confirmed: true})
 		found := slices.ContainsFunc(findings, func(f failover.Finding) bool { return f.Code == explain.CodeWritesFail })
 		if s.Level != tt.level || s.Writes != tt.writes || found != tt.wantFinding {
 			t.Errorf("%s: level %s, writes %q, findings %+v", tt.name, s.Level, s.Writes, findings)

@@ -14,8 +14,8 @@ import (
 
 func TestWithAudit(t *testing.T) {
 	t.Parallel()
-	v := clock(see(primary(), standby("n2"), standby("n3")))
-	s := steady()
+	v := atNoon(newView(primary(), standby("n2"), standby("n3")))
+	s := steadyState()
 	next, err := failover.Switchover(s, v, policy, "n2", "patch")
 	if err != nil {
 		t.Fatal(err)
@@ -27,7 +27,7 @@ func TestWithAudit(t *testing.T) {
 		t.Errorf("WithAudit() (-want +got):\n%s", diff)
 	}
 	if again := failover.WithAudit(got, got, v, failover.AuditEntry{Action: "nothing"}); len(again.Audit) != 1 {
-		t.Errorf("nothing was changed, and the trail is %+v", again.Audit)
+		t.Errorf("the state did not change, but the audit log is %+v", again.Audit)
 	}
 	raw, err := json.Marshal(got)
 	if err != nil {
@@ -35,15 +35,15 @@ func TestWithAudit(t *testing.T) {
 	}
 	var back failover.State
 	if err := json.Unmarshal(raw, &back); err != nil || !cmp.Equal(back, got) {
-		t.Errorf("the state reads back as another one (%v):\n%s", err, cmp.Diff(got, back))
+		t.Errorf("the state differs after a JSON round trip (%v):\n%s", err, cmp.Diff(got, back))
 	}
 }
 
-// The trail is bounded, whoever asks for whatever.
+// The audit log limits both the number of entries and the length of each field.
 func TestWithAudit_bounded(t *testing.T) {
 	t.Parallel()
-	v := clock(see(primary()))
-	s := steady()
+	v := atNoon(newView(primary()))
+	s := steadyState()
 	long := strings.Repeat("ä", 500)
 	for i := range 250 {
 		next := s
@@ -52,7 +52,7 @@ func TestWithAudit_bounded(t *testing.T) {
 			Asker: failover.Asker{Name: long, Operator: long, From: long}, Action: long, Reason: long, Op: uint64(i),
 		})
 		if len(s.Audit) > 0 && len(s2.Audit) > 0 && &s.Audit[0] == &s2.Audit[0] {
-			t.Fatal("the trail of the state before is written to")
+			t.Fatal("WithAudit() shares the audit log with the previous state")
 		}
 		s = s2
 	}
@@ -66,26 +66,26 @@ func TestWithAudit_bounded(t *testing.T) {
 		}
 	}
 	if raw, err := json.Marshal(s.Audit); err != nil || len(raw) > 200*900 {
-		t.Errorf("the trail takes %d bytes, %v", len(raw), err)
+		t.Errorf("the audit log takes %d bytes, %v", len(raw), err)
 	}
 }
 
-// A State of before there was a trail, or absences, reads as one without.
+// A state from a release without the audit log and absences decodes with both fields empty.
 func TestState_readsOlder(t *testing.T) {
 	t.Parallel()
-	raw, err := json.Marshal(steady())
+	raw, err := json.Marshal(steadyState())
 	if err != nil {
 		t.Fatal(err)
 	}
 	if text := string(raw); strings.Contains(text, "audit") || strings.Contains(text, "absent") {
-		t.Errorf("what is not there is written: %s", text)
+		t.Errorf("empty fields are encoded: %s", text)
 	}
 	var back failover.State
-	if err := json.Unmarshal(raw, &back); err != nil || !cmp.Equal(back, steady()) {
-		t.Errorf("%v, %s", err, cmp.Diff(steady(), back))
+	if err := json.Unmarshal(raw, &back); err != nil || !cmp.Equal(back, steadyState()) {
+		t.Errorf("%v, %s", err, cmp.Diff(steadyState(), back))
 	}
-	if _, err := failover.EndMaintenance(back, clock(see()), policy, "n2", ""); err == nil {
-		t.Error("maintenance that nobody asked for ended")
+	if _, err := failover.EndMaintenance(back, atNoon(newView()), policy, "n2", ""); err == nil {
+		t.Error("EndMaintenance() succeeded for a node that is not in maintenance")
 	} else if _, ok := errors.AsType[*failover.RefusedError](err); !ok {
 		t.Error(err)
 	}

@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	stays = `
+	primaryUnchanged = `
 		n1 open e1 ANY 1 (n2, n3) floor 1:0/A`
-	replaced = `
+	failoverStarted = `
 		n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 		failover e2 recruit
 		> n1 recruit e2
@@ -22,138 +22,138 @@ const (
 		> n3 recruit e2`
 )
 
-// refuses is a PostgreSQL that serves who is connected and lets nobody else in.
-func refuses(r *pgcluster.Report) { r.ConnectStalled = 2 * time.Second }
+// connectStalled marks a PostgreSQL that serves existing sessions but accepts no new connections.
+func connectStalled(r *pgcluster.Report) { r.ConnectStalled = 2 * time.Second }
 
-// stuck is one whose disk takes no WAL.
-func stuck(r *pgcluster.Report) { r.WriteStalled = 5 * time.Second }
+// walDiskStalled marks a node whose WAL writes hang.
+func walDiskStalled(r *pgcluster.Report) { r.WriteStalled = 5 * time.Second }
 
-// dead is one whose disk answers nothing, though the WAL, on another one, gets on.
-func dead(r *pgcluster.Report) { r.DataStalled = 5 * time.Second }
+// dataDiskStalled marks a node whose data disk hangs while its separate WAL disk still works.
+func dataDiskStalled(r *pgcluster.Report) { r.DataStalled = 5 * time.Second }
 
-func alone(r *pgcluster.Report) { r.Senders = nil }
+func noSenders(r *pgcluster.Report) { r.Senders = nil }
 
-func cut(r *pgcluster.Report) { r.Receiver.Streaming = false }
+func notStreaming(r *pgcluster.Report) { r.Receiver.Streaming = false }
 
 func TestStep_evidence(t *testing.T) {
 	t.Parallel()
-	apart := func(ago time.Duration, v failover.View) failover.View {
+	lastStreamed := func(ago time.Duration, v failover.View) failover.View {
 		v.Streamed = map[pgcluster.NodeID]time.Duration{"n2": v.Now - ago, "n3": v.Now - ago}
 		return v
 	}
-	cloning := func(r *pgcluster.Report) { empty(r); r.SystemID = "7" }
+	cloning := func(r *pgcluster.Report) { withoutData(r); r.SystemID = "7" }
 	runSteps(t, []stepCase{
 		{
-			name: "F3 the postmaster is stopped: its sessions live on, but nobody can connect", state: steady(),
-			view: see(primary(refuses), standby("n2"), standby("n3")), want: replaced,
+			name: "F3 the postmaster is stopped: its sessions live on, but nobody can connect", state: steadyState(),
+			view: newView(primary(connectStalled), standby("n2"), standby("n3")), want: failoverStarted,
 		},
 		{
-			name: "F31 the disk with the data is dead, and standbys are ahead of what is reported", state: steady(),
-			view: see(primary(dead), standby("n2", at(101)), standby("n3", at(101))), want: replaced,
+			name: "F31 the disk with the data is dead, and standbys are ahead of what is reported", state: steadyState(),
+			view: newView(primary(dataDiskStalled), standby("n2", atLSN(101)), standby("n3", atLSN(101))), want: failoverStarted,
 		},
 		{
-			name: "F31 all disks are dead, as where hosts share one", state: steady(),
-			view: see(primary(dead), standby("n2", dead), standby("n3", dead)), want: stays,
+			name: "F31 all disks are dead, as where hosts share one", state: steadyState(),
+			view: newView(primary(dataDiskStalled), standby("n2", dataDiskStalled), standby("n3", dataDiskStalled)), want: primaryUnchanged,
 		},
 		{
 			name:  "F8 the only standby that commits wait for is on its way out: better than no primary",
-			state: steadyWith(durable(1, "n2"), tagged(map[int]pgcluster.Member{2: {Leaving: true}})),
-			view:  silent(see(standby("n2", notHearingPrimary)), primary(), 2*time.Second),
+			state: steadyStateWith(withSyncSet(1, "n2"), withTags(map[int]pgcluster.Member{2: {Leaving: true}})),
+			view:  withStaleReport(newView(standby("n2", notHearingPrimary)), primary(), 2*time.Second),
 			want: `
 				n1 closed e1 ANY 1 (n2) floor 1:0/A
 				failover e2 recruit
 				> n2 recruit e2`,
 		},
 		{
-			name: "F3 it hangs, and its xpd was restarted: it has not answered that one yet", state: steady(),
-			view: see(primary(hangs, alone, func(r *pgcluster.Report) { r.Process = pgcluster.ProcessStarting }), standby("n2", notHearingPrimary), standby("n3", notHearingPrimary)),
-			want: replaced,
+			name: "F3 it hangs, and its xpd was restarted: it has not answered that one yet", state: steadyState(),
+			view: newView(primary(unresponsive, noSenders, func(r *pgcluster.Report) { r.Process = pgcluster.ProcessStarting }), standby("n2", notHearingPrimary), standby("n3", notHearingPrimary)),
+			want: failoverStarted,
 		},
 		{
-			name: "F3 for a little less: wait", state: steady(),
-			view: see(primary(func(r *pgcluster.Report) { r.ConnectStalled = 1900 * time.Millisecond }), standby("n2"), standby("n3")),
-			want: stays,
+			name: "F3 for a little less: wait", state: steadyState(),
+			view: newView(primary(func(r *pgcluster.Report) { r.ConnectStalled = 1900 * time.Millisecond }), standby("n2"), standby("n3")),
+			want: primaryUnchanged,
 		},
 		{
-			name: "F44 nobody can connect to a standby either: all hosts are busy", state: steady(),
-			view: see(primary(refuses), standby("n2", refuses), standby("n3")), want: stays,
+			name: "F44 nobody can connect to a standby either: all hosts are busy", state: steadyState(),
+			view: newView(primary(connectStalled), standby("n2", connectStalled), standby("n3")), want: primaryUnchanged,
 		},
 		{
-			name: "F44 a standby answers its own agent slowly: all hosts are busy", state: steady(),
-			view: see(primary(refuses), standby("n2"), standby("n3", hangs)), want: stays,
+			name: "F44 a standby answers its own agent slowly: all hosts are busy", state: steadyState(),
+			view: newView(primary(connectStalled), standby("n2"), standby("n3", unresponsive)), want: primaryUnchanged,
 		},
 		{
-			name: "F19 nobody can connect, and one standby is gone: a failover could not end", state: steady(),
-			view: see(primary(refuses), standby("n2")), want: stays,
+			name: "F19 nobody can connect, and one standby is gone: a failover could not end", state: steadyState(),
+			view: newView(primary(connectStalled), standby("n2")), want: primaryUnchanged,
 		},
 		{
-			name: "F31 the primary's disk takes no WAL", state: steady(),
-			view: see(primary(stuck), standby("n2"), standby("n3")), want: replaced,
+			name: "F31 the primary's disk takes no WAL", state: steadyState(),
+			view: newView(primary(walDiskStalled), standby("n2"), standby("n3")), want: failoverStarted,
 		},
 		{
-			name: "F31 the disks of all take no WAL: they share it", state: steady(),
-			view: see(primary(stuck), standby("n2", stuck), standby("n3", stuck)), want: stays,
+			name: "F31 the disks of all take no WAL: they share it", state: steadyState(),
+			view: newView(primary(walDiskStalled), standby("n2", walDiskStalled), standby("n3", walDiskStalled)), want: primaryUnchanged,
 		},
 		{
-			name: "F31 a standby has more WAL than the primary is said to have: its agent is late", state: steady(),
-			view: see(primary(stuck), standby("n2", at(101)), standby("n3")), want: stays,
+			name: "F31 a standby has more WAL than the primary is said to have: its agent is late", state: steadyState(),
+			view: newView(primary(walDiskStalled), standby("n2", atLSN(101)), standby("n3")), want: primaryUnchanged,
 		},
 		{
-			name: "F12 cut off from its standbys: it acknowledges nothing, so they go on without it", state: steady(),
-			view: apart(3*time.Second, see(primary(alone), standby("n2", cut), standby("n3", cut))), want: replaced,
+			name: "F12 cut off from its standbys: it acknowledges nothing, so they go on without it", state: steadyState(),
+			view: lastStreamed(3*time.Second, newView(primary(noSenders), standby("n2", notStreaming), standby("n3", notStreaming))), want: failoverStarted,
 		},
 		{
-			name: "F12 one way: standbys are connected and hear nothing", state: steady(),
-			view: apart(3*time.Second, see(primary(alone), standby("n2", notHearingPrimary), standby("n3", notHearingPrimary))), want: replaced,
+			name: "F12 one way: standbys are connected and hear nothing", state: steadyState(),
+			view: lastStreamed(3*time.Second, newView(primary(noSenders), standby("n2", notHearingPrimary), standby("n3", notHearingPrimary))), want: failoverStarted,
 		},
 		{
-			name: "F12 for a little less: wait", state: steady(),
-			view: apart(2900*time.Millisecond, see(primary(alone), standby("n2", cut), standby("n3", cut))), want: stays,
+			name: "F12 for a little less: wait", state: steadyState(),
+			view: lastStreamed(2900*time.Millisecond, newView(primary(noSenders), standby("n2", notStreaming), standby("n3", notStreaming))), want: primaryUnchanged,
 		},
 		{
-			name: "F12 this node slept meanwhile: wait", state: steady(),
+			name: "F12 this node slept meanwhile: wait", state: steadyState(),
 			view: func() failover.View {
-				v := apart(time.Minute, see(primary(alone), standby("n2", cut), standby("n3", cut)))
+				v := lastStreamed(time.Minute, newView(primary(noSenders), standby("n2", notStreaming), standby("n3", notStreaming)))
 				v.Since = v.Now - time.Second
 				return v
 			}(),
-			want: stays,
+			want: primaryUnchanged,
 		},
 		{
-			name: "F12 a standby still hears it: it is about to stream again", state: steady(),
-			view: apart(time.Minute, see(primary(alone), standby("n2", cut), standby("n3"))), want: stays,
+			name: "F12 a standby still hears it: it is about to stream again", state: steadyState(),
+			view: lastStreamed(time.Minute, newView(primary(noSenders), standby("n2", notStreaming), standby("n3"))), want: primaryUnchanged,
 		},
 		{
-			name: "F15 cut off from one standby: it goes on with the other", state: steady(),
-			view: apart(3*time.Second, see(primary(func(r *pgcluster.Report) { r.Senders = r.Senders[:1] }), standby("n2", notHearingPrimary), standby("n3", cut))),
+			name: "F15 cut off from one standby: it goes on with the other", state: steadyState(),
+			view: lastStreamed(3*time.Second, newView(primary(func(r *pgcluster.Report) { r.Senders = r.Senders[:1] }), standby("n2", notHearingPrimary), standby("n3", notStreaming))),
 			want: `
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A pending ANY 1 (n2) mark 0/0
 				> n1 lead e1 ANY 1 (n2) barrier true open true`,
 		},
 		{
-			name: "both standbys are cloned: they will be back", state: steady(),
-			view: apart(time.Minute, see(primary(alone), standby("n2", cloning), standby("n3", cut))),
-			want: stays + `
+			name: "both standbys are cloned: they will be back", state: steadyState(),
+			view: lastStreamed(time.Minute, newView(primary(noSenders), standby("n2", cloning), standby("n3", notStreaming))),
+			want: primaryUnchanged + `
 				> n2 follow e1 n1`,
 		},
 		{
-			name: "both standbys are told anew whom to follow: they will be back", state: steady(),
-			view: apart(time.Minute, see(primary(alone), standby("n2", cut),
-				standby("n3", cut, func(r *pgcluster.Report) { r.Order.Kind = pgcluster.OrderRecruit }))),
-			want: stays + `
+			name: "both standbys are told anew whom to follow: they will be back", state: steadyState(),
+			view: lastStreamed(time.Minute, newView(primary(noSenders), standby("n2", notStreaming),
+				standby("n3", notStreaming, func(r *pgcluster.Report) { r.Order.Kind = pgcluster.OrderRecruit }))),
+			want: primaryUnchanged + `
 				> n3 follow e1 n1`,
 		},
 		{
-			name: "those who could replace it are never to be promoted", state: with(steady(), func(s *failover.State) {
+			name: "those who could replace it are never to be promoted", state: changeState(steadyState(), func(s *failover.State) {
 				s.Members[1].NoFailover, s.Members[2].NoFailover = true, true
 			}),
-			view: see(primary(refuses), standby("n2"), standby("n3")), want: stays,
+			view: newView(primary(connectStalled), standby("n2"), standby("n3")), want: primaryUnchanged,
 		},
 		{
-			name: "k = 0: nobody else may be promoted, so silence proves nothing", state: with(steady(), func(s *failover.State) {
+			name: "k = 0: nobody else may be promoted, so silence proves nothing", state: changeState(steadyState(), func(s *failover.State) {
 				s.Sync.Durable.K = 0
 			}),
-			view: silent(see(standby("n2", notHearingPrimary), standby("n3", notHearingPrimary)), primary(), time.Minute),
+			view: withStaleReport(newView(standby("n2", notHearingPrimary), standby("n3", notHearingPrimary)), primary(), time.Minute),
 			want: `
 				n1 open e1 none floor 1:0/A`,
 		},
@@ -162,14 +162,15 @@ func TestStep_evidence(t *testing.T) {
 
 func TestStep_keepsTheEvidence(t *testing.T) {
 	t.Parallel()
-	s, _ := failover.Decide(steady(), silent(see(standby("n2", notHearingPrimary), standby("n3", cut)), primary(), 2*time.Second), policy)
+	s, _ := failover.Decide(steadyState(), withStaleReport(newView(standby("n2", notHearingPrimary), standby("n3", notStreaming)), primary(), 2*time.Second), policy)
 	want := []string{"n1: no report for 2s", "n2: last message from n1 5s ago", "n3: running as standby, not streaming from n1"}
 	if diff := cmp.Diff(want, s.Op.Evidence); diff != "" {
 		t.Errorf("evidence (-want +got):\n%s", diff)
 	}
 }
 
-// Failovers that were seen to open so many seconds ago, and what comes of another.
+// Recent failovers delay the next one. In each case, ago lists how many seconds ago the earlier failovers completed,
+// and certain means that the primary reports its own crash.
 func TestStep_cooldown(t *testing.T) {
 	t.Parallel()
 	tests := []struct {
@@ -197,9 +198,9 @@ func TestStep_cooldown(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			v := silent(see(standby("n2", notHearingPrimary), standby("n3", notHearingPrimary)), primary(), time.Minute)
+			v := withStaleReport(newView(standby("n2", notHearingPrimary), standby("n3", notHearingPrimary)), primary(), time.Minute)
 			if tt.certain {
-				v = see(primary(crashed), standby("n2"), standby("n3"))
+				v = newView(primary(crashed), standby("n2"), standby("n3"))
 			}
 			v.Now += time.Hour
 			for id, o := range v.Reports {
@@ -209,11 +210,11 @@ func TestStep_cooldown(t *testing.T) {
 			for _, s := range tt.ago {
 				v.Opened = append(v.Opened, v.Now-time.Duration(s)*time.Second)
 			}
-			s, _ := failover.Decide(steady(), v, policy)
+			s, _ := failover.Decide(steadyState(), v, policy)
 			if waits := s.Op == nil; waits != tt.waits {
 				t.Errorf("Decide() waits: %t, want %t", waits, tt.waits)
 			}
-			if held := failover.Explain(steady(), v, policy).Held != ""; held != tt.waits {
+			if held := failover.Explain(steadyState(), v, policy).Held != ""; held != tt.waits {
 				t.Errorf("Explain() says that a failover is held back: %t, want %t", held, tt.waits)
 			}
 		})
@@ -222,9 +223,9 @@ func TestStep_cooldown(t *testing.T) {
 
 func TestMoveLeadership(t *testing.T) {
 	t.Parallel()
-	fresh := see(primary(), standby("n2"), standby("n3"))
-	all := waited(fresh, policy.Settled)
-	deafLeader := silent(see(standby("n2"), standby("n3")), primary(), 5*time.Second)
+	fresh := newView(primary(), standby("n2"), standby("n3"))
+	all := withPhaseAge(fresh, policy.Settled)
+	deafLeader := withStaleReport(newView(standby("n2"), standby("n3")), primary(), 5*time.Second)
 	tests := []struct {
 		name  string
 		state failover.State
@@ -232,20 +233,20 @@ func TestMoveLeadership(t *testing.T) {
 		self  pgcluster.NodeID
 		want  []pgcluster.NodeID
 	}{
-		{"the leader is elsewhere", steady(), all, "n2", nil},
-		{"the leader is on the primary's host", steady(), all, "n1", []pgcluster.NodeID{"n2", "n3"}},
-		{"clients that waited for the primary come first", steady(), fresh, "n1", nil},
-		{"not in an operation", failing(failover.PhaseRecruit), all, "n1", nil},
-		{"nobody else is there", steady(), waited(see(primary()), policy.Settled), "n1", nil},
-		{"who is shutting down will not do", steady(), waited(see(primary(), standby("n2", func(r *pgcluster.Report) { r.Stopping = true }), standby("n3")), policy.Settled), "n1", []pgcluster.NodeID{"n3"}},
-		{"another zone comes first", with(steady(), func(s *failover.State) {
+		{"the leader is elsewhere", steadyState(), all, "n2", nil},
+		{"the leader is on the primary's host", steadyState(), all, "n1", []pgcluster.NodeID{"n2", "n3"}},
+		{"clients that waited for the primary come first", steadyState(), fresh, "n1", nil},
+		{"not in an operation", failoverState(failover.PhaseRecruit), all, "n1", nil},
+		{"nobody else is there", steadyState(), withPhaseAge(newView(primary()), policy.Settled), "n1", nil},
+		{"who is shutting down will not do", steadyState(), withPhaseAge(newView(primary(), standby("n2", func(r *pgcluster.Report) { r.Stopping = true }), standby("n3")), policy.Settled), "n1", []pgcluster.NodeID{"n3"}},
+		{"another zone comes first", changeState(steadyState(), func(s *failover.State) {
 			s.Members[0].Zone, s.Members[1].Zone, s.Members[2].Zone = "a", "a", "b"
 		}), all, "n1", []pgcluster.NodeID{"n3", "n2"}},
-		{"F11 only the leader does not hear the primary", steady(), deafLeader, "n2", []pgcluster.NodeID{"n3"}},
-		{"F11 for a little less", steady(), silent(see(standby("n2"), standby("n3")), primary(), 4900*time.Millisecond), "n2", nil},
-		{"no standby hears it either", steady(), silent(see(standby("n2", notHearingPrimary), standby("n3", notHearingPrimary)), primary(), 5*time.Second), "n2", nil},
-		{"F6 leadership came back, so it is not the link", steady(), func() failover.View {
-			v := silent(see(standby("n2"), standby("n3")), primary(), 20*time.Second)
+		{"F11 only the leader does not hear the primary", steadyState(), deafLeader, "n2", []pgcluster.NodeID{"n3"}},
+		{"F11 for a little less", steadyState(), withStaleReport(newView(standby("n2"), standby("n3")), primary(), 4900*time.Millisecond), "n2", nil},
+		{"no standby hears it either", steadyState(), withStaleReport(newView(standby("n2", notHearingPrimary), standby("n3", notHearingPrimary)), primary(), 5*time.Second), "n2", nil},
+		{"F6 leadership came back, so it is not the link", steadyState(), func() failover.View {
+			v := withStaleReport(newView(standby("n2"), standby("n3")), primary(), 20*time.Second)
 			v.Moved = v.Now - 10*time.Second
 			return v
 		}(), "n2", nil},

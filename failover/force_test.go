@@ -11,61 +11,62 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// accepted lets people accept data loss in an operation.
-func accepted(to pgcluster.NodeID) func(*failover.Operation) {
+// forcedTo marks an operation as a forced failover, in which the operator accepts data loss. An empty to allows any
+// node.
+func forcedTo(to pgcluster.NodeID) func(*failover.Operation) {
 	return func(op *failover.Operation) { op.Forced = &failover.Forced{To: to, Reason: "both are burnt"} }
 }
 
 func TestStep_forced(t *testing.T) {
 	t.Parallel()
-	gone := func(v failover.View) failover.View { return waited(v, 3*time.Second) }
-	raised := func(s *failover.State) { s.Floor.LSN = 100 }
+	afterLeaseExpiry := func(v failover.View) failover.View { return withPhaseAge(v, 3*time.Second) }
+	raiseFloor := func(s *failover.State) { s.Floor.LSN = 100 }
 	runSteps(t, []stepCase{
 		{
-			name: "F19 data loss is accepted, but a lease may last yet: wait", state: failing(failover.PhaseRecruit, accepted("")),
-			view: waited(see(standby("n2", pledged(2))), 2900*time.Millisecond),
+			name: "F19 data loss is accepted, but a lease may last yet: wait", state: failoverState(failover.PhaseRecruit, forcedTo("")),
+			view: withPhaseAge(newView(standby("n2", pledged(2))), 2900*time.Millisecond),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				failover e2 recruit`,
 		},
 		{
-			name: "F19 then whoever is there is promoted, and what it has is the floor", state: with(failing(failover.PhaseRecruit, accepted("")), raised),
-			view: gone(see(standby("n2", pledged(2), at(50)))),
+			name: "F19 then whoever is there is promoted, and what it has is the floor", state: changeState(failoverState(failover.PhaseRecruit, forcedTo("")), raiseFloor),
+			view: afterLeaseExpiry(newView(standby("n2", pledged(2), atLSN(50)))),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/32
 				failover e2 promote n2 with ANY 1 (n1, n3)
 				> n2 lead e2 ANY 1 (n1, n3) barrier true open false`,
 		},
 		{
-			name: "F19 not who has not pledged", state: failing(failover.PhaseRecruit, accepted("")),
-			view: gone(see(standby("n2", pledged(1)))),
+			name: "F19 not who has not pledged", state: failoverState(failover.PhaseRecruit, forcedTo("")),
+			view: afterLeaseExpiry(newView(standby("n2", pledged(1)))),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				failover e2 recruit
 				> n2 recruit e2`,
 		},
 		{
-			name: "F19 nor who was not asked for", state: failing(failover.PhaseRecruit, accepted("n3")),
-			view: gone(see(standby("n2", pledged(2)))),
+			name: "F19 nor who was not asked for", state: failoverState(failover.PhaseRecruit, forcedTo("n3")),
+			view: afterLeaseExpiry(newView(standby("n2", pledged(2)))),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				failover e2 recruit`,
 		},
 		{
 			name: "F26 nor who has WAL of an epoch that never opened",
-			state: with(failing(failover.PhaseRecruit, accepted("")), func(s *failover.State) {
+			state: changeState(failoverState(failover.PhaseRecruit, forcedTo("")), func(s *failover.State) {
 				s.Primary.Epoch, s.Op.Epoch = 3, 4
 				s.Epochs = append(s.Epochs, failover.Epoch{Epoch: 3, Node: "n1", Timeline: 2})
 				s.Lineage = pgcluster.Lineage{{Parent: 1, At: 5, Child: 2}}
 			}),
-			view: gone(see(standby("n2", pledged(4), onTimeline2(2)))),
+			view: afterLeaseExpiry(newView(standby("n2", pledged(4), onTimeline2(2)))),
 			want: `
 				n1 closed e3 ANY 1 (n2, n3) floor 1:0/A
 				failover e4 recruit`,
 		},
 		{
-			name: "F19 a quorum returned in time: nothing is lost", state: with(failing(failover.PhaseRecruit, accepted("n2")), raised),
-			view: gone(see(standby("n2", pledged(2), at(50)), standby("n3", pledged(2), at(101)))),
+			name: "F19 a quorum returned in time: nothing is lost", state: changeState(failoverState(failover.PhaseRecruit, forcedTo("n2")), raiseFloor),
+			view: afterLeaseExpiry(newView(standby("n2", pledged(2), atLSN(50)), standby("n3", pledged(2), atLSN(101)))),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/65
 				failover e2 promote n3 with ANY 1 (n2)
@@ -76,15 +77,15 @@ func TestStep_forced(t *testing.T) {
 
 func TestForceFailover_abandonsWALOfOtherNodes(t *testing.T) {
 	t.Parallel()
-	// n1 led epochs 1 and 2, n3 epoch 3 on timeline 2; n2 slept since epoch 2.
-	s := steady()
+	// n1 was the primary of epochs 1 and 2, and n3 of epoch 3 on timeline 2. n2 has received no WAL since epoch 2.
+	s := steadyState()
 	s.Primary = failover.Primary{Node: "n3", Epoch: 3, Access: failover.AccessOpen}
-	s.Sync.Durable = anyOne("n1", "n2")
+	s.Sync.Durable = anyOneOf("n1", "n2")
 	s.Epochs = append(s.Epochs, failover.Epoch{Epoch: 2, Node: "n1", Timeline: 1}, failover.Epoch{Epoch: 3, Node: "n3", Timeline: 2})
 	s.Lineage = pgcluster.Lineage{{Parent: 1, At: 90, Child: 2}}
 	s.Floor = pgcluster.Position{Timeline: 2, LSN: 95}
-	v := see(standby("n2", at(80), func(r *pgcluster.Report) { r.Followed = 2 }))
-	v = silent(v, report("n3", pgcluster.RolePrimary, []change{onTimeline2(0), at(120), func(r *pgcluster.Report) { r.Led = 3 }}), 10*time.Second)
+	v := newView(standby("n2", atLSN(80), func(r *pgcluster.Report) { r.Followed = 2 }))
+	v = withStaleReport(v, newReport("n3", pgcluster.RolePrimary, []reportChange{onTimeline2(0), atLSN(120), func(r *pgcluster.Report) { r.Led = 3 }}), 10*time.Second)
 	v.Streamed = map[pgcluster.NodeID]time.Duration{"n2": v.Now - 14*time.Second}
 
 	s, err := failover.ForceFailover(s, v, policy, "", "n1 and n3 are burnt")
@@ -94,8 +95,8 @@ func TestForceFailover_abandonsWALOfOtherNodes(t *testing.T) {
 	if s.Op.Phase != failover.PhaseRecruit || s.Primary.Access != failover.AccessClosed {
 		t.Fatalf("operation %+v, access %s", s.Op, s.Primary.Access)
 	}
-	v.Reports["n2"] = failover.Observation{Report: standby("n2", at(80), pledged(4), func(r *pgcluster.Report) { r.Followed = 2 }), At: v.Now}
-	s, _ = failover.Decide(s, waited(v, 3*time.Second), policy)
+	v.Reports["n2"] = failover.Observation{Report: standby("n2", atLSN(80), pledged(4), func(r *pgcluster.Report) { r.Followed = 2 }), At: v.Now}
+	s, _ = failover.Decide(s, withPhaseAge(v, 3*time.Second), policy)
 	want := failover.DataLoss{
 		Has: pgcluster.Position{Timeline: 1, LSN: 80}, Known: pgcluster.Position{Timeline: 2, LSN: 120},
 		Bytes: 40, For: 4 * time.Second,
@@ -110,13 +111,14 @@ func TestForceFailover_abandonsWALOfOtherNodes(t *testing.T) {
 		t.Errorf("floor %s, want %s", s.Floor, want.Has)
 	}
 
-	// n2 makes timeline 2 anew. Who had another one is cloned, though its epoch was open.
+	// The promotion of n2 creates a second timeline 2. A node on the first timeline 2 is recloned, although its epoch
+	// had opened.
 	s.Op.Phase = failover.PhaseBarrier
-	led := promoted(func(r *pgcluster.Report) {
+	led := promotedPrimary(func(r *pgcluster.Report) {
 		r.Led, r.Pledged.Epoch, r.Barrier, r.Senders = 4, 4, 0, nil
 		r.Lineage = pgcluster.Lineage{{Parent: 1, At: 80, Child: 2}}
 	})
-	_, orders := failover.Decide(s, see(led, standby("n1", pledged(4), onTimeline2(3))), policy)
+	_, orders := failover.Decide(s, newView(led, standby("n1", pledged(4), onTimeline2(3))), policy)
 	recloned := false
 	for _, o := range orders {
 		recloned = recloned || o.Node == "n1" && o.Kind == pgcluster.OrderFollow && o.Reclone
@@ -128,18 +130,18 @@ func TestForceFailover_abandonsWALOfOtherNodes(t *testing.T) {
 
 func TestStep_forcedOpensAlone(t *testing.T) {
 	t.Parallel()
-	s := failing(failover.PhaseBarrier, chose("n2", "n1", "n3"), accepted(""))
+	s := failoverState(failover.PhaseBarrier, withCandidate("n2", "n1", "n3"), forcedTo(""))
 	loss := failover.DataLoss{Has: pgcluster.Position{Timeline: 1, LSN: 100}, Known: pgcluster.Position{Timeline: 1, LSN: 130}, Bytes: 30, For: -1}
 	s.Op.Forced.Loss = &loss
 	s.Op.Reason = "n1 silent"
-	lonely := func(change ...change) failover.View {
-		return waited(see(promoted(append(change, func(r *pgcluster.Report) { r.Senders = nil })...)), 2*time.Second)
+	viewWithoutStandbys := func(change ...reportChange) failover.View {
+		return withPhaseAge(newView(promotedPrimary(append(change, func(r *pgcluster.Report) { r.Senders = nil })...)), 2*time.Second)
 	}
-	s, _ = failover.Decide(s, lonely(func(r *pgcluster.Report) { r.SyncNames, r.Barrier = "ANY 1 (n1, n3)", 0 }), policy)
+	s, _ = failover.Decide(s, viewWithoutStandbys(func(r *pgcluster.Report) { r.SyncNames, r.Barrier = "ANY 1 (n1, n3)", 0 }), policy)
 	if s.Op == nil || s.Op.Sync.K != 0 {
-		t.Fatalf("operation %+v, want k = 0, for nobody else is there", s.Op)
+		t.Fatalf("operation %+v, want k = 0, because no standby is available", s.Op)
 	}
-	s, _ = failover.Decide(s, lonely(func(r *pgcluster.Report) { r.SyncNames, r.Order.SyncSeq = "", s.Sync.Seq }), policy)
+	s, _ = failover.Decide(s, viewWithoutStandbys(func(r *pgcluster.Report) { r.SyncNames, r.Order.SyncSeq = "", s.Sync.Seq }), policy)
 	if s.Op != nil || s.Primary.Node != "n2" || s.Primary.Access != failover.AccessOpen {
 		t.Fatalf("operation %+v of %s, want it open", s.Op, s.Primary.Node)
 	}
@@ -149,29 +151,29 @@ func TestStep_forcedOpensAlone(t *testing.T) {
 	}
 }
 
-// What is written down as lost is what was lost.
+// If the first candidate of a forced failover fails, the recorded loss must match the node that is finally promoted.
 func TestStep_forcedLoss(t *testing.T) {
 	t.Parallel()
 	given := failover.DataLoss{Has: pgcluster.Position{Timeline: 1, LSN: 50}, Known: pgcluster.Position{Timeline: 1, LSN: 100}, Bytes: 50, For: -1}
 	// n2 was promoted with data loss accepted, and failed.
-	s := failing(failover.PhaseRecruit, accepted("n2"))
+	s := failoverState(failover.PhaseRecruit, forcedTo("n2"))
 	s.Op.Epoch, s.Op.Tried, s.Floor = 3, []pgcluster.NodeID{"n2"}, given.Has
 	s.Op.Forced.Loss = &given
 
-	back, _ := failover.Decide(s, waited(see(primary(stopped, pledged(3))), time.Second), policy)
+	back, _ := failover.Decide(s, withPhaseAge(newView(primary(stopped, pledged(3))), time.Second), policy)
 	if back.Op.To != "n1" || back.Op.Forced != nil {
 		t.Errorf("%q is promoted with %+v, want n1, which has everything", back.Op.To, back.Op.Forced)
 	}
 
-	v := waited(see(standby("n3", pledged(3), at(40))), time.Second)
+	v := withPhaseAge(newView(standby("n3", pledged(3), atLSN(40))), time.Second)
 	other, err := failover.ForceFailover(s, v, policy, "n3", "n2 failed, too")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if enough, _ := failover.Decide(other, see(standby("n3", pledged(3), at(60))), policy); enough.Op.To != "n3" || enough.Op.Forced.Loss == nil {
-		t.Errorf("%q is promoted with %+v, want n3, and the loss that made it good enough", enough.Op.To, enough.Op.Forced)
+	if enough, _ := failover.Decide(other, newView(standby("n3", pledged(3), atLSN(60))), policy); enough.Op.To != "n3" || enough.Op.Forced.Loss == nil {
+		t.Errorf("%q is promoted with %+v, want n3, with the accepted data loss", enough.Op.To, enough.Op.Forced)
 	}
-	next, _ := failover.Decide(other, waited(v, 3*time.Second), policy)
+	next, _ := failover.Decide(other, withPhaseAge(v, 3*time.Second), policy)
 	want := failover.DataLoss{Has: pgcluster.Position{Timeline: 1, LSN: 40}, Known: given.Known, Bytes: 60, For: -1}
 	if next.Op.To != "n3" || next.Op.Forced == nil {
 		t.Fatalf("operation %+v, want n3 promoted", next.Op)
@@ -183,31 +185,31 @@ func TestStep_forcedLoss(t *testing.T) {
 
 func TestForceFailover_refused(t *testing.T) {
 	t.Parallel()
-	lonely := silent(see(standby("n2", notHearingPrimary)), primary(), time.Minute)
+	onlyN2Left := withStaleReport(newView(standby("n2", notHearingPrimary)), primary(), time.Minute)
 	tests := []struct {
 		name  string
 		state failover.State
 		view  failover.View
 		to    pgcluster.NodeID
-		want  string // "" if it is not refused
+		want  string // A part of the refusal, or "" if the request succeeds.
 	}{
-		{"F19 primary and a standby lost", steady(), lonely, "", ""},
-		{"F19 the same, and its PostgreSQL is stopped: it is started when it pledges", steady(), silent(see(standby("n2", stopped, notHearingPrimary)), primary(), time.Minute), "", ""},
-		{"F19 the same, while recruiting", failing(failover.PhaseRecruit), see(standby("n2", pledged(2))), "", ""},
-		{"k = 0, and the primary is lost", with(steady(), func(s *failover.State) { s.Sync.Durable.K = 0 }), silent(see(standby("n2", notHearingPrimary), standby("n3", notHearingPrimary)), primary(), time.Minute), "n3", ""},
-		{"F3 it hangs, and a standby is lost", steady(), see(primary(hangs), standby("n2", notHearingPrimary)), "", ""},
-		{"all is well", steady(), see(primary(), standby("n2", cut)), "", "the primary n1 is reachable"},
-		{"only just silent", steady(), silent(see(standby("n2", notHearingPrimary)), primary(), 1400*time.Millisecond), "", "the primary n1 is reachable"},
-		{"a standby hears it", steady(), silent(see(standby("n2")), primary(), time.Minute), "", "still receives"},
-		{"a quorum is there", steady(), silent(see(standby("n2", notHearingPrimary), standby("n3", notHearingPrimary)), primary(), time.Minute), "", "because a failover starts automatically"},
-		{"F38 the same, while paused", until(noon.Add(time.Hour), steady()), clock(silent(see(standby("n2", notHearingPrimary), standby("n3", notHearingPrimary)), primary(), time.Minute)), "", "run pgctl resume"},
-		{"recruiting has found a quorum", failing(failover.PhaseRecruit), see(standby("n2", pledged(2)), standby("n3", pledged(2))), "", "no data loss is necessary: n2 has all acknowledged commits"},
-		{"the barrier waits", failing(failover.PhaseBarrier, chose("n2", "n3")), lonely, "", "in progress (phase barrier)"},
-		{"accepted already", failing(failover.PhaseRecruit, accepted("")), see(standby("n2", pledged(2))), "", "already"},
-		{"nobody is there", steady(), silent(see(), primary(), time.Minute), "", "no standby is available"},
-		{"who was asked for is not there", steady(), lonely, "n3", "no standby is available"},
-		{"no such node", steady(), lonely, "n9", `no node "n9"`},
-		{"not started", failover.State{}, see(), "", "not started"},
+		{"F19 primary and a standby lost", steadyState(), onlyN2Left, "", ""},
+		{"F19 the same, and its PostgreSQL is stopped: it is started when it pledges", steadyState(), withStaleReport(newView(standby("n2", stopped, notHearingPrimary)), primary(), time.Minute), "", ""},
+		{"F19 the same, while recruiting", failoverState(failover.PhaseRecruit), newView(standby("n2", pledged(2))), "", ""},
+		{"k = 0, and the primary is lost", changeState(steadyState(), func(s *failover.State) { s.Sync.Durable.K = 0 }), withStaleReport(newView(standby("n2", notHearingPrimary), standby("n3", notHearingPrimary)), primary(), time.Minute), "n3", ""},
+		{"F3 it hangs, and a standby is lost", steadyState(), newView(primary(unresponsive), standby("n2", notHearingPrimary)), "", ""},
+		{"all is well", steadyState(), newView(primary(), standby("n2", notStreaming)), "", "the primary n1 is reachable"},
+		{"only just silent", steadyState(), withStaleReport(newView(standby("n2", notHearingPrimary)), primary(), 1400*time.Millisecond), "", "the primary n1 is reachable"},
+		{"a standby hears it", steadyState(), withStaleReport(newView(standby("n2")), primary(), time.Minute), "", "still receives"},
+		{"a quorum is there", steadyState(), withStaleReport(newView(standby("n2", notHearingPrimary), standby("n3", notHearingPrimary)), primary(), time.Minute), "", "because a failover starts automatically"},
+		{"F38 the same, while paused", pausedUntil(noon.Add(time.Hour), steadyState()), atNoon(withStaleReport(newView(standby("n2", notHearingPrimary), standby("n3", notHearingPrimary)), primary(), time.Minute)), "", "run pgctl resume"},
+		{"recruiting has found a quorum", failoverState(failover.PhaseRecruit), newView(standby("n2", pledged(2)), standby("n3", pledged(2))), "", "no data loss is necessary: n2 has all acknowledged commits"},
+		{"the barrier waits", failoverState(failover.PhaseBarrier, withCandidate("n2", "n3")), onlyN2Left, "", "in progress (phase barrier)"},
+		{"accepted already", failoverState(failover.PhaseRecruit, forcedTo("")), newView(standby("n2", pledged(2))), "", "already"},
+		{"nobody is there", steadyState(), withStaleReport(newView(), primary(), time.Minute), "", "no standby is available"},
+		{"who was asked for is not there", steadyState(), onlyN2Left, "n3", "no standby is available"},
+		{"no such node", steadyState(), onlyN2Left, "n9", `no node "n9"`},
+		{"not started", failover.State{}, newView(), "", "not started"},
 	}
 	for _, tt := range tests {
 		s, err := failover.ForceFailover(tt.state, tt.view, policy, tt.to, "fire")
@@ -226,21 +228,21 @@ func TestForceFailover_refused(t *testing.T) {
 func TestStep_floorInsidePartialRecord(t *testing.T) {
 	t.Parallel()
 	const lastCompleteRecord, received = 90, 100
-	n3 := standby("n3", pledged(3), at(lastCompleteRecord))
+	n3 := standby("n3", pledged(3), atLSN(lastCompleteRecord))
 	for _, tt := range []struct {
 		name   string
 		view   failover.View
 		forced *failover.Forced
 		want   pgcluster.NodeID
 	}{
-		{"the failover waits", see(n3), nil, ""},
-		{"the old primary returns", see(n3, primary(crashed, pledged(3))), nil, "n1"},
-		{"the candidate returns as a primary", see(n3, promoted(crashed, pledged(3))), nil, "n2"},
-		{"the operator forces the failover", see(n3), &failover.Forced{}, "n3"},
+		{"the failover waits", newView(n3), nil, ""},
+		{"the old primary returns", newView(n3, primary(crashed, pledged(3))), nil, "n1"},
+		{"the candidate returns as a primary", newView(n3, promotedPrimary(crashed, pledged(3))), nil, "n2"},
+		{"the operator forces the failover", newView(n3), &failover.Forced{}, "n3"},
 	} {
-		s := failing(failover.PhaseRecruit)
+		s := failoverState(failover.PhaseRecruit)
 		s.Op.Epoch, s.Op.Tried, s.Op.Forced, s.Floor.LSN = 3, []pgcluster.NodeID{"n2"}, tt.forced, received
-		if s, _ = failover.Decide(s, waited(tt.view, time.Minute), policy); s.Op.To != tt.want {
+		if s, _ = failover.Decide(s, withPhaseAge(tt.view, time.Minute), policy); s.Op.To != tt.want {
 			t.Errorf("%s: the candidate is %q, want %q", tt.name, s.Op.To, tt.want)
 		}
 	}

@@ -26,13 +26,13 @@ func TestNextGroupChange(t *testing.T) {
 	three := []failover.Server{voter("n1"), voter("n2"), voter("n3")}
 	five := append(three[:3:3], voter("n4"), voter("n5"))
 	tests := map[string]struct {
-		servers []failover.Server
-		members []pgcluster.Member
-		self    pgcluster.NodeID
-		stable  []pgcluster.NodeID
-		told    []pgcluster.NodeID
-		silent  []pgcluster.NodeID
-		want    failover.GroupChange // zero: none
+		servers  []failover.Server
+		members  []pgcluster.Member
+		self     pgcluster.NodeID
+		stable   []pgcluster.NodeID
+		notified []pgcluster.NodeID
+		silent   []pgcluster.NodeID
+		want     failover.GroupChange // The zero value means no change.
 	}{
 		"nothing to do": {servers: three, members: member("n1", "n2", "n3"), self: "n1"},
 		"new member does not vote yet": {
@@ -48,34 +48,34 @@ func TestNextGroupChange(t *testing.T) {
 		},
 		"removed member is told first": {servers: three, members: member("n1", "n2"), self: "n1"},
 		"removed member goes": {
-			servers: three, members: member("n1", "n2"), self: "n1", told: []pgcluster.NodeID{"n3"},
+			servers: three, members: member("n1", "n2"), self: "n1", notified: []pgcluster.NodeID{"n3"},
 			want: failover.GroupChange{Step: failover.GroupRemove, Server: voter("n3")},
 		},
 		"a removed leader never removes itself": {
-			servers: three, members: member("n2", "n3"), self: "n1", told: []pgcluster.NodeID{"n1"},
+			servers: three, members: member("n2", "n3"), self: "n1", notified: []pgcluster.NodeID{"n1"},
 			want: failover.GroupChange{Step: failover.GroupLeave, Server: voter("n1")},
 		},
 		"the dead go before the new come": {
-			servers: three, members: member("n1", "n2", "n4"), self: "n1", told: []pgcluster.NodeID{"n3"},
+			servers: three, members: member("n1", "n2", "n4"), self: "n1", notified: []pgcluster.NodeID{"n3"},
 			want: failover.GroupChange{Step: failover.GroupRemove, Server: voter("n3")},
 		},
 		"the dead go, though others are dead": {
-			servers: five, members: member("n1", "n2", "n3", "n5"), self: "n1", told: []pgcluster.NodeID{"n4"}, silent: []pgcluster.NodeID{"n4", "n5"},
+			servers: five, members: member("n1", "n2", "n3", "n5"), self: "n1", notified: []pgcluster.NodeID{"n4"}, silent: []pgcluster.NodeID{"n4", "n5"},
 			want: failover.GroupChange{Step: failover.GroupRemove, Server: voter("n4")},
 		},
 		"nobody goes who makes the majority": {
-			servers: three, members: member("n1", "n2"), self: "n1", told: []pgcluster.NodeID{"n3"}, silent: []pgcluster.NodeID{"n2"},
+			servers: three, members: member("n1", "n2"), self: "n1", notified: []pgcluster.NodeID{"n3"}, silent: []pgcluster.NodeID{"n2"},
 		},
 		"of two that go, the dead one first": {
-			servers: five[:4], members: member("n1", "n2"), self: "n1", told: []pgcluster.NodeID{"n3", "n4"}, silent: []pgcluster.NodeID{"n2", "n4"},
+			servers: five[:4], members: member("n1", "n2"), self: "n1", notified: []pgcluster.NodeID{"n3", "n4"}, silent: []pgcluster.NodeID{"n2", "n4"},
 			want: failover.GroupChange{Step: failover.GroupRemove, Server: voter("n4")},
 		},
 		"a newcomer makes up for it": {
-			servers: three, members: member("n1", "n2", "n4"), self: "n1", told: []pgcluster.NodeID{"n3"}, silent: []pgcluster.NodeID{"n2"},
+			servers: three, members: member("n1", "n2", "n4"), self: "n1", notified: []pgcluster.NodeID{"n3"}, silent: []pgcluster.NodeID{"n2"},
 			want: failover.GroupChange{Step: failover.GroupAdd, Server: failover.Server{ID: "n4", Addr: "n4:1"}},
 		},
 		"who does not vote goes at any time": {
-			servers: append(three[:2:2], newcomer), members: member("n1", "n2"), self: "n1", told: []pgcluster.NodeID{"n3"}, silent: []pgcluster.NodeID{"n2"},
+			servers: append(three[:2:2], newcomer), members: member("n1", "n2"), self: "n1", notified: []pgcluster.NodeID{"n3"}, silent: []pgcluster.NodeID{"n2"},
 			want: failover.GroupChange{Step: failover.GroupRemove, Server: newcomer},
 		},
 	}
@@ -85,7 +85,7 @@ func TestNextGroupChange(t *testing.T) {
 			in := func(ids []pgcluster.NodeID) func(pgcluster.NodeID) bool {
 				return func(id pgcluster.NodeID) bool { return slices.Contains(ids, id) }
 			}
-			got, found := failover.NextGroupChange(tt.servers, tt.members, tt.self, in(tt.stable), in(tt.told),
+			got, found := failover.NextGroupChange(tt.servers, tt.members, tt.self, in(tt.stable), in(tt.notified),
 				func(id pgcluster.NodeID) bool { return !slices.Contains(tt.silent, id) })
 			if diff := cmp.Diff(tt.want, got); diff != "" || found != (tt.want.Step != "") {
 				t.Errorf("NextGroupChange() = %v (-want +got):\n%s", found, diff)

@@ -10,25 +10,25 @@ import (
 
 func TestExamine_load(t *testing.T) {
 	t.Parallel()
-	slow := func(n2, n3 time.Duration) change {
+	slow := func(n2, n3 time.Duration) reportChange {
 		return func(r *pgcluster.Report) { r.Senders[0].Slow, r.Senders[1].Slow = n2, n3 }
 	}
-	exhausted := func(p95 time.Duration) change {
+	exhausted := func(p95 time.Duration) reportChange {
 		return func(r *pgcluster.Report) {
 			r.Pool = &pgcluster.PoolUse{Size: 16, Holders: []pgcluster.PoolHolder{{Name: "GET /v1/series", Count: 15, Longest: time.Second}}}
 			r.Requests = &pgcluster.Requests{Count: 10, P95: p95}
 		}
 	}
-	fills := func(percent uint64, in time.Duration) change {
+	fills := func(percent uint64, in time.Duration) reportChange {
 		return func(r *pgcluster.Report) {
 			r.Disks = []pgcluster.Disk{{Use: "data", Path: "/pg", Free: percent << 30, Total: 100 << 30, FullIn: in}}
 		}
 	}
 	const ms = time.Millisecond
 	for name, tt := range map[string]struct {
-		change change
-		begins []string // each finding
-		says   string
+		change       reportChange
+		wantPrefixes []string // The beginning of each expected finding.
+		wantText     string
 	}{
 		"one standby is a little slow": {slow(0, 500*ms), nil, ""},
 		"one is slow":                  {slow(0, time.Second), []string{"XPD-D051 warning n3"}, "commits do not wait for this standby"},
@@ -41,13 +41,13 @@ func TestExamine_load(t *testing.T) {
 		"it fills":                     {fills(20, 3*time.Hour), []string{"XPD-D012 warning n1"}, "full in 3h"},
 		"it fills fast":                {fills(20, 9*time.Minute), []string{"XPD-D012 critical n1"}, "full in 9m"},
 	} {
-		got := findingsText(steady(), see(primary(healthyReport, tt.change), standby("n2", healthyReport), standby("n3", healthyReport)))
-		ok := strings.Count(got, "\n") == len(tt.begins) && strings.Contains(got, tt.says)
-		for _, begin := range tt.begins {
+		got := formatFindings(steadyState(), newView(primary(healthyReport, tt.change), standby("n2", healthyReport), standby("n3", healthyReport)))
+		ok := strings.Count(got, "\n") == len(tt.wantPrefixes) && strings.Contains(got, tt.wantText)
+		for _, begin := range tt.wantPrefixes {
 			ok = ok && strings.Contains(got, begin)
 		}
 		if !ok {
-			t.Errorf("%s: want %q with %q, got\n%s", name, tt.begins, tt.says, got)
+			t.Errorf("%s: want %q with %q, got\n%s", name, tt.wantPrefixes, tt.wantText, got)
 		}
 	}
 }

@@ -10,8 +10,9 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// hosts gives every member an address of its own. The tests share the members of a state.
-func hosts(s *failover.State) {
+// assignAddresses gives every member a distinct address. It clones the member list first, because test cases share the
+// list.
+func assignAddresses(s *failover.State) {
 	s.Members = slices.Clone(s.Members)
 	for i := range s.Members {
 		s.Members[i].Host, s.Members[i].HTTPPort, s.Members[i].RaftPort, s.Members[i].PGPort = string(s.Members[i].ID), 1, 2, 3
@@ -42,51 +43,51 @@ func TestChangesOfMembers(t *testing.T) {
 	hyphen, upgraded := pgcluster.Member{ID: "o-4", Host: "o-4", HTTPPort: 1, RaftPort: 2, PGPort: 3}, primary()
 	upgraded.AnyName = true
 	pair := func(s *failover.State) { s.Members = s.Members[:2] }
-	witnessed := steadyWith(pair, durable(1, "n2"), func(s *failover.State) {
+	witnessed := steadyStateWith(pair, withSyncSet(1, "n2"), func(s *failover.State) {
 		s.Members = append(s.Members, pgcluster.Member{ID: "n3", Witness: true})
 	})
-	witness := report("n3", pgcluster.RoleNone, nil)
-	five := steadyWith(func(s *failover.State) {
+	witness := newReport("n3", pgcluster.RoleNone, nil)
+	five := steadyStateWith(func(s *failover.State) {
 		s.Members = append(s.Members, pgcluster.Member{ID: "n4"}, pgcluster.Member{ID: "n5"})
 		s.Settings.K = 1
 	})
-	paused := until(noon, steady())
+	paused := pausedUntil(noon, steadyState())
 	for _, tt := range []struct {
 		name    string
 		state   failover.State
-		view    failover.View // all three stream, if not given
+		view    failover.View // The default is a healthy cluster of three nodes.
 		request request
-		want    []pgcluster.Member // beside n1, which stays; nil if refused
+		want    []pgcluster.Member // The expected members other than n1, or nil if the request is refused.
 		refused string
 	}{
-		{name: "add", state: steady(), request: add(n4), want: []pgcluster.Member{{ID: "n2"}, {ID: "n3"}, {ID: "n4"}}},
+		{name: "add", state: steadyState(), request: add(n4), want: []pgcluster.Member{{ID: "n2"}, {ID: "n3"}, {ID: "n4"}}},
 		{
-			name: "add a name that is taken", state: steady(), request: add(pgcluster.Member{ID: "n2", Host: "x"}),
+			name: "add a name that is taken", state: steadyState(), request: add(pgcluster.Member{ID: "n2", Host: "x"}),
 			refused: "refused: the cluster already has a node n2",
 		},
 		{
-			name: "add an address that is taken", state: steady(), refused: "refused: n2 already uses address n2:3",
+			name: "add an address that is taken", state: steadyState(), refused: "refused: n2 already uses address n2:3",
 			request: add(pgcluster.Member{ID: "n4", Host: "n2", HTTPPort: 3, RaftPort: 4, PGPort: 5}),
 		},
 		{
-			name: "add what is no name", state: steady(), request: add(pgcluster.Member{ID: "N 4"}),
+			name: "add what is no name", state: steadyState(), request: add(pgcluster.Member{ID: "N 4"}),
 			refused: `refused: invalid node name "N 4": expected a letter, followed by up to 30 letters, digits, hyphens or underscores`,
 		},
 		{
-			name: "add a name that PostgreSQL cannot tell from another", state: steady(), request: add(pgcluster.Member{ID: "N2", Host: "x"}),
-			view: see(upgraded), refused: "refused: the cluster already has a node n2",
+			name: "add a name that PostgreSQL cannot tell from another", state: steadyState(), request: add(pgcluster.Member{ID: "N2", Host: "x"}),
+			view: newView(upgraded), refused: "refused: the cluster already has a node n2",
 		},
 		{
-			name: "add a hyphen", state: steady(), view: see(upgraded), request: add(hyphen),
+			name: "add a hyphen", state: steadyState(), view: newView(upgraded), request: add(hyphen),
 			want: []pgcluster.Member{{ID: "n2"}, {ID: "n3"}, {ID: "o-4"}},
 		},
 		{
-			name: "add a hyphen during an upgrade", state: steady(), view: see(upgraded, standby("n2")), request: add(hyphen),
+			name: "add a hyphen during an upgrade", state: steadyState(), view: newView(upgraded, standby("n2")), request: add(hyphen),
 			refused: "refused: xpd on n2 does not support node names with capitals or hyphens: upgrade xpd first, or choose another name",
 		},
 		{
 			name: "add an eighth", request: add(pgcluster.Member{ID: "n9", Host: "n9"}),
-			state: steadyWith(func(s *failover.State) {
+			state: steadyStateWith(func(s *failover.State) {
 				for _, id := range []pgcluster.NodeID{"n4", "n5", "n6", "n7"} {
 					s.Members = append(s.Members, pgcluster.Member{ID: id})
 				}
@@ -94,42 +95,42 @@ func TestChangesOfMembers(t *testing.T) {
 			refused: "refused: the cluster already has 7 nodes that run PostgreSQL, which is the maximum",
 		},
 		{
-			name: "add while the primary changes", state: failing(failover.PhaseRecruit), request: add(n4),
+			name: "add while the primary changes", state: failoverState(failover.PhaseRecruit), request: add(n4),
 			refused: "refused: a failover is in progress (phase recruit)",
 		},
-		{name: "remove", state: steady(), request: remove("n3"), want: []pgcluster.Member{{ID: "n2"}, {ID: "n3", Leaving: true}}},
+		{name: "remove", state: steadyState(), request: remove("n3"), want: []pgcluster.Member{{ID: "n2"}, {ID: "n3", Leaving: true}}},
 		{
-			name: "remove the primary", state: steady(), request: remove("n1"),
+			name: "remove the primary", state: steadyState(), request: remove("n1"),
 			refused: "refused: n1 is the primary: switch over to another node first",
 		},
-		{name: "remove nobody", state: steady(), request: remove("n8"), refused: `refused: the cluster has no node "n8"`},
+		{name: "remove nobody", state: steadyState(), request: remove("n8"), refused: `refused: the cluster has no node "n8"`},
 		{
-			name: "remove the last standby", state: steadyWith(pair), request: remove("n2"),
+			name: "remove the last standby", state: steadyStateWith(pair), request: remove("n2"),
 			refused: "refused: each commit must be stored on 2 nodes, and only 1 would remain eligible",
 		},
 		{
-			name: "remove the last standby, which need not be waited for", state: steadyWith(pair, available), request: remove("n2"),
+			name: "remove the last standby, which need not be waited for", state: steadyStateWith(pair, availableMode), request: remove("n2"),
 			want: []pgcluster.Member{{ID: "n2", Leaving: true}},
 		},
 		{
-			name: "remove whom commits wait for, while nobody else streams", state: steadyWith(durable(1, "n2")), request: remove("n2"),
-			view:    see(primary(func(r *pgcluster.Report) { r.Senders = r.Senders[:1] }), standby("n2")),
+			name: "remove whom commits wait for, while nobody else streams", state: steadyStateWith(withSyncSet(1, "n2")), request: remove("n2"),
+			view:    newView(primary(func(r *pgcluster.Report) { r.Senders = r.Senders[:1] }), standby("n2")),
 			refused: "refused: commits wait for n2, and too few other standbys (n3) are streaming (0 of 1 required): first bring a standby back or add a standby",
 		},
 		{
-			name: "let no commit wait for it: the same", state: steadyWith(durable(1, "n2")),
-			view:    see(primary(func(r *pgcluster.Report) { r.Senders = r.Senders[:1] }), standby("n2")),
+			name: "let no commit wait for it: the same", state: steadyStateWith(withSyncSet(1, "n2")),
+			view:    newView(primary(func(r *pgcluster.Report) { r.Senders = r.Senders[:1] }), standby("n2")),
 			request: change("n2", func(m *pgcluster.Member) { m.NoSync = true }),
 			refused: "refused: commits wait for n2, and too few other standbys (n3) are streaming (0 of 1 required): first bring a standby back or add a standby",
 		},
 		{
-			name: "remove it while the primary is silent", state: steadyWith(durable(1, "n2")), request: remove("n2"),
-			view:    silent(see(standby("n2")), primary(), 2*time.Second),
+			name: "remove it while the primary is silent", state: steadyStateWith(withSyncSet(1, "n2")), request: remove("n2"),
+			view:    withStaleReport(newView(standby("n2")), primary(), 2*time.Second),
 			refused: "refused: commits wait for n2, and the primary n1 is unreachable, so it is unknown which other standbys are streaming",
 		},
 		{
-			name: "remove who is lost and not waited for", state: steadyWith(durable(1, "n2")), request: remove("n3"),
-			view: see(primary(func(r *pgcluster.Report) { r.Senders = r.Senders[:1] }), standby("n2")),
+			name: "remove who is lost and not waited for", state: steadyStateWith(withSyncSet(1, "n2")), request: remove("n3"),
+			view: newView(primary(func(r *pgcluster.Report) { r.Senders = r.Senders[:1] }), standby("n2")),
 			want: []pgcluster.Member{{ID: "n2"}, {ID: "n3", Leaving: true}},
 		},
 		{
@@ -141,12 +142,12 @@ func TestChangesOfMembers(t *testing.T) {
 			refused: "refused: the cluster is paused, so no node can be added or removed: run pgctl resume first",
 		},
 		{
-			name: "remove a witness that the majority rests on", state: witnessed, view: see(primary(), witness), request: remove("n3"),
+			name: "remove a witness that the majority rests on", state: witnessed, view: newView(primary(), witness), request: remove("n3"),
 			refused: "refused: Raft would need 2 of the 2 nodes that remain without n3, and only 1 would respond (unreachable: n2): " +
 				"bring an unreachable node back or remove it first, or add a node or a witness (pgctl node add)",
 		},
 		{
-			name: "remove a witness that is dead", state: witnessed, view: see(primary(), standby("n2")), request: remove("n3"),
+			name: "remove a witness that is dead", state: witnessed, view: newView(primary(), standby("n2")), request: remove("n3"),
 			want: []pgcluster.Member{{ID: "n2"}, {ID: "n3", Witness: true, Leaving: true}},
 		},
 		{
@@ -160,44 +161,44 @@ func TestChangesOfMembers(t *testing.T) {
 		},
 		{
 			name: "remove who is lost after a recovery: two of four answer", state: five, request: remove("n4"),
-			view: see(primary(), standby("n2")),
+			view: newView(primary(), standby("n2")),
 			want: []pgcluster.Member{{ID: "n2"}, {ID: "n3"}, {ID: "n4", Leaving: true}, {ID: "n5"}},
 		},
 		{
 			name: "remove one that answers, once the dead are on their way", request: remove("n3"),
-			state: steadyWith(func(s *failover.State) {
+			state: steadyStateWith(func(s *failover.State) {
 				s.Members = append(s.Members, pgcluster.Member{ID: "n4", Leaving: true}, pgcluster.Member{ID: "n5", Leaving: true})
 			}),
 			want: []pgcluster.Member{{ID: "n2"}, {ID: "n3", Leaving: true}, {ID: "n4", Leaving: true}, {ID: "n5", Leaving: true}},
 		},
 		{
 			name: "remove again", request: remove("n3"), refused: "refused: n3 is already being removed",
-			state: steadyWith(tagged(map[int]pgcluster.Member{3: {Leaving: true}})),
+			state: steadyStateWith(withTags(map[int]pgcluster.Member{3: {Leaving: true}})),
 		},
 		{
-			name: "change tags", state: steady(), want: []pgcluster.Member{{ID: "n2", Zone: "a", Priority: 3, NoFailover: true}, {ID: "n3"}},
+			name: "change tags", state: steadyState(), want: []pgcluster.Member{{ID: "n2", Zone: "a", Priority: 3, NoFailover: true}, {ID: "n3"}},
 			request: change("n2", func(m *pgcluster.Member) { m.Zone, m.Priority, m.NoFailover = "a", 3, true }),
 		},
 		{
-			name: "change an address", state: steady(), refused: "refused: only the tags of n2 can be changed: to change its addresses, start the node with the new addresses",
+			name: "change an address", state: steadyState(), refused: "refused: only the tags of n2 can be changed: to change its addresses, start the node with the new addresses",
 			request: change("n2", func(m *pgcluster.Member) { m.Host = "elsewhere" }),
 		},
 		{
-			name: "let no commit wait for the last", state: steadyWith(pair),
+			name: "let no commit wait for the last", state: steadyStateWith(pair),
 			request: change("n2", func(m *pgcluster.Member) { m.NoSync = true }),
 			refused: "refused: each commit must be stored on 2 nodes, and only 1 would remain eligible",
 		},
 		{
-			name: "let nobody be promoted", state: steadyWith(tagged(map[int]pgcluster.Member{1: {NoFailover: true}, 3: {NoFailover: true}})),
+			name: "let nobody be promoted", state: steadyStateWith(withTags(map[int]pgcluster.Member{1: {NoFailover: true}, 3: {NoFailover: true}})),
 			request: change("n2", func(m *pgcluster.Member) { m.NoFailover = true }),
 			refused: "refused: no remaining node could be promoted",
 		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			hosts(&tt.state)
+			assignAddresses(&tt.state)
 			if tt.view.Reports == nil {
-				tt.view = see(primary(), standby("n2"), standby("n3"))
+				tt.view = newView(primary(), standby("n2"), standby("n3"))
 			}
 			got, err := tt.request(tt.state, tt.view)
 			if tt.refused != "" {
@@ -220,16 +221,16 @@ func TestChangesOfMembers(t *testing.T) {
 	}
 }
 
-// A member that is removed, dead or not, ceases to be waited for, and is then
-// forgotten; k follows when the cluster gets smaller.
+// A removed member first leaves the sync set and only then the member list, even if the member is dead. k decreases
+// with the size of the cluster.
 func TestRemoveMember_dead(t *testing.T) {
 	t.Parallel()
-	s := steady()
+	s := steadyState()
 	s.Members = append(s.Members, pgcluster.Member{ID: "n4"})
 	s.Sync.Durable = pgcluster.SyncSet{Members: []pgcluster.NodeID{"n2", "n3", "n4"}, K: 2}
-	hosts(&s)
+	assignAddresses(&s)
 	up := primary(func(r *pgcluster.Report) { r.SyncNames = s.Sync.Durable.Names() })
-	v := see(up, standby("n2"), standby("n3"))
+	v := newView(up, standby("n2"), standby("n3"))
 	v.Streamed["n4"] = v.Now - time.Hour
 	s, err := failover.RemoveMember(s, v, policy, "n4")
 	if err != nil {
@@ -239,39 +240,39 @@ func TestRemoveMember_dead(t *testing.T) {
 	for range 20 {
 		next, orders := failover.Decide(s, v, policy)
 		for _, o := range orders {
-			if o.Kind == pgcluster.OrderLead { // carried out at once
+			if o.Kind == pgcluster.OrderLead { // The primary applies the order immediately.
 				up.SyncNames, up.Order.SyncSeq = o.Sync.Names(), o.SyncSeq
 				v.Reports["n1"] = failover.Observation{Report: up, At: now}
 			}
 		}
 		s = next
 		if _, there := s.Member("n4"); !there && s.Sync.Durable.Has("n4") {
-			t.Fatalf("n4 is forgotten while failovers recruit by %s", s.Sync.Durable)
+			t.Fatalf("n4 was removed from the members while the sync rule is still %s", s.Sync.Durable)
 		}
 	}
 	for _, e := range s.History {
 		kinds = append(kinds, e.Kind)
 	}
-	if _, there := s.Member("n4"); there || !s.Sync.Durable.Equal(anyOne("n2", "n3")) || s.Settings.Version != 2 {
+	if _, there := s.Member("n4"); there || !s.Sync.Durable.Equal(anyOneOf("n2", "n3")) || s.Settings.Version != 2 {
 		t.Errorf("state %+v after %v, want n4 gone, one of two others to wait for, and two versions", s, kinds)
 	}
 }
 
-// Whoever is on its way out but has what all others lack becomes primary, and stays.
+// A node that is being removed is promoted if no other node has all of its WAL. The promotion cancels the removal.
 func TestStep_promotesLeavingNodeAsLastResort(t *testing.T) {
 	t.Parallel()
-	s := with(failing(failover.PhaseRecruit), tagged(map[int]pgcluster.Member{2: {Leaving: true}}))
-	v := see(standby("n2", pledged(2), at(101)), standby("n3", pledged(2)))
+	s := changeState(failoverState(failover.PhaseRecruit), withTags(map[int]pgcluster.Member{2: {Leaving: true}}))
+	v := newView(standby("n2", pledged(2), atLSN(101)), standby("n3", pledged(2)))
 	if next, _ := failover.Decide(s, v, policy); next.Op.Phase != failover.PhaseRecruit {
 		t.Errorf("phase %s at once, want %s", next.Op.Phase, failover.PhaseRecruit)
 	}
-	next, _ := failover.Decide(s, waited(v, time.Second), policy)
+	next, _ := failover.Decide(s, withPhaseAge(v, time.Second), policy)
 	if next.Op.To != "n2" {
 		t.Fatalf("%q is promoted, want n2", next.Op.To)
 	}
 	next.Op.Phase = failover.PhaseBarrier
 	next.Sync.Seq = 1
-	opened, _ := failover.Decide(next, see(promoted(func(r *pgcluster.Report) { r.SyncNames = next.Op.Sync.Names() })), policy)
+	opened, _ := failover.Decide(next, newView(promotedPrimary(func(r *pgcluster.Report) { r.SyncNames = next.Op.Sync.Names() })), policy)
 	if m, _ := opened.Member("n2"); m.Leaving || opened.Primary.Node != "n2" || opened.Op != nil {
 		t.Errorf("%+v of %+v, want n2 open and staying", m, opened.Primary)
 	}

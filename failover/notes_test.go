@@ -14,8 +14,8 @@ import (
 
 func TestExplain_notes(t *testing.T) {
 	t.Parallel()
-	s := steadyWith(tagged(map[int]pgcluster.Member{3: {Leaving: true}}))
-	st := failover.Explain(s, see(primary(), standby("n2", func(r *pgcluster.Report) {
+	s := steadyStateWith(withTags(map[int]pgcluster.Member{3: {Leaving: true}}))
+	st := failover.Explain(s, newView(primary(), standby("n2", func(r *pgcluster.Report) {
 		r.Order.Error, r.LastError, r.Stopping = "no room for a copy", "FATAL: out of memory", true
 	}), standby("n3")), policy)
 	want := [][]string{
@@ -30,10 +30,10 @@ func TestExplain_notes(t *testing.T) {
 	}
 }
 
-// Long lists are cut, and what two reports of one filesystem say is told once.
+// Long lists are truncated, and two disks on the same filesystem produce one finding.
 func TestExamine_problems(t *testing.T) {
 	t.Parallel()
-	v := see(primary(healthyReport), standby("n2", healthyReport, func(r *pgcluster.Report) {
+	v := newView(primary(healthyReport), standby("n2", healthyReport, func(r *pgcluster.Report) {
 		r.DataStalled, r.Disks = 5*time.Second, []pgcluster.Disk{
 			{Use: "data", Path: "/d", Free: 2 << 20, Total: 100 << 20}, {Use: "wal", Path: "/d/pg_wal", Free: 2 << 20, Total: 100 << 20},
 		}
@@ -42,10 +42,10 @@ func TestExamine_problems(t *testing.T) {
 		for i := range 12 {
 			r.Refused = append(r.Refused, fmt.Sprintf("s%d=x", i))
 		}
-	}), standby("n3", healthyReport, refuses))
-	v.Wall = examined
+	}), standby("n3", healthyReport, connectStalled))
+	v.Wall = examinedAt
 	var got []string
-	for _, f := range failover.Examine(steady(), v, failover.DefaultPolicy(), threeVote()) {
+	for _, f := range failover.Examine(steadyState(), v, failover.DefaultPolicy(), threeVoterGroup()) {
 		got = append(got, string(f.Node)+": "+f.Problem)
 	}
 	want := []string{
@@ -63,7 +63,7 @@ func TestExamine_problems(t *testing.T) {
 	}
 }
 
-// What is told first is what the rest follows from.
+// Findings are sorted by severity, and causes come before their consequences.
 func TestSortFindings(t *testing.T) {
 	t.Parallel()
 	fs := []failover.Finding{
@@ -79,7 +79,7 @@ func TestSortFindings(t *testing.T) {
 	}
 }
 
-// A logical slot survives its primary only if everybody who may be promoted has a copy.
+// A logical slot survives a failover only if every promotable standby has a copy.
 func TestExamine_logicalSlots(t *testing.T) {
 	t.Parallel()
 	has := func(slots ...string) func(*pgcluster.Report) {
@@ -93,15 +93,15 @@ func TestExamine_logicalSlots(t *testing.T) {
 		view  failover.View
 		want  string
 	}{
-		{"no copies", steady(), see(reads, standby("n2"), standby("n3")), lead + "cdc, feed"},
-		{"one copy of each", steady(), see(reads, standby("n2", has("cdc")), standby("n3", has("feed"))), lead + "cdc, feed"},
-		{"all of one", steady(), see(reads, standby("n2", has("cdc")), standby("n3", has("cdc", "feed"))), lead + "feed"},
-		{"all of all", steady(), see(reads, standby("n2", has("cdc", "feed")), standby("n3", has("cdc", "feed"))), ""},
+		{"no copies", steadyState(), newView(reads, standby("n2"), standby("n3")), lead + "cdc, feed"},
+		{"one copy of each", steadyState(), newView(reads, standby("n2", has("cdc")), standby("n3", has("feed"))), lead + "cdc, feed"},
+		{"all of one", steadyState(), newView(reads, standby("n2", has("cdc")), standby("n3", has("cdc", "feed"))), lead + "feed"},
+		{"all of all", steadyState(), newView(reads, standby("n2", has("cdc", "feed")), standby("n3", has("cdc", "feed"))), ""},
 		{
-			"who lacks one is never promoted", steadyWith(tagged(map[int]pgcluster.Member{3: {NoFailover: true}})),
-			see(reads, standby("n2", has("cdc", "feed")), standby("n3")), "",
+			"who lacks one is never promoted", steadyStateWith(withTags(map[int]pgcluster.Member{3: {NoFailover: true}})),
+			newView(reads, standby("n2", has("cdc", "feed")), standby("n3")), "",
 		},
-		{"nobody is there", steady(), see(reads), lead + "cdc, feed"},
+		{"nobody is there", steadyState(), newView(reads), lead + "cdc, feed"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()

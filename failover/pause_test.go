@@ -13,14 +13,14 @@ import (
 
 var noon = time.Date(2026, 11, 21, 12, 0, 0, 0, time.UTC)
 
-// until is a cluster that is paused until a time.
-func until(t time.Time, s failover.State) failover.State {
+// pausedUntil returns s with a pause that ends at t.
+func pausedUntil(t time.Time, s failover.State) failover.State {
 	s.Paused = &failover.Pause{Until: t, Reason: "new switch"}
 	return s
 }
 
-// clock lets a view be at noon.
-func clock(v failover.View) failover.View {
+// atNoon sets the wall clock of a view to noon.
+func atNoon(v failover.View) failover.View {
 	v.Wall = noon
 	return v
 }
@@ -28,55 +28,55 @@ func clock(v failover.View) failover.View {
 func TestStep_paused(t *testing.T) {
 	t.Parallel()
 	hour := noon.Add(time.Hour)
-	lost := func(v failover.View) failover.View {
+	loseN3 := func(v failover.View) failover.View {
 		v.Streamed["n3"] = 0
-		return clock(v)
+		return atNoon(v)
 	}
-	one := func(r *pgcluster.Report) { r.Senders = r.Senders[:1] }
+	onlyN2Streams := func(r *pgcluster.Report) { r.Senders = r.Senders[:1] }
 	runSteps(t, []stepCase{
 		{
-			name: "F38 paused, then the primary dies: nothing", state: until(hour, steady()),
-			view: clock(see(primary(crashed), standby("n2"), standby("n3"))), want: stays,
+			name: "F38 paused, then the primary dies: nothing", state: pausedUntil(hour, steadyState()),
+			view: atNoon(newView(primary(crashed), standby("n2"), standby("n3"))), want: primaryUnchanged,
 		},
 		{
-			name: "F38 paused, then its host is lost: nothing", state: until(hour, steady()),
-			view: clock(silent(see(standby("n2", notHearingPrimary), standby("n3", notHearingPrimary)), primary(), time.Minute)), want: stays,
+			name: "F38 paused, then its host is lost: nothing", state: pausedUntil(hour, steadyState()),
+			view: atNoon(withStaleReport(newView(standby("n2", notHearingPrimary), standby("n3", notHearingPrimary)), primary(), time.Minute)), want: primaryUnchanged,
 		},
 		{
-			name: "F38 when the pause ends by itself, the failover begins", state: until(noon, steady()),
-			view: clock(see(primary(crashed), standby("n2"), standby("n3"))), want: replaced,
+			name: "F38 when the pause ends by itself, the failover begins", state: pausedUntil(noon, steadyState()),
+			view: atNoon(newView(primary(crashed), standby("n2"), standby("n3"))), want: failoverStarted,
 		},
 		{
-			name: "a lost standby stays in the sync set", state: until(hour, steady()),
-			view: lost(see(primary(one), standby("n2"))), want: stays,
+			name: "a lost standby stays in the sync set", state: pausedUntil(hour, steadyState()),
+			view: loseN3(newView(primary(onlyN2Streams), standby("n2"))), want: primaryUnchanged,
 		},
 		{
-			name: "a standby that died stays down", state: until(hour, steady()),
-			view: clock(see(primary(), standby("n2"), standby("n3", crashed))), want: stays,
+			name: "a standby that died stays down", state: pausedUntil(hour, steadyState()),
+			view: atNoon(newView(primary(), standby("n2"), standby("n3", crashed))), want: primaryUnchanged,
 		},
 		{
-			name: "a change of the sync set rests where it is", state: until(hour, with(steady(), func(s *failover.State) {
+			name: "a change of the sync set rests where it is", state: pausedUntil(hour, changeState(steadyState(), func(s *failover.State) {
 				s.Sync.Pending, s.Sync.Seq = &pgcluster.SyncSet{Members: []pgcluster.NodeID{"n2"}, K: 1}, 2
 			})),
-			view: lost(see(primary(one, func(r *pgcluster.Report) { r.SyncNames, r.Order.SyncSeq = "ANY 1 (n2)", 2 }), standby("n2"))),
+			view: loseN3(newView(primary(onlyN2Streams, func(r *pgcluster.Report) { r.SyncNames, r.Order.SyncSeq = "ANY 1 (n2)", 2 }), standby("n2"))),
 			want: `
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A pending ANY 1 (n2) mark 0/0`,
 		},
 		{
-			name: "F6 xpd of the primary was restarted: it is told again that it is open", state: until(hour, steady()),
-			view: clock(see(primary(func(r *pgcluster.Report) { r.Open, r.Order = 0, pgcluster.OrderStatus{} }), standby("n2"), standby("n3"))),
-			want: stays + `
+			name: "F6 xpd of the primary was restarted: it is told again that it is open", state: pausedUntil(hour, steadyState()),
+			view: atNoon(newView(primary(func(r *pgcluster.Report) { r.Open, r.Order = 0, pgcluster.OrderStatus{} }), standby("n2"), standby("n3"))),
+			want: primaryUnchanged + `
 				> n1 lead e1 ANY 1 (n2, n3) barrier true open true`,
 		},
 		{
-			name: "F35 somebody emptied the sync names: they are put back", state: until(hour, steady()),
-			view: clock(see(primary(func(r *pgcluster.Report) { r.SyncNames = "" }), standby("n2"), standby("n3"))),
-			want: stays + `
+			name: "F35 somebody emptied the sync names: they are put back", state: pausedUntil(hour, steadyState()),
+			view: atNoon(newView(primary(func(r *pgcluster.Report) { r.SyncNames = "" }), standby("n2"), standby("n3"))),
+			want: primaryUnchanged + `
 				> n1 lead e1 ANY 1 (n2, n3) barrier true open true`,
 		},
 		{
-			name: "an operation under way is carried on", state: until(hour, failing(failover.PhaseRecruit)),
-			view: clock(see(standby("n2", pledged(2)), standby("n3", pledged(2)))),
+			name: "an operation under way is carried on", state: pausedUntil(hour, failoverState(failover.PhaseRecruit)),
+			view: atNoon(newView(standby("n2", pledged(2)), standby("n3", pledged(2)))),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/64
 				failover e2 promote n2 with ANY 1 (n3)
@@ -88,15 +88,15 @@ func TestStep_paused(t *testing.T) {
 func TestStep_oldPrimaryRejoinsDuringPause(t *testing.T) {
 	t.Parallel()
 	after := func(kind string, later ...failover.Event) failover.State {
-		s := until(noon.Add(time.Hour), steady())
+		s := pausedUntil(noon.Add(time.Hour), steadyState())
 		s.Sync.Durable = s.Sync.Durable.Without("n3")
 		s.History = append([]failover.Event{{Kind: kind, Epoch: 1, From: "n3", Node: "n1"}}, later...)
 		return s
 	}
 	notRejoined := func(r *pgcluster.Report) { r.Followed, r.Order = 0, pgcluster.OrderStatus{} }
-	down := clock(see(primary(without("n3")), standby("n2"), standby("n3", crashed, notRejoined)))
-	downAgain := clock(see(primary(without("n3")), standby("n2"), standby("n3", crashed)))
-	streaming := clock(see(primary(), standby("n2"), standby("n3")))
+	down := atNoon(newView(primary(withoutSenders("n3")), standby("n2"), standby("n3", crashed, notRejoined)))
+	downAgain := atNoon(newView(primary(withoutSenders("n3")), standby("n2"), standby("n3", crashed)))
+	streaming := atNoon(newView(primary(), standby("n2"), standby("n3")))
 	for _, tt := range []struct {
 		name            string
 		state           failover.State
@@ -121,10 +121,10 @@ func TestStep_oldPrimaryRejoinsDuringPause(t *testing.T) {
 
 func TestStep_otherStandbysDoNotJoinSyncSetDuringPause(t *testing.T) {
 	t.Parallel()
-	s := until(noon.Add(time.Hour), steady())
+	s := pausedUntil(noon.Add(time.Hour), steadyState())
 	s.Settings.Mode, s.Sync.Durable = failover.ModeAvailable, pgcluster.SyncSet{}
 	s.History = []failover.Event{{Kind: "switchover", Epoch: 1, From: "n3", Node: "n1"}}
-	s, _ = failover.Decide(s, clock(see(primary(), standby("n2"), standby("n3"))), policy)
+	s, _ = failover.Decide(s, atNoon(newView(primary(), standby("n2"), standby("n3"))), policy)
 	if got := s.Sync.Durable.Members; !slices.Equal(got, []pgcluster.NodeID{"n3"}) {
 		t.Errorf("the sync set has the members %v, want only the old primary n3", got)
 	}
@@ -132,18 +132,18 @@ func TestStep_otherStandbysDoNotJoinSyncSetDuringPause(t *testing.T) {
 
 func TestSetPause(t *testing.T) {
 	t.Parallel()
-	v := clock(see(primary(crashed), standby("n2"), standby("n3")))
+	v := atNoon(newView(primary(crashed), standby("n2"), standby("n3")))
 	for name, at := range map[string]time.Time{
 		"now": noon, "in the past": noon.Add(-time.Second), "in a year": noon.AddDate(1, 0, 0),
 	} {
-		if _, err := failover.SetPause(steady(), v, policy, at, ""); !isRefused(err) {
+		if _, err := failover.SetPause(steadyState(), v, policy, at, ""); !isRefused(err) {
 			t.Errorf("SetPause() until a time %s = %v, want it refused", name, err)
 		}
 	}
 	if _, err := failover.SetPause(failover.State{}, v, policy, noon.Add(time.Hour), ""); !isRefused(err) {
 		t.Errorf("SetPause() before the first start = %v, want it refused", err)
 	}
-	s, err := failover.SetPause(steady(), v, policy, noon.Add(time.Hour), "new switch")
+	s, err := failover.SetPause(steadyState(), v, policy, noon.Add(time.Hour), "new switch")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -151,8 +151,8 @@ func TestSetPause(t *testing.T) {
 	if want := "paused until 2026-11-21T13:00:00Z: new switch"; !strings.Contains(st.Held, want) || st.Paused == nil {
 		t.Errorf("Explain() says %q of the dead primary, want it to contain %q", st.Held, want)
 	}
-	if _, err := failover.Resume(steady(), v, policy, ""); !isRefused(err) {
-		t.Errorf("Resume() of what is not paused = %v, want it refused", err)
+	if _, err := failover.Resume(steadyState(), v, policy, ""); !isRefused(err) {
+		t.Errorf("Resume() without a pause = %v, want it refused", err)
 	}
 	s, err = failover.Resume(s, v, policy, "")
 	if err != nil || s.Paused != nil {
@@ -165,7 +165,7 @@ func TestSetPause(t *testing.T) {
 
 func TestStep_pauseEndsInTheHistory(t *testing.T) {
 	t.Parallel()
-	s, _ := failover.Decide(until(noon, steady()), clock(see(primary(), standby("n2"), standby("n3"))), policy)
+	s, _ := failover.Decide(pausedUntil(noon, steadyState()), atNoon(newView(primary(), standby("n2"), standby("n3"))), policy)
 	if s.Paused != nil || eventKinds(s) != "resume" {
 		t.Errorf("paused %v, history %s", s.Paused, eventKinds(s))
 	}
@@ -176,7 +176,7 @@ func isRefused(err error) bool {
 	return ok
 }
 
-// eventKinds are the kinds of a history in a line.
+// eventKinds returns the kinds of all events in the history, separated by commas.
 func eventKinds(s failover.State) string {
 	kinds := make([]string, len(s.History))
 	for i, e := range s.History {

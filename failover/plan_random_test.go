@@ -9,8 +9,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Whatever the cluster looks like, a plan either chooses one node, which the table of
-// nodes marks, or says why not.
+// For any cluster, a plan either chooses one node and marks it in the node list, or gives a reason for its refusal.
 func TestPlan_random(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(3000) {
@@ -33,7 +32,7 @@ func TestPlan_random(t *testing.T) {
 			if p.Kind != failover.KindFailover || p.Asked != to {
 				continue
 			}
-			// What is named as the last resort is done when it is asked for.
+			// If the plan suggests a forced failover, ForceFailover must accept the request.
 			_, err := failover.ForceFailover(s, v, policy, to, "")
 			if command, loss := p.LastResort(); (command == "") != (loss == "") || (command != "" && err != nil) {
 				t.Errorf("seed %d: %q (%q) to %q is refused: %v", seed, command, loss, to, err)
@@ -43,9 +42,9 @@ func TestPlan_random(t *testing.T) {
 }
 
 func randomCluster(rng *rand.Rand) (failover.State, failover.View) {
-	s := steadyWith(durable(rng.IntN(3), "n2", "n3"))
+	s := steadyStateWith(withSyncSet(rng.IntN(3), "n2", "n3"))
 	if rng.IntN(2) == 0 {
-		s = failing(failover.PhaseRecruit, func(op *failover.Operation) {
+		s = failoverState(failover.PhaseRecruit, func(op *failover.Operation) {
 			op.InPlace = rng.IntN(3) == 0
 			if rng.IntN(3) == 0 {
 				op.Forced = &failover.Forced{Reason: "asked for"}
@@ -61,18 +60,18 @@ func randomCluster(rng *rand.Rand) (failover.State, failover.View) {
 		s.Members[i].Leaving = rng.IntN(8) == 0
 		s.Members[i].Priority = rng.IntN(2)
 	}
-	changes := []change{
-		func(*pgcluster.Report) {}, crashed, stopped, hangs, notHearingPrimary, empty, pledged(2), at(90), at(110),
+	changes := []reportChange{
+		func(*pgcluster.Report) {}, crashed, stopped, unresponsive, notHearingPrimary, withoutData, pledged(2), atLSN(90), atLSN(110),
 		func(r *pgcluster.Report) { r.SystemID = "8" }, func(r *pgcluster.Report) { r.PositionKnown = false },
 		func(r *pgcluster.Report) { r.Senders = nil },
 	}
-	some := func() change { return changes[rng.IntN(len(changes))] }
-	v := see(primary(some(), some()), standby("n2", some(), some()), standby("n3", some(), some()))
+	some := func() reportChange { return changes[rng.IntN(len(changes))] }
+	v := newView(primary(some(), some()), standby("n2", some(), some()), standby("n3", some(), some()))
 	for _, id := range []pgcluster.NodeID{"n1", "n2", "n3"} {
 		if o := v.Reports[id]; rng.IntN(4) == 0 {
 			o.At -= time.Duration(rng.IntN(20)) * time.Second
 			v.Reports[id] = o
 		}
 	}
-	return s, waited(v, time.Duration(rng.IntN(5))*time.Second)
+	return s, withPhaseAge(v, time.Duration(rng.IntN(5))*time.Second)
 }

@@ -10,21 +10,21 @@ import (
 
 func TestStep_promotion(t *testing.T) {
 	t.Parallel()
-	n2 := chose("n2", "n3")
-	led := func(r *pgcluster.Report) { r.Followed, r.Pledged.Epoch, r.Receiver.Upstream = 2, 2, "n2" }
+	n2 := withCandidate("n2", "n3")
+	followsN2 := func(r *pgcluster.Report) { r.Followed, r.Pledged.Epoch, r.Receiver.Upstream = 2, 2, "n2" }
 	unreachable := func(r *pgcluster.Report) { r.Barrier, r.Senders = 0, nil }
 	runSteps(t, []stepCase{
 		{
-			name: "until it is promoted, the order is repeated", state: failing(failover.PhasePromote, n2),
-			view: see(standby("n2", pledged(2)), standby("n3", pledged(2))),
+			name: "until it is promoted, the order is repeated", state: failoverState(failover.PhasePromote, n2),
+			view: newView(standby("n2", pledged(2)), standby("n3", pledged(2))),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				failover e2 promote n2 with ANY 1 (n3)
 				> n2 lead e2 ANY 1 (n3) barrier true open false`,
 		},
 		{
-			name: "standbys are re-pointed once it lets them in", state: failing(failover.PhasePromote, n2),
-			view: see(standby("n2", pledged(2), leads), standby("n3", pledged(2))),
+			name: "standbys are re-pointed once it lets them in", state: failoverState(failover.PhasePromote, n2),
+			view: newView(standby("n2", pledged(2), leadsEpoch2), standby("n3", pledged(2))),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				failover e2 promote n2 with ANY 1 (n3)
@@ -32,8 +32,8 @@ func TestStep_promotion(t *testing.T) {
 				> n3 follow e2 n2`,
 		},
 		{
-			name: "and once only, though it shows its new timeline before it has left recovery", state: failing(failover.PhasePromote, n2),
-			view: see(standby("n2", leads, func(r *pgcluster.Report) {
+			name: "and once only, though it shows its new timeline before it has left recovery", state: failoverState(failover.PhasePromote, n2),
+			view: newView(standby("n2", leadsEpoch2, func(r *pgcluster.Report) {
 				r.Lineage = pgcluster.Lineage{{Parent: 1, At: 100, Child: 2}}
 			}), standby("n3", repointed, func(r *pgcluster.Report) { r.Recruited = 2 })),
 			want: `
@@ -42,8 +42,8 @@ func TestStep_promotion(t *testing.T) {
 				> n2 lead e2 ANY 1 (n3) barrier true open false`,
 		},
 		{
-			name: "F24 a promotion that hangs is given up", state: failing(failover.PhasePromote, n2),
-			view: waited(see(standby("n2", pledged(2)), standby("n3", pledged(2))), 15*time.Second),
+			name: "F24 a promotion that hangs is given up", state: failoverState(failover.PhasePromote, n2),
+			view: withPhaseAge(newView(standby("n2", pledged(2)), standby("n3", pledged(2))), 15*time.Second),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				failover e3 recruit tried [n2]
@@ -52,8 +52,8 @@ func TestStep_promotion(t *testing.T) {
 		},
 		{
 			name:  "a start in place that hangs is given up once standbys can do without it",
-			state: failing(failover.PhasePromote, chose("n1", "n2")),
-			view:  waited(see(primary(starting, pledged(2)), standby("n2"), standby("n3")), 15*time.Second),
+			state: failoverState(failover.PhasePromote, withCandidate("n1", "n2")),
+			view:  withPhaseAge(newView(primary(starting, pledged(2)), standby("n2"), standby("n3")), 15*time.Second),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				failover e3 recruit
@@ -62,24 +62,24 @@ func TestStep_promotion(t *testing.T) {
 				> n3 recruit e3`,
 		},
 		{
-			name: "it is waited for while they cannot", state: failing(failover.PhasePromote, chose("n1", "n2")),
-			view: waited(see(primary(starting, pledged(2)), standby("n2")), time.Hour),
+			name: "it is waited for while they cannot", state: failoverState(failover.PhasePromote, withCandidate("n1", "n2")),
+			view: withPhaseAge(newView(primary(starting, pledged(2)), standby("n2")), time.Hour),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				failover e2 promote n1 with ANY 1 (n2)
 				> n1 lead e2 ANY 1 (n2) barrier true open false`,
 		},
 		{
-			name: "it falls silent: the next epoch is recruited", state: failing(failover.PhasePromote, n2),
-			view: silent(see(standby("n3", pledged(2))), standby("n2"), 1500*time.Millisecond),
+			name: "it falls silent: the next epoch is recruited", state: failoverState(failover.PhasePromote, n2),
+			view: withStaleReport(newView(standby("n3", pledged(2))), standby("n2"), 1500*time.Millisecond),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				failover e3 recruit tried [n2]
 				> n3 recruit e3`,
 		},
 		{
-			name: "F25 no standby reaches it: the next epoch is recruited", state: failing(failover.PhaseBarrier, n2),
-			view: waited(see(promoted(unreachable), standby("n3", led)), 15*time.Second),
+			name: "F25 no standby reaches it: the next epoch is recruited", state: failoverState(failover.PhaseBarrier, n2),
+			view: withPhaseAge(newView(promotedPrimary(unreachable), standby("n3", followsN2)), 15*time.Second),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				failover e3 recruit tried [n2]
@@ -88,10 +88,10 @@ func TestStep_promotion(t *testing.T) {
 		},
 		{
 			name: "F25 it fails for the second time: a crash loop leaves no trail in Raft",
-			state: failing(failover.PhaseBarrier, n2, func(op *failover.Operation) {
+			state: failoverState(failover.PhaseBarrier, n2, func(op *failover.Operation) {
 				op.Tried = []pgcluster.NodeID{"n2"}
 			}),
-			view: see(promoted(crashed), standby("n3", led)),
+			view: newView(promotedPrimary(crashed), standby("n3", followsN2)),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				failover e3 recruit tried [n2]
@@ -99,8 +99,8 @@ func TestStep_promotion(t *testing.T) {
 				> n3 recruit e3`,
 		},
 		{
-			name: "F25 it hangs: the next epoch is recruited", state: failing(failover.PhaseBarrier, n2),
-			view: see(promoted(hangs), standby("n3", led)),
+			name: "F25 it hangs: the next epoch is recruited", state: failoverState(failover.PhaseBarrier, n2),
+			view: newView(promotedPrimary(unresponsive), standby("n3", followsN2)),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				failover e3 recruit tried [n2]
@@ -108,10 +108,10 @@ func TestStep_promotion(t *testing.T) {
 				> n3 recruit e3`,
 		},
 		{
-			name: "F25 a standby that catches up reaches it", state: failing(failover.PhaseBarrier, n2),
-			view: waited(see(promoted(unreachable, func(r *pgcluster.Report) {
+			name: "F25 a standby that catches up reaches it", state: failoverState(failover.PhaseBarrier, n2),
+			view: withPhaseAge(newView(promotedPrimary(unreachable, func(r *pgcluster.Report) {
 				r.Senders = []pgcluster.Sender{{Node: "n3"}}
-			}), standby("n3", led)), 15*time.Second),
+			}), standby("n3", followsN2)), 15*time.Second),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				failover e2 barrier n2 with ANY 1 (n3)
@@ -119,8 +119,8 @@ func TestStep_promotion(t *testing.T) {
 				> n3 follow e2 n2`,
 		},
 		{
-			name: "F25 who is away reaches nobody", state: failing(failover.PhaseBarrier, n2),
-			view: waited(see(promoted(unreachable), standby("n3", stopped, led)), 15*time.Second),
+			name: "F25 who is away reaches nobody", state: failoverState(failover.PhaseBarrier, n2),
+			view: withPhaseAge(newView(promotedPrimary(unreachable), standby("n3", stopped, followsN2)), 15*time.Second),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				failover e2 barrier n2 with ANY 1 (n3)
@@ -128,8 +128,8 @@ func TestStep_promotion(t *testing.T) {
 				> n3 follow e2 n2`,
 		},
 		{
-			name: "F25 it dies before its barrier: the next epoch is recruited", state: failing(failover.PhaseBarrier, n2),
-			view: see(promoted(crashed), standby("n3", led)),
+			name: "F25 it dies before its barrier: the next epoch is recruited", state: failoverState(failover.PhaseBarrier, n2),
+			view: newView(promotedPrimary(crashed), standby("n3", followsN2)),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				failover e3 recruit tried [n2]
@@ -137,15 +137,15 @@ func TestStep_promotion(t *testing.T) {
 				> n3 recruit e3`,
 		},
 		{
-			name: "the barrier is acknowledged and flushed: open", state: failing(failover.PhaseBarrier, n2),
-			view: see(promoted(), standby("n3", led)),
+			name: "the barrier is acknowledged and flushed: open", state: failoverState(failover.PhaseBarrier, n2),
+			view: newView(promotedPrimary(), standby("n3", followsN2)),
 			want: `
 				n2 open e2 ANY 1 (n3) floor 2:0/6E
 				> n2 lead e2 ANY 1 (n3) barrier true open true`,
 		},
 		{
-			name: "the barrier is not acknowledged: closed", state: failing(failover.PhaseBarrier, n2),
-			view: see(promoted(func(r *pgcluster.Report) { r.Barrier = 1 }), standby("n3", led)),
+			name: "the barrier is not acknowledged: closed", state: failoverState(failover.PhaseBarrier, n2),
+			view: newView(promotedPrimary(func(r *pgcluster.Report) { r.Barrier = 1 }), standby("n3", followsN2)),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				failover e2 barrier n2 with ANY 1 (n3)
@@ -153,8 +153,8 @@ func TestStep_promotion(t *testing.T) {
 				> n3 follow e2 n2`,
 		},
 		{
-			name: "too few have flushed the barrier: closed", state: failing(failover.PhaseBarrier, n2),
-			view: see(promoted(func(r *pgcluster.Report) { r.Senders[0].Flushed = 109 }), standby("n3", led)),
+			name: "too few have flushed the barrier: closed", state: failoverState(failover.PhaseBarrier, n2),
+			view: newView(promotedPrimary(func(r *pgcluster.Report) { r.Senders[0].Flushed = 109 }), standby("n3", followsN2)),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				failover e2 barrier n2 with ANY 1 (n3)
@@ -162,8 +162,8 @@ func TestStep_promotion(t *testing.T) {
 				> n3 follow e2 n2`,
 		},
 		{
-			name: "a walsender outside the set still counts itself: closed", state: failing(failover.PhaseBarrier, n2),
-			view: see(promoted(func(r *pgcluster.Report) { r.Senders = append(r.Senders, sender("n1", 90)) }), standby("n3", led)),
+			name: "a walsender outside the set still counts itself: closed", state: failoverState(failover.PhaseBarrier, n2),
+			view: newView(promotedPrimary(func(r *pgcluster.Report) { r.Senders = append(r.Senders, newSender("n1", 90)) }), standby("n3", followsN2)),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				failover e2 barrier n2 with ANY 1 (n3)
@@ -171,8 +171,8 @@ func TestStep_promotion(t *testing.T) {
 				> n3 follow e2 n2`,
 		},
 		{
-			name: "the rule in force is that of an earlier order: closed", state: failing(failover.PhaseBarrier, n2),
-			view: see(promoted(func(r *pgcluster.Report) { r.Order.SyncSeq = 0 }), standby("n3", led)),
+			name: "the rule in force is that of an earlier order: closed", state: failoverState(failover.PhaseBarrier, n2),
+			view: newView(promotedPrimary(func(r *pgcluster.Report) { r.Order.SyncSeq = 0 }), standby("n3", followsN2)),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				failover e2 barrier n2 with ANY 1 (n3)
@@ -180,8 +180,8 @@ func TestStep_promotion(t *testing.T) {
 				> n3 follow e2 n2`,
 		},
 		{
-			name: "nobody of the set streams, but another does: the set is replaced", state: failing(failover.PhaseBarrier, chose("n2", "n1")),
-			view: see(promoted(), standby("n3", led)),
+			name: "nobody of the set streams, but another does: the set is replaced", state: failoverState(failover.PhaseBarrier, withCandidate("n2", "n1")),
+			view: newView(promotedPrimary(), standby("n3", followsN2)),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				failover e2 barrier n2 with ANY 1 (n3)
@@ -190,9 +190,9 @@ func TestStep_promotion(t *testing.T) {
 		},
 		{
 			name:  "F26 who followed an epoch that never opened is cloned",
-			state: failing(failover.PhaseBarrier, n2, func(op *failover.Operation) { op.Epoch = 3 }),
-			view: see(
-				promoted(func(r *pgcluster.Report) { r.Led = 3 }),
+			state: failoverState(failover.PhaseBarrier, n2, func(op *failover.Operation) { op.Epoch = 3 }),
+			view: newView(
+				promotedPrimary(func(r *pgcluster.Report) { r.Led = 3 }),
 				standby("n3", pledged(3), onTimeline2(2)),
 				primary(crashed, pledged(3)),
 			),
@@ -203,8 +203,8 @@ func TestStep_promotion(t *testing.T) {
 				> n3 follow e3 n2, reclone`,
 		},
 		{
-			name: "who does not run comes later, where enough others do", state: failing(failover.PhaseBarrier, n2),
-			view: see(promoted(unproven), standby("n3", pledged(2)), primary(crashed)),
+			name: "who does not run comes later, where enough others do", state: failoverState(failover.PhaseBarrier, n2),
+			view: newView(promotedPrimary(barrierUnacknowledged), standby("n3", pledged(2)), primary(crashed)),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				failover e2 barrier n2 with ANY 1 (n3)
@@ -212,16 +212,16 @@ func TestStep_promotion(t *testing.T) {
 				> n3 follow e2 n2`,
 		},
 		{
-			name: "who was re-pointed before the promotion goes on by itself", state: failing(failover.PhaseBarrier, n2),
-			view: see(promoted(unproven), standby("n3", repointed)),
+			name: "who was re-pointed before the promotion goes on by itself", state: failoverState(failover.PhaseBarrier, n2),
+			view: newView(promotedPrimary(barrierUnacknowledged), standby("n3", repointed)),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				failover e2 barrier n2 with ANY 1 (n3)
 				> n2 lead e2 ANY 1 (n3) barrier true open false`,
 		},
 		{
-			name: "unless it does not get through", state: failing(failover.PhaseBarrier, n2),
-			view: waited(see(promoted(unproven), standby("n3", repointed)), policy.RecruitWait),
+			name: "unless it does not get through", state: failoverState(failover.PhaseBarrier, n2),
+			view: withPhaseAge(newView(promotedPrimary(barrierUnacknowledged), standby("n3", repointed)), policy.RecruitWait),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				failover e2 barrier n2 with ANY 1 (n3)
@@ -229,8 +229,8 @@ func TestStep_promotion(t *testing.T) {
 				> n3 follow e2 n2`,
 		},
 		{
-			name: "who does not run is not left out if the others are too few", state: failing(failover.PhaseBarrier, n2),
-			view: see(promoted(unproven), primary(crashed)),
+			name: "who does not run is not left out if the others are too few", state: failoverState(failover.PhaseBarrier, n2),
+			view: newView(promotedPrimary(barrierUnacknowledged), primary(crashed)),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				failover e2 barrier n2 with ANY 1 (n3)
@@ -238,8 +238,8 @@ func TestStep_promotion(t *testing.T) {
 				> n2 lead e2 ANY 1 (n3) barrier true open false`,
 		},
 		{
-			name: "who does not run is not left out if the others do not get through", state: failing(failover.PhaseBarrier, n2),
-			view: waited(see(promoted(unproven), standby("n3", pledged(2)), primary(crashed)), policy.RecruitWait),
+			name: "who does not run is not left out if the others do not get through", state: failoverState(failover.PhaseBarrier, n2),
+			view: withPhaseAge(newView(promotedPrimary(barrierUnacknowledged), standby("n3", pledged(2)), primary(crashed)), policy.RecruitWait),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				failover e2 barrier n2 with ANY 1 (n3)
@@ -249,8 +249,8 @@ func TestStep_promotion(t *testing.T) {
 		},
 		{
 			name:  "F26 who may have followed one since its report pledges first",
-			state: failing(failover.PhaseBarrier, n2, func(op *failover.Operation) { op.Epoch = 3 }),
-			view:  see(promoted(func(r *pgcluster.Report) { r.Led = 3 }), standby("n3")),
+			state: failoverState(failover.PhaseBarrier, n2, func(op *failover.Operation) { op.Epoch = 3 }),
+			view:  newView(promotedPrimary(func(r *pgcluster.Report) { r.Led = 3 }), standby("n3")),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				failover e3 barrier n2 with ANY 1 (n3)
@@ -259,8 +259,8 @@ func TestStep_promotion(t *testing.T) {
 		},
 		{
 			name:  "F26 who followed one, and hangs, has not said how much it got: its pledge will",
-			state: failing(failover.PhaseBarrier, n2, func(op *failover.Operation) { op.Epoch = 3 }),
-			view: see(promoted(func(r *pgcluster.Report) { r.Led = 3 }), standby("n3", func(r *pgcluster.Report) {
+			state: failoverState(failover.PhaseBarrier, n2, func(op *failover.Operation) { op.Epoch = 3 }),
+			view: newView(promotedPrimary(func(r *pgcluster.Report) { r.Led = 3 }), standby("n3", func(r *pgcluster.Report) {
 				r.Followed, r.Pledged.Epoch = 2, 3
 			})),
 			want: `
@@ -271,10 +271,10 @@ func TestStep_promotion(t *testing.T) {
 		},
 		{
 			name: "F26 the primary has that WAL too: nobody is cloned",
-			state: failing(failover.PhaseBarrier, n2, func(op *failover.Operation) {
+			state: failoverState(failover.PhaseBarrier, n2, func(op *failover.Operation) {
 				op.Epoch, op.Base = 3, failover.Base{Epoch: 2, Timeline: 2}
 			}),
-			view: see(promoted(func(r *pgcluster.Report) { r.Led = 3 }), standby("n3", pledged(3), onTimeline2(2))),
+			view: newView(promotedPrimary(func(r *pgcluster.Report) { r.Led = 3 }), standby("n3", pledged(3), onTimeline2(2))),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				failover e3 barrier n2 with ANY 1 (n3)
@@ -286,28 +286,28 @@ func TestStep_promotion(t *testing.T) {
 
 func TestStep_floorExcludesPartialRecords(t *testing.T) {
 	t.Parallel()
-	partial := func(start, received pgcluster.LSN) change {
+	partial := func(start, received pgcluster.LSN) reportChange {
 		return func(r *pgcluster.Report) {
 			r.Partial = pgcluster.PartialRecord{Start: start, Received: pgcluster.Position{Timeline: 1, LSN: received}}
 		}
 	}
-	n2 := standby("n2", pledged(2), at(100), partial(90, 100))
+	n2 := standby("n2", pledged(2), atLSN(100), partial(90, 100))
 	for _, tt := range []struct {
 		name   string
 		view   failover.View
 		forced *failover.Forced
 		want   pgcluster.LSN
 	}{
-		{"both standbys have the partial record", see(n2, standby("n3", pledged(2), at(100), partial(90, 100))), nil, 90},
-		{"one standby is behind", see(n2, standby("n3", pledged(2), at(80))), nil, 90},
-		{"one standby has the whole record", see(n2, standby("n3", pledged(2), at(110))), nil, 110},
-		{"one standby runs an earlier release", see(n2, standby("n3", pledged(2), at(100))), nil, 100},
-		{"one standby has received WAL since it found the record", see(n2, standby("n3", pledged(2), at(110), partial(90, 100))), nil, 110},
-		{"the failover is forced", see(n2), &failover.Forced{}, 90},
+		{"both standbys have the partial record", newView(n2, standby("n3", pledged(2), atLSN(100), partial(90, 100))), nil, 90},
+		{"one standby is behind", newView(n2, standby("n3", pledged(2), atLSN(80))), nil, 90},
+		{"one standby has the whole record", newView(n2, standby("n3", pledged(2), atLSN(110))), nil, 110},
+		{"one standby runs an earlier release", newView(n2, standby("n3", pledged(2), atLSN(100))), nil, 100},
+		{"one standby has received WAL since it found the record", newView(n2, standby("n3", pledged(2), atLSN(110), partial(90, 100))), nil, 110},
+		{"the failover is forced", newView(n2), &failover.Forced{}, 90},
 	} {
-		s := failing(failover.PhaseRecruit)
+		s := failoverState(failover.PhaseRecruit)
 		s.Op.Forced = tt.forced
-		if s, _ = failover.Decide(s, waited(tt.view, time.Minute), policy); s.Op.To == "" || s.Floor.LSN != tt.want {
+		if s, _ = failover.Decide(s, withPhaseAge(tt.view, time.Minute), policy); s.Op.To == "" || s.Floor.LSN != tt.want {
 			t.Errorf("%s: the candidate is %q with the floor %d, want a candidate and the floor %d", tt.name, s.Op.To, s.Floor.LSN, tt.want)
 		}
 	}

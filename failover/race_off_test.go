@@ -2,5 +2,5 @@
 
 package failover_test
 
-// raced is whether the race detector slows these tests down.
-const raced = false
+// raceEnabled reports whether the tests run with the race detector.
+const raceEnabled = false

@@ -13,14 +13,14 @@ func TestReclone_endsWhileANewPrimaryWaitsForTheNode(t *testing.T) {
 	for name, canceled := range map[string]bool{"completed": false, "canceled": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := failing(failover.PhaseBarrier, func(op *failover.Operation) { op.To, op.Sync = "n2", anyOne("n1") })
-			s.Sync.Durable, s.Ops = anyOne("n2"), 5
+			s := failoverState(failover.PhaseBarrier, func(op *failover.Operation) { op.To, op.Sync = "n2", anyOneOf("n1") })
+			s.Sync.Durable, s.Ops = anyOneOf("n2"), 5
 			s.Absent = map[pgcluster.NodeID]failover.Absence{"n3": {Kind: failover.AbsenceReclone, ID: 5, Cancelled: canceled}}
-			v := see(promoted(), standby("n3", repointed, func(r *pgcluster.Report) { r.Cloned = 5 }))
+			v := newView(promotedPrimary(), standby("n3", repointed, func(r *pgcluster.Report) { r.Cloned = 5 }))
 			for range 2 {
 				s, _ = failover.Decide(s, v, policy)
 			}
-			if len(s.Absent) != 0 || s.Op == nil || !s.Op.Sync.Equal(anyOne("n3")) {
+			if len(s.Absent) != 0 || s.Op == nil || !s.Op.Sync.Equal(anyOneOf("n3")) {
 				t.Errorf("want n3 as the synchronous standby, got absences %v and operation %+v", s.Absent, s.Op)
 			}
 		})
@@ -30,14 +30,14 @@ func TestReclone_endsWhileANewPrimaryWaitsForTheNode(t *testing.T) {
 // A restore clones every other node anyway, and needs one of them as a synchronous standby.
 func TestReclone_endsWhenARestoreIsCommitted(t *testing.T) {
 	t.Parallel()
-	s := failing(failover.PhaseClose, func(op *failover.Operation) { op.Kind, op.To, op.Copy = failover.KindRestore, "n2", 4 })
+	s := failoverState(failover.PhaseClose, func(op *failover.Operation) { op.Kind, op.To, op.Copy = failover.KindRestore, "n2", 4 })
 	s.Absent = map[pgcluster.NodeID]failover.Absence{"n3": {Kind: failover.AbsenceReclone, ID: 5}}
 	stoppedForRestore := func(r *pgcluster.Report) {
 		r.Process = pgcluster.ProcessStopped
 		r.Order = pgcluster.OrderStatus{Kind: pgcluster.OrderStop, Stamp: pgcluster.Stamp{Epoch: 2}, Done: true}
 		r.Backups = &pgcluster.BackupReport{Job: 4, Result: &pgcluster.JobResult{}}
 	}
-	s, _ = failover.Decide(s, see(primary(stoppedForRestore), standby("n2", stoppedForRestore), standby("n3", stoppedForRestore)), policy)
+	s, _ = failover.Decide(s, newView(primary(stoppedForRestore), standby("n2", stoppedForRestore), standby("n3", stoppedForRestore)), policy)
 	if s.Restored != 2 || len(s.Absent) != 0 {
 		t.Errorf("want a committed restore without absences, got the restore's epoch %d and absences %v", s.Restored, s.Absent)
 	}

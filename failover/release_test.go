@@ -15,21 +15,21 @@ func TestRelease_refusals(t *testing.T) {
 	t.Parallel()
 	n1, n2, n3 := primary(supportsRelease), standby("n2", supportsRelease), standby("n3", supportsRelease)
 	pending := primary(supportsRelease, func(r *pgcluster.Report) { r.Pending = []string{"shared_buffers"} })
-	upgraded := with(steady(), func(s *failover.State) { s.Upgrade = &failover.Upgrade{Stage: failover.StageFinishing} })
-	closed := with(steady(), func(s *failover.State) { s.Primary.Access = failover.AccessClosed })
+	upgraded := changeState(steadyState(), func(s *failover.State) { s.Upgrade = &failover.Upgrade{Stage: failover.StageFinishing} })
+	closed := changeState(steadyState(), func(s *failover.State) { s.Primary.Access = failover.AccessClosed })
 	for want, c := range map[string]struct {
 		state failover.State
 		view  failover.View
 		node  pgcluster.NodeID
 	}{
-		`no node "n9"`:             {steady(), see(n1, n2, n3), "n9"},
-		"n2 is a standby":          {steady(), see(n1, n2, n3), "n2"},
-		"n1 is unreachable":        {steady(), see(n2, n3), "n1"},
-		"n3 has not reported":      {steady(), see(n1, n2), "n1"},
-		"n3 runs a version of xpd": {steady(), see(n1, n2, standby("n3")), "n1"},
-		"wait for a restart":       {steady(), see(pending, n2, n3), "n1"},
-		"major upgrade":            {upgraded, see(n1, n2, n3), "n1"},
-		"primary":                  {closed, see(n1, n2, n3), "n1"},
+		`no node "n9"`:             {steadyState(), newView(n1, n2, n3), "n9"},
+		"n2 is a standby":          {steadyState(), newView(n1, n2, n3), "n2"},
+		"n1 is unreachable":        {steadyState(), newView(n2, n3), "n1"},
+		"n3 has not reported":      {steadyState(), newView(n1, n2), "n1"},
+		"n3 runs a version of xpd": {steadyState(), newView(n1, n2, standby("n3")), "n1"},
+		"wait for a restart":       {steadyState(), newView(pending, n2, n3), "n1"},
+		"major upgrade":            {upgraded, newView(n1, n2, n3), "n1"},
+		"primary":                  {closed, newView(n1, n2, n3), "n1"},
 	} {
 		s, err := failover.Release(c.state, c.view, failover.DefaultPolicy(), c.node, "")
 		if err == nil || !strings.Contains(err.Error(), want) || s.ReleasedNode() != "" {
@@ -41,14 +41,14 @@ func TestRelease_refusals(t *testing.T) {
 func TestRelease_neverStartsAnotherPrimary(t *testing.T) {
 	t.Parallel()
 	p := failover.DefaultPolicy()
-	s, err := failover.Release(steady(), see(primary(supportsRelease), standby("n2", supportsRelease), standby("n3", supportsRelease)), p, "n1", "")
+	s, err := failover.Release(steadyState(), newView(primary(supportsRelease), standby("n2", supportsRelease), standby("n3", supportsRelease)), p, "n1", "")
 	if err != nil {
 		t.Fatal(err)
 	}
 	stopped := primary(func(r *pgcluster.Report) { r.Process, r.Open = pgcluster.ProcessStopped, 0 })
 	detached := func(r *pgcluster.Report) { r.Receiver.Streaming = false }
 	n2, n3 := standby("n2", detached), standby("n3", detached)
-	for _, v := range []failover.View{see(stopped, n2, n3), see(n2, n3)} {
+	for _, v := range []failover.View{newView(stopped, n2, n3), newView(n2, n3)} {
 		if next, _ := failover.Decide(s, v, p); next.Op != nil || next.ReleasedNode() != "n1" {
 			t.Errorf("Decide left the released state, with the operation %+v", next.Op)
 		}
@@ -64,7 +64,7 @@ func TestRelease_neverStartsAnotherPrimary(t *testing.T) {
 			}
 		}
 	}
-	status := failover.DescribeRelease(s, see(stopped, n2), p, "n1")
+	status := failover.DescribeRelease(s, newView(stopped, n2), p, "n1")
 	if !slices.Equal(status.Stopping, []pgcluster.NodeID{"n2"}) || !slices.Equal(status.Unreachable, []pgcluster.NodeID{"n3"}) {
 		t.Errorf("got %+v, want n2 stopping and n3 unreachable", status)
 	}

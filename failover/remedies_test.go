@@ -10,7 +10,7 @@ import (
 
 func TestExamine_remedyFitsTheCause(t *testing.T) {
 	t.Parallel()
-	noLeader := threeVote()
+	noLeader := threeVoterGroup()
 	noLeader.Leader, noLeader.Confirmed = "", false
 	for _, tt := range []struct {
 		name         string
@@ -20,15 +20,15 @@ func TestExamine_remedyFitsTheCause(t *testing.T) {
 		want, absent string
 	}{
 		{
-			"standbys crash during a pause", until(noon.Add(time.Hour), steady()),
-			clock(see(primary(without("n2"), without("n3")), standby("n2", crashed), standby("n3", crashed))), threeVote(),
+			"standbys crash during a pause", pausedUntil(noon.Add(time.Hour), steadyState()),
+			atNoon(newView(primary(withoutSenders("n2"), withoutSenders("n3")), standby("n2", crashed), standby("n3", crashed))), threeVoterGroup(),
 			"run pgctl resume, because", "restarts PostgreSQL automatically",
 		},
 		{
-			"the primary has no free connection", steady(), see(primary(outOfConnections), standby("n2", cannotConnect), standby("n3")), threeVote(),
+			"the primary has no free connection", steadyState(), newView(primary(outOfConnections), standby("n2", cannotConnect), standby("n3")), threeVoterGroup(),
 			"max_connections", "fix the network",
 		},
-		{"one node starts after a full stop", failover.State{}, see(primary(crashed)), noLeader, "loads the cluster's state", "watch pgctl status"},
+		{"one node starts after a full stop", failover.State{}, newView(primary(crashed)), noLeader, "loads the cluster's state", "watch pgctl status"},
 	} {
 		var remedies []string
 		for _, f := range failover.Examine(tt.state, tt.view, policy, tt.group) {

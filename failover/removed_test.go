@@ -7,13 +7,13 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// A removed node stays out, however much happens later, and nobody gets its name again: the
-// old node's pledges and votes are part of what was agreed on, and the new one has none.
+// A removal outlasts its event in the history, and the name cannot be reused. The cluster relies on the pledges and
+// votes of the old node, and a new node with that name would have none of them.
 func TestState_Removed(t *testing.T) {
 	t.Parallel()
-	s, v := steady(), see(primary(), standby("n2"), standby("n3"))
+	s, v := steadyState(), newView(primary(), standby("n2"), standby("n3"))
 	s.Members[2].Leaving = true
-	s.Sync.Durable = anyOne("n2")
+	s.Sync.Durable = anyOneOf("n2")
 	s, _ = failover.Decide(s, v, policy)
 	for range 300 {
 		s.History = append(s.History, failover.Event{Kind: "grow"})[1:]
@@ -23,7 +23,7 @@ func TestState_Removed(t *testing.T) {
 			t.Errorf("Removed(%s) = %v, want %v", id, got, want)
 		}
 	}
-	hosts(&s)
+	assignAddresses(&s)
 	again := pgcluster.Member{ID: "n3", Host: "n9", HTTPPort: 1, RaftPort: 2, PGPort: 3}
 	if got, err := failover.AddMember(s, v, policy, again); !isRefused(err) || !got.Removed("n3") {
 		t.Errorf("AddMember() of a name that was removed: %v, removed is %v; want it refused", err, got.Removed("n3"))

@@ -36,13 +36,13 @@ func TestRestore_failsIfItsNodeMayNoLongerBePromoted(t *testing.T) {
 		changes[text] = func(s *failover.State) { s.Absent = map[pgcluster.NodeID]failover.Absence{"n2": {Kind: kind}} }
 	}
 	for want, change := range changes {
-		n := newNight(t)
+		n := newBackupCluster(t)
 		var err error
 		if n.s, err = failover.BeginBackupJob(n.s, n.view(), policy, pgcluster.BackupJob{Kind: pgcluster.JobRestore, Repository: 1}); err != nil {
 			t.Fatal(err)
 		}
 		change(&n.s)
-		n.ends(pgcluster.JobResult{Lineage: pgcluster.Lineage{{Parent: 1, At: 50, Child: 2}}})
+		n.finishJob(pgcluster.JobResult{Lineage: pgcluster.Lineage{{Parent: 1, At: 50, Child: 2}}})
 		if run, _ := n.s.Backups.Last(1, pgcluster.JobRestore); n.s.Op != nil || !strings.Contains(run.Error, want) {
 			t.Errorf("%s: the job ends with error %q and operation %+v", want, run.Error, n.s.Op)
 		}
@@ -57,7 +57,7 @@ func TestRestore_isAbandonedIfItsJobRunsAgain(t *testing.T) {
 		"failed":           {Error: "no space left on device"},
 		"another timeline": {Lineage: pgcluster.Lineage{{Parent: 1, At: 50, Child: 4}}},
 	} {
-		n := restoring(t, 3)
+		n := prepareRestore(t, 3)
 		n.nodes["n2"].Backups.Result = result
 		for _, r := range n.nodes {
 			stopped(r)
@@ -78,12 +78,12 @@ func TestUndo_isAbandonedIfItCanNeverStart(t *testing.T) {
 		}
 	}
 	for want, change := range changes {
-		c := newStage(t, 3)
-		c.begin()
-		c.settle()
-		c.undo()
+		c := newUpgradeCluster(t, 3)
+		c.beginUpgrade()
+		c.runUntilSettled()
+		c.beginRollback()
 		change(&c.s)
-		c.look()
+		c.collectReports()
 		s, _ := failover.Decide(c.s, c.v, policy)
 		if s.Op != nil || s.Upgrade.Stage != failover.StageUpgraded || !strings.Contains(s.Upgrade.Reason, want) {
 			t.Errorf("%s: stage %q, reason %q, operation %+v", want, s.Upgrade.Stage, s.Upgrade.Reason, s.Op)
@@ -95,26 +95,26 @@ func TestUndo_isAbandonedIfItCanNeverStart(t *testing.T) {
 // then skip the new primary's commits at the same LSNs.
 func TestUndo_isRefusedAfterAFailoverWithDataLoss(t *testing.T) {
 	t.Parallel()
-	c := newStage(t, 3)
-	c.begin()
-	c.settle()
+	c := newUpgradeCluster(t, 3)
+	c.beginUpgrade()
+	c.runUntilSettled()
 	lost := []pgcluster.NodeID{"n2", "n3"}
 	for _, id := range lost {
-		c.kill(id)
+		c.killHost(id)
 	}
 	c.v.Now += policy.Lease
-	c.look()
-	c.must(failover.ForceFailover(c.s, c.v, policy, "", ""))
-	c.until(failover.PhaseBarrier)
+	c.collectReports()
+	c.applyRequest(failover.ForceFailover(c.s, c.v, policy, "", ""))
+	c.runUntilPhase(failover.PhaseBarrier)
 	for _, id := range lost {
 		c.nodes[id].dead = false
 	}
-	c.settle()
+	c.runUntilSettled()
 	if _, err := failover.UndoUpgrade(c.s, c.v, policy, 0, ""); err == nil || !strings.Contains(err.Error(), "data loss") {
 		t.Errorf("got %v, want a refusal that names the data loss", err)
 	}
 	if status := failover.DescribeUpgrade(c.s, c.v, policy); status.WayBack == nil || !strings.Contains(status.WayBack.Broken, "data loss") {
 		t.Errorf("the status does not say that the rollback is impossible: %s", status.Text)
 	}
-	c.must(failover.FinishUpgrade(c.s, c.v, policy, ""))
+	c.applyRequest(failover.FinishUpgrade(c.s, c.v, policy, ""))
 }

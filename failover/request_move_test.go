@@ -11,7 +11,7 @@ import (
 
 func TestMoveMember(t *testing.T) {
 	t.Parallel()
-	s := steady()
+	s := steadyState()
 	s.Members = slices.Clone(s.Members)
 	s.Members[1].Zone, s.Folders, s.Paused = "b", map[pgcluster.NodeID]string{"n2": "f2"}, &failover.Pause{}
 	to := pgcluster.Member{ID: "n2", Host: "10.1.0.2", HTTPPort: 1, RaftPort: 2, PGPort: 3}
@@ -20,21 +20,21 @@ func TestMoveMember(t *testing.T) {
 		"another PostgreSQL cluster": {Node: "n2", Folder: "f2", SystemID: "other"},
 		"with node directory f2":     {Node: "n2", Folder: "older"},
 	} {
-		if _, err := failover.MoveMember(s, see(), to, who); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := failover.MoveMember(s, newView(), to, who); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("MoveMember() to %+v = %v, want a refusal with %q", who, err, want)
 		}
 	}
 	who := pgcluster.Identity{Node: "n2", Folder: "f2", SystemID: s.SystemID}
-	next, err := failover.MoveMember(s, see(), to, who)
+	next, err := failover.MoveMember(s, newView(), to, who)
 	if m, _ := next.Member("n2"); err != nil || m.String() != "n2=10.1.0.2:1:2:3/zone=b" || next.Settings.Version <= s.Settings.Version {
 		t.Fatalf("MoveMember() = %v in version %d, %v; want the new addresses and the old tags in a new version", m, next.Settings.Version, err)
 	}
-	if again, _ := failover.MoveMember(next, see(), to, who); len(again.History) != 1 || again.History[0].Kind != "moved" {
-		t.Errorf("history after it was told twice: %+v", again.History)
+	if again, _ := failover.MoveMember(next, newView(), to, who); len(again.History) != 1 || again.History[0].Kind != "moved" {
+		t.Errorf("history after a repeated request: %+v", again.History)
 	}
 }
 
-// Raft takes no two servers at one address, not even on the way.
+// Raft rejects two servers with the same address, so no intermediate step may create a duplicate.
 func TestNextGroupChange_hostsSwapAddresses(t *testing.T) {
 	t.Parallel()
 	servers := []failover.Server{{ID: "n1", Addr: "a:1", Voter: true}, {ID: "n2", Addr: "b:1", Voter: true}, {ID: "n3", Addr: "c:1"}}

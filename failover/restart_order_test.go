@@ -9,79 +9,81 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// values are those of two settings of which a standby may not have less than its primary.
-type values [2]int
+// settingValues holds max_connections and max_worker_processes. A standby needs at least the primary's value of both.
+type settingValues [2]int
 
-func (v values) atLeast(o values) values { return values{max(v[0], o[0]), max(v[1], o[1])} }
-
-// host is a node that does as it is told at once.
-type host struct {
-	r         pgcluster.Report
-	now, next values // what PostgreSQL runs with, and what it was told to
-	wal       values // what its WAL says that a primary had
-	starts    int
+func (v settingValues) atLeast(o settingValues) settingValues {
+	return settingValues{max(v[0], o[0]), max(v[1], o[1])}
 }
 
-// start is what an agent does: a standby gets no less than its WAL asks for.
-func (h *host) start() {
+// fakeHost is a node that executes each order immediately.
+type fakeHost struct {
+	r                   pgcluster.Report
+	current, configured settingValues // The values of the running server and of its configuration.
+	required            settingValues // The primary's values, as recorded in the node's WAL.
+	starts              int
+}
+
+// start starts PostgreSQL as an agent does: a standby gets at least the values that its WAL requires.
+func (h *fakeHost) start() {
 	h.starts++
-	h.now = h.next
+	h.current = h.configured
 	if h.r.Role == pgcluster.RoleStandby {
-		h.now = h.next.atLeast(h.wal)
+		h.current = h.configured.atLeast(h.required)
 	}
 	h.r.Process = pgcluster.ProcessRunning
 }
 
-// trio are three of them, and the agreed state.
-type trio struct {
-	t     *testing.T
-	s     failover.State
-	v     failover.View
-	phase string
-	all   map[pgcluster.NodeID]*host
-	less  []string // standbys that had less than their primary
+// restartCluster simulates a rolling restart of three nodes.
+type restartCluster struct {
+	t          *testing.T
+	s          failover.State
+	v          failover.View
+	phase      string
+	hosts      map[pgcluster.NodeID]*fakeHost
+	violations []string // The cases in which a standby had a lower value than its primary.
 }
 
-func newTrio(t *testing.T) *trio {
+func newRestartCluster(t *testing.T) *restartCluster {
 	t.Helper()
-	hs := &trio{t: t, s: steady(), v: see(), all: map[pgcluster.NodeID]*host{}}
+	c := &restartCluster{t: t, s: steadyState(), v: newView(), hosts: map[pgcluster.NodeID]*fakeHost{}}
 	for _, r := range []pgcluster.Report{primary(), standby("n2"), standby("n3")} {
-		hs.all[r.Node] = &host{r: r, now: values{100, 100}, next: values{100, 100}, wal: values{100, 100}}
+		c.hosts[r.Node] = &fakeHost{r: r, current: settingValues{100, 100}, configured: settingValues{100, 100}, required: settingValues{100, 100}}
 	}
-	return hs
+	return c
 }
 
-// look makes the view of what is there now.
-func (hs *trio) look() failover.View {
-	v := &hs.v
+// collectReports advances the clock by 100 ms and returns a view with the current report of each node.
+func (c *restartCluster) collectReports() failover.View {
+	v := &c.v
 	v.Now += 100 * time.Millisecond
-	if op := hs.s.Op; op != nil {
-		if phase := fmt.Sprint(op.ID, op.Phase, op.To); phase != hs.phase {
-			hs.phase, v.PhaseSince = phase, v.Now
+	if op := c.s.Op; op != nil {
+		if phase := fmt.Sprint(op.ID, op.Phase, op.To); phase != c.phase {
+			c.phase, v.PhaseSince = phase, v.Now
 		}
 	} else {
 		v.PhaseSince = v.Now - policy.Settled
 	}
-	for id, h := range hs.all {
+	for id, h := range c.hosts {
 		r := h.r
 		r.Senders, r.Higher, r.Lower = nil, nil, nil
-		next := h.next
+		next := h.configured
 		if r.Role == pgcluster.RoleStandby {
-			next = next.atLeast(h.wal) // so is what the agent writes
+			next = next.atLeast(h.required) // The agent writes at least the required values.
 		}
 		for i, name := range []string{"max_connections", "max_worker_processes"} {
 			switch {
 			case !r.Running():
-			case next[i] > h.now[i]:
+			case next[i] > h.current[i]:
 				r.Higher = append(r.Higher, name)
-			case next[i] < h.now[i]:
+			case next[i] < h.current[i]:
 				r.Lower = append(r.Lower, name)
 			}
 		}
 		rule, _ := pgcluster.ParseSyncSet(r.SyncNames)
-		for _, m := range hs.s.Members {
-			if f := hs.all[m.ID].r; r.Running() && f.Running() && f.Receiver.Upstream == id {
-				s := sender(m.ID, 100)
+		for _, m := range c.s.Members {
+			if f := c.hosts[m.ID].r; r.Running() && f.Running() && f.Receiver.Upstream == id {
+				s := newSender(m.ID, 100)
 				if !rule.Has(m.ID) {
 					s.SyncPriority = 0
 				}
@@ -94,9 +96,8 @@ func (hs *trio) look() failover.View {
 	return *v
 }
 
-// obey carries an order out.
-func (hs *trio) obey(o pgcluster.Order) {
-	h, epoch := hs.all[o.Node], o.Stamp.Epoch
+func (c *restartCluster) executeOrder(o pgcluster.Order) {
+	h, epoch := c.hosts[o.Node], o.Stamp.Epoch
 	r := &h.r
 	r.Pledged.Epoch = epoch
 	r.Order = pgcluster.OrderStatus{
@@ -116,16 +117,16 @@ func (hs *trio) obey(o pgcluster.Order) {
 			h.start()
 		}
 	case pgcluster.OrderLead:
-		hs.lead(h, o)
+		c.executeLeadOrder(h, o)
 	case pgcluster.OrderInit, pgcluster.OrderRecruit, pgcluster.OrderRest, pgcluster.OrderRestore, pgcluster.OrderUpgrade:
 		fallthrough
 	default:
-		hs.t.Fatalf("nobody expected %s of %s", o.Kind, o.Node)
+		c.t.Fatalf("unexpected %s order for %s", o.Kind, o.Node)
 	}
-	hs.compare()
+	c.replayAndCheckSettings()
 }
 
-func (hs *trio) lead(h *host, o pgcluster.Order) {
+func (c *restartCluster) executeLeadOrder(h *fakeHost, o pgcluster.Order) {
 	r, epoch := &h.r, o.Stamp.Epoch
 	if r.Role == pgcluster.RoleStandby {
 		r.Position.Timeline++
@@ -141,73 +142,74 @@ func (hs *trio) lead(h *host, o pgcluster.Order) {
 	}
 }
 
-// compare lets every standby replay what its primary has, and notes who has less.
-func (hs *trio) compare() {
-	for _, m := range hs.s.Members {
-		h := hs.all[m.ID]
-		up, follows := hs.all[h.r.Receiver.Upstream]
+// replayAndCheckSettings makes each standby replay its primary's values, and records a violation if the standby runs
+// with lower values.
+func (c *restartCluster) replayAndCheckSettings() {
+	for _, m := range c.s.Members {
+		h := c.hosts[m.ID]
+		up, follows := c.hosts[h.r.Receiver.Upstream]
 		if !follows || !up.r.Running() || up.r.Role != pgcluster.RolePrimary || !h.r.Running() {
 			continue
 		}
-		h.wal, up.wal = up.now, up.now
-		if h.now != h.now.atLeast(up.now) {
-			hs.less = append(hs.less, fmt.Sprintf("%s has %v, its primary %v", m.ID, h.now, up.now))
+		h.required, up.required = up.current, up.current
+		if h.current != h.current.atLeast(up.current) {
+			c.violations = append(c.violations, fmt.Sprintf("%s has %v, its primary %v", m.ID, h.current, up.current))
 		}
 	}
 }
 
-// restartAll plays a restart of all nodes to its end.
-func (hs *trio) restartAll() {
-	hs.t.Helper()
-	s, err := failover.Restart(hs.s, hs.look(), policy, "", "")
+// restartAll runs a rolling restart of all nodes to completion.
+func (c *restartCluster) restartAll() {
+	c.t.Helper()
+	s, err := failover.Restart(c.s, c.collectReports(), policy, "", "")
 	if err != nil {
-		hs.t.Fatal(err)
+		c.t.Fatal(err)
 	}
-	hs.s = s
+	c.s = s
 	for quiet := 0; quiet < 3; quiet++ {
 		var orders []pgcluster.Order
-		hs.s, orders = failover.Decide(hs.s, hs.look(), policy)
-		if hs.s.Op != nil || len(orders) > 0 {
+		c.s, orders = failover.Decide(c.s, c.collectReports(), policy)
+		if c.s.Op != nil || len(orders) > 0 {
 			quiet = -1
 		}
 		for _, o := range orders {
-			hs.obey(o)
+			c.executeOrder(o)
 		}
-		if hs.v.Now > now+time.Minute {
-			hs.t.Fatalf("no end: %v", outcome(hs.s, orders))
+		if c.v.Now > now+time.Minute {
+			c.t.Fatalf("the restart does not finish: %v", formatDecision(c.s, orders))
 		}
 	}
 }
 
-// Whatever way two settings go, on all nodes, none has less than its primary at any
-// time, all end with what was asked for, and the role moves at most once.
+// For every combination of raised and lowered settings, no standby ever has a lower value than its primary, all nodes
+// end with the requested values, and the primary role moves at most once.
 func TestRestart_order(t *testing.T) {
 	t.Parallel()
 	ways := []int{100, 200, 50}
 	for _, first := range ways {
 		for _, second := range ways {
-			next := values{first, second}
+			next := settingValues{first, second}
 			t.Run(fmt.Sprint(next), func(t *testing.T) {
 				t.Parallel()
-				hs := newTrio(t)
-				for _, h := range hs.all {
-					h.next = next
+				c := newRestartCluster(t)
+				for _, h := range c.hosts {
+					h.configured = next
 				}
-				hs.restartAll()
+				c.restartAll()
 				higher, lower := max(first, second) > 100, min(first, second) < 100
-				for id, h := range hs.all {
+				for id, h := range c.hosts {
 					starts := 1
 					if higher && lower && id != "n1" {
 						starts = 2
 					}
-					if h.now != next || h.starts != starts {
-						t.Errorf("%s has %v after %d starts, want %d", id, h.now, h.starts, starts)
+					if h.current != next || h.starts != starts {
+						t.Errorf("%s has %v after %d starts, want %d", id, h.current, h.starts, starts)
 					}
 				}
-				if len(hs.less) > 0 {
-					t.Errorf("a standby could not replay: %v", hs.less)
+				if len(c.violations) > 0 {
+					t.Errorf("a standby could not replay: %v", c.violations)
 				}
-				if p := hs.s.Primary; p.Epoch != 2 || p.Node == "n1" != lower {
+				if p := c.s.Primary; p.Epoch != 2 || p.Node == "n1" != lower {
 					t.Errorf("%s is primary of epoch %d", p.Node, p.Epoch)
 				}
 			})
@@ -215,28 +217,28 @@ func TestRestart_order(t *testing.T) {
 	}
 }
 
-// ALTER SYSTEM, or a setting of one host's own.
+// One node can have different values because of ALTER SYSTEM or a per-node setting.
 func TestRestart_orderWhenOneNodeDiffers(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		id    pgcluster.NodeID
-		next  values
-		want  values // in the end
+		next  settingValues
+		want  settingValues // The node's values after the restart.
 		moves bool
 	}{
-		{"n1", values{200, 100}, values{200, 100}, true},
-		{"n1", values{50, 100}, values{50, 100}, false},
-		{"n2", values{50, 100}, values{100, 100}, true}, // no less than its primary
+		{"n1", settingValues{200, 100}, settingValues{200, 100}, true},
+		{"n1", settingValues{50, 100}, settingValues{50, 100}, false},
+		{"n2", settingValues{50, 100}, settingValues{100, 100}, true}, // A standby keeps at least the primary's value.
 	} {
 		t.Run(fmt.Sprint(tt.id, tt.next), func(t *testing.T) {
 			t.Parallel()
-			hs := newTrio(t)
-			hs.all[tt.id].next = tt.next
-			hs.restartAll()
-			if got := hs.all[tt.id].now; got != tt.want || len(hs.less) > 0 {
-				t.Errorf("%s has %v in the end, want %v; had less: %v", tt.id, got, tt.want, hs.less)
+			c := newRestartCluster(t)
+			c.hosts[tt.id].configured = tt.next
+			c.restartAll()
+			if got := c.hosts[tt.id].current; got != tt.want || len(c.violations) > 0 {
+				t.Errorf("%s has %v in the end, want %v; violations: %v", tt.id, got, tt.want, c.violations)
 			}
-			if moved := hs.s.Primary.Node != "n1"; moved != tt.moves {
+			if moved := c.s.Primary.Node != "n1"; moved != tt.moves {
 				t.Errorf("the role moved: %t, want %t", moved, tt.moves)
 			}
 		})

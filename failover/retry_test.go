@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// The first promotions follow each other at once; then there are longer and longer waits.
+// The first promotions are retried immediately. The backoff then grows up to PromoteWait.
 func TestPolicy_promotionBackoff(t *testing.T) {
 	t.Parallel()
 	p := DefaultPolicy()
@@ -14,7 +14,7 @@ func TestPolicy_promotionBackoff(t *testing.T) {
 	for n := range 50 {
 		got := p.promotionBackoff(n)
 		if (n < backoffAfterPromotions) != (got == 0) || got < last || got > p.PromoteWait {
-			t.Errorf("rest(%d) = %v, after %v", n, got, last)
+			t.Errorf("promotionBackoff(%d) = %v, after %v", n, got, last)
 		}
 		last = got
 	}
@@ -23,7 +23,7 @@ func TestPolicy_promotionBackoff(t *testing.T) {
 	}
 }
 
-// When one promotion after the other fails, the status says so, and the next one waits.
+// The status shows the number of failed promotions and the reason for the last failure.
 func TestStep_repeatedFailedPromotions(t *testing.T) {
 	t.Parallel()
 	op := &Operation{Kind: KindFailover, Epoch: 9, Phase: PhaseRecruit, Reason: "n2 was not promoted within 15s"}

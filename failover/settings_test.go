@@ -12,7 +12,7 @@ import (
 
 func TestConfigure(t *testing.T) {
 	t.Parallel()
-	v := see(primary(), standby("n2"), standby("n3"))
+	v := newView(primary(), standby("n2"), standby("n3"))
 	long := strings.Repeat("x", 1025)
 	many := map[string]string{}
 	for i := range 201 {
@@ -37,11 +37,11 @@ func TestConfigure(t *testing.T) {
 		{"too many", "", 0, many},
 	}
 	for _, tt := range refused {
-		if _, err := failover.Configure(steady(), v, policy, tt.mode, tt.k, tt.postgres); !isRefused(err) {
+		if _, err := failover.Configure(steadyState(), v, policy, tt.mode, tt.k, tt.postgres); !isRefused(err) {
 			t.Errorf("Configure() with %s = %v, want it refused", tt.name, err)
 		}
 	}
-	alone := steady()
+	alone := steadyState()
 	alone.Settings.Mode = failover.ModeAvailable
 	for i := range alone.Members {
 		alone.Members[i].Leaving = alone.Members[i].ID != "n1"
@@ -49,16 +49,16 @@ func TestConfigure(t *testing.T) {
 	if _, err := failover.Configure(alone, v, policy, failover.ModeProtect, 0, nil); !isRefused(err) {
 		t.Errorf("Configure() that protects without a standby = %v, want it refused", err)
 	}
-	under := failing(failover.PhaseBarrier, chose("n2", "n3"))
+	under := failoverState(failover.PhaseBarrier, withCandidate("n2", "n3"))
 	if _, err := failover.Configure(under, v, policy, "", 2, nil); !isRefused(err) {
 		t.Errorf("Configure() during a failover = %v, want it refused", err)
 	}
-	// One that keeps a standby from taking over is taken back while nobody can.
+	// A setting that prevents a promotion can be reverted while the failover is stuck.
 	under.Settings.Postgres = map[string]string{"default_transaction_isolation": "serializable"}
 	if s, err := failover.Configure(under, v, policy, "", 0, nil); err != nil || s.Settings.Postgres != nil || s.Settings.Version != 1 {
 		t.Errorf("Configure() of PostgreSQL during a failover = %+v, %v", s.Settings, err)
 	}
-	open, err := failover.Switchover(steady(), v, policy, "", "")
+	open, err := failover.Switchover(steadyState(), v, policy, "", "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -72,8 +72,8 @@ func TestConfigure(t *testing.T) {
 
 func TestConfigure_recordsChanges(t *testing.T) {
 	t.Parallel()
-	v := see(primary(), standby("n2"), standby("n3"))
-	s, err := failover.Configure(steady(), v, policy, failover.ModeAvailable, 2, map[string]string{"work_mem": "8MB", "max_connections": "300"})
+	v := newView(primary(), standby("n2"), standby("n3"))
+	s, err := failover.Configure(steadyState(), v, policy, failover.ModeAvailable, 2, map[string]string{"work_mem": "8MB", "max_connections": "300"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -94,15 +94,15 @@ func TestConfigure_recordsChanges(t *testing.T) {
 	}
 }
 
-// A cluster may be set up before it has started.
+// A cluster can be configured before its first start.
 func TestConfigure_beforeTheFirstStart(t *testing.T) {
 	t.Parallel()
-	if _, err := failover.Configure(failover.State{Members: []pgcluster.Member{{ID: "n1"}, {ID: "n2"}}}, see(), policy, "", 1, nil); err != nil {
+	if _, err := failover.Configure(failover.State{Members: []pgcluster.Member{{ID: "n1"}, {ID: "n2"}}}, newView(), policy, "", 1, nil); err != nil {
 		t.Errorf("Configure() before the first start: %v", err)
 	}
 }
 
-// States that older versions have saved go on to be read.
+// States that older releases saved can still be decoded.
 func TestSettings_decodesRemovedFields(t *testing.T) {
 	t.Parallel()
 	var s failover.State
@@ -112,18 +112,18 @@ func TestSettings_decodesRemovedFields(t *testing.T) {
 	}
 }
 
-// After a recovery from a node that lagged, agents know versions that nobody has agreed
-// on. They ignore what is lower, so what is agreed on gets a version above all of them.
+// After a recovery from a lagging node, agents can have a higher settings version than the state. Agents ignore lower
+// versions, so the state's version must move above all reported versions.
 func TestStep_versionsThatWereLost(t *testing.T) {
 	t.Parallel()
-	has := func(version uint64) change { return func(r *pgcluster.Report) { r.Config = version } }
-	s := steady()
+	has := func(version uint64) reportChange { return func(r *pgcluster.Report) { r.Config = version } }
+	s := steadyState()
 	s.Settings.Version = 10
-	same, _ := failover.Decide(s, see(primary(has(10)), standby("n2", has(9)), standby("n3")), policy)
+	same, _ := failover.Decide(s, newView(primary(has(10)), standby("n2", has(9)), standby("n3")), policy)
 	if same.Settings.Version != 10 || len(same.History) > 0 {
-		t.Errorf("version %d, history %v; want version 10 and nothing told", same.Settings.Version, same.History)
+		t.Errorf("version %d, history %v; want version 10 and no event", same.Settings.Version, same.History)
 	}
-	v := silent(see(primary(has(10)), standby("n2", has(10))), standby("n3", has(12)), time.Hour)
+	v := withStaleReport(newView(primary(has(10)), standby("n2", has(10))), standby("n3", has(12)), time.Hour)
 	for name, changed := range map[string]func() (failover.State, error){
 		"nothing but time": func() (failover.State, error) { n, _ := failover.Decide(s, v, policy); return n, nil },
 		"settings": func() (failover.State, error) {

@@ -14,7 +14,7 @@ import (
 
 func TestExplain(t *testing.T) {
 	t.Parallel()
-	one := func(r *pgcluster.Report) { r.Senders = r.Senders[:1] }
+	onlyN2Streams := func(r *pgcluster.Report) { r.Senders = r.Senders[:1] }
 	none := func(r *pgcluster.Report) { r.Senders = nil }
 	type summary struct {
 		Level  failover.Level
@@ -22,7 +22,7 @@ func TestExplain(t *testing.T) {
 		Nodes  map[pgcluster.NodeID]string
 		IfDies map[pgcluster.NodeID]string
 	}
-	whole := map[pgcluster.NodeID]string{"n1": "open", "n2": "streaming", "n3": "streaming"}
+	healthy := map[pgcluster.NodeID]string{"n1": "open", "n2": "streaming", "n3": "streaming"}
 	tests := []struct {
 		name  string
 		state failover.State
@@ -30,14 +30,14 @@ func TestExplain(t *testing.T) {
 		want  summary
 	}{
 		{
-			name: "all is well", state: steady(), view: see(primary(), standby("n2"), standby("n3")),
-			want: summary{failover.LevelOK, "open", whole, map[pgcluster.NodeID]string{
+			name: "all is well", state: steadyState(), view: newView(primary(), standby("n2"), standby("n3")),
+			want: summary{failover.LevelOK, "open", healthy, map[pgcluster.NodeID]string{
 				"n1": "one of n2, n3 becomes primary", "n2": "writes continue", "n3": "writes continue",
 			}},
 		},
 		{
 			name:  "the primary has died, and only its standbys have noticed",
-			state: steady(), view: see(primary(), standby("n2", cut), standby("n3", cut)),
+			state: steadyState(), view: newView(primary(), standby("n2", notStreaming), standby("n3", notStreaming)),
 			want: summary{
 				failover.LevelNoWrites, "blocked: the primary n1 may have failed: these standbys report that they do not stream from it: n2, n3",
 				map[pgcluster.NodeID]string{"n1": "open", "n2": "cut off", "n3": "cut off"},
@@ -46,7 +46,7 @@ func TestExplain(t *testing.T) {
 		},
 		{
 			name:  "one standby does not stream, whatever the primary says, and the other is not asked",
-			state: steady(), view: see(primary(), standby("n2", cut)),
+			state: steadyState(), view: newView(primary(), standby("n2", notStreaming)),
 			want: summary{
 				failover.LevelDegraded, "open",
 				map[pgcluster.NodeID]string{"n1": "open", "n2": "cut off", "n3": "silent"},
@@ -55,8 +55,8 @@ func TestExplain(t *testing.T) {
 		},
 		{
 			name:  "a witness is no standby that is missing",
-			state: with(steady(), func(s *failover.State) { s.Members = append(s.Members, pgcluster.Member{ID: "n4", Witness: true}) }),
-			view:  see(primary(), standby("n2"), standby("n3"), report("n4", pgcluster.RoleNone, []change{empty})),
+			state: changeState(steadyState(), func(s *failover.State) { s.Members = append(s.Members, pgcluster.Member{ID: "n4", Witness: true}) }),
+			view:  newView(primary(), standby("n2"), standby("n3"), newReport("n4", pgcluster.RoleNone, []reportChange{withoutData})),
 			want: summary{
 				failover.LevelOK, "open",
 				map[pgcluster.NodeID]string{"n1": "open", "n2": "streaming", "n3": "streaming", "n4": "witness"},
@@ -66,8 +66,8 @@ func TestExplain(t *testing.T) {
 			},
 		},
 		{
-			name: "the only other node must not be promoted", view: see(primary(one), standby("n2"), standby("n3", crashed)),
-			state: steadyWith(durable(1, "n2"), tagged(map[int]pgcluster.Member{2: {NoFailover: true}})),
+			name: "the only other node must not be promoted", view: newView(primary(onlyN2Streams), standby("n2"), standby("n3", crashed)),
+			state: steadyStateWith(withSyncSet(1, "n2"), withTags(map[int]pgcluster.Member{2: {NoFailover: true}})),
 			want: summary{
 				failover.LevelDegraded, "open",
 				map[pgcluster.NodeID]string{"n1": "open", "n2": "streaming", "n3": "crashed"},
@@ -78,8 +78,8 @@ func TestExplain(t *testing.T) {
 			},
 		},
 		{
-			name: "it has pledged: blocked, and why", view: see(standby("n2", pledged(2))),
-			state: with(with(failing(failover.PhaseRecruit), durable(1, "n2")), tagged(map[int]pgcluster.Member{2: {NoFailover: true}})),
+			name: "it has pledged: blocked, and why", view: newView(standby("n2", pledged(2))),
+			state: changeState(changeState(failoverState(failover.PhaseRecruit), withSyncSet(1, "n2")), withTags(map[int]pgcluster.Member{2: {NoFailover: true}})),
 			want: summary{
 				Level: failover.LevelNoWrites, Writes: "blocked: failover to epoch 2 is recruiting standbys; a failover needs one of: n1" +
 					"; no other node has all of the WAL of n2, which must not be promoted (nofailover)",
@@ -87,8 +87,8 @@ func TestExplain(t *testing.T) {
 			},
 		},
 		{
-			name: "available, one standby left", state: steadyWith(available, durable(1, "n2")),
-			view: see(primary(one), standby("n2"), standby("n3", crashed)),
+			name: "available, one standby left", state: steadyStateWith(availableMode, withSyncSet(1, "n2")),
+			view: newView(primary(onlyN2Streams), standby("n2"), standby("n3", crashed)),
 			want: summary{
 				failover.LevelDegraded, "open",
 				map[pgcluster.NodeID]string{"n1": "open", "n2": "streaming", "n3": "crashed"},
@@ -98,7 +98,7 @@ func TestExplain(t *testing.T) {
 			},
 		},
 		{
-			name: "available, alone", state: steadyWith(available, durable(0, "n2", "n3")), view: see(primary(none)),
+			name: "available, alone", state: steadyStateWith(availableMode, withSyncSet(0, "n2", "n3")), view: newView(primary(none)),
 			want: summary{
 				failover.LevelDegraded, "open",
 				map[pgcluster.NodeID]string{"n1": "open", "n2": "silent", "n3": "silent"},
@@ -106,7 +106,7 @@ func TestExplain(t *testing.T) {
 			},
 		},
 		{
-			name: "F16 a standby is silent: degraded", state: steady(), view: see(primary(one), standby("n2")),
+			name: "F16 a standby is silent: degraded", state: steadyState(), view: newView(primary(onlyN2Streams), standby("n2")),
 			want: summary{
 				failover.LevelDegraded, "open",
 				map[pgcluster.NodeID]string{"n1": "open", "n2": "streaming", "n3": "silent"},
@@ -118,8 +118,8 @@ func TestExplain(t *testing.T) {
 		},
 		{
 			name:  "a standby has left the set: the other one's loss is not survived",
-			state: with(steady(), func(s *failover.State) { s.Sync.Durable = anyOne("n2") }),
-			view:  see(primary(one), standby("n2"), standby("n3", crashed)),
+			state: changeState(steadyState(), func(s *failover.State) { s.Sync.Durable = anyOneOf("n2") }),
+			view:  newView(primary(onlyN2Streams), standby("n2"), standby("n3", crashed)),
 			want: summary{
 				failover.LevelDegraded, "open",
 				map[pgcluster.NodeID]string{"n1": "open", "n2": "streaming", "n3": "crashed"},
@@ -130,35 +130,35 @@ func TestExplain(t *testing.T) {
 			},
 		},
 		{
-			name: "F12 no standby streams", state: steady(), view: see(primary(none), standby("n2"), standby("n3")),
+			name: "F12 no standby streams", state: steadyState(), view: newView(primary(none), standby("n2"), standby("n3")),
 			want: summary{
 				Level: failover.LevelNoWrites, Writes: "blocked: n1 waits for 1 of n2, n3 to stream",
 				Nodes: map[pgcluster.NodeID]string{"n1": "open", "n2": "cut off", "n3": "cut off"},
 			},
 		},
 		{
-			name: "F31 the disk takes no WAL, nor those of the others", state: steady(),
-			view: see(primary(stuck), standby("n2", stuck), standby("n3", stuck)),
-			want: summary{Level: failover.LevelNoWrites, Writes: "blocked: WAL writes on n1 have been stalled for 5s", Nodes: whole},
+			name: "F31 the disk takes no WAL, nor those of the others", state: steadyState(),
+			view: newView(primary(walDiskStalled), standby("n2", walDiskStalled), standby("n3", walDiskStalled)),
+			want: summary{Level: failover.LevelNoWrites, Writes: "blocked: WAL writes on n1 have been stalled for 5s", Nodes: healthy},
 		},
 		{
-			name: "it is not open yet", state: steady(),
-			view: see(primary(func(r *pgcluster.Report) { r.Open = 0 }), standby("n2"), standby("n3")),
+			name: "it is not open yet", state: steadyState(),
+			view: newView(primary(func(r *pgcluster.Report) { r.Open = 0 }), standby("n2"), standby("n3")),
 			want: summary{
 				Level: failover.LevelNoWrites, Writes: "blocked: PostgreSQL on n1 does not accept clients yet",
 				Nodes: map[pgcluster.NodeID]string{"n1": "closed", "n2": "streaming", "n3": "streaming"},
 			},
 		},
 		{
-			name: "F44 nobody can connect anywhere: degraded at least", state: steady(),
-			view: see(primary(refuses), standby("n2", refuses), standby("n3", refuses)),
-			want: summary{failover.LevelDegraded, "open", whole, map[pgcluster.NodeID]string{
+			name: "F44 nobody can connect anywhere: degraded at least", state: steadyState(),
+			view: newView(primary(connectStalled), standby("n2", connectStalled), standby("n3", connectStalled)),
+			want: summary{failover.LevelDegraded, "open", healthy, map[pgcluster.NodeID]string{
 				"n1": "one of n2, n3 becomes primary", "n2": "writes continue", "n3": "writes continue",
 			}},
 		},
 		{
-			name: "F6 only the primary's xpd is silent", state: steady(),
-			view: silent(see(standby("n2"), standby("n3")), primary(), 5*time.Second),
+			name: "F6 only the primary's xpd is silent", state: steadyState(),
+			view: withStaleReport(newView(standby("n2"), standby("n3")), primary(), 5*time.Second),
 			want: summary{
 				failover.LevelDegraded, "open",
 				map[pgcluster.NodeID]string{"n1": "silent", "n2": "streaming", "n3": "streaming"},
@@ -166,8 +166,8 @@ func TestExplain(t *testing.T) {
 			},
 		},
 		{
-			name: "F19 recruiting lacks nodes: they are named", state: failing(failover.PhaseRecruit),
-			view: see(standby("n2", pledged(2))),
+			name: "F19 recruiting lacks nodes: they are named", state: failoverState(failover.PhaseRecruit),
+			view: newView(standby("n2", pledged(2))),
 			want: summary{
 				Level: failover.LevelNoWrites, Writes: "blocked: failover to epoch 2 is recruiting standbys; a failover needs one of: n1, n3",
 				Nodes: map[pgcluster.NodeID]string{"n1": "silent", "n2": "cut off", "n3": "silent"},
@@ -175,56 +175,56 @@ func TestExplain(t *testing.T) {
 		},
 		{
 			name:  "F21 who may have everything is there, and its PostgreSQL does not start",
-			state: with(failing(failover.PhaseRecruit), durable(1, "n3")), view: see(standby("n2", pledged(2)), standby("n3", crashed)),
+			state: changeState(failoverState(failover.PhaseRecruit), withSyncSet(1, "n3")), view: newView(standby("n2", pledged(2)), standby("n3", crashed)),
 			want: summary{
 				Level: failover.LevelNoWrites, Writes: "blocked: failover to epoch 2 is recruiting standbys; a failover needs one of: n1, n3",
 				Nodes: map[pgcluster.NodeID]string{"n1": "silent", "n2": "cut off", "n3": "crashed"},
 			},
 		},
 		{
-			name: "F19 a quorum lacks two", state: steadyWith(durable(1, "n2", "n3", "n4"), func(s *failover.State) {
+			name: "F19 a quorum lacks two", state: steadyStateWith(withSyncSet(1, "n2", "n3", "n4"), func(s *failover.State) {
 				s.Members = append(s.Members, pgcluster.Member{ID: "n4"})
 			}),
-			view: silent(see(standby("n2", notHearingPrimary)), primary(), 9*time.Second),
+			view: withStaleReport(newView(standby("n2", notHearingPrimary)), primary(), 9*time.Second),
 			want: summary{
 				Level: failover.LevelNoWrites, Writes: "blocked: the primary n1 is unreachable; a failover needs n1, or 2 of: n3, n4",
 				Nodes: map[pgcluster.NodeID]string{"n1": "silent", "n2": "streaming", "n3": "silent", "n4": "silent"},
 			},
 		},
 		{
-			name: "silent, and nobody waited", state: steadyWith(durable(0, "n2", "n3")),
-			view: silent(see(standby("n2", notHearingPrimary), standby("n3", notHearingPrimary)), primary(), 9*time.Second),
+			name: "silent, and nobody waited", state: steadyStateWith(withSyncSet(0, "n2", "n3")),
+			view: withStaleReport(newView(standby("n2", notHearingPrimary), standby("n3", notHearingPrimary)), primary(), 9*time.Second),
 			want: summary{
 				Level: failover.LevelNoWrites, Writes: "blocked: the primary n1 is unreachable; commits had no synchronous standby, so only n1 has every acknowledged commit",
 				Nodes: map[pgcluster.NodeID]string{"n1": "silent", "n2": "streaming", "n3": "streaming"},
 			},
 		},
 		{
-			name: "silent, and who is there must not be promoted", state: steadyWith(durable(1, "n2"), tagged(map[int]pgcluster.Member{2: {NoFailover: true}})),
-			view: silent(see(standby("n2", notHearingPrimary), standby("n3", notHearingPrimary)), primary(), 9*time.Second),
+			name: "silent, and who is there must not be promoted", state: steadyStateWith(withSyncSet(1, "n2"), withTags(map[int]pgcluster.Member{2: {NoFailover: true}})),
+			view: withStaleReport(newView(standby("n2", notHearingPrimary), standby("n3", notHearingPrimary)), primary(), 9*time.Second),
 			want: summary{
 				Level: failover.LevelNoWrites, Writes: "blocked: the primary n1 is unreachable; no other reachable node may be promoted (nofailover)",
 				Nodes: map[pgcluster.NodeID]string{"n1": "silent", "n2": "streaming", "n3": "streaming"},
 			},
 		},
 		{
-			name: "the barrier waits", state: failing(failover.PhaseBarrier, chose("n2", "n3")),
-			view: see(promoted(), primary(crashed)),
+			name: "the barrier waits", state: failoverState(failover.PhaseBarrier, withCandidate("n2", "n3")),
+			view: newView(promotedPrimary(), primary(crashed)),
 			want: summary{
 				Level: failover.LevelNoWrites, Writes: "blocked: failover waits until a standby streams from the primary n2; unreachable: n3",
 				Nodes: map[pgcluster.NodeID]string{"n1": "crashed", "n2": "closed", "n3": "silent"},
 			},
 		},
 		{
-			name: "not started yet", state: failover.State{Members: steady().Members}, view: see(standby("n1", empty)),
+			name: "not started yet", state: failover.State{Members: steadyState().Members}, view: newView(standby("n1", withoutData)),
 			want: summary{
 				Level: failover.LevelNoWrites, Writes: "blocked: the cluster has not started yet; waiting for n2, n3",
 				Nodes: map[pgcluster.NodeID]string{"n1": "empty", "n2": "silent", "n3": "silent"},
 			},
 		},
 		{
-			name: "not adopted yet", state: failover.State{Members: steady().Members},
-			view: see(standby("n1", func(r *pgcluster.Report) { r.Process = pgcluster.ProcessForeign })),
+			name: "not adopted yet", state: failover.State{Members: steadyState().Members},
+			view: newView(standby("n1", func(r *pgcluster.Report) { r.Process = pgcluster.ProcessForeign })),
 			want: summary{
 				Level:  failover.LevelNoWrites,
 				Writes: "blocked: the cluster is not adopted yet (xpd does not manage PostgreSQL on n1, which serves its applications as before); waiting for n2, n3",
@@ -232,9 +232,9 @@ func TestExplain(t *testing.T) {
 			},
 		},
 		{
-			name: "the checkpoint of a switchover stops nobody", state: switching(failover.PhaseCheckpoint),
-			view: see(primary(), standby("n2"), standby("n3")),
-			want: summary{failover.LevelOK, "open", whole, map[pgcluster.NodeID]string{
+			name: "the checkpoint of a switchover stops nobody", state: switchoverState(failover.PhaseCheckpoint),
+			view: newView(primary(), standby("n2"), standby("n3")),
+			want: summary{failover.LevelOK, "open", healthy, map[pgcluster.NodeID]string{
 				"n1": "one of n2, n3 becomes primary", "n2": "writes continue", "n3": "writes continue",
 			}},
 		},
@@ -262,7 +262,7 @@ func TestExplain(t *testing.T) {
 
 func TestExplain_gap(t *testing.T) {
 	t.Parallel()
-	at := func(lsn pgcluster.LSN) change {
+	at := func(lsn pgcluster.LSN) reportChange {
 		return func(r *pgcluster.Report) { r.PositionKnown, r.Position.LSN = true, lsn }
 	}
 	tests := []struct {
@@ -275,33 +275,33 @@ func TestExplain_gap(t *testing.T) {
 		{"further than a number of bytes goes", math.MaxUint64, 0, math.MaxInt64},
 	}
 	for _, tt := range tests {
-		s := failover.Explain(steady(), see(primary(at(tt.primary)), standby("n2", at(tt.here))), policy)
+		s := failover.Explain(steadyState(), newView(primary(at(tt.primary)), standby("n2", at(tt.here))), policy)
 		if got := []int64{s.Nodes[0].Gap, s.Nodes[1].Gap, s.Nodes[2].Gap}; !slices.Equal(got, []int64{0, tt.want, -1}) {
 			t.Errorf("%s: gaps = %v, want 0, %d and unknown", tt.name, got, tt.want)
 		}
 	}
 }
 
-// A node that the zone of the primary keeps out of the sync set is as good as it will get.
+// A standby is a spare if it stays out of the sync set only because it shares the primary's zone.
 func TestExplain_spare(t *testing.T) {
 	t.Parallel()
-	zoned := tagged(map[int]pgcluster.Member{1: {Zone: "a"}, 2: {Zone: "a"}, 3: {Zone: "b"}})
-	whole := see(primary(), standby("n2"), standby("n3"))
+	zoned := withTags(map[int]pgcluster.Member{1: {Zone: "a"}, 2: {Zone: "a"}, 3: {Zone: "b"}})
+	healthy := newView(primary(), standby("n2"), standby("n3"))
 	for name, tt := range map[string]struct {
 		state failover.State
 		view  failover.View
 		want  bool
 	}{
-		"its zone is that of the primary": {steadyWith(zoned, durable(1, "n3")), whole, true},
-		"it is in the sync set":           {steadyWith(zoned), whole, false},
-		"without zones":                   {steadyWith(durable(1, "n3")), whole, false},
+		"its zone is that of the primary": {steadyStateWith(zoned, withSyncSet(1, "n3")), healthy, true},
+		"it is in the sync set":           {steadyStateWith(zoned), healthy, false},
+		"without zones":                   {steadyStateWith(withSyncSet(1, "n3")), healthy, false},
 		"it is needed": {
-			steadyWith(zoned, durable(1, "n3")),
-			see(primary(func(r *pgcluster.Report) { r.Senders = r.Senders[:1] }), standby("n2"), standby("n3")), false,
+			steadyStateWith(zoned, withSyncSet(1, "n3")),
+			newView(primary(func(r *pgcluster.Report) { r.Senders = r.Senders[:1] }), standby("n2"), standby("n3")), false,
 		},
 		"it does not stream": {
-			steadyWith(zoned, durable(1, "n3")),
-			see(primary(func(r *pgcluster.Report) { r.Senders = r.Senders[1:] }), standby("n2", cut), standby("n3")), false,
+			steadyStateWith(zoned, withSyncSet(1, "n3")),
+			newView(primary(func(r *pgcluster.Report) { r.Senders = r.Senders[1:] }), standby("n2", notStreaming), standby("n3")), false,
 		},
 	} {
 		tt.view.Streamed["n3"] = 0

@@ -20,8 +20,8 @@ func TestStep_switchover(t *testing.T) {
 	down := func(r *pgcluster.Report) { stopped(r); pledged(2)(r) }
 	runSteps(t, []stepCase{
 		{
-			name: "F37 the checkpoint runs while clients write", state: switching(failover.PhaseCheckpoint),
-			view: see(primary(), standby("n2"), standby("n3")),
+			name: "F37 the checkpoint runs while clients write", state: switchoverState(failover.PhaseCheckpoint),
+			view: newView(primary(), standby("n2"), standby("n3")),
 			want: `
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A
 				switchover e2 checkpoint n2 with none
@@ -29,144 +29,144 @@ func TestStep_switchover(t *testing.T) {
 				> n2 follow e1 n1, ready for ANY 1 (n3)`,
 		},
 		{
-			name: "F37 the checkpoint is done, the candidate gets ready: clients need not wait for that", state: switching(failover.PhaseCheckpoint),
-			view: see(primary(checkpointed), standby("n2", func(r *pgcluster.Report) { ready(r); r.Order.Done = false }), standby("n3")),
+			name: "F37 the checkpoint is done, the candidate gets ready: clients need not wait for that", state: switchoverState(failover.PhaseCheckpoint),
+			view: newView(primary(checkpointed), standby("n2", func(r *pgcluster.Report) { ready(r); r.Order.Done = false }), standby("n3")),
 			want: `
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A
 				switchover e2 checkpoint n2 with none`,
 		},
 		{
-			name: "F37 the candidate does not get ready: it is promoted all the same", state: switching(failover.PhaseCheckpoint),
-			view: waited(see(primary(checkpointed), standby("n2"), standby("n3")), time.Second),
+			name: "F37 the candidate does not get ready: it is promoted all the same", state: switchoverState(failover.PhaseCheckpoint),
+			view: withPhaseAge(newView(primary(checkpointed), standby("n2"), standby("n3")), time.Second),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				switchover e2 stop n2 with none
 				> n1 stop e2`,
 		},
 		{
-			name: "F37 both are done: the other standby streams from the candidate before anybody waits", state: switching(failover.PhaseCheckpoint),
-			view: waited(see(primary(checkpointed), standby("n2", ready), standby("n3")), 5*time.Second),
+			name: "F37 both are done: the other standby streams from the candidate before anybody waits", state: switchoverState(failover.PhaseCheckpoint),
+			view: withPhaseAge(newView(primary(checkpointed), standby("n2", ready), standby("n3")), 5*time.Second),
 			want: `
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A
 				switchover e2 repoint n2 with none
 				> n3 follow e2 n2`,
 		},
 		{
-			name: "F37 commits need the other standby: it stays until the promotion", state: with(switching(failover.PhaseCheckpoint), func(s *failover.State) {
+			name: "F37 commits need the other standby: it stays until the promotion", state: changeState(switchoverState(failover.PhaseCheckpoint), func(s *failover.State) {
 				s.Sync.Durable.K = 2
 			}),
-			view: see(primary(checkpointed), standby("n2", ready), standby("n3")),
+			view: newView(primary(checkpointed), standby("n2", ready), standby("n3")),
 			want: `
 				n1 closed e1 ANY 2 (n2, n3) floor 1:0/A
 				switchover e2 stop n2 with none
 				> n1 stop e2`,
 		},
 		{
-			name: "F37 the other standby is being connected to the candidate: clients are served", state: switching(failover.PhaseRepoint),
-			view: see(primary(checkpointed, without("n3")), standby("n2", ready), standby("n3", repointed)),
+			name: "F37 the other standby is being connected to the candidate: clients are served", state: switchoverState(failover.PhaseRepoint),
+			view: newView(primary(checkpointed, withoutSenders("n3")), standby("n2", ready), standby("n3", repointed)),
 			want: `
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A
 				switchover e2 repoint n2 with none`,
 		},
 		{
-			name: "F37 it is: closed, then stopped", state: switching(failover.PhaseRepoint),
-			view: see(primary(checkpointed, without("n3")), standby("n2", ready), standby("n3", repointed, done)),
+			name: "F37 it is: closed, then stopped", state: switchoverState(failover.PhaseRepoint),
+			view: newView(primary(checkpointed, withoutSenders("n3")), standby("n2", ready), standby("n3", repointed, done)),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				switchover e2 stop n2 with none
 				> n1 stop e2`,
 		},
 		{
-			name: "F37 it does not get there: stopped all the same", state: switching(failover.PhaseRepoint),
-			view: waited(see(primary(checkpointed, without("n3")), standby("n2", ready), standby("n3", repointed)), time.Second),
+			name: "F37 it does not get there: stopped all the same", state: switchoverState(failover.PhaseRepoint),
+			view: withPhaseAge(newView(primary(checkpointed, withoutSenders("n3")), standby("n2", ready), standby("n3", repointed)), time.Second),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				switchover e2 stop n2 with none
 				> n1 stop e2`,
 		},
 		{
-			name: "F37 the candidate dies after others were told to follow it: the old primary starts in place", state: switching(failover.PhaseRepoint),
-			view: silent(see(primary(checkpointed, without("n2", "n3")), standby("n3", repointed)), standby("n2", ready), 10*time.Second),
+			name: "F37 the candidate dies after others were told to follow it: the old primary starts in place", state: switchoverState(failover.PhaseRepoint),
+			view: withStaleReport(newView(primary(checkpointed, withoutSenders("n2", "n3")), standby("n3", repointed)), standby("n2", ready), 10*time.Second),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				failover e2 recruit in place
 				> n1 recruit e2`,
 		},
 		{
-			name: "F37 the candidate goes away in time: forgotten, nothing was closed", state: switching(failover.PhaseCheckpoint),
-			view: see(primary(checkpointed, func(r *pgcluster.Report) { r.Senders = r.Senders[1:] }), standby("n2"), standby("n3")),
+			name: "F37 the candidate goes away in time: forgotten, nothing was closed", state: switchoverState(failover.PhaseCheckpoint),
+			view: newView(primary(checkpointed, func(r *pgcluster.Report) { r.Senders = r.Senders[1:] }), standby("n2"), standby("n3")),
 			want: `n1 open e1 ANY 1 (n2, n3) floor 1:0/A`,
 		},
 		{
-			name: "F37 the candidate's replay was paused meanwhile: forgotten, nothing was closed", state: switching(failover.PhaseCheckpoint),
-			view: see(primary(checkpointed, func(r *pgcluster.Report) {
+			name: "F37 the candidate's replay was paused meanwhile: forgotten, nothing was closed", state: switchoverState(failover.PhaseCheckpoint),
+			view: newView(primary(checkpointed, func(r *pgcluster.Report) {
 				r.Position.LSN = 101 + policy.MaxGap
 				r.Senders[0].Flushed, r.Senders[1].Flushed = r.Position.LSN, r.Position.LSN
 			}), standby("n2"), standby("n3")),
 			want: `n1 open e1 ANY 1 (n2, n3) floor 1:0/A`,
 		},
 		{
-			name: "F37 the checkpoint takes too long: forgotten", state: switching(failover.PhaseCheckpoint),
-			view: waited(see(primary(), standby("n2"), standby("n3")), 10*time.Second),
+			name: "F37 the checkpoint takes too long: forgotten", state: switchoverState(failover.PhaseCheckpoint),
+			view: withPhaseAge(newView(primary(), standby("n2"), standby("n3")), 10*time.Second),
 			want: `n1 open e1 ANY 1 (n2, n3) floor 1:0/A`,
 		},
 		{
-			name: "a switchover that was forgotten: who got ready to lead does so no more", state: steady(),
-			view: see(primary(), standby("n2", ready), standby("n3")),
+			name: "a switchover that was forgotten: who got ready to lead does so no more", state: steadyState(),
+			view: newView(primary(), standby("n2", ready), standby("n3")),
 			want: `
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A
 				> n2 follow e1 n1`,
 		},
 		{
-			name: "F37 stopped, the candidate lacks the end: wait", state: switching(failover.PhaseStop),
-			view: see(primary(down), standby("n2", at(99)), standby("n3")),
+			name: "F37 stopped, the candidate lacks the end: wait", state: switchoverState(failover.PhaseStop),
+			view: newView(primary(down), standby("n2", atLSN(99)), standby("n3")),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				switchover e2 stop n2 with none`,
 		},
 		{
-			name: "F37 stopped, but it has not pledged: ordered again", state: switching(failover.PhaseStop),
-			view: see(primary(stopped), standby("n2"), standby("n3")),
+			name: "F37 stopped, but it has not pledged: ordered again", state: switchoverState(failover.PhaseStop),
+			view: newView(primary(stopped), standby("n2"), standby("n3")),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				switchover e2 stop n2 with none
 				> n1 stop e2`,
 		},
 		{
-			name: "F37 the candidate has it all: promoted", state: switching(failover.PhaseStop),
-			view: see(primary(down), standby("n2"), standby("n3")),
+			name: "F37 the candidate has it all: promoted", state: switchoverState(failover.PhaseStop),
+			view: newView(primary(down), standby("n2"), standby("n3")),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/64
 				switchover e2 promote n2 with ANY 1 (n3)
 				> n2 lead e2 ANY 1 (n3) barrier true open false`,
 		},
 		{
-			name: "F37 the candidate has it all, before the last processes have ended: promoted", state: switching(failover.PhaseStop),
-			view: see(primary(down, shuttingDown), standby("n2"), standby("n3")),
+			name: "F37 the candidate has it all, before the last processes have ended: promoted", state: switchoverState(failover.PhaseStop),
+			view: newView(primary(down, shuttingDown), standby("n2"), standby("n3")),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/64
 				switchover e2 promote n2 with ANY 1 (n3)
 				> n2 lead e2 ANY 1 (n3) barrier true open false`,
 		},
 		{
-			name: "F37 it crashes while it stops: its last commits may still come", state: switching(failover.PhaseStop),
-			view: see(primary(down, ending), standby("n2"), standby("n3")),
+			name: "F37 it crashes while it stops: its last commits may still come", state: switchoverState(failover.PhaseStop),
+			view: newView(primary(down, crashedWithBackends), standby("n2"), standby("n3")),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				switchover e2 stop n2 with none
 				> n1 stop e2`,
 		},
 		{
-			name: "F37 the candidate dies: the old primary starts in place", state: switching(failover.PhaseStop),
-			view: see(primary(down), standby("n2", crashed, gone), standby("n3")),
+			name: "F37 the candidate dies: the old primary starts in place", state: switchoverState(failover.PhaseStop),
+			view: newView(primary(down), standby("n2", crashed, gone), standby("n3")),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/64
 				failover e2 promote n1 with ANY 1 (n3) in place
 				> n1 lead e2 ANY 1 (n3) barrier true open false`,
 		},
 		{
-			name: "F37 the old primary does not stop: standbys are recruited", state: switching(failover.PhaseStop),
-			view: waited(see(primary(), standby("n2"), standby("n3")), 10*time.Second),
+			name: "F37 the old primary does not stop: standbys are recruited", state: switchoverState(failover.PhaseStop),
+			view: withPhaseAge(newView(primary(), standby("n2"), standby("n3")), 10*time.Second),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				failover e2 recruit
@@ -179,8 +179,8 @@ func TestStep_switchover(t *testing.T) {
 
 func TestStep_bootstrap(t *testing.T) {
 	t.Parallel()
-	fresh := failover.State{Members: steady().Members}
-	blank := func(id pgcluster.NodeID) pgcluster.Report { return standby(id, empty) }
+	fresh := failover.State{Members: steadyState().Members}
+	blank := func(id pgcluster.NodeID) pgcluster.Report { return standby(id, withoutData) }
 	initing := fresh
 	initing.Ops = 1
 	initing.Primary.Access = failover.AccessClosed
@@ -189,28 +189,28 @@ func TestStep_bootstrap(t *testing.T) {
 		r.Order = pgcluster.OrderStatus{Kind: pgcluster.OrderInit, Done: true}
 		r.SyncNames, r.Senders, r.Open, r.Barrier = "", nil, 0, 0
 	})
-	closed := with(initing, func(s *failover.State) {
+	closed := changeState(initing, func(s *failover.State) {
 		op := *s.Op
 		op.Phase = failover.PhaseBarrier
 		s.Op, s.SystemID = &op, "7"
 	})
 	runSteps(t, []stepCase{
 		{
-			name: "one node is not there: wait", state: fresh, view: see(blank("n1"), blank("n2")),
+			name: "one node is not there: wait", state: fresh, view: newView(blank("n1"), blank("n2")),
 			want: `e0 none floor 0:0/0`,
 		},
 		{
-			name: "one node has data: nothing is made from nothing", state: fresh, view: see(blank("n1"), blank("n2"), standby("n3")),
+			name: "one node has data: nothing is made from nothing", state: fresh, view: newView(blank("n1"), blank("n2"), standby("n3")),
 			want: `e0 none floor 0:0/0`,
 		},
 		{
-			name: "all are empty: initdb on the first", state: fresh, view: see(blank("n1"), blank("n2"), blank("n3")),
+			name: "all are empty: initdb on the first", state: fresh, view: newView(blank("n1"), blank("n2"), blank("n3")),
 			want: `
 				closed e0 none floor 0:0/0
 				bootstrap e1 init n1 with none`,
 		},
 		{
-			name: "made: the others clone", state: initing, view: see(made, blank("n2"), blank("n3")),
+			name: "made: the others clone", state: initing, view: newView(made, blank("n2"), blank("n3")),
 			want: `
 				closed e0 none floor 0:0/0
 				bootstrap e1 barrier n1 with none
@@ -220,7 +220,7 @@ func TestStep_bootstrap(t *testing.T) {
 		},
 		{
 			name: "F25 it dies before a standby is there: the same node, in the next epoch", state: closed,
-			view: see(primary(crashed), blank("n2"), blank("n3")),
+			view: newView(primary(crashed), blank("n2"), blank("n3")),
 			want: `
 				closed e0 none floor 0:0/0
 				bootstrap e2 barrier n1 with none
@@ -233,7 +233,7 @@ func TestStep_bootstrap(t *testing.T) {
 
 func TestSwitchover(t *testing.T) {
 	t.Parallel()
-	all := see(primary(), standby("n2"), standby("n3"))
+	all := newView(primary(), standby("n2"), standby("n3"))
 	tests := []struct {
 		name    string
 		state   failover.State
@@ -242,80 +242,80 @@ func TestSwitchover(t *testing.T) {
 		want    pgcluster.NodeID
 		refused string
 	}{
-		{name: "to a named standby", state: steady(), view: all, to: "n3", want: "n3"},
+		{name: "to a named standby", state: steadyState(), view: all, to: "n3", want: "n3"},
 		{
-			name: "to the one that is furthest", state: steady(), want: "n3",
-			view: see(primary(func(r *pgcluster.Report) { r.Senders[0].Flushed = 99 }), standby("n2"), standby("n3")),
+			name: "to the one that is furthest", state: steadyState(), want: "n3",
+			view: newView(primary(func(r *pgcluster.Report) { r.Senders[0].Flushed = 99 }), standby("n2"), standby("n3")),
 		},
 		{
 			name: "to one in another zone, though it is not the furthest", want: "n2",
-			state: with(steady(), func(s *failover.State) { s.Members[0].Zone, s.Members[1].Zone, s.Members[2].Zone = "a", "b", "a" }),
-			view:  see(primary(func(r *pgcluster.Report) { r.Senders[0].Flushed = 99 }), standby("n2"), standby("n3")),
+			state: changeState(steadyState(), func(s *failover.State) { s.Members[0].Zone, s.Members[1].Zone, s.Members[2].Zone = "a", "b", "a" }),
+			view:  newView(primary(func(r *pgcluster.Report) { r.Senders[0].Flushed = 99 }), standby("n2"), standby("n3")),
 		},
 		{
-			name: "to itself", state: steady(), view: all, to: "n1",
+			name: "to itself", state: steadyState(), view: all, to: "n1",
 			refused: "refused: n1 is already the primary",
 		},
 		{
-			name: "to nobody known", state: steady(), view: all, to: "n9",
+			name: "to nobody known", state: steadyState(), view: all, to: "n9",
 			refused: `refused: the cluster has no node "n9" that runs PostgreSQL`,
 		},
 		{
-			name: "while an operation runs", state: failing(failover.PhaseRecruit), view: all,
+			name: "while an operation runs", state: failoverState(failover.PhaseRecruit), view: all,
 			refused: "refused: a failover is in progress (phase recruit)",
 		},
 		{
 			name: "with nobody open", view: all, refused: "refused: the cluster has no primary that accepts writes",
-			state: with(steady(), func(s *failover.State) { s.Primary.Access = failover.AccessClosed }),
+			state: changeState(steadyState(), func(s *failover.State) { s.Primary.Access = failover.AccessClosed }),
 		},
 		{
-			name: "with the primary silent", state: steady(), view: see(standby("n2"), standby("n3")),
+			name: "with the primary silent", state: steadyState(), view: newView(standby("n2"), standby("n3")),
 			refused: "refused: the primary n1 is unreachable or not running",
 		},
 		{
-			name: "to one that is too far behind", state: steady(), to: "n2",
-			view:    see(primary(func(r *pgcluster.Report) { r.Position.LSN = 101 + policy.MaxGap }), standby("n2"), standby("n3")),
+			name: "to one that is too far behind", state: steadyState(), to: "n2",
+			view:    newView(primary(func(r *pgcluster.Report) { r.Position.LSN = 101 + policy.MaxGap }), standby("n2"), standby("n3")),
 			refused: "refused: n2 does not stream from n1, or is too far behind",
 		},
 		{
-			name: "to one with much to replay", state: steady(), to: "n2",
-			view: see(primary(func(r *pgcluster.Report) {
+			name: "to one with much to replay", state: steadyState(), to: "n2",
+			view: newView(primary(func(r *pgcluster.Report) {
 				r.Position.LSN = 101 + policy.MaxGap
 				r.Senders[0].Flushed, r.Senders[0].Replayed = r.Position.LSN, 100
 			}), standby("n2"), standby("n3")),
 			refused: "refused: n2 has 16 MiB of WAL to replay before it could accept writes",
 		},
 		{
-			name: "to one that says it has replayed it since", state: steady(), to: "n2", want: "n2",
-			view: see(primary(func(r *pgcluster.Report) {
+			name: "to one that says it has replayed it since", state: steadyState(), to: "n2", want: "n2",
+			view: newView(primary(func(r *pgcluster.Report) {
 				r.Position.LSN = 101 + policy.MaxGap
 				r.Senders[0].Flushed, r.Senders[0].Replayed = r.Position.LSN, 100
-			}), standby("n2", at(101+policy.MaxGap)), standby("n3")),
+			}), standby("n2", atLSN(101+policy.MaxGap)), standby("n3")),
 		},
 		{
-			name: "to one that applies little, and late", state: steady(), to: "n2",
-			view: see(primary(func(r *pgcluster.Report) {
+			name: "to one that applies little, and late", state: steadyState(), to: "n2",
+			view: newView(primary(func(r *pgcluster.Report) {
 				r.Senders[0].ReplayLag = 5*time.Second + time.Millisecond
 			}), standby("n2", func(r *pgcluster.Report) { r.Replayed = 99 }), standby("n3")),
 			refused: "refused: n2 has a replay lag of 5s, which would delay writes",
 		},
 		{
-			name: "an idle primary: the lag is an old one", state: steady(), to: "n2", want: "n2",
-			view: see(primary(func(r *pgcluster.Report) { r.Senders[0].ReplayLag = time.Minute }), standby("n2"), standby("n3")),
+			name: "an idle primary: the lag is an old one", state: steadyState(), to: "n2", want: "n2",
+			view: newView(primary(func(r *pgcluster.Report) { r.Senders[0].ReplayLag = time.Minute }), standby("n2"), standby("n3")),
 		},
 		{
-			name: "as far as each other: to the one with less to replay", state: steady(), want: "n3",
-			view: see(primary(), standby("n2", func(r *pgcluster.Report) { r.Replayed = 90 }), standby("n3")),
+			name: "as far as each other: to the one with less to replay", state: steadyState(), want: "n3",
+			view: newView(primary(), standby("n2", func(r *pgcluster.Report) { r.Replayed = 90 }), standby("n3")),
 		},
 		{
 			name: "not to the better one while it has much to replay", want: "n3",
-			state: steadyWith(tagged(map[int]pgcluster.Member{2: {Priority: 9}})),
-			view: see(primary(func(r *pgcluster.Report) { r.Senders[0].ReplayLag = time.Hour }),
+			state: steadyStateWith(withTags(map[int]pgcluster.Member{2: {Priority: 9}})),
+			view: newView(primary(func(r *pgcluster.Report) { r.Senders[0].ReplayLag = time.Hour }),
 				standby("n2", func(r *pgcluster.Report) { r.Replayed = 99 }), standby("n3")),
 		},
 		{
 			name: "to one that no commit waits for", view: all, to: "n3", refused: "refused: n3 is not in the sync set",
-			state: with(steady(), func(s *failover.State) { s.Sync.Durable = anyOne("n2") }),
+			state: changeState(steadyState(), func(s *failover.State) { s.Sync.Durable = anyOneOf("n2") }),
 		},
 	}
 	for _, tt := range tests {

@@ -10,27 +10,25 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// TestSyncSet_exhaustive lets everything that can happen while the sync set changes
-// happen in every order, and holds every state to
+// TestSyncSet_exhaustive explores every order of the events that can occur while the sync set changes. It checks the
+// following invariants in each state:
 //
-//   - I3, for the rule in the postmaster and for the one that the walsenders apply;
-//   - every acknowledged commit is on K members of the recorded set, so that every
-//     quorum has it; or K = 0 is recorded, and there is no quorum;
-//   - once a quorum has pledged, whichever it is, the node that Decide chooses has
-//     every commit that the old primary ever acknowledges.
+//   - I3 holds both for the postmaster's rule and for the rule that the walsenders apply.
+//   - Every acknowledged commit is on K members of the recorded set, so every quorum has the commit. If the recorded K
+//     is 0, no quorum exists.
+//   - After any quorum has pledged, the node that Decide chooses has every commit that the old primary ever
+//     acknowledges.
 //
-// The decisions are those of Decide, on reports of any age. Orders arrive late and out
-// of order, or never. The end of a leader between two steps needs no move of its
-// own: what it would have done next just does not happen.
+// The real Decide makes the decisions, on reports of any age. Orders arrive late, out of order or never. The failure
+// of a leader between two steps needs no move of its own, because the leader's next step then simply does not happen.
 //
-// A walsender acts on a reload late, but before it reads the answer to anything that
-// it sent after it was told. Whether a commit waits at all is up to the checkpointer,
-// which is late too.
+// A walsender applies a reload late, but before it reads the reply to any WAL that it sent after the signal. The
+// checkpointer, which is also late, determines whether commits wait at all.
 func TestSyncSet_exhaustive(t *testing.T) {
 	t.Parallel()
 	all := func(n int) mask { return 1<<n - 1 }
 	for _, s := range []scenario{
-		// A standby is added, and may be removed, and taken back, and so on.
+		// A standby joins the sync set, and can leave and rejoin repeatedly.
 		{name: "grow", n: 2, k: 1, durable: all(1), flaky: all(2), changes: 3, commits: 2, leaders: 1},
 		{name: "grow, four changes", n: 2, k: 1, durable: all(1), flaky: 2, changes: 4, commits: 2, leaders: 1},
 		{name: "grow, two leaders", n: 2, k: 1, durable: all(1), flaky: 2, changes: 3, commits: 1, leaders: 2},
@@ -39,7 +37,7 @@ func TestSyncSet_exhaustive(t *testing.T) {
 		{name: "grow", n: 4, k: 2, durable: all(3), flaky: 8, changes: 3, commits: 1, leaders: 1},
 		{name: "grow", n: 5, k: 2, durable: all(4), flaky: 16, changes: 3, commits: 1, leaders: 1},
 		{name: "grow", n: 5, k: 3, durable: all(4), flaky: 16, changes: 3, commits: 1, leaders: 1},
-		// A standby is removed, and may come back at any moment of it.
+		// A standby leaves the sync set, and can return at any step of the removal.
 		{name: "shrink", n: 2, k: 1, durable: all(2), flaky: all(2), changes: 3, commits: 2, leaders: 1},
 		{name: "shrink, two leaders", n: 2, k: 1, durable: all(2), flaky: 2, changes: 3, commits: 1, leaders: 2},
 		{name: "shrink", n: 3, k: 1, durable: all(3), flaky: 6, changes: 3, commits: 1, leaders: 1},
@@ -47,7 +45,7 @@ func TestSyncSet_exhaustive(t *testing.T) {
 		{name: "shrink", n: 4, k: 2, durable: all(4), flaky: 8, changes: 3, commits: 1, leaders: 1},
 		{name: "shrink", n: 5, k: 2, durable: all(5), flaky: 16, changes: 3, commits: 1, leaders: 1},
 		{name: "shrink", n: 5, k: 3, durable: all(5), flaky: 16, changes: 3, commits: 1, leaders: 1},
-		// k goes up and down, as people ask for.
+		// An operator raises or lowers k.
 		{name: "raise", n: 2, k: 1, ks: []uint8{2, 1}, durable: all(2), flaky: 2, changes: 3, commits: 2, leaders: 1},
 		{name: "raise, two leaders", n: 2, k: 1, ks: []uint8{2}, durable: all(2), flaky: 2, changes: 3, commits: 2, leaders: 2},
 		{name: "raise and grow", n: 3, k: 1, ks: []uint8{2}, durable: all(2), changes: 4, commits: 2, leaders: 1},
@@ -56,7 +54,7 @@ func TestSyncSet_exhaustive(t *testing.T) {
 		{name: "lower", n: 3, k: 2, ks: []uint8{1, 2}, durable: all(3), changes: 3, commits: 2, leaders: 1},
 		{name: "lower", n: 4, k: 3, ks: []uint8{1}, durable: all(4), flaky: 8, changes: 3, commits: 1, leaders: 1},
 		{name: "lower", n: 5, k: 3, ks: []uint8{2}, durable: all(5), changes: 3, commits: 1, leaders: 1},
-		// k goes down with those who are lost, to none at last, and up again.
+		// In ModeAvailable, k drops to 0 as standbys are lost, and rises when they return.
 		{name: "available", n: 1, k: 1, available: true, durable: all(1), flaky: all(1), changes: 4, commits: 2, leaders: 1},
 		{name: "available, two leaders", n: 1, k: 1, available: true, durable: all(1), flaky: all(1), changes: 3, commits: 1, leaders: 2},
 		{name: "available", n: 2, k: 1, available: true, durable: all(2), flaky: all(2), changes: 3, commits: 1, leaders: 1},
@@ -65,29 +63,29 @@ func TestSyncSet_exhaustive(t *testing.T) {
 	} {
 		t.Run(fmt.Sprintf("%s %d of %d", s.name, s.k, s.n), func(t *testing.T) {
 			t.Parallel()
-			if s.n > 3 && testing.Short() || s.n > 1 && raced {
+			if s.n > 3 && testing.Short() || s.n > 1 && raceEnabled {
 				t.Skip("a big search")
 			}
-			s.search(t)
+			s.checkAllStates(t)
 		})
 	}
 }
 
-// scenario bounds a search.
+// scenario sets the initial state and the bounds of a search over n standbys.
 type scenario struct {
 	name      string
 	n         int
-	k         uint8   // recorded at first
-	ks        []uint8 // that people ask for, one after the other
-	durable   mask    // the recorded set at first
+	k         uint8   // The initial k in Raft.
+	ks        []uint8 // The values of k that an operator requests, in order.
+	durable   mask    // The initial sync set in Raft.
 	available bool
-	flaky     mask  // members whose connection breaks and comes back
-	changes   uint8 // orders of a rule, at most
+	flaky     mask  // The standbys that can disconnect and reconnect.
+	changes   uint8 // The highest rule number.
 	commits   uint8
-	leaders   int // views of different age that decisions rest on
+	leaders   int // The number of leaders, each with a view of its own age.
 }
 
-// mask is a set of standbys by number.
+// mask is a set of standbys, with one bit per standby.
 type mask uint8
 
 func (m mask) has(i int) bool { return m&(1<<i) != 0 }
@@ -96,72 +94,72 @@ func (m mask) len() int       { return bits.OnesCount8(uint8(m)) }
 const (
 	maxStandbys = 5
 	maxRules    = 6
-	firstLSN    = 1 // everybody has that
+	firstLSN    = 1 // Every node starts with the WAL up to this position.
 )
 
-// world is everything that matters, small enough to keep millions.
-type world struct {
-	raft    agreed
-	rules   [maxRules]rule // by number; those that can still arrive
-	primary server
-	m       [maxStandbys]member
-	views   [2]seen
-	failing bool // a failover has begun
+// modelState is one state of the model. It is compact, because a search stores millions of states.
+type modelState struct {
+	raft    raftState
+	rules   [maxRules]rule // The rules whose orders can still arrive, by rule number.
+	primary primaryModel
+	m       [maxStandbys]standbyModel
+	views   [2]primaryReport
+	failing bool // A failover has begun.
 }
 
-// server is the primary's PostgreSQL and its agent.
-type server struct {
-	accepted uint8 // number of the last order
-	aware    bool  // xpd was not restarted since
-	file     rule  // in the configuration
-	loaded   rule  // by the postmaster
-	armed    bool  // the checkpointer lets commits wait
-	end      uint8
-	acked    uint8
+// primaryModel models the primary's PostgreSQL and its agent.
+type primaryModel struct {
+	accepted    uint8 // The rule number of the last accepted order.
+	knowsOrder  bool  // xpd has not restarted since that order.
+	file        rule  // The rule in the configuration file.
+	loaded      rule  // The rule that the postmaster has loaded.
+	commitsWait bool  // The checkpointer has enabled synchronous commits.
+	end         uint8
+	acked       uint8
 }
 
-// member is a standby and the walsender that serves it.
-type member struct {
-	streaming bool
-	rule      rule  // that the walsender has loaded
-	told      uint8 // how far the WAL went when it was told to reload; 0 if it was not
-	flushed   uint8
-	pledged   bool
+// standbyModel models a standby and its walsender.
+type standbyModel struct {
+	streaming  bool
+	rule       rule  // The rule that the walsender has loaded.
+	signaledAt uint8 // The end of the WAL when the walsender was signaled to reload, or 0 if no reload is pending.
+	flushed    uint8
+	pledged    bool
 }
 
-// rule is a sync set as PostgreSQL has it.
+// rule is a value of synchronous_standby_names: ANY k (m).
 type rule struct {
 	m mask
 	k uint8
 }
 
-// String is for failures.
+// String formats the rule for failure messages.
 func (r rule) String() string { return fmt.Sprintf("%d of %s", r.k, r.m) }
 
-// counts reports whether the walsender counts itself.
-func (m member) counts(i int) bool { return m.streaming && m.rule.k > 0 && m.rule.m.has(i) }
+// counts reports whether the walsender of standby i considers itself synchronous.
+func (m standbyModel) counts(i int) bool { return m.streaming && m.rule.k > 0 && m.rule.m.has(i) }
 
-// visited is a world and how it came about.
-type visited struct {
-	world  world
+// visitedState is a state and the move that led to it.
+type visitedState struct {
+	state  modelState
 	parent int
-	move   string // a format of who
-	who    any
+	move   string // A format string for arg.
+	arg    any
 }
 
-// search visits every world that can be reached.
-func (s scenario) search(t *testing.T) {
+// checkAllStates visits every reachable state breadth-first and checks the invariants.
+func (s scenario) checkAllStates(t *testing.T) {
 	t.Helper()
-	x := &search{scenario: s, rules: newRules(s.n, s.available), known: map[world]struct{}{}}
-	x.visit(s.begin(), 0, "begin", nil)
-	for at := 0; at < len(x.worlds); at++ { //nolint:intrange // it grows on the way
-		w := x.worlds[at].world
-		if problem := x.broken(w); problem != "" {
-			t.Fatalf("%s, after\n%s", problem, x.trace(at))
+	x := &search{scenario: s, decider: newDecider(s.n, s.available), known: map[modelState]struct{}{}}
+	x.visit(s.initialState(), 0, "begin", nil)
+	for at := 0; at < len(x.states); at++ { //nolint:intrange // the slice grows during the loop
+		w := x.states[at].state
+		if problem := x.findViolation(w); problem != "" {
+			t.Fatalf("%s, after\n%s", problem, x.formatTrace(at))
 		}
-		x.moves(w, func(next world, move string, who any) { x.visit(next, at, move, who) })
+		x.forEachMove(w, func(next modelState, move string, arg any) { x.visit(next, at, move, arg) })
 	}
-	t.Logf("%d worlds", len(x.worlds))
+	t.Logf("%d states", len(x.states))
 	if !x.grown && s.durable.len() < s.n || !x.shrunk && s.flaky != 0 && s.durable.len() > 1 {
 		t.Errorf("the set never grew (%t) or never shrank (%t)", x.grown, x.shrunk)
 	}
@@ -174,70 +172,70 @@ func (s scenario) search(t *testing.T) {
 
 type search struct {
 	scenario
-	rules  *rules
-	known  map[world]struct{}
-	worlds []visited
+	decider *decider
+	known   map[modelState]struct{}
+	states  []visitedState
 
 	grown, shrunk bool
 	hadK          [maxStandbys + 1]bool
 }
 
-func (s scenario) begin() world {
-	var w world
+func (s scenario) initialState() modelState {
+	var w modelState
 	first := rule{s.durable, s.k}
-	w.raft = agreed{durable: s.durable, k: s.k, want: s.k, seq: 1}
+	w.raft = raftState{durable: s.durable, k: s.k, wantK: s.k, seq: 1}
 	w.rules[1] = first
-	w.primary = server{accepted: 1, aware: true, file: first, loaded: first, armed: true, end: firstLSN, acked: firstLSN}
+	w.primary = primaryModel{accepted: 1, knowsOrder: true, file: first, loaded: first, commitsWait: true, end: firstLSN, acked: firstLSN}
 	for i := range s.n {
-		w.m[i] = member{streaming: true, rule: first, flushed: firstLSN}
+		w.m[i] = standbyModel{streaming: true, rule: first, flushed: firstLSN}
 	}
 	return w
 }
 
-func (x *search) visit(w world, parent int, move string, who any) {
-	w = x.canonical(w)
+func (x *search) visit(w modelState, parent int, move string, arg any) {
+	w = x.canonicalize(w)
 	if _, ok := x.known[w]; ok {
 		return
 	}
 	x.known[w] = struct{}{}
-	x.worlds = append(x.worlds, visited{w, parent, move, who})
+	x.states = append(x.states, visitedState{w, parent, move, arg})
 }
 
-// canonical makes worlds equal that differ by nothing that can matter any more, or
-// by which of the standbys that are always there and always members is which.
-func (x *search) canonical(w world) world {
+// canonicalize maps equivalent states to one state. It clears fields that no longer matter, and sorts the standbys that
+// are always connected and in the sync set, because they are interchangeable.
+func (x *search) canonicalize(w modelState) modelState {
 	for seq := range w.primary.accepted {
 		w.rules[seq] = rule{}
 	}
 	if w.failing {
-		w.views = [2]seen{}
+		w.views = [2]primaryReport{}
 	}
-	steadfast := 0
-	for steadfast < x.n && !x.flaky.has(steadfast) && x.durable.has(steadfast) {
-		steadfast++
+	stable := 0
+	for stable < x.n && !x.flaky.has(stable) && x.durable.has(stable) {
+		stable++
 	}
-	if steadfast < 2 {
+	if stable < 2 {
 		return w
 	}
 	type column struct {
-		m     member
-		views [2]seenMember
+		m     standbyModel
+		views [2]senderReport
 	}
 	var columns [maxStandbys]column
-	for i := range steadfast {
-		columns[i] = column{w.m[i], [2]seenMember{w.views[0].m[i], w.views[1].m[i]}}
+	for i := range stable {
+		columns[i] = column{w.m[i], [2]senderReport{w.views[0].m[i], w.views[1].m[i]}}
 	}
-	slices.SortFunc(columns[:steadfast], func(a, b column) int {
+	slices.SortFunc(columns[:stable], func(a, b column) int {
 		return a.m.key() - b.m.key() + (a.views[0].key()-b.views[0].key())<<16 + (a.views[1].key()-b.views[1].key())<<22
 	})
-	for i := range steadfast {
+	for i := range stable {
 		w.m[i], w.views[0].m[i], w.views[1].m[i] = columns[i].m, columns[i].views[0], columns[i].views[1]
 	}
 	return w
 }
 
-func (m member) key() int {
-	k := int(m.told)<<12 + int(m.rule.k)<<9 + int(m.rule.m)<<4 + int(m.flushed)<<2
+func (m standbyModel) key() int {
+	k := int(m.signaledAt)<<12 + int(m.rule.k)<<9 + int(m.rule.m)<<4 + int(m.flushed)<<2
 	if m.streaming {
 		k++
 	}
@@ -247,11 +245,11 @@ func (m member) key() int {
 	return k
 }
 
-// move is told what the world may become next, and by whose doing.
-type move func(next world, what string, who any)
+// moveFunc receives a successor state and a description of the move.
+type moveFunc func(next modelState, format string, arg any)
 
-// moves calls to with everything that can happen next.
-func (x *search) moves(w world, to move) {
+// forEachMove calls to for every successor of w.
+func (x *search) forEachMove(w modelState, to moveFunc) {
 	if !w.failing {
 		x.leaderMoves(w, to)
 	}
@@ -261,16 +259,17 @@ func (x *search) moves(w world, to move) {
 	}
 }
 
-// leaderMoves: leaders look, and decide on what they saw; a failover begins.
-func (x *search) leaderMoves(w world, to move) {
+// leaderMoves generates the moves in which a leader takes a report or decides, an operator changes k, or a failover
+// begins.
+func (x *search) leaderMoves(w modelState, to moveFunc) {
 	for l := range x.leaders {
 		next := w
-		next.views[l] = x.look(w)
-		to(next, "leader %d looks", l)
+		next.views[l] = x.takeReport(w)
+		to(next, "leader %d takes a report", l)
 		if !w.views[l].taken {
 			continue
 		}
-		if raft := x.rules.steady(w.raft, w.views[l]); raft != w.raft && raft.seq <= x.changes {
+		if raft := x.decider.decideCached(w.raft, w.views[l]); raft != w.raft && raft.seq <= x.changes {
 			next := w
 			next.raft = raft
 			x.grown = x.grown || raft.durable.len() > w.raft.durable.len()
@@ -281,100 +280,100 @@ func (x *search) leaderMoves(w world, to move) {
 		}
 	}
 	next := w
-	if int(w.raft.asked) < len(x.ks) {
-		next.raft.want = x.ks[w.raft.asked]
-		next.raft.asked++
-		to(next, "somebody asks for k = %d", next.raft.want)
+	if int(w.raft.kRequests) < len(x.ks) {
+		next.raft.wantK = x.ks[w.raft.kRequests]
+		next.raft.kRequests++
+		to(next, "an operator requests k = %d", next.raft.wantK)
 		next = w
 	}
 	next.failing = true
 	to(next, "a failover begins%v", "")
 }
 
-// primaryMoves: orders arrive, xpd restarts, the postmaster reloads, a client commits.
-func (x *search) primaryMoves(w world, to move) {
+// primaryMoves generates the moves in which an order arrives, xpd restarts, PostgreSQL reloads or a client commits.
+func (x *search) primaryMoves(w modelState, to moveFunc) {
 	p := w.primary
 	for seq := p.accepted; seq <= w.raft.seq; seq++ {
-		if seq == p.accepted && p.aware {
+		if seq == p.accepted && p.knowsOrder {
 			continue
 		}
 		next := w
-		next.primary.accepted, next.primary.aware, next.primary.file = seq, true, w.rules[seq]
+		next.primary.accepted, next.primary.knowsOrder, next.primary.file = seq, true, w.rules[seq]
 		to(next, "order %d arrives", seq)
 	}
-	if p.aware && !w.failing {
+	if p.knowsOrder && !w.failing {
 		next := w
-		next.primary.aware = false
+		next.primary.knowsOrder = false
 		to(next, "xpd of the primary restarts%v", "")
 	}
 	if p.loaded != p.file {
-		to(x.tell(w), "the postmaster reloads%v", "")
+		to(x.reloadPostmaster(w), "the postmaster reloads%v", "")
 	}
-	if armed := p.loaded.k > 0; armed != p.armed {
+	if armed := p.loaded.k > 0; armed != p.commitsWait {
 		next := w
-		next.primary.armed = armed
+		next.primary.commitsWait = armed
 		if !armed {
-			next.primary.acked = p.end // who waited is let go
+			next.primary.acked = p.end // Waiting commits are released.
 		}
 		to(next, "the checkpointer lets commits wait: %t", armed)
 	}
 	if p.end < firstLSN+x.commits {
 		next := w
 		next.primary.end++
-		if !p.armed {
+		if !p.commitsWait {
 			next.primary.acked = next.primary.end
 		}
 		to(next, "a client commits%v", "")
 	}
 }
 
-// tell is the postmaster's reload: it tells the walsenders.
-func (x *search) tell(w world) world {
+// reloadPostmaster loads the configuration file and signals the walsenders.
+func (x *search) reloadPostmaster(w modelState) modelState {
 	w.primary.loaded = w.primary.file
 	for i := range x.n {
 		switch m := &w.m[i]; {
 		case !m.streaming || m.rule == w.primary.loaded:
-			m.told = 0
-		case m.told == 0:
-			m.told = w.primary.end
+			m.signaledAt = 0
+		case m.signaledAt == 0:
+			m.signaledAt = w.primary.end
 		}
 	}
 	return w
 }
 
-// memberMoves: a walsender reloads, a standby flushes, breaks off, returns, pledges.
-// Whatever changes who has flushed what releases the commits that waited for it.
-func (x *search) memberMoves(w world, i int, to move) {
+// memberMoves generates the moves in which standby i reconnects, reloads, flushes, disconnects or pledges. A move that
+// changes the confirmed positions also releases the waiting commits.
+func (x *search) memberMoves(w modelState, i int, to moveFunc) {
 	m := w.m[i]
 	next := w
 	switch {
 	case !m.streaming && !m.pledged && x.flaky.has(i):
 		next.m[i].streaming, next.m[i].rule = true, w.primary.loaded
-		to(x.release(next), "%c returns", rune('a'+i))
-	case m.streaming && m.told != 0:
-		next.m[i].rule, next.m[i].told = w.primary.loaded, 0
-		to(x.release(next), "the walsender of %c reloads", rune('a'+i))
+		to(x.releaseCommits(next), "%c returns", rune('a'+i))
+	case m.streaming && m.signaledAt != 0:
+		next.m[i].rule, next.m[i].signaledAt = w.primary.loaded, 0
+		to(x.releaseCommits(next), "the walsender of %c reloads", rune('a'+i))
 	}
-	if m.streaming && m.flushed < w.primary.end && (m.told == 0 || m.flushed < m.told) {
+	if m.streaming && m.flushed < w.primary.end && (m.signaledAt == 0 || m.flushed < m.signaledAt) {
 		next := w
 		next.m[i].flushed++
-		to(x.release(next), "%c flushes", rune('a'+i))
+		to(x.releaseCommits(next), "%c flushes", rune('a'+i))
 	}
 	if m.streaming && x.flaky.has(i) {
 		next := w
-		next.m[i].streaming, next.m[i].rule, next.m[i].told = false, rule{}, 0
-		to(next, "%c breaks off", rune('a'+i))
+		next.m[i].streaming, next.m[i].rule, next.m[i].signaledAt = false, rule{}, 0
+		to(next, "%c disconnects", rune('a'+i))
 	}
 	if w.failing && !m.pledged && w.raft.durable.has(i) && w.pledged().len() < x.quorum(w) {
 		next := w
-		next.m[i] = member{flushed: m.flushed, pledged: true}
+		next.m[i] = standbyModel{flushed: m.flushed, pledged: true}
 		to(next, "%c pledges", rune('a'+i))
 	}
 }
 
-// release acknowledges what walsenders that count themselves have flushed: as many as
-// the rule of the one that does it says.
-func (x *search) release(w world) world {
+// releaseCommits acknowledges the commits that k synchronous standbys have flushed. Each walsender uses the k of its
+// own rule.
+func (x *search) releaseCommits(w modelState) modelState {
 	flushed := make([]uint8, 0, maxStandbys)
 	for i, m := range w.m[:x.n] {
 		if m.counts(i) {
@@ -390,7 +389,7 @@ func (x *search) release(w world) world {
 	return w
 }
 
-func (w world) pledged() mask {
+func (w modelState) pledged() mask {
 	var p mask
 	for i, m := range w.m {
 		if m.pledged {
@@ -400,19 +399,20 @@ func (w world) pledged() mask {
 	return p
 }
 
-// quorum is how many members a failover recruits, by the paper and not by the code.
-func (x *search) quorum(w world) int { return w.raft.durable.len() - int(w.raft.k) + 1 }
+// quorum returns how many members a failover must recruit. It uses the formula n-k+1, independently of the code under
+// test.
+func (x *search) quorum(w modelState) int { return w.raft.durable.len() - int(w.raft.k) + 1 }
 
-// broken says which promise w breaks, or nothing.
-func (x *search) broken(w world) string {
+// findViolation describes the invariant that w violates, or returns "".
+func (x *search) findViolation(w modelState) string {
 	if w.failing {
-		return x.brokenFailover(w)
+		return x.findFailoverViolation(w)
 	}
 	if w.raft.k == 0 {
-		return "" // only the primary itself would be promoted
+		return "" // Only the primary itself could be promoted.
 	}
 	in := w.primary.loaded
-	if !w.primary.armed {
+	if !w.primary.commitsWait {
 		in = rule{}
 	}
 	counting := rule{k: in.k}
@@ -423,7 +423,7 @@ func (x *search) broken(w world) string {
 		}
 	}
 	for i, in := range []rule{in, counting} {
-		if i == 1 && (counting.m == 0 || !w.primary.armed) {
+		if i == 1 && (counting.m == 0 || !w.primary.commitsWait) {
 			continue
 		}
 		union := in.m | w.raft.durable
@@ -444,44 +444,43 @@ func (x *search) broken(w world) string {
 	return ""
 }
 
-// brokenFailover lets Decide choose among those that pledged.
-func (x *search) brokenFailover(w world) string {
+// findFailoverViolation checks the candidate that Decide chooses among the pledged standbys.
+func (x *search) findFailoverViolation(w modelState) string {
 	var flushed [maxStandbys]uint8
 	for i, m := range w.m[:x.n] {
 		if m.pledged {
 			flushed[i] = m.flushed
 		}
 	}
-	to := x.rules.recruit(w.raft, flushed)
+	to := x.decider.chooseCached(w.raft, flushed)
 	switch {
 	case to < 0 && w.raft.k > 0 && w.pledged().len() >= x.quorum(w):
 		return fmt.Sprintf("stuck: %s pledged, and nobody is chosen", w.pledged())
 	case to >= 0 && w.m[to].flushed < w.primary.acked:
-		return fmt.Sprintf("lost: %s pledged, %s is chosen and has not commit %d, which was acknowledged", w.pledged(), name(to), w.primary.acked)
+		return fmt.Sprintf("lost: %s pledged, %s is chosen and has not commit %d, which was acknowledged", w.pledged(), standbyName(to), w.primary.acked)
 	}
 	return ""
 }
 
-// trace tells how a world came about. Standbys that nothing tells apart may change
-// their names on the way.
-func (x *search) trace(at int) string {
+// formatTrace lists the moves that led to a state. Interchangeable standbys can swap names within the trace.
+func (x *search) formatTrace(at int) string {
 	var lines []string
 	for at > 0 {
-		lines = append(lines, "  "+fmt.Sprintf(x.worlds[at].move, x.worlds[at].who))
-		at = x.worlds[at].parent
+		lines = append(lines, "  "+fmt.Sprintf(x.states[at].move, x.states[at].arg))
+		at = x.states[at].parent
 	}
 	slices.Reverse(lines)
 	return strings.Join(lines, "\n")
 }
 
-func name(i int) pgcluster.NodeID { return pgcluster.NodeID('a' + rune(i)) }
+func standbyName(i int) pgcluster.NodeID { return pgcluster.NodeID('a' + rune(i)) }
 
 // String lists the members.
 func (m mask) String() string {
 	var names []string
 	for i := range maxStandbys {
 		if m.has(i) {
-			names = append(names, string(name(i)))
+			names = append(names, string(standbyName(i)))
 		}
 	}
 	return "{" + strings.Join(names, " ") + "}"

@@ -8,18 +8,19 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-func available(s *failover.State) { s.Settings.Mode = failover.ModeAvailable }
+func availableMode(s *failover.State) { s.Settings.Mode = failover.ModeAvailable }
 
-func wantK(k int) func(*failover.State) {
+func withDesiredK(k int) func(*failover.State) {
 	return func(s *failover.State) { s.Settings.K = k }
 }
 
-func durable(k int, members ...pgcluster.NodeID) func(*failover.State) {
+// withSyncSet sets the sync rule in Raft to ANY k (members).
+func withSyncSet(k int, members ...pgcluster.NodeID) func(*failover.State) {
 	return func(s *failover.State) { s.Sync.Durable = pgcluster.SyncSet{K: k, Members: members} }
 }
 
-// tagged changes members, counted from n1 on.
-func tagged(change map[int]pgcluster.Member) func(*failover.State) {
+// withTags replaces the tags of members. The key 1 stands for n1.
+func withTags(change map[int]pgcluster.Member) func(*failover.State) {
 	return func(s *failover.State) {
 		for i, m := range change {
 			m.ID = s.Members[i-1].ID
@@ -28,18 +29,17 @@ func tagged(change map[int]pgcluster.Member) func(*failover.State) {
 	}
 }
 
-// steadyWith is steady with changes.
-func steadyWith(changes ...func(*failover.State)) failover.State {
-	s := steady()
+// steadyStateWith returns steadyState with the changes applied.
+func steadyStateWith(changes ...func(*failover.State)) failover.State {
+	s := steadyState()
 	for _, f := range changes {
 		f(&s)
 	}
 	return s
 }
 
-// inForce is a primary that has a rule in force, and says that the order of it was
-// the first.
-func inForce(names string, senders ...pgcluster.Sender) pgcluster.Report {
+// primaryWithRule returns the report of a primary that applies the sync rule names as rule number 1.
+func primaryWithRule(names string, senders ...pgcluster.Sender) pgcluster.Report {
 	return primary(func(r *pgcluster.Report) { r.SyncNames, r.Senders = names, senders })
 }
 
@@ -47,9 +47,9 @@ func TestStep_k(t *testing.T) {
 	t.Parallel()
 	two := pgcluster.SyncSet{Members: []pgcluster.NodeID{"n2", "n3"}, K: 2}
 	raising := func(past, mark pgcluster.LSN) failover.State {
-		return steadyWith(wantK(2), func(s *failover.State) { s.Sync.Pending, s.Sync.Past, s.Sync.Mark = &two, past, mark })
+		return steadyStateWith(withDesiredK(2), func(s *failover.State) { s.Sync.Pending, s.Sync.Past, s.Sync.Mark = &two, past, mark })
 	}
-	raised := inForce("ANY 2 (n2, n3)", sender("n2", 100), sender("n3", 100))
+	raised := primaryWithRule("ANY 2 (n2, n3)", newSender("n2", 100), newSender("n3", 100))
 	lose := func(v failover.View, ids ...pgcluster.NodeID) failover.View {
 		for _, id := range ids {
 			v.Streamed[id] = v.Now - 2*time.Second
@@ -58,94 +58,94 @@ func TestStep_k(t *testing.T) {
 	}
 	runSteps(t, []stepCase{
 		{
-			name: "more is asked for: PostgreSQL first", state: steadyWith(wantK(2)),
-			view: see(primary(), standby("n2"), standby("n3")),
+			name: "more is asked for: PostgreSQL first", state: steadyStateWith(withDesiredK(2)),
+			view: newView(primary(), standby("n2"), standby("n3")),
 			want: `
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A pending ANY 2 (n2, n3) mark 0/0
 				> n1 lead e1 ANY 2 (n2, n3) barrier true open true`,
 		},
 		{
-			name: "more is asked for than stream: not yet", state: steadyWith(wantK(2)),
-			view: see(inForce("ANY 1 (n2, n3)", sender("n2", 100)), standby("n2"), standby("n3")),
+			name: "more is asked for than stream: not yet", state: steadyStateWith(withDesiredK(2)),
+			view: newView(primaryWithRule("ANY 1 (n2, n3)", newSender("n2", 100)), standby("n2"), standby("n3")),
 			want: `
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A`,
 		},
 		{
 			name: "the postmaster has it: walsenders must come round past what is flushed now", state: raising(0, 0),
-			view: see(raised, standby("n2"), standby("n3")),
+			view: newView(raised, standby("n2"), standby("n3")),
 			want: `
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A pending ANY 2 (n2, n3) mark 0/0 past 0/64`,
 		},
 		{
 			name: "one has not come round: wait", state: raising(100, 0),
-			view: see(inForce("ANY 2 (n2, n3)", sender("n2", 101), sender("n3", 100)), standby("n2"), standby("n3")),
+			view: newView(primaryWithRule("ANY 2 (n2, n3)", newSender("n2", 101), newSender("n3", 100)), standby("n2"), standby("n3")),
 			want: `
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A pending ANY 2 (n2, n3) mark 0/0 past 0/64`,
 		},
 		{
 			name: "all have: what is flushed by then is the mark", state: raising(99, 0),
-			view: see(raised, standby("n2"), standby("n3")),
+			view: newView(raised, standby("n2"), standby("n3")),
 			want: `
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A pending ANY 2 (n2, n3) mark 0/64 past 0/63`,
 		},
 		{
 			name: "only one has what one alone may have acknowledged: wait", state: raising(90, 101),
-			view: see(inForce("ANY 2 (n2, n3)", sender("n2", 101), sender("n3", 100)), standby("n2"), standby("n3")),
+			view: newView(primaryWithRule("ANY 2 (n2, n3)", newSender("n2", 101), newSender("n3", 100)), standby("n2"), standby("n3")),
 			want: `
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A pending ANY 2 (n2, n3) mark 0/65 past 0/5A`,
 		},
 		{
 			name: "both have: recorded", state: raising(90, 100),
-			view: see(raised, standby("n2"), standby("n3")),
+			view: newView(raised, standby("n2"), standby("n3")),
 			want: `
 				n1 open e1 ANY 2 (n2, n3) floor 1:0/A`,
 		},
 		{
 			name: "one is lost meanwhile: taken back", state: raising(90, 0),
-			view: see(inForce("ANY 2 (n2, n3)", sender("n2", 100)), standby("n2"), standby("n3")),
+			view: newView(primaryWithRule("ANY 2 (n2, n3)", newSender("n2", 100)), standby("n2"), standby("n3")),
 			want: `
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A
 				> n1 lead e1 ANY 1 (n2, n3) barrier true open true`,
 		},
 		{
-			name: "nobody asks for it any more: taken back", state: with(raising(90, 0), wantK(1)),
-			view: see(raised, standby("n2"), standby("n3")),
+			name: "nobody asks for it any more: taken back", state: changeState(raising(90, 0), withDesiredK(1)),
+			view: newView(raised, standby("n2"), standby("n3")),
 			want: `
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A
 				> n1 lead e1 ANY 1 (n2, n3) barrier true open true`,
 		},
 		{
-			name: "fewer are asked for: Raft first", state: steadyWith(wantK(1), durable(2, "n2", "n3")),
-			view: see(raised, standby("n2"), standby("n3")),
+			name: "fewer are asked for: Raft first", state: steadyStateWith(withDesiredK(1), withSyncSet(2, "n2", "n3")),
+			view: newView(raised, standby("n2"), standby("n3")),
 			want: `
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A
 				> n1 lead e1 ANY 1 (n2, n3) barrier true open true`,
 		},
 		{
-			name: "available, all are lost: Raft first", state: steadyWith(available),
-			view: lose(see(inForce("ANY 1 (n2, n3)")), "n2", "n3"),
+			name: "available, all are lost: Raft first", state: steadyStateWith(availableMode),
+			view: lose(newView(primaryWithRule("ANY 1 (n2, n3)")), "n2", "n3"),
 			want: `
 				n1 open e1 none floor 1:0/A
 				> n1 lead e1 none barrier true open true`,
 		},
 		{
-			name: "available, all gone for a moment: wait", state: steadyWith(available),
-			view: see(inForce("ANY 1 (n2, n3)")),
+			name: "available, all gone for a moment: wait", state: steadyStateWith(availableMode),
+			view: newView(primaryWithRule("ANY 1 (n2, n3)")),
 			want: `
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A`,
 		},
 		{
-			name: "available, one is back", state: steadyWith(available, durable(0, "n2", "n3")),
-			view: see(inForce("", sender("n2", 100)), standby("n2")),
+			name: "available, one is back", state: steadyStateWith(availableMode, withSyncSet(0, "n2", "n3")),
+			view: newView(primaryWithRule("", newSender("n2", 100)), standby("n2")),
 			want: `
 				n1 open e1 none floor 1:0/A pending ANY 1 (n2, n3) mark 0/0
 				> n1 lead e1 ANY 1 (n2, n3) barrier true open true`,
 		},
 		{
-			name: "available, the rest is lost within a shrink: taken back, to be lowered", state: steadyWith(available, func(s *failover.State) {
+			name: "available, the rest is lost within a shrink: taken back, to be lowered", state: steadyStateWith(availableMode, func(s *failover.State) {
 				s.Sync.Pending = &pgcluster.SyncSet{Members: []pgcluster.NodeID{"n2"}, K: 1}
 			}),
-			view: lose(see(inForce("ANY 1 (n2)")), "n2", "n3"),
+			view: lose(newView(primaryWithRule("ANY 1 (n2)")), "n2", "n3"),
 			want: `
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A
 				> n1 lead e1 ANY 1 (n2, n3) barrier true open true`,
@@ -156,26 +156,26 @@ func TestStep_k(t *testing.T) {
 func TestStep_zones(t *testing.T) {
 	t.Parallel()
 	zones := func(a, b, c string) func(*failover.State) {
-		return tagged(map[int]pgcluster.Member{1: {Zone: a}, 2: {Zone: b}, 3: {Zone: c}})
+		return withTags(map[int]pgcluster.Member{1: {Zone: a}, 2: {Zone: b}, 3: {Zone: c}})
 	}
 	runSteps(t, []stepCase{
 		{
-			name: "who fails together with the primary leaves the set", state: steadyWith(zones("a", "a", "b")),
-			view: see(primary(), standby("n2"), standby("n3")),
+			name: "who fails together with the primary leaves the set", state: steadyStateWith(zones("a", "a", "b")),
+			view: newView(primary(), standby("n2"), standby("n3")),
 			want: `
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A pending ANY 1 (n3) mark 0/0
 				> n1 lead e1 ANY 1 (n3) barrier true open true`,
 		},
 		{
-			name: "and does not join again", state: steadyWith(zones("a", "a", "b"), durable(1, "n3")),
-			view: see(inForce("ANY 1 (n3)", sender("n2", 100), sender("n3", 100)), standby("n2"), standby("n3")),
+			name: "and does not join again", state: steadyStateWith(zones("a", "a", "b"), withSyncSet(1, "n3")),
+			view: newView(primaryWithRule("ANY 1 (n3)", newSender("n2", 100), newSender("n3", 100)), standby("n2"), standby("n3")),
 			want: `
 				n1 open e1 ANY 1 (n3) floor 1:0/A`,
 		},
 		{
-			name: "unless nobody else is there", state: steadyWith(zones("a", "a", "b"), durable(1, "n3")),
+			name: "unless nobody else is there", state: steadyStateWith(zones("a", "a", "b"), withSyncSet(1, "n3")),
 			view: func() failover.View {
-				v := see(inForce("ANY 1 (n3)", sender("n2", 100)), standby("n2"))
+				v := newView(primaryWithRule("ANY 1 (n3)", newSender("n2", 100)), standby("n2"))
 				v.Streamed["n3"] = v.Now - 2*time.Second
 				return v
 			}(),
@@ -184,22 +184,22 @@ func TestStep_zones(t *testing.T) {
 				> n1 lead e1 ANY 1 (n2, n3) barrier true open true`,
 		},
 		{
-			name: "one zone for all is none", state: steadyWith(zones("a", "a", "a")),
-			view: see(primary(), standby("n2"), standby("n3")),
+			name: "one zone for all is none", state: steadyStateWith(zones("a", "a", "a")),
+			view: newView(primary(), standby("n2"), standby("n3")),
 			want: `
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A`,
 		},
 		{
-			name: "of equals, the one elsewhere is promoted", state: with(failing(failover.PhaseRecruit), zones("a", "a", "b")),
-			view: see(standby("n2", pledged(2)), standby("n3", pledged(2))),
+			name: "of equals, the one elsewhere is promoted", state: changeState(failoverState(failover.PhaseRecruit), zones("a", "a", "b")),
+			view: newView(standby("n2", pledged(2)), standby("n3", pledged(2))),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/64
 				failover e2 promote n3 with ANY 1 (n2)
 				> n3 lead e2 ANY 1 (n2) barrier true open false`,
 		},
 		{
-			name: "more WAL goes before zones", state: with(failing(failover.PhaseRecruit), zones("a", "a", "b")),
-			view: see(standby("n2", pledged(2), at(101)), standby("n3", pledged(2))),
+			name: "more WAL goes before zones", state: changeState(failoverState(failover.PhaseRecruit), zones("a", "a", "b")),
+			view: newView(standby("n2", pledged(2), atLSN(101)), standby("n3", pledged(2))),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/65
 				failover e2 promote n2 with ANY 1 (n3)
@@ -211,13 +211,13 @@ func TestStep_zones(t *testing.T) {
 func TestStep_roles(t *testing.T) {
 	t.Parallel()
 	tags := func(m2, m3 pgcluster.Member) failover.State {
-		return with(failing(failover.PhaseRecruit), tagged(map[int]pgcluster.Member{2: m2, 3: m3}))
+		return changeState(failoverState(failover.PhaseRecruit), withTags(map[int]pgcluster.Member{2: m2, 3: m3}))
 	}
 	noFailover, noSync := pgcluster.Member{NoFailover: true}, pgcluster.Member{NoSync: true}
 	runSteps(t, []stepCase{
 		{
 			name: "of equals, the higher priority is promoted", state: tags(pgcluster.Member{}, pgcluster.Member{Priority: 1}),
-			view: see(standby("n2", pledged(2)), standby("n3", pledged(2))),
+			view: newView(standby("n2", pledged(2)), standby("n3", pledged(2))),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/64
 				failover e2 promote n3 with ANY 1 (n2)
@@ -225,7 +225,7 @@ func TestStep_roles(t *testing.T) {
 		},
 		{
 			name: "who must not be promoted counts, and is not chosen", state: tags(noFailover, pgcluster.Member{}),
-			view: see(standby("n2", pledged(2)), standby("n3", pledged(2))),
+			view: newView(standby("n2", pledged(2)), standby("n3", pledged(2))),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/64
 				failover e2 promote n3 with ANY 1 (n2)
@@ -233,15 +233,15 @@ func TestStep_roles(t *testing.T) {
 		},
 		{
 			name: "who must not be promoted has what the other lacks: blocked", state: tags(noFailover, pgcluster.Member{}),
-			view: waited(see(standby("n2", pledged(2), at(101)), standby("n3", pledged(2))), time.Hour),
+			view: withPhaseAge(newView(standby("n2", pledged(2), atLSN(101)), standby("n3", pledged(2))), time.Hour),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				failover e2 recruit`,
 		},
 		{
 			name:  "more than a quorum pledged: what only one of them has was never acknowledged",
-			state: with(tags(noFailover, pgcluster.Member{}), durable(2, "n2", "n3")),
-			view:  see(standby("n2", pledged(2), at(101)), standby("n3", pledged(2))),
+			state: changeState(tags(noFailover, pgcluster.Member{}), withSyncSet(2, "n2", "n3")),
+			view:  newView(standby("n2", pledged(2), atLSN(101)), standby("n3", pledged(2))),
 			want: `
 				n1 closed e1 ANY 2 (n2, n3) floor 1:0/64
 				failover e2 promote n3 with ANY 1 (n2)
@@ -249,8 +249,8 @@ func TestStep_roles(t *testing.T) {
 		},
 		{
 			name:  "more than a quorum pledged: whoever has most is promoted, which leaves the fewest to rewind, and the others could be",
-			state: with(tags(pgcluster.Member{}, pgcluster.Member{}), durable(2, "n2", "n3")),
-			view:  see(standby("n2", pledged(2)), standby("n3", pledged(2), at(101))),
+			state: changeState(tags(pgcluster.Member{}, pgcluster.Member{}), withSyncSet(2, "n2", "n3")),
+			view:  newView(standby("n2", pledged(2)), standby("n3", pledged(2), atLSN(101))),
 			want: `
 				n1 closed e1 ANY 2 (n2, n3) floor 1:0/64
 				failover e2 promote n3 with ANY 1 (n2)
@@ -258,30 +258,30 @@ func TestStep_roles(t *testing.T) {
 		},
 		{
 			name: "who is not meant to be promoted is not, at first", state: tags(noSync, noFailover),
-			view: see(standby("n2", pledged(2)), standby("n3", pledged(2))),
+			view: newView(standby("n2", pledged(2)), standby("n3", pledged(2))),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				failover e2 recruit`,
 		},
 		{
 			name: "then it is, because nobody else can be", state: tags(noSync, noFailover),
-			view: waited(see(standby("n2", pledged(2)), standby("n3", pledged(2))), time.Second),
+			view: withPhaseAge(newView(standby("n2", pledged(2)), standby("n3", pledged(2))), time.Second),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/64
 				failover e2 promote n2 with ANY 1 (n3)
 				> n2 lead e2 ANY 1 (n3) barrier true open false`,
 		},
 		{
-			name: "k = 0: only the primary itself", state: with(failing(failover.PhaseRecruit), durable(0, "n2", "n3")),
-			view: waited(see(standby("n2", pledged(2)), standby("n3", pledged(2))), time.Hour),
+			name: "k = 0: only the primary itself", state: changeState(failoverState(failover.PhaseRecruit), withSyncSet(0, "n2", "n3")),
+			view: withPhaseAge(newView(standby("n2", pledged(2)), standby("n3", pledged(2))), time.Hour),
 			want: `
 				n1 closed e1 none floor 1:0/A
 				failover e2 recruit`,
 		},
 		{
 			name:  "k = 0: the primary itself, in place, and alone again",
-			state: with(with(failing(failover.PhaseRecruit), durable(0, "n2", "n3")), available),
-			view:  waited(see(primary(crashed, pledged(2), func(r *pgcluster.Report) { r.Process = pgcluster.ProcessCrashed })), time.Second),
+			state: changeState(changeState(failoverState(failover.PhaseRecruit), withSyncSet(0, "n2", "n3")), availableMode),
+			view:  withPhaseAge(newView(primary(crashed, pledged(2), func(r *pgcluster.Report) { r.Process = pgcluster.ProcessCrashed })), time.Second),
 			want: `
 				n1 closed e1 none floor 1:0/A
 				failover e2 promote n1 with none alone
@@ -289,18 +289,18 @@ func TestStep_roles(t *testing.T) {
 		},
 		{
 			name: "an operation does not raise the k that it has ordered before",
-			state: with(with(failing(failover.PhaseRecruit, func(op *failover.Operation) {
-				op.Epoch, op.Tried, op.Sync = 3, []pgcluster.NodeID{"n2"}, anyOne("n1", "n3")
-			}), durable(2, "n2", "n3")), wantK(2)),
-			view: see(standby("n3", pledged(3))),
+			state: changeState(changeState(failoverState(failover.PhaseRecruit, func(op *failover.Operation) {
+				op.Epoch, op.Tried, op.Sync = 3, []pgcluster.NodeID{"n2"}, anyOneOf("n1", "n3")
+			}), withSyncSet(2, "n2", "n3")), withDesiredK(2)),
+			view: newView(standby("n3", pledged(3))),
 			want: `
 				n1 closed e1 ANY 2 (n2, n3) floor 1:0/A
 				failover e3 promote n3 with ANY 1 (n1, n2) tried [n2]
 				> n3 lead e3 ANY 1 (n1, n2) barrier true open false`,
 		},
 		{
-			name: "a change of primary does not raise k", state: with(failing(failover.PhaseRecruit), wantK(2)),
-			view: see(standby("n2", pledged(2)), standby("n3", pledged(2))),
+			name: "a change of primary does not raise k", state: changeState(failoverState(failover.PhaseRecruit), withDesiredK(2)),
+			view: newView(standby("n2", pledged(2)), standby("n3", pledged(2))),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/64
 				failover e2 promote n2 with ANY 1 (n3)
@@ -308,15 +308,15 @@ func TestStep_roles(t *testing.T) {
 		},
 		{
 			name:  "no commit is to wait for a member any more: it leaves the set",
-			state: steadyWith(tagged(map[int]pgcluster.Member{3: noSync}), wantK(1)),
-			view:  see(primary(), standby("n2"), standby("n3")),
+			state: steadyStateWith(withTags(map[int]pgcluster.Member{3: noSync}), withDesiredK(1)),
+			view:  newView(primary(), standby("n2"), standby("n3")),
 			want: `
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A pending ANY 1 (n2) mark 0/0
 				> n1 lead e1 ANY 1 (n2) barrier true open true`,
 		},
 		{
-			name: "a witness is given no orders", state: with(failing(failover.PhaseRecruit), tagged(map[int]pgcluster.Member{3: {Witness: true}})),
-			view: see(standby("n2"), standby("n3")),
+			name: "a witness is given no orders", state: changeState(failoverState(failover.PhaseRecruit), withTags(map[int]pgcluster.Member{3: {Witness: true}})),
+			view: newView(standby("n2"), standby("n3")),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				failover e2 recruit
@@ -325,32 +325,32 @@ func TestStep_roles(t *testing.T) {
 	})
 }
 
-// In ModeAvailable a new primary does not wait for standbys that do not come.
+// In ModeAvailable, a new primary opens without standbys if no standby connects in time.
 func TestStep_opensAlone(t *testing.T) {
 	t.Parallel()
-	closed := promoted(func(r *pgcluster.Report) { r.Senders, r.Barrier = nil, 0 })
-	state := failing(failover.PhaseBarrier, chose("n2", "n3"))
-	alone := with(failing(failover.PhaseBarrier, chose("n2"), func(op *failover.Operation) {
+	closed := promotedPrimary(func(r *pgcluster.Report) { r.Senders, r.Barrier = nil, 0 })
+	state := failoverState(failover.PhaseBarrier, withCandidate("n2", "n3"))
+	alone := changeState(failoverState(failover.PhaseBarrier, withCandidate("n2"), func(op *failover.Operation) {
 		op.Sync, op.Alone = pgcluster.SyncSet{Members: []pgcluster.NodeID{}}, true
-	}), available)
+	}), availableMode)
 	runSteps(t, []stepCase{
 		{
-			name: "protect waits", state: state, view: waited(see(closed), 2*time.Second),
+			name: "protect waits", state: state, view: withPhaseAge(newView(closed), 2*time.Second),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				failover e2 barrier n2 with ANY 1 (n3)
 				> n2 lead e2 ANY 1 (n3) barrier true open false`,
 		},
 		{
-			name: "available waits for a while", state: with(state, available), view: waited(see(closed), 1900*time.Millisecond),
+			name: "available waits for a while", state: changeState(state, availableMode), view: withPhaseAge(newView(closed), 1900*time.Millisecond),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				failover e2 barrier n2 with ANY 1 (n3)
 				> n2 lead e2 ANY 1 (n3) barrier true open false`,
 		},
 		{
-			name: "then it says so first", state: with(failing(failover.PhaseBarrier, chose("n2", "n3")), available),
-			view: waited(see(closed), 2*time.Second),
+			name: "then it says so first", state: changeState(failoverState(failover.PhaseBarrier, withCandidate("n2", "n3")), availableMode),
+			view: withPhaseAge(newView(closed), 2*time.Second),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				failover e2 barrier n2 with none alone
@@ -358,15 +358,15 @@ func TestStep_opensAlone(t *testing.T) {
 		},
 		{
 			name: "and opens by its own barrier", state: alone,
-			view: see(promoted(func(r *pgcluster.Report) { r.Senders, r.SyncNames = nil, "" })),
+			view: newView(promotedPrimary(func(r *pgcluster.Report) { r.Senders, r.SyncNames = nil, "" })),
 			want: `
 				n2 open e2 none floor 2:0/6E
 				> n2 lead e2 none barrier true open true`,
 		},
 		{
 			name:  "unless somebody wants protect by then",
-			state: with(alone, func(s *failover.State) { s.Settings.Mode = failover.ModeProtect }),
-			view:  see(promoted(func(r *pgcluster.Report) { r.Senders, r.SyncNames = nil, "" })),
+			state: changeState(alone, func(s *failover.State) { s.Settings.Mode = failover.ModeProtect }),
+			view:  newView(promotedPrimary(func(r *pgcluster.Report) { r.Senders, r.SyncNames = nil, "" })),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				failover e2 barrier n2 with none
@@ -375,31 +375,31 @@ func TestStep_opensAlone(t *testing.T) {
 	})
 }
 
-// A k that rests on a node that people have the cluster do without could never let it go.
+// An absent node must not count toward raising k, because that node could then never leave the sync set.
 func TestStep_raiseIgnoresLeavingMembers(t *testing.T) {
 	t.Parallel()
-	s := steadyWith(durable(0, "n2"), away("n2", failover.Absence{Kind: failover.AbsenceReclone}))
+	s := steadyStateWith(withSyncSet(0, "n2"), withAbsence("n2", failover.Absence{Kind: failover.AbsenceReclone}))
 	s.Settings.Mode = failover.ModeAvailable
 	s.Sync.Pending = nil
 	raising := pgcluster.SyncSet{Members: s.Sync.Durable.Members, K: 1}
-	v := see(primary(), standby("n2"))
+	v := newView(primary(), standby("n2"))
 
 	if next, _ := failover.Decide(s, v, policy); next.Sync.Pending != nil && next.Sync.Pending.K > 0 {
-		t.Errorf("it begins to raise k to %d", next.Sync.Pending.K)
+		t.Errorf("Decide() begins to raise k to %d", next.Sync.Pending.K)
 	}
 	s.Sync.Pending = &raising
 	if next, _ := failover.Decide(s, v, policy); next.Sync.Pending != nil {
-		t.Errorf("it goes on with %s", next.Sync.Pending)
+		t.Errorf("Decide() keeps the pending rule %s", next.Sync.Pending)
 	}
 }
 
-// The names of a rule may have been in force before, and a report of then says nothing of
-// now: so each rule has a number of its own.
+// Each sync rule gets a new number. The same rule may have been in force before, and a report from that time must not
+// confirm the new rule.
 func TestStep_numbersAShrink(t *testing.T) {
 	t.Parallel()
-	v := see(primary(func(r *pgcluster.Report) { r.Senders = r.Senders[:1] }), standby("n2"))
+	v := newView(primary(func(r *pgcluster.Report) { r.Senders = r.Senders[:1] }), standby("n2"))
 	v.Streamed["n3"] = v.Now - 2*time.Second
-	before := steady()
+	before := steadyState()
 	s, _ := failover.Decide(before, v, policy)
 	if s.Sync.Pending == nil || s.Sync.Seq != before.Sync.Seq+1 {
 		t.Errorf("a shrink began as %+v; want the number after %d", s.Sync, before.Sync.Seq)

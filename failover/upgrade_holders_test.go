@@ -11,7 +11,7 @@ import (
 // committedRollback returns the state right after the commit of a rollback in a cluster that was once restored. All
 // three nodes have built the rollback's data, and n1 is being promoted.
 func committedRollback() failover.State {
-	s := steady()
+	s := steadyState()
 	s.Restored, s.Ops = 2, 9
 	s.Primary = failover.Primary{Node: "n1", Epoch: 7, Access: failover.AccessClosed}
 	s.Epochs = []failover.Epoch{{Epoch: 6, Node: "n2", Timeline: 1}, {Epoch: 7, Node: "n1", Timeline: 1}}
@@ -27,7 +27,7 @@ func committedRollback() failover.State {
 // finished when the rollback began.
 func stillCloning(id pgcluster.NodeID) pgcluster.Report {
 	r := pgcluster.Report{Node: id}
-	empty(&r)
+	withoutData(&r)
 	r.Pledged.Epoch = 7
 	return r
 }
@@ -43,7 +43,7 @@ func findOrder(t *testing.T, orders []pgcluster.Order, id pgcluster.NodeID, kind
 
 func TestUndo_keepsTheDataThatANodeHasBuilt(t *testing.T) {
 	t.Parallel()
-	_, orders := failover.Decide(committedRollback(), see(stillCloning("n1"), stillCloning("n2"), stillCloning("n3")), policy)
+	_, orders := failover.Decide(committedRollback(), newView(stillCloning("n1"), stillCloning("n2"), stillCloning("n3")), policy)
 	if o := findOrder(t, orders, "n3", pgcluster.OrderFollow); !o.Generation.Made || o.Reclone || o.Superseded {
 		t.Errorf("n3 must install the data that it has built and keep that data, but its order is %+v", o)
 	}
@@ -53,7 +53,7 @@ func TestUndo_failoverRecruitsANodeThatHasNotInstalledItsData(t *testing.T) {
 	t.Parallel()
 	s := committedRollback()
 	s.Op.Kind, s.Op.Phase, s.Op.Epoch, s.Op.To = failover.KindFailover, failover.PhaseRecruit, 9, ""
-	_, orders := failover.Decide(s, see(stillCloning("n1"), stillCloning("n2"), stillCloning("n3")), policy)
+	_, orders := failover.Decide(s, newView(stillCloning("n1"), stillCloning("n2"), stillCloning("n3")), policy)
 	if o := findOrder(t, orders, "n1", pgcluster.OrderRecruit); !o.Generation.Made {
 		t.Errorf("n1 must install the data that it has built, but its order is %+v", o)
 	}

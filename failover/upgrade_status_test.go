@@ -14,10 +14,10 @@ import (
 
 func TestUpgrade_rollbackStateIsAFinding(t *testing.T) {
 	t.Parallel()
-	c := newStage(t, 3)
-	finds := func(want failover.Severity, says string) {
+	c := newUpgradeCluster(t, 3)
+	expectFinding := func(want failover.Severity, says string) {
 		t.Helper()
-		c.look()
+		c.collectReports()
 		var got failover.Finding
 		for _, f := range failover.Examine(c.s, c.v, policy, failover.Group{Confirmed: true}) {
 			if f.Code == "XPD-D054" {
@@ -28,22 +28,22 @@ func TestUpgrade_rollbackStateIsAFinding(t *testing.T) {
 			t.Errorf("found %+v, want %q that says %q", got, want, says)
 		}
 	}
-	finds("", "")
-	c.begin()
-	c.settle()
-	finds(failover.SeverityNotice, "15 is kept")
-	c.way = pgcluster.WayBack{Trouble: "the disk is full"}
-	finds(failover.SeverityNotice, "15 is kept") // it may be starting
+	expectFinding("", "")
+	c.beginUpgrade()
+	c.runUntilSettled()
+	expectFinding(failover.SeverityNotice, "15 is kept")
+	c.rollback = pgcluster.WayBack{Trouble: "the disk is full"}
+	expectFinding(failover.SeverityNotice, "15 is kept") // Rollback replication may still be starting.
 	c.v.Now += time.Hour
-	finds(failover.SeverityWarning, "is interrupted: the disk is full")
-	c.way = pgcluster.WayBack{Broken: "its WAL is gone"}
-	finds(failover.SeverityWarning, "a rollback to PostgreSQL 15 is not possible: its WAL is gone")
+	expectFinding(failover.SeverityWarning, "is interrupted: the disk is full")
+	c.rollback = pgcluster.WayBack{Broken: "its WAL is gone"}
+	expectFinding(failover.SeverityWarning, "a rollback to PostgreSQL 15 is not possible: its WAL is gone")
 }
 
 func TestUpgrade_pauseIsKnownBeforeItBegins(t *testing.T) {
 	t.Parallel()
-	c := newStage(t, 3)
-	for _, begin := range []func(){c.begin, c.undo} {
+	c := newUpgradeCluster(t, 3)
+	for _, begin := range []func(){c.beginUpgrade, c.beginRollback} {
 		begin()
 		for open := true; open; open = c.s.Primary.Access == failover.AccessOpen {
 			if c.s.PlannedPause() != failover.UsualMaxPause {
@@ -56,7 +56,7 @@ func TestUpgrade_pauseIsKnownBeforeItBegins(t *testing.T) {
 				t.Fatalf("writes wait unplanned in %+v", c.s.Op)
 			}
 		}
-		if c.settle(); c.s.PlannedPause() != 0 {
+		if c.runUntilSettled(); c.s.PlannedPause() != 0 {
 			t.Errorf("a pause is planned in stage %s", c.s.Upgrade.Stage)
 		}
 	}
@@ -65,15 +65,15 @@ func TestUpgrade_pauseIsKnownBeforeItBegins(t *testing.T) {
 // pauseVerdict returns the verdict of pgctl doctor, and whether the findings name a planned pause.
 func pauseVerdict(s failover.State, v failover.View) (verdict string, planned bool) {
 	found := failover.Examine(s, v, policy, failover.Group{Confirmed: true})
-	found = slices.DeleteFunc(found, func(f failover.Finding) bool { return f.Code == failover.CodeLease }) // The stage has no leases.
+	found = slices.DeleteFunc(found, func(f failover.Finding) bool { return f.Code == failover.CodeLease }) // upgradeCluster does not simulate leases.
 	_, planned = explain.FindPlannedPause(found)
 	return finding.Verdict(found), planned
 }
 
 func TestUpgrade_pauseIsReportedAsPlanned(t *testing.T) {
 	t.Parallel()
-	c := newStage(t, 3)
-	for _, begin := range []func(){c.begin, c.undo} {
+	c := newUpgradeCluster(t, 3)
+	for _, begin := range []func(){c.beginUpgrade, c.beginRollback} {
 		for begin(); c.s.Primary.Access == failover.AccessOpen; {
 			c.decide()
 		}
@@ -82,7 +82,7 @@ func TestUpgrade_pauseIsReportedAsPlanned(t *testing.T) {
 				t.Fatalf("in phase %s of the %s: %+v", c.s.Op.Phase, c.s.Op.Kind, failover.Examine(c.s, c.v, policy, failover.Group{Confirmed: true}))
 			}
 		}
-		c.settle()
+		c.runUntilSettled()
 		if _, planned := pauseVerdict(c.s, c.v); planned {
 			t.Error("the pause is still reported after its end")
 		}
@@ -91,38 +91,38 @@ func TestUpgrade_pauseIsReportedAsPlanned(t *testing.T) {
 
 func TestPlannedPause_becomesAnOutage(t *testing.T) {
 	t.Parallel()
-	change := func(c *stage, id pgcluster.NodeID, do func(*failover.Observation)) {
+	change := func(c *upgradeCluster, id pgcluster.NodeID, do func(*failover.Observation)) {
 		o := c.v.Reports[id]
 		do(&o)
 		c.v.Reports[id] = o
 	}
 	silence := func(o *failover.Observation) { o.At -= time.Minute }
 	for name, tt := range map[string]struct {
-		happen           func(c *stage)
-		upgrade, restore string // verdicts
+		happen           func(c *upgradeCluster)
+		upgrade, restore string // The expected verdicts.
 	}{
-		"nothing":            {func(*stage) {}, "ok", "ok"},
-		"five minutes pass":  {func(c *stage) { c.v.Wall = c.v.Wall.Add(5 * time.Minute) }, "critical", "ok"},
-		"an hour passes":     {func(c *stage) { c.v.Wall = c.v.Wall.Add(time.Hour) }, "critical", "critical"},
-		"a spare node fails": {func(c *stage) { change(c, "n1", silence) }, "warning", "warning"},
-		"an hour passes with 100 GB": {func(c *stage) {
+		"nothing":            {func(*upgradeCluster) {}, "ok", "ok"},
+		"five minutes pass":  {func(c *upgradeCluster) { c.v.Wall = c.v.Wall.Add(5 * time.Minute) }, "critical", "ok"},
+		"an hour passes":     {func(c *upgradeCluster) { c.v.Wall = c.v.Wall.Add(time.Hour) }, "critical", "critical"},
+		"a spare node fails": {func(c *upgradeCluster) { change(c, "n1", silence) }, "warning", "warning"},
+		"an hour passes with 100 GB": {func(c *upgradeCluster) {
 			c.v.Wall = c.v.Wall.Add(time.Hour)
 			change(c, "n1", func(o *failover.Observation) { o.Report.DataBytes = 100 << 30 })
 		}, "critical", "ok"},
-		"the next primary fails": {func(c *stage) { change(c, c.s.Op.To, silence) }, "critical", "critical"},
-		"both standbys fail": {func(c *stage) {
+		"the next primary fails": {func(c *upgradeCluster) { change(c, c.s.Op.To, silence) }, "critical", "critical"},
+		"both standbys fail": {func(c *upgradeCluster) {
 			change(c, "n1", silence)
 			change(c, c.s.Op.Sync.Members[0], silence)
 		}, "critical", "critical"},
-		"a step is stuck": {func(c *stage) {
+		"a step is stuck": {func(c *upgradeCluster) {
 			change(c, "n1", func(o *failover.Observation) { o.Report.Order.Stuck = true })
 		}, "critical", "critical"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := newStage(t, 3)
-			c.begin()
-			c.until(failover.PhasePromote)
+			c := newUpgradeCluster(t, 3)
+			c.beginUpgrade()
+			c.runUntilPhase(failover.PhasePromote)
 			tt.happen(c)
 			for kind, want := range map[failover.Kind]string{failover.KindUpgrade: tt.upgrade, failover.KindRestore: tt.restore, failover.KindFailover: "critical"} { //nolint:exhaustive // a failover stands for the unplanned kinds
 				c.s.Op.Kind = kind

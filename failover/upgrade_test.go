@@ -12,45 +12,45 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// stage is a cluster whose nodes carry out each order by the next look. Their data are known by
-// their system id: 7 at first, 8 after an upgrade.
-type stage struct {
-	t     *testing.T
-	s     failover.State
-	v     failover.View
-	nodes map[pgcluster.NodeID]*player
-	fail  func(pgcluster.Order) string // why a step of an upgrade fails, or ""
-	way   pgcluster.WayBack            // of every node
+// upgradeCluster simulates a cluster whose nodes execute each order before their next report. The system ID identifies
+// the data: 7 before an upgrade and 8 after it.
+type upgradeCluster struct {
+	t         *testing.T
+	s         failover.State
+	v         failover.View
+	nodes     map[pgcluster.NodeID]*upgradeNode
+	stepError func(pgcluster.Order) string // Returns the error of an upgrade step, or "" for success.
+	rollback  pgcluster.WayBack            // The state of rollback replication that every node reports.
 }
 
-type player struct {
+type upgradeNode struct {
 	pgcluster.Report
 
 	dead       bool
 	generation uint64
-	ready      uint64 // the operation for which it has made data
+	builtFor   uint64 // The operation for which the node has built data.
 	sync       pgcluster.SyncSet
 }
 
-func newStage(t *testing.T, nodes int) *stage {
+func newUpgradeCluster(t *testing.T, nodes int) *upgradeCluster {
 	t.Helper()
-	c := &stage{t: t, s: steady(), v: see(), nodes: map[pgcluster.NodeID]*player{}, way: pgcluster.WayBack{Follows: true}}
-	c.fail = func(pgcluster.Order) string { return "" }
+	c := &upgradeCluster{t: t, s: steadyState(), v: newView(), nodes: map[pgcluster.NodeID]*upgradeNode{}, rollback: pgcluster.WayBack{Follows: true}}
+	c.stepError = func(pgcluster.Order) string { return "" }
 	c.s.Members, c.s.Sync.Durable = nil, pgcluster.SyncSet{K: nodes / 2}
 	for i := range nodes {
 		id := pgcluster.NodeID(fmt.Sprint("n", i+1))
-		c.s.Members, c.nodes[id] = append(c.s.Members, pgcluster.Member{ID: id}), &player{Report: standby(id)}
+		c.s.Members, c.nodes[id] = append(c.s.Members, pgcluster.Member{ID: id}), &upgradeNode{Report: standby(id)}
 		if i > 0 {
 			c.s.Sync.Durable = c.s.Sync.Durable.With(id)
 		}
 	}
-	c.nodes["n1"] = &player{Report: primary(func(r *pgcluster.Report) { r.SyncNames = c.s.Sync.Durable.Names() }), sync: c.s.Sync.Durable}
-	c.look()
+	c.nodes["n1"] = &upgradeNode{Report: primary(func(r *pgcluster.Report) { r.SyncNames = c.s.Sync.Durable.Names() }), sync: c.s.Sync.Durable}
+	c.collectReports()
 	return c
 }
 
-// look lets a tenth of a second pass, and takes the reports of the living.
-func (c *stage) look() {
+// collectReports advances the clock by 100 ms, simulates replication and collects the reports of the live nodes.
+func (c *upgradeCluster) collectReports() {
 	c.v.Now += 100 * time.Millisecond
 	c.v.Wall = time.Unix(0, 0).Add(c.v.Now)
 	for _, m := range c.s.Members {
@@ -65,7 +65,7 @@ func (c *stage) look() {
 		n.Senders = nil
 		for _, m := range c.s.Members {
 			if o := c.nodes[m.ID]; o.Receiver.Streaming && o.Receiver.Upstream == n.Node {
-				s := sender(m.ID, n.Position.LSN)
+				s := newSender(m.ID, n.Position.LSN)
 				s.SyncPriority = map[bool]int{true: 1}[n.sync.Has(m.ID)]
 				n.Senders = append(n.Senders, s)
 			}
@@ -73,15 +73,15 @@ func (c *stage) look() {
 		if n.Running() && n.Role == pgcluster.RolePrimary && n.sync.K > 0 && len(n.Senders) >= n.sync.K {
 			n.Barrier, n.BarrierAt = n.Led, n.Position.LSN
 		}
-		c.tell(n)
+		c.publishReport(n)
 	}
 }
 
-func (c *stage) tell(n *player) {
-	goal, way := c.s.UpgradeGoal(), c.way
-	way.Undo = goal.Undo
+func (c *upgradeCluster) publishReport(n *upgradeNode) {
+	goal, rollback := c.s.UpgradeGoal(), c.rollback
+	rollback.Undo = goal.Undo
 	n.Upgrades, n.Config, n.Replayed, n.LogicalSlotsIn = true, c.s.Settings.Version, n.Position.LSN, n.Open
-	n.Version, n.Upgrade.WayBack = map[string]string{"7": "15.9", "8": "17.2"}[n.SystemID], &way
+	n.Version, n.Upgrade.WayBack = map[string]string{"7": "15.9", "8": "17.2"}[n.SystemID], &rollback
 	if goal.Unpublish {
 		n.Upgrade.Unpublished = goal.Generation
 	}
@@ -90,22 +90,23 @@ func (c *stage) tell(n *player) {
 	}
 }
 
-func (c *stage) decide() {
+// decide runs Decide once, executes the orders and checks the invariants of an upgrade.
+func (c *upgradeCluster) decide() {
 	c.t.Helper()
 	next, orders := failover.Decide(c.s, c.v, policy)
 	if next.Generation.ID != c.s.Generation.ID {
-		holders := slices.DeleteFunc(slices.Collect(maps.Values(c.nodes)), func(n *player) bool { return n.ready != next.Generation.ID })
+		holders := slices.DeleteFunc(slices.Collect(maps.Values(c.nodes)), func(n *upgradeNode) bool { return n.builtFor != next.Generation.ID })
 		if len(holders) <= next.K() {
 			c.t.Fatalf("committed with the data on %d nodes", len(holders))
 		}
 	}
-	c.become(next)
+	c.setState(next)
 	for _, o := range orders {
 		if n := c.nodes[o.Node]; !n.dead {
-			c.obey(n, o)
+			c.executeOrder(n, o)
 		}
 	}
-	c.look()
+	c.collectReports()
 	for _, n := range c.nodes {
 		if n.Running() && n.Open == c.s.Primary.Epoch && n.SystemID != c.s.SystemID {
 			c.t.Fatalf("%s is open with data %s, and those of the cluster are %s", n.Node, n.SystemID, c.s.SystemID)
@@ -113,7 +114,7 @@ func (c *stage) decide() {
 	}
 }
 
-func (c *stage) become(next failover.State) {
+func (c *upgradeCluster) setState(next failover.State) {
 	phase := func(s failover.State) string {
 		if s.Op == nil {
 			return ""
@@ -126,17 +127,17 @@ func (c *stage) become(next failover.State) {
 	c.s = next
 }
 
-func (c *stage) obey(n *player, o pgcluster.Order) {
+func (c *upgradeCluster) executeOrder(n *upgradeNode, o pgcluster.Order) {
 	c.t.Helper()
 	if o.Stamp.Epoch < n.Pledged.Epoch {
 		c.t.Fatalf("%s has pledged to epoch %d, and is ordered %+v", n.Node, n.Pledged.Epoch, o)
 	}
-	c.changeOver(n, o)
+	c.installGeneration(n, o)
 	n.Pledged = o.Stamp
 	n.Order = pgcluster.OrderStatus{
 		Kind: o.Kind, Stamp: o.Stamp, Upgrade: o.Upgrade, SyncSeq: o.SyncSeq, Upstream: o.Upstream, Timeline: o.Lineage.Current(), Reclone: o.Reclone, Done: true,
 	}
-	switch o.Kind { //nolint:exhaustive // the others change nothing here
+	switch o.Kind { //nolint:exhaustive // other orders do not affect the simulation
 	case pgcluster.OrderStop, pgcluster.OrderRecruit:
 		n.Recruited, n.Open, n.Receiver.Upstream = o.Stamp.Epoch, 0, ""
 		if n.Role == pgcluster.RoleStandby {
@@ -146,7 +147,7 @@ func (c *stage) obey(n *player, o pgcluster.Order) {
 		}
 	case pgcluster.OrderLead:
 		if n.Role == pgcluster.RoleNone {
-			c.t.Fatalf("%s is to lead without data", n.Node)
+			c.t.Fatalf("%s is ordered to lead without data", n.Node)
 		}
 		if t := n.Position.Timeline; n.Role == pgcluster.RoleStandby {
 			n.Lineage, n.Position.Timeline = append(slices.Clone(n.Lineage), pgcluster.Switch{Parent: t, At: n.Position.LSN, Child: t + 1}), t+1
@@ -158,26 +159,26 @@ func (c *stage) obey(n *player, o pgcluster.Order) {
 		}
 	case pgcluster.OrderFollow:
 		if up := c.nodes[o.Upstream]; n.Role == pgcluster.RoleNone && (!up.Running() || up.SystemID != o.SystemID) {
-			n.Order = pgcluster.OrderStatus{} // there is nothing to clone yet
+			n.Order = pgcluster.OrderStatus{} // There is nothing to clone yet.
 			return
 		}
 		n.Role, n.Process, n.PositionKnown, n.SystemID = pgcluster.RoleStandby, pgcluster.ProcessRunning, true, o.SystemID
 		n.Followed, n.Recruited, n.Open, n.Receiver.Upstream = o.Stamp.Epoch, 0, 0, o.Upstream
 	case pgcluster.OrderUpgrade:
-		if n.Order.Error = c.fail(o); n.Order.Error == "" {
-			n.take(o.Upgrade)
+		if n.Order.Error = c.stepError(o); n.Order.Error == "" {
+			n.runUpgradeStep(o.Upgrade)
 		}
 	}
 }
 
-func (n *player) take(o pgcluster.UpgradeOrder) {
+func (n *upgradeNode) runUpgradeStep(o pgcluster.UpgradeOrder) {
 	switch source := o.Source == n.Node; {
 	case o.Step == pgcluster.StepConvert && source:
-		n.ready, n.Upgrade.Made = o.ID, &pgcluster.MadeData{ID: o.ID, SystemID: "8", End: pgcluster.Position{Timeline: 1, LSN: 500}}
+		n.builtFor, n.Upgrade.Made = o.ID, &pgcluster.MadeData{ID: o.ID, SystemID: "8", End: pgcluster.Position{Timeline: 1, LSN: 500}}
 	case o.Step == pgcluster.StepDrain:
-		n.ready, n.Upgrade.Made = o.ID, &pgcluster.MadeData{ID: o.ID, SystemID: "7", End: pgcluster.Position{Timeline: 1, LSN: 200}}
+		n.builtFor, n.Upgrade.Made = o.ID, &pgcluster.MadeData{ID: o.ID, SystemID: "7", End: pgcluster.Position{Timeline: 1, LSN: 200}}
 	case o.Step == pgcluster.StepLink || o.Step == pgcluster.StepHalt:
-		n.ready = o.ID
+		n.builtFor = o.ID
 	case o.Step == pgcluster.StepSeal:
 		n.Open = 0
 	}
@@ -186,17 +187,19 @@ func (n *player) take(o pgcluster.UpgradeOrder) {
 	}
 }
 
-func (c *stage) changeOver(n *player, o pgcluster.Order) {
+// installGeneration switches a node to the data generation of the order. A node that has not built that data ends up
+// empty.
+func (c *upgradeCluster) installGeneration(n *upgradeNode, o pgcluster.Order) {
 	c.t.Helper()
 	g := o.Generation
 	if g.ID <= n.generation {
 		return
 	}
-	if g.Made && n.ready != g.ID {
-		c.t.Fatalf("%s is to take data that it has not made", n.Node)
+	if g.Made && n.builtFor != g.ID {
+		c.t.Fatalf("%s is ordered to install data that it has not built", n.Node)
 	}
 	n.generation = g.ID
-	empty(&n.Report)
+	withoutData(&n.Report)
 	if !g.Made {
 		return
 	}
@@ -206,8 +209,8 @@ func (c *stage) changeOver(n *player, o pgcluster.Order) {
 	}
 }
 
-// kill ends all on a host. It comes back with what is on its disk.
-func (c *stage) kill(id pgcluster.NodeID) {
+// killHost stops all processes on a host. The data on its disk survives.
+func (c *upgradeCluster) killHost(id pgcluster.NodeID) {
 	n := c.nodes[id]
 	if n.Running() {
 		crashed(&n.Report)
@@ -215,10 +218,12 @@ func (c *stage) kill(id pgcluster.NodeID) {
 	n.dead, n.Order, n.Upgrade = true, pgcluster.OrderStatus{}, pgcluster.UpgradeReport{}
 }
 
-func (c *stage) status() failover.UpgradeStatus { return failover.DescribeUpgrade(c.s, c.v, policy) }
+func (c *upgradeCluster) status() failover.UpgradeStatus {
+	return failover.DescribeUpgrade(c.s, c.v, policy)
+}
 
-// settled reports whether nothing is under way, and all living nodes stream from an open primary.
-func (c *stage) settled() bool {
+// isSettled reports whether no change is in progress and all live standbys stream from an open primary.
+func (c *upgradeCluster) isSettled() bool {
 	return c.s.Op == nil && !c.status().Busy() && c.s.Sync.Pending == nil && !c.nodes[c.s.Primary.Node].dead &&
 		!slices.ContainsFunc(c.s.Members, func(m pgcluster.Member) bool {
 			n := c.nodes[m.ID]
@@ -226,28 +231,35 @@ func (c *stage) settled() bool {
 		})
 }
 
-func (c *stage) settle() {
+func (c *upgradeCluster) runUntilSettled() {
 	c.t.Helper()
 	for range 600 {
-		if c.decide(); c.settled() {
+		if c.decide(); c.isSettled() {
 			return
 		}
 	}
-	c.t.Fatalf("it does not end: %s\n%+v", c.status().Text, failover.Explain(c.s, c.v, policy))
+	c.t.Fatalf("the cluster does not settle: %s\n%+v", c.status().Text, failover.Explain(c.s, c.v, policy))
 }
 
-func (c *stage) must(next failover.State, err error) {
+func (c *upgradeCluster) applyRequest(next failover.State, err error) {
 	c.t.Helper()
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	c.become(next)
+	c.setState(next)
 }
 
-func (c *stage) begin() { c.t.Helper(); c.must(failover.BeginUpgrade(c.s, c.v, policy, 17, 0, "")) }
-func (c *stage) undo()  { c.t.Helper(); c.must(failover.UndoUpgrade(c.s, c.v, policy, 0, "")) }
+func (c *upgradeCluster) beginUpgrade() {
+	c.t.Helper()
+	c.applyRequest(failover.BeginUpgrade(c.s, c.v, policy, 17, 0, ""))
+}
 
-func (c *stage) until(ph failover.Phase) {
+func (c *upgradeCluster) beginRollback() {
+	c.t.Helper()
+	c.applyRequest(failover.UndoUpgrade(c.s, c.v, policy, 0, ""))
+}
+
+func (c *upgradeCluster) runUntilPhase(ph failover.Phase) {
 	c.t.Helper()
 	for range 100 {
 		if c.s.Op != nil && c.s.Op.Phase == ph {
@@ -258,52 +270,53 @@ func (c *stage) until(ph failover.Phase) {
 	c.t.Fatalf("phase %s is not reached: %s", ph, c.status().Text)
 }
 
-// is checks the stage, and what goes with it.
-func (c *stage) is(want failover.UpgradeStage, says string) {
+// expectStage checks the upgrade stage, its status text, and the system ID and wal_level that belong to the stage.
+func (c *upgradeCluster) expectStage(want failover.UpgradeStage, wantText string) {
 	c.t.Helper()
 	system, level := "7", ""
-	switch want { //nolint:exhaustive // the others run the old version
+	switch want { //nolint:exhaustive // the other stages run the old version
 	case failover.StageUpgraded:
 		system, level = "8", "logical"
 	case failover.StageFinished:
 		system = "8"
 	}
 	u := c.status()
-	if u.Stage != want || !strings.Contains(u.Text, says) || c.s.SystemID != system || c.s.Cluster() != "7" || c.s.Settings.Postgres["wal_level"] != level {
-		c.t.Fatalf("%s, with data %s of cluster %s and %v: %s\nwant %s: %s", u.Stage, c.s.SystemID, c.s.Cluster(), c.s.Settings.Postgres, u.Text, want, says)
+	if u.Stage != want || !strings.Contains(u.Text, wantText) || c.s.SystemID != system || c.s.Cluster() != "7" || c.s.Settings.Postgres["wal_level"] != level {
+		c.t.Fatalf("%s, with data %s of cluster %s and %v: %s\nwant %s: %s", u.Stage, c.s.SystemID, c.s.Cluster(), c.s.Settings.Postgres, u.Text, want, wantText)
 	}
 }
 
 func TestUpgrade_upgradeRollbackAndFinish(t *testing.T) {
 	t.Parallel()
-	c := newStage(t, 3)
-	c.begin()
-	c.until(failover.PhasePromote)
+	c := newUpgradeCluster(t, 3)
+	c.beginUpgrade()
+	c.runUntilPhase(failover.PhasePromote)
 	for c.s.Op != nil {
 		c.decide()
 	}
 	if n := c.nodes["n1"]; n.generation != 0 {
 		t.Error("the old primary is cloned while clients wait")
 	}
-	c.settle()
-	c.is(failover.StageUpgraded, "PostgreSQL 15 on n1 up to date")
+	c.runUntilSettled()
+	c.expectStage(failover.StageUpgraded, "PostgreSQL 15 on n1 up to date")
 	if _, err := failover.Switchover(c.s, c.v, policy, "", ""); err == nil || !c.status().Fragile {
-		t.Error("a switchover may end the way back")
+		t.Error("a switchover that would break the rollback is allowed, or the status does not warn about it")
 	}
-	c.undo()
-	c.settle()
-	c.is(failover.StageUndone, "runs 15")
-	c.begin()
-	c.settle()
-	c.must(failover.FinishUpgrade(c.s, c.v, policy, ""))
-	c.settle()
-	c.is(failover.StageFinished, "is finished")
+	c.beginRollback()
+	c.runUntilSettled()
+	c.expectStage(failover.StageUndone, "runs 15")
+	c.beginUpgrade()
+	c.runUntilSettled()
+	c.applyRequest(failover.FinishUpgrade(c.s, c.v, policy, ""))
+	c.runUntilSettled()
+	c.expectStage(failover.StageFinished, "is finished")
 	if goal := c.s.UpgradeGoal(); goal.Keeper != "" {
 		t.Errorf("%s still keeps the old version", goal.Keeper)
 	}
 }
 
-// Whichever node is lost at whichever moment, for a short while, for long or for good.
+// An upgrade or a rollback either completes or aborts cleanly when a node fails at any step, whether briefly, for long
+// or permanently.
 func TestUpgrade_completesOrAborts(t *testing.T) {
 	t.Parallel()
 	for _, nodes := range []int{3, 5} {
@@ -311,73 +324,75 @@ func TestUpgrade_completesOrAborts(t *testing.T) {
 			ends := make(map[failover.UpgradeStage]int)
 			for victim := range 3 {
 				for moment := range 14 {
-					for _, away := range []int{2, 40, 0} {
-						t.Logf("%d nodes, undoing %v: n%d is lost at %d for %d", nodes, undoing, victim+1, moment, away)
-						ends[loseOne(newStage(t, nodes), undoing, pgcluster.NodeID(fmt.Sprint("n", victim+1)), moment, away)]++
+					for _, downtime := range []int{2, 40, 0} {
+						t.Logf("%d nodes, undoing %v: n%d is lost at %d for %d", nodes, undoing, victim+1, moment, downtime)
+						ends[runWithNodeFailure(newUpgradeCluster(t, nodes), undoing, pgcluster.NodeID(fmt.Sprint("n", victim+1)), moment, downtime)]++
 					}
 				}
 			}
 			if len(ends) != 2 {
-				t.Errorf("%d nodes, undoing %v: it ended as %v, want some of both ways", nodes, undoing, ends)
+				t.Errorf("%d nodes, undoing %v: the final stages are %v, want both completed and aborted runs", nodes, undoing, ends)
 			}
 		}
 	}
 }
 
-func loseOne(c *stage, undoing bool, victim pgcluster.NodeID, moment, away int) failover.UpgradeStage {
+// runWithNodeFailure kills victim after moment steps of an upgrade or a rollback, and returns the final stage. The
+// victim returns after downtime steps, or never if downtime is 0.
+func runWithNodeFailure(c *upgradeCluster, undoing bool, victim pgcluster.NodeID, moment, downtime int) failover.UpgradeStage {
 	c.t.Helper()
 	back, on := failover.StageGivenUp, failover.StageUpgraded
-	if c.begin(); undoing {
-		c.settle()
-		c.undo()
-		c.until(failover.PhaseSeal)
+	if c.beginUpgrade(); undoing {
+		c.runUntilSettled()
+		c.beginRollback()
+		c.runUntilPhase(failover.PhaseSeal)
 		back, on = failover.StageUpgraded, failover.StageUndone
 	}
 	before := c.s.Generation.ID
 	for range moment {
 		c.decide()
 	}
-	c.kill(victim)
-	for range away {
+	c.killHost(victim)
+	for range downtime {
 		c.decide()
 	}
-	c.nodes[victim].dead = away == 0
-	c.settle()
+	c.nodes[victim].dead = downtime == 0
+	c.runUntilSettled()
 	if c.s.Generation.ID != before {
 		back = on
 	}
-	c.is(back, "")
+	c.expectStage(back, "")
 	return back
 }
 
 func TestUpgrade_isAborted(t *testing.T) {
 	t.Parallel()
-	failing := func(step pgcluster.UpgradeStep) func(*stage) {
-		return func(c *stage) {
-			c.fail = func(o pgcluster.Order) string {
+	failing := func(step pgcluster.UpgradeStep) func(*upgradeCluster) {
+		return func(c *upgradeCluster) {
+			c.stepError = func(o pgcluster.Order) string {
 				return map[bool]string{true: "no room"}[o.Upgrade.Step == step]
 			}
 		}
 	}
-	for says, trouble := range map[string]func(*stage){
+	for says, trouble := range map[string]func(*upgradeCluster){
 		"on n1: no room": failing(pgcluster.StepPrepare),
 		"on n2: no room": failing(pgcluster.StepConvert),
 		"on n3: no room": failing(pgcluster.StepLink),
-		"cancelled": func(c *stage) {
-			c.until(failover.PhaseLink)
-			c.must(failover.CancelUpgrade(c.s, c.v, policy, ""))
+		"cancelled": func(c *upgradeCluster) {
+			c.runUntilPhase(failover.PhaseLink)
+			c.applyRequest(failover.CancelUpgrade(c.s, c.v, policy, ""))
 		},
-		"writes were paused for the maximum of 30s": func(c *stage) {
-			c.until(failover.PhaseConvert)
+		"writes were paused for the maximum of 30s": func(c *upgradeCluster) {
+			c.runUntilPhase(failover.PhaseConvert)
 			c.v.Now += failover.UsualMaxPause
-			c.look()
+			c.collectReports()
 		},
 	} {
-		c := newStage(t, 3)
-		c.begin()
+		c := newUpgradeCluster(t, 3)
+		c.beginUpgrade()
 		trouble(c)
-		c.settle()
-		if c.is(failover.StageGivenUp, says); c.s.Primary.Node != "n1" {
+		c.runUntilSettled()
+		if c.expectStage(failover.StageGivenUp, says); c.s.Primary.Node != "n1" {
 			t.Errorf("%s: the primary has moved to %s", says, c.s.Primary.Node)
 		}
 	}
@@ -385,67 +400,75 @@ func TestUpgrade_isAborted(t *testing.T) {
 
 func TestUndo_isRefusedWithWhatWouldBeLost(t *testing.T) {
 	t.Parallel()
-	c := newStage(t, 3)
-	c.begin()
-	c.settle()
+	c := newUpgradeCluster(t, 3)
+	c.beginUpgrade()
+	c.runUntilSettled()
 	epoch := c.s.Primary.Epoch
-	c.way = pgcluster.WayBack{Broken: "a slot is gone", Lost: 12}
-	c.undo()
-	c.settle()
-	if c.is(failover.StageUpgraded, "up to 12 rows would be lost: a slot is gone"); c.s.Primary.Epoch != epoch {
-		t.Error("writes have paused for it")
+	c.rollback = pgcluster.WayBack{Broken: "a slot is gone", Lost: 12}
+	c.beginRollback()
+	c.runUntilSettled()
+	if c.expectStage(failover.StageUpgraded, "up to 12 rows would be lost: a slot is gone"); c.s.Primary.Epoch != epoch {
+		t.Error("the refused rollback paused writes")
 	}
 }
 
 func TestUpgrade_rightAfterRollback(t *testing.T) {
 	t.Parallel()
-	c := newStage(t, 3)
-	for _, begin := range []func(){c.begin, c.undo} {
+	c := newUpgradeCluster(t, 3)
+	for _, begin := range []func(){c.beginUpgrade, c.beginRollback} {
 		begin()
-		c.settle()
+		c.runUntilSettled()
 	}
 	seen := c.v.Reports[c.s.Primary.Node]
-	seen.Report.Version = "" // as after a changeover
+	seen.Report.Version = "" // The version is unknown right after the node has switched its data.
 	c.v.Reports[c.s.Primary.Node] = seen
-	if c.begin(); c.s.Upgrade.From != 15 {
-		t.Errorf("it is from %d", c.s.Upgrade.From)
+	if c.beginUpgrade(); c.s.Upgrade.From != 15 {
+		t.Errorf("the upgrade starts from version %d, want 15", c.s.Upgrade.From)
 	}
 }
 
 func TestUpgrade_refusals(t *testing.T) {
 	t.Parallel()
-	upgrade := func(to int) func(*stage) (failover.State, error) {
-		return func(c *stage) (failover.State, error) { return failover.BeginUpgrade(c.s, c.v, policy, to, 0, "") }
+	upgrade := func(to int) func(*upgradeCluster) (failover.State, error) {
+		return func(c *upgradeCluster) (failover.State, error) {
+			return failover.BeginUpgrade(c.s, c.v, policy, to, 0, "")
+		}
 	}
-	seen := func(id pgcluster.NodeID, f change) func(*stage) {
-		return func(c *stage) { o := c.v.Reports[id]; f(&o.Report); c.v.Reports[id] = o }
+	changeReport := func(id pgcluster.NodeID, f reportChange) func(*upgradeCluster) {
+		return func(c *upgradeCluster) { o := c.v.Reports[id]; f(&o.Report); c.v.Reports[id] = o }
 	}
-	nothing := func(*stage) {}
+	nothing := func(*upgradeCluster) {}
 	for says, tc := range map[string]struct {
-		before func(*stage)
-		ask    func(*stage) (failover.State, error)
+		before  func(*upgradeCluster)
+		request func(*upgradeCluster) (failover.State, error)
 	}{
 		"specify a newer major version": {nothing, upgrade(15)},
 		"would not survive a failover":  {nothing, upgrade(16)},
-		"n3 is too old to support":      {seen("n3", func(r *pgcluster.Report) { r.Upgrades = false }), upgrade(17)},
-		"drop debezium":                 {seen("n1", func(r *pgcluster.Report) { r.LogicalSlots = []string{"debezium"} }), upgrade(17)},
-		"n3 is unreachable":             {func(c *stage) { delete(c.v.Reports, "n3") }, upgrade(17)},
-		"needs 2 streaming standbys":    {func(c *stage) { *c = *newStage(c.t, 2) }, upgrade(17)},
-		"an upgrade is in progress":     {(*stage).begin, upgrade(17)},
-		"is not finished":               {func(c *stage) { c.begin(); c.settle() }, upgrade(18)},
-		"never upgraded":                {nothing, func(c *stage) (failover.State, error) { return failover.UndoUpgrade(c.s, c.v, policy, 0, "") }},
+		"n3 is too old to support":      {changeReport("n3", func(r *pgcluster.Report) { r.Upgrades = false }), upgrade(17)},
+		"drop debezium":                 {changeReport("n1", func(r *pgcluster.Report) { r.LogicalSlots = []string{"debezium"} }), upgrade(17)},
+		"n3 is unreachable":             {func(c *upgradeCluster) { delete(c.v.Reports, "n3") }, upgrade(17)},
+		"needs 2 streaming standbys":    {func(c *upgradeCluster) { *c = *newUpgradeCluster(c.t, 2) }, upgrade(17)},
+		"an upgrade is in progress":     {(*upgradeCluster).beginUpgrade, upgrade(17)},
+		"is not finished":               {func(c *upgradeCluster) { c.beginUpgrade(); c.runUntilSettled() }, upgrade(18)},
+		"never upgraded":                {nothing, func(c *upgradeCluster) (failover.State, error) { return failover.UndoUpgrade(c.s, c.v, policy, 0, "") }},
 		"too late to cancel": {
-			func(c *stage) { c.begin(); c.until(failover.PhasePromote) },
-			func(c *stage) (failover.State, error) { return failover.CancelUpgrade(c.s, c.v, policy, "") },
+			func(c *upgradeCluster) { c.beginUpgrade(); c.runUntilPhase(failover.PhasePromote) },
+			func(c *upgradeCluster) (failover.State, error) { return failover.CancelUpgrade(c.s, c.v, policy, "") },
 		},
 		"because a rollback may need that data": {
-			func(c *stage) { c.begin(); c.settle(); c.kill("n1"); c.kill("n3"); c.look() },
-			func(c *stage) (failover.State, error) { return failover.FinishUpgrade(c.s, c.v, policy, "") },
+			func(c *upgradeCluster) {
+				c.beginUpgrade()
+				c.runUntilSettled()
+				c.killHost("n1")
+				c.killHost("n3")
+				c.collectReports()
+			},
+			func(c *upgradeCluster) (failover.State, error) { return failover.FinishUpgrade(c.s, c.v, policy, "") },
 		},
 	} {
-		c := newStage(t, 3)
+		c := newUpgradeCluster(t, 3)
 		tc.before(c)
-		if _, err := tc.ask(c); err == nil || !strings.Contains(err.Error(), says) {
+		if _, err := tc.request(c); err == nil || !strings.Contains(err.Error(), says) {
 			t.Errorf("got %v, want a refusal that says %q", err, says)
 		}
 	}
