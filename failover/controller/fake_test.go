@@ -18,21 +18,21 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// fakeLog is a log of states in memory, and the leadership over it.
+// fakeLog is an in-memory Raft log that also simulates leadership and the Raft group.
 type fakeLog struct {
 	leader chan bool
 
-	mu        sync.Mutex
-	term      uint64
-	leads     bool
-	state     failover.State
-	index     uint64
-	saved     map[uint64]failover.State
-	changed   chan struct{}
-	intrude   func(*failover.State) // applied as somebody else's change before the next Save
-	transfers []pgcluster.NodeID
-	servers   []failover.Server
-	changes   []failover.GroupChange
+	mu               sync.Mutex
+	term             uint64
+	leads            bool
+	state            failover.State
+	index            uint64
+	saved            map[uint64]failover.State
+	changed          chan struct{}
+	concurrentChange func(*failover.State) // Applied as another writer's change before the next Save.
+	transfers        []pgcluster.NodeID
+	servers          []failover.Server
+	changes          []failover.GroupChange
 }
 
 func newFakeLog(s failover.State) *fakeLog {
@@ -56,8 +56,8 @@ func (l *fakeLog) State() (failover.State, uint64) {
 func (l *fakeLog) Save(_ context.Context, base uint64, s failover.State) (uint64, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if f := l.intrude; f != nil {
-		l.intrude = nil
+	if f := l.concurrentChange; f != nil {
+		l.concurrentChange = nil
 		other := l.state
 		f(&other)
 		l.set(other)
@@ -132,8 +132,8 @@ func (l *fakeLog) ChangeGroup(_ context.Context, c failover.GroupChange) error {
 	return nil
 }
 
-// change replaces the state as another controller's decision would.
-func (l *fakeLog) change(f func(*failover.State)) {
+// changeState saves a new state, as another controller would.
+func (l *fakeLog) changeState(f func(*failover.State)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s := l.state
@@ -141,8 +141,8 @@ func (l *fakeLog) change(f func(*failover.State)) {
 	l.set(s)
 }
 
-// lead makes this node leader in the next term, or no leader.
-func (l *fakeLog) lead(yes bool) {
+// setLeader makes this node the leader of the next term, or a follower.
+func (l *fakeLog) setLeader(yes bool) {
 	l.mu.Lock()
 	l.leads = yes
 	if yes {
@@ -157,24 +157,23 @@ func (l *fakeLog) op() *failover.Operation {
 	return s.Op
 }
 
-// fakeNodes are agents that report what they are told to and keep the orders that
-// they get.
+// fakeNodes simulates agents that return preset reports and record their orders.
 type fakeNodes struct {
 	log *fakeLog
 
-	mu       sync.Mutex
-	reports  map[pgcluster.NodeID]pgcluster.Report
-	changed  chan struct{}
-	silent   map[pgcluster.NodeID]bool // neither reports nor takes orders; calls hang
-	orders   []pgcluster.Order
-	inFlight map[pgcluster.NodeID]int
-	wrong    []string // breaches of what the controller promises
+	mu          sync.Mutex
+	reports     map[pgcluster.NodeID]pgcluster.Report
+	changed     chan struct{}
+	unreachable map[pgcluster.NodeID]bool // Calls to these nodes hang.
+	orders      []pgcluster.Order
+	inFlight    map[pgcluster.NodeID]int
+	violations  []string // Violations of the controller's guarantees.
 }
 
 func newFakeNodes(l *fakeLog, reports ...pgcluster.Report) *fakeNodes {
 	n := &fakeNodes{
 		log: l, reports: map[pgcluster.NodeID]pgcluster.Report{}, changed: make(chan struct{}),
-		silent: map[pgcluster.NodeID]bool{}, inFlight: map[pgcluster.NodeID]int{},
+		unreachable: map[pgcluster.NodeID]bool{}, inFlight: map[pgcluster.NodeID]int{},
 	}
 	for _, r := range reports {
 		r.Seq = 1
@@ -183,8 +182,8 @@ func newFakeNodes(l *fakeLog, reports ...pgcluster.Report) *fakeNodes {
 	return n
 }
 
-// set changes a report and wakes those that wait for it.
-func (n *fakeNodes) set(id pgcluster.NodeID, change func(*pgcluster.Report)) {
+// changeReport changes a node's report and wakes the pending long polls.
+func (n *fakeNodes) changeReport(id pgcluster.NodeID, change func(*pgcluster.Report)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	r := n.reports[id]
@@ -195,10 +194,10 @@ func (n *fakeNodes) set(id pgcluster.NodeID, change func(*pgcluster.Report)) {
 	n.changed = make(chan struct{})
 }
 
-func (n *fakeNodes) silence(id pgcluster.NodeID) {
+func (n *fakeNodes) makeUnreachable(id pgcluster.NodeID) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.silent[id] = true
+	n.unreachable[id] = true
 }
 
 func (n *fakeNodes) Report(ctx context.Context, id pgcluster.NodeID, after uint64, wait time.Duration) (pgcluster.Report, error) {
@@ -206,7 +205,7 @@ func (n *fakeNodes) Report(ctx context.Context, id pgcluster.NodeID, after uint6
 	defer timer.Stop()
 	for {
 		n.mu.Lock()
-		r, changed, silent := n.reports[id], n.changed, n.silent[id]
+		r, changed, silent := n.reports[id], n.changed, n.unreachable[id]
 		n.mu.Unlock()
 		if silent {
 			<-ctx.Done()
@@ -233,15 +232,15 @@ func (n *fakeNodes) Order(ctx context.Context, o pgcluster.Order) error {
 	n.mu.Lock()
 	n.inFlight[o.Node]++
 	if n.inFlight[o.Node] > 1 {
-		n.wrong = append(n.wrong, fmt.Sprintf("two orders under way to %s", o.Node))
+		n.violations = append(n.violations, fmt.Sprintf("two orders under way to %s", o.Node))
 	}
 	switch {
 	case !saved:
-		n.wrong = append(n.wrong, fmt.Sprintf("%s rests on index %d, which was never saved", o.Kind, o.Stamp.Index))
+		n.violations = append(n.violations, fmt.Sprintf("%s rests on index %d, which was never saved", o.Kind, o.Stamp.Index))
 	case s.Op != nil && o.Stamp.Epoch != s.Op.Epoch && o.Stamp.Epoch != s.Primary.Epoch:
-		n.wrong = append(n.wrong, fmt.Sprintf("%s is about epoch %d, which index %d does not know", o.Kind, o.Stamp.Epoch, o.Stamp.Index))
+		n.violations = append(n.violations, fmt.Sprintf("%s is about epoch %d, which index %d does not know", o.Kind, o.Stamp.Epoch, o.Stamp.Index))
 	}
-	silent := n.silent[o.Node]
+	silent := n.unreachable[o.Node]
 	if !silent {
 		n.orders = append(n.orders, o)
 	}
@@ -255,11 +254,11 @@ func (n *fakeNodes) Order(ctx context.Context, o pgcluster.Order) error {
 	return ctx.Err()
 }
 
-// Identity answers as a node that has applied all there is. One that is silent hangs.
+// Identity responds as a node that has applied the whole log. The call hangs if the node is unreachable.
 func (n *fakeNodes) Identity(ctx context.Context, id pgcluster.NodeID) (pgcluster.Identity, error) {
 	n.mu.Lock()
 	_, there := n.reports[id]
-	silent := n.silent[id]
+	silent := n.unreachable[id]
 	n.mu.Unlock()
 	switch {
 	case silent:
@@ -274,8 +273,8 @@ func (n *fakeNodes) Identity(ctx context.Context, id pgcluster.NodeID) (pgcluste
 	return pgcluster.Identity{Node: id, Applied: index}, nil
 }
 
-// sent returns the orders so far to id, or to all nodes if id is empty.
-func (n *fakeNodes) sent(id pgcluster.NodeID) []pgcluster.Order {
+// ordersSentTo returns the orders that were sent to id, or to all nodes if id is empty.
+func (n *fakeNodes) ordersSentTo(id pgcluster.NodeID) []pgcluster.Order {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(n.orders), func(o pgcluster.Order) bool { return id != "" && o.Node != id })
@@ -296,7 +295,7 @@ func steadyState() failover.State {
 	}
 }
 
-// steadyReports are what the nodes of steadyState say when all is well.
+// steadyReports returns the reports of the nodes of steadyState when all nodes are healthy.
 func steadyReports() []pgcluster.Report {
 	at := pgcluster.Position{Timeline: 1, LSN: 200}
 	primary := pgcluster.Report{
@@ -315,8 +314,8 @@ func steadyReports() []pgcluster.Report {
 	return out
 }
 
-// run starts a controller on node self inside a bubble; it must end cleanly.
-func run(t *testing.T, self pgcluster.NodeID, l *fakeLog, n *fakeNodes) *controller.Controller {
+// startController runs a controller on node self in a synctest bubble. The cleanup checks for errors and violations.
+func startController(t *testing.T, self pgcluster.NodeID, l *fakeLog, n *fakeNodes) *controller.Controller {
 	t.Helper()
 	c := controller.New(controller.Options{
 		Self: self, Members: members(), Policy: failover.DefaultPolicy(),
@@ -331,7 +330,7 @@ func run(t *testing.T, self pgcluster.NodeID, l *fakeLog, n *fakeNodes) *control
 		if err := <-done; err != nil {
 			t.Errorf("Run() = %v, want nil", err)
 		}
-		for _, w := range n.wrong {
+		for _, w := range n.violations {
 			t.Error(w)
 		}
 	})

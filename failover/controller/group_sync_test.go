@@ -12,8 +12,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// steps are the changes of the Raft group so far, as text.
-func (l *fakeLog) steps() []string {
+// groupChanges returns the changes of the Raft group so far, as text.
+func (l *fakeLog) groupChanges() []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var out []string
@@ -28,38 +28,38 @@ func TestController_groupFollowsTheMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newFakeLog(steadyState())
 		n := newFakeNodes(l, steadyReports()...)
-		c := run(t, "n2", l, n)
-		l.lead(true)
-		after(5 * time.Second)
-		if got := l.steps(); len(got) != 0 {
+		c := startController(t, "n2", l, n)
+		l.setLeader(true)
+		advanceClock(5 * time.Second)
+		if got := l.groupChanges(); len(got) != 0 {
 			t.Fatalf("steps = %v, want none while the members are the voters", got)
 		}
 
-		l.change(func(s *failover.State) { s.Members = append(members(), pgcluster.Member{ID: "n4"}) })
-		after(10 * time.Second)
-		if diff := cmp.Diff([]string{"add n4"}, l.steps()); diff != "" {
+		l.changeState(func(s *failover.State) { s.Members = append(members(), pgcluster.Member{ID: "n4"}) })
+		advanceClock(10 * time.Second)
+		if diff := cmp.Diff([]string{"add n4"}, l.groupChanges()); diff != "" {
 			t.Errorf("before n4 is there (-want +got):\n%s", diff)
 		}
-		n.set("n4", func(r *pgcluster.Report) { r.Node, r.Role = "n4", pgcluster.RoleNone })
-		after(1500 * time.Millisecond)
-		if diff := cmp.Diff([]string{"add n4"}, l.steps()); diff != "" {
+		n.changeReport("n4", func(r *pgcluster.Report) { r.Node, r.Role = "n4", pgcluster.RoleNone })
+		advanceClock(1500 * time.Millisecond)
+		if diff := cmp.Diff([]string{"add n4"}, l.groupChanges()); diff != "" {
 			t.Errorf("before n4 is stable (-want +got):\n%s", diff)
 		}
-		after(2 * time.Second)
-		if diff := cmp.Diff([]string{"add n4", "promote n4"}, l.steps()); diff != "" {
+		advanceClock(2 * time.Second)
+		if diff := cmp.Diff([]string{"add n4", "promote n4"}, l.groupChanges()); diff != "" {
 			t.Errorf("when n4 is stable (-want +got):\n%s", diff)
 		}
 		if _, seen := c.View().Reports["n4"]; !seen {
 			t.Error("n4 is not observed")
 		}
 
-		l.change(func(s *failover.State) { s.Members = slices.Delete(slices.Clone(s.Members), 2, 3) })
-		after(1500 * time.Millisecond)
-		if got := l.steps(); len(got) != 2 {
+		l.changeState(func(s *failover.State) { s.Members = slices.Delete(slices.Clone(s.Members), 2, 3) })
+		advanceClock(1500 * time.Millisecond)
+		if got := l.groupChanges(); len(got) != 2 {
 			t.Errorf("steps = %v: n3 had no time to learn of its removal", got)
 		}
-		after(time.Second + 500*time.Millisecond)
-		if got := l.steps(); len(got) != 3 || got[2] != "remove n3" {
+		advanceClock(time.Second + 500*time.Millisecond)
+		if got := l.groupChanges(); len(got) != 3 || got[2] != "remove n3" {
 			t.Errorf("steps = %v, want the removal of n3", got)
 		}
 		if _, seen := c.View().Reports["n3"]; seen {
@@ -68,48 +68,47 @@ func TestController_groupFollowsTheMembers(t *testing.T) {
 	})
 }
 
-// A member that died after another's removal was agreed on: what is left of the group would
-// be no majority, so the removed server stays until the dead one is back.
+// n1 fails while n3 is being removed. Without n3, the Raft group would have no majority, so n3 stays in the group until
+// n1 returns.
 func TestController_groupKeepsItsMajority(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newFakeLog(steadyState())
 		n := newFakeNodes(l, steadyReports()...)
-		run(t, "n2", l, n)
-		l.lead(true)
-		after(time.Second)
-		n.silence("n1")
-		l.change(func(s *failover.State) { s.Members = members()[:2] })
-		after(10 * time.Second)
-		if got := l.steps(); len(got) != 0 {
-			t.Errorf("steps = %v: n2 alone cannot agree on anything any more", got)
+		startController(t, "n2", l, n)
+		l.setLeader(true)
+		advanceClock(time.Second)
+		n.makeUnreachable("n1")
+		l.changeState(func(s *failover.State) { s.Members = members()[:2] })
+		advanceClock(10 * time.Second)
+		if got := l.groupChanges(); len(got) != 0 {
+			t.Errorf("steps = %v, want none, because n2 alone is not a majority", got)
 		}
 		n.mu.Lock()
-		delete(n.silent, "n1")
+		delete(n.unreachable, "n1")
 		n.mu.Unlock()
-		after(3 * time.Second)
-		if diff := cmp.Diff([]string{"remove n3"}, l.steps()); diff != "" {
+		advanceClock(3 * time.Second)
+		if diff := cmp.Diff([]string{"remove n3"}, l.groupChanges()); diff != "" {
 			t.Errorf("when n1 is back (-want +got):\n%s", diff)
 		}
 	})
 }
 
-// A newcomer that hangs does not keep the next one from voting, and what is done about
-// another server does not wait for it.
+// A new member that hangs does not delay the addition and promotion of another member.
 func TestController_groupDoesNotWaitForHungServer(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newFakeLog(steadyState())
 		n := newFakeNodes(l, steadyReports()...)
-		run(t, "n2", l, n)
-		l.lead(true)
-		n.silence("n4")
-		n.set("n5", func(r *pgcluster.Report) { r.Node, r.Role = "n5", pgcluster.RoleNone })
-		l.change(func(s *failover.State) {
+		startController(t, "n2", l, n)
+		l.setLeader(true)
+		n.makeUnreachable("n4")
+		n.changeReport("n5", func(r *pgcluster.Report) { r.Node, r.Role = "n5", pgcluster.RoleNone })
+		l.changeState(func(s *failover.State) {
 			s.Members = append(members(), pgcluster.Member{ID: "n4"}, pgcluster.Member{ID: "n5"})
 		})
-		after(15 * time.Second)
-		if diff := cmp.Diff([]string{"add n4", "add n5", "promote n5"}, l.steps()); diff != "" {
+		advanceClock(15 * time.Second)
+		if diff := cmp.Diff([]string{"add n4", "add n5", "promote n5"}, l.groupChanges()); diff != "" {
 			t.Errorf("n4 hangs (-want +got):\n%s", diff)
 		}
 	})
@@ -120,13 +119,13 @@ func TestController_aLeaderThatIsRemovedHandsOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newFakeLog(steadyState())
 		n := newFakeNodes(l, steadyReports()...)
-		run(t, "n3", l, n)
-		l.lead(true)
-		after(time.Second)
-		l.change(func(s *failover.State) { s.Members = members()[:2] })
-		after(3 * time.Second)
-		if got := l.steps(); len(got) != 0 {
-			t.Errorf("steps = %v: it removed itself", got)
+		startController(t, "n3", l, n)
+		l.setLeader(true)
+		advanceClock(time.Second)
+		l.changeState(func(s *failover.State) { s.Members = members()[:2] })
+		advanceClock(3 * time.Second)
+		if got := l.groupChanges(); len(got) != 0 {
+			t.Errorf("steps = %v: the leader removed itself", got)
 		}
 		if len(l.transfers) == 0 || slices.Contains(l.transfers, "n3") {
 			t.Errorf("transfers = %v, want some to the members", l.transfers)

@@ -8,12 +8,12 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// The quick pace is back before anything counts for a failover, though the question that was under
-// way by then takes all its time.
+// The idle mode ends before any symptom has lasted long enough for a failover, even if the current long poll runs until
+// its timeout.
 func TestCalm_endsInTime(t *testing.T) {
 	t.Parallel()
 	p := failover.DefaultPolicy()
-	const stallShows = 1250 * time.Millisecond // in an agent's report
+	const stallShows = 1250 * time.Millisecond // The time until a stall appears in an agent's report.
 	for name, tt := range map[string]struct{ ends, counts time.Duration }{
 		"a silent node":          {overdueAfter + idlePoll, p.Silence},
 		"an unheard primary":     {maxHealthySilence + idlePoll, p.Heard},
@@ -22,7 +22,7 @@ func TestCalm_endsInTime(t *testing.T) {
 		"a stalled disk, a hang": {stallShows + idlePoll, p.Hung},
 	} {
 		if tt.ends+idleInterval > tt.counts {
-			t.Errorf("%s counts after %v, and is looked at slowly for %v", name, tt.counts, tt.ends+idleInterval)
+			t.Errorf("%s causes a failover after %v, but the idle mode can last for %v", name, tt.counts, tt.ends+idleInterval)
 		}
 	}
 }
@@ -55,7 +55,7 @@ func TestIdle(t *testing.T) {
 		o := newObserver(Options{})
 		o.reports["n1"], o.reports["n2"] = primary, standby
 		if got := o.isIdle(s); got != (change == nil) {
-			t.Errorf("calm with %q: %t", name, got)
+			t.Errorf("isIdle() with %q: %t", name, got)
 		}
 	}
 }

@@ -11,25 +11,25 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// still is a log that never changes but by hand.
-type still struct {
+// staticLog is a Log whose state changes only when the test assigns it.
+type staticLog struct {
 	Log
 	s failover.State
 }
 
-func (l *still) State() (failover.State, uint64) { return l.s, 1 }
+func (l *staticLog) State() (failover.State, uint64) { return l.s, 1 }
 
-func newTestObserver(l *still) *observer {
+func newTestObserver(l *staticLog) *observer {
 	return newObserver(Options{
 		Members: []pgcluster.Member{{ID: "n1"}, {ID: "n2"}}, Log: l, Logger: slog.New(slog.DiscardHandler),
 	})
 }
 
-// What a process slept through is no evidence against others.
+// The time during which this process was suspended is not evidence that another node has failed.
 func TestObserver_suspensionResetsEvidence(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := &still{s: failover.State{Op: &failover.Operation{ID: 1, Epoch: 1, Phase: failover.PhasePromote}}}
+		l := &staticLog{s: failover.State{Op: &failover.Operation{ID: 1, Epoch: 1, Phase: failover.PhasePromote}}}
 		o := newTestObserver(l)
 		o.storeReport("n1", pgcluster.Report{Node: "n1"})
 		time.Sleep(600 * time.Millisecond)
@@ -42,7 +42,7 @@ func TestObserver_suspensionResetsEvidence(t *testing.T) {
 			t.Errorf("after a gap: Since %v, PhaseSince %v, want %v", v.Since, v.PhaseSince, v.Now)
 		}
 		if got, want := v.Reports["n1"].At, time.Duration(0); got != want {
-			t.Errorf("the report is said to be of %v, want %v", got, want)
+			t.Errorf("the report's time is %v, want %v", got, want)
 		}
 	})
 }
@@ -50,7 +50,7 @@ func TestObserver_suspensionResetsEvidence(t *testing.T) {
 func TestObserver_distinguishesPhases(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := &still{}
+		l := &staticLog{}
 		o := newTestObserver(l)
 		steps := []*failover.Operation{
 			{ID: 1, Epoch: 4, Phase: failover.PhaseRecruit},
@@ -74,7 +74,7 @@ func TestObserver_distinguishesPhases(t *testing.T) {
 func TestObserver_streamedComesFromCurrentPrimary(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := &still{s: failover.State{Primary: failover.Primary{Node: "n1", Epoch: 1}}}
+		l := &staticLog{s: failover.State{Primary: failover.Primary{Node: "n1", Epoch: 1}}}
 		o := newTestObserver(l)
 		senders := []pgcluster.Sender{{Node: "n2", Streaming: true}, {Node: "n3"}}
 		o.storeReport("n1", pgcluster.Report{Node: "n1", Role: pgcluster.RolePrimary, Senders: senders})
@@ -94,12 +94,12 @@ func TestObserver_streamedComesFromCurrentPrimary(t *testing.T) {
 	})
 }
 
-// Only failovers count, from when they happened: a process that starts learns of all of
-// them within a moment.
+// The observer records only failovers, and dates each failover by its event. The time of observation would be wrong,
+// because a starting process sees all past failovers at once.
 func TestObserver_remembersFailovers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := &still{}
+		l := &staticLog{}
 		o := newTestObserver(l)
 		open := func(epoch uint64, kind failover.Kind, age time.Duration) time.Duration {
 			l.s.Primary = failover.Primary{Node: "n1", Epoch: epoch, Access: failover.AccessOpen}
@@ -123,8 +123,8 @@ func TestObserver_remembersFailovers(t *testing.T) {
 		eighth := open(8, failover.KindFailover, 0)
 		expect(fourth, fifth, eighth)
 
-		ninth := open(9, failover.KindFailover, -time.Hour) - time.Hour // by the clock of that leader
-		tenth := open(10, failover.KindFailover, 1000*time.Hour)        // by that of another: not before the ninth
+		ninth := open(9, failover.KindFailover, -time.Hour) - time.Hour // This leader's clock is ahead.
+		tenth := open(10, failover.KindFailover, 1000*time.Hour)        // This leader's clock is behind, so the ninth time is reused.
 		if tenth >= ninth {
 			t.Fatalf("%v is not before %v", tenth, ninth)
 		}
@@ -138,8 +138,8 @@ func TestObserver_remembersFailovers(t *testing.T) {
 	})
 }
 
-// A leader that was restarted knows the four failovers that, in TestStep_cooldown, hold the
-// fifth back, though a switchover came after them or an operation is under way.
+// A restarted leader reads recent failovers from the history, even if a switchover followed them or an operation is in
+// progress. In TestStep_cooldown, the same four failovers delay a fifth.
 func TestObserver_learnsFailoversFromTheHistory(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -154,8 +154,8 @@ func TestObserver_learnsFailoversFromTheHistory(t *testing.T) {
 		s.History = append(s.History, failover.Event{At: begin, Epoch: 6, Kind: string(failover.KindSwitchover)})
 		for _, access := range []failover.Access{failover.AccessOpen, failover.AccessClosed} {
 			s.Primary = failover.Primary{Node: "n1", Epoch: 6, Access: access}
-			o := newTestObserver(&still{s: s})
-			for range 2 { // what was learned is not learned again
+			o := newTestObserver(&staticLog{s: s})
+			for range 2 { // The second view must not add duplicates.
 				if got := o.view().Opened; !slices.Equal(got, want) {
 					t.Errorf("%s: Opened = %v, want %v", access, got, want)
 				}

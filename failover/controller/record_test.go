@@ -13,12 +13,12 @@ import (
 	"github.com/xpd-platform/xpd/failover"
 )
 
-// A switchover is shut out from its stop on, not from its checkpoint on, and each
-// step is counted once, however the steps are spread over saved states.
+// The write pause of a switchover starts with the stop phase, not with the checkpoint. Each phase is counted once,
+// however the phases are spread over saved states.
 func TestRecord(t *testing.T) {
 	t.Parallel()
 	reg := prometheus.NewRegistry()
-	c := New(Options{Log: &still{}, Logger: slog.New(slog.DiscardHandler), Registry: reg})
+	c := New(Options{Log: &staticLog{}, Logger: slog.New(slog.DiscardHandler), Registry: reg})
 	began := time.Date(2026, 11, 21, 0, 0, 0, 0, time.UTC)
 	at := func(ms int) time.Time { return began.Add(time.Duration(ms) * time.Millisecond) }
 	steps := []failover.PhaseTime{
@@ -47,7 +47,7 @@ func TestRecord(t *testing.T) {
 	if got := testutil.ToFloat64(c.metrics.completed.WithLabelValues("switchover")); got != 1 {
 		t.Errorf("switchovers = %v, want 1", got)
 	}
-	text := gather(t, reg)
+	text := gatherMetrics(t, reg)
 	for _, want := range []string{
 		`xpd_failover_pause_seconds_sum 0.4`,
 		`xpd_failover_pause_seconds_count 1`,
@@ -62,7 +62,7 @@ func TestRecord(t *testing.T) {
 	}
 }
 
-// The history forgets its oldest events, so its length tells nothing.
+// The history drops its oldest events, so new events cannot be detected by its length.
 func TestNewEvents(t *testing.T) {
 	t.Parallel()
 	e := func(epochs ...uint64) []failover.Event {
@@ -90,7 +90,7 @@ func TestNewEvents(t *testing.T) {
 	}
 }
 
-func gather(t *testing.T, reg *prometheus.Registry) string {
+func gatherMetrics(t *testing.T, reg *prometheus.Registry) string {
 	t.Helper()
 	families, err := reg.Gather()
 	if err != nil {

@@ -30,7 +30,7 @@ func TestHistories(t *testing.T) {
 	t.Parallel()
 	r := playHistories(t, false)
 	if r.played >= 100 && (r.Retries == 0 || r.Shrinks == 0 || r.Operations[failover.KindSwitchover] == 0) {
-		t.Error("no retry, no shrink or no switchover in all of it: the faults miss the rules")
+		t.Error("no retry, no shrink or no switchover in any history: the injected faults do not exercise the rules")
 	}
 }
 
@@ -85,29 +85,29 @@ func playHistories(t *testing.T, replaceData bool) *run {
 	t.Helper()
 	r := newRun(replaceData)
 	if *seed >= 0 {
-		replay(t, r.options(uint64(*seed)))
+		replayHistory(t, r.options(uint64(*seed)))
 		return r
 	}
 	r.play()
 	if r.failed != nil {
-		t.Errorf("%s; it replays by\n\tgo test ./failover/failovertest -run %s -seed=%d", r.failed.err, t.Name(), r.failed.seed)
-		replay(t, r.options(r.failed.seed))
+		t.Errorf("%s; to replay the history, run\n\tgo test ./failover/failovertest -run %s -seed=%d", r.failed.err, t.Name(), r.failed.seed)
+		replayHistory(t, r.options(r.failed.seed))
 	}
 	t.Log(r)
 	return r
 }
 
-// run plays histories until there are enough, on all cores, or until their time is
-// up, on one. A timed run stops at the first failure, and a run with -seeds after maxFailures.
+// run plays simulated histories, either a fixed number on all cores (-seeds) or for a fixed time on one core. A timed
+// run stops at the first failure, and a run with -seeds after maxFailures.
 type run struct {
-	replaceData bool
-	limit       time.Duration
-	least       uint64 // histories that are played even if the time is up
-	began       time.Time
-	stop        atomic.Bool
+	replaceData  bool
+	limit        time.Duration
+	minHistories uint64 // These histories are played even if the time is up.
+	began        time.Time
+	stop         atomic.Bool
 
 	mu       sync.Mutex
-	next     uint64 // seed
+	next     uint64 // The next seed.
 	underway map[uint64]struct{}
 	played   uint64
 	failed   *failure
@@ -127,45 +127,45 @@ func newRun(replaceData bool) *run {
 	if testing.Short() {
 		r.limit /= 10
 	} else if replaceData {
-		r.least = milestoneSeeds
+		r.minHistories = milestoneSeeds
 	}
 	r.Operations, r.Milestones = make(map[failover.Kind]int), make(map[string]int)
 	return r
 }
 
 func (r *run) options(seed uint64) failovertest.Options {
-	return failovertest.Options{Seed: seed, Nodes: nodes(seed), ReplaceData: r.replaceData}
+	return failovertest.Options{Seed: seed, Nodes: countNodes(seed), ReplaceData: r.replaceData}
 }
 
 func (r *run) play() {
 	ended := make(chan struct{})
 	var progress sync.WaitGroup
 	if *seeds > 0 {
-		progress.Go(func() { r.tell(ended) })
+		progress.Go(func() { r.printProgress(ended) })
 	}
 	var workers sync.WaitGroup
-	workers.Go(r.work)
+	workers.Go(r.runWorker)
 	for i := 1; *seeds > 0 && i < runtime.GOMAXPROCS(0); i++ {
-		workers.Go(r.work)
+		workers.Go(r.runWorker)
 	}
 	workers.Wait()
 	close(ended)
 	progress.Wait()
 }
 
-func (r *run) work() {
+func (r *run) runWorker() {
 	for !r.stop.Load() {
-		s := r.take()
-		if (*seeds > 0 && s-*first >= *seeds) || (*seeds == 0 && s-*first >= r.least && time.Since(r.began) > r.limit) {
+		s := r.takeSeed()
+		if (*seeds > 0 && s-*first >= *seeds) || (*seeds == 0 && s-*first >= r.minHistories && time.Since(r.began) > r.limit) {
 			return
 		}
 		result, err := failovertest.Run(r.options(s))
-		r.add(s, result, err)
+		r.recordResult(s, result, err)
 	}
 }
 
-// take hands out the next seed.
-func (r *run) take() uint64 {
+// takeSeed returns the next seed and marks it as in progress.
+func (r *run) takeSeed() uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := r.next
@@ -174,9 +174,9 @@ func (r *run) take() uint64 {
 	return s
 }
 
-// add counts a history. Of those that fail, the one with the lowest seed is kept:
-// which worker is faster does not change what is reported.
-func (r *run) add(s uint64, h failovertest.Result, err error) {
+// recordResult adds the result of a history to the totals. It keeps the failure with the lowest seed, so that the
+// report does not depend on the speed of the workers.
+func (r *run) recordResult(s uint64, h failovertest.Result, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.underway, s)
@@ -187,7 +187,7 @@ func (r *run) add(s uint64, h failovertest.Result, err error) {
 		}
 		fmt.Fprintf(os.Stderr, "seed %d failed: %v\n", s, err)
 		if r.failed == nil || s < r.failed.seed {
-			r.failed = &failure{s, fmt.Errorf("seed %d, %d nodes: %w", s, nodes(s), err)}
+			r.failed = &failure{s, fmt.Errorf("seed %d, %d nodes: %w", s, countNodes(s), err)}
 		}
 	}
 	r.Acked += h.Acked
@@ -210,8 +210,8 @@ func (r *run) add(s uint64, h failovertest.Result, err error) {
 	}
 }
 
-// tell prints how far the run is, every ten seconds.
-func (r *run) tell(ended <-chan struct{}) {
+// printProgress prints the progress every ten seconds until ended is closed.
+func (r *run) printProgress(ended <-chan struct{}) {
 	tick := time.NewTicker(10 * time.Second)
 	defer tick.Stop()
 	for {
@@ -233,15 +233,15 @@ func (r *run) tell(ended <-chan struct{}) {
 	}
 }
 
-// String is the figures of a run that has ended.
+// String summarizes a finished run.
 func (r *run) String() string {
 	return fmt.Sprintf("%d histories from seed %d on, %.0f/s: %d commits acknowledged, %d of them by showing them, %d epochs, %d retries, %d shrinks, %d raises, %d changes by people, %d times alone, %d saves without their leader, %d commits given up in %d forced failovers, in %s of virtual time; opened by %v",
 		r.played, *first, float64(r.played)/time.Since(r.began).Seconds(), r.Acked, r.Shown, r.Epochs, r.Retries, r.Shrinks, r.Raises, r.Changes, r.Alone, r.Orphans, r.Lost, r.Forced,
 		r.Virtual.Round(time.Second), r.Operations)
 }
 
-// nodes makes most histories of three nodes, some of five, and a few of seven.
-func nodes(seed uint64) int {
+// countNodes returns the cluster size for a seed: mostly three nodes, sometimes five and rarely seven.
+func countNodes(seed uint64) int {
 	switch seed % 8 {
 	case 2, 5:
 		return 5
@@ -251,7 +251,7 @@ func nodes(seed uint64) int {
 	return 3
 }
 
-func replay(t *testing.T, o failovertest.Options) {
+func replayHistory(t *testing.T, o failovertest.Options) {
 	t.Helper()
 	var trace bytes.Buffer
 	o.Trace = &trace

@@ -12,21 +12,21 @@ func TestUnchanged_comparesEveryField(t *testing.T) {
 	if !unchanged(&failover.State{}, &failover.State{}) {
 		t.Error("two empty states differ")
 	}
-	for _, f := range leaves(reflect.TypeFor[failover.State]()) {
+	for _, f := range listLeafFields(reflect.TypeFor[failover.State]()) {
 		var s failover.State
-		fill(reflect.ValueOf(&s).Elem().FieldByIndex(f))
+		setNonZero(reflect.ValueOf(&s).Elem().FieldByIndex(f))
 		if unchanged(&failover.State{}, &s) {
-			t.Errorf("a change of this is not seen: %+v", s)
+			t.Errorf("unchanged() misses the change in: %+v", s)
 		}
 	}
 }
 
-// leaves returns the fields of t, and for those that are structs the fields of these.
-func leaves(t reflect.Type) [][]int {
+// listLeafFields returns the index paths of all fields of t, descending into nested structs.
+func listLeafFields(t reflect.Type) [][]int {
 	var out [][]int
 	for i := range t.NumField() {
 		if f := t.Field(i).Type; f.Kind() == reflect.Struct {
-			for _, l := range leaves(f) {
+			for _, l := range listLeafFields(f) {
 				out = append(out, append([]int{i}, l...))
 			}
 			continue
@@ -36,9 +36,9 @@ func leaves(t reflect.Type) [][]int {
 	return out
 }
 
-// fill makes v differ from its zero value.
-func fill(v reflect.Value) {
-	switch v.Kind() { //nolint:exhaustive // what else there may be, SetUint tells
+// setNonZero sets v to a value other than its zero value.
+func setNonZero(v reflect.Value) {
+	switch v.Kind() { //nolint:exhaustive // SetUint panics on any other kind
 	case reflect.Slice:
 		v.Set(reflect.MakeSlice(v.Type(), 1, 1))
 	case reflect.Map:

@@ -14,8 +14,8 @@ import (
 	"github.com/xpd-platform/xpd/failover"
 )
 
-// Whatever people ask for is in the trail, with who asked and from where, whichever node
-// they asked; what was refused is remembered by the leader alone.
+// The audit log records each change with its requester and source address, whichever node received the request. Only
+// the leader keeps refused requests.
 func TestAudit(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
@@ -24,17 +24,17 @@ func TestAudit(t *testing.T) {
 	ctx := t.Context()
 	k := 1
 	for what, err := range map[string]error{
-		"pause":    second(cl.PauseCluster(ctx, time.Hour, "kernel update")),
+		"pause":    errorOf(cl.PauseCluster(ctx, time.Hour, "kernel update")),
 		"resume":   cl.ResumeCluster(ctx, ""),
-		"settings": second(cl.ChangeClusterSettings(ctx, client.SettingsChange{K: &k, Postgres: map[string]*string{"work_mem": new("64MB")}, Reason: "more"})),
-		"tags":     second(cl.ChangeMember(ctx, "n3", []string{"zone=b", "priority=2"}, "")),
+		"settings": errorOf(cl.ChangeClusterSettings(ctx, client.SettingsChange{K: &k, Postgres: map[string]*string{"work_mem": new("64MB")}, Reason: "more"})),
+		"tags":     errorOf(cl.ChangeMember(ctx, "n3", []string{"zone=b", "priority=2"}, "")),
 	} {
 		if err != nil {
 			t.Fatalf("%s: %v", what, err)
 		}
 	}
 	if _, err := cl.Switchover(ctx, "n9", "typo"); err == nil {
-		t.Fatal("switchover to nobody was accepted")
+		t.Fatal("a switchover to an unknown node was accepted")
 	}
 	entries, err := cl.ClusterAudit(ctx, 50)
 	if err != nil {
@@ -47,7 +47,7 @@ func TestAudit(t *testing.T) {
 		{Asker: bob, Epoch: 4, Action: `settings k=1 work_mem="64MB"`, Reason: "more"},
 		{Asker: bob, Epoch: 4, Action: "tags of n3: zone=b priority=2"},
 	}
-	if diff := cmp.Diff(want, entries, cmpopts.IgnoreFields(failover.AuditEntry{}, "At"), byAction()); diff != "" {
+	if diff := cmp.Diff(want, entries, cmpopts.IgnoreFields(failover.AuditEntry{}, "At"), sortByAction()); diff != "" {
 		t.Errorf("ClusterAudit() (-want +got):\n%s", diff)
 	}
 	last, err := leader.ClusterAudit(ctx, 1)
@@ -55,25 +55,25 @@ func TestAudit(t *testing.T) {
 		t.Errorf("the leader's last line is %+v, %v; want the refusal", last, err)
 	}
 	if _, err := cl.ClusterAudit(ctx, 201); err == nil {
-		t.Error("limit 201 is taken")
+		t.Error("the limit 201 was accepted")
 	}
 }
 
-// byAction: they were made at once, by the clock of the test.
-func byAction() cmp.Option {
+// sortByAction ignores the order of audit entries, which all have the same time in these tests.
+func sortByAction() cmp.Option {
 	return cmpopts.SortSlices(func(a, b failover.AuditEntry) bool { return a.Action < b.Action })
 }
 
-func second[A, B any](_ A, b B) B { return b }
+func errorOf[A, B any](_ A, b B) B { return b }
 
-// Refusals are bounded, whoever makes them.
+// The leader keeps at most 100 refused requests.
 func TestAudit_refusalsAreBounded(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	cl := c.client(t, "n2")
 	for range 120 {
 		if _, err := cl.Switchover(t.Context(), "n9", strings.Repeat("x", 200)); err == nil {
-			t.Fatal("switchover to nobody was accepted")
+			t.Fatal("a switchover to an unknown node was accepted")
 		}
 	}
 	entries, err := cl.ClusterAudit(t.Context(), 200)
@@ -103,7 +103,7 @@ func TestAbsences(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if a.Kind != failover.AbsenceMaintenance || a.Reason != "kernel update (by ann)" || !a.Until.Equal(c.healthy().Wall.Add(2*time.Hour)) {
+	if a.Kind != failover.AbsenceMaintenance || a.Reason != "kernel update (by ann)" || !a.Until.Equal(c.healthyView().Wall.Add(2*time.Hour)) {
 		t.Errorf("SetMaintenance() = %+v", a)
 	}
 	plan, err := cl.PlanReclone(ctx, "n3", false)
@@ -126,7 +126,7 @@ func TestAbsences(t *testing.T) {
 		t.Error(err)
 	}
 	for name, err := range map[string]error{
-		"maintenance of the primary": second(cl.SetMaintenance(ctx, "n1", time.Hour, "")),
+		"maintenance of the primary": errorOf(cl.SetMaintenance(ctx, "n1", time.Hour, "")),
 		"unfence of who is not":      cl.Unfence(ctx, "n2", ""),
 	} {
 		if p, ok := errors.AsType[*client.Problem](err); !ok || p.Status != http.StatusConflict {
@@ -134,6 +134,6 @@ func TestAbsences(t *testing.T) {
 		}
 	}
 	if _, err := cl.SetMaintenance(ctx, "n2", 0, ""); err == nil {
-		t.Error("maintenance for no time is taken")
+		t.Error("a maintenance with a duration of 0 was accepted")
 	}
 }

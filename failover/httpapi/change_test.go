@@ -25,7 +25,7 @@ const nodeToken = "the nodes' own"
 // requesters are two nodes that respond to a change request with the identity of its sender. n2 is the leader.
 type requesters struct {
 	n1, n2 *httptest.Server
-	ops    string // a token with the role dba
+	token  string // A token with the role dba.
 }
 
 func newRequesters(t *testing.T) requesters {
@@ -34,7 +34,7 @@ func newRequesters(t *testing.T) requesters {
 	path := filepath.Join(t.TempDir(), "tokens")
 	var hash string
 	var err error
-	if a.ops, hash, err = access.NewToken(); err != nil {
+	if a.token, hash, err = access.NewToken(); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.WriteFile(path, []byte("ops dba "+hash+"\n"), 0o600); err != nil {
@@ -64,14 +64,14 @@ func newRequesters(t *testing.T) requesters {
 	return a
 }
 
-func (a requesters) ask(t *testing.T, url string, header ...string) (status int, who failover.Asker) {
+func (a requesters) sendChange(t *testing.T, url string, header ...string) (status int, who failover.Asker) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, url, strings.NewReader(`{}`))
 	if err != nil {
 		t.Fatal(err)
 	}
 	req.Header.Set("Content-Type", "application/json")
-	req.Header.Set("Authorization", "Bearer "+a.ops)
+	req.Header.Set("Authorization", "Bearer "+a.token)
 	for i := 0; i < len(header); i += 2 {
 		req.Header.Set(header[i], header[i+1])
 	}
@@ -110,34 +110,34 @@ func TestChanges_recordRequester(t *testing.T) {
 		},
 	}
 	for _, tt := range tests {
-		status, who := a.ask(t, tt.url, append(tt.header, operatorHeader, "ann")...)
+		status, who := a.sendChange(t, tt.url, append(tt.header, operatorHeader, "ann")...)
 		if diff := cmp.Diff(tt.want, who); diff != "" || status != http.StatusOK {
-			t.Errorf("%s: status %d; who asked (-want +got):\n%s", tt.name, status, diff)
+			t.Errorf("%s: status %d; requester (-want +got):\n%s", tt.name, status, diff)
 		}
 	}
 }
 
-// The leader judges the token of the client, not that of the node.
+// The leader authorizes a forwarded request by the client's token, not by the node token.
 func TestChanges_forwardedWithoutToken(t *testing.T) {
 	t.Parallel()
 	a := newRequesters(t)
-	a.ops = "xpd_unknown"
-	if status, _ := a.ask(t, a.n2.URL, "X-Xpd-Forwarded-By", "n1", "X-Xpd-Forwarded-For", "192.0.2.1", "X-Xpd-Node-Token", nodeToken); status != http.StatusUnauthorized {
+	a.token = "xpd_unknown"
+	if status, _ := a.sendChange(t, a.n2.URL, "X-Xpd-Forwarded-By", "n1", "X-Xpd-Forwarded-For", "192.0.2.1", "X-Xpd-Node-Token", nodeToken); status != http.StatusUnauthorized {
 		t.Errorf("status %d, want 401", status)
 	}
-	a.ops = nodeToken // is for other routes
-	if status, _ := a.ask(t, a.n2.URL); status != http.StatusForbidden {
+	a.token = nodeToken // The node token is valid only on the routes between nodes.
+	if status, _ := a.sendChange(t, a.n2.URL); status != http.StatusForbidden {
 		t.Errorf("with the nodes' token: status %d, want 403", status)
 	}
 }
 
-// Nodes that do not believe each other, as each has another secret, pass a request on,
-// but not in circles.
+// Nodes with different secrets do not trust each other's forwarding headers. A request that returns to the node that
+// forwarded it must still not be forwarded again.
 func TestChanges_forwardingDoesNotLoop(t *testing.T) {
 	t.Parallel()
 	a := newRequesters(t)
-	status, who := a.ask(t, a.n1.URL, "X-Xpd-Forwarded-By", "n1")
+	status, who := a.sendChange(t, a.n1.URL, "X-Xpd-Forwarded-By", "n1")
 	if status != http.StatusOK || who.Name != "ops" {
-		t.Errorf("status %d, asked by %+v: want that this node answers itself", status, who)
+		t.Errorf("status %d, requester %+v, want a response from this node", status, who)
 	}
 }

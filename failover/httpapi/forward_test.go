@@ -21,8 +21,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// TestForward_toTheLeaderOnly has another node of the cluster answer at the address of
-// the leader: it must not be sent the tokens, and who asks is told that nothing was done.
+// If another node of the cluster listens at the leader's address, that node must not receive the request and its
+// tokens. The client gets an error that says that nothing was changed.
 func TestForward_toTheLeaderOnly(t *testing.T) {
 	t.Parallel()
 	o := certs.Spec{Dir: t.TempDir(), Cluster: "test", CALife: 48 * time.Hour, NodeLife: 24 * time.Hour}
@@ -68,7 +68,7 @@ func TestForward_toTheLeaderOnly(t *testing.T) {
 			t.Errorf("%s leads, and n3 answers at its address: it was sent %d requests, want %d", leader, got, want.asked)
 		}
 		if w.Code != want.status || want.asked == 0 && !strings.Contains(w.Body.String(), "nothing was changed") {
-			t.Errorf("%s leads: the client is told %d %s, want %d", leader, w.Code, w.Body, want.status)
+			t.Errorf("%s leads: the client gets %d %s, want %d", leader, w.Code, w.Body, want.status)
 		}
 	}
 }

@@ -28,10 +28,10 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-const token = "the nodes' own"
+const nodeToken = "the nodes' own"
 
-// agent is an agent without PostgreSQL.
-type agent struct {
+// fakeAgent is an agent without PostgreSQL.
+type fakeAgent struct {
 	mu      sync.Mutex
 	report  pgcluster.Report
 	changed chan struct{}
@@ -39,7 +39,7 @@ type agent struct {
 	orders  []pgcluster.Order
 }
 
-func (a *agent) Submit(_ context.Context, o pgcluster.Order) error {
+func (a *fakeAgent) Submit(_ context.Context, o pgcluster.Order) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	switch {
@@ -55,7 +55,7 @@ func (a *agent) Submit(_ context.Context, o pgcluster.Order) error {
 	return nil
 }
 
-func (a *agent) Changed(ctx context.Context, after uint64) pgcluster.Report {
+func (a *fakeAgent) Changed(ctx context.Context, after uint64) pgcluster.Report {
 	for {
 		a.mu.Lock()
 		r, changed := a.report, a.changed
@@ -71,7 +71,7 @@ func (a *agent) Changed(ctx context.Context, after uint64) pgcluster.Report {
 	}
 }
 
-func (a *agent) bump() {
+func (a *fakeAgent) publishReport() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.report.Seq++
@@ -79,37 +79,37 @@ func (a *agent) bump() {
 	a.changed = make(chan struct{})
 }
 
-// cluster is three nodes that serve HTTP and agree on everything at once.
+// cluster is three HTTP servers that share one state in place of Raft.
 type cluster struct {
 	members []pgcluster.Member
-	agents  map[pgcluster.NodeID]*agent
+	agents  map[pgcluster.NodeID]*fakeAgent
 	servers map[pgcluster.NodeID]*httptest.Server
 
-	mu       sync.Mutex
-	leader   pgcluster.NodeID // as everybody believes
-	leads    pgcluster.NodeID // in truth
-	state    failover.State
-	asked    []pgcluster.NodeID // nodes whose Change was called
-	failing  error
-	newcomer pgcluster.Identity // answers at every address
-	raft     []failover.Server  // beside n1 and n3
-	left     time.Duration      // of every lease
-	see      func(*failover.View)
-	loaded   uint64 // version of the settings in the reports that changes are judged by
+	mu              sync.Mutex
+	knownLeader     pgcluster.NodeID // The node that all nodes consider the leader.
+	actualLeader    pgcluster.NodeID // The node that can save changes.
+	state           failover.State
+	changeCalls     []pgcluster.NodeID // The nodes whose Change was called.
+	err             error
+	newcomer        pgcluster.Identity // The identity that responds at every address.
+	extraServers    []failover.Server  // Raft servers in addition to n1 and n3.
+	leaseLeft       time.Duration      // The remaining time of every lease.
+	editView        func(*failover.View)
+	settingsVersion uint64 // The settings version in the reports of healthyView.
 }
 
 func newCluster(t *testing.T) *cluster {
 	t.Helper()
 	c := &cluster{
-		agents: map[pgcluster.NodeID]*agent{}, servers: map[pgcluster.NodeID]*httptest.Server{},
-		leader: "n2", leads: "n2", left: time.Second,
+		agents: map[pgcluster.NodeID]*fakeAgent{}, servers: map[pgcluster.NodeID]*httptest.Server{},
+		knownLeader: "n2", actualLeader: "n2", leaseLeft: time.Second,
 	}
 	for _, id := range []pgcluster.NodeID{"n1", "n2", "n3"} {
 		srv := httptest.NewUnstartedServer(nil)
 		c.servers[id] = srv
 		port := srv.Listener.Addr().(*net.TCPAddr).Port
 		c.members = append(c.members, pgcluster.Member{ID: id, Host: "127.0.0.1", HTTPPort: port, RaftPort: 1 + len(c.members), PGPort: 5432 + len(c.members)})
-		c.agents[id] = &agent{report: pgcluster.Report{Node: id, Seq: 1, Role: pgcluster.RoleStandby}, changed: make(chan struct{})}
+		c.agents[id] = &fakeAgent{report: pgcluster.Report{Node: id, Seq: 1, Role: pgcluster.RoleStandby}, changed: make(chan struct{})}
 	}
 	c.state = failover.State{
 		Members: c.members, SystemID: "sys",
@@ -133,29 +133,29 @@ func newCluster(t *testing.T) *cluster {
 func (c *cluster) routes(self pgcluster.NodeID) func(chi.Router) {
 	return httpapi.Table(httpapi.Options{
 		Self: self, Members: c.members, Policy: failover.DefaultPolicy(), Agent: c.agents[self],
-		Guard: guard(access.Options{NodeToken: token}), Logger: slog.New(slog.DiscardHandler),
+		Guard: newGuard(access.Options{NodeToken: nodeToken}), Logger: slog.New(slog.DiscardHandler),
 		State:  func() (failover.State, uint64) { return c.state, 9 },
 		View:   c.view,
-		Leader: func() pgcluster.NodeID { c.mu.Lock(); defer c.mu.Unlock(); return c.leader },
+		Leader: func() pgcluster.NodeID { c.mu.Lock(); defer c.mu.Unlock(); return c.knownLeader },
 		Lost: func() map[pgcluster.NodeID]time.Duration {
 			return map[pgcluster.NodeID]time.Duration{"n1": 0, "n2": 0, "n3": 7 * time.Second}
 		},
 		Lease: nodeLease{c, self},
-		Ready: func() error { c.mu.Lock(); defer c.mu.Unlock(); return c.failing },
+		Ready: func() error { c.mu.Lock(); defer c.mu.Unlock(); return c.err },
 		Servers: func() []failover.Server {
-			return append([]failover.Server{{ID: "n1", Voter: true}, {ID: "n3"}}, c.raft...)
+			return append([]failover.Server{{ID: "n1", Voter: true}, {ID: "n3"}}, c.extraServers...)
 		},
 		Change: func(_ context.Context, f func(failover.State, failover.View) (failover.State, error)) (failover.State, error) {
 			c.mu.Lock()
 			defer c.mu.Unlock()
-			c.asked = append(c.asked, self)
+			c.changeCalls = append(c.changeCalls, self)
 			switch {
-			case self != c.leads:
+			case self != c.actualLeader:
 				return failover.State{}, failover.ErrNotLeader
-			case c.failing != nil:
-				return failover.State{}, c.failing
+			case c.err != nil:
+				return failover.State{}, c.err
 			}
-			next, err := f(c.state, c.healthy())
+			next, err := f(c.state, c.healthyView())
 			if err == nil && next.Op == nil {
 				c.state = next
 			}
@@ -172,22 +172,22 @@ func (c *cluster) routes(self pgcluster.NodeID) func(chi.Router) {
 	}).Mount
 }
 
-// guard returns a Guard that logs nothing.
-func guard(o access.Options) *access.Guard {
+// newGuard returns a Guard that logs nothing.
+func newGuard(o access.Options) *access.Guard {
 	o.Logger, o.Registry = slog.New(slog.DiscardHandler), prometheus.NewRegistry()
 	return access.New(o)
 }
 
-// healthy is what a leader knows when n1 streams to n2 and n3.
-func (c *cluster) healthy() failover.View {
+// healthyView returns the leader's view of a cluster in which n2 and n3 stream from n1.
+func (c *cluster) healthyView() failover.View {
 	v := failover.View{
 		Now: time.Hour, Wall: time.Date(2026, 11, 21, 0, 0, 0, 0, time.UTC), Reports: map[pgcluster.NodeID]failover.Observation{},
 	}
-	primary := pgcluster.Report{Node: "n1", Process: pgcluster.ProcessRunning, Role: pgcluster.RolePrimary, Open: 4, Tries: true, Config: c.loaded}
+	primary := pgcluster.Report{Node: "n1", Process: pgcluster.ProcessRunning, Role: pgcluster.RolePrimary, Open: 4, Tries: true, Config: c.settingsVersion}
 	for _, id := range []pgcluster.NodeID{"n2", "n3"} {
 		primary.Senders = append(primary.Senders, pgcluster.Sender{Node: id, Streaming: true, SyncPriority: 1})
 		v.Reports[id] = failover.Observation{At: v.Now, Report: pgcluster.Report{
-			Node: id, Process: pgcluster.ProcessRunning, Role: pgcluster.RoleStandby, Followed: 4, Tries: true, Config: c.loaded,
+			Node: id, Process: pgcluster.ProcessRunning, Role: pgcluster.RoleStandby, Followed: 4, Tries: true, Config: c.settingsVersion,
 			Receiver: pgcluster.Receiver{Upstream: "n1", Streaming: true},
 		}}
 	}
@@ -195,7 +195,7 @@ func (c *cluster) healthy() failover.View {
 	return v
 }
 
-// view has heard of n1 and n2 just now and of n3 too long ago.
+// view returns a view with current reports of n1 and n2 and a stale report of n3, modified by editView.
 func (c *cluster) view() failover.View {
 	v := failover.View{Now: time.Hour, Reports: map[pgcluster.NodeID]failover.Observation{}}
 	for _, m := range c.members {
@@ -204,8 +204,8 @@ func (c *cluster) view() failover.View {
 	v.Reports["n3"] = failover.Observation{Report: pgcluster.Report{Node: "n3"}, At: v.Now - time.Minute}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.see != nil {
-		c.see(&v)
+	if c.editView != nil {
+		c.editView(&v)
 	}
 	return v
 }
@@ -227,10 +227,10 @@ func TestCluster(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	tests := []struct {
-		name      string
-		leader    pgcluster.NodeID
-		open      uint64 // epoch of n1
-		confirmed bool
+		name        string
+		knownLeader pgcluster.NodeID
+		open        uint64 // The epoch in which n1 reports that it is open.
+		confirmed   bool
 	}{
 		{"the leader is there", "n2", c.state.Primary.Epoch, true},
 		{"the leader was not heard for long", "n3", 0, false},
@@ -239,8 +239,8 @@ func TestCluster(t *testing.T) {
 	}
 	for _, tt := range tests {
 		c.mu.Lock()
-		c.leader = tt.leader
-		c.see = func(v *failover.View) {
+		c.knownLeader = tt.knownLeader
+		c.editView = func(v *failover.View) {
 			o := v.Reports["n1"]
 			o.Report.Open = tt.open
 			v.Reports["n1"] = o
@@ -253,7 +253,7 @@ func TestCluster(t *testing.T) {
 		if diff := cmp.Diff(failover.Explain(c.state, c.view(), failover.DefaultPolicy()), got.Status); diff != "" {
 			t.Errorf("%s: status (-explained +got):\n%s", tt.name, diff)
 		}
-		if got.Leader != tt.leader || got.SeenBy != "n3" || got.Confirmed != tt.confirmed {
+		if got.Leader != tt.knownLeader || got.SeenBy != "n3" || got.Confirmed != tt.confirmed {
 			t.Errorf("%s: leader %q, seen by %q, confirmed %v", tt.name, got.Leader, got.SeenBy, got.Confirmed)
 		}
 		if want := (client.ClusterMember{ID: "n1", HTTP: c.members[0].HTTPAddr(), Postgres: c.members[0].PGAddr(), Raft: c.members[0].RaftAddr(), Voter: true}); len(got.Members) != 3 || got.Members[0] != want {
@@ -274,8 +274,8 @@ func TestSwitchover_isForwardedToLeader(t *testing.T) {
 			t.Errorf("Switchover() at %s = %+v", id, got)
 		}
 	}
-	if !slices.Equal(c.asked, []pgcluster.NodeID{"n2", "n2", "n2"}) {
-		t.Errorf("asked %v, want only the leader", c.asked)
+	if !slices.Equal(c.changeCalls, []pgcluster.NodeID{"n2", "n2", "n2"}) {
+		t.Errorf("asked %v, want only the leader", c.changeCalls)
 	}
 
 	_, err := c.client(t, "n3").Switchover(t.Context(), "n1", "")
@@ -287,42 +287,42 @@ func TestSwitchover_isForwardedToLeader(t *testing.T) {
 func TestSwitchover_needsNoBody(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
-	for _, id := range []pgcluster.NodeID{"n1", "n2"} { // passed on, and not
+	for _, id := range []pgcluster.NodeID{"n1", "n2"} { // n1 forwards the request, and n2 is the leader.
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, c.servers[id].URL+"/v1/cluster/switchover", nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := send(t, req); got.StatusCode != http.StatusAccepted {
+		if got := sendRequest(t, req); got.StatusCode != http.StatusAccepted {
 			t.Errorf("at %s: status %d %s, want 202", id, got.StatusCode, got.body)
 		}
 	}
 }
 
-// Each node believes that another one leads: a request must not go round.
+// If the nodes disagree about the leader, a request must not be forwarded in a loop.
 func TestSwitchover_isForwardedOnce(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
-	c.leads = "n3"
-	resp := post(t, c.servers["n1"].URL+"/v1/cluster/switchover", "", `{}`)
+	c.actualLeader = "n3"
+	resp := postJSON(t, c.servers["n1"].URL+"/v1/cluster/switchover", "", `{}`)
 	if resp.StatusCode != http.StatusServiceUnavailable || resp.Header.Get("Retry-After") == "" {
 		t.Errorf("status %d, Retry-After %q, want 503 and a time", resp.StatusCode, resp.Header.Get("Retry-After"))
 	}
-	if !slices.Equal(c.asked, []pgcluster.NodeID{"n2"}) {
-		t.Errorf("asked %v, want n2 once", c.asked)
+	if !slices.Equal(c.changeCalls, []pgcluster.NodeID{"n2"}) {
+		t.Errorf("asked %v, want n2 once", c.changeCalls)
 	}
 }
 
 func TestSwitchover_reportsUncertainOutcome(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
-	c.servers["n1"].Close() // never reached: the next node is asked
+	c.servers["n1"].Close() // The request never arrives, so the client tries the next node.
 	if _, err := c.client(t, "n1", "n3").Switchover(t.Context(), "n3", ""); err != nil {
 		t.Errorf("Switchover() with a dead node = %v", err)
 	}
 
 	c.mu.Lock()
-	c.leader, c.leads = "", ""
-	c.asked = nil
+	c.knownLeader, c.actualLeader = "", ""
+	c.changeCalls = nil
 	c.mu.Unlock()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -333,23 +333,23 @@ func TestSwitchover_reportsUncertainOutcome(t *testing.T) {
 	}()
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
-	for rounds := 0; rounds < 2; <-tick.C { // it goes on asking until its caller has had enough
+	for rounds := 0; rounds < 2; <-tick.C { // The client retries until its context is canceled.
 		c.mu.Lock()
-		rounds = len(c.asked) / 2
+		rounds = len(c.changeCalls) / 2
 		c.mu.Unlock()
 	}
 	cancel()
 	if err := <-done; !errors.Is(err, context.Canceled) {
-		t.Errorf("Switchover() without a leader = %v, want that its caller gave up", err)
+		t.Errorf("Switchover() without a leader = %v, want context.Canceled", err)
 	}
 	c.mu.Lock()
-	c.leader, c.leads, c.failing, c.asked = "n2", "n2", fmt.Errorf("save: %w", failover.ErrUncertain), nil
+	c.knownLeader, c.actualLeader, c.err, c.changeCalls = "n2", "n2", fmt.Errorf("save: %w", failover.ErrUncertain), nil
 	c.mu.Unlock()
 	if _, err := c.client(t, "n2", "n3").Switchover(t.Context(), "n3", ""); !errors.Is(err, failover.ErrUncertain) {
 		t.Errorf("Switchover() = %v, want ErrUncertain", err)
 	}
-	if len(c.asked) != 1 {
-		t.Errorf("an uncertain switchover was asked for %d times, want once", len(c.asked))
+	if len(c.changeCalls) != 1 {
+		t.Errorf("an uncertain switchover was requested %d times, want once", len(c.changeCalls))
 	}
 }
 
@@ -370,7 +370,7 @@ func TestProblems(t *testing.T) {
 		{"half understood order", "/v1/node/orders", `{"node":"n1","kind":"stop","gently":true}`, 400, "unknown-field", "gently"},
 	}
 	for _, tt := range tests {
-		resp := post(t, c.servers["n2"].URL+tt.path, "Bearer "+token, tt.body)
+		resp := postJSON(t, c.servers["n2"].URL+tt.path, "Bearer "+nodeToken, tt.body)
 		var p client.Problem
 		if err := json.Unmarshal([]byte(resp.body), &p); err != nil {
 			t.Errorf("%s: %v: %s", tt.name, err, resp.body)
@@ -385,24 +385,24 @@ func TestProblems(t *testing.T) {
 	}
 	req, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, c.servers["n2"].URL+"/v1/cluster/switchover", strings.NewReader("to=n3"))
 	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	if got := send(t, req).StatusCode; got != http.StatusUnsupportedMediaType {
+	if got := sendRequest(t, req).StatusCode; got != http.StatusUnsupportedMediaType {
 		t.Errorf("a form: status %d, want 415", got)
 	}
 	for _, query := range []string{"after=-1", "after=x", "wait_ms=1001"} {
 		req, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, c.servers["n1"].URL+"/v1/node/report?"+query, nil)
-		req.Header.Set("Authorization", "Bearer "+token)
-		if got := send(t, req).StatusCode; got != http.StatusUnprocessableEntity {
+		req.Header.Set("Authorization", "Bearer "+nodeToken)
+		if got := sendRequest(t, req).StatusCode; got != http.StatusUnprocessableEntity {
 			t.Errorf("%s: status %d, want 422", query, got)
 		}
 	}
 }
 
-type answer struct {
+type response struct {
 	*http.Response
 	body string
 }
 
-func post(t *testing.T, url, auth, body string) answer {
+func postJSON(t *testing.T, url, auth, body string) response {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, url, strings.NewReader(body))
 	if err != nil {
@@ -412,10 +412,10 @@ func post(t *testing.T, url, auth, body string) answer {
 	if auth != "" {
 		req.Header.Set("Authorization", auth)
 	}
-	return send(t, req)
+	return sendRequest(t, req)
 }
 
-func send(t *testing.T, req *http.Request) answer {
+func sendRequest(t *testing.T, req *http.Request) response {
 	t.Helper()
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
@@ -429,5 +429,5 @@ func send(t *testing.T, req *http.Request) answer {
 	if n, _ := strconv.Atoi(resp.Header.Get("Content-Length")); resp.StatusCode != http.StatusNoContent && n != len(raw) {
 		t.Errorf("Content-Length %d for %d bytes", n, len(raw))
 	}
-	return answer{resp, string(raw)}
+	return response{resp, string(raw)}
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// nodeLease is the lease of one node of a cluster: only who leads grants one.
+// nodeLease is the fake lease of one node. Only the leader grants leases.
 type nodeLease struct {
 	c    *cluster
 	self pgcluster.NodeID
@@ -25,7 +25,7 @@ type nodeLease struct {
 func (l nodeLease) Grant(context.Context) (pgcluster.Grant, error) {
 	l.c.mu.Lock()
 	defer l.c.mu.Unlock()
-	if l.c.leads != l.self {
+	if l.c.actualLeader != l.self {
 		return pgcluster.Grant{}, failover.ErrNotLeader
 	}
 	return pgcluster.Grant{Epoch: 4, For: 3 * time.Second, Alone: true, Source: pgcluster.GrantLeader}, nil
@@ -41,13 +41,13 @@ func (l nodeLease) Confirm(epoch uint64) error {
 func (l nodeLease) Left() time.Duration {
 	l.c.mu.Lock()
 	defer l.c.mu.Unlock()
-	return l.c.left
+	return l.c.leaseLeft
 }
 
 func TestLease_betweenNodes(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
-	nodes := client.NewNodeClient(c.members, token, nil)
+	nodes := client.NewNodeClient(c.members, nodeToken, nil)
 	got, err := nodes.Lease(t.Context(), "n2")
 	if err != nil {
 		t.Fatalf("Lease() = %v", err)
@@ -68,22 +68,21 @@ func TestLease_betweenNodes(t *testing.T) {
 
 	stranger := client.NewNodeClient(c.members, "guessed", nil)
 	if _, err := stranger.Lease(t.Context(), "n2"); err == nil {
-		t.Error("a stranger got a lease")
+		t.Error("a client with a wrong token got a lease")
 	}
 	if err := stranger.Confirm(t.Context(), "n3", 4); err == nil {
-		t.Error("a stranger got a confirmation")
+		t.Error("a client with a wrong token got a confirmation")
 	}
-	// Another node answers at the address.
+	// n2 responds at the address of n3.
 	moved := []pgcluster.Member{c.members[0], c.members[1], c.members[2]}
 	moved[2].HTTPPort = c.members[1].HTTPPort
-	if err := client.NewNodeClient(moved, token, nil).Confirm(t.Context(), "n3", 4); err == nil {
+	if err := client.NewNodeClient(moved, nodeToken, nil).Confirm(t.Context(), "n3", 4); err == nil {
 		t.Error("n2 confirmed for n3")
 	}
 }
 
-// healthy is a view in which n1 is the open primary of epoch 4 and n2 and n3 stream,
-// n3 with nobody waiting for it.
-func healthy(v *failover.View) {
+// makeHealthy edits a view so that n1 is the open primary of epoch 4 and both standbys stream. Only n2 is synchronous.
+func makeHealthy(v *failover.View) {
 	for id, o := range v.Reports {
 		o.At = v.Now - 100*time.Millisecond
 		o.Report.Process = pgcluster.ProcessRunning
@@ -101,10 +100,10 @@ func healthy(v *failover.View) {
 	}
 }
 
-// change returns healthy with the report of a node changed.
-func change(id pgcluster.NodeID, f func(*pgcluster.Report)) func(*failover.View) {
+// healthyExcept returns an edit that applies makeHealthy and then changes the report of node id.
+func healthyExcept(id pgcluster.NodeID, f func(*pgcluster.Report)) func(*failover.View) {
 	return func(v *failover.View) {
-		healthy(v)
+		makeHealthy(v)
 		o := v.Reports[id]
 		f(&o.Report)
 		v.Reports[id] = o
@@ -113,9 +112,9 @@ func change(id pgcluster.NodeID, f func(*pgcluster.Report)) func(*failover.View)
 
 func TestHealth(t *testing.T) {
 	t.Parallel()
-	over := func(c *cluster) { c.left = 0 }
-	broken := func(c *cluster) { c.failing = errors.New("definitions are not loaded yet") }
-	see := func(f func(*failover.View)) func(*cluster) { return func(c *cluster) { c.see = f } }
+	expireLease := func(c *cluster) { c.leaseLeft = 0 }
+	broken := func(c *cluster) { c.err = errors.New("definitions are not loaded yet") }
+	withView := func(f func(*failover.View)) func(*cluster) { return func(c *cluster) { c.editView = f } }
 	tests := []struct {
 		name   string
 		path   string
@@ -124,30 +123,30 @@ func TestHealth(t *testing.T) {
 		status int
 		text   string
 	}{
-		{"alive", "/live", "n1", over, 200, "live"},
+		{"alive", "/live", "n1", expireLease, 200, "live"},
 		{"ready", "/ready", "n1", nil, 200, "ready"},
 		{"not ready", "/ready", "n1", broken, 503, "definitions are not loaded"},
 		{"primary", "/primary", "n1", nil, 200, "epoch 4"},
-		{"primary without a lease", "/primary", "n1", over, 503, "no lease"},
+		{"primary without a lease", "/primary", "n1", expireLease, 503, "no lease"},
 		{"a standby is no primary", "/primary", "n2", nil, 503, "the primary is n1"},
-		{"primary of an earlier epoch", "/primary", "n1", see(change("n1", func(r *pgcluster.Report) { r.Led, r.Open = 3, 3 })), 503, "does not accept clients yet"},
-		{"primary that is closed", "/primary", "n1", see(change("n1", func(r *pgcluster.Report) { r.Open = 0 })), 503, "does not accept clients yet"},
-		{"primary that crashed", "/primary", "n1", see(change("n1", func(r *pgcluster.Report) { r.Process = pgcluster.ProcessCrashed })), 503, "crashed"},
-		{"primary that hangs", "/primary", "n1", see(change("n1", func(r *pgcluster.Report) { r.AnsweredAgo = time.Minute })), 503, "does not respond"},
+		{"primary of an earlier epoch", "/primary", "n1", withView(healthyExcept("n1", func(r *pgcluster.Report) { r.Led, r.Open = 3, 3 })), 503, "does not accept clients yet"},
+		{"primary that is closed", "/primary", "n1", withView(healthyExcept("n1", func(r *pgcluster.Report) { r.Open = 0 })), 503, "does not accept clients yet"},
+		{"primary that crashed", "/primary", "n1", withView(healthyExcept("n1", func(r *pgcluster.Report) { r.Process = pgcluster.ProcessCrashed })), 503, "crashed"},
+		{"primary that hangs", "/primary", "n1", withView(healthyExcept("n1", func(r *pgcluster.Report) { r.AnsweredAgo = time.Minute })), 503, "does not respond"},
 		{"no primary is open", "/primary", "n1", func(c *cluster) { c.state.Primary.Access = failover.AccessClosed }, 503, "no primary accepts clients"},
 		{"replica", "/replica", "n2", nil, 200, "2048 bytes and 1s behind"},
-		{"replica without a lease", "/replica", "n2", over, 503, "no lease"},
+		{"replica without a lease", "/replica", "n2", expireLease, 503, "no lease"},
 		{"the primary is no replica", "/replica", "n1", nil, 503, "not a standby"},
 		{"replica within a time", "/replica?lag=1s", "n2", nil, 200, "replica"},
 		{"replica too old", "/replica?lag=999ms", "n2", nil, 503, "1s behind"},
 		{"replica within a size", "/replica?lag=2kB", "n2", nil, 200, "replica"},
 		{"replica too far behind", "/replica?lag=2047B", "n2", nil, 503, "2048 bytes"},
 		{"a bound that is none", "/replica?lag=soon", "n2", nil, 422, "lag"},
-		{"replica that is cut off", "/replica", "n2", see(change("n2", func(r *pgcluster.Report) { r.Receiver.Streaming = false })), 503, "does not stream"},
-		{"replica of an earlier epoch", "/replica", "n2", see(change("n2", func(r *pgcluster.Report) { r.Followed = 3 })), 503, "does not stream"},
-		{"replica that the primary does not know", "/replica", "n2", see(change("n1", func(r *pgcluster.Report) { r.Senders = nil })), 503, "does not stream"},
-		{"replica of a primary that is silent", "/replica", "n2", see(func(v *failover.View) {
-			healthy(v)
+		{"replica that is cut off", "/replica", "n2", withView(healthyExcept("n2", func(r *pgcluster.Report) { r.Receiver.Streaming = false })), 503, "does not stream"},
+		{"replica of an earlier epoch", "/replica", "n2", withView(healthyExcept("n2", func(r *pgcluster.Report) { r.Followed = 3 })), 503, "does not stream"},
+		{"replica that the primary does not know", "/replica", "n2", withView(healthyExcept("n1", func(r *pgcluster.Report) { r.Senders = nil })), 503, "does not stream"},
+		{"replica of a primary that is silent", "/replica", "n2", withView(func(v *failover.View) {
+			makeHealthy(v)
 			o := v.Reports["n1"]
 			o.At = v.Now - time.Minute
 			v.Reports["n1"] = o
@@ -160,7 +159,7 @@ func TestHealth(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			c := newCluster(t)
-			c.see = healthy
+			c.editView = makeHealthy
 			if tt.change != nil {
 				tt.change(c)
 			}

@@ -18,7 +18,7 @@ func TestAddMember(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	c.newcomer = pgcluster.Identity{Node: "n4"}
-	cl := c.client(t, "n3") // passed on to the leader
+	cl := c.client(t, "n3") // n3 forwards the request to the leader.
 	cl.Operator("alice@example")
 	m, err := cl.AddMember(t.Context(), "n4=127.0.0.9:1:2:3/zone=b/priority=-1/nosync", "more readers")
 	if err != nil {
@@ -34,7 +34,7 @@ func TestAddMember(t *testing.T) {
 	}
 }
 
-// F48: who joins must be who it is said to be, and of no other cluster.
+// F48: a new member must have the requested name and must not belong to another cluster.
 func TestAddMember_refuses(t *testing.T) {
 	t.Parallel()
 	other := []pgcluster.NodeID{"m1", "m2"}
@@ -79,13 +79,12 @@ func TestAddMember_withDataOfThisCluster(t *testing.T) {
 	}
 }
 
-// Whoever was removed and comes back under its name with nothing must not inherit a
-// vote.
+// An empty node that reuses the name of a removed member must not inherit that member's Raft vote.
 func TestAddMember_whileItIsStillInRaft(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	c.newcomer = pgcluster.Identity{Node: "n4"}
-	c.raft = []failover.Server{{ID: "n4", Addr: "127.0.0.8:2", Voter: true}}
+	c.extraServers = []failover.Server{{ID: "n4", Addr: "127.0.0.8:2", Voter: true}}
 	_, err := c.client(t, "n2").AddMember(t.Context(), "n4=127.0.0.9:1:2:3", "")
 	if p, ok := errors.AsType[*client.Problem](err); !ok || p.Status != http.StatusConflict || !strings.Contains(p.Detail, "already in the Raft group") {
 		t.Errorf("AddMember() = %v, want a refusal", err)
@@ -106,7 +105,7 @@ func TestChangeMember(t *testing.T) {
 		}
 	}
 	if _, err := cl.ChangeMember(t.Context(), "n9", []string{"zone=b"}, ""); err == nil {
-		t.Error("ChangeMember() of nobody = nil, want an error")
+		t.Error("ChangeMember() of an unknown node = nil, want an error")
 	}
 }
 
@@ -114,7 +113,7 @@ func TestRemoveMember(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	cl := c.client(t, "n1")
-	for range 2 { // the second time nothing is left to do
+	for range 2 { // The request is idempotent.
 		m, err := cl.RemoveMember(t.Context(), "n3", "sold")
 		if err != nil || !m.Leaving {
 			t.Fatalf("RemoveMember() = %+v, %v", m, err)
@@ -129,7 +128,7 @@ func TestRemoveMember(t *testing.T) {
 func TestIdentity(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
-	n := client.NewNodeClient(c.members, token, nil)
+	n := client.NewNodeClient(c.members, nodeToken, nil)
 	who, err := n.Identity(t.Context(), "n2")
 	if err != nil {
 		t.Fatal(err)
@@ -142,8 +141,7 @@ func TestIdentity(t *testing.T) {
 	}
 }
 
-// F48: what a newcomer is asked with, at an address that anybody may name, opens nothing
-// but the answer to who it is.
+// F48: the identity request goes to an address that a user supplies, so its token must not authorize any other route.
 func TestIdentity_tokenGivesNoOrders(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
@@ -158,13 +156,13 @@ func TestIdentity_tokenGivesNoOrders(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, _ = client.NewNodeClient(c.members, token, nil).IdentityAt(t.Context(), pgcluster.Member{ID: "n9", Host: host, HTTPPort: number})
+	_, _ = client.NewNodeClient(c.members, nodeToken, nil).IdentityAt(t.Context(), pgcluster.Member{ID: "n9", Host: host, HTTPPort: number})
 	if auth == "" {
-		t.Fatal("the stranger was not asked")
+		t.Fatal("the server received no identity request")
 	}
 	for _, path := range []string{"/v1/node/orders", "/v1/node/lease", "/v1/node/confirm", "/v1/node/address"} {
-		if got := post(t, c.servers["n1"].URL+path, auth, `{"node":"n1"}`).StatusCode; got != http.StatusUnauthorized {
-			t.Errorf("%s with what a stranger was told: status %d, want 401", path, got)
+		if got := postJSON(t, c.servers["n1"].URL+path, auth, `{"node":"n1"}`).StatusCode; got != http.StatusUnauthorized {
+			t.Errorf("%s with the identity token: status %d, want 401", path, got)
 		}
 	}
 }

@@ -13,24 +13,24 @@ import (
 func TestTellAddresses(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
-	nodes := client.NewNodeClient(c.members, token, nil)
+	nodes := client.NewNodeClient(c.members, nodeToken, nil)
 	follower, leader, n3 := c.members[0], c.members[1], c.members[2]
 	elsewhere := n3
 	elsewhere.Host = "127.0.0.9"
 	if err := nodes.TellAddresses(t.Context(), follower, elsewhere); !errors.Is(err, failover.ErrNotLeader) {
-		t.Errorf("told to a follower: %v", err)
+		t.Errorf("TellAddresses() to a follower: %v", err)
 	}
 	err := nodes.TellAddresses(t.Context(), leader, elsewhere)
 	if _, refused := errors.AsType[*failover.RefusedError](err); err == nil || refused {
-		t.Errorf("where the leader reaches nobody: %v, want an error that is worth another try", err)
+		t.Errorf("with an unreachable new address: %v, want a retryable error", err)
 	}
 
 	c.mu.Lock()
-	c.newcomer = pgcluster.Identity{Node: "n3"} // at every address
+	c.newcomer = pgcluster.Identity{Node: "n3"} // n3 now responds at every address.
 	c.mu.Unlock()
 	err = nodes.TellAddresses(t.Context(), leader, elsewhere)
 	if refused, ok := errors.AsType[*failover.RefusedError](err); !ok || !strings.Contains(refused.Reason, "n3 still responds at its old address") {
-		t.Errorf("told by a copy of n3: %v", err)
+		t.Errorf("TellAddresses() from a copy of n3: %v", err)
 	}
 	n3.PGPort++
 	if err := nodes.TellAddresses(t.Context(), leader, n3); err != nil || c.state.Members[2] != n3 {

@@ -22,7 +22,7 @@ import (
 func TestNodes_longPoll(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
-	n := client.NewNodeClient(c.members, token, nil)
+	n := client.NewNodeClient(c.members, nodeToken, nil)
 	r, err := n.Report(t.Context(), "n1", 0, time.Second)
 	if err != nil || r.Node != "n1" || r.Seq != 1 {
 		t.Fatalf("Report() = %+v, %v", r, err)
@@ -30,8 +30,8 @@ func TestNodes_longPoll(t *testing.T) {
 	if r, err = n.Report(t.Context(), "n1", 1, 10*time.Millisecond); err != nil || r.Seq != 1 {
 		t.Errorf("Report() without news = %+v, %v, want the old one after a while", r, err)
 	}
-	go c.agents["n1"].bump()
-	for r.Seq == 1 { // again where a second was too short for this machine
+	go c.agents["n1"].publishReport()
+	for r.Seq == 1 { // On a slow machine, the poll can time out before the new report exists.
 		if r, err = n.Report(t.Context(), "n1", 1, time.Second); err != nil || r.Seq > 2 {
 			t.Fatalf("Report() = %+v, %v, want the new one", r, err)
 		}
@@ -41,7 +41,7 @@ func TestNodes_longPoll(t *testing.T) {
 func TestNodes_orders(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
-	n := client.NewNodeClient(c.members, token, nil)
+	n := client.NewNodeClient(c.members, nodeToken, nil)
 	o := pgcluster.Order{
 		Node: "n1", Kind: pgcluster.OrderLead, Stamp: pgcluster.Stamp{Epoch: 4, Term: 2, Index: 9}, SystemID: "sys",
 		Sync: pgcluster.SyncSet{Members: []pgcluster.NodeID{"n2"}, K: 1}, Barrier: true,
@@ -69,13 +69,13 @@ func TestNodes_orders(t *testing.T) {
 	}
 }
 
-// A node at the address of another is told from it.
+// The client detects that a different node responds at a member's address.
 func TestNodes_wrongAddress(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	swapped := slices.Clone(c.members)
 	swapped[0].ID, swapped[1].ID = "n2", "n1"
-	n := client.NewNodeClient(swapped, token, nil)
+	n := client.NewNodeClient(swapped, nodeToken, nil)
 	if _, err := n.Report(t.Context(), "n1", 0, 0); err == nil {
 		t.Error("Report() of another node = nil, want an error")
 	}
@@ -88,16 +88,16 @@ func TestNodes_wrongAddress(t *testing.T) {
 func TestNodes_needTheToken(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
-	for _, auth := range []string{"", "Bearer", "Bearer ", "Bearer wrong", "Basic " + token, token} {
-		if got := post(t, c.servers["n1"].URL+"/v1/node/orders", auth, `{"node":"n1"}`).StatusCode; got != http.StatusUnauthorized {
+	for _, auth := range []string{"", "Bearer", "Bearer ", "Bearer wrong", "Basic " + nodeToken, nodeToken} {
+		if got := postJSON(t, c.servers["n1"].URL+"/v1/node/orders", auth, `{"node":"n1"}`).StatusCode; got != http.StatusUnauthorized {
 			t.Errorf("Authorization %q: status %d, want 401", auth, got)
 		}
 	}
 	r := chi.NewRouter()
-	r.Group(httpapi.Table(httpapi.Options{Self: "n1", Agent: c.agents["n1"], Guard: guard(access.Options{}), Logger: slog.New(slog.DiscardHandler)}).Mount)
+	r.Group(httpapi.Table(httpapi.Options{Self: "n1", Agent: c.agents["n1"], Guard: newGuard(access.Options{}), Logger: slog.New(slog.DiscardHandler)}).Mount)
 	srv := httptest.NewServer(r)
 	defer srv.Close()
-	if got := post(t, srv.URL+"/v1/node/orders", "Bearer ", `{"node":"n1"}`).StatusCode; got != http.StatusUnauthorized {
+	if got := postJSON(t, srv.URL+"/v1/node/orders", "Bearer ", `{"node":"n1"}`).StatusCode; got != http.StatusUnauthorized {
 		t.Errorf("no token is configured: status %d, want 401", got)
 	}
 	if len(c.agents["n1"].orders) != 0 {

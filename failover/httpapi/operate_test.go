@@ -21,7 +21,7 @@ func TestPause(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if p.Reason != "kernel update (by bob)" || !p.Until.Equal(c.healthy().Wall.Add(time.Hour)) {
+	if p.Reason != "kernel update (by bob)" || !p.Until.Equal(c.healthyView().Wall.Add(time.Hour)) {
 		t.Errorf("PauseCluster() = %+v", p)
 	}
 	if err := cl.ResumeCluster(t.Context(), ""); err != nil || c.state.Paused != nil {
@@ -55,7 +55,7 @@ func TestSettings(t *testing.T) {
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("ChangeClusterSettings() (-want +got):\n%s", diff)
 	}
-	// What is not named stays, and null takes back.
+	// Omitted settings keep their values, and null resets a setting.
 	got, err = cl.ChangeClusterSettings(t.Context(), client.SettingsChange{Postgres: map[string]*string{"work_mem": nil}, Reason: "too much"})
 	if err != nil {
 		t.Fatal(err)
@@ -91,11 +91,11 @@ func TestChanges_waitUntilTheLeaderSeesTheSettingsLoaded(t *testing.T) {
 			c := newCluster(t)
 			c.state.Settings.Version = 1
 			views := 0
-			c.see = func(v *failover.View) {
+			c.editView = func(v *failover.View) {
 				if views++; views == 3 {
-					c.loaded = 1
+					c.settingsVersion = 1
 				}
-				*v = c.healthy()
+				*v = c.healthyView()
 			}
 			if err := change(c.client(t, "n1")); err != nil {
 				t.Error(err)

@@ -11,11 +11,11 @@ import (
 	"github.com/xpd-platform/xpd/failover"
 )
 
-// A plan comes over HTTP as it was made, from any node, and begins nothing.
+// A node that is not the leader returns a plan unchanged, and planning starts no operation.
 func TestPlan(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
-	c.see = func(v *failover.View) { *v = c.healthy() }
+	c.editView = func(v *failover.View) { *v = c.healthyView() }
 	for _, plan := range []failover.Plan{
 		failover.PlanFailover(c.state, c.view(), failover.DefaultPolicy(), "n3"),
 		failover.PlanSwitchover(c.state, c.view(), failover.DefaultPolicy(), "n3"),
@@ -30,10 +30,10 @@ func TestPlan(t *testing.T) {
 		}
 	}
 	if plan, err := c.client(t, "n1").ClusterPlan(t.Context(), failover.KindSwitchover, ""); err != nil || plan.To == "" {
-		t.Errorf("a switchover to anybody: %+v, %v; want somebody chosen", plan, err)
+		t.Errorf("a switchover without a target: %+v, %v; want a candidate", plan, err)
 	}
-	if len(c.asked) > 0 || c.state.Op != nil {
-		t.Errorf("asked to change: %v; operation %v", c.asked, c.state.Op)
+	if len(c.changeCalls) > 0 || c.state.Op != nil {
+		t.Errorf("asked to change: %v; operation %v", c.changeCalls, c.state.Op)
 	}
 }
 

@@ -10,11 +10,11 @@ import (
 	"github.com/xpd-platform/xpd/failover"
 )
 
-// What people ask of trials reaches the rules, from any node, and is kept with their names.
+// A node that is not the leader accepts trial requests, and the trial records the operator's name.
 func TestTrial(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
-	c.see = func(v *failover.View) { *v = c.healthy() }
+	c.editView = func(v *failover.View) { *v = c.healthyView() }
 	cl := c.client(t, "n3")
 	cl.Operator("bob")
 	before, err := cl.Trials().Status(t.Context())

@@ -16,34 +16,34 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-var errCut = errors.New("no route to host")
+var errUnreachable = errors.New("no route to host")
 
-// world is a cluster of keepers whose every link can be cut.
-type world struct {
-	mu      sync.Mutex
-	leader  pgcluster.NodeID // of Raft; "" while there is none
-	known   map[pgcluster.NodeID]pgcluster.NodeID
-	states  map[pgcluster.NodeID]failover.State
-	changed map[pgcluster.NodeID]chan struct{}
-	reports map[pgcluster.NodeID]pgcluster.Report
-	keepers map[pgcluster.NodeID]*lease.Keeper
-	cut     map[pgcluster.NodeID]bool // reaches nobody and is reached by nobody
-	asleep  time.Duration             // for how long every host was suspended
-	slow    time.Duration             // that answers are on their way
-	start   time.Time
+// cluster simulates the lease keepers of three nodes on a network that can isolate any node.
+type cluster struct {
+	mu            sync.Mutex
+	leader        pgcluster.NodeID // The Raft leader, or "" if there is none.
+	knownLeader   map[pgcluster.NodeID]pgcluster.NodeID
+	states        map[pgcluster.NodeID]failover.State
+	changed       map[pgcluster.NodeID]chan struct{}
+	reports       map[pgcluster.NodeID]pgcluster.Report
+	keepers       map[pgcluster.NodeID]*lease.Keeper
+	isolated      map[pgcluster.NodeID]bool // These nodes can neither send nor receive.
+	suspendedFor  time.Duration             // How long all hosts were suspended.
+	responseDelay time.Duration             // The network delay of each response.
+	start         time.Time
 }
 
-// newWorld runs three nodes until the test ends: n1 is primary in epoch 4 and n2 leads.
-func newWorld(t *testing.T) *world {
+// newCluster runs three nodes until the test ends. n1 is the primary of epoch 4, and n2 is the Raft leader.
+func newCluster(t *testing.T) *cluster {
 	t.Helper()
-	w := &world{
+	w := &cluster{
 		leader: "n2", start: time.Now(),
-		known:   map[pgcluster.NodeID]pgcluster.NodeID{},
-		states:  map[pgcluster.NodeID]failover.State{},
-		changed: map[pgcluster.NodeID]chan struct{}{},
-		reports: map[pgcluster.NodeID]pgcluster.Report{},
-		keepers: map[pgcluster.NodeID]*lease.Keeper{},
-		cut:     map[pgcluster.NodeID]bool{},
+		knownLeader: map[pgcluster.NodeID]pgcluster.NodeID{},
+		states:      map[pgcluster.NodeID]failover.State{},
+		changed:     map[pgcluster.NodeID]chan struct{}{},
+		reports:     map[pgcluster.NodeID]pgcluster.Report{},
+		keepers:     map[pgcluster.NodeID]*lease.Keeper{},
+		isolated:    map[pgcluster.NodeID]bool{},
 	}
 	rule := pgcluster.SyncSet{Members: []pgcluster.NodeID{"n2", "n3"}, K: 1}
 	state := failover.State{
@@ -57,15 +57,15 @@ func newWorld(t *testing.T) *world {
 	pledge := pgcluster.Stamp{Epoch: 4}
 	for _, m := range state.Members {
 		id := m.ID
-		w.states[id], w.known[id], w.changed[id] = state, "n2", make(chan struct{})
+		w.states[id], w.knownLeader[id], w.changed[id] = state, "n2", make(chan struct{})
 		w.reports[id] = pgcluster.Report{Node: id, Process: pgcluster.ProcessRunning, Role: pgcluster.RoleStandby, Pledged: pledge}
 		w.keepers[id] = lease.New(lease.Options{
 			Self: id, State: func() (failover.State, uint64) { return w.state(id), 1 },
 			Changed: func(uint64) <-chan struct{} { w.mu.Lock(); defer w.mu.Unlock(); return w.changed[id] },
-			Leader:  func() pgcluster.NodeID { w.mu.Lock(); defer w.mu.Unlock(); return w.known[id] },
+			Leader:  func() pgcluster.NodeID { w.mu.Lock(); defer w.mu.Unlock(); return w.knownLeader[id] },
 			Verify:  func(context.Context) error { return w.verify(id) },
 			Report:  func() pgcluster.Report { w.mu.Lock(); defer w.mu.Unlock(); return w.reports[id] },
-			Nodes:   links{w, id}, Now: w.now,
+			Nodes:   nodeClient{w, id}, Now: w.now,
 			Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(),
 		})
 	}
@@ -83,36 +83,36 @@ func newWorld(t *testing.T) *world {
 	return w
 }
 
-func (w *world) now() time.Duration {
+func (w *cluster) now() time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return time.Since(w.start) + w.asleep + time.Hour
+	return time.Since(w.start) + w.suspendedFor + time.Hour
 }
 
-func (w *world) state(id pgcluster.NodeID) failover.State {
+func (w *cluster) state(id pgcluster.NodeID) failover.State {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.states[id]
 }
 
-func (w *world) verify(id pgcluster.NodeID) error {
+func (w *cluster) verify(id pgcluster.NodeID) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.leader != id || w.cut[id] {
+	if w.leader != id || w.isolated[id] {
 		return failover.ErrNotLeader
 	}
 	return nil
 }
 
-func (w *world) change(f func()) {
+func (w *cluster) withLock(f func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	f()
 }
 
-// setState is what Raft does on node id.
-func (w *world) setState(id pgcluster.NodeID, f func(*failover.State)) {
-	w.change(func() {
+// setState changes the state on node id, as an applied Raft entry would.
+func (w *cluster) setState(id pgcluster.NodeID, f func(*failover.State)) {
+	w.withLock(func() {
 		s := w.states[id]
 		f(&s)
 		w.states[id] = s
@@ -121,60 +121,60 @@ func (w *world) setState(id pgcluster.NodeID, f func(*failover.State)) {
 	})
 }
 
-// setReport is what the agent of node id does.
-func (w *world) setReport(id pgcluster.NodeID, f func(*pgcluster.Report)) {
-	w.change(func() {
+// setReport changes the report of the agent on node id.
+func (w *cluster) setReport(id pgcluster.NodeID, f func(*pgcluster.Report)) {
+	w.withLock(func() {
 		r := w.reports[id]
 		f(&r)
 		w.reports[id] = r
 	})
 }
 
-// links are what one node asks the others through. A cut link costs the asker its
-// patience.
-type links struct {
-	w    *world
+// nodeClient sends one node's requests to the other nodes. A request from or to an isolated node blocks until its
+// timeout.
+type nodeClient struct {
+	w    *cluster
 	from pgcluster.NodeID
 }
 
-func (l links) reach(ctx context.Context, id pgcluster.NodeID) error {
+func (l nodeClient) reach(ctx context.Context, id pgcluster.NodeID) error {
 	l.w.mu.Lock()
-	cut := l.w.cut[l.from] || l.w.cut[id]
+	cut := l.w.isolated[l.from] || l.w.isolated[id]
 	l.w.mu.Unlock()
 	if !cut {
 		return nil
 	}
 	<-ctx.Done()
-	return errCut
+	return errUnreachable
 }
 
-func (l links) Lease(ctx context.Context, id pgcluster.NodeID) (pgcluster.Grant, error) {
+func (l nodeClient) Lease(ctx context.Context, id pgcluster.NodeID) (pgcluster.Grant, error) {
 	if err := l.reach(ctx, id); err != nil {
 		return pgcluster.Grant{}, err
 	}
-	defer l.late()
+	defer l.delayResponse()
 	return l.w.keepers[id].Grant(ctx)
 }
 
-func (l links) Confirm(ctx context.Context, id pgcluster.NodeID, epoch uint64) error {
+func (l nodeClient) Confirm(ctx context.Context, id pgcluster.NodeID, epoch uint64) error {
 	if err := l.reach(ctx, id); err != nil {
 		return err
 	}
-	defer l.late()
+	defer l.delayResponse()
 	return l.w.keepers[id].Confirm(epoch)
 }
 
-// late lets an answer take its time, once it is given.
-func (l links) late() {
+// delayResponse simulates the network delay after a node has responded.
+func (l nodeClient) delayResponse() {
 	l.w.mu.Lock()
-	slow := l.w.slow
+	slow := l.w.responseDelay
 	l.w.mu.Unlock()
 	time.Sleep(slow)
 }
 
-// wantHeld checks that a node holds a lease, or none, now and for a while: renewals
-// never let it end in between.
-func (w *world) wantHeld(t *testing.T, id pgcluster.NodeID, want bool) {
+// expectLease checks every 100 ms for six seconds that a node holds a lease, or holds none if want is false. The check
+// therefore detects gaps between renewals.
+func (w *cluster) expectLease(t *testing.T, id pgcluster.NodeID, want bool) {
 	t.Helper()
 	for range 60 {
 		time.Sleep(100 * time.Millisecond)
@@ -188,9 +188,9 @@ func (w *world) wantHeld(t *testing.T, id pgcluster.NodeID, want bool) {
 func TestKeeper_renewsAtTheLeader(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newCluster(t)
 		for _, id := range []pgcluster.NodeID{"n1", "n2", "n3"} {
-			w.wantHeld(t, id, true)
+			w.expectLease(t, id, true)
 			if left := w.keepers[id].Left(); left > lease.Length {
 				t.Errorf("%s has %v left, more than is ever granted", id, left)
 			}
@@ -201,9 +201,9 @@ func TestKeeper_renewsAtTheLeader(t *testing.T) {
 func TestKeeper_isolatedNodeLosesLease(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
-		w.wantHeld(t, "n1", true)
-		w.change(func() { w.cut["n1"] = true })
+		w := newCluster(t)
+		w.expectLease(t, "n1", true)
+		w.withLock(func() { w.isolated["n1"] = true })
 		time.Sleep(lease.Length)
 		synctest.Wait()
 		if left := w.keepers["n1"].Left(); left > 0 {
@@ -215,36 +215,36 @@ func TestKeeper_isolatedNodeLosesLease(t *testing.T) {
 		if w.keepers["n1"].Awaits(4, true) != nil {
 			t.Error("writes wait for a lease, though the quorum protects them")
 		}
-		w.wantHeld(t, "n1", false)
-		w.wantHeld(t, "n3", true)
+		w.expectLease(t, "n1", false)
+		w.expectLease(t, "n3", true)
 
 		waiting := w.keepers["n1"].Awaits(4, false)
-		w.change(func() { w.cut["n1"] = false })
-		<-waiting // or the bubble is in a deadlock
-		w.wantHeld(t, "n1", true)
+		w.withLock(func() { w.isolated["n1"] = false })
+		<-waiting // synctest reports a deadlock if the channel is never closed.
+		w.expectLease(t, "n1", true)
 	})
 }
 
-// Raft has no leader, yet the primary and the standbys hear each other.
+// Without a Raft leader, the primary renews its lease through its synchronous standbys.
 func TestKeeper_renewsByQuorum(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
-		w.wantHeld(t, "n1", true)
-		w.change(func() { w.leader = "" })
-		w.wantHeld(t, "n1", true)
-		w.wantHeld(t, "n3", true) // out of the primary's
-		w.wantHeld(t, "n1", true)
+		w := newCluster(t)
+		w.expectLease(t, "n1", true)
+		w.withLock(func() { w.leader = "" })
+		w.expectLease(t, "n1", true)
+		w.expectLease(t, "n3", true) // The primary grants a part of its own lease.
+		w.expectLease(t, "n1", true)
 
 		// One of two standbys is enough for k = 1.
-		w.change(func() { w.cut["n3"] = true })
-		w.wantHeld(t, "n1", true)
+		w.withLock(func() { w.isolated["n3"] = true })
+		w.expectLease(t, "n1", true)
 
-		// A pledge to a new epoch ends it.
+		// A pledge to a new epoch stops the renewals.
 		w.setReport("n2", func(r *pgcluster.Report) { r.Pledged.Epoch = 5 })
 		time.Sleep(lease.Length)
-		w.wantHeld(t, "n1", false)
-		w.wantHeld(t, "n2", false)
+		w.expectLease(t, "n1", false)
+		w.expectLease(t, "n2", false)
 	})
 }
 
@@ -264,18 +264,18 @@ func TestKeeper_refusesToRenewByQuorum(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				w := newWorld(t)
-				w.wantHeld(t, "n1", true)
-				w.change(func() { w.leader, w.cut["n3"] = "", true })
+				w := newCluster(t)
+				w.expectLease(t, "n1", true)
+				w.withLock(func() { w.leader, w.isolated["n3"] = "", true })
 				w.setReport("n1", report)
 				time.Sleep(lease.Length)
-				w.wantHeld(t, "n1", false)
+				w.expectLease(t, "n1", false)
 			})
 		})
 	}
 }
 
-// For what time an answer is on its way, it grants nothing.
+// A lease starts at the time of the request, so a delayed response does not extend it.
 func TestKeeper_countsFromRequestTime(t *testing.T) {
 	t.Parallel()
 	const slow = 200 * time.Millisecond
@@ -283,9 +283,9 @@ func TestKeeper_countsFromRequestTime(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				w := newWorld(t)
-				w.change(func() { w.leader, w.slow = leader, slow })
-				time.Sleep(lease.Length) // what was granted before is over
+				w := newCluster(t)
+				w.withLock(func() { w.leader, w.responseDelay = leader, slow })
+				time.Sleep(lease.Length) // Earlier leases expire.
 				for range 100 {
 					time.Sleep(50 * time.Millisecond)
 					synctest.Wait()
@@ -300,14 +300,14 @@ func TestKeeper_countsFromRequestTime(t *testing.T) {
 	}
 }
 
-// While the primary's lease runs out, nobody gets a longer one from it.
+// The primary never grants a lease that outlasts its own.
 func TestKeeper_grantsRemainderOfOwnLease(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
-		w.wantHeld(t, "n3", true)
-		w.change(func() { w.leader = "" })
-		w.wantHeld(t, "n3", true) // out of the primary's, which the quorum renews
+		w := newCluster(t)
+		w.expectLease(t, "n3", true)
+		w.withLock(func() { w.leader = "" })
+		w.expectLease(t, "n3", true) // The primary grants a part of its own lease, which the quorum renews.
 		for _, id := range []pgcluster.NodeID{"n2", "n3"} {
 			w.setReport(id, func(r *pgcluster.Report) { r.Pledged.Epoch = 5 })
 		}
@@ -318,16 +318,16 @@ func TestKeeper_grantsRemainderOfOwnLease(t *testing.T) {
 				t.Fatalf("n3 has %v left of its lease, the primary %v", left, most)
 			}
 		}
-		w.wantHeld(t, "n1", false)
+		w.expectLease(t, "n1", false)
 	})
 }
 
-// A node that hears of a new epoch late has no lease of the old one once it has asked.
+// A node with an outdated state loses the lease of the old epoch at its next renewal.
 func TestKeeper_newEpoch(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
-		w.wantHeld(t, "n3", true)
+		w := newCluster(t)
+		w.expectLease(t, "n3", true)
 		w.setState("n2", func(s *failover.State) { s.Primary.Node, s.Primary.Epoch = "n2", 5 })
 		time.Sleep(lease.Interval)
 		synctest.Wait()
@@ -337,7 +337,7 @@ func TestKeeper_newEpoch(t *testing.T) {
 		if w.keepers["n3"].Awaits(5, false) != nil {
 			t.Error("reads of the new epoch wait")
 		}
-		// The state arrives: the lease that was granted counts, at once.
+		// When the new state arrives, the lease that was already granted is valid immediately.
 		w.setState("n3", func(s *failover.State) { s.Primary.Node, s.Primary.Epoch = "n2", 5 })
 		synctest.Wait()
 		if w.keepers["n3"].Left() == 0 {
@@ -346,17 +346,17 @@ func TestKeeper_newEpoch(t *testing.T) {
 	})
 }
 
-// With k = 0 nothing but the lease protects what is written.
+// With k = 0, only the lease fences an old primary, so writes also need a lease.
 func TestKeeper_writesNeedLeaseWithoutSyncStandby(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newCluster(t)
 		alone := func(s *failover.State) { s.Sync.Durable = pgcluster.SyncSet{} }
 		w.setReport("n1", func(r *pgcluster.Report) { r.SyncNames = "" })
-		w.setState("n2", alone) // n1 and n3 have not heard of it
+		w.setState("n2", alone) // n1 and n3 have not applied this change.
 		time.Sleep(lease.Interval)
 		synctest.Wait()
-		w.change(func() { w.cut["n1"], w.cut["n3"] = true, true })
+		w.withLock(func() { w.isolated["n1"], w.isolated["n3"] = true, true })
 		time.Sleep(lease.Length)
 		synctest.Wait()
 		for _, id := range []pgcluster.NodeID{"n1", "n3"} {
@@ -370,13 +370,13 @@ func TestKeeper_writesNeedLeaseWithoutSyncStandby(t *testing.T) {
 	})
 }
 
-// After the host was suspended nothing is left, whatever timers say.
+// A lease expires while the host is suspended, although no timer has fired.
 func TestKeeper_suspend(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
-		w.wantHeld(t, "n1", true)
-		w.change(func() { w.leader, w.cut["n2"], w.cut["n3"], w.asleep = "", true, true, lease.Length })
+		w := newCluster(t)
+		w.expectLease(t, "n1", true)
+		w.withLock(func() { w.leader, w.isolated["n2"], w.isolated["n3"], w.suspendedFor = "", true, true, lease.Length })
 		if left := w.keepers["n1"].Left(); left > 0 {
 			t.Errorf("%v left after the suspension", left)
 		}

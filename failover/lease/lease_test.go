@@ -90,7 +90,7 @@ func TestLease_Left(t *testing.T) {
 	}{
 		{7 * s, 4, 3 * s},
 		{10 * s, 4, 0},
-		{24 * time.Hour, 4, 0}, // the host was suspended
+		{24 * time.Hour, 4, 0}, // The host was suspended.
 		{7 * s, 3, 0},
 		{7 * s, 5, 0},
 	} {
@@ -105,11 +105,11 @@ func TestLease_Left(t *testing.T) {
 
 func TestBoottime_isNotBehindTheMonotonicClock(t *testing.T) {
 	t.Parallel()
-	start, from := time.Now(), lease.Boottime() // in this order: what passes between the two counts as measured
+	start, from := time.Now(), lease.Boottime() // This order includes the time between the two readings in measured.
 	for lease.Boottime() == from {
 		runtime.Gosched()
 	}
 	if gone, measured := lease.Boottime()-from, time.Since(start); gone < 0 || gone > measured+time.Second {
-		t.Errorf("Boottime() went on by %v in %v", gone, measured)
+		t.Errorf("Boottime() advanced by %v in %v", gone, measured)
 	}
 }

@@ -6,10 +6,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A node that has got the address of a member does not vote in that one's name, too.
+// A node that has taken over another member's address must not vote in that member's name.
 func TestAddressedTransport_rejectsResponseFromWrongNode(t *testing.T) {
 	t.Parallel()
-	n3, own := serve(listen(t, "127.0.0.1:0")), serve(listen(t, "127.0.0.1:0"))
+	n3, own := newTestTransport(listen(t, "127.0.0.1:0")), newTestTransport(listen(t, "127.0.0.1:0"))
 	defer n3.Close()
 	defer own.Close()
 	defer own.CloseStreams()
@@ -22,7 +22,7 @@ func TestAddressedTransport_rejectsResponseFromWrongNode(t *testing.T) {
 	a := addressedTransport{gatedTransport{NetworkTransport: own}, &addrOverrides{}}
 	for _, id := range []raft.ServerID{"n2", "n3"} {
 		if err := a.RequestVote(id, n3.LocalAddr(), &raft.RequestVoteRequest{}, &raft.RequestVoteResponse{}); (err == nil) != (id == "n3") {
-			t.Errorf("the vote of n3, asked of %s: %v", id, err)
+			t.Errorf("a vote request for %s, to which n3 responds: %v", id, err)
 		}
 	}
 }

@@ -1,7 +1,8 @@
 //go:build !race
 
-// When an address changes, hashicorp/raft 1.8 replaces a follower's entry while it reads the id in
-// it without a lock. The id stays the same, but the race detector sees it: make test runs this without.
+// When an address changes, hashicorp/raft 1.8 replaces a follower's entry while another goroutine reads the entry's ID
+// without a lock. The ID stays the same, but the race detector reports the access. make test therefore runs this file
+// without the race detector.
 
 package raftstore_test
 
@@ -17,9 +18,9 @@ import (
 func TestReaddress_allNodesMove(t *testing.T) {
 	t.Parallel()
 	g := startGroup(t)
-	before := state(1)
+	before := newState(1)
 	before.Members = slices.Clone(g.members)
-	g.wantEverywhere(before, g.save(before))
+	g.expectStateOnAllNodes(before, g.save(before))
 	for i, m := range g.members {
 		g.stop(m.ID)
 		g.members[i].Host = "127.0.0.2"
@@ -33,18 +34,18 @@ func TestReaddress_allNodesMove(t *testing.T) {
 			t.Errorf("%s remembers %v, want %v", m.ID, got, before.Members)
 		}
 	}
-	after := state(2)
+	after := newState(2)
 	after.Members = g.members
-	g.wantEverywhere(after, g.save(after))
+	g.expectStateOnAllNodes(after, g.save(after))
 	for _, m := range g.members {
-		if len(g.leader().Readdressed()) == 0 {
-			t.Fatalf("the way to %s is forgotten before the group knows it", m.ID)
+		if len(g.awaitLeader().Readdressed()) == 0 {
+			t.Fatalf("the address override of %s was dropped before Raft committed the address", m.ID)
 		}
-		g.change(failover.GroupMove, failover.Server{ID: m.ID, Addr: m.RaftAddr()})
+		g.changeGroup(failover.GroupMove, failover.Server{ID: m.ID, Addr: m.RaftAddr()})
 	}
 	for _, n := range g.nodes {
 		eventually(t, "end of the detours", func() bool { return len(n.Readdressed()) == 0 })
-		g.wantVoters(n, "n1", "n2", "n3")
+		g.awaitVoters(n, "n1", "n2", "n3")
 	}
-	g.wantEverywhere(state(3), g.save(state(3)))
+	g.expectStateOnAllNodes(newState(3), g.save(newState(3)))
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/xpd-platform/xpd/failover"
 )
 
-// Whatever a proposer did to the lists, every node gets what it proposed.
+// Every node ends up with the proposed state, however the proposer changed the lists in the state.
 func TestFSM_appliesChanges(t *testing.T) {
 	t.Parallel()
 	seed := rand.Uint64()
@@ -57,7 +57,7 @@ func TestFSM_appliesChanges(t *testing.T) {
 	}
 }
 
-// A log that was written before entries had changes is read as it was meant.
+// Older releases wrote the whole state in each log entry. Such entries can still be applied.
 func TestFSM_readsWholeStates(t *testing.T) {
 	t.Parallel()
 	want := failover.State{SystemID: "c", History: []failover.Event{{Epoch: 1}}, Epochs: []failover.Epoch{{Epoch: 1}}}
@@ -74,8 +74,7 @@ func TestFSM_readsWholeStates(t *testing.T) {
 	}
 }
 
-// BenchmarkSave is what each entry costs the processor of each node once the history
-// is full, without disk and network.
+// BenchmarkSave measures the CPU time of one log entry with a full history, without disk and network.
 func BenchmarkSave(b *testing.B) {
 	var st failover.State
 	at := time.Now().UTC().Round(0)

@@ -47,8 +47,7 @@ func TestGates(t *testing.T) {
 	})
 }
 
-// A peer that was removed while it is away holds nothing back: neither what waits for it
-// at that moment nor the attempts that Raft makes afterwards.
+// Removing an unreachable peer releases both the waiting replication and Raft's later attempts.
 func TestGates_forget(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -58,14 +57,14 @@ func TestGates_forget(t *testing.T) {
 		ended := make(chan struct{})
 		go func() {
 			defer close(ended)
-			g.await(id, term)         // held back
-			g.record(id, term, false) // the attempt failed
-			g.await(id, term)         // the last one, at a peer that is none
+			g.await(id, term)         // This call blocks.
+			g.record(id, term, false) // The attempt failed.
+			g.await(id, term)         // Raft makes a last attempt after the removal.
 		}()
 		synctest.Wait()
 		select {
 		case <-ended:
-			t.Fatal("replication to a peer that is away was not held back")
+			t.Fatal("replication to a peer that is unreachable was not blocked")
 		default:
 		}
 		g.forget(id)
@@ -74,10 +73,10 @@ func TestGates_forget(t *testing.T) {
 		case <-ended:
 		default:
 			g.release()
-			t.Fatal("replication to a peer that was removed is held back")
+			t.Fatal("replication to a peer that was removed is blocked")
 		}
 
-		// Added again, and there, it is a peer like any other.
+		// After the peer is added again and reached, its gate works as before.
 		g.record(id, term, true)
 		g.record(id, term, false)
 		held := make(chan struct{})
@@ -85,7 +84,7 @@ func TestGates_forget(t *testing.T) {
 		synctest.Wait()
 		select {
 		case <-held:
-			t.Error("replication to a peer that was added again is not held back")
+			t.Error("replication to a peer that was added again is not blocked")
 		default:
 		}
 		g.release()

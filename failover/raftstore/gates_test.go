@@ -14,34 +14,34 @@ import (
 	"github.com/xpd-platform/xpd/internal/pgtest"
 )
 
-// A peer that is away is not replicated to before a heartbeat found it.
+// Replication to an unreachable peer waits until a heartbeat succeeds.
 func TestGatedTransport(t *testing.T) {
 	t.Parallel()
-	peer := raft.ServerAddress(fmt.Sprintf("127.0.0.1:%d", pgtest.FreePorts(t, 1)[0])) // nobody is there now
+	peer := raft.ServerAddress(fmt.Sprintf("127.0.0.1:%d", pgtest.FreePorts(t, 1)[0])) // Nothing listens on this port yet.
 
-	p := gatedTransport{gates: newGates(), disk: newDiskMonitor(), NetworkTransport: serve(listen(t, "127.0.0.1:0"))}
+	p := gatedTransport{gates: newGates(), disk: newDiskMonitor(), NetworkTransport: newTestTransport(listen(t, "127.0.0.1:0"))}
 	defer p.Close()
-	append1 := func(a raft.AppendEntriesRequest) error {
+	appendEntries := func(a raft.AppendEntriesRequest) error {
 		a.RPCHeader = raft.RPCHeader{ProtocolVersion: 3, ID: []byte("n1"), Addr: []byte("here")}
 		a.Term = 1
 		return p.AppendEntries("n2", peer, &a, &raft.AppendEntriesResponse{})
 	}
 	entries := raft.AppendEntriesRequest{PrevLogEntry: 1, PrevLogTerm: 1, LeaderCommitIndex: 1}
-	if err := append1(entries); err == nil {
-		t.Fatal("replicated to a peer that is away")
+	if err := appendEntries(entries); err == nil {
+		t.Fatal("replicated to an unreachable peer")
 	}
 	held := make(chan error, 1)
-	go func() { held <- append1(entries) }()
-	if err := append1(raft.AppendEntriesRequest{}); err == nil {
-		t.Fatal("a heartbeat reached a peer that is away")
+	go func() { held <- appendEntries(entries) }()
+	if err := appendEntries(raft.AppendEntriesRequest{}); err == nil {
+		t.Fatal("a heartbeat reached an unreachable peer")
 	}
 	select {
 	case err := <-held:
-		t.Fatalf("replication to a peer that is away ended: %v", err)
-	case <-time.After(50 * time.Millisecond): // long enough to be refused
+		t.Fatalf("replication to an unreachable peer ended: %v", err)
+	case <-time.After(50 * time.Millisecond): // An attempt that is not blocked would fail within this time.
 	}
 
-	back := serve(listen(t, string(peer)))
+	back := newTestTransport(listen(t, string(peer)))
 	defer back.Close()
 	ctx := t.Context()
 	go func() {
@@ -55,11 +55,11 @@ func TestGatedTransport(t *testing.T) {
 		}
 	}()
 	for {
-		err := append1(raft.AppendEntriesRequest{})
+		err := appendEntries(raft.AppendEntriesRequest{})
 		if err == nil {
 			break
 		}
-		if !errors.Is(err, os.ErrDeadlineExceeded) { // a busy machine may take longer than Raft waits
+		if !errors.Is(err, os.ErrDeadlineExceeded) { // A busy machine can exceed the RPC timeout.
 			t.Fatalf("heartbeat to a peer that is back = %v", err)
 		}
 	}
@@ -77,15 +77,15 @@ func listen(t *testing.T, addr string) net.Listener {
 	return l
 }
 
-func serve(l net.Listener) *raft.NetworkTransport {
+func newTestTransport(l net.Listener) *raft.NetworkTransport {
 	return newTransport(newStreamLayer(l, l.Addr().String(), nil, nil), hclog.NewNullLogger())
 }
 
-// Replication in a pipeline can wait for ever, see newTransport.
+// Pipelined replication can block forever; see newTransport.
 func TestTransport_hasNoPipeline(t *testing.T) {
 	t.Parallel()
 	l := listen(t, "127.0.0.1:0")
-	p := gatedTransport{gates: newGates(), disk: newDiskMonitor(), NetworkTransport: serve(l)}
+	p := gatedTransport{gates: newGates(), disk: newDiskMonitor(), NetworkTransport: newTestTransport(l)}
 	defer p.Close()
 	pipeline, err := p.AppendEntriesPipeline("n2", raft.ServerAddress(l.Addr().String()))
 	if !errors.Is(err, raft.ErrPipelineReplicationNotSupported) {
@@ -93,7 +93,7 @@ func TestTransport_hasNoPipeline(t *testing.T) {
 	}
 }
 
-// A peer that keeps its connection must not keep a goroutine here.
+// Close also closes inbound connections, so that a peer cannot keep a goroutine running.
 func TestTransport_closesInboundConnections(t *testing.T) {
 	t.Parallel()
 	l := listen(t, "127.0.0.1:0")

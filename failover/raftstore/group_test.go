@@ -13,8 +13,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// join starts a store that belongs to no group yet.
-func (g *group) join(id pgcluster.NodeID) failover.Server {
+// startJoiningNode starts a store that belongs to no group yet.
+func (g *group) startJoiningNode(id pgcluster.NodeID) failover.Server {
 	g.t.Helper()
 	m := pgcluster.Member{ID: id, Host: "127.0.0.1", RaftPort: pgtest.FreePorts(g.t, 1)[0]}
 	g.members = append(g.members, m)
@@ -23,8 +23,8 @@ func (g *group) join(id pgcluster.NodeID) failover.Server {
 	return failover.Server{ID: id, Addr: m.RaftAddr()}
 }
 
-// change has the leader take the step twice: the second time it must change nothing.
-func (g *group) change(step failover.GroupStep, s failover.Server) {
+// changeGroup applies a group change twice on the leader, which checks that the change is idempotent.
+func (g *group) changeGroup(step failover.GroupStep, s failover.Server) {
 	g.t.Helper()
 	for range 2 {
 		g.onLeader(func(l *node) error {
@@ -33,8 +33,8 @@ func (g *group) change(step failover.GroupStep, s failover.Server) {
 	}
 }
 
-// wantVoters waits until node n knows of these voters and no others.
-func (g *group) wantVoters(n *node, want ...pgcluster.NodeID) {
+// awaitVoters waits until node n knows exactly the given voters.
+func (g *group) awaitVoters(n *node, want ...pgcluster.NodeID) {
 	g.t.Helper()
 	eventually(g.t, "group of the voters wanted", func() bool {
 		var got []pgcluster.NodeID
@@ -51,42 +51,42 @@ func (g *group) wantVoters(n *node, want ...pgcluster.NodeID) {
 func TestStore_groupGrowsAndShrinks(t *testing.T) {
 	t.Parallel()
 	g := startGroup(t)
-	g.save(state(1))
-	n4 := g.join("n4")
+	g.save(newState(1))
+	n4 := g.startJoiningNode("n4")
 	if !g.nodes["n4"].Fresh() {
 		t.Error("Fresh() of a node that joins = false")
 	}
-	g.change(failover.GroupAdd, n4)
-	g.wantEverywhere(state(2), g.save(state(2))) // it follows the log before it votes
-	g.wantVoters(g.leader(), "n1", "n2", "n3")
-	g.change(failover.GroupPromote, n4)
-	g.wantVoters(g.nodes["n4"], "n1", "n2", "n3", "n4")
+	g.changeGroup(failover.GroupAdd, n4)
+	g.expectStateOnAllNodes(newState(2), g.save(newState(2))) // n4 replicates the log before it becomes a voter.
+	g.awaitVoters(g.awaitLeader(), "n1", "n2", "n3")
+	g.changeGroup(failover.GroupPromote, n4)
+	g.awaitVoters(g.nodes["n4"], "n1", "n2", "n3", "n4")
 
 	for _, id := range []pgcluster.NodeID{"n1", "n2"} {
 		eventually(t, "another leader", func() bool {
-			l := g.leader()
-			return g.id(l) != id || l.TransferLeadership(t.Context(), "n4") == nil
+			l := g.awaitLeader()
+			return g.idOf(l) != id || l.TransferLeadership(t.Context(), "n4") == nil
 		})
-		g.change(failover.GroupRemove, failover.Server{ID: id})
+		g.changeGroup(failover.GroupRemove, failover.Server{ID: id})
 		g.stop(id)
 	}
-	g.wantVoters(g.leader(), "n3", "n4")
-	g.wantEverywhere(state(3), g.save(state(3))) // commits need the two that are left only
+	g.awaitVoters(g.awaitLeader(), "n3", "n4")
+	g.expectStateOnAllNodes(newState(3), g.save(newState(3))) // The two remaining nodes are enough to commit.
 
 	g.stop("n4")
 	g.start("n4")
 	if g.nodes["n4"].Fresh() {
 		t.Error("Fresh() of a node that has joined before = true")
 	}
-	g.wantEverywhere(state(4), g.save(state(4)))
+	g.expectStateOnAllNodes(newState(4), g.save(newState(4)))
 }
 
-// Two of three nodes are lost for good: the last one goes on as a group of its own,
-// knows what was agreed on, and takes in others.
+// Two of three nodes are lost permanently. The survivor continues as a group of one, keeps the committed state and can
+// add new members.
 func TestRecover_lastSurvivor(t *testing.T) {
 	t.Parallel()
 	g := startGroup(t)
-	g.wantEverywhere(state(1), g.save(state(1)))
+	g.expectStateOnAllNodes(newState(1), g.save(newState(1)))
 	for _, m := range g.members {
 		g.stop(m.ID)
 	}
@@ -96,20 +96,20 @@ func TestRecover_lastSurvivor(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff(state(1), before.State); diff != "" || before.Index == 0 || before.Term == 0 {
+	if diff := cmp.Diff(newState(1), before.State); diff != "" || before.Index == 0 || before.Term == 0 {
 		t.Errorf("Inspect() = index %d, term %d (-want +got):\n%s", before.Index, before.Term, diff)
 	}
 	if err := raftstore.Recover("n1", dir, g.members, slog.New(slog.DiscardHandler)); err != nil {
 		t.Fatal(err)
 	}
 	g.start("n1")
-	g.wantEverywhere(state(2), g.save(state(2)))
-	g.wantVoters(g.nodes["n1"], "n1")
+	g.expectStateOnAllNodes(newState(2), g.save(newState(2)))
+	g.awaitVoters(g.nodes["n1"], "n1")
 
-	n4 := g.join("n4")
-	g.change(failover.GroupAdd, n4)
-	g.change(failover.GroupPromote, n4)
-	g.wantEverywhere(state(3), g.save(state(3)))
+	n4 := g.startJoiningNode("n4")
+	g.changeGroup(failover.GroupAdd, n4)
+	g.changeGroup(failover.GroupPromote, n4)
+	g.expectStateOnAllNodes(newState(3), g.save(newState(3)))
 }
 
 func TestRecover_refuses(t *testing.T) {

@@ -10,13 +10,15 @@ import (
 	"testing"
 )
 
-// at is one end of a pipe that says where the other one is.
-type at struct {
+// connFrom is a connection with a fake remote address.
+type connFrom struct {
 	net.Conn
 	from string
 }
 
-func (a at) RemoteAddr() net.Addr { return net.TCPAddrFromAddrPort(netip.MustParseAddrPort(a.from)) }
+func (a connFrom) RemoteAddr() net.Addr {
+	return net.TCPAddrFromAddrPort(netip.MustParseAddrPort(a.from))
+}
 
 func TestHandshakes_areBounded(t *testing.T) {
 	t.Parallel()
@@ -24,9 +26,9 @@ func TestHandshakes_areBounded(t *testing.T) {
 	enter := func(from string) (outside net.Conn, inside *pendingConn) {
 		outside, server := net.Pipe()
 		t.Cleanup(func() { _ = outside.Close() })
-		return outside, l.add(at{server, from}, &TLS{Server: &tls.Config{}})
+		return outside, l.add(connFrom{server, from}, &TLS{Server: &tls.Config{}})
 	}
-	_, node := enter("192.0.2.1:1") // is the oldest, but comes alone
+	_, node := enter("192.0.2.1:1") // This connection is the oldest, but the only one from its source.
 	inside := []*pendingConn{node}
 	var first net.Conn
 	for i := range maxHandshakes {
@@ -44,7 +46,7 @@ func TestHandshakes_areBounded(t *testing.T) {
 		t.Errorf("the oldest connection of the source with the most: Read() = %v, want EOF", err)
 	}
 	if len(l.waiting) != maxHandshakes || l.waiting[0] != node {
-		t.Errorf("%d connections wait, want %d, the one that came alone among them", len(l.waiting), maxHandshakes)
+		t.Errorf("%d connections wait, want %d, including the only connection from 192.0.2.1", len(l.waiting), maxHandshakes)
 	}
 	for _, g := range inside {
 		_ = g.Close()
@@ -59,7 +61,7 @@ func TestSourceOf(t *testing.T) {
 	for from, want := range map[string]string{
 		"192.0.2.1:9": "192.0.2.1", "[::ffff:192.0.2.1]:9": "192.0.2.1", "[2001:db8::1]:9": "2001:db8::/64", "[2001:db8::2%eth0]:9": "2001:db8::/64",
 	} {
-		if got := sourceOf(at{from: from}); got != want {
+		if got := sourceOf(connFrom{from: from}); got != want {
 			t.Errorf("sourceOf(%s) = %q, want %q", from, got, want)
 		}
 	}

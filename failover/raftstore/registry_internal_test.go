@@ -28,7 +28,7 @@ func TestFSM_keepsRegistryAcrossEntriesOfOlderNodes(t *testing.T) {
 			t.Fatal(err)
 		}
 		if r := f.registry.Load(); r == nil || r.Tokens[0].Hash != hash {
-			t.Fatalf("after %s the roster is %+v", entry, r)
+			t.Fatalf("after %s the token registry is %+v", entry, r)
 		}
 	}
 	first := newCommand(f.current(), failover.State{Roster: &pgcluster.Roster{Tokens: []pgcluster.Admission{{Hash: hash}}}})
@@ -39,7 +39,7 @@ func TestFSM_keepsRegistryAcrossEntriesOfOlderNodes(t *testing.T) {
 	next := f.current().State
 	next.Ops++
 	if entry := encode(newCommand(f.current(), next)); strings.Contains(entry+encode(next), hash) {
-		t.Errorf("the roster is in the state's JSON, or in an entry that leaves it alone: %s", entry)
+		t.Errorf("the token registry is in the state's JSON, or in an entry that does not change the registry: %s", entry)
 	}
 	apply(2, `{"kind":2,"base":1,"state":{"ops":2}}`)
 	apply(3, `{"kind":1,"base":2,"state":{"ops":3}}`)

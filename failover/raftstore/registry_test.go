@@ -6,14 +6,15 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// A node that starts alone has its last roster, whether that is in a snapshot or in the log after it.
+// A node that starts without a majority has its latest token registry, from either the snapshot or the log after the
+// snapshot.
 func TestStore_Roster_isKnownWithoutMajority(t *testing.T) {
 	t.Parallel()
 	g := startGroup(t)
 	for version := range uint64(2) {
-		st := state(version + 1)
+		st := newState(version + 1)
 		st.Roster = &pgcluster.Roster{Version: version + 1}
-		g.wantEverywhere(st, g.save(st))
+		g.expectStateOnAllNodes(st, g.save(st))
 		if err := g.nodes[[]pgcluster.NodeID{"n1", "n2"}[version]].Snapshot(); err != nil {
 			t.Fatal(err)
 		}

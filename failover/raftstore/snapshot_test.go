@@ -6,11 +6,11 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// A node that starts alone hears from nobody which entries of its log count.
+// Without a leader, a starting node cannot know which log entries are committed, but it applies its snapshot.
 func TestStore_Snapshot_isAppliedWithoutLeader(t *testing.T) {
 	t.Parallel()
 	g := startGroup(t)
-	g.wantEverywhere(state(1), g.save(state(1)))
+	g.expectStateOnAllNodes(newState(1), g.save(newState(1)))
 	if err := g.nodes["n1"].Snapshot(); err != nil {
 		t.Fatal(err)
 	}
@@ -19,7 +19,7 @@ func TestStore_Snapshot_isAppliedWithoutLeader(t *testing.T) {
 	}
 	g.start("n1")
 	got, _ := g.nodes["n1"].State()
-	if diff := cmp.Diff(state(1), got); diff != "" {
+	if diff := cmp.Diff(newState(1), got); diff != "" {
 		t.Errorf("state at the start (-want +got):\n%s", diff)
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/xpd-platform/xpd/failover"
 )
 
-// slowLog stores until it is let go.
+// slowLog blocks each write until the test sends on stored.
 type slowLog struct {
 	raft.LogStore
 	stored chan struct{}
@@ -28,12 +28,12 @@ func TestGatedTransport_stopsHeartbeatsWhileDiskStalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDiskMonitor()
 		log := monitoredLog{slowLog{stored: make(chan struct{})}, d}
-		// There is no transport below: what is sent panics.
+		// There is no underlying transport, so a request that gets through panics.
 		p := gatedTransport{gates: newGates(), disk: d}
 		send := func() error {
 			return p.AppendEntries("n2", "", &raft.AppendEntriesRequest{}, &raft.AppendEntriesResponse{})
 		}
-		time.Sleep(time.Minute) // an idle disk does not stall
+		time.Sleep(time.Minute) // Idle time does not count as a stall.
 		ended := make(chan error, 1)
 		go func() { ended <- log.StoreLogs(nil) }()
 		time.Sleep(diskStallTimeout - time.Millisecond)
@@ -49,12 +49,12 @@ func TestGatedTransport_stopsHeartbeatsWhileDiskStalls(t *testing.T) {
 			t.Fatal(err)
 		}
 		if d.isStalled() {
-			t.Error("a disk that is well again counts as stalled")
+			t.Error("a recovered disk counts as stalled")
 		}
 	})
 }
 
-// fullLog has no room.
+// fullLog fails each write with err.
 type fullLog struct {
 	raft.LogStore
 	err error
@@ -62,17 +62,18 @@ type fullLog struct {
 
 func (l *fullLog) StoreLogs([]*raft.Log) error { return l.err }
 
-// done is a future that has its result.
-type done struct{ err error }
+// completedFuture is a Raft future whose result is already known.
+type completedFuture struct{ err error }
 
-func (d done) Error() error { return d.err }
+func (d completedFuture) Error() error { return d.err }
 
-// A disk that reports an error may have the entry all the same, and it may win an election.
+// A write that fails may still have reached the disk. The node can later win an election and commit the entry, so the
+// outcome is uncertain.
 func TestAwaitFuture_refusedEntryIsUncertain(t *testing.T) {
 	t.Parallel()
 	refused := monitoredLog{&fullLog{err: syscall.EIO}, newDiskMonitor()}.StoreLogs(nil)
-	if err := awaitFuture(t.Context(), done{refused}); !errors.Is(err, failover.ErrUncertain) || !errors.Is(err, syscall.EIO) {
-		t.Errorf("wait() = %v, want it uncertain, and why", err)
+	if err := awaitFuture(t.Context(), completedFuture{refused}); !errors.Is(err, failover.ErrUncertain) || !errors.Is(err, syscall.EIO) {
+		t.Errorf("awaitFuture() = %v, want ErrUncertain and the cause", err)
 	}
 }
 
@@ -82,9 +83,9 @@ func TestGatedTransport_skipsElectionsWhileDiskIsFull(t *testing.T) {
 		d := newDiskMonitor()
 		full := &fullLog{err: syscall.ENOSPC}
 		log := monitoredLog{full, d}
-		p := gatedTransport{gates: newGates(), disk: d} // without a transport: what is sent panics
+		p := gatedTransport{gates: newGates(), disk: d} // There is no underlying transport, so a request that gets through panics.
 		if d.recentlyFailed() {
-			t.Error("a disk that was never asked refuses")
+			t.Error("an unused disk counts as failed")
 		}
 		for range 2 {
 			if err := log.StoreLogs(nil); !errors.Is(err, syscall.ENOSPC) {
@@ -107,7 +108,7 @@ func TestGatedTransport_skipsElectionsWhileDiskIsFull(t *testing.T) {
 			t.Fatal(err)
 		}
 		if d.recentlyFailed() {
-			t.Error("a disk that has room again counts as refusing")
+			t.Error("a disk that has free space again counts as failed")
 		}
 	})
 }

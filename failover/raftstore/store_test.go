@@ -20,7 +20,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// node is one member of a group, as if in a process of its own.
+// node is one member of a group, which can be stopped like a separate process.
 type node struct {
 	*raftstore.Store
 	stop func()
@@ -37,7 +37,7 @@ type group struct {
 	log func(pgcluster.NodeID) *slog.Logger
 }
 
-// startGroup starts three stores on loopback, each with its own folder.
+// startGroup starts three stores on loopback, each with its own directory.
 func startGroup(t *testing.T, change ...func(*group)) *group {
 	t.Helper()
 	g := &group{t: t, dirs: map[pgcluster.NodeID]string{}, joining: map[pgcluster.NodeID]bool{}, nodes: map[pgcluster.NodeID]*node{}}
@@ -93,8 +93,8 @@ func (g *group) stop(id pgcluster.NodeID) {
 	delete(g.nodes, id)
 }
 
-// leader waits for a node that can commit.
-func (g *group) leader() *node {
+// awaitLeader waits for a node that can commit, and returns it.
+func (g *group) awaitLeader() *node {
 	g.t.Helper()
 	var found *node
 	eventually(g.t, "a leader", func() bool {
@@ -109,7 +109,7 @@ func (g *group) leader() *node {
 	return found
 }
 
-func (g *group) id(n *node) pgcluster.NodeID {
+func (g *group) idOf(n *node) pgcluster.NodeID {
 	for id, o := range g.nodes {
 		if o == n {
 			return id
@@ -119,14 +119,14 @@ func (g *group) id(n *node) pgcluster.NodeID {
 	return ""
 }
 
-// eventualPatience is for what takes a moment where nothing else runs.
-const eventualPatience = time.Minute
+// waitTimeout is generous, because the tests can run on a busy machine.
+const waitTimeout = time.Minute
 
-// eventually polls until ok or fails the test; it is for conditions that no
-// event announces.
+// eventually polls until ok returns true, and fails the test after waitTimeout. It is for conditions that have no
+// notification.
 func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), eventualPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
@@ -139,7 +139,7 @@ func eventually(t *testing.T, what string, ok func() bool) {
 	}
 }
 
-func state(ops uint64) failover.State {
+func newState(ops uint64) failover.State {
 	return failover.State{
 		Members:  []pgcluster.Member{{ID: "n1", Host: "127.0.0.1"}},
 		SystemID: "7", Ops: ops, Floor: pgcluster.Position{Timeline: 3, LSN: 0x16_B374D848},
@@ -147,12 +147,12 @@ func state(ops uint64) failover.State {
 	}
 }
 
-// onLeader has the leader do f. Where it lost the leadership meanwhile, which a machine
-// that does much else may bring about, the next one does it again.
+// onLeader runs f on the leader. If the leadership changes meanwhile, as can happen on a busy machine, f runs again on
+// the new leader.
 func (g *group) onLeader(f func(l *node) error) {
 	g.t.Helper()
 	eventually(g.t, "leader that stays one", func() bool {
-		err := f(g.leader())
+		err := f(g.awaitLeader())
 		if errors.Is(err, failover.ErrNotLeader) || errors.Is(err, failover.ErrUncertain) {
 			return false
 		}
@@ -174,10 +174,10 @@ func (g *group) save(st failover.State) (index uint64) {
 	return index
 }
 
-// wantEverywhere waits until every node applied index and compares the states.
-func (g *group) wantEverywhere(want failover.State, index uint64) {
+// expectStateOnAllNodes waits until every node has applied index, and compares each node's state with want.
+func (g *group) expectStateOnAllNodes(want failover.State, index uint64) {
 	g.t.Helper()
-	ctx, cancel := context.WithTimeout(g.t.Context(), eventualPatience)
+	ctx, cancel := context.WithTimeout(g.t.Context(), waitTimeout)
 	defer cancel()
 	for id, n := range g.nodes {
 		got, at := n.State()
@@ -204,7 +204,7 @@ func TestStore_savesOnEveryNode(t *testing.T) {
 	g.onLeader(func(l *node) (err error) {
 		_, base := l.State()
 		before := l.Changed(base)
-		if index, err = l.Save(t.Context(), base, state(1)); err != nil {
+		if index, err = l.Save(t.Context(), base, newState(1)); err != nil {
 			return err
 		}
 		select {
@@ -214,17 +214,17 @@ func TestStore_savesOnEveryNode(t *testing.T) {
 		}
 		return nil
 	})
-	g.wantEverywhere(state(1), index)
-	if _, err := g.leader().Save(t.Context(), 0, state(2)); !errors.Is(err, failover.ErrStale) {
+	g.expectStateOnAllNodes(newState(1), index)
+	if _, err := g.awaitLeader().Save(t.Context(), 0, newState(2)); !errors.Is(err, failover.ErrStale) {
 		t.Errorf("Save() on an old base = %v, want ErrStale", err)
 	}
 }
 
-// The leader is known everywhere, and no other node does what takes a leader.
+// Every node knows the leader, and followers reject the calls that only a leader may make.
 func TestStore_followersRefuse(t *testing.T) {
 	t.Parallel()
 	g := startGroup(t)
-	g.wantEverywhere(state(1), g.save(state(1)))
+	g.expectStateOnAllNodes(newState(1), g.save(newState(1)))
 	g.onLeader(func(l *node) error {
 		term, err := l.Barrier(t.Context())
 		if err != nil {
@@ -232,20 +232,20 @@ func TestStore_followersRefuse(t *testing.T) {
 		}
 		var wrong []string
 		for id, n := range g.nodes {
-			if got, want := n.Leader(), g.id(l); got != want {
+			if got, want := n.Leader(), g.idOf(l); got != want {
 				wrong = append(wrong, fmt.Sprintf("Leader() on %s = %q, want %q", id, got, want))
 			}
 			_, index := n.State()
-			_, saved := n.Save(t.Context(), index, state(1))
+			_, saved := n.Save(t.Context(), index, newState(1))
 			_, passed := n.Barrier(t.Context())
 			for what, err := range map[string]error{"Save": saved, "Verify": n.Verify(t.Context()), "Barrier": passed} {
 				if (err == nil) != (n == l) || err != nil && !errors.Is(err, failover.ErrNotLeader) {
-					wrong = append(wrong, fmt.Sprintf("%s() on %s = %v, and %s leads", what, id, err, g.id(l)))
+					wrong = append(wrong, fmt.Sprintf("%s() on %s = %v, and %s leads", what, id, err, g.idOf(l)))
 				}
 			}
 		}
 		if after, err := l.Barrier(t.Context()); err != nil || after != term || slices.ContainsFunc(slices.Collect(maps.Values(g.nodes)), func(n *node) bool { return n.Leader() == "" }) {
-			return failover.ErrNotLeader // it was not the leader all the time
+			return failover.ErrNotLeader // The leadership changed during the checks, so retry.
 		}
 		for _, w := range wrong {
 			t.Error(w)
@@ -254,7 +254,7 @@ func TestStore_followersRefuse(t *testing.T) {
 	})
 }
 
-// Two proposers decide on the same state: exactly one may win.
+// Of several concurrent saves that are based on the same state, exactly one succeeds.
 func TestStore_oneOfRacingSavesWins(t *testing.T) {
 	t.Parallel()
 	g := startGroup(t)
@@ -263,7 +263,7 @@ func TestStore_oneOfRacingSavesWins(t *testing.T) {
 		var wg sync.WaitGroup
 		errs := make([]error, 8)
 		for i := range errs {
-			wg.Go(func() { _, errs[i] = l.Save(t.Context(), base, state(uint64(i))) })
+			wg.Go(func() { _, errs[i] = l.Save(t.Context(), base, newState(uint64(i))) })
 		}
 		wg.Wait()
 		won := 0
@@ -285,71 +285,71 @@ func TestStore_oneOfRacingSavesWins(t *testing.T) {
 func TestStore_restartKeepsTheState(t *testing.T) {
 	t.Parallel()
 	g := startGroup(t)
-	index := g.save(state(1))
-	g.wantEverywhere(state(1), index)
+	index := g.save(newState(1))
+	g.expectStateOnAllNodes(newState(1), index)
 	for _, m := range g.members {
 		g.stop(m.ID)
 	}
 	for _, m := range g.members {
 		g.start(m.ID)
 	}
-	g.leader()
-	g.wantEverywhere(state(1), index)
-	g.wantEverywhere(state(2), g.save(state(2)))
+	g.awaitLeader()
+	g.expectStateOnAllNodes(newState(1), index)
+	g.expectStateOnAllNodes(newState(2), g.save(newState(2)))
 }
 
-// A node that was away long enough for its entries to be gone gets the snapshot.
+// A node that was down while the log was compacted catches up from the snapshot.
 func TestStore_catchesUpFromSnapshot(t *testing.T) {
 	t.Parallel()
 	g := startGroup(t)
-	index := g.save(state(0))
-	g.wantEverywhere(state(0), index)
-	l := g.leader()
+	index := g.save(newState(0))
+	g.expectStateOnAllNodes(newState(0), index)
+	l := g.awaitLeader()
 	away := g.members[0].ID
-	if g.id(l) == away {
+	if g.idOf(l) == away {
 		away = g.members[1].ID
 	}
 	g.stop(away)
 	saved := uint64(0)
 	g.onLeader(func(l *node) (err error) {
 		for _, index = l.State(); saved < 300; saved++ {
-			if index, err = l.Save(t.Context(), index, state(saved)); err != nil {
+			if index, err = l.Save(t.Context(), index, newState(saved)); err != nil {
 				return err
 			}
 		}
 		return l.Snapshot()
 	})
 	g.start(away)
-	g.wantEverywhere(state(299), index)
+	g.expectStateOnAllNodes(newState(299), index)
 }
 
 func TestStore_handsLeadershipOver(t *testing.T) {
 	t.Parallel()
 	g := startGroup(t)
-	g.save(state(1))
+	g.save(newState(1))
 	g.onLeader(func(old *node) error {
 		term, err := old.Barrier(t.Context())
 		if err != nil {
 			return err
 		}
 		to := g.members[0].ID
-		if g.id(old) == to {
+		if g.idOf(old) == to {
 			to = g.members[1].ID
 		}
 		next := g.nodes[to]
 		if err := old.TransferLeadership(t.Context(), to); err != nil {
 			t.Logf("TransferLeadership() = %v", err)
-			return failover.ErrNotLeader // the machine was too slow for it, or it is not done at all
+			return failover.ErrNotLeader // The transfer timed out or failed, so retry.
 		}
 		newTerm, err := next.Barrier(t.Context())
 		if err != nil {
 			return err
 		}
-		leads, led := lastOf(t, next.LeaderCh()), lastOf(t, old.LeaderCh())
+		leads, led := receiveLeadership(t, next.LeaderCh()), receiveLeadership(t, old.LeaderCh())
 		_, index := old.State()
-		_, saved := old.Save(t.Context(), index, state(1))
+		_, saved := old.Save(t.Context(), index, newState(1))
 		if again, err := next.Barrier(t.Context()); err != nil || again != newTerm {
-			return failover.ErrNotLeader // others have taken over since
+			return failover.ErrNotLeader // The leadership has changed again, so retry.
 		}
 		if newTerm <= term || !leads || led || !errors.Is(saved, failover.ErrNotLeader) {
 			t.Errorf("the leader of term %d, by its channel %t, handed over to that of term %d, by its channel %t, and then Save() = %v",
@@ -357,27 +357,27 @@ func TestStore_handsLeadershipOver(t *testing.T) {
 		}
 		return nil
 	})
-	g.wantEverywhere(state(3), g.save(state(3)))
+	g.expectStateOnAllNodes(newState(3), g.save(newState(3)))
 }
 
-// A leader that lost its majority must not seem to save.
+// A leader that has lost its majority must not report a successful save.
 func TestStore_leaderWithoutMajority(t *testing.T) {
 	t.Parallel()
 	g := startGroup(t)
 	eventually(t, "leader that notices by a Save", func() bool {
-		index := g.save(state(1))
-		l := g.leader()
+		index := g.save(newState(1))
+		l := g.awaitLeader()
 		for _, m := range g.members {
-			if m.ID != g.id(l) {
+			if m.ID != g.idOf(l) {
 				g.stop(m.ID)
 				defer g.start(m.ID)
 			}
 		}
-		// It fails as soon as the leader gives up, or by then: a Save may be the first to notice.
+		// Verify fails at the latest when the leader steps down. A Save may detect the loss first.
 		verified := make(chan error, 1)
 		go func() {
 			err := l.Verify(t.Context())
-			if err == nil { // an answer from before the others stopped may count once
+			if err == nil { // A response from before the followers stopped can count once.
 				err = l.Verify(t.Context())
 			}
 			verified <- err
@@ -387,18 +387,18 @@ func TestStore_leaderWithoutMajority(t *testing.T) {
 				t.Error("Verify() without a majority = nil")
 			}
 		}()
-		_, first := l.Save(t.Context(), index, state(2))
-		_, second := l.Save(t.Context(), index, state(2))
+		_, first := l.Save(t.Context(), index, newState(2))
+		_, second := l.Save(t.Context(), index, newState(2))
 		if !errors.Is(second, failover.ErrNotLeader) {
 			t.Errorf("Save() after the lease = %v, want ErrNotLeader", second)
 		}
-		if got, _ := l.State(); !cmp.Equal(got, state(1)) {
+		if got, _ := l.State(); !cmp.Equal(got, newState(1)) {
 			t.Errorf("State() = %+v, want the one before", got)
 		}
 		if first == nil {
 			t.Error("Save() without a majority = nil")
 		}
-		// On a busy machine the lease may be over before: then it is tried again.
+		// On a busy machine, the leader can step down before the first Save. The test then retries.
 		return errors.Is(first, failover.ErrUncertain)
 	})
 }
@@ -415,13 +415,13 @@ func TestOpen_refusesDirectoryInUse(t *testing.T) {
 	}
 }
 
-func lastOf(t *testing.T, ch <-chan bool) bool {
+func receiveLeadership(t *testing.T, ch <-chan bool) bool {
 	t.Helper()
 	select {
 	case v := <-ch:
 		return v
-	case <-time.After(eventualPatience):
-		t.Fatal("LeaderCh() says nothing")
+	case <-time.After(waitTimeout):
+		t.Fatal("LeaderCh() delivered no value")
 		return false
 	}
 }

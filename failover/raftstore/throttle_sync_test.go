@@ -19,7 +19,7 @@ func TestIdleThrottle(t *testing.T) {
 	uncommitted := with(func(a *raft.AppendEntriesRequest) { a.LeaderCommitIndex = 6 })
 	for name, tt := range map[string]struct {
 		told, next raft.AppendEntriesRequest
-		meanwhile  func(*idleThrottle) // if set, before the request and again while it waits
+		meanwhile  func(*idleThrottle) // If set, runs while the first request waits and before the second is sent.
 		held       bool
 	}{
 		"nothing new":            {told: same, next: same, held: true},

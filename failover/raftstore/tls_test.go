@@ -23,7 +23,7 @@ import (
 
 var nodeIDs = []pgcluster.NodeID{"n1", "n2", "n3"}
 
-// makeCerts makes or renews what the nodes of a cluster need, in folders named after them.
+// makeCerts creates or renews the certificates of all nodes, in one directory per node.
 func makeCerts(t *testing.T, dir string, renew bool) {
 	t.Helper()
 	o := certs.Spec{Dir: dir, Cluster: "test", CALife: 48 * time.Hour, NodeLife: 24 * time.Hour, Renew: renew}
@@ -44,43 +44,44 @@ func openCerts(t *testing.T, dir string) *certs.Store {
 	return s
 }
 
-// lines is where a node logs to.
-type lines struct {
+// logBuffer collects a node's log and is safe for concurrent use.
+type logBuffer struct {
 	mu   sync.Mutex
 	text bytes.Buffer
 }
 
-func (l *lines) Write(p []byte) (int, error) {
+func (l *logBuffer) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.text.Write(p)
 }
 
-func (l *lines) contain(text string) bool {
+func (l *logBuffer) contains(text string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return strings.Contains(l.text.String(), text)
 }
 
-// secured is a group whose members show each other certificates.
-type secured struct {
+// tlsGroup is a group whose members use mutual TLS.
+type tlsGroup struct {
 	*group
 
 	stores map[pgcluster.NodeID]*certs.Store
-	logs   map[pgcluster.NodeID]*lines
+	logs   map[pgcluster.NodeID]*logBuffer
 }
 
-// startSecured starts a group with the certificates in folder, but for those in others.
-func startSecured(t *testing.T, folder string, others map[pgcluster.NodeID]string, banned pgcluster.NodeID) secured {
+// startTLSGroup starts a group with the certificates in defaultDir. nodeDirs overrides the directory of individual
+// nodes, and all nodes reject the node banned.
+func startTLSGroup(t *testing.T, defaultDir string, nodeDirs map[pgcluster.NodeID]string, banned pgcluster.NodeID) tlsGroup {
 	t.Helper()
-	s := secured{stores: map[pgcluster.NodeID]*certs.Store{}, logs: map[pgcluster.NodeID]*lines{}}
+	s := tlsGroup{stores: map[pgcluster.NodeID]*certs.Store{}, logs: map[pgcluster.NodeID]*logBuffer{}}
 	for _, id := range nodeIDs {
-		dir := others[id]
+		dir := nodeDirs[id]
 		if dir == "" {
-			dir = folder
+			dir = defaultDir
 		}
 		s.stores[id] = openCerts(t, filepath.Join(dir, string(id)))
-		s.logs[id] = &lines{}
+		s.logs[id] = &logBuffer{}
 	}
 	s.group = startGroup(t, func(g *group) {
 		g.log = func(id pgcluster.NodeID) *slog.Logger { return slog.New(slog.NewTextHandler(s.logs[id], nil)) }
@@ -97,8 +98,8 @@ func startSecured(t *testing.T, folder string, others map[pgcluster.NodeID]strin
 	return s
 }
 
-// shown returns the certificate that the Raft port of id shows now.
-func (s secured) shown(t *testing.T, id pgcluster.NodeID) *x509.Certificate {
+// fetchCertificate returns the certificate that the Raft port of node id currently presents.
+func (s tlsGroup) fetchCertificate(t *testing.T, id pgcluster.NodeID) *x509.Certificate {
 	t.Helper()
 	c, err := s.stores[id].DialTLS(t.Context(), "tcp", s.addr(id))
 	if err != nil {
@@ -108,7 +109,7 @@ func (s secured) shown(t *testing.T, id pgcluster.NodeID) *x509.Certificate {
 	return c.(*tls.Conn).ConnectionState().PeerCertificates[0]
 }
 
-func (s secured) addr(id pgcluster.NodeID) string {
+func (s tlsGroup) addr(id pgcluster.NodeID) string {
 	for _, m := range s.members {
 		if m.ID == id {
 			return m.RaftAddr()
@@ -121,23 +122,23 @@ func TestTLS_renewedWithoutARestart(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	makeCerts(t, dir, false)
-	s := startSecured(t, dir, nil, "")
-	s.wantEverywhere(state(1), s.save(state(1)))
+	s := startTLSGroup(t, dir, nil, "")
+	s.expectStateOnAllNodes(newState(1), s.save(newState(1)))
 
-	before := s.shown(t, "n2")
+	before := s.fetchCertificate(t, "n2")
 	makeCerts(t, dir, true)
 	for _, store := range s.stores {
 		if err := store.Reload(); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if s.shown(t, "n2").Equal(before) {
-		t.Error("the Raft port shows the certificate of before it was renewed")
+	if s.fetchCertificate(t, "n2").Equal(before) {
+		t.Error("the Raft port still presents the old certificate")
 	}
-	// A node that comes back opens connections with the new certificates on both sides.
+	// A restarted node opens connections with the new certificates on both sides.
 	s.stop("n3")
 	s.start("n3")
-	s.wantEverywhere(state(2), s.save(state(2)))
+	s.expectStateOnAllNodes(newState(2), s.save(newState(2)))
 }
 
 func TestTLS_foreignNodeStaysOut(t *testing.T) {
@@ -145,17 +146,17 @@ func TestTLS_foreignNodeStaysOut(t *testing.T) {
 	dir, foreign := t.TempDir(), t.TempDir()
 	makeCerts(t, dir, false)
 	makeCerts(t, foreign, false)
-	s := startSecured(t, dir, map[pgcluster.NodeID]string{"n3": foreign}, "")
-	index := s.save(state(1))
+	s := startTLSGroup(t, dir, map[pgcluster.NodeID]string{"n3": foreign}, "")
+	index := s.save(newState(1))
 	eventually(t, "refusal by a node", func() bool {
-		return s.logs["n1"].contain("refused") || s.logs["n2"].contain("refused")
+		return s.logs["n1"].contains("refused") || s.logs["n2"].contains("refused")
 	})
-	eventually(t, "refusal by the foreign node", func() bool { return s.logs["n3"].contain("refused") })
+	eventually(t, "refusal by the foreign node", func() bool { return s.logs["n3"].contains("refused") })
 	if _, at := s.nodes["n3"].State(); at != 0 {
 		t.Errorf("the foreign node has applied index %d", at)
 	}
 
-	// The right certificates are all that it lacked.
+	// With the right certificates, n3 joins without a restart.
 	for _, name := range []string{certs.CAFile, certs.CertFile, certs.KeyFile} {
 		content, err := os.ReadFile(filepath.Join(dir, "n3", name))
 		if err != nil {
@@ -168,7 +169,7 @@ func TestTLS_foreignNodeStaysOut(t *testing.T) {
 	if err := s.stores["n3"].Reload(); err != nil {
 		t.Fatal(err)
 	}
-	s.wantEverywhere(state(1), index)
+	s.expectStateOnAllNodes(newState(1), index)
 }
 
 func TestTLS_unauthenticatedClients(t *testing.T) {
@@ -176,8 +177,8 @@ func TestTLS_unauthenticatedClients(t *testing.T) {
 	dir, foreign := t.TempDir(), t.TempDir()
 	makeCerts(t, dir, false)
 	makeCerts(t, foreign, false)
-	s := startSecured(t, dir, nil, "n3")
-	s.leader() // n1 and n2 need nobody else
+	s := startTLSGroup(t, dir, nil, "n3")
+	s.awaitLeader() // n1 and n2 form a majority.
 	trusting := s.stores["n1"].ClientConfig()
 	trusting.ServerName = "127.0.0.1"
 	theirs := openCerts(t, filepath.Join(foreign, "n2")).NodeClientConfig()
@@ -204,12 +205,12 @@ func TestTLS_unauthenticatedClients(t *testing.T) {
 			if err := c.SetDeadline(time.Now().Add(20 * time.Second)); err != nil {
 				t.Fatal(err)
 			}
-			// The first byte of a request for votes. TLS 1.3 lets a client write before it
-			// hears that it is refused.
+			// The byte 1 starts a RequestVote RPC. With TLS 1.3, a client can write before it learns that the server
+			// has rejected it.
 			if _, err := c.Write(bytes.Repeat([]byte{1}, 100)); err == nil {
 				_, err = c.Read(make([]byte, 1))
 				if err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
-					t.Errorf("Read() = %v, want that the connection was closed", err)
+					t.Errorf("Read() = %v, want a closed connection", err)
 				}
 			} else if errors.Is(err, os.ErrDeadlineExceeded) {
 				t.Error(err)
@@ -218,22 +219,22 @@ func TestTLS_unauthenticatedClients(t *testing.T) {
 	}
 }
 
-// A connection that says nothing is not waited for, and keeps no other out.
+// A connection that sends nothing times out, and does not block other connections.
 func TestTLS_stalledHandshake(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	makeCerts(t, dir, false)
-	s := startSecured(t, dir, nil, "")
+	s := startTLSGroup(t, dir, nil, "")
 	c, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", s.addr("n1"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	s.shown(t, "n1") // is let in meanwhile
+	s.fetchCertificate(t, "n1") // Another handshake succeeds meanwhile.
 	if err := c.SetReadDeadline(time.Now().Add(20 * time.Second)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := c.Read(make([]byte, 1)); !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) {
-		t.Errorf("Read() = %v, want that the connection was closed", err)
+		t.Errorf("Read() = %v, want a closed connection", err)
 	}
 }
