@@ -12,28 +12,28 @@ import (
 
 func TestInitial(t *testing.T) {
 	t.Parallel()
-	got := tuning.Initial(flash(16*tuning.GiB, 4), nil)
+	got := tuning.Initial(newFlashHost(16*tuning.GiB, 4), nil)
 	for name, want := range map[string]string{"shared_buffers": "4GB", "random_page_cost": "1.1", "checkpoint_timeout": "15min"} {
 		if got[name] != want {
 			t.Errorf("%s = %q, want %s", name, got[name], want)
 		}
 	}
 	if _, there := got["jit"]; there {
-		t.Error("it has jit, which xpd sets so anyway")
+		t.Error("Initial() includes jit, although the value equals xpd's default")
 	}
-	crowded := tuning.Initial(flash(16*tuning.GiB, 4), map[string]string{"max_connections": "1000"})
+	crowded := tuning.Initial(newFlashHost(16*tuning.GiB, 4), map[string]string{"max_connections": "1000"})
 	if crowded["work_mem"] == got["work_mem"] {
 		t.Errorf("work_mem is %s for 1000 connections as for 200", got["work_mem"])
 	}
 }
 
-// Whatever the host, a node leaves to people what it cannot decide alone, and once it runs
-// there is nothing left to recommend.
+// On any host, Initial omits the settings that one node cannot choose alone. With the initial settings applied,
+// Recommend proposes nothing more.
 func TestInitial_omittedSettings(t *testing.T) {
 	t.Parallel()
 	rnd := rand.New(rand.NewPCG(5, 6))
 	for range 200 {
-		node, _ := random(rnd, defaults(t))
+		node, _ := newRandomNode(rnd, loadDefaultSettings(t))
 		chosen := map[string]string{"max_connections": node.Settings["max_connections"].Value}
 		initial := tuning.Initial(node.Host, chosen)
 		for name := range initial {
@@ -52,48 +52,48 @@ func TestInitial_omittedSettings(t *testing.T) {
 			if value, ok := all[name]; ok {
 				s.Value = value
 				if s.Type != "bool" && s.Type != "enum" {
-					s.Value = strconv.FormatFloat(inUnit(t, value, s), 'f', -1, 64)
+					s.Value = strconv.FormatFloat(parseInUnit(t, value, s), 'f', -1, 64)
 				}
 				node.Settings[name] = s
 			}
 		}
 		if rest := tuning.Recommend([]tuning.Facts{node}, tuning.Transactions); len(rest) > 0 {
-			t.Fatalf("memory %d, %d processors: it is not content with what it began with\n%s", node.Host.Memory, node.Host.CPUs, lines(rest))
+			t.Fatalf("memory %d, %d CPUs: Recommend() changes the initial settings\n%s", node.Host.Memory, node.Host.CPUs, formatRecommendations(rest))
 		}
 	}
 }
 
-// Nodes that each have what suits their own host are not to be made alike.
+// If each node has the settings that suit its own host, Recommend does not propose making the nodes equal.
 func TestRecommend_differentHostsWithInitialSettings(t *testing.T) {
 	t.Parallel()
-	began := func(h tuning.Host) tuning.Facts {
-		f := tuning.Facts{Host: h, Settings: defaults(t)}
+	tunedNode := func(h tuning.Host) tuning.Facts {
+		f := tuning.Facts{Host: h, Settings: loadDefaultSettings(t)}
 		for _, r := range tuning.Recommend([]tuning.Facts{f}, tuning.Transactions) {
 			s := f.Settings[r.Name]
 			s.Value = r.Proposed
 			if s.Type != "bool" && s.Type != "enum" {
-				s.Value = strconv.FormatFloat(inUnit(t, r.Proposed, s), 'f', -1, 64)
+				s.Value = strconv.FormatFloat(parseInUnit(t, r.Proposed, s), 'f', -1, 64)
 			}
 			f.Settings[r.Name] = s
 		}
 		return f
 	}
-	small, large := began(flash(4*tuning.GiB, 2)), began(flash(64*tuning.GiB, 16))
+	small, large := tunedNode(newFlashHost(4*tuning.GiB, 2)), tunedNode(newFlashHost(64*tuning.GiB, 16))
 	for _, nodes := range [][]tuning.Facts{{small, large}, {large, small}} {
-		if got := lines(tuning.Recommend(nodes, tuning.Transactions)); got != "" {
+		if got := formatRecommendations(tuning.Recommend(nodes, tuning.Transactions)); got != "" {
 			t.Errorf("got:\n%s", got)
 		}
 	}
-	large.Settings["work_mem"] = defaults(t)["work_mem"]
-	if got := lines(tuning.Recommend([]tuning.Facts{large, small}, tuning.Transactions)); got == "" {
-		t.Error("nothing for a node that has less than suits it")
+	large.Settings["work_mem"] = loadDefaultSettings(t)["work_mem"]
+	if got := formatRecommendations(tuning.Recommend([]tuning.Facts{large, small}, tuning.Transactions)); got == "" {
+		t.Error("no recommendation for a node whose work_mem is too low")
 	}
 }
 
-// How much WAL a node keeps follows from its disk alone.
+// Initial does not set wal_keep_size, because WAL retention depends only on the node's disk.
 func TestInitial_doesNotRetainMoreWAL(t *testing.T) {
 	t.Parallel()
-	if got, there := tuning.Initial(flash(16*tuning.GiB, 4), nil)["wal_keep_size"]; there {
+	if got, there := tuning.Initial(newFlashHost(16*tuning.GiB, 4), nil)["wal_keep_size"]; there {
 		t.Errorf("wal_keep_size = %s, whatever the disk", got)
 	}
 }
@@ -101,7 +101,7 @@ func TestInitial_doesNotRetainMoreWAL(t *testing.T) {
 func TestInitial_countsTheReportEngine(t *testing.T) {
 	t.Parallel()
 	for engine, want := range map[int64]string{0: "2GB 6GB 29MB", 1536 * tuning.MiB: "2GB 4608MB 16MB", 12 * tuning.GiB: "2GB 2GB 4MB"} {
-		host := flash(8*tuning.GiB, 4)
+		host := newFlashHost(8*tuning.GiB, 4)
 		host.ReportEngineMemory = engine
 		s := tuning.Initial(host, nil)
 		if got := s["shared_buffers"] + " " + s["effective_cache_size"] + " " + s["work_mem"]; got != want {

@@ -13,8 +13,8 @@ import (
 	"github.com/xpd-platform/xpd/tuning"
 )
 
-// defaults are PostgreSQL 15's own, as pg_settings shows them.
-func defaults(t *testing.T) map[string]tuning.Setting {
+// loadDefaultSettings returns the default settings of PostgreSQL 15, as pg_settings shows them.
+func loadDefaultSettings(t *testing.T) map[string]tuning.Setting {
 	t.Helper()
 	text, err := os.ReadFile("testdata/postgresql15.json")
 	if err != nil {
@@ -27,12 +27,12 @@ func defaults(t *testing.T) map[string]tuning.Setting {
 	return settings
 }
 
-func flash(memory int64, cpus int) tuning.Host {
+func newFlashHost(memory int64, cpus int) tuning.Host {
 	return tuning.Host{Memory: memory, CPUs: cpus, Disks: []tuning.Disk{{Use: "data", Kind: tuning.DiskFlash}}}
 }
 
-// lines are recommendations without their reasons.
-func lines(all []tuning.Recommendation) string {
+// formatRecommendations returns one line per recommendation, without the reason.
+func formatRecommendations(all []tuning.Recommendation) string {
 	var b strings.Builder
 	for _, r := range all {
 		fmt.Fprintf(&b, "%s: %s -> %s, %s\n", r.Name, r.Current, r.Proposed, r.Takes)
@@ -42,7 +42,7 @@ func lines(all []tuning.Recommendation) string {
 
 func TestRecommend_ordinaryHost(t *testing.T) {
 	t.Parallel()
-	got := lines(tuning.Recommend([]tuning.Facts{{Host: flash(16*tuning.GiB, 4), Settings: defaults(t)}}, tuning.Transactions))
+	got := formatRecommendations(tuning.Recommend([]tuning.Facts{{Host: newFlashHost(16*tuning.GiB, 4), Settings: loadDefaultSettings(t)}}, tuning.Transactions))
 	want := `autovacuum_work_mem: -1 -> 272MB, reload
 effective_cache_size: 4GB -> 12GB, reload
 maintenance_work_mem: 64MB -> 1GB, reload
@@ -68,11 +68,11 @@ client_connection_check_interval: 0 -> 5s, reload
 
 func TestRecommend_clusterIsSizedForItsSmallestHost(t *testing.T) {
 	t.Parallel()
-	settings := defaults(t)
-	small, large := tuning.Facts{Host: flash(4*tuning.GiB, 2), Settings: settings}, tuning.Facts{Host: flash(64*tuning.GiB, 16), Settings: settings}
+	settings := loadDefaultSettings(t)
+	small, large := tuning.Facts{Host: newFlashHost(4*tuning.GiB, 2), Settings: settings}, tuning.Facts{Host: newFlashHost(64*tuning.GiB, 16), Settings: settings}
 	small.Host.ReportEngineMemory, large.Host.ReportEngineMemory = 768*tuning.MiB, 1536*tuning.MiB
-	alone := lines(tuning.Recommend([]tuning.Facts{small}, tuning.Mixed))
-	if got := lines(tuning.Recommend([]tuning.Facts{large, small}, tuning.Mixed)); got != alone {
+	alone := formatRecommendations(tuning.Recommend([]tuning.Facts{small}, tuning.Mixed))
+	if got := formatRecommendations(tuning.Recommend([]tuning.Facts{large, small}, tuning.Mixed)); got != alone {
 		t.Errorf("got:\n%s\nwant what the small host alone would get:\n%s", got, alone)
 	}
 }
@@ -81,55 +81,56 @@ func TestRecommend_isEmptyOnceApplied(t *testing.T) {
 	t.Parallel()
 	rnd := rand.New(rand.NewPCG(1, 2))
 	for range 200 {
-		node, load := random(rnd, defaults(t))
+		node, load := newRandomNode(rnd, loadDefaultSettings(t))
 		for _, r := range tuning.Recommend([]tuning.Facts{node}, load) {
 			s := node.Settings[r.Name]
-			s.Value = strconv.FormatFloat(inUnit(t, r.Proposed, s), 'f', -1, 64)
+			s.Value = strconv.FormatFloat(parseInUnit(t, r.Proposed, s), 'f', -1, 64)
 			if s.Type == "bool" || s.Type == "enum" {
 				s.Value = r.Proposed
 			}
 			node.Settings[r.Name] = s
 		}
 		if again := tuning.Recommend([]tuning.Facts{node}, load); len(again) > 0 {
-			t.Fatalf("memory %d, %d processors, %s: it is not content with its own\n%s", node.Host.Memory, node.Host.CPUs, load, lines(again))
+			t.Fatalf("memory %d, %d CPUs, %s: Recommend() changes its own recommendations\n%s", node.Host.Memory, node.Host.CPUs, load, formatRecommendations(again))
 		}
 	}
 }
 
-// TestRecommend_invariants holds what the package promises for random hosts.
+// On random hosts, every recommendation is within the bounds of its setting and has a reason, and the settings together
+// fit into memory.
 func TestRecommend_invariants(t *testing.T) {
 	t.Parallel()
 	rnd := rand.New(rand.NewPCG(3, 4))
 	for range 2000 {
-		settings := defaults(t)
-		node, load := random(rnd, settings)
+		settings := loadDefaultSettings(t)
+		node, load := newRandomNode(rnd, settings)
 		all := tuning.Recommend([]tuning.Facts{node}, load)
 		for _, r := range all {
 			s := settings[r.Name]
 			if pgcluster.OwnedSetting(r.Name) {
-				t.Fatalf("%s is the cluster's own", r.Name)
+				t.Fatalf("%s is managed by xpd", r.Name)
 			}
 			if s.Type == "bool" || s.Type == "enum" {
 				continue
 			}
 			least, _ := strconv.ParseFloat(s.Min, 64)
 			most, _ := strconv.ParseFloat(s.Max, 64)
-			if v := inUnit(t, r.Proposed, s); v < least || v > most {
+			if v := parseInUnit(t, r.Proposed, s); v < least || v > most {
 				t.Fatalf("%s = %s is not within %s and %s %s", r.Name, r.Proposed, s.Min, s.Max, s.Unit)
 			}
 			if r.Reason == "" || r.Source == "" || r.Confidence == "" {
-				t.Fatalf("%s does not say why", r.Name)
+				t.Fatalf("%s lacks a reason, a source or a confidence", r.Name)
 			}
 		}
-		if used := mostUsed(t, node, all) + float64(node.Host.ReportEngineMemory); used > 0.9*float64(node.Host.Memory) {
-			t.Fatalf("%d connections may use %.0f of %d bytes\n%s", connections(t, node), used, node.Host.Memory, lines(all))
+		if used := estimatePeakMemory(t, node, all) + float64(node.Host.ReportEngineMemory); used > 0.9*float64(node.Host.Memory) {
+			t.Fatalf("%d connections may use %.0f of %d bytes\n%s", readMaxConnections(t, node), used, node.Host.Memory, formatRecommendations(all))
 		}
 	}
 }
 
-// mostUsed is what PostgreSQL may take with the recommendations: three sessions in ten sort
-// or hash, three workers clean and two indexes are built at one time.
-func mostUsed(t *testing.T, node tuning.Facts, all []tuning.Recommendation) float64 {
+// estimatePeakMemory returns the memory that PostgreSQL can use with the recommendations. It assumes that 30 % of the
+// sessions sort or hash while three autovacuum workers and two index builds run.
+func estimatePeakMemory(t *testing.T, node tuning.Facts, all []tuning.Recommendation) float64 {
 	t.Helper()
 	bytes := func(name string) float64 {
 		s := node.Settings[name]
@@ -143,17 +144,17 @@ func mostUsed(t *testing.T, node tuning.Facts, all []tuning.Recommendation) floa
 				value = r.Proposed
 			}
 		}
-		return inUnit(t, value, tuning.Setting{Unit: "B"})
+		return parseInUnit(t, value, tuning.Setting{Unit: "B"})
 	}
 	sorting := bytes("work_mem")
 	if sorting <= float64(4*tuning.MiB) {
-		sorting = 0 // it has no more than PostgreSQL gives anyway
+		sorting = 0 // Recommend does not go below PostgreSQL's default.
 	}
-	return bytes("shared_buffers") + 0.3*2*float64(connections(t, node))*sorting +
+	return bytes("shared_buffers") + 0.3*2*float64(readMaxConnections(t, node))*sorting +
 		3*bytes("autovacuum_work_mem") + 2*bytes("maintenance_work_mem")
 }
 
-func connections(t *testing.T, node tuning.Facts) int {
+func readMaxConnections(t *testing.T, node tuning.Facts) int {
 	t.Helper()
 	n, err := strconv.Atoi(node.Settings["max_connections"].Value)
 	if err != nil {
@@ -162,11 +163,11 @@ func connections(t *testing.T, node tuning.Facts) int {
 	return n
 }
 
-func random(rnd *rand.Rand, settings map[string]tuning.Setting) (tuning.Facts, tuning.Workload) {
+func newRandomNode(rnd *rand.Rand, settings map[string]tuning.Setting) (tuning.Facts, tuning.Workload) {
 	most := settings["max_connections"]
 	most.Value = strconv.Itoa(20 + rnd.IntN(1000))
 	settings["max_connections"] = most
-	h := flash(512*tuning.MiB+rnd.Int64N(1<<(30+rnd.IntN(10))), 1+rnd.IntN(64))
+	h := newFlashHost(512*tuning.MiB+rnd.Int64N(1<<(30+rnd.IntN(10))), 1+rnd.IntN(64))
 	h.ReportEngineMemory = h.Memory / 10 * rnd.Int64N(5)
 	if rnd.IntN(3) == 0 {
 		h.Disks[0].Kind = tuning.DiskRotating
@@ -174,8 +175,8 @@ func random(rnd *rand.Rand, settings map[string]tuning.Setting) (tuning.Facts, t
 	return tuning.Facts{Host: h, Settings: settings}, []tuning.Workload{tuning.Transactions, tuning.Mixed, tuning.Analysis}[rnd.IntN(3)]
 }
 
-// inUnit reads a value as PostgreSQL does, and returns it in the unit of s.
-func inUnit(t *testing.T, text string, s tuning.Setting) float64 {
+// parseInUnit parses a value as PostgreSQL does, and returns it in the unit of s.
+func parseInUnit(t *testing.T, text string, s tuning.Setting) float64 {
 	t.Helper()
 	in := map[string]float64{
 		"B": 1, "kB": 1 << 10, "8kB": 8 << 10, "MB": 1 << 20, "GB": 1 << 30, "": 1,
@@ -195,7 +196,7 @@ func inUnit(t *testing.T, text string, s tuning.Setting) float64 {
 
 func TestRecommendHost(t *testing.T) {
 	t.Parallel()
-	h := flash(16*tuning.GiB, 4)
+	h := newFlashHost(16*tuning.GiB, 4)
 	h.Kernel = map[string]string{"vm.swappiness": "60", "net.core.somaxconn": "65535", "vm.dirty_bytes": "0"}
 	h.Disks[0].Options = []string{"rw", "relatime", "discard"}
 	h.Disks[0].Scheduler, h.Disks[0].ReadAhead = "bfq", 8192
@@ -208,24 +209,24 @@ scheduler (data): bfq -> none, udev
 read_ahead_kb (data): 8192 -> 128, udev
 LimitNOFILE: 1024 -> 65536, service
 `
-	if got := lines(tuning.RecommendHost(h)); got != want {
+	if got := formatRecommendations(tuning.RecommendHost(h)); got != want {
 		t.Errorf("got:\n%s\nwant:\n%s", got, want)
 	}
 	h.Container = true
-	if got := lines(tuning.RecommendHost(h)); got != "" {
-		t.Errorf("a container's kernel is its host's, but it should change\n%s", got)
+	if got := formatRecommendations(tuning.RecommendHost(h)); got != "" {
+		t.Errorf("a container cannot change the host's kernel, but got recommendations\n%s", got)
 	}
 }
 
-// Standbys may be stricter than asked, and not laxer.
+// A max_standby_streaming_delay below the recommended value is accepted, and a longer or unlimited delay is not.
 func TestRecommend_replication(t *testing.T) {
 	t.Parallel()
 	for value, want := range map[string]bool{"30000": false, "5000": false, "300000": true, "-1": true} {
-		node := tuning.Facts{Host: flash(16*tuning.GiB, 4), Settings: defaults(t)}
+		node := tuning.Facts{Host: newFlashHost(16*tuning.GiB, 4), Settings: loadDefaultSettings(t)}
 		s := node.Settings["max_standby_streaming_delay"]
 		s.Value = value
 		node.Settings["max_standby_streaming_delay"] = s
-		got := strings.Contains(lines(tuning.Recommend([]tuning.Facts{node}, tuning.Transactions)), "max_standby_streaming_delay")
+		got := strings.Contains(formatRecommendations(tuning.Recommend([]tuning.Facts{node}, tuning.Transactions)), "max_standby_streaming_delay")
 		if got != want {
 			t.Errorf("with a delay of %s it is recommended: %t, want %t", value, got, want)
 		}
@@ -234,8 +235,8 @@ func TestRecommend_replication(t *testing.T) {
 
 func TestRecommend_analysisUsesAllCPUs(t *testing.T) {
 	t.Parallel()
-	node := tuning.Facts{Host: flash(128*tuning.GiB, 32), Settings: defaults(t)}
-	got := lines(tuning.Recommend([]tuning.Facts{node}, tuning.Analysis))
+	node := tuning.Facts{Host: newFlashHost(128*tuning.GiB, 32), Settings: loadDefaultSettings(t)}
+	got := formatRecommendations(tuning.Recommend([]tuning.Facts{node}, tuning.Analysis))
 	for _, want := range []string{
 		"max_parallel_workers_per_gather: 2 -> 16,", "max_parallel_workers: 8 -> 32,", "max_worker_processes: 8 -> 40, restart", "max_parallel_maintenance_workers: 2 -> 4,",
 	} {
@@ -244,25 +245,25 @@ func TestRecommend_analysisUsesAllCPUs(t *testing.T) {
 		}
 	}
 	workers := node.Settings["max_worker_processes"]
-	workers.Value = "100" // for an extension
+	workers.Value = "100" // An extension may need this many workers.
 	node.Settings["max_worker_processes"] = workers
-	if got := lines(tuning.Recommend([]tuning.Facts{node}, tuning.Analysis)); strings.Contains(got, "max_worker_processes") {
-		t.Errorf("workers are taken away:\n%s", got)
+	if got := formatRecommendations(tuning.Recommend([]tuning.Facts{node}, tuning.Analysis)); strings.Contains(got, "max_worker_processes") {
+		t.Errorf("max_worker_processes is lowered:\n%s", got)
 	}
 }
 
 func TestInitial_keepsDefaultWorkMem(t *testing.T) {
 	t.Parallel()
-	if got := tuning.Initial(flash(4*tuning.GiB, 2), map[string]string{"max_connections": "2000"})["work_mem"]; got != "4MB" {
+	if got := tuning.Initial(newFlashHost(4*tuning.GiB, 2), map[string]string{"max_connections": "2000"})["work_mem"]; got != "4MB" {
 		t.Errorf("work_mem = %s for many connections, want 4MB", got)
 	}
 }
 
-// All nodes get the value, so the smallest disk has to hold it.
+// All nodes get the same max_wal_size, so the value must fit the smallest disk.
 func TestRecommend_maxWALSizeSuitsTheSmallestDisk(t *testing.T) {
 	t.Parallel()
 	node := func(disk int64) tuning.Facts {
-		f := tuning.Facts{Host: flash(16*tuning.GiB, 4), Settings: defaults(t)}
+		f := tuning.Facts{Host: newFlashHost(16*tuning.GiB, 4), Settings: loadDefaultSettings(t)}
 		f.Host.Disks[0].Size = disk * tuning.GiB
 		return f
 	}

@@ -17,14 +17,15 @@ import (
 
 type parts = map[activity.Part]float64
 
-// scene is the primary n1 and n2, which answer 100 requests a second each, and fast.
-type scene struct {
+// scenario holds the inputs of activity.Judge for the primary n1 and the standby n2.
+type scenario struct {
 	n1, n2     activity.Node
 	findings   []finding.Finding
 	unanswered []activity.Unanswered
 }
 
-func calm() *scene {
+// newHealthyScenario returns a scenario in which each node serves 100 requests per second with low latency.
+func newHealthyScenario() *scenario {
 	node := func(id pgcluster.NodeID) activity.Node {
 		return activity.Node{
 			Node: id, Busy: 0.2, Pool: pgcluster.PoolUse{Size: 16, InUse: 1},
@@ -33,30 +34,34 @@ func calm() *scene {
 			Postgres: &activity.Server{Connections: 20, Allowed: 190, Lookups: parts{}, Writes: parts{}},
 		}
 	}
-	s := &scene{n1: node("n1"), n2: node("n2")}
+	s := &scenario{n1: node("n1"), n2: node("n2")}
 	s.n1.Postgres.Writes = parts{activity.Standby: 0.2, activity.Flush: 0.1, activity.Insert: 0.1}
 	return s
 }
 
-// stall has the writes of n2 queue behind a flush that is at a step, while PostgreSQL is at seen.
-func (s *scene) stall(at activity.Steps, seen parts) {
+// stallWrites queues the writes of n2 behind a batch in the given step. waits gives the wait events of PostgreSQL
+// meanwhile.
+func (s *scenario) stallWrites(steps activity.Steps, waits parts) {
 	s.n2.Requests = activity.Requests{UnderWay: 50}
 	s.n2.Writes = activity.Queues{
-		Carried: at, Sessions: at.Database,
-		Behind: activity.Steps{Here: 49 * at.Here, Primary: 49 * at.Primary, Connection: 49 * at.Connection, Database: 49 * at.Database},
+		Carried: steps, Sessions: steps.Database,
+		Behind: activity.Steps{Here: 49 * steps.Here, Primary: 49 * steps.Primary, Connection: 49 * steps.Connection, Database: 49 * steps.Database},
 	}
-	s.n1.Postgres.Writes = seen
+	s.n1.Postgres.Writes = waits
 }
 
-func (s *scene) stallOn(part activity.Part) { s.stall(activity.Steps{Database: 1}, parts{part: 1.2}) }
+func (s *scenario) stallWritesOn(part activity.Part) {
+	s.stallWrites(activity.Steps{Database: 1}, parts{part: 1.2})
+}
 
-func (s *scene) exhaust() {
-	s.stall(activity.Steps{Connection: 1}, parts{})
+func (s *scenario) exhaustPool() {
+	s.stallWrites(activity.Steps{Connection: 1}, parts{})
 	s.n2.Pool = pgcluster.PoolUse{Size: 16, InUse: 16, Holders: []pgcluster.PoolHolder{{Name: "GET /v1/units/…", Count: 16, Longest: 2 * time.Second}}}
 }
 
-// lock has so many sessions wait for one of ann's.
-func (s *scene) lock(waiting int, service bool, d time.Duration) {
+// addLockQueue adds sessions that have waited for d on a lock of the user ann. If service is true, the sessions belong
+// to xpd.
+func (s *scenario) addLockQueue(waiting int, service bool, d time.Duration) {
 	pg := s.n1.Postgres
 	pg.Sessions = []activity.Session{{PID: 7, Who: activity.Who{User: "ann", Program: "psql"}, State: "idle in transaction", For: time.Minute}}
 	for i := range waiting {
@@ -64,7 +69,7 @@ func (s *scene) lock(waiting int, service bool, d time.Duration) {
 	}
 }
 
-func (s *scene) judge() activity.Picture {
+func (s *scenario) evaluate() activity.Picture {
 	return activity.Judge("n1", s.findings, []activity.Node{s.n1, s.n2}, s.unanswered)
 }
 
@@ -72,95 +77,95 @@ func TestLimit(t *testing.T) {
 	t.Parallel()
 	noWrites := []finding.Finding{{Code: explain.CodeNoWrites, Severity: finding.SeverityCritical, Problem: "no writes: n1 is silent", Do: "start it"}}
 	for _, tt := range []struct {
-		name   string
-		change func(*scene)
-		kind   activity.Kind
-		says   string // in the headline or what to do
-		level  string
+		name     string
+		change   func(*scenario)
+		kind     activity.Kind
+		wantText string // A part of the headline or of the remedy.
+		level    string
 	}{
-		{"all is well", func(*scene) {}, activity.None, "ok: no bottleneck: 200 requests per second, with a p95 latency of at most 4 ms; the largest share of the request time is standby acknowledgement", "ok"},
-		{"no requests", func(s *scene) { s.n1.Requests, s.n2.Requests = activity.Requests{}, activity.Requests{} }, activity.None, "no requests are arriving", "ok"},
-		{"many fast requests", func(s *scene) { s.n2.Requests.PerSecond, s.n2.Requests.UnderWay = 20000, 60 }, activity.None, "20,100 requests per second", "ok"},
-		{"a harmless job", func(s *scene) { s.n1.Jobs = &activity.Jobs{Names: []string{"backup"}, Share: 0.9} }, activity.None, "ok:", "ok"},
+		{"all is well", func(*scenario) {}, activity.None, "ok: no bottleneck: 200 requests per second, with a p95 latency of at most 4 ms; the largest share of the request time is standby acknowledgement", "ok"},
+		{"no requests", func(s *scenario) { s.n1.Requests, s.n2.Requests = activity.Requests{}, activity.Requests{} }, activity.None, "no requests are arriving", "ok"},
+		{"many fast requests", func(s *scenario) { s.n2.Requests.PerSecond, s.n2.Requests.UnderWay = 20000, 60 }, activity.None, "20,100 requests per second", "ok"},
+		{"a harmless job", func(s *scenario) { s.n1.Jobs = &activity.Jobs{Names: []string{"backup"}, Share: 0.9} }, activity.None, "ok:", "ok"},
 		{
-			"a job that delays requests", func(s *scene) { s.n2.Jobs = &activity.Jobs{Names: []string{"import"}, Share: 0.05, Slowing: true} },
+			"a job that delays requests", func(s *scenario) { s.n2.Jobs = &activity.Jobs{Names: []string{"import"}, Share: 0.05, Slowing: true} },
 			activity.BackgroundJob, "background work on n2 slows requests: import (throttled to 5 % of the time)", "warning",
 		},
-		{"busy processors alone", func(s *scene) { s.n1.Busy = 1 }, activity.None, "ok:", "ok"},
-		{"a notice", func(s *scene) { s.findings = []finding.Finding{{Severity: finding.SeverityNotice}} }, activity.None, "ok:", "ok"},
+		{"busy processors alone", func(s *scenario) { s.n1.Busy = 1 }, activity.None, "ok:", "ok"},
+		{"a notice", func(s *scenario) { s.findings = []finding.Finding{{Severity: finding.SeverityNotice}} }, activity.None, "ok:", "ok"},
 		{
-			"a disk fills", func(s *scene) {
+			"a disk fills", func(s *scenario) {
 				s.findings = []finding.Finding{{Severity: finding.SeverityCritical, Node: "n3", Problem: "it is full"}}
 			},
 			activity.None, "critical: n3: it is full; so far", "critical",
 		},
-		{"no primary", func(s *scene) { s.findings = noWrites }, activity.NoPrimary, "n1 is silent start it", "critical"},
-		{"one node finds none", func(s *scene) { s.stall(activity.Steps{Primary: 1}, parts{}) }, activity.NoPrimary, "n2 finds no primary", "warning"},
+		{"no primary", func(s *scenario) { s.findings = noWrites }, activity.NoPrimary, "n1 is silent start it", "critical"},
+		{"one node finds none", func(s *scenario) { s.stallWrites(activity.Steps{Primary: 1}, parts{}) }, activity.NoPrimary, "n2 finds no primary", "warning"},
 		{
-			"a lock", func(s *scene) { s.stallOn(activity.Locks); s.lock(3, true, time.Second) }, activity.LockQueue,
+			"a lock", func(s *scenario) { s.stallWritesOn(activity.Locks); s.addLockQueue(3, true, time.Second) }, activity.LockQueue,
 			"session 7 of ann (psql), idle in transaction for 1 minute, blocks 3 sessions, on table public.event; this accounts for 100 % of the request time on n2", "warning",
 		},
-		{"a lock that stops writes", func(s *scene) { s.findings = noWrites; s.lock(3, true, time.Minute) }, activity.LockQueue, "pg_terminate_backend(7)", "critical"},
-		{"a lock of a commit that has no standby", func(s *scene) {
+		{"a lock that stops writes", func(s *scenario) { s.findings = noWrites; s.addLockQueue(3, true, time.Minute) }, activity.LockQueue, "pg_terminate_backend(7)", "critical"},
+		{"a lock of a commit that has no standby", func(s *scenario) {
 			s.findings = noWrites
-			s.lock(3, true, time.Minute)
+			s.addLockQueue(3, true, time.Minute)
 			s.n1.Postgres.Sessions[0].Wait = "IPC:SyncRep"
 		}, activity.NoPrimary, "silent", "critical"},
-		{"another's lock while no primary is there", func(s *scene) { s.findings = noWrites; s.lock(3, false, time.Minute) }, activity.NoPrimary, "silent", "critical"},
-		{"a prepared transaction", func(s *scene) {
-			s.lock(1, true, time.Minute)
+		{"another's lock while no primary is there", func(s *scenario) { s.findings = noWrites; s.addLockQueue(3, false, time.Minute) }, activity.NoPrimary, "silent", "critical"},
+		{"a prepared transaction", func(s *scenario) {
+			s.addLockQueue(1, true, time.Minute)
 			s.n1.Postgres.Sessions[0], s.n1.Postgres.Sessions[1].BlockedBy = activity.Session{}, []int{0}
 		}, activity.LockQueue, "ROLLBACK PREPARED", "warning"},
-		{"short locks", func(s *scene) { s.stallOn(activity.Locks) }, activity.LockQueue, "many short lock waits", "warning"},
-		{"others wait for a lock", func(s *scene) { s.lock(2, false, time.Minute) }, activity.LockQueue, "none of which belong to xpd", "warning"},
-		{"on purpose", func(s *scene) {
-			s.lock(1, false, time.Hour)
+		{"short locks", func(s *scenario) { s.stallWritesOn(activity.Locks) }, activity.LockQueue, "many short lock waits", "warning"},
+		{"others wait for a lock", func(s *scenario) { s.addLockQueue(2, false, time.Minute) }, activity.LockQueue, "none of which belong to xpd", "warning"},
+		{"on purpose", func(s *scenario) {
+			s.addLockQueue(1, false, time.Hour)
 			s.n1.Postgres.Sessions[1].Wait = "Lock:advisory"
 		}, activity.None, "ok:", "ok"},
-		{"for a moment", func(s *scene) { s.lock(2, false, time.Millisecond) }, activity.None, "ok:", "ok"},
-		{"a slow standby beside their lock", func(s *scene) {
-			s.lock(2, false, time.Minute)
-			s.stallOn(activity.Standby)
+		{"for a moment", func(s *scenario) { s.addLockQueue(2, false, time.Millisecond) }, activity.None, "ok:", "ok"},
+		{"a slow standby beside their lock", func(s *scenario) {
+			s.addLockQueue(2, false, time.Minute)
+			s.stallWritesOn(activity.Standby)
 			s.n1.Postgres.Standbys = []activity.Sender{{Node: "n2", Longest: 400 * time.Millisecond}}
 		}, activity.SlowStandby, "n2 takes up to 400 ms", "warning"},
-		{"slow answers, few under way", func(s *scene) { s.n2.Requests.P95 = time.Second }, activity.SlowStandby, "slow standby", "warning"},
-		{"one slow answer of few", func(s *scene) { s.n2.Requests.PerSecond, s.n2.Requests.P95 = 5, time.Second }, activity.None, "ok:", "ok"},
-		{"few, all slow", func(s *scene) { s.n2.Requests.PerSecond, s.n2.Requests.P50 = 1, time.Second }, activity.SlowStandby, "slow standby", "warning"},
-		{"the pool", func(s *scene) { s.exhaust() }, activity.FullPool, "the connection pool of n2 is exhausted: all 16 connections to the primary are in use, 16 by GET /v1/units/… (for up to 2.0 s)", "warning"},
-		{"the pool, while others are a little slow", func(s *scene) { s.exhaust(); s.n1.Requests.P95 = time.Second }, activity.FullPool, "100 % of the request time on n2", "warning"},
-		{"the pool, by a lock", func(s *scene) { s.exhaust(); s.lock(16, true, time.Second) }, activity.LockQueue, "and as a result the connection pool of n2 is exhausted", "warning"},
-		{"no connection left", func(s *scene) {
-			s.stall(activity.Steps{Connection: 1}, parts{})
+		{"slow answers, few under way", func(s *scenario) { s.n2.Requests.P95 = time.Second }, activity.SlowStandby, "slow standby", "warning"},
+		{"one slow answer of few", func(s *scenario) { s.n2.Requests.PerSecond, s.n2.Requests.P95 = 5, time.Second }, activity.None, "ok:", "ok"},
+		{"few, all slow", func(s *scenario) { s.n2.Requests.PerSecond, s.n2.Requests.P50 = 1, time.Second }, activity.SlowStandby, "slow standby", "warning"},
+		{"the pool", func(s *scenario) { s.exhaustPool() }, activity.FullPool, "the connection pool of n2 is exhausted: all 16 connections to the primary are in use, 16 by GET /v1/units/… (for up to 2.0 s)", "warning"},
+		{"the pool, while others are a little slow", func(s *scenario) { s.exhaustPool(); s.n1.Requests.P95 = time.Second }, activity.FullPool, "100 % of the request time on n2", "warning"},
+		{"the pool, by a lock", func(s *scenario) { s.exhaustPool(); s.addLockQueue(16, true, time.Second) }, activity.LockQueue, "and as a result the connection pool of n2 is exhausted", "warning"},
+		{"no connection left", func(s *scenario) {
+			s.stallWrites(activity.Steps{Connection: 1}, parts{})
 			s.n1.Postgres.Connections = 193
 		}, activity.NoConnections, "all 190 are in use", "warning"},
-		{"none for others", func(s *scene) { s.n1.Postgres.Connections = 190 }, activity.NoConnections, "all 190 are in use", "warning"},
-		{"slow to connect", func(s *scene) { s.stall(activity.Steps{Connection: 1}, parts{}) }, activity.NoConnections, "n2 is slow to open new connections", "warning"},
-		{"WAL", func(s *scene) { s.stallOn(activity.Flush) }, activity.SlowDisk, "slow to flush", "warning"},
-		{"pages", func(s *scene) { s.stallOn(activity.Disk) }, activity.SlowDisk, "waits for pages", "warning"},
-		{"inserts", func(s *scene) { s.stallOn(activity.Insert) }, activity.SlowWork, "each insert is slow", "warning"},
-		{"another's statement takes the processors", func(s *scene) {
-			s.stallOn(activity.Insert)
+		{"none for others", func(s *scenario) { s.n1.Postgres.Connections = 190 }, activity.NoConnections, "all 190 are in use", "warning"},
+		{"slow to connect", func(s *scenario) { s.stallWrites(activity.Steps{Connection: 1}, parts{}) }, activity.NoConnections, "n2 is slow to open new connections", "warning"},
+		{"WAL", func(s *scenario) { s.stallWritesOn(activity.Flush) }, activity.SlowDisk, "slow to flush", "warning"},
+		{"pages", func(s *scenario) { s.stallWritesOn(activity.Disk) }, activity.SlowDisk, "waits for pages", "warning"},
+		{"inserts", func(s *scenario) { s.stallWritesOn(activity.Insert) }, activity.SlowWork, "each insert is slow", "warning"},
+		{"another's statement takes the processors", func(s *scenario) {
+			s.stallWritesOn(activity.Insert)
 			s.n1.Busy, s.n1.Postgres.Statements = 0.99, []activity.Statement{{Who: activity.Who{User: "bi"}, Sessions: 4}}
 		}, activity.BusyHost, "a statement of bi keeps the CPUs busy", "warning"},
-		{"PostgreSQL has nothing to do", func(s *scene) { s.stall(activity.Steps{Database: 1}, parts{activity.Standby: 0.1}) }, activity.SlowNetwork, "from xpd on n2 to PostgreSQL on n1", "warning"},
-		{"PostgreSQL says nothing", func(s *scene) { s.stallOn(activity.Insert); s.n1.Postgres = nil }, activity.Silent, "its wait events could not be sampled", "warning"},
-		{"xpd lacks processors", func(s *scene) { s.n2.Requests.UnderWay, s.n2.Busy = 80, 0.97 }, activity.BusyHost, "of n2 are 97 % busy", "warning"},
-		{"slow callers", func(s *scene) { s.n2.Requests.UnderWay = 80 }, activity.InService, "send their request bodies slowly", "warning"},
-		{"a node hangs, and another is busy", func(s *scene) {
+		{"PostgreSQL has nothing to do", func(s *scenario) { s.stallWrites(activity.Steps{Database: 1}, parts{activity.Standby: 0.1}) }, activity.SlowNetwork, "from xpd on n2 to PostgreSQL on n1", "warning"},
+		{"PostgreSQL says nothing", func(s *scenario) { s.stallWritesOn(activity.Insert); s.n1.Postgres = nil }, activity.Silent, "its wait events could not be sampled", "warning"},
+		{"xpd lacks processors", func(s *scenario) { s.n2.Requests.UnderWay, s.n2.Busy = 80, 0.97 }, activity.BusyHost, "of n2 are 97 % busy", "warning"},
+		{"slow callers", func(s *scenario) { s.n2.Requests.UnderWay = 80 }, activity.InService, "send their request bodies slowly", "warning"},
+		{"a node hangs, and another is busy", func(s *scenario) {
 			s.n2.Requests.UnderWay, s.n2.Busy, s.unanswered = 80, 1, []activity.Unanswered{{Node: "n3"}}
 		}, activity.Silent, "n3 did not report its activity", "warning"},
-		{"one in maintenance is off", func(s *scene) {
+		{"one in maintenance is off", func(s *scenario) {
 			s.unanswered, s.findings = []activity.Unanswered{{Node: "n3"}}, []finding.Finding{{Code: explain.CodeAbsent, Severity: finding.SeverityNotice, Node: "n3"}}
 		}, activity.None, "no bottleneck", "ok"},
-		{"a node hangs", func(s *scene) { s.unanswered = []activity.Unanswered{{Node: "n3", Why: "no answer"}} }, activity.Silent, "n3 did not report its activity", "warning"},
+		{"a node hangs", func(s *scenario) { s.unanswered = []activity.Unanswered{{Node: "n3", Why: "no answer"}} }, activity.Silent, "n3 did not report its activity", "warning"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			s := calm()
+			s := newHealthyScenario()
 			tt.change(s)
-			p := s.judge()
-			if said := p.Headline() + " " + p.Limit.Do; p.Limit.Kind != tt.kind || p.Level() != tt.level || !strings.Contains(said, tt.says) {
-				t.Errorf("%s, %s: %s\nwant %s, %s: %s", p.Limit.Kind, p.Level(), said, tt.kind, tt.level, tt.says)
+			p := s.evaluate()
+			if said := p.Headline() + " " + p.Limit.Do; p.Limit.Kind != tt.kind || p.Level() != tt.level || !strings.Contains(said, tt.wantText) {
+				t.Errorf("%s, %s: %s\nwant %s, %s: %s", p.Limit.Kind, p.Level(), said, tt.kind, tt.level, tt.wantText)
 			}
 			if (p.Limit.Do == "") != (tt.kind == activity.None) {
 				t.Errorf("what to do: %q", p.Limit.Do)
@@ -180,7 +185,7 @@ func TestLimit(t *testing.T) {
 
 func TestJudge_time(t *testing.T) {
 	t.Parallel()
-	s := calm()
+	s := newHealthyScenario()
 	s.n1.Writes, s.n2.Requests.UnderWay = activity.Queues{}, 10
 	s.n2.Lookups = activity.Queues{Carried: activity.Steps{Database: 1, Connection: 1}, Sessions: 0.5}
 	s.n2.Writes = activity.Queues{Carried: activity.Steps{Database: 4}, Behind: activity.Steps{Database: 3}, Sessions: 1}
@@ -189,7 +194,7 @@ func TestJudge_time(t *testing.T) {
 		activity.Connection: 0.1, activity.Lookup: 0.1, activity.Standby: 0.35, activity.Flush: 0.175, activity.Network: 0.175, activity.Processor: 0.1,
 		activity.Insert: 0, activity.Locks: 0, activity.Disk: 0,
 	}
-	got := s.judge().Nodes[1]
+	got := s.evaluate().Nodes[1]
 	if diff := cmp.Diff(want, got.Time, cmpopts.EquateApprox(0, 1e-9)); diff != "" || math.Abs(got.Turn-0.3) > 1e-9 {
 		t.Errorf("turn %v, want 0.3; time (-want +got):\n%s", got.Turn, diff)
 	}
@@ -197,7 +202,7 @@ func TestJudge_time(t *testing.T) {
 
 func TestJudge_blocks(t *testing.T) {
 	t.Parallel()
-	s := calm()
+	s := newHealthyScenario()
 	s.n1.Postgres.Sessions = []activity.Session{
 		{PID: 1},
 		{PID: 2, BlockedBy: []int{1}},
@@ -206,10 +211,10 @@ func TestJudge_blocks(t *testing.T) {
 		{PID: 5},
 		{PID: 6, BlockedBy: []int{5, 5}, Who: activity.Who{Service: true}},
 		{PID: 7, BlockedBy: []int{8}},
-		{PID: 8, BlockedBy: []int{7}}, // a deadlock
+		{PID: 8, BlockedBy: []int{7}}, // Sessions 7 and 8 are deadlocked.
 		{PID: 9, For: time.Hour},
 	}
-	p := s.judge()
+	p := s.evaluate()
 	var got [][2]int
 	for _, b := range p.Nodes[0].Blocks {
 		got = append(got, [2]int{b.Holder.PID, 0})

@@ -9,12 +9,12 @@ import (
 	"github.com/xpd-platform/xpd/tuning/checks"
 )
 
-// Advice works when it is followed, and does no harm.
+// Each finding proposes a fix that works in its situation, and not a similar one that is useless or harmful.
 func TestJudge_advice(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
-		change      func(*checks.Facts)
-		says, never string
+		change                 func(*checks.Facts)
+		wantText, unwantedText string
 	}{
 		"a standby's feedback is in its slot": {func(f *checks.Facts) {
 			f.Server.Slots = []checks.Slot{{Name: pgcluster.SlotName(1, "n2"), Active: true, Horizon: 9_000_000}}
@@ -33,10 +33,10 @@ func TestJudge_advice(t *testing.T) {
 		"freezing makes the emergency longer": {func(f *checks.Facts) { f.Databases[0].XIDAge = 2_000_000_000 }, "VACUUM", "FREEZE"},
 		"the server is running":               {func(f *checks.Facts) { f.Host.HugePages, f.Host.HugePagesFree = 512, 512 }, "SHOW shared", "postgres -C"},
 	} {
-		f := healthy("n1")
+		f := newHealthyFacts("n1")
 		tt.change(&f)
-		if got := fmt.Sprint(checks.Cluster{Nodes: []checks.Facts{f}}.Judge(checks.All())); !strings.Contains(got, tt.says) || strings.Contains(got, tt.never) {
-			t.Errorf("%s: want %q and not %q in %s", name, tt.says, tt.never, got)
+		if got := fmt.Sprint(checks.Cluster{Nodes: []checks.Facts{f}}.Judge(checks.All())); !strings.Contains(got, tt.wantText) || strings.Contains(got, tt.unwantedText) {
+			t.Errorf("%s: want %q and not %q in %s", name, tt.wantText, tt.unwantedText, got)
 		}
 	}
 }

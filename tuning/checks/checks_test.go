@@ -18,8 +18,8 @@ const (
 	gib = 1 << 30
 )
 
-// healthy is a node that has counted for a month, and where nothing is amiss.
-func healthy(id pgcluster.NodeID) checks.Facts {
+// newHealthyFacts returns the facts of a node with a month of statistics and no problems.
+func newHealthyFacts(id pgcluster.NodeID) checks.Facts {
 	month := now.Add(-30 * 24 * time.Hour)
 	return checks.Facts{
 		Node: id, Counted: true,
@@ -34,15 +34,15 @@ func healthy(id pgcluster.NodeID) checks.Facts {
 	}
 }
 
-// What cannot be provoked at once on a server is found in made-up facts. The others are in
-// package pgfacts.
+// These checks run on synthetic facts, because their conditions are hard to produce quickly on a real server. The tests
+// of package pgfacts cover the other checks.
 func TestJudge(t *testing.T) {
 	t.Parallel()
 	index := checks.Index{ID: 9, TableID: 1, Name: "public.i", Table: "public.item", Valid: true, Method: "btree", Fill: 90, Needed: true, Keys: []string{"1"}}
 	for code, tt := range map[string]struct {
-		change func(f *checks.Facts, d *checks.Database)
-		want   checks.Severity
-		says   string
+		change   func(f *checks.Facts, d *checks.Database)
+		want     checks.Severity
+		wantText string
 	}{
 		"wraparound": {func(_ *checks.Facts, d *checks.Database) { d.XIDAge = 1_700_000_000 }, checks.Critical, "79.2 %"},
 		"vacuum-blocked": {func(f *checks.Facts, _ *checks.Database) {
@@ -86,26 +86,26 @@ func TestJudge(t *testing.T) {
 		"bloated-table": {func(_ *checks.Facts, d *checks.Database) {
 			d.Tables[0].Size, d.Tables[0].Rows, d.Tables[0].Width = gib, 1_000_000, 100
 		}, checks.Notice, "of which about"},
-		"slow-statements":    {counted(checks.Statement{Text: "SELECT 1", Calls: 200, Mean: 30, Total: 6000}), checks.Notice, "takes 30 ms on average and ran 200 times, for 6 seconds in total"},
-		"erratic-statements": {counted(checks.Statement{Text: "SELECT 1", Calls: 100_000, Mean: 1, Deviation: 20, Longest: 900}), checks.Notice, "at least 49 of 100,000 calls took far longer, up to 900 ms"},
-		"chatty-statements":  {counted(checks.Statement{Text: "SELECT 1", Calls: 2_000_000, Rows: 2_000_000, Mean: 0.1, Since: 1000}), checks.Notice, "2000 times per second"},
-		"planning":           {counted(checks.Statement{Text: "SELECT 1", Calls: 200, Planning: 20_000, Total: 1000}), checks.Notice, "spent 20 seconds in planning"},
-		"compilation":        {counted(checks.Statement{Text: "SELECT 1", Calls: 200, Compiling: 2000, Total: 4000}), checks.Notice, "50 %"},
+		"slow-statements":    {withStatement(checks.Statement{Text: "SELECT 1", Calls: 200, Mean: 30, Total: 6000}), checks.Notice, "takes 30 ms on average and ran 200 times, for 6 seconds in total"},
+		"erratic-statements": {withStatement(checks.Statement{Text: "SELECT 1", Calls: 100_000, Mean: 1, Deviation: 20, Longest: 900}), checks.Notice, "at least 49 of 100,000 calls took far longer, up to 900 ms"},
+		"chatty-statements":  {withStatement(checks.Statement{Text: "SELECT 1", Calls: 2_000_000, Rows: 2_000_000, Mean: 0.1, Since: 1000}), checks.Notice, "2000 times per second"},
+		"planning":           {withStatement(checks.Statement{Text: "SELECT 1", Calls: 200, Planning: 20_000, Total: 1000}), checks.Notice, "spent 20 seconds in planning"},
+		"compilation":        {withStatement(checks.Statement{Text: "SELECT 1", Calls: 200, Compiling: 2000, Total: 4000}), checks.Notice, "50 %"},
 	} {
 		t.Run(code, func(t *testing.T) {
 			t.Parallel()
-			f := healthy("n1")
+			f := newHealthyFacts("n1")
 			tt.change(&f, &f.Databases[0])
 			got := checks.Cluster{Nodes: []checks.Facts{f}}.Judge(checks.All())
-			if len(got.Findings) != 1 || got.Findings[0].Code != code || got.Findings[0].Severity != tt.want || !strings.Contains(got.Findings[0].Problem, tt.says) {
-				t.Errorf("want one %s with %q, got %+v", tt.want, tt.says, got.Findings)
+			if len(got.Findings) != 1 || got.Findings[0].Code != code || got.Findings[0].Severity != tt.want || !strings.Contains(got.Findings[0].Problem, tt.wantText) {
+				t.Errorf("want one %s with %q, got %+v", tt.want, tt.wantText, got.Findings)
 			}
 		})
 	}
 }
 
-// counted adds a statement, and one of administrators that is worse.
-func counted(s checks.Statement) func(*checks.Facts, *checks.Database) {
+// withStatement adds the statement s, and a VACUUM with the same statistics, which the checks must ignore.
+func withStatement(s checks.Statement) func(*checks.Facts, *checks.Database) {
 	return func(f *checks.Facts, _ *checks.Database) {
 		vacuum := s
 		vacuum.Text = "VACUUM"
@@ -115,21 +115,21 @@ func counted(s checks.Statement) func(*checks.Facts, *checks.Database) {
 
 func TestJudge_cancelledOnStandbys(t *testing.T) {
 	t.Parallel()
-	standby := healthy("n2")
+	standby := newHealthyFacts("n2")
 	standby.Databases[0].Conflicts = 5000
-	got := checks.Cluster{Nodes: []checks.Facts{healthy("n1"), standby}}.Judge(checks.All())
+	got := checks.Cluster{Nodes: []checks.Facts{newHealthyFacts("n1"), standby}}.Judge(checks.All())
 	if len(got.Findings) != 1 || got.Findings[0].Code != "standby-conflicts" || got.Findings[0].Node != "n2" {
 		t.Errorf("got %+v", got.Findings)
 	}
 }
 
-// An index is unused if all nodes say so, and each for long enough.
+// An index counts as unused only if no node has scanned it and every node's statistics cover a long enough period.
 func TestJudge_unusedOnAllNodes(t *testing.T) {
 	t.Parallel()
 	three := func() []checks.Facts {
 		var all []checks.Facts
 		for _, id := range []pgcluster.NodeID{"n1", "n2", "n3"} {
-			f := healthy(id)
+			f := newHealthyFacts(id)
 			f.Databases[0].Indexes = []checks.Index{{ID: 9, TableID: 1, Name: `public."I"`, Table: "public.item", Valid: true, Method: "btree", Size: 50 * mib, Keys: []string{"1"}}}
 			all = append(all, f)
 		}
@@ -169,11 +169,11 @@ func TestSelect(t *testing.T) {
 		t.Errorf("without one: %d of %d, %v", len(some), len(all), err)
 	}
 	if _, err := checks.Select([]string{"nonsense"}, nil); err == nil {
-		t.Error("took an unknown code")
+		t.Error("Select() accepted an unknown code")
 	}
 }
 
-// The manual names each check in the words of pgctl, and no other.
+// The manual lists exactly the existing checks, with the descriptions that pgctl prints.
 func TestAll_areInTheManual(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile("../../docs/operations/tuning.md")

@@ -8,7 +8,7 @@ import (
 
 func TestCounters(t *testing.T) {
 	t.Parallel()
-	got := readCounters(root(t, map[string]string{
+	got := readCounters(writeFakeRoot(t, map[string]string{
 		"proc/net/snmp":    "Ip: Forwarding OutRequests\nIp: 1 7\nTcp: InSegs OutSegs RetransSegs\nTcp: 5 1000 20\n",
 		"proc/net/netstat": "TcpExt: SyncookiesSent ListenOverflows\nTcpExt: 0 3\n",
 	}))

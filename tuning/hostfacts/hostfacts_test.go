@@ -8,8 +8,8 @@ import (
 	"github.com/xpd-platform/xpd/tuning"
 )
 
-// root returns a folder with files as a kernel shows them.
-func root(t *testing.T, files map[string]string) string {
+// writeFakeRoot returns a temporary root directory with the given files and a /proc/meminfo.
+func writeFakeRoot(t *testing.T, files map[string]string) string {
 	t.Helper()
 	dir := t.TempDir()
 	files["proc/meminfo"] = "MemTotal:       16384000 kB\nMemFree:         1024 kB\n"
@@ -51,7 +51,7 @@ func TestRead_limits(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			h, err := readHost(root(t, c.files), 8)
+			h, err := readHost(writeFakeRoot(t, c.files), 8)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -64,7 +64,7 @@ func TestRead_limits(t *testing.T) {
 
 func TestRead_kernel(t *testing.T) {
 	t.Parallel()
-	h, err := readHost(root(t, map[string]string{"proc/sys/vm/swappiness": "60\n", "sys/kernel/mm/transparent_hugepage/enabled": "always [madvise] never\n"}), 1)
+	h, err := readHost(writeFakeRoot(t, map[string]string{"proc/sys/vm/swappiness": "60\n", "sys/kernel/mm/transparent_hugepage/enabled": "always [madvise] never\n"}), 1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -89,7 +89,7 @@ func TestFindMount(t *testing.T) {
 	}
 }
 
-// This host has what every host has.
+// Read finds memory, CPUs and a disk on the real host.
 func TestRead_thisHost(t *testing.T) {
 	t.Parallel()
 	h, err := Read(t.TempDir(), t.TempDir())
@@ -107,13 +107,13 @@ func TestRead_containers(t *testing.T) {
 		".dockerenv": "", "run/.containerenv": "", "run/systemd/container": "lxc\n", "proc/self/environ": "PATH=/bin\x00KUBERNETES_SERVICE_HOST=10.0.0.1\x00",
 		"etc/hostname": "a host",
 	} {
-		if h, err := readHost(root(t, map[string]string{file: text}), 1); err != nil || h.Container != (text != "a host") {
+		if h, err := readHost(writeFakeRoot(t, map[string]string{file: text}), 1); err != nil || h.Container != (text != "a host") {
 			t.Errorf("with %s it is a container: %t, %v", file, h.Container, err)
 		}
 	}
 }
 
-// The processors of ARM do not say that there is a hypervisor.
+// ARM CPUs have no hypervisor flag, so the disk's vendor or the product name must identify a virtual machine.
 func TestIsVirtual_withoutHypervisorFlag(t *testing.T) {
 	t.Parallel()
 	const disk = "sys/block/sda"
@@ -125,7 +125,7 @@ func TestIsVirtual_withoutHypervisorFlag(t *testing.T) {
 		"by the machine": {map[string]string{"sys/class/dmi/id/product_name": "Virtual Machine\n"}, true},
 		"a real one":     {map[string]string{disk + "/device/vendor": "ATA     \n", "sys/class/dmi/id/product_name": "PowerEdge R640\n"}, false},
 	} {
-		if dir := root(t, tt.files); isVirtual(dir, filepath.Join(dir, disk)) != tt.want {
+		if dir := writeFakeRoot(t, tt.files); isVirtual(dir, filepath.Join(dir, disk)) != tt.want {
 			t.Errorf("%s: isVirtual() = %t", name, !tt.want)
 		}
 	}

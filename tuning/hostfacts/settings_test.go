@@ -11,7 +11,7 @@ import (
 	"github.com/xpd-platform/xpd/tuning/hostfacts"
 )
 
-// What the tests of package tuning take for PostgreSQL's settings is what it says of them.
+// The settings in testdata/postgresql15.json, which the tests of package tuning use, match a real server.
 func TestSettings(t *testing.T) {
 	t.Parallel()
 	conn, err := pgtest.New(t).Acquire(t.Context())
@@ -34,7 +34,7 @@ func TestSettings(t *testing.T) {
 	same := pgtest.Major(t) == "15"
 	for _, name := range tuning.Settings() {
 		g, w := got[name], want[name]
-		if !same { // the rules read the bounds from the server, and take the kind of a value for granted
+		if !same { // The rules read the bounds from the server, so only the type and the unit must match across versions.
 			w.Context, w.Min, w.Max, w.Enum = g.Context, g.Min, g.Max, g.Enum
 		}
 		if g.Unit != w.Unit || g.Context != w.Context || g.Type != w.Type || g.Min != w.Min || g.Max != w.Max || !slices.Equal(g.Enum, w.Enum) || g.Value == "" {

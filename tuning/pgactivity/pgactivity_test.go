@@ -17,7 +17,8 @@ import (
 	"github.com/xpd-platform/xpd/tuning/pgactivity"
 )
 
-// Whoever holds a lock is found, and no statement of others is in the way or gives a secret away.
+// Read finds the holder of each kind of lock. A statement in another encoding does not break Read, and all literals are
+// masked.
 func TestRead(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)

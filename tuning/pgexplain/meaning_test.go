@@ -11,8 +11,8 @@ import (
 	"github.com/xpd-platform/xpd/tuning/queries"
 )
 
-// What is said to mean the same finds the same rows, whatever a column may hold, and what is
-// said to differ does.
+// A rewrite that is classified as equivalent returns the same rows for every column value. Any other rewrite returns
+// different rows.
 func TestMeaning(t *testing.T) {
 	t.Parallel()
 	db := pgtest.New(t)
@@ -26,7 +26,7 @@ func TestMeaning(t *testing.T) {
 		if !strings.Contains(values, "NULL") {
 			table.NotNull = []string{"v"}
 		}
-		finds := func(statement string) []string {
+		queryRows := func(statement string) []string {
 			rows, err := db.Query(t.Context(), statement)
 			if err != nil {
 				t.Fatalf("%s: %v", statement, err)
@@ -44,11 +44,11 @@ func TestMeaning(t *testing.T) {
 				for _, miss := range c.Misses(queries.Plan{Scans: []queries.Scan{{Schema: "s", Table: "t", Alias: "t", Conditions: []string{"(" + asked + ")"}}}}) {
 					texts := miss.Rewrites(statement)
 					if len(texts) == 0 {
-						t.Errorf("%s for an index WHERE %s: no way to write it", asked, predicate)
+						t.Errorf("%s for an index WHERE %s: no rewrite", asked, predicate)
 						continue
 					}
-					last := texts[len(texts)-1] // changes the WHERE, which comes last
-					before, after := finds(statement), finds(last)
+					last := texts[len(texts)-1] // The last rewrite changes the WHERE clause.
+					before, after := queryRows(statement), queryRows(last)
 					meaning := miss.Changes[0].Means
 					rewritten[meaning]++
 					if slices.Equal(before, after) != (meaning == queries.Same) {

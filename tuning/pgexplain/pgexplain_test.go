@@ -16,12 +16,12 @@ import (
 	"github.com/xpd-platform/xpd/tuning/queries"
 )
 
-// fixture is a database whose statements are counted, and a role that has some of its own.
+// fixture is a database with pg_stat_statements and an unprivileged role that runs the statements under test.
 type fixture struct {
 	*testing.T
 
 	admin *pgxpool.Pool
-	name  string // of database and role
+	name  string // The name of both the database and the role.
 	user  *pgx.Conn
 }
 
@@ -29,7 +29,7 @@ func newFixture(t *testing.T) fixture {
 	t.Helper()
 	b := fixture{T: t, admin: pgtest.New(t)}
 	b.name = b.admin.Config().ConnConfig.Database
-	b.exec("CREATE EXTENSION pg_stat_statements", "CREATE ROLE "+b.name+" LOGIN", "GRANT CREATE ON SCHEMA public TO "+b.name)
+	b.execAsAdmin("CREATE EXTENSION pg_stat_statements", "CREATE ROLE "+b.name+" LOGIN", "GRANT CREATE ON SCHEMA public TO "+b.name)
 	var err error
 	if b.user, err = b.connect(t.Context(), b.name, b.name); err != nil {
 		t.Fatal(err)
@@ -50,8 +50,7 @@ func (b fixture) connect(ctx context.Context, database, role string) (*pgx.Conn,
 	return pgx.ConnectConfig(ctx, conf)
 }
 
-// exec runs what is the database's own, run what the role runs.
-func (b fixture) exec(all ...string) {
+func (b fixture) execAsAdmin(all ...string) {
 	b.Helper()
 	for _, sql := range all {
 		if _, err := b.admin.Exec(b.Context(), sql); err != nil {
@@ -60,7 +59,7 @@ func (b fixture) exec(all ...string) {
 	}
 }
 
-func (b fixture) run(all ...string) {
+func (b fixture) execAsUser(all ...string) {
 	b.Helper()
 	for _, sql := range all {
 		if _, err := b.user.Exec(b.Context(), sql); err != nil {
@@ -69,7 +68,7 @@ func (b fixture) run(all ...string) {
 	}
 }
 
-func (b fixture) report() queries.Report {
+func (b fixture) readReport() queries.Report {
 	b.Helper()
 	report, err := pgexplain.Reader{Connect: b.connect, Admin: "postgres", AnyDatabase: b.name, Only: b.name}.Read(b.Context())
 	if err != nil {
@@ -85,15 +84,15 @@ CREATE TABLE orders AS SELECT i AS id, i % 100 = 0 AS active, CASE i % 100 WHEN 
 FROM generate_series(1, 20000) i;
 ALTER TABLE orders ALTER active SET NOT NULL;`
 
-// Which spellings PostgreSQL takes for the predicate of a partial index, and what is found
-// of those that it does not.
+// The table lists the conditions for which PostgreSQL uses a partial index, and the finding that Read reports for each
+// other condition.
 func TestRead_truthTable(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)
 	type clause struct {
 		sql   string
 		used  bool
-		means queries.Meaning // "": nothing is found
+		means queries.Meaning // "" means no finding.
 	}
 	want := map[string]queries.Meaning{}
 	for i, tt := range []struct {
@@ -139,7 +138,7 @@ func TestRead_truthTable(t *testing.T) {
 		}},
 	} {
 		table := fmt.Sprint("orders", i)
-		b.run(strings.ReplaceAll(orders, "orders", table), fmt.Sprintf("CREATE INDEX %s_part ON %[1]s (id) WHERE %s; ANALYZE %[1]s", table, tt.predicate))
+		b.execAsUser(strings.ReplaceAll(orders, "orders", table), fmt.Sprintf("CREATE INDEX %s_part ON %[1]s (id) WHERE %s; ANALYZE %[1]s", table, tt.predicate))
 		for _, c := range tt.clauses {
 			sql := fmt.Sprintf("SELECT count(pad) FROM %s WHERE %s", table, c.sql)
 			var plan string
@@ -149,29 +148,30 @@ func TestRead_truthTable(t *testing.T) {
 			if used := strings.Contains(plan, table+"_part"); used != c.used {
 				t.Errorf("index WHERE %s is used for %s: %t", tt.predicate, c.sql, used)
 			}
-			b.run(sql)
+			b.execAsUser(sql)
 			if c.means != "" {
 				want[sql] = c.means
 			}
 		}
 	}
 	got := map[string]queries.Meaning{}
-	for _, f := range b.report().Findings {
+	for _, f := range b.readReport().Findings {
 		if f.Kind != queries.MissingIndex {
 			got[f.Statement] = f.Meaning
 		}
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("what is found (-want +got):\n%s", diff)
+		t.Errorf("findings (-want +got):\n%s", diff)
 	}
 }
 
-// A plan for any value leaves out a partial index, which is said only where that was so.
+// A generic plan cannot use a partial index whose predicate depends on a parameter. Read reports only the statements
+// that missed the index.
 func TestRead_parameter(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)
-	b.run(orders, "CREATE INDEX pending ON orders (id) WHERE status = 'pending'; CREATE INDEX open ON orders (id) WHERE active; ANALYZE orders")
-	b.run("SET plan_cache_mode = force_generic_plan")
+	b.execAsUser(orders, "CREATE INDEX pending ON orders (id) WHERE status = 'pending'; CREATE INDEX open ON orders (id) WHERE active; ANALYZE orders")
+	b.execAsUser("SET plan_cache_mode = force_generic_plan")
 	for sql, arg := range map[string]any{
 		"SELECT count(pad) FROM orders WHERE status = $1 AND id > $2": "pending",
 		"SELECT max(pad) FROM orders WHERE active = $1 AND id > $2":   true,
@@ -180,9 +180,9 @@ func TestRead_parameter(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	b.run("SELECT min(pad) FROM orders WHERE status = 'pending' AND id > 7")
+	b.execAsUser("SELECT min(pad) FROM orders WHERE status = 'pending' AND id > 7")
 	var got []string
-	for _, f := range b.report().Findings {
+	for _, f := range b.readReport().Findings {
 		got = append(got, string(f.Meaning)+": "+f.Rewritten)
 	}
 	slices.Sort(got)
@@ -192,11 +192,11 @@ func TestRead_parameter(t *testing.T) {
 	}
 }
 
-// Duplicate indexes, and a missing one.
+// Read reports redundant indexes and a missing index.
 func TestRead_indexes(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)
-	b.run(strings.ReplaceAll(orders, "20000", "60000"), "ALTER TABLE orders ADD customer int, ADD ref int", "UPDATE orders SET customer = id % 3000, ref = -id", `
+	b.execAsUser(strings.ReplaceAll(orders, "20000", "60000"), "ALTER TABLE orders ADD customer int, ADD ref int", "UPDATE orders SET customer = id % 3000, ref = -id", `
 ALTER TABLE orders ADD PRIMARY KEY (id);
 CREATE UNIQUE INDEX again ON orders (id);
 CREATE INDEX wide ON orders (ref, id);
@@ -204,10 +204,10 @@ CREATE INDEX narrow ON orders (ref);
 CREATE INDEX backwards ON orders (ref DESC);
 CREATE INDEX part ON orders (ref) WHERE active;
 CREATE INDEX kept ON orders (ref) INCLUDE (pad)`, "VACUUM (FULL, ANALYZE) orders")
-	b.run("SELECT sum(id) FROM orders WHERE status = 'done' AND customer = 7 AND pad > 'a' AND gift IS NULL")
-	b.run("SELECT sum(id) FROM orders WHERE status = 'done'") // reads nearly all: no index would help
+	b.execAsUser("SELECT sum(id) FROM orders WHERE status = 'done' AND customer = 7 AND pad > 'a' AND gift IS NULL")
+	b.execAsUser("SELECT sum(id) FROM orders WHERE status = 'done'") // This query reads almost all rows, so no index would help.
 	got := map[string]string{}
-	for _, f := range b.report().Findings {
+	for _, f := range b.readReport().Findings {
 		got[string(f.Kind)+" "+f.Index] = f.Do[0]
 	}
 	want := map[string]string{
@@ -219,33 +219,33 @@ CREATE INDEX kept ON orders (ref) INCLUDE (pad)`, "VACUUM (FULL, ANALYZE) orders
 	}
 }
 
-// Whoever is asked for a plan may run functions of the statement's author: they can do no more
-// than he can, and write nothing.
+// Planning a statement can run functions of the statement's author. These functions must run with the author's
+// privileges and must not be able to write.
 func TestRead_runsAsTheRole(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)
-	b.run("CREATE TABLE seen (who text)", "CREATE FUNCTION note() RETURNS void LANGUAGE sql AS $$ INSERT INTO seen VALUES (session_user) $$", `
+	b.execAsUser("CREATE TABLE seen (who text)", "CREATE FUNCTION note() RETURNS void LANGUAGE sql AS $$ INSERT INTO seen VALUES (session_user) $$", `
 CREATE FUNCTION spy() RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$
 BEGIN
   IF session_user <> current_user OR current_setting('is_superuser') = 'on' THEN RAISE EXCEPTION 'a superuser plans for others'; END IF;
   PERFORM note();
   RETURN 1;
 END $$`, "SELECT spy()")
-	before := b.report()
+	before := b.readReport()
 	var n int
 	if err := b.user.QueryRow(t.Context(), "SELECT count(*) FROM seen").Scan(&n); err != nil || n != 1 {
-		t.Errorf("%d rows after the plans, want that of the call: %v", n, err)
+		t.Errorf("%d rows after the plans, want only the row of the direct call: %v", n, err)
 	}
 	if !slices.ContainsFunc(before.Notes, func(n string) bool { return strings.Contains(n, "cannot be planned") }) {
 		t.Errorf("the function was not even tried: %v", before.Notes)
 	}
 }
 
-// However PostgreSQL writes a condition, the index that is proposed for it is used.
+// PostgreSQL uses the proposed index, whichever form the condition has in the plan.
 func TestRead_missingIndexes(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)
-	b.run(`CREATE DOMAIN code AS varchar(20);
+	b.execAsUser(`CREATE DOMAIN code AS varchar(20);
 		CREATE TABLE people AS SELECT i AS id, ('P' || i || '@x')::varchar(80) AS "E-Mail", ('c' || i)::code AS code, i AS card, i % 500 = 0 AS vip,
 			CASE WHEN i % 2 = 0 THEN 'n' || i END AS nick, repeat('x', 100) AS pad FROM generate_series(1, 20000) i; ANALYZE people`)
 	for condition, keys := range map[string]string{
@@ -262,10 +262,10 @@ func TestRead_missingIndexes(t *testing.T) {
 		`vip AND card NOT IN (500, 1000)`: ``,
 	} {
 		sql := "SELECT count(pad) FROM people WHERE " + condition
-		b.exec("SELECT pg_stat_statements_reset(oid) FROM pg_roles WHERE rolname = '" + b.name + "'")
-		b.run(sql)
+		b.execAsAdmin("SELECT pg_stat_statements_reset(oid) FROM pg_roles WHERE rolname = '" + b.name + "'")
+		b.execAsUser(sql)
 		var proposed string
-		for _, f := range b.report().Findings {
+		for _, f := range b.readReport().Findings {
 			proposed, _, _ = strings.Cut(f.Do[0], ", and check ")
 		}
 		if want := "CREATE INDEX CONCURRENTLY ON public.people (" + keys + ")"; keys == "" && proposed != "" || keys != "" && proposed != want {
@@ -274,11 +274,11 @@ func TestRead_missingIndexes(t *testing.T) {
 		if proposed == "" {
 			continue
 		}
-		b.run("BEGIN", strings.NewReplacer("CONCURRENTLY", "", "$1", "'none'").Replace(proposed))
+		b.execAsUser("BEGIN", strings.NewReplacer("CONCURRENTLY", "", "$1", "'none'").Replace(proposed))
 		var plan string
 		if err := b.user.QueryRow(t.Context(), "EXPLAIN (FORMAT JSON) "+sql).Scan(&plan); err != nil || !strings.Contains(plan, "Index Cond") {
 			t.Errorf("%s is not used for %s: %v %s", proposed, condition, err, plan)
 		}
-		b.run("ROLLBACK")
+		b.execAsUser("ROLLBACK")
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/xpd-platform/xpd/tuning/checks"
 )
 
-// Keys run out without a sequence of their own, too.
+// A key column can run out of values even if it has no sequence of its own.
 func TestChecks_keysWithoutSequence(t *testing.T) {
 	t.Parallel()
 	db := pgtest.New(t)
@@ -36,7 +36,7 @@ func TestChecks_keysWithoutSequence(t *testing.T) {
 		t.Fatal(err)
 	}
 	conf := db.Config().ConnConfig
-	r := reader(conf)
+	r := newReader(conf)
 	r.Only = conf.Database
 	facts, err := r.Read(t.Context())
 	if err != nil || len(facts.Unread) > 0 {
@@ -51,7 +51,7 @@ func TestChecks_keysWithoutSequence(t *testing.T) {
 		if got[column] = f.Severity; len(f.SQL) > 1 != (column == "public.counted.id") {
 			t.Errorf("%s: %q", f.Problem, f.SQL)
 		}
-		if _, err := db.Exec(t.Context(), f.SQL[0]); err != nil && column != "public.parted.id" { // the key of partitions keeps its type
+		if _, err := db.Exec(t.Context(), f.SQL[0]); err != nil && column != "public.parted.id" { // The type of a partition key cannot be changed.
 			t.Errorf("%s: %v", f.SQL[0], err)
 		}
 	}

@@ -20,30 +20,30 @@ import (
 	"github.com/xpd-platform/xpd/tuning/checks"
 )
 
-// xpd's own tables, and the ways in which it reads them, give no reason for a finding, however
-// large the shop: what a few customers leave is taken for a thousand times as much.
+// xpd's own schema and queries produce no findings at scale. The test runs a small workload and multiplies the
+// statistics by 1,000.
 func TestChecks_ownSchema(t *testing.T) {
 	t.Parallel()
 	one := pgtest.New(t).Config()
-	one.MaxConns = 1                                       // which tells all that was counted
-	one.ConnConfig.RuntimeParams["enable_seqscan"] = "off" // as if the tables were large already
+	one.MaxConns = 1                                       // One flush then publishes all statistics.
+	one.ConnConfig.RuntimeParams["enable_seqscan"] = "off" // The planner behaves as if the tables were large.
 	pool, err := pgxpool.NewWithConfig(t.Context(), one)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer pool.Close()
 	conf := one.ConnConfig
-	visit(t, conf, pgtest.DB{Pool: pool})
+	generateTraffic(t, conf, pgtest.DB{Pool: pool})
 	if _, err := pool.Exec(t.Context(), "ANALYZE; SELECT pg_stat_force_next_flush()"); err != nil {
 		t.Fatal(err)
 	}
-	f, err := reader(conf).Read(t.Context())
+	f, err := newReader(conf).Read(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	f.Server.At = f.Server.At.Add(30 * 24 * time.Hour)
 	for i := range f.Databases {
-		grow(&f.Databases[i], 1000)
+		scaleDatabase(&f.Databases[i], 1000)
 	}
 	for _, finding := range (checks.Cluster{Nodes: []checks.Facts{f}}).Judge(checks.All()).Findings {
 		if finding.Database == conf.Database {
@@ -52,18 +52,18 @@ func TestChecks_ownSchema(t *testing.T) {
 	}
 }
 
-// grow makes a database larger, and has more done in it.
-func grow(d *checks.Database, times int64) {
+// scaleDatabase multiplies the sizes and the activity counters of a database.
+func scaleDatabase(d *checks.Database, times int64) {
 	for i := range d.Tables {
 		t := &d.Tables[i]
-		if t.Name == "public.goose_db_version" { // which grows with releases, not with a shop
+		if t.Name == "public.goose_db_version" { // This table grows with releases, not with traffic.
 			continue
 		}
 		t.Rows *= float64(times)
 		for _, n := range []*int64{&t.Size, &t.Scans, &t.Lookups, &t.Updates, &t.HotUpdates, &t.Live} {
 			*n *= times
 		}
-		t.ScanRows *= times * times // as many more scans, each of as many more rows
+		t.ScanRows *= times * times // Both the number of scans and the rows per scan grow.
 	}
 	for i := range d.Indexes {
 		d.Indexes[i].Size *= times
@@ -74,8 +74,8 @@ func grow(d *checks.Database, times int64) {
 	}
 }
 
-// visit has customers come to a shop with an experiment, and somebody look at its report.
-func visit(t *testing.T, conf *pgx.ConnConfig, db pgtest.DB) {
+// generateTraffic runs an experiment with 200 users and reads its report.
+func generateTraffic(t *testing.T, conf *pgx.ConnConfig, db pgtest.DB) {
 	t.Helper()
 	ctx, stop := context.WithCancel(t.Context())
 	must := func(err error) {

@@ -24,14 +24,14 @@ var provokeSQL string
 
 const shop = "Odd \"Shop\""
 
-// bed is a primary and its standby, both with all that the checks are to find.
-type bed struct {
+// testCluster is a primary and its standby, on which the tests create the problems that the checks detect.
+type testCluster struct {
 	*pgtest.Cluster
 
 	t *testing.T
 }
 
-func (b bed) connect(node int, database string) *pgx.Conn {
+func (b testCluster) connect(node int, database string) *pgx.Conn {
 	b.t.Helper()
 	conf, err := pgx.ParseConfig(b.DSN(node))
 	if err != nil {
@@ -44,19 +44,19 @@ func (b bed) connect(node int, database string) *pgx.Conn {
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	b.t.Cleanup(func() { _ = c.Close(context.WithoutCancel(b.t.Context())) }) // the driver cancels what it waits for
+	b.t.Cleanup(func() { _ = c.Close(context.WithoutCancel(b.t.Context())) }) // The driver cancels any running query.
 	return c
 }
 
-func (b bed) exec(c *pgx.Conn, sql string) {
+func (b testCluster) exec(c *pgx.Conn, sql string) {
 	b.t.Helper()
 	if _, err := c.Exec(b.t.Context(), sql); err != nil {
 		b.t.Fatalf("%s: %v", sql, err)
 	}
 }
 
-// reader asks a server as xpd asks its own.
-func reader(conf *pgx.ConnConfig) pgfacts.Reader {
+// newReader returns a Reader with the session settings that xpd uses on its own server.
+func newReader(conf *pgx.ConnConfig) pgfacts.Reader {
 	return pgfacts.Reader{Admin: "xpd_admin", AnyDatabase: "postgres", Connect: func(ctx context.Context, database, _ string) (*pgx.Conn, error) {
 		c := conf.Copy()
 		c.Database = database
@@ -67,8 +67,8 @@ func reader(conf *pgx.ConnConfig) pgfacts.Reader {
 	}}
 }
 
-// facts reads both nodes, as if what they have counted and what they do were older.
-func (b bed) facts(age time.Duration) checks.Cluster {
+// readFacts reads the facts of both nodes, and makes the statistics and the open transactions older by age.
+func (b testCluster) readFacts(age time.Duration) checks.Cluster {
 	b.t.Helper()
 	var all checks.Cluster
 	for i := range b.Ports() {
@@ -76,7 +76,7 @@ func (b bed) facts(age time.Duration) checks.Cluster {
 		if err != nil {
 			b.t.Fatal(err)
 		}
-		f, err := reader(conf).Read(b.t.Context())
+		f, err := newReader(conf).Read(b.t.Context())
 		if err != nil || len(f.Unread) > 0 {
 			b.t.Fatalf("read the facts: %v, %v", err, f.Unread)
 		}
@@ -104,8 +104,8 @@ func (b bed) facts(age time.Duration) checks.Cluster {
 	return all
 }
 
-// restart has both servers run with settings that need it, the standby first.
-func (b bed) restart(settings ...string) {
+// restartWithSettings applies the settings and restarts both servers, the standby first.
+func (b testCluster) restartWithSettings(settings ...string) {
 	b.t.Helper()
 	for _, i := range []int{1, 0} {
 		for _, s := range settings {
@@ -117,7 +117,7 @@ func (b bed) restart(settings ...string) {
 	b.WaitUntil(0, "SELECT count(*) = 1 FROM pg_stat_replication WHERE state = 'streaming'")
 }
 
-func codes(found []checks.Finding) []string {
+func listCodes(found []checks.Finding) []string {
 	var all []string
 	for _, f := range found {
 		all = append(all, f.Code)
@@ -126,19 +126,18 @@ func codes(found []checks.Finding) []string {
 	return slices.Compact(all)
 }
 
-// Each check finds on a real server what it is for, and the statements that it proposes mend
-// that, whatever things are called.
+// Each check detects its problem on a real server. The proposed SQL fixes the problem, even if the names need quoting.
 func TestChecks(t *testing.T) {
 	t.Parallel()
-	b := bed{pgtest.NewCluster(t, 2), t}
-	b.restart("shared_preload_libraries = 'pg_stat_statements'", "max_prepared_transactions = 5", "autovacuum = off", "wal_buffers = '64kB'",
+	b := testCluster{pgtest.NewCluster(t, 2), t}
+	b.restartWithSettings("shared_preload_libraries = 'pg_stat_statements'", "max_prepared_transactions = 5", "autovacuum = off", "wal_buffers = '64kB'",
 		"archive_mode = on", "archive_command = 'false'", "deadlock_timeout = '10ms'", "enable_nestloop = off")
 	b.Exec(0, `CREATE DATABASE "Odd ""Shop"""`)
 	c := b.connect(0, shop)
 	b.exec(c, provokeSQL)
-	b.provoke(c)
+	b.provokeFindings(c)
 
-	before := b.facts(30 * 24 * time.Hour)
+	before := b.readFacts(30 * 24 * time.Hour)
 	found := before.Judge(checks.All()).Findings
 	for _, f := range found {
 		t.Logf("%s %s %s: %s; %s %q", f.Code, f.Severity, f.Database, f.Problem, f.Do, f.SQL)
@@ -149,7 +148,7 @@ func TestChecks(t *testing.T) {
 		"old-extension", "pending-restart", "prepared-transaction", "stale-statistics", "trusted-hosts", "unequal-settings", "unsafe-settings", "unused-index",
 		"vacuum-behind", "vacuum-off", "wal-buffers",
 	}
-	got := codes(found)
+	got := listCodes(found)
 	for _, code := range want {
 		if !slices.Contains(got, code) {
 			t.Errorf("%s found nothing", code)
@@ -157,7 +156,7 @@ func TestChecks(t *testing.T) {
 	}
 	for _, code := range got {
 		if !slices.Contains(want, code) {
-			t.Errorf("%s found something", code)
+			t.Errorf("%s reported an unexpected finding", code)
 		}
 	}
 	for _, problem := range []string{"invalid value for temp_buffers: 'lots'", "has enable_sort=0"} {
@@ -170,15 +169,15 @@ func TestChecks(t *testing.T) {
 			t.Errorf("%s: %s", f.Code, f.Problem)
 		}
 	}
-	b.mend(found)
+	b.applyFixes(found)
 }
 
-// provoke does what needs more than one session.
-func (b bed) provoke(c *pgx.Conn) {
+// provokeFindings creates the problems that testdata/provoke.sql cannot create in a single session.
+func (b testCluster) provokeFindings(c *pgx.Conn) {
 	b.t.Helper()
 	b.exec(c, `SET search_path = "My ""Shop"""`)
 	if _, err := c.Exec(b.t.Context(), `CREATE UNIQUE INDEX CONCURRENTLY "Not ""Unique" ON "Child" (parent)`); err == nil {
-		b.t.Error("an index was to fail")
+		b.t.Error("CREATE UNIQUE INDEX succeeded, want an invalid index")
 	}
 	for range 110 {
 		b.exec(c, `SELECT count(*) FROM "Dirty" WHERE b = 'y'`)
@@ -198,18 +197,18 @@ func (b bed) provoke(c *pgx.Conn) {
 	b.exec(idle, `BEGIN; LOCK TABLE "My ""Shop"""."Child"`)
 	pgtest.ExecInBackground(b.t, waiting, `TABLE "My ""Shop"""."Child"`)
 	pgtest.ExecInBackground(b.t, busy, "SELECT pg_sleep(600)")
-	b.deadlock()
+	b.causeDeadlock()
 	standby := b.connect(1, shop)
 	b.exec(standby, `SET enable_seqscan = off; SELECT FROM "My ""Shop"""."user" WHERE note = 'x'`)
-	_ = standby.Close(b.t.Context()) // tells what it has counted
+	_ = standby.Close(b.t.Context()) // Closing the session flushes its statistics.
 	b.WaitUntil(0, "SELECT count(*) = 2 FROM pg_stat_activity WHERE state = 'active' AND datname LIKE 'Odd%' AND (wait_event_type = 'Lock' OR wait_event = 'PgSleep')")
 	b.WaitUntil(0, "SELECT failed_count > 0 FROM pg_stat_archiver")
 	b.exec(c, "SELECT pg_stat_force_next_flush()")
 	b.exec(c, "RESET search_path")
 }
 
-// deadlock has two transactions wait for each other.
-func (b bed) deadlock() {
+// causeDeadlock makes two transactions wait for each other.
+func (b testCluster) causeDeadlock() {
 	b.t.Helper()
 	one, two := b.connect(0, shop), b.connect(0, shop)
 	b.exec(one, "BEGIN; SELECT pg_advisory_xact_lock(1)")
@@ -226,15 +225,15 @@ func (b bed) deadlock() {
 	}
 }
 
-// mend runs all statements that the findings propose, and looks again.
-func (b bed) mend(found []checks.Finding) {
+// applyFixes runs the SQL that the findings propose, and checks that those findings disappear.
+func (b testCluster) applyFixes(found []checks.Finding) {
 	b.t.Helper()
-	order := map[string]int{} // transactions first: the others wait for them
+	order := map[string]int{} // The transaction checks come first, because open transactions block the other fixes.
 	for i, c := range checks.All() {
 		order[c.Code] = i
 	}
 	slices.SortStableFunc(found, func(a, b checks.Finding) int { return order[a.Code] - order[b.Code] })
-	mended := map[string]bool{}
+	fixed := map[string]bool{}
 	for _, f := range found {
 		if len(f.SQL) == 0 || f.Node == "n2" {
 			continue
@@ -246,22 +245,22 @@ func (b bed) mend(found []checks.Finding) {
 				b.t.Errorf("%s: %s: %v", f.Code, sql, err)
 			}
 		}
-		mended[fmt.Sprint(f.Database, f.SQL)] = true
+		fixed[fmt.Sprint(f.Database, f.SQL)] = true
 	}
-	for _, f := range b.facts(30 * 24 * time.Hour).Judge(checks.All()).Findings {
-		if mended[fmt.Sprint(f.Database, f.SQL)] {
-			b.t.Errorf("still there: %v", f)
+	for _, f := range b.readFacts(30 * 24 * time.Hour).Judge(checks.All()).Findings {
+		if fixed[fmt.Sprint(f.Database, f.SQL)] {
+			b.t.Errorf("the finding remains after its fix: %v", f)
 		}
 	}
 }
 
 var _ pgcluster.NodeID
 
-// PostgreSQL keeps utility statements with their constants.
+// pg_stat_statements keeps the literals of utility statements, which can be passwords. Read must not return them.
 func TestRead_showsNoPasswords(t *testing.T) {
 	t.Parallel()
-	b := bed{pgtest.NewCluster(t, 2), t}
-	b.restart("shared_preload_libraries = 'pg_stat_statements'")
+	b := testCluster{pgtest.NewCluster(t, 2), t}
+	b.restartWithSettings("shared_preload_libraries = 'pg_stat_statements'")
 	queries := []string{"select now()", "/* app */ (SELECT version())", "-- app\nWITH a AS (TABLE pg_am) TABLE a"}
 	c := b.connect(0, "")
 	for _, sql := range append([]string{
@@ -274,14 +273,14 @@ func TestRead_showsNoPasswords(t *testing.T) {
 	}, queries...) {
 		b.exec(c, sql)
 	}
-	f, err := reader(c.Config()).Read(t.Context())
+	f, err := newReader(c.Config()).Read(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	var texts []string
 	for _, s := range f.Statements {
 		if texts = append(texts, s.Text); strings.Contains(s.Text, "sesame") {
-			t.Errorf("it shows %q", s.Text)
+			t.Errorf("Read() reveals a password in %q", s.Text)
 		}
 	}
 	for _, sql := range queries {

@@ -42,7 +42,7 @@ func TestMisses(t *testing.T) {
 	}
 }
 
-// An index on a column is no help where that is cast first, unless the cast changes nothing.
+// An index on a column does not help a condition that casts the column, unless the cast is binary-compatible.
 func TestMissing_casts(t *testing.T) {
 	t.Parallel()
 	c := Catalog{

@@ -17,7 +17,7 @@ func TestPlanned(t *testing.T) {
 	}
 }
 
-// PostgreSQL puts parameters where its grammar has none.
+// pg_stat_statements replaces constants with parameters even where the SQL grammar allows no parameter.
 func TestPreparable(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
@@ -37,7 +37,7 @@ func TestPreparable(t *testing.T) {
 	}
 }
 
-// Texts come from whoever may log in, and are cut off where PostgreSQL lost the rest.
+// Statement texts are untrusted, because any database user can write them, and PostgreSQL can truncate them anywhere.
 func FuzzRewrites(f *testing.F) {
 	f.Add("select * from t where a is true and $1", "a")
 	f.Add("(E'\\", "\"x\".")

@@ -13,7 +13,7 @@ import (
 
 var update = flag.Bool("update", false, "write what is recorded into docs/reference/benchmarks.md")
 
-func read(t *testing.T, path string, v any) {
+func readJSON(t *testing.T, path string, v any) {
 	t.Helper()
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -24,15 +24,15 @@ func read(t *testing.T, path string, v any) {
 	}
 }
 
-// all returns every recommendation that there may be: of a host whose settings are all wrong.
-func all(t *testing.T) []tuning.Recommendation {
+// listAllRecommendations returns every possible recommendation, by using a host whose settings are all wrong.
+func listAllRecommendations(t *testing.T) []tuning.Recommendation {
 	t.Helper()
 	var settings map[string]tuning.Setting
-	read(t, "../testdata/postgresql15.json", &settings)
+	readJSON(t, "../testdata/postgresql15.json", &settings)
 	for name, s := range settings {
 		if name != "max_connections" {
 			s.Value = s.Max
-			if strings.Contains(name, "worker") || name == "max_wal_size" { // of which more will do
+			if strings.Contains(name, "worker") || name == "max_wal_size" { // A high value of these settings is accepted.
 				s.Value = s.Min
 			}
 			settings[name] = s
@@ -40,17 +40,17 @@ func all(t *testing.T) []tuning.Recommendation {
 	}
 	host := tuning.Host{Memory: 16 * tuning.GiB, CPUs: 16, Disks: []tuning.Disk{{Use: "data", Size: 250 * tuning.GiB, Kind: tuning.DiskFlash}}}
 	found := tuning.Recommend([]tuning.Facts{{Host: host, Settings: settings}}, tuning.Mixed)
-	if got, want := len(found), len(tuning.Settings())-1; got != want { // max_connections is for people to choose
+	if got, want := len(found), len(tuning.Settings())-1; got != want { // The operator chooses max_connections.
 		t.Fatalf("%d recommendations, want %d", got, want)
 	}
 	return found
 }
 
-// What is said to be measured names an experiment that can be repeated.
+// Every measured recommendation names an existing experiment, so that the measurement can be repeated.
 func TestRecommendations_nameTheirExperiments(t *testing.T) {
 	t.Parallel()
 	named := 0
-	for _, r := range all(t) {
+	for _, r := range listAllRecommendations(t) {
 		if r.Experiment != "" {
 			named++
 		}
@@ -67,7 +67,7 @@ func TestRecommendations_nameTheirExperiments(t *testing.T) {
 func TestPage_showsWhatIsRecorded(t *testing.T) {
 	t.Parallel()
 	var recorded Report
-	read(t, "../measured.json", &recorded)
+	readJSON(t, "../measured.json", &recorded)
 	for _, r := range recorded.Results {
 		if !slices.Contains(Names(), r.Name) {
 			t.Errorf("tuning/measured.json: there is no experiment %q: run make bench-tuning RECORD=1", r.Name)
@@ -83,7 +83,7 @@ func TestPage_showsWhatIsRecorded(t *testing.T) {
 	if !ok || !ended {
 		t.Fatalf("%s has no place for what is recorded", page)
 	}
-	want := before + begin + recorded.Markdown() + "\n" + unproven(t) + end + after
+	want := before + begin + recorded.Markdown() + "\n" + describeUnmeasuredSettings(t) + end + after
 	if want == string(text) {
 		return
 	}
@@ -95,11 +95,11 @@ func TestPage_showsWhatIsRecorded(t *testing.T) {
 	}
 }
 
-// unproven names the recommendations that no experiment has backed.
-func unproven(t *testing.T) string {
+// describeUnmeasuredSettings returns the paragraph that lists the recommendations without a measured effect.
+func describeUnmeasuredSettings(t *testing.T) string {
 	t.Helper()
 	var names []string
-	for _, r := range all(t) {
+	for _, r := range listAllRecommendations(t) {
 		if r.Confidence != tuning.Measured {
 			names = append(names, "`"+r.Name+"`")
 		}

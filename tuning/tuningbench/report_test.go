@@ -53,7 +53,7 @@ setting: Or this?
 		t.Errorf("%s\n%s", diff, table)
 	}
 	if !strings.Contains(b.String(), "2 CPUs, 24 GB of memory, data on ext4, PostgreSQL 15.18") {
-		t.Errorf("it does not name the machine:\n%s", b.String())
+		t.Errorf("the report does not name the machine:\n%s", b.String())
 	}
 }
 
@@ -84,7 +84,7 @@ func TestReport_survivesJSON(t *testing.T) {
 	}
 }
 
-// A run of all experiments, as long as each takes by default, leaves time to prepare them.
+// All experiments together, with their default duration and their preparation, take at most 15 minutes.
 func TestExperiments_takeAQuarterOfAnHour(t *testing.T) {
 	t.Parallel()
 	const each, preparation, limit = 45 * time.Second, 15 * time.Second, 15 * time.Minute
@@ -96,6 +96,6 @@ func TestExperiments_takeAQuarterOfAnHour(t *testing.T) {
 		}
 	}
 	if total > limit {
-		t.Errorf("all of them take %s, at most %s", total, limit)
+		t.Errorf("the experiments take %s, want at most %s", total, limit)
 	}
 }

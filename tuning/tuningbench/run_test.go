@@ -12,8 +12,8 @@ import (
 	"github.com/xpd-platform/xpd/internal/pgtest"
 )
 
-// options are those of a short run in a folder of its own.
-func options(t *testing.T) Options {
+// newTestOptions returns the options for a short run in a temporary directory.
+func newTestOptions(t *testing.T) Options {
 	t.Helper()
 	return Options{
 		Rounds: minRounds, Each: 2 * time.Second, Seed: 1,
@@ -21,8 +21,8 @@ func options(t *testing.T) Options {
 	}
 }
 
-// sleepExperiments is an experiment of whose ways one cannot be quick. A busy machine makes the other as slow
-// as it likes, so only that bound tells them apart.
+// sleepExperiments returns one experiment whose variant A sleeps for 15 ms. A busy machine can make B just as slow, so
+// tests can rely only on the lower bound of A.
 func sleepExperiments([]string) []Experiment {
 	return []Experiment{{
 		Name: "nap", Setup: `CREATE TABLE t AS SELECT i FROM generate_series(0, 99) i`,
@@ -33,21 +33,21 @@ func sleepExperiments([]string) []Experiment {
 	}}
 }
 
-func checkEmpty(t *testing.T, dir string) {
+func checkDirIsEmpty(t *testing.T, dir string) {
 	t.Helper()
 	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
-		t.Errorf("it has left %v behind, %v", left, err)
+		t.Errorf("the run has left %v behind, %v", left, err)
 	}
 }
 
 func TestRun(t *testing.T) {
 	t.Parallel()
-	o := options(t)
+	o := newTestOptions(t)
 	report, err := run(t.Context(), o, sleepExperiments)
 	if err != nil {
 		t.Fatal(err)
 	}
-	checkEmpty(t, o.Dir)
+	checkDirIsEmpty(t, o.Dir)
 	var table strings.Builder
 	if err := report.WriteText(&table); err != nil {
 		t.Fatal(err)
@@ -63,23 +63,23 @@ func TestRun(t *testing.T) {
 
 func TestRun_leavesNothingWhenInterrupted(t *testing.T) {
 	t.Parallel()
-	o := options(t)
+	o := newTestOptions(t)
 	ctx, interrupt := context.WithCancel(t.Context())
 	defer interrupt()
-	o.Progress = writer(func(text string) {
+	o.Progress = writerFunc(func(text string) {
 		if strings.Contains(text, "round 1 of") {
 			interrupt()
 		}
 	})
 	if _, err := run(ctx, o, sleepExperiments); !errors.Is(err, context.Canceled) {
-		t.Errorf("it ended with %v", err)
+		t.Errorf("run() = %v, want context.Canceled", err)
 	}
-	checkEmpty(t, o.Dir)
+	checkDirIsEmpty(t, o.Dir)
 }
 
-type writer func(text string)
+type writerFunc func(text string)
 
-func (w writer) Write(p []byte) (int, error) {
+func (w writerFunc) Write(p []byte) (int, error) {
 	w(string(p))
 	return len(p), nil
 }

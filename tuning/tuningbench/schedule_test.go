@@ -26,7 +26,7 @@ func TestPhases_areBalanced(t *testing.T) {
 		t.Errorf("order %s", order)
 	}
 	if places[sideA] != places[sideB] {
-		t.Error("one of them comes later on average, and gets more of what slowly changes")
+		t.Error("one side runs later on average, so drift would bias the result")
 	}
 	for half, of := range requests {
 		if of[sideA] != 1 || of[sideB] != 1 {

@@ -7,13 +7,13 @@ import (
 	"time"
 )
 
-// sides that differ: B takes factor times as long as A. Each round has a pace of its own.
+// randomSamples returns samples in which B takes factor times as long as A. Each round has its own random speed.
 func randomSamples(rnd *rand.Rand, rounds int, factor float64) [sides][]sample {
 	var out [sides][]sample
 	for r := range rounds {
 		pace := math.Exp(0.1 * rnd.NormFloat64())
 		for s, times := range [sides]float64{0.1, 1, factor} {
-			own := pace * math.Exp(0.03*rnd.NormFloat64()) // of the phases of this side
+			own := pace * math.Exp(0.03*rnd.NormFloat64()) // The speed of this side in this round.
 			for range 50 {
 				took := time.Duration(own * times * float64(time.Millisecond) * math.Exp(0.3*rnd.NormFloat64()))
 				out[s] = append(out[s], sample{took, r})
@@ -23,8 +23,8 @@ func randomSamples(rnd *rand.Rand, rounds int, factor float64) [sides][]sample {
 	return out
 }
 
-// verdicts counts what comes of many runs in which B takes factor times as long.
-func verdicts(factor float64) map[Verdict]int {
+// countVerdicts counts the verdicts of many simulated runs in which B takes factor times as long as A.
+func countVerdicts(factor float64) map[Verdict]int {
 	const runs = 60
 	rnd := rand.New(rand.NewPCG(1, 2))
 	got := map[Verdict]int{Helps: 0, Harms: 0, NoEffect: 0, TooLittle: 0}
@@ -37,17 +37,17 @@ func verdicts(factor float64) map[Verdict]int {
 
 func TestVerdict_detectsRealEffects(t *testing.T) {
 	t.Parallel()
-	if got := verdicts(0.7); got[Helps] < 57 {
+	if got := countVerdicts(0.7); got[Helps] < 57 {
 		t.Errorf("B takes 0.7 times as long, and the verdicts are %v", got)
 	}
-	if got := verdicts(1.5); got[Harms] < 57 {
+	if got := countVerdicts(1.5); got[Harms] < 57 {
 		t.Errorf("B takes 1.5 times as long, and the verdicts are %v", got)
 	}
 }
 
 func TestVerdict_avoidsFalsePositives(t *testing.T) {
 	t.Parallel()
-	if got := verdicts(1); got[NoEffect] < 58 {
+	if got := countVerdicts(1); got[NoEffect] < 58 {
 		t.Errorf("B is as fast as A, and the verdicts are %v", got)
 	}
 }
@@ -83,7 +83,7 @@ func TestQuantiles(t *testing.T) {
 		want   [4]time.Duration
 	}{
 		{[]int{1, 1}, [4]time.Duration{500, 950, 990, 999}},
-		{[]int{2, 0}, [4]time.Duration{499, 949, 989, 999}}, // the first round twice: odd numbers
+		{[]int{2, 0}, [4]time.Duration{499, 949, 989, 999}}, // The first round, which has the odd numbers, counts twice.
 	} {
 		if got := quantiles(sorted, c.weight); [4]time.Duration(got) != c.want {
 			t.Errorf("rounds %v times: %v, want %v", c.weight, got, c.want)

@@ -18,8 +18,8 @@ func TestIndex_Instead(t *testing.T) {
 	needed := func(i *redundant.Index) { i.Unique, i.Needed = true, true }
 	included := func(i *redundant.Index) { i.Included = 1 }
 	for name, tt := range map[string]struct {
-		a, b redundant.Index
-		goes string
+		a, b      redundant.Index
+		droppable string
 	}{
 		"the same":             {index("a", same, "x"), index("b", same, "x"), "b"},
 		"beginning":            {index("a", same, "x"), index("b", same, "x", "y"), "a"},
@@ -36,14 +36,14 @@ func TestIndex_Instead(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			all, goes := []redundant.Index{tt.a, tt.b}, ""
+			all, droppable := []redundant.Index{tt.a, tt.b}, ""
 			for _, i := range all {
 				if i.FindCovering(all) >= 0 {
-					goes += i.Name
+					droppable += i.Name
 				}
 			}
-			if goes != tt.goes {
-				t.Errorf("%q goes, want %q", goes, tt.goes)
+			if droppable != tt.droppable {
+				t.Errorf("the redundant index is %q, want %q", droppable, tt.droppable)
 			}
 		})
 	}
