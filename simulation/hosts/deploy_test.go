@@ -211,7 +211,8 @@ func (w *week) restartsOldPostgres(t *testing.T) {
 	t.Helper()
 	const pid = "head -n 1 /var/lib/xpd/pg/data/postmaster.pid"
 	before := w.on(t, "db-2", pid)
-	w.on(t, "db-2", "apt-get install -qy --reinstall postgresql-15")
+	// A package of the same version would have the same content, which needs no restart.
+	w.on(t, "db-2", "cd /usr/lib/postgresql/15/bin && cp -p postgres postgres.new && echo >>postgres.new && mv postgres.new postgres")
 	if err := w.run(t, "upgrade", "postgresql=true"); err != nil {
 		t.Fatal(err)
 	}
