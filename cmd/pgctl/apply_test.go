@@ -14,7 +14,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/spec"
 )
 
-// roleIsMissing is a primary on which every file adds a role.
+// roleIsMissing is a fake primary whose plan for any cluster file adds one role.
 type roleIsMissing struct{ httpapi.LocalPostgres }
 
 func (roleIsMissing) ApplicationRules() []string { return nil }
@@ -25,11 +25,11 @@ func (roleIsMissing) ReconcileObjects(context.Context, spec.Run) spec.Plan {
 
 func TestApply_withoutALeader(t *testing.T) {
 	t.Parallel()
-	n := healthy(t)
+	n := newHealthyNode(t)
 	n.self, n.leader, n.declarative.Postgres = "n1", "", roleIsMissing{}
 	srv := httptest.NewUnstartedServer(nil)
 	n.state.Members[0].HTTPPort = int(netip.MustParseAddrPort(srv.Listener.Addr().String()).Port())
-	srv.Config.Handler = n.routes()
+	srv.Config.Handler = n.newRouter()
 	srv.Start()
 	defer srv.Close()
 	got := pgctl(t.Context(), srv.URL, strings.NewReader("roles: {shop: {}}"), "apply", "-f", "-", "-y")
@@ -41,11 +41,11 @@ func TestApply_withoutALeader(t *testing.T) {
 // An older primary rejects the fields of a request that it does not know.
 func TestApply_olderPrimary(t *testing.T) {
 	t.Parallel()
-	n := healthy(t)
+	n := newHealthyNode(t)
 	n.self, n.leader, n.declarative.Postgres = "n1", "n1", roleIsMissing{}
 	srv := httptest.NewUnstartedServer(nil)
 	n.state.Members[0].HTTPPort = int(netip.MustParseAddrPort(srv.Listener.Addr().String()).Port())
-	routes := n.routes()
+	routes := n.newRouter()
 	srv.Config.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		r.Body = io.NopCloser(strings.NewReader(string(body)))

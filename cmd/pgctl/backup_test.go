@@ -27,7 +27,7 @@ func TestWriteRepositoryContents_showsTheLatestRestoreTest(t *testing.T) {
 func TestBackupSet_dryRunNamesItsLimits(t *testing.T) {
 	t.Parallel()
 	for _, first := range []bool{true, false} {
-		n := healthy(t)
+		n := newHealthyNode(t)
 		if !first {
 			n.state.Backups = &failover.Backups{Plan: new(pgcluster.UsualBackupPlan())}
 		}

@@ -13,26 +13,26 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// dropLeaving does at once what the rules do by and by.
+// dropLeaving immediately removes the members that are leaving, which the failover rules do over time.
 func dropLeaving(s *failover.State) {
 	s.Members = slices.DeleteFunc(slices.Clone(s.Members), func(m pgcluster.Member) bool { return m.Leaving })
 }
 
-// blocked is a cluster whose primary and one standby are lost.
-func blocked(n *node) {
-	n.identify()
-	n.silence("n1", time.Minute)
-	n.silence("n3", time.Minute)
-	n.change("n2", func(r *pgcluster.Report) { r.Receiver.Streaming = false })
-	n.next = script("failover", "n2", failover.PhasePromote, failover.PhaseBarrier)
+// losePrimaryAndStandby makes n1 and n3 unreachable, which blocks an automatic failover. A forced failover promotes n2.
+func losePrimaryAndStandby(n *node) {
+	n.reportLineage()
+	n.markUnreachable("n1", time.Minute)
+	n.markUnreachable("n3", time.Minute)
+	n.editReport("n2", func(r *pgcluster.Report) { r.Receiver.Streaming = false })
+	n.advanceOperation = scriptOperation("failover", "n2", failover.PhasePromote, failover.PhaseBarrier)
 }
 
-// taking has every node take the settings of the cluster, but for n3, which is silent; on
-// n1, one of them waits for a restart.
-func taking(restart string) func(*node) {
+// applySettings returns a change after which n1 and n2 apply the cluster's settings, and n3 is unreachable. If restart
+// is not empty, it names a setting that is pending a restart on n1.
+func applySettings(restart string) func(*node) {
 	return func(n *node) {
-		n.silence("n3", time.Minute)
-		n.read = func(s *failover.State) {
+		n.markUnreachable("n3", time.Minute)
+		n.onRead = func(s *failover.State) {
 			reports := maps.Clone(n.view.Reports)
 			for id, o := range reports {
 				o.Report.Config = s.Settings.Version
@@ -46,36 +46,36 @@ func taking(restart string) func(*node) {
 	}
 }
 
-// refusing is taking where PostgreSQL on n1 and n2 does not take what is set.
-func refusing(n *node) {
-	taking("")(n)
+// rejectSetting is like applySettings, but PostgreSQL on n1 and n2 rejects a value.
+func rejectSetting(n *node) {
+	applySettings("")(n)
 	for _, id := range []pgcluster.NodeID{"n1", "n2"} {
-		n.change(id, func(r *pgcluster.Report) { r.Refused = []string{"log_statement=dll: invalid value for parameter"} })
+		n.editReport(id, func(r *pgcluster.Report) { r.Refused = []string{"log_statement=dll: invalid value for parameter"} })
 	}
 }
 
-// absentRefusing is taking where silent n3 had refused what was set before.
-func absentRefusing(n *node) {
-	taking("")(n)
-	n.change("n3", func(r *pgcluster.Report) { r.Refused = []string{"log_statement=dll: invalid value for parameter"} })
+// rejectOnUnreachableNode is like applySettings, but the last report of the unreachable n3 rejects an earlier value.
+func rejectOnUnreachableNode(n *node) {
+	applySettings("")(n)
+	n.editReport("n3", func(r *pgcluster.Report) { r.Refused = []string{"log_statement=dll: invalid value for parameter"} })
 }
 
-// ofFive is five nodes, where a commit waits for one.
-func ofFive(n *node) {
+// growToFiveNodes extends the cluster to five nodes, with one synchronous standby per commit.
+func growToFiveNodes(n *node) {
 	n.state.Settings.K = 1
 	for _, id := range []pgcluster.NodeID{"n4", "n5"} {
 		n.state.Members = append(n.state.Members, pgcluster.Member{ID: id, Host: "127.0.0.1", HTTPPort: 1, RaftPort: 2, PGPort: 3})
 	}
 }
 
-// zoned has new n4 stream from the primary at once, in whose zone it is; n2 and n3 are in
-// another one. Who is on its way out is dropped.
-func zoned(n *node) {
+// assignZones puts the primary in zone a, and n2 and n3 in zone b. Once n4 is added, n4 streams from the primary
+// immediately. Members that are leaving are removed.
+func assignZones(n *node) {
 	n.state.Settings.K = 1
 	for i, zone := range []string{"a", "b", "b"} {
 		n.state.Members[i].Zone = zone
 	}
-	n.read = func(s *failover.State) {
+	n.onRead = func(s *failover.State) {
 		dropLeaving(s)
 		if _, added := s.Member("n4"); !added {
 			return
@@ -95,7 +95,7 @@ func zoned(n *node) {
 
 func TestChanges(t *testing.T) {
 	t.Parallel()
-	told := newBook(t, "change")
+	goldens := newGoldenSet(t, "change")
 	const n4 = "n4=127.0.0.7:1:2:3"
 	tests := map[string]struct {
 		args   []string
@@ -105,12 +105,12 @@ func TestChanges(t *testing.T) {
 	}{
 		"node_add":                 {args: []string{"node", "add", n4 + "/zone=b", "--no-wait", "--reason", "more room"}},
 		"node_add_witness":         {args: []string{"node", "add", n4 + "/witness", "-y"}},
-		"node_add_spare":           {args: []string{"node", "add", n4 + "/zone=a"}, change: zoned},
-		"node_replace_by_a_spare":  {args: []string{"node", "replace", "n3", n4 + "/zone=a", "-y"}, change: zoned},
+		"node_add_spare":           {args: []string{"node", "add", n4 + "/zone=a"}, change: assignZones},
+		"node_replace_by_a_spare":  {args: []string{"node", "replace", "n3", n4 + "/zone=a", "-y"}, change: assignZones},
 		"node_add_taken":           {args: []string{"node", "add", "n3=127.0.0.7:1:2:3"}, code: exitFailed},
 		"node_add_syntax":          {args: []string{"node", "add", "n4"}, code: exitFailed},
 		"node_add_never_there":     {args: []string{"node", "add", n4, "--timeout", "3s"}, code: exitFailed},
-		"node_remove":              {args: []string{"node", "remove", "n3"}, in: "y\n", change: func(n *node) { n.read = dropLeaving }},
+		"node_remove":              {args: []string{"node", "remove", "n3"}, in: "y\n", change: func(n *node) { n.onRead = dropLeaving }},
 		"node_remove_no_wait":      {args: []string{"node", "remove", "n3", "-y", "--no-wait"}},
 		"node_remove_declined":     {args: []string{"node", "remove", "n3"}, in: "\n", code: exitFailed},
 		"node_remove_primary":      {args: []string{"node", "remove", "n1", "-y"}, code: exitFailed},
@@ -123,14 +123,14 @@ func TestChanges(t *testing.T) {
 		"node_set_back":            {args: []string{"node", "set", "n3", "zone=", "nosync=false", "--yes"}},
 		"node_set_bad":             {args: []string{"node", "set", "n3", "colour=red"}, code: exitFailed},
 		"settings":                 {args: []string{"settings"}},
-		"settings_set":             {args: []string{"settings", "set", "--k", "1", "work_mem=64MB", "shared_buffers=4GB"}, change: taking("shared_buffers")},
+		"settings_set":             {args: []string{"settings", "set", "--k", "1", "work_mem=64MB", "shared_buffers=4GB"}, change: applySettings("shared_buffers")},
 		"settings_set_no_wait":     {args: []string{"settings", "set", "work_mem=64MB", "--no-wait"}},
-		"settings_set_refused":     {args: []string{"settings", "set", "log_statement=dll"}, change: refusing, code: exitFailed},
-		"settings_set_mended":      {args: []string{"settings", "set", "log_statement=ddl"}, change: absentRefusing},
-		"settings_set_default":     {args: []string{"settings", "set", "--k", "0", "--no-wait"}, change: ofFive},
+		"settings_set_refused":     {args: []string{"settings", "set", "log_statement=dll"}, change: rejectSetting, code: exitFailed},
+		"settings_set_mended":      {args: []string{"settings", "set", "log_statement=ddl"}, change: rejectOnUnreachableNode},
+		"settings_set_default":     {args: []string{"settings", "set", "--k", "0", "--no-wait"}, change: growToFiveNodes},
 		"settings_set_k_never":     {args: []string{"settings", "set", "--k", "2", "--timeout", "3s"}, code: exitFailed},
 		"settings_set_overtaken": {args: []string{"settings", "set", "--k", "2"}, code: exitFailed, change: func(n *node) {
-			n.read = func(s *failover.State) {
+			n.onRead = func(s *failover.State) {
 				if s.Settings.K == 2 {
 					s.Settings.K = 1
 				}
@@ -138,7 +138,7 @@ func TestChanges(t *testing.T) {
 		}},
 		"settings_set_never":     {args: []string{"settings", "set", "work_mem=64MB", "--timeout", "3s"}, code: exitFailed},
 		"settings_set_fewer":     {args: []string{"settings", "set", "--k", "1"}, in: "n\n", change: func(n *node) { n.state.Settings.K = 2 }, code: exitFailed},
-		"settings_set_back":      {args: []string{"settings", "set", "work_mem="}, change: func(n *node) { taking("")(n); n.state.Settings.Postgres = map[string]string{"work_mem": "64MB"} }},
+		"settings_set_back":      {args: []string{"settings", "set", "work_mem="}, change: func(n *node) { applySettings("")(n); n.state.Settings.Postgres = map[string]string{"work_mem": "64MB"} }},
 		"settings_set_available": {args: []string{"settings", "set", "--mode", "available"}, in: "yes\n"},
 		"settings_set_declined":  {args: []string{"settings", "set", "--mode", "available"}, in: "n\n", code: exitFailed},
 		"settings_set_nothing":   {args: []string{"settings", "set"}, code: exitFailed},
@@ -148,7 +148,7 @@ func TestChanges(t *testing.T) {
 		"pause_declined":         {args: []string{"pause"}, in: "n\n", code: exitFailed},
 		"pause_too_short":        {args: []string{"pause", "--for", "10ms", "-y"}, code: exitFailed},
 		"resume": {args: []string{"resume", "-y"}, change: func(n *node) {
-			n.state.Paused = &failover.Pause{Until: wall.Add(1), Reason: "test"}
+			n.state.Paused = &failover.Pause{Until: wallTime.Add(1), Reason: "test"}
 		}},
 		"restart_declined":        {args: []string{"restart", "n2"}, in: "n\n", code: exitFailed},
 		"restart_unknown":         {args: []string{"restart", "n9", "-y"}, code: exitFailed},
@@ -156,9 +156,9 @@ func TestChanges(t *testing.T) {
 		"failover_needs_the_flag": {args: []string{"failover"}, code: exitFailed},
 		"failover_not_needed":     {args: []string{"failover", "--accept-data-loss"}, in: "n1\n", code: exitFailed},
 		"failover_wrong_name":     {args: []string{"failover", "--accept-data-loss"}, in: "y\n", code: exitFailed},
-		"failover":                {args: []string{"failover", "--accept-data-loss", "--to", "n2", "--reason", "n1 and n3 burnt"}, in: "n1\n", change: blocked},
+		"failover":                {args: []string{"failover", "--accept-data-loss", "--to", "n2", "--reason", "n1 and n3 burnt"}, in: "n1\n", change: losePrimaryAndStandby},
 		"restart_all": {args: []string{"restart", "--all", "-y"}, change: func(n *node) {
-			n.next = func(s *failover.State) { // the standbys were restarted, and that was all
+			n.advanceOperation = func(s *failover.State) { // The operation ends after the standbys have restarted.
 				began := s.Op.Began
 				steps := append(slices.Clip(s.Op.Steps),
 					failover.PhaseTime{Phase: "restart", Epoch: s.Op.Epoch, Node: "n2", At: began.Add(2 * time.Millisecond)},
@@ -172,31 +172,30 @@ func TestChanges(t *testing.T) {
 		"resume_not_paused": {args: []string{"resume"}, code: exitFailed},
 	}
 	for name, tt := range tests {
-		told.expect(tt.code)
+		goldens.registerCase(tt.code)
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			n := healthy(t)
+			n := newHealthyNode(t)
 			n.state.Epochs = []failover.Epoch{{Epoch: 4, Node: "n1", Timeline: 3}}
 			if tt.change != nil {
 				tt.change(n)
 			}
-			got := pgctl(t.Context(), serve(t, n), strings.NewReader(tt.in), tt.args...)
+			got := pgctl(t.Context(), serveNode(t, n), strings.NewReader(tt.in), tt.args...)
 			if got.code != tt.code {
 				t.Errorf("exit code = %d, want %d", got.code, tt.code)
 			}
-			told.check(t, name, got, tt.args...)
+			goldens.checkCase(t, name, got, tt.args...)
 		})
 	}
 }
 
-// A node takes the place of another one: it is added, waited for, and then the other
-// one goes.
+// The command node replace adds the new node, waits for that node, and then removes the old node.
 func TestNodeReplace(t *testing.T) {
 	t.Parallel()
-	n := healthy(t)
+	n := newHealthyNode(t)
 	n.state.Members[2].Witness = true
-	n.read = dropLeaving
-	got := pgctl(t.Context(), serve(t, n), nil, "node", "replace", "n3", "n4=127.0.0.7:1:2:3/witness", "-y", "--json")
+	n.onRead = dropLeaving
+	got := pgctl(t.Context(), serveNode(t, n), nil, "node", "replace", "n3", "n4=127.0.0.7:1:2:3/witness", "-y", "--json")
 	var removed client.ClusterMember
 	if err := json.Unmarshal([]byte(got.out), &removed); err != nil || got.code != exitOK || removed.ID != "n3" {
 		t.Fatalf("exit code %d, %v, stdout %s, stderr %s", got.code, err, got.out, got.err)
@@ -212,9 +211,9 @@ func TestNodeReplace(t *testing.T) {
 
 func TestSettings_json(t *testing.T) {
 	t.Parallel()
-	n := healthy(t)
-	taking("")(n)
-	got := pgctl(t.Context(), serve(t, n), nil, "settings", "set", "work_mem=64MB", "--json")
+	n := newHealthyNode(t)
+	applySettings("")(n)
+	got := pgctl(t.Context(), serveNode(t, n), nil, "settings", "set", "work_mem=64MB", "--json")
 	var s client.ClusterSettings
 	if err := json.Unmarshal([]byte(got.out), &s); err != nil || s.Postgres["work_mem"] != "64MB" || s.Mode != failover.ModeProtect {
 		t.Errorf("%v: %s", err, got.out)

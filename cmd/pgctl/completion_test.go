@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// asProgram makes the test's own program run as pgctl.
+// asProgram is the environment variable that makes the test binary run as pgctl.
 const asProgram = "PGCTL_TEST_AS_PROGRAM"
 
 func TestMain(m *testing.M) {
@@ -20,8 +20,9 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// install makes a pgctl that shells find, and returns what they need in the environment.
-func install(t *testing.T, server string) []string {
+// installPgctl writes a pgctl script that runs the test binary. It returns an environment in which a shell finds the
+// script.
+func installPgctl(t *testing.T, server string) []string {
 	t.Helper()
 	self, err := os.Executable()
 	if err != nil {
@@ -37,11 +38,11 @@ func install(t *testing.T, server string) []string {
 
 func TestComplete(t *testing.T) {
 	t.Parallel()
-	url := serve(t, healthy(t))
+	url := serveNode(t, newHealthyNode(t))
 	for _, tt := range []struct {
 		typed string
-		want  []string // all that is offered
-		has   []string // some of it
+		want  []string // all completions
+		has   []string // a subset of the completions
 	}{
 		{typed: "sw", want: []string{"switchover"}},
 		{typed: "__", want: nil},
@@ -105,7 +106,7 @@ func TestComplete_files(t *testing.T) {
 	}
 }
 
-// Nobody answers: no names, and no noise in the middle of somebody's typing.
+// If no node responds, completion offers no node names and prints no error into the user's command line.
 func TestComplete_noNodeResponds(t *testing.T) {
 	t.Parallel()
 	got := pgctl(t.Context(), "127.0.0.1:1", nil, "__complete", "--", "--server", "127.0.0.1:1", "restart", "")
@@ -114,7 +115,7 @@ func TestComplete_noNodeResponds(t *testing.T) {
 	}
 }
 
-// bash sources the script and completes by it, as it does for somebody who types.
+// An interactive bash sources the completion script and completes typed commands.
 func TestCompletion_bash(t *testing.T) {
 	t.Parallel()
 	bash, err := exec.LookPath("bash")
@@ -123,31 +124,31 @@ func TestCompletion_bash(t *testing.T) {
 	}
 	p := newPTY(t, 80, 24)
 	cmd := exec.CommandContext(t.Context(), bash, "--norc", "--noprofile", "-i")
-	cmd.Env = append(install(t, serve(t, healthy(t))), "PS1=ready> ")
+	cmd.Env = append(installPgctl(t, serveNode(t, newHealthyNode(t))), "PS1=ready> ")
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = p.slave, p.slave, p.slave
-	cmd.SysProcAttr = ownTerminal()
+	cmd.SysProcAttr = controllingTerminalAttr()
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	p.await("ready> ")
-	p.press("source <(pgctl completion bash); echo sour'ced'\n")
-	p.await("sourced\r\n")
+	p.awaitOutput("ready> ")
+	p.sendKeys("source <(pgctl completion bash); echo sour'ced'\n")
+	p.awaitOutput("sourced\r\n")
 	for _, tt := range []struct{ keys, want string }{
 		{"pgctl swi\t", "pgctl switchover "},
-		{"--to n\x1b*", "--to n1 n2 n3 "}, // all that is offered
+		{"--to n\x1b*", "--to n1 n2 n3 "}, // all completions
 		{"\x15pgctl settings set --mode=a\t", "--mode=available "},
 		{"\x15pgctl node set n2 zo\t", "node set n2 zone="},
 	} {
-		p.press(tt.keys)
-		p.await(tt.want)
+		p.sendKeys(tt.keys)
+		p.awaitOutput(tt.want)
 	}
-	p.press("\x15exit\n")
+	p.sendKeys("\x15exit\n")
 	if err := cmd.Wait(); err != nil {
 		t.Errorf("bash: %v", err)
 	}
 }
 
-// The other shells source theirs, where there are any.
+// zsh and fish can source their completion scripts. A shell that is not installed is skipped.
 func TestCompletion_others(t *testing.T) {
 	t.Parallel()
 	for shell, try := range map[string]string{
@@ -161,7 +162,7 @@ func TestCompletion_others(t *testing.T) {
 				t.Skipf("no %s here", shell)
 			}
 			cmd := exec.CommandContext(t.Context(), path, "-c", try)
-			cmd.Env = install(t, serve(t, healthy(t)))
+			cmd.Env = installPgctl(t, serveNode(t, newHealthyNode(t)))
 			if out, err := cmd.CombinedOutput(); err != nil {
 				t.Errorf("%s: %v: %s", shell, err, out)
 			}

@@ -13,21 +13,21 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// ward serves three nodes, but for those that are down, and returns the URL of n2.
-func ward(t *testing.T, change func(map[pgcluster.NodeID]*node), down ...pgcluster.NodeID) string {
+// serveCluster starts three nodes, stops the nodes in down, and returns the URL of n2.
+func serveCluster(t *testing.T, change func(map[pgcluster.NodeID]*node), down ...pgcluster.NodeID) string {
 	t.Helper()
-	servers := wards(t, change)
+	servers := startServers(t, change)
 	for _, id := range down {
 		servers[id].Close()
 	}
 	return servers["n2"].URL
 }
 
-// wards serves three nodes at the addresses that they know each other by.
-func wards(t *testing.T, change func(map[pgcluster.NodeID]*node)) map[pgcluster.NodeID]*httptest.Server {
+// startServers starts three nodes, each at the address that the member list gives for that node.
+func startServers(t *testing.T, change func(map[pgcluster.NodeID]*node)) map[pgcluster.NodeID]*httptest.Server {
 	t.Helper()
 	nodes, servers := map[pgcluster.NodeID]*node{}, map[pgcluster.NodeID]*httptest.Server{}
-	members := healthy(t).state.Members
+	members := newHealthyNode(t).state.Members
 	for i, m := range members {
 		srv := httptest.NewUnstartedServer(nil)
 		host, port, err := net.SplitHostPort(srv.Listener.Addr().String())
@@ -38,12 +38,12 @@ func wards(t *testing.T, change func(map[pgcluster.NodeID]*node)) map[pgcluster.
 		if members[i].HTTPPort, err = strconv.Atoi(port); err != nil {
 			t.Fatal(err)
 		}
-		n := healthy(t)
+		n := newHealthyNode(t)
 		n.self = m.ID
 		n.lost = map[pgcluster.NodeID]time.Duration{"n1": 0, "n2": 0, "n3": 0}
 		for id := range n.view.Reports {
-			n.change(id, func(r *pgcluster.Report) {
-				r.LeaseLeft, r.Wall = 2500*time.Millisecond, wall
+			n.editReport(id, func(r *pgcluster.Report) {
+				r.LeaseLeft, r.Wall = 2500*time.Millisecond, wallTime
 				r.Disks = []pgcluster.Disk{{Use: "data", Path: "/var/lib/xpd/pg/data", Free: 30 << 30, Total: 100 << 30}}
 			})
 		}
@@ -54,7 +54,7 @@ func wards(t *testing.T, change func(map[pgcluster.NodeID]*node)) map[pgcluster.
 	}
 	for id, srv := range servers {
 		nodes[id].state.Members = members
-		srv.Config.Handler = nodes[id].routes()
+		srv.Config.Handler = nodes[id].newRouter()
 		srv.Start()
 		t.Cleanup(srv.Close)
 	}
@@ -76,58 +76,58 @@ func TestDoctor(t *testing.T) {
 		"ok": {nil, nil, exitOK},
 		"notice": {func(nodes map[pgcluster.NodeID]*node) {
 			each(nodes, func(n *node) {
-				n.change("n3", func(r *pgcluster.Report) {
-					r.SetAside = []pgcluster.SetAside{{At: wall, Bytes: 16 << 20, Path: "/var/lib/xpd/pg/diverged/2-16_0-20261121T031415Z-1"}}
+				n.editReport("n3", func(r *pgcluster.Report) {
+					r.SetAside = []pgcluster.SetAside{{At: wallTime, Bytes: 16 << 20, Path: "/var/lib/xpd/pg/diverged/2-16_0-20261121T031415Z-1"}}
 				})
 			})
 		}, nil, exitOK},
 		"warnings": {func(nodes map[pgcluster.NodeID]*node) {
 			each(nodes, func(n *node) {
-				n.change("n1", func(r *pgcluster.Report) {
+				n.editReport("n1", func(r *pgcluster.Report) {
 					r.Pending, r.Weak = []string{"max_connections"}, []string{"role shop", "database archive"}
 					r.LogicalSlots = []string{"cdc"}
 				})
-				n.change("n2", func(r *pgcluster.Report) { r.Disks[0].Free = 9 << 30 })
-				n.change("n3", func(r *pgcluster.Report) { r.Wall = wall.Add(-42 * time.Second) })
+				n.editReport("n2", func(r *pgcluster.Report) { r.Disks[0].Free = 9 << 30 })
+				n.editReport("n3", func(r *pgcluster.Report) { r.Wall = wallTime.Add(-42 * time.Second) })
 			})
-			// A bad link between n1 and n3, both ways; n1's PostgreSQL lets n2 not in.
-			nodes["n1"].silence("n3", 12*time.Second)
+			// The link between n1 and n3 fails in both directions, and n2 cannot connect to PostgreSQL on n1.
+			nodes["n1"].markUnreachable("n3", 12*time.Second)
 			nodes["n1"].lost["n3"] = 9 * time.Second
-			nodes["n3"].silence("n1", 12*time.Second)
+			nodes["n3"].markUnreachable("n1", 12*time.Second)
 			nodes["n2"].lost["n1"] = 7 * time.Second
 		}, nil, exitDegraded},
 		"standby_lost": {func(nodes map[pgcluster.NodeID]*node) {
 			for _, id := range []pgcluster.NodeID{"n1", "n2"} {
-				nodes[id].silence("n3", time.Hour)
+				nodes[id].markUnreachable("n3", time.Hour)
 				nodes[id].lost["n3"] = time.Hour
-				nodes[id].change("n1", func(r *pgcluster.Report) { r.Senders = r.Senders[:1] })
+				nodes[id].editReport("n1", func(r *pgcluster.Report) { r.Senders = r.Senders[:1] })
 			}
 		}, []pgcluster.NodeID{"n3"}, exitDegraded},
 		"no_writes": {func(nodes map[pgcluster.NodeID]*node) {
 			n := nodes["n2"]
-			n.silence("n1", time.Minute)
-			n.silence("n3", time.Hour)
+			n.markUnreachable("n1", time.Minute)
+			n.markUnreachable("n3", time.Hour)
 			n.lost["n1"], n.lost["n3"] = time.Minute, time.Hour
-			n.change("n2", func(r *pgcluster.Report) { r.Receiver.Streaming = false })
+			n.editReport("n2", func(r *pgcluster.Report) { r.Receiver.Streaming = false })
 			n.leader = ""
 		}, []pgcluster.NodeID{"n1", "n3"}, exitNoWrites},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			got := pgctl(t.Context(), ward(t, tt.change, tt.down...), nil, "doctor")
+			got := pgctl(t.Context(), serveCluster(t, tt.change, tt.down...), nil, "doctor")
 			if got.code != tt.code {
 				t.Errorf("exit code %d, want %d", got.code, tt.code)
 			}
-			golden(t, "doctor_"+name+".txt", got.transcript("doctor"))
+			checkGolden(t, "doctor_"+name+".txt", got.transcript("doctor"))
 		})
 	}
 }
 
 func TestDoctor_json(t *testing.T) {
 	t.Parallel()
-	got := pgctl(t.Context(), ward(t, func(nodes map[pgcluster.NodeID]*node) {
+	got := pgctl(t.Context(), serveCluster(t, func(nodes map[pgcluster.NodeID]*node) {
 		for _, n := range nodes {
-			n.change("n2", func(r *pgcluster.Report) { r.Disks[0].Free = 1 << 30 })
+			n.editReport("n2", func(r *pgcluster.Report) { r.Disks[0].Free = 1 << 30 })
 		}
 	}), nil, "doctor", "--json")
 	var d diagnosis
@@ -143,10 +143,10 @@ func TestDoctor_json(t *testing.T) {
 	}
 }
 
-// Another node at a member's address does not speak for it.
+// If a different node responds at a member's address, the member counts as unreachable.
 func TestDoctor_otherNodeAtAddress(t *testing.T) {
 	t.Parallel()
-	got := pgctl(t.Context(), ward(t, func(nodes map[pgcluster.NodeID]*node) { nodes["n3"].self = "n1" }), nil, "doctor")
+	got := pgctl(t.Context(), serveCluster(t, func(nodes map[pgcluster.NodeID]*node) { nodes["n3"].self = "n1" }), nil, "doctor")
 	if got.code != exitDegraded || !strings.Contains(got.out, "XPD-D022 warning n3: the node's xpd does not respond to pgctl") {
 		t.Errorf("exit code %d\n%s", got.code, got.out)
 	}

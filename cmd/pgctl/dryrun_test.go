@@ -15,7 +15,7 @@ import (
 // serveReadOnly serves n, and fails the test if a request could change something.
 func serveReadOnly(t *testing.T, n *node) string {
 	t.Helper()
-	routes := n.routes()
+	routes := n.newRouter()
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		r.Body = io.NopCloser(strings.NewReader(string(body)))
@@ -38,10 +38,10 @@ func TestDryRun_changesNothing(t *testing.T) {
 		n.state.Trial = &failover.Trial{Phase: failover.TrialConfirm, Set: map[string]string{"work_mem": "8MB"}}
 	}
 	for command, prepare := range map[string]func(*node){
-		"reclone n3 --cancel --no-wait": left("n3", failover.AbsenceReclone),
-		"maintenance n3 --end":          left("n3", failover.AbsenceMaintenance),
-		"unfence n3":                    left("n3", failover.AbsenceFence),
-		"resume":                        func(n *node) { n.state.Paused = &failover.Pause{Until: wall} },
+		"reclone n3 --cancel --no-wait": markAbsent("n3", failover.AbsenceReclone),
+		"maintenance n3 --end":          markAbsent("n3", failover.AbsenceMaintenance),
+		"unfence n3":                    markAbsent("n3", failover.AbsenceFence),
+		"resume":                        func(n *node) { n.state.Paused = &failover.Pause{Until: wallTime} },
 		"backup create":                 backedUp, "backup test": backedUp, "backup cancel": backedUp, "backup disable": backedUp,
 		"pools pause shop": withEndpoints, "pools resume": withEndpoints, "pools reconnect shop": withEndpoints,
 		"tune confirm": onTrial, "tune undo": onTrial,
@@ -51,7 +51,7 @@ func TestDryRun_changesNothing(t *testing.T) {
 	} {
 		t.Run(command, func(t *testing.T) {
 			t.Parallel()
-			n := healthy(t)
+			n := newHealthyNode(t)
 			if prepare != nil {
 				prepare(n)
 			}
@@ -77,8 +77,8 @@ func TestDryRun_failsLikeTheRealCommand(t *testing.T) {
 	} {
 		t.Run(command, func(t *testing.T) {
 			t.Parallel()
-			dry := pgctl(t.Context(), serveReadOnly(t, healthy(t)), nil, strings.Fields(command+" --dry-run")...)
-			actual := pgctl(t.Context(), serve(t, healthy(t)), nil, strings.Fields(command+" --yes")...)
+			dry := pgctl(t.Context(), serveReadOnly(t, newHealthyNode(t)), nil, strings.Fields(command+" --dry-run")...)
+			actual := pgctl(t.Context(), serveNode(t, newHealthyNode(t)), nil, strings.Fields(command+" --yes")...)
 			if dry.code != exitFailed || actual.code != exitFailed {
 				t.Errorf("want exit code 4 twice:\n%s%s", dry.transcript(command, "--dry-run"), actual.transcript(command))
 			}
@@ -88,7 +88,7 @@ func TestDryRun_failsLikeTheRealCommand(t *testing.T) {
 
 func TestDryRun_switchoverShowsThePlan(t *testing.T) {
 	t.Parallel()
-	url := serveReadOnly(t, healthy(t))
+	url := serveReadOnly(t, newHealthyNode(t))
 	got, want := pgctl(t.Context(), url, nil, "switchover", "--to", "n2", "--dry-run"), pgctl(t.Context(), url, nil, "plan", "switchover", "n2")
 	if got != want || got.out == "" {
 		t.Errorf("switchover --dry-run = %+v, want %+v", got, want)

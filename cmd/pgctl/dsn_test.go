@@ -29,7 +29,7 @@ func writeSecret(t *testing.T, text string) string {
 
 func TestDSN(t *testing.T) {
 	t.Parallel()
-	url := serve(t, healthy(t))
+	url := serveNode(t, newHealthyNode(t))
 	for name, args := range map[string][]string{
 		"plain":       {"dsn"},
 		"readonly":    {"dsn", "--read-only"},
@@ -39,31 +39,31 @@ func TestDSN(t *testing.T) {
 		"no_password": {"dsn", "--user", "shop", "--format", "pgpass", "--secret-file", "/etc/xpd/secret"},
 		"in_the_open": {"dsn", "--secret-file", "/etc/xpd/secret"},
 	} {
-		golden(t, "dsn_"+name+".txt", pgctl(t.Context(), url, nil, args...).transcript(args...))
+		checkGolden(t, "dsn_"+name+".txt", pgctl(t.Context(), url, nil, args...).transcript(args...))
 	}
 }
 
-// TestDSN_secure is of a cluster whose PostgreSQLs refuse who does not speak TLS.
+// The PostgreSQL servers of this cluster require TLS.
 func TestDSN_secure(t *testing.T) {
 	t.Parallel()
-	n := healthy(t)
+	n := newHealthyNode(t)
 	n.secure = true
-	url := serve(t, n)
+	url := serveNode(t, n)
 	for name, args := range map[string][]string{
 		"service":   {"dsn"},
 		"java":      {"dsn", "--format", "jdbc"},
 		"jdbc":      {"dsn", "--format", "jdbc", "--user", "shop", "--database", "shop"},
 		"authority": {"dsn", "--user", "shop", "--ssl-root-cert", "/etc/xpd/tls/ca.crt"},
 	} {
-		golden(t, "dsn_secure_"+name+".txt", pgctl(t.Context(), url, nil, args...).transcript(args...))
+		checkGolden(t, "dsn_secure_"+name+".txt", pgctl(t.Context(), url, nil, args...).transcript(args...))
 	}
 }
 
-// TestDSN_parses reads the string as a driver does, IPv6 address included, with the
-// password beside it.
+// A driver can parse the connection string, including its IPv6 address, and finds the password in the generated pgpass
+// file.
 func TestDSN_parses(t *testing.T) {
 	t.Parallel()
-	url := serve(t, healthy(t))
+	url := serveNode(t, newHealthyNode(t))
 	kept := pgctl(t.Context(), url, nil, "dsn", "--format", "pgpass", "--secret-file", writeSecret(t, secret))
 	got := pgctl(t.Context(), url, nil, "dsn")
 	for _, r := range []result{kept, got} {
@@ -85,7 +85,7 @@ func TestDSN_parses(t *testing.T) {
 	}
 	targets := []target{{cfg.Host, cfg.Port}}
 	for _, f := range cfg.Fallbacks {
-		if next := (target{f.Host, f.Port}); next != targets[len(targets)-1] { // once with TLS, once without
+		if next := (target{f.Host, f.Port}); next != targets[len(targets)-1] { // pgconn lists each host with and without TLS.
 			targets = append(targets, next)
 		}
 	}
@@ -93,7 +93,7 @@ func TestDSN_parses(t *testing.T) {
 	if diff := cmp.Diff(want, targets); diff != "" {
 		t.Errorf("hosts (-want +got):\n%s", diff)
 	}
-	// HMAC-SHA256 of "xpd service" with the trimmed secret, by openssl.
+	// The password is the HMAC-SHA256 of "xpd service" with the trimmed secret as the key, computed with openssl.
 	const password = "a9aa95ca1965a0ba199de740a75d5be4e0791cfbcfe2f6cc91eb7d972f5ad9f9"
 	want6 := `\:\:1:5432:xpd:xpd:` + password + "\n"
 	if !strings.HasSuffix(kept.out, want6) || strings.Count(kept.out, "\n") != 3 {
@@ -103,13 +103,13 @@ func TestDSN_parses(t *testing.T) {
 		t.Errorf("user %q, database %q, password %q", cfg.User, cfg.Database, cfg.Password)
 	}
 	if cfg.ValidateConnect == nil {
-		t.Error("any session would do, want one that can write")
+		t.Error("the connection string accepts any session, want a read-write session")
 	}
 }
 
 func TestDSN_secretFile(t *testing.T) {
 	t.Parallel()
-	url := serve(t, healthy(t))
+	url := serveNode(t, newHealthyNode(t))
 	for name, path := range map[string]string{
 		"missing":   filepath.Join(t.TempDir(), "none"),
 		"too short": writeSecret(t, "swordfish"),
@@ -121,10 +121,10 @@ func TestDSN_secretFile(t *testing.T) {
 	}
 }
 
-// TestDSN_jsonIsExact guards the & of the string against HTML escaping.
+// The JSON output does not apply HTML escaping to the & in the connection string.
 func TestDSN_jsonIsExact(t *testing.T) {
 	t.Parallel()
-	url := serve(t, healthy(t))
+	url := serveNode(t, newHealthyNode(t))
 	var printed struct{ DSN string }
 	got := pgctl(t.Context(), url, nil, "dsn", "--json")
 	if err := json.Unmarshal([]byte(got.out), &printed); err != nil {
@@ -138,24 +138,24 @@ func TestDSN_jsonIsExact(t *testing.T) {
 // A witness has no PostgreSQL to connect to.
 func TestDSN_witness(t *testing.T) {
 	t.Parallel()
-	n := healthy(t)
+	n := newHealthyNode(t)
 	n.state.Members[1].Witness = true
-	got := pgctl(t.Context(), serve(t, n), nil, "dsn")
+	got := pgctl(t.Context(), serveNode(t, n), nil, "dsn")
 	if want := "postgresql://xpd@127.0.0.1:5432,[::1]:5432/xpd?"; got.code != exitOK || !strings.HasPrefix(got.out, want) {
 		t.Errorf("exit code %d, %s%s, want %s…", got.code, got.out, got.err, want)
 	}
 }
 
-// TestDSN_connects connects with libpq and with pgx. The standby comes first in the
-// string, and before it a host that is down.
+// libpq and pgx both reach the right server, although the connection string lists a host that is down first, and the
+// standby before the primary.
 func TestDSN_connects(t *testing.T) {
 	t.Parallel()
 	c := pgtest.NewCluster(t, 2)
-	n := healthy(t)
+	n := newHealthyNode(t)
 	down := n.state.Members[0]
 	down.PGPort = 1
 	n.state.Members = []pgcluster.Member{down, {ID: "n2", Host: "127.0.0.1", PGPort: c.Ports()[1]}, {ID: "n1", Host: "127.0.0.1", PGPort: c.Ports()[0]}}
-	url := serve(t, n)
+	url := serveNode(t, n)
 	psql, noPsql := exec.LookPath("psql")
 	for want, flags := range map[string][]string{"f": nil, "t": {"--read-only"}} {
 		args := append([]string{"dsn", "--user", "postgres", "--database", "postgres"}, flags...)

@@ -11,7 +11,7 @@ import (
 // TestEndpoints uses a cluster in which n1 has a current PgBouncer, n2 has an old one, and n3 has no endpoints.
 func TestEndpoints(t *testing.T) {
 	t.Parallel()
-	n := healthy(t)
+	n := newHealthyNode(t)
 	for i, id := range []pgcluster.NodeID{"n1", "n2"} {
 		seen, host := n.view.Reports[id], fmt.Sprint("127.0.0.", i+1)
 		seen.Report.Endpoints = &pgcluster.Endpoints{PreparedStatements: i == 0, Ports: []pgcluster.Endpoint{
@@ -21,7 +21,7 @@ func TestEndpoints(t *testing.T) {
 		}}
 		n.view.Reports[id] = seen
 	}
-	enabled, disabled := serve(t, n), serve(t, healthy(t))
+	enabled, disabled := serveNode(t, n), serveNode(t, newHealthyNode(t))
 	var transcript strings.Builder
 	for _, tt := range []struct{ url, command string }{
 		{enabled, "status"},
@@ -36,16 +36,16 @@ func TestEndpoints(t *testing.T) {
 		args := strings.Fields(tt.command)
 		transcript.WriteString(pgctl(t.Context(), tt.url, nil, args...).transcript(args...))
 	}
-	golden(t, "endpoints.txt", transcript.String())
+	checkGolden(t, "endpoints.txt", transcript.String())
 }
 
 func withEndpoints(n *node) {
-	n.change("n1", func(r *pgcluster.Report) { r.Endpoints = &pgcluster.Endpoints{} })
+	n.editReport("n1", func(r *pgcluster.Report) { r.Endpoints = &pgcluster.Endpoints{} })
 }
 
 func TestPools_refusals(t *testing.T) {
 	t.Parallel()
-	url := serve(t, healthy(t))
+	url := serveNode(t, newHealthyNode(t))
 	for command, want := range map[string]string{
 		"pools pause shop --yes":          "refused: no node serves endpoints",
 		"pools reconnect --dry-run":       "refused: no node serves endpoints",

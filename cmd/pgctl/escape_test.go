@@ -11,12 +11,12 @@ import (
 func TestOutput_hasNoControlCharacters(t *testing.T) {
 	t.Parallel()
 	const text = "red\x1b[31m\a\u009b2J\u202e"
-	n := healthy(t)
-	n.state.Audit = []failover.AuditEntry{{At: wall, Action: "pause", Reason: text}}
-	n.state.History = []failover.Event{{At: wall, Kind: "settings", Reason: text}}
+	n := newHealthyNode(t)
+	n.state.Audit = []failover.AuditEntry{{At: wallTime, Action: "pause", Reason: text}}
+	n.state.History = []failover.Event{{At: wallTime, Kind: "settings", Reason: text}}
 	n.state.Settings.Postgres = map[string]string{"application_name": text}
-	n.switchover = func() error { return &failover.RefusedError{Reason: text} }
-	url := serve(t, n)
+	n.overrideChange = func() error { return &failover.RefusedError{Reason: text} }
+	url := serveNode(t, n)
 	for _, command := range []string{"audit", "history", "settings", "resume", "audit --json"} {
 		var out strings.Builder
 		exitCode(run(t.Context(), strings.Fields("--server "+url+" "+command), nil, &out, &out), &out)

@@ -10,7 +10,7 @@ import (
 	"github.com/xpd-platform/xpd/cmd/internal/clihelp"
 )
 
-// The help of every command fits a terminal, and says what each flag is for.
+// The help of every command fits in 80 columns and describes each flag.
 func TestHelp(t *testing.T) {
 	t.Setenv("COLUMNS", "80")
 	var c cli
@@ -23,7 +23,7 @@ func TestHelp(t *testing.T) {
 	for _, command := range parser.Model.Leaves(true) {
 		out.Reset()
 		exited = false
-		_, _ = parser.Parse(append(clihelp.CommandWords(command), "--help")) // it would have ended the program
+		_, _ = parser.Parse(append(clihelp.CommandWords(command), "--help")) // The test replaces the exit that follows --help.
 		if !exited || !strings.HasPrefix(out.String(), "Usage: pgctl "+command.Name) && !strings.HasPrefix(out.String(), "Usage: pgctl "+command.Parent.Name) {
 			t.Errorf("pgctl %s --help shows %s", command.Path(), out.String())
 		}

@@ -13,7 +13,7 @@ import (
 
 // sampleHistory is a history with every kind of event.
 func sampleHistory() []failover.Event {
-	at := func(ms int) time.Time { return wall.Add(time.Duration(ms) * time.Millisecond) }
+	at := func(ms int) time.Time { return wallTime.Add(time.Duration(ms) * time.Millisecond) }
 	step := func(ph failover.Phase, epoch uint64, ms int) failover.PhaseTime {
 		return failover.PhaseTime{Phase: ph, Epoch: epoch, At: at(ms)}
 	}
@@ -34,7 +34,7 @@ func sampleHistory() []failover.Event {
 				step("checkpoint", 3, 80_000), step("stop", 3, 80_057), step("promote", 3, 80_185), step("barrier", 3, 80_227), step("open", 3, 80_298),
 			},
 		},
-		{ // a promotion that hung, so that another node was chosen in the next epoch
+		{ // The first promotion hung, so another node was chosen in the next epoch.
 			At: at(106_100), Epoch: 5, Kind: "failover", Node: "n3", From: "n2",
 			Reason: "n2 silent for 1.5s and no standby hears its PostgreSQL; n1 did not become primary in time", Took: 16_100 * time.Millisecond,
 			Steps: []failover.PhaseTime{
@@ -59,7 +59,7 @@ func sampleHistory() []failover.Event {
 			At: at(115_000), Epoch: 5, Kind: "no leader", Took: 14 * time.Second,
 			Reason: "no Raft leader for 14s, until 2026-11-21T03:16:07Z: nothing could be decided, and no failover could begin; then there: n1, n3",
 		},
-		{ // in place
+		{ // The primary restarted in place.
 			At: at(120_265), Epoch: 6, Kind: "failover", Node: "n3", From: "n3", Reason: "PostgreSQL on n3 stopped", Took: 265 * time.Millisecond,
 			Steps: []failover.PhaseTime{step("recruit", 6, 120_000), step("promote", 6, 120_040), step("open", 6, 120_265)},
 		},
@@ -80,7 +80,7 @@ func sampleHistory() []failover.Event {
 
 func TestHistory(t *testing.T) {
 	t.Parallel()
-	told := newBook(t, "history")
+	goldens := newGoldenSet(t, "history")
 	tests := map[string]struct {
 		args   []string
 		events []failover.Event
@@ -101,17 +101,17 @@ func TestHistory(t *testing.T) {
 		"never":     {args: []string{"9"}, code: exitFailed},
 	}
 	for name, tt := range tests {
-		told.expect(tt.code)
+		goldens.registerCase(tt.code)
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			n := healthy(t)
+			n := newHealthyNode(t)
 			n.state.History = tt.events
 			args := append([]string{"history"}, tt.args...)
-			got := pgctl(t.Context(), serve(t, n), nil, args...)
+			got := pgctl(t.Context(), serveNode(t, n), nil, args...)
 			if got.code != tt.code {
 				t.Errorf("exit code = %d, want %d", got.code, tt.code)
 			}
-			told.check(t, name, got, args...)
+			goldens.checkCase(t, name, got, args...)
 		})
 	}
 }
@@ -119,9 +119,9 @@ func TestHistory(t *testing.T) {
 func TestHistory_json(t *testing.T) {
 	t.Parallel()
 	for name, want := range map[string][]failover.Event{"events": sampleHistory(), "none": {}} {
-		n := healthy(t)
+		n := newHealthyNode(t)
 		n.state.History = want
-		got := pgctl(t.Context(), serve(t, n), nil, "history", "--json")
+		got := pgctl(t.Context(), serveNode(t, n), nil, "history", "--json")
 		var printed []failover.Event
 		if err := json.Unmarshal([]byte(got.out), &printed); err != nil || got.code != exitOK {
 			t.Fatalf("%s: exit code %d, %v in %s", name, got.code, err, got.out)
@@ -136,23 +136,23 @@ func TestParseSince(t *testing.T) {
 	t.Parallel()
 	for in, want := range map[string]time.Time{
 		"":                     {},
-		"2h":                   wall.Add(-2 * time.Hour),
+		"2h":                   wallTime.Add(-2 * time.Hour),
 		"2026-11-21":           time.Date(2026, 11, 21, 0, 0, 0, 0, time.UTC),
 		"2026-11-21T03:14:15Z": time.Date(2026, 11, 21, 3, 14, 15, 0, time.UTC),
 		"2026-11-21 03:14:15Z": time.Date(2026, 11, 21, 3, 14, 15, 0, time.UTC),
 	} {
-		if got, err := parseSince(in, wall); err != nil || !got.Equal(want) {
-			t.Errorf("sinceWhen(%q) = %s, %v, want %s", in, got, err, want)
+		if got, err := parseSince(in, wallTime); err != nil || !got.Equal(want) {
+			t.Errorf("parseSince(%q) = %s, %v, want %s", in, got, err, want)
 		}
 	}
 }
 
-// The JSON of one epoch has its events and no others.
+// The JSON output for an epoch contains only the events of that epoch.
 func TestHistory_jsonOfAnEpoch(t *testing.T) {
 	t.Parallel()
-	n := healthy(t)
+	n := newHealthyNode(t)
 	n.state.History = sampleHistory()
-	got := pgctl(t.Context(), serve(t, n), nil, "history", "3", "--json")
+	got := pgctl(t.Context(), serveNode(t, n), nil, "history", "3", "--json")
 	var printed []failover.Event
 	if err := json.Unmarshal([]byte(got.out), &printed); err != nil || len(printed) != 1 || printed[0].Kind != "switchover" {
 		t.Errorf("%v: %s", err, got.out)

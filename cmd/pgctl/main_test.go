@@ -33,89 +33,89 @@ import (
 
 var update = flag.Bool("update", false, "write the golden files")
 
-// node is one xpd as pgctl sees it: the real routes over a state and a view that
-// the test makes.
+// node is a fake xpd node. It serves the real HTTP routes from a cluster state and a view that the test provides.
 type node struct {
 	self   pgcluster.NodeID
 	leader pgcluster.NodeID
 	view   failover.View
-	lost   map[pgcluster.NodeID]time.Duration // for how long PostgreSQL was not reached
+	lost   map[pgcluster.NodeID]time.Duration // how long each node's PostgreSQL has been unreachable
 
-	running []pgcluster.RunningSetting // settings of its PostgreSQL
-	secure  bool                       // its PostgreSQL wants TLS
+	running []pgcluster.RunningSetting // the settings in effect in the node's PostgreSQL
+	secure  bool                       // whether PostgreSQL requires TLS
 
 	declarative httpapi.Declarative
 
-	// happens, if set, changes what it sees of requests and sessions.
-	happens func(*activity.Node)
-	// switchover, if set, replaces the rules of package failover.
-	switchover func() error
-	// next, if set, moves the state on when it is read during an operation.
-	next func(*failover.State)
-	// read, if set, moves the state on whenever it is read.
-	read func(*failover.State)
+	// editActivity, if set, modifies the requests and sessions that the node reports.
+	editActivity func(*activity.Node)
+	// overrideChange, if set, supplies the result of every change request instead of the rules of package failover.
+	overrideChange func() error
+	// advanceOperation, if set, updates the state each time the state is read during an operation.
+	advanceOperation func(*failover.State)
+	// onRead, if set, updates the state each time the state is read.
+	onRead func(*failover.State)
 
 	mu    sync.Mutex
 	state failover.State
 }
 
-// serve returns the URL of n.
-func serve(t *testing.T, n *node) string {
+// serveNode starts an HTTP server for n and returns its URL.
+func serveNode(t *testing.T, n *node) string {
 	t.Helper()
-	srv := httptest.NewServer(n.routes())
+	srv := httptest.NewServer(n.newRouter())
 	t.Cleanup(srv.Close)
 	return srv.URL
 }
 
-// routes are those of the real thing.
-func (n *node) routes() http.Handler {
+// newRouter returns xpd's real cluster and tuning routes, backed by n.
+func (n *node) newRouter() http.Handler {
 	r := chi.NewRouter()
 	r.Group(httpapi.Table(httpapi.Options{
 		Self: n.self, Secure: n.secure, Members: n.state.Members, Policy: failover.DefaultPolicy(),
-		Guard:  access.New(access.Options{Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry()}), // asks nobody for a token
+		Guard:  access.New(access.Options{Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry()}), // requires no token
 		Logger: slog.New(slog.DiscardHandler),
 		State: func() (failover.State, uint64) {
 			n.mu.Lock()
 			defer n.mu.Unlock()
-			if n.next != nil && n.state.Op != nil {
+			if n.advanceOperation != nil && n.state.Op != nil {
 				op := *n.state.Op
-				n.state.Op = &op // what was answered before keeps what it had
-				n.next(&n.state)
+				n.state.Op = &op // Copy the operation, so that earlier responses do not change.
+				n.advanceOperation(&n.state)
 			}
-			if n.read != nil {
-				n.read(&n.state)
+			if n.onRead != nil {
+				n.onRead(&n.state)
 			}
 			return n.state, 1
 		},
-		Agent:           agent{n},
+		Agent:           fakeAgent{n},
 		RunningSettings: func(context.Context) ([]pgcluster.RunningSetting, error) { return n.running, nil },
 		Identify: func(_ context.Context, m pgcluster.Member) (pgcluster.Identity, error) {
 			return pgcluster.Identity{Node: m.ID}, nil
 		},
-		View:    n.update,
+		View:    n.currentView,
 		Leader:  func() pgcluster.NodeID { return n.leader },
-		Servers: n.servers,
+		Servers: n.raftServers,
 		Lost:    func() map[pgcluster.NodeID]time.Duration { return n.lost },
-		Change:  n.decide,
+		Change:  n.applyChange,
 
 		Declarative: withDefaultPeers(n.declarative),
 	}).Mount)
 	guard := access.New(access.Options{Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry()})
 	r.Group(tuningapi.Table(tuningapi.Options{
-		Facts: n.facts, Statistics: n.statistics, Queries: n.queries, Activity: n.activity, Guard: guard, Logger: slog.New(slog.DiscardHandler),
+		Facts: n.readFacts, Statistics: n.readStatistics, Queries: n.readQueries, Activity: n.readActivity, Guard: guard, Logger: slog.New(slog.DiscardHandler),
 	}).Mount)
 	return r
 }
 
-// update is the view of this moment; what changes it replaces its reports.
-func (n *node) update() failover.View {
+// currentView returns the node's view. While the server runs, a hook must replace the map of reports instead of
+// modifying the map.
+func (n *node) currentView() failover.View {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.view
 }
 
-// servers are the members: all of them vote.
-func (n *node) servers() []failover.Server {
+// raftServers returns every member as a Raft voter.
+func (n *node) raftServers() []failover.Server {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	var out []failover.Server
@@ -125,16 +125,16 @@ func (n *node) servers() []failover.Server {
 	return out
 }
 
-// findings are what n finds wrong.
+// findings returns the problems that n detects in the cluster.
 func (n *node) findings() []failover.Finding {
-	g := failover.Group{Leader: n.leader, Confirmed: n.leader != "", Servers: n.servers()}
+	g := failover.Group{Leader: n.leader, Confirmed: n.leader != "", Servers: n.raftServers()}
 	return append([]failover.Finding{}, failover.Examine(n.state, n.view, failover.DefaultPolicy(), g)...)
 }
 
-// decide changes the state as a leader does.
-func (n *node) decide(_ context.Context, f func(failover.State, failover.View) (failover.State, error)) (failover.State, error) {
-	if n.switchover != nil {
-		return failover.State{}, n.switchover()
+// applyChange applies f to the state, as the Raft leader does.
+func (n *node) applyChange(_ context.Context, f func(failover.State, failover.View) (failover.State, error)) (failover.State, error) {
+	if n.overrideChange != nil {
+		return failover.State{}, n.overrideChange()
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -146,14 +146,15 @@ func (n *node) decide(_ context.Context, f func(failover.State, failover.View) (
 }
 
 var (
-	wall = time.Date(2026, 11, 21, 3, 14, 15, 926e6, time.UTC)
-	now  = time.Hour // of views
+	wallTime = time.Date(2026, 11, 21, 3, 14, 15, 926e6, time.UTC)
+	now      = time.Hour // the monotonic time of every view
 )
 
-// healthy is n1 leading n2 and n3, seen by n2, which leads the Raft group.
-func healthy(t *testing.T) *node {
+// newHealthyNode returns node n2 of a healthy cluster. n1 is the primary, n2 and n3 are standbys, and n2 is the Raft
+// leader.
+func newHealthyNode(t *testing.T) *node {
 	t.Helper()
-	// Nobody listens there: pgctl asks them when the node it knows is alone.
+	// No server listens on these ports. pgctl tries them when the first node cannot reach a Raft leader.
 	members, err := pgcluster.ParseMembers("n1=127.0.0.1:1:2:5432,n2=127.0.0.1:3:4:5433,n3=[::1]:1:2:5432")
 	if err != nil {
 		t.Fatal(err)
@@ -181,7 +182,7 @@ func healthy(t *testing.T) *node {
 			Primary: failover.Primary{Node: "n1", Epoch: 4, Access: failover.AccessOpen},
 			Sync:    failover.Sync{Durable: pgcluster.SyncSet{Members: []pgcluster.NodeID{"n2", "n3"}, K: 1}},
 		},
-		view: failover.View{Now: now, Wall: wall, Reports: map[pgcluster.NodeID]failover.Observation{
+		view: failover.View{Now: now, Wall: wallTime, Reports: map[pgcluster.NodeID]failover.Observation{
 			"n1": {Report: primary, At: now - 120*time.Millisecond},
 			"n2": {Report: standby("n2", 0x16_B374D848), At: now - 10*time.Millisecond},
 			"n3": {Report: standby("n3", 0x16_B374C048), At: now - 200*time.Millisecond},
@@ -189,21 +190,21 @@ func healthy(t *testing.T) *node {
 	}
 }
 
-// silence makes id unheard of for d.
-func (n *node) silence(id pgcluster.NodeID, d time.Duration) {
+// markUnreachable sets the age of the last report from id to d.
+func (n *node) markUnreachable(id pgcluster.NodeID, d time.Duration) {
 	o := n.view.Reports[id]
 	o.At = now - d
 	n.view.Reports[id] = o
 }
 
-// change edits the report of id.
-func (n *node) change(id pgcluster.NodeID, edit func(*pgcluster.Report)) {
+// editReport modifies the report of the node id.
+func (n *node) editReport(id pgcluster.NodeID, edit func(*pgcluster.Report)) {
 	o := n.view.Reports[id]
 	edit(&o.Report)
 	n.view.Reports[id] = o
 }
 
-// result is what a run of pgctl left behind.
+// result holds the output and the exit code of one pgctl run.
 type result struct {
 	out, err string
 	code     int
@@ -216,7 +217,7 @@ func pgctl(ctx context.Context, url string, in io.Reader, args ...string) result
 	return result{out.String(), errOut.String(), code}
 }
 
-// transcript shows a result as a terminal would, the streams apart.
+// transcript formats the command line, stdout, stderr and the exit code for a golden file.
 func (r result) transcript(args ...string) string {
 	var b strings.Builder
 	b.WriteString("$ pgctl " + strings.Join(args, " ") + "\n" + r.out)
@@ -227,8 +228,8 @@ func (r result) transcript(args ...string) string {
 	return b.String()
 }
 
-// golden compares got with testdata/name, or writes it with -update.
-func golden(t *testing.T, name, got string) {
+// checkGolden compares got with testdata/name, or writes it with -update.
+func checkGolden(t *testing.T, name, got string) {
 	t.Helper()
 	path := filepath.Join("testdata", name)
 	got = regexp.MustCompile(`127\.0\.0\.1:\d+/docs/`).ReplaceAllString(got, "10.0.0.2:8300/docs/") // The test servers have random ports.
@@ -246,39 +247,40 @@ func golden(t *testing.T, name, got string) {
 	}
 }
 
-// book keeps what a table of tests is told: an answer in a golden file of its own, and all
-// refusals in one, because they are short.
-type book struct {
+// goldenSet compares the output of a table test with golden files. Each case has its own file, except that the cases
+// that exit with exitFailed share one file, because their output is short.
+type goldenSet struct {
 	name     string
-	expected int // refusals in the table
+	expected int // the number of cases that should exit with exitFailed
 
 	mu      sync.Mutex
 	refused []string
 }
 
-// newBook returns a book for the subtests of t. Refusals are compared once all have run.
-func newBook(t *testing.T, name string) *book {
+// newGoldenSet returns a goldenSet for the subtests of t. The shared file is compared only if all of its cases have
+// run.
+func newGoldenSet(t *testing.T, name string) *goldenSet {
 	t.Helper()
-	b := &book{name: name}
+	b := &goldenSet{name: name}
 	t.Cleanup(func() {
 		if slices.Sort(b.refused); len(b.refused) == b.expected && b.expected > 0 {
-			golden(t, name+"_refused.txt", strings.Join(b.refused, "\n"))
+			checkGolden(t, name+"_refused.txt", strings.Join(b.refused, "\n"))
 		}
 	})
 	return b
 }
 
-// expect is told of every test of the table before it runs.
-func (b *book) expect(code int) {
+// registerCase records the expected exit code of a case. Call it for every case, before the subtest runs.
+func (b *goldenSet) registerCase(code int) {
 	if code == exitFailed {
 		b.expected++
 	}
 }
 
-func (b *book) check(t *testing.T, name string, got result, args ...string) {
+func (b *goldenSet) checkCase(t *testing.T, name string, got result, args ...string) {
 	t.Helper()
 	if got.code != exitFailed {
-		golden(t, b.name+"_"+name+".txt", got.transcript(args...))
+		checkGolden(t, b.name+"_"+name+".txt", got.transcript(args...))
 		return
 	}
 	b.mu.Lock()
@@ -286,8 +288,8 @@ func (b *book) check(t *testing.T, name string, got result, args ...string) {
 	b.refused = append(b.refused, got.transcript(args...))
 }
 
-// TestGoldens_fitATerminal exempts what must be copied as it is: strings to connect
-// with, JSON, and a word that is longer than a line (a path, most likely).
+// Every line of the golden files fits a terminal. Text that users must copy unchanged is exempt: connection strings,
+// JSON, and single long words such as paths.
 func TestGoldens_fitATerminal(t *testing.T) {
 	t.Parallel()
 	files, err := filepath.Glob(filepath.Join("testdata", "*.txt"))
@@ -318,10 +320,10 @@ func TestGoldens_fitATerminal(t *testing.T) {
 func TestExitCode(t *testing.T) {
 	t.Parallel()
 	tests := []struct {
-		name string
-		err  error
-		code int
-		said string
+		name   string
+		err    error
+		code   int
+		stderr string
 	}{
 		{"nothing went wrong", nil, 0, ""},
 		{"the table has said it", exitError{code: exitNoWrites}, 2, ""},
@@ -331,9 +333,9 @@ func TestExitCode(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			var said strings.Builder
-			if code := exitCode(tt.err, &said); code != tt.code || said.String() != tt.said {
-				t.Errorf("exitCode() = %d, %q; want %d, %q", code, said.String(), tt.code, tt.said)
+			var stderr strings.Builder
+			if code := exitCode(tt.err, &stderr); code != tt.code || stderr.String() != tt.stderr {
+				t.Errorf("exitCode() = %d, %q; want %d, %q", code, stderr.String(), tt.code, tt.stderr)
 			}
 		})
 	}

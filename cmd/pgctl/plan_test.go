@@ -12,28 +12,29 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// known is a healthy cluster in which everything is known that plans rest on.
-func known(t *testing.T) *node {
+// newNodeWithLineage is like newHealthyNode, but adds the epochs, system identifiers and timeline histories that plans
+// need.
+func newNodeWithLineage(t *testing.T) *node {
 	t.Helper()
-	n := healthy(t)
+	n := newHealthyNode(t)
 	n.state.Epochs = []failover.Epoch{{Epoch: 4, Node: "n1", Timeline: 3}}
-	n.identify()
+	n.reportLineage()
 	return n
 }
 
-// identify has all nodes say whose data they have.
-func (n *node) identify() {
+// reportLineage adds the system identifier and the timeline history to the report of every node.
+func (n *node) reportLineage() {
 	for _, m := range n.state.Members {
-		n.change(m.ID, func(r *pgcluster.Report) {
+		n.editReport(m.ID, func(r *pgcluster.Report) {
 			r.SystemID, r.Lineage = n.state.SystemID, pgcluster.Lineage{{Parent: 1, At: 50, Child: 2}, {Parent: 2, At: 70, Child: 3}}
 		})
 	}
 }
 
-// loseBoth leaves one node: the standby n2.
-func loseBoth(n *node) {
+// loseAllButN2 makes n1 and n3 unreachable, and puts the standby n2 behind the primary's last known position.
+func loseAllButN2(n *node) {
 	situations["failover_recruits"].change(n)
-	n.change("n2", func(r *pgcluster.Report) { r.Position.LSN -= 0x2000 })
+	n.editReport("n2", func(r *pgcluster.Report) { r.Position.LSN -= 0x2000 })
 }
 
 func TestPlan(t *testing.T) {
@@ -45,15 +46,15 @@ func TestPlan(t *testing.T) {
 	}{
 		"failover":          {[]string{"failover"}, func(*node) {}, exitOK},
 		"failover_to_other": {[]string{"failover", "n3"}, func(*node) {}, exitOK},
-		"failover_blocked":  {[]string{"failover"}, loseBoth, exitFailed},
+		"failover_blocked":  {[]string{"failover"}, loseAllButN2, exitFailed},
 		"failover_one_left": {[]string{"failover"}, func(n *node) {
-			n.silence("n3", 3*time.Hour)
-			n.change("n1", func(r *pgcluster.Report) { r.Senders = r.Senders[:1] })
+			n.markUnreachable("n3", 3*time.Hour)
+			n.editReport("n1", func(r *pgcluster.Report) { r.Senders = r.Senders[:1] })
 		}, exitFailed},
 		"failover_paused": {[]string{"failover"}, situations["paused_and_primary_crashed"].change, exitOK},
 		"failover_in_place": {[]string{"failover"}, func(n *node) {
 			for _, m := range n.state.Members {
-				n.change(m.ID, func(r *pgcluster.Report) {
+				n.editReport(m.ID, func(r *pgcluster.Report) {
 					r.Process, r.PositionKnown, r.Senders, r.Receiver = pgcluster.ProcessCrashed, false, nil, pgcluster.Receiver{}
 				})
 			}
@@ -61,28 +62,28 @@ func TestPlan(t *testing.T) {
 		"switchover":         {[]string{"switchover"}, func(*node) {}, exitOK},
 		"switchover_to":      {[]string{"switchover", "n3"}, func(*node) {}, exitOK},
 		"switchover_refused": {[]string{"switchover", "n3"}, situations["standby_lost"].change, exitFailed},
-		"long_names":         {[]string{"failover"}, longNames, exitFailed},
+		"long_names":         {[]string{"failover"}, useLongNames, exitFailed},
 		"unconfirmed":        {[]string{"switchover"}, func(n *node) { n.leader = "" }, exitUnknown},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			n := known(t)
+			n := newNodeWithLineage(t)
 			tt.change(n)
 			args := append([]string{"plan"}, tt.args...)
-			got := pgctl(t.Context(), serve(t, n), nil, args...)
+			got := pgctl(t.Context(), serveNode(t, n), nil, args...)
 			if got.code != tt.code {
 				t.Errorf("exit code = %d, want %d", got.code, tt.code)
 			}
-			golden(t, "plan_"+name+".txt", got.transcript(args...))
+			checkGolden(t, "plan_"+name+".txt", got.transcript(args...))
 		})
 	}
 }
 
 func TestPlan_json(t *testing.T) {
 	t.Parallel()
-	n := known(t)
-	got := pgctl(t.Context(), serve(t, n), nil, "plan", "switchover", "n3", "--json")
+	n := newNodeWithLineage(t)
+	got := pgctl(t.Context(), serveNode(t, n), nil, "plan", "switchover", "n3", "--json")
 	var printed client.ClusterPlan
 	if err := json.Unmarshal([]byte(got.out), &printed); err != nil || got.code != exitOK {
 		t.Fatalf("exit code %d, %v\n%s", got.code, err, got.out)

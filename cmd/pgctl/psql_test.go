@@ -10,10 +10,10 @@ import (
 
 func TestPsql_advice(t *testing.T) {
 	t.Parallel()
-	n := healthy(t)
+	n := newHealthyNode(t)
 	n.state.Absent = map[pgcluster.NodeID]failover.Absence{"n1": {Kind: failover.AbsenceFence, Permanent: true, Reason: "requested (by root)"}}
-	n.change("n1", func(r *pgcluster.Report) { r.Release.Superuser = "postgres2" })
-	url := serve(t, n)
+	n.editReport("n1", func(r *pgcluster.Report) { r.Release.Superuser = "postgres2" })
+	url := serveNode(t, n)
 	for command, want := range map[string]string{
 		"psql":         "run psql -p 5432 -U postgres2 postgres",
 		"psql -c TRUE": "unknown flag -c Put the options for psql after --",

@@ -13,15 +13,15 @@ import (
 	"golang.org/x/term"
 )
 
-// pty is a terminal of which the test is the screen and the keyboard.
+// pty is a pseudo-terminal. The test reads its output and types its input.
 type pty struct {
 	t      *testing.T
 	master *os.File
-	slave  *os.File // what a program sees
+	slave  *os.File // the end that the program under test uses
 
-	mu    sync.Mutex
-	shown strings.Builder
-	news  chan struct{} // closed and replaced whenever something was shown
+	mu      sync.Mutex
+	shown   strings.Builder
+	changed chan struct{} // closed and replaced after each read of output
 }
 
 func newPTY(t *testing.T, columns, lines uint16) *pty {
@@ -45,11 +45,11 @@ func newPTY(t *testing.T, columns, lines uint16) *pty {
 	if err := unix.IoctlSetWinsize(raw, unix.TIOCSWINSZ, &unix.Winsize{Row: lines, Col: columns}); err != nil {
 		t.Fatal(err)
 	}
-	p := &pty{t: t, master: master, slave: slave, news: make(chan struct{})}
+	p := &pty{t: t, master: master, slave: slave, changed: make(chan struct{})}
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		p.read()
+		p.collectOutput()
 	}()
 	t.Cleanup(func() {
 		slave.Close() // ends the read
@@ -59,13 +59,13 @@ func newPTY(t *testing.T, columns, lines uint16) *pty {
 	return p
 }
 
-func (p *pty) read() {
+func (p *pty) collectOutput() {
 	for buf := make([]byte, 4096); ; {
 		n, err := p.master.Read(buf)
 		p.mu.Lock()
 		p.shown.Write(buf[:n])
-		close(p.news)
-		p.news = make(chan struct{})
+		close(p.changed)
+		p.changed = make(chan struct{})
 		p.mu.Unlock()
 		if err != nil {
 			return
@@ -73,33 +73,33 @@ func (p *pty) read() {
 	}
 }
 
-// output is all that was shown so far.
+// output returns everything that the program has written so far.
 func (p *pty) output() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.shown.String()
 }
 
-// await returns once what was shown contains want.
-func (p *pty) await(want string) {
+// awaitOutput waits until the output contains want.
+func (p *pty) awaitOutput(want string) {
 	p.t.Helper()
 	timeout := time.After(30 * time.Second)
 	for {
 		p.mu.Lock()
-		shown, news := p.shown.String(), p.news
+		shown, changed := p.shown.String(), p.changed
 		p.mu.Unlock()
 		if strings.Contains(shown, want) {
 			return
 		}
 		select {
-		case <-news:
+		case <-changed:
 		case <-timeout:
 			p.t.Fatalf("%q was never shown; shown:\n%q", want, shown)
 		}
 	}
 }
 
-func (p *pty) press(keys string) {
+func (p *pty) sendKeys(keys string) {
 	p.t.Helper()
 	if _, err := p.master.WriteString(keys); err != nil {
 		p.t.Fatal(err)
@@ -109,7 +109,7 @@ func (p *pty) press(keys string) {
 // Watch mode redraws the terminal in place and restores its state on exit.
 func TestWatch_terminal(t *testing.T) {
 	t.Setenv("TERM", "xterm")
-	url := serve(t, healthy(t))
+	url := serveNode(t, newHealthyNode(t))
 	for _, tt := range []struct{ name, noColor, keys, want string }{
 		{"q", "", "q", "\x1b[1;32mok\x1b[0m: writes are open"},
 		{"Ctrl-C, no colour", "1", "\x03", "ok: writes are open"},
@@ -125,16 +125,16 @@ func TestWatch_terminal(t *testing.T) {
 			go func() {
 				done <- run(t.Context(), []string{"--server", url, "status", "-w"}, p.slave, p.slave, p.slave)
 			}()
-			p.await("\x1b[?25l")
-			p.await(tt.want)
-			p.press(tt.keys)
+			p.awaitOutput("\x1b[?25l")
+			p.awaitOutput(tt.want)
+			p.sendKeys(tt.keys)
 			if err := <-done; err != nil {
 				t.Errorf("run() = %v", err)
 			}
-			p.await(escLeave + "ok: writes are open") // the last status stays
+			p.awaitOutput(escLeave + "ok: writes are open") // The last status stays on the screen.
 			after, err := term.GetState(int(p.slave.Fd()))
 			if err != nil || *before != *after {
-				t.Errorf("the terminal was not given back: %v", err)
+				t.Errorf("the terminal's state was not restored: %v", err)
 			}
 			if shown := p.output(); tt.noColor != "" && strings.Contains(shown, "\x1b[1;") {
 				t.Errorf("NO_COLOR is set, and colours are shown: %q", shown)
@@ -143,7 +143,7 @@ func TestWatch_terminal(t *testing.T) {
 	}
 }
 
-// In a terminal a phase counts on in its own line.
+// In a terminal, the elapsed time of the current phase is updated in place.
 func TestProgress_terminal(t *testing.T) {
 	t.Setenv("TERM", "xterm")
 	p := newPTY(t, 60, 30)
@@ -153,7 +153,7 @@ func TestProgress_terminal(t *testing.T) {
 	pr.step(13*time.Millisecond, "stop")
 	pr.step(78*time.Millisecond, "a step with a name that is much too long for one line of a terminal")
 	pr.finish(1500 * time.Millisecond)
-	p.await("1500 ms")
+	p.awaitOutput("1500 ms")
 	shown := p.output()
 	for _, want := range []string{
 		"\r     0 ms  checkpoint                … 0 ms\x1b[K",
@@ -171,7 +171,7 @@ func TestProgress_terminal(t *testing.T) {
 	}
 }
 
-// Elsewhere a step is told of once, in lines that fit.
+// If the output is not a terminal, each step is printed once, and long lines are wrapped.
 func TestProgress_file(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
@@ -188,7 +188,7 @@ func TestProgress_file(t *testing.T) {
 	}
 }
 
-// TERM=dumb is written to as a file is.
+// A terminal with TERM=dumb is treated like a file.
 func TestTerminalOf_dumb(t *testing.T) { //nolint:paralleltest // it sets the environment
 	p := newPTY(t, 80, 30)
 	for kind, want := range map[string]bool{"dumb": false, "": false, "xterm": true} {
@@ -198,9 +198,11 @@ func TestTerminalOf_dumb(t *testing.T) { //nolint:paralleltest // it sets the en
 		}
 	}
 	if _, ok := terminalOf(&strings.Builder{}); ok {
-		t.Error("a builder is no terminal")
+		t.Error("a strings.Builder counts as a terminal")
 	}
 }
 
-// ownTerminal makes its standard input a program's controlling terminal.
-func ownTerminal() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setsid: true, Setctty: true} }
+// controllingTerminalAttr returns attributes that make a process's standard input its controlling terminal.
+func controllingTerminalAttr() *syscall.SysProcAttr {
+	return &syscall.SysProcAttr{Setsid: true, Setctty: true}
+}

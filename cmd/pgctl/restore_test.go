@@ -21,7 +21,7 @@ func TestRestore_refusesFlagsThatDoNotFit(t *testing.T) {
 		"--latest --database xpd --table assignment":      "only --cluster can restore it",
 		"--latest --database shop --as template1":         "cannot be replaced",
 	} {
-		got := pgctl(t.Context(), serveReadOnly(t, healthy(t)), nil, strings.Fields("restore "+flags)...)
+		got := pgctl(t.Context(), serveReadOnly(t, newHealthyNode(t)), nil, strings.Fields("restore "+flags)...)
 		if text := got.transcript(flags); got.code != exitFailed || !strings.Contains(strings.Join(strings.Fields(text), " "), want) {
 			t.Errorf("want %q:\n%s", want, text)
 		}

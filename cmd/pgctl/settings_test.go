@@ -37,15 +37,15 @@ func (failingPeers) CheckProposal(context.Context, pgcluster.NodeID, spec.Propos
 
 func TestSettingsSet_worksWithoutValidation(t *testing.T) {
 	t.Parallel()
-	n := healthy(t)
+	n := newHealthyNode(t)
 	n.declarative.Peers = failingPeers{}
-	got := pgctl(t.Context(), serve(t, n), nil, "settings", "set", "--no-wait", "work_mem=8MB")
+	got := pgctl(t.Context(), serveNode(t, n), nil, "settings", "set", "--no-wait", "work_mem=8MB")
 	if got.code != exitOK || !strings.Contains(got.out, "work_mem = 8MB") || !strings.Contains(got.err, "the settings were not validated") {
 		t.Errorf("got %+v, want the change and a warning", got)
 	}
 }
 
-// An xpd that does not say yet what k comes to is asked to lower it only by people.
+// An older xpd does not report the effective value of k. pgctl still asks for confirmation before it lowers k.
 func TestSettingsSet_olderNode(t *testing.T) {
 	t.Parallel()
 	changed := false
@@ -55,7 +55,7 @@ func TestSettingsSet_olderNode(t *testing.T) {
 		_, _ = io.WriteString(w, `{"mode": "protect", "k": 2, "postgres": {}, "version": 1}`)
 	}))
 	got := pgctl(t.Context(), old.URL, strings.NewReader(""), "settings", "set", "--k", "1")
-	old.Close() // no handler runs any more
+	old.Close() // Close waits for the handlers, so changed is safe to read.
 	if got.code != exitFailed || !strings.Contains(got.err, "Set k to 1?\nAn acknowledged write may then be on fewer nodes.") || changed {
 		t.Errorf("exit code %d, changed %v: %s", got.code, changed, got.err)
 	}

@@ -11,22 +11,24 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// agent reports what the view of its node says.
-type agent struct{ n *node }
+// fakeAgent returns the node's own report from the node's view.
+type fakeAgent struct{ n *node }
 
-func (a agent) Changed(context.Context, uint64) pgcluster.Report {
-	return a.n.update().Reports[a.n.self].Report
+func (a fakeAgent) Changed(context.Context, uint64) pgcluster.Report {
+	return a.n.currentView().Reports[a.n.self].Report
 }
 
-func (a agent) Submit(context.Context, pgcluster.Order) error { return errors.New("not in this test") }
+func (a fakeAgent) Submit(context.Context, pgcluster.Order) error {
+	return errors.New("not in this test")
+}
 
-// tuned are three nodes whose settings are all as wanted.
-func tuned(nodes map[pgcluster.NodeID]*node) {
+// matchSettings makes all three nodes run with the cluster's settings.
+func matchSettings(nodes map[pgcluster.NodeID]*node) {
 	const conf = "/var/lib/xpd/pg/conf/postgresql.conf"
 	for id, n := range nodes {
 		n.state.Settings.Postgres = map[string]string{"work_mem": "64MB", "max_connections": "300", "lc_time": "de_DE.utf8"}
 		n.state.Settings.Version = 12
-		n.change(id, func(r *pgcluster.Report) { r.Config = 12 })
+		n.editReport(id, func(r *pgcluster.Report) { r.Config = 12 })
 		n.running = []pgcluster.RunningSetting{
 			{Name: "lc_time", Value: "de_DE.utf8", Written: "de_DE.utf8", File: conf},
 			{Name: "max_connections", Value: "300", Written: "300", File: conf},
@@ -36,64 +38,64 @@ func tuned(nodes map[pgcluster.NodeID]*node) {
 	}
 }
 
-// detuned is everything that may be different.
-func detuned(nodes map[pgcluster.NodeID]*node) {
-	tuned(nodes)
+// addSettingsDrift introduces every kind of difference between the cluster's settings and the nodes' settings.
+func addSettingsDrift(nodes map[pgcluster.NodeID]*node) {
+	matchSettings(nodes)
 	nodes["n1"].running[1].Value, nodes["n1"].running[1].Pending = "200", true
 	nodes["n1"].running[3] = pgcluster.RunningSetting{
 		Name: "work_mem", Value: "32MB", Written: "32MB", File: "/var/lib/xpd/pg/data/postgresql.auto.conf",
 	}
-	nodes["n1"].change("n1", func(r *pgcluster.Report) { r.Overrides = []string{"fsync=off"} })
-	nodes["n2"].change("n2", func(r *pgcluster.Report) {
+	nodes["n1"].editReport("n1", func(r *pgcluster.Report) { r.Overrides = []string{"fsync=off"} })
+	nodes["n2"].editReport("n2", func(r *pgcluster.Report) {
 		r.Refused = []string{"lc_time=de_DE.utf8: invalid value for parameter"}
 	})
 	nodes["n2"].running = append(nodes["n2"].running[1:], pgcluster.RunningSetting{
 		Name: "random_page_cost", Value: "1.1", Written: "1.1", File: "/var/lib/xpd/pg/data/postgresql.auto.conf",
 	})
 	nodes["n2"].running[0].Value, nodes["n2"].running[0].Written = "400", "400"
-	nodes["n3"].change("n3", func(r *pgcluster.Report) { r.Config = 11 })
+	nodes["n3"].editReport("n3", func(r *pgcluster.Report) { r.Config = 11 })
 	nodes["n3"].running = nodes["n3"].running[:3]
 }
 
 func TestSettingsDiff(t *testing.T) {
 	t.Parallel()
-	told := newBook(t, "settings_diff")
+	goldens := newGoldenSet(t, "settings_diff")
 	for name, tt := range map[string]struct {
 		args   []string
 		change func(map[pgcluster.NodeID]*node)
 		down   []pgcluster.NodeID
 		code   int
 	}{
-		"none":        {change: tuned},
-		"all":         {change: detuned, code: exitDegraded},
-		"one":         {args: []string{"n2"}, change: detuned, code: exitDegraded},
-		"two":         {args: []string{"n1", "n2"}, change: detuned, code: exitDegraded},
-		"two_alike":   {args: []string{"n1", "n3"}, change: tuned},
-		"unknown":     {args: []string{"n9"}, change: tuned, code: exitFailed},
-		"one_is_down": {change: tuned, down: []pgcluster.NodeID{"n3"}, code: exitUnknown},
+		"none":        {change: matchSettings},
+		"all":         {change: addSettingsDrift, code: exitDegraded},
+		"one":         {args: []string{"n2"}, change: addSettingsDrift, code: exitDegraded},
+		"two":         {args: []string{"n1", "n2"}, change: addSettingsDrift, code: exitDegraded},
+		"two_alike":   {args: []string{"n1", "n3"}, change: matchSettings},
+		"unknown":     {args: []string{"n9"}, change: matchSettings, code: exitFailed},
+		"one_is_down": {change: matchSettings, down: []pgcluster.NodeID{"n3"}, code: exitUnknown},
 		"witness": {args: []string{"n3"}, change: func(nodes map[pgcluster.NodeID]*node) {
-			tuned(nodes)
+			matchSettings(nodes)
 			for _, n := range nodes {
-				n.read = func(s *failover.State) { s.Members[2].Witness = true }
+				n.onRead = func(s *failover.State) { s.Members[2].Witness = true }
 			}
 		}, code: exitFailed},
 	} {
-		told.expect(tt.code)
+		goldens.registerCase(tt.code)
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			args := append([]string{"settings", "diff"}, tt.args...)
-			got := pgctl(t.Context(), ward(t, tt.change, tt.down...), nil, args...)
+			got := pgctl(t.Context(), serveCluster(t, tt.change, tt.down...), nil, args...)
 			if got.code != tt.code {
 				t.Errorf("exit code %d, want %d", got.code, tt.code)
 			}
-			told.check(t, name, got, args...)
+			goldens.checkCase(t, name, got, args...)
 		})
 	}
 }
 
 func TestSettingsDiff_json(t *testing.T) {
 	t.Parallel()
-	url := ward(t, detuned)
+	url := serveCluster(t, addSettingsDrift)
 	got := pgctl(t.Context(), url, nil, "settings", "diff", "n1", "--json")
 	var d settingsDiff
 	if err := json.Unmarshal([]byte(got.out), &d); err != nil || got.code != exitDegraded || d.Version != 12 {

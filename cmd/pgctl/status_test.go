@@ -18,68 +18,69 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// plain are situations whose status reads like another one's: they have no golden file.
-var plain = []string{
+// withoutGoldenFile lists the situations whose status output is too similar to that of another situation to need a
+// golden file.
+var withoutGoldenFile = []string{
 	"standby_never_seen", "standby_outside_the_sync_set", "failover_promotes", "paused_and_primary_crashed", "no_leader", "leader_silent",
 }
 
-// situations are what a DBA may find, by the name of the golden file.
+// situations maps the name of a golden file to a cluster state and its expected exit code.
 var situations = map[string]struct {
 	change func(*node)
 	code   int
 }{
 	"ok": {func(*node) {}, exitOK},
 	"standby_lost": {func(n *node) {
-		n.silence("n3", 3*time.Hour)
-		n.change("n1", func(r *pgcluster.Report) { r.Senders = r.Senders[:1] })
+		n.markUnreachable("n3", 3*time.Hour)
+		n.editReport("n1", func(r *pgcluster.Report) { r.Senders = r.Senders[:1] })
 		n.state.Sync.Durable = n.state.Sync.Durable.Without("n3")
 	}, exitDegraded},
 	"standby_never_seen": {func(n *node) {
 		delete(n.view.Reports, "n3")
-		n.change("n1", func(r *pgcluster.Report) { r.Senders = r.Senders[:1] })
+		n.editReport("n1", func(r *pgcluster.Report) { r.Senders = r.Senders[:1] })
 	}, exitDegraded},
 	"standby_outside_the_sync_set": {func(n *node) {
 		n.state.Sync.Durable = n.state.Sync.Durable.Without("n3")
 	}, exitDegraded},
 	"long_notes": {func(n *node) {
-		n.change("n3", func(r *pgcluster.Report) {
+		n.editReport("n3", func(r *pgcluster.Report) {
 			r.Process, r.Role, r.Position = pgcluster.ProcessCrashed, pgcluster.RolePrimary, pgcluster.Position{Timeline: 2}
 			r.PositionKnown, r.Receiver = false, pgcluster.Receiver{}
 			r.LastError = `FATAL:  could not write lock file "postmaster.pid": No space left on device; the folder of the data is /var/lib/xpd/n3/pg/data`
 			r.Order = pgcluster.OrderStatus{Kind: pgcluster.OrderFollow, Step: "rewinding to n1", Error: "pg_rewind: exit status 1"}
 			r.Stopping = true
 		})
-		n.change("n1", func(r *pgcluster.Report) { r.Senders = r.Senders[:1] })
+		n.editReport("n1", func(r *pgcluster.Report) { r.Senders = r.Senders[:1] })
 	}, exitDegraded},
-	"long_names": {longNames, exitDegraded},
+	"long_names": {useLongNames, exitDegraded},
 	"failover_recruits": {func(n *node) {
 		// n1 and n3 are gone: n2 alone may not have every acknowledged commit.
-		n.silence("n1", 4200*time.Millisecond)
-		n.silence("n3", 51*time.Hour)
-		n.change("n2", func(r *pgcluster.Report) { r.Receiver, r.Recruited = pgcluster.Receiver{}, 5 })
+		n.markUnreachable("n1", 4200*time.Millisecond)
+		n.markUnreachable("n3", 51*time.Hour)
+		n.editReport("n2", func(r *pgcluster.Report) { r.Receiver, r.Recruited = pgcluster.Receiver{}, 5 })
 		n.state.Primary.Access = failover.AccessClosed
 		n.state.Op = &failover.Operation{
 			ID: 7, Kind: failover.KindFailover, Epoch: 5, Phase: failover.PhaseRecruit, From: "n1",
-			Reason: "n1 silent for 1.6s and no standby hears its PostgreSQL", Began: wall,
-			Steps: []failover.PhaseTime{{Phase: failover.PhaseRecruit, Epoch: 5, At: wall}},
+			Reason: "n1 silent for 1.6s and no standby hears its PostgreSQL", Began: wallTime,
+			Steps: []failover.PhaseTime{{Phase: failover.PhaseRecruit, Epoch: 5, At: wallTime}},
 		}
 	}, exitNoWrites},
 	"failover_promotes": {func(n *node) {
-		n.change("n1", func(r *pgcluster.Report) {
+		n.editReport("n1", func(r *pgcluster.Report) {
 			r.Process, r.PositionKnown, r.Senders = pgcluster.ProcessCrashed, false, nil
 		})
-		n.change("n2", func(r *pgcluster.Report) { r.Role, r.Receiver = pgcluster.RolePrimary, pgcluster.Receiver{} })
+		n.editReport("n2", func(r *pgcluster.Report) { r.Role, r.Receiver = pgcluster.RolePrimary, pgcluster.Receiver{} })
 		n.state.Primary.Access = failover.AccessClosed
 		n.state.Op = &failover.Operation{
 			ID: 7, Kind: failover.KindFailover, Epoch: 5, Phase: failover.PhasePromote, From: "n1", To: "n2",
-			Reason: "PostgreSQL on n1 crashed", Began: wall,
+			Reason: "PostgreSQL on n1 crashed", Began: wallTime,
 		}
 	}, exitNoWrites},
 	"sync_standbys_stopped": {func(n *node) {
 		for _, id := range []pgcluster.NodeID{"n2", "n3"} {
-			n.change(id, func(r *pgcluster.Report) { r.Process, r.Receiver = pgcluster.ProcessStopped, pgcluster.Receiver{} })
+			n.editReport(id, func(r *pgcluster.Report) { r.Process, r.Receiver = pgcluster.ProcessStopped, pgcluster.Receiver{} })
 		}
-		n.change("n1", func(r *pgcluster.Report) { r.Senders = nil })
+		n.editReport("n1", func(r *pgcluster.Report) { r.Senders = nil })
 	}, exitNoWrites},
 	"not_started": {func(n *node) {
 		n.state = failover.State{Members: n.state.Members}
@@ -88,54 +89,54 @@ var situations = map[string]struct {
 		}
 	}, exitNoWrites},
 	"paused": {func(n *node) {
-		n.state.Paused = &failover.Pause{Until: wall.Add(time.Hour), Reason: "the cables of the second rack are moved to another switch (by alice@example)"}
+		n.state.Paused = &failover.Pause{Until: wallTime.Add(time.Hour), Reason: "the cables of the second rack are moved to another switch (by alice@example)"}
 	}, exitDegraded},
 	"paused_and_primary_crashed": {func(n *node) {
-		n.state.Paused = &failover.Pause{Until: wall.Add(time.Hour), Reason: "moving cables"}
-		n.change("n1", func(r *pgcluster.Report) {
+		n.state.Paused = &failover.Pause{Until: wallTime.Add(time.Hour), Reason: "moving cables"}
+		n.editReport("n1", func(r *pgcluster.Report) {
 			r.Process, r.PositionKnown, r.Senders, r.Open = pgcluster.ProcessCrashed, false, nil, 0
 		})
 	}, exitNoWrites},
 	"witness": {func(n *node) {
 		n.state.Members[2].Witness = true
-		n.change("n3", func(r *pgcluster.Report) {
+		n.editReport("n3", func(r *pgcluster.Report) {
 			*r = pgcluster.Report{Node: "n3", Process: pgcluster.ProcessStopped, Role: pgcluster.RoleNone}
 		})
-		n.change("n1", func(r *pgcluster.Report) { r.Senders = r.Senders[:1] })
+		n.editReport("n1", func(r *pgcluster.Report) { r.Senders = r.Senders[:1] })
 		n.state.Sync.Durable = n.state.Sync.Durable.Without("n3")
 	}, exitDegraded},
 	"no_leader_others_silent": {func(n *node) {
 		n.self, n.leader = "n1", ""
-		n.silence("n2", 95*time.Second)
-		n.silence("n3", 12*time.Minute)
-		n.change("n1", func(r *pgcluster.Report) { r.Senders = nil })
+		n.markUnreachable("n2", 95*time.Second)
+		n.markUnreachable("n3", 12*time.Minute)
+		n.editReport("n1", func(r *pgcluster.Report) { r.Senders = nil })
 	}, exitUnknown},
 	"no_leader": {func(n *node) { n.leader = "" }, exitUnknown},
 	"leader_silent": {func(n *node) {
 		n.self, n.leader = "n3", "n2"
-		n.silence("n2", 1800*time.Millisecond)
+		n.markUnreachable("n2", 1800*time.Millisecond)
 	}, exitUnknown},
 }
 
-// longNames gives the nodes the longest names that there can be, and n3 a crash.
-func longNames(n *node) {
-	n.change("n3", func(r *pgcluster.Report) {
+// useLongNames gives the nodes names of the maximum length, and makes n3 crash.
+func useLongNames(n *node) {
+	n.editReport("n3", func(r *pgcluster.Report) {
 		r.Process, r.Role, r.Receiver = pgcluster.ProcessCrashed, pgcluster.RolePrimary, pgcluster.Receiver{}
 	})
 	names := strings.NewReplacer("n1", "database_of_rack_a_in_berlin_01", "n2", "database_of_rack_b_in_berlin_02", "n3", "database_of_rack_a_in_prague_03")
-	rename(names, &n.self)
-	rename(names, &n.leader)
-	rename(names, &n.state)
-	rename(names, &n.view.Reports)
+	renameNodes(names, &n.self)
+	renameNodes(names, &n.leader)
+	renameNodes(names, &n.state)
+	renameNodes(names, &n.view.Reports)
 }
 
-func rename(names *strings.Replacer, v any) {
+func renameNodes(names *strings.Replacer, v any) {
 	text, err := json.Marshal(v)
 	if err != nil {
 		panic(err)
 	}
 	if m, ok := v.(*map[pgcluster.NodeID]failover.Observation); ok {
-		*m = nil // else the old keys stay
+		*m = nil // Otherwise Unmarshal would keep the old keys.
 	}
 	if err := json.Unmarshal([]byte(names.Replace(string(text))), v); err != nil {
 		panic(err)
@@ -147,14 +148,14 @@ func TestStatus(t *testing.T) {
 	for name, tt := range situations {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			n := healthy(t)
+			n := newHealthyNode(t)
 			tt.change(n)
-			got := pgctl(t.Context(), serve(t, n), nil, "status")
+			got := pgctl(t.Context(), serveNode(t, n), nil, "status")
 			if got.code != tt.code {
 				t.Errorf("exit code = %d, want %d", got.code, tt.code)
 			}
-			if !slices.Contains(plain, name) {
-				golden(t, "status_"+name+".txt", got.transcript("status"))
+			if !slices.Contains(withoutGoldenFile, name) {
+				checkGolden(t, "status_"+name+".txt", got.transcript("status"))
 			}
 		})
 	}
@@ -163,9 +164,9 @@ func TestStatus(t *testing.T) {
 // A cluster can be degraded by a problem that no node's state shows.
 func TestStatus_refusesConnections(t *testing.T) {
 	t.Parallel()
-	n := healthy(t)
-	n.change("n1", func(r *pgcluster.Report) { r.ConnectStalled = 2 * time.Second })
-	got := pgctl(t.Context(), serve(t, n), nil, "status")
+	n := newHealthyNode(t)
+	n.editReport("n1", func(r *pgcluster.Report) { r.ConnectStalled = 2 * time.Second })
+	got := pgctl(t.Context(), serveNode(t, n), nil, "status")
 	if got.code != exitDegraded || !strings.HasPrefix(got.out, "degraded: writes are open; n1: PostgreSQL on n1 has accepted no connections for\n  2s\n") {
 		t.Errorf("status = %d\n%s", got.code, got.out)
 	}
@@ -173,9 +174,9 @@ func TestStatus_refusesConnections(t *testing.T) {
 
 func TestStatus_json(t *testing.T) {
 	t.Parallel()
-	n := healthy(t)
+	n := newHealthyNode(t)
 	situations["long_notes"].change(n)
-	url := serve(t, n)
+	url := serveNode(t, n)
 	got := pgctl(t.Context(), url, nil, "status", "--json")
 	if got.code != exitDegraded || got.err != "" {
 		t.Errorf("exit code %d, stderr %q", got.code, got.err)
@@ -197,15 +198,15 @@ func TestStatus_json(t *testing.T) {
 	}
 }
 
-// A node that was cut off must not have the last word.
+// If the first node is partitioned from the majority, pgctl shows the status from a node that reaches the Raft leader.
 func TestStatus_prefersConfirmedNode(t *testing.T) {
 	t.Parallel()
-	majority := healthy(t)
-	alone := healthy(t)
+	majority := newHealthyNode(t)
+	alone := newHealthyNode(t)
 	alone.self, alone.leader = "n1", ""
-	alone.silence("n2", time.Minute)
-	alone.silence("n3", time.Minute)
-	host, port, err := net.SplitHostPort(strings.TrimPrefix(serve(t, majority), "http://"))
+	alone.markUnreachable("n2", time.Minute)
+	alone.markUnreachable("n3", time.Minute)
+	host, port, err := net.SplitHostPort(strings.TrimPrefix(serveNode(t, majority), "http://"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -213,7 +214,7 @@ func TestStatus_prefersConfirmedNode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := pgctl(t.Context(), serve(t, alone), nil, "status")
+	got := pgctl(t.Context(), serveNode(t, alone), nil, "status")
 	if got.code != exitOK || !strings.Contains(got.out, "seen by n2; Raft leader n2\n") {
 		t.Errorf("status = %d\n%s, want what n2 sees", got.code, got.out)
 	}
@@ -221,10 +222,10 @@ func TestStatus_prefersConfirmedNode(t *testing.T) {
 
 func TestHistory_prefersConfirmedServer(t *testing.T) {
 	t.Parallel()
-	current, outdated := healthy(t), healthy(t)
+	current, outdated := newHealthyNode(t), newHealthyNode(t)
 	outdated.leader = ""
-	current.state.History = append(current.state.History, failover.Event{At: wall, Epoch: 4, Kind: "switchover", Node: "n1", Reason: "latest"})
-	if got := pgctl(t.Context(), serve(t, outdated)+","+serve(t, current), nil, "history"); !strings.Contains(got.out, "latest") {
+	current.state.History = append(current.state.History, failover.Event{At: wallTime, Epoch: 4, Kind: "switchover", Node: "n1", Reason: "latest"})
+	if got := pgctl(t.Context(), serveNode(t, outdated)+","+serveNode(t, current), nil, "history"); !strings.Contains(got.out, "latest") {
 		t.Errorf("the history lacks the latest event:\n%s%s", got.out, got.err)
 	}
 }
@@ -241,7 +242,7 @@ func TestExplainReadError(t *testing.T) {
 	}
 }
 
-// TestStatus_notAnXpd: a web server at that port is no cluster without writes.
+// If another web server listens on the port, the status is unknown. pgctl must not report a write outage.
 func TestStatus_notAnXpd(t *testing.T) {
 	t.Parallel()
 	srv := httptest.NewServer(http.NotFoundHandler())
@@ -270,7 +271,7 @@ func TestFormatDuration(t *testing.T) {
 	}
 	for _, tt := range tests {
 		if got := formatDuration(tt.d); got != tt.want {
-			t.Errorf("duration(%v) = %q, want %q", tt.d, got, tt.want)
+			t.Errorf("formatDuration(%v) = %q, want %q", tt.d, got, tt.want)
 		}
 	}
 }
@@ -281,7 +282,7 @@ func TestFormatBytes(t *testing.T) {
 		-1: "?", 0: "0 B", 1023: "1023 B", 1024: "1 kB", 1<<20 - 1: "1023 kB", 16 << 20: "16 MB", 3 << 40: "3072 GB",
 	} {
 		if got := formatBytes(n); got != want {
-			t.Errorf("bytes(%d) = %q, want %q", n, got, want)
+			t.Errorf("formatBytes(%d) = %q, want %q", n, got, want)
 		}
 	}
 }
@@ -292,10 +293,10 @@ var errBroken = errors.New("broken pipe")
 
 func (brokenWriter) Write([]byte) (int, error) { return 0, errBroken }
 
-// A status that could not be printed must not look like one that was.
+// pgctl fails if it cannot write its output.
 func TestStatus_outputFails(t *testing.T) {
 	t.Parallel()
-	url := serve(t, healthy(t))
+	url := serveNode(t, newHealthyNode(t))
 	for _, args := range [][]string{{"status"}, {"status", "--json"}, {"dsn"}} {
 		err := run(t.Context(), append([]string{"--server", url}, args...), nil, brokenWriter{}, brokenWriter{})
 		if !errors.Is(err, errBroken) {
@@ -306,10 +307,10 @@ func TestStatus_outputFails(t *testing.T) {
 
 func TestPlannedPause_isNotCritical(t *testing.T) {
 	t.Parallel()
-	n := healthy(t)
+	n := newHealthyNode(t)
 	n.state.Primary.Access = failover.AccessClosed
 	n.state.Op = &failover.Operation{Kind: failover.KindRestore, Phase: failover.PhaseClose, From: "n1", To: "n2", Began: n.view.Wall}
-	url := serve(t, n)
+	url := serveNode(t, n)
 	for _, command := range []string{"status", "why"} {
 		got := pgctl(t.Context(), url, nil, command)
 		if got.code != exitNoWrites || !strings.Contains(got.out, "planned pause: writes wait for the restore") || strings.Contains(got.out, "critical") {

@@ -17,14 +17,14 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// script moves a switchover on by one phase each time that the state is read, and
-// ends it with an event of kind about primary.
-func script(kind string, primary pgcluster.NodeID, phases ...failover.Phase) func(*failover.State) {
+// scriptOperation returns a hook that advances an operation by one phase each time the state is read. After the last
+// phase, the hook ends the operation with an event of the given kind for the node primary.
+func scriptOperation(kind string, primary pgcluster.NodeID, phases ...failover.Phase) func(*failover.State) {
 	reads := 0
 	return func(s *failover.State) {
 		reads++
 		if reads == 1 {
-			return // the node that is asked has just heard of it
+			return // The first read sees the operation in its initial phase.
 		}
 		op := s.Op
 		at := op.Steps[len(op.Steps)-1].At.Add(40 * time.Millisecond)
@@ -49,9 +49,9 @@ func script(kind string, primary pgcluster.NodeID, phases ...failover.Phase) fun
 
 func TestSwitchover(t *testing.T) {
 	t.Parallel()
-	told := newBook(t, "switchover")
+	goldens := newGoldenSet(t, "switchover")
 	done := func() func(*failover.State) {
-		return script("switchover", "n2", failover.PhaseStop, failover.PhasePromote, failover.PhaseBarrier)
+		return scriptOperation("switchover", "n2", failover.PhaseStop, failover.PhasePromote, failover.PhaseBarrier)
 	}
 	tests := map[string]struct {
 		args   []string
@@ -59,54 +59,54 @@ func TestSwitchover(t *testing.T) {
 		change func(*node)
 		code   int
 	}{
-		"confirmed": {in: "y\n", change: func(n *node) { n.next = done() }},
+		"confirmed": {in: "y\n", change: func(n *node) { n.advanceOperation = done() }},
 		"not_asked": {
 			args:   []string{"--to", "n2", "-y", "--reason", "kernel update on n1"},
-			change: func(n *node) { n.next = done() },
+			change: func(n *node) { n.advanceOperation = done() },
 		},
 		"declined":   {args: []string{"--to", "n3"}, in: "n\n", code: exitFailed},
 		"default_no": {in: "\n", code: exitFailed},
 		"eof":        {in: "", code: exitFailed},
-		"y_then_eof": {in: "y", code: exitFailed}, // a stream that broke off is not an answer
+		"y_then_eof": {in: "y", code: exitFailed}, // Input without a newline is not a confirmation.
 		"is_primary": {args: []string{"--to", "n1", "-y"}, code: exitFailed},
 		"unknown":    {args: []string{"--to", "n9", "-y"}, code: exitFailed},
 		"not_streaming": {args: []string{"--to", "n3", "-y"}, code: exitFailed, change: func(n *node) {
-			n.change("n1", func(r *pgcluster.Report) { r.Senders = r.Senders[:1] })
+			n.editReport("n1", func(r *pgcluster.Report) { r.Senders = r.Senders[:1] })
 		}},
 		"uncertain": {args: []string{"-y"}, code: exitFailed, change: func(n *node) {
-			n.switchover = func() error { return failover.ErrUncertain }
+			n.overrideChange = func() error { return failover.ErrUncertain }
 		}},
 		"reason_too_long": {args: []string{"-y", "--reason", strings.Repeat("because", 30)}, code: exitFailed},
 		"aborted": {args: []string{"-y"}, code: exitFailed, change: func(n *node) {
-			n.next = script("aborted", "n2")
+			n.advanceOperation = scriptOperation("aborted", "n2")
 		}},
 		"failover": {args: []string{"-y"}, code: exitFailed, change: func(n *node) {
-			n.next = script("failover", "n3", failover.PhaseStop, failover.PhaseRecruit, failover.PhasePromote, failover.PhaseBarrier)
+			n.advanceOperation = scriptOperation("failover", "n3", failover.PhaseStop, failover.PhaseRecruit, failover.PhasePromote, failover.PhaseBarrier)
 		}},
 	}
 	for name, tt := range tests {
-		told.expect(tt.code)
+		goldens.registerCase(tt.code)
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			n := healthy(t)
+			n := newHealthyNode(t)
 			if tt.change != nil {
 				tt.change(n)
 			}
 			args := append([]string{"switchover"}, tt.args...)
-			got := pgctl(t.Context(), serve(t, n), strings.NewReader(tt.in), args...)
+			got := pgctl(t.Context(), serveNode(t, n), strings.NewReader(tt.in), args...)
 			if got.code != tt.code {
 				t.Errorf("exit code = %d, want %d", got.code, tt.code)
 			}
-			told.check(t, name, got, args...)
+			goldens.checkCase(t, name, got, args...)
 		})
 	}
 }
 
 func TestSwitchover_json(t *testing.T) {
 	t.Parallel()
-	n := healthy(t)
-	n.next = script("switchover", "n2", failover.PhaseStop, failover.PhasePromote, failover.PhaseBarrier)
-	got := pgctl(t.Context(), serve(t, n), nil, "switchover", "-y", "--json")
+	n := newHealthyNode(t)
+	n.advanceOperation = scriptOperation("switchover", "n2", failover.PhaseStop, failover.PhasePromote, failover.PhaseBarrier)
+	got := pgctl(t.Context(), serveNode(t, n), nil, "switchover", "-y", "--json")
 	var printed failover.Event
 	if err := json.Unmarshal([]byte(got.out), &printed); err != nil || got.code != exitOK {
 		t.Fatalf("exit code %d, %v in %s", got.code, err, got.out)
@@ -116,12 +116,12 @@ func TestSwitchover_json(t *testing.T) {
 	}
 }
 
-// TestSwitchover_noRaftLeader asks once and is told that nothing was done.
+// Without a Raft leader, pgctl reports that nothing was changed.
 func TestSwitchover_noRaftLeader(t *testing.T) {
 	t.Parallel()
-	n := healthy(t)
-	n.switchover = func() error { return failover.ErrNotLeader }
-	got := pgctl(t.Context(), serve(t, n), nil, "switchover", "-y", "--timeout", "3s")
+	n := newHealthyNode(t)
+	n.overrideChange = func() error { return failover.ErrNotLeader }
+	got := pgctl(t.Context(), serveNode(t, n), nil, "switchover", "-y", "--timeout", "3s")
 	const want = "no Raft leader is reachable, and every change needs a leader\nNothing was changed. Run pgctl why to see which nodes are missing\n"
 	if got.code != exitFailed || !strings.HasSuffix(got.err, want) {
 		t.Errorf("exit code %d, stderr %q", got.code, got.err)
@@ -144,14 +144,14 @@ func TestSwitchover_stopsWatching(t *testing.T) {
 			t.Parallel()
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
-			n := healthy(t)
+			n := newHealthyNode(t)
 			var reads atomic.Int32
-			n.next = func(*failover.State) { // hangs in its first phase
+			n.advanceOperation = func(*failover.State) { // The switchover hangs in its first phase.
 				if reads.Add(1) == 3 && tt.interrupt {
 					cancel()
 				}
 			}
-			got := pgctl(ctx, serve(t, n), nil, append([]string{"switchover", "-y"}, tt.args...)...)
+			got := pgctl(ctx, serveNode(t, n), nil, append([]string{"switchover", "-y"}, tt.args...)...)
 			if got.code != exitFailed || !strings.Contains(got.err, "\n     0 ms  checkpoint\n"+tt.want) ||
 				!strings.HasSuffix(got.err, "\nRun pgctl status to see the progress, and pgctl history to see the outcome\n") {
 				t.Errorf("exit code %d, stderr:\n%s", got.code, got.err)
@@ -160,16 +160,16 @@ func TestSwitchover_stopsWatching(t *testing.T) {
 	}
 }
 
-// TestSwitchover_interruptedWhileAsking: a terminal that nobody types at.
+// An interrupt at the confirmation prompt aborts the command, although the read from stdin still blocks.
 func TestSwitchover_interruptedWhileAsking(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	n := healthy(t)
-	n.switchover = func() error { return errors.New("must not be asked for") }
+	n := newHealthyNode(t)
+	n.overrideChange = func() error { return errors.New("must not be asked for") }
 	in, typing := io.Pipe()
 	defer typing.Close()
-	got := pgctl(ctx, serve(t, n), reader(func(p []byte) (int, error) {
+	got := pgctl(ctx, serveNode(t, n), readerFunc(func(p []byte) (int, error) {
 		cancel()
 		return in.Read(p)
 	}), "switchover")
@@ -178,6 +178,6 @@ func TestSwitchover_interruptedWhileAsking(t *testing.T) {
 	}
 }
 
-type reader func([]byte) (int, error)
+type readerFunc func([]byte) (int, error)
 
-func (r reader) Read(p []byte) (int, error) { return r(p) }
+func (r readerFunc) Read(p []byte) (int, error) { return r(p) }

@@ -10,8 +10,8 @@ import (
 	"github.com/xpd-platform/xpd/tuning/activity"
 )
 
-// activity is that of a shop on a usual day, unless the test has something happen.
-func (n *node) activity(context.Context) (activity.Node, error) {
+// readActivity returns the activity of a healthy node under normal load, modified by editActivity if that hook is set.
+func (n *node) readActivity(context.Context) (activity.Node, error) {
 	a := activity.Node{
 		Node: n.self, Busy: 0.21, Pool: pgcluster.PoolUse{Size: 16, InUse: 2}, Postgres: &activity.Server{Connections: 31, Allowed: 190},
 		Requests: activity.Requests{PerSecond: 412, P50: 1800 * time.Microsecond, P95: 4200 * time.Microsecond, P99: 7500 * time.Microsecond, UnderWay: 0.9},
@@ -25,14 +25,15 @@ func (n *node) activity(context.Context) (activity.Node, error) {
 			{Who: activity.Who{Service: true}, Sessions: 0.8, Wait: "IPC:SyncRep", Text: "INSERT INTO assignment (unit_key, run_id, treatment, version, assigned_at) SELECT"},
 		}
 	}
-	if n.happens != nil {
-		n.happens(&a)
+	if n.editActivity != nil {
+		n.editActivity(&a)
 	}
 	return a, nil
 }
 
-// migration has an ALTER TABLE wait for somebody who has gone to lunch, and xpd for that.
-func migration(a *activity.Node) {
+// addBlockedMigration adds a lock queue: an ALTER TABLE waits for an idle transaction, and xpd's inserts wait for the
+// ALTER TABLE.
+func addBlockedMigration(a *activity.Node) {
 	a.Requests = activity.Requests{UnderWay: 820}
 	a.Lookups, a.Writes = activity.Queues{}, activity.Queues{Carried: activity.Steps{Database: 2}, Behind: activity.Steps{Database: 818}, Sessions: 1}
 	if a.Node != "n1" {
@@ -57,12 +58,12 @@ func migration(a *activity.Node) {
 func TestTop(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
-		happens func(*activity.Node)
-		down    []pgcluster.NodeID
+		editActivity func(*activity.Node)
+		down         []pgcluster.NodeID
 	}{
 		"ok":   {},
-		"lock": {happens: migration},
-		"one_is_down": {down: []pgcluster.NodeID{"n3"}, happens: func(a *activity.Node) {
+		"lock": {editActivity: addBlockedMigration},
+		"one_is_down": {down: []pgcluster.NodeID{"n3"}, editActivity: func(a *activity.Node) {
 			if a.Node == "n2" {
 				a.Postgres, a.Unseen = nil, "it does not answer in time"
 			} else {
@@ -72,13 +73,13 @@ func TestTop(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			url := ward(t, func(nodes map[pgcluster.NodeID]*node) {
+			url := serveCluster(t, func(nodes map[pgcluster.NodeID]*node) {
 				for _, n := range nodes {
-					n.happens = tt.happens
+					n.editActivity = tt.editActivity
 				}
 			}, tt.down...)
 			got := pgctl(t.Context(), url, nil, "top")
-			golden(t, "top_"+name+".txt", got.transcript("top"))
+			checkGolden(t, "top_"+name+".txt", got.transcript("top"))
 			var p activity.Picture
 			asJSON := pgctl(t.Context(), url, nil, "top", "--json")
 			if err := json.Unmarshal([]byte(asJSON.out), &p); err != nil || asJSON.code != got.code || len(p.Nodes)+len(tt.down) != 3 {
@@ -90,7 +91,7 @@ func TestTop(t *testing.T) {
 
 func TestTop_noNodeResponds(t *testing.T) {
 	t.Parallel()
-	if got := pgctl(t.Context(), ward(t, nil, "n2"), nil, "top", "--timeout=300ms"); got.code != exitUnknown || got.out != "" || got.err == "" {
+	if got := pgctl(t.Context(), serveCluster(t, nil, "n2"), nil, "top", "--timeout=300ms"); got.code != exitUnknown || got.out != "" || got.err == "" {
 		t.Errorf("got %+v, want exit code 3 and why", got)
 	}
 }
@@ -98,13 +99,13 @@ func TestTop_noNodeResponds(t *testing.T) {
 func TestTop_terminal(t *testing.T) {
 	t.Setenv("TERM", "xterm")
 	t.Setenv("NO_COLOR", "")
-	url, p := ward(t, nil), newPTY(t, 80, 24)
+	url, p := serveCluster(t, nil), newPTY(t, 80, 24)
 	done := make(chan error, 1)
 	go func() { done <- run(t.Context(), []string{"--server", url, "top"}, p.slave, p.slave, p.slave) }()
-	p.await("\x1b[1;32mok\x1b[0m: no bottleneck")
-	p.press("q")
+	p.awaitOutput("\x1b[1;32mok\x1b[0m: no bottleneck")
+	p.sendKeys("q")
 	if err := <-done; err != nil {
 		t.Errorf("run() = %v", err)
 	}
-	p.await(escLeave + "ok: no bottleneck") // what was seen last stays
+	p.awaitOutput(escLeave + "ok: no bottleneck") // The last snapshot stays on the screen.
 }

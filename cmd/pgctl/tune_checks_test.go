@@ -10,8 +10,8 @@ import (
 	"github.com/xpd-platform/xpd/tuning/checks"
 )
 
-// statistics are a month old, of a shop with some indexes that nobody uses.
-func (n *node) statistics(context.Context) (checks.Facts, error) {
+// readStatistics returns a month of statistics for a database with unused indexes and an almost exhausted sequence.
+func (n *node) readStatistics(context.Context) (checks.Facts, error) {
 	now := time.Date(2030, 5, 1, 12, 0, 0, 0, time.UTC)
 	f := checks.Facts{Node: n.self, Server: checks.Server{At: now, Standby: n.self != "n1", Writer: checks.Writer{Since: now.Add(-30 * 24 * time.Hour)}}}
 	shop := checks.Database{Name: "shop"}
@@ -42,11 +42,11 @@ func TestTuneChecks(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			args := append([]string{"tune", "checks"}, tt.args...)
-			got := pgctl(t.Context(), ward(t, func(map[pgcluster.NodeID]*node) {}, tt.down...), nil, args...)
+			got := pgctl(t.Context(), serveCluster(t, func(map[pgcluster.NodeID]*node) {}, tt.down...), nil, args...)
 			if got.code != tt.code {
 				t.Errorf("exit code %d, want %d", got.code, tt.code)
 			}
-			golden(t, "tune_checks_"+name+".txt", got.transcript(args...))
+			checkGolden(t, "tune_checks_"+name+".txt", got.transcript(args...))
 		})
 	}
 }

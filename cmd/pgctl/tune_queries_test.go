@@ -9,8 +9,8 @@ import (
 	"github.com/xpd-platform/xpd/tuning/queries"
 )
 
-// queries are those of a shop, which n1 serves, and n2 nearly as often. n3 has nothing.
-func (n *node) queries(context.Context) (queries.Report, error) {
+// readQueries returns one slow query, which n1 runs twice as often as n2. n3 has no statement statistics.
+func (n *node) readQueries(context.Context) (queries.Report, error) {
 	r := queries.Report{Node: n.self, Statements: 12, Findings: []queries.Finding{}, Notes: []string{}}
 	if n.self == "n3" {
 		r.Notes = append(r.Notes, "PostgreSQL does not count its statements here: ALTER EXTENSION pg_stat_statements UPDATE, on the primary")
@@ -35,22 +35,22 @@ func TestTuneQueries(t *testing.T) {
 	for name, down := range map[string][]pgcluster.NodeID{"all": nil, "one_is_down": {"n1"}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			got := pgctl(t.Context(), ward(t, func(map[pgcluster.NodeID]*node) {}, down...), nil, "tune", "queries")
-			golden(t, "tune_queries_"+name+".txt", got.transcript("tune", "queries"))
+			got := pgctl(t.Context(), serveCluster(t, func(map[pgcluster.NodeID]*node) {}, down...), nil, "tune", "queries")
+			checkGolden(t, "tune_queries_"+name+".txt", got.transcript("tune", "queries"))
 		})
 	}
 }
 
-// Scripts get statements as they are.
+// The JSON output contains the statements unmodified.
 func TestTuneQueries_json(t *testing.T) {
 	t.Parallel()
-	got := pgctl(t.Context(), ward(t, func(map[pgcluster.NodeID]*node) {}), nil, "tune", "queries", "--json")
+	got := pgctl(t.Context(), serveCluster(t, func(map[pgcluster.NodeID]*node) {}), nil, "tune", "queries", "--json")
 	var a queryAdvice
 	if err := json.Unmarshal([]byte(got.out), &a); err != nil {
 		t.Fatal(err)
 	}
 	n := &node{self: "n1"}
-	want, _ := n.queries(t.Context())
+	want, _ := n.readQueries(t.Context())
 	if len(a.Findings) != 1 || a.Findings[0].Statement != want.Findings[0].Statement || a.Findings[0].Calls != 60000 || len(a.Findings[0].Nodes) != 2 {
 		t.Errorf("got %s", got.out)
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/xpd-platform/xpd/tuning"
 )
 
-// facts are a host of 16 GB with PostgreSQL's default settings, but for n3, which has half.
-func (n *node) facts(context.Context) (tuning.Facts, error) {
+// readFacts describes a host with PostgreSQL's default settings and 16 GB of memory, or 8 GB for n3.
+func (n *node) readFacts(context.Context) (tuning.Facts, error) {
 	text, err := os.ReadFile("../../tuning/testdata/postgresql15.json")
 	if err != nil {
 		return tuning.Facts{}, err
@@ -43,26 +43,26 @@ func TestTune(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			got := pgctl(t.Context(), ward(t, func(map[pgcluster.NodeID]*node) {}, tt.down...), nil, tt.args...)
+			got := pgctl(t.Context(), serveCluster(t, func(map[pgcluster.NodeID]*node) {}, tt.down...), nil, tt.args...)
 			if got.code != exitOK {
 				t.Errorf("exit code %d", got.code)
 			}
-			golden(t, "tune_"+name+".txt", got.transcript(tt.args...))
+			checkGolden(t, "tune_"+name+".txt", got.transcript(tt.args...))
 		})
 	}
 }
 
-// What one host has can be recommended for elsewhere.
+// A saved facts file gives the same recommendations without a connection to the cluster.
 func TestTune_factsFromFile(t *testing.T) {
 	t.Parallel()
-	url := ward(t, func(map[pgcluster.NodeID]*node) {})
+	url := serveCluster(t, func(map[pgcluster.NodeID]*node) {})
 	facts := pgctl(t.Context(), url, nil, "tune", "facts")
 	file := filepath.Join(t.TempDir(), "facts.json")
 	if err := os.WriteFile(file, []byte(facts.out), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	const nobody = "http://127.0.0.1:1"
-	if now, then := pgctl(t.Context(), url, nil, "tune"), pgctl(t.Context(), nobody, nil, "tune", "--facts", file); now != then {
+	const unreachable = "http://127.0.0.1:1"
+	if now, then := pgctl(t.Context(), url, nil, "tune"), pgctl(t.Context(), unreachable, nil, "tune", "--facts", file); now != then {
 		t.Errorf("asked: %s\nfrom the file: %s", now.out, then.transcript())
 	}
 }

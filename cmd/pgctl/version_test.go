@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// Nobody need be reached, or let in, for it.
+// Printing the version needs neither a server nor a token.
 func TestVersion(t *testing.T) {
 	t.Parallel()
 	for _, args := range []string{"--version", "-V", "version", "--token-file /none version"} {

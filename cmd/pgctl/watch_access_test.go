@@ -7,8 +7,7 @@ import (
 	"testing"
 )
 
-// Whoever is not let in is told so at once, and does not watch a screen that says that
-// nobody answers.
+// If access is denied, watch mode exits immediately with a hint, instead of showing that no node responds.
 func TestWatch_accessDenied(t *testing.T) {
 	t.Parallel()
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

@@ -14,17 +14,17 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// snapshotOf is the status that pgctl gets of n.
-func snapshotOf(n *node) client.Cluster {
+// statusOf returns the status that pgctl would receive from n.
+func statusOf(n *node) client.Cluster {
 	return client.Cluster{
 		Status: failover.Explain(n.state, n.view, failover.DefaultPolicy()), Leader: n.leader, SeenBy: n.self, Confirmed: n.leader != "",
 		Findings: n.findings(),
 	}
 }
 
-// looks answers one question after the other with what the test lists; nil hangs until
-// the watch ends.
-func looks(answers ...func() (snapshot, error)) source {
+// scriptPolls returns a source that gives one of the answers to each poll, in order. A nil answer blocks until the
+// watch ends, as does any poll after the last answer.
+func scriptPolls(answers ...func() (snapshot, error)) source {
 	i := 0
 	return func(ctx context.Context, _ client.Cluster) (snapshot, error) {
 		i++
@@ -36,21 +36,21 @@ func looks(answers ...func() (snapshot, error)) source {
 	}
 }
 
-func says(c client.Cluster, events ...failover.Event) func() (snapshot, error) {
+func respondWith(c client.Cluster, events ...failover.Event) func() (snapshot, error) {
 	return func() (snapshot, error) { return snapshot{cluster: c, events: events}, nil }
 }
 
-func silentNode() (snapshot, error) {
+func failPoll() (snapshot, error) {
 	return snapshot{}, errors.New("no xpd answered at http://n1:8300: refused\nStart xpd there")
 }
 
-// frames runs a watch for d in a terminal of a fixed size and returns what was drawn.
-func frames(t *testing.T, d time.Duration, columns, lines int, ask source) []string {
+// recordFrames runs watch mode for d in a terminal of a fixed size, and returns the frames that were drawn.
+func recordFrames(t *testing.T, d time.Duration, columns, lines int, poll source) []string {
 	t.Helper()
 	var out strings.Builder
 	ctx, cancel := context.WithTimeout(t.Context(), d)
 	defer cancel()
-	w := &watcher{poll: ask, every: time.Second, view: &screenView{
+	w := &watcher{poll: poll, every: time.Second, view: &screenView{
 		screen:  screen{w: &out, size: func() (int, int) { return columns, lines }},
 		servers: []string{"http://n1:8300"}, every: time.Second, paint: func(text string, _ int) string { return text },
 	}}
@@ -64,9 +64,9 @@ func frames(t *testing.T, d time.Duration, columns, lines int, ask source) []str
 func TestWatch_screen(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		ok := snapshotOf(healthy(t))
-		got := frames(t, 1500*time.Millisecond, 80, 40, looks(says(ok, sampleHistory()[4]), nil))
-		golden(t, "watch_screen.txt", got[len(got)-1]+"\n")
+		ok := statusOf(newHealthyNode(t))
+		got := recordFrames(t, 1500*time.Millisecond, 80, 40, scriptPolls(respondWith(ok, sampleHistory()[4]), nil))
+		checkGolden(t, "watch_screen.txt", got[len(got)-1]+"\n")
 		if !strings.Contains(got[0], "ok: writes are open") {
 			t.Errorf("the first answer was not drawn at once:\n%s", got[0])
 		}
@@ -77,11 +77,11 @@ func TestWatch_screen(t *testing.T) {
 func TestWatch_warnsWhenNoNodeResponds(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		got := frames(t, 4500*time.Millisecond, 80, 40, looks(says(snapshotOf(healthy(t))), nil))
-		golden(t, "watch_no_answer.txt", got[len(got)-1]+"\n")
+		got := recordFrames(t, 4500*time.Millisecond, 80, 40, scriptPolls(respondWith(statusOf(newHealthyNode(t))), nil))
+		checkGolden(t, "watch_no_answer.txt", got[len(got)-1]+"\n")
 		for _, frame := range got {
 			if at := len(got) / 2; frame == got[at] && strings.Contains(frame, "NO RESPONSE") {
-				t.Errorf("after two seconds it is too early to say so:\n%s", frame)
+				t.Errorf("the warning appears after only two seconds:\n%s", frame)
 			}
 		}
 	})
@@ -90,15 +90,15 @@ func TestWatch_warnsWhenNoNodeResponds(t *testing.T) {
 func TestWatch_noNodeEverResponds(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		got := frames(t, 500*time.Millisecond, 80, 40, looks(silentNode))
-		golden(t, "watch_never_answered.txt", got[len(got)-1]+"\n")
+		got := recordFrames(t, 500*time.Millisecond, 80, 40, scriptPolls(failPoll))
+		checkGolden(t, "watch_never_answered.txt", got[len(got)-1]+"\n")
 	})
 }
 
 func TestWatch_fitsTheTerminal(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		for _, frame := range frames(t, time.Second, 30, 7, looks(says(snapshotOf(healthy(t)), sampleHistory()...))) {
+		for _, frame := range recordFrames(t, time.Second, 30, 7, scriptPolls(respondWith(statusOf(newHealthyNode(t)), sampleHistory()...))) {
 			all := strings.Split(frame, "\n")
 			if len(all) != 7 || !strings.HasPrefix(all[6], "… ") {
 				t.Errorf("%d lines, the last %q; want 7 and how many are missing", len(all), all[len(all)-1])
@@ -112,24 +112,24 @@ func TestWatch_fitsTheTerminal(t *testing.T) {
 	})
 }
 
-// An operation is looked at more often, and its phase counts on.
+// During an operation, watch mode polls more often and updates the elapsed time of the current phase.
 func TestWatch_operation(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		n := healthy(t)
+		n := newHealthyNode(t)
 		situations["failover_promotes"].change(n)
 		at := n.state.Op.Began
 		n.state.Op.Steps = []failover.PhaseTime{{Phase: "recruit", Epoch: 5, At: at}, {Phase: "promote", Epoch: 5, At: at.Add(113 * time.Millisecond)}}
-		during := snapshotOf(n)
+		during := statusOf(n)
 		calls := 0
-		got := frames(t, 1050*time.Millisecond, 80, 40, func(context.Context, client.Cluster) (snapshot, error) {
+		got := recordFrames(t, 1050*time.Millisecond, 80, 40, func(context.Context, client.Cluster) (snapshot, error) {
 			calls++
 			return snapshot{cluster: during}, nil
 		})
 		if calls != 11 {
-			t.Errorf("%d questions in a second, want 11: the first and one every 100 ms", calls)
+			t.Errorf("%d polls in a second, want 11: the first and one every 100 ms", calls)
 		}
-		golden(t, "watch_operation.txt", got[len(got)-1]+"\n")
+		checkGolden(t, "watch_operation.txt", got[len(got)-1]+"\n")
 	})
 }
 
@@ -140,7 +140,7 @@ func TestWatch_quits(t *testing.T) {
 			keys := make(chan byte, 2)
 			keys <- 'x'
 			keys <- key
-			w := &watcher{poll: looks(nil), every: time.Second, keys: keys, view: &linesView{w: brokenWriter{}}}
+			w := &watcher{poll: scriptPolls(nil), every: time.Second, keys: keys, view: &linesView{w: brokenWriter{}}}
 			if _, err := w.run(t.Context()); err != nil {
 				t.Errorf("run() = %v", err)
 			}
@@ -148,7 +148,7 @@ func TestWatch_quits(t *testing.T) {
 	}
 }
 
-// Nobody types any more: the watch goes on, and does not spin.
+// After stdin is closed, watch mode continues at its normal interval and does not busy-loop.
 func TestWatch_continuesWithoutKeyboard(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -157,8 +157,8 @@ func TestWatch_continuesWithoutKeyboard(t *testing.T) {
 		keys := make(chan byte)
 		close(keys)
 		var out strings.Builder
-		ok := says(snapshotOf(healthy(t)))
-		w := &watcher{poll: looks(ok, ok, ok, nil), every: time.Second, keys: keys, view: &linesView{w: &out}}
+		ok := respondWith(statusOf(newHealthyNode(t)))
+		w := &watcher{poll: scriptPolls(ok, ok, ok, nil), every: time.Second, keys: keys, view: &linesView{w: &out}}
 		if _, err := w.run(ctx); err != nil || strings.Count(out.String(), "\n") != 3 {
 			t.Errorf("run() = %v, %d lines, want 3", err, strings.Count(out.String(), "\n"))
 		}
@@ -168,52 +168,53 @@ func TestWatch_continuesWithoutKeyboard(t *testing.T) {
 func TestWatch_outputFails(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := &watcher{poll: looks(says(snapshotOf(healthy(t)))), every: time.Second, view: &linesView{w: brokenWriter{}}}
+		w := &watcher{poll: scriptPolls(respondWith(statusOf(newHealthyNode(t)))), every: time.Second, view: &linesView{w: brokenWriter{}}}
 		if _, err := w.run(t.Context()); !errors.Is(err, errBroken) {
 			t.Errorf("run() = %v, want %v", err, errBroken)
 		}
 	})
 }
 
-// promotes is a failover in its phase n.
-func promotes(t *testing.T, n int) func() (snapshot, error) {
+// respondWithFailover returns a poll response that shows a failover in its nth phase.
+func respondWithFailover(t *testing.T, n int) func() (snapshot, error) {
 	t.Helper()
-	during := healthy(t)
+	during := newHealthyNode(t)
 	situations["failover_promotes"].change(during)
 	for i, ph := range []failover.Phase{failover.PhaseRecruit, failover.PhasePromote, failover.PhaseBarrier}[:n] {
 		op := during.state.Op
 		op.Phase = ph
 		op.Steps = append(op.Steps, failover.PhaseTime{Phase: ph, Epoch: 5, At: op.Began.Add(time.Duration(113*i) * time.Millisecond)})
 	}
-	during.change("n3", func(r *pgcluster.Report) { r.Followed = uint64(n) })
+	during.editReport("n3", func(r *pgcluster.Report) { r.Followed = uint64(n) })
 	if n == 1 {
-		during.change("n2", func(r *pgcluster.Report) { r.Role = pgcluster.RoleStandby })
+		during.editReport("n2", func(r *pgcluster.Report) { r.Role = pgcluster.RoleStandby })
 	}
-	return says(snapshotOf(during))
+	return respondWith(statusOf(during))
 }
 
-// Where no cursor can be moved, only what changes is written; WAL and ages always do.
+// Without cursor control, a new block is printed only when the status changes. WAL positions and ages always change, so
+// they are ignored.
 func TestWatch_blocks(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		later := healthy(t)
-		later.change("n1", func(r *pgcluster.Report) { r.Position.LSN += 4096; r.LastError = "has lasted 3.1s" })
-		still := healthy(t)
-		still.change("n1", func(r *pgcluster.Report) { r.Position.LSN += 8192; r.LastError = "has lasted 4.1s" })
-		lost := healthy(t)
+		later := newHealthyNode(t)
+		later.editReport("n1", func(r *pgcluster.Report) { r.Position.LSN += 4096; r.LastError = "has lasted 3.1s" })
+		still := newHealthyNode(t)
+		still.editReport("n1", func(r *pgcluster.Report) { r.Position.LSN += 8192; r.LastError = "has lasted 4.1s" })
+		lost := newHealthyNode(t)
 		situations["standby_lost"].change(lost)
 		var out strings.Builder
 		ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
 		defer cancel()
-		w := &watcher{every: time.Second, view: &blocksView{w: &out}, poll: looks(
-			says(snapshotOf(healthy(t))), says(snapshotOf(healthy(t))), says(snapshotOf(later)), says(snapshotOf(still)), says(snapshotOf(lost)),
-			silentNode, silentNode, silentNode, silentNode, says(snapshotOf(lost)),
-			promotes(t, 1), promotes(t, 1), promotes(t, 2), promotes(t, 3), says(snapshotOf(healthy(t))), nil,
+		w := &watcher{every: time.Second, view: &blocksView{w: &out}, poll: scriptPolls(
+			respondWith(statusOf(newHealthyNode(t))), respondWith(statusOf(newHealthyNode(t))), respondWith(statusOf(later)), respondWith(statusOf(still)), respondWith(statusOf(lost)),
+			failPoll, failPoll, failPoll, failPoll, respondWith(statusOf(lost)),
+			respondWithFailover(t, 1), respondWithFailover(t, 1), respondWithFailover(t, 2), respondWithFailover(t, 3), respondWith(statusOf(newHealthyNode(t))), nil,
 		)}
 		if _, err := w.run(ctx); err != nil {
 			t.Fatal(err)
 		}
-		golden(t, "watch_blocks.txt", out.String())
+		checkGolden(t, "watch_blocks.txt", out.String())
 	})
 }
 
@@ -223,7 +224,7 @@ func TestWatch_json(t *testing.T) {
 		var out strings.Builder
 		ctx, cancel := context.WithTimeout(t.Context(), 2500*time.Millisecond)
 		defer cancel()
-		w := &watcher{every: time.Second, view: &linesView{w: &out}, poll: looks(says(snapshotOf(healthy(t))), silentNode, says(snapshotOf(healthy(t))))}
+		w := &watcher{every: time.Second, view: &linesView{w: &out}, poll: scriptPolls(respondWith(statusOf(newHealthyNode(t))), failPoll, respondWith(statusOf(newHealthyNode(t))))}
 		if _, err := w.run(ctx); err != nil {
 			t.Fatal(err)
 		}

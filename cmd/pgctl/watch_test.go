@@ -10,18 +10,18 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-type writer func([]byte) (int, error)
+type writerFunc func([]byte) (int, error)
 
-func (w writer) Write(p []byte) (int, error) { return w(p) }
+func (w writerFunc) Write(p []byte) (int, error) { return w(p) }
 
-// The node that was asked dies: the watch goes on with those that it has heard of.
+// If the polled node dies, watch mode continues with the other members that the node had listed.
 func TestWatch_survivesLossOfPolledNode(t *testing.T) {
 	t.Parallel()
-	servers := wards(t, nil)
+	servers := startServers(t, nil)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	var seenBy []pgcluster.NodeID
-	out := writer(func(p []byte) (int, error) {
+	out := writerFunc(func(p []byte) (int, error) {
 		var l struct {
 			SeenBy pgcluster.NodeID `json:"seen_by"`
 		}
@@ -51,12 +51,12 @@ func TestWatch_everyTooShort(t *testing.T) {
 	}
 }
 
-// The exit code is that of what was seen last, or that nobody answered.
+// The exit code reflects the last status, or is exitUnknown if no node responded.
 func TestWatch_exitCode(t *testing.T) {
 	t.Parallel()
-	lost := healthy(t)
+	lost := newHealthyNode(t)
 	situations["standby_lost"].change(lost)
-	for url, want := range map[string]int{serve(t, lost): exitDegraded, "127.0.0.1:1": exitUnknown} {
+	for url, want := range map[string]int{serveNode(t, lost): exitDegraded, "127.0.0.1:1": exitUnknown} {
 		got := pgctl(t.Context(), url, nil, "status", "-w", "--timeout", "3s")
 		if got.code != want {
 			t.Errorf("%s: exit code %d, want %d; stdout %s, stderr %s", url, got.code, want, got.out, got.err)

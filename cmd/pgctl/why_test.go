@@ -21,53 +21,53 @@ func TestWhy(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			n := known(t)
+			n := newNodeWithLineage(t)
 			situations[name].change(n)
-			got := pgctl(t.Context(), serve(t, n), nil, "why")
+			got := pgctl(t.Context(), serveNode(t, n), nil, "why")
 			if want := situations[name].code; got.code != want {
 				t.Errorf("exit code = %d, want %d, as of status", got.code, want)
 			}
-			golden(t, "why_"+name+".txt", got.transcript("why"))
+			checkGolden(t, "why_"+name+".txt", got.transcript("why"))
 		})
 	}
 }
 
 func TestWhy_nofailover(t *testing.T) {
 	t.Parallel()
-	n := known(t)
-	loseBoth(n)
+	n := newNodeWithLineage(t)
+	loseAllButN2(n)
 	n.state.Sync.Durable = n.state.Sync.Durable.Without("n3")
 	n.state.Members[1].NoFailover = true
-	golden(t, "why_nofailover.txt", pgctl(t.Context(), serve(t, n), nil, "why").transcript("why"))
+	checkGolden(t, "why_nofailover.txt", pgctl(t.Context(), serveNode(t, n), nil, "why").transcript("why"))
 }
 
-// Power was gone everywhere, the host of n1 does not return, and n3 has a new disk. What plan,
-// why and doctor name is what the command does.
+// After a power outage on all hosts, n1 does not return and n3 has an empty disk. The commands plan, why and doctor
+// must recommend the same action that the forced failover performs.
 func TestLastResort(t *testing.T) {
 	t.Parallel()
 	for _, args := range [][]string{{"plan", "failover"}, {"why"}, {"doctor"}, {"failover", "--accept-data-loss"}} {
 		t.Run(args[0], func(t *testing.T) {
 			t.Parallel()
-			n := known(t)
-			n.silence("n1", time.Minute)
-			n.change("n2", func(r *pgcluster.Report) {
+			n := newNodeWithLineage(t)
+			n.markUnreachable("n1", time.Minute)
+			n.editReport("n2", func(r *pgcluster.Report) {
 				r.Process, r.PositionKnown, r.Position.LSN, r.Receiver = pgcluster.ProcessCrashed, false, 0, pgcluster.Receiver{}
 			})
-			n.change("n3", func(r *pgcluster.Report) {
+			n.editReport("n3", func(r *pgcluster.Report) {
 				*r = pgcluster.Report{Node: "n3", Role: pgcluster.RoleNone, Process: pgcluster.ProcessStopped}
 			})
-			n.next = script("failover", "n2", failover.PhasePromote, failover.PhaseBarrier)
+			n.advanceOperation = scriptOperation("failover", "n2", failover.PhasePromote, failover.PhaseBarrier)
 			got := pgctl(t.Context(), serveAs(t, n, "n2"), strings.NewReader("n1\n"), args...)
-			golden(t, "last_resort_"+args[0]+".txt", got.transcript(args...))
+			checkGolden(t, "last_resort_"+args[0]+".txt", got.transcript(args...))
 		})
 	}
 }
 
-// serveAs serves n, and makes its own address that of the members called ids.
+// serveAs starts a server for n, and sets the HTTP address of the members in ids to that server.
 func serveAs(t *testing.T, n *node, ids ...pgcluster.NodeID) string {
 	t.Helper()
 	n.state.Members = slices.Clone(n.state.Members)
-	server := serve(t, n)
+	server := serveNode(t, n)
 	u, err := url.Parse(server)
 	if err != nil {
 		t.Fatal(err)
@@ -91,7 +91,7 @@ func serveAs(t *testing.T, n *node, ids ...pgcluster.NodeID) string {
 	return server
 }
 
-// Without a leader, every node is asked, and what they say is not passed off as more.
+// Without a Raft leader, pgctl queries every node and presents the result as unconfirmed.
 func TestWhy_noLeader(t *testing.T) {
 	t.Parallel()
 	for name, answers := range map[string][]pgcluster.NodeID{
@@ -100,20 +100,20 @@ func TestWhy_noLeader(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			n := known(t)
+			n := newNodeWithLineage(t)
 			situations["no_leader_others_silent"].change(n)
 			got := pgctl(t.Context(), serveAs(t, n, answers...), nil, "why")
 			if got.code != exitUnknown {
 				t.Errorf("exit code = %d, want %d", got.code, exitUnknown)
 			}
-			golden(t, "why_"+name+".txt", got.transcript("why"))
+			checkGolden(t, "why_"+name+".txt", got.transcript("why"))
 		})
 	}
 }
 
 func TestWhy_json(t *testing.T) {
 	t.Parallel()
-	n := known(t)
+	n := newNodeWithLineage(t)
 	situations["no_leader_others_silent"].change(n)
 	got := pgctl(t.Context(), serveAs(t, n, "n1"), nil, "why", "--json")
 	var w whyReport

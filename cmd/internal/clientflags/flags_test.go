@@ -23,8 +23,8 @@ const (
 	token    = "xpd_QWxsIHlvdXIgYmFzZSBhcmUgYmVsb25nIHRvIHVzIQ"
 )
 
-// parse reads flags as a tool does, its environment too.
-func parse(t *testing.T, args ...string) clientflags.Flags {
+// parseFlags parses args and the environment, as a command-line tool does.
+func parseFlags(t *testing.T, args ...string) clientflags.Flags {
 	t.Helper()
 	var cli struct {
 		clientflags.Flags `envprefix:"XPDTEST_"`
@@ -39,7 +39,7 @@ func parse(t *testing.T, args ...string) clientflags.Flags {
 	return cli.Flags
 }
 
-func write(t *testing.T, mode os.FileMode, text string) string {
+func writeTempFile(t *testing.T, mode os.FileMode, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "file")
 	if err := os.WriteFile(path, []byte(text), mode); err != nil {
@@ -48,8 +48,9 @@ func write(t *testing.T, mode os.FileMode, text string) string {
 	return path
 }
 
-// guarded serves over TLS whoever shows the token, and returns its CA file.
-func guarded(t *testing.T, status int) (url, ca string) {
+// startTLSServer starts a TLS server that responds with status unless the request has the token. It returns the
+// server's URL and the path of its CA file.
+func startTLSServer(t *testing.T, status int) (url, ca string) {
 	t.Helper()
 	srv := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Authorization") != "Bearer "+token {
@@ -61,12 +62,12 @@ func guarded(t *testing.T, status int) (url, ca string) {
 	srv.StartTLS()
 	t.Cleanup(srv.Close)
 	block := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: srv.Certificate().Raw})
-	return srv.URL, write(t, 0o644, string(block))
+	return srv.URL, writeTempFile(t, 0o644, string(block))
 }
 
 func TestServers(t *testing.T) {
 	t.Parallel()
-	_, ca := guarded(t, 401)
+	_, ca := startTLSServer(t, 401)
 	tests := []struct {
 		name string
 		args []string
@@ -89,7 +90,7 @@ func TestServers(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			conn, err := parse(t, tt.args...).Open(tokenEnv, io.Discard)
+			conn, err := parseFlags(t, tt.args...).Open(tokenEnv, io.Discard)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -104,14 +105,14 @@ func TestServers(t *testing.T) {
 	}
 }
 
-// TestEnvironment_authenticates takes all from the environment, as scripts do.
+// Scripts pass the server, the CA and the token in environment variables.
 func TestEnvironment_authenticates(t *testing.T) {
-	url, ca := guarded(t, 401)
+	url, ca := startTLSServer(t, 401)
 	t.Setenv("XPDTEST_SERVER", strings.TrimPrefix(url, "https://"))
 	t.Setenv("XPDTEST_CA", ca)
-	t.Setenv("XPDTEST_TOKEN_FILE", "") // as if it were not set
+	t.Setenv("XPDTEST_TOKEN_FILE", "") // An empty variable counts as unset.
 	call := func() error {
-		conn, err := parse(t).Open(tokenEnv, io.Discard)
+		conn, err := parseFlags(t).Open(tokenEnv, io.Discard)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -123,14 +124,14 @@ func TestEnvironment_authenticates(t *testing.T) {
 		return err
 	}
 	if err := call(); err == nil {
-		t.Error("let in without a token")
+		t.Error("a request without a token was accepted")
 	}
 	t.Setenv(tokenEnv, token)
 	if err := call(); err != nil {
 		t.Errorf("with the token in the environment: %v", err)
 	}
 	t.Setenv(tokenEnv, "another")
-	t.Setenv("XPDTEST_TOKEN_FILE", write(t, 0o600, token+"\n"))
+	t.Setenv("XPDTEST_TOKEN_FILE", writeTempFile(t, 0o600, token+"\n"))
 	if err := call(); err != nil {
 		t.Errorf("with the token in a file: %v", err)
 	}
@@ -157,13 +158,13 @@ func TestOpen_tokenFile(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			var said strings.Builder
-			_, err := clientflags.Flags{TokenFile: write(t, tt.mode, tt.text)}.Open(tokenEnv, &said)
+			var stderr strings.Builder
+			_, err := clientflags.Flags{TokenFile: writeTempFile(t, tt.mode, tt.text)}.Open(tokenEnv, &stderr)
 			if tt.fails == "" && err != nil || tt.fails != "" && (err == nil || !strings.Contains(err.Error(), tt.fails)) {
 				t.Errorf("Open() = %v, want %q", err, tt.fails)
 			}
-			if warned := strings.Contains(said.String(), "chmod 600 "); warned != tt.warns {
-				t.Errorf("said %q, want a warning: %v", said.String(), tt.warns)
+			if warned := strings.Contains(stderr.String(), "chmod 600 "); warned != tt.warns {
+				t.Errorf("printed %q, want a warning: %v", stderr.String(), tt.warns)
 			}
 			if err != nil && strings.Contains(err.Error(), token) {
 				t.Errorf("the error shows the token: %v", err)
@@ -171,23 +172,23 @@ func TestOpen_tokenFile(t *testing.T) {
 		})
 	}
 	if _, err := (clientflags.Flags{TokenFile: "/nonexistent"}).Open(tokenEnv, io.Discard); err == nil {
-		t.Error("a file that is not there is not missed")
+		t.Error("a missing token file was accepted")
 	}
-	if _, err := (clientflags.Flags{CA: write(t, 0o644, "no PEM")}).Open(tokenEnv, io.Discard); err == nil {
+	if _, err := (clientflags.Flags{CA: writeTempFile(t, 0o644, "no PEM")}).Open(tokenEnv, io.Discard); err == nil {
 		t.Error("a CA file without a certificate is accepted")
 	}
 }
 
-// TestExplain names the flag that helps.
+// Explain adds a hint that names the flag that fixes the error.
 func TestExplain(t *testing.T) {
 	t.Parallel()
-	url, ca := guarded(t, 401)
-	forbidding, forbiddingCA := guarded(t, 403)
-	limiting, limitingCA := guarded(t, 429)
-	missing, missingCA := guarded(t, 404)
+	url, ca := startTLSServer(t, 401)
+	forbidding, forbiddingCA := startTLSServer(t, 403)
+	limiting, limitingCA := startTLSServer(t, 429)
+	missing, missingCA := startTLSServer(t, 404)
 	plain := httptest.NewServer(http.NotFoundHandler())
 	t.Cleanup(plain.Close)
-	wrong := write(t, 0o600, "xpd_wrong")
+	wrong := writeTempFile(t, 0o600, "xpd_wrong")
 	host := strings.TrimPrefix(url, "https://")
 	_, port, _ := strings.Cut(host, ":")
 	tests := []struct {
@@ -196,7 +197,7 @@ func TestExplain(t *testing.T) {
 		want string // "" for no hint
 	}{
 		{"no CA", []string{"--server", url}, "Pass the cluster's ca.crt with --ca or XPDTEST_CA"},
-		{"a CA of another cluster", []string{"--server", "https://" + host, "--ca", otherCA(t)}, "Pass the ca.crt of the node's cluster with --ca"},
+		{"a CA of another cluster", []string{"--server", "https://" + host, "--ca", writeOtherCA(t)}, "Pass the ca.crt of the node's cluster with --ca"},
 		{"a name that the certificate lacks", []string{"--server", "https://localhost:" + port, "--ca", ca}, "xpd certs --san"},
 		{"http to an https port", []string{"--server", host}, "specify the node without a scheme or as https://" + host},
 		{"https to an http port", []string{"--server", strings.Replace(plain.URL, "http", "https", 1), "--ca", ca}, "specify the node as " + plain.URL},
@@ -211,7 +212,7 @@ func TestExplain(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			conn, err := parse(t, tt.args...).Open(tokenEnv, io.Discard)
+			conn, err := parseFlags(t, tt.args...).Open(tokenEnv, io.Discard)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -220,7 +221,7 @@ func TestExplain(t *testing.T) {
 				_, err = c.Layers(t.Context())
 			}
 			got := conn.Explain(err)
-			if tt.want == "" && got != err || !strings.Contains(got.Error(), tt.want) || !strings.HasPrefix(got.Error(), err.Error()) { //nolint:errorlint // the same one
+			if tt.want == "" && got != err || !strings.Contains(got.Error(), tt.want) || !strings.HasPrefix(got.Error(), err.Error()) { //nolint:errorlint // the test compares identity
 				t.Errorf("Explain(%v)\n = %v\nwant %q", err, got, tt.want)
 			}
 			if again := conn.Explain(got); again.Error() != got.Error() {
@@ -230,12 +231,12 @@ func TestExplain(t *testing.T) {
 	}
 }
 
-// otherCA returns the CA file of a cluster that does not run.
-func otherCA(t *testing.T) string {
+// writeOtherCA writes the CA file of an unrelated cluster and returns its path.
+func writeOtherCA(t *testing.T) string {
 	t.Helper()
 	ca, _, err := certs.NewCA("other", time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return write(t, 0o644, string(ca))
+	return writeTempFile(t, 0o644, string(ca))
 }

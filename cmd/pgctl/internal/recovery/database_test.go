@@ -60,10 +60,10 @@ func (a *application) awaitTickets(t *testing.T) (ids []int) {
 func TestRestoreDatabase(t *testing.T) {
 	t.Parallel()
 	copyServer, primary := recovery.Conninfo(pgtest.NewCluster(t, 1).DSN(0)), recovery.Conninfo(pgtest.NewCluster(t, 1).DSN(0))
-	then, live, quoted := copyServer.With("dbname", oddDatabase), primary.With("dbname", oddDatabase), pgx.Identifier{oddDatabase}.Sanitize()
+	source, live, quoted := copyServer.With("dbname", oddDatabase), primary.With("dbname", oddDatabase), pgx.Identifier{oddDatabase}.Sanitize()
 	const roles = `CREATE ROLE app LOGIN; CREATE ROLE "The Owner"`
 	execute(t, copyServer, roles, "CREATE DATABASE "+quoted+` OWNER "The Owner" TEMPLATE template0 ENCODING LATIN1 LOCALE 'C' LOCALE_PROVIDER icu ICU_LOCALE 'de' CONNECTION LIMIT 50`)
-	execute(t, then, shopSQL, `
+	execute(t, source, shopSQL, `
 CREATE TABLE tickets (id serial PRIMARY KEY);
 INSERT INTO tickets SELECT nextval('tickets_id_seq') FROM generate_series(1, 20000);
 GRANT ALL ON tickets, tickets_id_seq TO app;
@@ -75,14 +75,14 @@ ALTER DATABASE @ SET search_path = "$user", "a, ""b", public; ALTER DATABASE @ S
 ALTER DATABASE @ SET default_transaction_read_only = on; ALTER ROLE app IN DATABASE @ SET default_transaction_read_only = off`, "@", quoted))
 
 	onStep := func(string) {}
-	r := open(t, primary, func(step string) { onStep(step) })
+	r := openRestorer(t, primary, func(step string) { onStep(step) })
 	request := recovery.DatabaseRequest{Name: oddDatabase}
 	const others = "SELECT datname FROM pg_database WHERE oid >= 16384 AND datname !~ '^host=x' ORDER BY 1"
 
-	_, err := r.RestoreDatabase(t.Context(), then, request)
+	_, err := r.RestoreDatabase(t.Context(), source, request)
 	expectError(t, err, "needs roles", "The Owner, app")
 	execute(t, primary, roles)
-	result, err := r.RestoreDatabase(t.Context(), then, recovery.DatabaseRequest{Name: oddDatabase, DryRun: true})
+	result, err := r.RestoreDatabase(t.Context(), source, recovery.DatabaseRequest{Name: oddDatabase, DryRun: true})
 	if must(t, err); len(result.Warnings) != 1 || !strings.Contains(result.Warnings[0], "public.cache") {
 		t.Errorf("the result of the dry run is %+v", result)
 	}
@@ -90,10 +90,10 @@ ALTER DATABASE @ SET default_transaction_read_only = on; ALTER ROLE app IN DATAB
 
 	t.Log("The dropped database equals the copy, including its properties. A killed restore has left a database.")
 	execute(t, primary, "CREATE DATABASE xpd_restoring")
-	_, err = r.RestoreDatabase(t.Context(), then, request)
+	_, err = r.RestoreDatabase(t.Context(), source, request)
 	must(t, err)
-	expectDump(t, live, dump(t, then, "--create"), "--create")
-	_, err = r.RestoreDatabase(t.Context(), then, request)
+	expectDump(t, live, dumpDatabase(t, source, "--create"), "--create")
+	_, err = r.RestoreDatabase(t.Context(), source, request)
 	expectError(t, err, "was created during the restore")
 
 	t.Log("An application that keeps reconnecting gets in only when the database is complete.")
@@ -110,7 +110,7 @@ ALTER DATABASE @ SET default_transaction_read_only = on; ALTER ROLE app IN DATAB
 			expectError(t, err, "too many connections")
 		}
 	}
-	_, err = r.RestoreDatabase(t.Context(), then, request)
+	_, err = r.RestoreDatabase(t.Context(), source, request)
 	if must(t, err); app.awaitTickets(t)[0] != 20001 {
 		t.Errorf("the first ticket has the ID %d", app.awaitTickets(t)[0])
 	}
@@ -124,7 +124,7 @@ ALTER DATABASE @ SET default_transaction_read_only = on; ALTER ROLE app IN DATAB
 				cancel()
 			}
 		}
-		if _, err = r.RestoreDatabase(ctx, then, request); err == nil || ctx.Err() == nil {
+		if _, err = r.RestoreDatabase(ctx, source, request); err == nil || ctx.Err() == nil {
 			t.Fatalf("the restore was not interrupted at %q: %v", at, err)
 		}
 		cancel()
@@ -132,7 +132,7 @@ ALTER DATABASE @ SET default_transaction_read_only = on; ALTER ROLE app IN DATAB
 		expectValue(t, live, "SELECT count(*) FROM tickets WHERE id = 20001", "1")
 		app.awaitTickets(t)
 		r.Close(t.Context()) // The interrupt may have closed the Restorer's connection.
-		r = open(t, primary, func(step string) { onStep(step) })
+		r = openRestorer(t, primary, func(step string) { onStep(step) })
 	}
 
 	t.Log("A replacement ends open transactions, issues no ID twice, and keeps every acknowledged row.")
@@ -140,7 +140,7 @@ ALTER DATABASE @ SET default_transaction_read_only = on; ALTER ROLE app IN DATAB
 	idle := connect(t, live)
 	_, err = idle.Exec(t.Context(), "BEGIN; SELECT FROM tickets LIMIT 1")
 	must(t, err)
-	result, err = r.RestoreDatabase(t.Context(), then, request)
+	result, err = r.RestoreDatabase(t.Context(), source, request)
 	must(t, err)
 	ids := app.awaitTickets(t)
 	stopApp()

@@ -66,8 +66,8 @@ func expectValue(t *testing.T, db recovery.Conninfo, sql, want string) {
 
 var randomKey = regexp.MustCompile(`(?m)^\\(un)?restrict .*$`)
 
-// dump returns the sorted lines of a dump, which cover the schema, the privileges, the rows and the sequences.
-func dump(t *testing.T, db recovery.Conninfo, args ...string) []string {
+// dumpDatabase returns the sorted lines of a dump, which cover the schema, the privileges, the rows and the sequences.
+func dumpDatabase(t *testing.T, db recovery.Conninfo, args ...string) []string {
 	t.Helper()
 	out, err := exec.CommandContext(t.Context(), filepath.Join(pgtest.BinDir(t), "pg_dump"), append(args, "--dbname="+string(db))...).CombinedOutput()
 	if err != nil {
@@ -78,13 +78,13 @@ func dump(t *testing.T, db recovery.Conninfo, args ...string) []string {
 
 func expectDump(t *testing.T, db recovery.Conninfo, want []string, args ...string) {
 	t.Helper()
-	if diff := cmp.Diff(want, dump(t, db, args...)); diff != "" {
+	if diff := cmp.Diff(want, dumpDatabase(t, db, args...)); diff != "" {
 		t.Errorf("the dump differs (-want +got):\n%s", diff)
 	}
 }
 
-// open returns a Restorer for the server of db. The function onStep can be nil.
-func open(t *testing.T, db recovery.Conninfo, onStep func(step string)) *recovery.Restorer {
+// openRestorer returns a Restorer for the server of db. The function onStep can be nil.
+func openRestorer(t *testing.T, db recovery.Conninfo, onStep func(step string)) *recovery.Restorer {
 	t.Helper()
 	r, err := recovery.Open(t.Context(), db, func(step string) {
 		if onStep != nil {

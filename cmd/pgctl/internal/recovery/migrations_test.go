@@ -21,9 +21,9 @@ func expectWarning(t *testing.T, warnings []string, parts ...string) {
 func TestRestore_afterMigrations(t *testing.T) {
 	t.Parallel()
 	primary := recovery.Conninfo(pgtest.NewCluster(t, 1).DSN(0))
-	then, live := primary.With("dbname", "earlier"), primary.With("dbname", "shop")
+	source, live := primary.With("dbname", "earlier"), primary.With("dbname", "shop")
 	execute(t, primary, "CREATE DATABASE earlier TEMPLATE template0")
-	execute(t, then, `
+	execute(t, source, `
 CREATE TABLE renamed (id serial); CREATE TABLE widened (id serial); CREATE SEQUENCE dropped;
 CREATE TABLE logs (id int GENERATED ALWAYS AS IDENTITY, year int, PRIMARY KEY (id, year)) PARTITION BY LIST (year);
 CREATE TABLE logs_2025 PARTITION OF logs FOR VALUES IN (2025); CREATE TABLE other_logs PARTITION OF logs DEFAULT; INSERT INTO logs (year) VALUES (1), (1);
@@ -37,7 +37,7 @@ CREATE FUNCTION list_owners() RETURNS SETOF owners LANGUAGE sql AS 'TABLE owners
 ALTER TABLE renamed RENAME TO new_name; ALTER SEQUENCE renamed_id_seq RENAME TO new_name_id_seq; SELECT setval('new_name_id_seq', 5000);
 ALTER SEQUENCE widened_id_seq AS bigint; SELECT setval('widened_id_seq', 3000000000); DROP SEQUENCE dropped;
 ALTER TABLE logs DETACH PARTITION logs_2025; TRUNCATE logs RESTART IDENTITY; DELETE FROM visits; DROP TABLE owners CASCADE`)
-	s := &shops{t: t, then: then, live: live, name: "shop", restorer: open(t, primary, nil)}
+	s := &fixture{t: t, source: source, live: live, name: "shop", restorer: openRestorer(t, primary, nil)}
 
 	_, err := s.restore(t.Context(), wholeTables("renamed"))
 	expectError(t, err, "public.renamed is now named public.new_name")
@@ -64,7 +64,7 @@ ALTER TABLE logs DETACH PARTITION logs_2025; TRUNCATE logs RESTART IDENTITY; DEL
 	must(t, err)
 	expectWarning(t, tables.Warnings, "public.visits (subscription feed)")
 
-	database, err := s.restorer.RestoreDatabase(t.Context(), then, recovery.DatabaseRequest{Name: "shop", Replace: true})
+	database, err := s.restorer.RestoreDatabase(t.Context(), source, recovery.DatabaseRequest{Name: "shop", Replace: true})
 	must(t, err)
 	expectValue(t, live, "SELECT nextval('renamed_id_seq')", "5001")
 	expectWarning(t, database.Warnings, ": public.dropped, public.widened_id_seq", "DROP SUBSCRIPTION there: feed")
@@ -74,9 +74,9 @@ ALTER TABLE logs DETACH PARTITION logs_2025; TRUNCATE logs RESTART IDENTITY; DEL
 func TestRestoreDatabase_loadsWhatPgRestoreRejects(t *testing.T) {
 	t.Parallel()
 	primary := recovery.Conninfo(pgtest.NewCluster(t, 1).DSN(0))
-	then, live := primary.With("dbname", "earlier"), primary.With("dbname", "shop")
+	source, live := primary.With("dbname", "earlier"), primary.With("dbname", "shop")
 	execute(t, primary, "CREATE DATABASE earlier TEMPLATE template0", "CREATE ROLE app LOGIN", "ALTER DATABASE earlier SET quote_all_identifiers = on")
-	execute(t, then, `
+	execute(t, source, `
 CREATE EXTENSION earthdistance CASCADE; CREATE EXTENSION unaccent; CREATE EXTENSION hstore VERSION '1.4';
 CREATE FUNCTION plain(text) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT unaccent($1)';
 CREATE TABLE places (id int PRIMARY KEY, name text, search text GENERATED ALWAYS AS (plain(name)) STORED, lat float8, lon float8);
@@ -86,8 +86,8 @@ CREATE TABLE notes AS SELECT generate_series(1, 2) AS n; CREATE POLICY first ON 
 ALTER TABLE notes OWNER TO app, ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY;
 CREATE MATERIALIZED VIEW visible AS TABLE notes; ALTER MATERIALIZED VIEW visible OWNER TO app;
 CREATE MATERIALIZED VIEW broken AS SELECT 1 / (3 - count(*)) FROM notes; INSERT INTO notes VALUES (3); ALTER TABLE places OWNER TO app`)
-	s := &shops{t: t, then: then, live: live, name: "shop", restorer: open(t, primary, nil)}
-	result, err := s.restorer.RestoreDatabase(t.Context(), then, recovery.DatabaseRequest{Name: "shop"})
+	s := &fixture{t: t, source: source, live: live, name: "shop", restorer: openRestorer(t, primary, nil)}
+	result, err := s.restorer.RestoreDatabase(t.Context(), source, recovery.DatabaseRequest{Name: "shop"})
 	must(t, err)
 	expectWarning(t, result.Warnings, "instead of 1.4", "public.places.search", "division by zero", "public.broken")
 	expectValue(t, live, "SELECT concat_ws(' ', search, (SELECT count(*) FROM offers), (TABLE visible)) FROM places", "Koln 1 1")

@@ -10,22 +10,22 @@ import (
 	"github.com/xpd-platform/xpd/internal/pgtest"
 )
 
-// shops are two equal databases: the restored copy and the live database.
-type shops struct {
-	t          *testing.T
-	then, live recovery.Conninfo
-	name       string // of the live database
-	onStep     func(step string)
-	restorer   *recovery.Restorer
+// fixture holds two databases that start out equal: the restored copy (source) and the live database.
+type fixture struct {
+	t            *testing.T
+	source, live recovery.Conninfo
+	name         string // of the live database
+	onStep       func(step string)
+	restorer     *recovery.Restorer
 }
 
-func newShops(t *testing.T) *shops {
+func newFixture(t *testing.T) *fixture {
 	t.Helper()
 	live := pgtest.New(t).Config().ConnConfig
-	s := &shops{t: t, then: recovery.Conninfo(pgtest.New(t).Config().ConnString()), live: recovery.Conninfo(live.ConnString()), name: live.Database}
-	execute(t, s.then, shopSQL)
+	s := &fixture{t: t, source: recovery.Conninfo(pgtest.New(t).Config().ConnString()), live: recovery.Conninfo(live.ConnString()), name: live.Database}
+	execute(t, s.source, shopSQL)
 	execute(t, s.live, shopSQL)
-	s.restorer = open(t, s.live, func(step string) {
+	s.restorer = openRestorer(t, s.live, func(step string) {
 		if s.onStep != nil {
 			s.onStep(step)
 		}
@@ -33,9 +33,9 @@ func newShops(t *testing.T) *shops {
 	return s
 }
 
-func (s *shops) restore(ctx context.Context, request recovery.TableRequest) (recovery.TableResult, error) {
+func (s *fixture) restore(ctx context.Context, request recovery.TableRequest) (recovery.TableResult, error) {
 	request.Database = s.name
-	return s.restorer.RestoreTables(ctx, s.then, request)
+	return s.restorer.RestoreTables(ctx, s.source, request)
 }
 
 func missingRows(tables ...string) recovery.TableRequest {
@@ -51,8 +51,8 @@ const oddTable = `"Odd ""one""; --"."Größe.*, 'x'"`
 // After each mistake and its restore, the whole database must equal the copy, which also shows that no trigger has fired.
 func TestRestoreTables_undoesMistakes(t *testing.T) {
 	t.Parallel()
-	s := newShops(t)
-	want := dump(t, s.then)
+	s := newFixture(t)
+	want := dumpDatabase(t, s.source)
 	keyless := missingRows("visits")
 	keyless.WithoutKey = true
 	for _, c := range []struct {
@@ -103,7 +103,7 @@ func TestRestoreTables_undoesMistakes(t *testing.T) {
 
 func TestRestoreTables_respectsLaterChanges(t *testing.T) {
 	t.Parallel()
-	s := newShops(t)
+	s := newFixture(t)
 	execute(t, s.live, "DELETE FROM payments WHERE id IN (2, 3)", "UPDATE payments SET cents = 7 WHERE id = 4", "INSERT INTO payments (cents) VALUES (1)",
 		"ALTER TABLE payments ALTER ratio TYPE text, ADD note text DEFAULT 'new'")
 	request := missingRows("payments")
@@ -127,7 +127,7 @@ func TestRestoreTables_respectsLaterChanges(t *testing.T) {
 		t.Errorf("no warning names the table to which the deletion cascaded: %+v", result)
 	}
 
-	// A foreign key that newer rows violate does not keep the table away.
+	// The table is restored, with a warning, even if newer rows violate a foreign key to the table.
 	execute(t, s.live, "DROP TABLE payments CASCADE", "INSERT INTO refunds VALUES (99)")
 	result, err = s.restore(t.Context(), wholeTables("payments"))
 	if must(t, err); len(result.Warnings) != 1 || !strings.Contains(result.Warnings[0], "(payment)=(99)") {
@@ -137,8 +137,8 @@ func TestRestoreTables_respectsLaterChanges(t *testing.T) {
 
 func TestRestoreTables_refusals(t *testing.T) {
 	t.Parallel()
-	s := newShops(t)
-	execute(t, s.then, "CREATE UNLOGGED TABLE cache (); CREATE SCHEMA other; CREATE TABLE other.audit ()")
+	s := newFixture(t)
+	execute(t, s.source, "CREATE UNLOGGED TABLE cache (); CREATE SCHEMA other; CREATE TABLE other.audit ()")
 	dryRun, badCondition := missingRows("payments"), missingRows("payments")
 	dryRun.DryRun, badCondition.Where = true, "nonsense"
 	for _, c := range []struct {
@@ -162,7 +162,7 @@ func TestRestoreTables_refusals(t *testing.T) {
 		{"ALTER TABLE seats DROP price", missingRows("seats"), "ADD COLUMN price numeric"},
 	} {
 		execute(t, s.live, c.change)
-		before := dump(t, s.live, "--data-only")
+		before := dumpDatabase(t, s.live, "--data-only")
 		_, err := s.restore(t.Context(), c.request)
 		expectError(t, err, c.want)
 		expectDump(t, s.live, before, "--data-only")
@@ -171,13 +171,13 @@ func TestRestoreTables_refusals(t *testing.T) {
 
 func TestRestoreTables_concurrency(t *testing.T) {
 	t.Parallel()
-	s := newShops(t)
+	s := newFixture(t)
 	_, err := recovery.Open(t.Context(), s.live, nil)
 	expectError(t, err, "another restore")
 
 	// An interrupted restore leaves the rows and the triggers as they were.
 	execute(t, s.live, "DELETE FROM orders", "DELETE FROM payments WHERE id > 8")
-	before := dump(t, s.live)
+	before := dumpDatabase(t, s.live)
 	ctx, cancel := context.WithCancel(t.Context())
 	s.onStep = func(step string) {
 		if step == "checking constraints" {
@@ -205,10 +205,10 @@ func TestRestoreTables_concurrency(t *testing.T) {
 // A delayed standby on another host admits no superuser of xpd.
 func TestRestoreTables_readsAsAnOrdinaryRole(t *testing.T) {
 	t.Parallel()
-	s := newShops(t)
-	want := dump(t, s.then)
+	s := newFixture(t)
+	want := dumpDatabase(t, s.source)
 	execute(t, s.live, "CREATE ROLE reader_"+s.name+" LOGIN IN ROLE pg_read_all_data", "DROP TABLE orders")
-	s.then = s.then.With("user", "reader_"+s.name)
+	s.source = s.source.With("user", "reader_"+s.name)
 	_, err := s.restore(t.Context(), wholeTables("orders"))
 	must(t, err)
 	_, err = s.restore(t.Context(), wholeTables("payments")) // The policy would hide every row from this role.
