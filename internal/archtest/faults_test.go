@@ -16,8 +16,8 @@ import (
 
 // faultTest describes a test that injects one of the faults in docs/internals/testing.md.
 type faultTest struct {
-	where string // as docs/internals/testing.md calls it
-	slow  bool   // make test-cluster leaves it out
+	where string // "loopback" or "netns", as in docs/internals/testing.md
+	slow  bool   // whether make test-cluster skips the test
 }
 
 var (
@@ -34,7 +34,7 @@ func TestFaultTable(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tests := faultTests(t)
+	tests := findFaultTests(t)
 	unnamed := maps.Clone(tests)
 	rows := faultRow.FindAllStringSubmatch(string(text), -1)
 	if len(rows) != 50 {
@@ -43,7 +43,7 @@ func TestFaultTable(t *testing.T) {
 	for i, row := range rows {
 		prefix := fmt.Sprintf("TestF%02d_", i+1)
 		if row[1] != fmt.Sprint(i+1) {
-			t.Errorf("F%s stands where F%d should", row[1], i+1)
+			t.Errorf("the row has F%s, want F%d", row[1], i+1)
 		}
 		cells := faultCell.FindAllStringSubmatch(row[2], -1)
 		if len(cells) == 0 {
@@ -53,7 +53,7 @@ func TestFaultTable(t *testing.T) {
 		var where []string
 		for _, cell := range cells {
 			name := "Test" + cell[2]
-			if cell[1] != "Test" { // shortened: the start is that of the one before
+			if cell[1] != "Test" { // The table abbreviates the start of the name with an ellipsis.
 				name = findUniqueTest(tests, prefix, cell[2])
 			}
 			test, ok := tests[name]
@@ -61,7 +61,7 @@ func TestFaultTable(t *testing.T) {
 			case !ok || !strings.HasPrefix(name, prefix):
 				t.Errorf("F%d: there is no test %s", i+1, cell[0])
 			case test.slow != (cell[3] != ""):
-				t.Errorf("F%d: %s is slow: %t; a star says so", i+1, name, test.slow)
+				t.Errorf("F%d: %s is slow: %t, but a star must mark exactly the slow tests", i+1, name, test.slow)
 			}
 			where = append(where, test.where)
 			delete(unnamed, name)
@@ -94,8 +94,8 @@ func findUniqueTest(tests map[string]faultTest, prefix, suffix string) string {
 	return found[0]
 }
 
-// faultTests finds the tests that are named after a fault.
-func faultTests(t *testing.T) map[string]faultTest {
+// findFaultTests finds the tests that are named after a fault.
+func findFaultTests(t *testing.T) map[string]faultTest {
 	t.Helper()
 	all := map[string]faultTest{}
 	for dir, where := range map[string]string{"../../simulation": "loopback", "../../simulation/netns": "netns"} {
@@ -110,7 +110,7 @@ func faultTests(t *testing.T) map[string]faultTest {
 			}
 			for _, decl := range parsed.Decls {
 				if f, ok := decl.(*ast.FuncDecl); ok && faultName.MatchString(f.Name.Name) {
-					all[f.Name.Name] = faultTest{where, calls(f, "slow")}
+					all[f.Name.Name] = faultTest{where, callsFunction(f, "slow")}
 				}
 			}
 		}
@@ -118,8 +118,8 @@ func faultTests(t *testing.T) map[string]faultTest {
 	return all
 }
 
-// calls reports whether f calls a function of its own package.
-func calls(f *ast.FuncDecl, name string) bool {
+// callsFunction reports whether f calls the package-level function with the given name.
+func callsFunction(f *ast.FuncDecl, name string) bool {
 	found := false
 	ast.Inspect(f.Body, func(n ast.Node) bool {
 		if call, ok := n.(*ast.CallExpr); ok {

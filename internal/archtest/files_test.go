@@ -15,8 +15,8 @@ import (
 // maxLines limits the length of a Go file, including test files. Blank lines and comments count, as with wc -l.
 const maxLines = 500
 
-// vague are the package names that say nothing about what a package provides.
-var vague = []string{
+// vagueNames lists package names that do not describe what a package provides.
+var vagueNames = []string{
 	"base", "common", "helper", "helpers", "interfaces", "lib", "misc", "models",
 	"repository", "service", "shared", "tools", "types", "util", "utils",
 }
@@ -25,7 +25,7 @@ func TestPackageNames(t *testing.T) {
 	t.Parallel()
 	for _, p := range listPackages(t) {
 		for _, name := range []string{p.Name, path.Base(p.ImportPath)} {
-			if slices.Contains(vague, name) {
+			if slices.Contains(vagueNames, name) {
 				t.Errorf("%s: name a package by what it provides, not %q", p.ImportPath, name)
 				break
 			}

@@ -24,18 +24,18 @@ var dependencyOrder = []string{
 	"docs", "internal", "migrations", "pgcluster", "experiment", "stats", "tabular", "failover", "notify", "pipeline", "tuning", "report", "api", "client", "feed", "recommend", "console", "simulation", "cmd",
 }
 
-// pure lists the domain packages. They may import each other, gonum, and standard packages without side effects.
-var pure = []string{
+// purePackages lists the domain packages. They may import each other, gonum, and standard packages without side effects.
+var purePackages = []string{
 	"experiment", "experiment/flags", "experiment/internal/bucketing", "experiment/internal/clientinput", "experiment/wire", "failover", "failover/explain", "failover/wire", "internal/backoff", "internal/finding", "internal/words", "notify", "pgcluster", "pipeline", "stats", "stats/figure",
 	"tuning", "tuning/activity", "tuning/checks", "tuning/internal/redundant", "tuning/queries", "simulation/oracle", "simulation/world",
 	"report/content", "report/internal/analysis", "report/internal/power", "internal/sheet", "recommend",
 	"feed/wire", "recommend/wire", "pgcluster/spec",
 }
 
-// effects are the parts of the standard library that reach outside the process,
-// or hide state inside it. Domain packages get their input as arguments instead.
-// Not listed are net, for its parsers of addresses, and log/slog, for LogValue.
-var effects = []string{
+// sideEffectPackages lists the standard packages that perform I/O or hold hidden state. Domain packages take their
+// input as arguments instead. The list omits net, which is needed to parse addresses, and log/slog, which is needed for
+// LogValue.
+var sideEffectPackages = []string{
 	"crypto/rand", "database/sql", "log", "math/rand", "net/http", "os", "os/exec",
 	"os/signal", "os/user", "runtime", "sync", "sync/atomic", "syscall", "unsafe",
 }
@@ -80,12 +80,12 @@ func listPackages(t *testing.T) []listedPackage {
 	return pkgs
 }
 
-// Run it with -count=1: Go's test cache does not see the files that go list reads.
+// Run this test with -count=1, because Go's test cache does not track the files that go list reads.
 func TestImports(t *testing.T) {
 	t.Parallel()
 	for _, p := range listPackages(t) {
-		for _, complaint := range checkPackage(p) {
-			t.Error(complaint)
+		for _, violation := range checkPackage(p) {
+			t.Error(violation)
 		}
 	}
 }
@@ -149,7 +149,8 @@ func checkPackage(p listedPackage) []string {
 	return bad
 }
 
-// checkImport returns why the package in folder from must not import imp, or "".
+// checkImport returns the reason why the package in the directory from must not import imp, or "" if the import is
+// allowed.
 func checkImport(from, imp string) string {
 	to := relativeDir(imp)
 	switch {
@@ -157,7 +158,7 @@ func checkImport(from, imp string) string {
 		return "nobody imports upward"
 	case to == "internal/pgtest" && !strings.HasSuffix(from, "/apitest") && !strings.HasSuffix(from, "/storetest"), to == "internal/route/openapitest":
 		return "only tests may use test support"
-	case areSiblingAdapters(from, to) && from != "tuning/tuningbench": // a laboratory, which measures with the adapters
+	case areSiblingAdapters(from, to) && from != "tuning/tuningbench": // The benchmark uses the adapters for its measurements.
 		return "adapters of one domain package must not import each other"
 	case from == "simulation/oracle" && (to == "experiment" || to == "stats"):
 		return "the oracle must not know how the product decides"
@@ -165,18 +166,18 @@ func checkImport(from, imp string) string {
 		return "a feature declares its own JSON types"
 	case !isPure(from):
 		return ""
-	case slices.Contains(effects, imp):
+	case slices.Contains(sideEffectPackages, imp):
 		return "domain packages take time, randomness and observations as arguments"
-	case !isStandard(imp) && !isPure(to) && to != "client" && !strings.HasPrefix(imp, "gonum.org/v1/gonum/"): // models of simulation speak in the client's types
+	case !isStandard(imp) && !isPure(to) && to != "client" && !strings.HasPrefix(imp, "gonum.org/v1/gonum/"): // The simulation's models use the client's types.
 		return "domain packages import no adapter and no library"
 	}
 	return ""
 }
 
 // dependencyRank returns the index in dependencyOrder of a package's top-level directory, or -1 if it is not listed.
-func dependencyRank(folder string) int { return slices.Index(dependencyOrder, topLevelDir(folder)) }
+func dependencyRank(dir string) int { return slices.Index(dependencyOrder, topLevelDir(dir)) }
 
-func isPure(folder string) bool { return slices.Contains(pure, folder) }
+func isPure(dir string) bool { return slices.Contains(purePackages, dir) }
 
 // aliasesTypes is an exception: the client aliases the JSON types of features that come later.
 func aliasesTypes(from, to string) bool {
@@ -198,14 +199,14 @@ func areSiblingAdapters(a, b string) bool {
 
 // relativeDir returns a package's directory relative to the module root, or "" for the root and for other modules.
 func relativeDir(importPath string) string {
-	folder, _ := strings.CutPrefix(importPath, module+"/")
-	if folder == importPath {
+	dir, _ := strings.CutPrefix(importPath, module+"/")
+	if dir == importPath {
 		return ""
 	}
-	return folder
+	return dir
 }
 
-// isStandard holds because every other import path starts with a host name.
+// isStandard reports whether imp is in the standard library. Every other import path starts with a host name.
 func isStandard(imp string) bool {
 	return !strings.Contains(topLevelDir(imp), ".")
 }

@@ -39,7 +39,8 @@ func TestOpenAPI_names(t *testing.T) {
 	}
 }
 
-// What make test-servers would find out with generators, and what would be said in every route.
+// The OpenAPI files avoid constructs that code generators reject, which otherwise only make test-servers would detect.
+// The files also do not repeat the common error responses in every route.
 func TestOpenAPI_plain(t *testing.T) {
 	t.Parallel()
 	files, err := filepath.Glob("../../*/*/*openapi*.json")

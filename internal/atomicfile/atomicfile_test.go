@@ -45,13 +45,14 @@ func TestReplace(t *testing.T) {
 				t.Errorf("mode is %v", info.Mode())
 			}
 			if all, err := os.ReadDir(filepath.Dir(path)); err != nil || len(all) != 1 {
-				t.Errorf("the folder has %v, %v", all, err)
+				t.Errorf("the directory has %v, %v", all, err)
 			}
 		})
 	}
 }
 
-// The owner of a folder must not choose what is written through a link that is there.
+// Writes do not follow an existing symbolic link. Otherwise the owner of the directory could redirect a write to
+// another file.
 func TestReplace_followsNoLink(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

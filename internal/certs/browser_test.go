@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// OpenSSL is the judge: see BrowserCAFile for why Go cannot be.
+// The test verifies with OpenSSL, because Go rejects a node's URN under a constrained CA. See BrowserCAFile.
 func TestMake_constrainsTheCAForBrowsers(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("openssl"); err != nil {
@@ -61,7 +61,7 @@ func TestMake_constrainsTheCAForBrowsers(t *testing.T) {
 
 	makeFor(Request{Node: "n2", Hosts: []string{"10.9.0.2", "fd00::2", "*.elsewhere.example"}})
 	if r, err := Make(o); err != nil || r.BrowserCA != "" {
-		t.Errorf("done again it wrote %q, %v", r.BrowserCA, err)
+		t.Errorf("a second run wrote %q, %v", r.BrowserCA, err)
 	}
 	o.RotateCA = true
 	makeFor()

@@ -8,8 +8,7 @@ import (
 	"time"
 )
 
-// TestMake_renews what has less than a third of its life left, with the names that it
-// has.
+// Make renews a certificate that has less than a third of its lifetime left, and keeps the certificate's host names.
 func TestMake_renews(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -21,7 +20,7 @@ func TestMake_renews(t *testing.T) {
 			after time.Duration
 			want  string
 		}{{0, ActionCreated}, {0, ActionUnchanged}, {19 * day, ActionUnchanged}, {2 * day, ActionRenewed}, {19 * day, ActionUnchanged}, {12 * day, ActionRenewed}} {
-			time.Sleep(step.after) // the bubble's clock: returns at once
+			time.Sleep(step.after) // The synctest clock advances immediately.
 			r, err := Make(o)
 			if err != nil {
 				t.Fatal(err)
@@ -33,7 +32,7 @@ func TestMake_renews(t *testing.T) {
 			if want := []string{"n1.test", "fd00::1"}; !slices.Equal(n.Hosts, want) {
 				t.Errorf("%v later: names %q, want %q", step.after, n.Hosts, want)
 			}
-			o.Nodes = nil // it knows them
+			o.Nodes = nil // Later runs read the nodes from the directory.
 		}
 	})
 }

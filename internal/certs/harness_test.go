@@ -36,22 +36,22 @@ func newAuthority(t *testing.T) authority {
 	return authority{CA: ca, t: t, pem: cert}
 }
 
-// issued is a certificate and its key.
-type issued struct{ cert, key []byte }
+// keyPair is a certificate and its private key, in PEM format.
+type keyPair struct{ cert, key []byte }
 
-func (a authority) node(id pgcluster.NodeID, hosts ...string) issued {
+func (a authority) issueForNode(id pgcluster.NodeID, hosts ...string) keyPair {
 	a.t.Helper()
 	cert, key, err := a.Issue(Request{Node: id, Hosts: append(hosts, "127.0.0.1"), Life: 5 * day})
 	if err != nil {
 		a.t.Fatal(err)
 	}
-	return issued{cert, key}
+	return keyPair{cert, key}
 }
 
-// odd issues a certificate that is not what Issue makes.
-func (a authority) odd(change func(*x509.Certificate)) issued {
+// issueModified issues a certificate for n1 with a modification that Issue would never make.
+func (a authority) issueModified(change func(*x509.Certificate)) keyPair {
 	a.t.Helper()
-	c, err := x509.ParseCertificate(a.node("n1", "n1.test").pair(a.t).Certificate[0])
+	c, err := x509.ParseCertificate(a.issueForNode("n1", "n1.test").parse(a.t).Certificate[0])
 	if err != nil {
 		a.t.Fatal(err)
 	}
@@ -60,7 +60,7 @@ func (a authority) odd(change func(*x509.Certificate)) issued {
 	if err != nil {
 		a.t.Fatal(err)
 	}
-	return issued{cert, key}
+	return keyPair{cert, key}
 }
 
 func withoutURN(c *x509.Certificate) { c.URIs = nil }
@@ -68,12 +68,16 @@ func serverOnly(c *x509.Certificate) { c.ExtKeyUsage = c.ExtKeyUsage[:1] }
 func expired(c *x509.Certificate) {
 	c.NotBefore, c.NotAfter = time.Now().Add(-2*day), time.Now().Add(-day)
 }
-func notYet(c *x509.Certificate)      { c.NotBefore = time.Now().Add(day) }
-func ofTwoNodes(c *x509.Certificate)  { c.URIs = append(c.URIs, c.URIs[0]) }
-func ofNoNodeID(c *x509.Certificate)  { u := *c.URIs[0]; u.Opaque = "xpd:node:N 1"; c.URIs[0] = &u }
-func noHostAtAll(c *x509.Certificate) { c.DNSNames, c.IPAddresses = nil, nil }
+func notYetValid(c *x509.Certificate)    { c.NotBefore = time.Now().Add(day) }
+func withTwoNodeIDs(c *x509.Certificate) { c.URIs = append(c.URIs, c.URIs[0]) }
+func withInvalidNodeID(c *x509.Certificate) {
+	u := *c.URIs[0]
+	u.Opaque = "xpd:node:N 1"
+	c.URIs[0] = &u
+}
+func withoutHosts(c *x509.Certificate) { c.DNSNames, c.IPAddresses = nil, nil }
 
-func (i issued) pair(t *testing.T) tls.Certificate {
+func (i keyPair) parse(t *testing.T) tls.Certificate {
 	t.Helper()
 	p, err := tls.X509KeyPair(i.cert, i.key)
 	if err != nil {
@@ -82,25 +86,25 @@ func (i issued) pair(t *testing.T) tls.Certificate {
 	return p
 }
 
-// folder writes a TLS folder.
-func folder(t *testing.T, ca []byte, i issued) string {
+// writeTLSDir writes a node's TLS files into a new directory and returns its path.
+func writeTLSDir(t *testing.T, ca []byte, i keyPair) string {
 	t.Helper()
 	dir := t.TempDir()
-	chmod(t, dir, 0o700) // whatever the umask
-	write(t, dir, CAFile, ca)
-	write(t, dir, CertFile, i.cert)
-	write(t, dir, KeyFile, i.key)
+	chmod(t, dir, 0o700) // independent of the umask
+	writeTestFile(t, dir, CAFile, ca)
+	writeTestFile(t, dir, CertFile, i.cert)
+	writeTestFile(t, dir, KeyFile, i.key)
 	return dir
 }
 
-func write(t *testing.T, dir, name string, content []byte) {
+func writeTestFile(t *testing.T, dir, name string, content []byte) {
 	t.Helper()
 	if err := os.WriteFile(filepath.Join(dir, name), content, 0o600); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func open(t *testing.T, dir string) *Store {
+func openStore(t *testing.T, dir string) *Store {
 	t.Helper()
 	s, err := Open(dir, slog.New(slog.NewTextHandler(t.Output(), nil)))
 	if err != nil {
@@ -109,26 +113,26 @@ func open(t *testing.T, dir string) *Store {
 	return s
 }
 
-func (a authority) store(id pgcluster.NodeID, hosts ...string) *Store {
+func (a authority) newStore(id pgcluster.NodeID, hosts ...string) *Store {
 	a.t.Helper()
-	return open(a.t, folder(a.t, a.pem, a.node(id, hosts...)))
+	return openStore(a.t, writeTLSDir(a.t, a.pem, a.issueForNode(id, hosts...)))
 }
 
-// outcome is how the two ends of a connection saw it.
-type outcome struct {
-	peer           tls.ConnectionState // as the server saw the client
+// handshakeResult holds the result of a connection at both ends.
+type handshakeResult struct {
+	peer           tls.ConnectionState // the server's view of the connection
 	server, client error
 }
 
-// connect makes a connection over TCP to what goes by name, and sends a byte each way.
-func connect(t *testing.T, server, client *tls.Config, name string) outcome {
+// connect opens a TLS connection over loopback TCP with the given server name, and sends one byte in each direction.
+func connect(t *testing.T, server, client *tls.Config, name string) handshakeResult {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer ln.Close()
-	var o outcome
+	var o handshakeResult
 	served := make(chan struct{})
 	go func() {
 		defer close(served)
@@ -153,7 +157,7 @@ func connect(t *testing.T, server, client *tls.Config, name string) outcome {
 	conn := tls.Client(raw, client)
 	_, err = conn.Write([]byte{1})
 	if err == nil {
-		// With TLS 1.3 a client learns only now that it was refused.
+		// With TLS 1.3, a client learns of a rejection only at its first read.
 		_, err = io.ReadFull(conn, make([]byte, 1))
 	}
 	o.client = errors.Join(err, raw.Close())

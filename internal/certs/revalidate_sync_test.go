@@ -13,19 +13,20 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// TestStore_Hold lets what let connections in come to an end.
+// The store closes a tracked connection when the peer's certificate expires, the peer is removed, or the peer's CA is
+// no longer trusted.
 func TestStore_Hold(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		ca, err := longCA(t)
+		ca, err := newLongLivedCA(t)
 		if err != nil {
 			t.Fatal(err)
 		}
-		next, err := longCA(t)
+		next, err := newLongLivedCA(t)
 		if err != nil {
 			t.Fatal(err)
 		}
-		dir := folder(t, ca.pem, ca.until(2*warnBefore))
+		dir := writeTLSDir(t, ca.pem, ca.issueWithLifetime(2*warnBefore))
 		s, err := Open(dir, slog.New(slog.DiscardHandler))
 		if err != nil {
 			t.Fatal(err)
@@ -36,10 +37,10 @@ func TestStore_Hold(t *testing.T) {
 
 		var removed atomic.Pointer[pgcluster.NodeID]
 		allowed := func(id pgcluster.NodeID) bool { gone := removed.Load(); return gone == nil || *gone != id }
-		hold := func(i issued) (closed func() bool) {
+		trackConn := func(i keyPair) (closed func() bool) {
 			inside, outside := net.Pipe()
 			var over atomic.Bool
-			release := s.TrackConn(inside, []*x509.Certificate{i.pair(t).Leaf}, allowed)
+			release := s.TrackConn(inside, []*x509.Certificate{i.parse(t).Leaf}, allowed)
 			go func() {
 				_, err := outside.Read(make([]byte, 1))
 				over.Store(err != nil)
@@ -48,9 +49,9 @@ func TestStore_Hold(t *testing.T) {
 			t.Cleanup(func() { _ = inside.Close() })
 			return over.Load
 		}
-		look := func(what string, conns map[string]func() bool, want map[string]bool) {
+		checkClosed := func(what string, conns map[string]func() bool, want map[string]bool) {
 			t.Helper()
-			time.Sleep(2 * pollInterval) // the bubble's clock
+			time.Sleep(2 * pollInterval) // The synctest clock advances immediately.
 			synctest.Wait()
 			for name, closed := range conns {
 				if closed() != want[name] {
@@ -59,27 +60,27 @@ func TestStore_Hold(t *testing.T) {
 			}
 		}
 		conns := map[string]func() bool{
-			"n1 for an hour": hold(ca.until(time.Hour)), "n1": hold(ca.until(warnBefore)),
-			"n2": hold(ca.node("n2")), "a node of the next CA": hold(next.node("n3")),
+			"n1 for an hour": trackConn(ca.issueWithLifetime(time.Hour)), "n1": trackConn(ca.issueWithLifetime(warnBefore)),
+			"n2": trackConn(ca.issueForNode("n2")), "a node of the next CA": trackConn(next.issueForNode("n3")),
 		}
-		look("at first", conns, map[string]bool{"a node of the next CA": true})
+		checkClosed("at first", conns, map[string]bool{"a node of the next CA": true})
 		time.Sleep(time.Hour)
-		look("after an hour", conns, map[string]bool{"a node of the next CA": true, "n1 for an hour": true})
+		checkClosed("after an hour", conns, map[string]bool{"a node of the next CA": true, "n1 for an hour": true})
 		n2 := pgcluster.NodeID("n2")
 		removed.Store(&n2)
-		look("n2 is removed", conns, map[string]bool{"a node of the next CA": true, "n1 for an hour": true, "n2": true})
+		checkClosed("n2 is removed", conns, map[string]bool{"a node of the next CA": true, "n1 for an hour": true, "n2": true})
 
 		both := append(append([]byte{}, next.pem...), ca.pem...)
-		write(t, dir, CAFile, both)
-		conns = map[string]func() bool{"the old": hold(ca.node("n1")), "the new": hold(next.node("n1"))}
-		look("two CAs", conns, nil)
-		i := next.until(warnBefore)
-		write(t, dir, CertFile, i.cert)
-		write(t, dir, KeyFile, i.key)
-		write(t, dir, CAFile, next.pem)
-		look("one CA", conns, map[string]bool{"the old": true})
+		writeTestFile(t, dir, CAFile, both)
+		conns = map[string]func() bool{"the old": trackConn(ca.issueForNode("n1")), "the new": trackConn(next.issueForNode("n1"))}
+		checkClosed("two CAs", conns, nil)
+		i := next.issueWithLifetime(warnBefore)
+		writeTestFile(t, dir, CertFile, i.cert)
+		writeTestFile(t, dir, KeyFile, i.key)
+		writeTestFile(t, dir, CAFile, next.pem)
+		checkClosed("one CA", conns, map[string]bool{"the old": true})
 		if len(s.conns) != 1 {
-			t.Errorf("%d connections are held, want 1", len(s.conns))
+			t.Errorf("%d connections are tracked, want 1", len(s.conns))
 		}
 		cancel()
 		if err := <-ended; err != nil {

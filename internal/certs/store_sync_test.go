@@ -10,16 +10,17 @@ import (
 	"time"
 )
 
-// TestStore_Run replaces files on disk and lets hours pass.
+// Run reloads replaced files, keeps the current certificate if the new files are invalid, and warns before the
+// certificate expires.
 func TestStore_Run(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		ca, err := longCA(t)
+		ca, err := newLongLivedCA(t)
 		if err != nil {
 			t.Fatal(err)
 		}
-		first := ca.until(2 * warnBefore)
-		dir := folder(t, ca.pem, first)
+		first := ca.issueWithLifetime(2 * warnBefore)
+		dir := writeTLSDir(t, ca.pem, first)
 		var log bytes.Buffer
 		s, err := Open(dir, slog.New(slog.NewTextHandler(&log, nil)))
 		if err != nil {
@@ -28,47 +29,47 @@ func TestStore_Run(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error, 1)
 		go func() { ended <- s.Run(ctx) }()
-		pass := func(d time.Duration) string {
-			time.Sleep(d) // the bubble's clock: returns at once
+		advanceAndReadLog := func(d time.Duration) string {
+			time.Sleep(d) // The synctest clock advances immediately.
 			synctest.Wait()
 			text := log.String()
 			log.Reset()
 			return text
 		}
 
-		if got := pass(5 * pollInterval); got != "" {
-			t.Errorf("said of files that nobody touched: %s", got)
+		if got := advanceAndReadLog(5 * pollInterval); got != "" {
+			t.Errorf("log for unchanged files: %s", got)
 		}
-		second := ca.until(warnBefore + time.Hour)
-		write(t, dir, CertFile, second.cert)
-		if got := pass(pollInterval); got != "" {
-			t.Errorf("said of files that are being copied: %s", got)
+		second := ca.issueWithLifetime(warnBefore + time.Hour)
+		writeTestFile(t, dir, CertFile, second.cert)
+		if got := advanceAndReadLog(pollInterval); got != "" {
+			t.Errorf("log for partly copied files: %s", got)
 		}
-		write(t, dir, KeyFile, second.key)
-		if got := pass(pollInterval); strings.Count(got, "TLS files replaced") != 1 {
-			t.Errorf("said of new files: %s", got)
+		writeTestFile(t, dir, KeyFile, second.key)
+		if got := advanceAndReadLog(pollInterval); strings.Count(got, "TLS files replaced") != 1 {
+			t.Errorf("log for new files: %s", got)
 		}
-		write(t, dir, CertFile, []byte("junk"))
-		if got := pass(10 * pollInterval); strings.Count(got, "could not reload") != 1 {
-			t.Errorf("said of bad files: %s", got)
+		writeTestFile(t, dir, CertFile, []byte("junk"))
+		if got := advanceAndReadLog(10 * pollInterval); strings.Count(got, "could not reload") != 1 {
+			t.Errorf("log for invalid files: %s", got)
 		}
 		if s.RejectionReason() == "" {
-			t.Error("Unused() says nothing of bad files")
+			t.Error("RejectionReason() is empty for invalid files")
 		}
 		if left := time.Until(s.NotAfter()); left < warnBefore {
 			t.Errorf("%v left after bad files", left)
 		}
-		if got := pass(2 * time.Hour); strings.Count(got, "expires soon") != 1 {
-			t.Errorf("said of the last month: %s", got)
+		if got := advanceAndReadLog(2 * time.Hour); strings.Count(got, "expires soon") != 1 {
+			t.Errorf("log in the last month of validity: %s", got)
 		}
-		third := ca.until(10 * time.Minute)
-		write(t, dir, CertFile, third.cert)
-		write(t, dir, KeyFile, third.key)
-		if got := pass(time.Hour); strings.Count(got, "TLS files replaced") != 1 || strings.Count(got, "level=ERROR") != 1 {
-			t.Errorf("said of the end: %s", got)
+		third := ca.issueWithLifetime(10 * time.Minute)
+		writeTestFile(t, dir, CertFile, third.cert)
+		writeTestFile(t, dir, KeyFile, third.key)
+		if got := advanceAndReadLog(time.Hour); strings.Count(got, "TLS files replaced") != 1 || strings.Count(got, "level=ERROR") != 1 {
+			t.Errorf("log after the expiry: %s", got)
 		}
 		if why := s.RejectionReason(); why != "" {
-			t.Errorf("Unused() = %q of files that were taken", why)
+			t.Errorf("RejectionReason() = %q for accepted files", why)
 		}
 		cancel()
 		if err := <-ended; err != nil {
@@ -77,54 +78,54 @@ func TestStore_Run(t *testing.T) {
 	})
 }
 
-// TestStore_Run_retriesRejectedFiles mends what keeps files from being taken, while they stay the same.
+// The store loads rejected files once the cause of the rejection is gone, although their contents have not changed.
 func TestStore_Run_retriesRejectedFiles(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		ca, err := longCA(t)
+		ca, err := newLongLivedCA(t)
 		if err != nil {
 			t.Fatal(err)
 		}
-		dir := folder(t, ca.pem, ca.until(2*warnBefore))
+		dir := writeTLSDir(t, ca.pem, ca.issueWithLifetime(2*warnBefore))
 		var log bytes.Buffer
 		s, err := Open(dir, slog.New(slog.NewTextHandler(&log, nil)))
 		if err != nil {
 			t.Fatal(err)
 		}
 		var l watchState
-		after := func(looks int, what string, warnings, taken int) {
+		pollAndCheck := func(polls int, what string, warnings, reloads int) {
 			t.Helper()
-			for range looks {
+			for range polls {
 				s.pollFiles(t.Context(), &l)
-				time.Sleep(pollInterval) // the bubble's clock
+				time.Sleep(pollInterval) // The synctest clock advances immediately.
 			}
 			text := log.String()
 			log.Reset()
-			if w, n := strings.Count(text, "could not reload"), strings.Count(text, "TLS files replaced"); w != warnings || n != taken {
-				t.Errorf("%s: %d warnings and taken %d times, want %d and %d: %s", what, w, n, warnings, taken, text)
+			if w, n := strings.Count(text, "could not reload"), strings.Count(text, "TLS files replaced"); w != warnings || n != reloads {
+				t.Errorf("%s: %d warnings and %d reloads, want %d and %d: %s", what, w, n, warnings, reloads, text)
 			}
 		}
-		after(2, "as they were", 0, 0)
+		pollAndCheck(2, "as they were", 0, 0)
 		chmod(t, dir, 0o770)
-		after(10, "a folder that others write", 1, 0)
-		second := ca.until(3 * warnBefore)
-		write(t, dir, CertFile, second.cert)
-		write(t, dir, KeyFile, second.key)
-		after(10, "new files in it", 1, 0)
+		pollAndCheck(10, "a folder that others write", 1, 0)
+		second := ca.issueWithLifetime(3 * warnBefore)
+		writeTestFile(t, dir, CertFile, second.cert)
+		writeTestFile(t, dir, KeyFile, second.key)
+		pollAndCheck(10, "new files in it", 1, 0)
 		chmod(t, dir, 0o700)
-		after(2, "a folder that nobody else writes", 0, 1)
+		pollAndCheck(2, "a folder that nobody else writes", 0, 1)
 
-		third := ca.odd(notYet)
-		write(t, dir, CertFile, third.cert)
-		write(t, dir, KeyFile, third.key)
-		after(10, "a certificate that is not valid yet", 1, 0)
+		third := ca.issueModified(notYetValid)
+		writeTestFile(t, dir, CertFile, third.cert)
+		writeTestFile(t, dir, KeyFile, third.key)
+		pollAndCheck(10, "a certificate that is not valid yet", 1, 0)
 		time.Sleep(day)
-		after(2, "one that has become valid", 0, 1)
+		pollAndCheck(2, "one that has become valid", 0, 1)
 	})
 }
 
-// longCA is a CA that outlives the certificates of this test.
-func longCA(t *testing.T) (authority, error) {
+// newLongLivedCA returns a CA that outlives every certificate in these tests.
+func newLongLivedCA(t *testing.T) (authority, error) {
 	t.Helper()
 	cert, key, err := NewCA("test", 1000*day)
 	if err != nil {
@@ -134,11 +135,11 @@ func longCA(t *testing.T) (authority, error) {
 	return authority{CA: ca, t: t, pem: cert}, err
 }
 
-func (a authority) until(life time.Duration) issued {
+func (a authority) issueWithLifetime(life time.Duration) keyPair {
 	a.t.Helper()
 	cert, key, err := a.Issue(Request{Node: "n1", Hosts: []string{"n1.test"}, Life: life})
 	if err != nil {
 		a.t.Fatal(err)
 	}
-	return issued{cert, key}
+	return keyPair{cert, key}
 }

@@ -10,13 +10,13 @@ import (
 	"github.com/xpd-platform/xpd/internal/dblock"
 )
 
-// No two are alike, or this does not compile.
+// This map literal does not compile if two lock IDs are equal.
 var _ = map[string]bool{
 	dblock.Definitions: true, dblock.Imports: true, dblock.Changes: true, dblock.Aliases: true, dblock.Aggregates: true, dblock.ChangeLog: true,
 }
 
-// TestLockIDs_areDefinedOnlyHere, so that nobody gives one away again. Migrations are for ever, and have
-// that of the definitions.
+// Go code must take its advisory lock IDs from this package, so that no ID is used twice. SQL migrations are exempt:
+// they never change, and they contain the ID of Definitions as a literal.
 func TestLockIDs_areDefinedOnlyHere(t *testing.T) {
 	t.Parallel()
 	number := regexp.MustCompile(`advisory_\w*lock\w*\(\d{8,}\)`)

@@ -33,7 +33,7 @@ func openBrowser(t *testing.T) context.Context {
 	return tab
 }
 
-// The site is opened from a directory, which is the case in which browsers allow the least.
+// The test opens the site through file: URLs, for which browsers have the strictest rules.
 func TestSite_inChromium(t *testing.T) {
 	t.Parallel()
 	tab := openBrowser(t)

@@ -83,7 +83,7 @@ func TestSum(t *testing.T) {
 	for _, test := range []struct {
 		mutant mutant
 		suite  suite
-		want   string // the killer
+		want   string // the test that kills the mutant
 	}{
 		{wrong, suite{pkg: "./p", run: "^TestSum$", timeout: time.Minute}, "TestSum/of_two"},
 		{wrong, suite{pkg: "./p", run: "^TestEnd$", timeout: time.Minute}, ""},
@@ -102,7 +102,7 @@ func TestSum(t *testing.T) {
 	}
 }
 
-// The tables alone are quick enough for every run of the tests.
+// The suite of table tests is fast enough to run against one real mutant in every test run.
 func TestRunner_tables(t *testing.T) {
 	t.Parallel()
 	mutants, err := parseMutants(catalogue)

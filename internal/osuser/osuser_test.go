@@ -38,7 +38,7 @@ func TestCredential(t *testing.T) {
 	}
 }
 
-// PostgreSQL's user is in a second group where Debian installs certificates.
+// On Debian, the postgres user needs a supplementary group to read the installed TLS keys.
 func TestCredential_hasEveryGroup(t *testing.T) {
 	t.Parallel()
 	if os.Geteuid() != 0 {

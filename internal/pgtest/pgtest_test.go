@@ -46,7 +46,7 @@ func TestCluster_survivesItsPrimary(t *testing.T) {
 	c.SetSync(0, "ANY 1 (n2, n3)")
 	c.Exec(0, "CREATE TABLE kept (x int)")
 	c.Exec(0, "INSERT INTO kept VALUES (1)")
-	c.Stop(2) // so that n2 has what was acknowledged
+	c.Stop(2) // With n3 stopped, n2 must acknowledge the next commit.
 	c.Exec(0, "INSERT INTO kept VALUES (2)")
 	c.Kill9(0)
 	c.Promote(1)
@@ -82,7 +82,7 @@ func TestFreePorts_areDistinct(t *testing.T) {
 
 const childEnv = "XPD_PGTEST_CHILD"
 
-// TestChild is not a test: it is what TestNothingOutlivesAKilledTestProcess kills.
+// TestChild is not a real test. It is the subprocess that TestNothingOutlivesAKilledTestProcess kills.
 func TestChild(t *testing.T) { //nolint:paralleltest // alone in its process
 	if os.Getenv(childEnv) == "" {
 		t.Skip("TestNothingOutlivesAKilledTestProcess runs this test in a subprocess")
@@ -130,7 +130,7 @@ func TestNothingOutlivesAKilledTestProcess(t *testing.T) {
 	defer tick.Stop()
 	for _, folder := range folders {
 		for {
-			// Its watcher removes a folder after everything in it has ended.
+			// A watcher process removes each directory after the servers in that directory have exited.
 			if _, err := os.Stat(folder); errors.Is(err, fs.ErrNotExist) {
 				break
 			}

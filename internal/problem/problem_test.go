@@ -34,8 +34,8 @@ func TestHandle(t *testing.T) {
 		ctx    context.Context //nolint:containedctx // of the request
 		err    error
 		status int
-		body   string // "" means that of busy
-		logged string // the level
+		body   string // "" means the body for errBusy
+		logged string // the expected log level, or "" for no log line
 	}{
 		{
 			name: "a mistake of the client", err: fmt.Errorf("read: %w", &problem.Problem{Kind: problem.Invalid(), Detail: "must be <b>", Field: "a.b"}),
@@ -102,7 +102,7 @@ func TestDecode(t *testing.T) {
 	const limit = 40
 	tests := []struct {
 		name, media, body string
-		want              problem.Kind // zero: it is decoded
+		want              problem.Kind // the zero value means that decoding succeeds
 		field             string
 	}{
 		{name: "fine", media: "application/json", body: `{"unit":{"id":"é"}}`},

@@ -102,7 +102,7 @@ func compareAPI(t *testing.T, r released.Release) {
 	for line := range strings.Lines(run(".", "-incompatible", before, after)) {
 		change, ok := strings.CutPrefix(strings.TrimSpace(line), "- ")
 		// Skip headings and other modules. Also skip changed types, because apidiff reports a moved type as changed
-		// even if an alias remains. The call to compile below checks types.
+		// even if an alias remains. The call to compileUsage below checks types.
 		if !ok || !strings.HasPrefix(change, "./") || strings.Contains(change, ": changed from ") {
 			continue
 		}
@@ -110,7 +110,7 @@ func compareAPI(t *testing.T, r released.Release) {
 			t.Errorf("%s: keep the released API, for example with an alias", change)
 		}
 	}
-	compile(t, source)
+	compileUsage(t, source)
 	for change := range accepted {
 		if !seen[change] {
 			t.Errorf("apidiff no longer reports this accepted change: %s", change)

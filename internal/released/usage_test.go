@@ -21,44 +21,44 @@ import (
 
 const module = "github.com/xpd-platform/xpd"
 
-// unnamed is how export data calls a result whose name is blank.
-var unnamed = regexp.MustCompile(`#rv\d+`)
+// blankResultName matches the name that export data gives to a result with a blank name.
+var blankResultName = regexp.MustCompile(`#rv\d+`)
 
-// hidden matches types that cannot be named from here: unexported types, and types in the internal
+// hiddenType matches types that cannot be named from here: unexported types, and types in the internal
 // directory of another package.
-var hidden = regexp.MustCompile(regexp.QuoteMeta(module) + `/[\w/]+(/internal/|\.[a-z])`)
+var hiddenType = regexp.MustCompile(regexp.QuoteMeta(module) + `/[\w/]+(/internal/|\.[a-z])`)
 
-// usage is a Go file that uses names as the types that they had.
+// usage builds a Go file that uses each exported name with the type that the name had in a release.
 type usage struct {
 	imports map[string]string
 	body    bytes.Buffer
 }
 
-// moved gives the current paths of internal packages whose types appear in the released API. No external program
+// movedPackages gives the current paths of internal packages whose types appear in the released API. No external program
 // could import these packages, so their paths may change.
-var moved = map[string]string{
+var movedPackages = map[string]string{
 	module + "/internal/errand":  module + "/internal/dbtrace",
 	module + "/internal/keys":    module + "/internal/credentials",
 	module + "/internal/explain": module + "/failover/explain",
 	module + "/internal/months":  module + "/report/months",
 }
 
-func (u *usage) name(p *types.Package) string {
-	path := cmp.Or(moved[p.Path()], p.Path())
+func (u *usage) importAlias(p *types.Package) string {
+	path := cmp.Or(movedPackages[p.Path()], p.Path())
 	if u.imports[path] == "" {
 		u.imports[path] = fmt.Sprint("p", len(u.imports))
 	}
 	return u.imports[path]
 }
 
-// add uses all that a package exports.
-func (u *usage) add(p *types.Package) {
+// addPackage adds a use of every name that p exports.
+func (u *usage) addPackage(p *types.Package) {
 	for _, name := range p.Scope().Names() {
 		o := p.Scope().Lookup(name)
 		if !o.Exported() {
 			continue
 		}
-		ref, as := u.name(p)+"."+name, types.TypeString(o.Type(), u.name)
+		ref, as := u.importAlias(p)+"."+name, types.TypeString(o.Type(), u.importAlias)
 		switch o := o.(type) {
 		case *types.Const:
 			if strings.HasPrefix(as, "untyped ") {
@@ -85,13 +85,13 @@ func (u *usage) addFunc(ref string, s *types.Signature) {
 	var names, declarations string
 	for p := range s.TypeParams().TypeParams() {
 		names += p.Obj().Name() + ","
-		declarations += p.Obj().Name() + " " + types.TypeString(p.Constraint(), u.name) + ","
+		declarations += p.Obj().Name() + " " + types.TypeString(p.Constraint(), u.importAlias) + ","
 	}
 	if names != "" {
 		names, declarations = "["+names+"]", "["+declarations+"]"
 	}
 	plain := types.NewSignatureType(nil, nil, nil, s.Params(), s.Results(), s.Variadic())
-	fmt.Fprintf(&u.body, "func _%s() { var _ %s = %s%s }\n", declarations, types.TypeString(plain, u.name), ref, names)
+	fmt.Fprintf(&u.body, "func _%s() { var _ %s = %s%s }\n", declarations, types.TypeString(plain, u.importAlias), ref, names)
 }
 
 // instantiate gives a generic type int for each type parameter, and returns any other type unchanged.
@@ -110,10 +110,10 @@ func (u *usage) addType(ref string, t types.Type) {
 	use := func(o types.Object) {
 		switch {
 		case !o.Exported():
-		case hidden.MatchString(o.Type().String()):
+		case hiddenType.MatchString(o.Type().String()):
 			fmt.Fprintf(&u.body, "func _(x *%s) { _ = (*x).%s }\n", ref, o.Name())
 		default:
-			fmt.Fprintf(&u.body, "func _(x *%s) { var _ %s = (*x).%s }\n", ref, types.TypeString(o.Type(), u.name), o.Name())
+			fmt.Fprintf(&u.body, "func _(x *%s) { var _ %s = (*x).%s }\n", ref, types.TypeString(o.Type(), u.importAlias), o.Name())
 		}
 	}
 	methods := types.NewMethodSet(types.NewPointer(t))
@@ -130,19 +130,19 @@ func (u *usage) addType(ref string, t types.Type) {
 	}
 }
 
-func (u *usage) file() []byte {
+func (u *usage) renderFile() []byte {
 	var b bytes.Buffer
 	b.WriteString("package usage\n\n")
 	for _, path := range slices.Sorted(maps.Keys(u.imports)) {
 		fmt.Fprintf(&b, "import %s %q\n", u.imports[path], path)
 	}
-	b.Write(unnamed.ReplaceAll(u.body.Bytes(), []byte("_")))
+	b.Write(blankResultName.ReplaceAll(u.body.Bytes(), []byte("_")))
 	return b.Bytes()
 }
 
-// compile generates a file that uses every name that the release in source exported, and builds the file against the
+// compileUsage generates a file that uses every name that the release in source exported, and builds the file against the
 // current packages. Unlike apidiff, the compiler accepts a type that became an alias.
-func compile(t *testing.T, source string) {
+func compileUsage(t *testing.T, source string) {
 	t.Helper()
 	list := exec.CommandContext(t.Context(), "go", "list", "-deps", "-export", "-json=ImportPath,Export,Name", "./...")
 	list.Dir = source
@@ -169,7 +169,7 @@ func compile(t *testing.T, source string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		u.add(p)
+		u.addPackage(p)
 	}
 	dir := t.TempDir()
 	root, err := filepath.Abs("../..")
@@ -181,7 +181,7 @@ func compile(t *testing.T, source string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(file, u.file(), 0o600); err != nil {
+	if err := os.WriteFile(file, u.renderFile(), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.WriteFile(overlay, text, 0o600); err != nil {
@@ -190,6 +190,6 @@ func compile(t *testing.T, source string) {
 	build := exec.CommandContext(t.Context(), "go", "build", "-overlay", overlay, "-gcflags=-e", "./internal/released/usage")
 	build.Dir = root
 	if out, err := build.CombinedOutput(); err != nil {
-		t.Errorf("what the release exported is not what it was: %v\n%s", err, out)
+		t.Errorf("the current packages are incompatible with the release's API: %v\n%s", err, out)
 	}
 }

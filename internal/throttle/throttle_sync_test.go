@@ -10,8 +10,9 @@ import (
 	"time"
 )
 
-// second returns a sample of 500 requests, of which slow take 100 ms and the others take usual.
-func second(usual time.Duration, slow int, hasJobs bool) Sample {
+// newSample returns a one-second sample of 500 requests. The argument slow is the number of requests that take 100 ms,
+// and usual is the latency of the others.
+func newSample(usual time.Duration, slow int, hasJobs bool) Sample {
 	s := Sample{HasJobs: hasJobs}
 	s.Latencies[BucketOf(usual)] += 500 - slow
 	s.Latencies[BucketOf(100*time.Millisecond)] += slow
@@ -28,17 +29,17 @@ func TestPolicy(t *testing.T) {
 		want    float64
 	}{
 		{"an idle cluster", repeat(3, Sample{HasJobs: true}), 1},
-		{"idle again after delays", append(repeat(9, second(fast, 50, true)), repeat(idleSeconds, Sample{HasJobs: true})...), 1},
-		{"a short lull", append(repeat(9, second(fast, 50, true)), repeat(idleSeconds-1, Sample{HasJobs: true})...), minShare},
-		{"one second with delays", repeat(1, second(fast, 6, true)), initialShare / 2},
-		{"lasting delays", repeat(99, second(fast, 50, true)), minShare},
-		{"1 % of slow requests", repeat(99, second(fast, 5, true)), maxShare},
-		{"slow requests without jobs", repeat(9, second(fast, 50, false)), initialShare},
-		{"a slow baseline", append(repeat(9, second(40*time.Millisecond, 0, false)), repeat(99, second(40*time.Millisecond, 0, true))...), maxShare},
+		{"idle again after delays", append(repeat(9, newSample(fast, 50, true)), repeat(idleSeconds, Sample{HasJobs: true})...), 1},
+		{"a short lull", append(repeat(9, newSample(fast, 50, true)), repeat(idleSeconds-1, Sample{HasJobs: true})...), minShare},
+		{"one second with delays", repeat(1, newSample(fast, 6, true)), initialShare / 2},
+		{"lasting delays", repeat(99, newSample(fast, 50, true)), minShare},
+		{"1 % of slow requests", repeat(99, newSample(fast, 5, true)), maxShare},
+		{"slow requests without jobs", repeat(9, newSample(fast, 50, false)), initialShare},
+		{"a slow baseline", append(repeat(9, newSample(40*time.Millisecond, 0, false)), repeat(99, newSample(40*time.Millisecond, 0, true))...), maxShare},
 		{"a baseline that is no longer current", slices.Concat(
-			repeat(9, second(40*time.Millisecond, 0, false)), repeat(baselineSeconds, second(fast, 0, false)), repeat(9, second(40*time.Millisecond, 0, true)),
+			repeat(9, newSample(40*time.Millisecond, 0, false)), repeat(baselineSeconds, newSample(fast, 0, false)), repeat(9, newSample(40*time.Millisecond, 0, true)),
 		), minShare},
-		{"delays just after a job are no baseline", slices.Repeat([]Sample{second(fast, 50, true), second(fast, 50, false)}, 9), minShare},
+		{"delays just after a job are no baseline", slices.Repeat([]Sample{newSample(fast, 50, true), newSample(fast, 50, false)}, 9), minShare},
 		{"replication lag without requests", repeat(9, Sample{HasJobs: true, LagBytes: 2 * maxLagBytes}), minShare},
 	} {
 		p := newPolicy()
@@ -51,8 +52,8 @@ func TestPolicy(t *testing.T) {
 	}
 }
 
-// work runs a job of ten batches, and returns how long the job took.
-func work(ctx context.Context, t *testing.T, batch time.Duration) time.Duration {
+// runJob runs a job of ten batches, and returns how long the job took.
+func runJob(ctx context.Context, t *testing.T, batch time.Duration) time.Duration {
 	t.Helper()
 	started := time.Now()
 	err := Run(ctx, "import", func(ctx context.Context) error {
@@ -76,19 +77,19 @@ func TestRun_pausesInProportionToTheWork(t *testing.T) {
 		const batch = 10 * time.Millisecond
 		throttle := New(nil)
 		ctx := NewContext(t.Context(), throttle)
-		if took := work(t.Context(), t, batch); took != 10*batch {
+		if took := runJob(t.Context(), t, batch); took != 10*batch {
 			t.Errorf("without a throttle, the job took %v", took)
 		}
-		if took := work(ctx, t, batch); took != 10*batch {
+		if took := runJob(ctx, t, batch); took != 10*batch {
 			t.Errorf("on an idle cluster, the job took %v", took)
 		}
 		throttle.Adjust(Sample{})
 		throttle.Adjust(Sample{})
-		throttle.Adjust(second(time.Millisecond, 0, false))
-		if took := work(ctx, t, batch); took != 40*batch {
+		throttle.Adjust(newSample(time.Millisecond, 0, false))
+		if took := runJob(ctx, t, batch); took != 40*batch {
 			t.Errorf("with a share of %v, the job took %v", initialShare, took)
 		}
-		if took, want := work(ctx, t, time.Minute), 10*(time.Minute+maxPause); took != want {
+		if took, want := runJob(ctx, t, time.Minute), 10*(time.Minute+maxPause); took != want {
 			t.Errorf("a job with long batches took %v, want %v", took, want)
 		}
 	})
@@ -113,7 +114,7 @@ func TestStatus_namesTheJobsThatDelayRequests(t *testing.T) {
 			if err := Run(ctx, "trivial", func(context.Context) error { return nil }); err != nil {
 				t.Error(err)
 			}
-			throttle.Adjust(second(time.Millisecond, 50, false))
+			throttle.Adjust(newSample(time.Millisecond, 50, false))
 		}
 		if s := throttle.Status(); !s.IsSlowing || !slices.Equal(s.Jobs, []string{"backup"}) {
 			t.Errorf("Status() = %+v, want the backup as the cause", s)
@@ -130,7 +131,7 @@ func TestRun_endsWhileAGoroutineOfTheJobPauses(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		throttle := New(nil)
-		throttle.Adjust(second(time.Millisecond, 0, false))
+		throttle.Adjust(newSample(time.Millisecond, 0, false))
 		yielded := make(chan error)
 		err := Run(NewContext(t.Context(), throttle), "import", func(ctx context.Context) error {
 			<-time.After(10 * time.Millisecond)
@@ -164,7 +165,7 @@ func TestAdjust_renewsTheBaselineDuringALongJob(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			throttle := New(nil)
 			for range baselineSeconds {
-				throttle.Adjust(second(tt.before, 0, false))
+				throttle.Adjust(newSample(tt.before, 0, false))
 			}
 			ctx, cancel := context.WithCancel(NewContext(t.Context(), throttle))
 			defer cancel()
@@ -188,7 +189,7 @@ func TestAdjust_renewsTheBaselineDuringALongJob(t *testing.T) {
 				if worked.Swap(false) {
 					latency = tt.withJob
 				}
-				throttle.Adjust(second(latency, 0, false))
+				throttle.Adjust(newSample(latency, 0, false))
 			}
 			if s := throttle.Status(); s.Share != tt.wantShare || s.IsSlowing != (tt.wantShare == minShare) {
 				t.Errorf("%s: Status() = %+v, want the share %v", tt.name, s, tt.wantShare)
