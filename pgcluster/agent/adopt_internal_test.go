@@ -10,7 +10,7 @@ func TestDisableUnitAdvice(t *testing.T) {
 		"postgresql-15.service":           "run: systemctl disable --now postgresql-15.service",
 	} {
 		if got := disableUnitAdvice(unit); got != want {
-			t.Errorf("keepFromStarting(%s) = %q, want %q", unit, got, want)
+			t.Errorf("disableUnitAdvice(%s) = %q, want %q", unit, got, want)
 		}
 	}
 }

@@ -12,13 +12,13 @@ import (
 // Patroni copies the primary's permanent logical slots to the standbys. After an adoption, nothing would advance these copies.
 func TestAgent_adoptionDropsPatronisSlotCopies(t *testing.T) {
 	t.Parallel()
-	needs(t, version(t).DecodesOnStandby) // on other versions, the agent drops every logical slot of a standby
+	skipUnlessSupported(t, testedVersion(t).DecodesOnStandby) // on other versions, the agent drops every logical slot of a standby
 	nodes := newNodes(t, 2)
 	n1, n2 := nodes[0], nodes[1]
-	s := newShop(t, []int{n1.m.PGPort, n2.m.PGPort})
+	s := startExistingCluster(t, []int{n1.member.PGPort, n2.member.PGPort})
 	restartAll := func() {
 		for _, data := range s.data {
-			asPostgres(t, "pg_ctl", "-D", data, "-w", "-l", data+".log", "restart")
+			runAsPostgres(t, "pg_ctl", "-D", data, "-w", "-l", data+".log", "restart")
 		}
 	}
 	for _, data := range s.data {
@@ -29,7 +29,7 @@ func TestAgent_adoptionDropsPatronisSlotCopies(t *testing.T) {
 		}
 	}
 	restartAll()
-	primary := s.connect(t, s.local("user=dba dbname=shop", n1.m.PGPort))
+	primary := s.connect(t, s.socketDSN("user=dba dbname=shop", n1.member.PGPort))
 	exec(t, primary, "SELECT pg_create_logical_replication_slot(name, 'pgoutput') FROM unnest(ARRAY['cdc', 'own']) name")
 	exec(t, primary, "CHECKPOINT")
 	// Like Patroni, copy the slots' files, which the standby loads when it starts.
@@ -40,18 +40,18 @@ func TestAgent_adoptionDropsPatronisSlotCopies(t *testing.T) {
 		}
 	}
 	restartAll()
-	adopting(nodes, s)
+	restartToAdopt(nodes, s)
 
 	isFound := func(r pgcluster.Report) bool { return r.Process == pgcluster.ProcessForeign && r.SystemID != "" }
-	system := n1.await("the primary", isFound).SystemID
-	n2.await("the standby", isFound)
-	n1.do(pgcluster.Order{Kind: pgcluster.OrderLead, Stamp: stamp(1, 1), SystemID: system})
-	n2.do(pgcluster.Order{Kind: pgcluster.OrderFollow, Stamp: stamp(1, 2), SystemID: system, Upstream: n1.m.ID})
+	system := n1.awaitReport("the primary", isFound).SystemID
+	n2.awaitReport("the standby", isFound)
+	n1.runOrder(pgcluster.Order{Kind: pgcluster.OrderLead, Stamp: stamp(1, 1), SystemID: system})
+	n2.runOrder(pgcluster.Order{Kind: pgcluster.OrderFollow, Stamp: stamp(1, 2), SystemID: system, Upstream: n1.member.ID})
 
 	const logicalSlots = "SELECT coalesce(string_agg(slot_name, ' ' ORDER BY slot_name), '') FROM pg_replication_slots WHERE slot_type = 'logical'"
 	for n, want := range map[*node]string{n1: "cdc own", n2: "own"} {
-		if got := query[string](t, n.admin(), logicalSlots); got != want {
-			t.Errorf("%s has the logical slots %q, want %q", n.m.ID, got, want)
+		if got := query[string](t, n.connectAdmin(), logicalSlots); got != want {
+			t.Errorf("%s has the logical slots %q, want %q", n.member.ID, got, want)
 		}
 	}
 }

@@ -10,14 +10,14 @@ import (
 
 func TestAgent_clonesAndStreams(t *testing.T) {
 	t.Parallel()
-	nodes := initialized(t, 2, true)
+	nodes := startCluster(t, 2, true)
 	n1, n2 := nodes[0], nodes[1]
 
 	r1 := n1.Report()
 	if r1.Open != 1 || r1.Barrier != 1 || r1.Led != 1 || r1.SyncNames != "ANY 1 (n2)" {
 		t.Errorf("primary reports open %d, barrier %d, led %d, sync %q", r1.Open, r1.Barrier, r1.Led, r1.SyncNames)
 	}
-	conn := n1.service()
+	conn := n1.connectService()
 	exec(t, conn, "CREATE TABLE t (v int)")
 	exec(t, conn, "INSERT INTO t VALUES (1)")
 	if _, ok := r1.Sender("n2"); !ok {
@@ -30,7 +30,7 @@ func TestAgent_clonesAndStreams(t *testing.T) {
 	if r2.SystemID != r1.SystemID || r2.Role != pgcluster.RoleStandby {
 		t.Errorf("standby reports system %s, role %s; primary's system is %s", r2.SystemID, r2.Role, r1.SystemID)
 	}
-	n2.await("replay of what was committed", func(r pgcluster.Report) bool {
+	n2.awaitReport("replay of what was committed", func(r pgcluster.Report) bool {
 		return r.Position.Timeline == 1 && r.Replayed >= r1.Position.LSN
 	})
 }

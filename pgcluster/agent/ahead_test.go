@@ -24,7 +24,7 @@ func TestIsAhead(t *testing.T) {
 	}
 	for _, tt := range tests {
 		if got := isAhead(tt.ordered, tt.local); got != tt.want {
-			t.Errorf("%s: ahead() = %t, want %t", tt.name, got, tt.want)
+			t.Errorf("%s: isAhead() = %t, want %t", tt.name, got, tt.want)
 		}
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// idleNodeOptions returns the options of a node that has nothing to start.
+// idleNodeOptions returns valid options for a node without a data directory.
 func idleNodeOptions(t *testing.T) Options {
 	t.Helper()
 	return Options{
@@ -41,7 +41,7 @@ func TestNew_refusesBadOptions(t *testing.T) {
 		{"setting that ends the line", func(o *Options) { o.Settings = map[string]string{"a\nb": "c"} }, "setting name"},
 		{"no PostgreSQL", func(o *Options) { o.BinDir = deep }, "cannot run PostgreSQL"},
 		{"socket path too long", func(o *Options) { o.Dir = deep }, "socket"},
-		{"broken state", func(o *Options) { o.Dir = brokenState(t) }, "agent state"},
+		{"broken state", func(o *Options) { o.Dir = writeBrokenState(t) }, "agent state"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -55,7 +55,7 @@ func TestNew_refusesBadOptions(t *testing.T) {
 	}
 }
 
-func brokenState(t *testing.T) string {
+func writeBrokenState(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "agent.json"), []byte("{"), 0o600); err != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// backsUpKey reports whether a base backup of the node would hold the adopted environment.
-func (n *node) backsUpKey() bool {
+// hasKeyInDataDir reports whether a base backup of the node would hold the adopted environment.
+func (n *node) hasKeyInDataDir() bool {
 	n.t.Helper()
 	b, err := os.ReadFile(filepath.Join(n.DataDir(), "xpd.adopted.json"))
 	if err != nil {
@@ -21,30 +21,30 @@ func (n *node) backsUpKey() bool {
 
 func TestAgent_movesAnAdoptedEnvironmentOutOfTheData(t *testing.T) {
 	t.Parallel()
-	nodes := initialized(t, 2, false)
+	nodes := startCluster(t, 2, false)
 	n1, n2 := nodes[0], nodes[1]
 	for _, n := range nodes {
-		n.end(false)
+		n.stopAgent(false)
 		const older = `{"data_dir": "/elsewhere", "settings": {"work_mem": "7MB"}, "environment": {"ARCHIVE_KEY": "secret"}}`
 		if err := os.WriteFile(filepath.Join(n.DataDir(), "xpd.adopted.json"), []byte(older), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
-	n1.start()
-	n1.await("a round of upkeep", func(r pgcluster.Report) bool { return r.DataBytes > 0 })
-	if !n1.backsUpKey() {
+	n1.startAgent()
+	n1.awaitReport("a round of upkeep", func(r pgcluster.Report) bool { return r.DataBytes > 0 })
+	if !n1.hasKeyInDataDir() {
 		t.Error("the environment left the data while n2, which is not upgraded, would look for it there")
 	}
-	n2.start()
+	n2.startAgent()
 	for _, n := range nodes {
-		n.await("data without the key", func(pgcluster.Report) bool { return !n.backsUpKey() })
+		n.awaitReport("data without the key", func(pgcluster.Report) bool { return !n.hasKeyInDataDir() })
 	}
-	n2.do(pgcluster.Order{Kind: pgcluster.OrderStop, Stamp: stamp(1, 11)})
-	n2.end(false)
-	n2.start()
-	n2.do(pgcluster.Order{Kind: pgcluster.OrderFollow, Stamp: stamp(1, 12), Upstream: "n1"})
-	n2.awaitShow("work_mem", "7MB")
-	if got := n2.archiveKey(); got != "secret" {
+	n2.runOrder(pgcluster.Order{Kind: pgcluster.OrderStop, Stamp: stamp(1, 11)})
+	n2.stopAgent(false)
+	n2.startAgent()
+	n2.runOrder(pgcluster.Order{Kind: pgcluster.OrderFollow, Stamp: stamp(1, 12), Upstream: "n1"})
+	n2.awaitSetting("work_mem", "7MB")
+	if got := n2.readArchiveKey(); got != "secret" {
 		t.Errorf("after a restart an archive_command finds the key %q", got)
 	}
 }

@@ -12,41 +12,42 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// A node that has made no data of the next generation keeps those that it has, also if its xpd ends midway.
+// After a major upgrade, a node without data of the new generation moves its old data directory to data.back. The node
+// completes the move even if xpd exits in the middle.
 func TestAgent_switchesGeneration(t *testing.T) {
 	t.Parallel()
-	n := initialized(t, 1, false)[0]
+	n := startCluster(t, 1, false)[0]
 	system := n.Report().SystemID
 	major, _ := strconv.Atoi(pgtest.Major(t))
-	pg := filepath.Join(n.o.Dir, "pg")
-	is := func(name string) bool { _, err := os.Stat(filepath.Join(pg, name, "PG_VERSION")); return err == nil }
+	pg := filepath.Join(n.opts.Dir, "pg")
+	hasDataDir := func(name string) bool { _, err := os.Stat(filepath.Join(pg, name, "PG_VERSION")); return err == nil }
 	stop := pgcluster.Order{
-		Node: n.m.ID, Kind: pgcluster.OrderStop, Stamp: stamp(5, 1), SystemID: "8",
-		Generation: pgcluster.Generation{ID: 3, Major: major, Epoch: 4, Replaces: "another", Keeper: n.m.ID, Made: true},
+		Node: n.member.ID, Kind: pgcluster.OrderStop, Stamp: stamp(5, 1), SystemID: "8",
+		Generation: pgcluster.Generation{ID: 3, Major: major, Epoch: 4, Replaces: "another", Keeper: n.member.ID, Made: true},
 	}
 	if err := n.Submit(t.Context(), stop); !errors.Is(err, pgcluster.ErrWrongSystem) {
 		t.Fatalf("an order for another cluster's upgrade: %v", err)
 	}
 	stop.Generation.Replaces = system
-	if r := n.do(stop); r.Role != pgcluster.RoleNone || r.Led != 0 || is("data") || !is("data.back") {
-		t.Fatalf("data there: %v, kept: %v; %+v", is("data"), is("data.back"), r)
+	if r := n.runOrder(stop); r.Role != pgcluster.RoleNone || r.Led != 0 || hasDataDir("data") || !hasDataDir("data.back") {
+		t.Fatalf("data there: %v, kept: %v; %+v", hasDataDir("data"), hasDataDir("data.back"), r)
 	}
 
-	// As if the power had gone before the first step.
-	n.end(false)
-	file := filepath.Join(n.o.Dir, "agent.json")
+	// Simulate a power failure before the directory was renamed.
+	n.stopAgent(false)
+	file := filepath.Join(n.opts.Dir, "agent.json")
 	saved, err := os.ReadFile(file)
 	if !bytes.Contains(saved, []byte(`"wal_level":"logical"`)) {
-		t.Error("after a start that fails the next would be without the wal_level of the way back")
+		t.Error("the saved state lacks the wal_level that a rollback needs, so a failed start would lose it")
 	}
 	saved = bytes.ReplaceAll(saved, []byte(`"changing":"in",`), nil)
 	saved = bytes.ReplaceAll(saved, []byte(`"generation":`), []byte(`"changing":"away","generation":`))
 	if err := errors.Join(err, os.WriteFile(file, saved, 0o600), os.Rename(filepath.Join(pg, "data.back"), filepath.Join(pg, "data"))); err != nil {
 		t.Fatal(err)
 	}
-	n.start()
-	n.await("look at its data", func(r pgcluster.Report) bool { return r.Down() })
-	if is("data") || !is("data.back") {
-		t.Errorf("after a start data are there: %v, kept: %v", is("data"), is("data.back"))
+	n.startAgent()
+	n.awaitReport("look at its data", func(r pgcluster.Report) bool { return r.Down() })
+	if hasDataDir("data") || !hasDataDir("data.back") {
+		t.Errorf("after a start data are there: %v, kept: %v", hasDataDir("data"), hasDataDir("data.back"))
 	}
 }

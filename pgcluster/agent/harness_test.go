@@ -19,17 +19,17 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/agent"
 )
 
-const patience = time.Minute
+const waitTimeout = time.Minute
 
-// node is one agent under test, with its orders' epoch counted by hand.
+// node is an agent under test. The test acts as the controller, and chooses the epoch of each order.
 type node struct {
 	*agent.Agent
 
-	t     *testing.T
-	o     agent.Options
-	m     pgcluster.Member
-	stop  context.CancelFunc
-	ended chan error
+	t      *testing.T
+	opts   agent.Options
+	member pgcluster.Member
+	stop   context.CancelFunc
+	ended  chan error
 }
 
 // newNodes starts n agents on loopback, without data.
@@ -38,7 +38,7 @@ func newNodes(t *testing.T, n int) []*node {
 	return newNodesWith(t, n, func(*agent.Options) {})
 }
 
-// newNodesWith is newNodes with other options.
+// newNodesWith is like newNodes, but calls change on the options of each agent.
 func newNodesWith(t *testing.T, n int, change func(*agent.Options)) []*node {
 	t.Helper()
 	bin := pgtest.AgentBinDir(t)
@@ -53,7 +53,7 @@ func newNodesWith(t *testing.T, n int, change func(*agent.Options)) []*node {
 		if err := os.Mkdir(home, 0o755); err != nil {
 			t.Fatal(err)
 		}
-		nd := &node{t: t, m: m, o: agent.Options{
+		nd := &node{t: t, member: m, opts: agent.Options{
 			Node: m.ID, Members: members, Dir: home, BinDir: bin, OSUser: pgtest.OSUser(),
 			Secrets: agent.Secrets{Admin: "adm'in:\\", Replication: "re:pl\\'", Service: "service"},
 			Settings: map[string]string{
@@ -61,19 +61,19 @@ func newNodesWith(t *testing.T, n int, change func(*agent.Options)) []*node {
 			},
 			Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
 		}}
-		change(&nd.o)
-		nd.start()
-		t.Cleanup(func() { nd.end(true) })
+		change(&nd.opts)
+		nd.startAgent()
+		t.Cleanup(func() { nd.stopAgent(true) })
 		nodes = append(nodes, nd)
 	}
 	return nodes
 }
 
-// start makes an agent and runs it, as xpd does when it starts.
-func (n *node) start() {
+// startAgent creates and runs the agent, as xpd does at startup.
+func (n *node) startAgent() {
 	n.t.Helper()
-	n.o.Registry = prometheus.NewRegistry()
-	a, err := agent.New(n.o)
+	n.opts.Registry = prometheus.NewRegistry()
+	a, err := agent.New(n.opts)
 	if err != nil {
 		n.t.Fatal(err)
 	}
@@ -82,30 +82,29 @@ func (n *node) start() {
 	go func() { n.ended <- a.Run(ctx) }()
 }
 
-// end stops the agent and leaves its PostgreSQL running; as the last thing of a
-// test, it stops that too.
-func (n *node) end(last bool) {
+// stopAgent stops the agent and leaves PostgreSQL running. If killPostgres is set, it also kills the postmaster.
+func (n *node) stopAgent(killPostgres bool) {
 	n.stop()
 	if err := <-n.ended; err != nil {
-		n.t.Errorf("%s: Run: %v", n.m.ID, err)
+		n.t.Errorf("%s: Run: %v", n.member.ID, err)
 	}
-	n.ended <- nil // a test that fails before it starts the agent again ends it twice
-	if last {
+	n.ended <- nil // The cleanup calls stopAgent again if the test fails before it restarts the agent.
+	if killPostgres {
 		n.kill9()
 	}
 }
 
 // kill9 kills the postmaster, if there is one.
 func (n *node) kill9() {
-	if pid, ok := n.postmaster(); ok {
+	if pid, ok := n.postmasterPID(); ok {
 		if p, err := os.FindProcess(pid); err == nil {
 			_ = p.Kill()
 		}
 	}
 }
 
-func (n *node) postmaster() (int, bool) {
-	b, err := os.ReadFile(filepath.Join(n.o.Dir, "pg", "data", "postmaster.pid"))
+func (n *node) postmasterPID() (int, bool) {
+	b, err := os.ReadFile(filepath.Join(n.opts.Dir, "pg", "data", "postmaster.pid"))
 	if err != nil {
 		return 0, false
 	}
@@ -113,10 +112,11 @@ func (n *node) postmaster() (int, bool) {
 	return pid, err == nil
 }
 
-// await waits for a report that ok accepts.
-func (n *node) await(what string, ok func(pgcluster.Report) bool) pgcluster.Report {
+// awaitReport waits for a report that ok accepts, and returns that report. The argument what describes the condition in
+// the failure message.
+func (n *node) awaitReport(what string, ok func(pgcluster.Report) bool) pgcluster.Report {
 	n.t.Helper()
-	ctx, cancel := context.WithTimeout(n.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(n.t.Context(), waitTimeout)
 	defer cancel()
 	r := n.Report()
 	for !ok(r) {
@@ -125,30 +125,30 @@ func (n *node) await(what string, ok func(pgcluster.Report) bool) pgcluster.Repo
 		r = n.Changed(short, r.Seq)
 		stop()
 		if ctx.Err() != nil {
-			n.t.Fatalf("%s: no %s within %v; last report %+v", n.m.ID, what, patience, r)
+			n.t.Fatalf("%s: no %s within %v; last report %+v", n.member.ID, what, waitTimeout, r)
 		}
 	}
 	return r
 }
 
-func (n *node) submit(o pgcluster.Order) {
+func (n *node) submitOrder(o pgcluster.Order) {
 	n.t.Helper()
-	o.Node = n.m.ID
+	o.Node = n.member.ID
 	if err := n.Submit(n.t.Context(), o); err != nil {
-		n.t.Fatalf("%s: Submit(%s): %v", n.m.ID, o.Kind, err)
+		n.t.Fatalf("%s: Submit(%s): %v", n.member.ID, o.Kind, err)
 	}
 }
 
-// do submits an order and waits until it is done.
-func (n *node) do(o pgcluster.Order) pgcluster.Report {
+// runOrder submits an order and waits until the order is done.
+func (n *node) runOrder(o pgcluster.Order) pgcluster.Report {
 	n.t.Helper()
-	n.submit(o)
-	return n.await(string(o.Kind)+" done", func(r pgcluster.Report) bool {
+	n.submitOrder(o)
+	return n.awaitReport(string(o.Kind)+" done", func(r pgcluster.Report) bool {
 		return r.Order.Kind == o.Kind && r.Order.Stamp == o.Stamp && r.Order.Done
 	})
 }
 
-// connect opens a connection that the test closes.
+// connect opens a connection, which is closed when the test ends.
 func (n *node) connect(user, password, database string) *pgx.Conn {
 	n.t.Helper()
 	conn, err := pgx.Connect(n.t.Context(), n.dsn(user, password, database))
@@ -161,23 +161,23 @@ func (n *node) connect(user, password, database string) *pgx.Conn {
 
 func (n *node) dsn(user, password, database string) string {
 	return fmt.Sprintf("host=%s port=%d user=%s password='%s' dbname=%s sslmode=disable",
-		n.m.Host, n.m.PGPort, user, strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(password), database)
+		n.member.Host, n.member.PGPort, user, strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(password), database)
 }
 
-// service connects as the application does.
-func (n *node) service() *pgx.Conn {
+// connectService connects to xpd's database as the service role.
+func (n *node) connectService() *pgx.Conn {
 	n.t.Helper()
-	return n.connect(agent.ServiceRole, n.o.Secrets.Service, agent.Database)
+	return n.connect(agent.ServiceRole, n.opts.Secrets.Service, agent.Database)
 }
 
-func (n *node) admin() *pgx.Conn {
+func (n *node) connectAdmin() *pgx.Conn {
 	n.t.Helper()
-	return n.connect(agent.AdminRole, n.o.Secrets.Admin, "postgres")
+	return n.connect(agent.AdminRole, n.opts.Secrets.Admin, "postgres")
 }
 
 func exec(t *testing.T, conn *pgx.Conn, sql string, args ...any) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	if _, err := conn.Exec(ctx, sql, args...); err != nil {
 		t.Fatalf("%s: %v", sql, err)
@@ -201,48 +201,49 @@ func anyOf(k int, members ...pgcluster.NodeID) pgcluster.SyncSet {
 	return pgcluster.SyncSet{Members: members, K: k}
 }
 
-// initialized makes nodes[0] the open primary of epoch 1 and the others its
-// standbys. Commits wait for one of them if sync is set.
-func initialized(t *testing.T, n int, sync bool) []*node {
+// startCluster starts n nodes and calls initCluster on them.
+func startCluster(t *testing.T, n int, sync bool) []*node {
 	t.Helper()
 	nodes := newNodes(t, n)
-	initialize(nodes, sync)
+	initCluster(nodes, sync)
 	return nodes
 }
 
-// initialize does what initialized says with nodes that are there.
-func initialize(nodes []*node, sync bool) {
+// initCluster makes nodes[0] the writable primary of epoch 1, and the other nodes its standbys. If sync is set, each
+// commit waits for one standby.
+func initCluster(nodes []*node, sync bool) {
 	first := nodes[0]
 	first.t.Helper()
-	r := first.do(pgcluster.Order{Kind: pgcluster.OrderInit, Stamp: stamp(1, 1)})
+	r := first.runOrder(pgcluster.Order{Kind: pgcluster.OrderInit, Stamp: stamp(1, 1)})
 	set := pgcluster.SyncSet{}
 	for i, nd := range nodes[1:] {
-		nd.do(pgcluster.Order{Kind: pgcluster.OrderFollow, Stamp: stamp(1, uint64(2+i)), SystemID: r.SystemID, Upstream: first.m.ID})
-		set = set.With(nd.m.ID)
+		nd.runOrder(pgcluster.Order{Kind: pgcluster.OrderFollow, Stamp: stamp(1, uint64(2+i)), SystemID: r.SystemID, Upstream: first.member.ID})
+		set = set.With(nd.member.ID)
 	}
 	if sync {
 		set.K = 1
 	}
-	first.do(pgcluster.Order{Kind: pgcluster.OrderLead, Stamp: stamp(1, 10), SystemID: r.SystemID, Sync: set, Barrier: true, Open: true})
+	first.runOrder(pgcluster.Order{Kind: pgcluster.OrderLead, Stamp: stamp(1, 10), SystemID: r.SystemID, Sync: set, Barrier: true, Open: true})
 }
 
-func (n *node) tryService() (*pgx.Conn, error) {
-	return pgx.Connect(n.t.Context(), n.dsn(agent.ServiceRole, n.o.Secrets.Service, agent.Database))
+func (n *node) tryConnectService() (*pgx.Conn, error) {
+	return pgx.Connect(n.t.Context(), n.dsn(agent.ServiceRole, n.opts.Secrets.Service, agent.Database))
 }
 
-// caughtUp accepts a report that has replayed what of has flushed by now.
+// caughtUp returns a condition that holds once a node has replayed all WAL that the given primary has flushed so far.
 func caughtUp(of *node) func(pgcluster.Report) bool {
-	target, err := pgcluster.ParseLSN(query[string](of.t, of.admin(), "SELECT pg_current_wal_flush_lsn()::text"))
+	target, err := pgcluster.ParseLSN(query[string](of.t, of.connectAdmin(), "SELECT pg_current_wal_flush_lsn()::text"))
 	if err != nil {
 		of.t.Fatal(err)
 	}
 	return func(r pgcluster.Report) bool { return r.Replayed >= target }
 }
 
-// diverge commits a row on a primary that has lost its standbys.
-func diverge(t *testing.T, n *node) {
+// commitLocally commits a row without waiting for a standby. On a primary that has lost its standbys, the WAL then
+// diverges.
+func commitLocally(t *testing.T, n *node) {
 	t.Helper()
-	admin := n.connect(agent.AdminRole, n.o.Secrets.Admin, agent.Database)
+	admin := n.connect(agent.AdminRole, n.opts.Secrets.Admin, agent.Database)
 	exec(t, admin, "SET synchronous_commit = local")
 	exec(t, admin, "SET default_transaction_read_only = off")
 	exec(t, admin, "INSERT INTO t VALUES (100)")
@@ -250,10 +251,11 @@ func diverge(t *testing.T, n *node) {
 
 func itoa(n int) string { return strconv.Itoa(n) }
 
-// waiter waits for a backend, other than the one given, that waits for a standby.
-func waiter(t *testing.T, admin *pgx.Conn, other int) int {
+// awaitSyncRepWait waits until a backend waits for synchronous replication, and returns its PID. It ignores the backend
+// with the PID other.
+func awaitSyncRepWait(t *testing.T, admin *pgx.Conn, other int) int {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	for {
 		var pid int

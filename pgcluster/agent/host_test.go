@@ -13,8 +13,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/agent"
 )
 
-// ownBinDir returns a folder with links to PostgreSQL's programs, which a test may replace.
-func ownBinDir(t *testing.T) string {
+// linkBinaries returns a new directory with symbolic links to PostgreSQL's binaries. A test may replace the links.
+func linkBinaries(t *testing.T) string {
 	t.Helper()
 	dir := pgtest.Dir(t)
 	programs, err := filepath.Glob(filepath.Join(pgtest.AgentBinDir(t), "*"))
@@ -31,40 +31,40 @@ func ownBinDir(t *testing.T) string {
 
 func TestAgent_reportsHostProblems(t *testing.T) { //nolint:tparallel // they share a server
 	t.Parallel()
-	bin := ownBinDir(t)
+	bin := linkBinaries(t)
 	nodes := newNodesWith(t, 1, func(o *agent.Options) { o.BinDir, o.Settings["max_prepared_transactions"] = bin, "1" })
-	initialize(nodes, false)
+	initCluster(nodes, false)
 	n := nodes[0]
 
 	t.Run("locales and libraries that the host lacks", func(t *testing.T) { //nolint:paralleltest // see above
-		inService := n.connect(agent.AdminRole, n.o.Secrets.Admin, agent.Database)
+		inService := n.connect(agent.AdminRole, n.opts.Secrets.Admin, agent.Database)
 		exec(t, inService, `CREATE EXTENSION citext;
 			UPDATE pg_proc SET probin = '$libdir/elsewhere' WHERE probin = '$libdir/citext';
 			CREATE COLLATION local FROM "C"; CREATE TABLE words (w text COLLATE local);
 			UPDATE pg_collation SET collcollate = 'yy_YY.UTF-8', collctype = 'yy_YY.UTF-8' WHERE collname = 'local';
 			CREATE COLLATION aged (provider = icu, locale = 'de', version = '1.0'); CREATE TABLE names (n text COLLATE aged)`)
-		exec(t, n.admin(), "CREATE DATABASE shop")
-		exec(t, n.admin(), "UPDATE pg_database SET datcollate = 'xx_XX.UTF-8' WHERE datname = 'shop'")
+		exec(t, n.connectAdmin(), "CREATE DATABASE shop")
+		exec(t, n.connectAdmin(), "UPDATE pg_database SET datcollate = 'xx_XX.UTF-8' WHERE datname = 'shop'")
 		want := []string{"library $libdir/elsewhere (database xpd)", "locale xx_XX.UTF-8 (database shop)", "locale yy_YY.UTF-8 (database xpd)"}
-		n.await(strings.Join(want, ", "), func(r pgcluster.Report) bool {
+		n.awaitReport(strings.Join(want, ", "), func(r pgcluster.Report) bool {
 			return slices.Equal(r.Lacks, want) && slices.Contains(r.Collations, "xpd (collation public.aged)")
 		})
 		exec(t, inService, "DROP TABLE words, names; DROP EXTENSION citext")
-		exec(t, n.admin(), "DROP DATABASE shop")
-		n.await("nothing lacking", func(r pgcluster.Report) bool { return len(r.Lacks)+len(r.Collations) == 0 })
+		exec(t, n.connectAdmin(), "DROP DATABASE shop")
+		n.awaitReport("nothing lacking", func(r pgcluster.Report) bool { return len(r.Lacks)+len(r.Collations) == 0 })
 	})
 
 	t.Run("who holds a lock that the service waits for", func(t *testing.T) { //nolint:paralleltest // see above
-		exec(t, n.service(), "CREATE TABLE held (v int); CREATE TABLE prepared (v int)")
-		holder := n.connect(agent.AdminRole, n.o.Secrets.Admin, agent.Database)
+		exec(t, n.connectService(), "CREATE TABLE held (v int); CREATE TABLE prepared (v int)")
+		holder := n.connect(agent.AdminRole, n.opts.Secrets.Admin, agent.Database)
 		exec(t, holder, "BEGIN; LOCK prepared; PREPARE TRANSACTION 'forgotten'")
 		exec(t, holder, "BEGIN; CREATE INDEX ON held (v)")
 		ended := make(chan error)
 		for _, sql := range []string{"INSERT INTO held VALUES (1)", "INSERT INTO held VALUES (2)", "SELECT FROM prepared"} {
-			conn := n.service()
+			conn := n.connectService()
 			go func() { _, err := conn.Exec(context.WithoutCancel(t.Context()), sql); ended <- err }()
 		}
-		n.await("both queues", func(r pgcluster.Report) bool {
+		n.awaitReport("both queues", func(r pgcluster.Report) bool {
 			behind := func(pid, waiting int, state string) bool {
 				return slices.ContainsFunc(r.Locks, func(q pgcluster.LockQueue) bool {
 					return q.PID == pid && q.Waiting == waiting && q.State == state && q.Service && q.Database == agent.Database
@@ -79,11 +79,11 @@ func TestAgent_reportsHostProblems(t *testing.T) { //nolint:tparallel // they sh
 				t.Error(err)
 			}
 		}
-		n.await("no queue", func(r pgcluster.Report) bool { return len(r.Locks) == 0 })
+		n.awaitReport("no queue", func(r pgcluster.Report) bool { return len(r.Locks) == 0 })
 	})
 
 	t.Run("another version is installed than runs", func(t *testing.T) { //nolint:paralleltest // see above
-		if r := n.await("the versions", func(r pgcluster.Report) bool { return r.Version != "" }); r.Installed != r.Version {
+		if r := n.awaitReport("the versions", func(r pgcluster.Report) bool { return r.Version != "" }); r.Installed != r.Version {
 			t.Errorf("%q runs and %q is installed, want the same", r.Version, r.Installed)
 		}
 		program := filepath.Join(bin, "postgres")
@@ -93,7 +93,7 @@ func TestAgent_reportsHostProblems(t *testing.T) { //nolint:tparallel // they sh
 		if err := os.Rename(program+".new", program); err != nil {
 			t.Fatal(err)
 		}
-		if r := n.await("the new version", pgcluster.Report.Outdated); r.Installed != "15.99 (Debian 15.99-1)" {
+		if r := n.awaitReport("the new version", pgcluster.Report.Outdated); r.Installed != "15.99 (Debian 15.99-1)" {
 			t.Errorf("installed: %q", r.Installed)
 		}
 	})

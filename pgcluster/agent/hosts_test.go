@@ -10,14 +10,15 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/agent"
 )
 
-// PostgreSQL would let a name in only if the reverse lookup agreed.
+// The agent writes the members' IP addresses to pg_hba.conf, because PostgreSQL accepts a host name only if the reverse
+// lookup matches.
 func TestAgent_letsMembersInByTheirAddresses(t *testing.T) {
 	t.Parallel()
-	answers := make(chan string, 1) // "": DNS is away
+	answers := make(chan string, 1) // "" simulates a DNS outage.
 	answers <- "192.0.2.7"
 	nodes := newNodesWith(t, 1, func(o *agent.Options) {
 		o.Members = append(o.Members, pgcluster.Member{ID: "far", Host: "far.test", Witness: true})
-		agent.LookUpBy(o, func(ctx context.Context, _, _ string) ([]netip.Addr, error) {
+		agent.SetLookup(o, func(ctx context.Context, _, _ string) ([]netip.Addr, error) {
 			select {
 			case addr := <-answers:
 				if addr != "" {
@@ -28,18 +29,18 @@ func TestAgent_letsMembersInByTheirAddresses(t *testing.T) {
 			return nil, errors.New("no answer")
 		})
 	})
-	initialize(nodes, false)
-	n, admin := nodes[0], nodes[0].admin()
-	letIn := func() string {
+	initCluster(nodes, false)
+	n, admin := nodes[0], nodes[0].connectAdmin()
+	allowedAddresses := func() string {
 		return query[string](t, admin, `SELECT string_agg(DISTINCT address, ' ') FROM pg_hba_file_rules
 			WHERE user_name <@ '{xpd_admin,xpd_replication}' AND auth_method <> 'reject' AND address <> '127.0.0.0'`)
 	}
-	for range 3 { // the first of them has been dealt with when there is room for the third
+	for range 3 { // Once the third send succeeds, the agent has processed the first failure.
 		answers <- ""
 	}
-	if got := letIn(); got != "192.0.2.7" {
-		t.Errorf("while DNS is away, pg_hba.conf lets in %s", got)
+	if got := allowedAddresses(); got != "192.0.2.7" {
+		t.Errorf("during a DNS outage, pg_hba.conf allows %s", got)
 	}
 	answers <- "::ffff:192.0.2.8"
-	n.await("rule for the new address", func(pgcluster.Report) bool { return letIn() == "192.0.2.8" })
+	n.awaitReport("rule for the new address", func(pgcluster.Report) bool { return allowedAddresses() == "192.0.2.8" })
 }

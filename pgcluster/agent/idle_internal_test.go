@@ -23,7 +23,7 @@ func TestIsIdle(t *testing.T) {
 			change(p)
 		}
 		if got := p.isIdle(); got != (change == nil) {
-			t.Errorf("resting with %q: %t", name, got)
+			t.Errorf("isIdle() with %q = %t", name, got)
 		}
 	}
 }

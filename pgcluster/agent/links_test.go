@@ -13,7 +13,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/agent"
 )
 
-// PostgreSQL's user may put a link in the place of anything in its folders.
+// PostgreSQL's OS user can replace any file in its directories with a symbolic link. An agent that runs as root must
+// not follow such a link with root's privileges.
 func TestAgent_asRootFollowsNoLinkToRootOwnedFiles(t *testing.T) {
 	t.Parallel()
 	if os.Geteuid() != 0 {
@@ -25,31 +26,31 @@ func TestAgent_asRootFollowsNoLinkToRootOwnedFiles(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	roots := filepath.Join(pgtest.Dir(t), "roots")
-	secret := filepath.Join(roots, "secret")
-	must(os.Mkdir(roots, 0o755))
+	rootOwnedDir := filepath.Join(pgtest.Dir(t), "roots")
+	secret := filepath.Join(rootOwnedDir, "secret")
+	must(os.Mkdir(rootOwnedDir, 0o755))
 	must(os.WriteFile(secret, []byte("for root alone"), 0o640))
 	n := newNodes(t, 2)[0]
-	initialize([]*node{n}, false)
-	n.do(pgcluster.Order{Kind: pgcluster.OrderStop, Stamp: stamp(2, 1)})
-	pg := filepath.Join(n.o.Dir, "pg")
+	initCluster([]*node{n}, false)
+	n.runOrder(pgcluster.Order{Kind: pgcluster.OrderStop, Stamp: stamp(2, 1)})
+	pg := filepath.Join(n.opts.Dir, "pg")
 	failed := func(r pgcluster.Report) bool { return r.Order.Error != "" || r.Order.Done }
 
-	// A former primary saves what waits for its archiver.
+	// A former primary copies the files that are not archived yet.
 	must(os.Symlink(secret, filepath.Join(pg, "data", "pg_wal", "linked")))
 	must(os.WriteFile(filepath.Join(pg, "data", "pg_wal", "archive_status", "linked.ready"), nil, 0o644))
 	must(os.Rename(filepath.Join(pg, "conf"), filepath.Join(pg, "conf.was")))
-	must(os.Symlink(roots, filepath.Join(pg, "conf")))
-	n.submit(pgcluster.Order{Kind: pgcluster.OrderFollow, Stamp: stamp(2, 2), Upstream: "n2"})
-	n.await("an attempt to follow", failed)
+	must(os.Symlink(rootOwnedDir, filepath.Join(pg, "conf")))
+	n.submitOrder(pgcluster.Order{Kind: pgcluster.OrderFollow, Stamp: stamp(2, 2), Upstream: "n2"})
+	n.awaitReport("an attempt to follow", failed)
 	// A start writes the configuration.
-	n.submit(pgcluster.Order{Kind: pgcluster.OrderLead, Stamp: stamp(3, 1)})
-	r := n.await("an attempt to lead", failed)
+	n.submitOrder(pgcluster.Order{Kind: pgcluster.OrderLead, Stamp: stamp(3, 1)})
+	r := n.awaitReport("an attempt to lead", failed)
 
 	if copied, err := os.ReadFile(filepath.Join(pg, "unarchived", "linked")); err == nil {
 		t.Errorf("PostgreSQL's user got a copy of %q", copied)
 	}
-	if files, err := os.ReadDir(roots); err != nil || len(files) != 1 {
+	if files, err := os.ReadDir(rootOwnedDir); err != nil || len(files) != 1 {
 		t.Errorf("root's folder holds %v (%v), want its one file", files, err)
 	}
 	if !strings.Contains(r.Order.Error, "permission denied") {
@@ -69,12 +70,12 @@ func TestAgent_handsOverADiskButNotThroughALink(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = syscall.Unmount(mount, syscall.MNT_DETACH) })
 	n := newNodes(t, 1)[0]
-	n.end(false)
-	n.o.DataDir = link
-	if _, err := agent.New(n.o); err == nil || !strings.Contains(err.Error(), "is a symbolic link to the root-owned mount point") {
+	n.stopAgent(false)
+	n.opts.DataDir = link
+	if _, err := agent.New(n.opts); err == nil || !strings.Contains(err.Error(), "is a symbolic link to the root-owned mount point") {
 		t.Errorf("New() with a link to root's disk = %v, want a refusal", err)
 	}
-	n.o.DataDir, n.o.StopOnExit = mount, true
-	n.start()
-	n.do(pgcluster.Order{Kind: pgcluster.OrderInit, Stamp: stamp(1, 1)})
+	n.opts.DataDir, n.opts.StopOnExit = mount, true
+	n.startAgent()
+	n.runOrder(pgcluster.Order{Kind: pgcluster.OrderInit, Stamp: stamp(1, 1)})
 }

@@ -9,8 +9,8 @@ import (
 
 func TestAgent_reportsRolesWithMD5Passwords(t *testing.T) {
 	t.Parallel()
-	n := initialized(t, 1, false)[0]
-	exec(t, n.admin(), `SET password_encryption = md5; CREATE ROLE "Old app" LOGIN PASSWORD 'a'; CREATE ROLE no_login PASSWORD 'a';
+	n := startCluster(t, 1, false)[0]
+	exec(t, n.connectAdmin(), `SET password_encryption = md5; CREATE ROLE "Old app" LOGIN PASSWORD 'a'; CREATE ROLE no_login PASSWORD 'a';
 RESET password_encryption; CREATE ROLE new_app LOGIN PASSWORD 'a'`)
-	n.await("the role with an MD5 password", func(r pgcluster.Report) bool { return slices.Equal(r.MD5Roles, []string{`"Old app"`}) })
+	n.awaitReport("the role with an MD5 password", func(r pgcluster.Report) bool { return slices.Equal(r.MD5Roles, []string{`"Old app"`}) })
 }

@@ -8,7 +8,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/agent"
 )
 
-// Names as hosts have them are those of slots, of walsenders and of the standbys that commits wait for.
+// Node names with capitals and hyphens, as in host names, work in replication slots, walsender names and
+// synchronous_standby_names.
 func TestAgent_namesWithCapitalsAndHyphens(t *testing.T) {
 	t.Parallel()
 	names := map[pgcluster.NodeID]pgcluster.NodeID{"n1": "db-1", "n2": "DB-2"}
@@ -19,14 +20,14 @@ func TestAgent_namesWithCapitalsAndHyphens(t *testing.T) {
 		}
 	})
 	for _, n := range nodes {
-		n.m.ID = n.o.Node
+		n.member.ID = n.opts.Node
 	}
-	initialize(nodes, true)
+	initCluster(nodes, true)
 	primary, standby := nodes[0], nodes[1]
-	exec(t, primary.service(), "CREATE TABLE named (n int)")
-	primary.await("a standby that counts", func(r pgcluster.Report) bool {
+	exec(t, primary.connectService(), "CREATE TABLE named (n int)")
+	primary.awaitReport("a standby that counts", func(r pgcluster.Report) bool {
 		s, ok := r.Sender("DB-2")
 		return ok && s.Streaming && s.SyncPriority > 0
 	})
-	streamWithoutSlot(t, primary, standby.m.ID)
+	streamWithoutSlot(t, primary, standby.member.ID)
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/agent"
 )
 
-// fillDisk leaves no room beside path, which takes it all.
+// fillDisk creates a file at path that uses all free space on its disk.
 func fillDisk(t *testing.T, path string) {
 	t.Helper()
 	f, err := os.Create(path)
@@ -30,29 +30,29 @@ func fillDisk(t *testing.T, path string) {
 	}
 }
 
-// TestAgent_F30_writesRefused fills the only disk of a node, which holds what its agent has to
-// write, too.
+// The node's only disk fills up. The agent's state file is on the same disk, so the agent must release its reserve file
+// to complete a stop order.
 func TestAgent_F30_writesRefused(t *testing.T) {
 	t.Parallel()
-	n := newNodesWith(t, 1, func(o *agent.Options) { smallDisk(t, o.Dir) })[0]
-	initialize([]*node{n}, false)
-	reserve, filler := filepath.Join(n.o.Dir, "pg", "reserve"), filepath.Join(n.o.Dir, "pg", "filler")
+	n := newNodesWith(t, 1, func(o *agent.Options) { mountSmallDisk(t, o.Dir) })[0]
+	initCluster([]*node{n}, false)
+	reserve, filler := filepath.Join(n.opts.Dir, "pg", "reserve"), filepath.Join(n.opts.Dir, "pg", "filler")
 	reserved := func(pgcluster.Report) bool { _, err := os.Stat(reserve); return err == nil }
-	n.await("reserve", reserved)
+	n.awaitReport("reserve", reserved)
 
 	fillDisk(t, filler)
-	r := n.await("refusal", func(r pgcluster.Report) bool { return r.WriteRefused != nil })
+	r := n.awaitReport("refusal", func(r pgcluster.Report) bool { return r.WriteRefused != nil })
 	if no := r.WriteRefused; !no.Disk || !strings.Contains(no.Error, "No space left on device") || !reserved(r) {
 		t.Errorf("refused: %+v, reserve is there: %t", no, reserved(r))
 	}
-	r = n.do(pgcluster.Order{Kind: pgcluster.OrderStop, Stamp: stamp(2, 1)})
+	r = n.runOrder(pgcluster.Order{Kind: pgcluster.OrderStop, Stamp: stamp(2, 1)})
 	if !r.PositionKnown || r.WriteRefused == nil || reserved(r) {
 		t.Errorf("once stopped: %+v, reserve is there: %t", r, reserved(r))
 	}
 	if err := os.Remove(filler); err != nil {
 		t.Fatal(err)
 	}
-	n.do(pgcluster.Order{Kind: pgcluster.OrderLead, Stamp: stamp(3, 1), Barrier: true, Open: true})
-	n.await("writes", func(r pgcluster.Report) bool { return r.WriteRefused == nil })
-	n.await("reserve", reserved)
+	n.runOrder(pgcluster.Order{Kind: pgcluster.OrderLead, Stamp: stamp(3, 1), Barrier: true, Open: true})
+	n.awaitReport("writes", func(r pgcluster.Report) bool { return r.WriteRefused == nil })
+	n.awaitReport("reserve", reserved)
 }

@@ -34,17 +34,17 @@ func TestFailureStreak(t *testing.T) {
 func TestBackoff(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		dear bool
-		most time.Duration
+		expensive bool
+		maxWait   time.Duration
 	}{"cheap": {false, longBackoff}, "dear": {true, expensiveBackoff}} {
 		var b copyBackoff
 		for range 20 {
-			_ = b.recordFailure("n1", errors.New("no"), c.dear)
+			_ = b.recordFailure("n1", errors.New("no"), c.expensive)
 		}
-		if b.wait != c.most {
-			t.Errorf("%s: waits %v in the end, want %v", name, b.wait, c.most)
+		if b.wait != c.maxWait {
+			t.Errorf("%s: waits %v in the end, want %v", name, b.wait, c.maxWait)
 		}
-		_ = b.recordFailure("n2", errors.New("no"), c.dear)
+		_ = b.recordFailure("n2", errors.New("no"), c.expensive)
 		if b.wait != firstBackoff {
 			t.Errorf("%s: waits %v for something else, want %v", name, b.wait, firstBackoff)
 		}

@@ -10,7 +10,8 @@ import (
 	"github.com/xpd-platform/xpd/internal/pgtest"
 )
 
-// What the real program says when it gets no connection is no reason for a clone.
+// The test checks the messages of the real pg_rewind. A connection error must be recognized, because it is no reason
+// for a clone.
 func TestIsRewindConnectError(t *testing.T) {
 	t.Parallel()
 	cred, err := pgtest.Credential()
@@ -18,7 +19,7 @@ func TestIsRewindConnectError(t *testing.T) {
 		t.Fatal(err)
 	}
 	for source, want := range map[string]bool{
-		"--source-server=host=no..name":     true, // is not even asked for
+		"--source-server=host=no..name":     true, // The name is invalid, so no DNS query is sent.
 		"--source-server=host=/nonexistent": true,
 		"--source-pgdata=/nonexistent":      false,
 	} {
@@ -26,7 +27,7 @@ func TestIsRewindConnectError(t *testing.T) {
 		cmd.Dir, cmd.Env, cmd.SysProcAttr = "/", []string{"LC_ALL=C"}, &syscall.SysProcAttr{Credential: cred}
 		out, _ := cmd.CombinedOutput()
 		if got := isRewindConnectError(errors.New(lastLines(string(out)))); got != want {
-			t.Errorf("untouched(%q) = %v, want %v", out, got, want)
+			t.Errorf("isRewindConnectError(%q) = %v, want %v", out, got, want)
 		}
 	}
 }

@@ -7,16 +7,16 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// A node says what it runs with: what is written and in force, what waits for a restart,
-// and what somebody has set by hand; and nothing of what is the agent's own.
+// RunningSettings lists the configured and effective values, the settings that are pending a restart, and the values
+// from ALTER SYSTEM. It omits the settings that xpd manages.
 func TestAgent_runningSettings(t *testing.T) {
 	t.Parallel()
-	n := initialized(t, 1, false)[0]
-	n.configured(1, n.o.Members, map[string]string{"work_mem": "7168kB", "max_connections": "60", "xpd.copy_logical_slots": "on"})
-	admin := n.admin()
+	n := startCluster(t, 1, false)[0]
+	n.applyConfig(1, n.opts.Members, map[string]string{"work_mem": "7168kB", "max_connections": "60", "xpd.copy_logical_slots": "on"})
+	admin := n.connectAdmin()
 	exec(t, admin, "ALTER SYSTEM SET random_page_cost = 1.5")
 	exec(t, admin, "SELECT pg_reload_conf()")
-	n.awaitShow("random_page_cost", "1.5")
+	n.awaitSetting("random_page_cost", "1.5")
 
 	all, err := n.RunningSettings(t.Context())
 	if err != nil {
@@ -45,9 +45,9 @@ func TestAgent_runningSettings(t *testing.T) {
 		t.Errorf("%+v: want 60 written, something else in force, and that it waits for a restart", s)
 	}
 	if _, listed := found["enable_seqscan"]; listed {
-		t.Error("what nobody has set is listed, too")
+		t.Error("a setting with its default value is listed")
 	}
-	n.do(pgcluster.Order{Kind: pgcluster.OrderStop, Stamp: stamp(2, 1)})
+	n.runOrder(pgcluster.Order{Kind: pgcluster.OrderStop, Stamp: stamp(2, 1)})
 	if _, err := n.RunningSettings(t.Context()); err == nil {
 		t.Error("a server that was stopped has answered")
 	}

@@ -13,9 +13,9 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/agent"
 )
 
-// hostile are settings that people may choose for their own applications. The agent's
-// questions cannot be asked under any of them, or are answered otherwise.
-func hostile() map[string]string {
+// hostileSettings returns settings that operators may choose for their applications. Each would make the agent's
+// queries fail or return different results.
+func hostileSettings() map[string]string {
 	return map[string]string{
 		"bytea_output":                        "escape",
 		"client_encoding":                     "latin1",
@@ -38,8 +38,8 @@ func hostile() map[string]string {
 	}
 }
 
-// pinned connects as the agent's own sessions do.
-func (n *node) pinned(role, password, database string, settings map[string]string) *pgx.Conn {
+// connectWithSettings connects with the given startup parameters, as the agent's own sessions do.
+func (n *node) connectWithSettings(role, password, database string, settings map[string]string) *pgx.Conn {
 	n.t.Helper()
 	c, err := pgx.ParseConfig(n.dsn(role, password, database))
 	if err != nil {
@@ -54,42 +54,42 @@ func (n *node) pinned(role, password, database string, settings map[string]strin
 	return conn
 }
 
-// Whatever sessions are given by the files, by databases and by roles, the primary changes,
-// and the old one comes back.
+// A failover and the rejoin of the old primary succeed regardless of the session defaults in the configuration files,
+// databases and roles.
 func TestAgent_hostileSettings(t *testing.T) {
 	t.Parallel()
-	nodes := initialized(t, 2, true)
+	nodes := startCluster(t, 2, true)
 	n1, n2 := nodes[0], nodes[1]
-	admin := n1.admin()
+	admin := n1.connectAdmin()
 	exec(t, admin, "CREATE ROLE other")
 	for _, role := range []string{agent.AdminRole, agent.ReplicationRole, agent.ServiceRole} {
 		exec(t, admin, "GRANT other TO "+role)
 		exec(t, admin, "ALTER ROLE "+role+" SET role = other")
 	}
 	for _, whose := range []string{"ROLE ALL", "DATABASE postgres", "DATABASE xpd", "ROLE xpd_admin", "ROLE xpd_replication", "ROLE xpd"} {
-		for _, name := range slices.Sorted(maps.Keys(hostile())) {
-			exec(t, admin, fmt.Sprintf("ALTER %s SET %s = '%s'", whose, name, hostile()[name]))
+		for _, name := range slices.Sorted(maps.Keys(hostileSettings())) {
+			exec(t, admin, fmt.Sprintf("ALTER %s SET %s = '%s'", whose, name, hostileSettings()[name]))
 		}
 	}
 	exec(t, admin, "ALTER DATABASE postgres SET default_transaction_read_only = on")
 	for _, n := range nodes {
-		if r := n.configured(2, n.o.Members, hostile()); len(r.Refused) != 0 {
-			t.Errorf("%s refuses %s: this tests less than it should", n.m.ID, strings.Join(r.Refused, "; "))
+		if r := n.applyConfig(2, n.opts.Members, hostileSettings()); len(r.Refused) != 0 {
+			t.Errorf("%s refuses %s: this tests less than it should", n.member.ID, strings.Join(r.Refused, "; "))
 		}
 	}
-	if _, err := n1.tryService(); err == nil {
+	if _, err := n1.tryConnectService(); err == nil {
 		t.Fatal("sessions take no notice of the settings: this tests nothing")
 	}
 
 	n1.kill9()
-	n1.await("crash", pgcluster.Report.Down)
-	n2.do(pgcluster.Order{Kind: pgcluster.OrderRecruit, Stamp: stamp(2, 20)})
-	n2.submit(pgcluster.Order{Kind: pgcluster.OrderLead, Stamp: stamp(2, 21), Sync: anyOf(1, "n1"), Barrier: true})
-	lineage := n2.await("promotion", func(r pgcluster.Report) bool { return r.Role == pgcluster.RolePrimary && r.Running() }).Lineage
-	n1.do(pgcluster.Order{Kind: pgcluster.OrderFollow, Stamp: stamp(2, 22), Upstream: "n2", Lineage: lineage})
-	n2.do(pgcluster.Order{Kind: pgcluster.OrderLead, Stamp: stamp(2, 23), Sync: anyOf(1, "n1"), Barrier: true, Open: true})
+	n1.awaitReport("crash", pgcluster.Report.Down)
+	n2.runOrder(pgcluster.Order{Kind: pgcluster.OrderRecruit, Stamp: stamp(2, 20)})
+	n2.submitOrder(pgcluster.Order{Kind: pgcluster.OrderLead, Stamp: stamp(2, 21), Sync: anyOf(1, "n1"), Barrier: true})
+	lineage := n2.awaitReport("promotion", func(r pgcluster.Report) bool { return r.Role == pgcluster.RolePrimary && r.Running() }).Lineage
+	n1.runOrder(pgcluster.Order{Kind: pgcluster.OrderFollow, Stamp: stamp(2, 22), Upstream: "n2", Lineage: lineage})
+	n2.runOrder(pgcluster.Order{Kind: pgcluster.OrderLead, Stamp: stamp(2, 23), Sync: anyOf(1, "n1"), Barrier: true, Open: true})
 
-	conn := n2.pinned(agent.ServiceRole, n2.o.Secrets.Service, agent.Database, pgcluster.SessionSettings("test"))
+	conn := n2.connectWithSettings(agent.ServiceRole, n2.opts.Secrets.Service, agent.Database, pgcluster.SessionSettings("test"))
 	exec(t, conn, "CREATE TABLE t (v int)")
 	for name, want := range pgcluster.SessionSettings("test") {
 		if got := query[string](t, conn, "SELECT current_setting($1)", name); got != want && want != "0" {

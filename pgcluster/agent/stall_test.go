@@ -17,21 +17,21 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/agent"
 )
 
-// TestAgent_F3_stoppedPostmaster has a postmaster that is stopped by a signal: the
-// sessions that are there go on, and nobody else gets in.
+// While the postmaster is suspended with SIGSTOP, existing sessions work but new connections hang. The agent reports
+// the stall.
 func TestAgent_F3_stoppedPostmaster(t *testing.T) {
 	t.Parallel()
-	n1 := initialized(t, 1, false)[0]
-	n1.await("no complaint", func(r pgcluster.Report) bool { return r.ConnectStalled == 0 && r.WriteStalled == 0 })
-	conn := n1.service()
-	pid, _ := n1.postmaster()
+	n1 := startCluster(t, 1, false)[0]
+	n1.awaitReport("no complaint", func(r pgcluster.Report) bool { return r.ConnectStalled == 0 && r.WriteStalled == 0 })
+	conn := n1.connectService()
+	pid, _ := n1.postmasterPID()
 	if err := syscall.Kill(pid, syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
 	defer syscall.Kill(pid, syscall.SIGCONT) //nolint:errcheck // it may have ended
 	var seq uint64
 	var since time.Duration
-	n1.await("nobody gets in, though its sessions work, without news for an age that grows", func(r pgcluster.Report) bool {
+	n1.awaitReport("nobody gets in, though its sessions work, without news for an age that grows", func(r pgcluster.Report) bool {
 		if r.Seq != seq {
 			seq, since = r.Seq, r.ConnectStalled
 		}
@@ -41,28 +41,29 @@ func TestAgent_F3_stoppedPostmaster(t *testing.T) {
 	if err := syscall.Kill(pid, syscall.SIGCONT); err != nil {
 		t.Fatal(err)
 	}
-	n1.await("somebody gets in", func(r pgcluster.Report) bool { return r.ConnectStalled == 0 })
+	n1.awaitReport("somebody gets in", func(r pgcluster.Report) bool { return r.ConnectStalled == 0 })
 }
 
-// TestAgent_F43_full has a server that refuses its agent, too: it works, for whoever is in.
+// A server without free connection slots also rejects the agent's probes. The server still serves its existing
+// sessions, so the agent must not report a stall.
 func TestAgent_F43_full(t *testing.T) {
 	t.Parallel()
 	nodes := newNodesWith(t, 1, func(o *agent.Options) {
 		o.Settings["max_connections"], o.Settings["superuser_reserved_connections"] = "20", "5"
 	})
-	initialize(nodes, false)
+	initCluster(nodes, false)
 	n := nodes[0]
-	refused := 0 // of those who are not the agent
-	n.await("a full server that is said to work after two knocks of the agent were refused", func(r pgcluster.Report) bool {
-		for { // whatever the agent has let go of, too
-			conn, err := pgx.Connect(t.Context(), n.dsn(agent.AdminRole, n.o.Secrets.Admin, "postgres"))
+	refused := 0 // rejected connections of the test, as opposed to the agent
+	n.awaitReport("a full server that is said to work after two knocks of the agent were refused", func(r pgcluster.Report) bool {
+		for { // Also take any slot that the agent has released.
+			conn, err := pgx.Connect(t.Context(), n.dsn(agent.AdminRole, n.opts.Secrets.Admin, "postgres"))
 			if err != nil {
 				refused++
 				break
 			}
 			t.Cleanup(func() { _ = conn.Close(context.Background()) })
 		}
-		log, err := os.ReadFile(filepath.Join(n.o.Dir, "pg", "log", "postgres.log"))
+		log, err := os.ReadFile(filepath.Join(n.opts.Dir, "pg", "log", "postgres.log"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -70,52 +71,51 @@ func TestAgent_F43_full(t *testing.T) {
 	})
 }
 
-// TestAgent_F31_stalledDisk has a disk that takes writes and never says that they
-// are safe, first a standby's, then the primary's.
+// fdatasync hangs, first on the standby and then on the primary. Only the affected node reports a write stall.
 func TestAgent_F31_stalledDisk(t *testing.T) {
 	t.Parallel()
-	bin, switches := slowPostgres(t), map[pgcluster.NodeID]string{}
+	bin, switches := buildStallingBinaries(t), map[pgcluster.NodeID]string{}
 	nodes := newNodesWith(t, 2, func(o *agent.Options) {
 		o.BinDir = filepath.Join(bin, string(o.Node))
 		switches[o.Node] = filepath.Join(bin, string(o.Node), "stalled")
 	})
-	initialize(nodes, true)
+	initCluster(nodes, true)
 	n1, n2 := nodes[0], nodes[1]
-	exec(t, n1.service(), "CREATE TABLE t (v int)")
+	exec(t, n1.connectService(), "CREATE TABLE t (v int)")
 
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	stall := func(n *node) func() {
-		if err := os.WriteFile(switches[n.m.ID], nil, 0o600); err != nil {
+		if err := os.WriteFile(switches[n.member.ID], nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		return func() { _ = os.Remove(switches[n.m.ID]) }
+		return func() { _ = os.Remove(switches[n.member.ID]) }
 	}
 	resume := stall(n2)
 	defer resume()
-	conn, committed := n1.service(), make(chan error, 1)
+	conn, committed := n1.connectService(), make(chan error, 1)
 	go func() {
 		_, err := conn.Exec(ctx, "INSERT INTO t VALUES (1)")
 		committed <- err
 	}()
-	waiter(t, n1.admin(), 0)
+	awaitSyncRepWait(t, n1.connectAdmin(), 0)
 	stalls := func(r pgcluster.Report) bool {
-		return r.WriteStalled >= 2*time.Second && r.Running() && r.AnsweredAgo < time.Second // the report is not held up
+		return r.WriteStalled >= 2*time.Second && r.Running() && r.AnsweredAgo < time.Second // The stall does not block the report.
 	}
-	n2.await("the standby's stall", stalls)
-	n1.await("a primary whose disk is well, though a commit waits for a standby", func(r pgcluster.Report) bool { return r.WriteStalled == 0 })
+	n2.awaitReport("the standby's stall", stalls)
+	n1.awaitReport("a primary whose disk is well, though a commit waits for a standby", func(r pgcluster.Report) bool { return r.WriteStalled == 0 })
 	resume()
-	n2.await("the standby's recovery", func(r pgcluster.Report) bool { return r.WriteStalled == 0 })
+	n2.awaitReport("the standby's recovery", func(r pgcluster.Report) bool { return r.WriteStalled == 0 })
 	if err := <-committed; err != nil {
 		t.Errorf("a commit that waited: %v", err)
 	}
 
 	resume = stall(n1)
 	defer resume()
-	n1.await("the primary's stall", stalls)
+	n1.awaitReport("the primary's stall", stalls)
 	resume()
-	n1.await("the primary's recovery", func(r pgcluster.Report) bool { return r.WriteStalled == 0 })
-	exec(t, n1.service(), "INSERT INTO t VALUES (2)")
+	n1.awaitReport("the primary's recovery", func(r pgcluster.Report) bool { return r.WriteStalled == 0 })
+	exec(t, n1.connectService(), "INSERT INTO t VALUES (2)")
 }
 
 const stallSource = `
@@ -131,10 +131,9 @@ int fdatasync(int fd)
 }
 `
 
-// slowPostgres returns a folder of folders, one for each of two nodes, with
-// PostgreSQL's programs. Their server's flushes of WAL last as long as there is a
-// file "stalled" beside them.
-func slowPostgres(t *testing.T) string {
+// buildStallingBinaries returns a directory with the subdirectories n1 and n2, each of which contains PostgreSQL's
+// binaries. A server's fdatasync calls block while its subdirectory contains a file named "stalled".
+func buildStallingBinaries(t *testing.T) string {
 	t.Helper()
 	gcc, err := osexec.LookPath("gcc")
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// TestStateFile_survivesEveryTornWrite cuts the file at every byte of its last line, as the end of the
-// power does: the agent goes on with what it had saved before, and then saves as ever.
+// The test truncates the file at every byte of its last line, as a power failure can. The agent must load the previous
+// state, and must be able to save again.
 func TestStateFile_survivesEveryTornWrite(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "agent.json")
@@ -44,7 +44,7 @@ func TestStateFile_survivesEveryTornWrite(t *testing.T) {
 		}
 		want := uint64(2)
 		if end >= len(whole)-1 {
-			want = 3 // all but the end of the line is there
+			want = 3 // At most the newline is missing.
 		}
 		g := load()
 		if got := g.get().Pledged; got != (pgcluster.Stamp{Epoch: want}) {
@@ -60,20 +60,19 @@ func TestStateFile_survivesEveryTornWrite(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := load().get().Pledged.Epoch; got != 5 {
-		t.Errorf("epoch %d from a file in the form of before, want 5", got)
+		t.Errorf("epoch %d from a file in the old format, want 5", got)
 	}
-	// Damage elsewhere is no tear: a pledge may be lost.
+	// Corruption before the last line is not a torn write. Loading must fail, because a pledge could be lost.
 	whole[second/2] = 0
 	if err := os.WriteFile(path, whole, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := loadState(path); err == nil {
-		t.Error("a damaged line in the middle was passed over")
+		t.Error("a damaged line in the middle was ignored")
 	}
 }
 
-// TestStateFile_rewritesLargeFile has so many changes that one file would grow too long, and one
-// that fails.
+// The state file is rewritten before it exceeds its size limit, and after a failed write.
 func TestStateFile_rewritesLargeFile(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "agent.json")

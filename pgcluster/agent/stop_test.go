@@ -13,49 +13,49 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/agent"
 )
 
-// Somebody changes their mind while a primary that is to stop lets transactions end: it
-// stays open, so it must take writes again.
+// A lead order cancels a stop while the primary waits for transactions to finish. The primary must accept writes again,
+// without a restart.
 func TestAgent_reopensAfterCancelledStop(t *testing.T) {
 	t.Parallel()
-	nodes := newNodesWith(t, 1, agent.WaitPatiently)
-	initialize(nodes, false)
+	nodes := newNodesWith(t, 1, agent.UseLongStopTimeouts)
+	initCluster(nodes, false)
 	n1 := nodes[0]
-	exec(t, n1.service(), "CREATE TABLE t (v int)")
-	pid, _ := n1.postmaster()
-	slow, other := n1.service(), n1.service()
+	exec(t, n1.connectService(), "CREATE TABLE t (v int)")
+	pid, _ := n1.postmasterPID()
+	slow, other := n1.connectService(), n1.connectService()
 	exec(t, slow, "BEGIN")
 	exec(t, slow, "INSERT INTO t VALUES (1)") // keeps the stop waiting
 
-	n1.submit(pgcluster.Order{Kind: pgcluster.OrderStop, Stamp: stamp(1, 20)})
-	n1.await("that nobody may begin to write", func(pgcluster.Report) bool {
+	n1.submitOrder(pgcluster.Order{Kind: pgcluster.OrderStop, Stamp: stamp(1, 20)})
+	n1.awaitReport("that nobody may begin to write", func(pgcluster.Report) bool {
 		return query[string](t, other, "SHOW default_transaction_read_only") == "on"
 	})
-	n1.do(pgcluster.Order{Kind: pgcluster.OrderLead, Stamp: stamp(1, 21), Barrier: true, Open: true})
-	exec(t, n1.service(), "INSERT INTO t VALUES (2)")
+	n1.runOrder(pgcluster.Order{Kind: pgcluster.OrderLead, Stamp: stamp(1, 21), Barrier: true, Open: true})
+	exec(t, n1.connectService(), "INSERT INTO t VALUES (2)")
 	exec(t, slow, "COMMIT")
-	if now, _ := n1.postmaster(); now != pid {
+	if now, _ := n1.postmasterPID(); now != pid {
 		t.Errorf("postmaster %d became %d", pid, now)
 	}
 }
 
-// A switchover goes on as soon as the old primary has written its last, though a standby that
-// does not answer keeps its processes from ending.
+// A switchover continues as soon as the old primary has written its last WAL record, even if an unresponsive standby
+// keeps the primary's processes from exiting.
 func TestAgent_pledgesBeforeItsProcessesHaveEnded(t *testing.T) {
 	t.Parallel()
-	nodes := initialized(t, 2, false)
+	nodes := startCluster(t, 2, false)
 	n1, n2 := nodes[0], nodes[1]
-	exec(t, n1.service(), "CREATE TABLE t AS SELECT 1 AS v")
-	postmaster, _ := n1.postmaster()
-	receiver := query[int](t, n2.admin(), "SELECT pid FROM pg_stat_wal_receiver")
+	exec(t, n1.connectService(), "CREATE TABLE t AS SELECT 1 AS v")
+	postmaster, _ := n1.postmasterPID()
+	receiver := query[int](t, n2.connectAdmin(), "SELECT pid FROM pg_stat_wal_receiver")
 	if err := syscall.Kill(receiver, syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
 	resume := func() error { return syscall.Kill(receiver, syscall.SIGCONT) }
 	defer resume() //nolint:errcheck // it may have ended
 
-	n1.submit(pgcluster.Order{Kind: pgcluster.OrderStop, Stamp: stamp(2, 20), Upstream: "n2"}) // which cannot have everything
-	r := n1.await("pledge", func(r pgcluster.Report) bool { return r.Shut() })
-	if pid, ok := n1.postmaster(); !ok || pid != postmaster || !r.Ending || r.Down() {
+	n1.submitOrder(pgcluster.Order{Kind: pgcluster.OrderStop, Stamp: stamp(2, 20), Upstream: "n2"}) // The suspended n2 cannot receive all WAL.
+	r := n1.awaitReport("pledge", func(r pgcluster.Report) bool { return r.Shut() })
+	if pid, ok := n1.postmasterPID(); !ok || pid != postmaster || !r.Ending || r.Down() {
 		t.Errorf("the report says that nothing is left of a server that has not ended: %+v", r)
 	}
 	if r.Recruited != 2 || !r.PositionKnown || r.Role != pgcluster.RolePrimary {
@@ -64,46 +64,46 @@ func TestAgent_pledgesBeforeItsProcessesHaveEnded(t *testing.T) {
 	if err := resume(); err != nil {
 		t.Fatal(err)
 	}
-	end := n1.await("end", pgcluster.Report.Down)
+	end := n1.awaitReport("end", pgcluster.Report.Down)
 	if end.Position != r.Position || end.Recruited != 2 {
 		t.Errorf("ended at %v with pledge %d, want %v and 2", end.Position, end.Recruited, r.Position)
 	}
-	n2.await("the last record", func(r pgcluster.Report) bool { return r.Position == end.Position })
+	n2.awaitReport("the last record", func(r pgcluster.Report) bool { return r.Position == end.Position })
 }
 
-// A reader of a logical slot that has not confirmed everything would keep the server from
-// its clean end.
+// A logical replication client that has not confirmed all changes would block a clean shutdown. The agent must still
+// stop the server cleanly.
 func TestAgent_stopsCleanlyUnderALogicalReader(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []pgcluster.OrderKind{pgcluster.OrderStop, pgcluster.OrderRecruit} {
 		t.Run(string(kind), func(t *testing.T) {
 			t.Parallel()
-			stopsCleanly(t, kind)
+			checkCleanStop(t, kind)
 		})
 	}
 }
 
-func stopsCleanly(t *testing.T, kind pgcluster.OrderKind) {
+func checkCleanStop(t *testing.T, kind pgcluster.OrderKind) {
 	t.Helper()
 	nodes := newNodesWith(t, 1, func(o *agent.Options) { o.Settings["wal_level"] = "logical" })
-	initialize(nodes, false)
+	initCluster(nodes, false)
 	n1 := nodes[0]
-	conn := n1.connect(agent.AdminRole, n1.o.Secrets.Admin, agent.Database)
+	conn := n1.connect(agent.AdminRole, n1.opts.Secrets.Admin, agent.Database)
 	exec(t, conn, "SELECT pg_create_logical_replication_slot('feed', 'test_decoding')")
-	exec(t, n1.service(), "CREATE TABLE t AS SELECT 1 AS v")
-	read(t, n1, "feed")
+	exec(t, n1.connectService(), "CREATE TABLE t AS SELECT 1 AS v")
+	streamWithoutConfirming(t, n1, "feed")
 
-	r := n1.do(pgcluster.Order{Kind: kind, Stamp: stamp(2, 20)})
+	r := n1.runOrder(pgcluster.Order{Kind: kind, Stamp: stamp(2, 20)})
 	if r.Process != pgcluster.ProcessStopped || !r.PositionKnown || r.Recruited != 2 {
 		t.Errorf("stopped primary reports %+v", r)
 	}
 }
 
-// read streams from a logical slot and answers that it lives, but never confirms, until
-// the server ends it. It returns once something has come.
-func read(t *testing.T, n *node, slot string) {
+// streamWithoutConfirming streams from a logical slot until the server ends the connection. It sends status updates but
+// never confirms a position. It returns after the first WAL data has arrived.
+func streamWithoutConfirming(t *testing.T, n *node, slot string) {
 	t.Helper()
-	conn, err := pgconn.Connect(t.Context(), n.dsn(agent.AdminRole, n.o.Secrets.Admin, agent.Database)+" replication=database")
+	conn, err := pgconn.Connect(t.Context(), n.dsn(agent.AdminRole, n.opts.Secrets.Admin, agent.Database)+" replication=database")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -121,7 +121,7 @@ func read(t *testing.T, n *node, slot string) {
 	}
 	go func() {
 		defer close(ended)
-		const statusUpdate = 1 + 3*8 + 8 + 1 // its positions are 0: nothing is written, flushed or applied
+		const statusUpdate = 1 + 3*8 + 8 + 1 // All positions in the message are 0, so it confirms nothing.
 		alive := append([]byte{'r'}, make([]byte, statusUpdate-1)...)
 		for first := true; ; {
 			m, err := conn.ReceiveMessage(ctx)

@@ -13,14 +13,14 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/agent"
 )
 
-// subscribe makes a PostgreSQL that takes over the table t from whoever of nodes is open.
-func subscribe(t *testing.T, nodes []*node) *pgtest.Cluster {
+// startSubscriber starts a PostgreSQL server that subscribes to the table t on whichever node is the writable primary.
+func startSubscriber(t *testing.T, nodes []*node) *pgtest.Cluster {
 	t.Helper()
 	var hosts, ports []string
 	for _, n := range nodes {
-		hosts, ports = append(hosts, n.m.Host), append(ports, itoa(n.m.PGPort))
+		hosts, ports = append(hosts, n.member.Host), append(ports, itoa(n.member.PGPort))
 	}
-	primary := nodes[0].adminOfXpd()
+	primary := nodes[0].connectAdminToXpd()
 	exec(t, primary, "CREATE TABLE t (id int PRIMARY KEY, pad text)")
 	exec(t, primary, "CREATE PUBLICATION feed FOR TABLE t")
 	exec(t, primary, "SELECT pg_create_logical_replication_slot('feed', 'pgoutput')")
@@ -28,28 +28,29 @@ func subscribe(t *testing.T, nodes []*node) *pgtest.Cluster {
 	reader.Exec(0, "CREATE TABLE t (id int PRIMARY KEY, pad text, w int)")
 	reader.Exec(0, fmt.Sprintf("CREATE SUBSCRIPTION feed CONNECTION 'host=%s port=%s user=%s password=%s dbname=%s target_session_attrs=read-write' "+
 		"PUBLICATION feed WITH (create_slot = false, copy_data = false)",
-		strings.Join(hosts, ","), strings.Join(ports, ","), agent.AdminRole, nodes[0].o.Secrets.Admin, agent.Database))
+		strings.Join(hosts, ","), strings.Join(ports, ","), agent.AdminRole, nodes[0].opts.Secrets.Admin, agent.Database))
 	return reader
 }
 
-// TestAgent_subscriptionContinues loses a primary that has sent its subscriber more than any
-// standby has: the subscriber goes on from there, and gets all that is written from then on.
+// The primary fails after it has sent its subscriber more WAL than any standby has. The subscriber continues with the
+// new primary and receives all later writes.
 func TestAgent_subscriptionContinues(t *testing.T) {
 	t.Parallel()
-	needs(t, !version(t).DecodesOnStandby)
+	skipUnlessSupported(t, !testedVersion(t).DecodesOnStandby)
 	nodes := newNodesWith(t, 3, func(o *agent.Options) {
 		o.Secrets.Admin = "admin"
 		o.Settings["wal_level"], o.Settings["xpd.copy_logical_slots"] = "logical", "on"
 	})
-	initialize(nodes, true)
+	initCluster(nodes, true)
 	n1, n2, n3 := nodes[0], nodes[1], nodes[2]
-	reader := subscribe(t, nodes)
-	n2.do(pgcluster.Order{Kind: pgcluster.OrderRestart, Stamp: stamp(1, 20), Restart: 1})
+	reader := startSubscriber(t, nodes)
+	n2.runOrder(pgcluster.Order{Kind: pgcluster.OrderRestart, Stamp: stamp(1, 20), Restart: 1})
 
-	// What is decoded wrongly shows in w: the catalogs change with every row.
+	// The column w is added and dropped around each row, so decoding with the wrong catalog snapshot gives a wrong
+	// value in w.
 	last := 0
 	write := func(n *node) {
-		conn := n.adminOfXpd()
+		conn := n.connectAdminToXpd()
 		defer conn.Close(t.Context())
 		last += 2
 		exec(t, conn, "ALTER TABLE t ADD COLUMN w int")
@@ -57,28 +58,28 @@ func TestAgent_subscriptionContinues(t *testing.T) {
 		exec(t, conn, "ALTER TABLE t DROP COLUMN w")
 		exec(t, conn, "INSERT INTO t (id) VALUES ($1)", last+1)
 	}
-	n2.await("a copy of the slot that is good", func(r pgcluster.Report) bool {
+	n2.awaitReport("a copy of the slot that is good", func(r pgcluster.Report) bool {
 		write(n1)
-		exec(t, n1.adminOfXpd(), "CHECKPOINT")
+		exec(t, n1.connectAdminToXpd(), "CHECKPOINT")
 		return slices.Equal(r.CopiedSlots, []string{"feed"})
 	})
 
-	// No standby gets what the primary commits from here on; the subscriber does.
+	// From here on, the primary's commits reach the subscriber but no standby.
 	for i, n := range nodes[1:] {
-		n.do(pgcluster.Order{Kind: pgcluster.OrderRecruit, Stamp: stamp(2, uint64(20+i))})
+		n.runOrder(pgcluster.Order{Kind: pgcluster.OrderRecruit, Stamp: stamp(2, uint64(20+i))})
 	}
-	pgtest.ExecInBackground(t, n1.adminOfXpd(), "INSERT INTO t SELECT 0, string_agg(md5(i::text), '') FROM generate_series(1, 10000) i")
+	pgtest.ExecInBackground(t, n1.connectAdminToXpd(), "INSERT INTO t SELECT 0, string_agg(md5(i::text), '') FROM generate_series(1, 10000) i")
 	reader.WaitUntil(0, "SELECT EXISTS (SELECT FROM t WHERE id = 0)")
-	n1.end(false)
+	n1.stopAgent(false)
 	n1.kill9()
-	n1.start() // it leads nobody without an order
+	n1.startAgent() // Without an order, the agent does not start PostgreSQL.
 
-	promote(t, 2, n2, n3)
+	promoteStandby(t, 2, n2, n3)
 	for range 5 {
 		write(n2)
 	}
-	// Far behind all that the subscriber may skip.
-	exec(t, n2.adminOfXpd(), "SELECT pg_logical_emit_message(false, 'test', repeat('.', 16000000))")
+	// Advance the WAL well past any position that the subscriber could skip to.
+	exec(t, n2.connectAdminToXpd(), "SELECT pg_logical_emit_message(false, 'test', repeat('.', 16000000))")
 	write(n2)
 	reader.WaitUntil(0, "SELECT EXISTS (SELECT FROM t WHERE id = $1)", last+1)
 	conn, err := pgx.Connect(t.Context(), reader.DSN(0))

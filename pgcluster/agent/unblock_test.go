@@ -10,18 +10,18 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/agent"
 )
 
-// Writes open after a failover although queries on both standbys read what the rest of their WAL
-// removes: one of them is to be promoted, and the other one has to acknowledge.
+// Queries on both standbys cause recovery conflicts that block WAL replay. A failover must terminate those queries,
+// because one standby has to be promoted and the other has to acknowledge commits.
 func TestAgent_failoverWaitsForNoQuery(t *testing.T) {
 	t.Parallel()
 	nodes := newNodesWith(t, 3, func(o *agent.Options) { o.Settings["max_standby_streaming_delay"] = "-1" })
-	initialize(nodes, false)
+	initCluster(nodes, false)
 	n1, n2, n3 := nodes[0], nodes[1], nodes[2]
-	primary := n1.admin()
+	primary := n1.connectAdmin()
 	exec(t, primary, "CREATE TABLE t AS SELECT g AS v FROM generate_series(1, 1000) g")
 	readers := map[*node]*pgx.Conn{}
-	for nd, role := range map[*node][2]string{n2: {agent.AdminRole, n2.o.Secrets.Admin}, n3: {agent.ServiceRole, n3.o.Secrets.Service}} {
-		nd.await("replay", caughtUp(n1))
+	for nd, role := range map[*node][2]string{n2: {agent.AdminRole, n2.opts.Secrets.Admin}, n3: {agent.ServiceRole, n3.opts.Secrets.Service}} {
+		nd.awaitReport("replay", caughtUp(n1))
 		readers[nd] = nd.connect(role[0], role[1], "postgres")
 		exec(t, readers[nd], "SET application_name = 'nightly'")
 		exec(t, readers[nd], "BEGIN ISOLATION LEVEL REPEATABLE READ")
@@ -30,31 +30,31 @@ func TestAgent_failoverWaitsForNoQuery(t *testing.T) {
 	exec(t, primary, "DELETE FROM t")
 	exec(t, primary, "VACUUM t")
 	for nd := range readers {
-		watcher := nd.admin()
-		nd.await("conflict", func(pgcluster.Report) bool {
+		watcher := nd.connectAdmin()
+		nd.awaitReport("conflict", func(pgcluster.Report) bool {
 			return query[bool](t, watcher, "SELECT EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'startup' AND wait_event LIKE 'RecoveryConflict%')")
 		})
 	}
 
 	n1.kill9()
-	n1.await("crash", pgcluster.Report.Down)
+	n1.awaitReport("crash", pgcluster.Report.Down)
 	for nd, reader := range readers {
-		nd.do(pgcluster.Order{Kind: pgcluster.OrderRecruit, Stamp: stamp(2, 1)})
-		exec(t, reader, "SELECT 1") // nobody has waited for it so far
+		nd.runOrder(pgcluster.Order{Kind: pgcluster.OrderRecruit, Stamp: stamp(2, 1)})
+		exec(t, reader, "SELECT 1") // The recruit order alone does not terminate the session.
 	}
-	lead := pgcluster.Order{Kind: pgcluster.OrderLead, Stamp: stamp(2, 2), Sync: anyOf(1, n3.m.ID)}
-	promoted := n2.do(lead)
-	n3.submit(pgcluster.Order{Kind: pgcluster.OrderFollow, Stamp: stamp(2, 3), Upstream: n2.m.ID, Lineage: promoted.Lineage})
+	lead := pgcluster.Order{Kind: pgcluster.OrderLead, Stamp: stamp(2, 2), Sync: anyOf(1, n3.member.ID)}
+	promoted := n2.runOrder(lead)
+	n3.submitOrder(pgcluster.Order{Kind: pgcluster.OrderFollow, Stamp: stamp(2, 3), Upstream: n2.member.ID, Lineage: promoted.Lineage})
 	lead.Stamp, lead.Barrier, lead.Open = stamp(2, 4), true, true
-	n2.do(lead)
-	if n := query[int](t, n2.admin(), "SELECT count(*)::int FROM t"); n != 0 {
+	n2.runOrder(lead)
+	if n := query[int](t, n2.connectAdmin(), "SELECT count(*)::int FROM t"); n != 0 {
 		t.Errorf("the new primary has %d rows that were deleted", n)
 	}
 	for nd, reader := range readers {
-		ended := nd.await("word of the ended session", func(r pgcluster.Report) bool { return r.Ended != nil }).Ended
+		ended := nd.awaitReport("word of the ended session", func(r pgcluster.Report) bool { return r.Ended != nil }).Ended
 		want := "session " + itoa(int(reader.PgConn().PID())) + ` of "` + reader.Config().User + `" in "postgres" (nightly)`
 		if len(ended.Sessions) != 1 || !strings.HasPrefix(ended.Sessions[0], want) {
-			t.Errorf("%s says that it ended %q, want %s alone", nd.m.ID, ended.Sessions, want)
+			t.Errorf("%s says that it ended %q, want %s alone", nd.member.ID, ended.Sessions, want)
 		}
 	}
 }

@@ -22,27 +22,27 @@ func TestAgent_repeatedLinkKeepsTheNewData(t *testing.T) {
 			return errors.New("the source has already switched to the new data")
 		}
 	})
-	initialize(nodes, true)
+	initCluster(nodes, true)
 	primary, standby := nodes[0], nodes[1]
-	primary.do(pgcluster.Order{Kind: pgcluster.OrderStop, Stamp: stamp(2, 1)})
-	end := primary.await("its final position", func(r pgcluster.Report) bool { return r.Shut() && r.PositionKnown }).Position
+	primary.runOrder(pgcluster.Order{Kind: pgcluster.OrderStop, Stamp: stamp(2, 1)})
+	end := primary.awaitReport("its final position", func(r pgcluster.Report) bool { return r.Shut() && r.PositionKnown }).Position
 	step := pgcluster.UpgradeOrder{ID: 3, Step: pgcluster.StepConvert, Source: "n3", End: end}
-	standby.do(pgcluster.Order{Kind: pgcluster.OrderUpgrade, Stamp: stamp(2, 2), Upgrade: step})
+	standby.runOrder(pgcluster.Order{Kind: pgcluster.OrderUpgrade, Stamp: stamp(2, 2), Upgrade: step})
 
 	// Leave the files of a completed link step. A real link step needs a second PostgreSQL version.
-	standby.end(false)
-	stateFile, newData := filepath.Join(standby.o.Dir, "agent.json"), filepath.Join(standby.o.Dir, "pg", "data.new")
+	standby.stopAgent(false)
+	stateFile, newData := filepath.Join(standby.opts.Dir, "agent.json"), filepath.Join(standby.opts.Dir, "pg", "data.new")
 	state, err := os.ReadFile(stateFile)
 	state = bytes.Replace(state, []byte(`"prepared":3`), []byte(`"prepared":3,"ready":3`), 1)
 	catalog := filepath.Join(newData, "catalog")
 	if err := errors.Join(err, os.WriteFile(stateFile, state, 0o600), os.Mkdir(newData, 0o777), os.WriteFile(catalog, nil, 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	standby.start()
+	standby.startAgent()
 
 	step.Step = pgcluster.StepLink
-	standby.submit(pgcluster.Order{Kind: pgcluster.OrderUpgrade, Stamp: stamp(2, 3), Upgrade: step})
-	r := standby.await("the end of the link step", func(r pgcluster.Report) bool {
+	standby.submitOrder(pgcluster.Order{Kind: pgcluster.OrderUpgrade, Stamp: stamp(2, 3), Upgrade: step})
+	r := standby.awaitReport("the end of the link step", func(r pgcluster.Report) bool {
 		return r.Order.Upgrade == step && (r.Order.Done || r.Order.Error != "")
 	})
 	if _, err := os.Stat(catalog); err != nil || r.Order.Error != "" {

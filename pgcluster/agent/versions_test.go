@@ -13,7 +13,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/agent"
 )
 
-func version(t *testing.T) pgcluster.Version {
+func testedVersion(t *testing.T) pgcluster.Version {
 	t.Helper()
 	v, err := pgcluster.ParseVersion(pgtest.Major(t))
 	if err != nil {
@@ -22,14 +22,15 @@ func version(t *testing.T) pgcluster.Version {
 	return v
 }
 
-func needs(t *testing.T, has bool) {
+// skipUnlessSupported skips the test if the PostgreSQL version under test is not one that the test applies to.
+func skipUnlessSupported(t *testing.T, has bool) {
 	t.Helper()
 	if !has {
 		t.Skipf("this test needs another PostgreSQL version: it does not apply to %s, and make test-all runs each version", pgtest.Major(t))
 	}
 }
 
-// The table of settings says of each which versions have it.
+// The table of settings states correctly which settings exist in this PostgreSQL version.
 func TestSettings_ofThisVersion(t *testing.T) {
 	t.Parallel()
 	var all []string
@@ -37,7 +38,7 @@ func TestSettings_ofThisVersion(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, s := range pgcluster.Settings() {
-		if has := slices.Contains(all, s.Name); has != version(t).Has(s) && !strings.HasPrefix(s.Name, "include") && !strings.Contains(s.Name, ".") {
+		if has := slices.Contains(all, s.Name); has != testedVersion(t).Has(s) && !strings.HasPrefix(s.Name, "include") && !strings.Contains(s.Name, ".") {
 			t.Errorf("%s: PostgreSQL %s has it: %t", s.Name, pgtest.Major(t), has)
 		}
 	}
@@ -46,116 +47,117 @@ func TestSettings_ofThisVersion(t *testing.T) {
 func TestAgent_refusesDataOfAnotherVersion(t *testing.T) {
 	t.Parallel()
 	n := newNodesWith(t, 1, func(*agent.Options) {})[0]
-	n.do(pgcluster.Order{Kind: pgcluster.OrderInit, Stamp: stamp(1, 1)})
-	n.end(true)
-	if err := os.WriteFile(filepath.Join(n.o.Dir, "pg", "data", "PG_VERSION"), []byte("16\n"), 0o600); err != nil {
+	n.runOrder(pgcluster.Order{Kind: pgcluster.OrderInit, Stamp: stamp(1, 1)})
+	n.stopAgent(true)
+	if err := os.WriteFile(filepath.Join(n.opts.Dir, "pg", "data", "PG_VERSION"), []byte("16\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := agent.New(n.o); err == nil || !strings.Contains(err.Error(), "requires PostgreSQL 16, but the binaries in") {
+	if _, err := agent.New(n.opts); err == nil || !strings.Contains(err.Error(), "requires PostgreSQL 16, but the binaries in") {
 		t.Errorf("New() = %v, want a refusal that names both versions", err)
 	}
 }
 
-func setting(t *testing.T, n *node, name string) string {
+func readSetting(t *testing.T, n *node, name string) string {
 	t.Helper()
-	conn := n.admin()
+	conn := n.connectAdmin()
 	defer conn.Close(t.Context())
 	return query[string](t, conn, "SELECT current_setting($1)", name)
 }
 
-func logical(o *agent.Options) { o.Settings["wal_level"] = "logical" }
+func enableLogicalWAL(o *agent.Options) { o.Settings["wal_level"] = "logical" }
 
-// A failover slot outlives a primary that is lost and one that hands over, and costs nothing once it is gone.
+// A failover slot survives both a failover and a switchover. After the slot is dropped, the agent turns off the
+// settings that the slot needed.
 func TestAgent_keepsFailoverSlots(t *testing.T) {
 	t.Parallel()
-	needs(t, version(t).SyncsSlots)
-	nodes := newNodesWith(t, 3, logical)
-	initialize(nodes, true)
+	skipUnlessSupported(t, testedVersion(t).SyncsSlots)
+	nodes := newNodesWith(t, 3, enableLogicalWAL)
+	initCluster(nodes, true)
 	n1, n2, n3 := nodes[0], nodes[1], nodes[2]
-	exec(t, n1.service(), "CREATE TABLE t (v int)")
-	if got := setting(t, n2, "hot_standby_feedback"); got != "off" {
+	exec(t, n1.connectService(), "CREATE TABLE t (v int)")
+	if got := readSetting(t, n2, "hot_standby_feedback"); got != "off" {
 		t.Errorf("hot_standby_feedback is %s without a slot", got)
 	}
-	exec(t, n1.adminOfXpd(), "SELECT pg_create_logical_replication_slot('feed', 'test_decoding', failover => true)")
-	awaited := func(n *node, want string) {
-		n.await("readers that wait for "+want, func(pgcluster.Report) bool { return setting(t, n, "synchronized_standby_slots") == want })
+	exec(t, n1.connectAdminToXpd(), "SELECT pg_create_logical_replication_slot('feed', 'test_decoding', failover => true)")
+	awaitStandbySlots := func(n *node, want string) {
+		n.awaitReport("readers that wait for "+want, func(pgcluster.Report) bool { return readSetting(t, n, "synchronized_standby_slots") == want })
 	}
-	awaited(n1, pgcluster.SlotName(1, "n2")+","+pgcluster.SlotName(1, "n3"))
-	keepReading(t, n1, n2)
-	keepReading(t, n1, n3)
+	awaitStandbySlots(n1, pgcluster.SlotName(1, "n2")+","+pgcluster.SlotName(1, "n3"))
+	consumeUntilSlotCopied(t, n1, n2)
+	consumeUntilSlotCopied(t, n1, n3)
 	for _, sql := range []string{"INSERT INTO t VALUES (1)", "ALTER TABLE t ADD COLUMN w text", "INSERT INTO t VALUES (2, 'two')", "VACUUM pg_attribute"} {
-		exec(t, n1.adminOfXpd(), sql)
+		exec(t, n1.connectAdminToXpd(), sql)
 	}
-	want := changes(t, n1, false)
+	want := readSlotChanges(t, n1, false)
 	for _, standby := range nodes[1:] {
-		standby.await("replay", caughtUp(n1))
+		standby.awaitReport("replay", caughtUp(n1))
 	}
-	n1.end(false)
+	n1.stopAgent(false)
 	n1.kill9()
-	r := promote(t, 2, n2, n3)
+	r := promoteStandby(t, 2, n2, n3)
 	checkNoChangeMissed(t, n2, want)
-	awaited(n2, pgcluster.SlotName(2, "n3"))
+	awaitStandbySlots(n2, pgcluster.SlotName(2, "n3"))
 
-	n1.start()
-	n1.do(pgcluster.Order{Kind: pgcluster.OrderFollow, Stamp: stamp(2, 50), Upstream: n2.m.ID, Lineage: r.Lineage})
-	n2.do(pgcluster.Order{Kind: pgcluster.OrderLead, Stamp: stamp(2, 51), Sync: anyOf(1, "n1", "n3"), SyncSeq: 1, Barrier: true, Open: true})
-	n3.end(true)
-	awaited(n2, pgcluster.SlotName(2, "n1")) // who is away holds nobody up
-	keepReading(t, n2, n1)
+	n1.startAgent()
+	n1.runOrder(pgcluster.Order{Kind: pgcluster.OrderFollow, Stamp: stamp(2, 50), Upstream: n2.member.ID, Lineage: r.Lineage})
+	n2.runOrder(pgcluster.Order{Kind: pgcluster.OrderLead, Stamp: stamp(2, 51), Sync: anyOf(1, "n1", "n3"), SyncSeq: 1, Barrier: true, Open: true})
+	n3.stopAgent(true)
+	awaitStandbySlots(n2, pgcluster.SlotName(2, "n1")) // An unreachable standby must not block the slot's consumer.
+	consumeUntilSlotCopied(t, n2, n1)
 
-	exec(t, n2.adminOfXpd(), "INSERT INTO t (v) VALUES (3)")
-	want = changes(t, n2, false)
-	n2.do(pgcluster.Order{Kind: pgcluster.OrderStop, Stamp: stamp(3, 20)})
-	promote(t, 3, n1, n2)
+	exec(t, n2.connectAdminToXpd(), "INSERT INTO t (v) VALUES (3)")
+	want = readSlotChanges(t, n2, false)
+	n2.runOrder(pgcluster.Order{Kind: pgcluster.OrderStop, Stamp: stamp(3, 20)})
+	promoteStandby(t, 3, n1, n2)
 	checkNoChangeMissed(t, n1, want)
-	keepReading(t, n1, n2) // which was not rewound, and had a slot of that name
+	consumeUntilSlotCopied(t, n1, n2) // n2 was not rewound, so it still had its own slot with this name.
 
-	exec(t, n1.adminOfXpd(), "SELECT pg_drop_replication_slot('feed')")
-	awaited(n1, "")
-	n2.await("the end of feedback", func(r pgcluster.Report) bool {
-		return !r.FailoverSlots && setting(t, n2, "hot_standby_feedback") == "off"
+	exec(t, n1.connectAdminToXpd(), "SELECT pg_drop_replication_slot('feed')")
+	awaitStandbySlots(n1, "")
+	n2.awaitReport("the end of feedback", func(r pgcluster.Report) bool {
+		return !r.FailoverSlots && readSetting(t, n2, "hot_standby_feedback") == "off"
 	})
 }
 
 func TestAgent_keepsClientLogicalSlotOnStandby(t *testing.T) {
 	t.Parallel()
-	needs(t, version(t).DecodesOnStandby)
-	nodes := newNodesWith(t, 3, logical)
-	initialize(nodes, true)
+	skipUnlessSupported(t, testedVersion(t).DecodesOnStandby)
+	nodes := newNodesWith(t, 3, enableLogicalWAL)
+	initCluster(nodes, true)
 	n1, n2, n3 := nodes[0], nodes[1], nodes[2]
-	exec(t, n1.service(), "CREATE TABLE t (v int)")
-	n2.await("replay", caughtUp(n1))
-	made, conn, primary := make(chan error, 1), n2.adminOfXpd(), n1.admin()
+	exec(t, n1.connectService(), "CREATE TABLE t (v int)")
+	n2.awaitReport("replay", caughtUp(n1))
+	made, conn, primary := make(chan error, 1), n2.connectAdminToXpd(), n1.connectAdmin()
 	go func() {
 		_, err := conn.Exec(context.WithoutCancel(t.Context()), "SELECT pg_create_logical_replication_slot('feed', 'test_decoding')")
 		made <- err
 	}()
-	n2.await("feedback", func(r pgcluster.Report) bool {
-		exec(t, primary, "SELECT pg_log_standby_snapshot()") // which the slot waits for
-		return len(made) > 0 && r.OwnSlots && setting(t, n2, "hot_standby_feedback") == "on"
+	n2.awaitReport("feedback", func(r pgcluster.Report) bool {
+		exec(t, primary, "SELECT pg_log_standby_snapshot()") // Slot creation on a standby waits for this record.
+		return len(made) > 0 && r.OwnSlots && readSetting(t, n2, "hot_standby_feedback") == "on"
 	})
 	if err := <-made; err != nil {
 		t.Fatal(err)
 	}
-	exec(t, n1.service(), "INSERT INTO t VALUES (1)")
-	n2.do(pgcluster.Order{Kind: pgcluster.OrderRestart, Stamp: stamp(1, 20), Restart: 1})
+	exec(t, n1.connectService(), "INSERT INTO t VALUES (1)")
+	n2.runOrder(pgcluster.Order{Kind: pgcluster.OrderRestart, Stamp: stamp(1, 20), Restart: 1})
 	for _, standby := range nodes[1:] {
-		standby.await("replay", caughtUp(n1))
+		standby.awaitReport("replay", caughtUp(n1))
 	}
-	n1.end(false)
+	n1.stopAgent(false)
 	n1.kill9()
-	promote(t, 2, n2, n3)
+	promoteStandby(t, 2, n2, n3)
 	checkNoChangeMissed(t, n2, []string{"BEGIN", "table public.t: INSERT: v[integer]:1", "COMMIT"})
 }
 
-// What people may set for everybody ends no session of xpd's, and keeps none from beginning.
+// A cluster-wide transaction_timeout does not end xpd's sessions, and a failing login trigger does not block them.
 func TestAgent_withstandsNewerSettings(t *testing.T) {
 	t.Parallel()
-	needs(t, version(t).Has(pgcluster.SettingNamed("transaction_timeout")))
+	skipUnlessSupported(t, testedVersion(t).Has(pgcluster.SettingNamed("transaction_timeout")))
 	nodes := newNodesWith(t, 3, func(*agent.Options) {})
-	initialize(nodes, true)
+	initCluster(nodes, true)
 	n1, n2, n3 := nodes[0], nodes[1], nodes[2]
-	conn := n1.connect(agent.AdminRole, n1.o.Secrets.Admin, "postgres")
+	conn := n1.connect(agent.AdminRole, n1.opts.Secrets.Admin, "postgres")
 	for _, sql := range []string{
 		"CREATE FUNCTION public.nobody() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'not today'; END $$",
 		"CREATE EVENT TRIGGER nobody ON login EXECUTE FUNCTION public.nobody()",
@@ -163,16 +165,16 @@ func TestAgent_withstandsNewerSettings(t *testing.T) {
 	} {
 		exec(t, conn, sql)
 	}
-	end, err := pgcluster.ParseLSN(query[string](t, conn, "SELECT pg_current_wal_lsn()::text")) // nobody else gets in any more
+	end, err := pgcluster.ParseLSN(query[string](t, conn, "SELECT pg_current_wal_lsn()::text")) // The login trigger now rejects new test sessions.
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, standby := range nodes[1:] {
-		standby.await("replay", func(r pgcluster.Report) bool { return r.Replayed >= end })
+		standby.awaitReport("replay", func(r pgcluster.Report) bool { return r.Replayed >= end })
 	}
-	n1.end(false)
+	n1.stopAgent(false)
 	n1.kill9()
-	r := promote(t, 2, n2, n3)
-	n1.start()
-	n1.do(pgcluster.Order{Kind: pgcluster.OrderFollow, Stamp: stamp(2, 50), Upstream: n2.m.ID, Lineage: r.Lineage})
+	r := promoteStandby(t, 2, n2, n3)
+	n1.startAgent()
+	n1.runOrder(pgcluster.Order{Kind: pgcluster.OrderFollow, Stamp: stamp(2, 50), Upstream: n2.member.ID, Lineage: r.Lineage})
 }

@@ -13,8 +13,8 @@ func TestWALSettings(t *testing.T) {
 	t.Parallel()
 	disk := func(use string, gb uint64) pgcluster.Disk { return pgcluster.Disk{Use: use, Total: gb << 30} }
 	for name, tt := range map[string]struct {
-		disks           []pgcluster.Disk
-		slots, most, by string
+		disks                    []pgcluster.Disk
+		slots, maxSize, keepSize string
 	}{
 		"unknown":                     {nil, "2048MB", "1024MB", "512MB"},
 		"large":                       {[]pgcluster.Disk{disk("data", 100)}, "2048MB", "1024MB", "512MB"},
@@ -23,7 +23,7 @@ func TestWALSettings(t *testing.T) {
 		"a small one for the WAL":     {[]pgcluster.Disk{disk("data", 100), disk("state", 1), disk("wal", 2)}, "936MB", "468MB", "234MB"},
 		"the state is on a small one": {[]pgcluster.Disk{disk("data", 100), disk("state", 1)}, "2048MB", "1024MB", "512MB"},
 	} {
-		want := map[string]string{"max_slot_wal_keep_size": tt.slots, "max_wal_size": tt.most, "wal_keep_size": tt.by}
+		want := map[string]string{"max_slot_wal_keep_size": tt.slots, "max_wal_size": tt.maxSize, "wal_keep_size": tt.keepSize}
 		if diff := cmp.Diff(want, walSettings(tt.disks)); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", name, diff)
 		}
@@ -40,11 +40,11 @@ func TestDiskTrend(t *testing.T) {
 		want  time.Duration
 	}{
 		{0, 1000, 0},
-		{5 * time.Minute, 500, 0}, // too early to tell
+		{5 * time.Minute, 500, 0}, // too little history for an estimate
 		{10 * time.Minute, 900, 90 * time.Minute},
 		{30 * time.Minute, 1000, 0},
 		{60 * time.Minute, 1000, 0},
-		{70 * time.Minute, 500, 40 * time.Minute}, // since half past
+		{70 * time.Minute, 500, 40 * time.Minute}, // measured from the sample at 30 minutes
 	} {
 		if got := tr.fullIn(start.Add(tt.after), tt.free); got != tt.want {
 			t.Errorf("after %s: full in %s, want %s", tt.after, got, tt.want)
