@@ -12,8 +12,9 @@ import (
 
 func atHour(h int) time.Time { return time.Date(2026, 12, 20, h, 0, 0, 0, time.UTC) }
 
-// catalogLacking returns the backups a, b and c, which end at 2, 8 and 14 o'clock. The LSN is 100 times the hour.
-func catalogLacking(missing ...pgcluster.MissingWAL) pgcluster.Catalog {
+// catalogMissing returns the backups a, b and c, which end at 2:00, 8:00 and 14:00, each with the given missing WAL.
+// The LSN is 100 times the hour.
+func catalogMissing(missing ...pgcluster.MissingWAL) pgcluster.Catalog {
 	var c pgcluster.Catalog
 	for i, h := range []int{2, 8, 14} {
 		c = append(c, pgcluster.Backup{
@@ -38,11 +39,11 @@ func TestCatalog_windowsEndAtMissingWAL(t *testing.T) {
 		since   time.Time
 		missing pgcluster.MissingWAL
 	}{
-		"complete":                {catalogLacking(none, none, none), []pgcluster.Window{{From: atHour(2)}}, atHour(2), none},
-		"between backups":         {catalogLacking(missingAt(10), missingAt(10), none), []pgcluster.Window{{From: atHour(2), To: atHour(10)}, {From: atHour(14)}}, atHour(14), missingAt(10)},
-		"after the newest backup": {catalogLacking(missingAt(16), missingAt(16), missingAt(16)), []pgcluster.Window{{From: atHour(2), To: atHour(16)}}, time.Time{}, missingAt(16)},
-		"on a later timeline":     {catalogLacking(none, none, missingAt(16)), []pgcluster.Window{{From: atHour(2), To: atHour(16)}}, time.Time{}, missingAt(16)},
-		"in the newest backup":    {catalogLacking(missingAt(13), missingAt(13), own), []pgcluster.Window{{From: atHour(2), To: atHour(13)}}, time.Time{}, missingAt(13)},
+		"complete":                {catalogMissing(none, none, none), []pgcluster.Window{{From: atHour(2)}}, atHour(2), none},
+		"between backups":         {catalogMissing(missingAt(10), missingAt(10), none), []pgcluster.Window{{From: atHour(2), To: atHour(10)}, {From: atHour(14)}}, atHour(14), missingAt(10)},
+		"after the newest backup": {catalogMissing(missingAt(16), missingAt(16), missingAt(16)), []pgcluster.Window{{From: atHour(2), To: atHour(16)}}, time.Time{}, missingAt(16)},
+		"on a later timeline":     {catalogMissing(none, none, missingAt(16)), []pgcluster.Window{{From: atHour(2), To: atHour(16)}}, time.Time{}, missingAt(16)},
+		"in the newest backup":    {catalogMissing(missingAt(13), missingAt(13), own), []pgcluster.Window{{From: atHour(2), To: atHour(13)}}, time.Time{}, missingAt(13)},
 		"no backup":               {},
 	} {
 		if diff := cmp.Diff(tt.want, tt.catalog.Windows(nil)); diff != "" {
@@ -57,7 +58,7 @@ func TestCatalog_windowsEndAtMissingWAL(t *testing.T) {
 
 func TestCatalog_refusesTargetsBehindMissingWAL(t *testing.T) {
 	t.Parallel()
-	c := catalogLacking(pgcluster.MissingWAL{File: "wal-01", From: 100}, missingAt(13), pgcluster.MissingWAL{File: "wal-13", From: 1300})
+	c := catalogMissing(pgcluster.MissingWAL{File: "wal-01", From: 100}, missingAt(13), pgcluster.MissingWAL{File: "wal-13", From: 1300})
 	for target, want := range map[pgcluster.RestoreTarget]string{
 		{At: atHour(3)}:  "cannot restore backup a: the repository is missing WAL file wal-01",
 		{At: atHour(13)}: "b",
@@ -77,8 +78,8 @@ func TestCatalog_offersLatestAtAGap(t *testing.T) {
 	t.Parallel()
 	var none pgcluster.MissingWAL
 	target := pgcluster.RestoreTarget{At: atHour(18)}
-	_, missing := catalogLacking(none, none, missingAt(16)).For(target, nil, nil)
-	_, discarded := catalogLacking(none, none, none).For(target, nil, []pgcluster.Gap{{From: atHour(16), To: atHour(17)}})
+	_, missing := catalogMissing(none, none, missingAt(16)).For(target, nil, nil)
+	_, discarded := catalogMissing(none, none, none).For(target, nil, []pgcluster.Gap{{From: atHour(16), To: atHour(17)}})
 	for _, err := range []error{missing, discarded} {
 		if err == nil || !strings.Contains(err.Error(), "--latest") {
 			t.Errorf("For() = %v, want an error that offers --latest", err)

@@ -44,8 +44,8 @@ func TestParseMoment(t *testing.T) {
 	for text, want := range map[string]string{
 		"2026-12-20 14:05Z":             "2026-12-20 14:05:00Z",
 		"2026-12-20T15:05:30+01:00":     "2026-12-20 14:05:30Z",
-		"2026-12-20 15:05:30.123456+01": "2026-12-20 14:05:30.123456Z", // psql's
-		"2026-12-20 14:05:30.123 UTC":   "2026-12-20 14:05:30.123Z",    // PostgreSQL's log
+		"2026-12-20 15:05:30.123456+01": "2026-12-20 14:05:30.123456Z", // the format of psql
+		"2026-12-20 14:05:30.123 UTC":   "2026-12-20 14:05:30.123Z",    // the format of PostgreSQL's log
 		"2026-12-20 09:05:30 -0500":     "2026-12-20 14:05:30Z",
 		"2026-12-20 14:05":              "needs a time zone: write '2026-12-20 14:05+01:00'",
 		"2026-12-20 14:05:30 CET":       "expected a time",
@@ -67,7 +67,7 @@ func TestCatalog(t *testing.T) {
 	backup := func(name string, h int, timeline pgcluster.Timeline, end pgcluster.LSN) pgcluster.Backup {
 		return pgcluster.Backup{Name: name, Began: hour(h - 1), Ended: hour(h), End: pgcluster.Position{Timeline: timeline, LSN: end}}
 	}
-	// At 8 the cluster was restored to 3; from 12 to 14 WAL was dropped.
+	// At 8:00, the cluster was restored to 3:00. From 12:00 to 14:00, WAL was discarded.
 	c := pgcluster.Catalog{backup("a", 2, 1, 100), backup("b", 5, 1, 300), backup("c", 11, 2, 250), backup("d", 16, 2, 900)}
 	lineages := map[pgcluster.Timeline]pgcluster.Lineage{0: {{Parent: 1, At: 200, Child: 2}}}
 	abandoned, gaps := []pgcluster.Abandoned{{At: hour(8), Timeline: 1}}, []pgcluster.Gap{{From: hour(12), To: hour(14)}}
@@ -90,7 +90,7 @@ func TestBackupPlan(t *testing.T) {
 	t.Parallel()
 	p, wednesday := pgcluster.UsualBackupPlan(), time.Date(2026, 12, 23, 13, 59, 0, 0, time.UTC)
 	if full, other := p.LastTurn(p.FullEvery, wednesday), p.LastTurn(p.Every, wednesday); pgcluster.Moment(full) != "2026-12-20 02:00:00Z" || pgcluster.Moment(other) != "2026-12-23 08:00:00Z" {
-		t.Errorf("the last turns were at %s and %s", full, other)
+		t.Errorf("the last scheduled times are %s and %s", full, other)
 	}
 	const gb = 1 << 30
 	for _, tt := range []struct{ free, waiting, want uint64 }{{90 * gb, 0, 20 * gb}, {10 * gb, 0, 5 * gb}, {6 * gb, 4 * gb, 5 * gb}, {0, 0, 128 << 20}} {
@@ -113,7 +113,7 @@ func TestMember_delay(t *testing.T) {
 	}
 	for _, tag := range []string{"nosync=false", "nofailover=false", "witness", "delay", "delay=-1s", "delay=1", "delay=999h"} {
 		if _, err := m.WithTags(tag); err == nil {
-			t.Errorf("%s is taken", tag)
+			t.Errorf("the tag %s was accepted", tag)
 		}
 	}
 	if m, _ = m.WithTags("delay=0"); m.String() != "n4=h:8300:8400:5432" {

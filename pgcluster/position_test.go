@@ -43,7 +43,7 @@ func TestLSN_JSON(t *testing.T) {
 
 func TestLineage(t *testing.T) {
 	t.Parallel()
-	// Timeline 1 was left at 100 for 2, which was left at 200 for 5.
+	// Timeline 2 forks from timeline 1 at LSN 100, and timeline 5 forks from timeline 2 at LSN 200.
 	l := pgcluster.Lineage{{Parent: 1, At: 100, Child: 2}, {Parent: 2, At: 200, Child: 5}}
 	tests := []struct {
 		name string
@@ -67,7 +67,7 @@ func TestLineage(t *testing.T) {
 		t.Errorf("Current() = %d, want 5", got)
 	}
 	if !l.Has(1) || !l.Has(2) || !l.Has(5) || l.Has(3) {
-		t.Error("Has() does not tell the timelines of the chain from others")
+		t.Error("Has() does not match exactly the timelines of the lineage")
 	}
 	var first pgcluster.Lineage
 	if got := first.Current(); got != 1 || !first.Has(1) || !first.Holds(pgcluster.Position{Timeline: 1, LSN: 7}) {

@@ -60,7 +60,7 @@ func TestOwnedSetting(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"fsync", "synchronous_standby_names", "include", "primary_slot_name"} {
 		if !pgcluster.OwnedSetting(name) {
-			t.Errorf("%s may be set by anybody", name)
+			t.Errorf("%s is not managed by xpd", name)
 		}
 	}
 	if pgcluster.OwnedSetting("work_mem") {
@@ -71,7 +71,7 @@ func TestOwnedSetting(t *testing.T) {
 	}
 }
 
-// TestSettings checks the table against itself: what it says by default is what it allows.
+// The table of settings is sorted and consistent: every default is within its setting's own limits.
 func TestSettings(t *testing.T) {
 	t.Parallel()
 	all := pgcluster.Settings()
@@ -87,7 +87,7 @@ func TestSettings(t *testing.T) {
 		}
 		value := s.Default
 		if s.Receiver != nil {
-			value = *s.Receiver // which counts for the cluster's own sessions
+			value = *s.Receiver // This value applies to the cluster's own replication connections.
 		}
 		if why := pgcluster.OutOfBounds(s.Name, value); why != "" {
 			t.Errorf("%s: %q by default: %s", s.Name, value, why)
@@ -99,7 +99,7 @@ func TestSettings(t *testing.T) {
 			t.Errorf("%s: %q by default, and one of %q", s.Name, s.Default, s.OneOf)
 		}
 		if s.StandbyNeeds != "" && s.Default == "" && s.BuiltIn == "" {
-			t.Errorf("%s: not known what a standby has that nobody gave more", s.Name)
+			t.Errorf("%s: a standby depends on this setting, but its default is unknown", s.Name)
 		}
 	}
 }

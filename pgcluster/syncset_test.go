@@ -46,8 +46,9 @@ func TestParseSyncSet(t *testing.T) {
 	}
 }
 
-// Any quorum of recruits shares a member with any K that acknowledged, and leaves
-// fewer than K to acknowledge more: for every size, every K and every choice.
+// Every quorum of recruited standbys overlaps every set of K standbys that acknowledged a commit. The quorum also
+// leaves fewer than K standbys that could acknowledge further commits. The test checks all subsets of up to seven
+// members.
 func TestSyncSet_quorumIntersects(t *testing.T) {
 	t.Parallel()
 	for n := 1; n <= 7; n++ {
@@ -56,13 +57,13 @@ func TestSyncSet_quorumIntersects(t *testing.T) {
 			q := s.Quorum()
 			for acked := range 1 << n {
 				for recruited := range 1 << n {
-					if bits(acked) != k || bits(recruited) != q {
+					if countBits(acked) != k || countBits(recruited) != q {
 						continue
 					}
 					if acked&recruited == 0 {
-						t.Fatalf("n=%d k=%d: %b acknowledged and %b recruited share nobody", n, k, acked, recruited)
+						t.Fatalf("n=%d k=%d: %b acknowledged and %b recruited do not overlap", n, k, acked, recruited)
 					}
-					if left := n - bits(recruited); left >= k {
+					if left := n - countBits(recruited); left >= k {
 						t.Fatalf("n=%d k=%d: %d members are left to acknowledge", n, k, left)
 					}
 				}
@@ -71,7 +72,7 @@ func TestSyncSet_quorumIntersects(t *testing.T) {
 	}
 }
 
-func bits(x int) int {
+func countBits(x int) int {
 	n := 0
 	for ; x != 0; x &= x - 1 {
 		n++

@@ -14,7 +14,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// The test of a restore notices a row that is missing or another, and nothing of before its day.
+// The restore test detects a missing or changed row, and ignores rows that are older than one day.
 func TestSummarizeTables(t *testing.T) {
 	t.Parallel()
 	conn, err := pgtest.New(t).Acquire(t.Context())
@@ -23,7 +23,7 @@ func TestSummarizeTables(t *testing.T) {
 	}
 	defer conn.Release()
 	tables, since := []Table{{"event", "at"}}, time.Now().Add(-24*time.Hour)
-	after := func(sql string) []tableSummary {
+	execAndSummarize := func(sql string) []tableSummary {
 		t.Helper()
 		if _, err := conn.Exec(t.Context(), sql); err != nil {
 			t.Fatal(err)
@@ -34,12 +34,12 @@ func TestSummarizeTables(t *testing.T) {
 		}
 		return got
 	}
-	want := after("CREATE TABLE event AS SELECT i, now() - i * interval '10 hours' AS at FROM generate_series(1, 3) i")
-	if found, err := compareSummaries(tables, after("DELETE FROM event WHERE i = 3"), want); found != "2 events" {
+	want := execAndSummarize("CREATE TABLE event AS SELECT i, now() - i * interval '10 hours' AS at FROM generate_series(1, 3) i")
+	if found, err := compareSummaries(tables, execAndSummarize("DELETE FROM event WHERE i = 3"), want); found != "2 events" {
 		t.Errorf("without an old row: %q, %v", found, err)
 	}
 	for _, sql := range []string{"UPDATE event SET i = 7 WHERE i = 1", "DELETE FROM event WHERE i = 7"} {
-		if _, err := compareSummaries(tables, after(sql), want); err == nil {
+		if _, err := compareSummaries(tables, execAndSummarize(sql), want); err == nil {
 			t.Errorf("%s is not noticed", sql)
 		}
 	}
@@ -79,7 +79,7 @@ func TestRecoveryBundle(t *testing.T) {
 	}
 	kit, sum := pack("one")
 	if _, other := pack("another"); other == sum {
-		t.Error("another passphrase asks for no new kit")
+		t.Error("a different passphrase does not change the bundle's checksum")
 	}
 	path := filepath.Join(t.TempDir(), "kit")
 	for _, content := range [][]byte{nil, kit[:600], []byte("Salted__"), kit} {

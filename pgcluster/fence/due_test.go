@@ -11,10 +11,10 @@ func TestBeat_Due(t *testing.T) {
 	t.Parallel()
 	const s = time.Second
 	tests := []struct {
-		name              string
-		beat              fence.Beat
-		now, heard, awake time.Duration
-		want              bool
+		name                        string
+		beat                        fence.Beat
+		now, lastBeatAt, awakeSince time.Duration
+		want                        bool
 	}{
 		{"the lease lasts", fence.Beat{Fenced: true, Until: 13 * s}, 12999 * time.Millisecond, 10 * s, 0, false},
 		{"the lease is over, and xpd silent", fence.Beat{Fenced: true, Until: 13 * s}, 13 * s, 10 * s, 0, true},
@@ -28,8 +28,8 @@ func TestBeat_Due(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			if got := tt.beat.Due(tt.now, tt.heard, tt.awake); got != tt.want {
-				t.Errorf("Due(%v, %v, %v) of %+v = %t, want %t", tt.now, tt.heard, tt.awake, tt.beat, got, tt.want)
+			if got := tt.beat.Due(tt.now, tt.lastBeatAt, tt.awakeSince); got != tt.want {
+				t.Errorf("Due(%v, %v, %v) of %+v = %t, want %t", tt.now, tt.lastBeatAt, tt.awakeSince, tt.beat, got, tt.want)
 			}
 		})
 	}

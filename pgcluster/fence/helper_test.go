@@ -23,21 +23,21 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/fence"
 )
 
-const patience = 30 * time.Second
+const waitTimeout = 30 * time.Second
 
-// helperVariable makes this test program a helper, as xpd is one when it is called
-// with fence: its value is the file of the process id and the watchdog.
+// helperVariable is the environment variable that makes the test binary run as the fence helper, like xpd fence. Its
+// value is the path of the PID file and the path of the watchdog device, separated by a comma.
 const helperVariable = "XPD_FENCE_TEST_HELPER"
 
 func TestMain(m *testing.M) {
 	if value := os.Getenv(helperVariable); value != "" {
-		help(value)
+		runHelper(value)
 		return
 	}
 	m.Run()
 }
 
-func help(value string) {
+func runHelper(value string) {
 	pidFile, watchdog, _ := strings.Cut(value, ",")
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
@@ -50,16 +50,16 @@ func help(value string) {
 	}
 }
 
-// helper is a helper process, with the pipe to it.
+// helper is a running fence helper process, with the pipe for its heartbeats.
 type helper struct {
 	t     *testing.T
 	pid   int
 	beats *os.File
 	ended chan error
-	log   *bytes.Buffer // to be read after ended
+	log   *bytes.Buffer // safe to read only after the process has exited
 }
 
-// startHelper starts one that ends with the test.
+// startHelper starts a helper process, which is killed when the test ends.
 func startHelper(t *testing.T, pidFile, watchdog string) *helper {
 	t.Helper()
 	theirs, ours, err := os.Pipe()
@@ -92,28 +92,28 @@ func startHelper(t *testing.T, pidFile, watchdog string) *helper {
 	return h
 }
 
-func (h *helper) say(b fence.Beat) {
+func (h *helper) sendBeat(b fence.Beat) {
 	h.t.Helper()
 	if err := json.NewEncoder(h.beats).Encode(b); err != nil {
 		h.t.Fatal(err)
 	}
 }
 
-// await returns once the helper has ended, well.
-func (h *helper) await() {
+// awaitExit waits until the helper exits, and fails the test unless the exit is successful.
+func (h *helper) awaitExit() {
 	h.t.Helper()
 	select {
 	case err := <-h.ended:
 		if err != nil {
 			h.t.Fatalf("the helper ended: %v", err)
 		}
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		h.t.Fatal("the helper does not end")
 	}
 }
 
-// postgres is a real server in its data directory.
-func postgres(t *testing.T) (c *pgtest.Cluster, data string) {
+// startPostgres starts a real server and returns the server and its data directory.
+func startPostgres(t *testing.T) (c *pgtest.Cluster, data string) {
 	t.Helper()
 	c = pgtest.NewCluster(t, 1)
 	conn, err := pgx.Connect(t.Context(), c.DSN(0))
@@ -130,10 +130,10 @@ func postgres(t *testing.T) (c *pgtest.Cluster, data string) {
 	return c, data
 }
 
-// eventually waits for what no event announces.
+// eventually polls ok until it returns true, and fails the test after waitTimeout.
 func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
@@ -146,8 +146,8 @@ func eventually(t *testing.T, what string, ok func() bool) {
 	}
 }
 
-// serves reports whether PostgreSQL lets somebody in.
-func serves(ctx context.Context, c *pgtest.Cluster) bool {
+// acceptsConnections reports whether a connection to PostgreSQL succeeds.
+func acceptsConnections(ctx context.Context, c *pgtest.Cluster) bool {
 	conn, err := pgx.Connect(ctx, c.DSN(0))
 	if err != nil {
 		return false
@@ -155,7 +155,7 @@ func serves(ctx context.Context, c *pgtest.Cluster) bool {
 	return conn.Close(ctx) == nil
 }
 
-func postmasterOf(t *testing.T, data string) int {
+func readPostmasterPID(t *testing.T, data string) int {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(data, "postmaster.pid"))
 	if err != nil {
@@ -169,10 +169,10 @@ func postmasterOf(t *testing.T, data string) int {
 	return pid
 }
 
-// An xpd that dies: PostgreSQL lives while the lease does, and not much longer.
+// If xpd dies, PostgreSQL keeps running until the node lease expires. The helper then shuts PostgreSQL down cleanly.
 func TestRun_closesPostgresAfterTheLease(t *testing.T) {
 	t.Parallel()
-	c, data := postgres(t)
+	c, data := startPostgres(t)
 	watchdog := filepath.Join(t.TempDir(), "watchdog")
 	if err := os.WriteFile(watchdog, nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -180,15 +180,15 @@ func TestRun_closesPostgresAfterTheLease(t *testing.T) {
 	h := startHelper(t, filepath.Join(t.TempDir(), "fence.pid"), watchdog)
 	const left = 2 * time.Second
 	until := lease.Boottime() + left
-	h.say(fence.Beat{Until: until, Primary: true, Fenced: true, Data: data})
+	h.sendBeat(fence.Beat{Until: until, Primary: true, Fenced: true, Data: data})
 	if err := h.beats.Close(); err != nil {
 		t.Fatal(err)
 	}
-	h.await() // it has nothing left to guard
+	h.awaitExit() // The helper exits once PostgreSQL has stopped.
 	if now := lease.Boottime(); now < until {
-		t.Errorf("PostgreSQL was closed %v before the lease ended", until-now)
+		t.Errorf("PostgreSQL was stopped %v before the lease ended", until-now)
 	}
-	if serves(t.Context(), c) {
+	if acceptsConnections(t.Context(), c) {
 		t.Error("PostgreSQL lives on")
 	}
 	if _, err := os.Stat(filepath.Join(data, "postmaster.pid")); err == nil {
@@ -201,15 +201,15 @@ func TestRun_closesPostgresAfterTheLease(t *testing.T) {
 	c.Start(0)
 }
 
-// One that hangs keeps the pipe open and says nothing; its postmaster hangs, too.
+// A hung xpd keeps the pipe open but sends no heartbeats. The postmaster hangs too, so the helper must kill PostgreSQL.
 func TestRun_killsAPostgresThatHangs(t *testing.T) {
 	t.Parallel()
-	c, data := postgres(t)
+	c, data := startPostgres(t)
 	h := startHelper(t, filepath.Join(t.TempDir(), "fence.pid"), "")
-	if err := syscall.Kill(postmasterOf(t, data), syscall.SIGSTOP); err != nil {
+	if err := syscall.Kill(readPostmasterPID(t, data), syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	h.say(fence.Beat{Until: lease.Boottime(), Primary: true, Fenced: true, Data: data})
+	h.sendBeat(fence.Beat{Until: lease.Boottime(), Primary: true, Fenced: true, Data: data})
 	eventually(t, "no process of PostgreSQL is left", func() bool {
 		entries, err := filepath.Glob("/proc/[0-9]*/cwd")
 		for _, e := range entries {
@@ -221,19 +221,19 @@ func TestRun_killsAPostgresThatHangs(t *testing.T) {
 	})
 	select {
 	case err := <-h.ended:
-		t.Errorf("the helper ended though its xpd may speak again: %v", err)
+		t.Errorf("the helper ended although xpd may resume its heartbeats: %v", err)
 	default:
 	}
-	c.Stop(0)                     // buries the postmaster
-	h.say(fence.Beat{Data: data}) // before it would close the next one, too
+	c.Stop(0)                          // This reaps the killed postmaster.
+	h.sendBeat(fence.Beat{Data: data}) // Lift the fence, so that the helper does not stop the next server.
 	if err := h.beats.Close(); err != nil {
 		t.Fatal(err)
 	}
-	h.await()
+	h.awaitExit()
 	c.Start(0)
 }
 
-// An xpd that wants no fence ends the helper of the one before.
+// An xpd that runs without a fence terminates the helper of the previous xpd.
 func TestRetire(t *testing.T) {
 	t.Parallel()
 	pidFile := filepath.Join(t.TempDir(), "fence.pid")
@@ -241,7 +241,7 @@ func TestRetire(t *testing.T) {
 		t.Errorf("Retire() without a helper = %v", err)
 	}
 	h := startHelper(t, pidFile, "")
-	h.say(fence.Beat{Primary: true, Fenced: true})
+	h.sendBeat(fence.Beat{Primary: true, Fenced: true})
 	eventually(t, "the helper holds its file", func() bool {
 		text, err := os.ReadFile(pidFile)
 		return err == nil && strings.TrimSpace(string(text)) == strconv.Itoa(h.pid)
@@ -249,47 +249,47 @@ func TestRetire(t *testing.T) {
 	if err := fence.Retire(t.Context(), pidFile); err != nil {
 		t.Errorf("Retire() = %v", err)
 	}
-	h.await()
+	h.awaitExit()
 }
 
-// The quorum needs no help: nothing is closed. That an xpd that speaks is in charge is
-// for TestBeat_Due: a test that is not scheduled for a second would seem to hang.
+// If the synchronous quorum protects the primary, the helper does not stop PostgreSQL. TestBeat_Due covers an xpd that
+// keeps sending heartbeats, because here a scheduling delay of one second would look like a hang.
 func TestRun_leavesPostgresAlone(t *testing.T) {
 	t.Parallel()
-	c, data := postgres(t)
+	c, data := startPostgres(t)
 	h := startHelper(t, filepath.Join(t.TempDir(), "fence.pid"), "")
-	speaking := time.NewTicker(fence.Every)
-	defer speaking.Stop()
-	h.say(fence.Beat{Until: lease.Boottime() + time.Hour, Primary: true, Fenced: true, Data: data})
-	h.say(fence.Beat{Until: lease.Boottime(), Primary: true, Data: data}) // not fenced any more
+	ticker := time.NewTicker(fence.Every)
+	defer ticker.Stop()
+	h.sendBeat(fence.Beat{Until: lease.Boottime() + time.Hour, Primary: true, Fenced: true, Data: data})
+	h.sendBeat(fence.Beat{Until: lease.Boottime(), Primary: true, Data: data}) // not fenced any more
 	if err := h.beats.Close(); err != nil {
 		t.Fatal(err)
 	}
 	for range 8 {
-		<-speaking.C
+		<-ticker.C
 	}
-	if !serves(t.Context(), c) {
-		t.Fatal("PostgreSQL was closed")
+	if !acceptsConnections(t.Context(), c) {
+		t.Fatal("PostgreSQL was stopped")
 	}
 	select {
 	case err := <-h.ended:
-		t.Fatalf("the helper left PostgreSQL alone: %v", err)
+		t.Fatalf("the helper exited while PostgreSQL runs: %v", err)
 	default:
 	}
 	c.Stop(0)
-	h.await()
+	h.awaitExit()
 	c.Start(0)
 }
 
-// A new xpd replaces the helper that it finds. Neither closes anything.
+// A new xpd replaces the running helper. Neither the old nor the new helper stops PostgreSQL.
 func TestSupervisor_replacesTheHelper(t *testing.T) {
 	t.Parallel()
-	c, data := postgres(t)
+	c, data := startPostgres(t)
 	dir := t.TempDir()
 	pidFile := filepath.Join(dir, "fence.pid")
 	former := startHelper(t, pidFile, "")
-	former.say(fence.Beat{Until: lease.Boottime() + time.Hour, Primary: true, Fenced: true, Data: data})
-	eventually(t, "the helper holds its file", func() bool { return pidIn(pidFile) == former.pid })
+	former.sendBeat(fence.Beat{Until: lease.Boottime() + time.Hour, Primary: true, Fenced: true, Data: data})
+	eventually(t, "the helper holds its file", func() bool { return readLivePID(pidFile) == former.pid })
 
 	log := filepath.Join(dir, "fence.log")
 	s := fence.Supervisor{
@@ -303,34 +303,34 @@ func TestSupervisor_replacesTheHelper(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.Command[2] = exe // of env, which then is another program
+	s.Command[2] = exe // Inside env, /proc/self/exe would refer to env itself.
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- s.Run(ctx) }()
-	former.await()
-	eventually(t, "another holds the file", func() bool { pid := pidIn(pidFile); return pid > 0 && pid != former.pid })
+	former.awaitExit()
+	eventually(t, "another holds the file", func() bool { pid := readLivePID(pidFile); return pid > 0 && pid != former.pid })
 
-	// It is started again if it dies.
-	second := pidIn(pidFile)
+	// The supervisor restarts a helper that dies.
+	second := readLivePID(pidFile)
 	if err := syscall.Kill(second, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "a third holds the file", func() bool { pid := pidIn(pidFile); return pid > 0 && pid != second })
-	if !serves(t.Context(), c) {
-		t.Error("PostgreSQL was closed by a helper that was replaced")
+	eventually(t, "a third holds the file", func() bool { pid := readLivePID(pidFile); return pid > 0 && pid != second })
+	if !acceptsConnections(t.Context(), c) {
+		t.Error("PostgreSQL was stopped by a helper that was replaced")
 	}
 
-	// It outlives its xpd while there is a PostgreSQL.
+	// The helper outlives xpd for as long as PostgreSQL runs.
 	cancel()
 	if err := <-done; err != nil {
 		t.Errorf("Run() = %v", err)
 	}
-	third := pidIn(pidFile)
+	third := readLivePID(pidFile)
 	if err := syscall.Kill(third, 0); err != nil {
 		t.Errorf("the helper ended with its xpd: %v", err)
 	}
 	c.Stop(0)
-	eventually(t, "the helper is gone", func() bool { return !alive(third) })
+	eventually(t, "the helper is gone", func() bool { return !isAlive(third) })
 	c.Start(0)
 	if t.Failed() {
 		text, _ := os.ReadFile(log)
@@ -338,20 +338,20 @@ func TestSupervisor_replacesTheHelper(t *testing.T) {
 	}
 }
 
-func pidIn(path string) int {
+func readLivePID(path string) int {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return 0
 	}
 	pid, err := strconv.Atoi(strings.TrimSpace(string(text)))
-	if err != nil || !alive(pid) {
+	if err != nil || !isAlive(pid) {
 		return 0
 	}
 	return pid
 }
 
-// alive reports whether pid runs, and is no zombie.
-func alive(pid int) bool {
+// isAlive reports whether the process exists and is not a zombie.
+func isAlive(pid int) bool {
 	_, err := os.Readlink(fmt.Sprintf("/proc/%d/cwd", pid))
 	return err == nil
 }

@@ -20,14 +20,15 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/pgmetrics"
 )
 
-// scraper is a Collector that runs. Package simulation/alerts compares its figures with the exporter's.
+// scraper scrapes a running Collector. Package simulation/alerts compares the Collector's metrics with those of the
+// exporter.
 type scraper struct {
 	t        *testing.T
 	registry *prometheus.Registry
-	sessions atomic.Int32 // that were opened
+	sessions atomic.Int32 // the number of sessions that the Collector has opened
 }
 
-func start(t *testing.T, dsn string) *scraper {
+func startScraper(t *testing.T, dsn string) *scraper {
 	t.Helper()
 	s := &scraper{t: t, registry: prometheus.NewRegistry()}
 	c := pgmetrics.New(pgmetrics.Options{
@@ -56,8 +57,8 @@ func (s *scraper) scrape() string {
 	return text.String()
 }
 
-// await returns the first scrape that has a line.
-func (s *scraper) await(line string) (text string) {
+// awaitLine scrapes until a line of the output starts with the given text, and returns that output.
+func (s *scraper) awaitLine(line string) (text string) {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(s.t.Context(), 2*time.Minute)
 	defer cancel()
@@ -87,7 +88,8 @@ func TestCollector_unhealthyServer(t *testing.T) {
 	if _, err := connect(t, c.DSN(0)).Exec(t.Context(), `BEGIN; LOCK held`); err != nil {
 		t.Fatal(err)
 	}
-	// What fails the scrapes of exporters: senders that are alike, and a name that is no UTF-8.
+	// Create two conditions that break the scrapes of other exporters: walsenders with identical labels, and a database
+	// name that is not valid UTF-8.
 	for range 2 {
 		sender, err := pgconn.Connect(t.Context(), c.DSN(0)+" replication=true application_name=twin")
 		if err != nil {
@@ -96,13 +98,13 @@ func TestCollector_unhealthyServer(t *testing.T) {
 		t.Cleanup(func() { _ = sender.Close(context.WithoutCancel(t.Context())) })
 	}
 	c.Exec(0, `CREATE CAST (bytea AS text) WITHOUT FUNCTION; UPDATE pg_database SET datname = '\xff'::bytea::text WHERE datname = 'template0'`)
-	s := start(t, c.DSN(0))
-	var crowd sync.WaitGroup
+	s := startScraper(t, c.DSN(0))
+	var scrapes sync.WaitGroup
 	for range 8 {
-		crowd.Go(func() { s.scrape() })
+		scrapes.Go(func() { s.scrape() })
 	}
-	crowd.Wait()
-	text := s.await(`xpd_postgres_reading_failed{part="table_sizes"} 1`)
+	scrapes.Wait()
+	text := s.awaitLine(`xpd_postgres_reading_failed{part="table_sizes"} 1`)
 	for _, want := range []string{
 		"pg_up 1", "pg_exporter_last_scrape_error 1", `pg_stat_user_tables_n_live_tup{datname="postgres",relname="held"`,
 		`pg_stat_replication_pg_current_wal_lsn_bytes{application_name="twin"`, "pg_database_connection_limit{datname=\"\uFFFD\"}",
@@ -116,12 +118,12 @@ func TestCollector_unhealthyServer(t *testing.T) {
 	}
 
 	c.Hang(0)
-	if text := s.await("pg_up 0"); strings.Contains(text, "pg_stat_") {
-		t.Errorf("figures of a server that answers nothing:\n%s", text)
+	if text := s.awaitLine("pg_up 0"); strings.Contains(text, "pg_stat_") {
+		t.Errorf("the scrape has statistics of an unresponsive server:\n%s", text)
 	}
 	c.Kill9(0)
 	c.Start(0)
-	s.await(`xpd_postgres_reading_failed{part="table_sizes"} 0`)
+	s.awaitLine(`xpd_postgres_reading_failed{part="table_sizes"} 0`)
 }
 
 func TestCollector_boundsLabels(t *testing.T) {
@@ -131,7 +133,7 @@ func TestCollector_boundsLabels(t *testing.T) {
 	}
 	c := pgtest.NewCluster(t, 1)
 	c.Exec(0, `DO $$ BEGIN FOR i IN 1..210 LOOP EXECUTE format('CREATE TABLE %I ()', 't' || i); END LOOP; END $$`)
-	// Rows without files will do for all but sizes, and take no time.
+	// Catalog rows without files are quick to create, and are enough for every metric except the sizes.
 	c.Exec(0, `INSERT INTO pg_database SELECT (jsonb_populate_record(d, jsonb_build_object('oid', 100000 + i, 'datname', 'd' || i))).*
 		FROM pg_database d, generate_series(1, 210) i WHERE datname = 'template0'`)
 	c.Exec(0, `ALTER SYSTEM SET max_connections = 230`)
@@ -142,7 +144,7 @@ func TestCollector_boundsLabels(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	text := start(t, c.DSN(0)).await(`xpd_postgres_reading_failed{part="table_sizes"} 0`)
+	text := startScraper(t, c.DSN(0)).awaitLine(`xpd_postgres_reading_failed{part="table_sizes"} 0`)
 	for _, name := range []string{"pg_stat_database_xact_commit", "pg_database_connection_limit", "pg_stat_user_tables_seq_scan"} {
 		if n := strings.Count(text, "\n"+name+"{"); n != 200 {
 			t.Errorf("%d series of %s, want 200", n, name)
@@ -153,7 +155,7 @@ func TestCollector_boundsLabels(t *testing.T) {
 		if labels, is := strings.CutPrefix(line, `pg_stat_activity_count{application_name="`); is && !strings.HasSuffix(line, " 0\n") {
 			program, _, _ := strings.Cut(labels, `",backend_type`)
 			n := 0
-			_, _ = fmt.Sscan(line[strings.LastIndex(line, " "):], &n) // none shows in the sum
+			_, _ = fmt.Sscan(line[strings.LastIndex(line, " "):], &n) // A parse error would show in the total.
 			programs[program], sessions = true, sessions+n
 		}
 	}

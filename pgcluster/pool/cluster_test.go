@@ -20,20 +20,21 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const (
-	maxConns   = 4
-	minConns   = 2
-	maxWaiting = 8
-	patience   = time.Minute
+	maxConns    = 4
+	minConns    = 2
+	maxWaiting  = 8
+	waitTimeout = time.Minute
 )
 
-// prepare prepares the statement that write uses.
-func prepare(ctx context.Context, c *pgx.Conn) error {
+// prepareInsert prepares the statement that insertRow uses.
+func prepareInsert(ctx context.Context, c *pgx.Conn) error {
 	_, err := c.Prepare(ctx, "write", "INSERT INTO written VALUES ($1) ON CONFLICT DO NOTHING")
 	return err
 }
 
-// write is an idempotent function that reports the backend it ran on.
-func write(x int, pid *uint32) pool.Func {
+// insertRow returns an idempotent function that inserts x. If pid is not nil, the function stores the PID of its
+// backend there.
+func insertRow(x int, pid *uint32) pool.Func {
 	return func(ctx context.Context, c *pgx.Conn) error {
 		if pid != nil {
 			*pid = c.PgConn().PID()
@@ -43,35 +44,35 @@ func write(x int, pid *uint32) pool.Func {
 	}
 }
 
-// running is pools with a Run that ends with the test, or with stop.
-type running struct {
+// runningPools is a Pools whose Run method runs until the test ends or stop is called.
+type runningPools struct {
 	*pool.Pools
 
 	reg  *prometheus.Registry
 	stop func()
 }
 
-// start runs pools to a cluster that holds the table written, and waits until
-// they are warm.
-func start(t *testing.T, c *pgtest.Cluster) running {
+// startPools creates the table written, starts pools for the cluster, and waits until every node has the minimum number
+// of prepared connections.
+func startPools(t *testing.T, c *pgtest.Cluster) runningPools {
 	t.Helper()
-	return startWith(t, c, func(*pool.Options) {})
+	return startPoolsWith(t, c, func(*pool.Options) {})
 }
 
-func options(c *pgtest.Cluster, reg *prometheus.Registry) pool.Options {
+func defaultOptions(c *pgtest.Cluster, reg *prometheus.Registry) pool.Options {
 	return pool.Options{
-		Members: membersOf(c), Database: "postgres", User: "postgres", Prepare: prepare,
+		Members: membersOf(c), Database: "postgres", User: "postgres", Prepare: prepareInsert,
 		MaxConns: maxConns, MinConns: minConns, MaxWaiting: maxWaiting,
 		Logger: slog.New(slog.DiscardHandler), Registry: reg,
 	}
 }
 
-// startWith is start with other options.
-func startWith(t *testing.T, c *pgtest.Cluster, change func(*pool.Options)) running {
+// startPoolsWith is like startPools, but calls change on the options.
+func startPoolsWith(t *testing.T, c *pgtest.Cluster, change func(*pool.Options)) runningPools {
 	t.Helper()
 	c.Exec(0, "CREATE TABLE IF NOT EXISTS written (x int PRIMARY KEY)")
 	reg := prometheus.NewRegistry()
-	o := options(c, reg)
+	o := defaultOptions(c, reg)
 	change(&o)
 	p, err := pool.New(o)
 	if err != nil {
@@ -90,20 +91,20 @@ func startWith(t *testing.T, c *pgtest.Cluster, change func(*pool.Options)) runn
 	for i := range membersOf(c) {
 		c.WaitUntil(i, "SELECT count(*) >= $1 FROM pg_stat_activity WHERE application_name = 'xpd-pool' AND state = 'idle' AND query LIKE 'INSERT%'", minConns)
 	}
-	return running{Pools: p, reg: reg, stop: stop}
+	return runningPools{Pools: p, reg: reg, stop: stop}
 }
 
-// committing is true while a session of the pool waits for its standby.
-const committing = "SELECT count(*) = 1 FROM pg_stat_activity WHERE application_name = 'xpd-pool' AND wait_event = 'SyncRep'"
+// commitWaitsSQL returns true while one session of the pool waits for a synchronous standby.
+const commitWaitsSQL = "SELECT count(*) = 1 FROM pg_stat_activity WHERE application_name = 'xpd-pool' AND wait_event = 'SyncRep'"
 
-func target(epoch uint64, c *pgtest.Cluster, i int) pool.Target {
+func openTarget(epoch uint64, c *pgtest.Cluster, i int) pool.Target {
 	return pool.Target{Node: membersOf(c)[i].ID, Epoch: epoch, Open: true}
 }
 
-// waitFor waits until a condition of this process holds.
+// waitFor polls ok until it returns true, and fails the test after waitTimeout.
 func waitFor(t *testing.T, ok func() bool) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
@@ -116,14 +117,16 @@ func waitFor(t *testing.T, ok func() bool) {
 	}
 }
 
-func gauge(reg *prometheus.Registry, name string) (float64, error) { return metric(reg, name, "") }
-
-func retries(reg *prometheus.Registry, reason string) (float64, error) {
-	return metric(reg, "xpd_pool_retries_total", reason)
+func readGauge(reg *prometheus.Registry, name string) (float64, error) {
+	return readMetric(reg, name, "")
 }
 
-// metric returns the value of the series whose only label has the given value.
-func metric(reg *prometheus.Registry, name, label string) (float64, error) {
+func countRetries(reg *prometheus.Registry, reason string) (float64, error) {
+	return readMetric(reg, "xpd_pool_retries_total", reason)
+}
+
+// readMetric returns the value of the series whose only label has the given value.
+func readMetric(reg *prometheus.Registry, name, label string) (float64, error) {
 	families, err := reg.Gather()
 	if err != nil {
 		return 0, err

@@ -15,22 +15,22 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/pool"
 )
 
-// gate passes connections on to a server, but none that is made while it is shut.
-type gate struct {
+// blockingProxy is a TCP proxy that can delay new connections. Existing connections are not affected.
+type blockingProxy struct {
 	net.Listener
 
-	server string
-	opened sync.Mutex // held while it is shut
-	came   atomic.Int64
+	server   string
+	blocked  sync.Mutex // locked while new connections must wait
+	accepted atomic.Int64
 }
 
-func newGate(t *testing.T, server string) *gate {
+func startBlockingProxy(t *testing.T, server string) *blockingProxy {
 	t.Helper()
 	l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	g := &gate{Listener: l, server: server}
+	g := &blockingProxy{Listener: l, server: server}
 	t.Cleanup(func() { _ = l.Close() })
 	go func() {
 		for {
@@ -38,17 +38,17 @@ func newGate(t *testing.T, server string) *gate {
 			if err != nil {
 				return
 			}
-			go g.pass(c)
+			go g.forward(c)
 		}
 	}()
 	return g
 }
 
-func (g *gate) pass(c net.Conn) {
+func (g *blockingProxy) forward(c net.Conn) {
 	defer c.Close()
-	g.came.Add(1)
-	g.opened.Lock()
-	g.opened.Unlock() //nolint:staticcheck // it waits until the gate is open
+	g.accepted.Add(1)
+	g.blocked.Lock()
+	g.blocked.Unlock() //nolint:staticcheck // the lock only waits until the test unblocks the proxy
 	up, err := (&net.Dialer{}).DialContext(context.Background(), "tcp", g.server)
 	if err != nil {
 		return
@@ -60,15 +60,15 @@ func (g *gate) pass(c net.Conn) {
 	_, _ = io.Copy(c, up)
 }
 
-// A crowd does not wait for sessions of its own while others can serve it.
+// In a burst, callers use the existing sessions instead of each waiting for a new connection.
 func TestDo_servesManyCallersWithExistingSessions(t *testing.T) {
 	t.Parallel()
 	c := pgtest.NewCluster(t, 1)
 	m := membersOf(c)[0]
-	g := newGate(t, m.PGAddr())
-	const crowd, room = 100, 40 // room is for far more sessions than are kept
-	p := startWith(t, c, func(o *pool.Options) {
-		o.MaxConns, o.MaxWaiting = room, crowd
+	g := startBlockingProxy(t, m.PGAddr())
+	const callers, poolSize = 100, 40 // The pool's limit is far above its minimum size.
+	p := startPoolsWith(t, c, func(o *pool.Options) {
+		o.MaxConns, o.MaxWaiting = poolSize, callers
 		_, port, err := net.SplitHostPort(g.Addr().String())
 		if err != nil {
 			t.Fatal(err)
@@ -78,11 +78,11 @@ func TestDo_servesManyCallersWithExistingSessions(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
-	g.opened.Lock()
-	before := g.came.Load()
-	served := make(chan struct{}, crowd)
+	g.blocked.Lock()
+	before := g.accepted.Load()
+	served := make(chan struct{}, callers)
 	var all sync.WaitGroup
-	for range crowd {
+	for range callers {
 		all.Go(func() {
 			err := p.Do(t.Context(), func(ctx context.Context, conn *pgx.Conn) error {
 				_, err := conn.Exec(ctx, "SELECT")
@@ -94,15 +94,15 @@ func TestDo_servesManyCallersWithExistingSessions(t *testing.T) {
 			served <- struct{}{}
 		})
 	}
-	p.Retarget(target(1, c, 0))
+	p.Retarget(openTarget(1, c, 0))
 	const opening = 2 // a caller that opens a session has to wait for it
-	for range crowd - opening {
+	for range callers - opening {
 		<-served
 	}
-	// Some more if it took so long that they were tried again.
-	if came := g.came.Load() - before; came >= room-minConns {
-		t.Errorf("%d sessions were opened at a time, as many as there was room for", came)
+	// The count can exceed two if slow connection attempts were retried.
+	if opened := g.accepted.Load() - before; opened >= poolSize-minConns {
+		t.Errorf("%d sessions were opened at a time, which fills the pool", opened)
 	}
-	g.opened.Unlock()
+	g.blocked.Unlock()
 	all.Wait()
 }

@@ -16,8 +16,8 @@ import (
 func TestDo_reportsThatAFailedCallMayHaveWritten(t *testing.T) { //nolint:tparallel // The subtests share a server.
 	t.Parallel()
 	c := pgtest.NewCluster(t, 1)
-	p := start(t, c)
-	p.Retarget(target(1, c, 0))
+	p := startPools(t, c)
+	p.Retarget(openTarget(1, c, 0))
 
 	t.Run("a final error after a lost connection", func(t *testing.T) { //nolint:paralleltest // see above
 		errFinal, attempts := errors.New("final"), 0
@@ -49,7 +49,7 @@ func TestDo_reportsThatAFailedCallMayHaveWritten(t *testing.T) { //nolint:tparal
 			}
 		}
 		c.WaitUntil(0, "SELECT count(*) = 0 FROM pg_locks WHERE locktype = 'advisory'")
-		if err := p.Do(ctx, write(2, nil)); err != nil {
+		if err := p.Do(ctx, insertRow(2, nil)); err != nil {
 			t.Errorf("Do() = %v after the panics", err)
 		}
 	})

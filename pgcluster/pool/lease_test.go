@@ -12,32 +12,32 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/pool"
 )
 
-// switchedLease is held, by reads or by all, while a test says so.
-type switchedLease struct {
+// fakeLease is a node lease that the test grants or revokes, separately for reads and writes.
+type fakeLease struct {
 	mu            sync.Mutex
 	reads, writes bool
 	changed       chan struct{}
-	asked         chan struct{} // gets a value, if it has room, whenever somebody must wait
+	waiting       chan struct{} // receives a value, unless it is full, whenever a caller must wait
 }
 
-func newLease() *switchedLease {
-	return &switchedLease{reads: true, writes: true, changed: make(chan struct{}), asked: make(chan struct{}, 1)}
+func newLease() *fakeLease {
+	return &fakeLease{reads: true, writes: true, changed: make(chan struct{}), waiting: make(chan struct{}, 1)}
 }
 
-func (l *switchedLease) Awaits(_ uint64, writes bool) <-chan struct{} {
+func (l *fakeLease) Awaits(_ uint64, writes bool) <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if writes && l.writes || !writes && l.reads {
 		return nil
 	}
 	select {
-	case l.asked <- struct{}{}:
+	case l.waiting <- struct{}{}:
 	default:
 	}
 	return l.changed
 }
 
-func (l *switchedLease) set(reads, writes bool) {
+func (l *fakeLease) set(reads, writes bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.reads, l.writes = reads, writes
@@ -45,37 +45,37 @@ func (l *switchedLease) set(reads, writes bool) {
 	l.changed = make(chan struct{})
 }
 
-// Reads wait for a lease, writes only where they need it too, and what ran while the
-// lease ended runs again.
+// Reads wait for the lease, and writes wait only if the lease is required for writes. A call runs again if the lease
+// expired while the call was running.
 func TestPools_waitForTheLease(t *testing.T) {
 	t.Parallel()
 	c := pgtest.NewCluster(t, 1)
 	lease := newLease()
-	p := startWith(t, c, func(o *pool.Options) { o.Lease = lease })
-	p.Retarget(target(1, c, 0))
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	p := startPoolsWith(t, c, func(o *pool.Options) { o.Lease = lease })
+	p.Retarget(openTarget(1, c, 0))
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	read := func(context.Context, *pgx.Conn) error { return nil }
 
 	lease.set(false, true)
-	if err := p.Do(ctx, write(1, nil)); err != nil {
+	if err := p.Do(ctx, insertRow(1, nil)); err != nil {
 		t.Errorf("Do() of a write that needs no lease = %v", err)
 	}
 	done := make(chan error, 1)
 	short, stop := context.WithCancel(ctx)
 	go func() { done <- p.Read(short, read) }()
-	<-lease.asked
+	<-lease.waiting
 	stop()
 	if err := <-done; !errors.Is(err, context.Canceled) || errors.Is(err, pool.ErrUnknown) {
 		t.Errorf("Read() without a lease = %v, want that it waited", err)
 	}
 
-	select { // of a caller that waits no more
-	case <-lease.asked:
+	select { // Discard a signal from an earlier caller.
+	case <-lease.waiting:
 	default:
 	}
 	go func() { done <- p.Read(ctx, read) }()
-	<-lease.asked
+	<-lease.waiting
 	lease.set(true, true)
 	if err := <-done; err != nil {
 		t.Errorf("Read() after the lease was renewed = %v", err)
@@ -85,8 +85,8 @@ func TestPools_waitForTheLease(t *testing.T) {
 		name string
 		run  func(context.Context, pool.Func) error
 	}{{"Read", p.Read}, {"Do", p.Do}} {
-		select { // of a caller that waits no more
-		case <-lease.asked:
+		select { // Discard a signal from an earlier caller.
+		case <-lease.waiting:
 		default:
 		}
 		runs := 0
@@ -98,7 +98,7 @@ func TestPools_waitForTheLease(t *testing.T) {
 				return nil
 			})
 		}()
-		<-lease.asked // the answer came too late, and it waits to run again
+		<-lease.waiting // The first run finished without a lease, so the call waits to run again.
 		lease.set(true, true)
 		if err := <-done; err != nil || runs != 2 {
 			t.Errorf("%s() over the end of a lease = %v after %d runs, want nil after 2", tt.name, err, runs)

@@ -12,44 +12,44 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/pool"
 )
 
-// where tells on which node a read runs, and how many rows it sees there.
-type where struct {
+// observation records the node on which a read ran, and the number of rows that the read saw.
+type observation struct {
 	Node    string
 	Written int
 }
 
-func look(ctx context.Context, c *pgx.Conn) (w where, err error) {
+func observeRows(ctx context.Context, c *pgx.Conn) (w observation, err error) {
 	err = c.QueryRow(ctx, "SELECT current_setting('cluster_name'), count(*) FROM written").Scan(&w.Node, &w.Written)
 	return w, err
 }
 
-// A long read spares the primary, sees all that was committed before it, and goes on elsewhere
-// whatever happens to its standby.
+// A long read prefers a standby and sees every earlier commit. If its standby lags or fails, the read is retried on
+// another node.
 func TestReadLong(t *testing.T) {
 	t.Parallel()
 	c := pgtest.NewCluster(t, 3)
-	p := startWith(t, c, func(o *pool.Options) {
+	p := startPoolsWith(t, c, func(o *pool.Options) {
 		o.Standbys = func(_ context.Context, at pool.Target) []pgcluster.NodeID {
 			return slices.DeleteFunc([]pgcluster.NodeID{"n3", "n2", "n1"}, func(id pgcluster.NodeID) bool { return id == at.Node })
 		}
 	})
-	p.Retarget(target(1, c, 0))
+	p.Retarget(openTarget(1, c, 0))
 	written := 0
-	// read reads after one more row was written. In its first try something happens, which says what is
-	// asked next.
-	read := func(happens func(*pgx.Conn) string) (tries []where) {
+	// read writes one more row, calls ReadLong, and returns an observation for each attempt. During the first attempt,
+	// read calls disturb and then runs the SQL that disturb returns.
+	read := func(disturb func(*pgx.Conn) string) (tries []observation) {
 		t.Helper()
 		written++
-		if err := p.Do(t.Context(), write(written, nil)); err != nil {
+		if err := p.Do(t.Context(), insertRow(written, nil)); err != nil {
 			t.Fatal(err)
 		}
 		err := p.ReadLong(t.Context(), "written", func(ctx context.Context, conn *pgx.Conn) error {
 			return pgx.BeginTxFunc(ctx, conn, pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly}, func(tx pgx.Tx) error {
-				w, err := look(ctx, tx.Conn())
-				if tries = append(tries, w); err != nil || len(tries) > 1 || happens == nil {
+				w, err := observeRows(ctx, tx.Conn())
+				if tries = append(tries, w); err != nil || len(tries) > 1 || disturb == nil {
 					return err
 				}
-				_, err = tx.Exec(ctx, happens(tx.Conn()))
+				_, err = tx.Exec(ctx, disturb(tx.Conn()))
 				return err
 			})
 		})
@@ -58,11 +58,11 @@ func TestReadLong(t *testing.T) {
 		}
 		return tries
 	}
-	check := func(when string, got []where, nodes ...string) {
+	check := func(when string, got []observation, nodes ...string) {
 		t.Helper()
-		want := make([]where, len(nodes))
+		want := make([]observation, len(nodes))
 		for i, n := range nodes {
-			want[i] = where{n, written}
+			want[i] = observation{n, written}
 		}
 		if !slices.Equal(got, want) {
 			t.Errorf("%s: read %v, want %v", when, got, want)
@@ -71,7 +71,8 @@ func TestReadLong(t *testing.T) {
 
 	check("with standbys", read(nil), "n3")
 
-	// Old rows stay while they are read: the replay of their removal would wait, and end the read.
+	// Vacuum must keep the old row versions during the read. Otherwise the replay of their removal would wait and then
+	// cancel the read.
 	check("while rows are removed", read(func(*pgx.Conn) string {
 		c.Exec(0, "UPDATE written SET x = -x")
 		c.Exec(0, "UPDATE written SET x = -x")
@@ -86,7 +87,7 @@ func TestReadLong(t *testing.T) {
 	check("behind", read(nil), "n2")
 	c.Exec(2, "SELECT pg_wal_replay_resume()")
 
-	// What stands in the way of the replay all the same is given up, and read elsewhere.
+	// A read that still causes a recovery conflict is canceled and retried on another node.
 	c.Exec(2, "ALTER SYSTEM SET max_standby_streaming_delay = 0")
 	c.Exec(2, "SELECT pg_reload_conf()")
 	c.Exec(0, "CREATE TABLE other ()")
@@ -103,14 +104,14 @@ func TestReadLong(t *testing.T) {
 		return "SELECT FROM written"
 	}), "n3", "n2")
 
-	// After a failover the answer of before counts no more.
+	// After a failover, the attempt from the old epoch is discarded and the read runs again.
 	c.Start(2)
 	c.WaitUntil(0, "SELECT count(*) = 2 FROM pg_stat_replication WHERE state = 'streaming' AND replay_lsn = pg_current_wal_lsn()")
 	check("over a failover", read(func(*pgx.Conn) string {
 		c.Kill9(0)
 		c.Promote(1)
 		c.Follow(2, 1)
-		p.Retarget(target(2, c, 1))
+		p.Retarget(openTarget(2, c, 1))
 		return "SELECT pg_sleep(60)"
 	}), "n3", "n3")
 

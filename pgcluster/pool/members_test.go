@@ -8,12 +8,12 @@ import (
 	"github.com/xpd-platform/xpd/internal/pgtest"
 )
 
-// A node that is added is connected to, one that is removed is not any more, and
-// work that waits for a node which comes later finds it.
+// The pools disconnect from a removed node and connect to an added node. A call that waits for an unknown node
+// continues once that node is added.
 func TestSetMembers(t *testing.T) {
 	t.Parallel()
 	c := pgtest.NewCluster(t, 2)
-	p := start(t, c)
+	p := startPools(t, c)
 	all := membersOf(c)
 
 	p.SetMembers(all[:1])
@@ -23,9 +23,9 @@ func TestSetMembers(t *testing.T) {
 	}
 
 	c.Promote(1)
-	p.Retarget(target(1, c, 1))
+	p.Retarget(openTarget(1, c, 1))
 	done := make(chan error, 1)
-	go func() { done <- p.Do(t.Context(), write(1, nil)) }()
+	go func() { done <- p.Do(t.Context(), insertRow(1, nil)) }()
 	witness := all[0]
 	witness.ID, witness.Witness = "n9", true
 	p.SetMembers(append(all, witness))

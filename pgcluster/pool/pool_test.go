@@ -18,17 +18,16 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/pool"
 )
 
-// F49: what was prepared on a standby runs after its promotion, in the same
-// session.
+// Fault F49: a statement that was prepared on a standby runs in the same session after the promotion.
 func TestDo_runsWhatWasPreparedOnAStandby(t *testing.T) {
 	t.Parallel()
 	c := pgtest.NewCluster(t, 2)
-	p := start(t, c)
+	p := startPools(t, c)
 	ctx := t.Context()
 
-	var before []uint32 // any of them will do: the last to be opened may not have been put back yet
+	var before []uint32 // Any of these sessions may be used, because the newest may not be back in the pool yet.
 	var after uint32
-	p.Retarget(target(1, c, 1))
+	p.Retarget(openTarget(1, c, 1))
 	err := p.Read(ctx, func(ctx context.Context, conn *pgx.Conn) error {
 		return conn.QueryRow(ctx, "SELECT array_agg(pid) FROM pg_stat_activity WHERE application_name = 'xpd-pool'").Scan(&before)
 	})
@@ -37,7 +36,7 @@ func TestDo_runsWhatWasPreparedOnAStandby(t *testing.T) {
 	}
 
 	done := make(chan error, 1)
-	go func() { done <- p.Do(ctx, write(1, &after)) }() // refused as read-only until the promotion
+	go func() { done <- p.Do(ctx, insertRow(1, &after)) }() // The write is rejected as read-only until the promotion.
 	c.Promote(1)
 	if err := <-done; err != nil {
 		t.Fatalf("Do() = %v", err)
@@ -47,15 +46,15 @@ func TestDo_runsWhatWasPreparedOnAStandby(t *testing.T) {
 	}
 }
 
-// F1: the primary dies under load; callers wait and none sees an error.
+// Fault F1: the primary dies under load. Callers wait for the next primary, and no caller sees an error.
 func TestDo_waitsForTheNextPrimary(t *testing.T) {
 	t.Parallel()
 	c := pgtest.NewCluster(t, 3)
-	p := start(t, c)
+	p := startPools(t, c)
 	c.SetSync(0, "ANY 1 (n2)")
-	p.Retarget(target(1, c, 0))
+	p.Retarget(openTarget(1, c, 0))
 
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	const writers, each = maxConns, 50
 	halfway := make(chan struct{}, writers)
@@ -67,10 +66,10 @@ func TestDo_waitsForTheNextPrimary(t *testing.T) {
 				switch i {
 				case each / 2:
 					halfway <- struct{}{}
-				case each/2 + 1: // one write goes into the gap, the others come after
+				case each/2 + 1: // One write runs during the outage, and the remaining writes run afterwards.
 					<-resume
 				}
-				if err := p.Do(ctx, write(w*each+i, nil)); err != nil {
+				if err := p.Do(ctx, insertRow(w*each+i, nil)); err != nil {
 					t.Errorf("Do() = %v", err)
 				}
 			}
@@ -82,7 +81,7 @@ func TestDo_waitsForTheNextPrimary(t *testing.T) {
 	c.Kill9(0)
 	p.Retarget(pool.Target{Node: "n1", Epoch: 2})
 	c.Promote(1)
-	p.Retarget(target(2, c, 1))
+	p.Retarget(openTarget(2, c, 1))
 	close(resume)
 	wg.Wait()
 	c.WaitUntil(1, "SELECT count(*) = $1 FROM written", writers*each)
@@ -90,16 +89,16 @@ func TestDo_waitsForTheNextPrimary(t *testing.T) {
 	if got, err := testutil.GatherAndCount(p.reg, "xpd_pool_connections"); err != nil || got != len(membersOf(c)) {
 		t.Errorf("series of connections = %d, %v, want one for each node", got, err)
 	}
-	c.Start(0) // a node that returns is warmed by itself
+	c.Start(0) // The pool reconnects to a returning node without any call.
 	c.WaitUntil(0, "SELECT count(*) >= $1 FROM pg_stat_activity WHERE application_name = 'xpd-pool'", minConns)
 }
 
-// A commit that waits on an old primary for ever is sent again on the new one.
+// A commit that hangs on the old primary is retried on the new primary.
 func TestDo_resendsACommitThatHangs(t *testing.T) {
 	t.Parallel()
 	c := pgtest.NewCluster(t, 2)
-	p := start(t, c)
-	p.Retarget(target(1, c, 0))
+	p := startPools(t, c)
+	p.Retarget(openTarget(1, c, 0))
 	c.SetSync(0, "ANY 1 (absent)")
 
 	done := make(chan error, 1)
@@ -107,12 +106,12 @@ func TestDo_resendsACommitThatHangs(t *testing.T) {
 	go func() {
 		done <- p.Do(t.Context(), func(ctx context.Context, conn *pgx.Conn) error {
 			runs++
-			return write(7, nil)(ctx, conn)
+			return insertRow(7, nil)(ctx, conn)
 		})
 	}()
-	c.WaitUntil(0, committing)
-	c.Promote(1) // it has the row already: asynchronously streamed, not acknowledged
-	p.Retarget(target(2, c, 1))
+	c.WaitUntil(0, commitWaitsSQL)
+	c.Promote(1) // n2 has already received the row, although the commit was not acknowledged.
+	p.Retarget(openTarget(2, c, 1))
 	if err := <-done; err != nil {
 		t.Fatalf("Do() = %v", err)
 	}
@@ -122,8 +121,8 @@ func TestDo_resendsACommitThatHangs(t *testing.T) {
 	c.WaitUntil(1, "SELECT count(*) = 1 FROM written WHERE x = 7")
 }
 
-// F33: neither the cancelled commit nor reading its row back is an ok, in this
-// call or in another, before a standby has it.
+// Fault F33: the wait for synchronous replication is canceled, which makes the row visible. Neither the write nor a
+// read of the row may succeed until a standby has the commit.
 func TestDo_doesNotTrustACancelledWait(t *testing.T) {
 	t.Parallel()
 	tests := []struct{ name, end string }{
@@ -135,22 +134,22 @@ func TestDo_doesNotTrustACancelledWait(t *testing.T) {
 			t.Parallel()
 			c := pgtest.NewCluster(t, 2)
 			c.Exec(0, "CREATE ROLE shop SUPERUSER LOGIN")
-			for _, setting := range []string{ // which would hide the warning, or have the driver refuse the session
+			for _, setting := range []string{ // These defaults would hide the warning or make the driver reject the session.
 				"client_min_messages = error", "default_transaction_isolation = serializable", "standard_conforming_strings = off", "client_encoding = latin1",
 			} {
 				c.Exec(0, "ALTER ROLE shop SET "+setting)
 			}
-			p := startWith(t, c, func(o *pool.Options) { o.User = "shop" })
-			p.Retarget(target(1, c, 0))
+			p := startPoolsWith(t, c, func(o *pool.Options) { o.User = "shop" })
+			p.Retarget(openTarget(1, c, 0))
 			c.SetSync(0, "ANY 1 (n2)")
 			c.Stop(1)
 
 			first, second := make(chan error, 1), make(chan error, 1)
-			go func() { first <- p.Do(t.Context(), write(1, nil)) }()
-			c.WaitUntil(0, committing)
+			go func() { first <- p.Do(t.Context(), insertRow(1, nil)) }()
+			c.WaitUntil(0, commitWaitsSQL)
 			c.Exec(0, tt.end)
-			c.WaitUntil(0, "SELECT count(*) = 1 FROM written") // visible, on no standby
-			c.WaitUntil(0, committing)                         // the barrier
+			c.WaitUntil(0, "SELECT count(*) = 1 FROM written") // The row is visible, but no standby has it.
+			c.WaitUntil(0, commitWaitsSQL)                     // The pool's barrier commit waits.
 			go func() {
 				second <- p.Read(t.Context(), func(ctx context.Context, conn *pgx.Conn) error {
 					_, err := conn.Exec(ctx, "SELECT * FROM written")
@@ -169,52 +168,52 @@ func TestDo_doesNotTrustACancelledWait(t *testing.T) {
 			if err := errors.Join(<-first, <-second); err != nil {
 				t.Errorf("Do() and Read() = %v", err)
 			}
-			if got, err := retries(p.reg, "unconfirmed"); err != nil || got == 0 {
+			if got, err := countRetries(p.reg, "unconfirmed"); err != nil || got == 0 {
 				t.Errorf("unconfirmed retries = %v, %v, want some", got, err)
 			}
 		})
 	}
 }
 
-// The end of the caller's context neither waits for the commit nor cancels it.
+// When the caller's context ends, Do returns immediately and does not cancel the commit.
 func TestDo_doesNotCancelCommitWhenCallerGivesUp(t *testing.T) {
 	t.Parallel()
 	c := pgtest.NewCluster(t, 2)
-	p := start(t, c)
-	p.Retarget(target(1, c, 0))
+	p := startPools(t, c)
+	p.Retarget(openTarget(1, c, 0))
 	c.SetSync(0, "ANY 1 (n2)")
 	c.Stop(1)
 
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
-	go func() { done <- p.Do(ctx, write(1, nil)) }()
-	c.WaitUntil(0, committing)
+	go func() { done <- p.Do(ctx, insertRow(1, nil)) }()
+	c.WaitUntil(0, commitWaitsSQL)
 	cancel()
 	if err := <-done; !errors.Is(err, pool.ErrUnknown) || !errors.Is(err, context.Canceled) {
 		t.Errorf("Do() = %v, want ErrUnknown and context.Canceled", err)
 	}
-	c.WaitUntil(0, committing)
-	// Closed hard by a new epoch it still is not cancelled: the row stays unseen.
+	c.WaitUntil(0, commitWaitsSQL)
+	// A new epoch closes the connection, but does not cancel the commit either, so the row stays invisible.
 	p.Retarget(pool.Target{Epoch: 2})
 	p.stop()
-	c.Exec(0, "SELECT pg_sleep(0.2)") // for a cancel request, had there been one, to act
-	c.WaitUntil(0, committing)
+	c.Exec(0, "SELECT pg_sleep(0.2)") // Give a cancel request, if one was sent, time to take effect.
+	c.WaitUntil(0, commitWaitsSQL)
 	c.WaitUntil(0, "SELECT count(*) = 0 FROM written")
 	c.Start(1)
 	c.WaitUntil(0, "SELECT count(*) = 1 FROM written")
 }
 
-// An answer counts only in the epoch that it was given in.
+// A result is discarded if the epoch changed while the function ran.
 func TestDo_runsAgainWhenTheEpochPassedMeanwhile(t *testing.T) {
 	t.Parallel()
 	c := pgtest.NewCluster(t, 1)
-	p := start(t, c)
-	p.Retarget(target(1, c, 0))
+	p := startPools(t, c)
+	p.Retarget(openTarget(1, c, 0))
 	runs := 0
 	err := p.Do(t.Context(), func(ctx context.Context, conn *pgx.Conn) error {
 		runs++
-		err := write(1, nil)(ctx, conn)
-		p.Retarget(target(2, c, 0))
+		err := insertRow(1, nil)(ctx, conn)
+		p.Retarget(openTarget(2, c, 0))
 		return err
 	})
 	if err != nil {
@@ -225,40 +224,40 @@ func TestDo_runsAgainWhenTheEpochPassedMeanwhile(t *testing.T) {
 	}
 }
 
-// A hold within the epoch, as before a switchover, lets what runs succeed.
+// Closing the target within an epoch, as before a switchover, blocks new calls but lets running calls finish.
 func TestRetarget_holdsNewWorkOnly(t *testing.T) {
 	t.Parallel()
 	c := pgtest.NewCluster(t, 1)
-	p := start(t, c)
-	p.Retarget(target(1, c, 0))
+	p := startPools(t, c)
+	p.Retarget(openTarget(1, c, 0))
 	runs := 0
 	err := p.Do(t.Context(), func(ctx context.Context, conn *pgx.Conn) error {
 		runs++
 		p.Retarget(pool.Target{Node: "n1", Epoch: 1})
-		return write(1, nil)(ctx, conn)
+		return insertRow(1, nil)(ctx, conn)
 	})
 	if want := 1; err != nil || runs != want {
 		t.Errorf("Do() = %v after %d runs, want nil after %d", err, runs, want)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
-	if err := p.Do(ctx, write(2, nil)); !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, pool.ErrUnknown) {
+	if err := p.Do(ctx, insertRow(2, nil)); !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, pool.ErrUnknown) {
 		t.Errorf("Do() while held = %v, want only context.DeadlineExceeded", err)
 	}
 }
 
-// A session that the server has ended is noticed before work is given to it.
+// The pool detects a terminated session before it gives the session to a caller.
 func TestDo_doesNotUseADeadSession(t *testing.T) {
 	t.Parallel()
 	c := pgtest.NewCluster(t, 1)
-	p := start(t, c)
-	p.Retarget(target(1, c, 0))
+	p := startPools(t, c)
+	p.Retarget(openTarget(1, c, 0))
 	c.Exec(0, "SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity WHERE application_name = 'xpd-pool'")
-	if err := p.Do(t.Context(), write(1, nil)); err != nil {
+	if err := p.Do(t.Context(), insertRow(1, nil)); err != nil {
 		t.Fatalf("Do() = %v", err)
 	}
 	for _, reason := range []string{"connection", "shutdown"} {
-		if got, err := retries(p.reg, reason); err == nil {
+		if got, err := countRetries(p.reg, reason); err == nil {
 			t.Errorf("retries for %s = %v, want none", reason, got)
 		}
 	}
@@ -267,26 +266,26 @@ func TestDo_doesNotUseADeadSession(t *testing.T) {
 func TestDo_limitsWaitingCallers(t *testing.T) {
 	t.Parallel()
 	c := pgtest.NewCluster(t, 1)
-	p := start(t, c)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	p := startPools(t, c)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 
 	var wg sync.WaitGroup
-	for i := range maxWaiting { // no target yet: all wait
+	for i := range maxWaiting { // All callers wait, because there is no target yet.
 		wg.Go(func() {
-			if err := p.Do(ctx, write(i, nil)); err != nil {
+			if err := p.Do(ctx, insertRow(i, nil)); err != nil {
 				t.Errorf("Do() = %v", err)
 			}
 		})
 	}
 	waitFor(t, func() bool {
-		got, err := gauge(p.reg, "xpd_pool_waiting_callers")
+		got, err := readGauge(p.reg, "xpd_pool_waiting_callers")
 		return err == nil && got == maxWaiting
 	})
-	if err := p.Do(ctx, write(99, nil)); !errors.Is(err, pool.ErrOverloaded) {
+	if err := p.Do(ctx, insertRow(99, nil)); !errors.Is(err, pool.ErrOverloaded) {
 		t.Errorf("Do() beyond the bound = %v, want ErrOverloaded", err)
 	}
-	p.Retarget(target(1, c, 0))
+	p.Retarget(openTarget(1, c, 0))
 	wg.Wait()
 	c.WaitUntil(0, "SELECT count(*) = $1 FROM written", maxWaiting)
 }
@@ -294,10 +293,10 @@ func TestDo_limitsWaitingCallers(t *testing.T) {
 func TestDo_returnsOtherErrorsAtOnce(t *testing.T) {
 	t.Parallel()
 	c := pgtest.NewCluster(t, 1)
-	p := start(t, c)
-	p.Retarget(target(3, c, 0))
-	p.Retarget(pool.Target{Node: "n9", Epoch: 2, Open: true}) // from the past
-	if got, want := p.Target(), target(3, c, 0); got != want {
+	p := startPools(t, c)
+	p.Retarget(openTarget(3, c, 0))
+	p.Retarget(pool.Target{Node: "n9", Epoch: 2, Open: true}) // A target from an older epoch is ignored.
+	if got, want := p.Target(), openTarget(3, c, 0); got != want {
 		t.Errorf("Target() = %+v, want %+v", got, want)
 	}
 	mine := errors.New("mine")
@@ -313,32 +312,32 @@ func TestDo_returnsOtherErrorsAtOnce(t *testing.T) {
 	if !errors.Is(err, context.Canceled) || errors.Is(err, pool.ErrUnknown) {
 		t.Errorf("Read() = %v, want only context.Canceled", err)
 	}
-	if err := p.Do(ctx, write(1, nil)); !errors.Is(err, context.Canceled) || errors.Is(err, pool.ErrUnknown) {
+	if err := p.Do(ctx, insertRow(1, nil)); !errors.Is(err, context.Canceled) || errors.Is(err, pool.ErrUnknown) {
 		t.Errorf("Do() with an ended context = %v, want only context.Canceled", err)
 	}
 }
 
-// A primary that was restarted in place refuses the service until its agent has
-// heard that the epoch is open, which the pools may hear first.
+// After a restart in place, the primary rejects the service role until its agent learns that the epoch is open. The
+// pools may learn this first, so they must retry.
 func TestDo_retriesUntilThePrimaryAcceptsLogins(t *testing.T) {
 	t.Parallel()
 	c := pgtest.NewCluster(t, 1)
-	p := start(t, c)
+	p := startPools(t, c)
 	c.Exec(0, "CREATE ROLE keeper SUPERUSER LOGIN")
-	keeper, err := pgx.Connect(t.Context(), c.DSN(0)+" user=keeper")
+	admin, err := pgx.Connect(t.Context(), c.DSN(0)+" user=keeper")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer keeper.Close(context.WithoutCancel(t.Context()))
-	_, err = keeper.Exec(t.Context(), "ALTER ROLE postgres NOLOGIN; SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'xpd-pool'")
+	defer admin.Close(context.WithoutCancel(t.Context()))
+	_, err = admin.Exec(t.Context(), "ALTER ROLE postgres NOLOGIN; SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'xpd-pool'")
 	if err != nil {
 		t.Fatal(err)
 	}
-	p.Retarget(target(1, c, 0))
+	p.Retarget(openTarget(1, c, 0))
 	done := make(chan error, 1)
-	go func() { done <- p.Do(t.Context(), write(1, nil)) }()
-	waitFor(t, func() bool { n, err := retries(p.reg, "closed"); return err == nil && n > 0 })
-	if _, err := keeper.Exec(t.Context(), "ALTER ROLE postgres LOGIN"); err != nil {
+	go func() { done <- p.Do(t.Context(), insertRow(1, nil)) }()
+	waitFor(t, func() bool { n, err := countRetries(p.reg, "closed"); return err == nil && n > 0 })
+	if _, err := admin.Exec(t.Context(), "ALTER ROLE postgres LOGIN"); err != nil {
 		t.Fatal(err)
 	}
 	if err := <-done; err != nil {
@@ -346,13 +345,13 @@ func TestDo_retriesUntilThePrimaryAcceptsLogins(t *testing.T) {
 	}
 }
 
-// The schema comes after the pools: connections are used without, and prepared
-// once it is there, on standbys too.
+// The pools start before the schema exists. Connections work without prepared statements at first, and are prepared
+// once the schema exists, also on standbys.
 func TestPools_prepareOnceTheSchemaExists(t *testing.T) {
 	t.Parallel()
 	c := pgtest.NewCluster(t, 2)
 	p, err := pool.New(pool.Options{
-		Members: membersOf(c), Database: "postgres", User: "postgres", Prepare: prepare,
+		Members: membersOf(c), Database: "postgres", User: "postgres", Prepare: prepareInsert,
 		MaxConns: 1, MinConns: 1, MaxWaiting: 1, Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(),
 	})
 	if err != nil {
@@ -361,7 +360,7 @@ func TestPools_prepareOnceTheSchemaExists(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- p.Run(ctx) }()
-	p.Retarget(target(1, c, 0))
+	p.Retarget(openTarget(1, c, 0))
 	err = p.Do(ctx, func(ctx context.Context, conn *pgx.Conn) error {
 		_, err := conn.Exec(ctx, "CREATE TABLE IF NOT EXISTS written (x int PRIMARY KEY)")
 		return err
@@ -369,7 +368,7 @@ func TestPools_prepareOnceTheSchemaExists(t *testing.T) {
 	if err != nil {
 		t.Fatalf("Do() without the schema = %v", err)
 	}
-	if err := p.Do(ctx, write(1, nil)); err != nil {
+	if err := p.Do(ctx, insertRow(1, nil)); err != nil {
 		t.Errorf("Do() with the schema = %v", err)
 	}
 	c.WaitUntil(1, "SELECT count(*) = 1 FROM pg_stat_activity WHERE application_name = 'xpd-pool' AND query LIKE 'INSERT%'")
@@ -377,7 +376,7 @@ func TestPools_prepareOnceTheSchemaExists(t *testing.T) {
 	if err := <-done; err != nil {
 		t.Errorf("Run() = %v", err)
 	}
-	if err := p.Do(t.Context(), write(2, nil)); !errors.Is(err, pool.ErrClosed) {
+	if err := p.Do(t.Context(), insertRow(2, nil)); !errors.Is(err, pool.ErrClosed) {
 		t.Errorf("Do() after Run = %v, want ErrClosed", err)
 	}
 }
@@ -418,7 +417,7 @@ func BenchmarkDo_overhead(b *testing.B) {
 	ctx, cancel := context.WithCancel(b.Context())
 	done := make(chan error, 1)
 	go func() { done <- p.Run(ctx) }()
-	p.Retarget(target(1, c, 0))
+	p.Retarget(openTarget(1, c, 0))
 	nothing := func(context.Context, *pgx.Conn) error { return nil }
 	for b.Loop() {
 		if err := p.Do(ctx, nothing); err != nil {

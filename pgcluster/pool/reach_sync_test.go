@@ -13,7 +13,7 @@ func TestReachability(t *testing.T) {
 		check := func(want time.Duration, wantTried bool) {
 			t.Helper()
 			if got, tried := r.downtime(); got != want || tried != wantTried {
-				t.Errorf("lost() = %v, %v; want %v, %v", got, tried, want, wantTried)
+				t.Errorf("downtime() = %v, %v; want %v, %v", got, tried, want, wantTried)
 			}
 		}
 		check(0, false)
@@ -21,7 +21,7 @@ func TestReachability(t *testing.T) {
 		time.Sleep(time.Second)
 		r.record(false)
 		time.Sleep(time.Second)
-		check(2*time.Second, true) // from the first failure on
+		check(2*time.Second, true) // The downtime counts from the first failure.
 		r.record(true)
 		check(0, true)
 		r.record(false)

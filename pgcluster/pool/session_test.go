@@ -9,8 +9,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// pgx leaves a reader on the socket after a slow write. The check whether the
-// session is alive must not wait for it: on an idle session it never returns.
+// After a slow write, pgx leaves a background reader on the socket. The liveness check must not wait for that reader,
+// which never returns on an idle session.
 func TestSession_deadDoesNotWaitForAReader(t *testing.T) {
 	t.Parallel()
 	c := pgtest.NewCluster(t, 1)
@@ -27,7 +27,7 @@ func TestSession_deadDoesNotWaitForAReader(t *testing.T) {
 	read := make(chan struct{})
 	go func() {
 		defer close(read)
-		_, _ = s.socket.Read(make([]byte, 1024)) // what comes is not the point
+		_, _ = s.socket.Read(make([]byte, 1024)) // The data is irrelevant.
 	}()
 	defer func() {
 		s.closeSocket()
@@ -35,7 +35,7 @@ func TestSession_deadDoesNotWaitForAReader(t *testing.T) {
 		s.close()
 	}()
 
-	// No event tells when the reader has begun to wait, so ask for some time.
+	// No event signals that the reader has blocked, so repeat the check for a while.
 	for began := time.Now(); time.Since(began) < 100*time.Millisecond; {
 		answer := make(chan bool, 1)
 		go func() { answer <- s.isDead() }()
@@ -45,7 +45,7 @@ func TestSession_deadDoesNotWaitForAReader(t *testing.T) {
 				t.Fatal("an idle session counts as dead")
 			}
 		case <-ctx.Done():
-			t.Fatal("dead() waits for the reader")
+			t.Fatal("isDead() waits for the reader")
 		}
 	}
 	c.Exec(0, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE pid = $1", s.conn.PgConn().PID())

@@ -13,13 +13,13 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// A node that lags behind the agreed state may still point to a former primary
-// that was promoted once more and is not open yet. Its work must wait.
+// A node with an outdated cluster state may target a former primary that has been promoted again and is not open for
+// writes yet. The timeline does not match, so calls must wait.
 func TestDo_leavesAnotherEpochsPrimaryAlone(t *testing.T) {
 	t.Parallel()
 	c := pgtest.NewCluster(t, 1)
-	p := start(t, c)
-	old := target(1, c, 0)
+	p := startPools(t, c)
+	old := openTarget(1, c, 0)
 	old.Timeline = 9 // the server is on timeline 1
 	p.Retarget(old)
 
@@ -28,14 +28,14 @@ func TestDo_leavesAnotherEpochsPrimaryAlone(t *testing.T) {
 	go func() {
 		done <- p.Do(t.Context(), func(ctx context.Context, c *pgx.Conn) error {
 			ran.Add(1)
-			return write(1, nil)(ctx, c)
+			return insertRow(1, nil)(ctx, c)
 		})
 	}()
-	waitFor(t, func() bool { n, err := retries(p.reg, "read_only"); return err == nil && n > 2 })
+	waitFor(t, func() bool { n, err := countRetries(p.reg, "read_only"); return err == nil && n > 2 })
 	if n := ran.Load(); n != 0 {
 		t.Fatalf("the function ran %d times on another epoch's primary", n)
 	}
-	now := target(2, c, 0)
+	now := openTarget(2, c, 0)
 	now.Timeline = 1
 	p.Retarget(now)
 	if err := <-done; err != nil {
@@ -43,8 +43,8 @@ func TestDo_leavesAnotherEpochsPrimaryAlone(t *testing.T) {
 	}
 }
 
-// A session that was opened on a standby outlives its promotion, and is used for
-// the epoch of that promotion and no other.
+// A session that was opened on a standby survives the promotion. The pool uses the session only for the epoch of that
+// promotion.
 func TestDo_asksAPromotedServerForItsTimeline(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
@@ -58,24 +58,24 @@ func TestDo_asksAPromotedServerForItsTimeline(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			c := pgtest.NewCluster(t, 2)
-			p := start(t, c)
-			warm := backends(t, c, 1)
-			there := target(1, c, 1)
+			p := startPools(t, c)
+			warm := listBackends(t, c, 1)
+			there := openTarget(1, c, 1)
 			there.Timeline = tt.timeline
-			p.Retarget(there) // n2 is a standby yet
+			p.Retarget(there) // n2 is still a standby.
 
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			var pid uint32
 			done := make(chan error, 1)
-			go func() { done <- p.Do(ctx, write(1, &pid)) }()
+			go func() { done <- p.Do(ctx, insertRow(1, &pid)) }()
 			c.Promote(1)
 			if !tt.runs {
-				before, err := retries(p.reg, "read_only")
+				before, err := countRetries(p.reg, "read_only")
 				if err != nil {
 					t.Fatal(err)
 				}
-				waitFor(t, func() bool { n, err := retries(p.reg, "read_only"); return err == nil && n > before+2 })
+				waitFor(t, func() bool { n, err := countRetries(p.reg, "read_only"); return err == nil && n > before+2 })
 				cancel()
 			}
 			switch err := <-done; {
@@ -88,8 +88,8 @@ func TestDo_asksAPromotedServerForItsTimeline(t *testing.T) {
 	}
 }
 
-// backends returns the processes on server i that serve the pools.
-func backends(t *testing.T, c *pgtest.Cluster, i int) []uint32 {
+// listBackends returns the PIDs of the pools' backends on server i.
+func listBackends(t *testing.T, c *pgtest.Cluster, i int) []uint32 {
 	t.Helper()
 	conn, err := pgx.Connect(t.Context(), c.DSN(i))
 	if err != nil {

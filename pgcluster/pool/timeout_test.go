@@ -17,8 +17,8 @@ func TestDo_hasNoTransactionTimeout(t *testing.T) {
 	}
 	c := pgtest.NewCluster(t, 1)
 	c.Exec(0, "ALTER ROLE ALL SET transaction_timeout = '1h'")
-	p := start(t, c)
-	p.Retarget(target(1, c, 0))
+	p := startPools(t, c)
+	p.Retarget(openTarget(1, c, 0))
 	var now, otherwise string
 	err := p.Read(t.Context(), func(ctx context.Context, conn *pgx.Conn) error {
 		return conn.QueryRow(ctx, "SELECT setting, reset_val FROM pg_settings WHERE name = 'transaction_timeout'").Scan(&now, &otherwise)

@@ -18,8 +18,9 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/pool"
 )
 
-// encrypt turns TLS on in every server of c, and returns what its clients need.
-func encrypt(t *testing.T, c *pgtest.Cluster, host string) func() *tls.Config {
+// enableTLS enables TLS on every server of c, with a certificate for host. It returns a function that provides the
+// clients' TLS configuration.
+func enableTLS(t *testing.T, c *pgtest.Cluster, host string) func() *tls.Config {
 	t.Helper()
 	dir := pgtest.Dir(t)
 	_, err := certs.Make(certs.Spec{
@@ -70,20 +71,20 @@ func copyFile(t *testing.T, from, to string) {
 	}
 }
 
-// TestPools_TLS has sessions survive a promotion, and be replaced when the server ends
-// them, which is noticed without using them.
+// TLS sessions survive a promotion. If the server terminates the sessions, the pool replaces them without waiting for a
+// call.
 func TestPools_TLS(t *testing.T) {
 	t.Parallel()
 	c := pgtest.NewCluster(t, 2)
-	secure := encrypt(t, c, "127.0.0.1")
-	p := startWith(t, c, func(o *pool.Options) { o.TLS = secure })
+	secure := enableTLS(t, c, "127.0.0.1")
+	p := startPoolsWith(t, c, func(o *pool.Options) { o.TLS = secure })
 	for i := range membersOf(c) {
 		c.WaitUntil(i, `SELECT bool_and(ssl) AND count(*) >= $1 FROM pg_stat_ssl JOIN pg_stat_activity USING (pid)
 			WHERE application_name = 'xpd-pool'`, minConns)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
-	p.Retarget(target(1, c, 1))
+	p.Retarget(openTarget(1, c, 1))
 	var before []uint32
 	var after uint32
 	err := p.Read(ctx, func(ctx context.Context, conn *pgx.Conn) error {
@@ -93,7 +94,7 @@ func TestPools_TLS(t *testing.T) {
 		t.Fatalf("Read() on the standby = %v", err)
 	}
 	c.Promote(1)
-	if err := p.Do(ctx, write(1, &after)); err != nil {
+	if err := p.Do(ctx, insertRow(1, &after)); err != nil {
 		t.Fatalf("Do() = %v", err)
 	}
 	if !slices.Contains(before, after) {
@@ -102,17 +103,17 @@ func TestPools_TLS(t *testing.T) {
 
 	c.Exec(1, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'xpd-pool'")
 	c.WaitUntil(1, "SELECT count(*) >= $1 AND NOT $2 = ANY (array_agg(pid)) FROM pg_stat_activity WHERE application_name = 'xpd-pool'", minConns, int(after))
-	if err := p.Do(ctx, write(2, &after)); err != nil {
+	if err := p.Do(ctx, insertRow(2, &after)); err != nil {
 		t.Errorf("Do() after the sessions were ended = %v", err)
 	}
 }
 
-// TestPools_TLS_wrongHost keeps away from a server that cannot show that it is the one.
+// The pool does not use a server whose certificate is for another host.
 func TestPools_TLS_wrongHost(t *testing.T) {
 	t.Parallel()
 	c := pgtest.NewCluster(t, 1)
-	secure := encrypt(t, c, "127.0.0.9")
-	o := options(c, prometheus.NewRegistry())
+	secure := enableTLS(t, c, "127.0.0.9")
+	o := defaultOptions(c, prometheus.NewRegistry())
 	o.TLS = secure
 	p, err := pool.New(o)
 	if err != nil {
@@ -121,10 +122,10 @@ func TestPools_TLS_wrongHost(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- p.Run(ctx) }()
-	p.Retarget(target(1, c, 0))
+	p.Retarget(openTarget(1, c, 0))
 	short, stop := context.WithTimeout(ctx, time.Second)
 	defer stop()
-	if err := p.Do(short, write(1, nil)); err == nil {
+	if err := p.Do(short, insertRow(1, nil)); err == nil {
 		t.Error("Do() ran on a server with the certificate of another host")
 	}
 	cancel()

@@ -12,11 +12,11 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/pool"
 )
 
-// Who looks on sees how far work is, and who has the connections.
+// A span shows the current step of its call, and Use shows which calls hold the connections.
 func TestUse(t *testing.T) {
 	t.Parallel()
 	c := pgtest.NewCluster(t, 1)
-	p := startWith(t, c, func(o *pool.Options) { o.MaxConns = minConns })
+	p := startPoolsWith(t, c, func(o *pool.Options) { o.MaxConns = minConns })
 	release := make(chan struct{})
 	var all sync.WaitGroup
 	begin := func(name string, until dbtrace.Step) *dbtrace.Span {
@@ -33,7 +33,7 @@ func TestUse(t *testing.T) {
 	for range minConns - 1 {
 		begin("first", dbtrace.StepAwaitPrimary)
 	}
-	p.Retarget(target(1, c, 0))
+	p.Retarget(openTarget(1, c, 0))
 	waitFor(t, func() bool { return p.Use().InUse == minConns })
 	second := begin("second", dbtrace.StepAwaitConnection)
 	if u := p.Use(); first.Step() != dbtrace.StepDatabase || u.Waiting != 1 || len(u.Holders) != 1 || u.Holders[0].Name != "first" {

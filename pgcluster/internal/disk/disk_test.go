@@ -10,14 +10,14 @@ import (
 
 func TestMounted(t *testing.T) {
 	t.Parallel()
-	if fixed, err := disk.Mounted("/proc"); err != nil || !fixed {
-		t.Errorf("Mounted(/proc) = %v, %v", fixed, err)
+	if mounted, err := disk.Mounted("/proc"); err != nil || !mounted {
+		t.Errorf("Mounted(/proc) = %v, %v", mounted, err)
 	}
 	dir := filepath.Join(t.TempDir(), "data")
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if fixed, err := disk.Mounted(dir); err != nil || fixed {
-		t.Errorf("Mounted() = %v, %v of a folder like others", fixed, err)
+	if mounted, err := disk.Mounted(dir); err != nil || mounted {
+		t.Errorf("Mounted() = %v, %v for an ordinary directory", mounted, err)
 	}
 }

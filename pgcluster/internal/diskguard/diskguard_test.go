@@ -8,8 +8,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/diskguard"
 )
 
-// node returns the report of a node with a large data disk, on which the limit is 256 MB.
-func node(id pgcluster.NodeID, freeMB uint64) pgcluster.Report {
+// newReport returns the report of a node with a large data disk, on which the limit is 256 MB.
+func newReport(id pgcluster.NodeID, freeMB uint64) pgcluster.Report {
 	return pgcluster.Report{Node: id, SyncNames: `ANY 1 (n2, n3)`, Disks: []pgcluster.Disk{
 		{Use: "data", Free: freeMB << 20, Total: 100 << 30}, {Use: "state", Total: 1 << 30},
 	}}
@@ -35,7 +35,7 @@ func TestGuard_Update(t *testing.T) {
 		var g diskguard.Guard
 		for _, s := range steps {
 			// n4 is full, but is not in the sync set.
-			if got := g.Update(node("n1", s.n1), []pgcluster.Report{node("n2", s.n2), node("n3", s.n3), node("n4", 0)}, false); got.Level != s.want {
+			if got := g.Update(newReport("n1", s.n1), []pgcluster.Report{newReport("n2", s.n2), newReport("n3", s.n3), newReport("n4", 0)}, false); got.Level != s.want {
 				t.Errorf("%s: at %+v, the verdict is %+v", name, s, got)
 			}
 		}
@@ -45,9 +45,9 @@ func TestGuard_Update(t *testing.T) {
 func TestGuard_Rebase(t *testing.T) {
 	t.Parallel()
 	var g diskguard.Guard
-	g.Update(node("n1", 250), nil, false)
+	g.Update(newReport("n1", 250), nil, false)
 	g.Rebase()
-	if got := g.Update(node("n1", 100), nil, false); got.Level != diskguard.ReadOnly {
+	if got := g.Update(newReport("n1", 100), nil, false); got.Level != diskguard.ReadOnly {
 		t.Errorf("growth from terminated transactions led to %+v", got)
 	}
 }
@@ -63,7 +63,7 @@ func TestGuard_Update_namesTheCause(t *testing.T) {
 		{200, 900, pgcluster.Refusal{Guarded: true, Error: "disk space is low, so xpd keeps the databases read-only until n1 has 320 MB free for data"}},
 		{9000, 200, pgcluster.Refusal{Guarded: true, Error: "disk space is low, so xpd keeps the databases read-only until n2 has 320 MB free for data"}},
 	} {
-		if got := new(diskguard.Guard).Update(node("n1", tt.n1), []pgcluster.Report{node("n2", tt.n2)}, false); got.Refusal != tt.want {
+		if got := new(diskguard.Guard).Update(newReport("n1", tt.n1), []pgcluster.Report{newReport("n2", tt.n2)}, false); got.Refusal != tt.want {
 			t.Errorf("got %+v, want %+v", got.Refusal, tt.want)
 		}
 	}
@@ -71,7 +71,7 @@ func TestGuard_Update_namesTheCause(t *testing.T) {
 
 func TestGuard_Update_optionalStandbys(t *testing.T) {
 	t.Parallel()
-	if got := new(diskguard.Guard).Update(node("n1", 9000), []pgcluster.Report{node("n2", 0), node("n3", 0)}, true); got.Level != diskguard.Off {
+	if got := new(diskguard.Guard).Update(newReport("n1", 9000), []pgcluster.Report{newReport("n2", 0), newReport("n3", 0)}, true); got.Level != diskguard.Off {
 		t.Errorf("standbys that commits do not need led to %+v", got)
 	}
 }
@@ -79,7 +79,7 @@ func TestGuard_Update_optionalStandbys(t *testing.T) {
 func TestInterval(t *testing.T) {
 	t.Parallel()
 	for freeMB, want := range map[uint64]time.Duration{0: 100 * time.Millisecond, 256 + 1024: time.Second, 50_000: 2 * time.Second} {
-		if got := diskguard.Interval(node("n1", freeMB).Disks, 2*time.Second); got != want {
+		if got := diskguard.Interval(newReport("n1", freeMB).Disks, 2*time.Second); got != want {
 			t.Errorf("with %d MB free, the interval is %v, want %v", freeMB, got, want)
 		}
 	}

@@ -19,55 +19,55 @@ import (
 // running stream between them.
 func startStream(t *testing.T, statements ...string) (from, to server, s logical.Stream) {
 	t.Helper()
-	from, to = start(t), start(t)
-	from.must("shop", statements...)
-	to.must("shop", statements...)
+	from, to = startServer(t), startServer(t)
+	from.mustQuery("shop", statements...)
+	to.mustQuery("shop", statements...)
 	return from, to, connectStream(t, from, to)
 }
 
 func connectStream(t *testing.T, from, to server) logical.Stream {
 	t.Helper()
-	s := logical.Stream{Name: "back", From: from.connectAsAgent, To: to.connectAsAgent, Source: from.source}
+	s := logical.Stream{Name: "back", From: from.connectAsAgent, To: to.connectAsAgent, Source: from.dsn}
 	if _, err := s.Publish(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	must(t, subscribe(s, 0))
+	runTwice(t, subscribeStep(s, 0))
 	return s
 }
 
 // expectTakeover ends the stream as a rollback does, and compares the database shop on both servers.
 func expectTakeover(t *testing.T, from, to server, s logical.Stream) {
 	t.Helper()
-	must(t, s.CatchUp)
+	runTwice(t, s.CatchUp)
 	if st, err := s.Check(t.Context()); err != nil || len(st.Gaps) > 0 {
 		t.Fatalf("Check() = %+v, %v, want no gap", st, err)
 	}
-	must(t, s.Finalize, s.Unsubscribe, s.Unpublish)
-	if diff := cmp.Diff(from.dump(), to.dump()); diff != "" {
+	runTwice(t, s.Finalize, s.Unsubscribe, s.Unpublish)
+	if diff := cmp.Diff(from.dumpShop(), to.dumpShop()); diff != "" {
 		t.Errorf("dumps (-from +to):\n%s", diff)
 	}
-	if left := from.must("shop", "SELECT nspname FROM pg_namespace WHERE nspname ~ 'xpd' UNION SELECT slot_name FROM pg_replication_slots"); len(left) > 0 {
+	if left := from.mustQuery("shop", "SELECT nspname FROM pg_namespace WHERE nspname ~ 'xpd' UNION SELECT slot_name FROM pg_replication_slots"); len(left) > 0 {
 		t.Errorf("%v is left of the stream", left)
 	}
 }
 
 func TestStream_letsTheOwnerDump(t *testing.T) {
 	t.Parallel()
-	from, to := start(t), start(t)
+	from, to := startServer(t), startServer(t)
 	for _, srv := range []server{from, to} {
-		srv.must("shop", "ALTER ROLE clerk LOGIN")
+		srv.mustQuery("shop", "ALTER ROLE clerk LOGIN")
 	}
-	before := from.dump()
+	before := from.dumpShop()
 	s := connectStream(t, from, to)
 	for _, user := range []string{"clerk", "postgres"} {
-		dump := pgDump(t, from.source("shop")+" user="+user, "--no-publications")
+		dump := pgDump(t, from.dsn("shop")+" user="+user, "--no-publications")
 		if strings.Contains(dump, logical.SlotPrefix) || !strings.Contains(dump, "COPY public.item") {
 			t.Errorf("the dump of %s has objects of the stream, or lacks the tables:\n%s", user, dump)
 		}
 	}
-	pgDump(t, from.source("shop")+" user=clerk")
+	pgDump(t, from.dsn("shop")+" user=clerk")
 	expectTakeover(t, from, to, s)
-	if diff := cmp.Diff(before, from.dump()); diff != "" {
+	if diff := cmp.Diff(before, from.dumpShop()); diff != "" {
 		t.Errorf("dumps (-before the stream +after):\n%s", diff)
 	}
 }
@@ -86,9 +86,9 @@ UPDATE generated_key SET n = 3 WHERE n = 1; DELETE FROM generated_key WHERE n = 
 func TestStream_allowsUpdatesWithGeneratedColumns(t *testing.T) {
 	t.Parallel()
 	from, to, s := startStream(t, generatedSQL)
-	from.must("shop", changeGeneratedSQL)
+	from.mustQuery("shop", changeGeneratedSQL)
 	for major, want := range map[int][]string{17: {"generated_key"}, 18: {"full_identity", "generated_key"}} {
-		got := from.must("shop", "SELECT name FROM ("+logical.UnstreamedSQL(major)+") t (name) WHERE name ~ 'full|generated' ORDER BY 1")
+		got := from.mustQuery("shop", "SELECT name FROM ("+logical.UnstreamedSQL(major)+") t (name) WHERE name ~ 'full|generated' ORDER BY 1")
 		if !slices.Equal(got, want) {
 			t.Errorf("version %d does not stream %v, want %v", major, got, want)
 		}
@@ -106,11 +106,11 @@ CREATE TABLE c (n int PRIMARY KEY); CREATE TABLE reloaded (n int PRIMARY KEY CON
 CREATE TABLE sale_note (day int, n int, FOREIGN KEY (day, n) REFERENCES sale);
 CREATE TABLE quiet (n int PRIMARY KEY); CREATE TABLE quiet_note (n int CONSTRAINT to_quiet REFERENCES quiet);
 INSERT INTO a VALUES (1); INSERT INTO without_key VALUES (1); INSERT INTO b VALUES (1); INSERT INTO parted VALUES (1)`)
-	from.must("shop", "TRUNCATE a CASCADE", "TRUNCATE b CASCADE", "TRUNCATE sale CASCADE",
+	from.mustQuery("shop", "TRUNCATE a CASCADE", "TRUNCATE b CASCADE", "TRUNCATE sale CASCADE",
 		"ALTER TABLE reloaded DROP CONSTRAINT to_c; TRUNCATE c; ALTER TABLE reloaded ADD CONSTRAINT to_c FOREIGN KEY (n) REFERENCES c",
 		"INSERT INTO a VALUES (1), (2); INSERT INTO without_key VALUES (2); INSERT INTO b VALUES (1); INSERT INTO parted VALUES (1)")
-	must(t, s.CatchUp)
-	if got := to.must("shop", "SELECT count(*) FROM pg_constraint WHERE conname = 'to_quiet'"); got[0] != "1" {
+	runTwice(t, s.CatchUp)
+	if got := to.mustQuery("shop", "SELECT count(*) FROM pg_constraint WHERE conname = 'to_quiet'"); got[0] != "1" {
 		t.Error("a foreign key to a table that was not truncated was dropped")
 	}
 	expectTakeover(t, from, to, s)
@@ -119,11 +119,11 @@ INSERT INTO a VALUES (1); INSERT INTO without_key VALUES (1); INSERT INTO b VALU
 func TestStream_replicatesNewEnumValues(t *testing.T) {
 	t.Parallel()
 	from, to, s := startStream(t, `CREATE TABLE one (n int PRIMARY KEY, m mood); CREATE TABLE many (n int PRIMARY KEY, m mood[])`)
-	from.must("shop", `ALTER TYPE mood ADD VALUE 'it''s bad'`, `ALTER TYPE mood ADD VALUE 'great' BEFORE 'good'`, `ALTER TYPE mood ADD VALUE 'fine' AFTER 'great'`,
+	from.mustQuery("shop", `ALTER TYPE mood ADD VALUE 'it''s bad'`, `ALTER TYPE mood ADD VALUE 'great' BEFORE 'good'`, `ALTER TYPE mood ADD VALUE 'fine' AFTER 'great'`,
 		`INSERT INTO one VALUES (1, 'great'); INSERT INTO many VALUES (1, '{fine}')`)
 	expectTakeover(t, from, to, s)
 	const order = "SELECT enum_range(NULL::mood)"
-	if got, want := to.must("shop", order), from.must("shop", order); !slices.Equal(got, want) {
+	if got, want := to.mustQuery("shop", order), from.mustQuery("shop", order); !slices.Equal(got, want) {
 		t.Errorf("the values are %v, want %v", got, want)
 	}
 }
@@ -134,7 +134,7 @@ func TestStream_noticesWritesToLargeObjects(t *testing.T) {
 	if st, err := s.Check(t.Context()); err != nil || len(st.Gaps) > 0 {
 		t.Fatalf("Check() = %+v, %v, want no gap", st, err)
 	}
-	from.must("shop", `SELECT lo_put(4711, 0, 'new')`)
+	from.mustQuery("shop", `SELECT lo_put(4711, 0, 'new')`)
 	if st, err := s.Check(t.Context()); err != nil || !slices.Equal(st.Gaps, []string{"in database shop, large objects have changed"}) {
 		t.Errorf("Check() = %+v, %v, want the large objects named", st, err)
 	}
@@ -156,7 +156,7 @@ func startYielding(t *testing.T, from server, s logical.Stream) {
 	})
 	<-locked
 	err := poll.Until(ctx, 10*time.Millisecond, func(context.Context) (bool, error) {
-		return from.must("postgres", "SELECT bool_and(active) FROM pg_replication_slots")[0] == "t", nil //nolint:contextcheck // must uses the context of the test
+		return from.mustQuery("postgres", "SELECT bool_and(active) FROM pg_replication_slots")[0] == "t", nil //nolint:contextcheck // mustQuery uses the context of the test
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -165,42 +165,42 @@ func startYielding(t *testing.T, from server, s logical.Stream) {
 
 func TestStream_followsCommandsOnDatabases(t *testing.T) {
 	t.Parallel()
-	from, to := start(t), start(t)
+	from, to := startServer(t), startServer(t)
 	for _, srv := range []server{from, to} {
-		srv.must("postgres", "ALTER ROLE clerk CREATEDB",
+		srv.mustQuery("postgres", "ALTER ROLE clerk CREATEDB",
 			"CREATE DATABASE blue OWNER clerk", "CREATE DATABASE first OWNER clerk", "CREATE DATABASE second OWNER clerk",
 			"ALTER DATABASE shop SET work_mem = '5MB'", "ALTER DATABASE first SET work_mem = '6MB'")
 	}
 	s := connectStream(t, from, to)
 	startYielding(t, from, s)
-	from.must("postgres", "SET ROLE clerk", "DROP DATABASE first", "DROP DATABASE second WITH (FORCE)", "CREATE DATABASE copied TEMPLATE shop",
+	from.mustQuery("postgres", "SET ROLE clerk", "DROP DATABASE first", "DROP DATABASE second WITH (FORCE)", "CREATE DATABASE copied TEMPLATE shop",
 		"ALTER DATABASE shop RENAME TO green", "ALTER DATABASE blue RENAME TO shop", `ALTER DATABASE green RENAME TO blue`)
-	from.must("blue", "INSERT INTO item (name) VALUES ('in blue')")
-	must(t, s.CatchUp)
-	if got := to.must("blue", "SELECT max(name) FROM item"); got[0] != "in blue" {
+	from.mustQuery("blue", "INSERT INTO item (name) VALUES ('in blue')")
+	runTwice(t, s.CatchUp)
+	if got := to.mustQuery("blue", "SELECT max(name) FROM item"); got[0] != "in blue" {
 		t.Errorf("the renamed database has streamed %q", got)
 	}
 	if st, err := s.Check(t.Context()); err != nil || !slices.Equal(st.Gaps, []string{"database copied is new"}) {
 		t.Errorf("Check() = %+v, %v, want only the new database named", st, err)
 	}
-	from.must("postgres", "DROP DATABASE copied", "DROP DATABASE shop", "ALTER DATABASE blue RENAME TO shop")
+	from.mustQuery("postgres", "DROP DATABASE copied", "DROP DATABASE shop", "ALTER DATABASE blue RENAME TO shop")
 	expectTakeover(t, from, to, s)
 	const list = "SELECT datname FROM pg_database ORDER BY 1"
-	if got, want := to.must("postgres", list), from.must("postgres", list); !slices.Equal(got, want) {
+	if got, want := to.mustQuery("postgres", list), from.mustQuery("postgres", list); !slices.Equal(got, want) {
 		t.Errorf("the databases are %v, want %v", got, want)
 	}
 }
 
 func TestUnpublish_cleansTemplatesAndClosedDatabases(t *testing.T) {
 	t.Parallel()
-	from := start(t)
+	from := startServer(t)
 	s := logical.Stream{Name: "back", From: from.connectAsAgent}
 	if _, err := s.Publish(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	from.must("postgres", "CREATE DATABASE model TEMPLATE shop IS_TEMPLATE true", "ALTER DATABASE shop ALLOW_CONNECTIONS false")
-	must(t, s.Unpublish)
-	if left := from.must("model", "SELECT evtname FROM pg_event_trigger UNION SELECT slot_name FROM pg_replication_slots"); len(left) > 0 {
+	from.mustQuery("postgres", "CREATE DATABASE model TEMPLATE shop IS_TEMPLATE true", "ALTER DATABASE shop ALLOW_CONNECTIONS false")
+	runTwice(t, s.Unpublish)
+	if left := from.mustQuery("model", "SELECT evtname FROM pg_event_trigger UNION SELECT slot_name FROM pg_replication_slots"); len(left) > 0 {
 		t.Errorf("%v is left of the stream", left)
 	}
 }
@@ -211,16 +211,16 @@ func TestStream_resumesStreamOfPreviousRelease(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	from, to := start(t), start(t)
+	from, to := startServer(t), startServer(t)
 	for _, srv := range []server{from, to} {
-		srv.must("shop", generatedSQL, `SELECT lo_from_bytea(4711, 'x')`, `CREATE TABLE note (day int, n int, FOREIGN KEY (day, n) REFERENCES sale)`)
+		srv.mustQuery("shop", generatedSQL, `SELECT lo_from_bytea(4711, 'x')`, `CREATE TABLE note (day int, n int, FOREIGN KEY (day, n) REFERENCES sale)`)
 	}
-	from.must("postgres", string(released))
-	from.must("shop", string(released))
+	from.mustQuery("postgres", string(released))
+	from.mustQuery("shop", string(released))
 	s := connectStream(t, from, to)
 	if _, err := s.Check(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	from.must("shop", changeGeneratedSQL, "TRUNCATE sale CASCADE", "INSERT INTO item (name) VALUES ('later')")
+	from.mustQuery("shop", changeGeneratedSQL, "TRUNCATE sale CASCADE", "INSERT INTO item (name) VALUES ('later')")
 	expectTakeover(t, from, to, s)
 }

@@ -24,10 +24,10 @@ type server struct {
 	port int
 }
 
-func start(t *testing.T) server {
+func startServer(t *testing.T) server {
 	t.Helper()
 	s := server{t, pgtest.FreePorts(t, 1)[0]}
-	pg, err := pgtemp.NewServer(pgtest.Dir(t), "data", s.source("postgres"), "listen_addresses = '127.0.0.1'", fmt.Sprint("port = ", s.port),
+	pg, err := pgtemp.NewServer(pgtest.Dir(t), "data", s.dsn("postgres"), "listen_addresses = '127.0.0.1'", fmt.Sprint("port = ", s.port),
 		"unix_socket_directories = ''", "wal_level = logical", "wal_retrieve_retry_interval = 100ms", "max_prepared_transactions = 1",
 		"max_logical_replication_workers = 6")
 	if err == nil {
@@ -36,12 +36,12 @@ func start(t *testing.T) server {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.must("postgres", "CREATE ROLE clerk", "CREATE DATABASE shop OWNER clerk")
-	s.must("shop", shop)
+	s.mustQuery("postgres", "CREATE ROLE clerk", "CREATE DATABASE shop OWNER clerk")
+	s.mustQuery("shop", shopSQL)
 	return s
 }
 
-const shop = `SET ROLE clerk;
+const shopSQL = `SET ROLE clerk;
 CREATE TABLE item (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, name text NOT NULL, loud text GENERATED ALWAYS AS (upper(name)) STORED);
 CREATE TABLE "it's ""odd""" (id serial PRIMARY KEY, item int REFERENCES item);
 CREATE TABLE keyless (n int, more json);
@@ -67,20 +67,20 @@ CREATE INDEX ON watched (unqualified(n)); ALTER TABLE keyless ADD CHECK (unquali
 INSERT INTO item (name) VALUES ('first'); INSERT INTO grows VALUES (1, 'x', 1); INSERT INTO rewritten VALUES (1, 1);
 INSERT INTO loses_key VALUES (1); INSERT INTO comes_again VALUES (1)`
 
-func (s server) source(database string) string {
+func (s server) dsn(database string) string {
 	return fmt.Sprintf("host=127.0.0.1 port=%d user=postgres sslmode=disable dbname=%s", s.port, database)
 }
 
 func (s server) connect(ctx context.Context, database string) (*pgx.Conn, error) {
-	return pgx.Connect(ctx, s.source(database))
+	return pgx.Connect(ctx, s.dsn(database))
 }
 
 func (s server) connectAsAgent(ctx context.Context, database string) (*pgx.Conn, error) {
-	return pgx.Connect(ctx, s.source(database)+" application_name=agent")
+	return pgx.Connect(ctx, s.dsn(database)+" application_name=agent")
 }
 
-// must runs statements, each in a transaction of its own, and returns the first column of all their rows.
-func (s server) must(database string, statements ...string) []string {
+// mustQuery runs each statement in its own transaction, and returns the first column of all result rows.
+func (s server) mustQuery(database string, statements ...string) []string {
 	s.t.Helper()
 	conn, err := s.connect(s.t.Context(), database)
 	if err != nil {
@@ -102,20 +102,22 @@ func (s server) must(database string, statements ...string) []string {
 	return all
 }
 
-// dump is what pg_dump makes of the shop, in an order that does not depend on that of the rows.
-func (s server) dump() []string {
+// dumpShop returns the output of pg_dump for the database shop, along with the materialized view's contents and the
+// roles. The lines are sorted, so that the order of rows does not matter.
+func (s server) dumpShop() []string {
 	s.t.Helper()
-	lines := strings.Split(pgDump(s.t, s.source("shop")), "\n")
+	lines := strings.Split(pgDump(s.t, s.dsn("shop")), "\n")
 	lines = slices.DeleteFunc(lines, func(line string) bool { return strings.Contains(line, "restrict ") }) // a random key
-	lines = append(lines, s.must("shop", "SELECT count FROM counted", "SELECT (rolname, rolcanlogin, rolpassword) FROM pg_authid")...)
+	lines = append(lines, s.mustQuery("shop", "SELECT count FROM counted", "SELECT (rolname, rolcanlogin, rolpassword) FROM pg_authid")...)
 	slices.Sort(lines)
 	return lines
 }
 
-func streaming(t *testing.T) (from, to server, s logical.Stream) {
+// startPublishedStream starts two servers and returns a stream between them that is published but not subscribed yet.
+func startPublishedStream(t *testing.T) (from, to server, s logical.Stream) {
 	t.Helper()
-	from, to = start(t), start(t)
-	s = logical.Stream{Name: "back", From: from.connect, To: to.connect, Source: from.source}
+	from, to = startServer(t), startServer(t)
+	s = logical.Stream{Name: "back", From: from.connect, To: to.connect, Source: from.dsn}
 	for range 2 {
 		if _, err := s.Publish(t.Context()); err != nil {
 			t.Fatal(err)
@@ -124,10 +126,11 @@ func streaming(t *testing.T) (from, to server, s logical.Stream) {
 	return from, to, s
 }
 
-func must(t *testing.T, steps ...func(context.Context) error) {
+// runTwice runs each step twice, because every step must be idempotent.
+func runTwice(t *testing.T, steps ...func(context.Context) error) {
 	t.Helper()
 	for _, step := range steps {
-		for range 2 { // each may be repeated
+		for range 2 {
 			if err := step(t.Context()); err != nil {
 				t.Fatal(err)
 			}
@@ -135,22 +138,22 @@ func must(t *testing.T, steps ...func(context.Context) error) {
 	}
 }
 
-func subscribe(s logical.Stream, after pgcluster.LSN) func(context.Context) error {
+func subscribeStep(s logical.Stream, after pgcluster.LSN) func(context.Context) error {
 	return func(ctx context.Context) error { return s.Subscribe(ctx, after) }
 }
 
 func TestStream_replicatesAllChanges(t *testing.T) {
 	t.Parallel()
-	from, to, s := streaming(t)
+	from, to, s := startPublishedStream(t)
 	const early = `INSERT INTO item (name) VALUES ('in the copy')`
-	from.must("shop", early)
-	to.must("shop", early)
-	after, _ := pgcluster.ParseLSN(from.must("shop", "SELECT pg_current_wal_lsn()")[0])
-	from.must("shop", `INSERT INTO item (name) VALUES ('before the subscription')`)
-	must(t, subscribe(s, after))
+	from.mustQuery("shop", early)
+	to.mustQuery("shop", early)
+	after, _ := pgcluster.ParseLSN(from.mustQuery("shop", "SELECT pg_current_wal_lsn()")[0])
+	from.mustQuery("shop", `INSERT INTO item (name) VALUES ('before the subscription')`)
+	runTwice(t, subscribeStep(s, after))
 
-	from.must("postgres", "CREATE ROLE reader LOGIN PASSWORD 'a'", "GRANT clerk TO reader", "DO $$ BEGIN FOR i IN 1..500 LOOP PERFORM pg_current_xact_id(); COMMIT; END LOOP; END $$")
-	from.must("shop", "SET ROLE clerk",
+	from.mustQuery("postgres", "CREATE ROLE reader LOGIN PASSWORD 'a'", "GRANT clerk TO reader", "DO $$ BEGIN FOR i IN 1..500 LOOP PERFORM pg_current_xact_id(); COMMIT; END LOOP; END $$")
+	from.mustQuery("shop", "SET ROLE clerk",
 		`INSERT INTO item (name) SELECT 'item ' || generate_series(1, 100)`, `UPDATE item SET name = 'é\' WHERE id = 7`, `DELETE FROM item WHERE id = 9`,
 		`INSERT INTO "it's ""odd""" (item) VALUES (7)`, `INSERT INTO scratch VALUES (1)`, `INSERT INTO sale VALUES (1, 1)`,
 		`UPDATE keyless SET more = '{}' WHERE n = 5`, `DELETE FROM keyless WHERE n = 6`,
@@ -167,26 +170,26 @@ func TestStream_replicatesAllChanges(t *testing.T) {
 		`INSERT INTO watched VALUES (1), (2)`,
 		`CREATE TRIGGER later AFTER INSERT ON scratch FOR EACH ROW EXECUTE FUNCTION see(); ALTER TABLE scratch ENABLE ALWAYS TRIGGER later`,
 		`REFRESH MATERIALIZED VIEW counted`)
-	must(t, s.CatchUp)
-	if got := to.must("shop", "SELECT count(*) FROM item"); got[0] != "102" {
+	runTwice(t, s.CatchUp)
+	if got := to.mustQuery("shop", "SELECT count(*) FROM item"); got[0] != "102" {
 		t.Errorf("%s items have streamed, want 102", got)
 	}
 	if st, err := s.Check(t.Context()); err != nil || len(st.Gaps) > 0 || st.BytesToCopy == 0 {
 		t.Errorf("Check() = %+v, %v, want something to copy and no gap", st, err)
 	}
-	must(t, s.Finalize)
-	from.must("shop", `INSERT INTO item (name) VALUES ('after all'); INSERT INTO watched VALUES (3); REFRESH MATERIALIZED VIEW counted`) // it was given up, and is tried again
-	next := from.must("shop", "SELECT pg_current_xact_id()")[0]
-	must(t, s.Finalize, s.Unsubscribe, s.Unpublish)
+	runTwice(t, s.Finalize)
+	from.mustQuery("shop", `INSERT INTO item (name) VALUES ('after all'); INSERT INTO watched VALUES (3); REFRESH MATERIALIZED VIEW counted`) // The rollback was abandoned after Finalize, and is now retried.
+	next := from.mustQuery("shop", "SELECT pg_current_xact_id()")[0]
+	runTwice(t, s.Finalize, s.Unsubscribe, s.Unpublish)
 
-	if got := to.must("shop", "SELECT pg_current_xact_id() > '"+next+"'"); got[0] != "t" {
-		t.Errorf("the numbers of transactions are not past %s", next)
+	if got := to.mustQuery("shop", "SELECT pg_current_xact_id() > '"+next+"'"); got[0] != "t" {
+		t.Errorf("the transaction IDs are not past %s", next)
 	}
-	want, got := from.dump(), to.dump()
+	want, got := from.dumpShop(), to.dumpShop()
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("dumps (-from +to):\n%s", diff)
 	}
-	left := append(from.must("shop", "SELECT slot_name FROM pg_replication_slots"), to.must("shop", "SELECT subname FROM pg_subscription")...)
+	left := append(from.mustQuery("shop", "SELECT slot_name FROM pg_replication_slots"), to.mustQuery("shop", "SELECT subname FROM pg_subscription")...)
 	if len(left) > 0 || strings.Contains(strings.Join(want, "\n"), logical.SlotPrefix) {
 		t.Errorf("something of the stream is left: %v", left)
 	}
@@ -194,50 +197,50 @@ func TestStream_replicatesAllChanges(t *testing.T) {
 
 func TestStream_reportsGaps(t *testing.T) {
 	t.Parallel()
-	from, to, s := streaming(t)
-	must(t, subscribe(s, 0))
+	from, to, s := startPublishedStream(t)
+	runTwice(t, subscribeStep(s, 0))
 	const renameValue = `ALTER TYPE mood RENAME VALUE 'good' TO 'fine'`
-	from.must("shop", renameValue, `SELECT lo_from_bytea(4711, 'x')`, `CREATE DATABASE other`, `BEGIN; INSERT INTO scratch VALUES (1); PREPARE TRANSACTION 'p'`)
+	from.mustQuery("shop", renameValue, `SELECT lo_from_bytea(4711, 'x')`, `CREATE DATABASE other`, `BEGIN; INSERT INTO scratch VALUES (1); PREPARE TRANSACTION 'p'`)
 	want := []string{
 		"database other is new",
 		"in database shop, large objects have changed",
 		"in database shop, the transaction 'p' is prepared, and neither committed nor rolled back",
 		"in database shop, type public.mood has changed",
 	}
-	refused := func(want ...string) {
+	expectGaps := func(want ...string) {
 		t.Helper()
 		err := s.Finalize(t.Context())
 		if gap, ok := errors.AsType[*logical.GapError](err); !ok || !slices.Equal(gap.Gaps, want) {
-			t.Fatalf("Settle() = %v, want gaps %q", err, want)
+			t.Fatalf("Finalize() = %v, want gaps %q", err, want)
 		}
 	}
 	if st, err := s.Check(t.Context()); err != nil || !slices.Equal(st.Gaps, want) {
 		t.Errorf("Check() = %q, %v, want %q", st.Gaps, err, want)
 	}
-	refused(want...)
+	expectGaps(want...)
 
-	to.must("shop", renameValue)
-	from.must("shop", `SELECT lo_unlink(4711)`, `DROP DATABASE other`, `ROLLBACK PREPARED 'p'`, `ALTER TABLE grows RENAME old TO new`)
+	to.mustQuery("shop", renameValue)
+	from.mustQuery("shop", `SELECT lo_unlink(4711)`, `DROP DATABASE other`, `ROLLBACK PREPARED 'p'`, `ALTER TABLE grows RENAME old TO new`)
 	const order = "in database shop, the order of the columns of public.grows has changed"
 	if st, err := s.Check(t.Context()); err != nil || !slices.Equal(st.Gaps, []string{order}) {
-		t.Errorf("before writes are held up, Check() = %q, %v", st.Gaps, err)
+		t.Errorf("before writes are blocked, Check() = %q, %v", st.Gaps, err)
 	}
-	refused(order)
-	if got := to.must("shop", "SELECT old FROM grows"); !slices.Equal(got, []string{"x"}) {
+	expectGaps(order)
+	if got := to.mustQuery("shop", "SELECT old FROM grows"); !slices.Equal(got, []string{"x"}) {
 		t.Errorf("after the refusal the table has %q", got)
 	}
-	to.must("shop", `ALTER TABLE grows RENAME old TO new`)
-	must(t, s.Finalize)
+	to.mustQuery("shop", `ALTER TABLE grows RENAME old TO new`)
+	runTwice(t, s.Finalize)
 
-	to.must("shop", `INSERT INTO sale VALUES (1, 1)`)
-	from.must("shop", `INSERT INTO sale VALUES (1, 1), (1, 2)`, `UPDATE rewritten SET m = 5`)
+	to.mustQuery("shop", `INSERT INTO sale VALUES (1, 1)`)
+	from.mustQuery("shop", `INSERT INTO sale VALUES (1, 1), (1, 2)`, `UPDATE rewritten SET m = 5`)
 	if err := s.CatchUp(t.Context()); err == nil || !strings.Contains(err.Error(), "cannot be applied") {
 		t.Errorf("CatchUp() over a conflict = %v", err)
 	}
 
-	// As after a failover, where slots do not follow.
-	must(t, s.Unsubscribe)
-	from.must("shop", `DO $$ BEGIN LOOP BEGIN PERFORM pg_drop_replication_slot(slot_name) FROM pg_replication_slots; EXIT; EXCEPTION WHEN object_in_use THEN END; END LOOP; END $$`)
+	// Drop the slots, as a failover does if the slots are not copied.
+	runTwice(t, s.Unsubscribe)
+	from.mustQuery("shop", `DO $$ BEGIN LOOP BEGIN PERFORM pg_drop_replication_slot(slot_name) FROM pg_replication_slots; EXIT; EXCEPTION WHEN object_in_use THEN END; END LOOP; END $$`)
 	_, published := s.Publish(t.Context())
 	_, checked := s.Check(t.Context())
 	for _, err := range []error{published, checked, s.Subscribe(t.Context(), 0), s.Finalize(t.Context())} {
@@ -246,7 +249,7 @@ func TestStream_reportsGaps(t *testing.T) {
 		}
 	}
 	if n, err := s.CountWrittenRows(t.Context()); n != 3 || err != nil {
-		t.Errorf("Written() = %d, %v, want 3", n, err)
+		t.Errorf("CountWrittenRows() = %d, %v, want 3", n, err)
 	}
 }
 

@@ -25,14 +25,14 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
 )
 
-type bench struct {
+type fixture struct {
 	t     *testing.T
 	dir   string
 	owner userfs.Owner
 	pg    installed.PostgreSQL
 }
 
-func (b bench) must(err error) {
+func (b fixture) must(err error) {
 	b.t.Helper()
 	if err != nil {
 		b.t.Fatal(err)
@@ -42,19 +42,19 @@ func (b bench) must(err error) {
 type server struct {
 	*major.RollbackServer
 
-	b bench
+	b fixture
 }
 
-func (b bench) server(name string) server {
+func (b fixture) newServer(name string) server {
 	return server{&major.RollbackServer{Workspace: major.Workspace{Owner: b.owner, Dir: filepath.Join(b.dir, name+".run")}, Data: filepath.Join(b.dir, name)}, b}
 }
 
-func (s server) source() string {
+func (s server) dsn() string {
 	return fmt.Sprintf("host=%s port=%d user=postgres", s.Dir, major.Port)
 }
 
-func (s server) within(ctx context.Context, database string, do func(*pgx.Conn) error) error {
-	conn, err := pgx.Connect(ctx, s.source()+" dbname="+database)
+func (s server) withConn(ctx context.Context, database string, do func(*pgx.Conn) error) error {
+	conn, err := pgx.Connect(ctx, s.dsn()+" dbname="+database)
 	if err != nil {
 		return err
 	}
@@ -66,20 +66,20 @@ func (s server) start(upstream *server) {
 	s.b.t.Helper()
 	settings := map[string]string{"shared_buffers": "16MB", "wal_retrieve_retry_interval": "50ms"}
 	if upstream != nil {
-		settings["primary_conninfo"] = upstream.source()
+		settings["primary_conninfo"] = upstream.dsn()
 	}
 	s.b.must(s.Start(s.b.t.Context(), s.b.pg, settings))
 	s.b.t.Cleanup(func() { s.b.must(s.Stop(context.WithoutCancel(s.b.t.Context()), 0)) })
-	s.await("SELECT true")
+	s.awaitCondition("SELECT true")
 }
 
-func (s server) await(sql string) {
+func (s server) awaitCondition(sql string) {
 	s.b.t.Helper()
 	s.b.must(poll.Until(s.b.t.Context(), 10*time.Millisecond, func(ctx context.Context) (ok bool, _ error) {
 		if !s.IsRunning() {
 			return false, fmt.Errorf("%s: %s", s.Data, s.LogTail())
 		}
-		_ = s.within(ctx, "postgres", func(c *pgx.Conn) error { return c.QueryRow(ctx, sql).Scan(&ok) }) // it starts yet
+		_ = s.withConn(ctx, "postgres", func(c *pgx.Conn) error { return c.QueryRow(ctx, sql).Scan(&ok) }) // The server may still be starting.
 		return ok, nil
 	}))
 }
@@ -87,7 +87,7 @@ func (s server) await(sql string) {
 func (s server) exec(statements ...string) {
 	s.b.t.Helper()
 	for _, sql := range statements {
-		s.b.must(s.within(s.b.t.Context(), "postgres", func(c *pgx.Conn) error { _, err := c.Exec(s.b.t.Context(), sql); return err }))
+		s.b.must(s.withConn(s.b.t.Context(), "postgres", func(c *pgx.Conn) error { _, err := c.Exec(s.b.t.Context(), sql); return err }))
 	}
 }
 
@@ -99,7 +99,7 @@ func (s server) stop() wal.Control {
 	return c
 }
 
-func (s server) sums() map[string][sha256.Size]byte {
+func (s server) hashFiles() map[string][sha256.Size]byte {
 	all := map[string][sha256.Size]byte{}
 	s.b.must(fs.WalkDir(os.DirFS(s.Data), ".", func(path string, e fs.DirEntry, err error) error {
 		if err != nil || e.IsDir() {
@@ -112,10 +112,10 @@ func (s server) sums() map[string][sha256.Size]byte {
 	return all
 }
 
-// pg_upgrade also goes from a version to the same one.
+// pg_upgrade accepts the same version as source and target, so the test needs only one PostgreSQL installation.
 func TestConversion(t *testing.T) {
 	t.Parallel()
-	ctx, b := t.Context(), bench{t: t, dir: pgtest.Dir(t)}
+	ctx, b := t.Context(), fixture{t: t, dir: pgtest.Dir(t)}
 	var err error
 	b.owner.Credential, err = pgtest.Credential()
 	b.must(err)
@@ -123,59 +123,59 @@ func TestConversion(t *testing.T) {
 	b.must(err)
 	_, err = pgtemp.NewServer(b.dir, "p", "")
 	b.must(err)
-	primary, source, other := b.server("p"), b.server("a"), b.server("b")
+	primary, source, other := b.newServer("p"), b.newServer("a"), b.newServer("b")
 	primary.start(nil)
 	primary.exec("CREATE TABLE t (n serial PRIMARY KEY, m text)", "INSERT INTO t (m) SELECT md5(i::text) FROM generate_series(1, 5000) i",
 		"VACUUM FULL pg_attribute", "SELECT lo_from_bytea(4711, 'x')", "CREATE UNLOGGED TABLE u (n int)", "ALTER SYSTEM SET work_mem = '7MB'")
 	b.must(b.owner.ReplaceUnsynced(filepath.Join(primary.Data, "server.crt"), []byte("mine")))
 	for _, s := range []server{source, other} {
-		b.must(s.Copy(ctx, b.pg, primary.source(), s.Data+".copy"))
+		b.must(s.Copy(ctx, b.pg, primary.dsn(), s.Data+".copy"))
 		s.start(&primary)
 	}
-	fresh, linked := b.server("a.new"), b.server("b.new")
+	fresh, linked := b.newServer("a.new"), b.newServer("b.new")
 	c := major.Conversion{Workspace: fresh.Workspace, Old: b.pg, New: b.pg, Data: source.Data, LinkedCopy: source.Data + ".twin", NewData: fresh.Data}
-	b.must(c.Prepare(ctx, source.within, "postgres"))
+	b.must(c.Prepare(ctx, source.withConn, "postgres"))
 	primary.exec("CREATE TABLE later AS SELECT 1 AS n", "DELETE FROM t WHERE n > 4000")
-	primary.await("SELECT count(*) = 2 FROM pg_stat_replication WHERE state = 'streaming'")
+	primary.awaitCondition("SELECT count(*) = 2 FROM pg_stat_replication WHERE state = 'streaming'")
 	end, _, err := wal.In(primary.Data, b.owner).End(primary.stop())
 	b.must(err)
 	var control wal.Control
 	for _, s := range []server{other, source} {
-		s.await(fmt.Sprintf("SELECT pg_last_wal_replay_lsn() >= '%s'", end.LSN))
+		s.awaitCondition(fmt.Sprintf("SELECT pg_last_wal_replay_lsn() >= '%s'", end.LSN))
 		if control = s.stop(); !wal.In(s.Data, b.owner).StoppedAt(control, end) {
 			t.Fatalf("%s has stopped at %+v, want %v", s.Data, control, end)
 		}
 	}
 
-	before, beforeOther := source.sums(), other.sums()
+	before, beforeOther := source.hashFiles(), other.hashFiles()
 	b.must(c.Convert(ctx, control, end.LSN, func(string) {}))
 	var pack bytes.Buffer
 	b.must(major.Pack(b.owner, source.Data, fresh.Data, &pack))
 	if err := major.Unpack(b.owner, other.Data, linked.Data, bytes.NewReader(pack.Bytes()[:pack.Len()/2])); err == nil {
-		t.Error("half a pack has made data")
+		t.Error("Unpack accepted a truncated archive")
 	}
 	b.must(major.Remove(ctx, b.owner, linked.Data))
 	b.must(major.Unpack(b.owner, other.Data, linked.Data, &pack))
-	if !maps.Equal(before, source.sums()) || !maps.Equal(beforeOther, other.sums()) {
-		t.Error("the data that count were changed")
+	if !maps.Equal(before, source.hashFiles()) || !maps.Equal(beforeOther, other.hashFiles()) {
+		t.Error("the original data directories were modified")
 	}
 
 	fresh.start(nil)
 	linked.start(&fresh)
 	fresh.exec("CREATE FUNCTION f(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN 1; END'",
-		"CREATE TABLE odd AS SELECT generate_series(1, 100000) AS n", "CREATE INDEX ON odd (f(n))", // the largest, and so the first
+		"CREATE TABLE odd AS SELECT generate_series(1, 100000) AS n", "CREATE INDEX ON odd (f(n))", // Analyze processes this table first, because it is the largest.
 		"CREATE OR REPLACE FUNCTION f(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN gone(); END'")
-	if err := major.Analyze(ctx, fresh.within, "postgres", false); !errors.Is(err, major.ErrTables) || !strings.Contains(err.Error(), "odd") {
+	if err := major.Analyze(ctx, fresh.withConn, "postgres", false); !errors.Is(err, major.ErrTables) || !strings.Contains(err.Error(), "odd") {
 		t.Errorf("Analyze() = %v, want the one table named", err)
 	}
-	fresh.await("SELECT analyze_count = 1 FROM pg_stat_user_tables WHERE relname = 't'") // which came after it
+	fresh.awaitCondition("SELECT analyze_count = 1 FROM pg_stat_user_tables WHERE relname = 't'") // Analyze continued after the failure.
 	fresh.exec("DROP TABLE odd")
-	b.must(major.Analyze(ctx, fresh.within, "postgres", true))
+	b.must(major.Analyze(ctx, fresh.withConn, "postgres", true))
 	fresh.exec("INSERT INTO u VALUES (1)", "INSERT INTO t (m) VALUES ('new')")
-	linked.await("SELECT count(*) = 1 FROM t WHERE m = 'new'")
+	linked.awaitCondition("SELECT count(*) = 1 FROM t WHERE m = 'new'")
 	var got string
 	var paths []string
-	b.must(linked.within(ctx, "postgres", func(c *pgx.Conn) error {
+	b.must(linked.withConn(ctx, "postgres", func(c *pgx.Conn) error {
 		return c.QueryRow(ctx, `SELECT concat_ws(' ', count(*), max(n) > 5000, (SELECT n FROM later), lo_get(4711), current_setting('work_mem'), pg_read_file('server.crt'),
 			(SELECT count(*) FROM pg_stats WHERE tablename = 't')),
 			ARRAY[pg_relation_filepath('t'), pg_relation_filepath('pg_largeobject'), pg_relation_filepath('pg_largeobject_loid_pn_index')] FROM t`).Scan(&got, &paths)
@@ -189,7 +189,7 @@ func TestConversion(t *testing.T) {
 	}
 }
 
-func (b bench) expectLinked(old, upgraded string) {
+func (b fixture) expectLinked(old, upgraded string) {
 	b.t.Helper()
 	was, _ := os.Stat(old)
 	if is, err := os.Stat(upgraded); err != nil || !os.SameFile(was, is) {

@@ -8,7 +8,7 @@ import (
 
 func TestReconcile_localeAndEncoding(t *testing.T) {
 	t.Parallel()
-	f := start(t)
+	f := startServer(t)
 	f.expectWarnings(`databases: {plain: {}}`, `the new database plain gets the locale C.UTF-8, which sorts "Zebra" before "apple"`)
 	f.expectWarnings(`databases: {plain: {lc_collate: C}, words: {locale_provider: icu, locale: und}}`)
 	const text = `databases: {plain: {}, words: {locale_provider: icu, locale: en_US, extensions: {citext: {}}}, old: {encoding: latin-1, locale: POSIX},

@@ -24,8 +24,8 @@ type fixture struct {
 	t *testing.T
 }
 
-// start starts a server of its own, because roles belong to the whole server.
-func start(t *testing.T) fixture {
+// startServer starts a dedicated server, because roles are shared by all databases of a server.
+func startServer(t *testing.T) fixture {
 	t.Helper()
 	base, err := pgx.ParseConfig(pgtest.NewCluster(t, 1).DSN(0))
 	if err != nil {
@@ -111,7 +111,7 @@ func (f fixture) apply(text string) {
 
 func TestReconcile_privileges(t *testing.T) {
 	t.Parallel()
-	f := start(t)
+	f := startServer(t)
 	f.apply(`{roles: {app: {}, reader: {}, other: {}}, databases: {d: {owner: app, schemas: {s: {}}}}}`)
 	f.exec("d", `SET ROLE app; CREATE TABLE s.orders (id serial); CREATE TABLE s.cards (); GRANT ALL ON s.orders TO reader, other`)
 	f.apply(`databases: {d: {grants: {public: [], app: []}, schemas: {s: {grants: {reader: [USAGE]}, sequences: {"*": {reader: [all]}},
@@ -131,7 +131,7 @@ func TestReconcile_privileges(t *testing.T) {
 
 func TestReconcile_warnsAboutPrivilegesThatStay(t *testing.T) {
 	t.Parallel()
-	f := start(t)
+	f := startServer(t)
 	f.apply(`{roles: {app: {}, Reader: {}, other: {}}, databases: {d: {owner: app, schemas: {s: {grants: {other: [usage]}}}}}}`)
 	f.exec("d", `SET ROLE app; CREATE TABLE s.cards (n int, m int); CREATE TABLE s.orders (n int); CREATE TABLE s.notes (n int);
 GRANT SELECT (n, m) ON s.cards TO "Reader", other; GRANT SELECT (n) ON s.notes TO "Reader"; GRANT DELETE ON s.orders TO other WITH GRANT OPTION;
@@ -157,7 +157,7 @@ SET ROLE other; GRANT DELETE ON s.orders TO "Reader"; ALTER DEFAULT PRIVILEGES I
 
 func TestReconcile_rolesAndExtensions(t *testing.T) {
 	t.Parallel()
-	f := start(t)
+	f := startServer(t)
 	f.apply(strings.ReplaceAll(`
 roles:
   ODD: {password_credential: one, settings: {search_path: '"$user",App, "a,b"', app.note: it's \, timezone: UTC}}
@@ -191,7 +191,7 @@ databases:
 // The primary stops accepting writes at each possible point, and a second run completes the work.
 func TestReconcile_resumes(t *testing.T) {
 	t.Parallel()
-	f := start(t)
+	f := startServer(t)
 	for stopAt := 1; ; stopAt++ {
 		text := fmt.Sprintf(`{roles: {r%d: {}}, databases: {d%[1]d: {owner: r%[1]d, grants: {public: []}}}}`, stopAt)
 		failing, checks := f, 0

@@ -10,7 +10,7 @@ import (
 
 func TestReconcile_inheritAppliesToExistingMemberships(t *testing.T) {
 	t.Parallel()
-	f := start(t)
+	f := startServer(t)
 	f.apply(`roles: {staff: {}, lead: {}, ann: {member_of: [staff]}}`)
 	f.exec("", `GRANT staff TO lead WITH ADMIN OPTION; SET ROLE lead; GRANT staff TO ann`)
 	f.apply(`roles: {ann: {inherit: false}}`)
@@ -48,7 +48,7 @@ func (f fixture) expectErrors(cases map[string]string) {
 
 func TestReconcile_sessionDefaultsAndExpiry(t *testing.T) {
 	t.Parallel()
-	f := start(t)
+	f := startServer(t)
 	f.expectErrors(map[string]string{
 		`roles: {a: {settings: {synchronous_commit: "off"}}}`:        "a role cannot set synchronous_commit, because xpd manages",
 		`databases: {d: {settings: {synchronous_commit: "off"}}}`:    "a database cannot set synchronous_commit",

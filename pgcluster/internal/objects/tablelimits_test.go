@@ -29,7 +29,7 @@ func (f fixture) expectWarnings(text string, parts ...string) {
 
 func TestReconcile_limitsOtherPathsToATable(t *testing.T) {
 	t.Parallel()
-	f := start(t)
+	f := startServer(t)
 	f.apply(`{roles: {app: {}, reader: {}}, databases: {d: {owner: app, schemas: {s: {}, far: {}}}}}`)
 	f.exec("d", `SET ROLE app; SET search_path = s;
 CREATE TABLE cards (y int, n int) PARTITION BY LIST (y);

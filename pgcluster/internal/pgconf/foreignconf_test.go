@@ -79,7 +79,7 @@ func TestAdoptable(t *testing.T) {
 		{"wal_receiver_timeout", "60s", false},
 	} {
 		if got := isAdoptableSetting(tt.name, tt.value); got != tt.want {
-			t.Errorf("adoptable(%s, %s) = %v", tt.name, tt.value, got)
+			t.Errorf("isAdoptableSetting(%s, %s) = %v", tt.name, tt.value, got)
 		}
 	}
 }
@@ -113,7 +113,7 @@ host all all 127.0.0.1/32 md5
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 	if got := (Node{}).applicationRules(Ordered{Locked: true}, ad); got != "" {
-		t.Errorf("a locked server lets in by %q", got)
+		t.Errorf("a locked server has the rules %q", got)
 	}
 	const others = "host all xpd_admin,xpd_replication all reject\nhostssl all all all scram-sha-256\n"
 	ad = nil
@@ -121,7 +121,7 @@ host all all 127.0.0.1/32 md5
 		t.Errorf("nothing adopted (-want +got):\n%s", diff)
 	}
 	if got := (Node{}).applicationRules(Ordered{Locked: true}, ad); got != "" {
-		t.Errorf("nothing adopted, locked: it lets in by %q", got)
+		t.Errorf("nothing adopted, locked: the server has the rules %q", got)
 	}
 }
 

@@ -51,7 +51,8 @@ func TestPostgresqlConf(t *testing.T) {
 	}
 }
 
-// What a walreceiver would cut off is refused, with and without TLS.
+// Check rejects a configuration directory whose path would make the walreceiver truncate primary_conninfo, or that
+// contains a comma.
 func TestNode_Check(t *testing.T) {
 	t.Parallel()
 	n := Node{ID: "n1", Members: []pgcluster.Member{
@@ -61,15 +62,15 @@ func TestNode_Check(t *testing.T) {
 	for _, n.TLS = range []bool{false, true} {
 		n.Dir = ConfigDir("/srv/databases/" + strings.Repeat("x", 60) + "/pg/conf")
 		if err := n.Check(); err != nil {
-			t.Errorf("an ordinary folder: %v", err)
+			t.Errorf("an ordinary directory: %v", err)
 		}
 		n.Dir = ConfigDir("/" + strings.Repeat("x", 800))
 		if err := n.Check(); err == nil {
-			t.Error("a folder that fills primary_conninfo alone is taken")
+			t.Error("a path that is too long for primary_conninfo was accepted")
 		}
 		n.Dir = "/srv/a,b/pg/conf"
 		if err := n.Check(); err == nil {
-			t.Error("a folder that PostgreSQL would take for two is taken")
+			t.Error("a path with a comma was accepted")
 		}
 	}
 }

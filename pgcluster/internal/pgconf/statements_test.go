@@ -39,6 +39,6 @@ func TestChoices_preloadsOnlyInstalledLibraries(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := loads(); got != "" {
-		t.Errorf("of a cluster that was there before: %q", got)
+		t.Errorf("in an existing cluster: %q", got)
 	}
 }

@@ -7,14 +7,14 @@ import (
 	"testing"
 )
 
-func loggingTo(dir string) *Postmaster {
+func newLoggingPostmaster(dir string) *Postmaster {
 	return New(Options{Log: filepath.Join(dir, "postgres.log")}, slog.New(slog.DiscardHandler))
 }
 
-// A server keeps its log open while it is set aside.
+// Log rotation works while the server keeps the log file open.
 func TestTrimLog(t *testing.T) {
 	t.Parallel()
-	p := loggingTo(t.TempDir())
+	p := newLoggingPostmaster(t.TempDir())
 	path := p.opts.Log
 	if err := p.trimLog(8); err != nil {
 		t.Errorf("without a log: %v", err)
@@ -24,7 +24,7 @@ func TestTrimLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer server.Close()
-	for _, step := range []struct{ writes, log, aside string }{
+	for _, step := range []struct{ writes, log, rotated string }{
 		{"12345678", "12345678", ""},
 		{"9", "", "123456789"},
 		{"new", "new", "123456789"},
@@ -40,20 +40,20 @@ func TestTrimLog(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		aside, err := os.ReadFile(path + ".1")
+		rotated, err := os.ReadFile(path + ".1")
 		if err != nil && !os.IsNotExist(err) {
 			t.Fatal(err)
 		}
-		if string(log) != step.log || string(aside) != step.aside {
-			t.Errorf("after %q: log %q, set aside %q, want %q and %q", step.writes, log, aside, step.log, step.aside)
+		if string(log) != step.log || string(rotated) != step.rotated {
+			t.Errorf("after %q: log %q, rotated log %q, want %q and %q", step.writes, log, rotated, step.log, step.rotated)
 		}
 	}
 }
 
-// What is said after the log was set aside is found.
+// A mark finds the lines that are logged after a rotation.
 func TestMark_afterTrim(t *testing.T) {
 	t.Parallel()
-	p := loggingTo(t.TempDir())
+	p := newLoggingPostmaster(t.TempDir())
 	server, err := p.openLog()
 	if err != nil {
 		t.Fatal(err)

@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// TestServer_doesNotSignalReapedProcess has an order that would stop a server whose end is being
-// noted at that moment. It must go on, and not fail and wait for its next try.
+// A stop order can race with the exit of the server. Signal must then return ErrExited, so that the order continues
+// instead of failing and waiting for a retry.
 func TestServer_doesNotSignalReapedProcess(t *testing.T) {
 	t.Parallel()
 	s, err := newServer(os.Getpid(), LogOffset{})
@@ -22,30 +22,31 @@ func TestServer_doesNotSignalReapedProcess(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := s.Signal(syscall.SIGCONT); !errors.Is(err, ErrExited) {
-		t.Errorf("Signal() = %v, want ErrGone", err)
+		t.Errorf("Signal() = %v, want ErrExited", err)
 	}
 }
 
-// inTestdata returns the server of a new folder, which testdata/postgres plays.
-func inTestdata(t *testing.T) *Postmaster {
+// newFakePostmaster returns a Postmaster for a new directory. Its server is the script testdata/postgres, which runs
+// the shell commands in $PLAY.
+func newFakePostmaster(t *testing.T) *Postmaster {
 	t.Helper()
-	players, err := filepath.Abs("testdata")
+	fakeBinDir, err := filepath.Abs("testdata")
 	if err != nil {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	return New(Options{BinDir: players, WorkDir: dir, Data: dir, Log: filepath.Join(dir, "postgres.log")}, slog.New(slog.DiscardHandler))
+	return New(Options{BinDir: fakeBinDir, WorkDir: dir, Data: dir, Log: filepath.Join(dir, "postgres.log")}, slog.New(slog.DiscardHandler))
 }
 
-// A server that was killed must not pass for one that somebody has shut down, whatever its log
-// says: that may be older, or the request had not come to anything.
+// A killed server must not count as shut down on request, even if its log shows a request. The request may have gone to
+// an earlier server, or may not have completed.
 func TestServer_ToldToEnd(t *testing.T) {
 	t.Parallel()
 	const asked = `echo "2026-01-02 03:04:05 UTC [%s] postmaster LOG:  received fast shutdown request"; `
 	own, others := fmt.Sprintf(asked, "$$"), fmt.Sprintf(asked, "1")
 	for _, tt := range []struct {
 		name, play string
-		reaped     bool // by the process that watches, because it is the parent
+		reaped     bool // whether the watcher is the parent and knows the exit status
 		want       bool
 	}{
 		{"shut down", "exit 0", true, true},
@@ -60,7 +61,7 @@ func TestServer_ToldToEnd(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			p := inTestdata(t)
+			p := newFakePostmaster(t)
 			s, err := p.Start([]string{"PLAY=" + tt.play})
 			if err != nil {
 				t.Fatal(err)
@@ -73,7 +74,7 @@ func TestServer_ToldToEnd(t *testing.T) {
 					s.status = nil
 				}
 				if got := s.WasShutDownOnRequest(); got != tt.want {
-					t.Errorf("ToldToEnd() = %v, want %v", got, tt.want)
+					t.Errorf("WasShutDownOnRequest() = %v, want %v", got, tt.want)
 				}
 			})
 			<-s.Exited()

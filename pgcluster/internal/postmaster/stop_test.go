@@ -9,7 +9,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/poll"
 )
 
-// A server gets the mildest signal that it obeys.
+// Stop escalates from SIGINT to SIGQUIT to SIGKILL only as far as necessary.
 func TestPostmaster_Stop(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
@@ -24,9 +24,9 @@ func TestPostmaster_Stop(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			p := inTestdata(t)
+			p := newFakePostmaster(t)
 			mark := p.MarkLog()
-			// This process may have been started with signals ignored, which is inherited.
+			// Reset the signal handlers, because a child inherits any signals that the test process ignores.
 			s, err := p.Start([]string{"PLAY=exec env --default-signal " + tt.ignores + " sh -c 'echo ready; exec sleep 600'"})
 			if err != nil {
 				t.Fatal(err)

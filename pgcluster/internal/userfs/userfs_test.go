@@ -17,8 +17,8 @@ import (
 
 var nobody = userfs.Owner{Credential: &syscall.Credential{Uid: 65534, Gid: 65534}}
 
-// rootsDir returns a folder of root's that everybody may enter.
-func rootsDir(t *testing.T) string {
+// makeRootOwnedDir returns a directory that root owns and that every user can enter.
+func makeRootOwnedDir(t *testing.T) string {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Skip("only root can work as another user")
@@ -32,7 +32,7 @@ func rootsDir(t *testing.T) string {
 
 func TestOwner_leavesOtherGoroutinesRoot(t *testing.T) {
 	t.Parallel()
-	secret := filepath.Join(rootsDir(t), "secret")
+	secret := filepath.Join(makeRootOwnedDir(t), "secret")
 	if err := os.WriteFile(secret, nil, 0o640); err != nil {
 		t.Fatal(err)
 	}
@@ -53,7 +53,7 @@ func TestOwner_leavesOtherGoroutinesRoot(t *testing.T) {
 
 func TestOwner_Provide(t *testing.T) {
 	t.Parallel()
-	dir := rootsDir(t)
+	dir := makeRootOwnedDir(t)
 	pg, link, etc := filepath.Join(dir, "pg"), filepath.Join(dir, "pg", "link"), filepath.Join(dir, "etc")
 	if err := errors.Join(nobody.MkdirAndChown(pg), os.Symlink(dir, link), os.Mkdir(etc, 0o755), nobody.MkdirAndChown(link)); err != nil {
 		t.Fatal(err)
@@ -70,7 +70,8 @@ func TestOwner_Provide(t *testing.T) {
 	}
 }
 
-// One call of package os in the folders of PostgreSQL's user would give that user root's rights again.
+// The agent must access the directories of PostgreSQL's OS user through userfs.Owner. A single direct call to package
+// os could let that user gain root's privileges through a symbolic link.
 func TestAgent_reachesFilesAsTheOwner(t *testing.T) {
 	t.Parallel()
 	direct := regexp.MustCompile(`\b(os\.(Open|Read|Write|Create|Mkdir|Remove|Rename|Ch|Lch|Link|Symlink|Truncate)|unix\.Open|atomicfile\.|filepath\.(Glob|Walk))\w*\(`)

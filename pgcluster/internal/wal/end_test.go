@@ -10,24 +10,24 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// written is the WAL of two segments, from the LSN of the size of one.
-type written struct {
+// walBuilder builds two WAL segments in memory. The first segment starts at the LSN smallSegment.
+type walBuilder struct {
 	wal      []byte
-	at, prev uint64 // of the next record and the last
+	at, prev uint64 // the LSNs of the next record and of the previous record
 }
 
 const smallSegment = 1 << 20
 
-func newWritten() *written {
-	w := &written{wal: make([]byte, 2*smallSegment), at: smallSegment}
+func newWALBuilder() *walBuilder {
+	w := &walBuilder{wal: make([]byte, 2*smallSegment), at: smallSegment}
 	for range 3 {
-		w.put(100, 0)
+		w.appendRecord(100, 0)
 	}
 	return w
 }
 
-// put appends a record with so many bytes after its header.
-func (w *written) put(size int, info byte) {
+// appendRecord appends a record with size bytes of payload.
+func (w *walBuilder) appendRecord(size int, info byte) {
 	record := make([]byte, recordHeader+size)
 	for i := range record {
 		record[i] = byte(i)
@@ -44,7 +44,7 @@ func (w *written) put(size int, info byte) {
 				binary.NativeEndian.PutUint16(page[2:], continuationFlag)
 				binary.NativeEndian.PutUint32(page[continuationSize:], uint32(len(record)-i))
 			}
-			w.begin()
+			w.writePageHeader()
 		}
 		if i == 0 {
 			w.prev = w.at
@@ -55,8 +55,8 @@ func (w *written) put(size int, info byte) {
 	w.at = (w.at + 7) &^ 7
 }
 
-// begin writes the header of a page.
-func (w *written) begin() {
+// writePageHeader writes a page header at the current position.
+func (w *walBuilder) writePageHeader() {
 	page := w.wal[w.at-smallSegment:]
 	binary.NativeEndian.PutUint64(page[8:], w.at)
 	if w.at%smallSegment == 0 {
@@ -68,7 +68,7 @@ func (w *written) begin() {
 	}
 }
 
-func (w *written) save(t *testing.T) Dir {
+func (w *walBuilder) writeSegments(t *testing.T) Dir {
 	t.Helper()
 	dir := t.TempDir()
 	for i := range uint64(2) {
@@ -84,49 +84,49 @@ func TestDir_scanToEnd(t *testing.T) {
 	t.Parallel()
 	tests := []struct {
 		name  string
-		more  func(w *written) (end uint64)
+		build func(w *walBuilder) (end uint64)
 		known bool
-		whole bool
+		clean bool
 	}{
-		{"few records", func(w *written) uint64 { return w.at }, true, true},
-		{"records of all sizes, into the next segment", func(w *written) uint64 {
+		{"few records", func(w *walBuilder) uint64 { return w.at }, true, true},
+		{"records of all sizes, into the next segment", func(w *walBuilder) uint64 {
 			for size := range 500 {
-				w.put(7*size, 0)
+				w.appendRecord(7*size, 0)
 			}
 			return w.at
 		}, true, true},
-		{"a record that fills its page", func(w *written) uint64 {
-			w.put(int(walPage-w.at%walPage)-recordHeader, 0)
+		{"a record that fills its page", func(w *walBuilder) uint64 {
+			w.appendRecord(int(walPage-w.at%walPage)-recordHeader, 0)
 			return w.at
 		}, true, true},
-		{"the rest of a segment is empty", func(w *written) uint64 {
-			w.put(0, walSwitch)
+		{"the rest of a segment is empty", func(w *walBuilder) uint64 {
+			w.appendRecord(0, walSwitch)
 			w.at = 2 * smallSegment
-			w.put(10, 0)
+			w.appendRecord(10, 0)
 			return w.at
 		}, true, true},
-		{"half a record", func(w *written) uint64 {
+		{"half a record", func(w *walBuilder) uint64 {
 			end := w.at
-			w.put(3*walPage, 0)
+			w.appendRecord(3*walPage, 0)
 			clear(w.wal[end-smallSegment+walPage:])
 			return end
 		}, true, false},
-		{"a record that was not written as it was made", func(w *written) uint64 {
+		{"a record that was not written as it was made", func(w *walBuilder) uint64 {
 			end := w.at
-			w.put(50, 0)
+			w.appendRecord(50, 0)
 			w.wal[end-smallSegment+40]++
 			return end
 		}, true, false},
-		{"a record that was here before", func(w *written) uint64 {
+		{"a record that was here before", func(w *walBuilder) uint64 {
 			end := w.at
 			w.prev = 77
-			w.put(50, 0)
+			w.appendRecord(50, 0)
 			return end
 		}, true, false},
-		{"a hole", func(w *written) uint64 {
+		{"a hole", func(w *walBuilder) uint64 {
 			end := w.at
-			w.put(50, 0)
-			w.put(walPage, 0)
+			w.appendRecord(50, 0)
+			w.appendRecord(walPage, 0)
 			w.wal[end-smallSegment]++
 			return end
 		}, false, false},
@@ -134,43 +134,44 @@ func TestDir_scanToEnd(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			w := newWritten()
-			want := tt.more(w)
-			dir := w.save(t)
+			w := newWALBuilder()
+			want := tt.build(w)
+			dir := w.writeSegments(t)
 			got, known := dir.scanToEnd(1, smallSegment, smallSegment)
 			if uint64(got) != want || known != tt.known {
-				t.Errorf("endAfter() = %v, known: %t; want %v, known: %t", got, known, pgcluster.LSN(want), tt.known)
+				t.Errorf("scanToEnd() = %v, known: %t; want %v, known: %t", got, known, pgcluster.LSN(want), tt.known)
 			}
-			if whole := dir.endsCleanly(pgcluster.Position{Timeline: 1, LSN: got}, smallSegment); whole != tt.whole {
-				t.Errorf("endsWhole() = %t, want %t", whole, tt.whole)
+			if clean := dir.endsCleanly(pgcluster.Position{Timeline: 1, LSN: got}, smallSegment); clean != tt.clean {
+				t.Errorf("endsCleanly() = %t, want %t", clean, tt.clean)
 			}
 		})
 	}
 }
 
-// A primary is sealed only if its log ends where its successor's does.
+// EndsAt accepts only the exact end of the WAL, because a switchover relies on the old primary having no WAL beyond its
+// successor's position.
 func TestDir_EndsAt(t *testing.T) {
 	t.Parallel()
 	tests := []struct {
-		name string
-		more func(w *written) (end uint64)
-		want bool
+		name  string
+		build func(w *walBuilder) (end uint64)
+		want  bool
 	}{
-		{"nothing more", func(w *written) uint64 { return w.at }, true},
-		{"one more record", func(w *written) uint64 {
+		{"nothing more", func(w *walBuilder) uint64 { return w.at }, true},
+		{"one more record", func(w *walBuilder) uint64 {
 			end := w.at
-			w.put(50, 0)
+			w.appendRecord(50, 0)
 			return end
 		}, false},
-		{"half a record more", func(w *written) uint64 {
+		{"half a record more", func(w *walBuilder) uint64 {
 			end := w.at
-			w.put(50, 0)
+			w.appendRecord(50, 0)
 			clear(w.wal[end-smallSegment+30:])
 			return end
 		}, false},
-		{"a record that was flushed to the end of a page", func(w *written) uint64 {
+		{"a record that was flushed to the end of a page", func(w *walBuilder) uint64 {
 			end := (w.at/walPage + 1) * walPage
-			w.put(walPage, 0)
+			w.appendRecord(walPage, 0)
 			clear(w.wal[end-smallSegment:])
 			return end
 		}, false},
@@ -178,10 +179,10 @@ func TestDir_EndsAt(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			w := newWritten()
+			w := newWALBuilder()
 			start := w.prev
-			end := tt.more(w)
-			if got := w.save(t).EndsAt(pgcluster.LSN(start), pgcluster.Position{Timeline: 1, LSN: pgcluster.LSN(end)}); got != tt.want {
+			end := tt.build(w)
+			if got := w.writeSegments(t).EndsAt(pgcluster.LSN(start), pgcluster.Position{Timeline: 1, LSN: pgcluster.LSN(end)}); got != tt.want {
 				t.Errorf("EndsAt() = %t, want %t", got, tt.want)
 			}
 		})

@@ -38,7 +38,7 @@ func TestChooseRejoinMethod(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			if got := ChooseRejoinMethod(tt.upstream, tt.local, tt.end); got != tt.want {
-				t.Errorf("WayTo() = %d, want %d", got, tt.want)
+				t.Errorf("ChooseRejoinMethod() = %d, want %d", got, tt.want)
 			}
 		})
 	}
@@ -51,7 +51,7 @@ func TestFindDivergence(t *testing.T) {
 		name            string
 		upstream, local pgcluster.Lineage
 		want            pgcluster.Position
-		parted          bool
+		diverged        bool
 	}{
 		{"the upstream left our timeline", base, nil, pgcluster.Position{Timeline: 1, LSN: 100}, true},
 		{"we left the upstream's", nil, base, pgcluster.Position{Timeline: 1, LSN: 100}, true},
@@ -61,9 +61,9 @@ func TestFindDivergence(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			got, parted := findDivergence(tt.upstream, tt.local)
-			if got != tt.want || parted != tt.parted {
-				t.Errorf("divergence() = %v, %v, want %v, %v", got, parted, tt.want, tt.parted)
+			got, diverged := findDivergence(tt.upstream, tt.local)
+			if got != tt.want || diverged != tt.diverged {
+				t.Errorf("findDivergence() = %v, %v, want %v, %v", got, diverged, tt.want, tt.diverged)
 			}
 		})
 	}

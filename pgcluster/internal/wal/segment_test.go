@@ -50,12 +50,11 @@ func TestSegment_nameRoundTrip(t *testing.T) {
 	}
 }
 
-// TestTimelineAt has a segment that was recycled under the new timeline's name: its
-// pages are old, so it does not count.
+// TimelineAt ignores a segment that was recycled under a newer timeline's name, because its pages have old addresses.
 func TestTimelineAt(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	page := func(timeline pgcluster.Timeline, number uint64, at pgcluster.LSN) {
+	writePage := func(timeline pgcluster.Timeline, number uint64, at pgcluster.LSN) {
 		t.Helper()
 		s := Segment{Timeline: timeline, Number: number, Size: 16 << 20}
 		f, err := os.OpenFile(filepath.Join(dir, s.Name()), os.O_CREATE|os.O_WRONLY, 0o600)
@@ -74,12 +73,12 @@ func TestTimelineAt(t *testing.T) {
 		}
 	}
 	if err := os.WriteFile(filepath.Join(dir, "000000010000000000000001"), make([]byte, 64), 0o600); err != nil {
-		t.Fatal(err) // made in advance, and not begun
+		t.Fatal(err) // The file simulates a preallocated, unused segment.
 	}
-	page(1, 3, 0x3000000)
-	page(1, 3, 0x3002000)
-	page(2, 3, 0x3000000)
-	page(3, 3, 0x1000000) // recycled
+	writePage(1, 3, 0x3000000)
+	writePage(1, 3, 0x3002000)
+	writePage(2, 3, 0x3000000)
+	writePage(3, 3, 0x1000000) // recycled
 
 	for at, want := range map[pgcluster.LSN]pgcluster.Timeline{0x3001000: 2, 0x3002100: 1, 0x3002000: 2, 0x4000000: 2} {
 		got, err := (Dir{Path: dir}).TimelineAt(at)
