@@ -13,7 +13,7 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// serveStore serves experiments that are kept in PostgreSQL.
+// serveStore starts an API server with a PostgreSQL store, and returns its URL.
 func serveStore(t *testing.T) (url string) {
 	t.Helper()
 	return apitest.Serve(t, apitest.NewDB(t)).URL
@@ -34,7 +34,7 @@ experiments:
     state: running
 `
 
-// TestApply goes the way of a team that keeps its experiments in git.
+// TestApply follows the workflow of a team that keeps its experiments in Git.
 func TestApply(t *testing.T) {
 	t.Parallel()
 	url := serveStore(t)
@@ -114,7 +114,7 @@ version 1, `) {
 
 func TestValidate(t *testing.T) {
 	t.Parallel()
-	path := input(t, strings.Replace(manifestText, "weight: 1", "weight: -1", 1))
+	path := writeInputFile(t, strings.Replace(manifestText, "weight: 1", "weight: -1", 1))
 	var out bytes.Buffer
 	err := run(t.Context(), []string{"validate", path}, streams{nil, &out, &out})
 	if exit, ok := errors.AsType[exitError](err); !ok || exit.code != 1 || !strings.Contains(out.String(), ":11: treatments[0].weight: must be") {
@@ -122,7 +122,7 @@ func TestValidate(t *testing.T) {
 	}
 }
 
-// A dry run fails where the apply would, and the same cluster is used to check the warnings about unit types.
+// A dry run fails wherever the real apply would fail. The test also checks the warnings about unit types.
 func TestApply_dryRunIsRefused(t *testing.T) {
 	t.Parallel()
 	node, dir := apitest.Serve(t, apitest.NewDB(t)), t.TempDir()

@@ -30,29 +30,29 @@ import (
 	"github.com/xpd-platform/xpd/report/months"
 )
 
-// oldShop is a service whose events are some months old.
-type oldShop struct {
+// archiveFixture is a service whose events are several months old.
+type archiveFixture struct {
 	*pgstore.Store
 	*report.Reporter
 
-	pool   *pgxpool.Pool
-	url    string
-	folder string
-	before func(r *http.Request) (serve bool) // may be set while nobody asks
-	after  func(r *http.Request) (tell bool)
+	pool       *pgxpool.Pool
+	url        string
+	archiveDir string
+	before     func(r *http.Request) (serve bool) // before and after abort a request by returning false. Set them only between requests.
+	after      func(r *http.Request) (tell bool)
 }
 
-// ago returns the begin of the month that many months before this one.
+// ago returns the start of the month n months before the current month.
 func ago(n int) time.Time {
 	year, month, _ := time.Now().UTC().Date()
 	return time.Date(year, month-time.Month(n), 1, 0, 0, 0, 0, time.UTC)
 }
 
-func newOldShop(t *testing.T) *oldShop {
+func newArchiveFixture(t *testing.T) *archiveFixture {
 	t.Helper()
 	pool := apitest.NewDB(t)
 	node := apitest.Serve(t, pool, func(o *api.Options) { o.ReportTimeout = time.Hour })
-	s := &oldShop{Store: node.Store, Reporter: node.Reporter, pool: pool, folder: filepath.Join(t.TempDir(), "events")}
+	s := &archiveFixture{Store: node.Store, Reporter: node.Reporter, pool: pool, archiveDir: filepath.Join(t.TempDir(), "events")}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		if s.before != nil && !s.before(req) {
 			panic(http.ErrAbortHandler)
@@ -73,21 +73,21 @@ func newOldShop(t *testing.T) *oldShop {
 	return s
 }
 
-// run runs a command.
-func (s *oldShop) run(ctx context.Context, stdin string, args ...string) (stdout string, err error) {
+// run runs an xpd command against the service.
+func (s *archiveFixture) run(ctx context.Context, stdin string, args ...string) (stdout string, err error) {
 	var out bytes.Buffer
 	err = run(ctx, append(args, "--server", s.url), streams{strings.NewReader(stdin), &out, io.Discard})
 	return out.String(), err
 }
 
-func (s *oldShop) exec(t *testing.T, sql string, args ...any) {
+func (s *archiveFixture) exec(t *testing.T, sql string, args ...any) {
 	t.Helper()
 	if _, err := s.pool.Exec(t.Context(), sql, args...); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func (s *oldShop) count(t *testing.T, sql string, args ...any) (n int) {
+func (s *archiveFixture) count(t *testing.T, sql string, args ...any) (n int) {
 	t.Helper()
 	if err := s.pool.QueryRow(t.Context(), sql, args...).Scan(&n); err != nil {
 		t.Fatal(err)
@@ -108,14 +108,14 @@ func everyMetric() []experiment.Metric {
 	}
 }
 
-// try runs an experiment on some people, from a time on.
-func (s *oldShop) try(t *testing.T, key string, at time.Time, metrics ...experiment.Metric) {
+// startExperiment starts an experiment, and imports 200 exposed units from the given time on.
+func (s *archiveFixture) startExperiment(t *testing.T, key string, at time.Time, metrics ...experiment.Metric) {
 	t.Helper()
 	d := experiment.Definition{Key: key, Layer: "shop", Metrics: metrics, Treatments: []experiment.Treatment{{Key: "blue", Control: true, Weight: 1}, {Key: "green", Weight: 1}}}
 	if _, err := s.CreateExperiment(t.Context(), d); err != nil {
 		t.Fatal(err)
 	}
-	s.move(t, key, experiment.StateRunning)
+	s.moveExperiment(t, key, experiment.StateRunning)
 	in := experiment.AssignmentImport{Experiment: key, UnitType: "user", Exposed: true}
 	for i := range 200 {
 		in.Rows = append(in.Rows, experiment.ImportedAssignment{Unit: person(i), Treatment: []string{"blue", "green"}[i%2], At: at.Add(time.Duration(i) * time.Hour)})
@@ -125,7 +125,7 @@ func (s *oldShop) try(t *testing.T, key string, at time.Time, metrics ...experim
 	}
 }
 
-func (s *oldShop) move(t *testing.T, key string, to experiment.State) {
+func (s *archiveFixture) moveExperiment(t *testing.T, key string, to experiment.State) {
 	t.Helper()
 	if _, err := s.MoveExperiment(t.Context(), key, to, 0); err != nil {
 		t.Fatal(err)
@@ -134,8 +134,8 @@ func (s *oldShop) move(t *testing.T, key string, to experiment.State) {
 
 func person(i int) experiment.Unit { return experiment.Unit{Type: "user", ID: fmt.Sprint("u", i)} }
 
-// live has people do things from a time on, for that many days.
-func (s *oldShop) live(t *testing.T, from time.Time, days int) {
+// importEvents imports visits and purchases for the given number of days.
+func (s *archiveFixture) importEvents(t *testing.T, from time.Time, days int) {
 	t.Helper()
 	var all []experiment.Event
 	for i := range 20 * days {
@@ -158,16 +158,17 @@ func (s *oldShop) live(t *testing.T, from time.Time, days int) {
 	}
 }
 
-// fill makes the table long enough to have several parts.
-func (s *oldShop) fill(t *testing.T, from time.Time) {
+// insertBulkEvents inserts enough events that the archive processes the table in several parts.
+func (s *archiveFixture) insertBulkEvents(t *testing.T, from time.Time) {
 	t.Helper()
 	s.exec(t, `
 INSERT INTO event (id, unit_key, type, occurred_at, received_at)
 SELECT gen_random_uuid(), gen_random_uuid(), 'view', $1::timestamptz + i * interval '1 second', now() FROM generate_series(1, 60000) i`, from)
 }
 
-// asked returns a report without what says when and how it was made.
-func (s *oldShop) asked(t *testing.T, moved bool) report.Report {
+// readReport returns the report without its timestamps and its engine. It checks that the report's events are archived
+// exactly if moved is true.
+func (s *archiveFixture) readReport(t *testing.T, moved bool) report.Report {
 	t.Helper()
 	r, err := s.Report(t.Context(), "button")
 	if err != nil {
@@ -180,15 +181,15 @@ func (s *oldShop) asked(t *testing.T, moved bool) report.Report {
 	return r
 }
 
-// interrupter ends a command at each step that it has not seen yet: first before the service does
-// it, then after that.
+// interrupter cancels a command twice at each distinct request: first before the service handles the request, and then
+// before the response is sent.
 type interrupter struct {
 	sync.Mutex
 	seen map[string]int
 	end  func()
 }
 
-func (i *interrupter) at(r *http.Request, times int) bool {
+func (i *interrupter) allowStep(r *http.Request, times int) bool {
 	i.Lock()
 	defer i.Unlock()
 	step := r.Method + r.URL.String()
@@ -202,20 +203,20 @@ func (i *interrupter) at(r *http.Request, times int) bool {
 
 func sameTime(a, b time.Time) bool { return a.Equal(b) }
 
-// TestArchive interrupts the command between each two steps, while events come in for the months
-// that leave. No report changes, and the files bring everything back.
+// TestArchive interrupts xpd archive at every step, while a late event arrives for an archived month. The report must
+// not change, and the files must restore every event.
 func TestArchive(t *testing.T) {
 	t.Parallel()
-	s := newOldShop(t)
-	s.try(t, "button", ago(3).AddDate(0, 0, 3), everyMetric()...)
-	s.live(t, ago(3), 80)
-	s.fill(t, ago(3))
+	s := newArchiveFixture(t)
+	s.startExperiment(t, "button", ago(3).AddDate(0, 0, 3), everyMetric()...)
+	s.importEvents(t, ago(3), 80)
+	s.insertBulkEvents(t, ago(3))
 	if _, err := s.ForgetUnit(t.Context(), person(7)); err != nil {
 		t.Fatal(err)
 	}
-	s.move(t, "button", experiment.StateStopped)
+	s.moveExperiment(t, "button", experiment.StateStopped)
 	s.exec(t, `CREATE TABLE original AS SELECT * FROM event`)
-	before := s.asked(t, false)
+	before := s.readReport(t, false)
 	old := `SELECT count(*) FROM event WHERE occurred_at < $1`
 	if s.count(t, old, ago(1)) < 60000 || s.count(t, `SELECT count(*) FROM event WHERE occurred_at >= $1`, ago(1)) == 0 {
 		t.Fatal("there are not enough events")
@@ -223,18 +224,18 @@ func TestArchive(t *testing.T) {
 
 	var late sync.Once
 	i := &interrupter{seen: map[string]int{}}
-	s.before = func(r *http.Request) bool { return i.at(r, 0) }
+	s.before = func(r *http.Request) bool { return i.allowStep(r, 0) }
 	s.after = func(r *http.Request) bool {
 		if strings.HasSuffix(r.URL.Path, "/remove") {
 			late.Do(func() {
-				if _, err := s.pool.Exec(t.Context(), `INSERT INTO original SELECT * FROM event WHERE id = $1`, s.comeLate(t)); err != nil {
+				if _, err := s.pool.Exec(t.Context(), `INSERT INTO original SELECT * FROM event WHERE id = $1`, s.importLateEvent(t)); err != nil {
 					t.Error(err)
 				}
 			})
 		}
-		return i.at(r, 1)
+		return i.allowStep(r, 1)
 	}
-	args := []string{"archive", "--before", months.Name(ago(1)), "--yes", s.folder}
+	args := []string{"archive", "--before", months.Name(ago(1)), "--yes", s.archiveDir}
 	runs := 0
 	for {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -259,15 +260,15 @@ func TestArchive(t *testing.T) {
 	if n := s.count(t, old, ago(1)); n != 0 {
 		t.Errorf("%d events are still in the database", n)
 	}
-	if diff := cmp.Diff(before, s.asked(t, true), cmp.Comparer(sameTime)); diff != "" {
+	if diff := cmp.Diff(before, s.readReport(t, true), cmp.Comparer(sameTime)); diff != "" {
 		t.Errorf("the report has changed (-before +after):\n%s", diff)
 	}
 	s.checkFrozen(t, before)
 	s.restoreArchive(t)
 }
 
-// comeLate stores an event that nobody expected any more. It may be called by a server.
-func (s *oldShop) comeLate(t *testing.T) [16]byte {
+// importLateEvent stores a late event in an old month. It is safe to call from an HTTP handler.
+func (s *archiveFixture) importLateEvent(t *testing.T) [16]byte {
 	t.Helper()
 	late := experiment.Event{ID: experiment.EventID(uuid.New()), Unit: person(1000), Type: "view", OccurredAt: ago(2).Add(time.Hour)}
 	if _, err := s.ImportEvents(t.Context(), []experiment.Event{late}); err != nil {
@@ -277,7 +278,7 @@ func (s *oldShop) comeLate(t *testing.T) [16]byte {
 }
 
 // checkFrozen requests reports that need archived events, and tries to modify data that must not change.
-func (s *oldShop) checkFrozen(t *testing.T, before report.Report) {
+func (s *archiveFixture) checkFrozen(t *testing.T, before report.Report) {
 	t.Helper()
 	for _, by := range []report.Settings{
 		{Afresh: true}, {By: "device"}, {Days: 2}, {AsOf: new(time.Now())}, {AfterStop: time.Hour}, {Conflicting: true}, {Tolerance: new(time.Hour)},
@@ -287,7 +288,7 @@ func (s *oldShop) checkFrozen(t *testing.T, before report.Report) {
 			t.Errorf("a report with %+v = %v", by, err)
 		}
 	}
-	s.try(t, "next", time.Now().Add(-300*time.Hour), everyMetric()[0])
+	s.startExperiment(t, "next", time.Now().Add(-300*time.Hour), everyMetric()[0])
 	keeper := report.Keeper{DB: pgtest.DB{Pool: s.pool}, Experiments: s.Store, Reporter: s.Reporter, Logger: slog.New(slog.DiscardHandler)}
 	for range 2 {
 		if err := keeper.Step(t.Context()); err != nil {
@@ -297,15 +298,15 @@ func (s *oldShop) checkFrozen(t *testing.T, before report.Report) {
 			t.Fatal(err)
 		}
 	}
-	if diff := cmp.Diff(before, s.asked(t, true), cmp.Comparer(sameTime)); diff != "" {
+	if diff := cmp.Diff(before, s.readReport(t, true), cmp.Comparer(sameTime)); diff != "" {
 		t.Errorf("the report has changed later (-before +after):\n%s", diff)
 	}
-	if got := s.problems(t); !strings.Contains(got, months.Name(ago(3))+", "+months.Name(ago(2))+" were archived") {
+	if got := s.readSeriesProblems(t); !strings.Contains(got, months.Name(ago(3))+", "+months.Name(ago(2))+" were archived") {
 		t.Errorf("a series has the problems %q", got)
 	}
 }
 
-func (s *oldShop) problems(t *testing.T) string {
+func (s *archiveFixture) readSeriesProblems(t *testing.T) string {
 	t.Helper()
 	got, err := s.Series(t.Context(), content.SeriesQuery{By: content.ByMonth, From: ago(3).Format(time.DateOnly)})
 	if err != nil {
@@ -315,9 +316,9 @@ func (s *oldShop) problems(t *testing.T) string {
 }
 
 // restoreArchive imports all files twice.
-func (s *oldShop) restoreArchive(t *testing.T) {
+func (s *archiveFixture) restoreArchive(t *testing.T) {
 	t.Helper()
-	files, err := filepath.Glob(filepath.Join(s.folder, "*.csv.gz"))
+	files, err := filepath.Glob(filepath.Join(s.archiveDir, "*.csv.gz"))
 	if err != nil || len(files) < 3 {
 		t.Fatalf("there are the files %v, %v", files, err)
 	}
@@ -331,19 +332,19 @@ func (s *oldShop) restoreArchive(t *testing.T) {
 			}
 		}
 	}
-	if got := s.problems(t); strings.Contains(got, "were archived") {
+	if got := s.readSeriesProblems(t); strings.Contains(got, "were archived") {
 		t.Errorf("all are back, and a series has the problems %q", got)
 	}
 }
 
-// TestArchive_asksForConfirmation shows what people see.
+// TestArchive_asksForConfirmation checks the command's prompts and messages.
 func TestArchive_asksForConfirmation(t *testing.T) {
 	t.Parallel()
-	s := newOldShop(t)
+	s := newArchiveFixture(t)
 	month := months.Name(ago(2))
-	file := filepath.Join(s.folder, "events-"+month+".csv.gz")
+	file := filepath.Join(s.archiveDir, "events-"+month+".csv.gz")
 	args := func(more ...string) []string {
-		return append([]string{"archive", "--before", months.Name(ago(1)), s.folder}, more...)
+		return append([]string{"archive", "--before", months.Name(ago(1)), s.archiveDir}, more...)
 	}
 	expect := func(stdin, want string, args ...string) {
 		t.Helper()
@@ -356,47 +357,48 @@ func TestArchive_asksForConfirmation(t *testing.T) {
 		}
 	}
 	expect("", "the database has no events from before "+months.Name(ago(1)), args()...)
-	s.live(t, ago(2), 9)
-	s.try(t, "button", ago(2), everyMetric()[0], experiment.Metric{Key: "soon", Kind: experiment.MetricConversion, Event: "purchase", Window: &experiment.Window{ToHours: 1.5}})
+	s.importEvents(t, ago(2), 9)
+	s.startExperiment(t, "button", ago(2), everyMetric()[0], experiment.Metric{Key: "soon", Kind: experiment.MetricConversion, Event: "purchase", Window: &experiment.Window{ToHours: 1.5}})
 	blocked := "is running: stop the experiment, or archive only the months before " + months.Name(ago(3))
 	expect("", blocked, args("--yes")...)
 	expect("", blocked, args("--dry-run")...)
-	s.move(t, "button", experiment.StateStopped)
+	s.moveExperiment(t, "button", experiment.StateStopped)
 	expect("", month+"   240 events\nbutton is stopped: its report stays available", args("--dry-run")...)
-	if _, err := os.Stat(s.folder); !errors.Is(err, os.ErrNotExist) {
+	if _, err := os.Stat(s.archiveDir); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("a dry run made the folder: %v", err)
 	}
-	before := s.asked(t, false)
+	before := s.readReport(t, false)
 	expect("n\n", month+"   240 events   "+file+"   verified, ", args()...)
 	expect("", `"removed": 0`, args("--json")...)
 	if n := s.count(t, `SELECT count(*) FROM event`); n != 240 {
 		t.Fatalf("%d events are left without a yes", n)
 	}
-	s.comeLate(t)
+	s.importLateEvent(t)
 	expect("y\n", "Remove these events from the database? [y/N] 241 events were removed from the database", args()...)
-	if files, _ := filepath.Glob(filepath.Join(s.folder, "*")); len(files) != 1 {
+	if files, _ := filepath.Glob(filepath.Join(s.archiveDir, "*")); len(files) != 1 {
 		t.Errorf("there are the files %v, want one with all events", files)
 	}
-	got := s.asked(t, true)
+	got := s.readReport(t, true)
 	if diff := cmp.Diff(before, got, cmp.Comparer(sameTime)); diff != "" {
 		t.Errorf("the final result differs from the report (-before +after):\n%s", diff)
 	}
-	s.move(t, "button", experiment.StateArchived)
-	s.asked(t, true)
+	s.moveExperiment(t, "button", experiment.StateArchived)
+	s.readReport(t, true)
 	for name, args := range map[string][]string{
-		"--before must be a month such as": {"archive", "--before", "May", s.folder},
-		"only months that have ended":      {"archive", "--before", months.Name(ago(-1)), s.folder},
+		"--before must be a month such as": {"archive", "--before", "May", s.archiveDir},
+		"only months that have ended":      {"archive", "--before", months.Name(ago(-1)), s.archiveDir},
 		"no such file":                     {"import", "archived", file + "x"},
 	} {
 		expect("", name, args...)
 	}
 }
 
-// TestArchive_verifiesBeforeRemoving: nothing is removed that the caller does not have.
+// TestArchive_verifiesBeforeRemoving checks that events are removed only if the caller has the right count and
+// checksum.
 func TestArchive_verifiesBeforeRemoving(t *testing.T) {
 	t.Parallel()
-	s := newOldShop(t)
-	s.live(t, ago(2), 9)
+	s := newArchiveFixture(t)
+	s.importEvents(t, ago(2), 9)
 	a := report.Archive{DB: pgtest.DB{Pool: s.pool}, Experiments: s.Store, Now: time.Now}
 	found, err := a.Sums(t.Context(), months.Name(ago(1)), 0)
 	if err != nil || len(found.Months) != 1 {
@@ -406,11 +408,11 @@ func TestArchive_verifiesBeforeRemoving(t *testing.T) {
 		t.Errorf("Remove() without Prepare() = %v, %v", got, err)
 	}
 	for _, key := range []string{"button", "colour"} {
-		s.try(t, key, ago(2), everyMetric()[0])
-		s.move(t, key, experiment.StateStopped)
+		s.startExperiment(t, key, ago(2), everyMetric()[0])
+		s.moveExperiment(t, key, experiment.StateStopped)
 	}
 	now := time.Now()
-	a.Now = func() time.Time { // each experiment takes long
+	a.Now = func() time.Time { // Each experiment appears to take a minute.
 		now = now.Add(time.Minute)
 		return now
 	}
@@ -425,7 +427,7 @@ func TestArchive_verifiesBeforeRemoving(t *testing.T) {
 			t.Errorf("Remove(%v) = %v, %v", tally, got, err)
 		}
 	}
-	for _, want := range []int64{240, 0} { // it may be sent again
+	for _, want := range []int64{240, 0} { // The request is idempotent.
 		if got, err := a.Remove(t.Context(), 0, found.Months); err != nil || got.Changed || got.Events != want {
 			t.Errorf("Remove() = %v, %v, want %d", got, err, want)
 		}

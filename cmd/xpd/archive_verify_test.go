@@ -14,7 +14,7 @@ import (
 )
 
 // expect runs a command and checks its output or, if fails is set, its error.
-func (s *oldShop) expect(t *testing.T, command string, fails bool, want string) {
+func (s *archiveFixture) expect(t *testing.T, command string, fails bool, want string) {
 	t.Helper()
 	out, err := s.run(t.Context(), "", strings.Fields(command)...)
 	if err != nil {
@@ -27,7 +27,7 @@ func (s *oldShop) expect(t *testing.T, command string, fails bool, want string) 
 
 func TestArchive_keepsEventsThatTheSinkHasLost(t *testing.T) {
 	t.Parallel()
-	s, dir := newOldShop(t), t.TempDir()
+	s, dir := newArchiveFixture(t), t.TempDir()
 	s.serveSinks(t, func(ctx context.Context, sink pipeline.Sink) (pipeline.Writer, error) {
 		return parquet.Open(ctx, sink, nil)
 	})
@@ -70,9 +70,9 @@ func TestArchive_keepsEventsThatTheSinkHasLost(t *testing.T) {
 
 func TestArchive_refusesSinksThatCannotBeRead(t *testing.T) {
 	t.Parallel()
-	s := newOldShop(t)
-	s.withLake(t)
-	s.live(t, ago(3), 1)
+	s := newArchiveFixture(t)
+	s.serveFakeSink(t)
+	s.importEvents(t, ago(3), 1)
 	stored := s.count(t, `SELECT count(*) FROM event`)
 	archive := "archive --yes --sink lake --before " + months.Name(ago(1))
 	for address, want := range map[string]string{
@@ -86,8 +86,8 @@ func TestArchive_refusesSinksThatCannotBeRead(t *testing.T) {
 		t.Fatalf("%d of %d events are left", n, stored)
 	}
 	s.expect(t, "sink add lake --force --replace kafka://127.0.0.1:1/events", false, "lake")
-	s.expect(t, archive+" "+s.folder, false, "events were removed") // The files are verified.
-	if _, err := os.Stat(s.folder); errors.Is(err, os.ErrNotExist) {
+	s.expect(t, archive+" "+s.archiveDir, false, "events were removed") // The files are verified.
+	if _, err := os.Stat(s.archiveDir); errors.Is(err, os.ErrNotExist) {
 		t.Error("the events were removed without files")
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/certs"
 )
 
-// certsFixture runs xpd certs on one folder.
+// certsFixture runs xpd certs on one directory.
 type certsFixture struct {
 	t   *testing.T
 	dir string
@@ -28,8 +28,8 @@ func (b certsFixture) run(args ...string) (string, error) {
 	return out.String(), err
 }
 
-// did runs it with --json and returns what became of the CA and of each node.
-func (b certsFixture) did(args ...string) []string {
+// runActions runs xpd certs with --json, and returns the action taken for the CA and for each node.
+func (b certsFixture) runActions(args ...string) []string {
 	b.t.Helper()
 	out, err := b.run(append(args, "--json")...)
 	if err != nil {
@@ -55,8 +55,8 @@ func (b certsFixture) read(name string) string {
 	return string(text)
 }
 
-// open does what xpd run does with a node's folder.
-func (b certsFixture) open(node string) *certs.Store {
+// openStore loads a node's TLS directory as xpd run does.
+func (b certsFixture) openStore(node string) *certs.Store {
 	b.t.Helper()
 	s, err := certs.Open(filepath.Join(b.dir, node), slog.New(slog.DiscardHandler))
 	if err != nil {
@@ -67,13 +67,13 @@ func (b certsFixture) open(node string) *certs.Store {
 
 const certsCluster = "n1=10.0.0.1,n2=db2.example,n3=[fd00::3]/witness"
 
-// TestCerts leads a cluster's certificates through their life.
+// TestCerts creates a cluster's certificates, and updates them as nodes are added, move and lose a key.
 func TestCerts(t *testing.T) { //nolint:tparallel // the steps build on each other
 	t.Parallel()
 	b := certsFixture{t, filepath.Join(t.TempDir(), "tls")}
 	expect := func(t *testing.T, want []string, args ...string) {
 		t.Helper()
-		if diff := cmp.Diff(want, b.did(args...)); diff != "" {
+		if diff := cmp.Diff(want, b.runActions(args...)); diff != "" {
 			t.Errorf("xpd certs %v (-want +got):\n%s", args, diff)
 		}
 	}
@@ -81,7 +81,7 @@ func TestCerts(t *testing.T) { //nolint:tparallel // the steps build on each oth
 
 	expect(t, []string{"made", "n1 made", "n2 made", "n3 made"}, "--cluster", certsCluster, "--san", "n1=shop.example", "--san", "api.example")
 	for _, node := range []string{"n1", "n2", "n3"} {
-		if got := b.open(node).Node(); string(got) != node {
+		if got := b.openStore(node).Node(); string(got) != node {
 			t.Errorf("%s has the certificate of %s", node, got)
 		}
 	}
@@ -90,7 +90,7 @@ func TestCerts(t *testing.T) { //nolint:tparallel // the steps build on each oth
 			t.Errorf("%q: %v, %v, want %v", name, info.Mode().Perm(), err, want)
 		}
 	}
-	t.Run("again changes nothing", func(t *testing.T) { //nolint:paralleltest // a step
+	t.Run("again changes nothing", func(t *testing.T) { //nolint:paralleltest // the steps build on each other
 		before := b.read("ca.crt") + b.read("n1/node.crt")
 		expect(t, kept, "--cluster", certsCluster)
 		expect(t, kept)
@@ -98,16 +98,16 @@ func TestCerts(t *testing.T) { //nolint:tparallel // the steps build on each oth
 			t.Error("it changed files")
 		}
 	})
-	t.Run("a node is added", func(t *testing.T) { //nolint:paralleltest // a step
+	t.Run("a node is added", func(t *testing.T) { //nolint:paralleltest // the steps build on each other
 		expect(t, append(slices.Clone(kept), "n4 made"), "--cluster", "n4=10.0.0.4")
 		if err := os.RemoveAll(filepath.Join(b.dir, "n4")); err != nil {
 			t.Fatal(err)
 		}
 	})
-	t.Run("a node has moved", func(t *testing.T) { //nolint:paralleltest // a step
+	t.Run("a node has moved", func(t *testing.T) { //nolint:paralleltest // the steps build on each other
 		expect(t, []string{"kept", "n1 kept", "n2 renewed", "n3 kept"}, "--cluster", "n2=10.0.0.22")
 	})
-	t.Run("a key is lost", func(t *testing.T) { //nolint:paralleltest // a step
+	t.Run("a key is lost", func(t *testing.T) { //nolint:paralleltest // the steps build on each other
 		if err := os.Remove(filepath.Join(b.dir, "n1", "node.key")); err != nil {
 			t.Fatal(err)
 		}
@@ -118,7 +118,7 @@ func TestCerts(t *testing.T) { //nolint:tparallel // the steps build on each oth
 	})
 }
 
-// TestCerts_refuses what would harm.
+// TestCerts_refuses checks the errors for invalid or harmful requests.
 func TestCerts_refuses(t *testing.T) {
 	t.Parallel()
 	remove := func(names ...string) func(*testing.T, certsFixture) {
@@ -163,7 +163,7 @@ func TestCerts_refuses(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			b := certsFixture{t, t.TempDir()}
-			b.did("--cluster", "n1=10.0.0.1")
+			b.runActions("--cluster", "n1=10.0.0.1")
 			if tt.before != nil {
 				tt.before(t, b)
 			}
@@ -175,25 +175,24 @@ func TestCerts_refuses(t *testing.T) {
 	}
 }
 
-// TestCerts_offline looks on without the CA's key, which is kept elsewhere.
+// TestCerts_offline checks that xpd certs can inspect the certificates while the CA's key is kept elsewhere.
 func TestCerts_offline(t *testing.T) {
 	t.Parallel()
 	b := certsFixture{t, t.TempDir()}
-	b.did("--cluster", "n1=10.0.0.1")
+	b.runActions("--cluster", "n1=10.0.0.1")
 	if err := os.Remove(filepath.Join(b.dir, "ca.key")); err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff([]string{"kept", "n1 kept"}, b.did()); diff != "" {
+	if diff := cmp.Diff([]string{"kept", "n1 kept"}, b.runActions()); diff != "" {
 		t.Errorf("xpd certs (-want +got):\n%s", diff)
 	}
 }
 
-// TestCerts_rotation replaces the CA; at each step the folders open, as they do on the
-// hosts.
+// TestCerts_rotation replaces the CA. The nodes' TLS directories must load after each step.
 func TestCerts_rotation(t *testing.T) {
 	t.Parallel()
 	b := certsFixture{t, t.TempDir()}
-	b.did("--cluster", "n1=10.0.0.1,n2=10.0.0.2", "--name", "shop")
+	b.runActions("--cluster", "n1=10.0.0.1,n2=10.0.0.2", "--name", "shop")
 	first := b.read("ca.crt")
 	for _, step := range []struct {
 		args []string
@@ -211,11 +210,11 @@ func TestCerts_rotation(t *testing.T) {
 				t.Errorf("before %v: the old CA was dropped", step.args)
 			}
 		}
-		if diff := cmp.Diff(step.want, b.did(step.args...)); diff != "" {
+		if diff := cmp.Diff(step.want, b.runActions(step.args...)); diff != "" {
 			t.Errorf("xpd certs %v (-want +got):\n%s", step.args, diff)
 		}
-		b.open("n1")
-		b.open("n2")
+		b.openStore("n1")
+		b.openStore("n2")
 		if got := strings.Count(b.read("n1/ca.crt"), "BEGIN"); got != step.cas {
 			t.Errorf("after %v: n1 trusts %d CAs, want %d", step.args, got, step.cas)
 		}

@@ -27,8 +27,8 @@ import (
 	"github.com/xpd-platform/xpd/recommend/modelstore"
 )
 
-// failsAlike checks that command fails with the same error with and without --dry-run.
-func (s realShop) failsAlike(command string) {
+// expectSameDryRunError checks that command fails with the same error with and without --dry-run.
+func (s realShop) expectSameDryRunError(command string) {
 	s.t.Helper()
 	args, quiet := strings.Fields(command+" --server "+s.URL), streams{nil, io.Discard, io.Discard}
 	dry, actual := run(s.t.Context(), append(args, "--dry-run"), quiet), run(s.t.Context(), args, quiet)
@@ -42,9 +42,9 @@ func TestExperiment_dryRunAndReason(t *testing.T) {
 	s := newRealShop(t)
 	s.send("POST /v1/experiments", twoTreatments("button", `"slots": [{"from": 0, "to": 10000}],`), http.StatusCreated)
 	s.xpd("experiment delete button --dry-run --yes", "would delete the experiment button")
-	s.failsAlike("experiment delete missing")
+	s.expectSameDryRunError("experiment delete missing")
 	for _, step := range []string{"start", "pause", "resume", "switch-off", "switch-on", "new-run", "stop --ship green", "archive"} {
-		s.failsAlike("experiment " + step + " missing")
+		s.expectSameDryRunError("experiment " + step + " missing")
 		command, reason := "experiment "+step+" button --yes", "because-"+strings.Fields(step)[0]
 		before := s.xpd("experiment list --json")
 		s.xpd(command+" --dry-run", "Nothing was changed")
@@ -54,7 +54,7 @@ func TestExperiment_dryRunAndReason(t *testing.T) {
 		s.xpd(command + " --reason " + reason)
 		s.xpd("experiment versions button", reason)
 	}
-	s.failsAlike("experiment delete button")
+	s.expectSameDryRunError("experiment delete button")
 }
 
 // serveRegistry serves the cluster's real routes with the tokens in file, and returns the URL and the state as JSON.
@@ -157,6 +157,6 @@ func TestModel_dryRun(t *testing.T) {
 	s.xpd("model delete-rule sold_out --dry-run", "would delete the rule")
 	s.xpd("model show most_popular")
 	s.xpd("model list-rules", "sold_out")
-	s.failsAlike("model delete missing")
-	s.failsAlike("model delete-rule missing")
+	s.expectSameDryRunError("model delete missing")
+	s.expectSameDryRunError("model delete-rule missing")
 }

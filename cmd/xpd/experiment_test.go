@@ -6,27 +6,27 @@ import (
 	"testing"
 )
 
-func nested(depth int, inner string) string {
+func nestInLists(depth int, inner string) string {
 	return strings.Repeat("[", depth) + inner + strings.Repeat("]", depth)
 }
 
 func TestExperiment_costlyRules(t *testing.T) {
 	t.Parallel()
 	s := newRealShop(t)
-	deep := "size(" + nested(21, "1") + ") == 1"
+	deep := "size(" + nestInLists(21, "1") + ") == 1"
 	for _, rule := range []string{
 		deep,
-		nested(12, "1") + ".all(x, size(" + nested(12, "x") + ") == 1)",
+		nestInLists(12, "1") + ".all(x, size(" + nestInLists(12, "x") + ") == 1)",
 		"name.matches('(?i)" + strings.Repeat("[b-ア]", 17) + "')",
 	} {
 		s.send("POST /v1/experiments?dry_run=1", twoTreatments("odd", `"eligible": "`+rule+`",`), http.StatusUnprocessableEntity, "but the limit is")
 		s.send("PUT /v1/segments/odd", `{"rule": "`+rule+`"}`, http.StatusUnprocessableEntity, "but the limit is")
 	}
-	long := strings.Repeat("a == 1 || ", 300) + "name.matches('(?i)[а-я]') || size(" + nested(20, "1") + ") == 1"
+	long := strings.Repeat("a == 1 || ", 300) + "name.matches('(?i)[а-я]') || size(" + nestInLists(20, "1") + ") == 1"
 	s.send("POST /v1/experiments", twoTreatments("button", `"slots": [{"from": 0, "to": 10000}], "eligible": "`+long+`",`), http.StatusCreated)
 	s.send("PATCH /v1/experiments/button", `{"eligible": "`+deep+`"}`, http.StatusUnprocessableEntity)
 
-	// What an earlier release stored goes on working, and can be edited.
+	// Rules that an earlier release stored keep working, and their objects can still be edited.
 	s.sql(`UPDATE experiment_version SET definition = definition || '{"eligible": "` + deep + `"}';
 		INSERT INTO segment (key, definition, version, list, listed, created_at, updated_at) VALUES ('old', '{"rule": "` + deep + `"}', 1, 0, 0, now(), now())`)
 	s.send("PUT /v1/segments/old", `{"description": "odd", "rule": "`+deep+`"}`, http.StatusOK)

@@ -27,13 +27,13 @@ import (
 	reportapi "github.com/xpd-platform/xpd/report/httpapi"
 )
 
-// shop stores what is imported, and has a report on one experiment.
+// shop is a fake service that records imports, and has a report for one experiment.
 type shop struct {
 	reportapi.Service // Only ReportWith is implemented.
 
-	assignments []experiment.AssignmentImport
-	events      []experiment.Event
-	asked       content.SeriesQuery
+	assignments     []experiment.AssignmentImport
+	events          []experiment.Event
+	lastSeriesQuery content.SeriesQuery
 }
 
 func (s *shop) ImportAssignments(_ context.Context, in experiment.AssignmentImport) (experiment.ImportResult, error) {
@@ -56,11 +56,11 @@ func (s *shop) ReportWith(_ context.Context, key string, _ report.Settings) (rep
 	return report.Report{Experiment: key, Run: 2, State: experiment.StateStopped, StartedAt: time.Unix(0, 0).UTC()}, nil
 }
 
-// runAt runs a command against a service with s behind it.
+// runAt runs an xpd command against an HTTP API that is backed by s.
 func runAt(t *testing.T, s *shop, stdin string, args ...string) (stdout string, err error) {
 	t.Helper()
 	logger := slog.New(slog.DiscardHandler)
-	guard := access.New(access.Options{Logger: logger, Registry: prometheus.NewRegistry()}) // asks nobody for a token
+	guard := access.New(access.Options{Logger: logger, Registry: prometheus.NewRegistry()}) // requires no token
 	server := httptest.NewServer(httpapi.New(httpapi.Options{
 		Importer: s, Guard: guard, Metrics: http.NotFoundHandler(), Logger: logger, Registry: prometheus.NewRegistry(),
 		Tables: []route.Table{reportapi.Table(reportapi.Options{Reports: s, Guard: guard, Logger: logger})},
@@ -71,7 +71,7 @@ func runAt(t *testing.T, s *shop, stdin string, args ...string) (stdout string, 
 	return out.String(), err
 }
 
-func input(t *testing.T, text string) string {
+func writeInputFile(t *testing.T, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "in.csv")
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -82,7 +82,7 @@ func input(t *testing.T, text string) string {
 
 func TestImportAssignments(t *testing.T) {
 	t.Parallel()
-	path := input(t, "id,arm,at\n1,blue,2026-01-02T03:04:05Z\n2,green,yesterday\n3,green,2026-01-02T03:04:05+01:00\n")
+	path := writeInputFile(t, "id,arm,at\n1,blue,2026-01-02T03:04:05Z\n2,green,yesterday\n3,green,2026-01-02T03:04:05+01:00\n")
 	s := &shop{}
 	args := []string{
 		"import", "assignments", path, "--experiment", "gate", "--unit-type", "device",
@@ -128,7 +128,7 @@ func TestImportEvents_stdin(t *testing.T) {
 
 func TestImport_fails(t *testing.T) {
 	t.Parallel()
-	path := input(t, "id,arm\n1,blue\n")
+	path := writeInputFile(t, "id,arm\n1,blue\n")
 	tests := []struct {
 		name string
 		args []string
@@ -178,7 +178,7 @@ func TestProgress(t *testing.T) {
 	now := csvimport.Progress{Bytes: 500, Size: 1000, Result: csvimport.Result{Lines: 1_234_567, Rejected: 8}}
 	var log bytes.Buffer
 	p := newProgress(&log, "events")
-	p.show(now) // too soon
+	p.show(now) // prints nothing, because the interval has not passed
 	p.last = p.last.Add(-progressInterval)
 	p.show(now)
 	p.end()

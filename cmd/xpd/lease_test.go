@@ -7,20 +7,20 @@ import (
 	"testing"
 )
 
-// endsLease ends the lease as soon as a command says that it waits.
-type endsLease struct {
-	s    realShop
-	id   string
-	said *strings.Builder
+// leaseEndingWriter ends an SDK lease as soon as a command reports that it is waiting.
+type leaseEndingWriter struct {
+	s      realShop
+	id     string
+	output *strings.Builder
 }
 
-func (w endsLease) Write(p []byte) (int, error) {
-	if w.said.Len() == 0 {
+func (w leaseEndingWriter) Write(p []byte) (int, error) {
+	if w.output.Len() == 0 {
 		w.s.xpd("lease delete web-7 --dry-run", "would delete the lease "+w.id)
 		w.s.xpd("lease", "web-7", w.id)
 		w.s.xpd("lease end web-7", "deleted lease "+w.id)
 	}
-	return w.said.Write(p)
+	return w.output.Write(p)
 }
 
 func TestLease(t *testing.T) {
@@ -33,7 +33,7 @@ func TestLease(t *testing.T) {
 	s.send("PUT /v1/leases/"+id, `{"form": 1, "name": "web-7", "seconds": 3600, "no": 1}`, http.StatusOK, `"*":0`)
 	s.send("POST /v1/experiments", twoTreatments("button", `"slots": [{"from": 0, "to": 10000}],`), http.StatusCreated)
 	var said strings.Builder
-	if err := run(t.Context(), []string{"experiment", "start", "button", "--timeout", "5m", "--server", s.URL}, streams{nil, io.Discard, endsLease{s, id, &said}}); err != nil {
+	if err := run(t.Context(), []string{"experiment", "start", "button", "--timeout", "5m", "--server", s.URL}, streams{nil, io.Discard, leaseEndingWriter{s, id, &said}}); err != nil {
 		t.Error(err)
 	}
 	s.wantContains("xpd experiment start", said.String(), []string{"the change must wait for the SDK leases of web-7"})

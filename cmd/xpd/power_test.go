@@ -15,7 +15,7 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// Power plans as xpd does for figures that are given by hand.
+// Power runs xpd's real power analysis, for queries that supply all their inputs.
 func (s *shop) Power(ctx context.Context, q content.PowerQuery) (content.Power, error) {
 	r, err := report.New(report.Options{DB: noDatabase{}, Experiments: noDatabase{}, Now: time.Now})
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// What is wrong at the first start is said by the flag's name, before anything is made.
+// An error at the first start names the flag, and occurs before any directory is created.
 func TestRun_refusesATakenPort(t *testing.T) {
 	t.Parallel()
 	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")

@@ -21,8 +21,9 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// survivor returns the folder of n1, which knows of a cluster of three and does not run.
-func survivor(t *testing.T) (dir, members string) {
+// prepareSurvivor creates the directory of a stopped node n1, whose Raft state has a three-node cluster. It returns the
+// directory and the member list.
+func prepareSurvivor(t *testing.T) (dir, members string) {
 	t.Helper()
 	dir = t.TempDir()
 	members = fmt.Sprintf("n1=127.0.0.1:1:%d:3,n2=127.0.0.2:1:2:3,n3=127.0.0.3:1:2:3", pgtest.FreePorts(t, 1)[0])
@@ -59,7 +60,7 @@ func survivor(t *testing.T) (dir, members string) {
 
 func TestRecover(t *testing.T) {
 	t.Parallel()
-	dir, members := survivor(t)
+	dir, members := prepareSurvivor(t)
 	n1, _, _ := strings.Cut(members, ",")
 	command := func(in string, args ...string) (string, error) {
 		var out strings.Builder
@@ -72,7 +73,7 @@ func TestRecover(t *testing.T) {
 		args []string
 	}{
 		{"not confirmed", "y\n", []string{"--node", "n1", "--members", n1}},
-		{"not confirmed", "yes", []string{"--node", "n1", "--members", n1}}, // it broke off
+		{"not confirmed", "yes", []string{"--node", "n1", "--members", n1}}, // The input ends without a newline.
 		{"must include n1", "yes\n", []string{"--node", "n1", "--members", "n2=127.0.0.2:1:2:3"}},
 		{"n4 is not a member", "yes\n", []string{"--node", "n1", "--members", n1 + ",n4=127.0.0.4"}},
 	} {
@@ -104,7 +105,7 @@ func TestRecover(t *testing.T) {
 func TestRecover_asRoot(t *testing.T) {
 	t.Parallel()
 	const owner = 4242
-	dir, members := survivor(t)
+	dir, members := prepareSurvivor(t)
 	raft := filepath.Join(dir, "raft")
 	if os.Chown(raft, owner, owner) != nil {
 		t.Skip("only root can give a folder away")

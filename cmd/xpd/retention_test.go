@@ -17,12 +17,12 @@ import (
 )
 
 // newPartitionedShop returns a service with a running experiment, whose events of three months are in three partitions.
-func newPartitionedShop(t *testing.T) *oldShop {
+func newPartitionedShop(t *testing.T) *archiveFixture {
 	t.Helper()
-	s := newOldShop(t)
-	s.try(t, "button", ago(3).AddDate(0, 0, 16), everyMetric()...)
+	s := newArchiveFixture(t)
+	s.startExperiment(t, "button", ago(3).AddDate(0, 0, 16), everyMetric()...)
 	for i, next := range []string{"event_1", "event_2", "event_3"} {
-		s.live(t, ago(3-i), 27)
+		s.importEvents(t, ago(3-i), 27)
 		if i == 1 { // The largest partition is not the table event.
 			s.exec(t, `
 INSERT INTO event_intake (id, unit_key, type, occurred_at, received_at)
@@ -33,7 +33,7 @@ SELECT gen_random_uuid(), gen_random_uuid(), 'view', $1, now() FROM generate_ser
 	return s
 }
 
-func (s *oldShop) expectOutput(t *testing.T, stdin, command, want string) string {
+func (s *archiveFixture) expectOutput(t *testing.T, stdin, command, want string) string {
 	t.Helper()
 	out, err := s.run(t.Context(), stdin, strings.Fields(command)...)
 	if err != nil {
@@ -48,18 +48,18 @@ func (s *oldShop) expectOutput(t *testing.T, stdin, command, want string) string
 func TestArchive_dropsPartitions(t *testing.T) {
 	t.Parallel()
 	s := newPartitionedShop(t)
-	s.move(t, "button", experiment.StateStopped)
+	s.moveExperiment(t, "button", experiment.StateStopped)
 	s.exec(t, `CREATE TABLE original AS SELECT * FROM event`)
-	before := s.asked(t, false)
-	s.expectOutput(t, "", "archive --yes --before "+months.Name(ago(1))+" "+s.folder, "MB on each node")
+	before := s.readReport(t, false)
+	s.expectOutput(t, "", "archive --yes --before "+months.Name(ago(1))+" "+s.archiveDir, "MB on each node")
 	if out := s.expectOutput(t, "", "retention", "event_2"); strings.Contains(out, "event_1") {
 		t.Errorf("the empty partition is still listed:\n%s", out)
 	}
-	if diff := cmp.Diff(before, s.asked(t, true), cmp.Comparer(sameTime)); diff != "" {
+	if diff := cmp.Diff(before, s.readReport(t, true), cmp.Comparer(sameTime)); diff != "" {
 		t.Errorf("the report has changed (-before +after):\n%s", diff)
 	}
 	for range 2 {
-		s.expectOutput(t, "", "import archived "+s.folder+"/events-"+months.Name(ago(3))+".csv.gz "+s.folder+"/events-"+months.Name(ago(2))+".csv.gz", "")
+		s.expectOutput(t, "", "import archived "+s.archiveDir+"/events-"+months.Name(ago(3))+".csv.gz "+s.archiveDir+"/events-"+months.Name(ago(2))+".csv.gz", "")
 		s.exec(t, `SELECT start_event_partition('event_4') WHERE to_regclass('event_4') IS NULL`)
 	}
 	if n := s.count(t, `SELECT count(*) FROM ((TABLE event EXCEPT ALL TABLE original) UNION ALL (TABLE original EXCEPT ALL TABLE event)) other`); n != 0 {
@@ -69,8 +69,8 @@ func TestArchive_dropsPartitions(t *testing.T) {
 
 func TestRetention_showsAFailure(t *testing.T) {
 	t.Parallel()
-	s := newOldShop(t)
-	s.live(t, ago(5), 3)
+	s := newArchiveFixture(t)
+	s.importEvents(t, ago(5), 3)
 	s.exec(t, `CREATE TABLE my_note (e uuid REFERENCES event (id)); INSERT INTO my_note SELECT id FROM event LIMIT 1`)
 	expirer := &report.Expirer{
 		Archive: report.Archive{DB: pgtest.DB{Pool: s.pool}, Experiments: s.Store, Past: s.Store, Now: time.Now},
@@ -95,13 +95,13 @@ func TestRetention_showsAFailure(t *testing.T) {
 func TestRetention(t *testing.T) {
 	t.Parallel()
 	s := newPartitionedShop(t)
-	s.live(t, ago(5), 3)
+	s.importEvents(t, ago(5), 3)
 	var sinks pipeline.Sinks
 	expirer := &report.Expirer{
 		Archive: report.Archive{DB: pgtest.DB{Pool: s.pool}, Experiments: s.Store, Past: s.Store, Now: time.Now},
 		Sinks:   func(context.Context) (pipeline.Sinks, error) { return sinks, nil }, Logger: slog.New(slog.DiscardHandler),
 	}
-	// step runs the task, and checks that the oldest event is from the month that was so many months ago.
+	// step runs the task, and checks that the oldest event is from the given number of months ago.
 	step := func(oldest int, status string) {
 		t.Helper()
 		if err := expirer.Step(t.Context()); err != nil {
@@ -124,17 +124,17 @@ func TestRetention(t *testing.T) {
 	sinks.Sinks[0].Copying = ""
 	step(3, "experiment button is running and needs the events since "+months.Name(ago(3)))
 
-	s.move(t, "button", experiment.StateStopped)
-	before, kept := s.asked(t, false), s.count(t, `SELECT count(*) FROM event WHERE occurred_at >= $1`, ago(1))
+	s.moveExperiment(t, "button", experiment.StateStopped)
+	before, kept := s.readReport(t, false), s.count(t, `SELECT count(*) FROM event WHERE occurred_at >= $1`, ago(1))
 	step(1, "the events from before "+months.Name(ago(1))+" have been deleted")
 	if n := s.count(t, `SELECT count(*) FROM event`); n != kept || s.count(t, `SELECT count(to_regclass('event_1'))`) != 0 {
 		t.Errorf("%d events are left, want %d, or the empty partition was not dropped", n, kept)
 	}
-	if diff := cmp.Diff(before, s.asked(t, true), cmp.Comparer(sameTime)); diff != "" {
+	if diff := cmp.Diff(before, s.readReport(t, true), cmp.Comparer(sameTime)); diff != "" {
 		t.Errorf("the report has changed (-before +after):\n%s", diff)
 	}
 
 	s.expectOutput(t, "", "retention off", "keeps all events")
-	s.live(t, ago(4), 1)
+	s.importEvents(t, ago(4), 1)
 	step(4, "retention is off")
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/access"
 )
 
-// An owner applies a file that a colleague has to agree to, and shares the result.
+// An owner applies a file that needs a colleague's approval, and shares the result through a link.
 func TestApproveAndLink(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

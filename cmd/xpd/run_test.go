@@ -12,7 +12,7 @@ import (
 	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
 )
 
-// TestRunConfig reads the file of the package with all that it suggests filled in.
+// TestRunConfig parses the packaged configuration file with all its examples uncommented.
 func TestRunConfig(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile("../../packaging/xpd.yaml")
@@ -37,7 +37,7 @@ func TestRunConfig(t *testing.T) {
 	}
 }
 
-// The example of the manual is read as it stands, also as Windows saves it.
+// The manual's example parses as printed, and also with a byte order mark and CRLF line endings.
 func TestRunConfig_notify(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../../docs/operations/notifications.md")

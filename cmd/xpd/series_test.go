@@ -12,7 +12,7 @@ import (
 )
 
 func (s *shop) Series(_ context.Context, q content.SeriesQuery) (content.Series, error) {
-	if s.asked = q; q.TimeZone == "Mars" {
+	if s.lastSeriesQuery = q; q.TimeZone == "Mars" {
 		return content.Series{}, &experiment.InvalidError{Field: "tz", Reason: "there is no such time zone"}
 	}
 	return content.Series{By: q.By, Experiment: q.Experiment, Event: q.Event, Points: []content.SeriesPoint{
@@ -40,15 +40,15 @@ func TestSeries(t *testing.T) {
 	if diff := cmp.Diff(want, "\n"+out); diff != "" {
 		t.Errorf("output (-want +got):\n%s", diff)
 	}
-	if s.asked.TimeZone != "Europe/Berlin" || s.asked.Settings.Tolerance == nil || *s.asked.Settings.Tolerance != 0 {
-		t.Errorf("asked for %+v", s.asked)
+	if s.lastSeriesQuery.TimeZone != "Europe/Berlin" || s.lastSeriesQuery.Settings.Tolerance == nil || *s.lastSeriesQuery.Settings.Tolerance != 0 {
+		t.Errorf("asked for %+v", s.lastSeriesQuery)
 	}
 	out, err = runAt(t, &s, "", "series", "--csv")
 	if err != nil || !strings.HasPrefix(out, "date,sessions,units,buyers,currency,orders,items_total,discounts,sales\n2026-02-02,12,10,1,EUR,1,123450,50,123400\n") {
 		t.Errorf("CSV = %s, %v", out, err)
 	}
-	if s.asked.Settings.Tolerance != nil {
-		t.Errorf("asked for %+v without an experiment", s.asked)
+	if s.lastSeriesQuery.Settings.Tolerance != nil {
+		t.Errorf("asked for %+v without an experiment", s.lastSeriesQuery)
 	}
 	for want, args := range map[string][]string{"applies only to the units of an experiment": {"--tolerance", "1m"}, "no such time zone": {"--tz", "Mars"}} {
 		if _, err := runAt(t, &s, "", append([]string{"series"}, args...)...); err == nil || !strings.Contains(err.Error(), want) {

@@ -12,7 +12,7 @@ import (
 	"github.com/xpd-platform/xpd/api/apitest"
 )
 
-// realShop is the real service with a layer, as people use it: by HTTP, commands and SQL.
+// realShop is the real service with one layer. Tests use it through HTTP, xpd commands and SQL.
 type realShop struct {
 	apitest.Server
 
@@ -28,7 +28,8 @@ func newRealShop(t *testing.T, configure ...func(*api.Options)) realShop {
 	return s
 }
 
-// twoTreatments is a definition with more fields, which end with a comma.
+// twoTreatments returns the JSON of an experiment with two treatments. more holds additional fields, each followed by a
+// comma.
 func twoTreatments(key, more string) string {
 	return `{"key": "` + key + `", "layer": "page", ` + more + `
 		"treatments": [{"key": "blue", "control": true, "weight": 1}, {"key": "green", "weight": 1}]}`
@@ -55,7 +56,7 @@ func (s realShop) send(route, body string, status int, want ...string) {
 	s.wantContains(route, string(got), want)
 }
 
-// xpd runs a command, which must succeed, and returns all that it printed on one line.
+// xpd runs a command that must succeed and print the strings in want. It returns the output as one line.
 func (s realShop) xpd(command string, want ...string) string {
 	s.t.Helper()
 	var out strings.Builder

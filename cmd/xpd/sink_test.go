@@ -23,14 +23,14 @@ import (
 	"github.com/xpd-platform/xpd/report/months"
 )
 
-// lake is the one sink of a shop, whatever its name.
-type lake struct {
+// fakeSink is an in-memory destination that all of a test's sinks share.
+type fakeSink struct {
 	down    atomic.Bool
 	mu      sync.Mutex
 	records []pipeline.Record
 }
 
-func (l *lake) Write(_ context.Context, b pipeline.Batch) error {
+func (l *fakeSink) Write(_ context.Context, b pipeline.Batch) error {
 	if l.down.Load() {
 		return errors.New("it is down")
 	}
@@ -40,24 +40,24 @@ func (l *lake) Write(_ context.Context, b pipeline.Batch) error {
 	return nil
 }
 
-func (l *lake) Has(context.Context, pipeline.Place) (bool, error) {
+func (l *fakeSink) Has(context.Context, pipeline.Place) (bool, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.records) > 0, nil
 }
 
-func (*lake) Close() error { return nil }
+func (*fakeSink) Close() error { return nil }
 
-func (l *lake) events() int {
+func (l *fakeSink) events() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(pipeline.Current(l.records, pipeline.Place{Generation: l.records[0].Values[0].(int64), Position: 1 << 60})["events"])
 }
 
-// withLake has a node that feeds sinks answer for s.
-func (s *oldShop) withLake(t *testing.T) *lake {
+// serveFakeSink makes s use a node whose sinks all write to the returned fakeSink.
+func (s *archiveFixture) serveFakeSink(t *testing.T) *fakeSink {
 	t.Helper()
-	l := &lake{}
+	l := &fakeSink{}
 	s.serveSinks(t, func(ctx context.Context, _ pipeline.Sink) (pipeline.Writer, error) {
 		return l, l.Write(ctx, pipeline.Batch{})
 	})
@@ -65,7 +65,7 @@ func (s *oldShop) withLake(t *testing.T) *lake {
 }
 
 // serveSinks makes s use a node that feeds the sinks which open returns.
-func (s *oldShop) serveSinks(t *testing.T, open func(context.Context, pipeline.Sink) (pipeline.Writer, error)) {
+func (s *archiveFixture) serveSinks(t *testing.T, open func(context.Context, pipeline.Sink) (pipeline.Writer, error)) {
 	t.Helper()
 	quiet := slog.New(slog.DiscardHandler)
 	runner := outbox.New(outbox.Options{
@@ -88,9 +88,9 @@ func (s *oldShop) serveSinks(t *testing.T, open func(context.Context, pipeline.S
 
 func TestSink(t *testing.T) {
 	t.Parallel()
-	s := newOldShop(t)
-	l := s.withLake(t)
-	s.live(t, ago(3), 2)
+	s := newArchiveFixture(t)
+	l := s.serveFakeSink(t)
+	s.importEvents(t, ago(3), 2)
 	stored := s.count(t, `SELECT count(*) FROM event`)
 	says := func(command string, fails bool, want string) {
 		t.Helper()
@@ -132,7 +132,7 @@ func TestSink(t *testing.T) {
 	says("sink wait lake", false, "streaming")
 	says("sink add twin https://b", true, "empty the destination, or use another address")
 	l.mu.Lock()
-	l.records = nil // behind its back
+	l.records = nil // The destination loses its data without xpd's knowledge.
 	l.mu.Unlock()
 	says(archive, false, "events in sink lake")
 	says("sink wait lake --json", false, `"whole": true`)

@@ -17,7 +17,7 @@ func TestTokenSigningKey(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, want := range map[string]string{
-		"shop": "shop:41d9245071a78501a39601f66ac14d125f4ecdc775aea567f24ff2b8aab7eedb\n", // shops keep it: it must never change
+		"shop": "shop:41d9245071a78501a39601f66ac14d125f4ecdc775aea567f24ff2b8aab7eedb\n", // Applications store this key, so it must never change.
 		"web":  "use a token with the roles assign and ingest",
 		"nope": "xpd token list shows the names",
 	} {

@@ -124,7 +124,7 @@ func TestToken_refuses(t *testing.T) {
 	}
 }
 
-// brokenPipe cannot be written to.
+// brokenPipe is a writer that always fails.
 type brokenPipe struct{}
 
 func (brokenPipe) Write([]byte) (int, error) { return 0, os.ErrClosed }

@@ -25,13 +25,13 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// operation is what the document says of a route.
+// operation holds a route's security requirements from the OpenAPI document.
 type operation struct {
 	Security *[]map[string][]string `json:"security"`
 }
 
-// takes reports whether the document lets a role in. No security is for everybody.
-func (o operation) takes(role access.Role) bool {
+// allowsRole reports whether the document allows a role. A route without requirements is public.
+func (o operation) allowsRole(role access.Role) bool {
 	if len(*o.Security) == 0 {
 		return true
 	}
@@ -43,11 +43,11 @@ func (o operation) takes(role access.Role) bool {
 	})
 }
 
-// Every route of the daemon takes the roles that the document names, and no other.
+// Every route of the daemon accepts exactly the roles that the OpenAPI document names.
 func TestHandler_roles(t *testing.T) {
 	t.Parallel()
 	tokens := make(map[access.Role]string)
-	tokens[""] = "" // of a caller that has none
+	tokens[""] = "" // a caller without a token
 	var file strings.Builder
 	for _, role := range access.TokenRoles() {
 		token, hash, err := access.NewToken()
@@ -73,7 +73,7 @@ func TestHandler_roles(t *testing.T) {
 	if err := json.Unmarshal(asked.Body.Bytes(), &doc); err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second) // there is no database: some wait for one
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second) // Some handlers wait for the database, which this test lacks.
 	defer cancel()
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -86,24 +86,25 @@ func TestHandler_roles(t *testing.T) {
 			}
 			for role, token := range tokens {
 				if role == access.RolePage && strings.HasSuffix(pattern, "/recommendations") {
-					continue // it takes signed pages only, which its own tests try
+					continue // The route accepts only signed user tokens, which its own tests cover.
 				}
 				if pattern == "/v1/node/identity" && role == access.RoleNode {
 					token = pgcluster.IdentityToken(token)
 				}
-				n++ // of the source: one that sends many wrong tokens would be refused for that
+				n++ // Each request has its own source address, to avoid the rate limit for wrong tokens.
 				r := httptest.NewRequestWithContext(ctx, strings.ToUpper(method), strings.NewReplacer("{", "", "}", "").Replace(pattern), strings.NewReader("?"))
 				r.RemoteAddr = fmt.Sprintf("10.0.%d.%d:1", n/256, n%256)
 				if token != "" {
 					r.Header.Set("Authorization", "Bearer "+token)
 				}
-				wg.Go(func() { checkRole(t, h, r, role, op.takes(role)) })
+				wg.Go(func() { checkRole(t, h, r, role, op.allowsRole(role)) })
 			}
 		}
 	}
 }
 
-// checkRole sends a request that changes nothing: its body is none that a route reads.
+// checkRole checks whether a role is accepted. The request changes nothing, because its body is invalid for every
+// route.
 func checkRole(t *testing.T, h http.Handler, r *http.Request, role access.Role, takes bool) {
 	t.Helper()
 	w := httptest.NewRecorder()
@@ -115,7 +116,7 @@ func checkRole(t *testing.T, h http.Handler, r *http.Request, role access.Role, 
 			t.Errorf("%s %s with role %q = %d, want that it is let in", r.Method, r.URL, role, w.Code)
 		}
 		return
-	case role == "", strings.HasPrefix(r.URL.Path, "/v1/node/"): // where a token is no node's
+	case role == "", strings.HasPrefix(r.URL.Path, "/v1/node/"): // These routes accept only the node token.
 		want = http.StatusUnauthorized
 	}
 	if w.Code != want || w.Header().Get("WWW-Authenticate") == "" {
@@ -140,32 +141,32 @@ func TestHealthHandler(t *testing.T) {
 	}
 }
 
-// due notes how long its answer may take.
-type due struct {
+// writeDeadlineRecorder records the time that the handler allows for writing the response.
+type writeDeadlineRecorder struct {
 	*httptest.ResponseRecorder
 
-	in time.Duration
+	timeout time.Duration
 }
 
-func (w *due) SetWriteDeadline(at time.Time) error {
-	w.in = time.Until(at)
+func (w *writeDeadlineRecorder) SetWriteDeadline(at time.Time) error {
+	w.timeout = time.Until(at)
 	return nil
 }
 
-// Figures may take longer than an answer to an unauthenticated request.
+// A metrics scrape gets a longer write timeout than other unauthenticated requests.
 func TestHealthHandler_slowScrape(t *testing.T) {
 	t.Parallel()
 	h := newDaemon(t).healthHandler()
 	for path, want := range map[string]bool{"/live": false, "/metrics": true} {
-		w := &due{ResponseRecorder: httptest.NewRecorder()}
+		w := &writeDeadlineRecorder{ResponseRecorder: httptest.NewRecorder()}
 		h.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, path, nil))
-		if longer := w.in > publicWriteTimeout; longer != want {
-			t.Errorf("%s: may take %v, want more than %v: %v", path, w.in, publicWriteTimeout, want)
+		if longer := w.timeout > publicWriteTimeout; longer != want {
+			t.Errorf("%s: may take %v, want more than %v: %v", path, w.timeout, publicWriteTimeout, want)
 		}
 	}
 }
 
-// makeCerts returns the folder of n1's certificate, good for host.
+// makeCerts creates a certificate for n1 that is valid for host, and returns its directory.
 func makeCerts(t *testing.T, host string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -199,8 +200,8 @@ func TestOpenCerts_refuses(t *testing.T) {
 	}
 }
 
-// opened serves h behind a listener, and returns its address.
-func opened(t *testing.T, h http.HandlerFunc, conf *tls.Config) string {
+// startListener serves h on a new listener, and returns its address.
+func startListener(t *testing.T, h http.HandlerFunc, conf *tls.Config) string {
 	t.Helper()
 	ln, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
@@ -232,7 +233,7 @@ func dial(t *testing.T, addr string) net.Conn {
 	return c
 }
 
-func say(t *testing.T, c net.Conn, text string) {
+func writeText(t *testing.T, c net.Conn, text string) {
 	t.Helper()
 	if _, err := io.WriteString(c, text); err != nil {
 		t.Fatal(err)
@@ -249,14 +250,16 @@ func readStatus(t *testing.T, c net.Conn) int {
 	return resp.StatusCode
 }
 
-func refuse(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) }
+func respondUnauthorized(w http.ResponseWriter, _ *http.Request) {
+	w.WriteHeader(http.StatusUnauthorized)
+}
 
-// A request that is refused before its body was read is not waited for until it is there.
+// The server refuses a request without waiting for the rest of its body.
 func TestListener_slowBodyOfARefusedRequest(t *testing.T) {
 	t.Parallel()
-	c := dial(t, opened(t, refuse, nil))
+	c := dial(t, startListener(t, respondUnauthorized, nil))
 	began := time.Now()
-	say(t, c, "POST /x HTTP/1.1\r\nHost: x\r\nContent-Length: 1000\r\n\r\nslow")
+	writeText(t, c, "POST /x HTTP/1.1\r\nHost: x\r\nContent-Length: 1000\r\n\r\nslow")
 	if got := readStatus(t, c); got != http.StatusUnauthorized {
 		t.Errorf("status %d, want 401", got)
 	}
@@ -265,19 +268,20 @@ func TestListener_slowBodyOfARefusedRequest(t *testing.T) {
 	}
 }
 
-// impatient notes whether its connection was given a deadline.
-type impatient struct {
+// readDeadlineCounter counts the calls to SetReadDeadline.
+type readDeadlineCounter struct {
 	http.ResponseWriter
 
 	deadlines int
 }
 
-func (w *impatient) SetReadDeadline(time.Time) error {
+func (w *readDeadlineCounter) SetReadDeadline(time.Time) error {
 	w.deadlines++
 	return nil
 }
 
-// A deadline while the server waits for the client to leave would look as if it had.
+// Only an unread body gets a read deadline. After the body, the server reads only to detect a disconnect, and would
+// mistake an expired deadline for one.
 func TestLimitUnreadBody(t *testing.T) {
 	t.Parallel()
 	readAll := func(_ http.ResponseWriter, r *http.Request) { _, _ = io.ReadAll(r.Body) }
@@ -286,13 +290,13 @@ func TestLimitUnreadBody(t *testing.T) {
 		h          http.HandlerFunc
 		want       int
 	}{
-		{"no body", "", refuse, 0},
+		{"no body", "", respondUnauthorized, 0},
 		{"a body that was read", "text", readAll, 0},
-		{"a body that was not", "text", refuse, 1},
+		{"a body that was not", "text", respondUnauthorized, 1},
 		{"a body that was read in part", "text", func(_ http.ResponseWriter, r *http.Request) { _, _ = r.Body.Read(make([]byte, 2)) }, 1},
 	}
 	for _, tt := range tests {
-		w := &impatient{ResponseWriter: httptest.NewRecorder()}
+		w := &readDeadlineCounter{ResponseWriter: httptest.NewRecorder()}
 		limitUnreadBody(tt.h).ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/x", strings.NewReader(tt.body)))
 		if w.deadlines != tt.want {
 			t.Errorf("%s: %d deadlines, want %d", tt.name, w.deadlines, tt.want)
@@ -300,13 +304,13 @@ func TestLimitUnreadBody(t *testing.T) {
 	}
 }
 
-// Silent connections do not keep others from being served.
+// Connections that send nothing do not block other clients.
 func TestListener_full(t *testing.T) {
 	t.Parallel()
-	addr := opened(t, refuse, nil)
+	addr := startListener(t, respondUnauthorized, nil)
 	silent := []net.Conn{dial(t, addr), dial(t, addr)}
 	asking := dial(t, addr)
-	say(t, asking, "GET /x HTTP/1.1\r\nHost: x\r\n\r\n")
+	writeText(t, asking, "GET /x HTTP/1.1\r\nHost: x\r\n\r\n")
 	if got := readStatus(t, asking); got != http.StatusUnauthorized {
 		t.Errorf("status %d, want 401", got)
 	}
@@ -315,11 +319,10 @@ func TestListener_full(t *testing.T) {
 	}
 }
 
-// A caller that asks for what everybody may read, and never reads it, keeps no other out,
-// and is not waited for long.
+// A client that requests a public resource and never reads the response blocks no other client, and soon times out.
 func TestListener_neverReads(t *testing.T) {
 	t.Parallel()
-	unread := make(chan error, 8) // room for all: no handler waits for the test
+	unread := make(chan error, 8) // buffered, so that no handler waits for the test
 	served := func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/big" {
 			var err error
@@ -334,7 +337,7 @@ func TestListener_neverReads(t *testing.T) {
 		}
 	}
 	const big, small = "GET /big HTTP/1.1\r\nHost: x\r\n\r\n", "GET /x HTTP/1.1\r\nHost: x\r\n\r\n"
-	say(t, dial(t, opened(t, served, nil)), big)
+	writeText(t, dial(t, startListener(t, served, nil)), big)
 	select {
 	case err := <-unread:
 		if !errors.Is(err, os.ErrDeadlineExceeded) {
@@ -344,17 +347,17 @@ func TestListener_neverReads(t *testing.T) {
 		t.Error("an answer that nobody reads is still being written")
 	}
 
-	addr := opened(t, served, nil)
+	addr := startListener(t, served, nil)
 	for range 3 {
-		say(t, dial(t, addr), big)
+		writeText(t, dial(t, addr), big)
 	}
 	asking := dial(t, addr)
-	for range 3 { // from the second time on it is known, and stays
-		say(t, asking, small)
+	for range 3 { // After its first request, the connection is authenticated and is not evicted.
+		writeText(t, asking, small)
 		if got := readStatus(t, asking); got != http.StatusOK {
 			t.Errorf("status %d, want 200", got)
 		}
-		say(t, dial(t, addr), big)
+		writeText(t, dial(t, addr), big)
 	}
 }
 
@@ -364,7 +367,7 @@ func TestListener_tls(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	addr := opened(t, func(w http.ResponseWriter, r *http.Request) {
+	addr := startListener(t, func(w http.ResponseWriter, r *http.Request) {
 		if _, node := certs.NodeOf(r.TLS); node {
 			w.WriteHeader(http.StatusNoContent)
 		}
@@ -388,7 +391,7 @@ func TestListener_tls(t *testing.T) {
 		c.CloseIdleConnections()
 	}
 	plain := dial(t, addr)
-	say(t, plain, "GET /x HTTP/1.1\r\nHost: x\r\n\r\n")
+	writeText(t, plain, "GET /x HTTP/1.1\r\nHost: x\r\n\r\n")
 	if got := readStatus(t, plain); got != http.StatusBadRequest {
 		t.Errorf("plain HTTP: status %d, want 400", got)
 	}

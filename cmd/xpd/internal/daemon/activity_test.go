@@ -13,7 +13,7 @@ func TestRedactPath(t *testing.T) {
 		"/v1/units/user/ann@example.com":         "/v1/units/…",
 	} {
 		if got := redactPath(path); got != want {
-			t.Errorf("kindOfPath(%q) = %q, want %q", path, got, want)
+			t.Errorf("redactPath(%q) = %q, want %q", path, got, want)
 		}
 	}
 }

@@ -11,75 +11,78 @@ import (
 	"github.com/xpd-platform/xpd/internal/access"
 )
 
-// from is one end of a pipe that says where the other one is.
-type from struct {
+// connWithAddr is a connection with a fake remote address.
+type connWithAddr struct {
 	net.Conn
 	addr string
 }
 
-func (f *from) RemoteAddr() net.Addr { return net.TCPAddrFromAddrPort(netip.MustParseAddrPort(f.addr)) }
+func (f *connWithAddr) RemoteAddr() net.Addr {
+	return net.TCPAddrFromAddrPort(netip.MustParseAddrPort(f.addr))
+}
 
-// limited is a limiter under test, of connections with names.
-type limited struct {
+// limiterFixture wraps a connLimiter, and refers to connections by name.
+type limiterFixture struct {
 	*connLimiter
 	t     *testing.T
 	conns map[string]net.Conn
 }
 
-func newLimited(t *testing.T, most int) limited {
+func newLimiterFixture(t *testing.T, most int) limiterFixture {
 	t.Helper()
-	return limited{newConnLimiter(most, nil), t, map[string]net.Conn{}}
+	return limiterFixture{newConnLimiter(most, nil), t, map[string]net.Conn{}}
 }
 
-// want checks which connection has to be closed.
-func (c limited) want(what string, got net.Conn, want string) {
+// expectEvicted checks which connection the limiter chose to close. An empty want means none.
+func (c limiterFixture) expectEvicted(what string, got net.Conn, want string) {
 	c.t.Helper()
 	if got != nil && got == c.conns[want] || got == nil && want == "" {
 		return
 	}
 	for name, conn := range c.conns {
 		if conn == got {
-			c.t.Fatalf("%s: %s has to go, want %q", what, name, want)
+			c.t.Fatalf("%s: %s was evicted, want %q", what, name, want)
 		}
 	}
-	c.t.Fatalf("%s: none has to go, want %q", what, want)
+	c.t.Fatalf("%s: no connection was evicted, want %q", what, want)
 }
 
-func (c limited) comes(name, addr, gone string) {
+// openConn opens a connection from addr, and checks that the limiter evicts the connection named gone, if any.
+func (c limiterFixture) openConn(name, addr, gone string) {
 	c.t.Helper()
 	client, server := net.Pipe()
 	c.t.Cleanup(func() { _, _ = client.Close(), server.Close() })
-	c.conns[name] = &from{server, addr}
-	c.want(name+" comes", c.recordState(c.conns[name], http.StateNew), gone)
+	c.conns[name] = &connWithAddr{server, addr}
+	c.expectEvicted(name+" comes", c.recordState(c.conns[name], http.StateNew), gone)
 }
 
-// asks begins a request.
-func (c limited) asks(name string) {
+func (c limiterFixture) startRequest(name string) {
 	c.t.Helper()
-	c.want(name+" asks", c.recordState(c.conns[name], http.StateActive), "")
+	c.expectEvicted(name+" asks", c.recordState(c.conns[name], http.StateActive), "")
 }
 
-func (c limited) ends(name string, state http.ConnState) {
+func (c limiterFixture) setState(name string, state http.ConnState) {
 	c.t.Helper()
-	c.want(name+" ends", c.recordState(c.conns[name], state), "")
+	c.expectEvicted(name+" ends", c.recordState(c.conns[name], state), "")
 }
 
-// shows begins a request that is authorised.
-func (c limited) shows(name string, as rank, gone string, room bool) {
+// startAuthorizedRequest starts a request and promotes its connection to the given rank. It checks which connection is
+// evicted, and whether the request is admitted.
+func (c limiterFixture) startAuthorizedRequest(name string, as rank, gone string, room bool) {
 	c.t.Helper()
-	c.asks(name)
+	c.startRequest(name)
 	got, ok := c.promote(c.conns[name], as)
-	c.want(name+" is authorised", got, gone)
+	c.expectEvicted(name+" is authorised", got, gone)
 	if ok != room {
 		c.t.Fatalf("%s is authorised: room %v, want %v", name, ok, room)
 	}
 }
 
-// was is shows with an answer.
-func (c limited) was(name string, as rank) {
+// completeAuthorizedRequest runs an authorized request that evicts nothing, and leaves the connection idle.
+func (c limiterFixture) completeAuthorizedRequest(name string, as rank) {
 	c.t.Helper()
-	c.shows(name, as, "", true)
-	c.ends(name, http.StateIdle)
+	c.startAuthorizedRequest(name, as, "", true)
+	c.setState(name, http.StateIdle)
 }
 
 const (
@@ -88,26 +91,25 @@ const (
 	addrThree = "[2001:db8::3]:1"
 )
 
-// Unauthenticated connections are closed before others, however busy, and those of the
-// source with the most first.
+// Unauthenticated connections are evicted first, even if they are busy, starting with the source that has the most.
 func TestConnLimiter_unauthenticatedGoFirst(t *testing.T) {
 	t.Parallel()
-	c := newLimited(t, 8) // two unauthenticated from each source
-	c.comes("shop", addrOne, "")
-	c.was("shop", rankService)
-	c.comes("node", addrOne, "")
-	c.comes("busy", addrTwo, "")
-	c.asks("busy")
-	c.comes("silent", addrTwo, "")
-	c.comes("next", addrTwo, "busy") // a source has its share, though there is room
-	c.ends("busy", http.StateClosed)
-	c.comes("six", addrThree, "")
-	c.comes("six2", addrThree, "")
-	c.comes("another", "192.0.2.4:1", "")
-	c.comes("last", "192.0.2.5:1", "")
-	c.comes("more", "192.0.2.6:1", "silent") // the oldest of the source with the most
-	c.comes("more2", "192.0.2.7:1", "six")
-	c.comes("more3", "192.0.2.8:1", "node") // now each is alone
+	c := newLimiterFixture(t, 8) // Each source may have two unauthenticated connections.
+	c.openConn("shop", addrOne, "")
+	c.completeAuthorizedRequest("shop", rankService)
+	c.openConn("node", addrOne, "")
+	c.openConn("busy", addrTwo, "")
+	c.startRequest("busy")
+	c.openConn("silent", addrTwo, "")
+	c.openConn("next", addrTwo, "busy") // The limit per source applies even below the total limit.
+	c.setState("busy", http.StateClosed)
+	c.openConn("six", addrThree, "")
+	c.openConn("six2", addrThree, "")
+	c.openConn("another", "192.0.2.4:1", "")
+	c.openConn("last", "192.0.2.5:1", "")
+	c.openConn("more", "192.0.2.6:1", "silent") // the oldest connection of the source with the most
+	c.openConn("more2", "192.0.2.7:1", "six")
+	c.openConn("more3", "192.0.2.8:1", "node") // Every source now has one unauthenticated connection.
 	if _, ok := c.promote(c.conns["node"], rankOperator); ok {
 		t.Error("a connection that had to go was let in")
 	}
@@ -122,61 +124,61 @@ func TestConnLimiter_unauthenticatedGoFirst(t *testing.T) {
 	}
 }
 
-// Services whose requests all wait leave room for nodes and people.
+// Stalled application requests leave connections available for nodes and operators.
 func TestConnLimiter_stalledServices(t *testing.T) {
 	t.Parallel()
-	c := newLimited(t, 16) // two places are kept
+	c := newLimiterFixture(t, 16) // Two connections are reserved.
 	for i := range 14 {
 		name := string(rune('a' + i))
-		c.comes(name, addrOne, "")
-		c.shows(name, rankService, "", true)
+		c.openConn(name, addrOne, "")
+		c.startAuthorizedRequest(name, rankService, "", true)
 	}
-	c.comes("shop", addrTwo, "")
-	c.shows("shop", rankService, "", false)
-	c.ends("shop", http.StateClosed)
-	c.comes("n2", addrThree, "")
-	c.shows("n2", rankOperator, "", true)
-	c.comes("eva", addrTwo, "")
-	c.shows("eva", rankOperator, "", true)
-	c.comes("n3", addrThree, "n3") // all are busy with what they may
-	c.ends("n2", http.StateIdle)
-	c.comes("stranger", addrThree, "n2")
+	c.openConn("shop", addrTwo, "")
+	c.startAuthorizedRequest("shop", rankService, "", false)
+	c.setState("shop", http.StateClosed)
+	c.openConn("n2", addrThree, "")
+	c.startAuthorizedRequest("n2", rankOperator, "", true)
+	c.openConn("eva", addrTwo, "")
+	c.startAuthorizedRequest("eva", rankOperator, "", true)
+	c.openConn("n3", addrThree, "n3") // All other connections are busy with authorized requests.
+	c.setState("n2", http.StateIdle)
+	c.openConn("stranger", addrThree, "n2")
 
-	c.ends("a", http.StateIdle)
-	c.ends("eva", http.StateIdle)
-	c.shows("stranger", rankService, "a", true) // not eva's, which is no service's
-	c.ends("stranger", http.StateIdle)
-	c.asks("stranger")
-	c.shows("stranger", rankOperator, "", true) // another client behind the same balancer
+	c.setState("a", http.StateIdle)
+	c.setState("eva", http.StateIdle)
+	c.startAuthorizedRequest("stranger", rankService, "a", true) // An application cannot evict the operator eva.
+	c.setState("stranger", http.StateIdle)
+	c.startRequest("stranger")
+	c.startAuthorizedRequest("stranger", rankOperator, "", true) // another client behind the same load balancer
 	if c.services != 13 {
 		t.Errorf("%d services, want 13", c.services)
 	}
 }
 
-// A connection whose token counts no more is unauthenticated again, whatever is asked for.
+// A connection becomes unauthenticated again after a request without a valid token.
 func TestConnLimiter_revoked(t *testing.T) {
 	t.Parallel()
-	c := newLimited(t, 8)
+	c := newLimiterFixture(t, 8)
 	for _, name := range []string{"a", "b", "c", "d"} {
-		c.comes(name, addrOne, "")
-		c.was(name, rankOperator)
+		c.openConn(name, addrOne, "")
+		c.completeAuthorizedRequest(name, rankOperator)
 	}
 	released := 0
 	c.byConn[c.conns["c"]].release = func() { released++ }
-	c.asks("c") // it is refused, or needs no token
-	c.want("before c has its answer", c.longestIdle(rankOperator).conn, "a")
-	c.ends("c", http.StateIdle)
-	c.asks("a")
-	c.ends("a", http.StateIdle)
-	c.was("b", rankOperator)
-	c.comes("more", addrOne, "c") // the authenticated ones leave no place beside them
-	c.was("more", rankService)
-	c.asks("more")
-	c.ends("more", http.StateIdle)
+	c.startRequest("c") // The request is refused, or needs no token.
+	c.expectEvicted("before c has its answer", c.longestIdle(rankOperator).conn, "a")
+	c.setState("c", http.StateIdle)
+	c.startRequest("a")
+	c.setState("a", http.StateIdle)
+	c.completeAuthorizedRequest("b", rankOperator)
+	c.openConn("more", addrOne, "c") // The source has reached its limit of unauthenticated connections.
+	c.completeAuthorizedRequest("more", rankService)
+	c.startRequest("more")
+	c.setState("more", http.StateIdle)
 	if c.services != 0 || c.unauthenticated.Len() != 2 || c.idle.Len() != 2 || released != 1 {
 		t.Errorf("%d services, %d unauthenticated, %d idle, %d released, want 0, 2, 2 and 1", c.services, c.unauthenticated.Len(), c.idle.Len(), released)
 	}
-	c.was("a", rankOperator) // a token that counts makes it authenticated again
+	c.completeAuthorizedRequest("a", rankOperator) // A valid token authenticates the connection again.
 	for _, conn := range c.conns {
 		c.recordState(conn, http.StateClosed)
 	}
@@ -185,26 +187,26 @@ func TestConnLimiter_revoked(t *testing.T) {
 	}
 }
 
-// Where no token is asked for, a connection that waits is closed before one that is answered.
+// On a port without tokens, a waiting connection is evicted before a busy connection.
 func TestConnLimiter_public(t *testing.T) {
 	t.Parallel()
-	c := newLimited(t, 8)
+	c := newLimiterFixture(t, 8)
 	c.public = true
-	c.comes("scrape", addrOne, "")
-	c.asks("scrape")
-	c.comes("probe", addrOne, "")
-	c.comes("probe2", addrOne, "probe")
-	c.asks("probe2")
-	c.comes("probe3", addrOne, "scrape") // all are busy
-	c.ends("probe2", http.StateIdle)
-	c.comes("probe4", addrOne, "probe2")
+	c.openConn("scrape", addrOne, "")
+	c.startRequest("scrape")
+	c.openConn("probe", addrOne, "")
+	c.openConn("probe2", addrOne, "probe")
+	c.startRequest("probe2")
+	c.openConn("probe3", addrOne, "scrape") // All connections of the source are busy.
+	c.setState("probe2", http.StateIdle)
+	c.openConn("probe4", addrOne, "probe2")
 	for i := range 6 {
-		c.comes(string(rune('a'+i)), fmt.Sprintf("198.51.100.%d:1", i), "")
+		c.openConn(string(rune('a'+i)), fmt.Sprintf("198.51.100.%d:1", i), "")
 	}
-	c.asks("probe3")
-	c.comes("balancer", addrTwo, "probe4")
-	c.asks("a")
-	c.comes("balancer2", addrThree, "b") // now each is alone
+	c.startRequest("probe3")
+	c.openConn("balancer", addrTwo, "probe4")
+	c.startRequest("a")
+	c.openConn("balancer2", addrThree, "b") // Every source now has one connection.
 }
 
 func TestAdmit(t *testing.T) {
@@ -212,10 +214,10 @@ func TestAdmit(t *testing.T) {
 	if !admit(t.Context(), access.Principal{}) {
 		t.Error("a request that came in by no listener is refused")
 	}
-	c := newLimited(t, 8)
+	c := newLimiterFixture(t, 8)
 	for name, role := range map[string]access.Role{"shop": access.RoleAssign, "node": access.RoleNode, "eva": access.RoleDBA} {
-		c.comes(name, addrOne, "")
-		c.asks(name)
+		c.openConn(name, addrOne, "")
+		c.startRequest(name)
 		ctx := c.connContext(context.Background(), c.conns[name])
 		want := rankOperator
 		if name == "shop" {

@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// A node that has just been upgraded asks nothing of a schema that is not.
+// A node that has just been upgraded runs no query until the schema is migrated.
 func TestDatabase_waitsForItsSchema(t *testing.T) {
 	t.Parallel()
 	d := database{migrated: make(chan struct{})}

@@ -40,7 +40,7 @@ func TestNewHeartbeat(t *testing.T) {
 			for mode, fenced := range map[FenceMode]bool{FenceAuto: tt.auto, FenceAlways: tt.always, FenceOff: false} {
 				want := fence.Beat{Until: time.Minute, Data: "/data", Primary: tt.primary, Fenced: fenced}
 				if got := newHeartbeat(tt.r, mode, fence.Beat{Until: time.Minute, Data: "/data"}); got != want {
-					t.Errorf("%s: newBeat() = %+v, want %+v", mode, got, want)
+					t.Errorf("%s: newHeartbeat() = %+v, want %+v", mode, got, want)
 				}
 			}
 		})

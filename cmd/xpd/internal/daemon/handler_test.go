@@ -22,7 +22,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Every route of the whole daemon is in /openapi.json, and nothing else is.
+// /openapi.json documents exactly the routes that the daemon serves.
 func TestHandler_matchesOpenAPI(t *testing.T) {
 	t.Parallel()
 	h := newDaemon(t).handler()
@@ -62,7 +62,7 @@ func TestHandler_matchesOpenAPI(t *testing.T) {
 	}
 }
 
-// newDaemon returns the parts of a node, put together but not running.
+// newDaemon returns a daemon that is initialized but not running.
 func newDaemon(t *testing.T, change ...func(*Options)) *daemon {
 	t.Helper()
 	ports := pgtest.FreePorts(t, 3)
@@ -93,7 +93,7 @@ func newDaemon(t *testing.T, change ...func(*Options)) *daemon {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := canceled(t)
+	ctx, cancel := newCleanupContext(t)
 	t.Cleanup(func() {
 		cancel()
 		if err := d.raft.Run(ctx); err != nil {

@@ -11,14 +11,14 @@ import (
 	"github.com/xpd-platform/xpd/tuning/queries"
 )
 
-// The buckets that the API really has tell a delayed acknowledgement from what is merely slow.
+// The API's real histogram buckets can distinguish delayed TCP acknowledgements from ordinary slowness.
 func TestLatencies_nameTheRouteWithDelayedAcks(t *testing.T) {
 	t.Parallel()
 	d := newDaemon(t)
 	d.handler().ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/healthz", nil))
 	served, err := gatherLatencies(d.Registry)
 	if err != nil || len(served) != 1 {
-		t.Fatalf("latencies() = %v, %v; want those of one route", served, err)
+		t.Fatalf("gatherLatencies() = %v, %v; want those of one route", served, err)
 	}
 	took := prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "xpd_http_request_duration_seconds", Help: "Of a test.", Buckets: served[0].Upper}, []string{"route", "method", "code"})
 	registry := prometheus.NewRegistry()

@@ -11,19 +11,19 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// reluctant accepts an order only once it has refused some.
-type reluctant struct {
+// refusingAgent refuses a given number of orders, and accepts the later orders.
+type refusingAgent struct {
 	nodeAgent
 
 	refuses int
 	orders  []pgcluster.Order
 }
 
-func (a *reluctant) Changed(context.Context, uint64) pgcluster.Report {
+func (a *refusingAgent) Changed(context.Context, uint64) pgcluster.Report {
 	return pgcluster.Report{Role: pgcluster.RoleStandby, Pledged: pgcluster.Stamp{Epoch: 3, Index: 9}}
 }
 
-func (a *reluctant) Submit(_ context.Context, o pgcluster.Order) error {
+func (a *refusingAgent) Submit(_ context.Context, o pgcluster.Order) error {
 	a.orders = append(a.orders, o)
 	if len(a.orders) <= a.refuses {
 		return errors.New("disk full")
@@ -31,8 +31,7 @@ func (a *reluctant) Submit(_ context.Context, o pgcluster.Order) error {
 	return nil
 }
 
-// The PostgreSQL of a removed node is ordered to stop until the order is accepted; an end
-// of xpd ends that, too.
+// A removed node repeats the order to stop PostgreSQL until the agent accepts it or xpd shuts down.
 func TestDaemon_stopPostgresWithRetry(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
@@ -46,7 +45,7 @@ func TestDaemon_stopPostgresWithRetry(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				a := &reluctant{refuses: tt.refuses}
+				a := &refusingAgent{refuses: tt.refuses}
 				d := &daemon{agent: a, Options: Options{Node: "n3", Logger: slog.New(slog.DiscardHandler)}}
 				ctx, cancel := context.WithTimeout(t.Context(), 9*stopRetryInterval+stopRetryInterval/2)
 				defer cancel()

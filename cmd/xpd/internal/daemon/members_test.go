@@ -13,7 +13,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Neither the answer of one node nor a new state waits for nodes that are lost.
+// Unreachable nodes delay neither another node's response nor the reaction to a new cluster state.
 func TestDaemon_wasRemoved(t *testing.T) {
 	t.Parallel()
 	hang, asked := make(chan struct{}), make(chan struct{}, 9)
@@ -28,14 +28,14 @@ func TestDaemon_wasRemoved(t *testing.T) {
 	}
 	s := failover.State{SystemID: "7", Members: []pgcluster.Member{{ID: "n1"}}}
 	for _, id := range []pgcluster.NodeID{"n2", "n3", "n4"} {
-		s.Members = append(s.Members, serve(t, id, lost))
+		s.Members = append(s.Members, startPeer(t, id, lost))
 	}
-	t.Cleanup(func() { close(hang) }) // before the servers are closed, which wait
+	t.Cleanup(func() { close(hang) }) // runs before the servers close, because Close waits for the handlers
 	d := &daemon{Options: Options{Node: "n1"}, nodes: client.NewNodeClient(nil, "token", nil)}
 
 	changed := make(chan struct{})
 	go func() {
-		for range 3 { // all at once: the first has not answered when the last is asked
+		for range 3 { // The requests are concurrent, so all three arrive although none is answered.
 			<-asked
 		}
 		close(changed)
@@ -43,17 +43,17 @@ func TestDaemon_wasRemoved(t *testing.T) {
 	if d.queryPeersForRemoval(t.Context(), s, 9, changed) {
 		t.Error("removed, though nobody says so")
 	}
-	if d.wasRemoved(t.Context(), s, 9, nil) { // which ends, though nobody answers
+	if d.wasRemoved(t.Context(), s, 9, nil) { // The call must return although no peer responds.
 		t.Error("removed, though nobody answers")
 	}
-	s.Members = append(s.Members, serve(t, "n5", knows))
+	s.Members = append(s.Members, startPeer(t, "n5", knows))
 	if !d.queryPeersForRemoval(t.Context(), s, 9, nil) {
 		t.Error("not removed, though a node says so")
 	}
 }
 
-// serve returns a member whose xpd answers by h until the test ends.
-func serve(t *testing.T, id pgcluster.NodeID, h http.HandlerFunc) pgcluster.Member {
+// startPeer returns a member whose HTTP port is served by h until the test ends.
+func startPeer(t *testing.T, id pgcluster.NodeID, h http.HandlerFunc) pgcluster.Member {
 	t.Helper()
 	srv := httptest.NewServer(h)
 	t.Cleanup(srv.Close)

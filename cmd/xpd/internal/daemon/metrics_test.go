@@ -10,7 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 )
 
-// Package simulation/alerts reads the open port of a whole node.
+// Package simulation/alerts checks the unauthenticated port of a real node.
 func TestWithoutNamedMetrics(t *testing.T) {
 	t.Parallel()
 	registry := prometheus.NewRegistry()

@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// Generators of Go code name a constant for each value of an enum and a type for each
-// component. One name for both does not compile.
+// Go code generators create a constant for each enum value and a type for each component. The generated code does not
+// compile if two of those names collide.
 func TestHandler_openAPINamesNothingTwice(t *testing.T) {
 	t.Parallel()
 	srv := httptest.NewServer(newDaemon(t).handler())
@@ -55,7 +55,7 @@ func TestHandler_openAPINamesNothingTwice(t *testing.T) {
 	}
 }
 
-// enumValues returns every text that an enum in v allows.
+// enumValues returns the string values of all enums in v.
 func enumValues(v any) []string {
 	var values []string
 	switch x := v.(type) {

@@ -37,9 +37,9 @@ func TestOptions_self(t *testing.T) {
 			_, err = Options{Node: pgcluster.NodeID(tt.node), Members: members, TLSDir: tt.tls, TokenFile: tt.tokens, Unprotected: tt.unprotected}.findSelf()
 			switch {
 			case tt.wantErr == "" && err != nil:
-				t.Errorf("self() = %v, want nil", err)
+				t.Errorf("findSelf() = %v, want nil", err)
 			case tt.wantErr != "" && (err == nil || !strings.Contains(err.Error(), tt.wantErr)):
-				t.Errorf("self() = %v, want an error with %q", err, tt.wantErr)
+				t.Errorf("findSelf() = %v, want an error with %q", err, tt.wantErr)
 			}
 		})
 	}
@@ -88,13 +88,13 @@ func TestKnowsRemoval(t *testing.T) {
 	}{
 		"removed":                              {20, without, true},
 		"removed by an entry that is not here": {11, without, true},
-		"a member that is behind":              {21, without, false}, // of a time before this node was added
+		"a member that is behind":              {21, without, false}, // Its state predates the addition of this node.
 		"still a member":                       {20, with, false},
 		"a node of no cluster":                 {20, empty, false},
 	}
 	for name, tt := range tests {
 		if got := knowsRemoval("n3", "7", tt.index, tt.who); got != tt.want {
-			t.Errorf("%s: outvoted() = %v, want %v", name, got, tt.want)
+			t.Errorf("%s: knowsRemoval() = %v, want %v", name, got, tt.want)
 		}
 	}
 	if knowsRemoval("n3", "8", 20, without) {

@@ -18,43 +18,43 @@ import (
 	"github.com/xpd-platform/xpd/internal/access"
 )
 
-// Pages get half of the places, and give way to servers but never the other way round.
+// Browser clients get at most half of the connections. Servers can evict browsers, but browsers never evict servers.
 func TestConnLimiter_browserClients(t *testing.T) {
 	t.Parallel()
-	c := newLimited(t, 8)
+	c := newLimiterFixture(t, 8)
 	for _, name := range []string{"s1", "s2"} {
-		c.comes(name, addrOne, "")
-		c.was(name, rankService)
+		c.openConn(name, addrOne, "")
+		c.completeAuthorizedRequest(name, rankService)
 	}
 	for _, name := range []string{"p1", "p2", "p3", "p4"} {
-		c.comes(name, addrOne, "")
-		c.shows(name, rankBrowser, "", true)
+		c.openConn(name, addrOne, "")
+		c.startAuthorizedRequest(name, rankBrowser, "", true)
 	}
-	c.comes("p5", addrOne, "")
-	c.shows("p5", rankBrowser, "", false)
-	c.ends("p1", http.StateIdle)
-	c.shows("p5", rankBrowser, "p1", true)
-	c.ends("p5", http.StateIdle)
-	c.comes("s3", addrOne, "")
-	c.was("s3", rankService)
-	c.comes("s4", addrOne, "")
-	c.shows("s4", rankService, "p5", true)
+	c.openConn("p5", addrOne, "")
+	c.startAuthorizedRequest("p5", rankBrowser, "", false)
+	c.setState("p1", http.StateIdle)
+	c.startAuthorizedRequest("p5", rankBrowser, "p1", true)
+	c.setState("p5", http.StateIdle)
+	c.openConn("s3", addrOne, "")
+	c.completeAuthorizedRequest("s3", rankService)
+	c.openConn("s4", addrOne, "")
+	c.startAuthorizedRequest("s4", rankService, "p5", true)
 }
 
-// pipes is a listener without a network, so that time can be simulated.
-type pipes chan net.Conn
+// pipeListener is an in-memory listener, so that a test can use simulated time.
+type pipeListener chan net.Conn
 
-func (p pipes) Accept() (net.Conn, error) {
+func (p pipeListener) Accept() (net.Conn, error) {
 	if c, ok := <-p; ok {
 		return c, nil
 	}
 	return nil, net.ErrClosed
 }
 
-func (p pipes) Close() error { close(p); return nil }
-func (pipes) Addr() net.Addr { return &net.TCPAddr{} }
+func (p pipeListener) Close() error { close(p); return nil }
+func (pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
 
-// A page has little time for its body, but as much as others to wait for a failover.
+// A browser client has a short timeout for its body, but can wait for a failover as long as other clients.
 func TestListener_slowBodies(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
@@ -63,7 +63,7 @@ func TestListener_slowBodies(t *testing.T) {
 		want time.Duration
 	}{{&access.BrowserClient{}, "{", browserBodyTimeout}, {nil, "{", readTimeout}, {&access.BrowserClient{}, "{}", 15 * time.Second}} {
 		synctest.Test(t, func(t *testing.T) {
-			ln, start, took := make(pipes), time.Now(), make(chan time.Duration)
+			ln, start, took := make(pipeListener), time.Now(), make(chan time.Duration)
 			l := listener{ln: ln, maxConns: 8, handler: func() http.Handler {
 				return http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 					admit(r.Context(), access.Principal{Browser: tt.page})
@@ -94,7 +94,8 @@ func TestListener_slowBodies(t *testing.T) {
 	}
 }
 
-// The daemon takes ids that are signed with the key of its secret, at the rate that it is given.
+// The daemon accepts user tokens that are signed with the key derived from its secret, and applies the configured rate
+// limit.
 func TestHandler_signedPages(t *testing.T) {
 	t.Parallel()
 	shop := access.Entry{Name: "shop", Roles: []access.Role{access.RoleAssign, access.RoleIngest}, Hash: "sha256:" + strings.Repeat("0", 64)}

@@ -29,7 +29,7 @@ func TestOptions_hostNames(t *testing.T) {
 		t.Helper()
 		for _, name := range []string{"db1.example", "DB1.example", "lb.example", "pool", "db2.example", "n1.example", "evil.example", ""} {
 			if got := d.isKnownHostName(name); got != slices.Contains(names, name) {
-				t.Errorf("%s: called(%q) = %v", when, name, got)
+				t.Errorf("%s: isKnownHostName(%q) = %v", when, name, got)
 			}
 		}
 	}
@@ -80,6 +80,6 @@ func TestReload(t *testing.T) {
 	ask("the previous files stay in use")
 	cancel()
 	if err := <-done; err != nil {
-		t.Errorf("reload() = %v", err)
+		t.Errorf("reloadOnSignal() = %v", err)
 	}
 }

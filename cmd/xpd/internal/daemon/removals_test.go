@@ -10,7 +10,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// No node gets in before the removed ones are known; at a first start there are none.
+// Every node is banned until the list of removed nodes is known. At the first start, that list is empty.
 func TestMembership_isBanned(t *testing.T) {
 	t.Parallel()
 	var m membership
@@ -25,12 +25,12 @@ func TestMembership_isBanned(t *testing.T) {
 	} {
 		m.state.Store(step.agreed)
 		if n2, n4 := m.isBanned("n2"), m.isBanned("n4"); n2 != step.n2 || n4 != step.n4 {
-			t.Errorf("%s: banned(n2) = %v, banned(n4) = %v, want %v and %v", step.what, n2, n4, step.n2, step.n4)
+			t.Errorf("%s: isBanned(n2) = %v, isBanned(n4) = %v, want %v and %v", step.what, n2, n4, step.n2, step.n4)
 		}
 	}
 }
 
-// A removal that is applied before anybody looks is kept, too.
+// A removal that is applied before persistRemovals starts is also persisted.
 func TestDaemon_persistRemovals_removedMeanwhile(t *testing.T) {
 	t.Parallel()
 	d := newDaemon(t)
@@ -47,8 +47,8 @@ func TestDaemon_persistRemovals_removedMeanwhile(t *testing.T) {
 		}
 		return err == nil
 	})
-	d.membership.state.Store(&removed) // follow was first
-	ctx, cancel := canceled(t)
+	d.membership.state.Store(&removed) // The daemon has already seen the new state.
+	ctx, cancel := newCleanupContext(t)
 	ended := make(chan error, 1)
 	go func() { ended <- d.persistRemovals(ctx, known.Gone) }()
 	eventually(t, "a snapshot", func() bool {
@@ -57,7 +57,7 @@ func TestDaemon_persistRemovals_removedMeanwhile(t *testing.T) {
 	})
 	cancel()
 	if err := <-ended; err != nil {
-		t.Errorf("remember() = %v", err)
+		t.Errorf("persistRemovals() = %v", err)
 	}
 }
 

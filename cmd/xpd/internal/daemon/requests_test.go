@@ -17,7 +17,7 @@ func TestRequestStats(t *testing.T) {
 	if got := q.recent(start); got != nil {
 		t.Errorf("before any: %+v, want nothing", got)
 	}
-	q.observe("/v1/treatments", 200, start, 2*time.Millisecond) // what comes with the first of a second may not count
+	q.observe("/v1/treatments", 200, start, 2*time.Millisecond) // Open the bucket first, because samples that race with a second's first sample may be lost.
 	var all sync.WaitGroup
 	for range 4 {
 		all.Go(func() {
@@ -27,24 +27,24 @@ func TestRequestStats(t *testing.T) {
 					code, took = 503, time.Second
 				}
 				q.observe("/v1/treatments", code, start, took)
-				q.observe("/v1/experiments/{key}/report", 500, start, time.Minute) // nobody's page waits for it
+				q.observe("/v1/experiments/{key}/report", 500, start, time.Minute) // Reports are excluded, because no application waits for them.
 			}
 		})
 	}
 	all.Wait()
 	q.observe("/v1/events", 200, start.Add(time.Second), 2*time.Millisecond)
 	got := q.recent(start.Add(time.Second))
-	// Of each hundred 92 are fast, so 95 are not.
+	// Only 92 % of the requests are fast, so the 95th percentile is slow.
 	if got == nil || got.P95 < time.Second || got.P95 > 1500*time.Millisecond {
 		t.Fatalf("%+v, want 95 of 100 to take a second", got)
 	}
 	if diff := cmp.Diff(&pgcluster.Requests{Count: 102, Failed: 8, P95: got.P95}, got); diff != "" {
-		t.Errorf("lately() (-want +got):\n%s", diff)
+		t.Errorf("recent() (-want +got):\n%s", diff)
 	}
 	if got := q.recent(start.Add(11 * time.Second)); got == nil || got.Count != 1 || got.P95 > 3*time.Millisecond {
 		t.Errorf("after 11 s: %+v, want the one of the last ten", got)
 	}
-	q.observe("/v1/events", 200, start.Add(11*time.Second), time.Millisecond) // where those of the first second were
+	q.observe("/v1/events", 200, start.Add(11*time.Second), time.Millisecond) // reuses the bucket of the first second
 	if got := q.recent(start.Add(11 * time.Second)); got == nil || got.Count != 2 || got.Failed != 0 {
 		t.Errorf("%+v, want two", got)
 	}

@@ -10,7 +10,7 @@ import (
 func TestRunStages_endsLastFirst(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
-	var ended []string // written by one stage after the other: runStages waits for each
+	var ended []string // needs no lock, because runStages ends one stage at a time
 	part := func(name string) stage {
 		return stage{name: name, run: func(ctx context.Context) error {
 			<-ctx.Done()
@@ -45,8 +45,8 @@ func TestRunStages_oneFailureEndsAll(t *testing.T) {
 	}
 }
 
-// canceled returns a context outside the test's own, for what runs in a Cleanup.
-func canceled(t *testing.T) (context.Context, context.CancelFunc) {
+// newCleanupContext returns a context that outlives the test's context, for use in t.Cleanup.
+func newCleanupContext(t *testing.T) (context.Context, context.CancelFunc) {
 	t.Helper()
 	return context.WithCancel(context.WithoutCancel(t.Context()))
 }

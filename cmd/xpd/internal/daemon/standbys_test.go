@@ -17,6 +17,6 @@ func TestReadableStandbys(t *testing.T) {
 		{Node: "async", Streaming: true, Replayed: 99 << 20},
 	}}
 	if got, want := readableStandbys(primary), []pgcluster.NodeID{"async", "sync", "slower"}; !slices.Equal(got, want) {
-		t.Errorf("readable() = %v, want %v", got, want)
+		t.Errorf("readableStandbys() = %v, want %v", got, want)
 	}
 }
