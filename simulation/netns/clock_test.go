@@ -15,8 +15,7 @@ import (
 	"github.com/xpd-platform/xpd/simulation/netns"
 )
 
-// clockSource makes every program that it is loaded into read the time from a clock
-// of its own: the machine's and the microseconds in /etc/xpd-clock.
+// clockSource is a preload library that adds the microseconds in /etc/xpd-clock to a program's wall clock.
 const clockSource = `
 #define _GNU_SOURCE
 #include <fcntl.h>
@@ -68,9 +67,8 @@ time_t time(time_t *t) {
 }
 `
 
-// clocks gives each host a clock that its PostgreSQL goes by. xpd is linked
-// statically, so nothing can be loaded into it: its wall clock is the machine's. It
-// decides by the monotonic one alone, which no step changes.
+// clocks gives each host's PostgreSQL its own wall clock. xpd is linked statically, so it ignores the library and keeps
+// the machine's wall clock. xpd's decisions use only the monotonic clock, which a clock step does not change.
 type clocks struct {
 	library string
 	etc     map[pgcluster.NodeID]string // each host's own copy of /etc
@@ -88,9 +86,9 @@ func newClocks(ctx context.Context, dir string) (*clocks, error) {
 	return c, nil
 }
 
-// command returns what runs a program on h by its own clock: it has a view of its
-// own of /etc, where the dynamic linker looks for what to load first.
-func (c *clocks) command(ctx context.Context, dir string, h netns.Host) ([]string, error) {
+// buildCommand returns the command prefix that runs a program on h with the host's clock. The program gets a private
+// copy of /etc, whose ld.so.preload names the library.
+func (c *clocks) buildCommand(ctx context.Context, dir string, h netns.Host) ([]string, error) {
 	etc := filepath.Join(dir, "etc-"+string(h.ID))
 	if out, err := exec.CommandContext(ctx, "cp", "-a", "/etc", etc).CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("copy /etc: %w: %s", err, out)
@@ -99,15 +97,15 @@ func (c *clocks) command(ctx context.Context, dir string, h netns.Host) ([]strin
 	if err := os.WriteFile(filepath.Join(etc, "ld.so.preload"), []byte(c.library+"\n"), 0o644); err != nil {
 		return nil, err
 	}
-	if err := c.set(h.ID, 0); err != nil {
+	if err := c.setOffset(h.ID, 0); err != nil {
 		return nil, err
 	}
 	return append(h.Command(), "unshare", "--mount", "--propagation", "private", "--",
 		"/bin/sh", "-c", `mount --bind "$0" /etc && exec "$@"`, etc), nil
 }
 
-// set makes the clock of a host differ from the machine's by offset.
-func (c *clocks) set(id pgcluster.NodeID, offset time.Duration) error {
+// setOffset makes a host's clock differ from the machine's clock by offset.
+func (c *clocks) setOffset(id pgcluster.NodeID, offset time.Duration) error {
 	path := filepath.Join(c.etc[id], "xpd-clock")
 	if err := os.WriteFile(path+".new", []byte(strconv.FormatInt(offset.Microseconds(), 10)), 0o644); err != nil {
 		return err
@@ -115,11 +113,10 @@ func (c *clocks) set(id pgcluster.NodeID, offset time.Duration) error {
 	return os.Rename(path+".new", path)
 }
 
-// A clock that steps must not cost the role, nor an acknowledged write. PostgreSQL
-// measures the patience of its walsenders by the wall clock, so a step forward ends
-// them: they are back a moment later.
+// A clock step must cause neither a failover nor the loss of an acknowledged write. PostgreSQL measures
+// wal_sender_timeout with the wall clock, so a forward step ends the walsenders. The standbys then reconnect.
 func TestF32_clocksStep(t *testing.T) { //nolint:paralleltest // see above
-	slow(t)
+	skipUnlessSlow(t)
 	if _, err := exec.LookPath("gcc"); err != nil {
 		t.Skip("F32: a clock to load into PostgreSQL needs gcc: run make deps")
 	}
@@ -128,7 +125,7 @@ func TestF32_clocksStep(t *testing.T) { //nolint:paralleltest // see above
 	}
 	b := &bed{ownClocks: true}
 	t.Cleanup(b.remove)
-	report := b.underLoad(t, faulttest.Rules{}, func(ctx context.Context, r run) error {
+	report := b.runUnderLoad(t, faulttest.Rules{}, func(ctx context.Context, r faultRun) error {
 		primary, standbys, err := r.Roles(ctx)
 		if err != nil {
 			return err
@@ -143,9 +140,9 @@ func TestF32_clocksStep(t *testing.T) { //nolint:paralleltest // see above
 			{"F32 clock of a standby an hour ahead, behind, and back", standbys[0], []time.Duration{time.Hour, -time.Hour, 0}},
 		} {
 			err := r.Disturb(ctx, step.name, func(ctx context.Context) error {
-				return r.withoutFailover(ctx, func() error {
+				return r.checkNoFailover(ctx, func() error {
 					for _, offset := range step.steps {
-						if err := b.step(ctx, r, step.host, offset); err != nil {
+						if err := b.stepClock(ctx, r, step.host, offset); err != nil {
 							return err
 						}
 					}
@@ -161,10 +158,9 @@ func TestF32_clocksStep(t *testing.T) { //nolint:paralleltest // see above
 	faulttest.ExpectMove(t, report, false)
 }
 
-// step sets the clock of a host, and returns once its PostgreSQL goes by it and
-// writes have gone on for a while.
-func (b *bed) step(ctx context.Context, r run, host pgcluster.NodeID, offset time.Duration) error {
-	if err := b.clocks.set(host, offset); err != nil {
+// stepClock sets a host's clock, checks that its PostgreSQL uses the new time, and checks that writes continue.
+func (b *bed) stepClock(ctx context.Context, r faultRun, host pgcluster.NodeID, offset time.Duration) error {
+	if err := b.clocks.setOffset(host, offset); err != nil {
 		return err
 	}
 	conn, err := r.Cluster.Admin(ctx, host)
@@ -180,7 +176,7 @@ func (b *bed) step(ctx context.Context, r run, host pgcluster.NodeID, offset tim
 		return fmt.Errorf("the clock of %s is %s off the %s that it should be off", host, time.Until(now), offset)
 	}
 	r.Say("the clock of %s differs by %s", host, offset)
-	if err := r.Hold(ctx, calm); err != nil {
+	if err := r.Hold(ctx, observationPeriod); err != nil {
 		return err
 	}
 	return r.AwaitEnrolment(ctx, time.Now())

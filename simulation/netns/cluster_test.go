@@ -17,17 +17,17 @@ import (
 )
 
 const (
-	startPatience = 2 * time.Minute
-	stopPatience  = time.Minute
-	dataNodes     = 3
+	startTimeout = 2 * time.Minute
+	stopTimeout  = time.Minute
+	dataNodes    = 3
 )
 
-// bed is a cluster on hosts of its own, which the tests of faults share, one after
-// the other.
+// bed is a test bed: a cluster whose nodes run in their own network namespaces. Fault tests take turns on the shared
+// test bed.
 type bed struct {
 	witnesses int
-	ownClocks bool // of the hosts' PostgreSQLs
-	secure    bool // so is every bed where XPD_SECURE is set
+	ownClocks bool // gives each host's PostgreSQL its own clock
+	secure    bool // XPD_SECURE enables this for every test bed.
 
 	mu      sync.Mutex
 	dir     string // parent of the clusters' directories
@@ -43,8 +43,8 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// use returns a bed that is ready. A test that fails takes it away, so that the
-// next one starts with another.
+// use starts the cluster if necessary, and waits until it is ready. If the test fails, the cluster is discarded, so
+// that the next test gets a new cluster.
 func (b *bed) use(t *testing.T) {
 	t.Helper()
 	if testing.Short() {
@@ -58,7 +58,7 @@ func (b *bed) use(t *testing.T) {
 		if !t.Failed() {
 			return
 		}
-		b.explain(t)
+		b.printLogs(t)
 		if err := b.close(); err != nil {
 			t.Logf("stop the cluster: %v", err)
 		}
@@ -68,15 +68,15 @@ func (b *bed) use(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), startPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
 	defer cancel()
 	if err := b.cluster.WaitReady(ctx); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// explain logs what the nodes logged last.
-func (b *bed) explain(t *testing.T) {
+// printLogs prints the end of each node's log.
+func (b *bed) printLogs(t *testing.T) {
 	t.Helper()
 	if b.cluster == nil {
 		return
@@ -106,7 +106,7 @@ func (b *bed) open(ctx context.Context, bin string) error {
 	if b.network, err = netns.New(ctx, dataNodes+b.witnesses); err != nil {
 		return err
 	}
-	hosts, err := b.hosts(ctx)
+	hosts, err := b.buildHosts(ctx)
 	if err != nil {
 		return err
 	}
@@ -120,8 +120,8 @@ func (b *bed) open(ctx context.Context, bin string) error {
 	return b.cluster.Start()
 }
 
-// hosts returns where the nodes are.
-func (b *bed) hosts(ctx context.Context) (hosts []localcluster.Host, err error) {
+// buildHosts returns the address and the command prefix of each node.
+func (b *bed) buildHosts(ctx context.Context) (hosts []localcluster.Host, err error) {
 	if b.ownClocks {
 		if b.clocks, err = newClocks(ctx, b.dir); err != nil {
 			return nil, err
@@ -130,7 +130,7 @@ func (b *bed) hosts(ctx context.Context) (hosts []localcluster.Host, err error) 
 	for _, h := range b.network.Hosts() {
 		command := h.Command()
 		if b.clocks != nil {
-			if command, err = b.clocks.command(ctx, b.dir, h); err != nil {
+			if command, err = b.clocks.buildCommand(ctx, b.dir, h); err != nil {
 				return nil, err
 			}
 		}
@@ -139,9 +139,9 @@ func (b *bed) hosts(ctx context.Context) (hosts []localcluster.Host, err error) 
 	return hosts, nil
 }
 
-// close stops the cluster, on links that are whole, and removes its hosts.
+// close heals the network, stops the cluster and removes its hosts.
 func (b *bed) close() error {
-	ctx, cancel := context.WithTimeout(context.Background(), stopPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
 	defer cancel()
 	var errs []error
 	if b.cluster != nil {
@@ -154,8 +154,7 @@ func (b *bed) close() error {
 	return errors.Join(errs...)
 }
 
-// remove leaves nothing behind. That the cluster stops in good order is a promise
-// too.
+// remove stops and deletes the cluster. An unclean shutdown fails the test run.
 func (b *bed) remove() {
 	if err := b.close(); err != nil {
 		panic(err)
@@ -165,35 +164,35 @@ func (b *bed) remove() {
 	}
 }
 
-// slow skips a test that takes more than ten seconds unless all faults are asked for.
-func slow(t *testing.T) {
+// skipUnlessSlow skips a test that takes more than ten seconds, unless the full fault suite was requested.
+func skipUnlessSlow(t *testing.T) {
 	t.Helper()
 	faulttest.Slow(t)
 }
 
-// run is a cluster under load whose links a test breaks.
-type run struct {
+// faultRun is a cluster under load, and the network that a test disrupts.
+type faultRun struct {
 	*simulation.Session
 	*netns.Network
 }
 
-// underLoad plays script on the shared hosts: see faulttest.Run. Shoppers reach a host
-// unless it is unplugged: also one that no other host reaches.
-func underLoad(t *testing.T, script func(context.Context, run) error) simulation.Report {
+// runUnderLoad runs script on the shared cluster. See faulttest.Run. Clients can reach every host that is not
+// unplugged, even a host that is isolated from the other hosts.
+func runUnderLoad(t *testing.T, script func(context.Context, faultRun) error) simulation.Report {
 	t.Helper()
-	return underLoadBy(t, faulttest.Rules{}, script)
+	return runUnderLoadWithRules(t, faulttest.Rules{}, script)
 }
 
-// underLoadBy is underLoad with other rules.
-func underLoadBy(t *testing.T, by faulttest.Rules, script func(context.Context, run) error) simulation.Report {
+// runUnderLoadWithRules is like runUnderLoad, but with custom rules.
+func runUnderLoadWithRules(t *testing.T, by faulttest.Rules, script func(context.Context, faultRun) error) simulation.Report {
 	t.Helper()
-	return shared.underLoad(t, by, script)
+	return shared.runUnderLoad(t, by, script)
 }
 
-func (b *bed) underLoad(t *testing.T, by faulttest.Rules, script func(context.Context, run) error) simulation.Report {
+func (b *bed) runUnderLoad(t *testing.T, by faulttest.Rules, script func(context.Context, faultRun) error) simulation.Report {
 	t.Helper()
 	b.use(t)
 	return faulttest.Run(t, b.cluster, by, func(ctx context.Context, s *simulation.Session) error {
-		return script(ctx, run{s, b.network})
+		return script(ctx, faultRun{s, b.network})
 	})
 }

@@ -20,34 +20,32 @@ import (
 	"github.com/xpd-platform/xpd/simulation/faulttest"
 )
 
-// Each test has the number of its fault in the design. They take turns on one
-// cluster, so none is parallel.
+// Each test is named after the number of its fault in the design. The tests share one cluster, so they do not run in
+// parallel.
 
 const (
-	pollPace = 20 * time.Millisecond
-	// futile is how long a client of a node that is cut off insists.
-	futile = 2 * time.Second
-	// calm is for how long no failover must follow once a node is silent for another.
-	calm = 2 * time.Second
-	// shrinkBound is how soon nobody counts any more on a standby that fell silent:
-	// PostgreSQL's own time for it, the policy's, and two questions to the lost host;
-	// and as long again, for a machine that does much else.
+	pollInterval = 20 * time.Millisecond
+	// unreachableTimeout is how long a client keeps trying a node that is cut off.
+	unreachableTimeout = 2 * time.Second
+	// observationPeriod is how long a test keeps a fault in place, for example to check that no failover follows.
+	observationPeriod = 2 * time.Second
+	// shrinkBound is the time in which an unreachable standby must leave the sync set. It adds PostgreSQL's timeout,
+	// the policy's delay and two requests to the lost host, and doubles the sum for a busy machine.
 	shrinkBound = 2 * (4 + 2 + 4) * time.Second
-	// wide is what an answer may take where a failover comes late: the evidence takes its
-	// time, or it waits for the election of a leader, or for the failovers before it, up to 8 s. A request then waits
-	// for all of it, and in the node that is cut off until its deadline of 15 s first.
-	wide = 25 * time.Second
+	// slowFailoverTimeout is the time that a request may take when a failover is delayed by slow evidence, a leader
+	// election, or a cooldown of up to 8 s. The request may first wait on the isolated node until its deadline of 15 s.
+	slowFailoverTimeout = 25 * time.Second
 )
 
 func TestF08_hostLost(t *testing.T) { //nolint:paralleltest // see above
-	report := underLoad(t, func(ctx context.Context, r run) error {
+	report := runUnderLoad(t, func(ctx context.Context, r faultRun) error {
 		return r.Disturb(ctx, "F8 host of the primary lost", func(ctx context.Context) error {
 			primary, _, err := r.Roles(ctx)
 			if err != nil {
 				return err
 			}
 			err = r.Failover(ctx, func() error {
-				// Unplugged first, so that nobody hears its connections close.
+				// Unplug the host first, so that its peers do not see the connections close.
 				return errors.Join(r.Unplug(ctx, primary), r.Cluster.KillNode(ctx, primary))
 			})
 			if err != nil {
@@ -60,11 +58,11 @@ func TestF08_hostLost(t *testing.T) { //nolint:paralleltest // see above
 }
 
 func TestF10_primaryPartitionedAway(t *testing.T) { //nolint:paralleltest // see above
-	faulttest.ExpectMove(t, underLoad(t, partitionPrimary), true)
+	faulttest.ExpectMove(t, runUnderLoad(t, partitionPrimary), true)
 }
 
-// partitionPrimary cuts the primary off from the other hosts, not from shoppers.
-func partitionPrimary(ctx context.Context, r run) error {
+// partitionPrimary cuts the primary off from the other hosts, but not from the clients.
+func partitionPrimary(ctx context.Context, r faultRun) error {
 	return r.Disturb(ctx, "F10 primary partitioned away", func(ctx context.Context) error {
 		primary, _, err := r.Roles(ctx)
 		if err != nil {
@@ -73,7 +71,7 @@ func partitionPrimary(ctx context.Context, r run) error {
 		if err := r.Failover(ctx, func() error { return r.Isolate(ctx, primary) }); err != nil {
 			return err
 		}
-		if err := r.refused(ctx, primary); err != nil {
+		if err := r.checkWritesRefused(ctx, primary); err != nil {
 			return err
 		}
 		if err := r.AwaitEnrolment(ctx, time.Now()); err != nil {
@@ -83,10 +81,10 @@ func partitionPrimary(ctx context.Context, r run) error {
 	})
 }
 
-// An unplugged primary has no client that waits for a commit: when it is back it
-// answers at once, before it learns that it was replaced.
+// An unplugged primary has no client that waits for a commit. After it is plugged in, it therefore responds
+// immediately, before it learns that it was replaced.
 func TestF10_primaryUnplugged(t *testing.T) { //nolint:paralleltest // see above
-	report := underLoad(t, func(ctx context.Context, r run) error {
+	report := runUnderLoad(t, func(ctx context.Context, r faultRun) error {
 		return r.Disturb(ctx, "F10 primary unplugged, and plugged in again", func(ctx context.Context) error {
 			primary, _, err := r.Roles(ctx)
 			if err != nil {
@@ -95,7 +93,7 @@ func TestF10_primaryUnplugged(t *testing.T) { //nolint:paralleltest // see above
 			if err := r.Failover(ctx, func() error { return r.Unplug(ctx, primary) }); err != nil {
 				return err
 			}
-			if err := r.Hold(ctx, calm); err != nil { // units are assigned that it does not know
+			if err := r.Hold(ctx, observationPeriod); err != nil { // The new primary assigns units that the old primary does not know.
 				return err
 			}
 			return r.repair(ctx, nil)
@@ -105,28 +103,27 @@ func TestF10_primaryUnplugged(t *testing.T) { //nolint:paralleltest // see above
 }
 
 func TestF11_cutFromTheLeaderOnly(t *testing.T) { //nolint:paralleltest // see above
-	report := underLoad(t, func(ctx context.Context, r run) error {
+	report := runUnderLoad(t, func(ctx context.Context, r faultRun) error {
 		return r.Disturb(ctx, "F11 primary cut from the Raft leader only", func(ctx context.Context) error {
-			c, err := r.cast(ctx)
+			c, err := r.awaitRoles(ctx)
 			if err != nil {
 				return err
 			}
-			return r.withoutFailover(ctx, func() error {
+			return r.checkNoFailover(ctx, func() error {
 				if err := r.Cut(ctx, c.primary, c.leader); err != nil {
 					return err
 				}
-				return r.awaitSilent(ctx, c.leader, c.primary)
+				return r.awaitUnreachable(ctx, c.leader, c.primary)
 			})
 		})
 	})
 	faulttest.ExpectMove(t, report, false)
 }
 
-// The primary reports to a leader that it reaches, but nobody can acknowledge its
-// commits: it is alive, and of no use.
+// The primary can reach the leader, but no standby can acknowledge its commits. It is alive, but must be replaced.
 func TestF12_cutFromBothStandbysOnly(t *testing.T) { //nolint:paralleltest // see above
-	slow(t)
-	report := underLoadBy(t, faulttest.Rules{Hung: wide}, func(ctx context.Context, r run) error {
+	skipUnlessSlow(t)
+	report := runUnderLoadWithRules(t, faulttest.Rules{Hung: slowFailoverTimeout}, func(ctx context.Context, r faultRun) error {
 		return r.Disturb(ctx, "F12 primary's PostgreSQL cut from both standbys only", func(ctx context.Context) error {
 			primary, _, err := r.Roles(ctx)
 			if err != nil {
@@ -142,15 +139,15 @@ func TestF12_cutFromBothStandbysOnly(t *testing.T) { //nolint:paralleltest // se
 }
 
 func TestF13_oneWayDrops(t *testing.T) { //nolint:paralleltest // see above
-	slow(t)
+	skipUnlessSlow(t)
 	for _, tt := range []struct { //nolint:paralleltest // see above
 		name string
-		cut  func(ctx context.Context, r run, primary pgcluster.NodeID, standbys []pgcluster.NodeID) error
+		cut  func(ctx context.Context, r faultRun, primary pgcluster.NodeID, standbys []pgcluster.NodeID) error
 	}{
-		{"F13 all that the primary sends is lost", func(ctx context.Context, r run, primary pgcluster.NodeID, standbys []pgcluster.NodeID) error {
+		{"F13 all that the primary sends is lost", func(ctx context.Context, r faultRun, primary pgcluster.NodeID, standbys []pgcluster.NodeID) error {
 			return r.CutOneWay(ctx, primary, standbys...)
 		}},
-		{"F13 all that is sent to the primary is lost", func(ctx context.Context, r run, primary pgcluster.NodeID, standbys []pgcluster.NodeID) error {
+		{"F13 all that is sent to the primary is lost", func(ctx context.Context, r faultRun, primary pgcluster.NodeID, standbys []pgcluster.NodeID) error {
 			var errs []error
 			for _, id := range standbys {
 				errs = append(errs, r.CutOneWay(ctx, id, primary))
@@ -159,7 +156,7 @@ func TestF13_oneWayDrops(t *testing.T) { //nolint:paralleltest // see above
 		}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			report := underLoadBy(t, faulttest.Rules{Hung: wide}, func(ctx context.Context, r run) error {
+			report := runUnderLoadWithRules(t, faulttest.Rules{Hung: slowFailoverTimeout}, func(ctx context.Context, r faultRun) error {
 				return r.Disturb(ctx, tt.name, func(ctx context.Context) error {
 					primary, standbys, err := r.Roles(ctx)
 					if err != nil {
@@ -169,7 +166,7 @@ func TestF13_oneWayDrops(t *testing.T) { //nolint:paralleltest // see above
 					if err != nil {
 						return err
 					}
-					if err := r.refused(ctx, primary); err != nil {
+					if err := r.checkWritesRefused(ctx, primary); err != nil {
 						return err
 					}
 					return r.repair(ctx, nil)
@@ -180,18 +177,18 @@ func TestF13_oneWayDrops(t *testing.T) { //nolint:paralleltest // see above
 	}
 }
 
-// The primary of the moment is cut off again and again, whether or not the role can move just
-// then. Without the cooldown nearly every flap would be a failover; after the first at
-// once, it makes the next ones wait 1, 2, 4 and 8 s.
+// The current primary is cut off repeatedly, whether or not a failover is possible at that moment. Without the
+// cooldown, nearly every flap would cause a failover. The first failover is immediate, and the later ones wait 1, 2, 4
+// and 8 s.
 func TestF14_flappingLink(t *testing.T) { //nolint:paralleltest // see above
-	slow(t)
+	skipUnlessSlow(t)
 	const (
 		flaps  = 10
-		broken = 1800 * time.Millisecond // longer than the silence that counts
+		broken = 1800 * time.Millisecond // longer than the failure detection time
 		whole  = 700 * time.Millisecond
-		bound  = 5 // failovers: at 0, 1, 3, 7 and 15 s at the earliest, and each takes its time
+		bound  = 5 // Failovers start at 0, 1, 3, 7 and 15 s at the earliest, and each takes time.
 	)
-	underLoadBy(t, faulttest.Rules{Hung: wide}, func(ctx context.Context, r run) error {
+	runUnderLoadWithRules(t, faulttest.Rules{Hung: slowFailoverTimeout}, func(ctx context.Context, r faultRun) error {
 		return r.Disturb(ctx, "F14 link of the primary flaps", func(ctx context.Context) error {
 			before, err := r.Epoch(ctx)
 			if err != nil {
@@ -210,7 +207,7 @@ func TestF14_flappingLink(t *testing.T) { //nolint:paralleltest // see above
 			if err := r.Cluster.WaitReady(ctx); err != nil {
 				return err
 			}
-			n, err := r.failoversSince(ctx, before)
+			n, err := r.countFailoversSince(ctx, before)
 			if err != nil {
 				return err
 			}
@@ -223,8 +220,8 @@ func TestF14_flappingLink(t *testing.T) { //nolint:paralleltest // see above
 	})
 }
 
-// failoversSince counts the failovers that opened an epoch after the given one.
-func (r run) failoversSince(ctx context.Context, epoch uint64) (n int, err error) {
+// countFailoversSince counts the failovers that opened an epoch after the given one.
+func (r faultRun) countFailoversSince(ctx context.Context, epoch uint64) (n int, err error) {
 	events, err := r.Client.ClusterHistory(ctx, 100)
 	for _, e := range events {
 		if e.Kind == string(failover.KindFailover) && e.Epoch > epoch {
@@ -235,9 +232,9 @@ func (r run) failoversSince(ctx context.Context, epoch uint64) (n int, err error
 }
 
 func TestF15_oneOfThreeLinksCut(t *testing.T) { //nolint:paralleltest // see above
-	// The third link is the one of F11.
-	report := underLoad(t, func(ctx context.Context, r run) error {
-		c, err := r.cast(ctx)
+	// F11 covers the third link.
+	report := runUnderLoad(t, func(ctx context.Context, r faultRun) error {
+		c, err := r.awaitRoles(ctx)
 		if err != nil {
 			return err
 		}
@@ -249,11 +246,11 @@ func TestF15_oneOfThreeLinksCut(t *testing.T) { //nolint:paralleltest // see abo
 			{"F15 link of both standbys cut", c.leader, c.third},
 		} {
 			err := r.Disturb(ctx, cut.name, func(ctx context.Context) error {
-				return r.withoutFailover(ctx, func() error {
+				return r.checkNoFailover(ctx, func() error {
 					if err := r.Cut(ctx, cut.a, cut.b); err != nil {
 						return err
 					}
-					return r.awaitSilent(ctx, cut.a, cut.b)
+					return r.awaitUnreachable(ctx, cut.a, cut.b)
 				})
 			})
 			if err != nil {
@@ -266,7 +263,7 @@ func TestF15_oneOfThreeLinksCut(t *testing.T) { //nolint:paralleltest // see abo
 }
 
 func TestF16_hostOfAStandbyLost(t *testing.T) { //nolint:paralleltest // see above
-	report := underLoad(t, func(ctx context.Context, r run) error {
+	report := runUnderLoad(t, func(ctx context.Context, r faultRun) error {
 		return r.Disturb(ctx, "F16 host of a standby lost", func(ctx context.Context) error {
 			_, standbys, err := r.Roles(ctx)
 			if err != nil {
@@ -294,30 +291,30 @@ func TestF16_hostOfAStandbyLost(t *testing.T) { //nolint:paralleltest // see abo
 }
 
 func TestF23_leaderPartitionedAway(t *testing.T) { //nolint:paralleltest // see above
-	report := underLoad(t, func(ctx context.Context, r run) error {
+	report := runUnderLoad(t, func(ctx context.Context, r faultRun) error {
 		return r.Disturb(ctx, "F23 Raft leader, a standby, partitioned away", func(ctx context.Context) error {
-			c, err := r.cast(ctx)
+			c, err := r.awaitRoles(ctx)
 			if err != nil {
 				return err
 			}
-			return r.withoutFailover(ctx, func() error {
+			return r.checkNoFailover(ctx, func() error {
 				if err := r.Isolate(ctx, c.leader); err != nil {
 					return err
 				}
-				return r.awaitSilent(ctx, c.primary, c.leader)
+				return r.awaitUnreachable(ctx, c.primary, c.leader)
 			})
 		})
 	})
 	faulttest.ExpectMove(t, report, false)
 }
 
-// A leader that loses Raft alone still hears and orders everybody by HTTP, as long as it
-// takes itself for the leader. The failover that follows is that of its successor.
+// A leader that loses only its Raft connections can still send orders over HTTP, until it notices that it was deposed.
+// Only its successor may run the failover.
 func TestF23_leaderDeposedButHeard(t *testing.T) { //nolint:paralleltest // see above
-	slow(t)
-	report := underLoadBy(t, faulttest.Rules{Hung: wide}, func(ctx context.Context, r run) error {
+	skipUnlessSlow(t)
+	report := runUnderLoadWithRules(t, faulttest.Rules{Hung: slowFailoverTimeout}, func(ctx context.Context, r faultRun) error {
 		return r.Disturb(ctx, "F23 Raft leader cut off from Raft alone, and the primary dies", func(ctx context.Context) error {
-			c, err := r.cast(ctx)
+			c, err := r.awaitRoles(ctx)
 			if err != nil {
 				return err
 			}
@@ -339,10 +336,10 @@ func TestF23_leaderDeposedButHeard(t *testing.T) { //nolint:paralleltest // see 
 			if err != nil {
 				return err
 			}
-			if err := r.refusesOrder(ctx, opened.Primary, before); err != nil {
+			if err := r.checkStaleOrderRefused(ctx, opened.Primary, before); err != nil {
 				return err
 			}
-			if err := r.Hold(ctx, calm); err != nil { // it may try
+			if err := r.Hold(ctx, observationPeriod); err != nil { // The deposed leader may try a failover.
 				return err
 			}
 			if err := errors.Join(r.repair(ctx, nil), r.Cluster.WaitReady(ctx)); err != nil {
@@ -358,11 +355,11 @@ func TestF23_leaderDeposedButHeard(t *testing.T) { //nolint:paralleltest // see 
 	faulttest.ExpectMove(t, report, true)
 }
 
-// refusesOrder gives a primary an order that its deposed leader may have had on the way,
-// of the epoch before, and checks that it is refused for that.
-func (r run) refusesOrder(ctx context.Context, primary pgcluster.NodeID, epoch uint64) error {
+// checkStaleOrderRefused sends the primary an order of the previous epoch, such as a deposed leader may have had in
+// flight, and checks that the order is refused as stale.
+func (r faultRun) checkStaleOrderRefused(ctx context.Context, primary pgcluster.NodeID, epoch uint64) error {
 	if r.Cluster.Trust() != nil {
-		return nil // only callers with the certificate of a node may give orders at all: F48
+		return nil // In a secured cluster, an order requires a node's certificate. See F48.
 	}
 	text, err := os.ReadFile(filepath.Join(r.Cluster.Dir(), "secret"))
 	if err != nil {
@@ -382,33 +379,33 @@ func (r run) refusesOrder(ctx context.Context, primary pgcluster.NodeID, epoch u
 	return nil
 }
 
-// cast is which node plays which part in a cluster of three.
-type cast struct{ primary, leader, third pgcluster.NodeID }
+// nodeRoles names the primary, the Raft leader and the remaining node of a three-node cluster.
+type nodeRoles struct{ primary, leader, third pgcluster.NodeID }
 
-// cast returns the parts once the Raft leader is not the primary.
-func (r run) cast(ctx context.Context) (cast, error) {
-	tick := time.NewTicker(pollPace)
+// awaitRoles waits until the Raft leader is not the primary, and returns the roles.
+func (r faultRun) awaitRoles(ctx context.Context) (nodeRoles, error) {
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
 		st, err := r.Client.Cluster(ctx)
 		if err != nil {
-			return cast{}, err
+			return nodeRoles{}, err
 		}
 		if st.Op == nil && st.Primary != "" && st.Leader != "" && st.Leader != st.Primary {
 			others := slices.DeleteFunc(r.Cluster.Members(), func(m pgcluster.Member) bool { return m.ID == st.Primary || m.ID == st.Leader })
-			return cast{primary: st.Primary, leader: st.Leader, third: others[0].ID}, nil
+			return nodeRoles{primary: st.Primary, leader: st.Leader, third: others[0].ID}, nil
 		}
 		select {
 		case <-ctx.Done():
-			return cast{}, fmt.Errorf("wait for a leader beside the primary: %w", ctx.Err())
+			return nodeRoles{}, fmt.Errorf("wait for a leader beside the primary: %w", ctx.Err())
 		case <-tick.C:
 		}
 	}
 }
 
-// awaitSilent waits until viewer hears no more of id.
-func (r run) awaitSilent(ctx context.Context, viewer, id pgcluster.NodeID) error {
-	tick := time.NewTicker(pollPace)
+// awaitUnreachable waits until viewer reports id as unreachable.
+func (r faultRun) awaitUnreachable(ctx context.Context, viewer, id pgcluster.NodeID) error {
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
 		st, err := r.Cluster.Status(ctx, viewer)
@@ -423,9 +420,8 @@ func (r run) awaitSilent(ctx context.Context, viewer, id pgcluster.NodeID) error
 	}
 }
 
-// refused checks that a client that reaches only node id gets no treatment for a
-// new unit acknowledged, however long it insists, although xpd is there to refuse it.
-func (r run) refused(ctx context.Context, id pgcluster.NodeID) error {
+// checkWritesRefused checks that the node's xpd is up, but acknowledges no assignment for a new unit.
+func (r faultRun) checkWritesRefused(ctx context.Context, id pgcluster.NodeID) error {
 	c, err := r.Cluster.NodeClient(id)
 	if err != nil {
 		return err
@@ -433,7 +429,7 @@ func (r run) refused(ctx context.Context, id pgcluster.NodeID) error {
 	if status, text := r.Cluster.Get(ctx, id, "/healthz"); status != http.StatusOK {
 		return fmt.Errorf("/healthz of %s, which is only cut off: %d %s", id, status, text)
 	}
-	short, cancel := context.WithTimeout(ctx, futile)
+	short, cancel := context.WithTimeout(ctx, unreachableTimeout)
 	defer cancel()
 	got, err := c.Treatments(short, client.Unit{Type: "user", ID: fmt.Sprintf("customer-of-%s-%d", id, time.Now().UnixNano())})
 	if err == nil {
@@ -447,9 +443,9 @@ func (r run) refused(ctx context.Context, id pgcluster.NodeID) error {
 	return nil
 }
 
-// withoutFailover breaks something, lets the load go on, checks that writes were
-// acknowledged and that the epoch stayed, and repairs the links.
-func (r run) withoutFailover(ctx context.Context, damage func() error) error {
+// checkNoFailover injects a fault under load and then heals the network. It checks that writes continued and that the
+// epoch is unchanged.
+func (r faultRun) checkNoFailover(ctx context.Context, damage func() error) error {
 	epoch, err := r.Epoch(ctx)
 	if err != nil {
 		return err
@@ -457,11 +453,11 @@ func (r run) withoutFailover(ctx context.Context, damage func() error) error {
 	if err := damage(); err != nil {
 		return err
 	}
-	if err := r.Hold(ctx, calm); err != nil {
+	if err := r.Hold(ctx, observationPeriod); err != nil {
 		return err
 	}
 	if err := r.AwaitEnrolment(ctx, time.Now()); err != nil {
-		return fmt.Errorf("writes do not go on: %w", err)
+		return fmt.Errorf("writes do not continue: %w", err)
 	}
 	if err := r.repair(ctx, nil); err != nil {
 		return err
@@ -475,8 +471,8 @@ func (r run) withoutFailover(ctx context.Context, damage func() error) error {
 	return nil
 }
 
-// repair makes the links whole and brings back what else was lost.
-func (r run) repair(ctx context.Context, more func() error) error {
+// repair heals the network, and then calls more, if set, to repair the rest of the fault.
+func (r faultRun) repair(ctx context.Context, more func() error) error {
 	if err := r.Heal(ctx); err != nil {
 		return err
 	}

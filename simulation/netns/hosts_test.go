@@ -15,22 +15,22 @@ import (
 	"github.com/xpd-platform/xpd/simulation/faulttest"
 )
 
-// Faults of whole hosts. As those of links, they take turns on one cluster.
+// These tests inject faults into whole hosts. They share one cluster with the tests of link faults.
 
-// A paused host neither closes its connections nor knows, when it goes on, that time
-// has passed. What its PostgreSQL was about to acknowledge must not be.
+// A paused host keeps its connections open, and does not know that time has passed when it resumes. Its PostgreSQL must
+// not acknowledge the commits that were pending.
 func TestF05_hostOfThePrimaryPaused(t *testing.T) { //nolint:paralleltest // see above
-	report := underLoad(t, func(ctx context.Context, r run) error {
+	report := runUnderLoad(t, func(ctx context.Context, r faultRun) error {
 		return r.Disturb(ctx, "F5 host of the primary paused", func(ctx context.Context) error {
 			primary, _, err := r.Roles(ctx)
 			if err != nil {
 				return err
 			}
-			defer r.Thaw(context.WithoutCancel(ctx), primary) //nolint:errcheck // so that it can be stopped; below it counts
+			defer r.Thaw(context.WithoutCancel(ctx), primary) //nolint:errcheck // only a cleanup after a failure; the call below is checked
 			if err := r.Failover(ctx, func() error { return r.Freeze(ctx, primary) }); err != nil {
 				return err
 			}
-			if err := r.Hold(ctx, calm); err != nil { // units are assigned that it does not know
+			if err := r.Hold(ctx, observationPeriod); err != nil { // The new primary assigns units that the paused host does not know.
 				return err
 			}
 			return r.repair(ctx, func() error { return r.Thaw(ctx, primary) })
@@ -40,21 +40,21 @@ func TestF05_hostOfThePrimaryPaused(t *testing.T) { //nolint:paralleltest // see
 }
 
 func TestF05_hostOfTheLeaderPaused(t *testing.T) { //nolint:paralleltest // see above
-	report := underLoad(t, func(ctx context.Context, r run) error {
+	report := runUnderLoad(t, func(ctx context.Context, r faultRun) error {
 		return r.Disturb(ctx, "F5 host of the Raft leader, a standby, paused", func(ctx context.Context) error {
-			c, err := r.cast(ctx)
+			c, err := r.awaitRoles(ctx)
 			if err != nil {
 				return err
 			}
 			defer r.Thaw(context.WithoutCancel(ctx), c.leader) //nolint:errcheck // as above
-			return r.withoutFailover(ctx, func() error {
+			return r.checkNoFailover(ctx, func() error {
 				if err := r.Freeze(ctx, c.leader); err != nil {
 					return err
 				}
-				if err := r.awaitSilent(ctx, c.primary, c.leader); err != nil {
+				if err := r.awaitUnreachable(ctx, c.primary, c.leader); err != nil {
 					return err
 				}
-				return errors.Join(r.Hold(ctx, calm), r.Thaw(ctx, c.leader)) // it gives its orders of before
+				return errors.Join(r.Hold(ctx, observationPeriod), r.Thaw(ctx, c.leader)) // The old leader then sends its stale orders.
 			})
 		})
 	})
@@ -62,7 +62,7 @@ func TestF05_hostOfTheLeaderPaused(t *testing.T) { //nolint:paralleltest // see 
 }
 
 func TestF09_hostOfPrimaryAndLeaderLost(t *testing.T) { //nolint:paralleltest // see above
-	report := underLoad(t, func(ctx context.Context, r run) error {
+	report := runUnderLoad(t, func(ctx context.Context, r faultRun) error {
 		primary, err := r.LeadFromPrimary(ctx, r.Network)
 		if err != nil {
 			return err
@@ -80,11 +80,10 @@ func TestF09_hostOfPrimaryAndLeaderLost(t *testing.T) { //nolint:paralleltest //
 	faulttest.ExpectMove(t, report, true)
 }
 
-// Hosts come back in any order, some of them long after the others. The first two
-// are enough.
+// Hosts come back in any order, some much later than others. Writes must resume with the first two hosts.
 func TestF20_allHostsPowerCycled(t *testing.T) { //nolint:paralleltest // see above
-	slow(t)
-	underLoadBy(t, faulttest.Rules{Hung: wide}, func(ctx context.Context, r run) error {
+	skipUnlessSlow(t)
+	runUnderLoadWithRules(t, faulttest.Rules{Hung: slowFailoverTimeout}, func(ctx context.Context, r faultRun) error {
 		for _, order := range []string{"the primary first", "the primary last", "all at once"} {
 			err := r.Disturb(ctx, "F20 all hosts power-cycled, "+order, func(ctx context.Context) error {
 				primary, standbys, err := r.Roles(ctx)
@@ -109,8 +108,8 @@ func TestF20_allHostsPowerCycled(t *testing.T) { //nolint:paralleltest // see ab
 	})
 }
 
-// cutPower ends everything on the hosts, all at about the same time.
-func (r run) cutPower(ctx context.Context, hosts []pgcluster.NodeID) error {
+// cutPower kills all processes on the hosts at about the same time.
+func (r faultRun) cutPower(ctx context.Context, hosts []pgcluster.NodeID) error {
 	var g errgroup.Group
 	for _, id := range hosts {
 		g.Go(func() error { return r.Cluster.KillNode(ctx, id) })
@@ -118,19 +117,19 @@ func (r run) cutPower(ctx context.Context, hosts []pgcluster.NodeID) error {
 	return g.Wait()
 }
 
-// powerUp starts the hosts, the second soon after the first, and the rest once
-// writes go on without it where staggered.
-func (r run) powerUp(ctx context.Context, hosts []pgcluster.NodeID, staggered bool) error {
+// powerUp starts the hosts in order. If staggered is true, it pauses before the second host, and starts the third only
+// after writes have resumed.
+func (r faultRun) powerUp(ctx context.Context, hosts []pgcluster.NodeID, staggered bool) error {
 	r.Repaired()
 	for i, id := range hosts {
 		if staggered && i == 1 {
-			if err := r.Hold(ctx, calm); err != nil {
+			if err := r.Hold(ctx, observationPeriod); err != nil {
 				return err
 			}
 		}
 		if staggered && i == 2 {
 			if err := r.AwaitEnrolment(ctx, time.Now()); err != nil {
-				return fmt.Errorf("two of three hosts are back, %v, and writes do not go on: %w", hosts[:i], err)
+				return fmt.Errorf("two of three hosts are back, %v, and writes do not continue: %w", hosts[:i], err)
 			}
 		}
 		r.Say("%s is back", id)
@@ -141,16 +140,16 @@ func (r run) powerUp(ctx context.Context, hosts []pgcluster.NodeID, staggered bo
 	return nil
 }
 
-// Lost packets are sent again, later: nobody is lost, so nobody is replaced.
+// TCP retransmits lost packets, so packet loss must not cause a failover.
 func TestF45_packetLoss(t *testing.T) { //nolint:paralleltest // see above
 	const (
 		share = 0.05
 		lossy = 8 * time.Second
 	)
-	slow(t)
-	report := underLoadBy(t, faulttest.Rules{Hung: wide}, func(ctx context.Context, r run) error {
+	skipUnlessSlow(t)
+	report := runUnderLoadWithRules(t, faulttest.Rules{Hung: slowFailoverTimeout}, func(ctx context.Context, r faultRun) error {
 		return r.Disturb(ctx, "F45 5 % of all packets lost", func(ctx context.Context) error {
-			return r.withoutFailover(ctx, func() error {
+			return r.checkNoFailover(ctx, func() error {
 				if err := r.Lose(ctx, share); err != nil {
 					return err
 				}
@@ -161,15 +160,15 @@ func TestF45_packetLoss(t *testing.T) { //nolint:paralleltest // see above
 	faulttest.ExpectMove(t, report, false)
 }
 
-// Slow is not lost: what a host sends arrives 300 ms later, every answer and every
-// acknowledgement of a standby.
+// A slow host must not be replaced. All its packets arrive 300 ms late, including responses and a standby's
+// acknowledgements.
 func TestF45_delay(t *testing.T) { //nolint:paralleltest // see above
 	const (
 		delay  = 300 * time.Millisecond
 		during = 5 * time.Second
 	)
-	slow(t)
-	report := underLoadBy(t, faulttest.Rules{Hung: wide}, func(ctx context.Context, r run) error {
+	skipUnlessSlow(t)
+	report := runUnderLoadWithRules(t, faulttest.Rules{Hung: slowFailoverTimeout}, func(ctx context.Context, r faultRun) error {
 		for _, part := range []string{"a standby", "the primary"} {
 			err := r.Disturb(ctx, "F45 packets of "+part+" delayed by 300 ms", func(ctx context.Context) error {
 				primary, standbys, err := r.Roles(ctx)
@@ -180,7 +179,7 @@ func TestF45_delay(t *testing.T) { //nolint:paralleltest // see above
 				if part == "the primary" {
 					host = primary
 				}
-				return r.withoutFailover(ctx, func() error {
+				return r.checkNoFailover(ctx, func() error {
 					return errors.Join(r.Delay(ctx, host, delay), r.Hold(ctx, during))
 				})
 			})

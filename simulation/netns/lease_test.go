@@ -14,32 +14,32 @@ import (
 	"github.com/xpd-platform/xpd/simulation/faulttest"
 )
 
-// Nobody can speak Raft, while PostgreSQL and HTTP pass: the primary stays open, for
-// reads too, by the word of the standbys.
-func TestF50_raftCutEverywhere(t *testing.T) { //nolint:paralleltest // they share hosts
-	slow(t)
-	report := underLoad(t, func(ctx context.Context, r run) error {
+// Raft traffic is blocked everywhere, while PostgreSQL and HTTP traffic passes. The standbys confirm the primary's
+// lease, so reads and writes continue.
+func TestF50_raftCutEverywhere(t *testing.T) { //nolint:paralleltest // the tests share a cluster
+	skipUnlessSlow(t)
+	report := runUnderLoad(t, func(ctx context.Context, r faultRun) error {
 		return r.Disturb(ctx, "F50 Raft's port cut between all hosts", func(ctx context.Context) error {
 			primary, standbys, err := r.Roles(ctx)
 			if err != nil {
 				return err
 			}
-			return r.withoutFailover(ctx, func() error {
+			return r.checkNoFailover(ctx, func() error {
 				for _, m := range r.Cluster.Members() {
 					if err := r.CutPort(ctx, m.ID, pgcluster.DefaultRaftPort); err != nil {
 						return err
 					}
 				}
-				return r.leasedByQuorum(ctx, primary, standbys)
+				return r.checkLeasesWithoutRaft(ctx, primary, standbys)
 			})
 		})
 	})
 	faulttest.ExpectMove(t, report, false)
 }
 
-// leasedByQuorum waits until the primary's lease comes from the standbys and theirs
-// from the primary, and checks that no node is without one for a while.
-func (r run) leasedByQuorum(ctx context.Context, primary pgcluster.NodeID, standbys []pgcluster.NodeID) error {
+// checkLeasesWithoutRaft waits until the primary renews its lease from the standbys, and the standbys renew theirs from
+// the primary. It then checks that no lease expires for two lease lengths.
+func (r faultRun) checkLeasesWithoutRaft(ctx context.Context, primary pgcluster.NodeID, standbys []pgcluster.NodeID) error {
 	sources := map[pgcluster.NodeID]string{primary: "quorum"}
 	for _, id := range standbys {
 		sources[id] = "primary"
@@ -50,7 +50,7 @@ func (r run) leasedByQuorum(ctx context.Context, primary pgcluster.NodeID, stand
 			if _, metrics := r.Cluster.Get(ctx, node, "/metrics"); strings.Contains(metrics, line) && !strings.Contains(metrics, line+" 0\n") {
 				break
 			}
-			if err := r.Hold(ctx, pollPace); err != nil {
+			if err := r.Hold(ctx, pollInterval); err != nil {
 				return fmt.Errorf("wait until %s renews its lease from the %s: %w", node, source, err)
 			}
 		}
@@ -71,10 +71,10 @@ func (r run) leasedByQuorum(ctx context.Context, primary pgcluster.NodeID, stand
 	return nil
 }
 
-// A primary that is cut off stops to call itself one when its lease ends.
-func TestF10_isolatedPrimarySaysSo(t *testing.T) { //nolint:paralleltest // they share hosts
-	slow(t)
-	report := underLoad(t, func(ctx context.Context, r run) error {
+// An isolated primary stops reporting itself as the primary when its lease expires.
+func TestF10_isolatedPrimarySaysSo(t *testing.T) { //nolint:paralleltest // the tests share a cluster
+	skipUnlessSlow(t)
+	report := runUnderLoad(t, func(ctx context.Context, r faultRun) error {
 		return r.Disturb(ctx, "F10 primary isolated, and asked whether it is one", func(ctx context.Context) error {
 			primary, _, err := r.Roles(ctx)
 			if err != nil {
@@ -101,7 +101,7 @@ func TestF10_isolatedPrimarySaysSo(t *testing.T) { //nolint:paralleltest // they
 					if status == http.StatusOK && late > lease.Interval {
 						return fmt.Errorf("%s of %s is still %d, %v after its lease must have ended", path, primary, status, late)
 					}
-					if err := r.Hold(ctx, pollPace); err != nil {
+					if err := r.Hold(ctx, pollInterval); err != nil {
 						return err
 					}
 				}

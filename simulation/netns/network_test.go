@@ -26,11 +26,11 @@ import (
 )
 
 const (
-	patience = 30 * time.Second
-	pace     = 10 * time.Millisecond
-	udpPort  = 7000
-	cutPort  = 7001
-	orphans  = "XPD_TEST_ORPHANED_NETWORK" // set in a process that is to die with a network
+	waitTimeout       = 30 * time.Second
+	shortPollInterval = 10 * time.Millisecond
+	udpPort           = 7000
+	cutPort           = 7001
+	childProcessEnv   = "XPD_TEST_ORPHANED_NETWORK" // set in the child process that is killed while it has a network
 )
 
 // requireNetns skips the test where there are no network namespaces.
@@ -41,8 +41,8 @@ func requireNetns(t *testing.T) {
 	}
 }
 
-// network returns hosts for one test.
-func network(t *testing.T, hosts int) *netns.Network {
+// newNetwork returns a network that is closed when the test ends.
+func newNetwork(t *testing.T, hosts int) *netns.Network {
 	t.Helper()
 	requireNetns(t)
 	n, err := netns.New(t.Context(), hosts)
@@ -57,10 +57,10 @@ func network(t *testing.T, hosts int) *netns.Network {
 	return n
 }
 
-// A process makes one network after the other, so none of these tests is parallel.
+// A process can have only one network at a time, so these tests do not run in parallel.
 
 func TestNetwork_cutsWhatItIsTold(t *testing.T) { //nolint:paralleltest // see above
-	n := network(t, 3)
+	n := newNetwork(t, 3)
 	sockets := map[pgcluster.NodeID]*net.UDPConn{}
 	for _, h := range n.Hosts() {
 		sockets[h.ID] = listenOn(t, h)
@@ -80,8 +80,8 @@ func TestNetwork_cutsWhatItIsTold(t *testing.T) { //nolint:paralleltest // see a
 	}
 	for _, tt := range tests { //nolint:paralleltest // see above
 		t.Run(tt.name, func(t *testing.T) {
-			// Known addresses, so that no packet waits for one until after the cut.
-			exchange(t, n, sockets, "before")
+			// Fill the ARP caches, so that no packet waits for address resolution until after the cut.
+			exchangeDatagrams(t, n, sockets, "before")
 			if err := tt.cut(t.Context()); err != nil {
 				t.Fatal(err)
 			}
@@ -89,9 +89,8 @@ func TestNetwork_cutsWhatItIsTold(t *testing.T) { //nolint:paralleltest // see a
 			if err := n.Heal(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			// Packets of one sender arrive in order: what is missing once a later one
-			// is there was dropped.
-			got := exchange(t, n, sockets, "healed")
+			// A sender's packets arrive in order. A packet that is missing when a later packet arrives was dropped.
+			got := exchangeDatagrams(t, n, sockets, "healed")
 			want := slices.DeleteFunc(slices.Clone(everybody), func(p string) bool { return slices.Contains(tt.lost, p) })
 			if diff := cmp.Diff(want, got["cut"]); diff != "" {
 				t.Errorf("arrived while cut (-want +got):\n%s", diff)
@@ -101,18 +100,18 @@ func TestNetwork_cutsWhatItIsTold(t *testing.T) { //nolint:paralleltest // see a
 }
 
 func TestNetwork_blocksOneDirection(t *testing.T) { //nolint:paralleltest // see above
-	n := network(t, 2)
+	n := newNetwork(t, 2)
 	from, to := n.Hosts()[0], n.Hosts()[1]
 	ports := map[string]net.Listener{}
 	for _, h := range []netns.Host{from, to} {
-		onHost(t, h, func() (err error) {
+		runOnHost(t, h, func() (err error) {
 			ports[h.Address], err = net.Listen("tcp", net.JoinHostPort(h.Address, strconv.Itoa(cutPort)))
 			return err
 		})
 		defer ports[h.Address].Close()
 	}
 	dial := func(at, to netns.Host, wait time.Duration) (failed error) {
-		onHost(t, at, func() error {
+		runOnHost(t, at, func() error {
 			conn, err := net.DialTimeout("tcp", ports[to.Address].Addr().String(), wait)
 			if failed = err; err == nil {
 				failed = conn.Close()
@@ -124,28 +123,28 @@ func TestNetwork_blocksOneDirection(t *testing.T) { //nolint:paralleltest // see
 	if err := n.Block(t.Context(), from.ID, cutPort, to.ID); err != nil {
 		t.Fatal(err)
 	}
-	if err := dial(from, to, futile); err == nil {
+	if err := dial(from, to, unreachableTimeout); err == nil {
 		t.Error("a host reaches a port that is blocked to it")
 	}
-	if err := dial(to, from, patience); err != nil {
+	if err := dial(to, from, waitTimeout); err != nil {
 		t.Errorf("the other direction is blocked too: %v", err)
 	}
 	if err := n.Unblock(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if err := dial(from, to, patience); err != nil {
+	if err := dial(from, to, waitTimeout); err != nil {
 		t.Errorf("after Unblock: %v", err)
 	}
 }
 
 func TestNetwork_losesPackets(t *testing.T) { //nolint:paralleltest // see above
 	const sent = 400
-	n := network(t, 2)
+	n := newNetwork(t, 2)
 	sockets := map[pgcluster.NodeID]*net.UDPConn{}
 	for _, h := range n.Hosts() {
 		sockets[h.ID] = listenOn(t, h)
 	}
-	exchange(t, n, sockets, "before")
+	exchangeDatagrams(t, n, sockets, "before")
 	if err := n.Lose(t.Context(), 0.5); err != nil {
 		t.Fatal(err)
 	}
@@ -155,25 +154,24 @@ func TestNetwork_losesPackets(t *testing.T) { //nolint:paralleltest // see above
 	if err := n.Heal(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	// Of 800 at one half, fewer than 300 or more than 500 come through less often
-	// than once in 10¹¹ runs.
-	if got := len(exchange(t, n, sockets, "healed")["lossy"]); got < 300 || got > 500 {
+	// With a loss rate of one half, fewer than 300 or more than 500 of 800 datagrams arrive in less than one of 10¹¹
+	// runs.
+	if got := len(exchangeDatagrams(t, n, sockets, "healed")["lossy"]); got < 300 || got > 500 {
 		t.Errorf("%d of %d datagrams arrived, want about half", got, 2*sent)
 	}
 }
 
 func TestNetwork_delays(t *testing.T) { //nolint:paralleltest // see above
 	const delay = 200 * time.Millisecond
-	n := network(t, 2)
+	n := newNetwork(t, 2)
 	server, client := n.Hosts()[0], n.Hosts()[1]
 	var ln net.Listener
-	onHost(t, server, func() (err error) {
+	runOnHost(t, server, func() (err error) {
 		ln, err = net.Listen("tcp", net.JoinHostPort(server.Address, strconv.Itoa(cutPort)))
 		return err
 	})
 	defer ln.Close()
-	// What is sent is more than one segment, so that the kernel may leave the work of
-	// cutting it up to the other end.
+	// Send more than one segment, because the kernel may offload segmentation to the other end of the link.
 	const size = 1 << 20
 	go func() {
 		for {
@@ -181,15 +179,15 @@ func TestNetwork_delays(t *testing.T) { //nolint:paralleltest // see above
 			if err != nil {
 				return
 			}
-			_, _ = conn.Write(make([]byte, size)) // the reader notices
+			_, _ = conn.Write(make([]byte, size)) // The reader detects a short write.
 			_ = conn.Close()
 		}
 	}()
 	fetch := func() (took time.Duration) {
 		t.Helper()
-		onHost(t, client, func() error {
+		runOnHost(t, client, func() error {
 			began := time.Now()
-			conn, err := net.DialTimeout("tcp", ln.Addr().String(), patience)
+			conn, err := net.DialTimeout("tcp", ln.Addr().String(), waitTimeout)
 			if err != nil {
 				return err
 			}
@@ -203,14 +201,14 @@ func TestNetwork_delays(t *testing.T) { //nolint:paralleltest // see above
 		})
 		return took
 	}
-	fetch() // now the addresses are known
+	fetch() // fills the ARP caches
 	if err := n.Delay(t.Context(), server.ID, delay); err != nil {
 		t.Fatal(err)
 	}
-	// A machine that does much else delays connections, too: the quickest of some counts.
+	// A busy machine also delays connections, so use the fastest of several attempts.
 	quickest := func(enough time.Duration) time.Duration {
 		least := fetch()
-		for began := time.Now(); least > enough && time.Since(began) < patience; {
+		for began := time.Now(); least > enough && time.Since(began) < waitTimeout; {
 			least = min(least, fetch())
 		}
 		return least
@@ -233,7 +231,7 @@ func TestNetwork_delays(t *testing.T) { //nolint:paralleltest // see above
 }
 
 func TestNetwork_freezes(t *testing.T) { //nolint:paralleltest // see above
-	n := network(t, 1)
+	n := newNetwork(t, 1)
 	h := n.Hosts()[0]
 	start := func(args ...string) *exec.Cmd {
 		command := append(h.Command(), args...)
@@ -247,9 +245,9 @@ func TestNetwork_freezes(t *testing.T) { //nolint:paralleltest // see above
 	a, b := start("tail", "-f", "/dev/null"), start("sleep", "3600")
 	await := func(cmd *exec.Cmd, program, states string) {
 		t.Helper()
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 		defer cancel()
-		for tick := time.Tick(pace); ctx.Err() == nil; <-tick {
+		for tick := time.Tick(shortPollInterval); ctx.Err() == nil; <-tick {
 			stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", cmd.Process.Pid))
 			if err != nil {
 				t.Fatal(err)
@@ -261,7 +259,7 @@ func TestNetwork_freezes(t *testing.T) { //nolint:paralleltest // see above
 		}
 		t.Fatalf("%s is not in a state of %s", program, states)
 	}
-	await(a, "tail", "S") // no longer the program that enters the host
+	await(a, "tail", "S") // The wrapper that enters the namespace has executed tail.
 	await(b, "sleep", "S")
 	freeze := func(programs ...string) {
 		t.Helper()
@@ -282,7 +280,7 @@ func TestNetwork_freezes(t *testing.T) { //nolint:paralleltest // see above
 }
 
 func TestNetwork_refusesHostsThatItHasNot(t *testing.T) { //nolint:paralleltest // see above
-	n := network(t, 1)
+	n := newNetwork(t, 1)
 	for name, err := range map[string]error{
 		"Cut": n.Cut(t.Context(), "n1", "n2"), "CutOneWay": n.CutOneWay(t.Context(), "n2", "n1"),
 		"CutPort": n.CutPort(t.Context(), "n2", 1), "Unplug": n.Unplug(t.Context(), "n2"),
@@ -296,10 +294,10 @@ func TestNetwork_refusesHostsThatItHasNot(t *testing.T) { //nolint:paralleltest 
 }
 
 func TestNetwork_cutPort(t *testing.T) { //nolint:paralleltest // see above
-	n := network(t, 2)
+	n := newNetwork(t, 2)
 	server, client := n.Hosts()[0], n.Hosts()[1]
 	var ln net.Listener
-	onHost(t, server, func() (err error) {
+	runOnHost(t, server, func() (err error) {
 		ln, err = net.Listen("tcp", net.JoinHostPort(server.Address, strconv.Itoa(cutPort)))
 		return err
 	})
@@ -316,41 +314,41 @@ func TestNetwork_cutPort(t *testing.T) { //nolint:paralleltest // see above
 			return try()
 		}
 		var failed error
-		onHost(t, *h, func() error { failed = try(); return nil })
+		runOnHost(t, *h, func() error { failed = try(); return nil })
 		return failed
 	}
-	if err := dial(&client, patience); err != nil {
+	if err := dial(&client, waitTimeout); err != nil {
 		t.Errorf("before the cut: %v", err)
 	}
 	if err := n.CutPort(t.Context(), server.ID, cutPort); err != nil {
 		t.Fatal(err)
 	}
-	if err := dial(&client, futile); err == nil {
+	if err := dial(&client, unreachableTimeout); err == nil {
 		t.Error("the port of a host is reached although it is cut")
 	}
-	if err := dial(nil, patience); err != nil {
+	if err := dial(nil, waitTimeout); err != nil {
 		t.Errorf("this process does not reach a host whose port is cut for others: %v", err)
 	}
 	if err := n.Unplug(t.Context(), server.ID); err != nil {
 		t.Fatal(err)
 	}
-	if err := dial(nil, futile); err == nil {
+	if err := dial(nil, unreachableTimeout); err == nil {
 		t.Error("this process reaches a host that is unplugged")
 	}
 }
 
-// TestNetwork_goesWithItsProcess kills a process that has a network in which
-// something runs.
+// TestNetwork_goesWithItsProcess kills a process that owns a network with a running program. The network and the
+// program must disappear.
 func TestNetwork_goesWithItsProcess(t *testing.T) { //nolint:paralleltest // see above
-	if os.Getenv(orphans) != "" {
-		beOrphaned(t)
+	if os.Getenv(childProcessEnv) != "" {
+		runChildProcess(t)
 		return
 	}
 	requireNetns(t)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v")
-	cmd.Env = append(os.Environ(), orphans+"=1")
+	cmd.Env = append(os.Environ(), childProcessEnv+"=1")
 	stdout, err := cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -371,7 +369,7 @@ func TestNetwork_goesWithItsProcess(t *testing.T) { //nolint:paralleltest // see
 	if err := cmd.Process.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	_ = cmd.Wait() // it was killed
+	_ = cmd.Wait() // The error only reports the kill.
 	name := fmt.Sprintf("xpd%da", cmd.Process.Pid)
 	gone := func() bool {
 		left, err := filepath.Glob("/run/netns/" + name + "-*")
@@ -379,7 +377,7 @@ func TestNetwork_goesWithItsProcess(t *testing.T) { //nolint:paralleltest // see
 		_, process := os.Stat("/proc/" + inside)
 		return err == nil && len(left) == 0 && errors.Is(bridge, fs.ErrNotExist) && errors.Is(process, fs.ErrNotExist)
 	}
-	tick := time.NewTicker(pace)
+	tick := time.NewTicker(shortPollInterval)
 	defer tick.Stop()
 	for !gone() {
 		select {
@@ -390,8 +388,8 @@ func TestNetwork_goesWithItsProcess(t *testing.T) { //nolint:paralleltest // see
 	}
 }
 
-// beOrphaned makes a network, starts something in it and waits to be killed.
-func beOrphaned(t *testing.T) {
+// runChildProcess creates a network, starts a program in it, and waits to be killed.
+func runChildProcess(t *testing.T) {
 	t.Helper()
 	n, err := netns.New(t.Context(), 2)
 	if err != nil {
@@ -406,8 +404,8 @@ func beOrphaned(t *testing.T) {
 	_ = cmd.Wait()
 }
 
-// onHost runs f with its sockets on h.
-func onHost(t *testing.T, h netns.Host, f func() error) {
+// runOnHost runs f in the network namespace of h.
+func runOnHost(t *testing.T, h netns.Host, f func() error) {
 	t.Helper()
 	space := strings.TrimPrefix(h.Command()[1], "--net=")
 	done := make(chan error, 1)
@@ -443,7 +441,7 @@ func onHost(t *testing.T, h netns.Host, f func() error) {
 func listenOn(t *testing.T, h netns.Host) *net.UDPConn {
 	t.Helper()
 	var conn *net.UDPConn
-	onHost(t, h, func() (err error) {
+	runOnHost(t, h, func() (err error) {
 		conn, err = net.ListenUDP("udp4", &net.UDPAddr{IP: net.ParseIP(h.Address), Port: udpPort})
 		return err
 	})
@@ -467,15 +465,15 @@ func sendAll(t *testing.T, n *netns.Network, sockets map[pgcluster.NodeID]*net.U
 	}
 }
 
-// exchange sends a datagram from each host to each other and returns, when all of
-// them have arrived, what arrived until then by its word.
-func exchange(t *testing.T, n *netns.Network, sockets map[pgcluster.NodeID]*net.UDPConn, word string) map[string][]string {
+// exchangeDatagrams sends a datagram from each host to every other host, and waits for all of them. It returns the
+// sender and receiver of every datagram that has arrived, grouped by the datagram's word.
+func exchangeDatagrams(t *testing.T, n *netns.Network, sockets map[pgcluster.NodeID]*net.UDPConn, word string) map[string][]string {
 	t.Helper()
 	sendAll(t, n, sockets, word)
 	got := map[string][]string{}
 	for _, h := range n.Hosts() {
 		conn := sockets[h.ID]
-		if err := conn.SetReadDeadline(time.Now().Add(patience)); err != nil {
+		if err := conn.SetReadDeadline(time.Now().Add(waitTimeout)); err != nil {
 			t.Fatal(err)
 		}
 		buf := make([]byte, 100)

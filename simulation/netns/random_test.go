@@ -14,13 +14,13 @@ import (
 	"github.com/xpd-platform/xpd/simulation/faulttest"
 )
 
-// TestFaults_inRandomOrder breaks links and PostgreSQLs, several at a time and
-// again before the cluster has healed. What is drawn follows from the seed, which
-// XPD_SEED repeats; what comes of it also depends on the machine.
+// TestFaults_inRandomOrder injects several random network and process faults at a time, and injects more before the
+// cluster has recovered. The seed determines the faults, and XPD_SEED repeats them. The outcome also depends on the
+// machine.
 func TestFaults_inRandomOrder(t *testing.T) { //nolint:paralleltest // shares the cluster with the others
-	slow(t)
+	skipUnlessSlow(t)
 	const long, longer = 2 * time.Minute, 5 * time.Minute
-	const patient = 5 * time.Second // a call that has waited for longer is answered before the next faults
+	const patient = 5 * time.Second // Requests older than this must finish before the next faults.
 	seed := rand.Uint64N(1_000_000_000)
 	if given := os.Getenv("XPD_SEED"); given != "" {
 		var err error
@@ -30,16 +30,16 @@ func TestFaults_inRandomOrder(t *testing.T) { //nolint:paralleltest // shares th
 	}
 	t.Logf("faults by seed %d: XPD_SEED=%[1]d repeats them", seed)
 	draw := rand.New(rand.NewPCG(seed, 0))
-	underLoadBy(t, faulttest.Rules{Patience: longer, Hung: wide}, func(ctx context.Context, r run) error {
+	runUnderLoadWithRules(t, faulttest.Rules{Patience: longer, Hung: slowFailoverTimeout}, func(ctx context.Context, r faultRun) error {
 		return r.Disturb(ctx, fmt.Sprintf("faults in random order, seed %d", seed), func(ctx context.Context) error {
 			for began, round := time.Now(), 1; time.Since(began) < long; round++ {
-				if round%3 == 0 { // or each failover would wait longer than the one before
+				if round%3 == 0 { // Reset the cooldown, which would otherwise grow with each failover.
 					if err := r.restartAll(draw); err != nil {
 						return err
 					}
 				}
 				for range 1 + draw.IntN(3) {
-					if err := r.damage(ctx, draw); err != nil {
+					if err := r.injectRandomFault(ctx, draw); err != nil {
 						return err
 					}
 				}
@@ -54,7 +54,7 @@ func TestFaults_inRandomOrder(t *testing.T) { //nolint:paralleltest // shares th
 						return err
 					}
 				}
-				// Faults may follow each other for so long that no shopper would wait for the end.
+				// Without this wait, consecutive faults could outlast any client's timeout.
 				if err := r.AwaitAnswers(ctx, time.Now().Add(-patient)); err != nil {
 					return err
 				}
@@ -64,9 +64,8 @@ func TestFaults_inRandomOrder(t *testing.T) { //nolint:paralleltest // shares th
 	})
 }
 
-// restartAll kills every xpd and starts it again. What they remember of earlier
-// failovers goes with them.
-func (r run) restartAll(draw *rand.Rand) error {
+// restartAll kills and restarts every xpd, which resets the failover cooldown.
+func (r faultRun) restartAll(draw *rand.Rand) error {
 	members := r.Cluster.Members()
 	draw.Shuffle(len(members), func(i, j int) { members[i], members[j] = members[j], members[i] })
 	for _, m := range members {
@@ -78,8 +77,8 @@ func (r run) restartAll(draw *rand.Rand) error {
 	return nil
 }
 
-// damage does one random thing to one or two hosts.
-func (r run) damage(ctx context.Context, draw *rand.Rand) error {
+// injectRandomFault injects one random fault.
+func (r faultRun) injectRandomFault(ctx context.Context, draw *rand.Rand) error {
 	members := r.Cluster.Members()
 	draw.Shuffle(len(members), func(i, j int) { members[i], members[j] = members[j], members[i] })
 	a, b := members[0].ID, members[1].ID
@@ -95,7 +94,7 @@ func (r run) damage(ctx context.Context, draw *rand.Rand) error {
 		{fmt.Sprintf("%s is unplugged", a), func() error { return r.Unplug(ctx, a) }},
 		{fmt.Sprintf("PostgreSQL of %s is killed", a), func() error {
 			if err := r.Cluster.KillPostgres(a); err != nil {
-				r.Say("%v", err) // it does not run just now
+				r.Say("%v", err) // PostgreSQL is not running at the moment.
 			}
 			return nil
 		}},

@@ -6,11 +6,11 @@ import (
 	"github.com/xpd-platform/xpd/simulation/faulttest"
 )
 
-// TestF10_secured is for hosts with addresses of their own that speak TLS and ask for
-// tokens, as xpd wants it there: what is between the hosts breaks under its connections.
+// TestF10_secured partitions the primary of a cluster that uses TLS and tokens, as xpd requires for hosts with their
+// own addresses.
 func TestF10_secured(t *testing.T) { //nolint:paralleltest // see above
-	slow(t)
+	skipUnlessSlow(t)
 	b := bed{secure: true}
 	t.Cleanup(b.remove)
-	faulttest.ExpectMove(t, b.underLoad(t, faulttest.Rules{}, partitionPrimary), true)
+	faulttest.ExpectMove(t, b.runUnderLoad(t, faulttest.Rules{}, partitionPrimary), true)
 }

@@ -12,18 +12,18 @@ import (
 	"github.com/xpd-platform/xpd/simulation/faulttest"
 )
 
-// As TestF12_cutFromBothStandbysOnly, by links that are cut as a whole: the leader is a
-// witness, which everybody reaches.
+// This test is like TestF12_cutFromBothStandbysOnly, but cuts whole links. The leader is a witness that every node can
+// reach.
 func TestF12_cutFromBothStandbysButNotFromTheWitness(t *testing.T) { //nolint:paralleltest // see above
-	slow(t)
+	skipUnlessSlow(t)
 	if err := shared.close(); err != nil { // one cluster at a time
 		t.Fatal(err)
 	}
 	b := &bed{witnesses: 1}
 	t.Cleanup(b.remove)
-	report := b.underLoad(t, faulttest.Rules{Hung: wide}, func(ctx context.Context, r run) error {
+	report := b.runUnderLoad(t, faulttest.Rules{Hung: slowFailoverTimeout}, func(ctx context.Context, r faultRun) error {
 		witness := r.Cluster.Members()[dataNodes].ID
-		if err := r.lead(ctx, witness); err != nil {
+		if err := r.forceLeader(ctx, witness); err != nil {
 			return err
 		}
 		return r.Disturb(ctx, "F12 primary cut from both standbys, not from the witness that leads", func(ctx context.Context) error {
@@ -44,8 +44,8 @@ func TestF12_cutFromBothStandbysButNotFromTheWitness(t *testing.T) { //nolint:pa
 	faulttest.ExpectMove(t, report, true)
 }
 
-// lead makes id the leader of Raft: until it is, nobody else may ask for votes.
-func (r run) lead(ctx context.Context, id pgcluster.NodeID) error {
+// forceLeader makes the node the Raft leader. It blocks the vote requests of all other nodes until that node has won.
+func (r faultRun) forceLeader(ctx context.Context, id pgcluster.NodeID) error {
 	for _, from := range r.Cluster.Members() {
 		for _, to := range r.Cluster.Members() {
 			if from.ID != id && from.ID != to.ID {
@@ -55,7 +55,7 @@ func (r run) lead(ctx context.Context, id pgcluster.NodeID) error {
 			}
 		}
 	}
-	tick := time.NewTicker(pollPace)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
 		st, err := r.Client.Cluster(ctx)
