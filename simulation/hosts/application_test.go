@@ -14,13 +14,13 @@ databases:
 `
 
 // TestApplicationHost deploys a cluster with endpoints, a database from a configuration file, and an edge on a fourth host.
-func TestApplicationHost(t *testing.T) { //nolint:paralleltest // it takes the whole machine
+func TestApplicationHost(t *testing.T) { //nolint:paralleltest // the test needs the whole machine
 	if os.Getenv("XPD_HOSTS") != "all" {
 		t.Skip("make hosts runs this test")
 	}
-	w := newWeek(t)
+	w := newDeployment(t)
 	delete(w.inventory, "monitoring")
-	w.inventory["edge"] = group{
+	w.inventory["edge"] = inventoryGroup{
 		Hosts: map[string]map[string]any{"m1": {"ansible_host": w.net.addr("m1")}},
 		Vars:  map[string]any{"edge_package": filepath.Join(w.dir, "checkout", "bin", "xpd-edge_*.deb")},
 	}
@@ -33,9 +33,9 @@ func TestApplicationHost(t *testing.T) { //nolint:paralleltest // it takes the w
 		t.Fatal(err)
 	}
 	for i, playbook := range []string{"deploy", "apply", "edge", "apply", "edge"} {
-		err := w.run(t, playbook, "file="+file)
+		err := w.runPlaybook(t, playbook, "file="+file)
 		if isRepeat := i > 2; isRepeat && err == nil {
-			err = w.unchanged()
+			err = w.checkUnchanged()
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -47,8 +47,8 @@ func TestApplicationHost(t *testing.T) { //nolint:paralleltest // it takes the w
 			`'host=%s port=%d user=shop sslmode=verify-full sslrootcert=/etc/xpd/tls/ca.crt'`, w.net.addr("db-2"), port)
 	}
 	for port, want := range map[int]string{6433: "shop|f", 6434: "shop|t", 6435: "shop|f"} {
-		w.want(t, "db-3", query(port), want)
+		w.expectOutput(t, "db-3", query(port), want)
 	}
-	w.want(t, "db-2", query(6435)+" 2>&1 || true", "login rejected") // The host is outside cluster_endpoint_networks.
-	w.want(t, "m1", "systemctl is-enabled xpd-edge", "enabled")      // The playbook has waited until the edge is online.
+	w.expectOutput(t, "db-2", query(6435)+" 2>&1 || true", "login rejected") // The host is outside cluster_endpoint_networks.
+	w.expectOutput(t, "m1", "systemctl is-enabled xpd-edge", "enabled")      // The playbook has waited until the edge is online.
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/ory/dockertest/v3"
 )
 
-// probe returns nil if hosts can be made here, or says what is missing.
-func probe(ctx context.Context) error {
+// checkPrerequisites returns an error that names what this machine lacks to create hosts.
+func checkPrerequisites(ctx context.Context) error {
 	if os.Geteuid() != 0 {
 		return errors.New("want of root, whom debootstrap needs")
 	}
@@ -29,8 +29,8 @@ func probe(ctx context.Context) error {
 	return nil
 }
 
-// image returns the name of the hosts' image, made if it is not there.
-func image(ctx context.Context) (string, error) {
+// ensureImage builds the hosts' image if it does not exist, and returns its name.
+func ensureImage(ctx context.Context) (string, error) {
 	out, err := exec.CommandContext(ctx, "image/build.sh").Output()
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		return "", fmt.Errorf("image/build.sh: %w\n%s", err, exit.Stderr)

@@ -11,7 +11,7 @@ import (
 
 // TestInstallByHand runs every command in the section "By hand" of docs/operations/install.md as written,
 // on hosts that have nothing but Debian. After a switchover, the cluster must serve a treatment, and a report from the engine.
-func TestInstallByHand(t *testing.T) { //nolint:paralleltest // it takes the whole machine
+func TestInstallByHand(t *testing.T) { //nolint:paralleltest // the test needs the whole machine
 	installByHand(t)
 }
 
@@ -45,21 +45,21 @@ ssh "root@$node" systemctl show -p NRestarts xpd
 
 func installByHand(t *testing.T) {
 	t.Helper()
-	lab, root := freshHosts(t, "n1", "n2", "n3")
+	lab, root := startFreshHosts(t, "n1", "n2", "n3")
 	dir := lab.dir
 	checkout := filepath.Join(dir, "checkout")
 	buildPackage(t, root, checkout)
-	script := commands(t, filepath.Join(root, "docs", "operations", "install.md"), "By hand")
+	script := readDocCommands(t, filepath.Join(root, "docs", "operations", "install.md"), "By hand")
 	script = strings.ReplaceAll(script, "10.0.0.", strings.TrimSuffix(lab.addr("n1"), "11"))
 	patient := strings.Replace(script, "pgctl status\n", "timeout 120 sh -c 'until pgctl status; do sleep 1; done'\n", 1)
 	if patient == script {
 		t.Fatal("the page does not look at the cluster any more")
 	}
-	env := []string{"PATH=" + shims(t, lab) + ":" + os.Getenv("PATH")}
+	env := []string{"PATH=" + writeSSHWrappers(t, lab) + ":" + os.Getenv("PATH")}
 	began := time.Now()
-	out, err := try(t.Context(), checkout, env, "bash", "-euc", patient+useInstallation)
+	out, err := runProgram(t.Context(), checkout, env, "bash", "-euc", patient+useInstallation)
 	if err != nil {
-		log, _ := try(t.Context(), dir, env, "ssh", "root@"+lab.addr("n1"), "journalctl --unit xpd --no-pager --lines 20")
+		log, _ := runProgram(t.Context(), dir, env, "ssh", "root@"+lab.addr("n1"), "journalctl --unit xpd --no-pager --lines 20")
 		t.Fatalf("%v\n%s\non n1:\n%s", err, out, log)
 	}
 	t.Logf("installed in %s", time.Since(began).Round(time.Second))
@@ -70,19 +70,19 @@ func installByHand(t *testing.T) {
 	}
 }
 
-// freshHosts returns hosts with nothing but Debian, and the root of the checkout.
-func freshHosts(t *testing.T, names ...string) (_ *network, root string) {
+// startFreshHosts starts hosts that have only Debian installed. It also returns the root of the checkout.
+func startFreshHosts(t *testing.T, names ...string) (_ *network, root string) {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("it makes hosts")
 	}
-	if err := probe(t.Context()); err != nil {
+	if err := checkPrerequisites(t.Context()); err != nil {
 		t.Skipf("no package was installed on any host, for %v", err)
 	}
-	if _, err := image(t.Context()); err != nil { // without Debian's packages, say
+	if _, err := ensureImage(t.Context()); err != nil { // For example, Debian's packages may be unavailable.
 		t.Skipf("no package was installed on any host: %v", err)
 	}
-	root = strings.TrimSpace(must(t, ".", nil, "go", "list", "-m", "-f", "{{.Dir}}"))
+	root = strings.TrimSpace(mustRun(t, ".", nil, "go", "list", "-m", "-f", "{{.Dir}}"))
 	lab, err := openNetwork(t.Context(), t.TempDir())
 	if err != nil {
 		t.Fatal(err)
@@ -98,8 +98,8 @@ func freshHosts(t *testing.T, names ...string) (_ *network, root string) {
 	return lab, root
 }
 
-// commands returns those under one heading of a page.
-func commands(t *testing.T, page, heading string) string {
+// readDocCommands returns the commands under one heading of a documentation page.
+func readDocCommands(t *testing.T, page, heading string) string {
 	t.Helper()
 	text, err := os.ReadFile(page)
 	if err != nil {
@@ -119,8 +119,9 @@ func commands(t *testing.T, page, heading string) string {
 	return script.String()
 }
 
-// shims returns a folder with ssh and scp that know the hosts' key, as a person's own would.
-func shims(t *testing.T, lab *network) string {
+// writeSSHWrappers returns a directory with ssh and scp scripts that use the hosts' key, like an operator's own SSH
+// configuration.
+func writeSSHWrappers(t *testing.T, lab *network) string {
 	t.Helper()
 	dir := t.TempDir()
 	for _, name := range []string{"ssh", "scp"} {
@@ -132,12 +133,12 @@ func shims(t *testing.T, lab *network) string {
 	return dir
 }
 
-// buildPackage gives checkout a bin/ as make build package does.
+// buildPackage fills checkout/bin with the files that make build package produces.
 func buildPackage(t *testing.T, root, checkout string) {
 	t.Helper()
-	must(t, root, nil, "scripts/install-tool.sh", filepath.Join(root, ".tools", "bin"), "github.com/goreleaser/nfpm/v2/cmd/nfpm", "v2.48.0")
-	arch := strings.TrimSpace(must(t, root, nil, "dpkg", "--print-architecture"))
+	mustRun(t, root, nil, "scripts/install-tool.sh", filepath.Join(root, ".tools", "bin"), "github.com/goreleaser/nfpm/v2/cmd/nfpm", "v2.48.0")
+	arch := strings.TrimSpace(mustRun(t, root, nil, "dpkg", "--print-architecture"))
 	env := []string{"NFPM=" + filepath.Join(root, ".tools", "bin", "nfpm"), "ARCHS=" + arch, "BIN=" + filepath.Join(checkout, "bin"), "COMPRESSION=gzip"}
-	must(t, root, env, "scripts/package.sh")
-	must(t, filepath.Join(checkout, "bin"), nil, "sh", "-c", "mv "+arch+"/* . && rmdir "+arch)
+	mustRun(t, root, env, "scripts/package.sh")
+	mustRun(t, filepath.Join(checkout, "bin"), nil, "sh", "-c", "mv "+arch+"/* . && rmdir "+arch)
 }

@@ -18,21 +18,21 @@ import (
 	"github.com/xpd-platform/xpd/simulation"
 )
 
-// shoppers ask for treatments and buy, and remember what was acknowledged. They connect
-// anew when there is another ca.crt, as shops do that are told of it.
+// shoppers request treatments, make purchases, and record the acknowledged results. They reconnect when ca.crt changes,
+// as applications do when they get a new CA.
 type shoppers struct {
 	connect func() (*client.Client, error)
 	ca      string
 
-	mu     sync.Mutex
-	units  []bought
-	asked  int // of units, those that were looked at since
-	failed []error
+	mu       sync.Mutex
+	units    []purchase
+	verified int // the number of units that countLost has checked
+	failed   []error
 
 	stop func()
 }
 
-type bought struct {
+type purchase struct {
 	unit       client.Unit
 	treatments map[string]string
 	event      client.Event
@@ -40,8 +40,8 @@ type bought struct {
 
 const shoppersAtOnce = 4
 
-// goShopping installs experiments and starts the load.
-func goShopping(t *testing.T, connect func() (*client.Client, error), ca string) *shoppers {
+// startShoppers installs the sample experiments and starts the load.
+func startShoppers(t *testing.T, connect func() (*client.Client, error), ca string) *shoppers {
 	t.Helper()
 	s := &shoppers{connect: connect, ca: ca}
 	c, err := connect()
@@ -64,7 +64,7 @@ func goShopping(t *testing.T, connect func() (*client.Client, error), ca string)
 func (s *shoppers) shop(ctx context.Context, shopper int) {
 	var c *client.Client
 	var trusted time.Time
-	const pace = 200 * time.Millisecond // the hosts share what processors there are
+	const pace = 200 * time.Millisecond // The hosts share the test machine's CPUs.
 	every := time.NewTicker(pace)
 	defer every.Stop()
 	for i := 0; ; i++ {
@@ -79,15 +79,15 @@ func (s *shoppers) shop(ctx context.Context, shopper int) {
 			c, err = s.connect()
 		}
 		if err != nil {
-			s.fail(err)
+			s.recordFailure(err)
 			return
 		}
 		one, err := buy(ctx, c, client.Unit{Type: "user", ID: fmt.Sprintf("%d-%d-%s", shopper, i, rand.Text())})
 		switch {
-		case ctx.Err() != nil: // whether it was acknowledged is not known
+		case ctx.Err() != nil: // The outcome of the request is unknown.
 			return
 		case err != nil:
-			s.fail(err)
+			s.recordFailure(err)
 		default:
 			s.mu.Lock()
 			s.units = append(s.units, one)
@@ -96,29 +96,29 @@ func (s *shoppers) shop(ctx context.Context, shopper int) {
 	}
 }
 
-// patience is how long a request may take through any of this.
-const patience = 30 * time.Second
+// requestTimeout applies to every request, even during a fault.
+const requestTimeout = 30 * time.Second
 
-func buy(ctx context.Context, c *client.Client, u client.Unit) (bought, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+func buy(ctx context.Context, c *client.Client, u client.Unit) (purchase, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	treatments, err := c.Treatments(ctx, u)
 	if err != nil {
-		return bought{}, err
+		return purchase{}, err
 	}
 	total := int64(1999)
-	e := client.Event{ID: uuid(), Unit: u, Type: "purchase", OccurredAt: time.Now(), ItemsTotal: &total, Currency: "EUR"}
+	e := client.Event{ID: newUUID(), Unit: u, Type: "purchase", OccurredAt: time.Now(), ItemsTotal: &total, Currency: "EUR"}
 	results, err := c.Record(ctx, []client.Event{e})
 	if err != nil {
-		return bought{}, err
+		return purchase{}, err
 	}
 	if results[0].Result != experiment.EventAccepted && results[0].Result != experiment.EventDuplicate {
-		return bought{}, fmt.Errorf("event is %s: %s", results[0].Result, results[0].Reason)
+		return purchase{}, fmt.Errorf("event is %s: %s", results[0].Result, results[0].Reason)
 	}
-	return bought{u, draws(treatments), e}, nil
+	return purchase{u, treatmentsByExperiment(treatments), e}, nil
 }
 
-func draws(treatments []client.Treatment) map[string]string {
+func treatmentsByExperiment(treatments []client.Treatment) map[string]string {
 	out := map[string]string{}
 	for _, t := range treatments {
 		out[t.Experiment] = fmt.Sprint(t.Run, t.Treatment)
@@ -126,21 +126,21 @@ func draws(treatments []client.Treatment) map[string]string {
 	return out
 }
 
-func uuid() string {
+func newUUID() string {
 	var b [16]byte
 	rand.Read(b[:])
 	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80
 	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
 }
 
-func (s *shoppers) fail(err error) {
+func (s *shoppers) recordFailure(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.failed = append(s.failed, err)
 }
 
-// failures returns what failed since the last call.
-func (s *shoppers) failures() []error {
+// takeFailures returns the errors since the previous call.
+func (s *shoppers) takeFailures() []error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	failed := s.failed
@@ -148,16 +148,16 @@ func (s *shoppers) failures() []error {
 	return failed
 }
 
-// lost counts what was acknowledged since it was asked last, or ever, and is missing or
-// different now.
-func (s *shoppers) lost(ctx context.Context, ever bool) (int, error) {
+// countLost counts the units whose acknowledged writes are missing or changed. It checks the units since the previous
+// call or, if ever is true, all units.
+func (s *shoppers) countLost(ctx context.Context, ever bool) (int, error) {
 	c, err := s.connect()
 	if err != nil {
 		return 0, err
 	}
 	s.mu.Lock()
-	units := s.units[s.asked:]
-	s.asked = len(s.units)
+	units := s.units[s.verified:]
+	s.verified = len(s.units)
 	if ever {
 		units = s.units
 	}
@@ -168,7 +168,7 @@ func (s *shoppers) lost(ctx context.Context, ever bool) (int, error) {
 	const atOnce = 100
 	for some := range slices.Chunk(units, atOnce) {
 		group.Go(func() error {
-			missing, err := buyAgain(ctx, c, some)
+			missing, err := repeatPurchases(ctx, c, some)
 			lost.Add(missing)
 			return err
 		})
@@ -177,19 +177,19 @@ func (s *shoppers) lost(ctx context.Context, ever bool) (int, error) {
 	return int(lost.Load()), err
 }
 
-// allThere returns an error if anything is lost of what was ever acknowledged.
-func (s *shoppers) allThere(ctx context.Context) error {
-	lost, err := s.lost(ctx, true)
+// checkNothingLost returns an error if any acknowledged write is lost.
+func (s *shoppers) checkNothingLost(ctx context.Context) error {
+	lost, err := s.countLost(ctx, true)
 	if err == nil && lost > 0 {
 		return fmt.Errorf("%d of %d units have lost something", lost, len(s.units))
 	}
 	return err
 }
 
-// buyAgain returns how many of the units have not the treatments that they had, or not their
-// purchase.
-func buyAgain(ctx context.Context, c *client.Client, units []bought) (lost int64, err error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+// repeatPurchases repeats the requests of the units, and counts the units whose treatments have changed or whose
+// purchase is missing.
+func repeatPurchases(ctx context.Context, c *client.Client, units []purchase) (lost int64, err error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	var events []client.Event
 	for _, u := range units {
@@ -204,7 +204,7 @@ func buyAgain(ctx context.Context, c *client.Client, units []bought) (lost int64
 		if err != nil {
 			return lost, err
 		}
-		if fmt.Sprint(draws(treatments)) != fmt.Sprint(u.treatments) || results[i].Result != experiment.EventDuplicate {
+		if fmt.Sprint(treatmentsByExperiment(treatments)) != fmt.Sprint(u.treatments) || results[i].Result != experiment.EventDuplicate {
 			lost++
 		}
 	}

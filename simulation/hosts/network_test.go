@@ -16,9 +16,9 @@ import (
 	"github.com/ory/dockertest/v3/docker"
 )
 
-// network is a bridge with hosts on it, which are containers.
+// network is a Docker bridge network whose containers act as hosts.
 type network struct {
-	dir string // of the key
+	dir string // the directory of the SSH key
 
 	pool   *dockertest.Pool
 	image  string
@@ -33,9 +33,9 @@ type host struct {
 	addr      netip.Addr
 }
 
-// openNetwork takes a range that nothing here uses, and makes a key for ssh in dir.
+// openNetwork creates a network with an unused subnet, and generates an SSH key in dir.
 func openNetwork(ctx context.Context, dir string) (*network, error) {
-	img, err := image(ctx)
+	img, err := ensureImage(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("make the hosts' image: %w", err)
 	}
@@ -43,11 +43,11 @@ func openNetwork(ctx context.Context, dir string) (*network, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := said(try(ctx, "", nil, "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", filepath.Join(dir, "id"))); err != nil {
+	if err := wrapWithOutput(runProgram(ctx, "", nil, "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", filepath.Join(dir, "id"))); err != nil {
 		return nil, err
 	}
 	l := &network{dir: dir, pool: pool, image: img, name: fmt.Sprintf("xpd-lab-%d", os.Getpid()), hosts: map[string]*host{}}
-	// Addresses can be chosen only in a range that was, too.
+	// Docker allows fixed container addresses only in a user-defined subnet.
 	for range 16 {
 		l.prefix = netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 213, byte(rand.IntN(256)), 0}), 24)
 		l.bridge, err = pool.Client.CreateNetwork(docker.CreateNetworkOptions{
@@ -72,7 +72,7 @@ func (l *network) start(ctx context.Context, names ...string) error {
 		}
 		id := l.hosts[name].container
 		put := `install -d -m 700 /root/.ssh && printf '%s' "$1" > /root/.ssh/authorized_keys && chmod 600 /root/.ssh/authorized_keys`
-		if err := said(try(ctx, "", nil, "docker", "exec", id, "sh", "-c", put, "sh", string(key))); err != nil {
+		if err := wrapWithOutput(runProgram(ctx, "", nil, "docker", "exec", id, "sh", "-c", put, "sh", string(key))); err != nil {
 			return fmt.Errorf("host %s: %w", name, err)
 		}
 	}
@@ -85,7 +85,7 @@ func (l *network) start(ctx context.Context, names ...string) error {
 }
 
 func (l *network) create(ctx context.Context, name string) error {
-	const first = 11 // the gateway has an address below
+	const first = 11 // The gateway has a lower address.
 	addr := l.prefix.Addr()
 	for range first + len(l.hosts) {
 		addr = addr.Next()
@@ -94,7 +94,7 @@ func (l *network) create(ctx context.Context, name string) error {
 		Name:   l.name + "-" + name,
 		Config: &docker.Config{Image: l.image, Hostname: name, StopSignal: "SIGRTMIN+3"},
 		HostConfig: &docker.HostConfig{
-			// What systemd needs to mount its cgroups, and the firewall to have rules.
+			// systemd needs SYS_ADMIN to mount its cgroups, and the firewall needs NET_ADMIN.
 			CapAdd: []string{"SYS_ADMIN", "NET_ADMIN"}, SecurityOpt: []string{"seccomp=unconfined"},
 			NetworkMode: l.name,
 		},
@@ -110,13 +110,13 @@ func (l *network) create(ctx context.Context, name string) error {
 	return l.pool.Client.StartContainerWithContext(c.ID, nil, ctx)
 }
 
-// awaitSSH waits for the end of the boot, too: what systemd has not started yet would
-// otherwise be in the way of the first commands.
+// awaitSSH waits until sshd responds and the boot has finished. Units that are still starting would interfere with the
+// first commands.
 func (l *network) awaitSSH(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
 	for {
-		err := said(try(ctx, "", nil, "ssh", append(l.sshOptions(), "root@"+l.addr(name), "systemctl is-system-running --wait; true")...))
+		err := wrapWithOutput(runProgram(ctx, "", nil, "ssh", append(l.sshOptions(), "root@"+l.addr(name), "systemctl is-system-running --wait; true")...))
 		if err == nil {
 			return nil
 		}
@@ -128,7 +128,7 @@ func (l *network) awaitSSH(ctx context.Context, name string) error {
 	}
 }
 
-// sshOptions trust hosts that this process has just made.
+// sshOptions returns options that skip host key checks, because this process has just created the hosts.
 func (l *network) sshOptions() []string {
 	return []string{
 		"-q", "-i", filepath.Join(l.dir, "id"), "-o", "BatchMode=yes", "-o", "ConnectTimeout=5",
@@ -136,10 +136,10 @@ func (l *network) sshOptions() []string {
 	}
 }
 
-// addr returns where a host is.
+// addr returns a host's IP address.
 func (l *network) addr(name string) string { return l.hosts[name].addr.String() }
 
-// close removes hosts and network.
+// close removes the containers and the network.
 func (l *network) close() error {
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(l.hosts)) {

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// journey runs one step after the other, and prints a line for each: result, seconds, how
-// many requests failed meanwhile, and how many acknowledged writes are lost after it.
+// journey runs steps in order. For each step, it prints the result, the duration, the number of failed requests and the
+// number of lost acknowledged writes.
 type journey struct {
 	t        *testing.T
 	shoppers *shoppers // nil until the cluster serves
@@ -23,8 +23,8 @@ func (j *journey) step(name string, do func(ctx context.Context) error) {
 	var failed []error
 	lost := 0
 	if j.shoppers != nil && err == nil {
-		failed = j.shoppers.failures()
-		lost, err = j.shoppers.lost(j.t.Context(), false)
+		failed = j.shoppers.takeFailures()
+		lost, err = j.shoppers.countLost(j.t.Context(), false)
 	}
 	result := "ok"
 	if err != nil || len(failed) > 0 || lost > 0 {
@@ -34,7 +34,7 @@ func (j *journey) step(name string, do func(ctx context.Context) error) {
 	if j.shoppers != nil {
 		line += fmt.Sprintf("  failed %d  lost %d", len(failed), lost)
 	}
-	fmt.Fprintln(os.Stdout, line) // at once, as people wait for it
+	fmt.Fprintln(os.Stdout, line) // Print immediately, so that the long test shows its progress.
 	if err != nil {
 		j.t.Fatalf("%s: %v", name, err)
 	}

@@ -11,14 +11,14 @@ import (
 	"testing"
 )
 
-// pages gives the commands of Terraform's pages, as they are written, in a copy of the checkout.
-// The Docker provider is the one that scripts/docker-provider.sh builds: no registry is asked.
-type pages struct {
-	dir string // of the example
+// docRunner runs the commands of the Terraform documentation verbatim, in a copy of the checkout. It uses the Docker
+// provider that scripts/docker-provider.sh builds, so it contacts no registry.
+type docRunner struct {
+	dir string // the directory of the Terraform example
 	env []string
 }
 
-func newPages(t *testing.T, l *lab, checkout string) *pages {
+func newDocRunner(t *testing.T, l *lab, checkout string) *docRunner {
 	t.Helper()
 	program, err := exec.LookPath("terraform")
 	if err != nil {
@@ -27,16 +27,16 @@ func newPages(t *testing.T, l *lab, checkout string) *pages {
 		}
 	}
 	mirror, dir := filepath.Join(l.root, ".tools", "terraform"), t.TempDir()
-	must(t, l.root, nil, "scripts/docker-provider.sh", mirror)
-	must(t, dir, nil, "ln", "-s", program, "terraform")
+	mustRun(t, l.root, nil, "scripts/docker-provider.sh", mirror)
+	mustRun(t, dir, nil, "ln", "-s", program, "terraform")
 	config := filepath.Join(dir, "terraformrc")
-	write(t, config, `provider_installation {
+	writeFile(t, config, `provider_installation {
   filesystem_mirror {
     path = "`+mirror+`"
   }
 }
 `)
-	p := &pages{dir: filepath.Join(checkout, "terraform", "examples", "docker-lab"), env: append(l.environment(),
+	p := &docRunner{dir: filepath.Join(checkout, "terraform", "examples", "docker-lab"), env: append(l.environment(),
 		"PATH="+dir+":"+os.Getenv("PATH"), "TF_CLI_CONFIG_FILE="+config, "CHECKPOINT_DISABLE=1", "TF_CLI_ARGS=-no-color", "TF_CLI_ARGS_apply=-auto-approve",
 		"TF_VAR_name="+l.name, "TF_VAR_ssh_key_file="+l.key+".pub", `TF_VAR_spare=["n5"]`,
 	)}
@@ -51,34 +51,34 @@ func newPages(t *testing.T, l *lab, checkout string) *pages {
 	return p
 }
 
-// run gives one command after the other: a shell would go on behind a && that has failed.
-func (p *pages) run(ctx context.Context, script string) error {
+// run runs each line in its own shell, because a single shell would continue after a failed && list.
+func (p *docRunner) run(ctx context.Context, script string) error {
 	for command := range strings.Lines(script) {
-		if err := said(try(ctx, p.dir, p.env, "bash", "-c", command)); err != nil {
+		if err := wrapWithOutput(runProgram(ctx, p.dir, p.env, "bash", "-c", command)); err != nil {
 			return fmt.Errorf("%s%w", command, err)
 		}
 	}
 	return nil
 }
 
-// must runs a program in dir and returns what it printed.
-func must(t *testing.T, dir string, env []string, name string, args ...string) string {
+// mustRun runs a program in dir and returns its output. An error fails the test.
+func mustRun(t *testing.T, dir string, env []string, name string, args ...string) string {
 	t.Helper()
-	out, err := try(t.Context(), dir, env, name, args...)
+	out, err := runProgram(t.Context(), dir, env, name, args...)
 	if err != nil {
 		t.Fatalf("%s %s: %v\n%s", filepath.Base(name), strings.Join(args, " "), err, out)
 	}
 	return out
 }
 
-// try runs a program and returns what it printed. That goes to a file: the connections that ssh
-// leaves behind for a minute would hold a pipe open, and everybody up.
-func try(ctx context.Context, dir string, env []string, name string, args ...string) (string, error) {
+// runProgram runs a program and returns its output. The output goes to a file, because ssh's master connections would
+// keep a pipe open for another minute and block the caller.
+func runProgram(ctx context.Context, dir string, env []string, name string, args ...string) (string, error) {
 	file, err := os.CreateTemp("", "said")
 	if err != nil {
 		return "", err
 	}
-	defer func() { _ = errors.Join(file.Close(), os.Remove(file.Name())) }() // it has been read
+	defer func() { _ = errors.Join(file.Close(), os.Remove(file.Name())) }() // The output has already been read.
 	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.Dir, cmd.Env = dir, append(os.Environ(), env...)
 	cmd.Stdout, cmd.Stderr = file, file
@@ -87,15 +87,15 @@ func try(ctx context.Context, dir string, env []string, name string, args ...str
 	return string(out), errors.Join(failure, err)
 }
 
-func write(t *testing.T, path, text string) {
+func writeFile(t *testing.T, path, text string) {
 	t.Helper()
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// said adds what a program printed to its error.
-func said(out string, err error) error {
+// wrapWithOutput adds a program's output to its error.
+func wrapWithOutput(out string, err error) error {
 	if err != nil {
 		return fmt.Errorf("%w\n%s", err, out)
 	}
