@@ -26,28 +26,28 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// bed is a secured cluster with shoppers, which Prometheus watches.
+// bed is a secured cluster under load that Prometheus scrapes.
 type bed struct {
 	*localcluster.Cluster
 	prometheus
 
 	api      *client.Client
-	openPort string // of n1
+	openPort string // the address of n1's unauthenticated health port
 	primary  pgcluster.Member
 	standbys []pgcluster.Member
 }
 
-// Here an alert is mostly seen pending: TestRules_fire waits until it fires.
-func TestCluster(t *testing.T) { //nolint:tparallel // each step goes on from the one before
+// This test mostly checks that alerts are pending. TestRules_fire checks that they fire.
+func TestCluster(t *testing.T) { //nolint:tparallel // each step continues from the previous step
 	t.Parallel()
-	program := tool(t, "prometheus")
-	tool(t, "pgbackrest")
+	program := requireProgram(t, "prometheus")
+	requireProgram(t, "pgbackrest")
 	b := startBed(t, program)
 	for _, step := range []struct {
 		name string
 		run  func(context.Context, *testing.T)
 	}{
-		{"faults", b.faults}, {"open port", b.openPortNamesNothing}, {"maintenance", b.maintenance}, {"expressions", b.expressions}, {"hosts die", b.hostsDie},
+		{"faults", b.injectFaults}, {"open port", b.checkOpenPortHidesNames}, {"maintenance", b.checkMaintenance}, {"expressions", b.checkExpressions}, {"hosts die", b.killHosts},
 	} {
 		if !t.Run(step.name, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
@@ -69,27 +69,27 @@ func startBed(t *testing.T, program string) *bed {
 	defer cancel()
 	var err error
 	b.api, err = b.Client()
-	check(t, err)
+	must(t, err)
 	experiments := simulation.Samples()
-	experiments[1].Eligible = "staff" // which nobody tells
-	check(t, simulation.Install(ctx, b.api, experiments))
-	// Only now that there are tables: their sizes are read once a minute.
+	experiments[1].Eligible = "staff" // No request has this attribute, so the rule fails.
+	must(t, simulation.Install(ctx, b.api, experiments))
+	// Start Prometheus after the tables exist, because table sizes are read only once a minute.
 	b.prometheus = startPrometheus(t, program, b.Cluster)
-	plan := pgcluster.UsualBackupPlan() // without a restart for archive_mode none is made, but its metrics are there
+	plan := pgcluster.UsualBackupPlan() // No backup runs until a restart enables archive_mode, but the metrics appear.
 	plan.Repositories, plan.Unencrypted = []pgcluster.Repository{{Path: filepath.Join(filepath.Dir(b.Dir()), "repository")}}, true
 	_, err = b.api.Backups().Propose(ctx, plan, "a test")
-	check(t, err)
+	must(t, err)
 	b.await(ctx, t, "xpd_backup_last_success_timestamp_seconds")
 	_, err = b.api.Backups().End(ctx, "a test")
-	check(t, err)
+	must(t, err)
 	var shoppers sync.WaitGroup
-	shoppers.Go(func() { b.shop(t.Context(), experiments[0].Key) })
+	shoppers.Go(func() { b.generateLoad(t.Context(), experiments[0].Key) })
 	t.Cleanup(shoppers.Wait)
 	return b
 }
 
-// shop has visitors come. What fails meanwhile is what the metrics are to show.
-func (b *bed) shop(ctx context.Context, experiment string) {
+// generateLoad sends requests until ctx ends. It ignores errors, because the metrics must report them.
+func (b *bed) generateLoad(ctx context.Context, experiment string) {
 	n := 0
 	poll.Every(ctx, 100*time.Millisecond, 1, func(ctx context.Context) {
 		n++
@@ -105,76 +105,76 @@ func (b *bed) shop(ctx context.Context, experiment string) {
 func (b *bed) findRoles(ctx context.Context, t *testing.T) {
 	t.Helper()
 	id, err := b.Primary(ctx)
-	check(t, err)
+	must(t, err)
 	b.standbys = slices.DeleteFunc(slices.Clone(b.Members()), func(m pgcluster.Member) bool { return m.ID == id })
 	b.primary = b.Members()[slices.IndexFunc(b.Members(), func(m pgcluster.Member) bool { return m.ID == id })]
 }
 
-// session runs sql in one that lasts as long as the test.
-func (b *bed) session(ctx context.Context, t *testing.T, m pgcluster.Member, sql string) *pgx.Conn {
+// openSession runs sql in a session that stays open until the test ends.
+func (b *bed) openSession(ctx context.Context, t *testing.T, m pgcluster.Member, sql string) *pgx.Conn {
 	t.Helper()
 	conn, err := b.Admin(ctx, m.ID)
-	check(t, err)
+	must(t, err)
 	t.Cleanup(func() { _ = conn.Close(context.WithoutCancel(ctx)) })
 	_, err = conn.Exec(ctx, sql)
-	check(t, err)
+	must(t, err)
 	return conn
 }
 
-func alert(name string, m pgcluster.Member) string {
+func alertSelector(name string, m pgcluster.Member) string {
 	return fmt.Sprintf(`ALERTS{alertname=%q, instance=%q}`, name, m.HTTPAddr())
 }
 
-// faults stages all at once. A disk that fills is a matter of an hour, and of TestRules_fire.
-func (b *bed) faults(ctx context.Context, t *testing.T) {
+// injectFaults injects all faults at once. A filling disk takes an hour to alert, so TestRules_fire covers that case.
+func (b *bed) injectFaults(ctx context.Context, t *testing.T) {
 	t.Helper()
 	b.await(ctx, t, `count(pg_up == 1) == 3`, `count(pg_stat_user_tables_size_bytes)`)
 	b.findRoles(ctx, t)
 	slow, crowded := b.standbys[0], b.standbys[1]
 
-	b.session(ctx, t, b.primary, `CREATE TABLE public.held (id int)`)
-	b.session(ctx, t, b.primary, `BEGIN; LOCK public.held IN EXCLUSIVE MODE`)
-	pgtest.ExecInBackground(t, b.session(ctx, t, b.primary, `SELECT`), `INSERT INTO public.held VALUES (1)`) //nolint:contextcheck // the test has its own
+	b.openSession(ctx, t, b.primary, `CREATE TABLE public.held (id int)`)
+	b.openSession(ctx, t, b.primary, `BEGIN; LOCK public.held IN EXCLUSIVE MODE`)
+	pgtest.ExecInBackground(t, b.openSession(ctx, t, b.primary, `SELECT`), `INSERT INTO public.held VALUES (1)`) //nolint:contextcheck // the test has its own
 
-	paused := b.session(ctx, t, slow, `SELECT pg_wal_replay_pause()`)
+	paused := b.openSession(ctx, t, slow, `SELECT pg_wal_replay_pause()`)
 
 	var room int
-	check(t, b.session(ctx, t, crowded, `SELECT`).QueryRow(ctx, `
+	must(t, b.openSession(ctx, t, crowded, `SELECT`).QueryRow(ctx, `
 		SELECT current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int - sum(numbackends)::int
 		FROM pg_stat_database`).Scan(&room))
 	for range room - 2 {
-		b.session(ctx, t, crowded, `SELECT`)
+		b.openSession(ctx, t, crowded, `SELECT`)
 	}
 
 	b.shortenCertificate(t, slow)
 
-	b.await(ctx, t, alert("XpdLockQueue", b.primary), alert("XpdConnectionsRunOut", crowded), alert("XpdCertificateEnds", slow),
+	b.await(ctx, t, alertSelector("XpdLockQueue", b.primary), alertSelector("XpdConnectionsRunOut", crowded), alertSelector("XpdCertificateEnds", slow),
 		fmt.Sprintf(`ALERTS{alertname="XpdStandbyBehind", node=%q}`, slow.ID),
 		fmt.Sprintf(`ALERTS{alertname="XpdCriticalFinding", code="XPD-D039", node=%q}`, slow.ID),
 		`ALERTS{alertname="XpdFinding", code="XPD-D040"}`, `ALERTS{alertname="XpdRuleFails", experiment="search_columns"}`)
 	_, err := paused.Exec(ctx, `SELECT pg_wal_replay_resume()`)
-	check(t, err)
+	must(t, err)
 }
 
 func (b *bed) shortenCertificate(t *testing.T, m pgcluster.Member) {
 	t.Helper()
 	dir := filepath.Dir(b.CAFile())
-	ca, err := certs.ParseCA(read(t, b.CAFile()), read(t, filepath.Join(dir, certs.CAKeyFile)))
-	check(t, err)
+	ca, err := certs.ParseCA(readFile(t, b.CAFile()), readFile(t, filepath.Join(dir, certs.CAKeyFile)))
+	must(t, err)
 	cert, key, err := ca.Issue(certs.Request{Node: m.ID, Hosts: []string{m.Host}, Life: 24 * time.Hour})
-	check(t, err)
+	must(t, err)
 	dir = filepath.Join(dir, string(m.ID))
-	check(t, errors.Join(os.WriteFile(filepath.Join(dir, certs.KeyFile), key, 0o600), os.WriteFile(filepath.Join(dir, certs.CertFile), cert, 0o600)))
+	must(t, errors.Join(os.WriteFile(filepath.Join(dir, certs.KeyFile), key, 0o600), os.WriteFile(filepath.Join(dir, certs.CertFile), cert, 0o600)))
 }
 
-func (b *bed) openPortNamesNothing(ctx context.Context, t *testing.T) {
+func (b *bed) checkOpenPortHidesNames(ctx context.Context, t *testing.T) {
 	t.Helper()
-	until(ctx, t, func() (complaints []string) {
+	awaitNoProblems(ctx, t, func() (complaints []string) {
 		resp, err := http.Get("http://" + b.openPort + "/metrics")
-		check(t, err)
+		must(t, err)
 		defer resp.Body.Close()
 		text, err := io.ReadAll(resp.Body)
-		check(t, err)
+		must(t, err)
 		for _, name := range []string{"checkout_button", "search_columns", "template1", `"held"`, "xpd_admin", "datname=", "experiment="} {
 			if strings.Contains(string(text), name) {
 				t.Fatalf("the open port tells %s", name)
@@ -189,30 +189,31 @@ func (b *bed) openPortNamesNothing(ctx context.Context, t *testing.T) {
 	})
 }
 
-// maintenance takes down the host whose certificate ends.
-func (b *bed) maintenance(ctx context.Context, t *testing.T) {
+// checkMaintenance puts the node with the expiring certificate into maintenance and kills it. No alert may fire until
+// the maintenance ends.
+func (b *bed) checkMaintenance(ctx context.Context, t *testing.T) {
 	t.Helper()
 	gone := b.standbys[0]
-	until(ctx, t, func() []string { // the other standby may have to catch up
+	awaitNoProblems(ctx, t, func() []string { // The other standby may have to catch up.
 		if _, err := b.api.SetMaintenance(ctx, gone.ID, time.Hour, "a test"); err != nil {
 			return []string{err.Error()}
 		}
 		return nil
 	})
-	check(t, b.KillNode(ctx, gone.ID))
-	// These tell of the machine that runs the test, of chance, or of what was staged in the last minutes.
+	must(t, b.KillNode(ctx, gone.ID))
+	// These alerts depend on the test machine, on chance, or on the faults of the previous steps.
 	others := []string{
 		"XpdDiskFillsUp", "XpdDiskFullSoon", "XpdLatencyBurns", "XpdLatencyBurnsFast", "XpdStandbysSlow", "XpdSplitBroken", "XpdRuleFails", "XpdRequestsFail",
 		"XpdFailedOver", "XpdFailsOverOften",
 	}
 	causes := fmt.Sprintf(`up{instance=%q} == 0 and on () xpd_finding{code="XPD-D003"} and on () xpd_finding{code="XPD-D009"}`, gone.HTTPAddr())
-	until(ctx, t, func() (heard []string) {
-		for _, r := range rules(t) {
+	awaitNoProblems(ctx, t, func() (heard []string) {
+		for _, r := range readRules(t) {
 			if r.Alert == "" || slices.Contains(others, r.Alert) {
 				continue
 			}
-			// Its expression, for ALERTS is also empty before the rule is next evaluated. The machine's disk
-			// may be full, and the plan of backups may have left a restart to be done.
+			// Evaluate the rule's expression, because ALERTS stays empty until the rule's next evaluation. Two findings
+			// are ignored: the machine's disk may be full, and the backup plan may have left a restart pending.
 			found, err := b.query(fmt.Sprintf(`(%s) unless on (code) xpd_finding{code=~"XPD-D012|XPD-D016"} or on () absent(%s)`, r.Expr, causes), false)
 			if err != nil || len(found) > 0 {
 				heard = append(heard, fmt.Sprint(r.Alert, ": ", found, err))
@@ -220,31 +221,31 @@ func (b *bed) maintenance(ctx context.Context, t *testing.T) {
 		}
 		return heard
 	})
-	check(t, b.api.EndMaintenance(ctx, gone.ID, "a test"))
-	b.await(ctx, t, alert("XpdNodeDown", gone), fmt.Sprintf(`ALERTS{alertname="XpdFinding", code="XPD-D008", node=%q}`, gone.ID))
+	must(t, b.api.EndMaintenance(ctx, gone.ID, "a test"))
+	b.await(ctx, t, alertSelector("XpdNodeDown", gone), fmt.Sprintf(`ALERTS{alertname="XpdFinding", code="XPD-D008", node=%q}`, gone.ID))
 }
 
-func (b *bed) expressions(ctx context.Context, t *testing.T) {
+func (b *bed) checkExpressions(ctx context.Context, t *testing.T) {
 	t.Helper()
 	unstaged := []string{`code=~"5.."`, `result=~"unknown|limited"`, `kind!="test"} > 0`}
 	version, _ := pgcluster.ParseVersion(pgtest.Major(t)) //nolint:contextcheck // the test has its own
-	// TestExporter has the names of both.
+	// The checkpoint metrics depend on the PostgreSQL version. TestExporter covers both sets of names.
 	if version.Checkpointer {
 		unstaged = append(unstaged, "pg_stat_bgwriter_checkpoints_")
 	} else {
 		unstaged = append(unstaged, "pg_stat_checkpointer_")
 	}
-	left := uses(t, b.primary.HTTPAddr())
+	left := listExpressions(t, b.primary.HTTPAddr())
 	t.Logf("%d expressions", len(left))
-	until(ctx, t, func() (complaints []string) {
-		left = slices.DeleteFunc(left, func(u use) bool {
-			found := b.missing(u, unstaged...)
+	awaitNoProblems(ctx, t, func() (complaints []string) {
+		left = slices.DeleteFunc(left, func(u expression) bool {
+			found := b.findMissing(u, unstaged...)
 			complaints = append(complaints, found...)
 			return len(found) == 0
 		})
 		return complaints
 	})
-	for _, wrong := range []use{
+	for _, wrong := range []expression{
 		{expr: `rate(pg_replication_lag[1m]) > 1`},
 		{expr: `up{role!="primary"}`},
 		{expr: `sum by (member) (up)`},
@@ -254,16 +255,16 @@ func (b *bed) expressions(ctx context.Context, t *testing.T) {
 		{expr: `sum(up)`, text: "{{instance}}", panel: true},
 		{expr: `up / xpd_node_info`, panel: true},
 	} {
-		if len(b.missing(wrong)) == 0 {
+		if len(b.findMissing(wrong)) == 0 {
 			t.Errorf("nothing is found wrong with %+v", wrong)
 		}
 	}
 }
 
-func (b *bed) hostsDie(ctx context.Context, t *testing.T) {
+func (b *bed) killHosts(ctx context.Context, t *testing.T) {
 	t.Helper()
-	check(t, b.KillNode(ctx, b.standbys[1].ID))
+	must(t, b.KillNode(ctx, b.standbys[1].ID))
 	b.await(ctx, t, `ALERTS{alertname="XpdCriticalFinding", code="XPD-D002"}`, `ALERTS{alertname="XpdNobodyLeads", alertstate="firing"}`)
-	check(t, b.KillNode(ctx, b.primary.ID))
+	must(t, b.KillNode(ctx, b.primary.ID))
 	b.await(ctx, t, `ALERTS{alertname="XpdClusterDown"}`)
 }

@@ -31,24 +31,26 @@ import (
 
 const exporter = "prometheus-postgres-exporter"
 
-// leftOut is what only the exporter has: figures of itself, and of roles.
-var leftOut = regexp.MustCompile(`^pg_(exporter_(last_scrape_duration_seconds|scrapes_total)|scrape_collector_|roles_)`)
+// exporterOnlySeries matches the series that only postgres_exporter has, which describe the exporter itself and roles.
+var exporterOnlySeries = regexp.MustCompile(`^pg_(exporter_(last_scrape_duration_seconds|scrapes_total)|scrape_collector_|roles_)`)
 
-// ownSession is what tells of the sessions that ask, which are not the same for the two.
-var ownSession = regexp.MustCompile(`^pg_(stat_activity_|locks_|stat_database_numbackends).*datname="postgres"|^pg_settings_(statement_timeout|lock_timeout|jit\{|transaction_read_only|extra_float_digits)`)
+// sessionSpecificSeries matches the series that depend on the scraping session, and so differ between xpd and the
+// exporter.
+var sessionSpecificSeries = regexp.MustCompile(`^pg_(stat_activity_|locks_|stat_database_numbackends).*datname="postgres"|^pg_settings_(statement_timeout|lock_timeout|jit\{|transaction_read_only|extra_float_digits)`)
 
-// pidAsSlot is a mistake of the exporter's: pg_stat_replication has no such column, and it takes the first.
+// pidAsSlot matches a bug in the exporter. pg_stat_replication has no slot_name column, so the exporter uses the first
+// column.
 var pidAsSlot = regexp.MustCompile(`slot_name="\d+",state=`)
 
 // TestExporter_inOtherDebians runs TestExporter with the versions that this machine lacks.
 func TestExporter_inOtherDebians(t *testing.T) { //nolint:tparallel // one at a time
 	t.Parallel()
-	program := tool(t, exporter)
+	program := requireProgram(t, exporter)
 	if os.Geteuid() != 0 {
 		t.Skip("only root can enter another Debian")
 	}
-	dir, err := filepath.Abs("../../bin/alerts") // roots have the checkout
-	check(t, err)
+	dir, err := filepath.Abs("../../bin/alerts") // The checkout is also visible in the other Debian roots.
+	must(t, err)
 	run := func(t *testing.T, name string, args ...string) {
 		t.Helper()
 		cmd := exec.CommandContext(t.Context(), name, args...)
@@ -68,20 +70,21 @@ func TestExporter_inOtherDebians(t *testing.T) { //nolint:tparallel // one at a 
 	}
 }
 
-// Both ask the same primary and the same standby, and have the same names, types, labels and values.
+// xpd and postgres_exporter must report the same names, types, labels and values for a primary and for a standby.
 func TestExporter(t *testing.T) {
 	t.Parallel()
-	program := tool(t, exporter)
+	program := requireProgram(t, exporter)
 	c := pgtest.NewCluster(t, 2)
-	keepBusy(t, c)
+	generateActivity(t, c)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	for i := range 2 {
 		theirs := startExporter(t, program, c.DSN(i))
-		// Some values move, so one of ours lies between two of theirs; a few go up and down, so once is enough.
+		// Some values change, so xpd's value must lie between two of the exporter's values. A few values fluctuate, so
+		// one match per series is enough.
 		agreed := map[string]bool{}
-		until(ctx, t, func() (complaints []string) {
-			before, ours, after := theirs(), readOurs(t, c, i), theirs()
+		awaitNoProblems(ctx, t, func() (complaints []string) {
+			before, ours, after := theirs(), scrapeXPD(t, c, i), theirs()
 			all := maps.Clone(after)
 			maps.Copy(all, ours)
 			for _, series := range slices.Sorted(maps.Keys(all)) {
@@ -101,8 +104,8 @@ func TestExporter(t *testing.T) {
 	}
 }
 
-// keepBusy makes figures that differ from each other, so that two columns cannot be mixed up.
-func keepBusy(t *testing.T, c *pgtest.Cluster) {
+// generateActivity gives the statistics distinct values, so that the test notices swapped columns.
+func generateActivity(t *testing.T, c *pgtest.Cluster) {
 	t.Helper()
 	ctx := t.Context()
 	for _, sql := range []string{
@@ -118,13 +121,13 @@ func keepBusy(t *testing.T, c *pgtest.Cluster) {
 	}
 	session := func(sql string) *pgx.Conn {
 		config, err := pgx.ParseConfig(c.DSN(0))
-		check(t, err)
+		must(t, err)
 		config.Database, config.RuntimeParams["application_name"] = `shöp "1"`, "till"
 		conn, err := pgx.ConnectConfig(ctx, config)
-		check(t, err)
+		must(t, err)
 		t.Cleanup(func() { _ = conn.Close(context.WithoutCancel(ctx)) })
 		_, err = conn.Exec(ctx, sql)
-		check(t, err)
+		must(t, err)
 		return conn
 	}
 	session(`CREATE TABLE held ()`)
@@ -135,33 +138,33 @@ func keepBusy(t *testing.T, c *pgtest.Cluster) {
 	c.WaitUntil(1, `SELECT count(*) = 1 FROM pg_database WHERE datconnlimit = 17`)
 }
 
-type figures = map[string]float64
+type seriesValues = map[string]float64
 
-func startExporter(t *testing.T, program, dsn string) (scrape func() figures) {
+func startExporter(t *testing.T, program, dsn string) (scrape func() seriesValues) {
 	t.Helper()
 	address := fmt.Sprintf("127.0.0.1:%d", pgtest.FreePorts(t, 1)[0])
 	cmd := exec.CommandContext(t.Context(), program, "--web.listen-address="+address, "--config.file=/dev/null", "--log.level=error",
 		"--collector.database_wraparound", "--collector.long_running_transactions", "--collector.postmaster", "--collector.stat_checkpointer")
 	config, err := pgx.ParseConfig(dsn)
-	check(t, err)
+	must(t, err)
 	cmd.Env = append(os.Environ(), fmt.Sprintf("DATA_SOURCE_NAME=postgres://%s@%s:%d/postgres?sslmode=disable", config.User, config.Host, config.Port))
 	cmd.Stderr = t.Output()
-	check(t, cmd.Start())
-	t.Cleanup(func() { _ = cmd.Wait() }) // it is killed
-	return func() figures {
+	must(t, cmd.Start())
+	t.Cleanup(func() { _ = cmd.Wait() }) // The end of the test kills the process.
+	return func() seriesValues {
 		resp, err := http.Get("http://" + address + "/metrics")
 		if err != nil {
-			return figures{} // it is starting
+			return seriesValues{} // The exporter is still starting.
 		}
 		defer resp.Body.Close()
 		text, err := io.ReadAll(resp.Body)
-		check(t, err)
-		return parse(t, pidAsSlot.ReplaceAllString(string(text), `slot_name="",state=`))
+		must(t, err)
+		return parseSeries(t, pidAsSlot.ReplaceAllString(string(text), `slot_name="",state=`))
 	}
 }
 
-// readOurs takes a new collector, which has kept nothing.
-func readOurs(t *testing.T, c *pgtest.Cluster, i int) (all figures) {
+// scrapeXPD reads xpd's series from a new collector, which has no cached values.
+func scrapeXPD(t *testing.T, c *pgtest.Cluster, i int) (all seriesValues) {
 	t.Helper()
 	collector := pgmetrics.New(pgmetrics.Options{
 		Connect: func(ctx context.Context) (*pgx.Conn, error) { return pgx.Connect(ctx, c.DSN(i)) },
@@ -174,10 +177,10 @@ func readOurs(t *testing.T, c *pgtest.Cluster, i int) (all figures) {
 	defer cancel()
 	registry := promclient.NewRegistry()
 	registry.MustRegister(collector)
-	until(ctx, t, func() []string {
+	awaitNoProblems(ctx, t, func() []string {
 		w := httptest.NewRecorder()
 		promhttp.HandlerFor(registry, promhttp.HandlerOpts{}).ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodGet, "/", nil))
-		if all = parse(t, w.Body.String()); !strings.Contains(w.Body.String(), `{part="table_sizes"}`) {
+		if all = parseSeries(t, w.Body.String()); !strings.Contains(w.Body.String(), `{part="table_sizes"}`) {
 			return []string{"the last part is not read", w.Body.String()}
 		}
 		return nil
@@ -185,25 +188,25 @@ func readOurs(t *testing.T, c *pgtest.Cluster, i int) (all figures) {
 	return all
 }
 
-// parse returns the series that are compared, and each line with a type as one.
-func parse(t *testing.T, text string) figures {
+// parseSeries returns the series to compare. It also returns each TYPE line as a series.
+func parseSeries(t *testing.T, text string) seriesValues {
 	t.Helper()
-	all := figures{}
+	all := seriesValues{}
 	for line := range strings.Lines(text) {
 		series, isType := strings.CutPrefix(strings.TrimSpace(line), "# TYPE ")
-		if !strings.HasPrefix(series, "pg_") || leftOut.MatchString(series) || ownSession.MatchString(series) {
+		if !strings.HasPrefix(series, "pg_") || exporterOnlySeries.MatchString(series) || sessionSpecificSeries.MatchString(series) {
 			continue
 		}
 		at := strings.LastIndex(series, " ")
 		if isType {
-			// The exporter gives none to what it does not know.
+			// The exporter has no type for the metrics that it does not know.
 			if name := series[:at]; name != "pg_stat_database_conflicts_confl_active_logicalslot" && !strings.HasPrefix(name, "pg_settings_") {
 				all["type of "+strings.Replace(series, " untyped", " gauge", 1)] = 0
 			}
 			continue
 		}
 		v, err := strconv.ParseFloat(series[at+1:], 64)
-		check(t, err)
+		must(t, err)
 		all[series[:at]] = v
 	}
 	return all

@@ -13,8 +13,9 @@ import (
 
 const rulesFile = "../../monitoring/alerts.yml"
 
-// tool returns one of the programs of Debian's.
-func tool(t *testing.T, name string) string {
+// requireProgram returns the path of a program. If the program is missing, the test fails in CI and is skipped
+// elsewhere.
+func requireProgram(t *testing.T, name string) string {
 	t.Helper()
 	path, err := exec.LookPath(name)
 	switch {
@@ -28,26 +29,26 @@ func tool(t *testing.T, name string) string {
 	return path
 }
 
-func check(t *testing.T, err error) {
+func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
 	}
 }
 
-func read(t *testing.T, path string) []byte {
+func readFile(t *testing.T, path string) []byte {
 	t.Helper()
 	text, err := os.ReadFile(path)
-	check(t, err)
+	must(t, err)
 	return text
 }
 
-// writeJSON writes what Prometheus reads as YAML.
+// writeJSON writes a JSON file, which Prometheus can read as YAML.
 func writeJSON(t *testing.T, path string, v any) {
 	t.Helper()
 	text, err := json.Marshal(v)
-	check(t, err)
-	check(t, os.WriteFile(path, text, 0o600))
+	must(t, err)
+	must(t, os.WriteFile(path, text, 0o600))
 }
 
 type rule struct {
@@ -59,10 +60,10 @@ type rule struct {
 	Annotations map[string]string `json:"annotations,omitempty"`
 }
 
-func rules(t *testing.T) []rule {
+func readRules(t *testing.T) []rule {
 	t.Helper()
 	var file struct{ Groups []struct{ Rules []rule } }
-	check(t, yaml.Unmarshal(read(t, rulesFile), &file))
+	must(t, yaml.Unmarshal(readFile(t, rulesFile), &file))
 	var all []rule
 	for _, g := range file.Groups {
 		all = append(all, g.Rules...)
@@ -70,20 +71,20 @@ func rules(t *testing.T) []rule {
 	return all
 }
 
-// use is an expression of a rule or a dashboard.
-type use struct {
+// expression is a PromQL expression from a rule or a dashboard.
+type expression struct {
 	where string
 	expr  string
-	text  string // that names labels of its result
+	text  string // a summary or legend that refers to labels of the result
 	panel bool
 }
 
-// uses returns all of them, with values for the variables of dashboards.
-func uses(t *testing.T, instance string) []use {
+// listExpressions returns the expressions of all rules and dashboards, with the dashboard variables replaced by values.
+func listExpressions(t *testing.T, instance string) []expression {
 	t.Helper()
-	var all []use
-	for _, r := range rules(t) {
-		all = append(all, use{where: r.Alert + r.Record, expr: r.Expr, text: r.Annotations["summary"]})
+	var all []expression
+	for _, r := range readRules(t) {
+		all = append(all, expression{where: r.Alert + r.Record, expr: r.Expr, text: r.Annotations["summary"]})
 	}
 	files, err := filepath.Glob("../../monitoring/dashboards/*.json")
 	if err != nil || len(files) < 4 {
@@ -101,25 +102,25 @@ func uses(t *testing.T, instance string) []use {
 				Targets []struct{ Expr, LegendFormat string }
 			}
 		}
-		check(t, json.Unmarshal(read(t, file), &board))
+		must(t, json.Unmarshal(readFile(t, file), &board))
 		name, known := filepath.Base(file)+": ", []string{"$__rate_interval", "1m", "$__range", "1h"}
-		for _, v := range board.Templating.List { // one that it does not declare stays, and matches nothing
+		for _, v := range board.Templating.List { // An undeclared variable is not replaced, and matches nothing.
 			if v.Type == "query" {
 				query := strings.TrimSuffix(strings.TrimPrefix(v.Query, "label_values("), ", "+v.Name+")")
-				all = append(all, use{name + v.Name, strings.NewReplacer(known...).Replace(query), "{{" + v.Name + "}}", true})
+				all = append(all, expression{name + v.Name, strings.NewReplacer(known...).Replace(query), "{{" + v.Name + "}}", true})
 				known = append(known, "$"+v.Name, values[v.Name])
 			}
 		}
 		fill := strings.NewReplacer(known...).Replace
 		for _, a := range board.Annotations.List {
-			all = append(all, use{where: name + a.Name, expr: fill(a.Expr)})
+			all = append(all, expression{where: name + a.Name, expr: fill(a.Expr)})
 		}
 		for _, p := range board.Panels {
 			if len(p.Targets) == 0 {
 				t.Errorf("%s%s asks for nothing; panels in rows are not looked into", name, p.Title)
 			}
 			for _, target := range p.Targets {
-				all = append(all, use{name + p.Title, fill(target.Expr), target.LegendFormat, true})
+				all = append(all, expression{name + p.Title, fill(target.Expr), target.LegendFormat, true})
 			}
 		}
 	}

@@ -25,7 +25,7 @@ import (
 
 const clusterName = "shop"
 
-// prometheus is one that scrapes a cluster as deploy.yml has it do, but more often.
+// prometheus is a Prometheus server that scrapes a cluster as in deploy.yml, but at a shorter interval.
 type prometheus struct {
 	address string
 	began   time.Time
@@ -38,7 +38,7 @@ func startPrometheus(t *testing.T, program string, c *localcluster.Cluster) prom
 		targets = append(targets, m.HTTPAddr())
 	}
 	dir := t.TempDir()
-	check(t, os.WriteFile(filepath.Join(dir, "alerts.yml"), regexp.MustCompile(`(?m)^ +interval: .*$`).ReplaceAll(read(t, rulesFile), nil), 0o600))
+	must(t, os.WriteFile(filepath.Join(dir, "alerts.yml"), regexp.MustCompile(`(?m)^ +interval: .*$`).ReplaceAll(readFile(t, rulesFile), nil), 0o600))
 	writeJSON(t, filepath.Join(dir, "prometheus.yml"), map[string]any{
 		"global":     map[string]string{"scrape_interval": "2s", "evaluation_interval": "2s"},
 		"rule_files": []string{"alerts.yml"},
@@ -51,12 +51,12 @@ func startPrometheus(t *testing.T, program string, c *localcluster.Cluster) prom
 	p := prometheus{fmt.Sprintf("127.0.0.1:%d", pgtest.FreePorts(t, 1)[0]), time.Now()}
 	cmd := exec.CommandContext(t.Context(), program, "--config.file=prometheus.yml", "--storage.tsdb.path=data", "--web.listen-address="+p.address, "--log.level=warn")
 	cmd.Dir, cmd.Stderr = dir, t.Output()
-	check(t, cmd.Start())
-	t.Cleanup(func() { _ = cmd.Wait() }) // it is killed
+	must(t, cmd.Start())
+	t.Cleanup(func() { _ = cmd.Wait() }) // The end of the test kills the process.
 	return p
 }
 
-func (p prometheus) ask(path string, form url.Values, data any) error {
+func (p prometheus) callAPI(path string, form url.Values, data any) error {
 	resp, err := http.PostForm("http://"+p.address+"/api/v1/"+path, form)
 	if err != nil {
 		return err
@@ -74,7 +74,7 @@ func (p prometheus) ask(path string, form url.Values, data any) error {
 
 type labels = map[string]string
 
-// query returns the labels of what an expression has now, or has had at any time.
+// query returns the label sets of an expression's current result or, if ever is true, of all results since the start.
 func (p prometheus) query(expr string, ever bool) ([]labels, error) {
 	path, form := "query", url.Values{"query": {expr}}
 	if ever {
@@ -82,7 +82,7 @@ func (p prometheus) query(expr string, ever bool) ([]labels, error) {
 		form["start"], form["end"] = []string{strconv.FormatInt(p.began.Unix(), 10)}, []string{strconv.FormatInt(time.Now().Unix()+1, 10)}
 	}
 	var data struct{ Result []struct{ Metric labels } }
-	err := p.ask(path, form, &data)
+	err := p.callAPI(path, form, &data)
 	var all []labels
 	for _, r := range data.Result {
 		all = append(all, r.Metric)
@@ -90,8 +90,8 @@ func (p prometheus) query(expr string, ever bool) ([]labels, error) {
 	return all, err
 }
 
-// until waits until there is no complaint.
-func until(ctx context.Context, t *testing.T, complaints func() []string) {
+// awaitNoProblems polls until complaints returns nothing.
+func awaitNoProblems(ctx context.Context, t *testing.T, complaints func() []string) {
 	t.Helper()
 	var last []string
 	if err := poll.Until(ctx, 500*time.Millisecond, func(context.Context) (bool, error) {
@@ -105,17 +105,17 @@ func until(ctx context.Context, t *testing.T, complaints func() []string) {
 // await waits until each expression has had a value.
 func (p prometheus) await(ctx context.Context, t *testing.T, exprs ...string) {
 	t.Helper()
-	until(ctx, t, func() []string {
+	awaitNoProblems(ctx, t, func() []string {
 		exprs = slices.DeleteFunc(exprs, func(expr string) bool {
-			found, _ := p.query(expr, false) // it may be starting
+			found, _ := p.query(expr, false) // Prometheus may still be starting.
 			return len(found) > 0
 		})
 		return exprs
 	})
 }
 
-// Prometheus 2 has no way to ask for the parts of an expression. A word that these do not know is
-// taken for a metric, and found missing.
+// Prometheus 2 has no API that parses an expression. These patterns treat an unknown word as a metric, which the test
+// then reports as missing.
 var (
 	grouping = regexp.MustCompile(`\b(?:by|without|on|ignoring|group_left|group_right) \(([^)]*)\)`)
 	word     = regexp.MustCompile(`\[[^\]]*\]|\d[\w.]*|\w+ ?\(|([a-zA-Z_][\w:]*)(\{[^}]*\})?`)
@@ -123,9 +123,9 @@ var (
 	shown    = regexp.MustCompile(`\$labels\.(\w+)|\{\{(\w+)\}\}`)
 )
 
-// missing returns what u names and Prometheus has never seen: metrics, labels, and their values.
-// Selectors with one of unstaged need not have matched anything, but their labels must be there.
-func (p prometheus) missing(u use, unstaged ...string) (all []string) {
+// findMissing returns the metrics, labels and label values in u that Prometheus has never seen. A selector that
+// contains a string of unstaged need not match a series, but its labels must exist.
+func (p prometheus) findMissing(u expression, unstaged ...string) (all []string) {
 	complain := func(format string, args ...any) { all = append(all, u.where+": "+fmt.Sprintf(format, args...)) }
 	result, err := p.query(u.expr, true)
 	if err != nil {
@@ -143,7 +143,7 @@ func (p prometheus) missing(u use, unstaged ...string) (all []string) {
 			continue
 		}
 		var series, matched []labels
-		if err := errors.Join(p.ask("series", url.Values{"match[]": {m[1]}}, &series), p.ask("series", url.Values{"match[]": {m[0]}}, &matched)); err != nil {
+		if err := errors.Join(p.callAPI("series", url.Values{"match[]": {m[1]}}, &series), p.callAPI("series", url.Values{"match[]": {m[0]}}, &matched)); err != nil {
 			complain("%v", err)
 		}
 		if len(series) == 0 || len(matched) == 0 && !isUnstaged(m[0]) {
