@@ -18,7 +18,7 @@ import (
 // the given number of repositories. It returns the directories of those repositories.
 func startWithBackups(t *testing.T, repositories int) (*bed, []string) {
 	t.Helper()
-	b := open(t, localcluster.Options{Settings: []string{"archive_mode=on"}}).start()
+	b := newBed(t, localcluster.Options{Settings: []string{"archive_mode=on"}}).start()
 	b.installApp()
 	shared, set := b.makeRepositoryDir(), []string{"backup", "set", "-y", "--max-waiting-mb=128", "--test-every=0"}
 	var dirs []string
@@ -82,7 +82,7 @@ func (b *bed) writeApp() string {
 // expectRestored restores to a directory, and compares the checksum of the application's data there.
 func (b *bed) expectRestored(checksum string, args ...string) {
 	b.t.Helper()
-	dir := filepath.Join(b.top, "look")
+	dir := filepath.Join(b.baseDir, "look")
 	b.pgctl(append([]string{"restore", "--to", dir}, args...)...)
 	defer b.removeRestoredCopy(dir)
 	var got string
@@ -98,7 +98,7 @@ func (b *bed) expectRestored(checksum string, args ...string) {
 // switchWAL completes the current WAL segment, and returns its name.
 func (b *bed) switchWAL() string {
 	b.t.Helper()
-	return ask[string](b, b.primary(), "SELECT pg_walfile_name(pg_switch_wal() - 1) FROM pg_logical_emit_message(false, 'test', '')")
+	return queryNode[string](b, b.primary(), "SELECT pg_walfile_name(pg_switch_wal() - 1) FROM pg_logical_emit_message(false, 'test', '')")
 }
 
 // awaitArchived waits until a repository has a WAL segment, and returns the path of the file.

@@ -29,21 +29,21 @@ import (
 type bed struct {
 	*localcluster.Cluster
 
-	t   *testing.T
-	top string // a folder that PostgreSQL's user can reach
+	t       *testing.T
+	baseDir string // a directory that PostgreSQL's user can access
 }
 
-const allKeys = "backup-passphrase = correct horse\ns3.id = " + s3test.ID + "\ns3.secret = " + s3test.Secret + "\n"
+const allCredentials = "backup-passphrase = correct horse\ns3.id = " + s3test.ID + "\ns3.secret = " + s3test.Secret + "\n"
 
-// open returns a cluster that does not run yet.
-func open(t *testing.T, o localcluster.Options) *bed {
+// newBed returns a cluster that has not been started.
+func newBed(t *testing.T, o localcluster.Options) *bed {
 	t.Helper()
 	if _, err := exec.LookPath("pgbackrest"); err != nil || testing.Short() {
 		t.Skip("it needs pgBackRest, and minutes: make test-servers runs it")
 	}
 	c := clustertest.Open(t, o)
-	b := &bed{Cluster: c, t: t, top: filepath.Dir(c.Dir())}
-	b.writeCredentials(allKeys)
+	b := &bed{Cluster: c, t: t, baseDir: filepath.Dir(c.Dir())}
+	b.writeCredentials(allCredentials)
 	return b
 }
 
@@ -82,8 +82,9 @@ func (b *bed) programEnv() []string {
 	return slices.Concat(os.Environ(), b.Env(), []string{"TZ=UTC", "XPD_SECRET_FILE=" + filepath.Join(b.Dir(), "secret")})
 }
 
-// try returns what a program printed, on both streams, and its exit code.
-func (b *bed) try(program, typed string, args ...string) (string, int) {
+// runProgram runs xpd or pgctl with typed as its standard input, and returns the combined output and the exit code. It
+// fails the test if the output contains a secret.
+func (b *bed) runProgram(program, typed string, args ...string) (string, int) {
 	b.t.Helper()
 	cmd := exec.CommandContext(b.t.Context(), clustertest.Program(b.t, program), args...)
 	cmd.Env = b.programEnv()
@@ -101,14 +102,14 @@ func (b *bed) try(program, typed string, args ...string) (string, int) {
 // expect runs pgctl, and checks the exit code and that the output contains each string in says.
 func (b *bed) expect(code int, args []string, says ...string) {
 	b.t.Helper()
-	out, got := b.try("pgctl", "", args...)
+	out, got := b.runProgram("pgctl", "", args...)
 	b.t.Logf("$ pgctl %s\n%s", strings.Join(args, " "), out)
 	if got != code {
 		b.t.Fatalf("exit code %d, want %d", got, code)
 	}
 	for _, words := range says {
 		if !strings.Contains(strings.Join(strings.Fields(out), " "), words) {
-			b.t.Fatalf("it does not say %q", words)
+			b.t.Fatalf("the output does not contain %q", words)
 		}
 	}
 }
@@ -121,7 +122,7 @@ func (b *bed) pgctl(args ...string) {
 func (b *bed) await(what string, ok func() bool) {
 	b.t.Helper()
 	if err := poll.Until(b.timeoutContext(), 200*time.Millisecond, func(context.Context) (bool, error) { return ok(), nil }); err != nil {
-		doctor, _ := b.try("pgctl", "", "doctor")
+		doctor, _ := b.runProgram("pgctl", "", "doctor")
 		b.t.Fatalf("no %s: %v\n%s", what, err, doctor)
 	}
 }
@@ -133,13 +134,13 @@ func (b *bed) client() *client.Client {
 	return c
 }
 
-// awaitRun returns the first job of that kind which has succeeded after a time.
+// awaitRun waits for a successful job of the given kind that began after the given time, and returns it.
 func (b *bed) awaitRun(kind pgcluster.JobKind, after time.Time) failover.BackupRun {
 	b.t.Helper()
 	return b.awaitRunIn(0, kind, after)
 }
 
-// awaitRunIn is awaitRun for one repository.
+// awaitRunIn is like awaitRun, but for one repository.
 func (b *bed) awaitRunIn(repository int, kind pgcluster.JobKind, after time.Time) failover.BackupRun {
 	b.t.Helper()
 	var good failover.BackupRun
@@ -156,7 +157,7 @@ func (b *bed) awaitRunIn(repository int, kind pgcluster.JobKind, after time.Time
 func (b *bed) awaitFinding(code string, there bool) {
 	b.t.Helper()
 	b.await(fmt.Sprintf("%s %v", code, there), func() bool {
-		out, _ := b.try("pgctl", "", "--json", "doctor")
+		out, _ := b.runProgram("pgctl", "", "--json", "doctor")
 		return json.Valid([]byte(out)) && strings.Contains(out, code) == there
 	})
 }
@@ -168,7 +169,7 @@ func (b *bed) primary() pgcluster.NodeID {
 	return id
 }
 
-// sql runs statements on the primary, each by itself.
+// sql runs statements on the primary, each in its own transaction.
 func (b *bed) sql(statements ...string) {
 	b.t.Helper()
 	conn, err := b.Admin(b.timeoutContext(), b.primary())
@@ -180,7 +181,7 @@ func (b *bed) sql(statements ...string) {
 	}
 }
 
-func ask[T any](b *bed, id pgcluster.NodeID, sql string) T {
+func queryNode[T any](b *bed, id pgcluster.NodeID, sql string) T {
 	b.t.Helper()
 	conn, err := b.Admin(b.timeoutContext(), id)
 	b.must(err)
@@ -192,8 +193,8 @@ func ask[T any](b *bed, id pgcluster.NodeID, sql string) T {
 
 const ordersSQL = "SELECT coalesce(string_agg(DISTINCT what, ' ' ORDER BY what), '') FROM public.orders"
 
-// order writes rows that are known by a word, and fill a segment of WAL.
-func (b *bed) order(what string) {
+// insertOrders inserts orders with the label what, and completes the WAL segment.
+func (b *bed) insertOrders(what string) {
 	b.t.Helper()
 	b.sql("CREATE TABLE IF NOT EXISTS public.orders (id serial PRIMARY KEY, what text)",
 		"INSERT INTO public.orders (what) SELECT '"+what+"' FROM generate_series(1, 100)", "SELECT pg_switch_wal()")
@@ -210,9 +211,9 @@ func (b *bed) awaitNextSecond() string {
 // restoreAndReadOrders restores to a separate directory, and returns the orders in the restored copy.
 func (b *bed) restoreAndReadOrders(args ...string) string {
 	b.t.Helper()
-	dir := filepath.Join(b.top, "look")
+	dir := filepath.Join(b.baseDir, "look")
 	b.pgctl(append([]string{"restore", "--to", dir}, args...)...)
-	conn, err := pgx.Connect(b.t.Context(), "user=xpd_admin port=5432 dbname="+ask[string](b, b.primary(), "SELECT current_database()")+" host="+dir)
+	conn, err := pgx.Connect(b.t.Context(), "user=xpd_admin port=5432 dbname="+queryNode[string](b, b.primary(), "SELECT current_database()")+" host="+dir)
 	b.must(err)
 	var orders string
 	b.must(errors.Join(conn.QueryRow(b.t.Context(), ordersSQL).Scan(&orders), conn.Close(b.t.Context())))
@@ -231,7 +232,7 @@ func (b *bed) removeRestoredCopy(dir string) {
 // makeRepositoryDir creates a directory for a repository.
 func (b *bed) makeRepositoryDir() string {
 	b.t.Helper()
-	dir := filepath.Join(b.top, "shared folder's 100%p")
+	dir := filepath.Join(b.baseDir, "shared folder's 100%p")
 	b.must(errors.Join(os.Mkdir(dir, 0o700), os.Chmod(dir, 0o777)))
 	return dir
 }

@@ -14,7 +14,7 @@ import (
 func TestRestore_databaseWithCronJobs(t *testing.T) {
 	t.Parallel()
 	faulttest.Slow(t)
-	b := open(t, localcluster.Options{Settings: []string{"archive_mode=on", "shared_preload_libraries=pg_cron", "cron.database_name=" + appschema.Database}}).start()
+	b := newBed(t, localcluster.Options{Settings: []string{"archive_mode=on", "shared_preload_libraries=pg_cron", "cron.database_name=" + appschema.Database}}).start()
 	b.installApp()
 	b.appSQL("CREATE EXTENSION pg_cron", "GRANT USAGE ON SCHEMA cron TO "+appschema.Owner, "SELECT cron.schedule('nightly', '0 3 29 2 *', 'SELECT 1')")
 	b.pgctl("backup", "set", "-y", "--test-every=0", "--repository", b.makeRepositoryDir())

@@ -15,7 +15,7 @@ import (
 // expectPeriodToEndAt checks that the only restorable period ends at a damaged file, and returns the end of the period.
 func (b *bed) expectPeriodToEndAt(segment string) string {
 	b.t.Helper()
-	out, code := b.try("pgctl", "", "backup", "list")
+	out, code := b.runProgram("pgctl", "", "backup", "list")
 	end := regexp.MustCompile(`restorable period: .* to (\d.*Z)`).FindStringSubmatch(out)
 	if code != 1 || end == nil || strings.Contains(out, "to now") || !strings.Contains(strings.Join(strings.Fields(out), " "), "damaged WAL file "+segment) {
 		b.t.Fatalf("pgctl backup list exits with %d and does not end the period at the damaged file %s:\n%s", code, segment, out)
@@ -43,15 +43,15 @@ func TestRepository_damagedWALEndsTheRestorablePeriod(t *testing.T) {
 	}
 
 	b.must(os.Truncate(files[3], 50))
-	b.expect(failed, []string{"backup", "test"}, segments[3], "damaged")
+	b.expect(exitFailed, []string{"backup", "test"}, segments[3], "damaged")
 	b.expectPeriodToEndAt(segments[3])
 	b.awaitFinding("XPD-D055", true)
 
 	flipped := []byte(intact[files[2]])
 	flipped[len(flipped)/2] ^= 0xff
 	b.must(os.WriteFile(files[2], flipped, 0o600))
-	dir := filepath.Join(b.top, "look")
-	b.expect(failed, []string{"restore", "--latest", "--to", dir}, "WAL file "+segments[2]+" is damaged")
+	dir := filepath.Join(b.baseDir, "look")
+	b.expect(exitFailed, []string{"restore", "--latest", "--to", dir}, "WAL file "+segments[2]+" is damaged")
 	b.expectPeriodToEndAt(segments[2])
 	b.expect(0, []string{"restore", "--latest", "--cluster", "--dry-run"}, "warning: WAL file "+segments[2]+" is damaged")
 	b.expectRestored(checksums[1], "--latest")
@@ -64,7 +64,7 @@ func TestRepository_damagedWALEndsTheRestorablePeriod(t *testing.T) {
 		b.must(os.WriteFile(file, []byte(intact[file]), 0o600))
 	}
 	end := b.expectPeriodToEndAt(segments[3])
-	b.expect(failed, []string{"restore", "--cluster", "--dry-run", "--at", b.awaitNextSecond()}, "damaged WAL file "+segments[3])
+	b.expect(exitFailed, []string{"restore", "--cluster", "--dry-run", "--at", b.awaitNextSecond()}, "damaged WAL file "+segments[3])
 
 	resumed := time.Now()
 	b.pgctl("resume")

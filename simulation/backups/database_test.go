@@ -102,14 +102,14 @@ func TestGuide_restoringTables(t *testing.T) {
 	expectOldRows("the backup")
 
 	deleteRows()
-	dir := filepath.Join(b.top, "then")
+	dir := filepath.Join(b.baseDir, "then")
 	b.pgctl("restore", "--at", before, "--to", dir)
 	b.runGuide("Copying from a running server", 0, "/var/tmp/then", dir, "orders", tables+" --table page_views")
 	b.removeRestoredCopy(dir)
 	expectOldRows("the restored directory")
 
 	deleteRows()
-	standby := "host=" + filepath.Join(b.Dir(), string(delayed), "pg", "run") + " port=" + ask[string](b, delayed, "SHOW port") + " user=xpd_admin"
+	standby := "host=" + filepath.Join(b.Dir(), string(delayed), "pg", "run") + " port=" + queryNode[string](b, delayed, "SHOW port") + " user=xpd_admin"
 	for block := 1; block <= 3; block++ {
 		b.runGuide("Delayed standby", block, "host=db4 port=5433 user=dba", standby, "orders", tables+" --table page_views")
 	}
@@ -124,10 +124,10 @@ func (b *bed) delayAStandby() pgcluster.NodeID {
 	if b.primary() == id {
 		id = "n2"
 	}
-	lsn := ask[string](b, b.primary(), "SELECT pg_current_wal_flush_lsn()::text")
-	b.await("replay", func() bool { return ask[bool](b, id, "SELECT pg_last_wal_replay_lsn() >= '"+lsn+"'") })
+	lsn := queryNode[string](b, b.primary(), "SELECT pg_current_wal_flush_lsn()::text")
+	b.await("replay", func() bool { return queryNode[bool](b, id, "SELECT pg_last_wal_replay_lsn() >= '"+lsn+"'") })
 	b.pgctl("node", "set", string(id), "delay=1h")
-	b.await("delay", func() bool { return ask[string](b, id, "SHOW recovery_min_apply_delay") == "1h" })
+	b.await("delay", func() bool { return queryNode[string](b, id, "SHOW recovery_min_apply_delay") == "1h" })
 	return id
 }
 
@@ -158,7 +158,7 @@ func TestGuide_restoringADatabase(t *testing.T) {
 	want := b.writeApp()
 	before := b.awaitNextSecond()
 	damaged := b.writeApp()
-	b.order("later")
+	b.insertOrders("later")
 	restore := []string{"restore", "--database", appschema.Database, "--at", before}
 	workDir := filepath.Join(b.Dir(), string(b.primary()), "pg", "xpd-restore")
 	expectState := func(checksum, databases string) {
@@ -167,13 +167,13 @@ func TestGuide_restoringADatabase(t *testing.T) {
 			t.Fatalf("the application has\n%s, want\n%s", got, checksum)
 		}
 		const others = "SELECT coalesce(string_agg(datname, ' ' ORDER BY datname), '') FROM pg_database WHERE oid > 16384 AND datname NOT IN ('xpd', 'app')"
-		if got := ask[string](b, b.primary(), others); got != databases {
+		if got := queryNode[string](b, b.primary(), others); got != databases {
 			t.Fatalf("the other databases are %q, want %q", got, databases)
 		}
 	}
 
-	b.expect(failed, restore, "Replace database app?", "not confirmed")
-	b.expect(failed, []string{"restore", "--database", "misspelled", "--at", before}, `database "misspelled" does not exist in the restored data`)
+	b.expect(exitFailed, restore, "Replace database app?", "not confirmed")
+	b.expect(exitFailed, []string{"restore", "--database", "misspelled", "--at", before}, `database "misspelled" does not exist in the restored data`)
 	b.expect(0, append(restore, "--dry-run"), "would restore database app", "app_replaced_", "Nothing was changed")
 	if out := b.signalAt("creating the schema", os.Interrupt, append(restore, "-y")...); !strings.Contains(out, "interrupted") {
 		t.Errorf("after an interrupt, pgctl prints:\n%s", out)
@@ -188,10 +188,10 @@ func TestGuide_restoringADatabase(t *testing.T) {
 	reader := b.connectToApp(standby)
 	defer reader.Close(t.Context())
 	b.runGuide("Restoring one database", 0, guideTime, before)
-	kept := ask[string](b, b.primary(), "SELECT datname::text FROM pg_database WHERE starts_with(datname, 'app_replaced_')")
+	kept := queryNode[string](b, b.primary(), "SELECT datname::text FROM pg_database WHERE starts_with(datname, 'app_replaced_')")
 	expectState(want, kept)
 	b.await("end of the standby's session in the replaced database", func() bool { return reader.Ping(t.Context()) != nil })
-	if got := ask[string](b, b.primary(), ordersSQL); got != "later" {
+	if got := queryNode[string](b, b.primary(), ordersSQL); got != "later" {
 		t.Errorf("another database has the orders %q", got)
 	}
 	if _, err := os.Stat(workDir); err == nil {
@@ -204,7 +204,7 @@ func TestGuide_restoringADatabase(t *testing.T) {
 	}
 
 	b.sql("DROP DATABASE " + appschema.Database + " WITH (FORCE)")
-	out, code := b.try("pgctl", "", append(restore, "--json", "--work-dir", b.top)...)
+	out, code := b.runProgram("pgctl", "", append(restore, "--json", "--work-dir", b.baseDir)...)
 	var result struct{ Database map[string]any }
 	if err := json.Unmarshal([]byte(out[max(0, strings.Index(out, "{")):]), &result); err != nil || code != 0 || result.Database["database"] != appschema.Database {
 		t.Fatalf("exit code %d, %v:\n%s", code, err, out)

@@ -40,14 +40,14 @@ func TestExtensions(t *testing.T) {
 	if pgtest.Major(t) != "15" {
 		extensions = append(extensions, pgvector)
 	}
-	b := open(t, localcluster.Options{Settings: []string{"shared_preload_libraries=pg_stat_statements,pg_cron", "cron.database_name=xpd"}}).start()
+	b := newBed(t, localcluster.Options{Settings: []string{"shared_preload_libraries=pg_stat_statements,pg_cron", "cron.database_name=xpd"}}).start()
 	b.pgctl("settings", "set", "cron.use_background_workers=on")
 	b.pgctl("restart", "--all", "-y")
 	b.sql("CREATE EXTENSION pg_cron", "CREATE ROLE shop LOGIN PASSWORD 'shop'", "GRANT CONNECT ON DATABASE xpd TO shop", "GRANT USAGE ON SCHEMA cron, public TO shop",
 		"CREATE TABLE runs (port int DEFAULT current_setting('port')::int, who text DEFAULT current_user, at timestamptz DEFAULT now())",
 		"GRANT INSERT ON runs TO shop")
 	schedule := "1 second"
-	if ask[bool](b, b.primary(), "SELECT extversion LIKE '1.4%' FROM pg_extension WHERE extname = 'pg_cron'") {
+	if queryNode[bool](b, b.primary(), "SELECT extversion LIKE '1.4%' FROM pg_extension WHERE extname = 'pg_cron'") {
 		schedule = "* * * * *" // This version has no shorter interval.
 	}
 	b.sql("SET ROLE shop", fmt.Sprintf("SELECT cron.schedule('count', '%s', 'INSERT INTO runs DEFAULT VALUES')", schedule))
@@ -92,7 +92,7 @@ func (b *bed) expectExtensions(when string, extensions []extension) {
 	b.ready()
 	primary, began := b.primary(), time.Now()
 	b.await("run of the pg_cron job "+when, func() bool {
-		return ask[bool](b, primary, fmt.Sprintf(
+		return queryNode[bool](b, primary, fmt.Sprintf(
 			"SELECT EXISTS (SELECT FROM runs WHERE port = current_setting('port')::int AND who = 'shop' AND at > to_timestamp(%d))", began.Unix()))
 	})
 	for _, m := range b.Members() {

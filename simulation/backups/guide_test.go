@@ -38,7 +38,7 @@ func TestGuide_recoveringADeletedS3Repository(t *testing.T) {
 		t.Skip("the AWS CLI is not installed: make backups installs it")
 	}
 	s3 := s3test.StartVersioned(t, "127.0.0.1")
-	b := open(t, localcluster.Options{Settings: []string{"archive_mode=on"}}).start()
+	b := newBed(t, localcluster.Options{Settings: []string{"archive_mode=on"}}).start()
 	runWithAWS := func(commands string) {
 		t.Helper()
 		cmd := exec.CommandContext(t.Context(), "bash", "-euc", `aws() { command aws --endpoint-url "https://$ENDPOINT" "$@"; }`+"\n"+commands)

@@ -26,21 +26,21 @@ func TestRepository_missingWALIsFoundAndRepaired(t *testing.T) {
 	b.awaitNextSecond()
 	beforeGap := b.writeApp()
 	b.awaitNextSecond()
-	b.order("before the gap")
+	b.insertOrders("before the gap")
 	b.writeApp()
 	lost := b.switchWAL()
 	inGap := b.awaitNextSecond()
 	b.awaitArchived(repositories[0], b.switchWAL())
 	b.must(os.Remove(b.awaitArchived(repositories[0], lost)))
 
-	out, code := b.try("pgctl", "", "backup", "list")
+	out, code := b.runProgram("pgctl", "", "backup", "list")
 	end := regexp.MustCompile(`restorable period: .* to (\d.*Z)`).FindStringSubmatch(out)
 	if code != 1 || end == nil || strings.Contains(out, "to now") || !strings.Contains(out, lost) {
 		t.Fatalf("pgctl backup list exits with %d and does not show that %s is missing:\n%s", code, lost, out)
 	}
 	b.awaitFinding("XPD-D055", true)
 	b.expect(0, []string{"--json", "history"}, "WAL gap", lost)
-	b.expect(failed, []string{"restore", "--cluster", "--dry-run", "--at", inGap}, "is missing WAL file "+lost)
+	b.expect(exitFailed, []string{"restore", "--cluster", "--dry-run", "--at", inGap}, "is missing WAL file "+lost)
 	b.expect(0, []string{"restore", "--cluster", "--dry-run", "--latest"}, "warning: WAL file "+lost+" is missing from the repository")
 	b.expectRestored(beforeGap, "--at", end[1])
 
@@ -92,7 +92,7 @@ func TestRepository_outageSparesTheOther(t *testing.T) {
 		b.expectRestored(want, "--latest", "--repository", []string{"1", "2"}[up])
 
 		began := time.Now()
-		b.expect(failed, []string{"backup", "now"})
+		b.expect(exitFailed, []string{"backup", "now"})
 		b.awaitRunIn(up+1, pgcluster.JobIncremental, began)
 		b.must(os.Chmod(repositories[down], 0o750))
 		b.awaitArchived(repositories[down], b.switchWAL())
@@ -105,7 +105,7 @@ func TestRepository_outageSparesTheOther(t *testing.T) {
 func (b *bed) hangRepository(dir string) (repair func()) {
 	b.t.Helper()
 	info := filepath.Join(dir, "archive", "xpd", "archive.info")
-	link := filepath.Join(b.top, "pipe-"+rand.Text()) // It leads to the pipe also after the repair.
+	link := filepath.Join(b.baseDir, "pipe-"+rand.Text()) // It leads to the pipe also after the repair.
 	b.must(errors.Join(os.Rename(info, info+".real"), syscall.Mkfifo(info, 0o644), os.Link(info, link)))
 	b.t.Cleanup(func() {
 		if pipe, err := os.OpenFile(link, os.O_RDWR, 0); err == nil { // This releases all readers.
@@ -122,9 +122,9 @@ func (b *bed) overflowQueue() {
 		b.switchWAL()
 	}
 	b.await("discarded WAL queue", func() bool {
-		return ask[int](b, b.primary(), "SELECT count(*) FROM pg_ls_archive_statusdir() WHERE name LIKE '%.ready'") < segmentsPastLimit/2
+		return queryNode[int](b, b.primary(), "SELECT count(*) FROM pg_ls_archive_statusdir() WHERE name LIKE '%.ready'") < segmentsPastLimit/2
 	})
-	b.await("gap", func() bool { out, _ := b.try("pgctl", "", "history"); return strings.Contains(out, "WAL gap") })
+	b.await("gap", func() bool { out, _ := b.runProgram("pgctl", "", "history"); return strings.Contains(out, "WAL gap") })
 }
 
 func TestRepository_hangs(t *testing.T) {
@@ -161,7 +161,7 @@ func TestRepository_refusesOneFile(t *testing.T) {
 	b, repositories := startWithBackups(t, 1)
 	archived := b.awaitArchived(repositories[0], b.switchWAL())
 	// The file has the name of the current segment. A later name would leave a hole, which xpd would start to repair.
-	refused := ask[string](b, b.primary(), "SELECT pg_walfile_name(pg_current_wal_insert_lsn() + 1)")
+	refused := queryNode[string](b, b.primary(), "SELECT pg_walfile_name(pg_current_wal_insert_lsn() + 1)")
 	b.must(os.WriteFile(filepath.Join(filepath.Dir(archived), refused+"-"+strings.Repeat("0", 40)+".zst"), nil, 0o644))
 	began := time.Now()
 	b.switchWAL()

@@ -15,15 +15,15 @@ import (
 )
 
 // TestSpeed measures an encrypted backup from a standby to S3, and its restore, beside cp.
-func TestSpeed(t *testing.T) { //nolint:paralleltest // it takes the whole machine
+func TestSpeed(t *testing.T) { //nolint:paralleltest // the test needs the whole machine
 	if os.Getenv("XPD_BENCH") != "backup" {
 		t.Skip("make bench-backup runs this test")
 	}
-	s3, b := s3test.Start(t, "127.0.0.1"), open(t, localcluster.Options{Witnesses: 1}).start()
+	s3, b := s3test.Start(t, "127.0.0.1"), newBed(t, localcluster.Options{Witnesses: 1}).start()
 	gigabytes, err := strconv.ParseFloat(os.Getenv("GB"), 64)
 	b.must(err)
 	b.sql("CREATE TABLE public.orders (id uuid, unit uuid, at timestamptz, total bigint, what text)")
-	for ask[float64](b, b.primary(), "SELECT pg_relation_size('public.orders') / 1024.0 ^ 3") < gigabytes {
+	for queryNode[float64](b, b.primary(), "SELECT pg_relation_size('public.orders') / 1024.0 ^ 3") < gigabytes {
 		b.sql(`INSERT INTO public.orders SELECT gen_random_uuid(), md5((i / 10)::text)::uuid, clock_timestamp(), i % 9999,
 			repeat('{"device": "phone", "country": "DE", "page": "/basket"} ', 4) FROM generate_series(1, 300000) i`)
 	}
@@ -38,7 +38,7 @@ func TestSpeed(t *testing.T) { //nolint:paralleltest // it takes the whole machi
 		lines += fmt.Sprintf("%-32s %4.0f s\n", what, time.Since(began).Seconds())
 	}
 	timed("an incremental one", func() { b.pgctl("backup", "now") })
-	copied := filepath.Join(b.top, "copy")
+	copied := filepath.Join(b.baseDir, "copy")
 	timed("a restore, until it answers", func() { b.pgctl("restore", "--latest", "--to", copied) })
 	b.removeRestoredCopy(copied)
 	timed("cp and sync of the same files", func() {

@@ -21,21 +21,21 @@ import (
 	"github.com/xpd-platform/xpd/simulation/s3test"
 )
 
-const failed = 4 // pgctl's exit code
+const exitFailed = 4 // pgctl's exit code
 
 // story holds the state that the steps of TestStory share.
 type story struct {
 	*bed
 
-	s3     *s3test.Server
-	dead   pgcluster.NodeID
-	moment string // before the DELETE
-	later  string // after it, and before the restore
-	kit    string
+	s3           *s3test.Server
+	dead         pgcluster.NodeID
+	beforeDelete string // a restore target
+	afterDelete  string // a restore target that precedes the restore of the cluster
+	kit          string
 
 	checksum string // of the application's data when all hosts are lost
 
-	lake       string // the folder of a sink
+	sinkDir    string
 	generation int64
 }
 
@@ -43,29 +43,29 @@ type story struct {
 func TestStory(t *testing.T) {
 	t.Parallel()
 	s := story{s3: s3test.Start(t, "127.0.0.1")}
-	s.bed = open(t, localcluster.Options{Secure: true}).start()
+	s.bed = newBed(t, localcluster.Options{Secure: true}).start()
 	for _, step := range []func(){
-		s.enablesBackups, s.addsASink, s.losesAPrimary, s.expectSinkUnits(false, "after before"), s.restoresToDirectory, s.restoresCluster, s.expectSinkUnits(true, "after before"), s.addsANode, s.losesAllHosts,
-		s.resumesTheSink, s.expectSinkUnits(true, "after anew before"),
+		s.enableBackups, s.addSink, s.killPrimary, s.expectSinkUnits(false, "after before"), s.restoreToDirectory, s.restoreWholeCluster, s.expectSinkUnits(true, "after before"), s.addNodeFromBackup, s.recoverFromLossOfAllHosts,
+		s.resumeSink, s.expectSinkUnits(true, "after anew before"),
 	} {
 		step()
 	}
 }
 
-func (s *story) enablesBackups() {
+func (s *story) enableBackups() {
 	s.must(simulation.Install(s.t.Context(), s.client(), simulation.Samples()))
-	s.treat("before")
-	s.order("a")
+	s.requestTreatments("before")
+	s.insertOrders("a")
 	s.installApp()
 	s.pgctl("settings", "set", "work_mem=7MB")
 	s.pgctl("hba", "add", "-y", "host all intern all reject")
 	set := []string{"backup", "set", "-y", "--repository", s.s3.URL("shop"), "--repository-ca", s.s3.CA}
 	s.writeCredentials("")
-	s.expect(failed, set, "must define backup-passphrase, s3.id, s3.secret", "Nothing was changed")
-	s.writeCredentials(strings.Replace(allKeys, s3test.Secret, "another", 1))
-	s.expect(failed, set, "SignatureDoesNotMatch")
-	s.writeCredentials(allKeys)
-	s.expect(failed, set[:5], "certificate")
+	s.expect(exitFailed, set, "must define backup-passphrase, s3.id, s3.secret", "Nothing was changed")
+	s.writeCredentials(strings.Replace(allCredentials, s3test.Secret, "another", 1))
+	s.expect(exitFailed, set, "SignatureDoesNotMatch")
+	s.writeCredentials(allCredentials)
+	s.expect(exitFailed, set[:5], "certificate")
 	s.expect(0, set, "restarting all nodes", "pgctl backup kit")
 
 	if run := s.awaitRun(pgcluster.JobFull, time.Time{}); run.Node == s.primary() {
@@ -80,7 +80,7 @@ func (s *story) enablesBackups() {
 	s.awaitFinding("XPD-D047", false)
 	s.expect(0, []string{"backup", "list"}, "to now", "amcheck found no corruption")
 	s.must(filepath.WalkDir(s.s3.Files, func(path string, d fs.DirEntry, err error) error {
-		const zstd = "\x28\xb5\x2f\xfd" // later versions leave the mark of the cipher out of bundles
+		const zstd = "\x28\xb5\x2f\xfd" // Later versions of pgBackRest omit the cipher's header from bundles.
 		text, _ := os.ReadFile(path)
 		if err == nil && !d.IsDir() && !bytes.HasPrefix(text, []byte("Salted__")) && (!strings.Contains(path, "/bundle/") || bytes.HasPrefix(text, []byte(zstd))) {
 			return fmt.Errorf("%s is not encrypted", path)
@@ -89,9 +89,9 @@ func (s *story) enablesBackups() {
 	}))
 }
 
-func (s *story) addsASink() {
-	s.lake = s.makeRepositoryDir()
-	_, err := s.client().Sinks().Add(s.timeoutContext(), pipeline.Addition{Sink: pipeline.Sink{Name: "lake", To: s.lake, Every: 1}})
+func (s *story) addSink() {
+	s.sinkDir = s.makeRepositoryDir()
+	_, err := s.client().Sinks().Add(s.timeoutContext(), pipeline.Addition{Sink: pipeline.Sink{Name: "lake", To: s.sinkDir, Every: 1}})
 	s.must(err)
 	s.expectSinkUnits(true, "before")()
 }
@@ -100,7 +100,7 @@ func (s *story) addsASink() {
 func (s *story) expectSinkUnits(later bool, units string) func() {
 	return func() {
 		s.await("sink with "+units, func() bool {
-			c, err := readback.Parquet(s.lake)
+			c, err := readback.Parquet(s.sinkDir)
 			s.must(err)
 			var ids []string
 			for _, r := range pipeline.Current(c.Records, c.Through)["units"] {
@@ -116,14 +116,14 @@ func (s *story) expectSinkUnits(later bool, units string) func() {
 	}
 }
 
-func (s *story) resumesTheSink() {
+func (s *story) resumeSink() {
 	s.awaitFinding("XPD-D050", true)
 	_, err := s.client().Sinks().Resume(s.timeoutContext(), "lake")
 	s.must(err)
 }
 
-// treat has every node give a unit its treatments.
-func (s *story) treat(id string) {
+// requestTreatments requests a user's treatments from every running node.
+func (s *story) requestTreatments(id string) {
 	s.t.Helper()
 	for _, m := range s.Members() {
 		if m.ID == s.dead {
@@ -136,13 +136,13 @@ func (s *story) treat(id string) {
 	}
 }
 
-// losesAPrimary kills a primary that has unarchived WAL. That node stays down, so the new primary must archive the WAL.
-func (s *story) losesAPrimary() {
+// killPrimary kills a primary that has unarchived WAL. That node stays down, so the new primary must archive the WAL.
+func (s *story) killPrimary() {
 	s.s3.Stop()
-	s.order("b")
-	last := ask[string](s.bed, s.primary(), "SELECT pg_walfile_name(pg_current_wal_lsn() + 1)")
-	s.order("c")
-	s.sql("CREATE TABLE public.waits ()") // until a standby has all before it
+	s.insertOrders("b")
+	last := queryNode[string](s.bed, s.primary(), "SELECT pg_walfile_name(pg_current_wal_lsn() + 1)")
+	s.insertOrders("c")
+	s.sql("CREATE TABLE public.waits ()") // The commit waits until a standby has all earlier WAL.
 	s.dead = s.primary()
 	s.must(s.KillNode(s.timeoutContext(), s.dead))
 	s.await("other primary", func() bool { return s.primary() != s.dead })
@@ -151,29 +151,29 @@ func (s *story) losesAPrimary() {
 		found, _ := filepath.Glob(filepath.Join(s.s3.Files, "shop", "archive", "xpd", "*", "*", last+"-*"))
 		return len(found) > 0
 	})
-	s.order("d")
-	s.moment = s.awaitNextSecond()
+	s.insertOrders("d")
+	s.beforeDelete = s.awaitNextSecond()
 	s.sql("DELETE FROM public.orders")
-	s.order("e")
-	s.treat("after")
-	s.later = s.awaitNextSecond()
+	s.insertOrders("e")
+	s.requestTreatments("after")
+	s.afterDelete = s.awaitNextSecond()
 }
 
-func (s *story) restoresToDirectory() {
-	s.expect(failed, []string{"restore", "--to", s.top + "/no", "--at", "2020-01-01 00:00"}, "before the oldest backup")
-	s.expect(failed, []string{"restore", "--to", s.top + "/no", "--at", "2999-01-01 00:00"}, "in the future")
-	if got := s.restoreAndReadOrders("--at", s.moment); got != "a b c d" {
-		s.t.Fatalf("at %s there were the orders %q", s.moment, got)
+func (s *story) restoreToDirectory() {
+	s.expect(exitFailed, []string{"restore", "--to", s.baseDir + "/no", "--at", "2020-01-01 00:00"}, "before the oldest backup")
+	s.expect(exitFailed, []string{"restore", "--to", s.baseDir + "/no", "--at", "2999-01-01 00:00"}, "in the future")
+	if got := s.restoreAndReadOrders("--at", s.beforeDelete); got != "a b c d" {
+		s.t.Fatalf("at %s there were the orders %q", s.beforeDelete, got)
 	}
 }
 
-func (s *story) restoresCluster() {
-	restore := []string{"restore", "--cluster", "--at", s.moment}
+func (s *story) restoreWholeCluster() {
+	restore := []string{"restore", "--cluster", "--at", s.beforeDelete}
 	s.expect(0, append(restore, "--dry-run"), "ALL databases: app, postgres, xpd", "Nothing was changed")
-	s.expect(failed, restore, "not confirmed")
-	s.expect(failed, append(restore, "--primary", string(s.dead)), "is not the primary")
+	s.expect(exitFailed, restore, "not confirmed")
+	s.expect(exitFailed, append(restore, "--primary", string(s.dead)), "is not the primary")
 	began := time.Now()
-	out, code := s.try("pgctl", string(s.primary())+"\n", restore...)
+	out, code := s.runProgram("pgctl", string(s.primary())+"\n", restore...)
 	if s.t.Log(out); code != 0 {
 		s.t.Fatal("the restore has failed")
 	}
@@ -186,55 +186,55 @@ func (s *story) restoresCluster() {
 		return n
 	}
 	before := count()
-	if s.treat("after"); count() != before+1 {
+	if s.requestTreatments("after"); count() != before+1 {
 		s.t.Error("every node has answered from what it remembered of the time after the target")
 	}
 
-	s.must(s.StartNode(s.dead)) // with data of before, and WAL to archive
+	s.must(s.StartNode(s.dead)) // The node has data from before the restore, and WAL to archive.
 	s.dead = ""
 	s.ready()
-	s.order("f")
+	s.insertOrders("f")
 	for _, m := range s.Members() {
-		s.await("orders on "+string(m.ID), func() bool { return ask[string](s.bed, m.ID, ordersSQL) == "a b c d f" })
+		s.await("orders on "+string(m.ID), func() bool { return queryNode[string](s.bed, m.ID, ordersSQL) == "a b c d f" })
 	}
 	s.awaitRun(pgcluster.JobFull, began)
-	if got := s.restoreAndReadOrders("--at", s.later); got != "e" {
-		s.t.Errorf("at %s, which the restore has given up, there were the orders %q", s.later, got)
+	if got := s.restoreAndReadOrders("--at", s.afterDelete); got != "e" {
+		s.t.Errorf("at %s, which the restore has given up, there were the orders %q", s.afterDelete, got)
 	}
 }
 
-func (s *story) addsANode() {
-	s.order("g")
+func (s *story) addNodeFromBackup() {
+	s.insertOrders("g")
 	id, err := s.AddNode(s.timeoutContext(), localcluster.Newcomer{})
 	s.must(err)
 	s.ready()
-	if log := s.Log(id); !strings.Contains(log, "restored the data from a backup") || ask[string](s.bed, id, ordersSQL) != "a b c d f g" {
+	if log := s.Log(id); !strings.Contains(log, "restored the data from a backup") || queryNode[string](s.bed, id, ordersSQL) != "a b c d f g" {
 		s.t.Errorf("%s has not come from the backup:\n%s", id, log)
 	}
 	s.pgctl("switchover", "-y")
 	s.ready()
-	s.order("h")
+	s.insertOrders("h")
 	s.checksum = s.writeApp()
 	s.pgctl("backup", "test")
 }
 
-func (s *story) losesAllHosts() {
+func (s *story) recoverFromLossOfAllHosts() {
 	for _, m := range s.Members() {
 		s.must(s.KillNode(s.timeoutContext(), m.ID))
 	}
-	s.bed = open(s.t, localcluster.Options{})
+	s.bed = newBed(s.t, localcluster.Options{})
 	restore := []string{"restore", "--kit", s.kit, "--latest", "--dir", filepath.Join(s.Dir(), "n2")}
-	if out, code := s.try("xpd", "", restore...); code == 0 {
+	if out, code := s.runProgram("xpd", "", restore...); code == 0 {
 		s.t.Fatalf("xpd restore succeeded without being told whether the old cluster still runs:\n%s", out)
 	}
 	began := time.Now()
-	out, code := s.try("xpd", "", append(restore, "--successor")...)
+	out, code := s.runProgram("xpd", "", append(restore, "--successor")...)
 	if s.t.Log(out); code != 0 {
 		s.t.Fatal("the restore has failed")
 	}
 	s.start()
-	s.treat("anew")
-	if got := ask[string](s.bed, "n3", ordersSQL); got != "a b c d f g h" {
+	s.requestTreatments("anew")
+	if got := queryNode[string](s.bed, "n3", ordersSQL); got != "a b c d f g h" {
 		s.t.Errorf("the new cluster has the orders %q", got)
 	}
 	if got := s.queryApp(appschema.ChecksumSQL); got != s.checksum {
@@ -243,8 +243,8 @@ func (s *story) losesAllHosts() {
 	s.expect(0, []string{"settings"}, "work_mem = 7MB")
 	s.expect(0, []string{"hba"}, "host all intern all reject")
 	s.awaitRun(pgcluster.JobTest, began)
-	if got := s.restoreAndReadOrders("--at", s.moment); got != "a b c d" {
-		s.t.Errorf("at %s, two restores ago, there were the orders %q", s.moment, got)
+	if got := s.restoreAndReadOrders("--at", s.beforeDelete); got != "a b c d" {
+		s.t.Errorf("at %s, two restores ago, there were the orders %q", s.beforeDelete, got)
 	}
 	s.expectNoGap()
 }

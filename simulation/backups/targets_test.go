@@ -26,7 +26,7 @@ func TestRestore_correctsAnEarlierRestore(t *testing.T) {
 
 	b.restoreCluster("--at", tooEarly)
 	b.expectRestored(want, "--at", right)
-	b.expect(failed, []string{"restore", "--cluster", "--dry-run", "--restore-point=abandoned"}, `restore point "abandoned" was not found`, "--timeline")
+	b.expect(exitFailed, []string{"restore", "--cluster", "--dry-run", "--restore-point=abandoned"}, `restore point "abandoned" was not found`, "--timeline")
 	b.restoreCluster("--restore-point=abandoned", "--timeline=1")
 	if got := b.queryApp(appschema.ChecksumSQL); got != want {
 		t.Errorf("after the second restore the application has\n%s, want\n%s", got, want)
@@ -43,7 +43,7 @@ func TestRestore_correctsAnEarlierRestore(t *testing.T) {
 // expectNoGap checks that each repository has one restorable period, which reaches the present.
 func (b *bed) expectNoGap() {
 	b.t.Helper()
-	out, _ := b.try("pgctl", "", "backup", "list")
+	out, _ := b.runProgram("pgctl", "", "backup", "list")
 	incomplete := strings.Contains(out, "gap:") || strings.Contains(out, "nothing can be restored")
 	if incomplete || !strings.Contains(out, "to now") || strings.Count(out, "restorable period:") != strings.Count(out, "to now") {
 		b.t.Errorf("pgctl backup list shows a gap:\n%s", out)
@@ -67,13 +67,13 @@ func TestRestore_toJustBeforeDropDatabase(t *testing.T) {
 	b.must(conn.QueryRow(t.Context(), "SELECT now()").Scan(&before))
 	_, err = conn.Exec(t.Context(), "DROP DATABASE "+appschema.Database+" WITH (FORCE)")
 	b.must(err)
-	b.order("later")
-	b.order("later")
+	b.insertOrders("later")
+	b.insertOrders("later")
 	b.expectRestored(want, "--at", pgcluster.Moment(before))
 
 	// A DROP DATABASE that was already running at the target leaves this mark.
 	b.sql("CREATE DATABASE crm", "UPDATE pg_database SET datconnlimit = -2 WHERE datname = 'crm'")
-	dir := filepath.Join(b.top, "look")
+	dir := filepath.Join(b.baseDir, "look")
 	b.expect(0, []string{"restore", "--latest", "--to", dir}, "WARNING: database crm is invalid")
 	b.removeRestoredCopy(dir)
 
@@ -93,7 +93,7 @@ func TestRestore_toLSNAndRestorePoint(t *testing.T) {
 	atPoint := b.writeApp()
 	b.sql(create)
 	atLSN := b.writeApp()
-	lsn := ask[string](b, b.primary(), "SELECT pg_current_wal_insert_lsn()::text")
+	lsn := queryNode[string](b, b.primary(), "SELECT pg_current_wal_insert_lsn()::text")
 	b.writeApp()
 	b.pgctl("switchover", "-y")
 	b.ready()
@@ -105,10 +105,10 @@ func TestRestore_toLSNAndRestorePoint(t *testing.T) {
 	b.expectRestored(atPoint, "--restore-point", name, "--kit", kit)
 	b.expectRestored(atLSN, "--lsn", lsn)
 	dryRun := []string{"restore", "--cluster", "--dry-run"}
-	b.expect(failed, append(dryRun, "--restore-point=misspelled"), `restore point "misspelled" was not found`)
-	b.expect(failed, append(dryRun, "--lsn=FF/0"), "the archived WAL of timeline 2 ends at")
-	b.expect(failed, append(dryRun, "--lsn=0/1"), "no backup can be restored to LSN 0/1")
-	b.expect(failed, append(dryRun, "--lsn=17"), "--lsn", "16/B374D848")
+	b.expect(exitFailed, append(dryRun, "--restore-point=misspelled"), `restore point "misspelled" was not found`)
+	b.expect(exitFailed, append(dryRun, "--lsn=FF/0"), "the archived WAL of timeline 2 ends at")
+	b.expect(exitFailed, append(dryRun, "--lsn=0/1"), "no backup can be restored to LSN 0/1")
+	b.expect(exitFailed, append(dryRun, "--lsn=17"), "--lsn", "16/B374D848")
 	b.expectNoGap()
 
 	b.restoreCluster("--lsn", lsn)

@@ -26,7 +26,7 @@ import (
 func (b *bed) runAsOwner(id pgcluster.NodeID, program string, args ...string) string {
 	b.t.Helper()
 	m := b.Members()[slices.IndexFunc(b.Members(), func(m pgcluster.Member) bool { return m.ID == id })]
-	cmd := exec.CommandContext(b.timeoutContext(), filepath.Join("/usr/lib/postgresql", b.to, "bin", program), args...)
+	cmd := exec.CommandContext(b.timeoutContext(), filepath.Join("/usr/lib/postgresql", b.targetMajor, "bin", program), args...)
 	cmd.Env = append(os.Environ(), "PGHOST="+m.Host, fmt.Sprint("PGPORT=", m.PGPort), "PGUSER="+appschema.Owner, "PGPASSWORD="+appschema.Password)
 	var problems strings.Builder
 	cmd.Stderr = &problems
@@ -54,7 +54,7 @@ func (b *bed) installApp() {
 	b.changeApp(appschema.SchemaSQL)
 }
 
-// changeApp runs statements in the application's database, and notes the contents that must stay.
+// changeApp runs statements in the application's database, and records the new checksum.
 func (b *bed) changeApp(statements ...string) {
 	b.t.Helper()
 	primary := b.primary()
@@ -62,14 +62,15 @@ func (b *bed) changeApp(statements ...string) {
 	*b.appChecksum = b.queryAsOwner(primary, appschema.Database, appschema.ChecksumSQL)
 }
 
-// checkApp checks the application's contents on every node. It then writes, for the next operation to carry over.
+// checkApp checks the application's data on every node. It then writes more data, which the next operation must
+// preserve.
 func (b *bed) checkApp() {
 	b.t.Helper()
 	b.must(b.WaitReady(b.timeoutContext()))
 	end := b.sql("SELECT pg_current_wal_flush_lsn()")
 	for _, m := range b.Members() {
 		b.await("replay on "+string(m.ID), func() bool {
-			return b.on(m.ID, "SELECT NOT pg_is_in_recovery() OR pg_last_wal_replay_lsn() >= '"+end+"'") == "t"
+			return b.queryNode(m.ID, "SELECT NOT pg_is_in_recovery() OR pg_last_wal_replay_lsn() >= '"+end+"'") == "t"
 		})
 		if got := b.queryAsOwner(m.ID, appschema.Database, appschema.ChecksumSQL); got != *b.appChecksum {
 			b.t.Errorf("the application's contents on %s are\n%swant\n%s", m.ID, got, *b.appChecksum)
@@ -118,18 +119,18 @@ func (b *bed) statLargeObjects() map[pgcluster.NodeID]os.FileInfo {
 }
 
 // TestUpgrade_applications has an application's owner work normally between an upgrade and its rollback.
-func TestUpgrade_applications(t *testing.T) { //nolint:paralleltest // it takes the whole machine
+func TestUpgrade_applications(t *testing.T) { //nolint:paralleltest // the test needs the whole machine
 	faulttest.Slow(t)
-	b := on15(t, localcluster.Options{})
+	b := startOnPostgres15(t, localcluster.Options{})
 	b.installApp()
 	b.queryAsOwner(b.primary(), appschema.Database, "CREATE DATABASE dropped", "CREATE DATABASE renamed")
 	b.checkApp()
 	before := b.statLargeObjects()
 
-	b.expectPlannedPause(b.up())
+	b.expectPlannedPause(b.upgradeArgs())
 	b.checkApp()
 	for id, file := range b.statLargeObjects() {
-		if id != b.upgrade().Keeper && !os.SameFile(file, before[id]) {
+		if id != b.readUpgradeStatus().Keeper && !os.SameFile(file, before[id]) {
 			t.Errorf("the large objects on %s were copied, not linked", id)
 		}
 	}
@@ -147,7 +148,7 @@ func TestUpgrade_applications(t *testing.T) { //nolint:paralleltest // it takes 
 	b.changeApp("TRUNCATE carts CASCADE", "ALTER TYPE order_status ADD VALUE 'returned'", "UPDATE orders SET status = 'returned' WHERE id % 7 = 0")
 	b.checkApp()
 
-	b.expectPlannedPause(back)
+	b.expectPlannedPause(rollbackArgs)
 	b.checkApp()
 	got := b.queryAsOwner(b.primary(), "archive", "SELECT note FROM notes", "SELECT datname FROM pg_database WHERE datdba = current_user::regrole ORDER BY 1",
 		"SELECT current_setting('server_version_num')::int / 10000")
@@ -159,14 +160,14 @@ func TestUpgrade_applications(t *testing.T) { //nolint:paralleltest // it takes 
 // TestUpgrade_ofTheLastRelease undoes and finishes an upgrade that the nodes ran with the last release of xpd.
 func TestUpgrade_ofTheLastRelease(t *testing.T) { //nolint:paralleltest // see above
 	faulttest.Slow(t)
-	if os.Getenv(program) == "" {
+	if os.Getenv(programEnvVar) == "" {
 		t.Skip("TestVersions runs this test in a subprocess")
 	}
 	dir, releases := t.TempDir(), released.All()
 	released.Build(t, releases[len(releases)-1].Source(t), dir, "./cmd/xpd")
 	t.Run("undo", func(t *testing.T) { //nolint:paralleltest // see above
 		b := upgradeWithRelease(t, filepath.Join(dir, "xpd"))
-		b.expect(true, back, "was rolled back")
+		b.expect(true, rollbackArgs, "was rolled back")
 		b.checkApp()
 	})
 	t.Run("finish", func(t *testing.T) { //nolint:paralleltest // see above
@@ -191,14 +192,14 @@ func upgradeWithRelease(t *testing.T, old string) *bed {
 	if err := os.Symlink(old, link); err != nil {
 		t.Fatal(err)
 	}
-	b := on15(t, localcluster.Options{Binary: link})
+	b := startOnPostgres15(t, localcluster.Options{Binary: link})
 	b.installApp()
-	b.expect(true, b.up())
+	b.expect(true, b.upgradeArgs())
 	b.must(b.WaitReady(b.timeoutContext()))
 	b.awaitRollbackReplication()
 	b.changeApp("INSERT INTO orders (year, customer, product) VALUES (2026, 3, 3)", "TRUNCATE carts CASCADE")
 	b.must(os.Remove(link))
-	b.must(os.Symlink(os.Getenv(program), link))
+	b.must(os.Symlink(os.Getenv(programEnvVar), link))
 	for _, m := range b.Members() {
 		b.must(b.RestartXPD(b.timeoutContext(), m.ID))
 		b.must(b.WaitReady(b.timeoutContext()))

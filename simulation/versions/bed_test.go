@@ -27,22 +27,22 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// bed is a cluster that began with 15, on hosts that also have the root's own version.
+// bed is a cluster that started on PostgreSQL 15, in a chroot that also has the target version.
 type bed struct {
 	*localcluster.Cluster
 
-	t      *testing.T
-	to     string
-	report content.Report // of the past
-	rows   string
+	t           *testing.T
+	targetMajor string
+	report      content.Report // the expected report of pastExperiment
+	rows        string
 
 	appChecksum *string // of the sample application, if it is installed; subtests share it
 }
 
-func on15(t *testing.T, o localcluster.Options) *bed {
+func startOnPostgres15(t *testing.T, o localcluster.Options) *bed {
 	t.Helper()
 	o.PGBin = "/usr/lib/postgresql/15/bin"
-	return &bed{Cluster: start(t, "15", o), t: t, to: os.Getenv("XPD_PG")}
+	return &bed{Cluster: startCluster(t, "15", o), t: t, targetMajor: os.Getenv("XPD_PG")}
 }
 
 func (b *bed) must(err error) {
@@ -58,9 +58,9 @@ func (b *bed) timeoutContext() context.Context {
 	return ctx
 }
 
-// try returns what a program has printed, and its exit code.
-func (b *bed) try(name string, args ...string) (stdout, all string, code int) {
-	cmd := exec.CommandContext(b.t.Context(), filepath.Join(filepath.Dir(os.Getenv(program)), name), args...)
+// runProgram runs xpd or pgctl. It returns the standard output, both streams together, and the exit code.
+func (b *bed) runProgram(name string, args ...string) (stdout, all string, code int) {
+	cmd := exec.CommandContext(b.t.Context(), filepath.Join(filepath.Dir(os.Getenv(programEnvVar)), name), args...)
 	cmd.Env = slices.Concat(os.Environ(), b.Env(), []string{"XPD_SERVER=" + b.URLs()[0], "XPD_SECRET_FILE=" + filepath.Join(b.Dir(), "secret")})
 	var out, errOut strings.Builder
 	cmd.Stdout, cmd.Stderr = &out, &errOut
@@ -74,14 +74,14 @@ func (b *bed) try(name string, args ...string) (stdout, all string, code int) {
 // expect runs pgctl, and checks its success or failure and that the output contains each string in says.
 func (b *bed) expect(succeeds bool, args string, says ...string) string {
 	b.t.Helper()
-	stdout, all, code := b.try("pgctl", strings.Fields(args)...)
+	stdout, all, code := b.runProgram("pgctl", strings.Fields(args)...)
 	b.t.Logf("$ pgctl %s\n%s", args, all)
 	if (code == 0) != succeeds {
 		b.t.Fatalf("exit code %d", code)
 	}
 	for _, words := range says {
 		if !strings.Contains(strings.Join(strings.Fields(all), " "), words) {
-			b.t.Errorf("it does not say %q", words)
+			b.t.Errorf("the output does not contain %q", words)
 		}
 	}
 	return stdout
@@ -90,8 +90,8 @@ func (b *bed) expect(succeeds bool, args string, says ...string) string {
 func (b *bed) await(what string, ok func() bool) {
 	b.t.Helper()
 	if err := poll.Until(b.timeoutContext(), 200*time.Millisecond, func(context.Context) (bool, error) { return ok(), nil }); err != nil {
-		_, doctor, _ := b.try("pgctl", "doctor")
-		_, upgrade, _ := b.try("pgctl", "upgrade")
+		_, doctor, _ := b.runProgram("pgctl", "doctor")
+		_, upgrade, _ := b.runProgram("pgctl", "upgrade")
 		b.t.Fatalf("waiting for %s: %v\n%s\n%s", what, err, doctor, upgrade)
 	}
 }
@@ -110,8 +110,9 @@ func (b *bed) primary() pgcluster.NodeID {
 	return id
 }
 
-// on runs statements on a node, each by itself, and returns the first value of the last.
-func (b *bed) on(id pgcluster.NodeID, statements ...string) (value string) {
+// queryNode runs statements on a node, each in its own transaction. It returns the first value of the last result that
+// has a row.
+func (b *bed) queryNode(id pgcluster.NodeID, statements ...string) (value string) {
 	b.t.Helper()
 	conn, err := b.Admin(b.timeoutContext(), id)
 	b.must(err)
@@ -130,34 +131,34 @@ func (b *bed) on(id pgcluster.NodeID, statements ...string) (value string) {
 
 func (b *bed) sql(statements ...string) string {
 	b.t.Helper()
-	return b.on(b.primary(), statements...)
+	return b.queryNode(b.primary(), statements...)
 }
 
-// past is an experiment with units of a type that shoppers are not of, so that its report stays as it is.
-const past = "old_prices"
+// pastExperiment has a unit type that the load does not use, so that its report never changes.
+const pastExperiment = "old_prices"
 
 // installSampleData gives the cluster an experiment and an application.
 func (b *bed) installSampleData(units int) {
 	b.t.Helper()
-	b.importPast(units)
+	b.importPastExperiment(units)
 	b.installApp()
 }
 
-// importPast imports that experiment, and notes what must stay.
-func (b *bed) importPast(units int) {
+// importPastExperiment imports the data of pastExperiment, and records its report and a checksum of its rows.
+func (b *bed) importPastExperiment(units int) {
 	b.t.Helper()
 	c, d := b.client(), simulation.Samples()[0]
-	d.Key, d.Layer = past, past
+	d.Key, d.Layer = pastExperiment, pastExperiment
 	d.Treatments[0].Values, d.Treatments[1].Values = nil, nil
-	_, err := c.CreateLayer(b.timeoutContext(), past, "customer")
+	_, err := c.CreateLayer(b.timeoutContext(), pastExperiment, "customer")
 	b.must(err)
 	_, err = c.CreateExperiment(b.timeoutContext(), d)
 	b.must(err)
-	_, err = c.MoveExperiment(b.timeoutContext(), past, client.Start, 0)
+	_, err = c.MoveExperiment(b.timeoutContext(), pastExperiment, client.Start, 0)
 	b.must(err)
 	at := time.Now().Add(-72 * time.Hour)
 	for first := 0; first < units; first += client.MaxImportRows {
-		assigned, bought := client.AssignmentImport{Experiment: past, UnitType: "customer", Exposed: true}, client.EventImport{UnitType: "customer"}
+		assigned, bought := client.AssignmentImport{Experiment: pastExperiment, UnitType: "customer", Exposed: true}, client.EventImport{UnitType: "customer"}
 		for i := first; i < min(units, first+client.MaxImportRows); i++ {
 			who := "c-" + strconv.Itoa(i)
 			assigned.Rows = append(assigned.Rows, client.ImportedAssignment{Unit: who, Treatment: d.Treatments[i%2].Key, AssignedAt: at})
@@ -174,41 +175,42 @@ func (b *bed) importPast(units int) {
 			b.t.Fatalf("ImportEvents() = %+v, %v", got, err)
 		}
 	}
-	b.report, b.rows = b.reportNow(), b.sql(rowsSQL)
+	b.report, b.rows = b.readReport(), b.sql(rowsSQL)
 	if got := b.report.Exposed(); got != int64(units) {
 		b.t.Fatalf("the report has %d units of %d", got, units)
 	}
 }
 
-// rowsSQL sums up the rows of the past, from a table and through an index.
+// rowsSQL computes checksums of the imported rows, from a table and through an index.
 const rowsSQL = `SET enable_seqscan = off; SET enable_indexscan = off; SET jit = off;
 SELECT (SELECT (count(*), sum(hashtext(a::text)))::text FROM assignment a WHERE unit_key >= '00000000-0000-0000-0000-000000000000' AND assigned_at < now() - interval '2 days')
 	|| (SELECT (count(*), sum(hashtext(e::text)))::text FROM event e WHERE occurred_at < now() - interval '2 days')`
 
-func (b *bed) reportNow() (r content.Report) {
+func (b *bed) readReport() (r content.Report) {
 	b.t.Helper()
 	c, asked := b.client(), time.Now()
 	b.await("a report", func() bool {
 		var err error
-		r, err = c.Report(b.timeoutContext(), past)
-		return err == nil && !r.Watermark.Before(asked) // kept sums lag behind
+		r, err = c.Report(b.timeoutContext(), pastExperiment)
+		return err == nil && !r.Watermark.Before(asked) // A report may lag behind the data.
 	})
 	return content.Report{Treatments: r.Treatments, SRM: r.SRM, Metrics: r.Metrics, LeftOut: r.LeftOut}
 }
 
-// runs checks that every node has that version and the rows of the past, and that its report is the same.
-func (b *bed) runs(major string) {
+// checkVersionAndData checks that every node runs the given major version and has the imported rows, and that the
+// report is unchanged.
+func (b *bed) checkVersionAndData(major string) {
 	b.t.Helper()
 	b.must(b.WaitReady(b.timeoutContext()))
 	for _, m := range b.Members() {
-		if got := b.on(m.ID, "SHOW server_version"); !strings.HasPrefix(got, major+".") {
+		if got := b.queryNode(m.ID, "SHOW server_version"); !strings.HasPrefix(got, major+".") {
 			b.t.Fatalf("%s runs %s, want %s", m.ID, got, major)
 		}
-		if got := b.on(m.ID, rowsSQL); got != b.rows {
+		if got := b.queryNode(m.ID, rowsSQL); got != b.rows {
 			b.t.Errorf("the rows on %s come to %s, want %s", m.ID, got, b.rows)
 		}
 	}
-	if diff := cmp.Diff(b.report, b.reportNow(), cmpopts.EquateApprox(1e-9, 0)); diff != "" {
+	if diff := cmp.Diff(b.report, b.readReport(), cmpopts.EquateApprox(1e-9, 0)); diff != "" {
 		b.t.Errorf("the report (-before +now):\n%s", diff)
 	}
 	if b.appChecksum != nil {
@@ -216,8 +218,8 @@ func (b *bed) runs(major string) {
 	}
 }
 
-// loaded plays a script under load. The session ends with the test, as all that a bed does.
-func (b *bed) loaded(rules faulttest.Rules, script func(*simulation.Session)) simulation.Report {
+// runUnderLoad runs script under load. Like all helpers of bed, script uses the test's context.
+func (b *bed) runUnderLoad(rules faulttest.Rules, script func(*simulation.Session)) simulation.Report {
 	b.t.Helper()
 	return faulttest.Run(b.t, b.Cluster, rules, func(_ context.Context, s *simulation.Session) error {
 		script(s)
@@ -225,7 +227,7 @@ func (b *bed) loaded(rules faulttest.Rules, script func(*simulation.Session)) si
 	})
 }
 
-// disturb returns when the cluster has healed.
+// disturb runs do as a disturbance, and waits until the cluster has recovered.
 func (b *bed) disturb(s *simulation.Session, name string, do func()) {
 	b.t.Helper()
 	b.must(s.Disturb(b.t.Context(), name, func(context.Context) error {
@@ -234,22 +236,22 @@ func (b *bed) disturb(s *simulation.Session, name string, do func()) {
 	}))
 }
 
-// changes runs pgctl under load.
-func (b *bed) changes(s *simulation.Session, args string) {
+// runPgctlUnderLoad runs a pgctl command as a disturbance of the session.
+func (b *bed) runPgctlUnderLoad(s *simulation.Session, args string) {
 	b.t.Helper()
 	b.disturb(s, args, func() { b.expect(true, args) })
 }
 
-// folder makes one that PostgreSQL's user may write to.
-func (b *bed) folder(name string) string {
+// makeWritableDir creates a directory that PostgreSQL's user can write to.
+func (b *bed) makeWritableDir(name string) string {
 	b.t.Helper()
 	dir := filepath.Join(b.Dir(), name)
 	b.must(errors.Join(os.Mkdir(dir, 0o700), os.Chmod(dir, 0o777)))
 	return dir
 }
 
-// size is a number that a make target gives.
-func size(t *testing.T, name string, otherwise float64) float64 {
+// readNumberEnv returns the number in an environment variable, or otherwise if the variable is not set.
+func readNumberEnv(t *testing.T, name string, otherwise float64) float64 {
 	t.Helper()
 	if os.Getenv(name) == "" {
 		return otherwise

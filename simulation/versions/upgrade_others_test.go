@@ -17,22 +17,22 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// mishap is something else than the end of the primary, in a phase of an upgrade or its undoing.
-type mishap struct {
+// upgradeFault is a fault, other than a kill of the primary alone, in a phase of an upgrade or a rollback.
+type upgradeFault struct {
 	kind  failover.Kind
 	phase failover.Phase
 	what  string
 }
 
-// TestUpgrade_mishaps has all hosts lose their power, a third one fail, the new primary stay away
-// and people change their mind. Then a node joins that was told to run the old version.
-func TestUpgrade_mishaps(t *testing.T) { //nolint:paralleltest // it takes the whole machine
+// TestUpgrade_mishaps interrupts upgrades and rollbacks with a power failure on all hosts, the loss of the third node,
+// the loss of the new primary, and a cancellation. Finally, a node that is configured for the old version joins.
+func TestUpgrade_mishaps(t *testing.T) { //nolint:paralleltest // the test needs the whole machine
 	faulttest.Slow(t)
-	b := on15(t, localcluster.Options{})
+	b := startOnPostgres15(t, localcluster.Options{})
 	b.installSampleData(1000)
 	b.sql("CREATE TABLE notes (n serial PRIMARY KEY)")
 	up, undo := failover.KindUpgrade, failover.KindUndo
-	for i, m := range []mishap{
+	for i, m := range []upgradeFault{
 		{up, failover.PhaseConvert, "cancel"},
 		{up, failover.PhaseConvert, "third"},
 		{up, failover.PhaseConvert, "power"},
@@ -45,12 +45,12 @@ func TestUpgrade_mishaps(t *testing.T) { //nolint:paralleltest // it takes the w
 		{up, failover.PhasePromote, "source"},
 	} {
 		b.sql("SET synchronous_commit = on", "INSERT INTO notes DEFAULT VALUES")
-		u := m.play(b)
+		u := m.run(b)
 		t.Logf("%v: %s", m, u.Text)
 		if u.Stage == failover.StageUpgraded {
-			b.runs(b.to)
+			b.checkVersionAndData(b.targetMajor)
 		} else {
-			b.runs("15")
+			b.checkVersionAndData("15")
 		}
 		if got := b.sql("SELECT count(*) FROM notes"); got != strconv.Itoa(i+1) {
 			t.Fatalf("after %v there are %s notes of %d", m, got, i+1)
@@ -58,27 +58,27 @@ func TestUpgrade_mishaps(t *testing.T) { //nolint:paralleltest // it takes the w
 	}
 	_, err := b.AddNode(b.timeoutContext(), localcluster.Newcomer{})
 	b.must(err)
-	b.runs(b.to)
+	b.checkVersionAndData(b.targetMajor)
 }
 
-// play returns how it has ended.
-func (m mishap) play(b *bed) failover.UpgradeStatus {
+// run starts the operation, injects the fault, and returns the final status.
+func (m upgradeFault) run(b *bed) failover.UpgradeStatus {
 	b.t.Helper()
 	ctx, upgrades := b.timeoutContext(), b.client().Upgrades()
-	if is := m.ended(b).Stage == failover.StageUpgraded; is != (m.kind == failover.KindUndo) { // the one before came too late
-		b.expect(true, map[bool]string{true: "upgrade -y --undo", false: "upgrade -y --no-check --max-pause 5m --to " + b.to}[is])
+	if is := m.awaitOperationEnd(b).Stage == failover.StageUpgraded; is != (m.kind == failover.KindUndo) { // The previous fault came too late to have its intended outcome.
+		b.expect(true, map[bool]string{true: "upgrade -y --undo", false: "upgrade -y --no-check --max-pause 5m --to " + b.targetMajor}[is])
 		b.must(b.WaitReady(ctx))
-		m.ended(b)
+		m.awaitOperationEnd(b)
 	}
 	var err error
-	if major, _ := strconv.Atoi(b.to); m.kind == failover.KindUpgrade {
+	if major, _ := strconv.Atoi(b.targetMajor); m.kind == failover.KindUpgrade {
 		_, err = upgrades.Begin(ctx, major, 5*time.Minute, "")
 	} else {
 		_, err = upgrades.Undo(ctx, 5*time.Minute, "")
 	}
 	b.must(err)
-	victims := m.strike(ctx, b, upgrades)
-	if m.what == "source" { // the others go on without it
+	victims := m.inject(ctx, b, upgrades)
+	if m.what == "source" { // The other nodes must continue without the killed node.
 		_, err := b.WaitStatus(ctx, "another primary", func(s failover.Status) bool { return s.Op == nil && s.Primary != victims[0] })
 		b.must(err)
 	}
@@ -86,10 +86,10 @@ func (m mishap) play(b *bed) failover.UpgradeStatus {
 		b.must(b.StartNode(id))
 	}
 	b.must(b.WaitReady(ctx))
-	return m.ended(b)
+	return m.awaitOperationEnd(b)
 }
 
-func (mishap) ended(b *bed) (u failover.UpgradeStatus) {
+func (upgradeFault) awaitOperationEnd(b *bed) (u failover.UpgradeStatus) {
 	b.t.Helper()
 	upgrades := b.client().Upgrades()
 	b.await("its end", func() bool {
@@ -100,8 +100,8 @@ func (mishap) ended(b *bed) (u failover.UpgradeStatus) {
 	return u
 }
 
-// strike returns whom it has killed.
-func (m mishap) strike(ctx context.Context, b *bed, upgrades client.Upgrades) (victims []pgcluster.NodeID) {
+// inject waits for the phase, injects the fault, and returns the killed nodes.
+func (m upgradeFault) inject(ctx context.Context, b *bed, upgrades client.Upgrades) (victims []pgcluster.NodeID) {
 	b.t.Helper()
 	var op failover.Operation
 	var first pgcluster.NodeID
@@ -123,7 +123,7 @@ func (m mishap) strike(ctx context.Context, b *bed, upgrades client.Upgrades) (v
 		}
 	}
 	if m.what == "cancel" {
-		if _, err := upgrades.Cancel(ctx, ""); err != nil && !strings.Contains(fmt.Sprint(err), "refused") { // it may be too late
+		if _, err := upgrades.Cancel(ctx, ""); err != nil && !strings.Contains(fmt.Sprint(err), "refused") { // It may be too late to cancel.
 			b.t.Fatal(err)
 		}
 	}

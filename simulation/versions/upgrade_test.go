@@ -22,31 +22,32 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// longPause is far above that of a quiet machine: pg_upgrade needs processors, which a test shares.
+// longPause is far longer than the pause on an idle machine, because pg_upgrade competes with the test for the CPU.
 const longPause = 3 * time.Minute
 
-// load is light unless RATE says otherwise: all that piles up in such a pause has to be worked off.
-func load(t *testing.T) faulttest.Rules {
+// lightLoadRules returns rules with a low request rate, unless RATE is set. The cluster must work off all requests that
+// queue up during a long pause.
+func lightLoadRules(t *testing.T) faulttest.Rules {
 	t.Helper()
-	return faulttest.Rules{Patience: 15 * time.Minute, Hung: longPause, Shoppers: longPause, Rate: size(t, "RATE", 5)}
+	return faulttest.Rules{Patience: 15 * time.Minute, Hung: longPause, Shoppers: longPause, Rate: readNumberEnv(t, "RATE", 5)}
 }
 
-// up and back are the pgctl arguments for the upgrade and for its rollback.
-func (b *bed) up() string {
-	return "upgrade --to " + b.to + " -y --no-check --max-pause=" + longPause.String()
+// upgradeArgs returns the pgctl arguments for the upgrade.
+func (b *bed) upgradeArgs() string {
+	return "upgrade --to " + b.targetMajor + " -y --no-check --max-pause=" + longPause.String()
 }
 
-var back = "upgrade --undo -y --max-pause=" + longPause.String()
+var rollbackArgs = "upgrade --undo -y --max-pause=" + longPause.String()
 
 const ordersSQL = `CREATE TABLE orders (id serial PRIMARY KEY, what text); CREATE TABLE visits (n int)`
 
-// order writes with a sequence, and changes a table without a key.
-func (b *bed) order(what string) {
+// insertOrder uses a sequence, and changes a table that has no primary key.
+func (b *bed) insertOrder(what string) {
 	b.t.Helper()
 	b.sql("SET synchronous_commit = on", "INSERT INTO orders (what) VALUES ('"+what+"'); INSERT INTO visits VALUES (0); UPDATE visits SET n = n + 1")
 }
 
-func (b *bed) hasOrders(want ...string) {
+func (b *bed) expectOrders(want ...string) {
 	b.t.Helper()
 	n := len(want)
 	got := b.sql(`SELECT string_agg(what, ' ' ORDER BY id) || ' ' || (SELECT sum(n) FROM visits) FROM orders`)
@@ -55,7 +56,7 @@ func (b *bed) hasOrders(want ...string) {
 	}
 }
 
-func (b *bed) upgrade() failover.UpgradeStatus {
+func (b *bed) readUpgradeStatus() failover.UpgradeStatus {
 	b.t.Helper()
 	u, err := b.client().Upgrades().Status(b.timeoutContext())
 	b.must(err)
@@ -66,72 +67,73 @@ func (b *bed) upgrade() failover.UpgradeStatus {
 func (b *bed) awaitRollbackReplication() {
 	b.t.Helper()
 	b.await("rollback replication", func() bool {
-		u := b.upgrade()
+		u := b.readUpgradeStatus()
 		return !u.Fragile && u.WayBack != nil && u.WayBack.Follows
 	})
 }
 
-// TestUpgrade goes there and back under load, with TLS and tokens.
-func TestUpgrade(t *testing.T) { //nolint:paralleltest // it takes the whole machine
-	b := on15(t, localcluster.Options{Secure: true})
-	b.installSampleData(int(size(t, "UNITS", 10_000)))
+// TestUpgrade upgrades and rolls back under load, with TLS and tokens.
+func TestUpgrade(t *testing.T) { //nolint:paralleltest // the test needs the whole machine
+	b := startOnPostgres15(t, localcluster.Options{Secure: true})
+	b.installSampleData(int(readNumberEnv(t, "UNITS", 10_000)))
 	b.sql(ordersSQL)
-	b.order("first")
-	b.loaded(load(t), func(s *simulation.Session) {
-		b.changes(s, b.up())
-		b.runs(b.to)
+	b.insertOrder("first")
+	b.runUnderLoad(lightLoadRules(t), func(s *simulation.Session) {
+		b.runPgctlUnderLoad(s, b.upgradeArgs())
+		b.checkVersionAndData(b.targetMajor)
 		if got := b.sql("SELECT count(*) > 0 FROM pg_stats WHERE tablename = 'assignment'"); got != "t" {
 			t.Error("the planner has no statistics")
 		}
-		b.order("second")
+		b.insertOrder("second")
 		b.sql("CREATE TABLE later AS SELECT 4711 AS n")
-		b.changes(s, back)
-		b.runs("15")
+		b.runPgctlUnderLoad(s, rollbackArgs)
+		b.checkVersionAndData("15")
 	})
-	b.order("third")
-	b.hasOrders("first", "second", "third")
+	b.insertOrder("third")
+	b.expectOrders("first", "second", "third")
 	if got := b.sql("SELECT n FROM later"); got != "4711" {
 		t.Errorf("the table that was made meanwhile has %q", got)
 	}
 }
 
-// TestUpgrade_toTheEnd has backups, a sink and failovers go with it, and an undoing refused.
+// TestUpgrade_toTheEnd upgrades, rolls back, upgrades again and finishes, with backups, a sink and a switchover. It
+// also checks that a rollback that would lose data is refused.
 func TestUpgrade_toTheEnd(t *testing.T) { //nolint:paralleltest // see above
 	faulttest.Slow(t)
-	b := on15(t, localcluster.Options{})
-	b.installSampleData(int(size(t, "UNITS", 10_000)))
+	b := startOnPostgres15(t, localcluster.Options{})
+	b.installSampleData(int(readNumberEnv(t, "UNITS", 10_000)))
 	b.sql(ordersSQL)
 	b.must(os.WriteFile(filepath.Join(b.Dir(), "keys"), []byte("backup-passphrase = correct horse\n"), 0o600))
-	b.expect(true, "backup set -y --test-every=0 --repository "+b.folder("repository"))
-	b.xpd("sink", "add", "lake", b.folder("lake"), "--tables", "events")
+	b.expect(true, "backup set -y --test-every=0 --repository "+b.makeWritableDir("repository"))
+	b.xpd("sink", "add", "lake", b.makeWritableDir("lake"), "--tables", "events")
 	b.awaitBackup(15)
 	generation := b.sql("SELECT generation FROM stream")
-	b.order("first")
+	b.insertOrder("first")
 
-	b.loaded(load(t), func(s *simulation.Session) {
-		b.changes(s, b.up())
-		b.order("second")
-		b.awaitBackup(b.upgrade().To)
+	b.runUnderLoad(lightLoadRules(t), func(s *simulation.Session) {
+		b.runPgctlUnderLoad(s, b.upgradeArgs())
+		b.insertOrder("second")
+		b.awaitBackup(b.readUpgradeStatus().To)
 		b.awaitRollbackReplication()
-		b.changes(s, "switchover -y")
-		b.order("third")
-		b.changes(s, back)
-		b.runs("15")
-		b.order("fourth")
+		b.runPgctlUnderLoad(s, "switchover -y")
+		b.insertOrder("third")
+		b.runPgctlUnderLoad(s, rollbackArgs)
+		b.checkVersionAndData("15")
+		b.insertOrder("fourth")
 		b.awaitBackup(15)
-		b.restores("15", "first second third fourth")
+		b.expectRestoredOrders("15", "first second third fourth")
 
-		b.changes(s, b.up())
+		b.runPgctlUnderLoad(s, b.upgradeArgs())
 		expectApplyErrorReported(b)
 		b.sql("SELECT lo_from_bytea(0, 'a picture')")
-		b.awaitBackup(b.upgrade().To)
+		b.awaitBackup(b.readUpgradeStatus().To)
 		b.expect(false, "upgrade -y --undo", "rows would be lost", "large objects")
-		b.changes(s, "upgrade -y --finish")
-		b.runs(b.to)
-		b.order("fifth")
+		b.runPgctlUnderLoad(s, "upgrade -y --finish")
+		b.checkVersionAndData(b.targetMajor)
+		b.insertOrder("fifth")
 	})
-	b.hasOrders("first", "second", "third", "fourth", "fifth")
-	b.restores(b.to, "first second third fourth fifth")
+	b.expectOrders("first", "second", "third", "fourth", "fifth")
+	b.expectRestoredOrders(b.targetMajor, "first second third fourth fifth")
 	b.xpd("sink", "wait", "lake")
 	if got := b.sql("SELECT generation FROM stream"); got != generation {
 		t.Errorf("the sink has got all rows again: generation %s after %s", got, generation)
@@ -142,7 +144,7 @@ func TestUpgrade_toTheEnd(t *testing.T) { //nolint:paralleltest // see above
 		return len(left) == 0 && b.sql(`SELECT (SELECT count(*) FROM pg_publication) + count(*) FROM pg_replication_slots WHERE slot_type = 'logical'`) == "0"
 	})
 	for _, args := range []string{"tune checks", "tune queries", "top", "doctor"} {
-		if _, all, code := b.try("pgctl", strings.Fields(args)...); code > 2 || strings.Contains(all, "SQLSTATE") {
+		if _, all, code := b.runProgram("pgctl", strings.Fields(args)...); code > 2 || strings.Contains(all, "SQLSTATE") {
 			t.Errorf("pgctl %s: exit code %d\n%s", args, code, all)
 		}
 	}
@@ -153,7 +155,7 @@ func expectApplyErrorReported(b *bed) {
 	b.t.Helper()
 	b.awaitRollbackReplication()
 	old := func(sql string) {
-		sockets := filepath.Join(b.Dir(), string(b.upgrade().Keeper), "pg", "bak")
+		sockets := filepath.Join(b.Dir(), string(b.readUpgradeStatus().Keeper), "pg", "bak")
 		if out, err := exec.CommandContext(b.t.Context(), "psql", "-X", "-h", sockets, "-p", "5432", "-U", "xpd_admin", "xpd", "-c", sql).CombinedOutput(); err != nil {
 			b.t.Fatalf("%s: %v: %s", sql, err, out)
 		}
@@ -161,7 +163,7 @@ func expectApplyErrorReported(b *bed) {
 	old("INSERT INTO orders VALUES (-1, 'here first')")
 	b.sql("INSERT INTO orders VALUES (-1, 'again')", "DELETE FROM orders WHERE id = -1")
 	b.await("word of it", func() bool {
-		_, found, _ := b.try("pgctl", "--json", "doctor")
+		_, found, _ := b.runProgram("pgctl", "--json", "doctor")
 		return strings.Contains(found, "cannot be applied: duplicate key value")
 	})
 	old("DELETE FROM orders WHERE id = -1")
@@ -170,15 +172,15 @@ func expectApplyErrorReported(b *bed) {
 
 func (b *bed) xpd(args ...string) {
 	b.t.Helper()
-	if _, all, code := b.try("xpd", args...); code != 0 {
+	if _, all, code := b.runProgram("xpd", args...); code != 0 {
 		b.t.Fatalf("xpd %s: %s", args, all)
 	}
 }
 
-// awaitBackup waits until the newest is of that version and since the last change of versions, and no job runs.
+// awaitBackup waits until no job runs and a backup of the given version has ended since the last version change.
 func (b *bed) awaitBackup(major int) {
 	b.t.Helper()
-	backups, since := b.client().Backups(), b.upgrade().Since
+	backups, since := b.client().Backups(), b.readUpgradeStatus().Since
 	b.await(fmt.Sprint("a backup of ", major), func() bool {
 		held, _ := backups.List(b.timeoutContext())
 		s, err := backups.Status(b.timeoutContext())
@@ -188,8 +190,8 @@ func (b *bed) awaitBackup(major int) {
 	})
 }
 
-// restores looks for the orders in a copy from the repository.
-func (b *bed) restores(major, want string) {
+// expectRestoredOrders restores the latest backup to a directory, and checks its orders and its version.
+func (b *bed) expectRestoredOrders(major, want string) {
 	b.t.Helper()
 	dir := filepath.Join(b.Dir(), "look")
 	b.expect(true, "restore --latest --to "+dir)
@@ -201,74 +203,76 @@ runuser -u postgres -- /usr/lib/postgresql/$1/bin/pg_ctl stop -s -m immediate -D
 	}
 }
 
-// TestUpgrade_killed kills the primary in each phase, of the upgrade and of its undoing: its
-// PostgreSQL, or all on its host. The standby that makes the new data is killed, too.
+// TestUpgrade_killed kills the primary's PostgreSQL, or its whole host, in each phase of the upgrade and of the
+// rollback. It also kills the standby that produces the new data directory.
 func TestUpgrade_killed(t *testing.T) { //nolint:paralleltest // see above
 	faulttest.Slow(t)
-	b := on15(t, localcluster.Options{})
-	b.installSampleData(int(size(t, "UNITS", 10_000)))
-	cases := []kill{}
+	b := startOnPostgres15(t, localcluster.Options{})
+	b.installSampleData(int(readNumberEnv(t, "UNITS", 10_000)))
+	cases := []killCase{}
 	for _, phases := range []string{"upgrade prepare checkpoint stop convert link promote barrier", "undo copy seal drain link promote barrier"} {
 		kind, names, _ := strings.Cut(phases, " ")
 		for name := range strings.FieldsSeq(names) {
-			k := kill{failover.Kind(kind), failover.Phase(name), "host"}
+			k := killCase{failover.Kind(kind), failover.Phase(name), "host"}
 			cases = append(cases, k)
 			stopped := k.kind == failover.KindUpgrade && (name == "convert" || name == "link")
-			if k.whom = "postgres"; !stopped {
+			if k.target = "postgres"; !stopped {
 				cases = append(cases, k)
 			}
-			if k.whom = "source"; name == "convert" || name == "drain" || name == "link" {
+			if k.target = "source"; name == "convert" || name == "drain" || name == "link" {
 				cases = append(cases, k)
 			}
 		}
 	}
 	for _, k := range cases {
 		stranded := false
-		if !t.Run(fmt.Sprintf("%s/%s/%s", k.kind, k.phase, k.whom), func(t *testing.T) { stranded = k.play(b.in(t)) }) {
+		if !t.Run(fmt.Sprintf("%s/%s/%s", k.kind, k.phase, k.target), func(t *testing.T) { stranded = k.run(b.forSubtest(t)) }) {
 			return
 		}
 		if stranded {
 			b.must(b.Stop(b.timeoutContext()))
-			b = on15(t, localcluster.Options{})
-			b.installSampleData(int(size(t, "UNITS", 10_000)))
+			b = startOnPostgres15(t, localcluster.Options{})
+			b.installSampleData(int(readNumberEnv(t, "UNITS", 10_000)))
 		}
 	}
-	b.loaded(load(t), func(s *simulation.Session) {
-		b.reach(s, true)
-		b.changes(s, "upgrade -y --finish")
+	b.runUnderLoad(lightLoadRules(t), func(s *simulation.Session) {
+		b.ensureUpgraded(s, true)
+		b.runPgctlUnderLoad(s, "upgrade -y --finish")
 	})
-	b.runs(b.to)
+	b.checkVersionAndData(b.targetMajor)
 }
 
-// in returns b for a test within its own.
-func (b *bed) in(t *testing.T) *bed { //nolint:thelper // it checks nothing
+// forSubtest returns a copy of b that reports to a subtest.
+func (b *bed) forSubtest(t *testing.T) *bed { //nolint:thelper // it checks nothing
 	within := *b
 	within.t = t
 	return &within
 }
 
-// reach upgrades or undoes, unless the cluster is there.
-func (b *bed) reach(s *simulation.Session, upgraded bool) {
+// ensureUpgraded upgrades the cluster or, if upgraded is false, rolls it back. It does nothing if the cluster is
+// already in that state.
+func (b *bed) ensureUpgraded(s *simulation.Session, upgraded bool) {
 	b.t.Helper()
-	switch is := b.upgrade().Stage == failover.StageUpgraded; {
+	switch is := b.readUpgradeStatus().Stage == failover.StageUpgraded; {
 	case upgraded && !is:
-		b.changes(s, b.up())
+		b.runPgctlUnderLoad(s, b.upgradeArgs())
 	case is && !upgraded:
-		b.changes(s, back)
+		b.runPgctlUnderLoad(s, rollbackArgs)
 	}
 }
 
-type kill struct {
-	kind  failover.Kind
-	phase failover.Phase // "copy" is before the first of an undoing
-	whom  string
+type killCase struct {
+	kind   failover.Kind
+	phase  failover.Phase // "copy" means before the first phase of a rollback.
+	target string
 }
 
-// play reports whether rollback replication has broken, which a kill in a new primary's first seconds may cause.
-func (k kill) play(b *bed) (stranded bool) {
+// run runs the case and reports whether rollback replication has broken, which a kill in a new primary's first seconds
+// may cause.
+func (k killCase) run(b *bed) (stranded bool) {
 	b.t.Helper()
-	b.loaded(load(b.t), func(s *simulation.Session) {
-		if b.reach(s, k.kind == failover.KindUndo); k.kind == failover.KindUndo {
+	b.runUnderLoad(lightLoadRules(b.t), func(s *simulation.Session) {
+		if b.ensureUpgraded(s, k.kind == failover.KindUndo); k.kind == failover.KindUndo {
 			b.awaitRollbackReplication()
 		}
 		b.disturb(s, b.t.Name(), func() {
@@ -276,33 +280,33 @@ func (k kill) play(b *bed) (stranded bool) {
 			if upgrades := s.Client.Upgrades(); k.kind == failover.KindUndo {
 				_, err = upgrades.Undo(b.timeoutContext(), longPause, "")
 			} else {
-				_, err = upgrades.Begin(b.timeoutContext(), int(size(b.t, "XPD_PG", 0)), longPause, "")
+				_, err = upgrades.Begin(b.timeoutContext(), int(readNumberEnv(b.t, "XPD_PG", 0)), longPause, "")
 			}
 			b.must(err)
-			k.strike(b, s)
-			b.await("its end", func() bool { return !b.upgrade().Busy() })
+			k.killInPhase(b, s)
+			b.await("its end", func() bool { return !b.readUpgradeStatus().Busy() })
 		})
 	})
-	u := b.upgrade()
+	u := b.readUpgradeStatus()
 	b.t.Log(u.Text)
 	if u.Stage != failover.StageUpgraded {
-		b.runs("15")
+		b.checkVersionAndData("15")
 		return false
 	}
-	b.runs(b.to)
+	b.checkVersionAndData(b.targetMajor)
 	b.await("the status of rollback replication", func() bool {
-		way := b.upgrade().WayBack
+		way := b.readUpgradeStatus().WayBack
 		stranded = way != nil && way.Broken != ""
 		return stranded || way != nil && way.Follows
 	})
 	if stranded && (k.kind == failover.KindUndo || k.phase != failover.PhasePromote && k.phase != failover.PhaseBarrier) {
-		b.t.Errorf("rollback replication has broken: %s", b.upgrade().Text)
+		b.t.Errorf("rollback replication has broken: %s", b.readUpgradeStatus().Text)
 	}
 	return stranded
 }
 
-// strike kills as soon as the phase is seen, or is seen to have been.
-func (k kill) strike(b *bed, s *simulation.Session) {
+// killInPhase kills the target as soon as the operation has reached the phase.
+func (k killCase) killInPhase(b *bed, s *simulation.Session) {
 	b.t.Helper()
 	ctx := b.timeoutContext()
 	var now client.Cluster
@@ -313,16 +317,16 @@ func (k kill) strike(b *bed, s *simulation.Session) {
 		}
 		return k.phase == "copy" || slices.ContainsFunc(now.Op.Steps, func(p failover.PhaseTime) bool { return p.Phase == k.phase }), nil
 	}))
-	if now.Op == nil && k.phase != "copy" && b.upgrade().Reason != "" {
-		b.t.Errorf("it was given up before that phase: %s", b.upgrade().Reason)
+	if now.Op == nil && k.phase != "copy" && b.readUpgradeStatus().Reason != "" {
+		b.t.Errorf("it was given up before that phase: %s", b.readUpgradeStatus().Reason)
 	}
 	victim, phase := now.Primary, failover.Phase("none")
 	if now.Op != nil {
-		if victim, phase = now.Op.From, now.Op.Phase; k.whom == "source" {
+		if victim, phase = now.Op.From, now.Op.Phase; k.target == "source" {
 			victim = now.Op.To
 		}
 	}
-	if k.whom == "postgres" { // of a new primary: as soon as there is one
+	if k.target == "postgres" { // Retry, because a new primary's PostgreSQL may not be running yet.
 		b.must(poll.Until(ctx, 3*time.Millisecond, func(context.Context) (bool, error) {
 			return b.KillPostgres(victim) == nil || k.phase == failover.PhaseStop, nil
 		}))
@@ -336,15 +340,15 @@ func (k kill) strike(b *bed, s *simulation.Session) {
 	b.must(b.StartNode(victim))
 }
 
-// TestSpeed measures the pauses, beside what the dry run expects.
+// TestSpeed measures the write pauses, and logs them with the dry run's estimate.
 func TestSpeed(t *testing.T) { //nolint:paralleltest // see above
 	if os.Getenv("XPD_BENCH") != "upgrade" {
 		t.Skip("make bench-upgrade runs this test")
 	}
-	b := on15(t, localcluster.Options{})
-	b.importPast(int(size(t, "UNITS", 1_000_000)))
+	b := startOnPostgres15(t, localcluster.Options{})
+	b.importPastExperiment(int(readNumberEnv(t, "UNITS", 1_000_000)))
 	b.sql("CREATE TABLE orders (id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, unit uuid, at timestamptz, total bigint, what text)")
-	for b.sql(fmt.Sprintf("SELECT pg_database_size('xpd') / 1024.0 ^ 3 < %f", size(t, "GB", 1))) == "t" {
+	for b.sql(fmt.Sprintf("SELECT pg_database_size('xpd') / 1024.0 ^ 3 < %f", readNumberEnv(t, "GB", 1))) == "t" {
 		b.sql("SET synchronous_commit = on", `INSERT INTO orders (unit, at, total, what) SELECT md5((i / 10)::text)::uuid, clock_timestamp(), i % 9999,
 			repeat('{"device": "phone", "country": "DE", "page": "/basket"} ', 12) FROM generate_series(1, 60000) i`)
 		b.must(b.WaitReady(b.timeoutContext()))
@@ -352,15 +356,15 @@ func TestSpeed(t *testing.T) { //nolint:paralleltest // see above
 	b.sql("VACUUM ANALYZE", "CHECKPOINT")
 	b.must(b.WaitReady(b.timeoutContext()))
 	var plan explain.UpgradePlan
-	b.must(json.Unmarshal([]byte(b.expect(true, "--json upgrade --dry-run --to "+b.to)), &plan))
-	usual := faulttest.Rules{Patience: time.Hour, Hung: longPause} // shoppers give up as ever
-	r := b.loaded(usual, func(s *simulation.Session) {
-		for range int(size(t, "ROUNDS", 3)) {
-			b.changes(s, b.up())
-			b.changes(s, back)
+	b.must(json.Unmarshal([]byte(b.expect(true, "--json upgrade --dry-run --to "+b.targetMajor)), &plan))
+	usual := faulttest.Rules{Patience: time.Hour, Hung: longPause} // Clients keep their default timeout.
+	r := b.runUnderLoad(usual, func(s *simulation.Session) {
+		for range int(readNumberEnv(t, "ROUNDS", 3)) {
+			b.runPgctlUnderLoad(s, b.upgradeArgs())
+			b.runPgctlUnderLoad(s, rollbackArgs)
 		}
 	})
-	b.runs("15")
+	b.checkVersionAndData("15")
 	lines := fmt.Sprintf("\n%s, %d requests, %d failed; the dry run expects a pause of %.1f s\n",
 		b.sql("SELECT pg_size_pretty(pg_database_size('xpd'))"), r.Requests.Made, r.Requests.Failed, plan.Pause.Seconds())
 	for _, d := range r.Disturbances {

@@ -17,22 +17,22 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// program is where a test that runs in a root finds xpd.
-const program = "XPD_TEST_PROGRAM"
+// programEnvVar names the environment variable that gives a test in a chroot the path of xpd.
+const programEnvVar = "XPD_TEST_PROGRAM"
 
-// TestVersions runs TestInRoot in each root, from programs that are built once.
-func TestVersions(t *testing.T) { //nolint:paralleltest // it takes the whole machine
-	if testing.Short() || os.Geteuid() != 0 || os.Getenv(program) != "" {
+// TestVersions builds the binaries once, and runs TestInRoot in the chroot of each PostgreSQL version.
+func TestVersions(t *testing.T) { //nolint:paralleltest // the test needs the whole machine
+	if testing.Short() || os.Geteuid() != 0 || os.Getenv(programEnvVar) != "" {
 		t.Skip("only root can enter another Debian")
 	}
-	dir, err := filepath.Abs("../../bin/versions") // roots have the checkout
+	dir, err := filepath.Abs("../../bin/versions") // The checkout is visible in the chroots.
 	if err != nil {
 		t.Fatal(err)
 	}
 	run := func(t *testing.T, name string, args ...string) {
 		t.Helper()
 		cmd := exec.CommandContext(t.Context(), name, args...)
-		cmd.Env = append(os.Environ(), "CGO_ENABLED=0", program+"="+clustertest.Program(t, "xpd"))
+		cmd.Env = append(os.Environ(), "CGO_ENABLED=0", programEnvVar+"="+clustertest.Program(t, "xpd"))
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("%s %s: %v\n%s", name, strings.Join(args, " "), err, out)
 		}
@@ -48,10 +48,10 @@ func TestVersions(t *testing.T) { //nolint:paralleltest // it takes the whole ma
 	t.Run("15 to 17", func(t *testing.T) { run(t, in, "17", dir+"/test", "-test.run=^TestUpgrade$") }) //nolint:paralleltest // see above
 }
 
-// start returns a ready cluster, all of whose nodes run that version.
-func start(t *testing.T, major string, o localcluster.Options) *localcluster.Cluster {
+// startCluster starts a cluster, waits until it is ready, and checks that all nodes run the given major version.
+func startCluster(t *testing.T, major string, o localcluster.Options) *localcluster.Cluster {
 	t.Helper()
-	if o.Binary = cmp.Or(o.Binary, os.Getenv(program)); o.Binary == "" {
+	if o.Binary = cmp.Or(o.Binary, os.Getenv(programEnvVar)); o.Binary == "" {
 		t.Skip("TestVersions runs this test in a subprocess")
 	}
 	var err error
@@ -72,7 +72,7 @@ func start(t *testing.T, major string, o localcluster.Options) *localcluster.Clu
 		if err := errors.Join(faulttest.KeepLogs(c), c.Stop(context.WithoutCancel(t.Context()))); err != nil {
 			t.Error(err)
 		}
-		_ = os.RemoveAll(o.Dir) // it is in the root's /tmp
+		_ = os.RemoveAll(o.Dir) // The directory is in the chroot's /tmp.
 	})
 	ctx, cancel := context.WithTimeout(t.Context(), 2*faulttest.Patience)
 	defer cancel()
@@ -90,18 +90,18 @@ func start(t *testing.T, major string, o localcluster.Options) *localcluster.Clu
 	return c
 }
 
-// TestInRoot has xpd find the newest PostgreSQL, and loses a server, a node and the primary's role under load.
+// TestInRoot lets xpd find the newest PostgreSQL, and runs the failover demo under load.
 func TestInRoot(t *testing.T) { //nolint:paralleltest // see above
-	c := start(t, os.Getenv("XPD_PG"), localcluster.Options{})
+	c := startCluster(t, os.Getenv("XPD_PG"), localcluster.Options{})
 	report, err := simulation.Demo(t.Context(), c, simulation.DemoOptions{Options: simulation.Options{Rate: 50, Seed: 1, Progress: t.Output()}})
 	if err != nil || report.Err() != nil {
 		t.Errorf("Demo() = %v, %v", report.Err(), err)
 	}
 }
 
-// Two nodes would take 17 by themselves, and the first one has 15.
+// The first node has PostgreSQL 15. The other two nodes must use 15 too, although their default is 17.
 func TestInRoot_takesTheClustersVersion(t *testing.T) { //nolint:paralleltest // see above
-	start(t, "15", localcluster.Options{
+	startCluster(t, "15", localcluster.Options{
 		PGBin: "/usr/lib/postgresql/15/bin", Flags: map[pgcluster.NodeID][]string{"n2": {"--pg-bin="}, "n3": {"--pg-bin="}},
 	})
 }
