@@ -50,7 +50,7 @@ func startCluster(t *testing.T, keys string) *bed {
 	return &bed{clustertest.Start(t, localcluster.Options{}, keys), t, clustertest.Program(t, "xpd")}
 }
 
-// xpd returns what a command prints, and fails the test unless it ends with that code.
+// xpd runs the xpd binary and returns its output. The test fails unless xpd exits with the given code.
 func (b *bed) xpd(code int, args ...string) string {
 	b.t.Helper()
 	cmd := exec.CommandContext(b.t.Context(), b.binary, append(args, "--timeout=3m", "--server", strings.Join(b.URLs(), ","))...)
@@ -85,7 +85,8 @@ func (b *bed) connect() *pgx.Conn {
 	return conn
 }
 
-// startSFTP returns the address of a new folder on OpenSSH's server, that folder, and a key that gets in.
+// startSFTP starts an OpenSSH server. It returns the SFTP URL of a new directory, the directory's local path, and the
+// path of an authorized private key.
 func startSFTP(t *testing.T) (address, folder, key string) {
 	t.Helper()
 	me, err := user.Current()
@@ -96,7 +97,7 @@ func startSFTP(t *testing.T) (address, folder, key string) {
 	for name, kind := range map[string]string{"host": "ecdsa", "user": "ed25519"} {
 		must(t, exec.CommandContext(t.Context(), "ssh-keygen", "-q", "-t", kind, "-N", "", "-f", filepath.Join(dir, name)).Run())
 	}
-	_ = os.MkdirAll("/run/sshd", 0o755) // which it wants as root
+	_ = os.MkdirAll("/run/sshd", 0o755) // sshd needs this directory when it runs as root.
 	sshd := exec.CommandContext(t.Context(), "/usr/sbin/sshd", "-D", "-e", "-f", "/dev/null", "-h", dir+"/host", "-o", fmt.Sprint("ListenAddress 127.0.0.1:", port),
 		"-o", "AuthorizedKeysFile "+dir+"/user.pub", "-o", "StrictModes no", "-o", "PidFile none", "-o", "UsePAM yes", "-o", "Subsystem sftp /usr/lib/openssh/sftp-server")
 	sshd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
@@ -109,8 +110,9 @@ func startSFTP(t *testing.T) (address, folder, key string) {
 	return fmt.Sprintf("sftp://%s@127.0.0.1:%d%s", me.Username, port, folder), folder, dir + "/user"
 }
 
-// orderLines returns so many orders from a number on, each of one line and 1.50.
-func orderLines(from, n int) []byte {
+// buildOrdersCSV returns a CSV file with n orders, numbered from the given number. Each order has one line and a total
+// of 1.50.
+func buildOrdersCSV(from, n int) []byte {
 	text := []byte("order,customer,at,total\n")
 	for i := from; i < from+n; i++ {
 		text = fmt.Appendf(text, "o%d,c%d,2026-01-01T00:00:%02dZ,1.50\n", i, i/3, i%60)

@@ -16,28 +16,28 @@ import (
 )
 
 const (
-	ordersEach = 30_000 // in a file: six parts
-	files      = 3      // of each feed
+	rowsPerFile  = 30_000 // A feed loads such a file in six parts.
+	filesPerFeed = 3
 )
 
-func putReturns(t *testing.T, s3 *s3test.Server, day int) {
+func writeReturnsFile(t *testing.T, s3 *s3test.Server, day int) {
 	t.Helper()
 	type row struct {
 		No    int64 `parquet:"no"`
 		Total int64 `parquet:"total,decimal(2:18)"`
 	}
-	rows := make([]row, ordersEach)
+	rows := make([]row, rowsPerFile)
 	for i := range rows {
-		rows[i] = row{int64(day*ordersEach + i), 250}
+		rows[i] = row{int64(day*rowsPerFile + i), 250}
 	}
 	folder := filepath.Join(s3.Files, "lake", "returns.parquet", fmt.Sprint("day=2026-01-0", day+1))
 	must(t, os.MkdirAll(folder, 0o700))
 	must(t, parquet.WriteFile(filepath.Join(folder, "part-0.parquet"), rows, parquet.Compression(&parquet.Zstd)))
 }
 
-// Events and tables have keys, which would hide a part that is stored twice: the feeds' own counts
-// would not, as they are written with the rows.
-func TestFeeds_eachRowOnceWhileThePrimaryIsKilled(t *testing.T) { //nolint:paralleltest // it has both processors
+// The unique keys of events and tables would hide a part that is stored twice. The test therefore also checks the
+// feeds' own counters, which are committed with the rows.
+func TestFeeds_eachRowOnceWhileThePrimaryIsKilled(t *testing.T) { //nolint:paralleltest // the test needs all CPUs
 	s3 := s3test.Start(t, "127.0.0.1")
 	address, folder, key := startSFTP(t)
 	b := startCluster(t, fmt.Sprintf("feed.orders.ssh_key = %s\nfeed.returns.id = %s\nfeed.returns.secret = %s\n", key, s3test.ID, s3test.Secret))
@@ -51,10 +51,10 @@ func TestFeeds_eachRowOnceWhileThePrimaryIsKilled(t *testing.T) { //nolint:paral
 		_, text := b.Get(ctx, b.Members()[0].ID, "/metrics")
 		return regexp.MustCompile(`xpd_finding\{[^}]*XPD-D053`).MatchString(text)
 	})
-	for i := range files {
-		putReturns(t, s3, i)
-		if i < files-1 {
-			must(t, os.WriteFile(filepath.Join(folder, fmt.Sprint(i, ".csv")), orderLines(i*ordersEach, ordersEach), 0o600))
+	for i := range filesPerFeed {
+		writeReturnsFile(t, s3, i)
+		if i < filesPerFeed-1 {
+			must(t, os.WriteFile(filepath.Join(folder, fmt.Sprint(i, ".csv")), buildOrdersCSV(i*rowsPerFile, rowsPerFile), 0o600))
 		}
 	}
 	ca, err := os.ReadFile(s3.CA)
@@ -81,13 +81,13 @@ schedule: every 1m`, s3.URL("lake/returns.parquet"), ca), "--no-wait")
 		must(t, b.StartNode(primary))
 		must(t, b.WaitReady(t.Context()))
 	}
-	last := filepath.Join(folder, "last.csv") // which the schedule finds
-	must(t, os.WriteFile(last+".part", orderLines((files-1)*ordersEach, ordersEach), 0o600))
+	last := filepath.Join(folder, "last.csv") // The next scheduled run must find this file.
+	must(t, os.WriteFile(last+".part", buildOrdersCSV((filesPerFeed-1)*rowsPerFile, rowsPerFile), 0o600))
 	must(t, os.Rename(last+".part", last))
 	for _, name := range []string{"orders", "returns"} {
 		await(t, "end of "+name, func(ctx context.Context) bool {
 			f, _ := feeds.Get(ctx, name)
-			return len(f.Files) == files && f.Running == nil && f.LastRun.Error == ""
+			return len(f.Files) == filesPerFeed && f.Running == nil && f.LastRun.Error == ""
 		})
 	}
 

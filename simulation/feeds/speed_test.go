@@ -11,15 +11,15 @@ import (
 	"time"
 )
 
-// TestSpeed loads one file in both ways in turn, each time into empty tables.
-func TestSpeed(t *testing.T) { //nolint:paralleltest // it measures
+// TestSpeed loads the same file with xpd import and with feeds in turn, each time into empty tables.
+func TestSpeed(t *testing.T) { //nolint:paralleltest // a benchmark needs the whole machine
 	if os.Getenv("XPD_BENCH") != "feed" {
 		t.Skip("make bench-feed runs this test")
 	}
 	lines, err := strconv.Atoi(cmp.Or(os.Getenv("LINES"), "500000"))
 	must(t, err)
 	b, file := startCluster(t, ""), filepath.Join(t.TempDir(), "orders.csv")
-	must(t, os.WriteFile(file, orderLines(0, lines), 0o600))
+	must(t, os.WriteFile(file, buildOrdersCSV(0, lines), 0o600))
 	conn, rates := b.connect(), map[string][]float64{}
 	feed := func(name, more string) func(int) {
 		return func(round int) {

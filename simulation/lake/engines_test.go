@@ -21,13 +21,14 @@ import (
 	"github.com/xpd-platform/xpd/simulation/readback"
 )
 
-// folder returns one that the root with the engines has too, or skips the test.
-func folder(t *testing.T) string {
+// makeSharedDir returns a directory that is also visible in the chroot that has DuckDB and Arrow. It skips the test if
+// the chroot cannot be entered.
+func makeSharedDir(t *testing.T) string {
 	t.Helper()
 	if testing.Short() || os.Geteuid() != 0 {
 		t.Skip("only root can enter the Debian that has DuckDB and Arrow")
 	}
-	bin, err := filepath.Abs("../../bin") // roots have the checkout
+	bin, err := filepath.Abs("../../bin") // The checkout is visible in the chroot.
 	if err == nil {
 		err = os.MkdirAll(bin, 0o755)
 	}
@@ -42,8 +43,8 @@ func folder(t *testing.T) string {
 	return dir
 }
 
-// inRoot returns what a command prints, a value of JSON after the other.
-func inRoot[T any](t *testing.T, input string, command ...string) (all []T) {
+// runInChroot runs a command in the chroot, and decodes its output as a sequence of JSON values.
+func runInChroot[T any](t *testing.T, input string, command ...string) (all []T) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "../../scripts/in-debian.sh", append([]string{"lake"}, command...)...)
 	var complaint strings.Builder
@@ -65,14 +66,14 @@ func inRoot[T any](t *testing.T, input string, command ...string) (all []T) {
 
 type result []map[string]any
 
-// duckDB returns the result of each statement that has one. It fetches no extension.
-func duckDB(t *testing.T, sql ...string) []result {
+// queryDuckDB returns the result of each statement that has a result. DuckDB downloads no extensions.
+func queryDuckDB(t *testing.T, sql ...string) []result {
 	t.Helper()
-	return inRoot[result](t, "SET autoinstall_known_extensions = false;\n"+strings.Join(sql, "\n"), "duckdb", "-json", "-bail")
+	return runInChroot[result](t, "SET autoinstall_known_extensions = false;\n"+strings.Join(sql, "\n"), "duckdb", "-json", "-bail")
 }
 
-// documented returns the SQL of that name in the manual, with each old text replaced by the next.
-func documented(t *testing.T, name string, oldNew ...string) string {
+// readDocSQL returns the named SQL block of the manual. oldNew holds pairs of a text and its replacement.
+func readDocSQL(t *testing.T, name string, oldNew ...string) string {
 	t.Helper()
 	page, err := os.ReadFile("../../docs/data/sinks.md")
 	found := regexp.MustCompile("(?s)<!-- lake: " + name + " -->\n```sql\n(.*?)```").FindSubmatch(page)
@@ -87,7 +88,7 @@ func documented(t *testing.T, name string, oldNew ...string) string {
 	return strings.NewReplacer(oldNew...).Replace(string(found[1]))
 }
 
-func fill(t *testing.T, s pipeline.Sink, keys pipeline.Keys, batches ...pipeline.Batch) {
+func writeBatches(t *testing.T, s pipeline.Sink, keys pipeline.Keys, batches ...pipeline.Batch) {
 	t.Helper()
 	w, err := parquet.Open(t.Context(), s, keys)
 	if err != nil {
@@ -101,8 +102,8 @@ func fill(t *testing.T, s pipeline.Sink, keys pipeline.Keys, batches ...pipeline
 	}
 }
 
-// line is a record as text, whether of xpd or as an engine prints it, with times in microseconds.
-func line(table *pipeline.Table, values []any) string {
+// formatRecord formats the values of a record from xpd or from an engine in the same way, with times in microseconds.
+func formatRecord(table *pipeline.Table, values []any) string {
 	text := table.Name
 	for i, v := range values {
 		switch is := v.(type) {
@@ -118,7 +119,7 @@ func line(table *pipeline.Table, values []any) string {
 	return text
 }
 
-func sameLines(t *testing.T, what string, want, got []string) {
+func expectSameLines(t *testing.T, what string, want, got []string) {
 	t.Helper()
 	slices.Sort(want)
 	slices.Sort(got)
@@ -129,13 +130,13 @@ func sameLines(t *testing.T, what string, want, got []string) {
 
 func TestArrow(t *testing.T) {
 	t.Parallel()
-	dir := folder(t)
+	dir := makeSharedDir(t)
 	batches := []pipeline.Batch{
 		readback.Batch(readback.Awkward()...),
 		readback.Batch(readback.Events(100, 20_000)...),
 		readback.Batch(readback.Row("events", 30_000, "only nulls", map[string]any{"deleted": true})),
 	}
-	fill(t, pipeline.Sink{To: dir}, nil, batches...)
+	writeBatches(t, pipeline.Sink{To: dir}, nil, batches...)
 	tables := map[string]*pipeline.Table{}
 	var want, got, wantColumns, gotColumns []string
 	types := map[pipeline.Type]string{
@@ -150,7 +151,7 @@ func TestArrow(t *testing.T) {
 	}
 	for _, b := range batches {
 		for _, r := range b.Records {
-			want = append(want, line(r.Table, r.Values))
+			want = append(want, formatRecord(r.Table, r.Values))
 		}
 	}
 	type printed struct {
@@ -158,9 +159,9 @@ func TestArrow(t *testing.T) {
 		Columns, Ways []string
 		Values        []any
 	}
-	for _, p := range inRoot[printed](t, "", "python3", "testdata/arrow.py", dir) {
+	for _, p := range runInChroot[printed](t, "", "python3", "testdata/arrow.py", dir) {
 		if p.Values != nil {
-			got = append(got, line(tables[p.Table], p.Values))
+			got = append(got, formatRecord(tables[p.Table], p.Values))
 			continue
 		}
 		gotColumns = append(gotColumns, fmt.Sprint(p.Table, p.Columns))
@@ -170,22 +171,22 @@ func TestArrow(t *testing.T) {
 			}
 		}
 	}
-	sameLines(t, "columns", wantColumns, gotColumns)
-	sameLines(t, "versions", want, got)
+	expectSameLines(t, "columns", wantColumns, gotColumns)
+	expectSameLines(t, "versions", want, got)
 }
 
-// shown returns the rows that records show at a place.
-func shown(records []pipeline.Record, at pipeline.Place) (lines []string) {
+// formatCurrentRows returns the rows that are current at the given offset.
+func formatCurrentRows(records []pipeline.Record, at pipeline.Place) (lines []string) {
 	for _, rows := range pipeline.Current(records, at) {
 		for _, r := range rows {
-			lines = append(lines, line(r.Table, r.Values))
+			lines = append(lines, formatRecord(r.Table, r.Values))
 		}
 	}
 	return lines
 }
 
-// rowsOf returns the rows of all tables that DuckDB finds after these statements.
-func rowsOf(t *testing.T, sql ...string) (lines []string) {
+// queryAllRows runs the statements in DuckDB, and then returns the rows of all tables.
+func queryAllRows(t *testing.T, sql ...string) (lines []string) {
 	t.Helper()
 	for _, table := range pipeline.Tables() {
 		var columns []string
@@ -198,31 +199,31 @@ func rowsOf(t *testing.T, sql ...string) (lines []string) {
 		sql = append(sql, fmt.Sprintf("SELECT '%s' AS name, json_array(%s)::text AS row FROM rows_of('%[1]s');", table.Name, strings.Join(columns, ", ")))
 	}
 	tables := pipeline.Tables()
-	for _, row := range slices.Concat(duckDB(t, sql...)...) {
+	for _, row := range slices.Concat(queryDuckDB(t, sql...)...) {
 		i := slices.IndexFunc(tables, func(t *pipeline.Table) bool { return t.Name == row["name"] })
 		if i < 0 {
-			continue // of an earlier statement
+			continue // The row is the result of an earlier statement.
 		}
 		var values []any
 		dec := json.NewDecoder(strings.NewReader(row["row"].(string)))
 		if dec.UseNumber(); dec.Decode(&values) != nil {
 			t.Fatalf("DuckDB prints %v", row)
 		}
-		lines = append(lines, line(tables[i], values))
+		lines = append(lines, formatRecord(tables[i], values))
 	}
 	return lines
 }
 
 func TestDuckDB_values(t *testing.T) {
 	t.Parallel()
-	dir, b := folder(t), readback.Batch(append(readback.Awkward(), readback.Events(100, 10_000)...)...)
-	fill(t, pipeline.Sink{To: dir}, nil, b)
-	sameLines(t, "rows", shown(b.Records, b.Through), rowsOf(t, documented(t, "rows", "/mnt/lake/shop", dir)))
+	dir, b := makeSharedDir(t), readback.Batch(append(readback.Awkward(), readback.Events(100, 10_000)...)...)
+	writeBatches(t, pipeline.Sink{To: dir}, nil, b)
+	expectSameLines(t, "rows", formatCurrentRows(b.Records, b.Through), queryAllRows(t, readDocSQL(t, "rows", "/mnt/lake/shop", dir)))
 }
 
-// shop returns batches with all that the SQL has to cope with, and their records: an earlier generation, rows
-// that come twice, change or are deleted, tables without any, and files beyond the sink's place.
-func shop() (batches []pipeline.Batch, all []pipeline.Record) {
+// buildSampleBatches returns batches, and their records, with every case that the manual's SQL must handle: an earlier
+// generation, duplicated, changed and deleted rows, empty tables, and files beyond the sink's offset.
+func buildSampleBatches() (batches []pipeline.Batch, all []pipeline.Record) {
 	var position int64
 	begun := time.Date(2026, 3, 1, 9, 0, 0, 0, time.UTC)
 	row := func(table, key string, values map[string]any) pipeline.Record {
@@ -261,8 +262,8 @@ func shop() (batches []pipeline.Batch, all []pipeline.Record) {
 	return batches, all
 }
 
-// sums works out what the manual's SQL is to find.
-func sums(records []pipeline.Record, at pipeline.Place) (lines []string) {
+// computeSums computes the expected result of the manual's SQL.
+func computeSums(records []pipeline.Record, at pipeline.Place) (lines []string) {
 	rows, groups := pipeline.Current(records, at), map[string][]pipeline.Record{}
 	for _, a := range rows["assignments"] {
 		for _, e := range rows["events"] {
@@ -283,36 +284,36 @@ func sums(records []pipeline.Record, at pipeline.Place) (lines []string) {
 	return lines
 }
 
-// agrees compares rows and sums after these statements with those at a place.
-func agrees(t *testing.T, records []pipeline.Record, at pipeline.Place, sql ...string) {
+// expectRowsAndSums runs the statements in DuckDB, and compares the rows and sums with the records at the given offset.
+func expectRowsAndSums(t *testing.T, records []pipeline.Record, at pipeline.Place, sql ...string) {
 	t.Helper()
-	sameLines(t, "rows at "+at.String(), shown(records, at), rowsOf(t, sql...))
+	expectSameLines(t, "rows at "+at.String(), formatCurrentRows(records, at), queryAllRows(t, sql...))
 	var got []string
-	results := duckDB(t, append(sql, documented(t, "sums"))...)
+	results := queryDuckDB(t, append(sql, readDocSQL(t, "sums"))...)
 	for _, r := range results[len(results)-1] {
 		number, _ := r["value"].(json.Number)
 		sum, _ := number.Float64()
 		got = append(got, fmt.Sprintln(r["experiment"], r["run"], r["treatment"], r["type"])+fmt.Sprintln(r["units"], r["events"], sum))
 	}
-	sameLines(t, "sums at "+at.String(), sums(records, at), got)
+	expectSameLines(t, "sums at "+at.String(), computeSums(records, at), got)
 }
 
 func TestDuckDB_manual(t *testing.T) {
 	t.Parallel()
-	dir := folder(t)
-	batches, records := shop()
-	fill(t, pipeline.Sink{To: dir}, nil, batches...)
-	rows, last := documented(t, "rows", "/mnt/lake/shop", dir), batches[len(batches)-1].Through
-	agrees(t, records, last, rows)
-	agrees(t, records, pipeline.Place{Generation: 7, Position: 750}, rows, documented(t, "place", "4711", "750"))
+	dir := makeSharedDir(t)
+	batches, records := buildSampleBatches()
+	writeBatches(t, pipeline.Sink{To: dir}, nil, batches...)
+	rows, last := readDocSQL(t, "rows", "/mnt/lake/shop", dir), batches[len(batches)-1].Through
+	expectRowsAndSums(t, records, last, rows)
+	expectRowsAndSums(t, records, pipeline.Place{Generation: 7, Position: 750}, rows, readDocSQL(t, "place", "4711", "750"))
 
 	day := dir + "/events/day=2026-03-01"
-	duckDB(t, rows, documented(t, "merge", "merged.parquet", dir+"/merged.parquet"))
+	queryDuckDB(t, rows, readDocSQL(t, "merge", "merged.parquet", dir+"/merged.parquet"))
 	if os.RemoveAll(day) != nil || os.Mkdir(day, 0o700) != nil || os.Rename(dir+"/merged.parquet", day+"/merged.parquet") != nil {
 		t.Fatal("cannot put the merged file in the place of the others")
 	}
-	agrees(t, records, last, rows)
-	left := duckDB(t, "SELECT key, count(DISTINCT position) AS n FROM '"+day+"/*.parquet' WHERE key IN ('e1', 'e5', 'e7') GROUP BY key ORDER BY key;")
+	expectRowsAndSums(t, records, last, rows)
+	left := queryDuckDB(t, "SELECT key, count(DISTINCT position) AS n FROM '"+day+"/*.parquet' WHERE key IN ('e1', 'e5', 'e7') GROUP BY key ORDER BY key;")
 	if fmt.Sprint(left) != "[[map[key:e1 n:1] map[key:e5 n:1]]]" {
 		t.Errorf("the merged file has %v, want e1, the later e5, and not the deleted e7", left)
 	}

@@ -11,11 +11,11 @@ import (
 
 func TestS3_listsEvents(t *testing.T) {
 	t.Parallel()
-	_, sink := bucket(t, "a shop/größe+1")
+	_, sink := startBucket(t, "a shop/größe+1")
 	early := readback.Batch(readback.Events(0, 30)...)
 	early.Day = early.Day.AddDate(0, -1, 0)
-	fill(t, sink, account, early, readback.Batch(readback.Events(30, 500)...))
-	w, err := parquet.Open(t.Context(), sink, account)
+	writeBatches(t, sink, validCredentials, early, readback.Batch(readback.Events(30, 500)...))
+	w, err := parquet.Open(t.Context(), sink, validCredentials)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,13 +11,13 @@ import (
 	"github.com/xpd-platform/xpd/simulation/s3test"
 )
 
-func as(id, secret string) pipeline.Keys {
+func newCredentials(id, secret string) pipeline.Keys {
 	return func(part string) string { return map[string]string{"id": id, "secret": secret}[part] }
 }
 
-var account = as(s3test.ID, s3test.Secret)
+var validCredentials = newCredentials(s3test.ID, s3test.Secret)
 
-func bucket(t *testing.T, folder string) (*s3test.Server, pipeline.Sink) {
+func startBucket(t *testing.T, folder string) (*s3test.Server, pipeline.Sink) {
 	t.Helper()
 	s := s3test.Start(t, "127.0.0.1")
 	ca, err := os.ReadFile(s.CA)
@@ -29,8 +29,8 @@ func bucket(t *testing.T, folder string) (*s3test.Server, pipeline.Sink) {
 
 func TestS3_open(t *testing.T) {
 	t.Parallel()
-	s, sink := bucket(t, "shop")
-	fill(t, sink, account)
+	s, sink := startBucket(t, "shop")
+	writeBatches(t, sink, validCredentials)
 	if left, err := os.ReadDir(s.Files + "/shop"); len(left) > 0 {
 		t.Errorf("Open() leaves %v, %v", left, err)
 	}
@@ -39,11 +39,11 @@ func TestS3_open(t *testing.T) {
 		keys   pipeline.Keys
 		want   string
 	}{
-		{sink.To, sink.CA, as(s3test.ID, "hush"), "SignatureDoesNotMatch: correct sink.lake.id and sink.lake.secret"},
-		{sink.To, sink.CA, as("hush", s3test.Secret), "sink.lake.id and sink.lake.secret"},
-		{sink.To, "", account, "in the option ca"},
-		{sink.To + "&region=eu-west-1", sink.CA, account, "region="},
-		{strings.Replace(sink.To, s3test.Bucket, "other", 1), sink.CA, account, "create the bucket other"},
+		{sink.To, sink.CA, newCredentials(s3test.ID, "hush"), "SignatureDoesNotMatch: correct sink.lake.id and sink.lake.secret"},
+		{sink.To, sink.CA, newCredentials("hush", s3test.Secret), "sink.lake.id and sink.lake.secret"},
+		{sink.To, "", validCredentials, "in the option ca"},
+		{sink.To + "&region=eu-west-1", sink.CA, validCredentials, "region="},
+		{strings.Replace(sink.To, s3test.Bucket, "other", 1), sink.CA, validCredentials, "create the bucket other"},
 	} {
 		_, err := parquet.Open(t.Context(), pipeline.Sink{Name: "lake", To: tt.to, CA: tt.ca}, tt.keys)
 		if err == nil || !strings.Contains(err.Error(), tt.want) || strings.Contains(err.Error(), "hush") || strings.Contains(err.Error(), s3test.Secret) {
@@ -54,8 +54,8 @@ func TestS3_open(t *testing.T) {
 
 func TestS3_has(t *testing.T) {
 	t.Parallel()
-	_, s := bucket(t, "lake")
-	w, err := parquet.Open(t.Context(), s, as(s3test.ID, s3test.Secret))
+	_, s := startBucket(t, "lake")
+	w, err := parquet.Open(t.Context(), s, newCredentials(s3test.ID, s3test.Secret))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -70,9 +70,9 @@ func TestS3_has(t *testing.T) {
 
 func TestS3_throughAKill(t *testing.T) {
 	t.Parallel()
-	s, sink := bucket(t, "a shop/größe+1/")
+	s, sink := startBucket(t, "a shop/größe+1/")
 	first, second := readback.Batch(readback.Awkward()...), readback.Batch(readback.Events(100, 5000)...)
-	w, err := parquet.Open(t.Context(), sink, account)
+	w, err := parquet.Open(t.Context(), sink, validCredentials)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -85,7 +85,7 @@ func TestS3_throughAKill(t *testing.T) {
 		t.Errorf("Write() = %v", err)
 	}
 	s.Resume()
-	fill(t, sink, account, second, second)
+	writeBatches(t, sink, validCredentials, second, second)
 	got, err := readback.Parquet(s.Files + "/a shop/größe+1")
 	if diff := got.Differ(first, second); err != nil || diff != "" {
 		t.Error(diff, err)
@@ -94,14 +94,14 @@ func TestS3_throughAKill(t *testing.T) {
 
 func TestS3_withDuckDB(t *testing.T) {
 	t.Parallel()
-	ca := folder(t) + "/ca"
-	s, sink := bucket(t, "shop")
+	ca := makeSharedDir(t) + "/ca"
+	s, sink := startBucket(t, "shop")
 	if err := os.WriteFile(ca, []byte(sink.CA), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	batches, records := shop()
-	fill(t, sink, account, batches...)
-	agrees(t, records, batches[len(batches)-1].Through,
-		documented(t, "s3", "'ID'", "'"+s3test.ID+"'", "'KEY'", "'"+s3test.Secret+"'", "HOST:PORT", s.Endpoint), "SET ca_cert_file = '"+ca+"';",
-		documented(t, "rows", "/mnt/lake/shop", "s3://"+s3test.Bucket+"/shop"))
+	batches, records := buildSampleBatches()
+	writeBatches(t, sink, validCredentials, batches...)
+	expectRowsAndSums(t, records, batches[len(batches)-1].Through,
+		readDocSQL(t, "s3", "'ID'", "'"+s3test.ID+"'", "'KEY'", "'"+s3test.Secret+"'", "HOST:PORT", s.Endpoint), "SET ca_cert_file = '"+ca+"';",
+		readDocSQL(t, "rows", "/mnt/lake/shop", "s3://"+s3test.Bucket+"/shop"))
 }

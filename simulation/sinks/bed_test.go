@@ -28,7 +28,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// server is the other end of a sink.
+// server is the destination of a sink.
 type server struct {
 	name, to, ca string
 	keys         map[string]string
@@ -81,12 +81,12 @@ func startWebhook(t *testing.T) server {
 			must(t, err)
 			again := &http.Server{Handler: hook, ReadHeaderTimeout: time.Minute}
 			serving = again
-			go func() { _ = again.Serve(ln) }() // until it is closed
+			go func() { _ = again.Serve(ln) }() // Serve returns when the server is closed.
 		},
 	}
 }
 
-// bed is a cluster that knows the keys of some servers.
+// bed is a cluster that has the credentials of the given servers.
 type bed struct {
 	*localcluster.Cluster
 
@@ -107,8 +107,8 @@ func startCluster(t *testing.T, servers []server) *bed {
 	return &bed{Cluster: c, t: t, xpd: clustertest.Program(t, "xpd"), servers: servers}
 }
 
-// sink runs xpd sink, and returns what it prints.
-func (b *bed) sink(ctx context.Context, args ...string) string {
+// runSinkCommand runs xpd sink and returns its output.
+func (b *bed) runSinkCommand(ctx context.Context, args ...string) string {
 	b.t.Helper()
 	cmd := exec.CommandContext(ctx, b.xpd, slices.Concat([]string{"sink"}, args, []string{"--timeout=3m", "--server", strings.Join(b.URLs(), ",")})...)
 	out, err := cmd.CombinedOutput()
@@ -121,6 +121,6 @@ func (b *bed) sink(ctx context.Context, args ...string) string {
 func (b *bed) await(ctx context.Context, what string, ok func() bool) {
 	b.t.Helper()
 	if err := poll.Until(ctx, 100*time.Millisecond, func(context.Context) (bool, error) { return ok(), nil }); err != nil {
-		b.t.Fatalf("no %s: %v\n%s", what, err, b.sink(context.WithoutCancel(ctx), "list"))
+		b.t.Fatalf("no %s: %v\n%s", what, err, b.runSinkCommand(context.WithoutCancel(ctx), "list"))
 	}
 }

@@ -25,40 +25,40 @@ import (
 	"github.com/xpd-platform/xpd/simulation/readback"
 )
 
-// demo is what its steps hand on.
+// demo holds the state that the steps of TestDemo share.
 type demo struct {
 	*bed
 	*simulation.Session
 
-	followed pipeline.Place // from there on all sinks get every change
-	report   content.Report // made under load
+	followed pipeline.Place // All sinks must get every change after this offset.
+	report   content.Report // computed under load
 }
 
-func TestDemo(t *testing.T) { //nolint:paralleltest // it has both processors
+func TestDemo(t *testing.T) { //nolint:paralleltest // the test needs all CPUs
 	d := demo{bed: startCluster(t, startServers(t))}
 	faulttest.Run(t, d.bed.Cluster, faulttest.Rules{Patience: 10 * time.Minute, Hung: time.Minute}, func(ctx context.Context, s *simulation.Session) error {
 		d.Session = s
-		for _, step := range []func(context.Context){d.addSinks, d.killPrimary, d.killSinks, d.askReport, d.changePeople} {
+		for _, step := range []func(context.Context){d.addSinks, d.killPrimary, d.killSinks, d.requestReport, d.changeUsers} {
 			step(ctx)
 		}
 		return nil
 	})
-	d.compare(t.Context())
+	d.compareSinks(t.Context())
 }
 
-func (d *demo) sinks(ctx context.Context) pipeline.Sinks {
+func (d *demo) listSinks(ctx context.Context) pipeline.Sinks {
 	all, err := d.Client.Sinks().List(ctx)
 	must(d.t, err)
 	return all
 }
 
-// follow returns once some sinks have an event that is new now, and says how long each took.
-func (d *demo) follow(ctx context.Context, servers ...server) {
+// awaitNewEvent records an event, waits until the given sinks have it, and logs each sink's delay.
+func (d *demo) awaitNewEvent(ctx context.Context, servers ...server) {
 	_, err := d.Client.Record(ctx, []client.Event{{ID: uuid.NewString(), Unit: client.Unit{Type: "user", ID: "marker"}, Type: "view"}})
 	must(d.t, err)
 	began, waits, took := time.Now(), make([]pipeline.Wait, len(servers)), make([]string, len(servers))
 	d.await(ctx, "new event in all sinks", func() bool {
-		all := d.sinks(ctx)
+		all := d.listSinks(ctx)
 		for i, s := range servers {
 			if status, _ := all.Named(s.name); took[i] == "" && waits[i].Over(all, status) {
 				took[i] = fmt.Sprintf("%s after %.1f s", s.name, time.Since(began).Seconds())
@@ -75,12 +75,12 @@ func (d *demo) addSinks(ctx context.Context) {
 		if s.ca != "" {
 			args = append(args, "--sink-ca", s.ca)
 		}
-		d.sink(ctx, args...)
+		d.runSinkCommand(ctx, args...)
 	}
 	d.Say("four sinks are added, while shoppers come and buy")
-	d.follow(ctx, d.servers...)
-	d.followed = *d.sinks(ctx).Place
-	d.follow(ctx, d.servers...)
+	d.awaitNewEvent(ctx, d.servers...)
+	d.followed = *d.listSinks(ctx).Place
+	d.awaitNewEvent(ctx, d.servers...)
 }
 
 func (d *demo) killPrimary(ctx context.Context) {
@@ -89,22 +89,22 @@ func (d *demo) killPrimary(ctx context.Context) {
 	must(d.t, d.Disturb(ctx, "kill -9 of the primary's host", func(ctx context.Context) error {
 		return errors.Join(d.Failover(ctx, func() error { return d.KillNode(ctx, primary) }), d.StartNode(primary))
 	}))
-	d.follow(ctx, d.servers...)
+	d.awaitNewEvent(ctx, d.servers...)
 }
 
 func (d *demo) killSinks(ctx context.Context) {
 	for i, s := range d.servers {
 		s.kill()
 		var status pipeline.Status
-		d.await(ctx, "error of "+s.name, func() bool { status, _ = d.sinks(ctx).Named(s.name); return status.Error != "" })
+		d.await(ctx, "error of "+s.name, func() bool { status, _ = d.listSinks(ctx).Named(s.name); return status.Error != "" })
 		d.Say("%s is killed, and lacks %s: %s", s.name, status.Lag(), status.Error)
-		d.follow(ctx, slices.Delete(slices.Clone(d.servers), i, i+1)...)
+		d.awaitNewEvent(ctx, slices.Delete(slices.Clone(d.servers), i, i+1)...)
 		s.resume()
-		d.follow(ctx, s)
+		d.awaitNewEvent(ctx, s)
 	}
 }
 
-func (d *demo) askReport(ctx context.Context) {
+func (d *demo) requestReport(ctx context.Context) {
 	d.await(ctx, "report with a place", func() bool {
 		var err error
 		d.report, err = d.Client.Report(ctx, "search_columns")
@@ -113,8 +113,8 @@ func (d *demo) askReport(ctx context.Context) {
 	d.Say("the report on %s counts up to %s", d.report.Experiment, d.report.Place)
 }
 
-// changePeople does what the load does not: a sign-in, an exclusion and a deletion.
-func (d *demo) changePeople(ctx context.Context) {
+// changeUsers makes the changes that the load does not make: an alias, an exclusion and an erasure.
+func (d *demo) changeUsers(ctx context.Context) {
 	user := func(id string) client.Unit { return client.Unit{Type: "user", ID: id} }
 	for _, id := range []string{"cookie", "staff", "gone"} {
 		_, treated := d.Client.Treatments(ctx, user(id))
@@ -131,12 +131,12 @@ func (d *demo) changePeople(ctx context.Context) {
 	}
 }
 
-func (d *demo) compare(ctx context.Context) {
+func (d *demo) compareSinks(ctx context.Context) {
 	for _, s := range d.servers {
-		d.sink(ctx, "wait", s.name)
+		d.runSinkCommand(ctx, "wait", s.name)
 	}
-	d.Say("the load has ended\n%s", d.sink(ctx, "list"))
-	end, want := *d.sinks(ctx).Place, d.stored(ctx)
+	d.Say("the load has ended\n%s", d.runSinkCommand(ctx, "list"))
+	end, want := *d.listSinks(ctx).Place, d.queryPrimarySums(ctx)
 	var first map[string]string
 	for _, s := range d.servers {
 		c := s.read()
@@ -144,16 +144,16 @@ func (d *demo) compare(ctx context.Context) {
 			d.t.Fatalf("%s is at %v (whole: %v), xpd at %v, and was at %v", s.name, c.Through, c.Whole, end, d.followed)
 		}
 		rows := pipeline.Current(c.Records, end)
-		if diff := cmp.Diff(want, sumsOf(rows)); diff != "" {
+		if diff := cmp.Diff(want, computeSums(rows)); diff != "" {
 			d.t.Errorf("-PostgreSQL +%s:\n%s", s.name, diff)
 		}
 		if first == nil {
-			first = texts(rows)
-		} else if diff := cmp.Diff(first, texts(rows)); diff != "" {
+			first = formatRows(rows)
+		} else if diff := cmp.Diff(first, formatRows(rows)); diff != "" {
 			d.t.Errorf("-%s +%s:\n%.2000s", d.servers[0].name, s.name, diff)
 		}
 		d.checkReport(s.name, pipeline.Current(c.Records, *d.report.Place))
-		missing, again := d.holes(c, end)
+		missing, again := d.countGapsAndDuplicates(c, end)
 		d.Say("%s: %d rows as in PostgreSQL; of %d changes %d are missing; %d came again under their keys", s.name, len(first), end.Position-d.followed.Position, missing, again)
 	}
 	w := tabwriter.NewWriter(d.t.Output(), 0, 0, 2, ' ', 0)
@@ -164,8 +164,8 @@ func (d *demo) compare(ctx context.Context) {
 	must(d.t, w.Flush())
 }
 
-// holes counts the positions that no record has, and the records that came more than once.
-func (d *demo) holes(c readback.Content, end pipeline.Place) (missing, again int) {
+// countGapsAndDuplicates counts the positions without a record, and the records that were delivered more than once.
+func (d *demo) countGapsAndDuplicates(c readback.Content, end pipeline.Place) (missing, again int) {
 	seen := map[int64]string{}
 	for _, r := range c.Records {
 		text := fmt.Sprint(r.Table.Name, r.Values)
@@ -189,7 +189,7 @@ func (d *demo) holes(c readback.Content, end pipeline.Place) (missing, again int
 
 type tables = map[string]map[string]pipeline.Record
 
-func texts(all tables) map[string]string {
+func formatRows(all tables) map[string]string {
 	out := map[string]string{}
 	for table, rows := range all {
 		for key, r := range rows {
@@ -201,7 +201,7 @@ func texts(all tables) map[string]string {
 
 type sum struct{ Rows, Cents int64 }
 
-func cents(e pipeline.Record) int64 {
+func netCents(e pipeline.Record) int64 {
 	total, _ := e.Value("items_total").(int64)
 	off, _ := e.Value("discounts").(int64)
 	return total - off
@@ -215,8 +215,8 @@ func eventsByUnit(all tables) map[any][]pipeline.Record {
 	return out
 }
 
-// sumsOf returns the rows of each table, and the events by experiment, treatment and type.
-func sumsOf(all tables) map[string]sum {
+// computeSums counts the rows of each table, and sums the events by experiment, treatment and type.
+func computeSums(all tables) map[string]sum {
 	out, events := map[string]sum{}, eventsByUnit(all)
 	for table, rows := range all {
 		out[table] = sum{Rows: int64(len(rows))}
@@ -224,14 +224,14 @@ func sumsOf(all tables) map[string]sum {
 	for _, a := range all["assignments"] {
 		for _, e := range events[a.Value("unit_key")] {
 			key := fmt.Sprint("events of ", a.Value("experiment"), " ", a.Value("treatment"), " ", e.Value("type"))
-			out[key] = sum{out[key].Rows + 1, out[key].Cents + cents(e)}
+			out[key] = sum{out[key].Rows + 1, out[key].Cents + netCents(e)}
 		}
 	}
 	return out
 }
 
-// stored is sumsOf, asked of the primary.
-func (d *demo) stored(ctx context.Context) map[string]sum {
+// queryPrimarySums computes the same values as computeSums, from the primary's tables.
+func (d *demo) queryPrimarySums(ctx context.Context) map[string]sum {
 	primary, err := d.Primary(ctx)
 	must(d.t, err)
 	conn, err := d.Admin(ctx, primary)
@@ -255,7 +255,7 @@ JOIN public.experiment x ON x.id = run.experiment_id JOIN public.treatment t ON 
 	return out
 }
 
-// checkReport counts as the report does, in the rows at its place.
+// checkReport recomputes the report's units and sales from a sink's rows at the report's offset.
 func (d *demo) checkReport(sink string, all tables) {
 	got, want, events := map[any]sum{}, map[any]sum{}, eventsByUnit(all)
 	for key, x := range all["exposures"] {
@@ -266,7 +266,7 @@ func (d *demo) checkReport(sink string, all tables) {
 		s := sum{got[treatment].Rows + 1, got[treatment].Cents}
 		for _, e := range events[x.Value("unit_key")] {
 			if x.Value("exposed_at").(time.Time).Sub(e.Value("occurred_at").(time.Time)).Seconds() <= d.report.Tolerance {
-				s.Cents += cents(e)
+				s.Cents += netCents(e)
 			}
 		}
 		got[treatment] = s

@@ -33,7 +33,7 @@ import (
 	"github.com/xpd-platform/xpd/simulation"
 )
 
-// lab is a primary whose commits wait for a standby, with what feeds sinks.
+// lab is a primary with a synchronous standby, and the outbox runner that feeds the sinks.
 type lab struct {
 	outbox.Store
 
@@ -77,13 +77,13 @@ func (l lab) exec(sql string, args ...any) {
 	must(l.t, err)
 }
 
-// add returns once a sink has all that is there, or since a time.
-func (l lab) add(name, to string, from *time.Time) {
+// addSink adds a sink and waits for its backfill. If from is set, the backfill starts at that time.
+func (l lab) addSink(name, to string, from *time.Time) {
 	must(l.t, l.Add(l.t.Context(), pipeline.Sink{Name: name, To: to, Every: 1, MaxBacklog: 1 << 40}, from, false))
-	l.wait(name)
+	l.awaitSink(name)
 }
 
-func (l lab) wait(name string) {
+func (l lab) awaitSink(name string) {
 	var w pipeline.Wait
 	must(l.t, poll.Until(l.t.Context(), 100*time.Millisecond, func(ctx context.Context) (bool, error) {
 		all, err := l.List(ctx)
@@ -95,8 +95,8 @@ func (l lab) wait(name string) {
 	}))
 }
 
-// enrol returns how many new units a second some callers get treatments for.
-func (l lab) enrol(callers int, next *atomic.Int64) float64 {
+// measureEnrollmentRate returns the number of new units per second that the concurrent callers enroll.
+func (l lab) measureEnrollmentRate(callers int, next *atomic.Int64) float64 {
 	var all errgroup.Group
 	began, before := time.Now(), next.Load()
 	for range callers {
@@ -111,7 +111,7 @@ func (l lab) enrol(callers int, next *atomic.Int64) float64 {
 	return float64(next.Load()-before) / time.Since(began).Seconds()
 }
 
-func TestSpeed_newUnits(t *testing.T) { //nolint:paralleltest // it measures
+func TestSpeed_newUnits(t *testing.T) { //nolint:paralleltest // a benchmark needs the whole machine
 	l := newLab(t)
 	c, err := client.NewWith([]string{l.node.URL}, client.Options{})
 	must(t, err)
@@ -125,7 +125,7 @@ func TestSpeed_newUnits(t *testing.T) { //nolint:paralleltest // it measures
 	}{
 		{"without triggers", func() { must(t, l.Remove(t.Context(), "lake")); triggers("DISABLE") }},
 		{"no sink", func() { triggers("ENABLE") }},
-		{"an active sink", func() { l.add("lake", t.TempDir(), new(time.Now())) }},
+		{"an active sink", func() { l.addSink("lake", t.TempDir(), new(time.Now())) }},
 		{"a paused sink", func() { must(t, l.Pause(t.Context(), "lake", true)) }},
 	}
 	const rounds = 5
@@ -134,7 +134,7 @@ func TestSpeed_newUnits(t *testing.T) { //nolint:paralleltest // it measures
 	for range rounds {
 		for i, way := range ways {
 			way.begin()
-			one[i], many[i] = append(one[i], l.enrol(1, &next)), append(many[i], l.enrol(64, &next))
+			one[i], many[i] = append(one[i], l.measureEnrollmentRate(1, &next)), append(many[i], l.measureEnrollmentRate(64, &next))
 		}
 	}
 	for i, way := range ways {
@@ -144,14 +144,14 @@ func TestSpeed_newUnits(t *testing.T) { //nolint:paralleltest // it measures
 	}
 }
 
-func TestSpeed_out(t *testing.T) { //nolint:paralleltest // it measures
+func TestSpeed_out(t *testing.T) { //nolint:paralleltest // a benchmark needs the whole machine
 	const rows = 500_000
 	l, servers := newLab(t), startServers(t)
 	nowhere := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { _, _ = io.Copy(io.Discard, r.Body) }))
 	defer nowhere.Close()
 	servers[0].to, servers[3].to = t.TempDir(), nowhere.URL
 	for _, s := range servers {
-		l.add(s.name, s.to, nil)
+		l.addSink(s.name, s.to, nil)
 		must(t, l.Pause(t.Context(), s.name, true))
 	}
 	l.exec(`
@@ -178,8 +178,8 @@ FROM generate_series(1, $1) i`, rows)
 	must(t, err)
 	t.Logf("the backlog is %d bytes a row", all.Sinks[0].Backlog/rows)
 	for _, s := range servers {
-		changes := rate(func() { must(t, l.Pause(t.Context(), s.name, false)); l.wait(s.name) })
-		copied := rate(func() { must(t, l.Replay(t.Context(), s.name, nil)); l.wait(s.name) })
+		changes := rate(func() { must(t, l.Pause(t.Context(), s.name, false)); l.awaitSink(s.name) })
+		copied := rate(func() { must(t, l.Replay(t.Context(), s.name, nil)); l.awaitSink(s.name) })
 		t.Logf("%-10s %7.0f rows/s of changes, %7.0f rows/s of backfill", s.name, changes, copied)
 	}
 }

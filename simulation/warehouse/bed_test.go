@@ -25,7 +25,7 @@ import (
 	"github.com/xpd-platform/xpd/simulation/clickhousetest"
 )
 
-// bed is a store whose changes can go to a ClickHouse.
+// bed is an experiment store with a ClickHouse sink.
 type bed struct {
 	*pgstore.Store
 
@@ -34,21 +34,22 @@ type bed struct {
 	server *clickhousetest.Server // the only server, or the first shard
 	shards clickhousetest.Cluster // nil for a single server
 	sinks  outbox.Store
-	now    time.Time // of every report
+	now    time.Time // the clock for all reports
 
 	twice atomic.Bool // each batch is written twice
 	aged  atomic.Bool // changes appear to be two days old, so that erased users are due to be purged
 	gate  sync.Mutex  // held while a batch is checked or written
 }
 
-// doubling is a sink whose answers get lost.
-type doubling struct {
+// faultyWriter wraps the sink's writer. It can block, backdate changes, and write a batch twice, as happens after a
+// lost response.
+type faultyWriter struct {
 	pipeline.Writer
 
 	bed *bed
 }
 
-func (d doubling) Write(ctx context.Context, b pipeline.Batch) error {
+func (d faultyWriter) Write(ctx context.Context, b pipeline.Batch) error {
 	d.bed.gate.Lock()
 	defer d.bed.gate.Unlock()
 	if d.bed.aged.Load() {
@@ -63,7 +64,7 @@ func (d doubling) Write(ctx context.Context, b pipeline.Batch) error {
 	return err
 }
 
-func (d doubling) Has(ctx context.Context, at pipeline.Place) (bool, error) {
+func (d faultyWriter) Has(ctx context.Context, at pipeline.Place) (bool, error) {
 	d.bed.gate.Lock()
 	defer d.bed.gate.Unlock()
 	return pipeline.Has(ctx, d.Writer, at)
@@ -111,7 +112,7 @@ func newBedOn(t *testing.T, server *clickhousetest.Server, shards clickhousetest
 		Here: func() (outbox.Term, bool) { return outbox.Term{Epoch: 1, Timeline: 1}, true },
 		Open: func(ctx context.Context, s pipeline.Sink) (pipeline.Writer, error) {
 			w, err := clickhouse.Open(ctx, s, key(""))
-			return doubling{w, b}, err
+			return faultyWriter{w, b}, err
 		},
 	})
 	var wg sync.WaitGroup
@@ -123,7 +124,7 @@ func newBedOn(t *testing.T, server *clickhousetest.Server, shards clickhousetest
 	return b
 }
 
-// start runs the experiment button.
+// start creates and starts the experiment "button".
 func (b *bed) start(metrics []experiment.Metric, change ...func(*experiment.Definition)) experiment.Definition {
 	b.t.Helper()
 	d := experiment.Definition{
@@ -145,7 +146,7 @@ func (b *bed) exec(sql string, args ...any) {
 	must(b.t, err)
 }
 
-// feed has reports read from a database there, and waits until that has all.
+// feed adds a sink for reports in the given ClickHouse database, and waits until the sink has caught up.
 func (b *bed) feed(database string) {
 	b.t.Helper()
 	if b.shards != nil {
@@ -172,7 +173,7 @@ func (b *bed) feedAt(address string) {
 	b.caughtUp()
 }
 
-// holding runs do while the sink gets nothing.
+// holding runs do while writes to the sink are blocked.
 func (b *bed) holding(do func()) {
 	b.gate.Lock()
 	defer b.gate.Unlock()
@@ -190,7 +191,7 @@ func (b *bed) caughtUp() {
 	}))
 }
 
-// reportWithin may read from the sink if house is true.
+// reportWithin computes a report with a timeout. If house is true, the report may read from ClickHouse.
 func (b *bed) reportWithin(timeout time.Duration, house bool, s report.Settings) (report.Report, error) {
 	db := pgtest.DB{Pool: b.pool}
 	o := report.Options{DB: db, Writer: db, Experiments: b.Store, Past: b.Store, Now: func() time.Time { return b.now }, Timeout: timeout}

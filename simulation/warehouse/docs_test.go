@@ -10,7 +10,7 @@ import (
 	"github.com/xpd-platform/xpd/report"
 )
 
-// Each query of the manual returns what its twin does in PostgreSQL.
+// Each ClickHouse query in the manual returns the same result as an equivalent PostgreSQL query.
 func TestQueriesOfTheManual(t *testing.T) {
 	t.Parallel()
 	onEachLayout(t, testQueriesOfTheManual)

@@ -33,8 +33,8 @@ func TestListEvents_coversEveryRangeOfKeys(t *testing.T) {
 	}
 	want, got := map[uint64]bool{}, map[uint64]bool{}
 	for i := range int64(200) {
-		records = append(records, record("events", 7, 4+i, fmt.Sprint(i), "type", odd, "unit_key", "u", "occurred_at", from))
-		want[pipeline.FingerprintEvent(fmt.Sprint(i), odd, "u")] = true
+		records = append(records, record("events", 7, 4+i, fmt.Sprint(i), "type", specialCharacters, "unit_key", "u", "occurred_at", from))
+		want[pipeline.FingerprintEvent(fmt.Sprint(i), specialCharacters, "u")] = true
 	}
 	must(t, w.Write(t.Context(), batch(7, 300, records...)))
 	pages := 0

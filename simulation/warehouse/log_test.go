@@ -11,8 +11,8 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// shop makes up a log with all that is hard to count. Its times are few, so that many are the same,
-// or lie just on a bound.
+// shop generates data with the cases that are hard to count. It uses few distinct timestamps, so that many are equal or
+// lie exactly on a boundary.
 type shop struct {
 	*bed
 	*rand.Rand
@@ -29,15 +29,15 @@ func pick[T any](s *shop, of ...T) T { return of[s.IntN(len(of))] }
 
 func unit(n int) experiment.Unit { return experiment.Unit{Type: "user", ID: fmt.Sprint("u", n)} }
 
-func (s *shop) cameAt(n int) time.Time { return s.begin.Add(time.Duration(n%20) * 12 * time.Hour) }
+func (s *shop) arrivalTime(n int) time.Time { return s.begin.Add(time.Duration(n%20) * 12 * time.Hour) }
 
-// assign leaves some without a treatment, and some without an exposure.
+// assign imports assignments for a range of units. Some units get no assignment, and some get no exposure.
 func (s *shop) assign(from, to int) {
 	for _, exposed := range []bool{true, false} {
 		in := experiment.AssignmentImport{Experiment: "button", UnitType: "user", Exposed: exposed}
 		for n := from; n < to; n++ {
 			if n%13 != 0 && (n%7 != 0) == exposed {
-				in.Rows = append(in.Rows, experiment.ImportedAssignment{Unit: unit(n), Treatment: pick(s, "blue", "green"), At: s.cameAt(n)})
+				in.Rows = append(in.Rows, experiment.ImportedAssignment{Unit: unit(n), Treatment: pick(s, "blue", "green"), At: s.arrivalTime(n)})
 			}
 		}
 		got, err := s.ImportAssignments(s.t.Context(), in)
@@ -47,7 +47,7 @@ func (s *shop) assign(from, to int) {
 	}
 }
 
-func (s *shop) properties() map[string]experiment.Value {
+func (s *shop) randomProperties() map[string]experiment.Value {
 	all := map[string]experiment.Value{}
 	if s.IntN(3) > 0 {
 		all["device"] = experiment.StringValue(pick(s, "mobile", "mobile", "desk", "it's \"ü\\", "1"))
@@ -67,31 +67,31 @@ func (s *shop) event(n int, typ string, at time.Time) experiment.Event {
 		id[i] = byte(s.Uint32())
 	}
 	sender := pick(s, experiment.SenderServer, experiment.SenderServer, experiment.SenderSignedPage, experiment.SenderUnsignedPage)
-	e := experiment.Event{ID: experiment.EventID(id), Unit: unit(n), Type: typ, OccurredAt: at, Sender: sender, Properties: s.properties()}
+	e := experiment.Event{ID: experiment.EventID(id), Unit: unit(n), Type: typ, OccurredAt: at, Sender: sender, Properties: s.randomProperties()}
 	if s.IntN(4) > 0 {
 		e.Value = new(float64(s.IntN(200_000)-20_000) / pick(s, 1.0, 100, 1e6))
 	}
 	return e
 }
 
-func (s *shop) when(n int) time.Time {
+func (s *shop) randomEventTime(n int) time.Time {
 	const day = 24 * time.Hour
-	return s.cameAt(n).Add(pick(s, -3*day, -day, -time.Minute-time.Microsecond, -time.Minute, 0, 0, time.Second, time.Hour, 90*time.Minute, day-time.Microsecond, day, 2*day, 3*day))
+	return s.arrivalTime(n).Add(pick(s, -3*day, -day, -time.Minute-time.Microsecond, -time.Minute, 0, 0, time.Second, time.Hour, 90*time.Minute, day-time.Microsecond, day, 2*day, 3*day))
 }
 
-// act has units browse, and say something of their orders. Each time that it is called is received later.
+// act records browsing events and orders for the units. The events of a later call have a later receipt time.
 func (s *shop) act(units int) {
 	var all []experiment.Event
 	for n := range units {
 		for range s.IntN(4) {
-			all = append(all, s.event(n, pick(s, "view", "view", "session", "load"), s.when(n)))
+			all = append(all, s.event(n, pick(s, "view", "view", "session", "load"), s.randomEventTime(n)))
 			if e := &all[len(all)-1]; e.Type == "load" {
 				e.Value = new(s.Float64())
 			}
 		}
 		for range s.IntN(3) * s.IntN(3) {
 			order := s.IntN(3)
-			at := s.cameAt(n).Add(time.Duration((n+order)%4-1)*24*time.Hour + pick(s, 0, 0, -time.Minute, 5*time.Minute, 5*time.Minute+time.Microsecond, -5*time.Minute, time.Hour))
+			at := s.arrivalTime(n).Add(time.Duration((n+order)%4-1)*24*time.Hour + pick(s, 0, 0, -time.Minute, 5*time.Minute, 5*time.Minute+time.Microsecond, -5*time.Minute, time.Hour))
 			e := s.event(n, experiment.EventPurchase, at)
 			total := pick[int64](s, 0, -500, -2000, 2000, 2000, 1+s.Int64N(50_000), 1+s.Int64N(50_000), 1+s.Int64N(50_000))
 			e.ItemsTotal, e.Currency, e.Order = &total, pick(s, "EUR", "EUR", "EUR", "USD"), []string{"", "a", "b"}[order]
@@ -119,14 +119,14 @@ func (s *shop) record(events []experiment.Event) {
 	s.events = append(s.events, events...)
 }
 
-// change does all that makes a second version of a row, to some of so many units.
+// change applies every operation that creates a second version of a row to some of the units.
 func (s *shop) change(units int) {
 	ctx := s.t.Context()
 	var again []experiment.Event
 	for range 15 {
 		must(s.t, s.VoidEvent(ctx, pick(s, s.events...).ID))
-		e := pick(s, s.events...) // if it was a page's, the server's word takes its place
-		e.Sender, e.Unit, e.Properties = experiment.SenderServer, unit(s.IntN(units)), s.properties()
+		e := pick(s, s.events...) // A server's event replaces a browser's event with the same ID.
+		e.Sender, e.Unit, e.Properties = experiment.SenderServer, unit(s.IntN(units)), s.randomProperties()
 		again = append(again, e)
 	}
 	s.record(again)
@@ -146,8 +146,8 @@ func (s *shop) change(units int) {
 		must(s.t, err)
 	}
 	n := s.IntN(units - 15)
-	s.assign(n, n+15) // some of them in another treatment than they have
-	// What only an earlier release stored.
+	s.assign(n, n+15) // Some of these assignments conflict with the existing treatment.
+	// Only an earlier release could store these values.
 	s.exec(`UPDATE event SET items_total = 1e18, value = 1e30 WHERE id IN (SELECT id FROM event WHERE type = 'purchase' AND id > $1 ORDER BY id LIMIT 3)`, uuid.UUID(pick(s, s.events...).ID))
 	s.exec(`UPDATE event SET sender = NULL WHERE id IN (SELECT id FROM event WHERE id > $1 ORDER BY id LIMIT 40)`, uuid.UUID(pick(s, s.events...).ID))
 }

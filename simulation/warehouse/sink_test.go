@@ -24,7 +24,7 @@ import (
 	"github.com/xpd-platform/xpd/simulation/clickhousetest"
 )
 
-const odd = "\"ü\\\n\t\r'😀 \\N `;--"
+const specialCharacters = "\"ü\\\n\t\r'😀 \\N `;--"
 
 func must(t *testing.T, err error) {
 	t.Helper()
@@ -43,7 +43,7 @@ func open(t *testing.T, to string) pipeline.Writer {
 	return w
 }
 
-// record takes further columns as names and values.
+// record builds a record. columns holds pairs of a column name and a value.
 func record(table string, generation, position int64, key string, columns ...any) pipeline.Record {
 	for _, t := range pipeline.Tables() {
 		if t.Name != table {
@@ -77,7 +77,7 @@ func expect(t *testing.T, s *clickhousetest.Server, sql, want string) {
 	}
 }
 
-// await returns once a query is true.
+// await waits until a query returns a number other than 0.
 func await(t *testing.T, s *clickhousetest.Server, sql string) {
 	t.Helper()
 	c := s.Client("system")
@@ -93,7 +93,7 @@ func TestSink_keepsEveryValueThroughAKill(t *testing.T) {
 	var want []pipeline.Record
 	for _, table := range pipeline.Tables() {
 		for _, values := range []map[pipeline.Type]any{nil, {
-			pipeline.Text: odd, pipeline.Integer: int64(math.MinInt64), pipeline.Float: 0.1 + 1.0/3, pipeline.Bool: true,
+			pipeline.Text: specialCharacters, pipeline.Integer: int64(math.MinInt64), pipeline.Float: 0.1 + 1.0/3, pipeline.Bool: true,
 			pipeline.Time: time.UnixMicro(-1_234_567).UTC(), pipeline.JSON: `{"a": "\"ü\\\n", "b": 1.50, "c": true, "d": null}`,
 		}} {
 			r := record(table.Name, 7, int64(len(want)+1), fmt.Sprint(len(want)))
@@ -117,7 +117,7 @@ func TestSink_keepsEveryValueThroughAKill(t *testing.T) {
 		t.Errorf("it is at %v, whole: %v", at, whole)
 	}
 	expect(t, s, `SELECT n, v, is FROM xpd.events ARRAY JOIN property_names AS n, property_values AS v, property_is_text AS is`, "a\t\"ü\\\n\t1\nb\t1.50\t0\nc\ttrue\t0")
-	expect(t, s, `SELECT changed_at FROM xpd.units WHERE unit_id = `+clickhouse.Quote(odd), "2023-11-14 22:13:20")
+	expect(t, s, `SELECT changed_at FROM xpd.units WHERE unit_id = `+clickhouse.Quote(specialCharacters), "2023-11-14 22:13:20")
 }
 
 func TestSink_viewsShowEachRowOnceAsItIsNow(t *testing.T) {
@@ -145,7 +145,7 @@ func TestSink_showsNoOffsetDuringBackfill(t *testing.T) {
 	t.Parallel()
 	s := clickhousetest.Start(t)
 	w := open(t, s.URL("xpd"))
-	for _, at := range []int64{-2, 2, 4, 6, -6, -8, 10, 12, -15, 17} { // those below 0 are not whole
+	for _, at := range []int64{-2, 2, 4, 6, -6, -8, 10, 12, -15, 17} { // A negative position marks a batch of an incomplete backfill.
 		b := batch(1, max(at, -at))
 		b.Whole = at > 0
 		must(t, w.Write(t.Context(), b))
@@ -169,7 +169,7 @@ func TestSink_addsWhatIsMissing(t *testing.T) {
 	t.Parallel()
 	s := clickhousetest.Start(t)
 	must(t, open(t, s.URL("xpd")).Write(t.Context(), batch(1, 1, record("events", 1, 1, "old", "type", "view"))))
-	for _, sql := range []string{ // as an earlier release left it, and somebody's own column
+	for _, sql := range []string{ // the schema of an earlier release, with a column that a user has added
 		`DROP TABLE xpd.events`, `ALTER TABLE xpd.events_versions DROP COLUMN sender`, `ALTER TABLE xpd.events_versions ADD COLUMN mine String AFTER key`,
 		`CREATE VIEW xpd.events AS SELECT key FROM xpd.events_versions`, `DROP TABLE xpd.units`, `DROP TABLE xpd.units_versions`,
 	} {
@@ -195,7 +195,7 @@ func TestSink_erasesDeletedPeople(t *testing.T) {
 		of("events", 2, 8, "back", "ann", "order_id", "later"),
 		of("units", 2, 9, "bob", "bob", "deleted", true, "changed_at", time.Now()),
 	)))
-	must(t, open(t, s.URL("xpd")).Write(t.Context(), batch(2, 11))) // which looks at once
+	must(t, open(t, s.URL("xpd")).Write(t.Context(), batch(2, 11))) // A new writer purges at once.
 	await(t, s, `SELECT count() = 0 FROM system.mutations WHERE NOT is_done`)
 	expect(t, s, `SELECT position, ifNull(unit_id, '') FROM xpd.units_versions ORDER BY position`, "2\tbob@example.com\n7\t\n9\t")
 	expect(t, s, `SELECT order_id FROM xpd.events_versions ORDER BY position`, "hidden\nlater")
@@ -203,8 +203,8 @@ func TestSink_erasesDeletedPeople(t *testing.T) {
 	expect(t, s, `SELECT generation, position FROM xpd.erasures`, "2\t7")
 }
 
-// front puts TLS before a server, as a proxy does.
-func front(t *testing.T, s *clickhousetest.Server) (endpoint, ca string) {
+// startTLSProxy starts a TLS-terminating proxy in front of a server.
+func startTLSProxy(t *testing.T, s *clickhousetest.Server) (endpoint, ca string) {
 	t.Helper()
 	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: s.Endpoint})
 	f := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -221,7 +221,7 @@ func front(t *testing.T, s *clickhousetest.Server) (endpoint, ca string) {
 func TestOpen_saysWhatToDo(t *testing.T) {
 	t.Parallel()
 	s, right := clickhousetest.Start(t), clickhousetest.Password
-	secure, ca := front(t, s)
+	secure, ca := startTLSProxy(t, s)
 	page := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "<html>") }))
 	defer page.Close()
 	gone := httptest.NewServer(nil)

@@ -135,7 +135,7 @@ func (b *bed) timeReport(sink string, s report.Settings, timeout time.Duration) 
 
 // TestSpeed measures the same reports from one ClickHouse server, from two shards and from PostgreSQL. make bench-warehouse runs
 // it. PG_LIMIT is the time after which PostgreSQL's reports are abandoned.
-func TestSpeed(t *testing.T) { //nolint:paralleltest // it takes the whole machine
+func TestSpeed(t *testing.T) { //nolint:paralleltest // the test needs the whole machine
 	if os.Getenv("XPD_BENCH") != "warehouse" {
 		t.Skip("make bench-warehouse runs this test")
 	}
