@@ -18,7 +18,7 @@ func TestFailoverReport_Err(t *testing.T) {
 		report Report
 		pauses []int
 		stays  bool
-		want   string // of the error
+		want   string // the error message
 	}{
 		{"at the targets", good, []int{100, 500, 1000}, false, ""},
 		{"the median is above its target", good, []int{100, 501, 600}, false, "p50 501 ms is above 500 ms"},
@@ -46,7 +46,7 @@ func TestFailoverReport_Err(t *testing.T) {
 				t.Errorf("Err() (-want +got):\n%s", diff)
 			}
 			if len(r.Scenarios) != 1 || len(r.Scenarios[0].Pauses) != len(tt.pauses) {
-				t.Errorf("judge() = %+v, want the one scenario that was played", r.Scenarios)
+				t.Errorf("summarizeScenarios() = %+v, want the one scenario that was played", r.Scenarios)
 			}
 		})
 	}

@@ -23,35 +23,33 @@ const (
 	hung          = faulttest.Hung
 )
 
-// bed is a test bed: a cluster for fault tests. The shared test bed serves one test after the
-// other.
+// bed is a test bed, which manages a cluster for fault tests. Tests take turns on the shared test bed.
 type bed struct {
 	mu      sync.Mutex
-	dir     string // of the cluster
+	dir     string // contains the cluster's directory
 	cluster *localcluster.Cluster
 
-	settings []string                                  // of PostgreSQL
-	tune     func(*localcluster.Options)               // anything else
-	prepare  func(t *testing.T, dir string) error      // before the first start, for each node's folder
-	ruin     func(c *localcluster.Cluster) (err error) // after the stop
+	postgresSettings []string                                  // passed to every node
+	tune             func(*localcluster.Options)               // changes any other option
+	prepare          func(t *testing.T, dir string) error      // runs on each node's directory before the first start
+	cleanUp          func(c *localcluster.Cluster) (err error) // runs after the cluster has stopped
 }
 
 var shared bed
 
 func TestMain(m *testing.M) {
-	defer removeAll()
+	defer closeSharedCluster()
 	m.Run()
 }
 
-// removeAll leaves nothing behind. That the cluster stops in good order is a
-// promise too.
-func removeAll() {
+// closeSharedCluster stops and deletes the shared cluster. An unclean shutdown fails the test run.
+func closeSharedCluster() {
 	if err := shared.close(); err != nil {
 		panic(err)
 	}
 }
 
-// slow skips a test that takes more than ten seconds unless all faults are asked for.
+// slow skips a test that takes more than ten seconds, unless the full fault suite was requested.
 func slow(t *testing.T) {
 	t.Helper()
 	faulttest.Slow(t)
@@ -68,8 +66,7 @@ func dedicated(t *testing.T, b *bed) *bed {
 	return b
 }
 
-// use returns a cluster that is ready. A test that fails takes it away, so that
-// the next one starts with another.
+// use returns a ready cluster. If the test fails, the cluster is discarded, so that the next test gets a new cluster.
 func (b *bed) use(t *testing.T) *localcluster.Cluster {
 	t.Helper()
 	if testing.Short() {
@@ -113,7 +110,7 @@ func (b *bed) open(t *testing.T, bin string) error {
 		return err
 	}
 	o := localcluster.Options{Dir: b.dir, Binary: binary, Nodes: 3, PGBin: bin, PGUser: "postgres", Secure: os.Getenv("XPD_SECURE") != ""}
-	o.Settings = append([]string{faulttest.Buffers}, b.settings...)
+	o.Settings = append([]string{faulttest.Buffers}, b.postgresSettings...)
 	if b.tune != nil {
 		b.tune(&o)
 	}
@@ -140,27 +137,27 @@ func (b *bed) close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), stopPatience)
 	defer cancel()
 	err := errors.Join(b.cluster.Stop(ctx), faulttest.KeepLogs(b.cluster), faulttest.CheckNoPanics(b.cluster))
-	if b.ruin != nil {
-		err = errors.Join(err, b.ruin(b.cluster))
+	if b.cleanUp != nil {
+		err = errors.Join(err, b.cleanUp(b.cluster))
 	}
 	b.cluster = nil
 	_ = os.RemoveAll(b.dir) // a test may have left a mount in it
 	return err
 }
 
-// underLoad plays script on the shared cluster: see faulttest.Run.
-func underLoad(t *testing.T, script func(context.Context, *simulation.Session) error) simulation.Report {
+// runUnderLoad runs script on the shared cluster. See faulttest.Run.
+func runUnderLoad(t *testing.T, script func(context.Context, *simulation.Session) error) simulation.Report {
 	t.Helper()
-	return underLoadBy(t, faulttest.Rules{}, script)
+	return runUnderLoadWithRules(t, faulttest.Rules{}, script)
 }
 
-// underLoadBy is underLoad with other rules.
-func underLoadBy(t *testing.T, by faulttest.Rules, script func(context.Context, *simulation.Session) error) simulation.Report {
+// runUnderLoadWithRules is like runUnderLoad, but with custom rules.
+func runUnderLoadWithRules(t *testing.T, by faulttest.Rules, script func(context.Context, *simulation.Session) error) simulation.Report {
 	t.Helper()
-	return shared.underLoad(t, by, script)
+	return shared.runUnderLoad(t, by, script)
 }
 
-func (b *bed) underLoad(t *testing.T, by faulttest.Rules, script func(context.Context, *simulation.Session) error) simulation.Report {
+func (b *bed) runUnderLoad(t *testing.T, by faulttest.Rules, script func(context.Context, *simulation.Session) error) simulation.Report {
 	t.Helper()
 	return faulttest.Run(t, b.use(t), by, script)
 }

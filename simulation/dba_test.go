@@ -13,12 +13,12 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// awaitOutput runs pgctl until it says all of some things.
+// awaitOutput repeats a pgctl command until its output contains all the given strings.
 func awaitOutput(ctx context.Context, t *testing.T, c *localcluster.Cluster, command string, things ...string) {
 	t.Helper()
 	var said string
 	err := soonish(ctx, "pgctl "+command+" to say "+strings.Join(things, ", "), func() bool {
-		out, _ := pgctl(ctx, c.Env(), command) // its exit code is that of the trouble
+		out, _ := pgctl(ctx, c.Env(), command) // The exit code is not zero while the cluster has a problem.
 		said = strings.Join(strings.Fields(out), " ")
 		for _, thing := range things {
 			if !strings.Contains(said, thing) {
@@ -32,9 +32,9 @@ func awaitOutput(ctx context.Context, t *testing.T, c *localcluster.Cluster, com
 	}
 }
 
-// What goes wrong in a DBA's week is told alike by every command, and what they advise helps.
+// pgctl reports a blocking lock, a lost logical slot and a missing pg_control file, and the suggested fixes work.
 func TestDBA(t *testing.T) { //nolint:paralleltest // one cluster at a time
-	c := dedicated(t, &bed{settings: []string{"wal_level=logical"}}).use(t)
+	c := dedicated(t, &bed{postgresSettings: []string{"wal_level=logical"}}).use(t)
 	ctx, cancel := context.WithTimeout(t.Context(), faultPatience)
 	defer cancel()
 	must := func(err error) {
@@ -69,7 +69,7 @@ func TestDBA(t *testing.T) { //nolint:paralleltest // one cluster at a time
 	go func() {
 		defer close(asked)
 		for asking.Err() == nil {
-			_, _ = service.UnitHistory(asking, client.Unit{Type: "user", ID: "bob"}) // it waits, and is given up
+			_, _ = service.UnitHistory(asking, client.Unit{Type: "user", ID: "bob"}) // The request blocks on the lock until it is cancelled.
 		}
 	}()
 	for _, command := range []string{"why", "status", "doctor"} {

@@ -25,9 +25,9 @@ import (
 // able to drop the table without enlarging a disk.
 func TestF30_AllDisksFull(t *testing.T) { //nolint:paralleltest // one cluster at a time
 	slow(t)
-	b := dedicated(t, &bed{prepare: memory("pg", "900M"), ruin: unmount})
+	b := dedicated(t, &bed{prepare: mountTmpfs("pg", "900M"), cleanUp: unmountAll})
 	const insert = `INSERT INTO bulk SELECT repeat('x', 1000) FROM (SELECT generate_series(1, %d)) AS g`
-	r := b.underLoad(t, faulttest.Rules{MayFail: true, Rate: 20, Patience: 2 * faultPatience}, func(ctx context.Context, s *simulation.Session) error {
+	r := b.runUnderLoad(t, faulttest.Rules{MayFail: true, Rate: 20, Patience: 2 * faultPatience}, func(ctx context.Context, s *simulation.Session) error {
 		primary, err := s.Cluster.Primary(ctx)
 		if err != nil {
 			return err
@@ -80,7 +80,7 @@ func (f flood) fillAndDrop(ctx context.Context, name, sql string, check func(con
 			return err
 		}
 		checked := check(ctx)
-		err := soon(ctx, "the table to be dropped", func() (bool, error) {
+		err := pollQuickly(ctx, "the table to be dropped", func() (bool, error) {
 			err := f.administer(ctx, "shop", `SET default_transaction_read_only = off`, `DROP TABLE bulk`)
 			if isTerminated(err) { // A new restriction has begun during the drop.
 				return false, nil
@@ -94,7 +94,7 @@ func (f flood) fillAndDrop(ctx context.Context, name, sql string, check func(con
 		if err := f.Cluster.WaitReady(ctx); err != nil {
 			return err
 		}
-		return soon(ctx, "the application to write again", func() (bool, error) {
+		return pollQuickly(ctx, "the application to write again", func() (bool, error) {
 			return f.runAsShop(ctx, `CREATE TABLE resumed (); DROP TABLE resumed`) == nil, nil
 		})
 	})

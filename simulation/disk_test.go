@@ -21,11 +21,11 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// mount makes a small file system of its own out of a folder of a node.
-type mount func(t *testing.T, dir string) error
+// mountFunc mounts a small file system below a node's directory.
+type mountFunc func(t *testing.T, dir string) error
 
-// memory mounts a file system of the given size that can be filled.
-func memory(folder, size string) mount {
+// mountTmpfs returns a mountFunc for a tmpfs of the given size, which a test can fill.
+func mountTmpfs(folder, size string) mountFunc {
 	return func(t *testing.T, dir string) error {
 		t.Helper()
 		requireRoot(t)
@@ -33,13 +33,13 @@ func memory(folder, size string) mount {
 		if err := os.MkdirAll(path, 0o755); err != nil {
 			return err
 		}
-		return command("mount", "-t", "tmpfs", "-o", "mode=0755,size="+size, "tmpfs", path)
+		return runCommand("mount", "-t", "tmpfs", "-o", "mode=0755,size="+size, "tmpfs", path)
 	}
 }
 
-// file mounts a file system, on a file beside the folder, that can be frozen: what
-// is written to it waits, as on a disk that does not answer.
-func file(folder, size string) mount {
+// mountLoopDevice returns a mountFunc for an ext4 image that a test can freeze. Writes to a frozen file system block,
+// as they do on a stalled disk.
+func mountLoopDevice(folder, size string) mountFunc {
 	return func(t *testing.T, dir string) error {
 		t.Helper()
 		requireRoot(t)
@@ -52,10 +52,10 @@ func file(folder, size string) mount {
 		if err := errors.Join(os.MkdirAll(path, 0o755), os.WriteFile(image, nil, 0o600)); err != nil {
 			return err
 		}
-		if err := errors.Join(command("truncate", "-s", size, image), command("mkfs.ext4", "-q", "-F", image)); err != nil {
+		if err := errors.Join(runCommand("truncate", "-s", size, image), runCommand("mkfs.ext4", "-q", "-F", image)); err != nil {
 			return err
 		}
-		if err := command("mount", "-o", "loop", image, path); err != nil {
+		if err := runCommand("mount", "-o", "loop", image, path); err != nil {
 			t.Skipf("this kernel has no loop devices to make a disk that stalls: %v", err)
 		}
 		return nil
@@ -69,7 +69,7 @@ func requireRoot(t *testing.T) {
 	}
 }
 
-func command(name string, args ...string) error {
+func runCommand(name string, args ...string) error {
 	out, err := exec.Command(name, args...).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("%s %s: %w: %s", name, strings.Join(args, " "), err, out)
@@ -77,8 +77,8 @@ func command(name string, args ...string) error {
 	return nil
 }
 
-// unmount takes the file systems away that are mounted in the folder of c.
-func unmount(c *localcluster.Cluster) error {
+// unmountAll unmounts every file system below the cluster's directory.
+func unmountAll(c *localcluster.Cluster) error {
 	mounts, err := os.ReadFile("/proc/self/mounts")
 	if err != nil {
 		return err
@@ -86,23 +86,22 @@ func unmount(c *localcluster.Cluster) error {
 	var errs []error
 	for line := range strings.Lines(string(mounts)) {
 		if f := strings.Fields(line); len(f) > 1 && strings.HasPrefix(f[1], c.Dir()+"/") {
-			errs = append(errs, command("umount", f[1]))
+			errs = append(errs, runCommand("umount", f[1]))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// withDisks returns a bed whose nodes have a file system of their own.
-func withDisks(t *testing.T, m mount) *bed {
+// newBedWithDisks returns a test bed in which each node has its own file system.
+func newBedWithDisks(t *testing.T, m mountFunc) *bed {
 	t.Helper()
 	return dedicated(t, &bed{
-		settings: []string{"wal_keep_size=32MB", "max_wal_size=64MB", "min_wal_size=32MB"},
-		prepare:  m, ruin: unmount,
+		postgresSettings: []string{"wal_keep_size=32MB", "max_wal_size=64MB", "min_wal_size=32MB"},
+		prepare:          m, cleanUp: unmountAll,
 	})
 }
 
-// fillDisk leaves no byte free on the file system of a node's folder and returns what
-// gives the space back.
+// fillDisk fills the file system of a node's directory. It returns a function that frees the space.
 func fillDisk(s *simulation.Session, id pgcluster.NodeID, folder string) (empty func() error, err error) {
 	dir := filepath.Join(s.Cluster.Dir(), string(id), folder)
 	filler := filepath.Join(dir, "filler")
@@ -127,11 +126,11 @@ func fillDisk(s *simulation.Session, id pgcluster.NodeID, folder string) (empty 
 	return func() error { return os.Remove(filler) }, nil
 }
 
-// freeze makes writes to the file system of a node's folder wait, and returns what
-// lets them go on. It does so once.
-func freeze(s *simulation.Session, id pgcluster.NodeID, folder string) (thaw func() error, err error) {
+// freezeDisk blocks writes to the file system of a node's directory. The returned function unblocks them, and is safe
+// to call twice.
+func freezeDisk(s *simulation.Session, id pgcluster.NodeID, folder string) (thaw func() error, err error) {
 	dir := filepath.Join(s.Cluster.Dir(), string(id), folder)
-	if err := command("fsfreeze", "-f", dir); err != nil {
+	if err := runCommand("fsfreeze", "-f", dir); err != nil {
 		return nil, err
 	}
 	s.Say("the disk of %s below %s stalls", folder, id)
@@ -141,16 +140,16 @@ func freeze(s *simulation.Session, id pgcluster.NodeID, folder string) (thaw fun
 			return nil
 		}
 		frozen = false
-		return command("fsfreeze", "-u", dir)
+		return runCommand("fsfreeze", "-u", dir)
 	}, nil
 }
 
 func TestF29_CloneMeetsAFullDisk(t *testing.T) { //nolint:paralleltest // one cluster at a time
 	slow(t)
-	b := withDisks(t, memory("pg", "512M"))
-	r := b.underLoad(t, faulttest.Rules{Patience: 3 * faultPatience}, func(ctx context.Context, s *simulation.Session) error {
+	b := newBedWithDisks(t, mountTmpfs("pg", "512M"))
+	r := b.runUnderLoad(t, faulttest.Rules{Patience: 3 * faultPatience}, func(ctx context.Context, s *simulation.Session) error {
 		return s.Disturb(ctx, "F29 disk full while cloning", func(ctx context.Context) error {
-			return sameEpoch(ctx, s, func() error {
+			return checkSameEpoch(ctx, s, func() error {
 				_, standbys, err := s.Roles(ctx)
 				if err != nil {
 					return err
@@ -186,27 +185,26 @@ func TestF29_CloneMeetsAFullDisk(t *testing.T) { //nolint:paralleltest // one cl
 	faulttest.ExpectMove(t, r, false)
 }
 
-// First the primary only has no room for what clients write: it takes that for what it is,
-// and hands over. Then another one has no room for WAL either, and dies.
+// In the first round, the primary has no disk space for client writes, detects that, and hands over its role. In the
+// second round, the new primary also has no space for WAL, and crashes.
 func TestF30_WALDiskFull(t *testing.T) { //nolint:paralleltest // one cluster at a time
 	slow(t)
-	b := withDisks(t, memory("pg", "512M"))
-	r := b.underLoad(t, faulttest.Rules{Patience: 2 * faultPatience}, func(ctx context.Context, s *simulation.Session) error {
-		err := fillPrimary(ctx, s, "F30 disk full", func(pgcluster.NodeID) error { return nil })
+	b := newBedWithDisks(t, mountTmpfs("pg", "512M"))
+	r := b.runUnderLoad(t, faulttest.Rules{Patience: 2 * faultPatience}, func(ctx context.Context, s *simulation.Session) error {
+		err := fillPrimaryDisk(ctx, s, "F30 disk full", func(pgcluster.NodeID) error { return nil })
 		if err != nil {
 			return err
 		}
-		if why, err := lastReason(ctx, s); err != nil || !strings.Contains(why, "refuses writes") {
+		if why, err := readLastPrimaryChangeReason(ctx, s); err != nil || !strings.Contains(why, "refuses writes") {
 			return errors.Join(fmt.Errorf("the primary moved because: %s", why), err)
 		}
-		return fillPrimary(ctx, s, "F30 disk full on pg_wal", func(id pgcluster.NodeID) error { return exhaustWAL(ctx, s, id) })
+		return fillPrimaryDisk(ctx, s, "F30 disk full on pg_wal", func(id pgcluster.NodeID) error { return exhaustWAL(ctx, s, id) })
 	})
 	faulttest.ExpectMove(t, r, true)
 }
 
-// fillPrimary fills the disk of the primary, does what makes it worse, and makes room again
-// once another node serves.
-func fillPrimary(ctx context.Context, s *simulation.Session, name string, worse func(pgcluster.NodeID) error) error {
+// fillPrimaryDisk fills the primary's disk, calls worse, and frees the space after another node has become the primary.
+func fillPrimaryDisk(ctx context.Context, s *simulation.Session, name string, worse func(pgcluster.NodeID) error) error {
 	return s.Disturb(ctx, name, func(ctx context.Context) error {
 		primary, err := s.Cluster.Primary(ctx)
 		if err != nil {
@@ -222,7 +220,7 @@ func fillPrimary(ctx context.Context, s *simulation.Session, name string, worse 
 		if err != nil {
 			return errors.Join(err, empty())
 		}
-		// The old primary cannot come back yet; nobody minds.
+		// The old primary cannot rejoin yet, which must not affect writes.
 		if err := errors.Join(s.Hold(ctx, 2*time.Second), s.AwaitEnrolment(ctx, time.Now())); err != nil {
 			return err
 		}
@@ -231,8 +229,8 @@ func fillPrimary(ctx context.Context, s *simulation.Session, name string, worse 
 	})
 }
 
-// lastReason is why the primary moved last.
-func lastReason(ctx context.Context, s *simulation.Session) (string, error) {
+// readLastPrimaryChangeReason returns the reason for the latest switchover or failover.
+func readLastPrimaryChangeReason(ctx context.Context, s *simulation.Session) (string, error) {
 	events, err := s.Client.ClusterHistory(ctx, 50)
 	for _, e := range slices.Backward(events) {
 		if e.Kind == string(failover.KindSwitchover) || e.Kind == string(failover.KindFailover) {
@@ -242,7 +240,7 @@ func lastReason(ctx context.Context, s *simulation.Session) (string, error) {
 	return "", err
 }
 
-// exhaustWAL makes the primary need WAL files that its disk has no room for.
+// exhaustWAL writes WAL until the primary needs a new segment that does not fit on its disk.
 func exhaustWAL(ctx context.Context, s *simulation.Session, primary pgcluster.NodeID) error {
 	conn, err := s.Cluster.Admin(ctx, primary)
 	if err != nil {
@@ -254,7 +252,7 @@ func exhaustWAL(ctx context.Context, s *simulation.Session, primary pgcluster.No
 		_, err = conn.Exec(ctx, `SELECT pg_logical_emit_message(false, 'full', repeat('x', 1048576))`)
 		if err != nil {
 			s.Say("PostgreSQL of %s says: %v", primary, err)
-			return nil // it is down, which the failover shows
+			return nil // PostgreSQL is down. The caller checks the failover.
 		}
 	}
 	return errors.New("PostgreSQL wrote 200 MB to a full disk")
@@ -262,8 +260,8 @@ func exhaustWAL(ctx context.Context, s *simulation.Session, primary pgcluster.No
 
 func TestF30_RaftDiskFull(t *testing.T) { //nolint:paralleltest // one cluster at a time
 	slow(t)
-	b := withDisks(t, memory("raft", "16M"))
-	b.underLoad(t, faulttest.Rules{Patience: 2 * faultPatience}, func(ctx context.Context, s *simulation.Session) error {
+	b := newBedWithDisks(t, mountTmpfs("raft", "16M"))
+	b.runUnderLoad(t, faulttest.Rules{Patience: 2 * faultPatience}, func(ctx context.Context, s *simulation.Session) error {
 		return s.Disturb(ctx, "F30 disk full on the leader's Raft disk", func(ctx context.Context) error {
 			l, primary, err := awaitLeaderAndPrimary(ctx, s)
 			if err != nil {
@@ -273,7 +271,7 @@ func TestF30_RaftDiskFull(t *testing.T) { //nolint:paralleltest // one cluster a
 			if err != nil {
 				return err
 			}
-			// Decisions must still be possible: without its disk the leader cannot make any.
+			// A failover must still be possible, although this leader cannot append to its Raft log.
 			err = s.Failover(ctx, func() error { return s.Cluster.KillPostgres(primary) })
 			s.Repaired()
 			return errors.Join(err, empty())
@@ -283,15 +281,15 @@ func TestF30_RaftDiskFull(t *testing.T) { //nolint:paralleltest // one cluster a
 
 func TestF31_DiskStalls(t *testing.T) { //nolint:paralleltest // one cluster at a time
 	slow(t)
-	b := withDisks(t, file("pg", "1G"))
-	r := b.underLoad(t, faulttest.Rules{Patience: 2 * faultPatience, Hung: 25 * time.Second}, func(ctx context.Context, s *simulation.Session) error {
+	b := newBedWithDisks(t, mountLoopDevice("pg", "1G"))
+	r := b.runUnderLoad(t, faulttest.Rules{Patience: 2 * faultPatience, Hung: 25 * time.Second}, func(ctx context.Context, s *simulation.Session) error {
 		err := s.Disturb(ctx, "F31 on a standby", func(ctx context.Context) error {
 			_, standbys, err := s.Roles(ctx)
 			if err != nil {
 				return err
 			}
-			return sameEpoch(ctx, s, func() error {
-				thaw, err := freeze(s, standbys[0], "pg")
+			return checkSameEpoch(ctx, s, func() error {
+				thaw, err := freezeDisk(s, standbys[0], "pg")
 				if err != nil {
 					return err
 				}
@@ -310,7 +308,7 @@ func TestF31_DiskStalls(t *testing.T) { //nolint:paralleltest // one cluster at 
 			}
 			thaw := func() error { return nil }
 			err = s.Failover(ctx, func() (err error) {
-				thaw, err = freeze(s, primary, "pg")
+				thaw, err = freezeDisk(s, primary, "pg")
 				return err
 			})
 			s.Repaired()
@@ -325,14 +323,14 @@ func TestF31_DiskStalls(t *testing.T) { //nolint:paralleltest // one cluster at 
 
 func TestF31_RaftDiskOfTheLeaderStalls(t *testing.T) { //nolint:paralleltest // one cluster at a time
 	slow(t)
-	b := withDisks(t, file("raft", "64M"))
-	b.underLoad(t, faulttest.Rules{Patience: faultPatience, Hung: 25 * time.Second}, func(ctx context.Context, s *simulation.Session) error {
+	b := newBedWithDisks(t, mountLoopDevice("raft", "64M"))
+	b.runUnderLoad(t, faulttest.Rules{Patience: faultPatience, Hung: 25 * time.Second}, func(ctx context.Context, s *simulation.Session) error {
 		return s.Disturb(ctx, "F31 on the leader's Raft disk", func(ctx context.Context) error {
 			l, primary, err := awaitLeaderAndPrimary(ctx, s)
 			if err != nil {
 				return err
 			}
-			thaw, err := freeze(s, l, "raft")
+			thaw, err := freezeDisk(s, l, "raft")
 			if err != nil {
 				return err
 			}

@@ -10,17 +10,17 @@ import (
 	"github.com/xpd-platform/xpd/simulation/faulttest"
 )
 
-// What people do by hand.
+// These tests change PostgreSQL by hand, bypassing xpd.
 
-func TestF35_SyncNamesEmptied(t *testing.T) { //nolint:paralleltest // they share a cluster
-	r := underLoad(t, func(ctx context.Context, s *simulation.Session) error {
+func TestF35_SyncNamesEmptied(t *testing.T) { //nolint:paralleltest // the tests share a cluster
+	r := runUnderLoad(t, func(ctx context.Context, s *simulation.Session) error {
 		err := s.Disturb(ctx, "F35", func(ctx context.Context) error {
-			return sameEpoch(ctx, s, func() error { return emptySyncNames(ctx, s) })
+			return checkSameEpoch(ctx, s, func() error { return emptySyncNames(ctx, s) })
 		})
 		if err != nil {
 			return err
 		}
-		// Once the rule is back, it holds.
+		// The restored setting must protect commits in a failover.
 		return s.Disturb(ctx, "F35, then the primary dies", func(ctx context.Context) error {
 			if err := emptySyncNames(ctx, s); err != nil {
 				return err
@@ -37,8 +37,7 @@ func TestF35_SyncNamesEmptied(t *testing.T) { //nolint:paralleltest // they shar
 	}
 }
 
-// emptySyncNames takes the rule of synchronous commits away, as somebody in a hurry
-// would, and waits until it is back in force.
+// emptySyncNames clears synchronous_standby_names with ALTER SYSTEM, and waits until xpd has restored the setting.
 func emptySyncNames(ctx context.Context, s *simulation.Session) error {
 	const bound = 30 * time.Second
 	primary, err := s.Cluster.Primary(ctx)
@@ -64,7 +63,7 @@ func emptySyncNames(ctx context.Context, s *simulation.Session) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, bound)
 	defer cancel()
-	err = soon(ctx, "the rule to be back", func() (bool, error) {
+	err = pollQuickly(ctx, "the rule to be back", func() (bool, error) {
 		var now, file string
 		var reloaded bool // pg_reload_conf is asynchronous, so the session may not have seen the empty rule yet.
 		err := conn.QueryRow(ctx, `
@@ -79,15 +78,15 @@ SELECT current_setting('synchronous_standby_names'), coalesce((
 	return nil
 }
 
-func TestF36_PromotedByHand(t *testing.T) { //nolint:paralleltest // they share a cluster
-	r := underLoad(t, func(ctx context.Context, s *simulation.Session) error {
+func TestF36_PromotedByHand(t *testing.T) { //nolint:paralleltest // the tests share a cluster
+	r := runUnderLoad(t, func(ctx context.Context, s *simulation.Session) error {
 		_, standbys, err := s.Roles(ctx)
 		if err != nil {
 			return err
 		}
 		id := standbys[0]
 		return s.Disturb(ctx, "F36", func(ctx context.Context) error {
-			return sameEpoch(ctx, s, func() error {
+			return checkSameEpoch(ctx, s, func() error {
 				conn, err := s.Cluster.Admin(ctx, id)
 				if err != nil {
 					return err

@@ -15,13 +15,15 @@ import (
 	"github.com/xpd-platform/xpd/simulation/faulttest"
 )
 
-// What operators and applications may do.
+// These tests cover actions of operators and applications.
 
-func TestF34_CommitsThatDoNotWait(t *testing.T) { //nolint:paralleltest // they share a cluster
+func TestF34_CommitsThatDoNotWait(t *testing.T) { //nolint:paralleltest // the tests share a cluster
 	slow(t)
-	underLoadBy(t, faulttest.Rules{Patience: 2 * faultPatience}, func(ctx context.Context, s *simulation.Session) error {
+	runUnderLoadWithRules(t, faulttest.Rules{Patience: 2 * faultPatience}, func(ctx context.Context, s *simulation.Session) error {
 		return s.Disturb(ctx, "F34", func(ctx context.Context) error {
-			err := sameEpoch(ctx, s, func() error { return errors.Join(weakenOther(ctx, s), weakenOwn(ctx, s)) })
+			err := checkSameEpoch(ctx, s, func() error {
+				return errors.Join(disableSyncCommitForOtherRole(ctx, s), disableSyncCommitForXPD(ctx, s))
+			})
 			if err != nil {
 				return err
 			}
@@ -34,8 +36,8 @@ func TestF34_CommitsThatDoNotWait(t *testing.T) { //nolint:paralleltest // they 
 	})
 }
 
-// onPrimary runs statements as superuser.
-func onPrimary(ctx context.Context, s *simulation.Session, sql ...string) error {
+// execOnPrimary runs statements on the primary as the superuser.
+func execOnPrimary(ctx context.Context, s *simulation.Session, sql ...string) error {
 	primary, err := s.Cluster.Primary(ctx)
 	if err != nil {
 		return err
@@ -53,10 +55,11 @@ func onPrimary(ctx context.Context, s *simulation.Session, sql ...string) error 
 	return nil
 }
 
-// weakenOther lets a role of somebody else commit without waiting: that is reported.
-func weakenOther(ctx context.Context, s *simulation.Session) error {
+// disableSyncCommitForOtherRole turns off synchronous_commit for an application's role, and checks that a metric
+// reports it.
+func disableSyncCommitForOtherRole(ctx context.Context, s *simulation.Session) error {
 	const flag = `{state="weak"} 1`
-	err := onPrimary(ctx, s, `DROP ROLE IF EXISTS careless`, `CREATE ROLE careless`, `ALTER ROLE careless SET synchronous_commit = off`)
+	err := execOnPrimary(ctx, s, `DROP ROLE IF EXISTS careless`, `CREATE ROLE careless`, `ALTER ROLE careless SET synchronous_commit = off`)
 	if err != nil {
 		return err
 	}
@@ -64,14 +67,13 @@ func weakenOther(ctx context.Context, s *simulation.Session) error {
 		return err
 	}
 	s.Say("a role that commits without waiting is reported")
-	if err := onPrimary(ctx, s, `DROP ROLE careless`); err != nil {
+	if err := execOnPrimary(ctx, s, `DROP ROLE careless`); err != nil {
 		return err
 	}
 	return awaitMetric(ctx, s, flag, false)
 }
 
-// awaitMetric waits until a line of the primary's metrics ends in text, or until
-// none does.
+// awaitMetric waits until a line of the primary's metrics ends in text or, if want is false, until no line does.
 func awaitMetric(ctx context.Context, s *simulation.Session, text string, want bool) error {
 	primary, err := s.Cluster.Primary(ctx)
 	if err != nil {
@@ -83,9 +85,9 @@ func awaitMetric(ctx context.Context, s *simulation.Session, text string, want b
 	})
 }
 
-// weakenOwn does the same to the role that xpd writes as: that is taken back.
-func weakenOwn(ctx context.Context, s *simulation.Session) error {
-	if err := onPrimary(ctx, s, `ALTER ROLE xpd SET synchronous_commit = off`); err != nil {
+// disableSyncCommitForXPD turns off synchronous_commit for xpd's own role, and waits until xpd reverts the change.
+func disableSyncCommitForXPD(ctx context.Context, s *simulation.Session) error {
+	if err := execOnPrimary(ctx, s, `ALTER ROLE xpd SET synchronous_commit = off`); err != nil {
 		return err
 	}
 	primary, err := s.Cluster.Primary(ctx)
@@ -105,16 +107,16 @@ SELECT EXISTS (SELECT FROM pg_db_role_setting WHERE setrole = 'xpd'::regrole AND
 	})
 }
 
-func TestF38_PausedThenThePrimaryDies(t *testing.T) { //nolint:paralleltest // they share a cluster
+func TestF38_PausedThenThePrimaryDies(t *testing.T) { //nolint:paralleltest // the tests share a cluster
 	slow(t)
-	r := underLoad(t, func(ctx context.Context, s *simulation.Session) error {
+	r := runUnderLoad(t, func(ctx context.Context, s *simulation.Session) error {
 		for _, end := range []struct {
 			name   string
 			pause  time.Duration
 			resume bool
 		}{{"F38, resumed", time.Hour, true}, {"F38, until the pause ends", 6 * time.Second, false}} {
 			err := s.Disturb(ctx, end.name, func(ctx context.Context) error {
-				return dieWhilePaused(ctx, s, end.pause, end.resume)
+				return killPrimaryWhilePaused(ctx, s, end.pause, end.resume)
 			})
 			if err != nil {
 				return err
@@ -125,9 +127,9 @@ func TestF38_PausedThenThePrimaryDies(t *testing.T) { //nolint:paralleltest // t
 	faulttest.ExpectMove(t, r, true)
 }
 
-func TestF38_SwitchoverDuringPause(t *testing.T) { //nolint:paralleltest // they share a cluster
+func TestF38_SwitchoverDuringPause(t *testing.T) { //nolint:paralleltest // the tests share a cluster
 	slow(t)
-	r := underLoad(t, func(ctx context.Context, s *simulation.Session) error {
+	r := runUnderLoad(t, func(ctx context.Context, s *simulation.Session) error {
 		return s.Disturb(ctx, "F38, switchover", func(ctx context.Context) error {
 			defer s.Repaired()
 			if _, err := s.Client.PauseCluster(ctx, time.Hour, "maintenance of F38"); err != nil {
@@ -145,9 +147,9 @@ func TestF38_SwitchoverDuringPause(t *testing.T) { //nolint:paralleltest // they
 	faulttest.ExpectMove(t, r, true)
 }
 
-// dieWhilePaused kills the primary's PostgreSQL during a pause, sees that nothing
-// happens and that the status says why, and ends the pause or waits for its end.
-func dieWhilePaused(ctx context.Context, s *simulation.Session, pause time.Duration, resume bool) error {
+// killPrimaryWhilePaused kills the primary's PostgreSQL during a pause. It checks that no failover starts and that the
+// status shows the pause. Then it resumes the cluster or lets the pause expire.
+func killPrimaryWhilePaused(ctx context.Context, s *simulation.Session, pause time.Duration, resume bool) error {
 	const watched = 3 * time.Second
 	primary, err := s.Cluster.Primary(ctx)
 	if err != nil {
@@ -161,7 +163,7 @@ func dieWhilePaused(ctx context.Context, s *simulation.Session, pause time.Durat
 		if err := s.Cluster.KillPostgres(primary); err != nil {
 			return err
 		}
-		// The node that answers may hear of the crash before it hears of the pause.
+		// The responding node may learn of the crash before it learns of the pause.
 		st, err := s.Cluster.WaitStatus(ctx, "writes are blocked in a pause", func(st failover.Status) bool {
 			return st.Level == failover.LevelNoWrites && st.Paused != nil
 		})
@@ -175,7 +177,7 @@ func dieWhilePaused(ctx context.Context, s *simulation.Session, pause time.Durat
 		if err := s.Hold(ctx, watched); err != nil {
 			return err
 		}
-		now, err := statusOf(ctx, s, primary)
+		now, err := awaitStatus(ctx, s, primary)
 		if err != nil || now.Epoch != st.Epoch || now.Op != nil {
 			return errors.Join(fmt.Errorf("something began during the pause: epoch %d, operation %+v", now.Epoch, now.Op), err)
 		}
@@ -187,16 +189,16 @@ func dieWhilePaused(ctx context.Context, s *simulation.Session, pause time.Durat
 	})
 }
 
-func TestF42_MaxConnectionsUpAndDown(t *testing.T) { //nolint:paralleltest // they share a cluster
+func TestF42_MaxConnectionsUpAndDown(t *testing.T) { //nolint:paralleltest // the tests share a cluster
 	slow(t)
 	by := faulttest.Rules{Patience: 3 * faultPatience, Hung: 25 * time.Second}
-	underLoadBy(t, by, func(ctx context.Context, s *simulation.Session) error {
+	runUnderLoadWithRules(t, by, func(ctx context.Context, s *simulation.Session) error {
 		for _, step := range []struct {
 			name, value string
 			lower       bool
 		}{{"up", "230", false}, {"down", "170", true}, {"back", "", false}} {
 			err := s.Disturb(ctx, "F42 max_connections "+step.name, func(ctx context.Context) error {
-				return inOrder(ctx, s, step.lower, func() error { return setMaxConnections(ctx, s, step.value) })
+				return checkRestartOrder(ctx, s, step.lower, func() error { return setMaxConnections(ctx, s, step.value) })
 			})
 			if err != nil {
 				return err
@@ -206,9 +208,9 @@ func TestF42_MaxConnectionsUpAndDown(t *testing.T) { //nolint:paralleltest // th
 	})
 }
 
-// inOrder checks that a restart of all nodes opens one epoch: standbys restart before
-// the primary, which hands over; or after it, which stays primary, if a setting gets lower.
-func inOrder(ctx context.Context, s *simulation.Session, lower bool, restart func() error) error {
+// checkRestartOrder checks that a rolling restart opens exactly one epoch. Normally the standbys restart first, and the
+// primary then hands over its role. If a setting is lowered, the primary restarts first and keeps its role.
+func checkRestartOrder(ctx context.Context, s *simulation.Session, lower bool, restart func() error) error {
 	old, standbys, err := s.Roles(ctx)
 	if err != nil {
 		return err
@@ -221,19 +223,19 @@ func inOrder(ctx context.Context, s *simulation.Session, lower bool, restart fun
 	if err := restart(); err != nil {
 		return err
 	}
-	st, err := s.Cluster.WaitStatus(ctx, "all are restarted", open)
+	st, err := s.Cluster.WaitStatus(ctx, "all are restarted", isWritableAndIdle)
 	if err != nil {
 		return err
 	}
 	if st.Epoch != epoch+1 || (st.Primary == old) != lower {
 		return fmt.Errorf("%s, primary of epoch %d, was followed by %s of epoch %d", old, epoch, st.Primary, st.Epoch)
 	}
-	primary, err := postgresStarted(ctx, s, old)
+	primary, err := readPostgresStartTime(ctx, s, old)
 	if err != nil {
 		return err
 	}
 	for _, id := range standbys {
-		at, err := postgresStarted(ctx, s, id)
+		at, err := readPostgresStartTime(ctx, s, id)
 		if err != nil {
 			return err
 		}
@@ -244,8 +246,7 @@ func inOrder(ctx context.Context, s *simulation.Session, lower bool, restart fun
 	return nil
 }
 
-// setMaxConnections changes the setting on all nodes, "" for the default, and
-// restarts them in the order that it takes.
+// setMaxConnections changes max_connections on all nodes and restarts the cluster. An empty value restores the default.
 func setMaxConnections(ctx context.Context, s *simulation.Session, value string) error {
 	change := client.SettingsChange{Postgres: map[string]*string{"max_connections": &value}, Reason: "F42"}
 	want := value
@@ -256,7 +257,7 @@ func setMaxConnections(ctx context.Context, s *simulation.Session, value string)
 		return err
 	}
 	err := soonish(ctx, "the restart to be accepted", func() bool {
-		_, err := s.Client.RestartCluster(ctx, "", "F42") // refused until all have written the setting
+		_, err := s.Client.RestartCluster(ctx, "", "F42") // refused until every node has written the setting
 		return err == nil
 	})
 	if err != nil {

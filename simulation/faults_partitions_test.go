@@ -54,7 +54,7 @@ func killAfterSQL(ctx context.Context, s *simulation.Session, sql string, commit
 	}
 	defer conn.Close(ctx)
 	var tx pgx.Tx
-	err = soon(ctx, "the locks of the event table", func() (_ bool, err error) {
+	err = pollQuickly(ctx, "the locks of the event table", func() (_ bool, err error) {
 		if tx, err = conn.Begin(ctx); err != nil {
 			return false, err
 		}

@@ -22,52 +22,52 @@ import (
 	"github.com/xpd-platform/xpd/simulation/faulttest"
 )
 
-// The moments of a shrink at which F17 loses the primary too. What was stopped to reach one
-// goes on once the primary is lost.
+// shrinkSteps are the stages of shrinking the sync set at which F17 also kills the primary. If reach suspends a
+// process, the test resumes that process after the kill.
 var shrinkSteps = []struct {
 	name  string
 	reach func(ctx context.Context, s *simulation.Session, lost pgcluster.NodeID) (resume func() error, err error)
 }{
 	{"at once", func(context.Context, *simulation.Session, pgcluster.NodeID) (func() error, error) {
-		return nothing, nil
+		return doNothing, nil
 	}},
 	{"as it is missed", func(ctx context.Context, s *simulation.Session, lost pgcluster.NodeID) (func() error, error) {
-		return nothing, awaitSilent(ctx, s, lost)
+		return doNothing, awaitUnreachable(ctx, s, lost)
 	}},
 	{"while PostgreSQL learns of the smaller set", func(ctx context.Context, s *simulation.Session, lost pgcluster.NodeID) (func() error, error) {
-		return nothing, soon(ctx, "the sync set to shrink", func() (bool, error) {
+		return doNothing, pollQuickly(ctx, "the sync set to shrink", func() (bool, error) {
 			st, err := s.Client.Cluster(ctx)
 			return err == nil && !strings.Contains(st.Sync, string(lost)), err
 		})
 	}},
 	{"while the last that is left has not got what the larger set acknowledged", awaitUnmetMark},
 	{"as Raft has the smaller set", func(ctx context.Context, s *simulation.Session, lost pgcluster.NodeID) (func() error, error) {
-		return nothing, soon(ctx, "the end of the shrink", func() (bool, error) {
+		return doNothing, pollQuickly(ctx, "the end of the shrink", func() (bool, error) {
 			events, err := s.Client.ClusterHistory(ctx, 1)
 			return err == nil && len(events) == 1 && events[0].Kind == "shrink" && events[0].Node == lost, err
 		})
 	}},
 }
 
-func nothing() error { return nil }
+func doNothing() error { return nil }
 
-// awaitUnmetMark stops the walreceiver of the standby that is left, and waits until
-// PostgreSQL has the smaller set: as long as that standby confirms nothing, nobody is sure to
-// have what the larger set acknowledged, and Raft must not have the smaller one.
+// awaitUnmetMark suspends the walreceiver of the remaining standby, and waits until PostgreSQL uses the smaller sync
+// set. Until that standby confirms WAL, it may lack commits that the larger set acknowledged, so Raft must not record
+// the smaller set.
 func awaitUnmetMark(ctx context.Context, s *simulation.Session, lost pgcluster.NodeID) (func() error, error) {
 	primary, standbys, err := s.Roles(ctx)
 	if err != nil {
-		return nothing, err
+		return doNothing, err
 	}
 	left := standbys[0]
 	if left == lost {
 		left = standbys[1]
 	}
-	resume, err := suspend(s, left, receiverTitle)
+	resume, err := suspendProcesses(s, left, receiverTitle)
 	if err != nil {
-		return nothing, err
+		return doNothing, err
 	}
-	err = soon(ctx, "the primary to have the smaller set in force", func() (bool, error) {
+	err = pollQuickly(ctx, "the primary to have the smaller set in force", func() (bool, error) {
 		conn, err := s.Cluster.Admin(ctx, primary)
 		if err != nil {
 			return false, err
@@ -78,7 +78,7 @@ func awaitUnmetMark(ctx context.Context, s *simulation.Session, lost pgcluster.N
 		return !strings.Contains(names, string(lost)), err
 	})
 	if err == nil {
-		err = s.Hold(ctx, 300*time.Millisecond) // for the leader to see it
+		err = s.Hold(ctx, 300*time.Millisecond) // Give the Raft leader time to see the change.
 	}
 	events, asked := s.Client.ClusterHistory(ctx, 1)
 	if len(events) == 1 && events[0].Kind == "shrink" && events[0].Node == lost {
@@ -87,9 +87,9 @@ func awaitUnmetMark(ctx context.Context, s *simulation.Session, lost pgcluster.N
 	return resume, errors.Join(err, asked)
 }
 
-func TestF17_StandbyThenPrimaryLost(t *testing.T) { //nolint:paralleltest // they share a cluster
+func TestF17_StandbyThenPrimaryLost(t *testing.T) { //nolint:paralleltest // the tests share a cluster
 	slow(t)
-	underLoadBy(t, faulttest.Rules{Patience: 3 * faultPatience}, func(ctx context.Context, s *simulation.Session) error {
+	runUnderLoadWithRules(t, faulttest.Rules{Patience: 3 * faultPatience}, func(ctx context.Context, s *simulation.Session) error {
 		for i, step := range shrinkSteps {
 			err := s.Disturb(ctx, "F17 "+step.name, func(ctx context.Context) error {
 				primary, standbys, err := s.Roles(ctx)
@@ -113,8 +113,8 @@ func TestF17_StandbyThenPrimaryLost(t *testing.T) { //nolint:paralleltest // the
 				if err != nil {
 					return err
 				}
-				// The standby that was lost may lack what was acknowledged since; the
-				// leader must not promote it then, but wait for the primary.
+				// The lost standby may lack commits that were acknowledged in its absence. The leader must then wait
+				// for the primary instead of promoting the standby.
 				if err := s.Cluster.StartNode(lost); err != nil {
 					return err
 				}
@@ -132,16 +132,16 @@ func TestF17_StandbyThenPrimaryLost(t *testing.T) { //nolint:paralleltest // the
 	})
 }
 
-func TestF18_StandbyReturnsAndDies(t *testing.T) { //nolint:paralleltest // they share a cluster
+func TestF18_StandbyReturnsAndDies(t *testing.T) { //nolint:paralleltest // the tests share a cluster
 	slow(t)
-	r := underLoad(t, func(ctx context.Context, s *simulation.Session) error {
+	r := runUnderLoad(t, func(ctx context.Context, s *simulation.Session) error {
 		_, standbys, err := s.Roles(ctx)
 		if err != nil {
 			return err
 		}
 		id := standbys[0]
 		return s.Disturb(ctx, "F18", func(ctx context.Context) error {
-			return sameEpoch(ctx, s, func() error {
+			return checkSameEpoch(ctx, s, func() error {
 				if err := s.Cluster.KillNode(ctx, id); err != nil {
 					return err
 				}
@@ -166,7 +166,7 @@ func TestF18_StandbyReturnsAndDies(t *testing.T) { //nolint:paralleltest // they
 						return err
 					}
 					if err := s.AwaitEnrolment(ctx, time.Now()); err != nil {
-						return fmt.Errorf("writes do not go on without %s: %w", id, err)
+						return fmt.Errorf("writes do not continue without %s: %w", id, err)
 					}
 				}
 				s.Repaired()
@@ -177,10 +177,10 @@ func TestF18_StandbyReturnsAndDies(t *testing.T) { //nolint:paralleltest // they
 	faulttest.ExpectMove(t, r, false)
 }
 
-// awaitReturn waits until a node is seen, at least in the given state, and in the
-// sync set if that is asked for.
+// awaitReturn waits until a node is reachable and is in the given state or streaming. If sync is true, the node must
+// also be in the sync set.
 func awaitReturn(ctx context.Context, s *simulation.Session, id pgcluster.NodeID, state string, sync bool) error {
-	return soon(ctx, fmt.Sprintf("%s to be %s", id, state), func() (bool, error) {
+	return pollQuickly(ctx, fmt.Sprintf("%s to be %s", id, state), func() (bool, error) {
 		st, err := s.Client.Cluster(ctx)
 		if err != nil {
 			return false, err
@@ -193,9 +193,9 @@ func awaitReturn(ctx context.Context, s *simulation.Session, id pgcluster.NodeID
 	})
 }
 
-func TestF20_PowerCycle(t *testing.T) { //nolint:paralleltest // they share a cluster
+func TestF20_PowerCycle(t *testing.T) { //nolint:paralleltest // the tests share a cluster
 	slow(t)
-	underLoadBy(t, faulttest.Rules{Patience: 3 * faultPatience, Hung: 30 * time.Second}, func(ctx context.Context, s *simulation.Session) error {
+	runUnderLoadWithRules(t, faulttest.Rules{Patience: 3 * faultPatience, Hung: 30 * time.Second}, func(ctx context.Context, s *simulation.Session) error {
 		for _, order := range [][3]int{{0, 1, 2}, {1, 2, 0}, {2, 0, 1}} {
 			primary, standbys, err := s.Roles(ctx)
 			if err != nil {
@@ -205,7 +205,7 @@ func TestF20_PowerCycle(t *testing.T) { //nolint:paralleltest // they share a cl
 			names := []string{"the primary", "a standby", "the other standby"}
 			title := fmt.Sprintf("F20 %s, %s, %s return", names[order[0]], names[order[1]], names[order[2]])
 			err = s.Disturb(ctx, title, func(ctx context.Context) error {
-				if err := killAll(ctx, s); err != nil {
+				if err := killAllNodes(ctx, s); err != nil {
 					return err
 				}
 				s.Repaired()
@@ -227,8 +227,8 @@ func TestF20_PowerCycle(t *testing.T) { //nolint:paralleltest // they share a cl
 	})
 }
 
-// killAll cuts the power of every node, as close to one moment as processes allow.
-func killAll(ctx context.Context, s *simulation.Session) error {
+// killAllNodes simulates a simultaneous power failure on all nodes.
+func killAllNodes(ctx context.Context, s *simulation.Session) error {
 	errs := make(chan error)
 	members := s.Cluster.Members()
 	for _, m := range members {
@@ -241,9 +241,9 @@ func killAll(ctx context.Context, s *simulation.Session) error {
 	return all
 }
 
-func TestF21_StaleStandbyFirst(t *testing.T) { //nolint:paralleltest // they share a cluster
+func TestF21_StaleStandbyFirst(t *testing.T) { //nolint:paralleltest // the tests share a cluster
 	slow(t)
-	underLoadBy(t, faulttest.Rules{Patience: 2 * faultPatience, Hung: 30 * time.Second}, func(ctx context.Context, s *simulation.Session) error {
+	runUnderLoadWithRules(t, faulttest.Rules{Patience: 2 * faultPatience, Hung: 30 * time.Second}, func(ctx context.Context, s *simulation.Session) error {
 		return s.Disturb(ctx, "F21", func(ctx context.Context) error {
 			primary, standbys, err := s.Roles(ctx)
 			if err != nil {
@@ -259,13 +259,13 @@ func TestF21_StaleStandbyFirst(t *testing.T) { //nolint:paralleltest // they sha
 			if err != nil {
 				return err
 			}
-			if err := s.AwaitEnrolment(ctx, time.Now()); err != nil { // which the stale one lacks
+			if err := s.AwaitEnrolment(ctx, time.Now()); err != nil { // The stale standby misses this write.
 				return err
 			}
 			if err := errors.Join(s.Cluster.KillNode(ctx, primary), s.Cluster.KillNode(ctx, fresh)); err != nil {
 				return err
 			}
-			// A majority of Raft is up, and of PostgreSQL only what is stale.
+			// Raft gets a majority, but only the stale standby can start PostgreSQL.
 			control := filepath.Join(s.Cluster.Dir(), string(fresh), "pg", "data", "global", "pg_control")
 			if err := os.Chmod(control, 0); err != nil {
 				return err
@@ -273,14 +273,14 @@ func TestF21_StaleStandbyFirst(t *testing.T) { //nolint:paralleltest // they sha
 			if err := errors.Join(s.Cluster.StartNode(stale), s.Cluster.StartNode(fresh)); err != nil {
 				return err
 			}
-			if err := refusesToLead(ctx, s, stale, fresh); err != nil {
+			if err := checkStaleStandbyNotPromoted(ctx, s, stale, fresh); err != nil {
 				return err
 			}
 			if err := os.Chmod(control, 0o600); err != nil {
 				return err
 			}
 			if err := s.AwaitEnrolment(ctx, time.Now()); err != nil {
-				return fmt.Errorf("writes do not go on once %s is back: %w", fresh, err)
+				return fmt.Errorf("writes do not continue once %s is back: %w", fresh, err)
 			}
 			s.Repaired()
 			return s.Cluster.StartNode(primary)
@@ -288,16 +288,15 @@ func TestF21_StaleStandbyFirst(t *testing.T) { //nolint:paralleltest // they sha
 	})
 }
 
-// refusesToLead waits until the PostgreSQL of a node answers and checks for some
-// seconds that it is no primary, and that the status names what writes wait for:
-// others of the sync set, in which only fresh is beside the primary.
-func refusesToLead(ctx context.Context, s *simulation.Session, id, fresh pgcluster.NodeID) error {
+// checkStaleStandbyNotPromoted waits until the node's PostgreSQL responds, and checks for five seconds that it stays in
+// recovery. The status must show that writes wait for the sync set, in which fresh is the only standby.
+func checkStaleStandbyNotPromoted(ctx context.Context, s *simulation.Session, id, fresh pgcluster.NodeID) error {
 	const watched = 5 * time.Second
 	recovering := false
 	check := func() error {
 		conn, err := s.Cluster.Admin(ctx, id)
 		if err != nil {
-			return nil // it does not answer now: it leads nobody
+			return nil // An unreachable server accepts no writes.
 		}
 		defer conn.Close(ctx)
 		if err := conn.QueryRow(ctx, `SELECT pg_is_in_recovery()`).Scan(&recovering); err == nil && !recovering {
@@ -328,9 +327,9 @@ func refusesToLead(ctx context.Context, s *simulation.Session, id, fresh pgclust
 	})
 }
 
-func TestF47_Reboot(t *testing.T) { //nolint:paralleltest // they share a cluster
+func TestF47_Reboot(t *testing.T) { //nolint:paralleltest // the tests share a cluster
 	slow(t)
-	underLoadBy(t, faulttest.Rules{Patience: 2 * faultPatience, Hung: 30 * time.Second}, func(ctx context.Context, s *simulation.Session) error {
+	runUnderLoadWithRules(t, faulttest.Rules{Patience: 2 * faultPatience, Hung: 30 * time.Second}, func(ctx context.Context, s *simulation.Session) error {
 		err := s.Disturb(ctx, "F47 of the primary's host, quickly", func(ctx context.Context) error {
 			primary, err := s.Cluster.Primary(ctx)
 			if err != nil {
@@ -339,7 +338,7 @@ func TestF47_Reboot(t *testing.T) { //nolint:paralleltest // they share a cluste
 			if err := s.Cluster.KillNode(ctx, primary); err != nil {
 				return err
 			}
-			end, err := takePID(s, primary)
+			end, err := reusePostmasterPID(s, primary)
 			if err != nil {
 				return err
 			}
@@ -358,10 +357,10 @@ func TestF47_Reboot(t *testing.T) { //nolint:paralleltest // they share a cluste
 			if err != nil {
 				return err
 			}
-			if err := killAll(ctx, s); err != nil {
+			if err := killAllNodes(ctx, s); err != nil {
 				return err
 			}
-			end, err := takePID(s, primary)
+			end, err := reusePostmasterPID(s, primary)
 			if err != nil {
 				return err
 			}
@@ -378,9 +377,9 @@ func TestF47_Reboot(t *testing.T) { //nolint:paralleltest // they share a cluste
 	})
 }
 
-// takePID gives the number in the lock file that a power cut left to a process
-// which has nothing to do with it, as happens after a reboot.
-func takePID(s *simulation.Session, id pgcluster.NodeID) (end func(), err error) {
+// reusePostmasterPID writes the PID of an unrelated process into the postmaster.pid that a power failure left behind. A
+// reboot can reuse a PID in this way.
+func reusePostmasterPID(s *simulation.Session, id pgcluster.NodeID) (end func(), err error) {
 	owner, err := user.Lookup("postgres")
 	if err != nil {
 		return nil, err
@@ -404,7 +403,7 @@ func takePID(s *simulation.Session, id pgcluster.NodeID) (end func(), err error)
 	}
 	end = func() {
 		_ = cmd.Process.Kill()
-		_ = cmd.Wait() // killed, it says so
+		_ = cmd.Wait() // The error only reports the kill.
 	}
 	_, rest, _ := strings.Cut(string(content), "\n")
 	if err := os.WriteFile(path, []byte(strconv.Itoa(cmd.Process.Pid)+"\n"+rest), 0o600); err != nil {
@@ -414,9 +413,8 @@ func takePID(s *simulation.Session, id pgcluster.NodeID) (end func(), err error)
 	return end, nil
 }
 
-// checkStaysReadOnly checks for some seconds that a node which is alone lets nobody write. Its
-// PostgreSQL need not even run, without a leader to order it; its xpd must, and says that
-// it is no primary.
+// checkStaysReadOnly checks for four seconds that a node without peers accepts no writes. PostgreSQL may be down,
+// because no leader has ordered its start. xpd must be up, and must report that the node is not the primary.
 func checkStaysReadOnly(ctx context.Context, s *simulation.Session, id pgcluster.NodeID) error {
 	const watched = 4 * time.Second
 	alive := func() bool {

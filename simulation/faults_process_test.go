@@ -19,13 +19,13 @@ import (
 	"github.com/xpd-platform/xpd/simulation/faulttest"
 )
 
-// committing finds backends of the service in the middle of a commit.
-const committing = `
+// committingBackendsSQL finds xpd's backends that are in the middle of a commit.
+const committingBackendsSQL = `
 SELECT pid FROM pg_stat_activity
 WHERE usename = 'xpd' AND backend_type = 'client backend' AND wait_event IN ('SyncRep', 'WALSync', 'WALWrite')`
 
-func TestF02_BackendKilledInCommit(t *testing.T) { //nolint:paralleltest // they share a cluster
-	r := underLoad(t, func(ctx context.Context, s *simulation.Session) error {
+func TestF02_BackendKilledInCommit(t *testing.T) { //nolint:paralleltest // the tests share a cluster
+	r := runUnderLoad(t, func(ctx context.Context, s *simulation.Session) error {
 		return s.Disturb(ctx, "F2", func(ctx context.Context) error {
 			primary, err := s.Cluster.Primary(ctx)
 			if err != nil {
@@ -38,8 +38,8 @@ func TestF02_BackendKilledInCommit(t *testing.T) { //nolint:paralleltest // they
 			defer conn.Close(ctx)
 			return s.Failover(ctx, func() error {
 				var pid int
-				err := soon(ctx, "a backend in commit", func() (bool, error) {
-					err := conn.QueryRow(ctx, committing+" LIMIT 1").Scan(&pid)
+				err := pollQuickly(ctx, "a backend in commit", func() (bool, error) {
+					err := conn.QueryRow(ctx, committingBackendsSQL+" LIMIT 1").Scan(&pid)
 					if errors.Is(err, pgx.ErrNoRows) {
 						return false, nil
 					}
@@ -55,39 +55,39 @@ func TestF02_BackendKilledInCommit(t *testing.T) { //nolint:paralleltest // they
 	faulttest.ExpectMove(t, r, true)
 }
 
-func TestF04_XPDOfThePrimaryStopped(t *testing.T) { //nolint:paralleltest // they share a cluster
-	r := underLoad(t, func(ctx context.Context, s *simulation.Session) error {
+func TestF04_XPDOfThePrimaryStopped(t *testing.T) { //nolint:paralleltest // the tests share a cluster
+	r := runUnderLoad(t, func(ctx context.Context, s *simulation.Session) error {
 		primary, err := s.Cluster.Primary(ctx)
 		if err != nil {
 			return err
 		}
 		return s.Disturb(ctx, "F4 beside the primary", func(ctx context.Context) error {
-			return sameEpoch(ctx, s, func() error { return pauseXPD(ctx, s, primary) })
+			return checkSameEpoch(ctx, s, func() error { return pauseXPD(ctx, s, primary) })
 		})
 	})
 	faulttest.ExpectMove(t, r, false)
 }
 
-// pauseXPD stops the xpd of a node for longer than the others put up with, sees
-// that writes go on, and lets it continue.
+// pauseXPD suspends a node's xpd until the other nodes report it as unreachable, checks that writes continue, and
+// resumes it.
 func pauseXPD(ctx context.Context, s *simulation.Session, id pgcluster.NodeID) (err error) {
-	resume, err := suspend(s, id, xpdTitle)
+	resume, err := suspendProcesses(s, id, xpdTitle)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, resume()) }()
-	if err := awaitSilent(ctx, s, id); err != nil {
+	if err := awaitUnreachable(ctx, s, id); err != nil {
 		return err
 	}
 	if err := s.AwaitEnrolment(ctx, time.Now()); err != nil {
-		return fmt.Errorf("writes do not go on while xpd of %s stands still: %w", id, err)
+		return fmt.Errorf("writes do not continue while xpd of %s stands still: %w", id, err)
 	}
 	s.Repaired()
 	return nil
 }
 
-// awaitSilent waits until the other nodes miss id. The node itself does not answer.
-func awaitSilent(ctx context.Context, s *simulation.Session, id pgcluster.NodeID) error {
+// awaitUnreachable waits until all other nodes report the node as unreachable.
+func awaitUnreachable(ctx context.Context, s *simulation.Session, id pgcluster.NodeID) error {
 	return soonish(ctx, string(id)+" to be missed", func() bool {
 		for _, m := range s.Cluster.Members() {
 			if m.ID == id {
@@ -107,9 +107,9 @@ func awaitSilent(ctx context.Context, s *simulation.Session, id pgcluster.NodeID
 	})
 }
 
-func TestF04_LeaderStoppedInAFailover(t *testing.T) { //nolint:paralleltest // they share a cluster
+func TestF04_LeaderStoppedInAFailover(t *testing.T) { //nolint:paralleltest // the tests share a cluster
 	slow(t)
-	underLoad(t, func(ctx context.Context, s *simulation.Session) error {
+	runUnderLoad(t, func(ctx context.Context, s *simulation.Session) error {
 		return s.Disturb(ctx, "F4 of the leader, in a failover", func(ctx context.Context) error {
 			l, primary, err := awaitLeaderAndPrimary(ctx, s)
 			if err != nil {
@@ -129,12 +129,12 @@ func TestF04_LeaderStoppedInAFailover(t *testing.T) { //nolint:paralleltest // t
 			if _, err := log.await(ctx, "phase entered", `"phase":"recruit"`); err != nil {
 				return err
 			}
-			resume, err := suspend(s, l, xpdTitle)
+			resume, err := suspendProcesses(s, l, xpdTitle)
 			if err != nil {
 				return err
 			}
-			defer resume() //nolint:errcheck // a second time, if all went well
-			next, err := leader(ctx, s, l)
+			defer resume() //nolint:errcheck // repeats the call below if the test gets that far
+			next, err := awaitLeader(ctx, s, l)
 			if err != nil {
 				return err
 			}
@@ -146,14 +146,14 @@ func TestF04_LeaderStoppedInAFailover(t *testing.T) { //nolint:paralleltest // t
 				return err
 			}
 			s.Repaired()
-			return deposed(ctx, s, epoch)
+			return checkDeposedLeaderIdle(ctx, s, epoch)
 		})
 	})
 }
 
-// deposed checks that a leader which continues after another one has finished the
-// failover starts none of its own.
-func deposed(ctx context.Context, s *simulation.Session, before uint64) error {
+// checkDeposedLeaderIdle checks that a resumed leader starts no failover after its successor has finished the first
+// one.
+func checkDeposedLeaderIdle(ctx context.Context, s *simulation.Session, before uint64) error {
 	if err := s.Cluster.WaitReady(ctx); err != nil {
 		return err
 	}
@@ -164,7 +164,7 @@ func deposed(ctx context.Context, s *simulation.Session, before uint64) error {
 	if now > before+2 { // a promotion that the pause interrupted may take a second epoch
 		return fmt.Errorf("epoch %d became %d: the deposed leader went on", before, now)
 	}
-	return sameEpoch(ctx, s, func() error { return s.Hold(ctx, 2*time.Second) })
+	return checkSameEpoch(ctx, s, func() error { return s.Hold(ctx, 2*time.Second) })
 }
 
 // awaitLeaderAndPrimary returns the Raft leader, once it is not the primary, and the primary.
@@ -177,8 +177,8 @@ func awaitLeaderAndPrimary(ctx context.Context, s *simulation.Session) (l, prima
 	return l, primary, err
 }
 
-func TestF33_CancelledInASyncWait(t *testing.T) { //nolint:paralleltest // they share a cluster
-	r := underLoad(t, func(ctx context.Context, s *simulation.Session) error {
+func TestF33_CancelledInASyncWait(t *testing.T) { //nolint:paralleltest // the tests share a cluster
+	r := runUnderLoad(t, func(ctx context.Context, s *simulation.Session) error {
 		return s.Disturb(ctx, "F33", func(ctx context.Context) error {
 			primary, standbys, err := s.Roles(ctx)
 			if err != nil {
@@ -187,17 +187,17 @@ func TestF33_CancelledInASyncWait(t *testing.T) { //nolint:paralleltest // they 
 			var resume []func() error
 			defer func() {
 				for _, r := range resume {
-					_ = r() // once more, if all went well
+					_ = r() // Resuming a process twice is harmless.
 				}
 			}()
 			for _, id := range standbys {
-				r, err := suspend(s, id, receiverTitle)
+				r, err := suspendProcesses(s, id, receiverTitle)
 				if err != nil {
 					return err
 				}
 				resume = append(resume, r)
 			}
-			if err := waitsPastTimeout(ctx, s, primary); err != nil {
+			if err := checkCommitIgnoresStatementTimeout(ctx, s, primary); err != nil {
 				return err
 			}
 			cancelled, err := cancelWaiters(ctx, s, primary)
@@ -222,9 +222,9 @@ func TestF33_CancelledInASyncWait(t *testing.T) { //nolint:paralleltest // they 
 	faulttest.ExpectMove(t, r, true)
 }
 
-// waitsPastTimeout checks that a statement_timeout does not end a commit that waits for
-// standbys: its answer would be taken for an acknowledgement.
-func waitsPastTimeout(ctx context.Context, s *simulation.Session, primary pgcluster.NodeID) error {
+// checkCommitIgnoresStatementTimeout checks that statement_timeout does not end a commit that waits for standbys. The
+// client would mistake the response for an acknowledgement.
+func checkCommitIgnoresStatementTimeout(ctx context.Context, s *simulation.Session, primary pgcluster.NodeID) error {
 	const patience = 500 * time.Millisecond // five times the timeout
 	conn, err := s.Cluster.Admin(ctx, primary)
 	if err != nil {
@@ -243,8 +243,8 @@ func waitsPastTimeout(ctx context.Context, s *simulation.Session, primary pgclus
 	return nil
 }
 
-// cancelWaiters cancels every commit that waits for standbys, some by a cancel and
-// some by a terminate, until both were seen.
+// cancelWaiters interrupts the commits that wait for standbys, first with pg_cancel_backend and then with
+// pg_terminate_backend. Each function interrupts at least one commit.
 func cancelWaiters(ctx context.Context, s *simulation.Session, primary pgcluster.NodeID) (int, error) {
 	conn, err := s.Cluster.Admin(ctx, primary)
 	if err != nil {
@@ -268,19 +268,19 @@ WHERE usename = 'xpd' AND wait_event = 'SyncRep'`).Scan(&n)
 	return total, nil
 }
 
-func TestF43_ConnectionsExhausted(t *testing.T) { //nolint:paralleltest // they share a cluster
+func TestF43_ConnectionsExhausted(t *testing.T) { //nolint:paralleltest // the tests share a cluster
 	slow(t)
-	r := underLoad(t, func(ctx context.Context, s *simulation.Session) error {
+	r := runUnderLoad(t, func(ctx context.Context, s *simulation.Session) error {
 		return s.Disturb(ctx, "F43", func(ctx context.Context) error {
 			var hogs []*pgx.Conn
 			defer func() {
 				for _, c := range hogs {
-					_ = c.Close(context.WithoutCancel(ctx)) // or its server is gone
+					_ = c.Close(context.WithoutCancel(ctx)) // The server may be down.
 				}
 			}()
-			err := sameEpoch(ctx, s, func() error {
+			err := checkSameEpoch(ctx, s, func() error {
 				for _, m := range s.Cluster.Members() {
-					got, err := hog(ctx, s, m)
+					got, err := exhaustConnections(ctx, s, m)
 					hogs = append(hogs, got...)
 					if err != nil {
 						return err
@@ -295,7 +295,7 @@ func TestF43_ConnectionsExhausted(t *testing.T) { //nolint:paralleltest // they 
 			if err != nil {
 				return err
 			}
-			// Also now that nobody can connect anew, the role can move.
+			// A failover must work although no server accepts new connections.
 			primary, err := s.Cluster.Primary(ctx)
 			if err != nil {
 				return err
@@ -306,8 +306,8 @@ func TestF43_ConnectionsExhausted(t *testing.T) { //nolint:paralleltest // they 
 	faulttest.ExpectMove(t, r, true)
 }
 
-// hog connects to a PostgreSQL until it takes no more.
-func hog(ctx context.Context, s *simulation.Session, m pgcluster.Member) ([]*pgx.Conn, error) {
+// exhaustConnections opens connections to a node's PostgreSQL until the server refuses one.
+func exhaustConnections(ctx context.Context, s *simulation.Session, m pgcluster.Member) ([]*pgx.Conn, error) {
 	const bound = 1000
 	var hogs []*pgx.Conn
 	for range bound {
@@ -323,12 +323,12 @@ func hog(ctx context.Context, s *simulation.Session, m pgcluster.Member) ([]*pgx
 	return hogs, fmt.Errorf("%s takes more than %d connections", m.ID, bound)
 }
 
-func TestF44_CPUStarved(t *testing.T) { //nolint:paralleltest // they share a cluster
+func TestF44_CPUStarved(t *testing.T) { //nolint:paralleltest // the tests share a cluster
 	slow(t)
 	const starved = 20 * time.Second
-	r := underLoadBy(t, faulttest.Rules{Hung: 20 * time.Second}, func(ctx context.Context, s *simulation.Session) error {
+	r := runUnderLoadWithRules(t, faulttest.Rules{Hung: 20 * time.Second}, func(ctx context.Context, s *simulation.Session) error {
 		return s.Disturb(ctx, "F44", func(ctx context.Context) error {
-			return sameEpoch(ctx, s, func() error {
+			return checkSameEpoch(ctx, s, func() error {
 				loops := make([]*exec.Cmd, 3*runtime.NumCPU())
 				for i := range loops {
 					loops[i] = exec.CommandContext(ctx, "sh", "-c", "while :; do :; done")
@@ -337,7 +337,7 @@ func TestF44_CPUStarved(t *testing.T) { //nolint:paralleltest // they share a cl
 					}
 					defer func() {
 						_ = loops[i].Process.Kill()
-						_ = loops[i].Wait() // killed, it says so
+						_ = loops[i].Wait() // The error only reports the kill.
 					}()
 				}
 				return s.Hold(ctx, starved)

@@ -18,41 +18,41 @@ import (
 	"github.com/xpd-platform/xpd/simulation/faulttest"
 )
 
-// moment is what a leader logs when a phase is agreed on.
-type moment struct {
+// phaseLogEntry describes the line that the leader logs when Raft has committed a phase.
+type phaseLogEntry struct {
 	name  string
 	parts []string
-	early bool // nothing is changed yet: if the leader's node has a part in it, the operation is dropped
+	early bool // The phase has changed nothing yet, so the operation is dropped if it involves the leader's node.
 }
 
-func phaseEntered(p failover.Phase) moment {
-	return moment{
+func phaseEntered(p failover.Phase) phaseLogEntry {
+	return phaseLogEntry{
 		string(p),
 		[]string{`"phase entered"`, fmt.Sprintf(`"phase":%q`, p)},
 		p == failover.PhaseCheckpoint || p == failover.PhaseRestart,
 	}
 }
 
-func opened(kind failover.Kind) moment {
-	return moment{"open", []string{`"cluster changed"`, fmt.Sprintf(`"kind":%q`, kind)}, false}
+func epochOpened(kind failover.Kind) phaseLogEntry {
+	return phaseLogEntry{"open", []string{`"cluster changed"`, fmt.Sprintf(`"kind":%q`, kind)}, false}
 }
 
-func TestF22_LeaderKilledAfterEachPhase(t *testing.T) { //nolint:paralleltest // they share a cluster
+func TestF22_LeaderKilledAfterEachPhase(t *testing.T) { //nolint:paralleltest // the tests share a cluster
 	slow(t)
-	underLoadBy(t, faulttest.Rules{Patience: 4 * faultPatience, Hung: 30 * time.Second}, func(ctx context.Context, s *simulation.Session) error {
-		for _, m := range []moment{
-			phaseEntered(failover.PhaseRecruit), phaseEntered(failover.PhasePromote), phaseEntered(failover.PhaseBarrier), opened(failover.KindFailover),
+	runUnderLoadWithRules(t, faulttest.Rules{Patience: 4 * faultPatience, Hung: 30 * time.Second}, func(ctx context.Context, s *simulation.Session) error {
+		for _, m := range []phaseLogEntry{
+			phaseEntered(failover.PhaseRecruit), phaseEntered(failover.PhasePromote), phaseEntered(failover.PhaseBarrier), epochOpened(failover.KindFailover),
 		} {
-			err := loseLeaderAfter(ctx, s, "failover", m, s.Cluster.KillPostgres)
+			err := killLeaderAfter(ctx, s, "failover", m, s.Cluster.KillPostgres)
 			if err != nil {
 				return err
 			}
 		}
-		for _, m := range []moment{
+		for _, m := range []phaseLogEntry{
 			phaseEntered(failover.PhaseCheckpoint), phaseEntered(failover.PhaseStop), phaseEntered(failover.PhasePromote),
-			phaseEntered(failover.PhaseBarrier), opened(failover.KindSwitchover),
+			phaseEntered(failover.PhaseBarrier), epochOpened(failover.KindSwitchover),
 		} {
-			err := loseLeaderAfter(ctx, s, "switchover", m, func(pgcluster.NodeID) error {
+			err := killLeaderAfter(ctx, s, "switchover", m, func(pgcluster.NodeID) error {
 				_, err := s.Client.Switchover(ctx, "", "test")
 				return err
 			})
@@ -60,7 +60,7 @@ func TestF22_LeaderKilledAfterEachPhase(t *testing.T) { //nolint:paralleltest //
 				return err
 			}
 		}
-		err := loseLeaderAfter(ctx, s, "restart of all", phaseEntered(failover.PhaseRestart), func(pgcluster.NodeID) error {
+		err := killLeaderAfter(ctx, s, "restart of all", phaseEntered(failover.PhaseRestart), func(pgcluster.NodeID) error {
 			_, err := s.Client.RestartCluster(ctx, "", "F22")
 			return err
 		})
@@ -71,17 +71,17 @@ func TestF22_LeaderKilledAfterEachPhase(t *testing.T) { //nolint:paralleltest //
 	})
 }
 
-// restartInPlace has the primary restarted without handing over, which takes a setting
-// that gets lower, and kills the leader meanwhile. The setting is put back.
+// restartInPlace lowers a setting, so that the primary restarts without a switchover, and kills the leader during the
+// restart. It then restores the setting.
 func restartInPlace(ctx context.Context, s *simulation.Session) error {
 	lower := "170"
 	change := client.SettingsChange{Postgres: map[string]*string{"max_connections": &lower}, Reason: "F22"}
 	if _, err := s.Client.ChangeClusterSettings(ctx, change); err != nil {
 		return err
 	}
-	err := loseLeaderAfter(ctx, s, "restart in place", phaseEntered(failover.PhaseStop), func(primary pgcluster.NodeID) error {
+	err := killLeaderAfter(ctx, s, "restart in place", phaseEntered(failover.PhaseStop), func(primary pgcluster.NodeID) error {
 		return soonish(ctx, "the restart to be accepted", func() bool {
-			_, err := s.Client.RestartCluster(ctx, primary, "F22") // refused until all have written the setting
+			_, err := s.Client.RestartCluster(ctx, primary, "F22") // refused until every node has written the setting
 			return err == nil
 		})
 	})
@@ -93,10 +93,10 @@ func restartInPlace(ctx context.Context, s *simulation.Session) error {
 	})
 }
 
-// loseLeaderAfter starts an operation and kills the leader's xpd as soon as it says
-// that the phase is agreed on. The next leader carries on: it opens the epoch of the
-// operation, or one more if what it waited for did not outlive the change.
-func loseLeaderAfter(ctx context.Context, s *simulation.Session, what string, m moment, begin func(primary pgcluster.NodeID) error) error {
+// killLeaderAfter starts an operation, and kills the leader's xpd as soon as the leader logs the phase. The next leader
+// continues the operation and opens its epoch. It may need one more epoch if the step in progress did not survive the
+// change of leader.
+func killLeaderAfter(ctx context.Context, s *simulation.Session, what string, m phaseLogEntry, begin func(primary pgcluster.NodeID) error) error {
 	return s.Disturb(ctx, fmt.Sprintf("F22 %s, after %s", what, m.name), func(ctx context.Context) error {
 		l, primary, err := awaitLeaderAndPrimary(ctx, s)
 		if err != nil {
@@ -120,13 +120,13 @@ func loseLeaderAfter(ctx context.Context, s *simulation.Session, what string, m 
 			return err
 		}
 		if err := s.AwaitEnrolment(ctx, time.Now()); err != nil {
-			return fmt.Errorf("writes do not go on without the leader %s: %w", l, err)
+			return fmt.Errorf("writes do not continue without the leader %s: %w", l, err)
 		}
 		s.Repaired()
 		if err := errors.Join(s.Cluster.StartNode(l), s.Cluster.WaitReady(ctx)); err != nil {
 			return err
 		}
-		st, err := ended(ctx, s)
+		st, err := awaitOperationEnd(ctx, s)
 		if err == nil && (st.Epoch == before && !m.early || st.Epoch > before+2) {
 			err = fmt.Errorf("epoch %d became %d without the leader %s", before, st.Epoch, l)
 		}
@@ -134,13 +134,13 @@ func loseLeaderAfter(ctx context.Context, s *simulation.Session, what string, m 
 	})
 }
 
-// ended returns the status once no node knows of an operation. A node that has just
-// started may not know of it yet.
-func ended(ctx context.Context, s *simulation.Session) (st failover.Status, err error) {
+// awaitOperationEnd returns the status once no node reports an operation. It checks every node, because a node that has
+// just started may not know of the operation yet.
+func awaitOperationEnd(ctx context.Context, s *simulation.Session) (st failover.Status, err error) {
 	err = soonish(ctx, "the operation to end", func() bool {
 		for _, m := range s.Cluster.Members() {
 			var failed error
-			if st, failed = s.Cluster.Status(ctx, m.ID); failed != nil || !open(st) {
+			if st, failed = s.Cluster.Status(ctx, m.ID); failed != nil || !isWritableAndIdle(st) {
 				return false
 			}
 		}
@@ -149,10 +149,10 @@ func ended(ctx context.Context, s *simulation.Session) (st failover.Status, err 
 	return st, err
 }
 
-func TestF24_PromotionHangs(t *testing.T) { //nolint:paralleltest // they share a cluster
+func TestF24_PromotionHangs(t *testing.T) { //nolint:paralleltest // the tests share a cluster
 	slow(t)
 	by := faulttest.Rules{Patience: 3 * faultPatience, Hung: 30 * time.Second}
-	underLoadBy(t, by, func(ctx context.Context, s *simulation.Session) error {
+	runUnderLoadWithRules(t, by, func(ctx context.Context, s *simulation.Session) error {
 		err := s.Disturb(ctx, "F24 of a failover", func(ctx context.Context) error {
 			primary, standbys, err := s.Roles(ctx)
 			if err != nil {
@@ -176,9 +176,8 @@ func TestF24_PromotionHangs(t *testing.T) { //nolint:paralleltest // they share 
 	})
 }
 
-// hangPromotion stops the processes that would promote the standbys, starts an
-// operation, and lets all but the chosen one go on. That one never ends its
-// promotion; the operation must go on without it.
+// hangPromotion suspends the startup processes of the standbys, starts an operation, and resumes all standbys except
+// the chosen candidate. The candidate's promotion never finishes, so the operation must choose another node.
 func hangPromotion(ctx context.Context, s *simulation.Session, standbys []pgcluster.NodeID, begin func() error) error {
 	epoch, err := s.Epoch(ctx)
 	if err != nil {
@@ -187,11 +186,11 @@ func hangPromotion(ctx context.Context, s *simulation.Session, standbys []pgclus
 	resume := map[pgcluster.NodeID]func() error{}
 	defer func() {
 		for _, r := range resume {
-			_ = r() // its server was stopped long ago
+			_ = r() // The server may have been stopped.
 		}
 	}()
 	for _, id := range standbys {
-		if resume[id], err = suspend(s, id, startupTitle); err != nil {
+		if resume[id], err = suspendProcesses(s, id, startupTitle); err != nil {
 			return err
 		}
 	}
@@ -213,7 +212,7 @@ func hangPromotion(ctx context.Context, s *simulation.Session, standbys []pgclus
 			}
 		}
 	}
-	st, err = s.Cluster.WaitStatus(ctx, "another epoch is open", func(st failover.Status) bool { return st.Epoch > epoch+1 && open(st) })
+	st, err = s.Cluster.WaitStatus(ctx, "another epoch is open", func(st failover.Status) bool { return st.Epoch > epoch+1 && isWritableAndIdle(st) })
 	if err != nil {
 		return err
 	}
@@ -224,13 +223,13 @@ func hangPromotion(ctx context.Context, s *simulation.Session, standbys []pgclus
 	return nil
 }
 
-// tries is how often a test may miss a moment that passes quickly.
-const tries = 3
+// maxAttempts limits how often a test tries to hit a short time window.
+const maxAttempts = 3
 
-func TestF25_NewPrimaryDiesBeforeItsBarrier(t *testing.T) { //nolint:paralleltest // they share a cluster
+func TestF25_NewPrimaryDiesBeforeItsBarrier(t *testing.T) { //nolint:paralleltest // the tests share a cluster
 	slow(t)
-	underLoadBy(t, faulttest.Rules{Patience: 2 * faultPatience, Hung: 30 * time.Second}, func(ctx context.Context, s *simulation.Session) error {
-		for range tries {
+	runUnderLoadWithRules(t, faulttest.Rules{Patience: 2 * faultPatience, Hung: 30 * time.Second}, func(ctx context.Context, s *simulation.Session) error {
+		for range maxAttempts {
 			var first pgcluster.NodeID
 			err := s.Disturb(ctx, "F25", func(ctx context.Context) (err error) {
 				first, err = promoteTwice(ctx, s, s.Cluster.KillPostgres)
@@ -241,14 +240,13 @@ func TestF25_NewPrimaryDiesBeforeItsBarrier(t *testing.T) { //nolint:paralleltes
 				return err
 			}
 		}
-		return fmt.Errorf("in %d tries each barrier was passed before the new primary could be killed", tries)
+		return fmt.Errorf("in %d tries each barrier was passed before the new primary could be killed", maxAttempts)
 	})
 }
 
-// promoteTwice kills the primary's PostgreSQL and then, by kill, what is promoted
-// in its place, after its promotion and before its barrier: the standby that would
-// acknowledge that stands still. It returns the node that was promoted for nothing, or
-// "" if the barrier was passed before.
+// promoteTwice kills the primary's PostgreSQL, and then calls kill on the new primary between its promotion and its
+// barrier. The remaining standby is suspended, so that it cannot acknowledge the barrier. promoteTwice returns the
+// killed new primary, or "" if that node passed its barrier too early.
 func promoteTwice(ctx context.Context, s *simulation.Session, kill func(pgcluster.NodeID) error) (pgcluster.NodeID, error) {
 	primary, standbys, err := s.Roles(ctx)
 	if err != nil {
@@ -261,9 +259,9 @@ func promoteTwice(ctx context.Context, s *simulation.Session, kill func(pgcluste
 	if err := s.Cluster.KillPostgres(primary); err != nil {
 		return "", err
 	}
-	passed := func(st failover.Status) bool { return st.Epoch > epoch && open(st) }
+	passed := func(st failover.Status) bool { return st.Epoch > epoch && isWritableAndIdle(st) }
 	var first pgcluster.NodeID
-	err = soon(ctx, "the choice of a new primary", func() (bool, error) {
+	err = pollQuickly(ctx, "the choice of a new primary", func() (bool, error) {
 		st, err := s.Client.Cluster(ctx)
 		switch {
 		case err != nil || passed(st.Status):
@@ -296,27 +294,27 @@ func promoteTwice(ctx context.Context, s *simulation.Session, kill func(pgcluste
 	}
 	s.Say("%s was promoted and killed before its barrier", first)
 	resume()
-	st, err = s.Cluster.WaitStatus(ctx, "another epoch is open", func(st failover.Status) bool { return st.Epoch > epoch+1 && open(st) })
+	st, err = s.Cluster.WaitStatus(ctx, "another epoch is open", func(st failover.Status) bool { return st.Epoch > epoch+1 && isWritableAndIdle(st) })
 	if err == nil && st.Primary == first {
 		err = fmt.Errorf("%s, which died, was chosen again", first)
 	}
 	return first, err
 }
 
-func TestF26_OneTimelineTwice(t *testing.T) { //nolint:paralleltest // they share a cluster
+func TestF26_OneTimelineTwice(t *testing.T) { //nolint:paralleltest // the tests share a cluster
 	slow(t)
-	underLoadBy(t, faulttest.Rules{Patience: 2 * faultPatience, Hung: 30 * time.Second}, func(ctx context.Context, s *simulation.Session) error {
-		for range tries {
+	runUnderLoadWithRules(t, faulttest.Rules{Patience: 2 * faultPatience, Hung: 30 * time.Second}, func(ctx context.Context, s *simulation.Session) error {
+		for range maxAttempts {
 			twice := false
 			err := s.Disturb(ctx, "F26", func(ctx context.Context) error {
 				first, err := promoteTwice(ctx, s, func(id pgcluster.NodeID) error { return s.Cluster.KillNode(ctx, id) })
 				if err != nil || first == "" {
 					return err
 				}
-				if twice, err = sameTimeline(ctx, s, first); err != nil {
+				if twice, err = hasPrimaryTimeline(ctx, s, first); err != nil {
 					return err
 				}
-				before, err := inode(s, first)
+				before, err := readDataDirInode(s, first)
 				if err != nil {
 					return err
 				}
@@ -324,7 +322,7 @@ func TestF26_OneTimelineTwice(t *testing.T) { //nolint:paralleltest // they shar
 				if err := errors.Join(s.Cluster.StartNode(first), s.Cluster.WaitReady(ctx)); err != nil {
 					return err
 				}
-				after, err := inode(s, first)
+				after, err := readDataDirInode(s, first)
 				if err == nil && twice && after == before {
 					err = fmt.Errorf("%s kept its data although its timeline is another one of the same number", first)
 				}
@@ -334,13 +332,12 @@ func TestF26_OneTimelineTwice(t *testing.T) { //nolint:paralleltest // they shar
 				return err
 			}
 		}
-		return fmt.Errorf("in %d tries no timeline number was used twice", tries)
+		return fmt.Errorf("in %d tries no timeline number was used twice", maxAttempts)
 	})
 }
 
-// sameTimeline reports whether the lost node was promoted to the timeline that the
-// primary is on.
-func sameTimeline(ctx context.Context, s *simulation.Session, lost pgcluster.NodeID) (bool, error) {
+// hasPrimaryTimeline reports whether the lost node was promoted to the same timeline number as the current primary.
+func hasPrimaryTimeline(ctx context.Context, s *simulation.Session, lost pgcluster.NodeID) (bool, error) {
 	primary, err := s.Cluster.Primary(ctx)
 	if err != nil {
 		return false, err
@@ -363,8 +360,8 @@ func sameTimeline(ctx context.Context, s *simulation.Session, lost pgcluster.Nod
 	return twice, err
 }
 
-// inode tells the data directories apart that a node has had.
-func inode(s *simulation.Session, id pgcluster.NodeID) (uint64, error) {
+// readDataDirInode returns the inode of a node's data directory. A clone changes the inode.
+func readDataDirInode(s *simulation.Session, id pgcluster.NodeID) (uint64, error) {
 	info, err := os.Stat(filepath.Join(s.Cluster.Dir(), string(id), "pg", "data"))
 	if err != nil {
 		return 0, err

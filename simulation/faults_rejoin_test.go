@@ -16,17 +16,17 @@ import (
 	"github.com/xpd-platform/xpd/simulation/faulttest"
 )
 
-func TestF27_RewindInterrupted(t *testing.T) { //nolint:paralleltest // they share a cluster
-	underLoad(t, func(ctx context.Context, s *simulation.Session) error {
+func TestF27_RewindInterrupted(t *testing.T) { //nolint:paralleltest // the tests share a cluster
+	runUnderLoad(t, func(ctx context.Context, s *simulation.Session) error {
 		return s.Disturb(ctx, "F27", func(ctx context.Context) error {
-			primary, err := loseDiverged(ctx, s)
+			primary, err := killDivergedPrimary(ctx, s)
 			if err != nil {
 				return err
 			}
 			if err := s.Cluster.StartNode(primary); err != nil {
 				return err
 			}
-			if err := interrupt(ctx, s, primary, rewindTitle); err != nil {
+			if err := killNodeDuring(ctx, s, primary, rewindTitle); err != nil {
 				return err
 			}
 			marker := filepath.Join(s.Cluster.Dir(), string(primary), "pg", "rewind.in-progress")
@@ -39,36 +39,35 @@ func TestF27_RewindInterrupted(t *testing.T) { //nolint:paralleltest // they sha
 	})
 }
 
-// loseDiverged takes the primary away while it has WAL that nobody else has.
-func loseDiverged(ctx context.Context, s *simulation.Session) (pgcluster.NodeID, error) {
+// killDivergedPrimary kills the primary while it has WAL that no standby has.
+func killDivergedPrimary(ctx context.Context, s *simulation.Session) (pgcluster.NodeID, error) {
 	primary, err := s.Cluster.Primary(ctx)
 	if err != nil {
 		return "", err
 	}
 	return primary, s.Failover(ctx, func() error {
-		return errors.Join(writeAlone(ctx, s, primary), s.Cluster.KillNode(ctx, primary))
+		return errors.Join(writeUnreplicatedCommit(ctx, s, primary), s.Cluster.KillNode(ctx, primary))
 	})
 }
 
-// writeAlone has a primary flush a commit that its standbys will not receive.
-func writeAlone(ctx context.Context, s *simulation.Session, id pgcluster.NodeID) error {
+// writeUnreplicatedCommit flushes a commit on the primary that the standbys do not receive.
+func writeUnreplicatedCommit(ctx context.Context, s *simulation.Session, id pgcluster.NodeID) error {
 	conn, err := s.Cluster.Admin(ctx, id)
 	if err != nil {
 		return err
 	}
 	defer conn.Close(context.WithoutCancel(ctx))
-	if _, err := suspend(s, id, senderTitle); err != nil {
+	if _, err := suspendProcesses(s, id, senderTitle); err != nil {
 		return err
 	}
 	_, err = conn.Exec(ctx, "SET synchronous_commit = local; SELECT pg_logical_emit_message(true, 'test', '')")
 	return err
 }
 
-// interrupt cuts the power of a node while a program with the given title runs
-// there.
-func interrupt(ctx context.Context, s *simulation.Session, id pgcluster.NodeID, title string) error {
-	err := soon(ctx, title+" to run on "+string(id), func() (bool, error) {
-		n, err := signal(s, id, title, syscall.SIGSTOP)
+// killNodeDuring kills a node while a process with the given title runs on it.
+func killNodeDuring(ctx context.Context, s *simulation.Session, id pgcluster.NodeID, title string) error {
+	err := pollQuickly(ctx, title+" to run on "+string(id), func() (bool, error) {
+		n, err := signalProcesses(s, id, title, syscall.SIGSTOP)
 		return n > 0, err
 	})
 	if err != nil {
@@ -78,15 +77,15 @@ func interrupt(ctx context.Context, s *simulation.Session, id pgcluster.NodeID, 
 	return s.Cluster.KillNode(ctx, id)
 }
 
-func TestF28_WALForRewindMissing(t *testing.T) { //nolint:paralleltest // they share a cluster
+func TestF28_WALForRewindMissing(t *testing.T) { //nolint:paralleltest // the tests share a cluster
 	slow(t)
-	underLoad(t, func(ctx context.Context, s *simulation.Session) error {
+	runUnderLoad(t, func(ctx context.Context, s *simulation.Session) error {
 		return s.Disturb(ctx, "F28", func(ctx context.Context) error {
-			primary, err := loseDiverged(ctx, s)
+			primary, err := killDivergedPrimary(ctx, s)
 			if err != nil {
 				return err
 			}
-			before, err := inode(s, primary)
+			before, err := readDataDirInode(s, primary)
 			if err != nil {
 				return err
 			}
@@ -99,7 +98,7 @@ func TestF28_WALForRewindMissing(t *testing.T) { //nolint:paralleltest // they s
 			if err := errors.Join(s.Cluster.StartNode(primary), s.Cluster.WaitReady(ctx)); err != nil {
 				return err
 			}
-			after, err := inode(s, primary)
+			after, err := readDataDirInode(s, primary)
 			if err == nil && after == before {
 				err = fmt.Errorf("%s was not cloned, although it has no WAL to rewind by", primary)
 			}
@@ -126,11 +125,11 @@ func removeSegments(dir string) (removed int, err error) {
 	return removed, nil
 }
 
-func TestF29_CloneInterrupted(t *testing.T) { //nolint:paralleltest // they share a cluster
+func TestF29_CloneInterrupted(t *testing.T) { //nolint:paralleltest // the tests share a cluster
 	slow(t)
-	r := underLoad(t, func(ctx context.Context, s *simulation.Session) error {
+	r := runUnderLoad(t, func(ctx context.Context, s *simulation.Session) error {
 		return s.Disturb(ctx, "F29 clone interrupted", func(ctx context.Context) error {
-			return sameEpoch(ctx, s, func() error {
+			return checkSameEpoch(ctx, s, func() error {
 				_, standbys, err := s.Roles(ctx)
 				if err != nil {
 					return err
@@ -145,7 +144,7 @@ func TestF29_CloneInterrupted(t *testing.T) { //nolint:paralleltest // they shar
 				if err := s.Cluster.StartNode(id); err != nil {
 					return err
 				}
-				if err := interrupt(ctx, s, id, cloneTitle); err != nil {
+				if err := killNodeDuring(ctx, s, id, cloneTitle); err != nil {
 					return err
 				}
 				s.Repaired()
@@ -156,21 +155,21 @@ func TestF29_CloneInterrupted(t *testing.T) { //nolint:paralleltest // they shar
 	faulttest.ExpectMove(t, r, false)
 }
 
-// A standby that was away for longer than its slot keeps WAL for is cloned, and
-// the primary's disk does not fill up meanwhile.
+// A standby is cloned if it was down for so long that its replication slot was invalidated. The primary's WAL stays
+// bounded in the meantime.
 func TestF41_SlotRetention(t *testing.T) { //nolint:paralleltest // one cluster at a time
 	slow(t)
 	const kept = 64 << 20
-	b := dedicated(t, &bed{settings: []string{
+	b := dedicated(t, &bed{postgresSettings: []string{
 		"max_slot_wal_keep_size=64MB", "wal_keep_size=0", "max_wal_size=64MB", "min_wal_size=32MB",
 	}})
-	r := b.underLoad(t, faulttest.Rules{Patience: 2 * faultPatience}, func(ctx context.Context, s *simulation.Session) error {
+	r := b.runUnderLoad(t, faulttest.Rules{Patience: 2 * faultPatience}, func(ctx context.Context, s *simulation.Session) error {
 		primary, standbys, err := s.Roles(ctx)
 		if err != nil {
 			return err
 		}
 		id := standbys[0]
-		before, err := inode(s, id)
+		before, err := readDataDirInode(s, id)
 		if err != nil {
 			return err
 		}
@@ -178,10 +177,10 @@ func TestF41_SlotRetention(t *testing.T) { //nolint:paralleltest // one cluster 
 			if err := s.Cluster.KillNode(ctx, id); err != nil {
 				return err
 			}
-			if err := awaitSilent(ctx, s, id); err != nil {
+			if err := awaitUnreachable(ctx, s, id); err != nil {
 				return err
 			}
-			size, err := churn(ctx, s, primary, 5*kept)
+			size, err := generateWAL(ctx, s, primary, 5*kept)
 			if err != nil {
 				return err
 			}
@@ -193,7 +192,7 @@ func TestF41_SlotRetention(t *testing.T) { //nolint:paralleltest // one cluster 
 			if err := errors.Join(s.Cluster.StartNode(id), s.Cluster.WaitReady(ctx)); err != nil {
 				return err
 			}
-			after, err := inode(s, id)
+			after, err := readDataDirInode(s, id)
 			if err == nil && after == before {
 				err = fmt.Errorf("%s was not cloned, although its WAL is gone", id)
 			}
@@ -203,9 +202,8 @@ func TestF41_SlotRetention(t *testing.T) { //nolint:paralleltest // one cluster 
 	faulttest.ExpectMove(t, r, false)
 }
 
-// churn writes so many bytes of WAL on the primary and returns how many it keeps
-// after a checkpoint.
-func churn(ctx context.Context, s *simulation.Session, primary pgcluster.NodeID, bytes int) (kept int64, err error) {
+// generateWAL writes the given amount of WAL on the primary, and returns the size of pg_wal after a checkpoint.
+func generateWAL(ctx context.Context, s *simulation.Session, primary pgcluster.NodeID, bytes int) (kept int64, err error) {
 	conn, err := s.Cluster.Admin(ctx, primary)
 	if err != nil {
 		return 0, err
@@ -218,7 +216,7 @@ func churn(ctx context.Context, s *simulation.Session, primary pgcluster.NodeID,
 			return 0, err
 		}
 	}
-	for range 2 { // slots are invalidated by one, and their WAL removed by the next
+	for range 2 { // The first checkpoint invalidates the slots, and the second removes their WAL.
 		if _, err := conn.Exec(ctx, `CHECKPOINT`); err != nil {
 			return 0, err
 		}
@@ -227,17 +225,17 @@ func churn(ctx context.Context, s *simulation.Session, primary pgcluster.NodeID,
 	return kept, err
 }
 
-// A primary that dies within a record leaves the record's beginning on the
-// standbys; the one that is promoted ends before it, and the other has too much.
-func TestF01_PrimaryDiesWithinARecord(t *testing.T) { //nolint:paralleltest // they share a cluster
+// A primary that crashes in the middle of a WAL record leaves a partial record on the standbys. The promoted standby
+// ends its timeline before that record, so the other standby has WAL beyond the end of the timeline.
+func TestF01_PrimaryDiesWithinARecord(t *testing.T) { //nolint:paralleltest // the tests share a cluster
 	slow(t)
-	r := underLoad(t, func(ctx context.Context, s *simulation.Session) error {
+	r := runUnderLoad(t, func(ctx context.Context, s *simulation.Session) error {
 		return s.Disturb(ctx, "F1 within a record", func(ctx context.Context) error {
 			primary, err := s.Cluster.Primary(ctx)
 			if err != nil {
 				return err
 			}
-			return s.Failover(ctx, func() error { return dieWithinARecord(ctx, s, primary) })
+			return s.Failover(ctx, func() error { return killPrimaryMidRecord(ctx, s, primary) })
 		})
 	})
 	faulttest.ExpectMove(t, r, true)
@@ -248,9 +246,9 @@ func TestF01_PrimaryDiesWithinARecord(t *testing.T) { //nolint:paralleltest // t
 	}
 }
 
-// dieWithinARecord has the primary write a record of many segments, stops the writer in the
-// middle and kills the server once the standbys have a part.
-func dieWithinARecord(ctx context.Context, s *simulation.Session, primary pgcluster.NodeID) error {
+// killPrimaryMidRecord writes a WAL record that spans many segments, suspends the writing backend midway, and kills the
+// server once the standbys have a part of the record.
+func killPrimaryMidRecord(ctx context.Context, s *simulation.Session, primary pgcluster.NodeID) error {
 	const part, whole = 8 << 20, 200 << 20
 	writer, err := s.Cluster.Admin(ctx, primary)
 	if err != nil {
@@ -272,7 +270,7 @@ func dieWithinARecord(ctx context.Context, s *simulation.Session, primary pgclus
 		ended <- err
 	}()
 	reaches := func(what, position string) error {
-		return soon(ctx, what, func() (bool, error) {
+		return pollQuickly(ctx, what, func() (bool, error) {
 			var there bool
 			err := watcher.QueryRow(ctx, `SELECT `+position+` - $1::text::pg_lsn > $2`, start, part).Scan(&there)
 			return there, err

@@ -14,11 +14,11 @@ import (
 	"github.com/xpd-platform/xpd/simulation"
 )
 
-// Each test has the number of its fault in the design. They take turns on one
-// cluster, so none is parallel.
+// Each test is named after the number of its fault in the design. The tests share one cluster, so they do not run in
+// parallel.
 
 func TestF01_PostgresOfThePrimaryKilled(t *testing.T) { //nolint:paralleltest // see above
-	r := underLoad(t, func(ctx context.Context, s *simulation.Session) error {
+	r := runUnderLoad(t, func(ctx context.Context, s *simulation.Session) error {
 		return s.Disturb(ctx, "F1", func(ctx context.Context) error {
 			primary, err := s.Cluster.Primary(ctx)
 			if err != nil {
@@ -33,7 +33,7 @@ func TestF01_PostgresOfThePrimaryKilled(t *testing.T) { //nolint:paralleltest //
 }
 
 func TestF06_XPDKilled(t *testing.T) { //nolint:paralleltest // see above
-	underLoad(t, func(ctx context.Context, s *simulation.Session) error {
+	runUnderLoad(t, func(ctx context.Context, s *simulation.Session) error {
 		primary, err := s.Cluster.Primary(ctx)
 		if err != nil {
 			return err
@@ -52,14 +52,14 @@ func TestF06_XPDKilled(t *testing.T) { //nolint:paralleltest // see above
 	})
 }
 
-// restartXPD kills an xpd, waits until the others miss it, starts it again, and
-// checks that its PostgreSQL noticed none of it.
+// restartXPD kills a node's xpd, waits until the node is reported as unreachable, and starts xpd again. It checks that
+// PostgreSQL was not restarted and that no failover happened.
 func restartXPD(ctx context.Context, s *simulation.Session, id pgcluster.NodeID) error {
 	epoch, err := s.Epoch(ctx)
 	if err != nil {
 		return err
 	}
-	started, err := postgresStarted(ctx, s, id)
+	started, err := readPostgresStartTime(ctx, s, id)
 	if err != nil {
 		return err
 	}
@@ -70,7 +70,7 @@ func restartXPD(ctx context.Context, s *simulation.Session, id pgcluster.NodeID)
 		return err
 	}
 	if err := s.AwaitEnrolment(ctx, time.Now()); err != nil {
-		return fmt.Errorf("writes do not go on without xpd of %s: %w", id, err)
+		return fmt.Errorf("writes do not continue without xpd of %s: %w", id, err)
 	}
 	if err := s.Cluster.StartNode(id); err != nil {
 		return err
@@ -81,13 +81,13 @@ func restartXPD(ctx context.Context, s *simulation.Session, id pgcluster.NodeID)
 	if now, err := s.Epoch(ctx); err != nil || now != epoch {
 		return errors.Join(fmt.Errorf("epoch %d became %d: there was a failover", epoch, now), err)
 	}
-	if now, err := postgresStarted(ctx, s, id); err != nil || !now.Equal(started) {
+	if now, err := readPostgresStartTime(ctx, s, id); err != nil || !now.Equal(started) {
 		return errors.Join(fmt.Errorf("PostgreSQL of %s was restarted instead of adopted", id), err)
 	}
 	return nil
 }
 
-func postgresStarted(ctx context.Context, s *simulation.Session, id pgcluster.NodeID) (time.Time, error) {
+func readPostgresStartTime(ctx context.Context, s *simulation.Session, id pgcluster.NodeID) (time.Time, error) {
 	conn, err := s.Cluster.Admin(ctx, id)
 	if err != nil {
 		return time.Time{}, err
@@ -106,7 +106,7 @@ func awaitState(ctx context.Context, s *simulation.Session, id pgcluster.NodeID,
 }
 
 func TestF07_XPDAndPostgresOfThePrimaryKilled(t *testing.T) { //nolint:paralleltest // see above
-	r := underLoad(t, func(ctx context.Context, s *simulation.Session) error {
+	r := runUnderLoad(t, func(ctx context.Context, s *simulation.Session) error {
 		return s.Disturb(ctx, "F7", func(ctx context.Context) error {
 			primary, err := s.Cluster.Primary(ctx)
 			if err != nil {
@@ -125,7 +125,7 @@ func TestF07_XPDAndPostgresOfThePrimaryKilled(t *testing.T) { //nolint:parallelt
 }
 
 func TestF16_StandbyLost(t *testing.T) { //nolint:paralleltest // see above
-	r := underLoad(t, func(ctx context.Context, s *simulation.Session) error {
+	r := runUnderLoad(t, func(ctx context.Context, s *simulation.Session) error {
 		primary, standbys, err := s.Roles(ctx)
 		if err != nil {
 			return err
@@ -145,7 +145,7 @@ func TestF16_StandbyLost(t *testing.T) { //nolint:paralleltest // see above
 				return fmt.Errorf("the loss of standby %s led to primary %s, %s", lost, st.Primary, st.Level)
 			}
 			if err := s.AwaitEnrolment(ctx, time.Now()); err != nil {
-				return fmt.Errorf("writes do not go on without %s: %w", lost, err)
+				return fmt.Errorf("writes do not continue without %s: %w", lost, err)
 			}
 			s.Repaired()
 			if err := s.Cluster.StartNode(lost); err != nil {
@@ -163,7 +163,7 @@ func TestF16_StandbyLost(t *testing.T) { //nolint:paralleltest // see above
 }
 
 func TestF19_PrimaryAndOneStandbyLost(t *testing.T) { //nolint:paralleltest // see above
-	underLoad(t, func(ctx context.Context, s *simulation.Session) error {
+	runUnderLoad(t, func(ctx context.Context, s *simulation.Session) error {
 		for _, first := range []string{"standby", "primary"} {
 			err := s.Disturb(ctx, "F19, the "+first+" returns first", func(ctx context.Context) error {
 				primary, standbys, err := s.Roles(ctx)
@@ -174,7 +174,7 @@ func TestF19_PrimaryAndOneStandbyLost(t *testing.T) { //nolint:paralleltest // s
 				if first == "primary" {
 					slices.Reverse(order)
 				}
-				return blockAndReturn(ctx, s, order)
+				return killAndRestartNodes(ctx, s, order)
 			})
 			if err != nil {
 				return err
@@ -184,9 +184,9 @@ func TestF19_PrimaryAndOneStandbyLost(t *testing.T) { //nolint:paralleltest // s
 	})
 }
 
-// blockAndReturn takes both nodes away, sees that writes are blocked, and that
-// they go on by themselves once the first is back.
-func blockAndReturn(ctx context.Context, s *simulation.Session, order []pgcluster.NodeID) error {
+// killAndRestartNodes kills both nodes and checks that writes are blocked. Writes must resume without intervention when
+// the first node is back.
+func killAndRestartNodes(ctx context.Context, s *simulation.Session, order []pgcluster.NodeID) error {
 	for _, id := range order {
 		if err := s.Cluster.KillNode(ctx, id); err != nil {
 			return err
@@ -203,14 +203,14 @@ func blockAndReturn(ctx context.Context, s *simulation.Session, order []pgcluste
 		return err
 	}
 	if err := s.AwaitEnrolment(ctx, time.Now()); err != nil {
-		return fmt.Errorf("writes do not go on after the return of %s: %w", order[0], err)
+		return fmt.Errorf("writes do not continue after the return of %s: %w", order[0], err)
 	}
 	s.Repaired()
 	return s.Cluster.StartNode(order[1])
 }
 
 func TestF37_SwitchoverWithALongTransaction(t *testing.T) { //nolint:paralleltest // see above
-	r := underLoad(t, func(ctx context.Context, s *simulation.Session) error {
+	r := runUnderLoad(t, func(ctx context.Context, s *simulation.Session) error {
 		primary, standbys, err := s.Roles(ctx)
 		if err != nil {
 			return err
@@ -246,14 +246,14 @@ func TestF37_SwitchoverWithALongTransaction(t *testing.T) { //nolint:paralleltes
 }
 
 func TestF37_CandidateDiesMidway(t *testing.T) { //nolint:paralleltest // see above
-	underLoad(t, func(ctx context.Context, s *simulation.Session) error {
+	runUnderLoad(t, func(ctx context.Context, s *simulation.Session) error {
 		for _, phase := range []failover.Phase{failover.PhaseCheckpoint, failover.PhaseStop, failover.PhasePromote} {
 			_, standbys, err := s.Roles(ctx)
 			if err != nil {
 				return err
 			}
 			err = s.Disturb(ctx, "F37, the candidate dies in "+string(phase), func(ctx context.Context) error {
-				return loseCandidate(ctx, s, standbys[0], phase)
+				return killCandidate(ctx, s, standbys[0], phase)
 			})
 			if err != nil {
 				return err
@@ -263,9 +263,9 @@ func TestF37_CandidateDiesMidway(t *testing.T) { //nolint:paralleltest // see ab
 	})
 }
 
-// loseCandidate asks for a switchover and takes the candidate away in the given
-// phase of it, or later if the phase is too short to be seen.
-func loseCandidate(ctx context.Context, s *simulation.Session, candidate pgcluster.NodeID, phase failover.Phase) error {
+// killCandidate requests a switchover and kills the candidate in the given phase, or later if the phase is too short to
+// observe.
+func killCandidate(ctx context.Context, s *simulation.Session, candidate pgcluster.NodeID, phase failover.Phase) error {
 	op, err := s.Client.Switchover(ctx, candidate, "test")
 	if err != nil {
 		return err
@@ -287,7 +287,7 @@ func loseCandidate(ctx context.Context, s *simulation.Session, candidate pgclust
 	if err := s.Cluster.KillNode(ctx, candidate); err != nil {
 		return err
 	}
-	// Whatever became of the switchover, writes go on without the candidate.
+	// Whatever the outcome of the switchover, writes must continue without the candidate.
 	if err := s.AwaitEnrolment(ctx, time.Now()); err != nil {
 		return err
 	}
@@ -296,7 +296,7 @@ func loseCandidate(ctx context.Context, s *simulation.Session, candidate pgclust
 }
 
 func TestF49_StatementsPreparedBeforeAFailover(t *testing.T) { //nolint:paralleltest // see above
-	underLoad(t, func(ctx context.Context, s *simulation.Session) error {
+	runUnderLoad(t, func(ctx context.Context, s *simulation.Session) error {
 		return s.Disturb(ctx, "F49", func(ctx context.Context) error {
 			primary, err := s.Cluster.Primary(ctx)
 			if err != nil {
@@ -311,8 +311,8 @@ func TestF49_StatementsPreparedBeforeAFailover(t *testing.T) { //nolint:parallel
 	})
 }
 
-// awaitWarmSessions waits until the new primary has served writes through sessions
-// that were opened before it became primary, when they could only prepare.
+// awaitWarmSessions waits until the new primary has served writes through sessions from before its promotion. On a
+// standby, those sessions could only prepare their statements.
 func awaitWarmSessions(ctx context.Context, s *simulation.Session, before, after time.Time) error {
 	if err := s.AwaitEnrolment(ctx, after); err != nil {
 		return err
@@ -327,7 +327,7 @@ func awaitWarmSessions(ctx context.Context, s *simulation.Session, before, after
 	}
 	defer conn.Close(ctx)
 	var warm, cold int
-	err = soon(ctx, "a session from before the promotion to serve the new primary", func() (bool, error) {
+	err = pollQuickly(ctx, "a session from before the promotion to serve the new primary", func() (bool, error) {
 		err := conn.QueryRow(ctx, `
 		SELECT count(*) FILTER (WHERE backend_start < $1), count(*) FILTER (WHERE backend_start >= $1)
 		FROM pg_stat_activity

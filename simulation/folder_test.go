@@ -12,9 +12,9 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// A node whose disk is not mounted has an empty folder: it must not vote or stand by with
-// that, also when all start at once, until people say that the right one is lost. Then
-// the right one is refused, should it turn up again.
+// A node whose disk is not mounted has an empty directory. The node must not become a voter or a standby with that
+// directory, even if all nodes start together, until an operator declares the original lost. After that, the original
+// directory is refused.
 func TestFolder_mustBeTheNodes(t *testing.T) {
 	c := shared.use(t)
 	ctx, cancel := context.WithTimeout(t.Context(), startPatience)
@@ -42,7 +42,7 @@ func TestFolder_mustBeTheNodes(t *testing.T) {
 	}
 	move("", ".right")
 	must(c.Start())
-	refusal := refused(ctx, t, c, id, "is empty: check that the right disk is mounted")
+	refusal := awaitRefusal(ctx, t, c, id, "is empty: check that the right disk is mounted")
 	if _, err := c.Primary(ctx); err != nil {
 		t.Errorf("the others do not start without %s: %v", id, err)
 	}
@@ -63,7 +63,7 @@ func TestFolder_mustBeTheNodes(t *testing.T) {
 	t.Setenv("XPD_REPLACED", "")
 	move(".right", ".new")
 	must(c.StartNode(id))
-	refused(ctx, t, c, id, "an older directory")
+	awaitRefusal(ctx, t, c, id, "an older directory")
 
 	move(".new", ".right")
 	must(c.StartNode(id))
@@ -71,8 +71,8 @@ func TestFolder_mustBeTheNodes(t *testing.T) {
 	must(os.RemoveAll(folder + ".right"))
 }
 
-// refused waits until the xpd of id has ended, and returns what it said.
-func refused(ctx context.Context, t *testing.T, c *localcluster.Cluster, id pgcluster.NodeID, why string) string {
+// awaitRefusal waits until the node's xpd has exited with the given message, and returns its log.
+func awaitRefusal(ctx context.Context, t *testing.T, c *localcluster.Cluster, id pgcluster.NodeID, why string) string {
 	t.Helper()
 	select {
 	case <-ctx.Done():

@@ -15,16 +15,17 @@ import (
 	"github.com/xpd-platform/xpd/simulation"
 )
 
-// Both standbys in turn: without the first one back, the second would be missed.
-func TestF01_PostgresOfStandbysKilled(t *testing.T) { //nolint:paralleltest // they share a cluster
-	underLoad(t, func(ctx context.Context, s *simulation.Session) error {
+// The test kills the standbys in turn. The first standby must be back before the second is killed, or writes would
+// block.
+func TestF01_PostgresOfStandbysKilled(t *testing.T) { //nolint:paralleltest // the tests share a cluster
+	runUnderLoad(t, func(ctx context.Context, s *simulation.Session) error {
 		_, standbys, err := s.Roles(ctx)
 		if err != nil {
 			return err
 		}
 		for _, id := range standbys {
 			err := s.Disturb(ctx, "F1 on "+string(id), func(ctx context.Context) error {
-				before, err := postgresStarted(ctx, s, id)
+				before, err := readPostgresStartTime(ctx, s, id)
 				if err != nil {
 					return err
 				}
@@ -32,7 +33,7 @@ func TestF01_PostgresOfStandbysKilled(t *testing.T) { //nolint:paralleltest // t
 					return err
 				}
 				_, err = s.Cluster.WaitStatus(ctx, "PostgreSQL of "+string(id)+" runs again", func(failover.Status) bool {
-					now, err := postgresStarted(ctx, s, id)
+					now, err := readPostgresStartTime(ctx, s, id)
 					return err == nil && now.After(before)
 				})
 				return err
@@ -45,8 +46,8 @@ func TestF01_PostgresOfStandbysKilled(t *testing.T) { //nolint:paralleltest // t
 	})
 }
 
-func TestF03_PostgresOfThePrimaryHangs(t *testing.T) { //nolint:paralleltest // they share a cluster
-	r := underLoad(t, func(ctx context.Context, s *simulation.Session) error {
+func TestF03_PostgresOfThePrimaryHangs(t *testing.T) { //nolint:paralleltest // the tests share a cluster
+	r := runUnderLoad(t, func(ctx context.Context, s *simulation.Session) error {
 		return s.Disturb(ctx, "F3", func(ctx context.Context) error {
 			primary, err := s.Cluster.Primary(ctx)
 			if err != nil {
@@ -65,8 +66,8 @@ func TestF03_PostgresOfThePrimaryHangs(t *testing.T) { //nolint:paralleltest // 
 	}
 }
 
-// suspendPostgres stops a postmaster and then its children, which cannot become
-// more any longer. It returns what lets those go on that still live.
+// suspendPostgres suspends a postmaster first, so that it cannot fork, and then its children. The returned function
+// resumes the processes that still exist.
 func suspendPostgres(dir string, id pgcluster.NodeID) (resume func(), err error) {
 	content, err := os.ReadFile(filepath.Join(dir, string(id), "pg", "data", "postmaster.pid"))
 	if err != nil {
@@ -89,7 +90,7 @@ func suspendPostgres(dir string, id pgcluster.NodeID) (resume func(), err error)
 	}
 	return func() {
 		for _, pid := range pids {
-			_ = syscall.Kill(pid, syscall.SIGCONT) // one that was killed needs none
+			_ = syscall.Kill(pid, syscall.SIGCONT) // The process may have been killed.
 		}
 	}, err
 }

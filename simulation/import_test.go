@@ -29,9 +29,9 @@ const (
 	importPatience  = 6 * time.Minute
 )
 
-// TestImport_whileThePrimaryIsKilled imports a real experiment, kills the primary
-// among the assignments and its successor among the events, and finds in the
-// report what is published about it, also while nodes are lost that it may be read on.
+// TestImport_whileThePrimaryIsKilled imports a real experiment. It kills the primary during the import of assignments,
+// and the next primary during the import of events. The report must match the published results, even while the nodes
+// that may compute it are killed.
 func TestImport_whileThePrimaryIsKilled(t *testing.T) { //nolint:paralleltest // shares the cluster
 	if _, err := os.Stat(cookieCats); err != nil {
 		t.Skipf("this test needs a public data set: %v", err)
@@ -74,9 +74,9 @@ func TestImport_whileThePrimaryIsKilled(t *testing.T) { //nolint:paralleltest //
 		t.Errorf("killed %q and %q, and %q is primary (%v): want a new primary each time", first, second, last, err)
 	}
 
-	reportOver(ctx, t, c, func() error { return cluster.WaitReady(ctx) })
-	for _, m := range cluster.Members() { // the primary, too
-		reportOver(ctx, t, c, func() error { return errors.Join(cluster.KillPostgres(m.ID), cluster.WaitReady(ctx)) })
+	checkReportsDuring(ctx, t, c, func() error { return cluster.WaitReady(ctx) })
+	for _, m := range cluster.Members() { // including the primary
+		checkReportsDuring(ctx, t, c, func() error { return errors.Join(cluster.KillPostgres(m.ID), cluster.WaitReady(ctx)) })
 	}
 	// PostgreSQL may have computed some reports during the failures. Afterwards, the report engine must give the same figures.
 	err = poll.Until(ctx, 100*time.Millisecond, func(ctx context.Context) (bool, error) {
@@ -92,8 +92,8 @@ func TestImport_whileThePrimaryIsKilled(t *testing.T) { //nolint:paralleltest //
 	checkCookieCatsRows(ctx, t, cluster, rows)
 }
 
-// reportOver makes reports until something is over, and expects the same of each.
-func reportOver(ctx context.Context, t *testing.T, c *client.Client, something func() error) {
+// checkReportsDuring requests reports until the given function returns, and checks each against the published results.
+func checkReportsDuring(ctx context.Context, t *testing.T, c *client.Client, something func() error) {
 	t.Helper()
 	over := make(chan error, 1)
 	go func() { over <- something() }()
@@ -136,8 +136,8 @@ func startCookieCats(ctx context.Context, t *testing.T, c *client.Client) {
 	}
 }
 
-// killAfter kills the primary's PostgreSQL, once, when that many lines are done,
-// and says whose it was.
+// killAfter returns a progress callback that kills the primary's PostgreSQL once, after the given number of lines. The
+// callback stores the killed node in victim.
 func killAfter(
 	ctx context.Context, t *testing.T, cluster *localcluster.Cluster, lines int64, victim *pgcluster.NodeID,
 ) func(csvimport.Progress) {
@@ -157,7 +157,7 @@ func killAfter(
 	}
 }
 
-// checkImport expects every row stored, by whichever try.
+// checkImport checks that every row was stored, by the first attempt or by a retry.
 func checkImport(t *testing.T, what string, got csvimport.Result, err error, rows int64) {
 	t.Helper()
 	if err != nil {
@@ -168,7 +168,7 @@ func checkImport(t *testing.T, what string, got csvimport.Result, err error, row
 	}
 }
 
-// checkCookieCats compares with the published figures.
+// checkCookieCats compares a report with the published results.
 func checkCookieCats(t *testing.T, r report.Report) {
 	t.Helper()
 	type figures struct {
@@ -195,7 +195,7 @@ func checkCookieCats(t *testing.T, r report.Report) {
 	}
 }
 
-// checkCookieCatsRows counts what the last primary stores: each row once.
+// checkCookieCatsRows checks that the current primary stores each row exactly once.
 func checkCookieCatsRows(ctx context.Context, t *testing.T, cluster *localcluster.Cluster, events int64) {
 	t.Helper()
 	primary, err := cluster.Primary(ctx)

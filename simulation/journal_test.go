@@ -61,7 +61,7 @@ func TestJournal_longestPause(t *testing.T) {
 	start := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	at := func(ms int) time.Time { return start.Add(time.Duration(ms) * time.Millisecond) }
 	j := newJournal("u")
-	for unit, ms := range []int{5000, 10, 100, 700, 20, 710} { // answers come in any order
+	for unit, ms := range []int{5000, 10, 100, 700, 20, 710} { // Responses arrive in any order.
 		j.recordTreatments(unit, assigned("e", "a", 1), true, at(ms))
 	}
 	j.recordTreatments(0, assigned("e", "a", 1), false, at(400)) // returning units write nothing
@@ -88,8 +88,7 @@ func TestJournal_longestPause(t *testing.T) {
 	}
 }
 
-// storedSQL is what the journal of TestJournal_audit expects to find, and rows of
-// somebody else.
+// storedSQL inserts the rows that the journal of TestJournal_audit expects, and the rows of an unrelated unit.
 const storedSQL = `
 INSERT INTO layer (key, unit_type, salt, created_at) VALUES ('l', 'user', '', now());
 INSERT INTO experiment (key, layer_id, state, version, created_at, updated_at)
@@ -105,7 +104,7 @@ INSERT INTO event (id, unit_key, type, occurred_at, received_at, items_total, di
 	('11111111-1111-4111-8111-111111111111', '00000000-0000-0000-0000-000000000001', 'purchase', now(), now(), 1999, 100, 'EUR');
 `
 
-// Whatever is tampered with in the tables, the audit must notice.
+// The audit must detect every kind of change to the stored rows.
 func TestJournal_audit(t *testing.T) {
 	t.Parallel()
 	tests := []struct {
@@ -146,7 +145,7 @@ func TestJournal_audit(t *testing.T) {
 			if _, err := conn.Exec(ctx, storedSQL+tt.tamper); err != nil {
 				t.Fatal(err)
 			}
-			got, err := acknowledgedJournal(t).audit(ctx, conn.Conn())
+			got, err := newAcknowledgedJournal(t).audit(ctx, conn.Conn())
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -154,7 +153,7 @@ func TestJournal_audit(t *testing.T) {
 				t.Errorf("audit() (-want +got):\n%s", diff)
 			}
 			if got.isClean() != (tt.want == NodeAudit{}) {
-				t.Errorf("clean() = %t for %+v", got.isClean(), got)
+				t.Errorf("isClean() = %t for %+v", got.isClean(), got)
 			}
 			if err := (Report{Audits: []NodeAudit{got, {}}}).Err(); (err == nil) != got.isClean() {
 				t.Errorf("Err() = %v for %+v", err, got)
@@ -163,8 +162,8 @@ func TestJournal_audit(t *testing.T) {
 	}
 }
 
-// acknowledgedJournal has seen the rows of unit u1 in storedSQL acknowledged.
-func acknowledgedJournal(t *testing.T) *journal {
+// newAcknowledgedJournal returns a journal in which the rows of unit u1 in storedSQL are acknowledged.
+func newAcknowledgedJournal(t *testing.T) *journal {
 	t.Helper()
 	j := newJournal("u")
 	at := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)

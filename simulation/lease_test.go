@@ -16,8 +16,8 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// An xpd that hangs renews no lease. Its helper closes the primary, as it was told to,
-// and another takes over.
+// A hung xpd does not renew its lease. With --fence=always, xpd's helper process then stops the primary, and another
+// node takes over.
 func TestF04_FencedPastTheLease(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	slow(t)
 	always := func(o *localcluster.Options) {
@@ -26,7 +26,7 @@ func TestF04_FencedPastTheLease(t *testing.T) { //nolint:paralleltest // see fau
 			o.Flags[id] = []string{"--fence", "always"}
 		}
 	}
-	r := dedicated(t, &bed{tune: always}).underLoad(t, faulttest.Rules{}, func(ctx context.Context, s *simulation.Session) error {
+	r := dedicated(t, &bed{tune: always}).runUnderLoad(t, faulttest.Rules{}, func(ctx context.Context, s *simulation.Session) error {
 		return s.Disturb(ctx, "F4 with --fence=always", func(ctx context.Context) error {
 			primary, err := s.Cluster.Primary(ctx)
 			if err != nil {
@@ -35,13 +35,13 @@ func TestF04_FencedPastTheLease(t *testing.T) { //nolint:paralleltest // see fau
 			resume := func() error { return nil }
 			began := time.Now()
 			err = s.Failover(ctx, func() (err error) {
-				resume, err = suspend(s, primary, xpdTitle)
+				resume, err = suspendProcesses(s, primary, xpdTitle)
 				return err
 			})
 			if since := time.Since(began); err == nil && since < lease.Length-lease.Interval-time.Second {
 				err = fmt.Errorf("PostgreSQL of %s was replaced after %v, within its lease", primary, since)
 			}
-			left, findErr := processesOf(s, primary, "bin/postgres -D")
+			left, findErr := findProcesses(s, primary, "bin/postgres -D")
 			if len(left) > 0 {
 				err = errors.Join(err, fmt.Errorf("PostgreSQL of %s was not closed: %v", primary, left))
 			}
@@ -52,21 +52,20 @@ func TestF04_FencedPastTheLease(t *testing.T) { //nolint:paralleltest // see fau
 	faulttest.ExpectMove(t, r, true)
 }
 
-// Three of five voters are gone, and with them Raft. The primary and one standby hear
-// each other: that is enough to go on, for reads too. Without that standby's xpd writes
-// still go on, and reads wait.
+// Three of five voters are down, so Raft has no majority. Reads and writes continue while the primary and one standby
+// can reach each other. When that standby's xpd is also down, writes continue but reads are refused.
 func TestF50_RaftMajorityLostForAWhile(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	slow(t)
 	witnesses := func(o *localcluster.Options) { o.Nodes, o.Witnesses = 5, 2 }
-	r := dedicated(t, &bed{tune: witnesses}).underLoad(t, faulttest.Rules{Patience: 3 * time.Minute}, func(ctx context.Context, s *simulation.Session) error {
+	r := dedicated(t, &bed{tune: witnesses}).runUnderLoad(t, faulttest.Rules{Patience: 3 * time.Minute}, func(ctx context.Context, s *simulation.Session) error {
 		return s.Disturb(ctx, "F50 Raft majority lost for a while", func(ctx context.Context) error {
-			return sameEpoch(ctx, s, func() error { return loseRaft(ctx, s) })
+			return checkSameEpoch(ctx, s, func() error { return killRaftMajority(ctx, s) })
 		})
 	})
 	faulttest.ExpectMove(t, r, false)
 }
 
-func loseRaft(ctx context.Context, s *simulation.Session) error {
+func killRaftMajority(ctx context.Context, s *simulation.Session) error {
 	primary, err := s.Cluster.Primary(ctx)
 	if err != nil {
 		return err
@@ -96,7 +95,7 @@ func loseRaft(ctx context.Context, s *simulation.Session) error {
 			return err
 		}
 	}
-	// Not once in that time may a renewal come too late.
+	// No lease may expire during this period.
 	for began := time.Now(); time.Since(began) < 2*lease.Length; {
 		for node, path := range map[pgcluster.NodeID]string{primary: "/primary", witness: "/ready"} {
 			if status, text := s.Cluster.Get(ctx, node, path); status != http.StatusOK {
@@ -129,7 +128,7 @@ func loseRaft(ctx context.Context, s *simulation.Session) error {
 		return fmt.Errorf("reads at %s without a lease: %d %s", primary, status, text)
 	}
 	if err := s.AwaitEnrolment(ctx, time.Now()); err != nil {
-		return fmt.Errorf("writes do not go on without a lease: %w", err)
+		return fmt.Errorf("writes do not continue without a lease: %w", err)
 	}
 	s.Repaired()
 	for _, id := range append(gone, witness) {

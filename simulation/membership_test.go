@@ -24,11 +24,11 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// Three nodes become five, of which commits wait for two standbys; then a first one
-// and a new one go, and three are left.
+// The cluster grows from three nodes to five, and commits then wait for two standbys. One original node and one new
+// node are then removed.
 func TestF39_MembersAddedAndRemoved(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	slow(t)
-	dedicated(t, &bed{}).underLoad(t, faulttest.Rules{Patience: 4 * time.Minute}, func(ctx context.Context, s *simulation.Session) error {
+	dedicated(t, &bed{}).runUnderLoad(t, faulttest.Rules{Patience: 4 * time.Minute}, func(ctx context.Context, s *simulation.Session) error {
 		err := s.Disturb(ctx, "F39, 3 to 5", func(ctx context.Context) error {
 			for range 2 {
 				id, err := s.Cluster.AddNode(ctx, localcluster.Newcomer{})
@@ -39,7 +39,7 @@ func TestF39_MembersAddedAndRemoved(t *testing.T) { //nolint:paralleltest // see
 			if err := s.Cluster.WaitReady(ctx); err != nil {
 				return err
 			}
-			return awaitK(ctx, s, 2, 4)
+			return awaitSyncQuorum(ctx, s, 2, 4)
 		})
 		if err != nil {
 			return err
@@ -55,7 +55,7 @@ func TestF39_MembersAddedAndRemoved(t *testing.T) { //nolint:paralleltest // see
 				return err
 			}
 		}
-		if err := awaitK(ctx, s, 1, 2); err != nil {
+		if err := awaitSyncQuorum(ctx, s, 1, 2); err != nil {
 			return err
 		}
 		return s.Disturb(ctx, "F39, then F1", func(ctx context.Context) error {
@@ -68,8 +68,8 @@ func TestF39_MembersAddedAndRemoved(t *testing.T) { //nolint:paralleltest // see
 	})
 }
 
-// awaitK waits until commits wait for k of n standbys.
-func awaitK(ctx context.Context, s *simulation.Session, k, n int) error {
+// awaitSyncQuorum waits until commits need acknowledgements from k of n standbys.
+func awaitSyncQuorum(ctx context.Context, s *simulation.Session, k, n int) error {
 	_, err := s.Cluster.WaitStatus(ctx, fmt.Sprintf("commits wait for %d of %d", k, n), func(st failover.Status) bool {
 		streaming := 0
 		for _, node := range st.Nodes {
@@ -77,12 +77,12 @@ func awaitK(ctx context.Context, s *simulation.Session, k, n int) error {
 				streaming++
 			}
 		}
-		return streaming == n && st.Level != failover.LevelNoWrites && hasK(st.Sync, k)
+		return streaming == n && st.Level != failover.LevelNoWrites && hasSyncQuorum(st.Sync, k)
 	})
 	return err
 }
 
-// awaitReplaceable waits until the loss of the primary would be survived.
+// awaitReplaceable waits until the cluster can survive the loss of the primary.
 func awaitReplaceable(ctx context.Context, s *simulation.Session) error {
 	_, err := s.Cluster.WaitStatus(ctx, "the primary can be replaced", func(st failover.Status) bool {
 		return slices.ContainsFunc(st.IfDies, func(l failover.Loss) bool { return l.Node == st.Primary && l.Safe })
@@ -90,19 +90,19 @@ func awaitReplaceable(ctx context.Context, s *simulation.Session) error {
 	return err
 }
 
-// hasK reports whether a rule in the notation of PostgreSQL waits for k.
-func hasK(rule string, k int) bool {
+// hasSyncQuorum reports whether a synchronous_standby_names value requires k acknowledgements.
+func hasSyncQuorum(rule string, k int) bool {
 	var got int
 	_, err := fmt.Sscanf(rule, "ANY %d", &got)
 	return err == nil && got == k
 }
 
-// Two nodes with data and a witness: the witness makes the majority when either of the
-// others is lost. In mode available writes go on with the last node.
+// The cluster has two data nodes and a witness, which keeps the Raft majority when either data node is lost. In the
+// mode "available", writes continue on the last data node.
 func TestF40_TwoNodesAndAWitness(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	slow(t)
 	b := dedicated(t, &bed{tune: func(o *localcluster.Options) { o.Witnesses = 1 }})
-	b.underLoad(t, faulttest.Rules{Patience: 3 * time.Minute}, func(ctx context.Context, s *simulation.Session) error {
+	b.runUnderLoad(t, faulttest.Rules{Patience: 3 * time.Minute}, func(ctx context.Context, s *simulation.Session) error {
 		mode := failover.ModeAvailable
 		if _, err := s.Client.ChangeClusterSettings(ctx, client.SettingsChange{Mode: &mode}); err != nil {
 			return err
@@ -122,14 +122,13 @@ func TestF40_TwoNodesAndAWitness(t *testing.T) { //nolint:paralleltest // see fa
 			if err != nil {
 				return err
 			}
-			// With k = 0, as long as the last loss was not made good, nobody else may
-			// be promoted, also while PostgreSQL waits for one again and Raft does not
-			// have that yet.
-			if err := errors.Join(awaitK(ctx, s, 1, 1), awaitReplaceable(ctx, s)); err != nil {
+			// After the loss of a standby, k is 0 and no other node may be promoted. That stays true until both
+			// PostgreSQL and Raft require a standby again.
+			if err := errors.Join(awaitSyncQuorum(ctx, s, 1, 1), awaitReplaceable(ctx, s)); err != nil {
 				return err
 			}
-			lost := round.lost(primary, other(primary))
-			if err := s.Disturb(ctx, round.name, func(ctx context.Context) error { return loseForAWhile(ctx, s, lost) }); err != nil {
+			lost := round.lost(primary, otherDataNode(primary))
+			if err := s.Disturb(ctx, round.name, func(ctx context.Context) error { return powerCycleNode(ctx, s, lost) }); err != nil {
 				return err
 			}
 		}
@@ -137,17 +136,16 @@ func TestF40_TwoNodesAndAWitness(t *testing.T) { //nolint:paralleltest // see fa
 	})
 }
 
-// other is the other one of the first two nodes.
-func other(id pgcluster.NodeID) pgcluster.NodeID {
+// otherDataNode returns n2 for n1, and n1 for n2.
+func otherDataNode(id pgcluster.NodeID) pgcluster.NodeID {
 	if id == "n1" {
 		return "n2"
 	}
 	return "n1"
 }
 
-// loseForAWhile takes a node's power away, waits until writes go on without it, and
-// gives it back.
-func loseForAWhile(ctx context.Context, s *simulation.Session, id pgcluster.NodeID) error {
+// powerCycleNode kills a node, waits until writes continue without it, and starts it again.
+func powerCycleNode(ctx context.Context, s *simulation.Session, id pgcluster.NodeID) error {
 	if err := s.Cluster.KillNode(ctx, id); err != nil {
 		return err
 	}
@@ -156,17 +154,17 @@ func loseForAWhile(ctx context.Context, s *simulation.Session, id pgcluster.Node
 		return err
 	}
 	if err := s.AwaitEnrolment(ctx, gone); err != nil {
-		return fmt.Errorf("writes do not go on without %s: %w", id, err)
+		return fmt.Errorf("writes do not continue without %s: %w", id, err)
 	}
 	s.Repaired()
 	return s.Cluster.StartNode(id)
 }
 
-// Every xpd is replaced, one after the other, while PostgreSQL runs on.
+// Each node's xpd is replaced in turn while PostgreSQL keeps running.
 func TestF46_RollingUpgradeOfXPD(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	slow(t)
 	b := dedicated(t, &bed{tune: func(o *localcluster.Options) { o.KeepPostgres = true }})
-	b.underLoad(t, faulttest.Rules{}, func(ctx context.Context, s *simulation.Session) error {
+	b.runUnderLoad(t, faulttest.Rules{}, func(ctx context.Context, s *simulation.Session) error {
 		primary, standbys, err := s.Roles(ctx)
 		if err != nil {
 			return err
@@ -180,13 +178,13 @@ func TestF46_RollingUpgradeOfXPD(t *testing.T) { //nolint:paralleltest // see fa
 	})
 }
 
-// upgradeXPD restarts an xpd and checks that PostgreSQL noticed none of it.
+// upgradeXPD restarts a node's xpd, and checks that PostgreSQL was not restarted and that the epoch is unchanged.
 func upgradeXPD(ctx context.Context, s *simulation.Session, id pgcluster.NodeID) error {
 	epoch, err := s.Epoch(ctx)
 	if err != nil {
 		return err
 	}
-	started, err := postgresStarted(ctx, s, id)
+	started, err := readPostgresStartTime(ctx, s, id)
 	if err != nil {
 		return err
 	}
@@ -199,16 +197,16 @@ func upgradeXPD(ctx context.Context, s *simulation.Session, id pgcluster.NodeID)
 	if now, err := s.Epoch(ctx); err != nil || now != epoch {
 		return errors.Join(fmt.Errorf("epoch %d became %d", epoch, now), err)
 	}
-	if now, err := postgresStarted(ctx, s, id); err != nil || !now.Equal(started) {
+	if now, err := readPostgresStartTime(ctx, s, id); err != nil || !now.Equal(started) {
 		return errors.Join(fmt.Errorf("PostgreSQL of %s was restarted", id), err)
 	}
 	return nil
 }
 
-// A node that is not the one it should be does not get in: a node with data of another
-// PostgreSQL, one under a name that is taken, and one that is said to be another.
+// The cluster refuses to add a node that has another PostgreSQL system's data, a node whose name is taken, and a node
+// that is added under the wrong name.
 func TestF48_StrangersAreRefused(t *testing.T) { //nolint:paralleltest // see faults_test.go
-	underLoad(t, func(ctx context.Context, s *simulation.Session) error {
+	runUnderLoad(t, func(ctx context.Context, s *simulation.Session) error {
 		return s.Disturb(ctx, "F48", func(ctx context.Context) error {
 			m, err := s.Cluster.StartNewcomer(ctx, localcluster.Newcomer{Prepare: initForeign(ctx, pgtest.BinDir(t))})
 			if err != nil {
@@ -232,8 +230,7 @@ func TestF48_StrangersAreRefused(t *testing.T) { //nolint:paralleltest // see fa
 	})
 }
 
-// initForeign returns a function that makes a data directory of a PostgreSQL which has
-// nothing to do with the cluster.
+// initForeign returns a function that creates the data directory of an unrelated PostgreSQL system.
 func initForeign(ctx context.Context, bin string) func(dir string) error {
 	return func(dir string) error {
 		cred, err := osuser.Credential("postgres")
@@ -259,11 +256,11 @@ func initForeign(ctx context.Context, bin string) func(dir string) error {
 	}
 }
 
-// Two of three nodes are lost for good, and with them the majority of Raft: the last
-// one, which was primary, is made a group of its own and takes others in.
+// Two of three nodes are lost permanently, so Raft has no majority. The surviving primary is recovered as a single-node
+// Raft group, and new nodes then join it.
 func TestF50_RaftMajorityLostForGood(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	slow(t)
-	dedicated(t, &bed{}).underLoad(t, faulttest.Rules{MayFail: true, Patience: 3 * time.Minute}, func(ctx context.Context, s *simulation.Session) error {
+	dedicated(t, &bed{}).runUnderLoad(t, faulttest.Rules{MayFail: true, Patience: 3 * time.Minute}, func(ctx context.Context, s *simulation.Session) error {
 		return s.Disturb(ctx, "F50", func(ctx context.Context) error {
 			primary, lost, err := s.Roles(ctx)
 			if err != nil {

@@ -17,7 +17,7 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// One host gets another address, and then each gets that of its neighbour.
+// First one host gets a new address. Then every host gets the address of its neighbor.
 func TestF47_HostsGetNewAddresses(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	slow(t)
 	c := dedicated(t, &bed{tune: func(o *localcluster.Options) { o.Secure = true }}).use(t)
@@ -64,7 +64,7 @@ func TestF47_HostsGetNewAddresses(t *testing.T) { //nolint:paralleltest // see f
 		must(c.StartNode(m.ID))
 	}
 	must(awaitAddresses(ctx, c))
-	for _, m := range old { // which it does once Raft's own group has the addresses too
+	for _, m := range old { // A node removes addresses.json once the Raft configuration has the new addresses.
 		must(poll.Until(ctx, 50*time.Millisecond, func(context.Context) (bool, error) {
 			_, err := os.Stat(filepath.Join(c.Dir(), string(m.ID), "raft", "addresses.json"))
 			return errors.Is(err, fs.ErrNotExist), nil
@@ -76,7 +76,7 @@ func TestF47_HostsGetNewAddresses(t *testing.T) { //nolint:paralleltest // see f
 	}
 }
 
-// awaitAddresses waits until the cluster is whole, and knows its nodes where they are.
+// awaitAddresses waits until the cluster is ready and reports the current address of every node.
 func awaitAddresses(ctx context.Context, c *localcluster.Cluster) error {
 	cl, err := c.Client(access.RoleDBA)
 	if err != nil {

@@ -22,7 +22,7 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// inbox is a webhook.
+// inbox is a webhook receiver that records the messages.
 type inbox struct {
 	mu  sync.Mutex
 	got []notify.Message
@@ -30,7 +30,7 @@ type inbox struct {
 
 func (in *inbox) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
 	var m notify.Message
-	_ = json.NewDecoder(r.Body).Decode(&m) // what is not JSON is awaited in vain
+	_ = json.NewDecoder(r.Body).Decode(&m) // After a decoding error, await times out.
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.got = append(in.got, m)
@@ -47,7 +47,7 @@ func (in *inbox) await(ctx context.Context, t *testing.T, kind notify.Kind, text
 	}
 }
 
-// How often and in which order is tested in package courier, by a clock that waits for nobody.
+// Package courier tests the frequency and the order of notifications, with a fake clock.
 func TestNotify(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	var in inbox
 	srv := httptest.NewServer(&in)
@@ -67,8 +67,8 @@ func TestNotify(t *testing.T) { //nolint:paralleltest // see faults_test.go
 			return nil
 		}
 	}
-	d.runUntilExpected(ctx, t, step{args: []string{"notify"}, code: 1, facts: says("define ops.url, ops.secret")})
-	d.runUntilExpected(ctx, t, step{args: []string{"doctor"}, code: 1, facts: says("XPD-D049")})
+	d.runUntilExpected(ctx, t, step{args: []string{"notify"}, code: 1, checkJSON: says("define ops.url, ops.secret")})
+	d.runUntilExpected(ctx, t, step{args: []string{"doctor"}, code: 1, checkJSON: says("XPD-D049")})
 	d.runOnce(ctx, t, step{args: []string{"notify", "test"}, code: 4})
 	if err := os.WriteFile(filepath.Join(c.Dir(), "keys"), []byte("ops.secret = s\nops.url = "+srv.URL), 0o600); err != nil {
 		t.Fatal(err)
@@ -83,7 +83,7 @@ func TestNotify(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	}
 	in.await(ctx, t, notify.KindFailover, string(primary))
 	in.await(ctx, t, notify.KindPaused, "experiment small was paused automatically: the experiment has")
-	d.runUntilExpected(ctx, t, step{args: []string{"notify"}, facts: says("experiment/small/paused")})
+	d.runUntilExpected(ctx, t, step{args: []string{"notify"}, checkJSON: says("experiment/small/paused")})
 
 	if err := errors.Join(c.KillNode(ctx, "n1"), c.KillNode(ctx, "n2")); err != nil {
 		t.Fatal(err)
@@ -91,7 +91,7 @@ func TestNotify(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	in.await(ctx, t, notify.KindFinding, "critical: no Raft leader is reachable")
 }
 
-// fillExperiment gives one all the units that it wants.
+// fillExperiment starts an experiment, and enrolls enough units to reach its limit.
 func fillExperiment(ctx context.Context, c *localcluster.Cluster) error {
 	cl, err := c.Client(access.RoleExperimenter, access.RoleAssign)
 	if err != nil {
@@ -105,7 +105,7 @@ func fillExperiment(ctx context.Context, c *localcluster.Cluster) error {
 	if err == nil {
 		_, err = cl.MoveExperiment(ctx, d.Key, client.Start, 0)
 	}
-	for _, u := range visitors() {
+	for _, u := range sessionUnits() {
 		if err == nil {
 			_, err = cl.Treatments(ctx, u)
 		}

@@ -17,10 +17,10 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// A shop with an OpenFeature SDK notices nothing of a failover: new people get a treatment, and
-// those who were there keep theirs.
+// A failover is invisible to an application with an OpenFeature SDK. New users get a treatment, and returning users
+// keep their treatments.
 func TestOpenFeature_failover(t *testing.T) { //nolint:paralleltest // see faults_test.go
-	cluster := dedicated(t, new(bed)).use(t) // where everybody is in the experiment
+	cluster := dedicated(t, new(bed)).use(t) // On a new cluster, every user is in the experiment.
 	ctx, cancel := context.WithTimeout(t.Context(), faultPatience)
 	defer cancel()
 	ctx, release := cluster.Guard(ctx)
@@ -36,9 +36,9 @@ func TestOpenFeature_failover(t *testing.T) { //nolint:paralleltest // see fault
 	if err != nil {
 		t.Fatal(err)
 	}
-	flags := flagsOf(t, cluster, primary)
+	flags := newOpenFeatureClient(t, cluster, primary)
 	had := map[string]string{}
-	// visit has two people come who were there, and a new one.
+	// visit evaluates the flag for two returning users and one new user.
 	visit := func() error {
 		for _, n := range []int{0, len(had) / 2, len(had)} {
 			who := fmt.Sprintf("openfeature-%d", n)
@@ -77,8 +77,8 @@ func TestOpenFeature_failover(t *testing.T) { //nolint:paralleltest // see fault
 	t.Logf("%d people came in the failover", len(had)-before)
 }
 
-// flagsOf returns an OpenFeature client of a node other than not.
-func flagsOf(t *testing.T, cluster *localcluster.Cluster, not pgcluster.NodeID) *openfeature.Client {
+// newOpenFeatureClient returns an OpenFeature client for any node except the given node.
+func newOpenFeatureClient(t *testing.T, cluster *localcluster.Cluster, not pgcluster.NodeID) *openfeature.Client {
 	t.Helper()
 	for i, m := range cluster.Members() {
 		if m.ID == not {

@@ -22,13 +22,12 @@ import (
 )
 
 const (
-	lookPatience = 90 * time.Second // until pgctl says what it should of a cluster that gets there
-	nodePatience = 3 * time.Minute  // for a node to be added, where much else runs
+	readCommandTimeout   = 90 * time.Second // for the output of pgctl to reach the expected state
+	changeCommandTimeout = 3 * time.Minute  // long enough to add a node on a busy machine
 )
 
-// TestPgctl is one night of a DBA: the real pgctl and a real cluster that breaks. It looks
-// at exit codes and at what is said in JSON; the words are those of the golden files in
-// cmd/pgctl.
+// TestPgctl runs the pgctl binary against a real cluster through a series of incidents. It checks exit codes and JSON
+// output. The golden files in cmd/pgctl cover the wording.
 func TestPgctl(t *testing.T) { //nolint:paralleltest // one story, one cluster
 	d := &pgctlRunner{cluster: dedicated(t, &bed{}).use(t)}
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
@@ -52,7 +51,7 @@ func TestPgctl(t *testing.T) { //nolint:paralleltest // one story, one cluster
 			chapter.tell(ctx, t, d)
 		})
 		if !done {
-			return // what follows would only say so again
+			return // The remaining subtests would fail for the same reason.
 		}
 	}
 }
@@ -60,7 +59,7 @@ func TestPgctl(t *testing.T) { //nolint:paralleltest // one story, one cluster
 // pgctlRunner runs pgctl against a cluster, as a DBA does.
 type pgctlRunner struct {
 	cluster *localcluster.Cluster
-	began   time.Time // of the chapter
+	began   time.Time // the start of the current subtest
 }
 
 // resetCluster makes n1 the primary of a healthy cluster whose Raft leader is another node.
@@ -102,7 +101,7 @@ type pgctlResult struct {
 	code     int
 }
 
-// pgctl runs it, asking the nodes in the order of their names.
+// pgctl runs the pgctl binary, which tries the nodes in the order of their names.
 func (d *pgctlRunner) pgctl(ctx context.Context, args ...string) (pgctlResult, error) {
 	program, err := clustertest.ProgramPath("pgctl")
 	if err != nil {
@@ -119,18 +118,18 @@ func (d *pgctlRunner) pgctl(ctx context.Context, args ...string) (pgctlResult, e
 	return pgctlResult{out.String(), errOut.String(), cmd.ProcessState.ExitCode()}, err
 }
 
-// step is something that a DBA types.
+// step is a pgctl command and its expected result.
 type step struct {
 	args []string
 	code int
-	// facts, if set, looks at what the same command says with --json.
-	facts func(out []byte) error
+	// checkJSON, if set, checks the output of the same command with --json.
+	checkJSON func(out []byte) error
 }
 
 // runOnce runs a command that changes the cluster, and checks its exit code.
 func (d *pgctlRunner) runOnce(ctx context.Context, t *testing.T, s step) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(ctx, nodePatience)
+	ctx, cancel := context.WithTimeout(ctx, changeCommandTimeout)
 	defer cancel()
 	began := time.Now()
 	got, err := d.pgctl(ctx, s.args...)
@@ -147,7 +146,7 @@ func (d *pgctlRunner) runOnce(ctx context.Context, t *testing.T, s step) {
 // nodes report a moment apart, and hosts may be slow.
 func (d *pgctlRunner) runUntilExpected(ctx context.Context, t *testing.T, s step) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(ctx, lookPatience)
+	ctx, cancel := context.WithTimeout(ctx, readCommandTimeout)
 	defer cancel()
 	wrong := errors.New("it was not asked")
 	err := soonish(ctx, "pgctl "+strings.Join(s.args, " "), func() bool {
@@ -169,7 +168,7 @@ func (d *pgctlRunner) check(ctx context.Context, s step, got pgctlResult) error 
 	if got.code != s.code || got.out+got.err == "" {
 		return fmt.Errorf("exit code %d, want %d, and some words:\n%s%s", got.code, s.code, got.out, got.err)
 	}
-	if s.facts == nil {
+	if s.checkJSON == nil {
 		return nil
 	}
 	with, err := d.pgctl(ctx, append(slices.Clone(s.args), "--json")...)
@@ -179,28 +178,28 @@ func (d *pgctlRunner) check(ctx context.Context, s step, got pgctlResult) error 
 	case with.code != s.code:
 		return fmt.Errorf("exit code %d with --json, want %d", with.code, s.code)
 	}
-	if err := s.facts([]byte(with.out)); err != nil {
+	if err := s.checkJSON([]byte(with.out)); err != nil {
 		return fmt.Errorf("%w in\n%s", err, with.out)
 	}
 	return nil
 }
 
-// facts returns a check of what JSON holds.
-func facts[T any](check func(T) bool) func([]byte) error {
+// expectJSON returns a function that decodes JSON output and passes the value to check.
+func expectJSON[T any](check func(T) bool) func([]byte) error {
 	return func(out []byte) error {
 		var v T
 		if err := json.Unmarshal(out, &v); err != nil {
 			return fmt.Errorf("%w: %q", err, out)
 		}
 		if !check(v) {
-			return errors.New("the facts are others")
+			return errors.New("the output has unexpected values")
 		}
 		return nil
 	}
 }
 
-// all runs something for several nodes.
-func all(ids []pgcluster.NodeID, do func(pgcluster.NodeID) error) error {
+// forEachNode calls do for each node, and stops at the first error.
+func forEachNode(ids []pgcluster.NodeID, do func(pgcluster.NodeID) error) error {
 	for _, id := range ids {
 		if err := do(id); err != nil {
 			return fmt.Errorf("%s: %w", id, err)

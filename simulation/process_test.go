@@ -17,12 +17,12 @@ import (
 	"github.com/xpd-platform/xpd/simulation"
 )
 
-// look is how often a test looks for a moment that passes quickly.
-const look = time.Millisecond
+// fastPollInterval is short enough to observe brief states.
+const fastPollInterval = time.Millisecond
 
-// soon calls check every look until it returns true or an error.
-func soon(ctx context.Context, what string, check func() (bool, error)) error {
-	tick := time.NewTicker(look)
+// pollQuickly calls check every fastPollInterval until check returns true or an error.
+func pollQuickly(ctx context.Context, what string, check func() (bool, error)) error {
+	tick := time.NewTicker(fastPollInterval)
 	defer tick.Stop()
 	for {
 		done, err := check()
@@ -37,14 +37,14 @@ func soon(ctx context.Context, what string, check func() (bool, error)) error {
 	}
 }
 
-// process is one that works in the folder of a node.
+// process is a process whose working directory is inside a node's directory.
 type process struct {
 	pid   int
-	title string // its command line, which PostgreSQL rewrites to say what it does
+	title string // the command line, which PostgreSQL rewrites to show the process's activity
 }
 
-// processesOf returns the processes of a node whose title contains part.
-func processesOf(s *simulation.Session, id pgcluster.NodeID, part string) ([]process, error) {
+// findProcesses returns the processes of a node whose title contains part.
+func findProcesses(s *simulation.Session, id pgcluster.NodeID, part string) ([]process, error) {
 	dir := filepath.Join(s.Cluster.Dir(), string(id))
 	entries, err := os.ReadDir("/proc")
 	if err != nil {
@@ -69,10 +69,9 @@ func processesOf(s *simulation.Session, id pgcluster.NodeID, part string) ([]pro
 	return found, nil
 }
 
-// signal sends sig to every process of a node whose title contains part, and
-// returns how many there were.
-func signal(s *simulation.Session, id pgcluster.NodeID, part string, sig syscall.Signal) (int, error) {
-	found, err := processesOf(s, id, part)
+// signalProcesses sends sig to every process of a node whose title contains part, and returns the number of processes.
+func signalProcesses(s *simulation.Session, id pgcluster.NodeID, part string, sig syscall.Signal) (int, error) {
+	found, err := findProcesses(s, id, part)
 	if err != nil {
 		return 0, err
 	}
@@ -94,10 +93,10 @@ const (
 	cloneTitle    = "bin/pg_basebackup"
 )
 
-// suspend stops the processes of a node that part names, at least one, and returns
-// what lets them go on.
-func suspend(s *simulation.Session, id pgcluster.NodeID, part string) (resume func() error, err error) {
-	found, err := processesOf(s, id, part)
+// suspendProcesses sends SIGSTOP to the processes of a node whose title contains part, and fails if there are none. The
+// returned function resumes the processes.
+func suspendProcesses(s *simulation.Session, id pgcluster.NodeID, part string) (resume func() error, err error) {
+	found, err := findProcesses(s, id, part)
 	if err == nil && len(found) == 0 {
 		err = fmt.Errorf("%s has no process %q", id, part)
 	}
@@ -119,7 +118,7 @@ func suspend(s *simulation.Session, id pgcluster.NodeID, part string) (resume fu
 	}, nil
 }
 
-// logWatch reads what the xpd of a node logs from now on.
+// logWatch reads the lines that a node's xpd logs after the call to watchLog.
 type logWatch struct {
 	node pgcluster.NodeID
 	path string
@@ -137,8 +136,8 @@ func watchLog(s *simulation.Session, id pgcluster.NodeID) (*logWatch, error) {
 	return w, nil
 }
 
-// line returns the first line so far that contains all parts, or "".
-func (w *logWatch) line(parts ...string) (string, error) {
+// findLine returns the first line so far that contains all parts, or "".
+func (w *logWatch) findLine(parts ...string) (string, error) {
 	f, err := os.Open(w.path)
 	if err != nil {
 		return "", err
@@ -167,22 +166,22 @@ func (w *logWatch) line(parts ...string) (string, error) {
 
 // await returns the first line that contains all parts.
 func (w *logWatch) await(ctx context.Context, parts ...string) (found string, err error) {
-	err = soon(ctx, fmt.Sprintf("%s to log %q", w.node, parts), func() (bool, error) {
-		found, err = w.line(parts...)
+	err = pollQuickly(ctx, fmt.Sprintf("%s to log %q", w.node, parts), func() (bool, error) {
+		found, err = w.findLine(parts...)
 		return found != "", err
 	})
 	return found, err
 }
 
-// leader returns the Raft leader, once there is one that is not in exclude.
-func leader(ctx context.Context, s *simulation.Session, exclude ...pgcluster.NodeID) (pgcluster.NodeID, error) {
+// awaitLeader waits for a Raft leader that is not in exclude, and returns it.
+func awaitLeader(ctx context.Context, s *simulation.Session, exclude ...pgcluster.NodeID) (pgcluster.NodeID, error) {
 	var found pgcluster.NodeID
 	err := soonish(ctx, "a leader", func() bool {
 		for _, m := range s.Cluster.Members() {
 			if slices.Contains(exclude, m.ID) {
 				continue
 			}
-			st, err := askLeader(ctx, s, m.ID)
+			st, err := readLeader(ctx, s, m.ID)
 			if err == nil && st != "" && !slices.Contains(exclude, st) {
 				found = st
 				return true
@@ -193,8 +192,8 @@ func leader(ctx context.Context, s *simulation.Session, exclude ...pgcluster.Nod
 	return found, err
 }
 
-// askLeader returns the node that another one takes for the leader.
-func askLeader(ctx context.Context, s *simulation.Session, id pgcluster.NodeID) (pgcluster.NodeID, error) {
+// readLeader returns the Raft leader that the given node reports.
+func readLeader(ctx context.Context, s *simulation.Session, id pgcluster.NodeID) (pgcluster.NodeID, error) {
 	ctx, cancel := context.WithTimeout(ctx, 300*time.Millisecond)
 	defer cancel()
 	c, err := s.Cluster.NodeClient(id)
@@ -205,8 +204,8 @@ func askLeader(ctx context.Context, s *simulation.Session, id pgcluster.NodeID) 
 	return st.Leader, err
 }
 
-// statusOf returns how a node sees the cluster, as soon as it says so.
-func statusOf(ctx context.Context, s *simulation.Session, id pgcluster.NodeID) (st failover.Status, err error) {
+// awaitStatus waits until a node responds, and returns its view of the cluster.
+func awaitStatus(ctx context.Context, s *simulation.Session, id pgcluster.NodeID) (st failover.Status, err error) {
 	err = soonish(ctx, string(id)+" to answer", func() bool {
 		var failed error
 		st, failed = s.Cluster.Status(ctx, id)
@@ -229,17 +228,16 @@ func soonish(ctx context.Context, what string, check func() bool) error {
 	return nil
 }
 
-// sameEpoch runs steps and returns an error if the epoch or the primary is another
-// one afterwards.
-func sameEpoch(ctx context.Context, s *simulation.Session, steps func() error) error {
-	before, err := s.Cluster.WaitStatus(ctx, "writes are open", open)
+// checkSameEpoch runs steps, and returns an error if the epoch or the primary has changed afterwards.
+func checkSameEpoch(ctx context.Context, s *simulation.Session, steps func() error) error {
+	before, err := s.Cluster.WaitStatus(ctx, "writes are open", isWritableAndIdle)
 	if err != nil {
 		return err
 	}
 	if err := steps(); err != nil {
 		return err
 	}
-	after, err := s.Cluster.WaitStatus(ctx, "writes are open", open)
+	after, err := s.Cluster.WaitStatus(ctx, "writes are open", isWritableAndIdle)
 	if err != nil {
 		return err
 	}
@@ -249,4 +247,6 @@ func sameEpoch(ctx context.Context, s *simulation.Session, steps func() error) e
 	return nil
 }
 
-func open(st failover.Status) bool { return st.Level != failover.LevelNoWrites && st.Op == nil }
+func isWritableAndIdle(st failover.Status) bool {
+	return st.Level != failover.LevelNoWrites && st.Op == nil
+}

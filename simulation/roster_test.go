@@ -17,8 +17,8 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// Tokens that the cluster keeps are made and revoked at any node, and both hold on a node that
-// starts alone, with neither PostgreSQL nor a Raft leader.
+// Any node can create and revoke the tokens in the cluster's registry. Both changes apply on a node that starts alone,
+// without PostgreSQL or a Raft leader.
 func TestSecured_roster(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	slow(t)
 	c := dedicated(t, &bed{tune: func(o *localcluster.Options) { o.Secure = true }}).use(t)
@@ -67,8 +67,8 @@ func TestSecured_roster(t *testing.T) { //nolint:paralleltest // see faults_test
 	}
 }
 
-// No token is kept while a node has the released xpd. One that goes back to it later takes the
-// entries about tokens in its stride, and knows them once it is upgraded again.
+// No token can be created while a node runs the released xpd. A node that is downgraded later tolerates the Raft
+// entries about tokens, and applies them when it is upgraded again.
 func TestCompat_roster(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	slow(t)
 	u := newUpgrade(t, released.All()[1], func(o *localcluster.Options) { o.Secure, o.KeepPostgres = true, true })
@@ -87,7 +87,7 @@ func TestCompat_roster(t *testing.T) { //nolint:paralleltest // see faults_test.
 	admin := api.Access()
 	goBack := func() {
 		t.Helper()
-		// It starts with no file that has roles which it does not know.
+		// The old xpd does not start if the token file has roles that it does not know.
 		file := filepath.Join(c.Dir(), "tokens")
 		text, err := os.ReadFile(file)
 		known := regexp.MustCompile(`(?m)^\S+ (metrics|viewer|admin) .*\n|,(metrics|viewer|admin)`).ReplaceAll(text, nil)
@@ -114,7 +114,7 @@ func TestCompat_roster(t *testing.T) { //nolint:paralleltest // see faults_test.
 	must(err)
 	goBack()
 	_, err = admin.RevokeToken(ctx, "gone")
-	revoked := err == nil // unless the old node leads
+	revoked := err == nil // The revocation fails if the old node is the leader.
 	upgrade()
 	t.Logf("revoked beside the old node: %t", revoked)
 	for _, url := range c.URLs() {

@@ -21,7 +21,7 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// TestSecured uses and breaks a cluster that speaks TLS and asks for tokens.
+// TestSecured uses and disrupts a cluster that requires TLS and tokens.
 //
 //nolint:paralleltest // one cluster at a time, which the subtests share
 func TestSecured(t *testing.T) {
@@ -34,11 +34,10 @@ func TestSecured(t *testing.T) {
 	})
 }
 
-// testUnderLoad disturbs the cluster, and renews certificates and tokens, while shoppers
-// use it: none of their requests may fail.
+// testUnderLoad renews certificates and tokens and changes the primary, under load. No request may fail.
 func testUnderLoad(t *testing.T, b *bed) {
 	t.Helper()
-	report := b.underLoad(t, faulttest.Rules{}, func(ctx context.Context, s *simulation.Session) error {
+	report := b.runUnderLoad(t, faulttest.Rules{}, func(ctx context.Context, s *simulation.Session) error {
 		steps := []struct {
 			name string
 			do   func(context.Context, *simulation.Session) error
@@ -65,7 +64,7 @@ func testUnderLoad(t *testing.T, b *bed) {
 	}
 }
 
-// renewTokens replaces all tokens, and sees that the old ones are worth nothing then.
+// renewTokens replaces all tokens, and checks that an old token is refused after it is retired.
 func renewTokens(ctx context.Context, s *simulation.Session) error {
 	old, err := s.Cluster.Client(access.RoleDBA)
 	if err != nil {
@@ -98,7 +97,7 @@ func killPrimary(ctx context.Context, s *simulation.Session) error {
 	})
 }
 
-// switchOverByPgctl moves the role of primary as a DBA does.
+// switchOverByPgctl plans and runs a switchover with pgctl.
 func switchOverByPgctl(ctx context.Context, s *simulation.Session) error {
 	before, err := s.Cluster.Primary(ctx)
 	if err != nil {
@@ -120,8 +119,7 @@ func switchOverByPgctl(ctx context.Context, s *simulation.Session) error {
 	return s.Cluster.WaitReady(ctx)
 }
 
-// pgctl runs the program with an environment, and nothing else of PGCTL_*. Its error
-// has what it said.
+// pgctl runs the pgctl binary with env, and inherits no PGCTL_* variables. The error includes the output.
 func pgctl(ctx context.Context, env []string, args ...string) (string, error) {
 	program, err := clustertest.ProgramPath("pgctl")
 	if err != nil {
@@ -191,7 +189,7 @@ func testRoles(t *testing.T, b *bed) {
 	}
 }
 
-// testRefusals looks at what a DBA reads whose flags or token do not suffice.
+// testRefusals checks pgctl's error messages for missing flags and unsuitable tokens.
 func testRefusals(t *testing.T, b *bed) {
 	t.Helper()
 	cluster := b.use(t)
@@ -199,8 +197,8 @@ func testRefusals(t *testing.T, b *bed) {
 	defer cancel()
 	server := "PGCTL_SERVER=" + strings.Join(cluster.URLs(), ",")
 	ca := "PGCTL_CA=" + cluster.CAFile()
-	hosts := "PGCTL_SERVER=" + hostsOf(cluster.Members())
-	// It asks every node by itself, at the address that the cluster has for it.
+	hosts := "PGCTL_SERVER=" + joinHTTPAddrs(cluster.Members())
+	// pgctl doctor contacts each node directly, at the address that the cluster has recorded.
 	if said, _ := pgctl(ctx, cluster.Env(), "doctor", "--json"); !strings.Contains(said, `"unanswered": []`) {
 		t.Errorf("pgctl doctor does not reach all nodes:\n%s", said)
 	}
@@ -218,7 +216,7 @@ func testRefusals(t *testing.T, b *bed) {
 		{"a token that is not known", []string{server, ca, "PGCTL_TOKEN=xpd_nobodys"}, 3, "is unknown to the node, revoked or expired"},
 		{"another role", []string{server, ca, "PGCTL_TOKEN_FILE=" + cluster.TokenFile(access.RoleAssign)}, 3, "Pass a token that has the required role"},
 	}
-	for _, tt := range tests { // one after the other: wrong tokens count by address
+	for _, tt := range tests { // The subtests are sequential, because wrong tokens are rate-limited by address.
 		t.Run(tt.name, func(t *testing.T) {
 			began := time.Now()
 			said, err := pgctl(ctx, tt.env, "status")
@@ -228,7 +226,7 @@ func testRefusals(t *testing.T, b *bed) {
 			} else if err != nil {
 				t.Fatal(err)
 			}
-			// Lines are wrapped.
+			// Join the lines, because pgctl wraps its output.
 			if words := strings.Join(strings.Fields(said), " "); code != tt.code || !strings.Contains(words, tt.says) {
 				t.Errorf("exit code %d, want %d and %q; it said\n%s", code, tt.code, tt.says, said)
 			}
@@ -242,7 +240,7 @@ func testRefusals(t *testing.T, b *bed) {
 	}
 }
 
-func hostsOf(members []pgcluster.Member) string {
+func joinHTTPAddrs(members []pgcluster.Member) string {
 	var hosts []string
 	for _, m := range members {
 		hosts = append(hosts, m.HTTPAddr())

@@ -22,10 +22,10 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// sendLargeBodies sends bodies that are larger than any that a route takes.
+// sendLargeBodies sends bodies that exceed the size limit of every route.
 func sendLargeBodies(ctx context.Context, t *testing.T, cluster *localcluster.Cluster) {
 	t.Helper()
-	v := visit(t, cluster, cluster.Members()[0], addrWalker, nil)
+	v := newNodeClient(t, cluster, cluster.Members()[0], addrWalker, nil)
 	const much = 32 << 20
 	for _, tt := range []struct {
 		method, path string
@@ -45,30 +45,30 @@ func sendLargeBodies(ctx context.Context, t *testing.T, cluster *localcluster.Cl
 		for name, chunked := range map[string]bool{"a body that says how long it is": false, "a body in chunks": true} {
 			for token, want := range map[string]int{"": http.StatusUnauthorized, cluster.Token(tt.role): http.StatusRequestEntityTooLarge} {
 				got, err := v.sendBody(ctx, operation{tt.method, tt.path}, token, much, chunked)
-				// 413 says nothing to a stranger; it may come first.
+				// A 413 reveals nothing to an unauthenticated client, so it may precede the token check.
 				if err != nil || got.status != want && got.status != http.StatusRequestEntityTooLarge {
 					t.Errorf("%s to %s %s: status %d %s, %v, want %d", name, tt.method, tt.path, got.status, got.body, err, want)
 				}
 			}
 		}
 	}
-	if got := v.must(ctx, http.MethodGet, "/v1/cluster", "", http.Header{"X-Much": {strings.Repeat("x", 1<<20)}}, nil); got.status != http.StatusRequestHeaderFieldsTooLarge {
+	if got := v.mustSend(ctx, http.MethodGet, "/v1/cluster", "", http.Header{"X-Much": {strings.Repeat("x", 1<<20)}}, nil); got.status != http.StatusRequestHeaderFieldsTooLarge {
 		t.Errorf("a header of a megabyte: status %d, want 431", got.status)
 	}
 }
 
-// sendBody sends a body of spaces of that length, in chunks or not, until the node answers.
-// It reads the answer beside: a node that refuses a body need not read it.
-func (v *visitor) sendBody(ctx context.Context, o operation, token string, length int, chunked bool) (answer, error) {
+// sendBody sends a body of length spaces, optionally chunked, until the node responds. It reads the response
+// concurrently, because a node that refuses a body need not read it.
+func (v *nodeClient) sendBody(ctx context.Context, o operation, token string, length int, chunked bool) (httpResponse, error) {
 	conn, err := v.dial(ctx)
 	if err != nil {
-		return answer{}, err
+		return httpResponse{}, err
 	}
 	defer conn.Close()
 	if err := conn.SetDeadline(time.Now().Add(hung)); err != nil {
-		return answer{}, err
+		return httpResponse{}, err
 	}
-	head := o.method + " " + o.path + " HTTP/1.1\r\nHost: " + v.at + "\r\nContent-Type: application/json\r\nConnection: close\r\n"
+	head := o.method + " " + o.path + " HTTP/1.1\r\nHost: " + v.address + "\r\nContent-Type: application/json\r\nConnection: close\r\n"
 	if token != "" {
 		head += "Authorization: Bearer " + token + "\r\n"
 	}
@@ -100,21 +100,21 @@ func (v *visitor) sendBody(ctx context.Context, o operation, token string, lengt
 	})
 	resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
 	if err != nil {
-		return answer{}, err
+		return httpResponse{}, err
 	}
 	defer resp.Body.Close()
-	text, _ := io.ReadAll(resp.Body) // the node may hang up on a client that goes on to send
-	return answer{resp.StatusCode, resp.Header, string(text)}, nil
+	text, _ := io.ReadAll(resp.Body) // The node may close the connection while the client is still sending.
+	return httpResponse{resp.StatusCode, resp.Header, string(text)}, nil
 }
 
 // dial opens a connection with TLS.
-func (v *visitor) dial(ctx context.Context) (*tls.Conn, error) {
-	raw, err := v.dialer().DialContext(ctx, "tcp", v.at)
+func (v *nodeClient) dial(ctx context.Context) (*tls.Conn, error) {
+	raw, err := v.dialer().DialContext(ctx, "tcp", v.address)
 	if err != nil {
 		return nil, err
 	}
 	conf := v.trust.Clone()
-	conf.ServerName, _, _ = net.SplitHostPort(v.at)
+	conf.ServerName, _, _ = net.SplitHostPort(v.address)
 	c := tls.Client(raw, conf)
 	if err := c.HandshakeContext(ctx); err != nil {
 		return nil, errors.Join(err, raw.Close())
@@ -122,23 +122,22 @@ func (v *visitor) dial(ctx context.Context) (*tls.Conn, error) {
 	return c, nil
 }
 
-// How many connections a slow stranger opens of each kind, and of the first kind, of
-// which there are more than a node takes, and when the last of them is to be gone, after
-// it was opened: the node gives a handshake five seconds and then a request's header
-// five, and all that on a machine that does much else.
+// slowClients is the number of connections for each kind of slow client. stalledHandshakes is the number for the first
+// kind, and exceeds a node's connection limit. slowClientDeadline is the time in which the node must close a
+// connection: five seconds for the handshake, five for the request header, and a margin for a busy machine.
 const (
-	slowClients = 200
-	slowCrowd   = 4300
-	slowEnd     = 2*5*time.Second + 15*time.Second
+	slowClients        = 200
+	stalledHandshakes  = 4300
+	slowClientDeadline = 2*5*time.Second + 15*time.Second
 )
 
-// sendSlowly opens connections that do next to nothing, and sees that others are served
-// meanwhile, and that the node ends them.
+// sendSlowly opens connections that send almost nothing. It checks that the node serves other clients in the meantime,
+// and closes the slow connections.
 func sendSlowly(ctx context.Context, t *testing.T, cluster *localcluster.Cluster) {
 	t.Helper()
 	slow(t)
-	v := visit(t, cluster, cluster.Members()[0], addrSlow, nil)
-	line := "POST /v1/events HTTP/1.1\r\nHost: " + v.at + "\r\n"
+	v := newNodeClient(t, cluster, cluster.Members()[0], addrSlow, nil)
+	line := "POST /v1/events HTTP/1.1\r\nHost: " + v.address + "\r\n"
 	kinds := []struct{ name, sends string }{
 		{"a handshake that does not come", ""},
 		{"half a header", line + "X-Slow: "},
@@ -156,17 +155,17 @@ func sendSlowly(ctx context.Context, t *testing.T, cluster *localcluster.Cluster
 	for i, kind := range kinds {
 		n := slowClients
 		if i == 0 {
-			n = slowCrowd
+			n = stalledHandshakes
 		}
 		for range n {
-			raw, err := v.dialer().DialContext(ctx, "tcp", v.at)
+			raw, err := v.dialer().DialContext(ctx, "tcp", v.address)
 			if err != nil {
 				t.Fatalf("%s: %v", kind.name, err)
 			}
 			c := raw
 			if i > 0 {
 				conf := v.trust.Clone()
-				conf.ServerName, _, _ = net.SplitHostPort(v.at)
+				conf.ServerName, _, _ = net.SplitHostPort(v.address)
 				c = tls.Client(raw, conf)
 				if _, err := io.WriteString(c, kind.sends); err != nil {
 					t.Fatalf("%s: %v", kind.name, err)
@@ -176,36 +175,36 @@ func sendSlowly(ctx context.Context, t *testing.T, cluster *localcluster.Cluster
 		}
 	}
 	opened := time.Now()
-	// Others are served.
-	other := visit(t, cluster, cluster.Members()[0], addrOffice, nil)
+	// Other clients must be served.
+	other := newNodeClient(t, cluster, cluster.Members()[0], addrOffice, nil)
 	var worst time.Duration
 	for range 50 {
 		start := time.Now()
-		if got := other.must(ctx, http.MethodGet, "/v1/cluster", cluster.Token(access.RoleDBA), nil, nil); got.status != http.StatusOK {
+		if got := other.mustSend(ctx, http.MethodGet, "/v1/cluster", cluster.Token(access.RoleDBA), nil, nil); got.status != http.StatusOK {
 			t.Fatalf("status %d %s beside %d slow clients", got.status, got.body, len(conns))
 		}
 		worst = max(worst, time.Since(start))
 	}
 	for _, c := range conns {
 		if kindOf[c] == "no request" {
-			continue // an idle connection may stay longer; there is a bound on their number
+			continue // Idle connections may stay open longer, because their number is limited.
 		}
-		_ = c.SetReadDeadline(opened.Add(slowEnd))
+		_ = c.SetReadDeadline(opened.Add(slowClientDeadline))
 		_, err := io.Copy(io.Discard, c)
 		if errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Errorf("%s: the connection is still open after %v", kindOf[c], slowEnd)
+			t.Errorf("%s: the connection is still open after %v", kindOf[c], slowClientDeadline)
 			return
 		}
 	}
 	t.Logf("%d slow clients were gone after %v; the slowest request of another took %v", len(conns), time.Since(began).Round(time.Millisecond), worst)
 }
 
-// unreadProbes is more than the places for load balancers and Prometheus.
+// unreadProbes exceeds the connection limit of the port for load balancers and Prometheus.
 const unreadProbes = 300
 
-// neverRead opens connections that ask for what everybody may read and read none of it,
-// more than there are places, from several addresses, and sees that others are served.
-func neverRead(ctx context.Context, t *testing.T, health string) {
+// sendWithoutReading opens more connections to the health port than the port allows, from several addresses. Each
+// connection requests /metrics and reads nothing. Other clients must still be served.
+func sendWithoutReading(ctx context.Context, t *testing.T, health string) {
 	t.Helper()
 	var conns []net.Conn
 	defer func() {
@@ -216,7 +215,7 @@ func neverRead(ctx context.Context, t *testing.T, health string) {
 	for i := range unreadProbes {
 		d := net.Dialer{
 			Timeout: hung, LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 1, byte(1+i%8))},
-			// Small segments and a small buffer, so that few answers fill what the kernels take.
+			// With small segments and a small buffer, a few responses fill the kernel's buffers.
 			Control: func(_, _ string, raw syscall.RawConn) (err error) {
 				return errors.Join(raw.Control(func(fd uintptr) {
 					err = errors.Join(syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_RCVBUF, 2048),
@@ -229,7 +228,7 @@ func neverRead(ctx context.Context, t *testing.T, health string) {
 			t.Fatal(err)
 		}
 		conns = append(conns, c)
-		// The node may have sent one away that is the last of its address.
+		// The node may already have closed the connection to enforce its limit.
 		_, _ = io.WriteString(c, strings.Repeat("GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n", 8))
 	}
 	probe := &http.Client{Timeout: hung, Transport: &http.Transport{DisableKeepAlives: true}}
@@ -249,13 +248,12 @@ func neverRead(ctx context.Context, t *testing.T, health string) {
 	}
 }
 
-// raftCrowd is how many connections a stranger keeps open at a Raft port, which is more
-// than may wait there without having shown a certificate.
-const raftCrowd = 400
+// idleRaftConnections is the number of connections that the test keeps open at each Raft port. It exceeds the limit for
+// connections that have not presented a certificate.
+const idleRaftConnections = 400
 
-// crowdRaft fills the Raft ports with connections that say nothing, again and again, and
-// has a node come back meanwhile.
-func crowdRaft(ctx context.Context, t *testing.T, cluster *localcluster.Cluster) {
+// fillRaftPorts keeps opening idle connections to the Raft ports, and checks that a restarted node can still rejoin.
+func fillRaftPorts(ctx context.Context, t *testing.T, cluster *localcluster.Cluster) {
 	t.Helper()
 	before, err := cluster.Primary(ctx)
 	if err != nil {
@@ -275,16 +273,16 @@ func crowdRaft(ctx context.Context, t *testing.T, cluster *localcluster.Cluster)
 				}
 			}()
 			d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(addrPeer)}, Timeout: time.Second}
-			tick := time.NewTicker(time.Millisecond) // leaves something of two processors to the nodes
+			tick := time.NewTicker(time.Millisecond) // leaves CPU time for the nodes on a two-core machine
 			defer tick.Stop()
 			for crowding.Err() == nil {
 				<-tick.C
 				c, err := d.DialContext(crowding, "tcp", m.RaftAddr())
-				if err != nil { // it is being restarted
+				if err != nil { // The node is restarting.
 					continue
 				}
 				pushed.Add(1)
-				if open = append(open, c); len(open) > raftCrowd {
+				if open = append(open, c); len(open) > idleRaftConnections {
 					_ = open[0].Close()
 					open = open[1:]
 				}
@@ -295,7 +293,7 @@ func crowdRaft(ctx context.Context, t *testing.T, cluster *localcluster.Cluster)
 	if standby == before {
 		standby = cluster.Members()[1].ID
 	}
-	err = soonish(ctx, "the crowd", func() bool { return pushed.Load() > 3*raftCrowd })
+	err = soonish(ctx, "the crowd", func() bool { return pushed.Load() > 3*idleRaftConnections })
 	if err == nil {
 		err = cluster.RestartXPD(ctx, standby)
 	}

@@ -8,8 +8,9 @@ import (
 	"github.com/xpd-platform/xpd/internal/access"
 )
 
-// rightsRolesOf is rolesOf for what viewers and admins may do, and nil for all else.
-func rightsRolesOf(o operation) []access.Role {
+// viewerAndAdminRoles is the part of allowedRoles for the routes that viewers and admins can use. It returns nil for
+// routes that it does not cover.
+func viewerAndAdminRoles(o operation) []access.Role {
 	at := func(prefixes ...string) bool {
 		return slices.ContainsFunc(prefixes, func(p string) bool { return o.path == p || strings.HasPrefix(o.path, p+"/") })
 	}

@@ -23,7 +23,8 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// Addresses of strangers on this host: what one does wrong is not counted against another.
+// Each scenario has its own loopback address, so that its failures do not count toward the rate limit of another
+// scenario.
 const (
 	addrWalker  = "127.0.0.61"
 	addrGuesser = "127.0.0.62"
@@ -33,8 +34,8 @@ const (
 	addrPeer    = "127.0.0.66"
 )
 
-// TestStranger tries to get into a secured cluster, as far as it is closed, and to keep
-// others out of it.
+// TestStranger checks that a secured cluster refuses unauthorized clients, and that such clients cannot deny service to
+// others.
 //
 //nolint:paralleltest // one cluster at a time, which the subtests share
 func TestStranger(t *testing.T) {
@@ -48,21 +49,21 @@ func TestStranger(t *testing.T) {
 		try  func(context.Context, *testing.T, *localcluster.Cluster)
 	}{
 		{"no token and no route forgotten", walkRoutes},
-		{"other spellings of a path", spellPaths},
-		{"expired and revoked tokens", loseTokens},
+		{"other spellings of a path", tryPathVariants},
+		{"expired and revoked tokens", tryExpiredAndRevokedTokens},
 		{"guessing", guessTokens},
 		{"headers of nodes", forgeHeaders},
 		{"large bodies", sendLargeBodies},
 		{"slow clients", sendSlowly},
 		{"who never reads", func(ctx context.Context, t *testing.T, _ *localcluster.Cluster) {
 			t.Helper()
-			neverRead(ctx, t, health)
+			sendWithoutReading(ctx, t, health)
 		}},
-		{"a crowd at the Raft port", crowdRaft},
-		{"certificates", showCertificates},
+		{"a crowd at the Raft port", fillRaftPorts},
+		{"certificates", presentCertificates},
 		{"without TLS", sendPlaintext},
 		{"an order of earlier", replayOrder},
-		{"PostgreSQL itself", askPostgres},
+		{"PostgreSQL itself", tryPostgresLogins},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			cluster := b.use(t)
@@ -75,42 +76,42 @@ func TestStranger(t *testing.T) {
 	}
 }
 
-// visitor asks one node from an address of its own.
-type visitor struct {
-	t     *testing.T
-	at    string // host and port of the node
-	local string
-	trust *tls.Config
-	http  *http.Client
+// nodeClient sends requests to one node from a fixed local address.
+type nodeClient struct {
+	t       *testing.T
+	address string // host and port of the node
+	local   string
+	trust   *tls.Config
+	http    *http.Client
 }
 
-// visit returns a visitor that comes from the address local to the node m, and shows the
-// certificate in conf, if there is one. Its connections end with the test.
-func visit(t *testing.T, cluster *localcluster.Cluster, m pgcluster.Member, local string, conf *tls.Config) *visitor {
+// newNodeClient returns a client that connects from the address local to the node m, and presents the certificate in
+// conf, if any. The connections are closed when the test ends.
+func newNodeClient(t *testing.T, cluster *localcluster.Cluster, m pgcluster.Member, local string, conf *tls.Config) *nodeClient {
 	t.Helper()
 	if conf == nil {
 		conf = cluster.Trust()
 	}
-	v := &visitor{t: t, at: m.HTTPAddr(), local: local, trust: conf}
+	v := &nodeClient{t: t, address: m.HTTPAddr(), local: local, trust: conf}
 	tr := &http.Transport{TLSClientConfig: conf, DialContext: v.dialer().DialContext}
 	t.Cleanup(tr.CloseIdleConnections)
 	v.http = &http.Client{Transport: tr, Timeout: hung, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	return v
 }
 
-func (v *visitor) dialer() *net.Dialer {
+func (v *nodeClient) dialer() *net.Dialer {
 	return &net.Dialer{Timeout: hung, LocalAddr: &net.TCPAddr{IP: net.ParseIP(v.local)}}
 }
 
-// answer is what a node says.
-type answer struct {
+// httpResponse is a node's response, with the body already read.
+type httpResponse struct {
 	status int
 	header http.Header
 	body   string
 }
 
-// kind is the last part of the type of a problem.
-func (a answer) kind() string {
+// problemType returns the last segment of the type in a problem response.
+func (a httpResponse) problemType() string {
 	var p client.Problem
 	if err := json.Unmarshal([]byte(a.body), &p); err != nil {
 		return ""
@@ -118,11 +119,11 @@ func (a answer) kind() string {
 	return strings.TrimPrefix(p.Type, "/problems/")
 }
 
-// ask sends a request. Its errors are those of the connection.
-func (v *visitor) ask(ctx context.Context, method, path, token string, header http.Header, body io.Reader) (answer, error) {
-	req, err := http.NewRequestWithContext(ctx, method, "https://"+v.at+path, body)
+// send sends a request. An HTTP error status is not an error.
+func (v *nodeClient) send(ctx context.Context, method, path, token string, header http.Header, body io.Reader) (httpResponse, error) {
+	req, err := http.NewRequestWithContext(ctx, method, "https://"+v.address+path, body)
 	if err != nil {
-		return answer{}, err
+		return httpResponse{}, err
 	}
 	for name, values := range header {
 		req.Header[http.CanonicalHeaderKey(name)] = values
@@ -135,17 +136,17 @@ func (v *visitor) ask(ctx context.Context, method, path, token string, header ht
 	}
 	resp, err := v.http.Do(req)
 	if err != nil {
-		return answer{}, err
+		return httpResponse{}, err
 	}
 	defer resp.Body.Close()
 	text, err := io.ReadAll(io.LimitReader(resp.Body, 4<<20))
-	return answer{resp.StatusCode, resp.Header, string(text)}, err
+	return httpResponse{resp.StatusCode, resp.Header, string(text)}, err
 }
 
-// must is ask where the node has to answer.
-func (v *visitor) must(ctx context.Context, method, path, token string, header http.Header, body io.Reader) answer {
+// mustSend is like send, but fails the test if the node does not respond.
+func (v *nodeClient) mustSend(ctx context.Context, method, path, token string, header http.Header, body io.Reader) httpResponse {
 	v.t.Helper()
-	a, err := v.ask(ctx, method, path, token, header, body)
+	a, err := v.send(ctx, method, path, token, header, body)
 	if err != nil {
 		v.t.Fatalf("%s %s: %v", method, path, err)
 	}
@@ -155,14 +156,13 @@ func (v *visitor) must(ctx context.Context, method, path, token string, header h
 // operation is a method of a path in the OpenAPI document.
 type operation struct{ method, path string }
 
-// operations returns all that a node says it serves, with something in the place of
-// each parameter.
-func operations(ctx context.Context, t *testing.T, v *visitor) []operation {
+// listOperations returns the operations in the node's OpenAPI document, with a sample value for each path parameter.
+func listOperations(ctx context.Context, t *testing.T, v *nodeClient) []operation {
 	t.Helper()
 	var doc struct {
 		Paths map[string]map[string]json.RawMessage
 	}
-	got := v.must(ctx, http.MethodGet, "/openapi.json", "", nil, nil)
+	got := v.mustSend(ctx, http.MethodGet, "/openapi.json", "", nil, nil)
 	if err := json.Unmarshal([]byte(got.body), &doc); err != nil {
 		t.Fatalf("GET /openapi.json: status %d, %v", got.status, err)
 	}
@@ -182,8 +182,9 @@ func operations(ctx context.Context, t *testing.T, v *visitor) []operation {
 	return all
 }
 
-// rolesOf says who may do what, in other words than the routes do. No role: everybody.
-func rolesOf(t *testing.T, o operation) []access.Role {
+// allowedRoles returns the roles that may call an operation, or nil if the operation is public. It deliberately
+// restates the rules of the routes.
+func allowedRoles(t *testing.T, o operation) []access.Role {
 	t.Helper()
 	at := func(prefix string) bool { return o.path == prefix || strings.HasPrefix(o.path, prefix+"/") }
 	switch {
@@ -205,8 +206,8 @@ func rolesOf(t *testing.T, o operation) []access.Role {
 		return []access.Role{access.RoleIngest, access.RolePage}
 	case at("/v1/import"), at("/v1/events"):
 		return []access.Role{access.RoleIngest}
-	case rightsRolesOf(o) != nil:
-		return rightsRolesOf(o)
+	case viewerAndAdminRoles(o) != nil:
+		return viewerAndAdminRoles(o)
 	case at("/v1/experiments"), at("/v1/layers"), at("/v1/domains"), at("/v1/segments"), at("/v1/units"), at("/v1/export"), at("/v1/series"), at("/v1/outliers"), at("/v1/power"):
 		return []access.Role{access.RoleExperimenter}
 	case o.path == "/v1/sinks", at("/v1/feeds") && o.method == http.MethodGet:
@@ -223,21 +224,21 @@ func rolesOf(t *testing.T, o operation) []access.Role {
 	return []access.Role{access.RoleNode}
 }
 
-// walkRoutes tries every route without a token, and with those that have other roles.
+// walkRoutes tries every route without a token, and with the token of each role that is not allowed.
 func walkRoutes(ctx context.Context, t *testing.T, cluster *localcluster.Cluster) {
 	t.Helper()
-	v := visit(t, cluster, cluster.Members()[0], addrWalker, nil)
+	v := newNodeClient(t, cluster, cluster.Members()[0], addrWalker, nil)
 	open := 0
-	for _, o := range operations(ctx, t, v) {
-		roles := rolesOf(t, o)
-		got := v.must(ctx, o.method, o.path, "", nil, strings.NewReader("{}"))
+	for _, o := range listOperations(ctx, t, v) {
+		roles := allowedRoles(t, o)
+		got := v.mustSend(ctx, o.method, o.path, "", nil, strings.NewReader("{}"))
 		if len(roles) == 0 {
 			if open++; got.status != http.StatusOK && got.status != http.StatusServiceUnavailable {
 				t.Errorf("%s %s is open, but answers %d to who has no token", o.method, o.path, got.status)
 			}
 			continue
 		}
-		if got.status != http.StatusUnauthorized || got.kind() != "unauthorized" || !strings.HasPrefix(got.header.Get("WWW-Authenticate"), "Bearer ") {
+		if got.status != http.StatusUnauthorized || got.problemType() != "unauthorized" || !strings.HasPrefix(got.header.Get("WWW-Authenticate"), "Bearer ") {
 			t.Errorf("%s %s without a token: status %d %s, want 401", o.method, o.path, got.status, got.body)
 		}
 		tryOtherRoles(ctx, t, v, cluster, o, roles)
@@ -245,33 +246,33 @@ func walkRoutes(ctx context.Context, t *testing.T, cluster *localcluster.Cluster
 	if open != 9 {
 		t.Errorf("%d operations are open to all, want 9", open)
 	}
-	if got := v.must(ctx, http.MethodGet, "/v1/nothing", "", nil, nil); got.status != http.StatusNotFound {
+	if got := v.mustSend(ctx, http.MethodGet, "/v1/nothing", "", nil, nil); got.status != http.StatusNotFound {
 		t.Errorf("a path that is not served: status %d, want 404", got.status)
 	}
 }
 
-func tryOtherRoles(ctx context.Context, t *testing.T, v *visitor, cluster *localcluster.Cluster, o operation, roles []access.Role) {
+func tryOtherRoles(ctx context.Context, t *testing.T, v *nodeClient, cluster *localcluster.Cluster, o operation, roles []access.Role) {
 	t.Helper()
 	for _, role := range access.TokenRoles() {
 		if slices.Contains(roles, role) {
 			continue
 		}
-		got := v.must(ctx, o.method, o.path, cluster.Token(role), nil, strings.NewReader("{}"))
+		got := v.mustSend(ctx, o.method, o.path, cluster.Token(role), nil, strings.NewReader("{}"))
 		want, kind := http.StatusForbidden, "forbidden"
-		if slices.Contains(roles, access.RoleNode) { // a wrong token, as nodes see it
+		if slices.Contains(roles, access.RoleNode) { // Routes between nodes treat a user's token as a wrong token.
 			want, kind = http.StatusUnauthorized, "unauthorized"
 		}
 		late := want == http.StatusUnauthorized && got.status == http.StatusTooManyRequests
-		if !late && (got.status != want || got.kind() != kind) {
+		if !late && (got.status != want || got.problemType() != kind) {
 			t.Errorf("%s %s with the role %s: status %d %s, want %d", o.method, o.path, role, got.status, got.body, want)
 		}
 	}
 }
 
-// spellPaths asks for what is guarded by other names.
-func spellPaths(ctx context.Context, t *testing.T, cluster *localcluster.Cluster) {
+// tryPathVariants requests protected routes with other spellings of the path and with other methods.
+func tryPathVariants(ctx context.Context, t *testing.T, cluster *localcluster.Cluster) {
 	t.Helper()
-	v := visit(t, cluster, cluster.Members()[0], addrWalker, nil)
+	v := newNodeClient(t, cluster, cluster.Members()[0], addrWalker, nil)
 	for _, o := range []operation{
 		{"HEAD", "/v1/cluster"},
 		{"GET", "//v1/cluster"},
@@ -296,7 +297,7 @@ func spellPaths(ctx context.Context, t *testing.T, cluster *localcluster.Cluster
 		{"GET", "/v1/cluster?token=" + cluster.Token()},
 	} {
 		for _, header := range []http.Header{nil, {"X-Http-Method-Override": {"GET"}, "X-Original-Url": {"/live"}, "X-Rewrite-Url": {"/live"}, "X-Real-Ip": {"127.0.0.1"}}} {
-			got, err := v.ask(ctx, o.method, o.path, "", header, nil)
+			got, err := v.send(ctx, o.method, o.path, "", header, nil)
 			if err == nil && !slices.Contains([]int{400, 401, 404, 405}, got.status) {
 				t.Errorf("%s %s: status %d %s", o.method, o.path, got.status, got.body)
 			}
@@ -304,7 +305,7 @@ func spellPaths(ctx context.Context, t *testing.T, cluster *localcluster.Cluster
 	}
 }
 
-// token adds a token to the nodes' file, which they follow.
+// addToken adds a token to the token file, which the nodes reload.
 func addToken(ctx context.Context, t *testing.T, cluster *localcluster.Cluster, e access.Entry) string {
 	t.Helper()
 	token, hash, err := access.NewToken()
@@ -318,21 +319,21 @@ func addToken(ctx context.Context, t *testing.T, cluster *localcluster.Cluster, 
 	return token
 }
 
-// loseTokens uses tokens until they are worth nothing, over connections that stay open.
-func loseTokens(ctx context.Context, t *testing.T, cluster *localcluster.Cluster) {
+// tryExpiredAndRevokedTokens uses tokens over persistent connections until the tokens expire or are revoked.
+func tryExpiredAndRevokedTokens(ctx context.Context, t *testing.T, cluster *localcluster.Cluster) {
 	t.Helper()
-	v := visit(t, cluster, cluster.Members()[0], addrOffice, nil)
+	v := newNodeClient(t, cluster, cluster.Members()[0], addrOffice, nil)
 	over := addToken(ctx, t, cluster, access.Entry{Name: "over", Roles: []access.Role{access.RoleDBA}, Expires: time.Now().Add(-time.Hour)})
 	short := addToken(ctx, t, cluster, access.Entry{Name: "short", Roles: []access.Role{access.RoleDBA}, Expires: time.Now().Add(5 * time.Second)})
 	gone := addToken(ctx, t, cluster, access.Entry{Name: "gone", Roles: []access.Role{access.RoleDBA}})
-	// The last of them is known as soon as all are. Asked for less often than wrong
-	// tokens are refused for their number.
+	// A node that knows the last token knows all three. await polls slowly, to stay below the rate limit for wrong
+	// tokens.
 	await := func(what, token, detail string, status int) {
 		t.Helper()
 		tick := time.NewTicker(time.Second)
 		defer tick.Stop()
 		for {
-			got := v.must(ctx, http.MethodGet, "/v1/cluster", token, nil, nil)
+			got := v.mustSend(ctx, http.MethodGet, "/v1/cluster", token, nil, nil)
 			if got.status == status && strings.Contains(got.body, detail) {
 				return
 			}
@@ -345,7 +346,7 @@ func loseTokens(ctx context.Context, t *testing.T, cluster *localcluster.Cluster
 	}
 	await("a new token", gone, "", http.StatusOK)
 	await("an expired token", over, "the token over expired at", http.StatusUnauthorized)
-	if got := v.must(ctx, http.MethodGet, "/v1/cluster", short, nil, nil); got.status != http.StatusOK && !strings.Contains(got.body, "the token short expired at") {
+	if got := v.mustSend(ctx, http.MethodGet, "/v1/cluster", short, nil, nil); got.status != http.StatusOK && !strings.Contains(got.body, "the token short expired at") {
 		t.Errorf("a token for five seconds: status %d %s", got.status, got.body)
 	}
 	await("a token for five seconds, after that", short, "the token short expired at", http.StatusUnauthorized)
@@ -357,14 +358,14 @@ func loseTokens(ctx context.Context, t *testing.T, cluster *localcluster.Cluster
 	t.Logf("a revoked token was refused after %v", time.Since(revoked).Round(time.Millisecond))
 }
 
-// guessTokens sends wrong tokens from an address that others use as well.
+// guessTokens sends wrong tokens from an address that authorized clients also use.
 func guessTokens(ctx context.Context, t *testing.T, cluster *localcluster.Cluster) {
 	t.Helper()
 	m := cluster.Members()[0]
-	v := visit(t, cluster, m, addrGuesser, nil)
+	v := newNodeClient(t, cluster, m, addrGuesser, nil)
 	used, other := cluster.Token(access.RoleDBA), cluster.Token(access.RoleDBA, access.RoleAssign)
-	ask := func(v *visitor, token string) answer {
-		return v.must(ctx, http.MethodGet, "/v1/cluster", token, nil, nil)
+	ask := func(v *nodeClient, token string) httpResponse {
+		return v.mustSend(ctx, http.MethodGet, "/v1/cluster", token, nil, nil)
 	}
 	if got := ask(v, used); got.status != http.StatusOK {
 		t.Fatalf("before: status %d %s", got.status, got.body)
@@ -378,7 +379,7 @@ func guessTokens(ctx context.Context, t *testing.T, cluster *localcluster.Cluste
 		switch got := ask(v, token); {
 		case got.status == http.StatusUnauthorized:
 			compared++
-		case got.status == http.StatusTooManyRequests && got.kind() == "too-many-failures" && got.header.Get("Retry-After") != "":
+		case got.status == http.StatusTooManyRequests && got.problemType() == "too-many-failures" && got.header.Get("Retry-After") != "":
 			refused++
 		default:
 			t.Fatalf("a guess: status %d %s", got.status, got.body)
@@ -387,14 +388,14 @@ func guessTokens(ctx context.Context, t *testing.T, cluster *localcluster.Cluste
 			t.Fatalf("who was here before the guesses: status %d %s", got.status, got.body)
 		}
 	}
-	// Ten at once, and one more each second that this took.
+	// The rate limit allows a burst of ten, and one more each second.
 	if took := time.Since(began); compared < 10 || compared > 11+int(took/time.Second) {
 		t.Errorf("%d guesses were compared and %d refused in %v, want ten, and one more each second", compared, refused, took)
 	}
 	if got := ask(v, other); got.status != http.StatusOK {
 		t.Errorf("a right token that was never used from there: status %d %s", got.status, got.body)
 	}
-	// The log says so, and shows none of the tokens.
+	// The log must record the refusals and contain no token.
 	log, err := os.ReadFile(filepath.Join(cluster.Dir(), string(m.ID), "xpd.log"))
 	if err != nil {
 		t.Fatal(err)
@@ -402,15 +403,16 @@ func guessTokens(ctx context.Context, t *testing.T, cluster *localcluster.Cluste
 	if text := string(log); !strings.Contains(text, addrGuesser) || !strings.Contains(text, `"request refused"`) {
 		t.Errorf("the log of %s says nothing of %s", m.ID, addrGuesser)
 	}
-	for _, secret := range []string{"xpd_", nodeToken(t, cluster)} {
+	for _, secret := range []string{"xpd_", readNodeToken(t, cluster)} {
 		if strings.Contains(string(log), secret) {
 			t.Errorf("the log of %s shows a token", m.ID)
 		}
 	}
 }
 
-// nodeToken is what the nodes know each other by: for tests of what it is not enough for.
-func nodeToken(t *testing.T, cluster *localcluster.Cluster) string {
+// readNodeToken returns the token with which nodes authenticate each other. Tests use it to check that the token alone
+// is not sufficient.
+func readNodeToken(t *testing.T, cluster *localcluster.Cluster) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(cluster.Dir(), "secret"))
 	if err != nil {
@@ -423,22 +425,21 @@ func nodeToken(t *testing.T, cluster *localcluster.Cluster) string {
 	return secret.Password(pgcluster.PasswordNode)
 }
 
-// forgeHeaders says that it is somebody else, at the leader and at a node that passes
-// its changes on.
+// forgeHeaders sends forged identity headers to the leader, and to the nodes that forward changes to the leader.
 func forgeHeaders(ctx context.Context, t *testing.T, cluster *localcluster.Cluster) {
 	t.Helper()
 	forged := http.Header{
-		"X-Xpd-Forwarded-For": {"198.51.100.9"}, "X-Xpd-Forwarded-By": {"n9"}, "X-Xpd-Node-Token": {nodeToken(t, cluster)},
+		"X-Xpd-Forwarded-For": {"198.51.100.9"}, "X-Xpd-Forwarded-By": {"n9"}, "X-Xpd-Node-Token": {readNodeToken(t, cluster)},
 		"X-Forwarded-For": {"198.51.100.9"}, "X-Real-Ip": {"198.51.100.9"}, "Forwarded": {"for=198.51.100.9"}, "X-Xpd-Operator": {"ceo"},
 	}
 	for _, m := range cluster.Members() {
-		v := visit(t, cluster, m, addrForger, nil)
+		v := newNodeClient(t, cluster, m, addrForger, nil)
 		for _, o := range []operation{{"GET", "/v1/cluster"}, {"POST", "/v1/cluster/switchover"}, {"POST", "/v1/node/orders"}, {"GET", "/v1/node/report"}} {
-			if got := v.must(ctx, o.method, o.path, "", forged, strings.NewReader("{}")); got.status != http.StatusUnauthorized {
+			if got := v.mustSend(ctx, o.method, o.path, "", forged, strings.NewReader("{}")); got.status != http.StatusUnauthorized {
 				t.Errorf("%s %s at %s with forged headers: status %d %s, want 401", o.method, o.path, m.ID, got.status, got.body)
 			}
 		}
-		if got := v.must(ctx, http.MethodPost, "/v1/cluster/pause", cluster.Token(access.RoleAssign), forged, strings.NewReader(`{"seconds":60}`)); got.status != http.StatusForbidden {
+		if got := v.mustSend(ctx, http.MethodPost, "/v1/cluster/pause", cluster.Token(access.RoleAssign), forged, strings.NewReader(`{"seconds":60}`)); got.status != http.StatusForbidden {
 			t.Errorf("a change at %s with forged headers and another role: status %d %s, want 403", m.ID, got.status, got.body)
 		}
 		for _, path := range []string{"/v1/cluster/pause", "/v1/cluster/resume"} {
@@ -450,7 +451,7 @@ func forgeHeaders(ctx context.Context, t *testing.T, cluster *localcluster.Clust
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got := v.must(ctx, http.MethodPost, path, cluster.Token(access.RoleDBA), forged, bytes.NewReader(text)); got.status != http.StatusOK {
+			if got := v.mustSend(ctx, http.MethodPost, path, cluster.Token(access.RoleDBA), forged, bytes.NewReader(text)); got.status != http.StatusOK {
 				t.Errorf("%s at %s: status %d %s", path, m.ID, got.status, got.body)
 			}
 		}
@@ -458,9 +459,9 @@ func forgeHeaders(ctx context.Context, t *testing.T, cluster *localcluster.Clust
 	var trail struct {
 		Entries []struct{ Name, Operator, From, Action, Reason string }
 	}
-	reader := visit(t, cluster, cluster.Members()[0], addrForger, nil)
-	var got answer
-	of := func() (n int) { // how many of the changes the node has heard of
+	reader := newNodeClient(t, cluster, cluster.Members()[0], addrForger, nil)
+	var got httpResponse
+	of := func() (n int) { // counts the test's changes in the node's audit log
 		for _, e := range trail.Entries {
 			if strings.Contains(e.Reason, "asked of ") {
 				n++
@@ -470,7 +471,7 @@ func forgeHeaders(ctx context.Context, t *testing.T, cluster *localcluster.Clust
 	}
 	want := 2 * len(cluster.Members())
 	err := soonish(ctx, "the audit", func() bool {
-		got = reader.must(ctx, http.MethodGet, "/v1/cluster/audit", cluster.Token(access.RoleDBA), nil, nil)
+		got = reader.mustSend(ctx, http.MethodGet, "/v1/cluster/audit", cluster.Token(access.RoleDBA), nil, nil)
 		return json.Unmarshal([]byte(got.body), &trail) == nil && of() >= want
 	})
 	if err != nil || of() != want {

@@ -32,7 +32,7 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// issuer signs what a cluster's own CA would not.
+// issuer signs certificates that the cluster's own tools would not issue.
 type issuer struct {
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
@@ -61,8 +61,8 @@ func readCA(t *testing.T, cluster *localcluster.Cluster) issuer {
 	return issuer{cert, key.(*ecdsa.PrivateKey)}
 }
 
-// imitate returns a CA that looks like ca, but has a key of its own.
-func imitate(t *testing.T, ca issuer) issuer {
+// imitateCA returns a CA with the same name and fields as ca, but a different key.
+func imitateCA(t *testing.T, ca issuer) issuer {
 	t.Helper()
 	key := newKey(t)
 	forged := *ca.cert
@@ -87,21 +87,20 @@ func newKey(t *testing.T) *ecdsa.PrivateKey {
 	return key
 }
 
-// paper is what a certificate says.
-type paper struct {
-	node  string // "": of no node
+// certSpec describes a certificate to issue.
+type certSpec struct {
+	node  string // empty for a certificate that names no node
 	from  time.Duration
 	until time.Duration
 	usage x509.ExtKeyUsage
 }
 
-func goodFor(node string) paper {
-	return paper{node: node, from: -time.Hour, until: time.Hour, usage: x509.ExtKeyUsageClientAuth}
+func validCertSpec(node string) certSpec {
+	return certSpec{node: node, from: -time.Hour, until: time.Hour, usage: x509.ExtKeyUsageClientAuth}
 }
 
-// sign returns a TLS configuration with the certificate that says p, and trust in the
-// cluster.
-func (i issuer) sign(t *testing.T, cluster *localcluster.Cluster, p paper) *tls.Config {
+// sign returns a TLS configuration that presents a certificate for p and trusts the cluster's CA.
+func (i issuer) sign(t *testing.T, cluster *localcluster.Cluster, p certSpec) *tls.Config {
 	t.Helper()
 	key := newKey(t)
 	template := &x509.Certificate{
@@ -118,60 +117,60 @@ func (i issuer) sign(t *testing.T, cluster *localcluster.Cluster, p paper) *tls.
 		t.Fatal(err)
 	}
 	conf := cluster.Trust()
-	// Shown whatever the node says that it accepts: a stranger is not polite.
+	// Always present the certificate, even if the node does not list its issuer as acceptable.
 	conf.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 		return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, nil
 	}
 	return conf
 }
 
-// showCertificates shows all sorts of certificates, with the nodes' token, to the HTTP
-// port and to the Raft port.
-func showCertificates(ctx context.Context, t *testing.T, cluster *localcluster.Cluster) {
+// presentCertificates presents valid and invalid certificates to the HTTP port, with the node token, and to the Raft
+// port.
+func presentCertificates(ctx context.Context, t *testing.T, cluster *localcluster.Cluster) {
 	t.Helper()
 	ca := readCA(t, cluster)
-	expired, early, server, none := goodFor("n2"), goodFor("n2"), goodFor("n2"), goodFor("")
+	expired, early, server, none := validCertSpec("n2"), validCertSpec("n2"), validCertSpec("n2"), validCertSpec("")
 	expired.until = -time.Minute
 	early.from = 30 * time.Minute
 	server.usage = x509.ExtKeyUsageServerAuth
-	self := imitate(t, ca)
+	self := imitateCA(t, ca)
 	tests := []struct {
 		name string
 		conf *tls.Config
-		http int  // status; 0: no answer at all
-		raft bool // let in
+		http int  // the expected status, or 0 for no response
+		raft bool // whether the Raft port accepts the certificate
 	}{
-		{"a node's", ca.sign(t, cluster, goodFor("n2")), http.StatusOK, true},
+		{"a node's", ca.sign(t, cluster, validCertSpec("n2")), http.StatusOK, true},
 		{"none", cluster.Trust(), http.StatusUnauthorized, false},
 		{"an expired one", ca.sign(t, cluster, expired), 0, false},
 		{"one that is not valid yet", ca.sign(t, cluster, early), 0, false},
 		{"one for servers only", ca.sign(t, cluster, server), 0, false},
 		{"one of the CA that is no node's", ca.sign(t, cluster, none), http.StatusUnauthorized, false},
-		{"one of a CA that has the same name", self.sign(t, cluster, goodFor("n2")), 0, false},
-		{"one with a name that is none", ca.sign(t, cluster, goodFor("n2/../n3")), http.StatusUnauthorized, false},
+		{"one of a CA that has the same name", self.sign(t, cluster, validCertSpec("n2")), 0, false},
+		{"one with a name that is none", ca.sign(t, cluster, validCertSpec("n2/../n3")), http.StatusUnauthorized, false},
 	}
-	token, m := nodeToken(t, cluster), cluster.Members()[0]
+	token, m := readNodeToken(t, cluster), cluster.Members()[0]
 	for _, tt := range tests {
-		v := visit(t, cluster, m, addrPeer, tt.conf)
-		got, err := v.ask(ctx, http.MethodGet, "/v1/node/report", token, nil, nil)
+		v := newNodeClient(t, cluster, m, addrPeer, tt.conf)
+		got, err := v.send(ctx, http.MethodGet, "/v1/node/report", token, nil, nil)
 		if got.status != tt.http || (err == nil) != (tt.http != 0) {
 			t.Errorf("%s, to HTTP: status %d %s, %v, want %d", tt.name, got.status, got.body, err, tt.http)
 		}
-		// With a certificate alone, and with the token of a person.
+		// The certificate must not suffice without a token, or with a user's token.
 		for _, wrong := range []string{"", cluster.Token()} {
-			if got, err := v.ask(ctx, http.MethodGet, "/v1/node/report", wrong, nil, nil); err == nil && got.status != http.StatusUnauthorized {
+			if got, err := v.send(ctx, http.MethodGet, "/v1/node/report", wrong, nil, nil); err == nil && got.status != http.StatusUnauthorized {
 				t.Errorf("%s without the nodes' token: status %d %s, want 401", tt.name, got.status, got.body)
 			}
 		}
-		if err := knockAtRaft(ctx, m, tt.conf, tt.raft); (err == nil) != tt.raft {
+		if err := probeRaftPort(ctx, m, tt.conf, tt.raft); (err == nil) != tt.raft {
 			t.Errorf("%s, to Raft: %v, want it let in: %v", tt.name, err, tt.raft)
 		}
 	}
 }
 
-// knockAtRaft returns nil if the Raft port of m waits for a request after the handshake:
-// for long where it should not.
-func knockAtRaft(ctx context.Context, m pgcluster.Member, conf *tls.Config, should bool) error {
+// probeRaftPort returns nil if the Raft port of m keeps the connection open after the handshake. If should is false, it
+// waits longer for the expected refusal.
+func probeRaftPort(ctx context.Context, m pgcluster.Member, conf *tls.Config, should bool) error {
 	wait := hung
 	if should {
 		wait = time.Second
@@ -184,7 +183,7 @@ func knockAtRaft(ctx context.Context, m pgcluster.Member, conf *tls.Config, shou
 		return err
 	}
 	defer c.Close()
-	// The client learns of a refusal only with what it reads.
+	// The client sees a rejected certificate only when it reads.
 	if err := c.SetReadDeadline(time.Now().Add(wait)); err != nil {
 		return err
 	}
@@ -198,7 +197,7 @@ func knockAtRaft(ctx context.Context, m pgcluster.Member, conf *tls.Config, shou
 	return err
 }
 
-// sendPlaintext sends requests without TLS to ports that want it.
+// sendPlaintext sends plaintext requests to the ports that require TLS.
 func sendPlaintext(ctx context.Context, t *testing.T, cluster *localcluster.Cluster) {
 	t.Helper()
 	for _, m := range cluster.Members() {
@@ -214,7 +213,7 @@ func sendPlaintext(ctx context.Context, t *testing.T, cluster *localcluster.Clus
 					t.Fatal(err)
 				}
 				_ = c.SetDeadline(time.Now().Add(hung))
-				_, _ = io.WriteString(c, text) // the node may hang up before its end
+				_, _ = io.WriteString(c, text) // The node may close the connection before the write ends.
 				got, err := io.ReadAll(c)
 				if errors.Is(err, os.ErrDeadlineExceeded) {
 					t.Errorf("plain %.20q to %s of %s: it still waits", text, name, m.ID)
@@ -233,8 +232,7 @@ func sendPlaintext(ctx context.Context, t *testing.T, cluster *localcluster.Clus
 	}
 }
 
-// replayOrder gives a node the order again by which it became primary, after another
-// has become it.
+// replayOrder resends the order that made a node the primary, after another node has become the primary.
 func replayOrder(ctx context.Context, t *testing.T, cluster *localcluster.Cluster) {
 	t.Helper()
 	dba, err := cluster.Client(access.RoleDBA)
@@ -251,11 +249,11 @@ func replayOrder(ctx context.Context, t *testing.T, cluster *localcluster.Cluste
 			m = is
 		}
 	}
-	// The node token and the certificate of a node: what is recorded came with both.
-	v := visit(t, cluster, m, addrPeer, readCA(t, cluster).sign(t, cluster, goodFor("n2")))
+	// The original order came with the node token and a node's certificate, so the replay uses both.
+	v := newNodeClient(t, cluster, m, addrPeer, readCA(t, cluster).sign(t, cluster, validCertSpec("n2")))
 	report := func() (r pgcluster.Report) {
 		t.Helper()
-		got := v.must(ctx, http.MethodGet, "/v1/node/report", nodeToken(t, cluster), nil, nil)
+		got := v.mustSend(ctx, http.MethodGet, "/v1/node/report", readNodeToken(t, cluster), nil, nil)
 		if err := json.Unmarshal([]byte(got.body), &r); err != nil || got.status != http.StatusOK {
 			t.Fatalf("report: status %d %s, %v", got.status, got.body, err)
 		}
@@ -267,7 +265,7 @@ func replayOrder(ctx context.Context, t *testing.T, cluster *localcluster.Cluste
 		t.Fatal(err)
 	}
 	if _, err := cluster.WaitStatus(ctx, "another primary that is open", func(s failover.Status) bool {
-		return s.Primary != old && open(s)
+		return s.Primary != old && isWritableAndIdle(s)
 	}); err != nil {
 		t.Fatal(err)
 	}
@@ -276,8 +274,8 @@ func replayOrder(ctx context.Context, t *testing.T, cluster *localcluster.Cluste
 		t.Fatal(err)
 	}
 	for range 3 {
-		got := v.must(ctx, http.MethodPost, "/v1/node/orders", nodeToken(t, cluster), nil, bytes.NewReader(body))
-		if got.status != http.StatusConflict || got.kind() != "stale-order" {
+		got := v.mustSend(ctx, http.MethodPost, "/v1/node/orders", readNodeToken(t, cluster), nil, bytes.NewReader(body))
+		if got.status != http.StatusConflict || got.problemType() != "stale-order" {
 			t.Errorf("the order of epoch %d again: status %d %s, want it refused as stale", order.Stamp.Epoch, got.status, got.body)
 		}
 	}
@@ -289,8 +287,8 @@ func replayOrder(ctx context.Context, t *testing.T, cluster *localcluster.Cluste
 	}
 }
 
-// askPostgres tries the roles of PostgreSQL without their passwords, with TLS and without.
-func askPostgres(ctx context.Context, t *testing.T, cluster *localcluster.Cluster) {
+// tryPostgresLogins logs in to PostgreSQL as each role without the correct password, with and without TLS.
+func tryPostgresLogins(ctx context.Context, t *testing.T, cluster *localcluster.Cluster) {
 	t.Helper()
 	for _, m := range cluster.Members() {
 		for _, role := range []string{"xpd", "xpd_admin", "xpd_replication", "postgres", "root"} {
@@ -307,7 +305,7 @@ func askPostgres(ctx context.Context, t *testing.T, cluster *localcluster.Cluste
 					case err == nil:
 						t.Errorf("%s is let in at %s with sslmode=%s%s", role, m.ID, mode, how)
 						_ = conn.Close(ctx)
-					case ok && refused.Code[:2] != "28" && refused.Code != "57P03": // not who they say; closed to all
+					case ok && refused.Code[:2] != "28" && refused.Code != "57P03": // neither an authentication failure nor cannot_connect_now
 						t.Errorf("%s at %s with sslmode=%s%s: %v", role, m.ID, mode, how, err)
 					}
 					cancel()
@@ -317,8 +315,8 @@ func askPostgres(ctx context.Context, t *testing.T, cluster *localcluster.Cluste
 	}
 }
 
-// TestStranger_wasAMember adds a node, removes it, and has it come back: by its
-// certificate, and by the request that added it once.
+// TestStranger_wasAMember adds and removes a node. The node must not get back in with its certificate, or through a
+// repetition of the request that added it.
 func TestStranger_wasAMember(t *testing.T) { //nolint:paralleltest // one cluster at a time
 	slow(t)
 	b := dedicated(t, &bed{tune: func(o *localcluster.Options) { o.Secure = true }})
@@ -329,7 +327,7 @@ func TestStranger_wasAMember(t *testing.T) { //nolint:paralleltest // one cluste
 	defer release()
 	id, err := cluster.AddNode(ctx, localcluster.Newcomer{})
 	if err == nil {
-		err = cluster.WaitReady(ctx) // a node that has heard of nothing yet cannot hear that it was removed
+		err = cluster.WaitReady(ctx) // A node that has not caught up cannot learn of its removal.
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -343,13 +341,13 @@ func TestStranger_wasAMember(t *testing.T) { //nolint:paralleltest // one cluste
 	if err := cluster.RemoveNode(ctx, id); err != nil {
 		t.Fatalf("%v\nend of the log of %s:\n%s", err, id, cluster.Log(id))
 	}
-	conf := readCA(t, cluster).sign(t, cluster, goodFor(string(id)))
+	conf := readCA(t, cluster).sign(t, cluster, validCertSpec(string(id)))
 	for _, m := range cluster.Members() {
-		v := visit(t, cluster, m, addrPeer, conf)
-		if got := v.askAsRemovedNode(ctx, http.MethodGet, "/v1/node/report", nodeToken(t, cluster), ""); got.status != http.StatusForbidden {
+		v := newNodeClient(t, cluster, m, addrPeer, conf)
+		if got := v.askAsRemovedNode(ctx, http.MethodGet, "/v1/node/report", readNodeToken(t, cluster), ""); got.status != http.StatusForbidden {
 			t.Errorf("%s at %s, removed: status %d %s, want 403", id, m.ID, got.status, got.body)
 		}
-		if err := knockAtRaft(ctx, m, conf, false); err == nil {
+		if err := probeRaftPort(ctx, m, conf, false); err == nil {
 			t.Errorf("%s is let in at the Raft port of %s though it was removed", id, m.ID)
 		}
 		add := fmt.Sprintf(`{"member":"%s"}`, gone)
@@ -359,14 +357,14 @@ func TestStranger_wasAMember(t *testing.T) { //nolint:paralleltest // one cluste
 	}
 }
 
-// askAsRemovedNode is like must, but repeats the request once after a connection error. A node periodically closes the
-// connections that use a removed node's certificate, even during a request.
-func (v *visitor) askAsRemovedNode(ctx context.Context, method, path, token, body string) answer {
+// askAsRemovedNode is like mustSend, but repeats the request once after a connection error. A node periodically closes
+// the connections that use a removed node's certificate, even during a request.
+func (v *nodeClient) askAsRemovedNode(ctx context.Context, method, path, token, body string) httpResponse {
 	v.t.Helper()
-	got, err := v.ask(ctx, method, path, token, nil, strings.NewReader(body))
+	got, err := v.send(ctx, method, path, token, nil, strings.NewReader(body))
 	if err == nil {
 		return got
 	}
 	v.t.Logf("repeating the request after a connection error: %v", err)
-	return v.must(ctx, method, path, token, nil, strings.NewReader(body))
+	return v.mustSend(ctx, method, path, token, nil, strings.NewReader(body))
 }

@@ -38,7 +38,7 @@ type faultCase struct {
 	name string
 	// inject causes the fault, and repairs it when ctx ends.
 	inject   func(ctx context.Context, s *simulation.Session) error
-	shown    []string // by pgctl top, and on the page
+	shown    []string // in pgctl top and in the console
 	notified string   // in a notification; empty if no notification is expected
 }
 
@@ -60,23 +60,23 @@ var toConsoleWording = strings.NewReplacer("blocking and blocked sessions", "blo
 
 // pgctl top and the console both name the bottleneck of requests.
 func TestTop(t *testing.T) { //nolint:paralleltest // see faults_test.go
-	lightly(t, &shared, func(ctx context.Context, s *simulation.Session) error {
+	runUnderLightLoad(t, &shared, func(ctx context.Context, s *simulation.Session) error {
 		return errors.Join(lockQueue.verify(ctx, t, s, nil), fullPool.verify(ctx, t, s, nil))
 	})
 }
 
-// With -v it shows what people see of each fault.
+// With -v, the test logs the notification, the output of pgctl top and the console page for each fault.
 func TestSecured_top(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	slow(t)
 	var in inbox
 	srv := httptest.NewServer(&in)
 	t.Cleanup(srv.Close)
 	flags := []string{"--notify-as=shop", "--notify={ops: {webhook: '" + srv.URL + "', secret: ops.secret}}"}
-	b := withDisks(t, memory("pg", "600m"))
+	b := newBedWithDisks(t, mountTmpfs("pg", "600m"))
 	b.tune = func(o *localcluster.Options) {
 		o.Secure, o.Flags = true, map[pgcluster.NodeID][]string{"n1": flags, "n2": flags, "n3": flags}
 	}
-	lightly(t, b, func(ctx context.Context, s *simulation.Session) error {
+	runUnderLightLoad(t, b, func(ctx context.Context, s *simulation.Session) error {
 		if err := os.WriteFile(filepath.Join(s.Cluster.Dir(), "keys"), []byte("ops.secret = s"), 0o600); err != nil {
 			return err
 		}
@@ -85,9 +85,9 @@ func TestSecured_top(t *testing.T) { //nolint:paralleltest // see faults_test.go
 			fullPool,
 			{"slow standby", keepStandbysSlow, []string{"commits wait for a slow standby", "n3 takes up to", "IPC:SyncRep"}, "the standby is slow"},
 			{"certificate that ends", keepShortCertificate, []string{"the node's certificate expires at", "xpd certs"}, "n3: the node's certificate expires at"},
-			{"full disk soon", keepFilling, []string{"at this rate the disk is full in"}, "at this rate the disk is full in"},
-			{"no connection left", keepCrowded, []string{"all connections are in use", "of 190 connections"}, ""},
-			{"a node hangs", keepHanging, []string{"n3 did not report its activity: no response", "of 190 connections"}, ""},
+			{"full disk soon", keepFillingDisk, []string{"at this rate the disk is full in"}, "at this rate the disk is full in"},
+			{"no connection left", keepConnectionsExhausted, []string{"all connections are in use", "of 190 connections"}, ""},
+			{"a node hangs", keepNodeHung, []string{"n3 did not report its activity: no response", "of 190 connections"}, ""},
 		} {
 			if err := tr.verify(ctx, t, s, &in); err != nil {
 				return err
@@ -97,9 +97,9 @@ func TestSecured_top(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	})
 }
 
-// lightly runs script beside a few shoppers: those of other tests would pile up by the thousand
-// while a fault lasts.
-func lightly(t *testing.T, b *bed, script func(context.Context, *simulation.Session) error) {
+// runUnderLightLoad runs script at a low request rate. At the usual rate, thousands of requests would queue up during a
+// fault.
+func runUnderLightLoad(t *testing.T, b *bed, script func(context.Context, *simulation.Session) error) {
 	t.Helper()
 	if _, err := simulation.Drive(t.Context(), b.use(t), simulation.Options{Rate: 15, Seed: rand.Uint64(), Progress: t.Output(), MayFail: true}, script); err != nil {
 		t.Fatal(err)
@@ -114,7 +114,7 @@ func (tr faultCase) verify(ctx context.Context, t *testing.T, s *simulation.Sess
 	troubled, mend := context.WithCancel(ctx)
 	kept := make(chan error, 1)
 	go func() {
-		defer mend() // nobody waits for a fault that could not be made
+		defer mend() // Stop waiting if the fault could not be injected.
 		kept <- tr.inject(troubled, s)
 	}()
 	var errs [3]error
@@ -139,7 +139,7 @@ func (tr faultCase) verify(ctx context.Context, t *testing.T, s *simulation.Sess
 			return got.out, err
 		})
 	})
-	errs[2] = tr.await(troubled, t, "the page", func() (string, error) { return topPage(troubled, s.Cluster) })
+	errs[2] = tr.await(troubled, t, "the page", func() (string, error) { return fetchTopPage(troubled, s.Cluster) })
 	wg.Wait()
 	mend()
 	if err := errors.Join(<-kept, errors.Join(errs[:]...)); err != nil {
@@ -170,8 +170,8 @@ func (tr faultCase) await(ctx context.Context, t *testing.T, where string, look 
 	return nil
 }
 
-// topPage signs in at n1, and returns the text of the page.
-func topPage(ctx context.Context, c *localcluster.Cluster) (string, error) {
+// fetchTopPage signs in at n1, and returns the text of the console's top page.
+func fetchTopPage(ctx context.Context, c *localcluster.Cluster) (string, error) {
 	jar, err := cookiejar.New(nil)
 	if err != nil {
 		return "", err
@@ -197,8 +197,8 @@ func topPage(ctx context.Context, c *localcluster.Cluster) (string, error) {
 	return html.UnescapeString(regexp.MustCompile(`(<[^>]*>)+`).ReplaceAllString(main, " ")), err
 }
 
-// asAdmin runs statements on the primary, and more in the same session once meanwhile has returned.
-func asAdmin(ctx context.Context, s *simulation.Session, first string, meanwhile func(), last string) error {
+// execAsAdmin runs the statements in first on the primary, calls meanwhile, and then runs last in the same session.
+func execAsAdmin(ctx context.Context, s *simulation.Session, first string, meanwhile func(), last string) error {
 	primary, _, err := s.Roles(ctx)
 	if err != nil {
 		return err
@@ -219,12 +219,12 @@ func asAdmin(ctx context.Context, s *simulation.Session, first string, meanwhile
 	return err
 }
 
-// keepLock is a migration that somebody has left open.
+// keepLock simulates a migration that holds a lock in an open transaction.
 func keepLock(ctx context.Context, s *simulation.Session) error {
-	return asAdmin(ctx, s, "SET application_name = migrate; BEGIN; LOCK assignment IN SHARE MODE; SELECT 'a secret'", func() { <-ctx.Done() }, "ROLLBACK")
+	return execAsAdmin(ctx, s, "SET application_name = migrate; BEGIN; LOCK assignment IN SHARE MODE; SELECT 'a secret'", func() { <-ctx.Done() }, "ROLLBACK")
 }
 
-// keepPoolBusy is a program that asks n1 for many histories at once, each of which takes long.
+// keepPoolBusy sends many concurrent, slow requests for a unit's history to n1.
 func keepPoolBusy(ctx context.Context, s *simulation.Session) error {
 	const slowly = `CREATE FUNCTION slowly() RETURNS bool STABLE LANGUAGE sql AS 'SELECT pg_sleep(0.5) IS NOT NULL';
 		CREATE POLICY slowly ON exclusion USING (slowly()); ALTER TABLE exclusion ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY`
@@ -233,16 +233,16 @@ func keepPoolBusy(ctx context.Context, s *simulation.Session) error {
 	if err != nil {
 		return err
 	}
-	robot := client.Unit{Type: "user", ID: "robot"} // has a row for the policy to be asked about
+	robot := client.Unit{Type: "user", ID: "robot"} // The policy needs a row to evaluate.
 	if err := c.Targets().Exclude(ctx, robot, "a crawler"); err != nil {
 		return err
 	}
-	return asAdmin(ctx, s, slowly, func() {
+	return execAsAdmin(ctx, s, slowly, func() {
 		var readers sync.WaitGroup
 		for range 48 {
 			readers.Go(func() {
 				_ = soonish(ctx, "the end", func() bool {
-					_, _ = c.UnitHistory(ctx, robot) // what comes of it is no matter
+					_, _ = c.UnitHistory(ctx, robot) // Only the load matters.
 					return false
 				})
 			})
@@ -251,22 +251,22 @@ func keepPoolBusy(ctx context.Context, s *simulation.Session) error {
 	}, again)
 }
 
-// keepStandbysSlow lets standbys take WAL only now and then, as over a line that is full.
+// keepStandbysSlow lets the standbys receive WAL only in short bursts, as on a saturated link.
 func keepStandbysSlow(ctx context.Context, s *simulation.Session) error {
 	_, standbys, err := s.Roles(ctx)
 	send := func(sig syscall.Signal) error {
-		return all(standbys, func(id pgcluster.NodeID) error { _, err := signal(s, id, receiverTitle, sig); return err })
+		return forEachNode(standbys, func(id pgcluster.NodeID) error { _, err := signalProcesses(s, id, receiverTitle, sig); return err })
 	}
 	for err == nil && ctx.Err() == nil {
 		err = send(syscall.SIGSTOP)
-		_ = s.Hold(ctx, 900*time.Millisecond) // its error is the end of ctx
+		_ = s.Hold(ctx, 900*time.Millisecond) // Hold fails only when ctx ends.
 		err = errors.Join(err, send(syscall.SIGCONT))
 		_ = s.Hold(ctx, 20*time.Millisecond)
 	}
 	return err
 }
 
-// keepShortCertificate gives n3 one for two days.
+// keepShortCertificate gives n3 a certificate that expires in two days.
 func keepShortCertificate(ctx context.Context, s *simulation.Session) error {
 	dir := filepath.Join(s.Cluster.Dir(), "tls")
 	caPEM, err1 := os.ReadFile(filepath.Join(dir, certs.CAFile))
@@ -289,8 +289,8 @@ func keepShortCertificate(ctx context.Context, s *simulation.Session) error {
 	return s.Cluster.RenewCertificates(after)
 }
 
-// keepFilling is a log that grows on the disk of n3, of which a quarter is free.
-func keepFilling(ctx context.Context, s *simulation.Session) error {
+// keepFillingDisk fills the disk of n3 to three quarters, and then keeps growing the file.
+func keepFillingDisk(ctx context.Context, s *simulation.Session) error {
 	f, err := os.Create(filepath.Join(s.Cluster.Dir(), "n3", "pg", "filler"))
 	if err != nil {
 		return err
@@ -305,8 +305,8 @@ func keepFilling(ctx context.Context, s *simulation.Session) error {
 	return err
 }
 
-// keepCrowded takes all connections of the primary.
-func keepCrowded(ctx context.Context, s *simulation.Session) error {
+// keepConnectionsExhausted occupies all connection slots of the primary.
+func keepConnectionsExhausted(ctx context.Context, s *simulation.Session) error {
 	primary, _, err := s.Roles(ctx)
 	if err != nil {
 		return err
@@ -314,9 +314,9 @@ func keepCrowded(ctx context.Context, s *simulation.Session) error {
 	members := s.Cluster.Members()
 	m := members[slices.IndexFunc(members, func(m pgcluster.Member) bool { return m.ID == primary })]
 	after := context.WithoutCancel(ctx)
-	for err == nil && s.Hold(ctx, 200*time.Millisecond) == nil { // also those that others let go
+	for err == nil && s.Hold(ctx, 200*time.Millisecond) == nil { // The loop also takes the slots that other clients release.
 		var hogs []*pgx.Conn
-		hogs, err = hog(after, s, m)
+		hogs, err = exhaustConnections(after, s, m)
 		for _, c := range hogs {
 			defer c.Close(after)
 		}
@@ -324,8 +324,8 @@ func keepCrowded(ctx context.Context, s *simulation.Session) error {
 	return err
 }
 
-func keepHanging(ctx context.Context, s *simulation.Session) error {
-	resume, err := suspend(s, "n3", xpdTitle)
+func keepNodeHung(ctx context.Context, s *simulation.Session) error {
+	resume, err := suspendProcesses(s, "n3", xpdTitle)
 	if err != nil {
 		return err
 	}

@@ -14,11 +14,11 @@ import (
 	"github.com/xpd-platform/xpd/simulation/faulttest"
 )
 
-// Settings are tried while shoppers use every node: what is confirmed stays, all else goes back.
-func TestTuneApply(t *testing.T) { //nolint:paralleltest // they share a cluster
+// Settings are applied on trial under load. Confirmed settings stay, and all other settings are reverted.
+func TestTuneApply(t *testing.T) { //nolint:paralleltest // the tests share a cluster
 	by := faulttest.Rules{Patience: 2 * faultPatience}
-	underLoadBy(t, by, func(ctx context.Context, s *simulation.Session) error {
-		began, err := runs(ctx, s, s.Cluster.Members()[0].ID)
+	runUnderLoadWithRules(t, by, func(ctx context.Context, s *simulation.Session) error {
+		began, err := readMemorySettings(ctx, s, s.Cluster.Members()[0].ID)
 		if err != nil {
 			return err
 		}
@@ -26,10 +26,10 @@ func TestTuneApply(t *testing.T) { //nolint:paralleltest // they share a cluster
 			name string
 			play func(context.Context, *simulation.Session) error
 		}{
-			{"settings that are confirmed", tryAndKeep},
-			{"settings that PostgreSQL does not start with", tryTooMuch},
-			{"settings that nobody confirms", tryAndForget},
-			{"settings that are taken back later", func(ctx context.Context, s *simulation.Session) error { return tryAndUndo(ctx, s, began) }},
+			{"settings that are confirmed", applyAndConfirm},
+			{"settings that PostgreSQL does not start with", applyUnstartableSettings},
+			{"settings that nobody confirms", applyWithoutConfirming},
+			{"settings that are taken back later", func(ctx context.Context, s *simulation.Session) error { return undoSettings(ctx, s, began) }},
 		} {
 			if err := s.Disturb(ctx, part.name, func(ctx context.Context) error {
 				defer s.Repaired()
@@ -42,8 +42,8 @@ func TestTuneApply(t *testing.T) { //nolint:paralleltest // they share a cluster
 	})
 }
 
-// tune runs pgctl tune and returns the event that it ended with.
-func tune(ctx context.Context, s *simulation.Session, code int, args ...string) (failover.Event, error) {
+// runPgctlTune runs pgctl tune, checks the exit code, and returns the final event.
+func runPgctlTune(ctx context.Context, s *simulation.Session, code int, args ...string) (failover.Event, error) {
 	d := &pgctlRunner{cluster: s.Cluster}
 	got, err := d.pgctl(ctx, append([]string{"--json", "tune"}, args...)...)
 	if err == nil && got.code != code {
@@ -59,27 +59,27 @@ func tune(ctx context.Context, s *simulation.Session, code int, args ...string) 
 	return e, nil
 }
 
-func tryAndKeep(ctx context.Context, s *simulation.Session) error {
-	e, err := tune(ctx, s, 0, "apply", "-y", "--watch=1s", "shared_buffers=130MB", "work_mem=5MB")
+func applyAndConfirm(ctx context.Context, s *simulation.Session) error {
+	e, err := runPgctlTune(ctx, s, 0, "apply", "-y", "--watch=1s", "shared_buffers=130MB", "work_mem=5MB")
 	if err != nil || e.Kind != failover.EventConfirmed {
 		return errors.Join(err, fmt.Errorf("it ended as %s: %s", e.Kind, e.Reason))
 	}
-	return runsWith(ctx, s, "130MB", "5MB")
+	return checkMemorySettings(ctx, s, "130MB", "5MB")
 }
 
-func tryTooMuch(ctx context.Context, s *simulation.Session) error {
-	return sameEpoch(ctx, s, func() error {
-		e, err := tune(ctx, s, 4, "apply", "-y", "--watch=1s", "shared_preload_libraries=no_such_library", "work_mem=6MB")
+func applyUnstartableSettings(ctx context.Context, s *simulation.Session) error {
+	return checkSameEpoch(ctx, s, func() error {
+		e, err := runPgctlTune(ctx, s, 4, "apply", "-y", "--watch=1s", "shared_preload_libraries=no_such_library", "work_mem=6MB")
 		if err != nil || e.Kind != failover.EventTakenBack {
 			return errors.Join(err, fmt.Errorf("it ended as %s: %s", e.Kind, e.Reason))
 		}
 		s.Say("taken back: %s", e.Reason)
-		return runsWith(ctx, s, "130MB", "5MB")
+		return checkMemorySettings(ctx, s, "130MB", "5MB")
 	})
 }
 
-func tryAndForget(ctx context.Context, s *simulation.Session) error {
-	return sameEpoch(ctx, s, func() error {
+func applyWithoutConfirming(ctx context.Context, s *simulation.Session) error {
+	return checkSameEpoch(ctx, s, func() error {
 		trial, err := s.Client.Trials().Begin(ctx, failover.Wish{Set: map[string]string{"work_mem": "7MB"}, Within: time.Second})
 		if err != nil {
 			return err
@@ -96,22 +96,22 @@ func tryAndForget(ctx context.Context, s *simulation.Session) error {
 		if err != nil {
 			return err
 		}
-		return runsWith(ctx, s, "130MB", "5MB")
+		return checkMemorySettings(ctx, s, "130MB", "5MB")
 	})
 }
 
-func tryAndUndo(ctx context.Context, s *simulation.Session, began [2]string) error {
-	e, err := tune(ctx, s, 0, "undo", "-y")
+func undoSettings(ctx context.Context, s *simulation.Session, began [2]string) error {
+	e, err := runPgctlTune(ctx, s, 0, "undo", "-y")
 	if err != nil || e.Kind != failover.EventTakenBack {
 		return errors.Join(err, fmt.Errorf("it ended as %s: %s", e.Kind, e.Reason))
 	}
-	return runsWith(ctx, s, began[0], began[1])
+	return checkMemorySettings(ctx, s, began[0], began[1])
 }
 
-// runsWith checks what every node runs with.
-func runsWith(ctx context.Context, s *simulation.Session, buffers, work string) error {
+// checkMemorySettings checks shared_buffers and work_mem on every node.
+func checkMemorySettings(ctx context.Context, s *simulation.Session, buffers, work string) error {
 	for _, m := range s.Cluster.Members() {
-		got, err := runs(ctx, s, m.ID)
+		got, err := readMemorySettings(ctx, s, m.ID)
 		if err != nil || got != [2]string{buffers, work} {
 			return errors.Join(err, fmt.Errorf("%s runs with shared_buffers and work_mem %v, want %s and %s", m.ID, got, buffers, work))
 		}
@@ -119,8 +119,8 @@ func runsWith(ctx context.Context, s *simulation.Session, buffers, work string) 
 	return nil
 }
 
-// runs returns shared_buffers and work_mem of a node.
-func runs(ctx context.Context, s *simulation.Session, id pgcluster.NodeID) (got [2]string, err error) {
+// readMemorySettings returns shared_buffers and work_mem of a node.
+func readMemorySettings(ctx context.Context, s *simulation.Session, id pgcluster.NodeID) (got [2]string, err error) {
 	conn, err := s.Cluster.Admin(ctx, id)
 	if err != nil {
 		return got, err

@@ -21,8 +21,8 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// format2 has a node store and show what format 2 has added. It speaks JSON and not through
-// today's client, which would not miss a field that was renamed on both sides.
+// format2 stores and reads the data that format 2 added. It uses raw JSON, because the current client would not notice
+// a field that was renamed in both the client and the server.
 type format2 struct {
 	t       *testing.T
 	cluster *localcluster.Cluster
@@ -56,7 +56,7 @@ func (f format2) toJSON(value any) string {
 	return string(text)
 }
 
-// send takes a method, a path and perhaps a body, and returns the answer.
+// send sends a request of the form "METHOD PATH [BODY]", and returns the decoded response.
 func (f format2) send(ctx context.Context, request string) map[string]any {
 	f.t.Helper()
 	method, rest, _ := strings.Cut(request, " ")
@@ -65,7 +65,7 @@ func (f format2) send(ctx context.Context, request string) map[string]any {
 	if err != nil {
 		f.t.Fatal(err)
 	}
-	req.Close = true // nodes are restarted in between
+	req.Close = true // Nodes restart between requests.
 	if strings.HasPrefix(body, "{") {
 		req.Header.Set("Content-Type", "application/json")
 	}
@@ -88,10 +88,10 @@ func (f format2) send(ctx context.Context, request string) map[string]any {
 	return answer
 }
 
-func member(i int) string { return fmt.Sprintf(`{"type": "member", "id": "m%d"}`, i) }
+func memberJSON(i int) string { return fmt.Sprintf(`{"type": "member", "id": "m%d"}`, i) }
 
-func giftQuestion(i int) string {
-	return `POST /v1/treatments {"unit": ` + member(i) + `, "attributes": {"country": "DE"}, "experiments": ["gift"]}`
+func giftRequest(i int) string {
+	return `POST /v1/treatments {"unit": ` + memberJSON(i) + `, "attributes": {"country": "DE"}, "experiments": ["gift"]}`
 }
 
 func (f format2) store(ctx context.Context) {
@@ -113,21 +113,22 @@ func (f format2) store(ctx context.Context) {
 	} {
 		f.send(ctx, request)
 	}
-	f.shop(ctx, 0, giftMembers)
-	f.send(ctx, `POST /v1/aliases {"from": `+member(3)+`, "to": `+member(giftMembers)+`}`)
-	f.send(ctx, giftQuestion(3)) // if it was held out, its new id may enrol it: now, not between two answers that are compared
+	f.simulatePurchases(ctx, 0, giftMembers)
+	f.send(ctx, `POST /v1/aliases {"from": `+memberJSON(3)+`, "to": `+memberJSON(giftMembers)+`}`)
+	f.send(ctx, giftRequest(3)) // The alias may enroll a held-out unit. That must not happen between two compared responses.
 	f.send(ctx, `PUT /v1/units/member/m4/exclusion {"reason": "robot"}`)
 }
 
-// shop has members see their treatments and order. Who has ordered before corrects that order.
-func (f format2) shop(ctx context.Context, from, to int) {
+// simulatePurchases assigns and exposes a range of members, and records an order for each. A member's second order
+// corrects the first.
+func (f format2) simulatePurchases(ctx context.Context, from, to int) {
 	f.t.Helper()
 	for i := from; i < to; i++ {
-		f.send(ctx, giftQuestion(i))
-		f.send(ctx, `POST /v1/exposures {"unit": `+member(i)+`, "experiments": ["gift"]}`)
+		f.send(ctx, giftRequest(i))
+		f.send(ctx, `POST /v1/exposures {"unit": `+memberJSON(i)+`, "experiments": ["gift"]}`)
 		for _, what := range []string{`"view"`, fmt.Sprintf(`"purchase", "order_id": "o%d", "items_total": %d, "currency": "EUR"`, i, 300*i+to)} {
 			f.send(ctx, fmt.Sprintf(`POST /v1/events?strict=1 {"events": [{"id": %q, "unit": %s, "properties": {"device": %q}, "type": %s}]}`,
-				uuid.NewString(), member(i), []string{"mobile", "desktop"}[i%2], what))
+				uuid.NewString(), memberJSON(i), []string{"mobile", "desktop"}[i%2], what))
 		}
 	}
 }
@@ -155,7 +156,7 @@ INSERT INTO kept_breakdown (run_id, property, days) SELECT max(id), 'device', 0 
 	f.must(soonish(ctx, "a report from incremental aggregates", func() bool {
 		report := f.send(ctx, request+"?by=device")
 		through, err := time.Parse(time.RFC3339, fmt.Sprint(report["watermark"]))
-		return err == nil && through.After(now) && report["watermark"] != report["generated_at"] // as it is from events
+		return err == nil && through.After(now) && report["watermark"] != report["generated_at"] // The two are equal in a report from raw events.
 	}))
 }
 
@@ -177,8 +178,8 @@ func (f format2) awaitEngine(ctx context.Context, request string) {
 	f.must(soonish(ctx, "a report from xpd-engine, which make build builds", func() bool { return f.send(ctx, request)["engine"] == "duckdb" }))
 }
 
-// ask returns the answers about all that store stored, by their requests.
-func (f format2) ask(ctx context.Context) map[string]any {
+// read returns the node's responses about the stored objects, keyed by request.
+func (f format2) read(ctx context.Context) map[string]any {
 	f.t.Helper()
 	requests := []string{
 		"GET /v1/domains/club", "GET /v1/domains/club/versions", "GET /v1/segments/staff", "GET /v1/segments/staff/versions",
@@ -186,9 +187,9 @@ func (f format2) ask(ctx context.Context) map[string]any {
 		"GET /v1/units/member/m3", "GET /v1/units/member/m4/data", giftReport, giftReport + "?by=device",
 	}
 	for i := range giftMembers {
-		requests = append(requests, giftQuestion(i))
+		requests = append(requests, giftRequest(i))
 	}
-	requests = append(requests, fmt.Sprint("GET /v1/units/member/m", giftMembers)) // has all by its alias
+	requests = append(requests, fmt.Sprint("GET /v1/units/member/m", giftMembers)) // This unit has its data through an alias.
 	answers := map[string]any{}
 	for _, request := range requests {
 		answers[request] = f.send(ctx, request)
@@ -196,9 +197,9 @@ func (f format2) ask(ctx context.Context) map[string]any {
 	return answers
 }
 
-// lostOrChanged returns the differences between two responses. It ignores added fields, the values of timestamps and the
+// diffResponses returns the differences between two responses. It ignores added fields, the values of timestamps and the
 // wording of "answer". It also accepts a p-value of 1 for a sample that is too small, which older releases did not report.
-func lostOrChanged(before, after map[string]any, extra ...cmp.Option) string {
+func diffResponses(before, after map[string]any, extra ...cmp.Option) string {
 	return cmp.Diff(before, after, cmp.Options(extra), cmpopts.EquateApprox(1e-9, 1e-9), cmp.FilterPath(func(p cmp.Path) bool {
 		field, ok := p.Last().(cmp.MapIndex)
 		if !ok {
@@ -231,8 +232,8 @@ func ignoreWording() cmp.Option {
 	}, cmp.Comparer(func(a, b string) bool { return (a == "") == (b == "") }))
 }
 
-// dropCorrected takes out of a release's answers what was wrong there: the test of whether segments
-// differ allowed for no looks, and the interval of a ratio's lift was too narrow.
+// dropCorrected removes the values that were wrong in a release's responses. The test for differences between segments
+// ignored interim analyses, and the confidence interval of a ratio's lift was too narrow.
 func dropCorrected(answer any) {
 	switch v := answer.(type) {
 	case []any:
@@ -250,11 +251,11 @@ func dropCorrected(answer any) {
 	}
 }
 
-// expect checks that the node says all that a released one said.
+// expect checks that the node's responses contain everything that the released node returned.
 func (f format2) expect(ctx context.Context, said map[string]any) {
 	f.t.Helper()
 	dropCorrected(said)
-	if diff := lostOrChanged(said, f.ask(ctx), ignoreWording()); diff != "" {
+	if diff := diffResponses(said, f.read(ctx), ignoreWording()); diff != "" {
 		f.t.Errorf("-released +today:\n%s", diff)
 	}
 }
@@ -266,13 +267,13 @@ func (f format2) checkReportsContinue(ctx context.Context, said map[string]any) 
 	f.awaitEngine(ctx, giftReport)
 	f.expect(ctx, said)
 	before := f.send(ctx, giftReport)
-	f.shop(ctx, giftMembers-6, giftMembers+6)
+	f.simulatePurchases(ctx, giftMembers-6, giftMembers+6)
 	if after := f.send(ctx, giftReport); reflect.DeepEqual(before["metrics"], after["metrics"]) {
 		f.t.Errorf("the report ignores the purchases since the upgrade: %v", after)
 	}
 }
 
-// useFormat2 runs commands that came with format 2, as they were released, on what store stored.
+// useFormat2 runs the released commands that format 2 introduced on the stored objects.
 func (u *upgrade) useFormat2(ctx context.Context, t *testing.T, c *localcluster.Cluster) {
 	t.Helper()
 	for _, command := range []string{
@@ -282,7 +283,7 @@ func (u *upgrade) useFormat2(ctx context.Context, t *testing.T, c *localcluster.
 	} {
 		t.Run("released "+command, func(t *testing.T) {
 			args := strings.Fields(command)
-			run(ctx, t, c, filepath.Join(u.old, args[0]), args[1:]...)
+			runReleasedProgram(ctx, t, c, filepath.Join(u.old, args[0]), args[1:]...)
 		})
 	}
 }

@@ -111,7 +111,7 @@ func (f *format3) copyFields(to map[string]any, request string, response map[str
 // feature continues from its stored state.
 func (f *format3) expect(ctx context.Context, released map[string]any) {
 	f.t.Helper()
-	if diff := lostOrChanged(released, f.read(ctx), ignoreWording()); diff != "" {
+	if diff := diffResponses(released, f.read(ctx), ignoreWording()); diff != "" {
 		f.t.Errorf("-released +today:\n%s", diff)
 	}
 	for name, valid := range map[string]bool{"kept": true, "revoked": false} {

@@ -28,7 +28,7 @@ import (
 // Formats 2 to 4 keep results in incremental aggregates, which are the only record of a run whose events are archived. Every
 // node reports the same figures before a rolling upgrade, after each step, and after the tables of the aggregates are dropped.
 func TestCompat_storedResults(t *testing.T) { //nolint:paralleltest // see faults_test.go
-	eachOf(t, released.All()[1:4], upgradeResults)
+	forReleases(t, released.All()[1:4], upgradeResults)
 }
 
 func upgradeResults(t *testing.T, r released.Release) {
@@ -213,7 +213,7 @@ func (s *storedResults) checkCoverage(r released.Release) {
 func (s *storedResults) expectOn(ctx context.Context, when string, nodes ...pgcluster.NodeID) {
 	s.t.Helper()
 	for _, id := range nodes {
-		if diff := lostOrChanged(s.want, s.on(id).readReports(ctx), ignoreWording()); diff != "" {
+		if diff := diffResponses(s.want, s.on(id).readReports(ctx), ignoreWording()); diff != "" {
 			s.t.Fatalf("the reports of %s %s (-released +now):\n%s", id, when, diff)
 		}
 	}

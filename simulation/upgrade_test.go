@@ -30,22 +30,22 @@ import (
 // releasedPostgres is the one version that every release supports. On Debian 13 it is installed beside 17.
 const releasedPostgres = "/usr/lib/postgresql/15/bin"
 
-// upgrade is a cluster that begins with the programs of a release.
+// upgrade is a test bed whose cluster starts with the binaries of a release.
 type upgrade struct {
 	bed
-	source string // of the release
-	old    string // folder of its programs
-	xpd    string // a link to what nodes are started with
+	source string // the release's source directory
+	old    string // the directory of the release's binaries
+	xpd    string // a symbolic link to the binary that nodes start with
 }
 
-// eachRelease runs a test for one release after the other. Only make compat includes the older releases.
-func eachRelease(t *testing.T, test func(*testing.T, released.Release)) {
+// forEachRelease runs a test for one release after the other. Only make compat includes the older releases.
+func forEachRelease(t *testing.T, test func(*testing.T, released.Release)) {
 	t.Helper()
-	eachOf(t, released.All(), test)
+	forReleases(t, released.All(), test)
 }
 
-// eachOf is eachRelease for some of the releases.
-func eachOf(t *testing.T, all []released.Release, test func(*testing.T, released.Release)) {
+// forReleases is like forEachRelease, but for the given releases.
+func forReleases(t *testing.T, all []released.Release, test func(*testing.T, released.Release)) {
 	t.Helper()
 	for _, r := range all {
 		t.Run(r.String(), func(t *testing.T) {
@@ -89,7 +89,7 @@ func newUpgrade(t *testing.T, r released.Release, tune func(*localcluster.Option
 	return u
 }
 
-// start has nodes be started with another xpd from now on. Those that run keep theirs.
+// start selects the xpd binary for future node starts. Running nodes are not affected.
 func (u *upgrade) start(xpd string) error {
 	if err := os.Remove(u.xpd); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -97,18 +97,17 @@ func (u *upgrade) start(xpd string) error {
 	return os.Symlink(xpd, u.xpd)
 }
 
-// startNew is start with the xpd of this checkout.
+// startNew selects the xpd of this checkout for future node starts.
 func (u *upgrade) startNew() error {
 	xpd, err := clustertest.ProgramPath("xpd")
 	return errors.Join(err, u.start(xpd))
 }
 
-// Nodes with the released programs, which have taken orders, assignments and events, get the
-// programs of this checkout one after the other, while shoppers go on. Then people and shops
-// that kept the released programs find all that they used.
+// Nodes that run a release and have processed orders, assignments and events are upgraded to this checkout one at a
+// time, under load. The released pgctl and the released Go client must still work afterwards.
 func TestCompat_upgrade(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	slow(t)
-	eachRelease(t, upgradeUnderLoad)
+	forEachRelease(t, upgradeUnderLoad)
 }
 
 func upgradeUnderLoad(t *testing.T, r released.Release) {
@@ -118,7 +117,7 @@ func upgradeUnderLoad(t *testing.T, r released.Release) {
 		t.Fatal(err)
 	}
 	released.Build(t, u.source, u.old, "./cmd/pgctl", "./cmd/shop")
-	u.underLoad(t, faulttest.Rules{}, func(ctx context.Context, s *simulation.Session) error {
+	u.runUnderLoad(t, faulttest.Rules{}, func(ctx context.Context, s *simulation.Session) error {
 		primary, standbys, err := s.Roles(ctx)
 		if err != nil {
 			return err
@@ -137,12 +136,12 @@ func upgradeUnderLoad(t *testing.T, r released.Release) {
 			}
 			if i == 0 {
 				t.Run("an old node knows what a new one stored", func(t *testing.T) {
-					storeByNew(ctx, t, s.Cluster, id, primary)
+					checkOldNodeReadsNewData(ctx, t, s.Cluster, id, primary)
 					if r.Format >= 2 {
 						newer, older := format2{t, s.Cluster, id}, format2{t, s.Cluster, primary}
 						newer.store(ctx)
 						older.enableAggregates(ctx, giftReport)
-						newer.expect(ctx, older.ask(ctx))
+						newer.expect(ctx, older.read(ctx))
 					}
 				})
 			}
@@ -151,14 +150,14 @@ func upgradeUnderLoad(t *testing.T, r released.Release) {
 			format2{t, s.Cluster, primary}.awaitAggregatesDropped(ctx)
 			u.useFormat2(ctx, t, s.Cluster)
 		}
-		u.useOld(ctx, t, s.Cluster)
+		u.runReleasedClients(ctx, t, s.Cluster)
 		return nil
 	})
 }
 
-// storeByNew has a new node store all that people and shops can have it store, and an old one
-// say the same about it.
-func storeByNew(ctx context.Context, t *testing.T, c *localcluster.Cluster, newer, older pgcluster.NodeID) {
+// checkOldNodeReadsNewData stores sample data through an upgraded node, and checks that an old node returns the same
+// responses about the data.
+func checkOldNodeReadsNewData(ctx context.Context, t *testing.T, c *localcluster.Cluster, newer, older pgcluster.NodeID) {
 	t.Helper()
 	asNew, err := c.NodeClient(newer)
 	if err != nil {
@@ -168,8 +167,8 @@ func storeByNew(ctx context.Context, t *testing.T, c *localcluster.Cluster, newe
 	if err != nil {
 		t.Fatal(err)
 	}
-	store(ctx, t, asNew)
-	who := visitors()[1]
+	storeSampleData(ctx, t, asNew)
+	who := sessionUnits()[1]
 	results, err := asNew.Record(ctx, []client.Event{{
 		ID: uuid.NewString(), Unit: who, Type: "page_view", OccurredAt: time.Now(),
 		Properties: map[string]experiment.Value{"device": experiment.StringValue("mobile")},
@@ -177,15 +176,15 @@ func storeByNew(ctx context.Context, t *testing.T, c *localcluster.Cluster, newe
 	if err != nil || results[0].Result != experiment.EventAccepted {
 		t.Fatalf("an event with a property: %+v, %v", results, err)
 	}
-	want := askStored(ctx, t, asNew)
-	expect(ctx, t, asOld, want)
+	want := awaitStoredState(ctx, t, asNew)
+	expectState(ctx, t, asOld, want)
 	if h, err := asOld.UnitHistory(ctx, who); err != nil || len(h.Events) != 1 {
 		t.Errorf("an old node has %d events of the unit, %v, want the one with a property", len(h.Events), err)
 	}
 }
 
-// visitors take part in the experiment that store makes. Nobody else does.
-func visitors() []client.Unit {
+// sessionUnits returns the only units that take part in the experiment of storeSampleData.
+func sessionUnits() []client.Unit {
 	var units []client.Unit
 	for i := range 20 {
 		units = append(units, client.Unit{Type: "session", ID: fmt.Sprint("stored-", i)})
@@ -193,9 +192,9 @@ func visitors() []client.Unit {
 	return units
 }
 
-// store makes an experiment with all that one can have, has units take part, and changes the
-// settings of the cluster.
-func store(ctx context.Context, t *testing.T, c *client.Client) {
+// storeSampleData creates an experiment, records assignments, exposures and events for it, and changes a cluster
+// setting.
+func storeSampleData(ctx context.Context, t *testing.T, c *client.Client) {
 	t.Helper()
 	d := simulation.Samples()[0]
 	end := time.Now().Add(24 * time.Hour).UTC().Truncate(time.Second)
@@ -208,7 +207,7 @@ func store(ctx context.Context, t *testing.T, c *client.Client) {
 		_, err = c.MoveExperiment(ctx, d.Key, client.Start, 0)
 	}
 	total, memory := int64(1999), "5MB"
-	for i, u := range visitors() {
+	for i, u := range sessionUnits() {
 		if err == nil {
 			_, err = c.Treatments(ctx, u)
 		}
@@ -229,21 +228,21 @@ func store(ctx context.Context, t *testing.T, c *client.Client) {
 	}
 }
 
-// answers are what a node says of what is stored.
-type answers struct {
+// storedState holds a node's responses about the sample data.
+type storedState struct {
 	Experiment client.Experiment
 	Treatments [][]client.Treatment
-	Report     []string // what every version has counted
+	Report     []string // the figures that every release reports
 	Settings   client.ClusterSettings
 }
 
-// ask asks for all that store stored.
-func ask(ctx context.Context, t *testing.T, c *client.Client) answers {
+// readState reads the data that storeSampleData stored.
+func readState(ctx context.Context, t *testing.T, c *client.Client) storedState {
 	t.Helper()
-	var a answers
+	var a storedState
 	var errs [4]error
 	a.Experiment, errs[0] = c.Experiment(ctx, "everything")
-	for _, u := range visitors() {
+	for _, u := range sessionUnits() {
 		got, err := c.Treatments(ctx, u)
 		errs[1] = errors.Join(errs[1], err)
 		a.Treatments = append(a.Treatments, got)
@@ -265,11 +264,11 @@ func ask(ctx context.Context, t *testing.T, c *client.Client) answers {
 	return a
 }
 
-// askStored is ask once the node has heard of the settings, which the leader has acknowledged.
-func askStored(ctx context.Context, t *testing.T, c *client.Client) (a answers) {
+// awaitStoredState is like readState, but waits until the node has the setting that the leader has acknowledged.
+func awaitStoredState(ctx context.Context, t *testing.T, c *client.Client) (a storedState) {
 	t.Helper()
 	if err := soonish(ctx, "the settings", func() bool {
-		a = ask(ctx, t, c)
+		a = readState(ctx, t, c)
 		return a.Settings.Postgres["work_mem"] != ""
 	}); err != nil {
 		t.Fatal(err)
@@ -277,27 +276,26 @@ func askStored(ctx context.Context, t *testing.T, c *client.Client) (a answers) 
 	return a
 }
 
-// expect waits until a node answers as another one did, which is told of changes a moment later.
-func expect(ctx context.Context, t *testing.T, c *client.Client, want answers) {
+// expectState waits until a node returns the given state. A node may learn of changes with a short delay.
+func expectState(ctx context.Context, t *testing.T, c *client.Client, want storedState) {
 	t.Helper()
 	alike := cmp.Options{
 		cmpopts.IgnoreFields(client.ClusterSettings{}, "Nodes"), cmpopts.EquateEmpty(),
 		cmp.Comparer(func(a, b experiment.Value) bool { return fmt.Sprint(a) == fmt.Sprint(b) }),
 	}
-	waiting, cancel := context.WithTimeout(ctx, lookPatience) // not for the requests, or their failure would hide what differs
+	waiting, cancel := context.WithTimeout(ctx, readCommandTimeout) // Requests use ctx, so that a timeout cannot hide the diff.
 	defer cancel()
 	var diff string
 	if err := soonish(waiting, "the same answers", func() bool {
-		diff = cmp.Diff(want, ask(ctx, t, c), alike)
+		diff = cmp.Diff(want, readState(ctx, t, c), alike)
 		return diff == ""
 	}); err != nil {
 		t.Errorf("%v:\n%s", err, diff)
 	}
 }
 
-// useOld has the released pgctl and a program with the released client do what people and
-// shops do.
-func (u *upgrade) useOld(ctx context.Context, t *testing.T, c *localcluster.Cluster) {
+// runReleasedClients runs common commands with the released pgctl and with a program that uses the released Go client.
+func (u *upgrade) runReleasedClients(ctx context.Context, t *testing.T, c *localcluster.Cluster) {
 	t.Helper()
 	_, standbys, err := (&simulation.Session{Cluster: c}).Roles(ctx)
 	if err != nil {
@@ -305,17 +303,17 @@ func (u *upgrade) useOld(ctx context.Context, t *testing.T, c *localcluster.Clus
 	}
 	for _, args := range []string{"status", "status --json", "why", "plan switchover", "settings", "history", "switchover --yes --to " + string(standbys[0])} {
 		t.Run("released pgctl "+args, func(t *testing.T) {
-			run(ctx, t, c, filepath.Join(u.old, "pgctl"), strings.Fields(args)...)
+			runReleasedProgram(ctx, t, c, filepath.Join(u.old, "pgctl"), strings.Fields(args)...)
 		})
 	}
 	for _, what := range []string{"treatments", "exposures", "events", "report", "status", "plan", "switchover"} {
 		t.Run("released Go client "+what, func(t *testing.T) {
-			run(ctx, t, c, filepath.Join(u.old, "shop"), strings.Join(c.URLs(), ","), what)
+			runReleasedProgram(ctx, t, c, filepath.Join(u.old, "shop"), strings.Join(c.URLs(), ","), what)
 		})
 	}
 }
 
-func run(ctx context.Context, t *testing.T, c *localcluster.Cluster, program string, args ...string) {
+func runReleasedProgram(ctx context.Context, t *testing.T, c *localcluster.Cluster, program string, args ...string) {
 	t.Helper()
 	if err := c.WaitReady(ctx); err != nil {
 		t.Fatal(err)
@@ -327,13 +325,13 @@ func run(ctx context.Context, t *testing.T, c *localcluster.Cluster, program str
 	}
 }
 
-// Nodes that the released program filled say the same once this checkout's runs on their
-// folders: the PostgreSQL schema, the Raft entries and the data folders are read as they were.
+// Nodes that a release has filled return the same responses after an upgrade. This checkout must read the released
+// PostgreSQL schema, Raft entries and data directories.
 func TestCompat_storedFormats(t *testing.T) { //nolint:paralleltest // see faults_test.go
-	eachRelease(t, readStored)
+	forEachRelease(t, checkStoredFormats)
 }
 
-func readStored(t *testing.T, r released.Release) {
+func checkStoredFormats(t *testing.T, r released.Release) {
 	t.Helper()
 	files := pgtest.Dir(t)                                                                        // made first, so that it is removed after the cluster has stopped
 	u := newUpgrade(t, r, func(o *localcluster.Options) { o.Nodes, o.Secure = 2, r.Format >= 3 }) // only a secured cluster stores tokens
@@ -344,13 +342,13 @@ func readStored(t *testing.T, r released.Release) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	store(ctx, t, cl)
+	storeSampleData(ctx, t, cl)
 	second := format2{t: t, cluster: c, node: "n1"}
 	var said map[string]any
 	if r.Format >= 2 {
 		second.store(ctx)
 		second.enableAggregates(ctx, giftReport)
-		said = second.ask(ctx)
+		said = second.read(ctx)
 	}
 	var fourthResponses map[string]any
 	if r.Format >= 4 { // This comes before the SDK lease of format 3, which would delay the start of an experiment.
@@ -367,16 +365,16 @@ func readStored(t *testing.T, r released.Release) {
 		third.store(ctx)
 		thirdResponses = third.read(ctx)
 	}
-	before := askStored(ctx, t, cl)
+	before := awaitStoredState(ctx, t, cl)
 	if err := errors.Join(c.StopNode(ctx, "n2"), c.StopNode(ctx, "n1"), u.startNew(), c.StartNode("n1"), c.StartNode("n2")); err != nil {
 		t.Fatal(err)
 	}
 	if err := c.WaitReady(ctx); err != nil {
 		t.Fatal(err)
 	}
-	expect(ctx, t, cl, before)
+	expectState(ctx, t, cl, before)
 	if r.Format >= 4 {
-		if diff := lostOrChanged(fourthResponses, second.readFormat4(ctx)); diff != "" {
+		if diff := diffResponses(fourthResponses, second.readFormat4(ctx)); diff != "" {
 			t.Errorf("-released +today:\n%s", diff)
 		}
 	}

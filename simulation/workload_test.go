@@ -72,7 +72,7 @@ func TestWorkload_keepsItsShares(t *testing.T) {
 	}
 }
 
-// The gaps between Poisson arrivals are as long as their standard deviation.
+// In a Poisson process, the mean and the standard deviation of the gaps are equal.
 func TestPings_arriveAtRandom(t *testing.T) {
 	t.Parallel()
 	const n, rate = 20_000, 100
@@ -130,11 +130,11 @@ func TestRecorder_separatesSamplesDuringFaults(t *testing.T) {
 	var r recorder
 	for _, s := range []sample{
 		{kindNew, at(50), 1 * time.Millisecond},    // warm-up
-		{kindNew, at(150), 2 * time.Millisecond},   // calm
-		{kindNew, at(190), 500 * time.Millisecond}, // was due before the disturbance and ended in it
-		{kindNew, at(300), 3 * time.Millisecond},   // in it
-		{kindNew, at(401), 4 * time.Millisecond},   // calm again
-		{kindPing, at(402), 9 * time.Millisecond},  // of another kind
+		{kindNew, at(150), 2 * time.Millisecond},   // before the disturbance
+		{kindNew, at(190), 500 * time.Millisecond}, // scheduled before the disturbance, and finished during it
+		{kindNew, at(300), 3 * time.Millisecond},   // during the disturbance
+		{kindNew, at(401), 4 * time.Millisecond},   // after the disturbance
+		{kindPing, at(402), 9 * time.Millisecond},  // another kind of request
 	} {
 		r.add(s)
 	}

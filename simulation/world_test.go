@@ -10,10 +10,10 @@ import (
 	"github.com/xpd-platform/xpd/simulation/play"
 )
 
-// People use experiments while these are edited and the primary's PostgreSQL is killed, and every
-// answer is judged.
+// Simulated users visit while experiments are edited and the primary's PostgreSQL is killed. The oracle verifies every
+// response.
 func TestWorld(t *testing.T) { //nolint:paralleltest // see faults_test.go
-	c := dedicated(t, new(bed)).use(t) // where nobody else gives values
+	c := dedicated(t, new(bed)).use(t) // A new cluster has no other experiments that set values.
 	ctx, cancel := context.WithTimeout(t.Context(), faultPatience)
 	defer cancel()
 	ctx, release := c.Guard(ctx)
@@ -35,7 +35,7 @@ func TestWorld(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	}
 }
 
-// Most people go to shops that decide by themselves, of which one is killed and one hangs. Their leases
+// Most users go to applications that use local evaluation. One application is killed and one hangs. The SDK leases
 // outlast the test, so that no edit overtakes a decision however slow the machine is.
 func TestWorld_shopsWithLeases(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	c := dedicated(t, new(bed)).use(t)
