@@ -26,7 +26,7 @@ const noRule = "no pg_hba.conf entry"
 
 // The steps share one cluster with TLS and tokens, and build on each other.
 func TestApply(t *testing.T) { //nolint:paralleltest // one cluster at a time
-	f := start(t, localcluster.Options{Secure: true, Settings: []string{"log_statement=ddl"}})
+	f := startFixture(t, localcluster.Options{Secure: true, Settings: []string{"log_statement=ddl"}})
 	for _, step := range []struct {
 		name string
 		run  func(fixture)
@@ -192,7 +192,7 @@ func testFailover(f fixture) {
 
 // Without TLS and with a witness, a rule that rejects everything locks out neither xpd nor replication.
 func TestHBA(t *testing.T) { //nolint:paralleltest // one cluster at a time
-	f := start(t, localcluster.Options{Witnesses: 1, Flags: map[pgcluster.NodeID][]string{"n2": {"--program-settings=forbid"}}})
+	f := startFixture(t, localcluster.Options{Witnesses: 1, Flags: map[pgcluster.NodeID][]string{"n2": {"--program-settings=forbid"}}})
 	f.psql("", "CREATE ROLE boss LOGIN SUPERUSER", 0)
 	f.apply("roles: {shop: {password_credential: shop.password}}", "-y", 0)
 	f.awaitLogin("n2", "shop", "postgres", "")

@@ -28,7 +28,7 @@ type fixture struct {
 	dir string // the working directory of commands
 }
 
-func start(t *testing.T, o localcluster.Options) fixture {
+func startFixture(t *testing.T, o localcluster.Options) fixture {
 	t.Helper()
 	return fixture{clustertest.Start(t, o, "shop.password = "+password+"\nreports.password = "+password), t, t.TempDir()}
 }

@@ -17,15 +17,15 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-func check(t *testing.T, err error) {
+func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
 	}
 }
 
-// run returns what a program has printed.
-func run(t *testing.T, dir string, env []string, args ...string) string {
+// runProgram runs a program and returns its standard output.
+func runProgram(t *testing.T, dir string, env []string, args ...string) string {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), args[0], args[1:]...)
 	cmd.Dir, cmd.Env, cmd.Stderr = dir, append(os.Environ(), env...), t.Output()
@@ -36,20 +36,20 @@ func run(t *testing.T, dir string, env []string, args ...string) string {
 	return string(out)
 }
 
-// start returns a cluster that asks for tokens and has the sample experiments.
-func start(t *testing.T) (*localcluster.Cluster, *client.Client) {
+// startCluster starts a secured cluster with the sample experiments.
+func startCluster(t *testing.T) (*localcluster.Cluster, *client.Client) {
 	t.Helper()
 	cluster := clustertest.Start(t, localcluster.Options{Secure: true}, "")
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	c, err := cluster.Client()
-	check(t, err)
-	check(t, simulation.Install(ctx, c, simulation.Samples()))
+	must(t, err)
+	must(t, simulation.Install(ctx, c, simulation.Samples()))
 	return cluster, c
 }
 
-// The generators read the document as a node serves it, and their clients ask, expose, record and
-// understand a refusal.
+// Clients are generated from the OpenAPI document that a node serves. Each client must get a treatment, record an
+// exposure and an event, and decode an error response.
 func TestClients(t *testing.T) {
 	t.Parallel()
 	_, oapi := exec.LookPath("oapi-codegen")
@@ -62,14 +62,14 @@ func TestClients(t *testing.T) {
 	case err != nil:
 		t.Skipf("%v: make test-servers builds them", err)
 	}
-	cluster, c := start(t)
+	cluster, c := startCluster(t)
 	module := t.TempDir()
-	check(t, os.CopyFS(module, os.DirFS("testdata")))
+	must(t, os.CopyFS(module, os.DirFS("testdata")))
 	resp, err := (&http.Client{Transport: client.NewTransport(cluster.Trust())}).Get(cluster.URLs()[0] + "/openapi.json")
-	check(t, err)
+	must(t, err)
 	document, err := io.ReadAll(resp.Body)
-	check(t, errors.Join(err, resp.Body.Close()))
-	check(t, os.WriteFile(filepath.Join(module, "openapi.json"), document, 0o600))
+	must(t, errors.Join(err, resp.Body.Close()))
+	must(t, os.WriteFile(filepath.Join(module, "openapi.json"), document, 0o600))
 
 	for name, generate := range map[string][]string{
 		"oapi": {"oapi-codegen", "-generate", "types,client", "-package", "xpd", "-o", "oapi/xpd/xpd.go", "openapi.json"},
@@ -77,20 +77,20 @@ func TestClients(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			check(t, os.Mkdir(filepath.Join(module, name, "xpd"), 0o700))
-			run(t, module, nil, generate...)
-			run(t, module, nil, "go", "build", "-buildvcs=false", "-o", name+"/shop", "./"+name)
-			got := run(t, module, []string{"XPD_TOKEN=" + cluster.Token(), "SSL_CERT_FILE=" + cluster.CAFile()}, name+"/shop", cluster.URLs()[1], name)
+			must(t, os.Mkdir(filepath.Join(module, name, "xpd"), 0o700))
+			runProgram(t, module, nil, generate...)
+			runProgram(t, module, nil, "go", "build", "-buildvcs=false", "-o", name+"/shop", "./"+name)
+			got := runProgram(t, module, []string{"XPD_TOKEN=" + cluster.Token(), "SSL_CERT_FILE=" + cluster.CAFile()}, name+"/shop", cluster.URLs()[1], name)
 
 			user := client.Unit{Type: "user", ID: name}
 			h, err := c.UnitHistory(t.Context(), user)
-			check(t, err)
+			must(t, err)
 			if len(h.Assignments) != 1 || h.Assignments[0].ExposedAt == nil || len(h.Events) != 1 ||
 				*h.Events[0].ItemsTotal != 5_000_000_000 || h.Events[0].Properties["device"].Any() != "mobile" {
 				t.Errorf("stored is %+v, want an exposure and the purchase", h)
 			}
 			button, err := c.Treatment(t.Context(), user, "checkout_button")
-			check(t, err)
+			must(t, err)
 			if want := button.StringOr("button", "none") + " confirmed accepted /problems/unauthorized\n"; got != want {
 				t.Errorf("the shop printed %q, want %q", got, want)
 			}

@@ -23,8 +23,8 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const testTimeout = 20 * time.Second
 
-// openFolder returns a folder that everybody can enter.
-func openFolder(t *testing.T) string {
+// makeWorldReadableDir returns a temporary directory that every user can enter.
+func makeWorldReadableDir(t *testing.T) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "localcluster") //nolint:usetesting // t.TempDir() is private to this user
 	if err != nil {
@@ -41,11 +41,11 @@ func openFolder(t *testing.T) string {
 	return dir
 }
 
-// fake is a cluster of one node whose xpd is a shell script.
-func fake(t *testing.T, script string) *Cluster {
+// openFakeCluster returns a one-node cluster whose xpd is a shell script.
+func openFakeCluster(t *testing.T, script string) *Cluster {
 	t.Helper()
-	bin := pgtest.BinDir(t) // its OS user is needed too
-	dir := openFolder(t)
+	bin := pgtest.BinDir(t) // The cluster also needs PostgreSQL's OS user.
+	dir := makeWorldReadableDir(t)
 	program := filepath.Join(dir, "xpd")
 	if err := os.WriteFile(program, []byte("#!/bin/sh\n"+script+"\n"), 0o755); err != nil {
 		t.Fatal(err)
@@ -59,7 +59,7 @@ func fake(t *testing.T, script string) *Cluster {
 
 func TestGuard_reportsUnexpectedExit(t *testing.T) {
 	t.Parallel()
-	c := fake(t, "echo out of luck; exit 3")
+	c := openFakeCluster(t, "echo out of luck; exit 3")
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	guarded, release := c.Guard(ctx)
@@ -82,7 +82,7 @@ func TestGuard_reportsUnexpectedExit(t *testing.T) {
 
 func TestStop_isNoDeath(t *testing.T) {
 	t.Parallel()
-	c := fake(t, `sleep 3600 & trap "kill $!; echo bye; exit 0" TERM; echo up; wait`)
+	c := openFakeCluster(t, `sleep 3600 & trap "kill $!; echo bye; exit 0" TERM; echo up; wait`)
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	guarded, release := c.Guard(ctx)
@@ -118,7 +118,7 @@ func awaitLog(ctx context.Context, t *testing.T, c *Cluster, want string) {
 
 func TestStop_killsProcessThatIgnoresSIGTERM(t *testing.T) {
 	t.Parallel()
-	c := fake(t, `trap '' TERM; echo up; exec sleep 3600`)
+	c := openFakeCluster(t, `trap '' TERM; echo up; exec sleep 3600`)
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	if err := c.Start(); err != nil {
@@ -138,7 +138,7 @@ func TestStop_killsProcessThatIgnoresSIGTERM(t *testing.T) {
 // A stale pid file may name any process of this machine.
 func TestKillPostgres_killsNobodyElse(t *testing.T) {
 	t.Parallel()
-	c := fake(t, "exit 0")
+	c := openFakeCluster(t, "exit 0")
 	data := c.nodes["n1"].dataDir()
 	if err := os.MkdirAll(data, 0o700); err != nil {
 		t.Fatal(err)
@@ -164,7 +164,7 @@ func TestKillPostgres_killsNobodyElse(t *testing.T) {
 
 func TestStart_namesThePortInUse(t *testing.T) {
 	t.Parallel()
-	c := fake(t, "exit 0")
+	c := openFakeCluster(t, "exit 0")
 	port := c.Members()[0].RaftPort
 	ln, err := new(net.ListenConfig).Listen(t.Context(), "tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))
 	if err != nil {
@@ -186,7 +186,7 @@ func TestStart_namesThePortInUse(t *testing.T) {
 	}
 }
 
-// Nobody is told to end a program that only has a connection from the port.
+// The error must not advise stopping a program that only uses the port for an outgoing connection.
 func TestPortError_ofAnOutgoingConnection(t *testing.T) {
 	t.Parallel()
 	ln, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
@@ -213,7 +213,7 @@ func TestOpen_reusesExistingDirectory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	o := Options{Dir: filepath.Join(openFolder(t), "c"), Binary: program, Nodes: 3, BasePort: 9301, PGBin: bin, PGUser: "postgres"}
+	o := Options{Dir: filepath.Join(makeWorldReadableDir(t), "c"), Binary: program, Nodes: 3, BasePort: 9301, PGBin: bin, PGUser: "postgres"}
 	first, err := Open(o)
 	if err != nil {
 		t.Fatal(err)
@@ -239,7 +239,7 @@ func TestOpen_reusesExistingDirectory(t *testing.T) {
 	if _, err := Open(o); err == nil || !strings.Contains(err.Error(), "another process") {
 		t.Errorf("Open() of a folder that is open = %v, want that another process holds it", err)
 	}
-	stop(t, first)
+	stopCluster(t, first)
 	again, err := Open(o)
 	if err != nil {
 		t.Fatal(err)
@@ -250,7 +250,7 @@ func TestOpen_reusesExistingDirectory(t *testing.T) {
 	if now, err := os.ReadFile(filepath.Join(again.Dir(), secretFile)); err != nil || string(now) != string(secret) {
 		t.Errorf("the secret changed (%v)", err)
 	}
-	stop(t, again)
+	stopCluster(t, again)
 	o.BasePort = 9401
 	if _, err := Open(o); err == nil || !strings.Contains(err.Error(), "--base-port 9301") {
 		t.Errorf("Open() with other ports = %v, want an error that says which it has", err)
@@ -265,13 +265,13 @@ func TestOpen_onHosts(t *testing.T) {
 		t.Fatal(err)
 	}
 	c, err := Open(Options{
-		Dir: filepath.Join(openFolder(t), "c"), Binary: program, PGBin: bin, PGUser: "postgres",
+		Dir: filepath.Join(makeWorldReadableDir(t), "c"), Binary: program, PGBin: bin, PGUser: "postgres",
 		Hosts: []Host{{Address: "192.0.2.1", Command: []string{"on", "first"}}, {Address: "192.0.2.2", Command: []string{"on", "second"}}},
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer stop(t, c)
+	defer stopCluster(t, c)
 	want := "n1=192.0.2.1:8300:8400:5432,n2=192.0.2.2:8300:8400:5432"
 	if got := pgcluster.FormatMembers(c.Members()); got != want {
 		t.Errorf("members %s, want %s", got, want)
@@ -285,7 +285,7 @@ func TestOpen_onHosts(t *testing.T) {
 	}
 }
 
-func stop(t *testing.T, c *Cluster) {
+func stopCluster(t *testing.T, c *Cluster) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
@@ -303,9 +303,9 @@ func TestPorts_refusesWhatDoesNotFit(t *testing.T) {
 	}
 }
 
-func TestBlockedBy(t *testing.T) { //nolint:tparallel // the cases share a folder
+func TestBlockedBy(t *testing.T) { //nolint:tparallel // the cases share a directory
 	t.Parallel()
-	dir := openFolder(t)
+	dir := makeWorldReadableDir(t)
 	inner := filepath.Join(dir, "a", "b")
 	if err := os.MkdirAll(inner, 0o755); err != nil {
 		t.Fatal(err)
@@ -324,7 +324,7 @@ func TestBlockedBy(t *testing.T) { //nolint:tparallel // the cases share a folde
 		{"the group may not, though others may", 0o701, identity{true, uid + 1, gid}, true},
 		{"this process itself, who looks after itself", 0o700, identity{}, false},
 	}
-	for _, tt := range tests { //nolint:paralleltest // they share a folder
+	for _, tt := range tests { //nolint:paralleltest // the cases share a directory
 		t.Run(tt.name, func(t *testing.T) {
 			if err := os.Chmod(filepath.Join(dir, "a"), tt.mode); err != nil {
 				t.Fatal(err)
@@ -346,7 +346,7 @@ func TestPrepareDir_belowAPrivateFolder(t *testing.T) {
 		t.Skip("only root runs PostgreSQL as somebody else")
 	}
 	pgtest.BinDir(t)
-	root := openFolder(t)
+	root := makeWorldReadableDir(t)
 	private := filepath.Join(root, "private")
 	if err := os.Mkdir(private, 0o700); err != nil {
 		t.Fatal(err)
@@ -385,10 +385,10 @@ func TestTail(t *testing.T) {
 	}
 	got := readTail(path)
 	if len(got) > logTail || !strings.HasPrefix(got, "line ") || !strings.HasSuffix(all.String(), got) {
-		t.Errorf("tail() = %d bytes that begin with %.20q, want whole lines from the end", len(got), got)
+		t.Errorf("readTail() = %d bytes that begin with %.20q, want whole lines from the end", len(got), got)
 	}
 	if got := readTail(path + "-that-is-missing"); got != "" {
-		t.Errorf("tail() of no file = %q", got)
+		t.Errorf("readTail() of no file = %q", got)
 	}
 }
 

@@ -18,7 +18,7 @@ func TestJudge_Losses(t *testing.T) {
 	}
 	seen := []client.Treatment{{Experiment: "button", Reason: "assigned", Run: 1}}
 	j.Saw(p, seen, w.Start.Add(time.Minute))
-	j.Saw(p, seen, w.Start.Add(10*time.Minute-time.Second)) // the new run may have overtaken it
+	j.Saw(p, seen, w.Start.Add(10*time.Minute-time.Second)) // This exposure may have raced with the new run.
 	j.Acted(p, oracle.Happened{Event: world.Event{ID: "stored"}})
 	j.Acted(p, oracle.Happened{Event: world.Event{ID: "lost"}})
 	j.StoredEvents(map[string]bool{"stored": true})

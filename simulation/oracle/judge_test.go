@@ -15,8 +15,9 @@ import (
 
 var seeds = flag.Uint64("seeds", 3, "how many worlds to play")
 
-// live plays a world on a service in memory, in virtual time, and returns what the judge found.
-func live(t *testing.T, seed uint64, f fault) *oracle.Judge {
+// simulateWorld runs a simulated world against an in-memory service in virtual time, and returns the judge with its
+// findings.
+func simulateWorld(t *testing.T, seed uint64, f fault) *oracle.Judge {
 	t.Helper()
 	w := world.World{Seed: seed, People: 2000, Start: time.Unix(1_800_000_000, 0).UTC(), Duration: 5 * time.Minute}
 	opening, experimenter := w.Opening(world.AllSlots())
@@ -46,7 +47,7 @@ func live(t *testing.T, seed uint64, f fault) *oracle.Judge {
 		edit(e)
 	}
 	for _, tester := range opening.Testers {
-		e := s.definitions.Experiments[s.find(tester.Experiment)]
+		e := s.definitions.Experiments[s.findExperiment(tester.Experiment)]
 		s.forced[tester.Unit] = append(s.forced[tester.Unit], experiment.Forced{Experiment: e.ID, Treatment: tester.Treatment})
 	}
 	calendar := w.Calendar()
@@ -60,9 +61,9 @@ func live(t *testing.T, seed uint64, f fault) *oracle.Judge {
 		for _, a := range v.Asks {
 			q := oracle.Question{Person: v.Person, Device: a.Device, Attributes: a.Attributes, All: true, Began: s.now, Ended: s.now.Add(time.Millisecond)}
 			var got client.Answer
-			got.Treatments = s.ask(v.Person.User, a.Attributes.Map())
+			got.Treatments = s.decide(v.Person.User, a.Attributes.Map())
 			if a.Device {
-				got.Treatments = append(got.Treatments, s.ask(v.Person.Device, a.Attributes.Map())...)
+				got.Treatments = append(got.Treatments, s.decide(v.Person.Device, a.Attributes.Map())...)
 			}
 			got.Values = map[string]experiment.Value{}
 			for _, one := range got.Treatments {
@@ -79,11 +80,11 @@ func live(t *testing.T, seed uint64, f fault) *oracle.Judge {
 	return j
 }
 
-// A service that decides as it should breaks no promise, whatever people do to experiments.
+// A correct service violates no invariant, however its experiments are edited.
 func TestJudge_soundService(t *testing.T) {
 	t.Parallel()
 	for seed := range *seeds {
-		j := live(t, seed+1, fault{})
+		j := simulateWorld(t, seed+1, fault{})
 		for _, v := range j.Found {
 			t.Errorf("seed %d: %s", seed+1, v)
 		}
@@ -93,7 +94,7 @@ func TestJudge_soundService(t *testing.T) {
 	}
 }
 
-// Each fault of a service is found by the check that is there for it.
+// Each injected fault is detected by the check that is meant for it.
 func TestJudge_findsFaults(t *testing.T) {
 	t.Parallel()
 	for _, f := range []fault{
@@ -139,7 +140,7 @@ func TestJudge_findsFaults(t *testing.T) {
 			}
 		}},
 		{name: "a claim does not count", check: "one experiment of a layer", answer: func(s *service, one *client.Treatment) {
-			if e := s.definitions.Experiments[s.find(one.Experiment)]; one.Reason == experiment.ReasonLayerClaimed {
+			if e := s.definitions.Experiments[s.findExperiment(one.Experiment)]; one.Reason == experiment.ReasonLayerClaimed {
 				one.Reason, one.Treatment, one.Values, one.Run = experiment.ReasonAssigned, e.Treatments[0].Key, e.Treatments[0].Values, e.Run.No
 			}
 		}},
@@ -148,7 +149,7 @@ func TestJudge_findsFaults(t *testing.T) {
 			t.Parallel()
 			var checks []string
 			for seed := range uint64(5) {
-				j := live(t, seed+1, f)
+				j := simulateWorld(t, seed+1, f)
 				if j.Wrong[f.check] > 0 {
 					return
 				}

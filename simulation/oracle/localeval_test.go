@@ -10,13 +10,14 @@ import (
 	"github.com/xpd-platform/xpd/simulation/world"
 )
 
-// A shop enrols a unit in the first second. What may a shop say in the tenth?
+// An application with local evaluation enrolls a unit at second 1. The cases cover the responses that an application
+// may give at second 10.
 func TestJudge_shops(t *testing.T) {
 	t.Parallel()
 	w := world.World{Seed: 1, People: 10, Start: time.Unix(1_800_000_000, 0), Duration: time.Hour}
 	at := func(second int) time.Time { return w.Start.Add(time.Duration(second) * time.Second) }
 	for name, c := range map[string]struct {
-		stored, weight int // the second in which the first shop has stored it; of an edit in the eighth
+		stored, weight int // the second at which the assignment is stored; the weight that an edit at second 8 sets
 		shop           oracle.Shop
 		reason         experiment.Reason
 		wrong          string

@@ -12,7 +12,7 @@ import (
 	"github.com/xpd-platform/xpd/simulation/world"
 )
 
-// service is one in memory, which decides as the real one does.
+// service is an in-memory service that makes the same decisions as xpd.
 type service struct {
 	definitions experiment.Definitions
 	snapshot    *experiment.Snapshot
@@ -25,16 +25,16 @@ type service struct {
 	fault fault
 }
 
-// fault breaks the service.
+// fault is a bug that a test injects into the service.
 type fault struct {
 	name  string
-	check string // finds it
+	check string // the check that must detect the fault
 
-	forget bool                              // some of what was assigned
-	answer func(*service, *client.Treatment) // after the decision
+	forget bool                              // drops some assignments
+	answer func(*service, *client.Treatment) // changes a response after the decision
 	layers func(*experiment.Layer)
 	domain func(*service, *experiment.Domain)
-	change func(*experiment.Experiment) // as it is decided by
+	change func(*experiment.Experiment) // changes the definition that decisions use
 }
 
 func newService(o world.Opening, f fault) *service {
@@ -62,13 +62,13 @@ func newService(o world.Opening, f fault) *service {
 	return s
 }
 
-func (s *service) find(key string) int {
+func (s *service) findExperiment(key string) int {
 	return slices.IndexFunc(s.definitions.Experiments, func(e experiment.Experiment) bool { return e.Key == key })
 }
 
-// edit carries out an edit, as package pgstore does.
+// edit applies an edit in the same way as package pgstore.
 func (s *service) edit(e world.Edit) (experiment.Experiment, error) {
-	i := s.find(e.Key)
+	i := s.findExperiment(e.Key)
 	var next experiment.Experiment
 	var err error
 	switch e.Do {
@@ -85,7 +85,7 @@ func (s *service) edit(e world.Edit) (experiment.Experiment, error) {
 		if e.Step == client.Resume && old.State != experiment.StatePaused {
 			return next, &experiment.TransitionError{From: old.State}
 		}
-		next, err = old.Take(stepOf(e), s.now)
+		next, err = old.Take(toStep(e), s.now)
 		if next.Run != nil && next.Run.ID == 0 {
 			s.runs++
 			next.Run.ID, next.Run.Salt = s.runs, fmt.Appendf(nil, "run %d", s.runs)
@@ -119,7 +119,7 @@ func (s *service) edit(e world.Edit) (experiment.Experiment, error) {
 	return next, err
 }
 
-func stepOf(e world.Edit) experiment.Step {
+func toStep(e world.Edit) experiment.Step {
 	if e.Do == world.Stop {
 		return experiment.Step{To: experiment.StateStopped, Outcome: e.Outcome}
 	}
@@ -130,8 +130,8 @@ func stepOf(e world.Edit) experiment.Step {
 	}[e.Step]
 }
 
-// ask answers for one unit, and stores what is new.
-func (s *service) ask(u client.Unit, attributes map[string]any) []client.Treatment {
+// decide returns a unit's treatments, and stores the new assignments.
+func (s *service) decide(u client.Unit, attributes map[string]any) []client.Treatment {
 	known := experiment.Known{Assignments: s.rows[u], Forced: s.forced[u]}
 	if u.Type == world.User && s.lists[u.ID] {
 		known.Lists = []int32{1}
@@ -152,13 +152,13 @@ func (s *service) ask(u client.Unit, attributes map[string]any) []client.Treatme
 	return out
 }
 
-// export returns what is stored, by experiment.
+// export returns the stored assignments by experiment.
 func (s *service) export(runs map[int32]client.ExportedAssignment) map[string][]client.ExportedAssignment {
 	out := map[string][]client.ExportedAssignment{}
 	for u, rows := range s.rows {
 		for _, r := range rows {
 			a := runs[r.RunID]
-			e := s.definitions.Experiments[s.find(a.Experiment)]
+			e := s.definitions.Experiments[s.findExperiment(a.Experiment)]
 			a.UnitType, a.Unit, a.Version, a.AssignedAt = u.Type, u.ID, r.Version, r.At
 			a.Treatment = e.Treatments[slices.IndexFunc(e.Treatments, func(t experiment.Treatment) bool { return t.No == r.Treatment })].Key
 			out[a.Experiment] = append(out[a.Experiment], a)

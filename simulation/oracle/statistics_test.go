@@ -11,17 +11,17 @@ import (
 	"github.com/xpd-platform/xpd/simulation/oracle"
 )
 
-// hash draws a number for a unit of an experiment.
-type hash func(experiment int, id string) uint64
+// hashFunc hashes a unit of an experiment.
+type hashFunc func(experiment int, id string) uint64
 
-func sha(experiment int, id string) uint64 {
+func hashSHA256(experiment int, id string) uint64 {
 	sum := sha256.Sum256(fmt.Appendf(nil, "salt %d of %s", experiment, id))
 	return binary.BigEndian.Uint64(sum[:8])
 }
 
-// halves are the treatments of two of 100 buckets each, with one that is in the wrong place if
-// off is 1.
-func halves(h hash, off uint64) func(int, string) int {
+// splitInHalves returns a function that maps 100 buckets to two equal treatments. If off is 1, one bucket is in the
+// wrong treatment.
+func splitInHalves(h hashFunc, off uint64) func(int, string) int {
 	return func(experiment int, id string) int {
 		if h(experiment, id)%100 < 50+off {
 			return 0
@@ -30,8 +30,8 @@ func halves(h hash, off uint64) func(int, string) int {
 	}
 }
 
-// failing returns how many tests fail for experiments on sequential ids.
-func failing(experiments, units int, treatment func(experiment int, id string) int) []oracle.Test {
+// findFailingTests assigns units with sequential IDs, and returns the statistical tests that fail.
+func findFailingTests(experiments, units int, treatment func(experiment int, id string) int) []oracle.Test {
 	d := oracle.NewDraws()
 	for x := range experiments {
 		for u := range units {
@@ -44,7 +44,7 @@ func failing(experiments, units int, treatment func(experiment int, id string) i
 	return oracle.Holm(d.Tests(), oracle.Alpha)
 }
 
-// The checks find what is wrong with popular ways to draw, and nothing in a good one.
+// The statistical tests detect the flaws of common bucketing methods, and pass a correct method.
 func TestDraws(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
@@ -53,22 +53,22 @@ func TestDraws(t *testing.T) {
 		treatment          func(int, string) int
 		sound              bool
 	}{
-		{"SHA-256", 40, 5000, halves(sha, 0), true},
-		{"SHA-256 for many units", 2, 100_000, halves(sha, 0), true},
-		{"FNV-1a of the key and the id", 40, 5000, halves(func(x int, id string) uint64 {
+		{"SHA-256", 40, 5000, splitInHalves(hashSHA256, 0), true},
+		{"SHA-256 for many units", 2, 100_000, splitInHalves(hashSHA256, 0), true},
+		{"FNV-1a of the key and the id", 40, 5000, splitInHalves(func(x int, id string) uint64 {
 			h := fnv.New32a()
 			fmt.Fprintf(h, "exp-%d%s", x, id)
 			return uint64(h.Sum32())
 		}, 0), false},
-		{"CRC32 of the id and the key", 40, 5000, halves(func(x int, id string) uint64 {
+		{"CRC32 of the id and the key", 40, 5000, splitInHalves(func(x int, id string) uint64 {
 			return uint64(crc32.ChecksumIEEE(fmt.Appendf(nil, "exp-%d%s", x, id)))
 		}, 0), false},
-		{"the same salt for all", 2, 1000, halves(func(_ int, id string) uint64 { return sha(0, id) }, 0), false},
-		{"a bucket in the wrong half", 2, 100_000, halves(sha, 1), false},
+		{"the same salt for all", 2, 1000, splitInHalves(func(_ int, id string) uint64 { return hashSHA256(0, id) }, 0), false},
+		{"a bucket in the wrong half", 2, 100_000, splitInHalves(hashSHA256, 1), false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			got := failing(tt.experiments, tt.units, tt.treatment)
+			got := findFailingTests(tt.experiments, tt.units, tt.treatment)
 			if (len(got) == 0) != tt.sound {
 				t.Errorf("%d tests fail: %v", len(got), got[:min(3, len(got))])
 			}

@@ -17,7 +17,7 @@ var (
 	duration = flag.Duration("duration", 8*time.Second, "how long they come")
 )
 
-// Several nodes without the cluster below them, on one PostgreSQL, keep what they promise.
+// Three API servers that share one PostgreSQL, without a cluster, violate no invariant.
 func TestRun(t *testing.T) {
 	t.Parallel()
 	pool := apitest.NewDB(t)

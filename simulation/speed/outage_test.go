@@ -13,7 +13,7 @@ import (
 )
 
 // TestOutage measures the requests to the primary's node before, while and after both standbys hang. make bench-outage runs it.
-func TestOutage(t *testing.T) { //nolint:paralleltest // it needs the whole machine
+func TestOutage(t *testing.T) { //nolint:paralleltest // the test needs the whole machine
 	if os.Getenv("XPD_BENCH") != "outage" {
 		t.Skip("make bench-outage runs this test")
 	}

@@ -35,7 +35,7 @@ type scalePhase struct {
 
 // TestScale measures the same load on an empty and on a large cluster, with and without background jobs.
 // make bench-scale runs it.
-func TestScale(t *testing.T) { //nolint:paralleltest // it needs the whole machine
+func TestScale(t *testing.T) { //nolint:paralleltest // the test needs the whole machine
 	if os.Getenv("XPD_BENCH") != "scale" {
 		t.Skip("make bench-scale runs this test")
 	}

@@ -57,7 +57,7 @@ func TestTailOf(t *testing.T) {
 	const ms = time.Millisecond
 	at := time.UnixMilli
 	samples := slices.Repeat([]sample{{due: at(0), sent: at(0), answered: at(1), timing: dbtrace.Timing{}.String()}}, 999)
-	// It is in PostgreSQL from 8 to 28.
+	// The slow request is in PostgreSQL from 8 ms to 28 ms.
 	told := dbtrace.Timing{Queue: 4 * ms, Connection: ms, Database: 20 * ms, After: ms, Total: 27 * ms}
 	samples = append(samples, sample{due: at(0), sent: at(1), answered: at(30), timing: told.String()}, sample{answered: at(99)})
 	got, err := analyzeTail(samples, []activitySample{

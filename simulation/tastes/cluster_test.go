@@ -79,12 +79,12 @@ func (b *bed) connect(id pgcluster.NodeID) *pgx.Conn {
 	return conn
 }
 
-func TestCluster(t *testing.T) { //nolint:paralleltest // its parts build on each other
+func TestCluster(t *testing.T) { //nolint:paralleltest // the steps build on each other
 	b := startCluster(t)
 	b.xpd(0, "model", "No models exist")
 	b.xpd(1, "model set empty --kind most_popular --every never", "no event of the type bought")
 	b.xpd(0, "recommend c0 --model empty", "has not been trained yet")
-	await(t, "training that reads from a standby", func(ctx context.Context) bool { // one that is behind is passed over
+	await(t, "training that reads from a standby", func(ctx context.Context) bool { // Training skips a standby that lags.
 		b.xpd(1, "model train empty", "the last training failed") //nolint:contextcheck // it has its own timeout
 		primary, _ := b.Primary(ctx)
 		_, figures := b.Get(ctx, primary, "/metrics")
@@ -100,11 +100,11 @@ func TestCluster(t *testing.T) { //nolint:paralleltest // its parts build on eac
 		t.Errorf("the report finds no model ahead:\n%s", &text)
 	}
 
-	commands(b)
-	failover(b)
+	testModelCommands(b)
+	testFailoverDuringTraining(b)
 }
 
-func commands(b *bed) {
+func testModelCommands(b *bed) {
 	b.xpd(0, "recommend c0 --model als --item tea/2", "because of “tea/2”")
 	b.xpd(1, "recommend c0 --model alz", `the model "alz" does not exist; the models are: als, bought_together, most_popular`)
 	b.xpd(1, "model set mine", "kind")
@@ -123,8 +123,8 @@ func commands(b *bed) {
 	b.xpd(1, "model include few", `rule "few" does not exist`)
 }
 
-// failover kills the node that trains, while it waits for a lock on its way to the events.
-func failover(b *bed) {
+// testFailoverDuringTraining kills the training node while the training waits for a lock to read the events.
+func testFailoverDuringTraining(b *bed) {
 	t, ctx, models := b.t, b.t.Context(), b.service.Models()
 	primary, err := b.Primary(ctx)
 	must(t, err)

@@ -11,12 +11,12 @@ import (
 	"github.com/xpd-platform/xpd/simulation/world"
 )
 
-func small(seed uint64) world.World {
+func newSmallWorld(seed uint64) world.World {
 	return world.World{Seed: seed, People: 300, Start: time.Unix(1_800_000_000, 0).UTC(), Duration: time.Minute}
 }
 
-// visits returns all of a world.
-func visits(w world.World) []world.Visit {
+// listVisits returns all visits of a world.
+func listVisits(w world.World) []world.Visit {
 	var out []world.Visit
 	c := w.Calendar()
 	for v, ok := c.Next(); ok; v, ok = c.Next() {
@@ -25,7 +25,7 @@ func visits(w world.World) []world.Visit {
 	return out
 }
 
-func edits(w world.World, n int) []world.Edit {
+func listEdits(w world.World, n int) []world.Edit {
 	opening, e := w.Opening(world.AllSlots())
 	out := opening.Edits
 	for i := range n {
@@ -37,23 +37,23 @@ func edits(w world.World, n int) []world.Edit {
 func TestWorld_isThatOfItsSeed(t *testing.T) {
 	t.Parallel()
 	private := cmp.AllowUnexported(world.Person{})
-	if diff := cmp.Diff(visits(small(1)), visits(small(1)), private); diff != "" {
+	if diff := cmp.Diff(listVisits(newSmallWorld(1)), listVisits(newSmallWorld(1)), private); diff != "" {
 		t.Errorf("other visits of the same seed:\n%s", diff)
 	}
-	if diff := cmp.Diff(edits(small(1), 200), edits(small(1), 200)); diff != "" {
+	if diff := cmp.Diff(listEdits(newSmallWorld(1), 200), listEdits(newSmallWorld(1), 200)); diff != "" {
 		t.Errorf("other edits of the same seed:\n%s", diff)
 	}
-	if cmp.Equal(visits(small(1)), visits(small(2)), private) || cmp.Equal(edits(small(1), 20), edits(small(2), 20)) {
+	if cmp.Equal(listVisits(newSmallWorld(1)), listVisits(newSmallWorld(2)), private) || cmp.Equal(listEdits(newSmallWorld(1), 20), listEdits(newSmallWorld(2), 20)) {
 		t.Error("two seeds have the same people or edits")
 	}
 }
 
 func TestCalendar_everybodyComes(t *testing.T) {
 	t.Parallel()
-	w := small(3)
+	w := newSmallWorld(3)
 	seen, ids, events := map[int]int{}, map[client.Unit]int{}, map[string]bool{}
 	last := time.Duration(0)
-	for _, v := range visits(w) {
+	for _, v := range listVisits(w) {
 		if v.No != seen[v.Person.No] || v.At < last || v.At > w.Duration {
 			t.Errorf("visit %d of person %d comes at %s, after %d others and %s", v.No, v.Person.No, v.At, seen[v.Person.No], last)
 		}
@@ -71,13 +71,13 @@ func TestCalendar_everybodyComes(t *testing.T) {
 	}
 }
 
-// Every edit that is not to be refused is one that the product's own rules accept, and over time
-// there is everything that experimenters do.
+// The product's validation accepts every generated definition, and the generated edits cover every kind of action and
+// refusal.
 func TestExperimenter(t *testing.T) {
 	t.Parallel()
 	kinds := map[string]bool{}
 	for seed := range uint64(20) {
-		for _, e := range edits(small(seed+1), 200) {
+		for _, e := range listEdits(newSmallWorld(seed+1), 200) {
 			switch e.Do {
 			case world.Move:
 				kinds[string(e.Step)] = true
