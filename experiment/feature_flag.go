@@ -29,6 +29,7 @@ type FlagDefinition struct {
 	Key         string     `json:"key" jsonschema:"optional"` // The name of the value that the flag sets.
 	Description string     `json:"description,omitempty" jsonschema:"maxLength=4096"`
 	Owner       string     `json:"owner,omitempty"`
+	Tags        []string   `json:"tags,omitempty" jsonschema:"maxItems=20"`  // Labels for finding the flag.
 	Type        FlagType   `json:"type,omitempty"`                           // If absent, the type is that of the default value.
 	UnitType    string     `json:"unit_type,omitempty"`                      // The type of the units that rollouts divide. If absent, the type is user.
 	Default     Value      `json:"default"`                                  // The value if no rule matches, and while the flag is switched off.
@@ -84,7 +85,7 @@ func (d FlagDefinition) Validate() error {
 	case len(d.Rules) > maxFlagRules:
 		return invalid("rules", "must have at most %d rules", maxFlagRules)
 	}
-	err := d.checkValue("default", d.Default)
+	err := cmp.Or(Definition{Tags: d.Tags}.validateTags(), d.checkValue("default", d.Default))
 	for i, r := range d.Rules {
 		err = cmp.Or(err, d.validateRule(fmt.Sprintf("rules[%d].", i), r))
 	}
@@ -139,6 +140,7 @@ func FlagChanges(old, next FeatureFlag) []Change {
 	}
 	compare("description", nilIfEmpty(old.Description), nilIfEmpty(next.Description), EffectNothing)
 	compare("owner", nilIfEmpty(old.Owner), nilIfEmpty(next.Owner), EffectNothing)
+	compare("tags", nilIfEmpty(strings.Join(old.Tags, ", ")), nilIfEmpty(strings.Join(next.Tags, ", ")), EffectNothing)
 	compare("type", nilIfEmpty(string(old.Type)), string(next.Type), EffectUnits)
 	compare("unit_type", nilIfEmpty(old.UnitType), next.UnitType, EffectUnits)
 	compare("default", old.Default.Any(), next.Default.Any(), EffectUnits)

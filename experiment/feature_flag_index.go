@@ -130,7 +130,7 @@ func (e *entry) findSwitchedOffFlag() string {
 
 // portableFlag removes the fields that local evaluation does not need.
 func portableFlag(f FeatureFlag) FeatureFlag {
-	f.Description, f.Owner = "", ""
+	f.Description, f.Owner, f.Tags = "", "", nil
 	return f
 }
 

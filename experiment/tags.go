@@ -8,7 +8,7 @@ import (
 	"unicode/utf8"
 )
 
-// Bounds of the tags of an experiment.
+// Bounds of the tags of an experiment or a flag.
 const (
 	maxTags      = 20
 	maxTagLength = 40 // characters
@@ -18,6 +18,9 @@ const (
 func (d Definition) HasTag(tag string) bool {
 	return slices.ContainsFunc(d.Tags, func(t string) bool { return strings.EqualFold(t, tag) })
 }
+
+// HasTag reports whether the flag has the tag. Case does not matter.
+func (d FlagDefinition) HasTag(tag string) bool { return Definition{Tags: d.Tags}.HasTag(tag) }
 
 // validateTags rejects commas, because forms and command lines separate tags with commas.
 func (d Definition) validateTags() error {
