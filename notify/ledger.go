@@ -112,7 +112,7 @@ func (l Ledger) Merge(o Ledger) Ledger {
 }
 
 // prune reduces old entries to the fields that prevent duplicate messages, and keeps only the latest old entry of each
-// subject.
+// subject. It drops old entries about flags, which are not raised again and would displace the subjects that are.
 func prune(entries []Entry) []Entry {
 	old := max(0, len(entries)-maxFullEntries)
 	latest := map[string]int{}
@@ -121,7 +121,7 @@ func prune(entries []Entry) []Entry {
 	}
 	var reduced []Entry
 	for _, e := range entries[:old] {
-		if e.No == latest[e.Subject] {
+		if e.No == latest[e.Subject] && e.Topic() != TopicFlags {
 			e.ID, e.Cluster, e.Summary, e.Do, e.To, e.Sent = "", "", "", "", nil, nil
 			reduced = append(reduced, e)
 		}

@@ -33,6 +33,11 @@ const (
 	KindAnswer        Kind = "experiment_answer"       // a treatment is significantly ahead, or the result is final
 	KindTest          Kind = "test"
 	KindHeartbeat     Kind = "heartbeat"
+
+	KindFlagChanged        Kind = "flag_changed" // a feature flag was created, changed, switched on or deleted
+	KindFlagSwitchedOff    Kind = "flag_switched_off"
+	KindFlagProposed       Kind = "flag_proposed"        // a change of a flag is waiting for approval
+	KindFlagProposalClosed Kind = "flag_proposal_closed" // a proposal ended without an approval
 )
 
 // Message is a notification, as delivered to a receiver.
@@ -49,6 +54,7 @@ type Message struct {
 	Node       pgcluster.NodeID `json:"node,omitempty"` // The affected node.
 	Code       finding.Code     `json:"code,omitempty"`
 	Experiment string           `json:"experiment,omitempty"`
+	Flag       string           `json:"flag,omitempty"`
 
 	Summary string `json:"summary"`      // A one-line summary.
 	Do      string `json:"do,omitempty"` // The suggested next step.
@@ -69,6 +75,8 @@ func toSingleLine(text string) string {
 // Topic returns the topic of m, which determines its receivers.
 func (m Message) Topic() Topic {
 	switch {
+	case strings.HasPrefix(string(m.Kind), "flag_"):
+		return TopicFlags
 	case m.Experiment != "":
 		return TopicExperiments
 	case m.Kind == KindFinding && m.Severity != finding.SeverityCritical:

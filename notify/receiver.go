@@ -19,6 +19,7 @@ const (
 	TopicCluster     Topic = "cluster"  // failovers and critical findings
 	TopicWarnings    Topic = "warnings" // warnings of pgctl doctor
 	TopicExperiments Topic = "experiments"
+	TopicFlags       Topic = "flags"
 )
 
 // Way is the transport by which messages reach a receiver.
@@ -195,11 +196,11 @@ func (p *receiverParser) parseReceiver(name string) (Receiver, error) {
 
 // parseTopics returns the topics in the field about, or all topics if the field lists none.
 func (p *receiverParser) parseTopics() []Topic {
-	topics := []Topic{TopicCluster, TopicWarnings, TopicExperiments}
+	topics := []Topic{TopicCluster, TopicWarnings, TopicExperiments, TopicFlags}
 	var chosen []Topic
 	for _, name := range strings.FieldsFunc(strings.Join(p.list("about"), ","), func(r rune) bool { return r == ',' || r == ' ' }) {
 		if chosen = append(chosen, Topic(name)); !slices.Contains(topics, Topic(name)) {
-			p.fail("about", "expected one or more of cluster, warnings and experiments")
+			p.fail("about", "expected one or more of cluster, warnings, experiments and flags")
 		}
 	}
 	if len(chosen) == 0 {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/flagalerts"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/task"
 	"github.com/xpd-platform/xpd/recommend/modelstore"
@@ -30,6 +31,7 @@ func (d *daemon) newTaskRunner() *task.Runner {
 		lookout.NewTask(lookout.Options{
 			Experiments: store.Experiments, Versions: store.Versions, Report: reporter.ReportIfReady, Tell: d.dispatcher.Tell, Registry: d.Registry,
 		}),
+		flagalerts.NewTask(d.database, d.dispatcher.Tell),
 		(&report.Partitioner{Archive: archive, OlderNodes: store.NodesWithoutPartitions, Logger: d.Logger}).Task(),
 		(&report.Expirer{Archive: archive, Sinks: d.sinks.Store.List, Logger: d.Logger}).Task(),
 		modelstore.Trainer{Server: d.models, Here: d.isPrimary}.Task(),

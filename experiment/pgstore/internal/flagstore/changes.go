@@ -10,7 +10,9 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/wire"
 	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/internal/flagoutbox"
 )
 
 // edit is the state of one transaction that changes a flag.
@@ -141,33 +143,44 @@ func (s *Store) SetKillSwitch(ctx context.Context, key string, off bool) (experi
 }
 
 func (e *edit) save(ctx context.Context, d experiment.FlagDefinition, switchedOff bool) error {
+	if discardsProposal(e.current, d) {
+		e.warnings = append(e.warnings, "approval: this change discards the pending proposal by "+e.current.Proposal.Author)
+	}
 	e.written = true
 	return Save(ctx, e.tx, experiment.FeatureFlag{FlagDefinition: d, SwitchedOff: switchedOff}, e.note, e.now)
 }
 
-// saveSQL stores the next version of a flag. Version numbers continue after a flag is deleted and created again. A change of the
-// definition discards the pending proposal, whose approval would otherwise undo that change.
+// saveSQL stores the next version of a flag. Version numbers continue after a flag is deleted and created again.
 const saveSQL = `
 WITH history AS (
 	INSERT INTO target_version (kind, key, version, definition, at, author, reason)
 	SELECT 'flag', @key, coalesce(max(version), 0) + 1, @definition::jsonb || jsonb_build_object('switched_off', @off::boolean), @at, @author, @reason
 	FROM target_version WHERE kind = 'flag' AND key = @key
 	RETURNING version
-), outdated AS (
-	DELETE FROM feature_flag_proposal
-	WHERE key = @key AND NOT approved AND NOT EXISTS (SELECT FROM feature_flag WHERE key = @key AND definition = @definition)
 )
 INSERT INTO feature_flag (key, definition, switched_off, version, updated_at)
 SELECT @key, @definition, @off, version, @at FROM history
 ON CONFLICT (key) DO UPDATE
 SET definition = excluded.definition, switched_off = excluded.switched_off, version = excluded.version, updated_at = excluded.updated_at`
 
-// Save stores f as the next version, without any checks. The caller must hold the definitions lock.
+// Save stores f as the next version, without any checks. It also updates or discards the pending proposal, and queues a
+// notification. The caller must hold the definitions lock.
 func Save(ctx context.Context, tx pgx.Tx, f experiment.FeatureFlag, note experiment.Note, at time.Time) error {
-	_, err := tx.Exec(ctx, saveSQL, pgx.NamedArgs{
+	r := recorder{tx: tx, note: note, at: at}
+	found, err := readStatuses(ctx, tx, f.Key)
+	if err != nil {
+		return err
+	}
+	if len(found) > 0 {
+		r.old = found[0]
+	}
+	_, err = tx.Exec(ctx, saveSQL, pgx.NamedArgs{
 		"key": f.Key, "definition": f.FlagDefinition, "off": f.SwitchedOff, "at": at, "author": note.Author, "reason": note.Reason,
 	})
-	return err
+	if err != nil {
+		return err
+	}
+	return r.recordVersion(ctx, f)
 }
 
 const deleteSQL = `
@@ -189,8 +202,13 @@ func (s *Store) Delete(ctx context.Context, key string, force bool) error {
 			return err
 		}
 		attempted, e.written = true, true
-		_, err := e.tx.Exec(ctx, deleteSQL, key)
-		return err
+		if err := e.recorder().removeProposal(ctx, wire.ProposalDiscarded); err != nil || e.current.Version == 0 {
+			return err
+		}
+		if _, err := e.tx.Exec(ctx, deleteSQL, key); err != nil {
+			return err
+		}
+		return e.recorder().notify(ctx, key, flagoutbox.KindChanged, "flag "+key+" was deleted", nil)
 	})
 	if note := experiment.NoteOf(ctx); err == nil && !note.DryRun {
 		s.Logger.InfoContext(ctx, "deleted a feature flag", "flag", key, "by", note.Author, "reason", note.Reason)

@@ -7,7 +7,9 @@ import (
 	"strings"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/wire"
 	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/internal/flagoutbox"
 )
 
 // proposeSQL replaces the flag's proposal. A repeat of the pending proposal keeps its ID and its author.
@@ -28,8 +30,16 @@ func (e *edit) propose(ctx context.Context, d experiment.FlagDefinition, domain 
 	}
 	e.warnings = append(e.warnings, fmt.Sprintf("approval: the domain %s requires approval, so the change takes effect only after "+
 		"a colleague approves it on the flag's page or with xpd flag approve %s", domain, d.Key))
-	_, err := e.tx.Exec(ctx, proposeSQL, d.Key, d, caller.UserName(), e.note.Reason, e.now)
-	return err
+	stored, err := e.tx.Exec(ctx, proposeSQL, d.Key, d, caller.UserName(), e.note.Reason, e.now)
+	if err != nil || stored.RowsAffected() == 0 {
+		return err
+	}
+	if e.current.Proposal != nil {
+		if err := e.recorder().recordClosedProposal(ctx, wire.ProposalReplaced); err != nil {
+			return err
+		}
+	}
+	return e.recorder().notify(ctx, d.Key, flagoutbox.KindProposed, "a change of the flag "+d.Key+" was proposed", e.changes)
 }
 
 func newNoTokensError() error {
@@ -63,19 +73,19 @@ func (s *Store) Approve(ctx context.Context, key string, id int64) (experiment.F
 			return err
 		}
 		e.note = experiment.Note{Author: p.Author + ", approved by " + caller.UserName(), Reason: strings.Trim(p.Reason+"; "+e.note.Reason, "; ")}
-		e.changes = p.Changes
+		e.changes, e.current.Proposal = p.Changes, nil
 		return e.save(ctx, p.Definition, e.current.SwitchedOff)
 	})
 }
 
-// Reject discards the pending proposal of a flag, if the flag has one.
+// Reject moves the pending proposal of a flag, if the flag has one, to the history. The note's reason becomes the comment.
 func (s *Store) Reject(ctx context.Context, key string) error {
+	caller, _ := access.PrincipalOf(ctx)
 	_, err := s.runEdit(ctx, key, func(ctx context.Context, e *edit) error {
-		if p := e.current.Proposal; p != nil && !e.note.DryRun {
-			s.Logger.InfoContext(ctx, "rejecting a proposed change of a feature flag", "flag", key, "author", p.Author, "by", e.note.Author, "reason", e.note.Reason)
+		if p := e.current.Proposal; p != nil && access.SameName(p.Author, caller.UserName()) {
+			return e.recorder().removeProposal(ctx, wire.ProposalWithdrawn)
 		}
-		_, err := e.tx.Exec(ctx, `DELETE FROM feature_flag_proposal WHERE key = $1 AND NOT approved`, key)
-		return err
+		return e.recorder().removeProposal(ctx, wire.ProposalRejected)
 	})
 	return err
 }
