@@ -9,6 +9,8 @@ type Note struct {
 
 	DryRun     bool // return the result without storing anything
 	AcceptBias bool // allow a change that would fail with a *BiasError
+
+	Impact *Impact // if not nil, receives the effect of the change on feature flags
 }
 
 type noteKey struct{}

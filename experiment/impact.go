@@ -1,0 +1,96 @@
+package experiment
+
+import (
+	"fmt"
+	"time"
+)
+
+// Impact says which feature flags a change of the definitions affects. It errs on the side of caution: a listed flag may turn out
+// to change for nobody, but a flag that is not listed changes for nobody.
+type Impact struct {
+	Flags []FlagImpact `json:"flags"` // Sorted by key.
+	// The domain that requires another user to approve the change. Absent if the change takes effect at once.
+	ApprovalDomain string `json:"approval_domain,omitempty"`
+}
+
+// FlagImpact says how a change affects the values of one feature flag.
+type FlagImpact struct {
+	Flag    string      `json:"flag"`
+	Owner   string      `json:"owner,omitempty"`
+	Moves   []ValueMove `json:"moves,omitempty"`
+	Omitted int         `json:"omitted,omitempty"` // The number of further moves that are not listed.
+
+	// Units move only to the default value, or from a treatment to the control of its experiment.
+	Rollback       bool     `json:"rollback,omitempty"`
+	ApprovalDomain string   `json:"approval_domain,omitempty"` // The domain that guards the flag, if any.
+	Biases         []string `json:"biases,omitempty"`          // The experiments whose enrolled units a rule excludes or readmits.
+}
+
+// ValueMove is a group of units that gets another value of a flag.
+type ValueMove struct {
+	From       Value  `json:"from,omitzero"` // Absent if the flag did not exist.
+	To         Value  `json:"to,omitzero"`   // Absent if the flag is deleted.
+	FromSource string `json:"from_source"`   // Where the old value comes from, such as "rule 2".
+	ToSource   string `json:"to_source"`
+
+	Audience string    `json:"audience"`          // The units among which the group lies, such as "all units".
+	Percent  float64   `json:"percent"`           // An upper bound of the group's share of the audience.
+	At       time.Time `json:"at,omitzero"`       // The scheduled step from which the values differ. Absent if they differ at once.
+	Dormant  bool      `json:"dormant,omitempty"` // The values differ only after a kill switch is activated or released.
+}
+
+// Describe returns the move in one line, without its time.
+func (m ValueMove) Describe() string {
+	describe := func(v Value, source string) string {
+		if v == (Value{}) {
+			return source
+		}
+		return v.Literal() + " (" + source + ")"
+	}
+	text := fmt.Sprintf("from %s to %s for ", describe(m.From, m.FromSource), describe(m.To, m.ToSource))
+	if m.Percent < 100 {
+		text += fmt.Sprintf("up to %g %% of ", m.Percent)
+	}
+	if text += m.Audience; m.Dormant {
+		text += ", after a kill switch is toggled"
+	}
+	return text
+}
+
+// ImpactRecord is an entry in the history of the values that a feature flag serves.
+type ImpactRecord struct {
+	FlagImpact
+
+	At     time.Time `json:"at"`
+	Author string    `json:"author,omitempty"`
+	Reason string    `json:"reason,omitempty"`
+	Kind   string    `json:"kind"` // The kind of the object that was changed: flag, experiment, segment or domain.
+	Key    string    `json:"key"`  // The key of that object.
+}
+
+// ChangeRequest is a change of an experiment, a segment or a domain that affects a guarded flag. The change takes effect when
+// another user approves it.
+type ChangeRequest struct {
+	ID      int64     `json:"id"`
+	Kind    string    `json:"kind"` // experiment, segment or domain
+	Key     string    `json:"key"`
+	Changes []Change  `json:"changes,omitempty"`
+	Impact  Impact    `json:"impact"`
+	Author  string    `json:"author"`
+	Reason  string    `json:"reason,omitempty"`
+	At      time.Time `json:"at"`
+}
+
+// Usage lists the sorted keys of the definitions that depend on a segment or a domain, directly or indirectly.
+type Usage struct {
+	Flags       []string `json:"flags,omitempty"`
+	Experiments []string `json:"experiments,omitempty"` // Archived experiments do not count.
+	Segments    []string `json:"segments,omitempty"`
+	Proposals   []string `json:"proposals,omitempty"` // The flags whose pending proposal depends on the segment or the domain.
+}
+
+// TargetUsage holds the usage of each segment and each domain that is in use, by key.
+type TargetUsage struct {
+	Segments map[string]Usage `json:"segments"`
+	Domains  map[string]Usage `json:"domains"`
+}
