@@ -248,7 +248,7 @@ func TestValue_roundTrip(t *testing.T) {
 			t.Errorf("%s is written as %s, %v", text, back, err)
 		}
 	}
-	for _, text := range []string{`null`, `{}`, `[1]`, `1e400`} {
+	for _, text := range []string{`null`, `{`, `[1,]`, `1e400`} {
 		var v experiment.Value
 		if err := v.UnmarshalJSON([]byte(text)); err == nil {
 			t.Errorf("%s is accepted as %#v", text, v)

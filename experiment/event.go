@@ -142,6 +142,9 @@ func ValidateProperty(name string, v Value) error {
 	if !isValueName(name) {
 		return invalid(field, "the name must be 1 to %d characters from a-z, A-Z, 0-9, _, - and .", valueNameLength)
 	}
+	if v.IsJSON() {
+		return invalid(field, "must be a string, a 64-bit number or a boolean")
+	}
 	reason := v.check()
 	if text, ok := v.v.(string); ok {
 		reason = checkText(text, maxPropertyBytes)

@@ -21,6 +21,7 @@ const (
 	FlagBoolean FlagType = "boolean"
 	FlagString  FlagType = "string"
 	FlagNumber  FlagType = "number"
+	FlagJSON    FlagType = "json" // an object or an array
 )
 
 // FlagDefinition is the part of a feature flag that users edit. It excludes the kill switch, so that applying a file never
@@ -78,8 +79,8 @@ func (d FlagDefinition) Validate() error {
 		return invalid("description", "must be text of at most %d bytes", maxDescription)
 	case checkText(d.Owner, maxOwner) != "":
 		return invalid("owner", "%s", checkText(d.Owner, maxOwner))
-	case !slices.Contains([]FlagType{FlagBoolean, FlagString, FlagNumber}, d.Type):
-		return invalid("type", "must be boolean, string or number, not %.70q", d.Type)
+	case !slices.Contains([]FlagType{FlagBoolean, FlagString, FlagNumber, FlagJSON}, d.Type):
+		return invalid("type", "must be boolean, string, number or json, not %.70q", d.Type)
 	case checkKey(d.UnitType) != "":
 		return invalid("unit_type", "%s", checkKey(d.UnitType))
 	case len(d.Rules) > maxFlagRules:
@@ -109,8 +110,10 @@ func (d FlagDefinition) checkValue(field string, v Value) error {
 		return invalid(field, "is required")
 	case v.check() != "":
 		return invalid(field, "%s", v.check())
+	case d.Type == FlagJSON && !v.IsJSON():
+		return invalid(field, "must be an object or an array, because the flag %s has the type json, but is the %s %s", d.Key, v.typeName(), v.Abbreviate())
 	case FlagType(v.typeName()) != d.Type:
-		return invalid(field, "must be a %s, which is the type of the flag %s, but is the %s %s", d.Type, d.Key, v.typeName(), v.Literal())
+		return invalid(field, "must be a %s, which is the type of the flag %s, but is the %s %s", d.Type, d.Key, v.typeName(), v.Abbreviate())
 	}
 	return nil
 }
@@ -119,6 +122,9 @@ func (d FlagDefinition) checkValue(field string, v Value) error {
 func (t FlagType) ParseValue(field, text string) (Value, error) {
 	if t == FlagString {
 		return StringValue(text), nil
+	}
+	if t == FlagJSON {
+		return parseJSONInput(field, text)
 	}
 	var v Value
 	if v.UnmarshalJSON([]byte(strings.ToLower(text))) == nil && FlagType(v.typeName()) == t {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"slices"
 )
 
 // Bounds of a metric.
@@ -207,6 +208,11 @@ func (m Metric) validateWhere(field string) error {
 	}
 	if len(*m.Where) > maxConditions {
 		return invalid(field+".where", "must have at most %d properties", maxConditions)
+	}
+	for _, name := range slices.Sorted(maps.Keys(*m.Where)) {
+		if (*m.Where)[name].IsJSON() {
+			return invalid(field+".where."+name, "must be a string, a boolean or a number, as event properties are")
+		}
 	}
 	return validateValues(field+".where", maps.Clone(*m.Where))
 }

@@ -9,11 +9,12 @@ import (
 	"strings"
 )
 
-// Value is the value of a parameter: a string, a boolean or a number. Integers stay integers, so 4 and 4.0 differ.
+// Value is the value of a parameter: a string, a boolean, a number, or a JSON object or array. Integers stay integers, so 4 and 4.0
+// differ, except inside an object or an array.
 //
 // A number is an int64 or a float64. The zero Value holds nothing and is not valid.
 //
-//openapi:schema {"oneOf": [{"type": "string"}, {"type": "boolean"}, {"type": "number", "format": "double"}]}
+//openapi:schema {"oneOf": [{"type": "string"}, {"type": "boolean"}, {"type": "number", "format": "double"}, {"type": "object"}, {"type": "array", "items": {}}]}
 type Value struct{ v any }
 
 // StringValue returns a Value that holds s.
@@ -28,8 +29,8 @@ func IntValue(i int64) Value { return Value{i} }
 // FloatValue returns a Value that holds f.
 func FloatValue(f float64) Value { return Value{f} }
 
-// Any returns the string, bool, int64 or float64 inside, and nil for the zero
-// Value.
+// Any returns the string, bool, int64, float64 or JSON inside, and nil for the zero
+// Value. All of these are comparable.
 func (v Value) Any() any { return v.v }
 
 // Equal reports whether both hold the same value of the same type.
@@ -55,11 +56,24 @@ func (v Value) Literal() string {
 	return string(text)
 }
 
+// Abbreviate returns Literal, cut to a length that fits a table cell or a title.
+func (v Value) Abbreviate() string {
+	const maxRunes = 60
+	text := []rune(v.Literal())
+	if len(text) > maxRunes {
+		return string(text[:maxRunes-1]) + "…"
+	}
+	return string(text)
+}
+
 // MarshalJSON writes the value; a float keeps a fraction or an exponent, so that
 // it is read back as a float.
 func (v Value) MarshalJSON() ([]byte, error) {
 	if b, ok := v.v.(bool); ok { // A response can have hundreds of boolean flags.
 		return strconv.AppendBool(nil, b), nil
+	}
+	if j, ok := v.v.(JSON); ok {
+		return j.MarshalJSON()
 	}
 	f, isFloat := v.v.(float64)
 	if !isFloat {
@@ -75,7 +89,7 @@ func (v Value) MarshalJSON() ([]byte, error) {
 	return text, nil
 }
 
-// UnmarshalJSON reads a string, a bool or a number. A number without fraction and exponent is an integer. If it
+// UnmarshalJSON reads any JSON value except null. A number without fraction and exponent is an integer. If it
 // overflows int64 it is a float, because PostgreSQL prints stored floats without an exponent.
 func (v *Value) UnmarshalJSON(text []byte) error {
 	// Avoid json.Decoder, which would allocate kilobytes for each attribute of each request.
@@ -86,6 +100,10 @@ func (v *Value) UnmarshalJSON(text []byte) error {
 		}
 		return err
 	}
+	if startsJSON(text) && json.Valid(text) {
+		v.v = parseJSON(string(text))
+		return nil
+	}
 	var raw any
 	if err := json.Unmarshal(text, &raw); err != nil {
 		return err
@@ -95,7 +113,7 @@ func (v *Value) UnmarshalJSON(text []byte) error {
 		v.v = raw
 		return nil
 	default:
-		return errors.New("a value must be a string, a boolean or a number")
+		return errors.New("a value must be a string, a boolean, a number, an object or an array")
 	}
 }
 
@@ -123,6 +141,10 @@ func (v Value) check() string {
 	case float64:
 		if math.IsNaN(x) || math.IsInf(x, 0) {
 			return "must be a finite number"
+		}
+	case JSON:
+		if _, err := canonicalizeJSON(x.text); err != nil {
+			return err.Error()
 		}
 	}
 	return ""

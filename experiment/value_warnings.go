@@ -37,6 +37,8 @@ func (v Value) typeName() string {
 		return "string"
 	case bool:
 		return "boolean"
+	case JSON:
+		return string(FlagJSON)
 	}
 	return "number"
 }

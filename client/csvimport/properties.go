@@ -114,7 +114,7 @@ func (p *propertyColumns) readObject(properties map[string]experiment.Value, cel
 		var v experiment.Value
 		switch {
 		case p.mapped[name] || string(members[name]) == "null":
-		case v.UnmarshalJSON(members[name]) != nil:
+		case v.UnmarshalJSON(members[name]) != nil || v.IsJSON():
 			p.drop(fmt.Errorf("%s.%s must be a string, a number, true or false", propertiesColumn, name))
 		default:
 			properties = p.add(properties, name, v)

@@ -39,15 +39,14 @@ func parseAttribute(text json.RawMessage) (any, error) {
 	if string(text) == "null" {
 		return nil, nil //nolint:nilnil // null means absent
 	}
-	var v experiment.Value
-	if v.UnmarshalJSON(text) == nil {
+	if v, ok := parseScalar(text); ok {
 		if isTooLong(v) {
 			return nil, fmt.Errorf("must be at most %d bytes long", MaxAttributeBytes)
 		}
 		return v.Any(), nil
 	}
 	var values []experiment.Value
-	if json.Unmarshal(text, &values) != nil || len(values) > maxList {
+	if json.Unmarshal(text, &values) != nil || len(values) > maxList || slices.ContainsFunc(values, experiment.Value.IsJSON) {
 		return nil, fmt.Errorf("must be a string, a number, a boolean, or a list of at most %d such values", maxList)
 	}
 	list := make([]any, len(values))
@@ -58,6 +57,15 @@ func parseAttribute(text json.RawMessage) (any, error) {
 		list[i] = v.Any()
 	}
 	return list, nil
+}
+
+// parseScalar returns false unless text is a string, a number or a boolean.
+func parseScalar(text json.RawMessage) (v experiment.Value, ok bool) {
+	if len(text) > 0 && (text[0] == '{' || text[0] == '[') { // Do not spend time on a JSON value's canonical form.
+		return v, false
+	}
+	err := v.UnmarshalJSON(text)
+	return v, err == nil && !v.IsJSON()
 }
 
 func isTooLong(v experiment.Value) bool {

@@ -28,10 +28,10 @@ func Properties(in map[string]json.RawMessage) (map[string]experiment.Value, Dro
 	var invalid DroppedFields
 	parsed := make(map[string]experiment.Value, len(in))
 	for _, name := range slices.Sorted(maps.Keys(in)) { // Sorting makes the warnings deterministic.
-		var v experiment.Value
-		switch text := in[name]; {
+		text := in[name]
+		switch v, ok := parseScalar(text); {
 		case string(text) == "null":
-		case v.UnmarshalJSON(text) != nil:
+		case !ok:
 			invalid = append(invalid, &experiment.InvalidError{Field: "properties." + name, Reason: "must be a string, a 64-bit number or a boolean"})
 		case name == itemProperty && isLongID(v, text):
 			parsed[name] = experiment.StringValue(string(text))
