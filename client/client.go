@@ -166,6 +166,7 @@ func (c *Client) send(ctx context.Context, base string, q call, body []byte) ([]
 		return nil, fmt.Errorf("create request: %w", err)
 	}
 	req.Header.Set("Accept", "application/json")
+	req.Header.Set("User-Agent", "xpd-go") // Nodes recognize older releases by Go's default, and send them no JSON values.
 	if body != nil {
 		req.Header.Set("Content-Type", "application/json")
 	}

@@ -81,7 +81,7 @@ func TestErrors(t *testing.T) {
 		{"no weight", "POST", "/v1/experiments", define(noSlots, `[{"key":"a","control":true}]`), nil, 422, "invalid", "treatments[0].weight"},
 		{"no control", "POST", "/v1/experiments", define(noSlots, `[{"key":"a","weight":1}]`), nil, 422, "invalid", "treatments"},
 		{"a value that is null", "POST", "/v1/experiments", define(noSlots, `[{"key":"a","control":true,"weight":1,"values":{"v":null}}]`), nil, 422, "invalid", "treatments[0].values.v"},
-		{"a value that is a list", "POST", "/v1/experiments", define(noSlots, `[{"key":"a","control":true,"weight":1,"values":{"v":[1]}}]`), nil, 422, "invalid", "treatments[0].values.v"},
+		{"a list with a NUL character", "POST", "/v1/experiments", define(noSlots, `[{"key":"a","control":true,"weight":1,"values":{"v":["\u0000"]}}]`), nil, 422, "invalid", "treatments[0].values.v"},
 		{"a key that is a number", "POST", "/v1/experiments", `{"key":7}`, nil, 422, "invalid", "key"},
 		{"a treatment's key that is a number", "PUT", "/v1/experiments/cart", `{"treatments":[{"key":7}]}`, []string{"If-Match", `"1"`}, 422, "invalid", "treatments.key"},
 		{"a treatment number, which only the server sets", "POST", "/v1/experiments", define(noSlots, `[{"key":"a","control":true,"weight":1,"no":1}]`), nil, 400, "unknown-field", "no"},

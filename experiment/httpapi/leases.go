@@ -92,6 +92,9 @@ func (s *leaseServer) renew(r *route.Request) (experiment.Grant, error) {
 	if watcher, ok := s.leases.(tokenWatcher); ok {
 		watcher.WatchToken(id, req, s.guard.Revalidator(r.Request, access.RoleAssign))
 	}
+	if req.Form < jsonValuesForm {
+		grant = quoteJSONValues(grant)
+	}
 	return grant, nil
 }
 

@@ -16,7 +16,7 @@ func newTable(rows []route.Route, guard *access.Guard, logger *slog.Logger) rout
 	version := route.Path("version", "").Named("VersionNumber")
 	version.Type = reflect.TypeFor[int]()
 	return route.Table{
-		Routes: rows, Guard: guard, Logger: logger, MaxBody: maxBody,
+		Routes: rows, Guard: guard, Logger: logger, MaxBody: maxBody, Adapt: adaptToClient,
 		PathParams: []route.Param{
 			route.Path("key", "").Named("Key"), route.Path("type", "").Named("UnitType"),
 			route.Path("id", "The ID of the unit, escaped as a path segment.").Named("UnitID"), version,

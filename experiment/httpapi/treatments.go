@@ -47,7 +47,7 @@ func (s *server) getTreatments(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return problem.WriteJSON(w, http.StatusOK, resp)
+	return problem.WriteJSON(w, http.StatusOK, adaptToClient(w, r, resp))
 }
 
 // resolveTreatments handles one request for treatments. If strict is true, a warning fails the request.

@@ -129,5 +129,8 @@ func (t Table) respond(w http.ResponseWriter, r *Request, out any) error {
 		w.WriteHeader(r.Status)
 		return nil
 	}
+	if t.Adapt != nil {
+		out = t.Adapt(w, r.Request, out)
+	}
 	return problem.WriteJSON(w, r.Status, out)
 }

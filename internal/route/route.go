@@ -35,6 +35,8 @@ type Table struct {
 	Classify func(error) *problem.Problem
 	// OnChange, if set, is called after a JSON or NoBody handler has succeeded, unless the method is GET or HEAD.
 	OnChange func(*Request)
+	// Adapt, if set, returns the body to send in place of out, the result of a JSON or NoBody handler.
+	Adapt func(w http.ResponseWriter, r *http.Request, out any) any
 
 	Timeout time.Duration // The deadline of a handler. Zero means no deadline.
 	MaxBody int64         // The size limit of a JSON request body. Zero means 64 KiB.
