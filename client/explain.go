@@ -41,6 +41,17 @@ func (a Answer) FloatOr(name string, fallback float64) float64 {
 	return a.asTreatment().FloatOr(name, fallback)
 }
 
+// JSONOr decodes a JSON flag or parameter into a new T, as json.Unmarshal does. values is Answer.Values or Treatment.Values.
+// JSONOr returns fallback if the value is missing, is not an object or an array, or does not fit T. A number in an interface
+// value is a json.Number.
+func JSONOr[T any](values map[string]experiment.Value, name string, fallback T) T {
+	var decoded T
+	if j, ok := values[name].Any().(experiment.JSON); ok && j.Decode(&decoded) == nil {
+		return decoded
+	}
+	return fallback
+}
+
 func (a Answer) asTreatment() Treatment { return Treatment{Values: a.Values} }
 
 // Treatment returns the unit's treatment in one experiment. If the unit has no treatment or the request failed, the

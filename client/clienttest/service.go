@@ -125,7 +125,11 @@ func toValue(v any) experiment.Value {
 	case float64:
 		return experiment.FloatValue(x)
 	}
-	panic(fmt.Sprintf("clienttest: a treatment value cannot have type %T: use string, bool, int, int64 or float64", v))
+	value, err := experiment.JSONValue(v)
+	if err != nil {
+		panic(fmt.Sprintf("clienttest: a treatment value cannot have type %T: use string, bool, int, int64, float64, a map, a slice or a struct: %v", v, err))
+	}
+	return value
 }
 
 // SetDown starts (true) or ends (false) a simulated outage, during which the clients from Client get connection errors.

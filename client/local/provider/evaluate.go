@@ -36,30 +36,61 @@ func (p *Provider) IntEvaluation(ctx context.Context, flag string, defaultValue 
 	return resolve(ctx, p, flag, defaultValue, evalCtx)
 }
 
-// ObjectEvaluation implements openfeature.FeatureProvider. It returns a value of any type.
+// ObjectEvaluation implements openfeature.FeatureProvider. It returns a value of any type. A JSON value is a new
+// map[string]any or []any, in which a number is a float64, or a json.Number if a float64 would lose digits.
 func (p *Provider) ObjectEvaluation(ctx context.Context, flag string, defaultValue any, evalCtx openfeature.FlattenedContext) openfeature.InterfaceResolutionDetail {
 	return resolve(ctx, p, flag, defaultValue, evalCtx)
 }
 
 // resolve evaluates a flag and converts its value to T. It returns defaultValue after an error, or if the flag has no value.
+// A value of another type than T records no exposure, because the user does not get that value.
 func resolve[T any](ctx context.Context, p *Provider, flag string, defaultValue T, evalCtx openfeature.FlattenedContext) openfeature.GenericResolutionDetail[T] {
 	out := openfeature.GenericResolutionDetail[T]{Value: defaultValue}
-	e, err := p.evaluate(ctx, flag, evalCtx)
+	e, expose, err := p.evaluate(ctx, flag, evalCtx)
 	if err != nil {
 		out.Reason, out.ResolutionError = openfeature.ErrorReason, toResolutionError(err)
 		return out
 	}
 	if e.Value != nil {
-		value, ok := convertTo[T](e.Value.Any())
+		value, ok := convertTo[T](decodeValue(*e.Value))
 		if !ok {
 			out.Reason = openfeature.ErrorReason
-			out.ResolutionError = openfeature.NewTypeMismatchResolutionError(fmt.Sprintf("flag %s has the value %#v, which is not of type %T", flag, e.Value.Any(), defaultValue))
+			out.ResolutionError = openfeature.NewTypeMismatchResolutionError(fmt.Sprintf("flag %s has the value %s, which is not of type %T", flag, e.Value.Abbreviate(), defaultValue))
 			return out
 		}
 		out.Value = value
 	}
+	expose()
 	out.Reason, out.Variant, out.FlagMetadata = openfeature.Reason(e.Reason), e.Variant, metadataOf(e.Metadata)
 	return out
+}
+
+// decodeValue returns the content of v in the types that OpenFeature uses.
+func decodeValue(v experiment.Value) any {
+	var decoded any
+	if j, ok := v.Any().(experiment.JSON); ok && j.Decode(&decoded) == nil {
+		return convertNumbers(decoded)
+	}
+	return v.Any()
+}
+
+// convertNumbers replaces each json.Number within v by a float64 that has the same digits, if there is one.
+func convertNumbers(v any) any {
+	switch x := v.(type) {
+	case map[string]any:
+		for name, member := range x {
+			x[name] = convertNumbers(member)
+		}
+	case []any:
+		for i, element := range x {
+			x[i] = convertNumbers(element)
+		}
+	case json.Number:
+		if f, err := x.Float64(); err == nil && strconv.FormatFloat(f, 'f', -1, 64) == x.String() {
+			return f
+		}
+	}
+	return v
 }
 
 // convertTo returns v as a T. It converts an integer to a float, and a whole float to an integer.
@@ -79,36 +110,37 @@ func convertTo[T any](v any) (T, bool) {
 	return other, ok
 }
 
-// evaluate evaluates the flag with the given key. It also queues the exposures, unless evalCtx disables them.
-func (p *Provider) evaluate(ctx context.Context, key string, evalCtx openfeature.FlattenedContext) (flags.Evaluation, error) {
+// evaluate evaluates the flag with the given key. The function expose queues the exposures, unless evalCtx disables them.
+func (p *Provider) evaluate(ctx context.Context, key string, evalCtx openfeature.FlattenedContext) (_ flags.Evaluation, expose func(), _ error) {
 	l := p.Client()
 	if l == nil {
-		return flags.Evaluation{}, errNotReady
+		return flags.Evaluation{}, nil, errNotReady
 	}
 	// ReadPerson parses the evaluation context into the user's IDs and attributes.
 	user, err := flags.ReadPerson(encodeAttributes(evalCtx))
 	if err != nil {
-		return flags.Evaluation{}, err
+		return flags.Evaluation{}, nil, err
 	}
 	definitions := l.Definitions()
 	flag, ok := definitions.Flag(key)
 	if !ok {
-		return flags.Evaluation{}, flags.ErrNoFlag
+		return flags.Evaluation{}, nil, flags.ErrNoFlag
 	}
 	found, err := flags.Decide(user, definitions.DomainUnits(), []experiment.Flag{flag}, func(q experiment.Question) (experiment.Answer, error) {
 		return requestTreatments(ctx, l, definitions, q)
 	})
 	if err != nil {
-		return flags.Evaluation{}, err
+		return flags.Evaluation{}, nil, err
 	}
-	// Exposes is false if the evaluation context disables exposures. Seen yields the decisions that count as exposures.
-	if user.Exposes {
-		for u, d := range found.Seen() {
+	return found.Evaluate(flag), func() {
+		if !user.Exposes {
+			return
+		}
+		for u, d := range found.Seen() { // Seen yields the decisions that count as exposures.
 			seen := client.Treatment{Experiment: d.Experiment, Reason: d.Reason, Run: d.Run}
 			p.reportDropped(ctx, "exposure", l.Expose(client.Unit{Type: u.Type, ID: u.ID}, seen))
 		}
-	}
-	return found.Evaluate(flag), nil
+	}, nil
 }
 
 func requestTreatments(ctx context.Context, l *local.Client, definitions *experiment.Snapshot, q experiment.Question) (experiment.Answer, error) {
