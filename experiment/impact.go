@@ -24,6 +24,7 @@ type FlagImpact struct {
 	Rollback       bool     `json:"rollback,omitempty"`
 	ApprovalDomain string   `json:"approval_domain,omitempty"` // The domain that guards the flag, if any.
 	Biases         []string `json:"biases,omitempty"`          // The experiments whose enrolled units a rule excludes or readmits.
+	Overridden     []string `json:"overridden,omitempty"`      // The targeted rules that the changed experiment newly overrides.
 }
 
 // ValueMove is a group of units that gets another value of a flag.
@@ -36,7 +37,7 @@ type ValueMove struct {
 	Audience string    `json:"audience"`          // The units among which the group lies, such as "all units".
 	Percent  float64   `json:"percent"`           // An upper bound of the group's share of the audience.
 	At       time.Time `json:"at,omitzero"`       // The scheduled step from which the values differ. Absent if they differ at once.
-	Dormant  bool      `json:"dormant,omitempty"` // The values differ only after a kill switch is activated or released.
+	Dormant  bool      `json:"dormant,omitempty"` // The values differ only after a kill switch is toggled or an experiment is resumed.
 }
 
 // Describe returns the move in one line, without its time.
@@ -52,7 +53,7 @@ func (m ValueMove) Describe() string {
 		text += fmt.Sprintf("up to %g %% of ", m.Percent)
 	}
 	if text += m.Audience; m.Dormant {
-		text += ", after a kill switch is toggled"
+		text += ", once a kill switch is toggled or an experiment resumes"
 	}
 	return text
 }
@@ -79,7 +80,17 @@ type ChangeRequest struct {
 	Author  string    `json:"author"`
 	Reason  string    `json:"reason,omitempty"`
 	At      time.Time `json:"at"`
+
+	// pending, approved, rejected, replaced (by a later request) or outdated (by another change of the same object).
+	Status     string `json:"status"`
+	ClosedBy   string `json:"closed_by,omitempty"`
+	Comment    string `json:"comment,omitempty"`     // The reason that ClosedBy gave.
+	MayApprove bool   `json:"may_approve,omitempty"` // The caller may approve the request.
+	MayReject  bool   `json:"may_reject,omitempty"`
 }
+
+// IsPending reports whether the request is waiting for approval.
+func (r ChangeRequest) IsPending() bool { return r.Status == "pending" }
 
 // Usage lists the sorted keys of the definitions that depend on a segment or a domain, directly or indirectly.
 type Usage struct {

@@ -13,12 +13,13 @@ import (
 )
 
 // dryRun validates each step with a dry run on the cluster. A dry run does not see the effects of earlier steps, so a
-// refusal is ignored if an earlier step may resolve it. dryRun also sets the Warnings of each step.
+// refusal is ignored if an earlier step may resolve it. dryRun also sets the Warnings and the Impact of each step.
 func (p *planner) dryRun(ctx context.Context) error {
 	note := experiment.NoteOf(ctx)
 	note.DryRun = true
 	for i, step := range p.steps {
 		var err error
+		note.Impact = &p.steps[i].Impact
 		p.steps[i].Warnings, err = step.apply(experiment.WithNote(ctx, note))
 		_, name, _ := strings.Cut(step.What, " ")
 		for _, w := range p.conflicts[name] {

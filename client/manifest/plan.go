@@ -18,6 +18,8 @@ type Step struct {
 	Changes  []string `json:"changes,omitempty"`  // one line for each field that is added (+), changed (~) or removed (-)
 	Warnings []string `json:"warnings,omitempty"` // from the cluster's dry run, if the dry run succeeded
 
+	Impact experiment.Impact `json:"impact,omitzero"` // the effect on feature flags, from that dry run, which does not see earlier steps
+
 	needs []string // dependencies, such as "layer page"; a bare kind, such as "segment ", matches all objects of that kind
 	apply func(ctx context.Context) (warnings []string, err error)
 }
