@@ -74,6 +74,7 @@ func diffFields() []diffField {
 		{"planned_units", func(e *Experiment) any { return nilIfZero(e.PlannedUnits) }, methodChange},
 		{"follow_up_hours", func(e *Experiment) any { return e.FollowUpHours }, followUpChange},
 		{"expected_units", func(e *Experiment) any { return nilIfZero(e.ExpectedUnits) }, methodChange},
+		{"significance_level", func(e *Experiment) any { return e.Alpha() }, constantImpact(EffectNothing, "")}, // A run keeps the level of its start.
 		{"aa", func(e *Experiment) any { return e.AA }, constantImpact(EffectNothing, "")},
 		{"factors", func(e *Experiment) any { return e.Factors }, constantImpact(EffectNothing, "")},
 		{"start", func(e *Experiment) any { return e.Start }, constantImpact(EffectNewUnits, "")},
@@ -118,6 +119,9 @@ func Changes(old, next *Experiment, units int64) []Change {
 			return
 		}
 		v := p.effect(old, next)
+		if old.Run != nil && (!old.Run.StoppedAt.IsZero() || runNo(next) != runNo(old)) {
+			v = impactAfterStop(p.field, v, next.Outcome)
+		}
 		if units == 0 && (v.effect == EffectBias || v.effect == EffectNewUnits) {
 			v = impact{effect: EffectNewUnits}
 		}
@@ -147,6 +151,20 @@ func Changes(old, next *Experiment, units int64) []Change {
 		}
 	}
 	return out
+}
+
+// impactAfterStop corrects v, the impact of changing a field during a run, for a run that has ended with the given outcome. The
+// run's units are fixed, so only another statistical method can still bias its result.
+func impactAfterStop(field string, v impact, outcome Outcome) impact {
+	switch {
+	case v.effect == EffectNothing, v.effect == EffectUnits, Change{Field: field}.IsOfMethod():
+		return v
+	case outcome.TestedAudience && (field == "eligible" || field == "requires"):
+		return v
+	case outcome != Outcome{} && strings.HasSuffix(field, ".values"):
+		return impact{effect: EffectUnits, why: "units that still get this treatment get the new values"}
+	}
+	return impact{effect: EffectNewUnits}
 }
 
 // commonTreatmentKeys returns the keys of the treatments that both experiments have, in the order of e.

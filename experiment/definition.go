@@ -96,6 +96,9 @@ type Definition struct {
 	// The number of units at which the sequential test is most sensitive. The default is 5,000. Set it before the first unit is
 	// enrolled.
 	ExpectedUnits int64 `json:"expected_units,omitempty" jsonschema:"minimum=0"`
+	// The false positive rate that the tests allow, such as 0.1 for 90 % confidence intervals. The default is 0.05. It cannot be
+	// changed during a run.
+	SignificanceLevel float64 `json:"significance_level,omitempty" jsonschema:"minimum=0.001,maximum=0.2"`
 }
 
 // DefaultFollowUp is the follow-up period of a group sequential test that does not set FollowUpHours.
@@ -149,7 +152,7 @@ func (d Definition) Validate() error {
 	return validateMetrics(d.Metrics)
 }
 
-// validateSize checks the sample sizes and the follow-up period of the statistical method.
+// validateSize checks the sample sizes, the follow-up period and the significance level of the statistical method.
 func (d Definition) validateSize() error {
 	const minSampleSize, maxSampleSize = 100, 1_000_000_000_000
 	switch {
@@ -166,7 +169,7 @@ func (d Definition) validateSize() error {
 	case d.FollowUpHours != nil && !(*d.FollowUpHours >= 0 && *d.FollowUpHours <= maxWindowHours):
 		return invalid("follow_up_hours", "must be between 0 and %d", maxWindowHours)
 	}
-	return nil
+	return ValidateSignificanceLevel(d.SignificanceLevel)
 }
 
 func (d Definition) validateAA() error {

@@ -86,6 +86,7 @@ func (e *Experiment) MoveTo(to State, now time.Time) error {
 
 // Revise returns the next version of e, defined by d. Treatments keep the number that their key had.
 //
+// The significance level cannot change during a run.
 // The key and the layer can never change, because the slots of another layer contain other units. After an experiment
 // has run, treatments cannot be removed and the control cannot change: assignments refer to the treatments, and a
 // report compares with one control. A treatment can be added, or get weight 0. Weights, slots and the schedule
@@ -103,6 +104,10 @@ func (e *Experiment) Revise(d Definition, now time.Time) (Experiment, error) {
 	}
 	if e.State == StateArchived {
 		return Experiment{}, &TransitionError{From: e.State, To: e.State}
+	}
+	if e.State.Live() && d.Alpha() != e.Alpha() {
+		return Experiment{}, invalid("significance_level", "is %g and cannot be changed during a run, because a level that is chosen after seeing results "+
+			"does not limit false positives: stop the experiment, change the level and start a new run", e.Alpha())
 	}
 	d.Treatments = slices.Clone(d.Treatments)
 	if e.Run == nil {

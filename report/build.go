@@ -56,6 +56,11 @@ func (r *reading) buildReport(ctx context.Context, e experiment.Experiment, stat
 	if err != nil {
 		return out, err
 	}
+	versions, err := r.readVersions(ctx, e)
+	if err != nil {
+		return out, err
+	}
+	e = withLevelOfRun(e, versions)
 	read := r.read
 	if state.EventsArchived { // The report need not wait for the columnar copy.
 		read = r.readPostgreSQL
@@ -63,7 +68,7 @@ func (r *reading) buildReport(ctx context.Context, e experiment.Experiment, stat
 	err = read(ctx, func(ctx context.Context, v eventsql.View) error {
 		out = Report{
 			Experiment: e.Key, State: e.State, Version: e.Version, Run: e.Run.No, StartedAt: e.Run.StartedAt.UTC(), GeneratedAt: r.now.UTC(),
-			Alpha: analysis.Alpha, Tolerance: analysis.Tolerance(settings).Seconds(), AfterStop: settings.AfterStop.Seconds(), AsOf: settings.AsOf,
+			Alpha: e.Alpha(), Tolerance: analysis.Tolerance(settings).Seconds(), AfterStop: settings.AfterStop.Seconds(), AsOf: settings.AsOf,
 		}
 		if !e.Run.StoppedAt.IsZero() {
 			out.StoppedAt = &e.Run.StoppedAt
@@ -83,7 +88,7 @@ func (r *reading) buildReport(ctx context.Context, e experiment.Experiment, stat
 		return out, err
 	}
 	r.storeAnalyses(ctx, e, result.newAnalyses)
-	edits, err := r.biasingEdits(ctx, e)
+	edits, err := r.biasingEdits(ctx, e, versions)
 	if err != nil {
 		return out, err
 	}

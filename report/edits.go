@@ -3,6 +3,7 @@ package report
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
@@ -45,20 +46,30 @@ func targetEdits(ctx context.Context, past Past, e experiment.Experiment) ([]Edi
 	return out, nil
 }
 
-// biasingEdits returns the changes during e's run that bias its result.
-func (r *Reporter) biasingEdits(ctx context.Context, e experiment.Experiment) ([]Edit, error) {
+// readVersions returns the versions of e that belong to its run, oldest first.
+func (r *Reporter) readVersions(ctx context.Context, e experiment.Experiment) ([]experiment.Version, error) {
 	if r.o.Past == nil {
 		return nil, nil
 	}
 	versions, err := r.o.Past.Versions(ctx, e.Key)
-	if err != nil {
-		return nil, err
+	return slices.DeleteFunc(slices.Clone(versions), func(v experiment.Version) bool {
+		return v.Run == nil || v.Run.ID != e.Run.ID || v.Version > e.Version
+	}), err
+}
+
+// withLevelOfRun returns e with the significance level that its run started with. A level that was set after the stop is meant for
+// the next run.
+func withLevelOfRun(e experiment.Experiment, versions []experiment.Version) experiment.Experiment {
+	if i := slices.IndexFunc(versions, func(v experiment.Version) bool { return v.State.Live() }); i >= 0 {
+		e.SignificanceLevel = versions[i].SignificanceLevel
 	}
+	return e
+}
+
+// biasingEdits returns the changes during e's run that bias its result. versions is the result of readVersions.
+func (r *Reporter) biasingEdits(ctx context.Context, e experiment.Experiment, versions []experiment.Version) ([]Edit, error) {
 	var out []Edit
 	for _, v := range versions {
-		if v.Run == nil || v.Run.ID != e.Run.ID || v.Version > e.Version {
-			continue
-		}
 		for _, c := range experiment.Biased(v.Changes) {
 			if !v.Run.StoppedAt.IsZero() && !c.IsOfMethod() { // after the stop, only a change of the method affects the result
 				continue

@@ -56,14 +56,19 @@ func (r *Reporter) planHistory(ctx context.Context, key string, q content.Histor
 }
 
 func (r *reading) buildHistory(ctx context.Context, e experiment.Experiment, q content.HistoryQuery, metrics []experiment.Metric, c calendar) (content.History, error) {
+	versions, err := r.readVersions(ctx, e)
+	if err != nil {
+		return content.History{}, err
+	}
+	e = withLevelOfRun(e, versions)
 	out := content.History{
 		Experiment: e.Key, Run: e.Run.No, StartedAt: e.Run.StartedAt.UTC(), AsOf: q.Settings.AsOf,
-		TimeZone: c.zone.String(), Alpha: analysis.Alpha, FixedHorizon: e.FixedHorizon, PlannedUnits: e.PlannedUnits,
+		TimeZone: c.zone.String(), Alpha: e.Alpha(), FixedHorizon: e.FixedHorizon, PlannedUnits: e.PlannedUnits,
 	}
 	if !e.Run.StoppedAt.IsZero() {
 		out.StoppedAt = &e.Run.StoppedAt
 	}
-	err := r.read(ctx, func(ctx context.Context, v eventsql.View) error {
+	err = r.read(ctx, func(ctx context.Context, v eventsql.View) error {
 		if final, err := frozen.Read(ctx, v, e, q.Settings); err != nil {
 			return err
 		} else if final != nil && final.EventsArchived {

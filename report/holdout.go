@@ -69,7 +69,7 @@ func (r *reading) buildHoldout(ctx context.Context, q content.HoldoutQuery, doma
 	}
 	e.Metrics = metrics
 	out := Report{
-		Domain: d.Key, Version: d.Version, StartedAt: span.From, GeneratedAt: now, Watermark: now, Alpha: analysis.Alpha,
+		Domain: d.Key, Version: d.Version, StartedAt: span.From, GeneratedAt: now, Watermark: now, Alpha: experiment.DefaultAlpha,
 	}
 	if !span.To.After(now) {
 		e.State, e.Run.StoppedAt, out.StoppedAt = experiment.StateStopped, span.To, &span.To

@@ -32,6 +32,8 @@ type powerCmd struct {
 	Goals   int   `placeholder:"N" help:"Number of goal metrics (default: as in the experiment, or 1)."`
 	Power   share `default:"80%" placeholder:"PERCENT" help:"Statistical power: the probability of detecting a real effect."`
 
+	SignificanceLevel share `placeholder:"PERCENT" help:"Significance level of the tests (default: as in the experiment, or 5%)."`
+
 	BaselineDays int      `placeholder:"N" help:"Estimate the savings from CUPED with this many days of pre-experiment data."`
 	Correlation  *float64 `placeholder:"NUMBER" help:"Correlation between the metric and its pre-experiment value (default: as measured, or 0.5)."`
 	Levels       []int    `placeholder:"N" help:"Estimate the savings from a factorial design with this many levels per factor, such as 2,2."`
@@ -53,7 +55,7 @@ func (c *powerCmd) Run(ctx context.Context, s streams) error {
 			Lift: float64(c.Lift), Days: c.Days, Experiment: cmp.Or(c.Experiment, c.Like), Metric: c.Metric,
 			UnitsPerDay: c.UnitsPerDay, Rate: (*float64)(c.Rate), Mean: c.Mean, SD: c.SD,
 			Weights: c.Weights, Traffic: float64(c.Traffic), Goals: c.Goals, Power: float64(c.Power),
-			BaselineDays: c.BaselineDays, Correlation: c.Correlation, Levels: c.Levels,
+			BaselineDays: c.BaselineDays, Correlation: c.Correlation, Levels: c.Levels, SignificanceLevel: float64(c.SignificanceLevel),
 		})
 	})
 	if err != nil {

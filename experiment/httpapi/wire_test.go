@@ -43,7 +43,7 @@ func everything() client.Definition {
 			{Key: "funnel", Kind: experiment.MetricFunnel, Event: "purchase", Steps: &experiment.Steps{"view"}},
 			{Key: "slowest", Kind: experiment.MetricQuantile, Event: "load", Quantile: 0.95},
 		},
-		FixedHorizon: true, ExpectedUnits: 1000,
+		FixedHorizon: true, ExpectedUnits: 1000, SignificanceLevel: 0.1,
 	}
 }
 

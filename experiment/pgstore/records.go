@@ -12,7 +12,7 @@ import (
 // recordForm is the version of the record format ("form"). Increment it whenever definitionRecord gains a field. During
 // a rolling upgrade, older nodes write definitions without the fields that they do not know, and the method inherit
 // restores those fields.
-const recordForm = 10
+const recordForm = 11
 
 // definitionRecord is the stored JSON form of a definition. It is separate from the types of package experiment, so
 // that a rename there cannot change stored data.
@@ -53,6 +53,8 @@ type definitionRecord struct {
 	FollowUpHours *float64 `json:"follow_up_hours,omitempty"` // from form 9 on
 
 	Tags []string `json:"tags,omitempty"` // from form 10 on
+
+	SignificanceLevel float64 `json:"significance_level,omitempty"` // from form 11 on
 
 	AcceptedBias bool `json:"accepted_bias,omitempty"` // the author accepted that this version biases the results; not inherited
 }
@@ -112,6 +114,9 @@ type metricRecord struct {
 // inherit copies the fields that the writer of r did not know from donor, the experiment's latest definition that has
 // these fields.
 func (r *definitionRecord) inherit(donor definitionRecord) {
+	if r.Form < 11 {
+		r.SignificanceLevel = donor.SignificanceLevel
+	}
 	if r.Form < 10 {
 		r.Tags = donor.Tags
 	}
@@ -199,7 +204,7 @@ func newRecord(e experiment.Experiment) definitionRecord {
 		Form: recordForm, Description: d.Description, Slots: [][2]int{}, Start: d.Start, End: d.End,
 		Eligible: d.Eligible, AA: d.AA, MaxUnits: d.MaxUnits, Bucketing: d.Bucketing, SwitchedOff: e.SwitchedOff, Ship: e.Outcome.Ship, Keep: e.Outcome.Keep,
 		FixedHorizon: d.FixedHorizon, Owner: d.Owner, Name: d.Name, PlannedUnits: d.PlannedUnits, ExpectedUnits: d.ExpectedUnits,
-		FollowUpHours: d.FollowUpHours, Tags: d.Tags,
+		FollowUpHours: d.FollowUpHours, Tags: d.Tags, SignificanceLevel: d.SignificanceLevel,
 	}
 	if e.Outcome.TestedAudience {
 		r.Ship, r.ShipToAudience = "", e.Outcome.Ship
@@ -241,6 +246,7 @@ func decodeDefinition(text, donor []byte, e *experiment.Experiment) error {
 	d.Description, d.Tags, d.Start, d.End, d.Eligible, d.AA = r.Description, r.Tags, r.Start, r.End, r.Eligible, r.AA
 	d.MaxUnits, d.Bucketing, d.FixedHorizon, d.Owner = r.MaxUnits, r.Bucketing, r.FixedHorizon, r.Owner
 	d.PlannedUnits, d.FollowUpHours, d.ExpectedUnits, d.Name = r.PlannedUnits, r.FollowUpHours, r.ExpectedUnits, r.Name
+	d.SignificanceLevel = r.SignificanceLevel
 	e.SwitchedOff, e.Outcome = r.SwitchedOff, experiment.Outcome{Ship: r.Ship, Keep: r.Keep}
 	if r.ShipToAudience != "" {
 		e.Outcome = experiment.Outcome{Ship: r.ShipToAudience, TestedAudience: true}

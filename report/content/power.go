@@ -32,6 +32,8 @@ type PowerQuery struct {
 	Goals int `json:"goals,omitempty" jsonschema:"minimum=1,maximum=32"`
 	// The probability of detecting a real effect.
 	Power float64 `json:"power,omitempty" jsonschema:"minimum=0.5,maximum=0.99,default=0.8"`
+	// The significance level of the planned experiment. The default is the experiment's, or 0.05.
+	SignificanceLevel float64 `json:"significance_level,omitempty" jsonschema:"minimum=0.001,maximum=0.2"`
 
 	// The days before exposure that CUPED uses. The default is as measured, or 14.
 	BaselineDays int `json:"baseline_days,omitempty" jsonschema:"minimum=1,maximum=90"`

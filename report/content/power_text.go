@@ -5,6 +5,7 @@ import (
 	"io"
 	"strings"
 
+	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/stats/figure"
 )
@@ -147,6 +148,9 @@ func (q PowerQuery) assumptionsText(scale Scale) string {
 	parts = append(parts, "weights "+strings.Join(weights, ":"), percent(figure.Of(q.Traffic))+" of the layer's traffic")
 	if q.Goals > 1 {
 		parts = append(parts, fmt.Sprintf("%d goals", q.Goals))
+	}
+	if q.SignificanceLevel != 0 && q.SignificanceLevel != experiment.DefaultAlpha {
+		parts = append(parts, "a significance level of "+percent(figure.Of(q.SignificanceLevel)))
 	}
 	return strings.Join(parts, ", ") + ". The power (the probability of detecting a real effect) is " + percent(figure.Of(q.Power)) + "."
 }

@@ -184,7 +184,7 @@ func (r Report) writeResults(b *strings.Builder, m Metric) {
 	}
 	// The heading of the interval is wider than its column, and extends into the right-aligned column of the p-value.
 	fmt.Fprintf(b, "%-*s %9s %9s %10s %-29s p\n", nameWidth, "treatment", "units", strings.TrimSpace(m.Kind.Traits().Heading+" "+m.Currency),
-		difference, fmt.Sprintf("%g %% confidence interval", 100*(1-r.Alpha)))
+		difference, words.ConfidenceInterval(r.Alpha))
 	for _, result := range m.Results {
 		shown := result.displayResult(r.Method)
 		fmt.Fprintf(b, "%-*s %9s %9s", nameWidth, shorten(shown.Treatment, nameWidth), words.Count(shown.Units), strings.TrimSuffix(scale.Value(shown.Value), " "+m.Currency))

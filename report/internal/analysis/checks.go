@@ -99,7 +99,7 @@ func checkableEffect(d *Design, m content.Metric, r content.Result) (stats.Estim
 	e := estimateOf(*c)
 	if !e.SE.Defined { // a difference of zero does not determine the standard error
 		i := c.Difference.Interval
-		e.SE = figure.Of((i.High - i.Low) / 2 / zFromP(Alpha))
+		e.SE = figure.Of((i.High - i.Low) / 2 / zFromP(d.e.Alpha()))
 	}
 	return e, d.tests[c].units
 }

@@ -121,7 +121,7 @@ func comparePooled(metricMethod method, m experiment.Metric, arms []Arm, pooled 
 	}
 	if m.Kind.Traits().Share {
 		spec.probHigher = func() (float64, error) {
-			beliefs, err := stats.BelieveRates([]stats.Proportion{c.proportion(), t.proportion()}, 1, 1, Alpha)
+			beliefs, err := stats.BelieveRates([]stats.Proportion{c.proportion(), t.proportion()}, 1, 1, experiment.DefaultAlpha) // The level affects only the unused intervals.
 			if err != nil {
 				return 0, err
 			}
@@ -138,7 +138,7 @@ type testFunc func(alpha float64) (*content.Comparison, error)
 // p-value and intervals. Those intervals are the test's own intervals at a smaller alpha, so they stay consistent with
 // the p-value.
 func (d *Design) runComparison(spec testSpec) (*content.Comparison, error) {
-	c, err := spec.test(Alpha)
+	c, err := spec.test(d.e.Alpha())
 	if err != nil {
 		return nil, err
 	}
@@ -151,7 +151,7 @@ func (d *Design) runComparison(spec testSpec) (*content.Comparison, error) {
 		return c, nil
 	}
 	alwaysValid := d.alwaysValidRule()
-	wide, err := spec.intervals(alwaysValid.alpha(Alpha, spec.units))
+	wide, err := spec.intervals(alwaysValid.alpha(d.e.Alpha(), spec.units))
 	if err != nil {
 		return nil, err
 	}

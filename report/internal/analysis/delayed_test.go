@@ -111,14 +111,14 @@ func (c delayedCase) hasVerdict(t *testing.T, random *rand.Rand) bool {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d, r := NewDesign(e, []Weight{{Weight: 1}, {Treatment: 1, Weight: 1}}), content.Report{Alpha: Alpha, StoppedAt: &s.events}
+	d, r := NewDesign(e, []Weight{{Weight: 1}, {Treatment: 1, Weight: 1}}), content.Report{Alpha: experiment.DefaultAlpha, StoppedAt: &s.events}
 	if err := d.Fill(t.Context(), s, interim, content.Settings{}, &r); err != nil {
 		t.Fatal(err)
 	}
 	if !r.Metrics[0].Results[1].Comparison.Decided() {
 		t.Fatalf("the run was not tested: %+v", r.Metrics[0])
 	}
-	return r.Metrics[0].Direction(*r.Metrics[0].Results[1].Comparison, Alpha) != 0
+	return r.Metrics[0].Direction(*r.Metrics[0].Results[1].Comparison, experiment.DefaultAlpha) != 0
 }
 
 // Without an effect, 5 % of planned runs get a verdict at an interim analysis or at the stop, regardless of the delay of the outcomes
@@ -139,10 +139,10 @@ func TestPlan_typeIErrorWithDelayedOutcomes(t *testing.T) {
 	}
 	all := 0
 	check := func(name string, wrong, of int) {
-		standardError := math.Sqrt(Alpha * (1 - Alpha) / float64(of))
+		standardError := math.Sqrt(experiment.DefaultAlpha * (1 - experiment.DefaultAlpha) / float64(of))
 		rate := float64(wrong) / float64(of)
 		t.Logf("%-25s %5d runs, false verdicts %.2f %% (standard error %.2f %%)", name, of, 100*rate, 100*standardError)
-		if math.Abs(rate-Alpha) > 3*standardError {
+		if math.Abs(rate-experiment.DefaultAlpha) > 3*standardError {
 			t.Errorf("%s: the type I error is not 5 %%", name)
 		}
 	}

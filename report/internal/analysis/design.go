@@ -48,7 +48,7 @@ func (d *Design) isStopped() bool { return !d.e.Run.StoppedAt.IsZero() }
 
 // alwaysValidRule returns the run's always-valid (sequential) decision rule.
 func (d *Design) alwaysValidRule() rule {
-	return sequentialRule{cmp.Or(d.e.ExpectedUnits, d.e.PlannedUnits, TunedUnits)}
+	return sequentialRule{cmp.Or(d.e.ExpectedUnits, d.e.PlannedUnits, TunedUnits), d.e.Alpha()}
 }
 
 // defaultRule returns the decision rule for results that are not evaluated at planned interim analyses.

@@ -64,20 +64,20 @@ func isGoal(m content.Metric) bool { return m.DefinedAs.IsGoal() }
 type correction struct {
 	correct func([]stats.Number) []stats.Number
 	// level returns the significance level at which intervals exclude 0 exactly when the corrected p-value is below
-	// Alpha, given the number of significant comparisons and the total number.
-	level func(significant, total int) float64
+	// alpha, given the number of significant comparisons and the total number.
+	level func(alpha float64, significant, total int) float64
 }
 
-// holmCorrection limits the family-wise error rate to Alpha.
+// holmCorrection limits the family-wise error rate to alpha.
 func holmCorrection() correction {
-	return correction{stats.Holm, func(significant, total int) float64 { return Alpha / float64(max(1, total-significant)) }}
+	return correction{stats.Holm, func(alpha float64, significant, total int) float64 { return alpha / float64(max(1, total-significant)) }}
 }
 
-// fdrCorrection limits the false discovery rate to Alpha. Its intervals follow Benjamini and Yekutieli 2005, JASA
+// fdrCorrection limits the false discovery rate to alpha. Its intervals follow Benjamini and Yekutieli 2005, JASA
 // 100:71.
 func fdrCorrection() correction {
-	return correction{stats.BenjaminiHochberg, func(significant, total int) float64 {
-		return Alpha * float64(max(1, significant)) / float64(max(1, total))
+	return correction{stats.BenjaminiHochberg, func(alpha float64, significant, total int) float64 {
+		return alpha * float64(max(1, significant)) / float64(max(1, total))
 	}}
 }
 
@@ -95,29 +95,29 @@ func (d *Design) evaluateFamily(
 				p := d.uncorrectedP(c)
 				if i == 0 && isMember(m) {
 					members, family = append(members, c), append(family, p)
-				} else if err := d.finalizeComparison(c, p, Alpha); err != nil {
+				} else if err := d.finalizeComparison(c, p, d.e.Alpha()); err != nil {
 					return 0, err
 				}
 			}
 		}
 	}
 	corrected := newCorrection().correct(append(family, extraPValues...))
-	significant, total := countSignificant(corrected)
+	significant, total := countSignificant(corrected, d.e.Alpha())
 	for i, c := range members {
-		if err := d.finalizeComparison(c, corrected[i], newCorrection().level(significant, total)); err != nil {
+		if err := d.finalizeComparison(c, corrected[i], newCorrection().level(d.e.Alpha(), significant, total)); err != nil {
 			return 0, err
 		}
 	}
 	return len(corrected), nil
 }
 
-// countSignificant returns the number of p-values below Alpha and the number of defined p-values.
-func countSignificant(ps []stats.Number) (significant, total int) {
+// countSignificant returns the number of p-values below alpha and the number of defined p-values.
+func countSignificant(ps []stats.Number, alpha float64) (significant, total int) {
 	for _, p := range ps {
 		if p.Defined {
 			total++
 		}
-		if p.Defined && p.Value < Alpha {
+		if p.Defined && p.Value < alpha {
 			significant++
 		}
 	}
@@ -143,8 +143,8 @@ func (d *Design) uncorrectedP(c *content.Comparison) stats.Number {
 		p.Value = spec.rule.p(p.Value, spec.units)
 	}
 	_, alwaysValid := spec.rule.(sequentialRule)
-	inconclusive := alwaysValid && p.Defined && p.Value >= Alpha
-	if spec.minArmUnits < minUnitsPerArm || inconclusive && isUninformative(*c, spec.rule.alpha(Alpha, spec.units)) {
+	inconclusive := alwaysValid && p.Defined && p.Value >= d.e.Alpha()
+	if spec.minArmUnits < minUnitsPerArm || inconclusive && isUninformative(*c, spec.rule.alpha(d.e.Alpha(), spec.units), d.e.Alpha()) {
 		c.Withheld, p.Value = content.TooFew, 1
 		if !p.Defined {
 			return stats.Number{}
@@ -154,10 +154,10 @@ func (d *Design) uncorrectedP(c *content.Comparison) stats.Number {
 }
 
 // isUninformative reports whether an always-valid interval, whose nominal significance level is alpha, is too wide to
-// rule out any plausible effect.
-func isUninformative(c content.Comparison, alpha float64) bool {
+// rule out any plausible effect. runAlpha is the level of the fixed-horizon interval.
+func isUninformative(c content.Comparison, alpha, runAlpha float64) bool {
 	width := func(i stats.Interval) float64 { return i.High - i.Low }
-	return zFromP(alpha) > maxWidthRatio*zFromP(Alpha) || c.Watched != nil && width(c.Watched.Difference) > maxWidthRatio*width(c.Difference.Interval)
+	return zFromP(alpha) > maxWidthRatio*zFromP(runAlpha) || c.Watched != nil && width(c.Watched.Difference) > maxWidthRatio*width(c.Difference.Interval)
 }
 
 // finalizeComparison sets a comparison's deciding p-value (Decisive), which determines whether the result is significant,

@@ -19,7 +19,7 @@ func (d *Design) factorEffects(results []content.Result) ([]content.FactorEffect
 		return nil, nil
 	}
 	decisionRule := d.tests[content.Metric{Results: results}.Comparisons()[0]].rule
-	effects, err := stats.Factorial(levels, cells, decisionRule.alpha(Alpha, units))
+	effects, err := stats.Factorial(levels, cells, decisionRule.alpha(d.e.Alpha(), units))
 	if err != nil {
 		return nil, fmt.Errorf("estimate the effects of the factors: %w", err)
 	}

@@ -16,7 +16,7 @@ func (d *Design) headToHead(m content.Metric) ([]content.HeadToHead, error) {
 	var best []matchup
 	bestScore := -1
 	for i, r := range m.Results {
-		if r.Comparison == nil || m.Direction(*r.Comparison, Alpha) <= 0 {
+		if r.Comparison == nil || m.Direction(*r.Comparison, d.e.Alpha()) <= 0 {
 			continue
 		}
 		matchups, err := d.matchupsOf(m, i)
@@ -77,7 +77,7 @@ func (d *Design) matchupsOf(m content.Metric, index int) (out []matchup, err err
 		}
 		// If the direct comparison is not significant, a treatment that beats the control still beats a treatment that is
 		// worse than the control.
-		pair.Better = significant && isAhead(m, pair.comparison) || !significant && m.Direction(*other.Comparison, Alpha) < 0
+		pair.Better = significant && isAhead(m, pair.comparison) || !significant && m.Direction(*other.Comparison, d.e.Alpha()) < 0
 		pair.Treatment, pair.Against, pair.Value, pair.Other = m.Results[index].Treatment, other.Treatment, pair.spec.values[1], pair.spec.values[0]
 		out = append(out, pair)
 	}
@@ -96,7 +96,7 @@ func (d *Design) compareHeadToHead(c *content.Comparison, other int) (out matchu
 		if spec.rule, spec.stage = own.rule, own.stage; d.plan != nil {
 			spec.rule = d.ruleAt(spec, earlier)
 		}
-		comparison, err := spec.test(Alpha)
+		comparison, err := spec.test(d.e.Alpha())
 		if err != nil {
 			return out, false, err
 		}
@@ -105,7 +105,7 @@ func (d *Design) compareHeadToHead(c *content.Comparison, other int) (out matchu
 		if testable {
 			earlier = append(earlier, spec)
 		}
-		crossed := testable && p.Value < Alpha && p.Value < spec.rule.alpha(Alpha, spec.units)
+		crossed := testable && p.Value < d.e.Alpha() && p.Value < spec.rule.alpha(d.e.Alpha(), spec.units)
 		if crossed || !significant {
 			out, significant = matchup{spec: spec, comparison: comparison}, crossed
 		}

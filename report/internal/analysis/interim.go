@@ -238,5 +238,5 @@ func HasVerdict(ctx context.Context, s Source, e experiment.Experiment, legacy I
 	if err := d.evaluateStage(goals, nil, stage{number: legacy.No, legacy: true}); err != nil {
 		return false, err
 	}
-	return slices.ContainsFunc(goals[0].Comparisons(), func(c *content.Comparison) bool { return goals[0].Direction(*c, Alpha) != 0 }), nil
+	return slices.ContainsFunc(goals[0].Comparisons(), func(c *content.Comparison) bool { return goals[0].Direction(*c, e.Alpha()) != 0 }), nil
 }

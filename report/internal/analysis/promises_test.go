@@ -45,7 +45,7 @@ func TestHeterogeneity_isAlwaysValid(t *testing.T) {
 		var sums [3][2]float64
 		for look := int64(1); look <= looks; look++ {
 			d, n := NewDesign(e, nil), float64(look*step)
-			r := content.Report{Alpha: Alpha, Metrics: []content.Metric{{Results: []content.Result{{}, {Comparison: &content.Comparison{}}}}}}
+			r := content.Report{Alpha: experiment.DefaultAlpha, Metrics: []content.Metric{{Results: []content.Result{{}, {Comparison: &content.Comparison{}}}}}}
 			for i := range sums {
 				s := &sums[i]
 				s[0], s[1] = s[0]+random.NormFloat64()*math.Sqrt(step), s[1]+random.NormFloat64()*math.Sqrt(step)
@@ -55,7 +55,7 @@ func TestHeterogeneity_isAlwaysValid(t *testing.T) {
 			if !p.Defined {
 				t.Fatal("the heterogeneity test has no p-value")
 			}
-			if p.Value < Alpha {
+			if p.Value < experiment.DefaultAlpha {
 				wrong++
 				break
 			}
@@ -86,7 +86,7 @@ func TestCompareRatios_coverage(t *testing.T) {
 	by, _ := methodOf(m)
 	arms, covered := NewDesign(newTwoArmExperiment(m), nil).arms(nil, nil), 0
 	for range experiments {
-		c, err := comparePooled(by, m, arms, map[int16]sums{0: draw(), 1: draw()}, arms[0], arms[1]).intervals(Alpha)
+		c, err := comparePooled(by, m, arms, map[int16]sums{0: draw(), 1: draw()}, arms[0], arms[1]).intervals(experiment.DefaultAlpha)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -112,7 +112,7 @@ func TestRules_controlErrorRate(t *testing.T) {
 	simulateVerdictRate := func(by func(look int) rule, looks int, times, effect float64) float64 {
 		random, bounds, answers := rand.New(rand.NewPCG(5, 6)), make([]float64, looks), 0
 		for i := range bounds {
-			bounds[i] = zFromP(by(i+1).alpha(Alpha, int64(times*one)*int64(i+1)/int64(looks))) * math.Sqrt(float64(i+1))
+			bounds[i] = zFromP(by(i+1).alpha(experiment.DefaultAlpha, int64(times*one)*int64(i+1)/int64(looks))) * math.Sqrt(float64(i+1))
 		}
 		for range experiments {
 			sum := 0.0
@@ -132,17 +132,17 @@ func TestRules_controlErrorRate(t *testing.T) {
 		looks int
 		times float64
 	}{
-		{"planned_units", func(look int) rule { return equalInformationRule{look} }, PlannedAnalyses, 1.02},
-		{"expected_units", func(int) rule { return sequentialRule{one * 3 / 2} }, 28, 1.85},
-		{"always valid", func(int) rule { return sequentialRule{TunedUnits} }, 28, 2.25},
+		{"planned_units", func(look int) rule { return equalInformationRule{look, experiment.DefaultAlpha} }, PlannedAnalyses, 1.02},
+		{"expected_units", func(int) rule { return sequentialRule{one * 3 / 2, experiment.DefaultAlpha} }, 28, 1.85},
+		{"always valid", func(int) rule { return sequentialRule{TunedUnits, experiment.DefaultAlpha} }, 28, 2.25},
 	} {
 		power, wrong := simulateVerdictRate(c.by, c.looks, c.times, drift), simulateVerdictRate(c.by, c.looks, c.times, 0)
 		t.Logf("%-14s %2d analyses, %.2f times the fixed-horizon size: power %.1f %%, type I error %.2f %%", c.name, c.looks, c.times, 100*power, 100*wrong)
-		if power < 0.8-chance || wrong > Alpha+chance/2 {
+		if power < 0.8-chance || wrong > experiment.DefaultAlpha+chance/2 {
 			t.Errorf("%s has too little power or too high a type I error", c.name)
 		}
 	}
-	if p := (equalInformationRule{PlannedAnalyses}).p(pFromZ(2.0141), 0); math.Abs(p-Alpha) > 1e-4 { // 2.0141 is the published boundary.
+	if p := (equalInformationRule{PlannedAnalyses, experiment.DefaultAlpha}).p(pFromZ(2.0141), 0); math.Abs(p-experiment.DefaultAlpha) > 1e-4 { // 2.0141 is the published boundary.
 		t.Errorf("p at the last bound = %v", p)
 	}
 }

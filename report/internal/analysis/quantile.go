@@ -68,9 +68,9 @@ func compareQuantiles(control, treatment sums, alpha float64) (*content.Comparis
 	return &content.Comparison{Test: content.TestRanks, Difference: t.Difference, Lift: t.Lift, Statistic: t.T, P: t.P}, nil
 }
 
-// rescaleInterval rescales the interval of p, which was read at significance level Alpha, to the level to.
+// rescaleInterval rescales the interval of p, which was read at significance level QuantileAlpha, to the level to.
 func rescaleInterval(p stats.QuantilePoints, to float64) stats.QuantilePoints {
-	factor := mathext.NormalQuantile(to/2) / mathext.NormalQuantile(Alpha/2)
+	factor := mathext.NormalQuantile(to/2) / mathext.NormalQuantile(QuantileAlpha/2)
 	p.Low, p.High = p.At-factor*(p.At-p.Low), p.At+factor*(p.High-p.At)
 	return p
 }

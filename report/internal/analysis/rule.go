@@ -8,8 +8,9 @@ import (
 	"github.com/xpd-platform/xpd/stats"
 )
 
-// Alpha is the significance level of all tests, which gives 95 % confidence intervals.
-const Alpha = 0.05
+// QuantileAlpha is the significance level at which a Source reads the interval of a quantile. Stored results contain such intervals,
+// so the level is the same for all experiments, and comparisons rescale the interval to their own level.
+const QuantileAlpha = 0.05
 
 // TunedUnits is the sample size for which always-valid intervals are optimized, unless the experiment specifies its
 // expected size.
@@ -33,11 +34,14 @@ func (fixedHorizonRule) p(nominal float64, _ int64) float64 { return nominal }
 func (fixedHorizonRule) alpha(level float64, _ int64) float64 { return level }
 
 // sequentialRule is the always-valid rule, for any number of analyses. It uses a confidence sequence that is optimized
-// for a sample size of tunedUnits.
-type sequentialRule struct{ tunedUnits int64 }
+// for a sample size of tunedUnits and for the run's significance level.
+type sequentialRule struct {
+	tunedUnits int64
+	runAlpha   float64
+}
 
 func (a sequentialRule) p(nominal float64, units int64) float64 {
-	_, p, err := stats.Sequence(zFromP(nominal), 1, max(units, 1), a.tunedUnits, Alpha)
+	_, p, err := stats.Sequence(zFromP(nominal), 1, max(units, 1), a.tunedUnits, a.runAlpha)
 	if err != nil {
 		return 1 // unreachable: all arguments are valid
 	}
@@ -45,7 +49,7 @@ func (a sequentialRule) p(nominal float64, units int64) float64 {
 }
 
 func (a sequentialRule) alpha(level float64, units int64) float64 {
-	return pFromZ(stats.SequenceBound(units, a.tunedUnits, Alpha, level))
+	return pFromZ(stats.SequenceBound(units, a.tunedUnits, a.runAlpha, level))
 }
 
 // PlannedAnalyses is the number of equally spaced analyses in a planned run (a group sequential test).
@@ -53,10 +57,13 @@ const PlannedAnalyses = 4
 
 // equalInformationRule is the rule for the given analysis, counted from 1, of a group sequential test with four equally
 // informative analyses. Releases without a follow-up period used this rule.
-type equalInformationRule struct{ number int }
+type equalInformationRule struct {
+	number   int
+	runAlpha float64
+}
 
 func (l equalInformationRule) p(nominal float64, units int64) float64 {
-	return smallestLevel(l, nominal, units)
+	return smallestLevel(l, nominal, units, l.runAlpha)
 }
 
 func (l equalInformationRule) alpha(level float64, units int64) float64 {
@@ -64,15 +71,18 @@ func (l equalInformationRule) alpha(level float64, units int64) float64 {
 	for i := range shares {
 		shares[i] = float64(i+1) / PlannedAnalyses
 	}
-	return spendingRule{shares, shares}.alpha(level, units)
+	return spendingRule{shares, shares, l.runAlpha}.alpha(level, units)
 }
 
 // spendingRule is the alpha-spending rule for the last of the given analyses of a group sequential test. For each analysis,
 // schedule has its planned fraction of the sample size, and information its observed information fraction.
-type spendingRule struct{ schedule, information []float64 }
+type spendingRule struct {
+	schedule, information []float64
+	runAlpha              float64
+}
 
 func (s spendingRule) p(nominal float64, units int64) float64 {
-	return smallestLevel(s, nominal, units)
+	return smallestLevel(s, nominal, units, s.runAlpha)
 }
 
 func (s spendingRule) alpha(level float64, _ int64) float64 {
@@ -84,8 +94,8 @@ func (s spendingRule) alpha(level float64, _ int64) float64 {
 }
 
 // smallestLevel returns the smallest significance level at which a nominal p-value crosses the boundary of a rule, with
-// a relative precision of 0.001.
-func smallestLevel(decisionRule rule, nominal float64, units int64) float64 {
+// a relative precision of 0.001. The result is below runAlpha exactly when the p-value crosses the boundary for runAlpha.
+func smallestLevel(decisionRule rule, nominal float64, units int64, runAlpha float64) float64 {
 	low, high := math.Log(1e-12), 0.0 // bisect the logarithm of the level
 	for range 15 {
 		if middle := (low + high) / 2; nominal < decisionRule.alpha(math.Exp(middle), units) {
@@ -94,16 +104,16 @@ func smallestLevel(decisionRule rule, nominal float64, units int64) float64 {
 			low = middle
 		}
 	}
-	if nominal < decisionRule.alpha(Alpha, units) { // agree exactly with the intervals about significance at Alpha
-		return min(math.Exp(high), math.Nextafter(Alpha, 0))
+	if nominal < decisionRule.alpha(runAlpha, units) {
+		return min(math.Exp(high), math.Nextafter(runAlpha, 0))
 	}
-	return max(math.Exp(high), Alpha)
+	return max(math.Exp(high), runAlpha)
 }
 
-// overrunShare is the share of Alpha that a run may add to its error rate after its last planned analysis.
+// overrunShare is the share of alpha that a run may add to its error rate after its last planned analysis.
 const overrunShare = 0.02
 
-// overrunRule evaluates the data that arrive after the last planned analysis, which has spent all of Alpha. It is an
+// overrunRule evaluates the data that arrive after the last planned analysis, which has spent all of alpha. It is an
 // always-valid test at a much smaller level, so users may monitor it and stop at any time.
 type overrunRule struct{ alwaysValid rule }
 

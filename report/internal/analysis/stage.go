@@ -8,7 +8,7 @@ import (
 
 // stage is the position of an analysis in a group sequential plan. The zero value means that no test is run.
 type stage struct {
-	number    int  // the analysis number, which determines how much of Alpha is spent; the stop counts as the last analysis
+	number    int  // the analysis number, which determines how much of alpha is spent; the stop counts as the last analysis
 	legacy    bool // evaluated by an earlier release, which assumed equally informative analyses
 	afterPlan bool // the last planned analysis has already been evaluated
 }
@@ -47,7 +47,7 @@ func (d *Design) chooseRules(comparisons, before []*content.Comparison, at stage
 		spec.rule = d.ruleAt(spec, earlier)
 		p := spec.previous
 		if at.afterPlan && p != nil {
-			wasSignificant := p.Earlier != nil || p.Decided() && p.Decisive.Value < Alpha
+			wasSignificant := p.Earlier != nil || p.Decided() && p.Decisive.Value < d.e.Alpha()
 			if wasSignificant {
 				spec.rule = d.tests[p].rule // the result was already significant, so testing it again adds no error
 			}
@@ -61,7 +61,7 @@ func (d *Design) chooseRules(comparisons, before []*content.Comparison, at stage
 const minInformationStep = 0.02
 
 // ruleAt returns the decision rule for the comparison spec at its stage, or nil if no test is run. earlier has the same
-// comparison at the analyses that have already tested it, oldest first. The plan decides how much of Alpha each analysis
+// comparison at the analyses that have already tested it, oldest first. The plan decides how much of alpha each analysis
 // spends. The data decide how the analyses are correlated, because delayed outcomes, seasons and treatments that were added
 // later make their information uneven.
 func (d *Design) ruleAt(spec testSpec, earlier []testSpec) rule {
@@ -71,10 +71,10 @@ func (d *Design) ruleAt(spec testSpec, earlier []testSpec) rule {
 	case spec.stage.afterPlan:
 		return overrunRule{d.alwaysValidRule()}
 	case spec.stage.legacy || spec.information == 0:
-		return equalInformationRule{spec.stage.number}
+		return equalInformationRule{spec.stage.number, d.e.Alpha()}
 	}
 	last := len(earlier)
-	spending := spendingRule{make([]float64, last+1), make([]float64, last+1)}
+	spending := spendingRule{make([]float64, last+1), make([]float64, last+1), d.e.Alpha()}
 	spending.schedule[last], spending.information[last] = float64(spec.stage.number)/PlannedAnalyses, 1
 	for i, previous := range slices.Backward(earlier) {
 		spending.schedule[i] = float64(previous.stage.number) / PlannedAnalyses
@@ -99,7 +99,7 @@ func (d *Design) attachEarlierVerdicts(metrics []content.Metric) {
 
 // firstVerdict returns the first verdict that a comparison has had up to its own analysis, or nil.
 func (d *Design) firstVerdict(m content.Metric, c *content.Comparison) *content.EarlierVerdict {
-	direction := m.Direction(*c, Alpha)
+	direction := m.Direction(*c, d.e.Alpha())
 	if c.Earlier != nil || direction == 0 {
 		return c.Earlier
 	}

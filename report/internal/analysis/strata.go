@@ -130,7 +130,7 @@ func (w *stratifiedSums) stratum(s, arm int) stats.Stratum {
 		value, variance := w.method.value(armSums)
 		switch kind := w.metric.Kind.Traits(); {
 		case kind.Quantile:
-			return stats.Estimate{Value: value, SE: figure.Of((armSums.points.High - armSums.points.Low) / 2 / zFromP(Alpha))}
+			return stats.Estimate{Value: value, SE: figure.Of((armSums.points.High - armSums.points.Low) / 2 / zFromP(QuantileAlpha))}
 		case kind.Share:
 			rate := float64(c.converted+t.converted) / float64(c.summary.N+t.summary.N)
 			variance = figure.Of(rate * (1 - rate))
@@ -151,7 +151,7 @@ func (w *stratifiedSums) strata(arm int) []stats.Stratum {
 
 // estimate returns the weighted value of a treatment, or of the control.
 func (w *stratifiedSums) estimate(arm int) stats.Estimate {
-	t, _ := stats.Stratified(w.strata(arm), Alpha) // sharedStrata excludes the strata that would cause an error
+	t, _ := stats.Stratified(w.strata(arm), experiment.DefaultAlpha) // sharedStrata excludes the strata that would cause an error
 	return t.Treatment
 }
 
@@ -164,7 +164,7 @@ func (w *stratifiedSums) compareWithControl(arm int) testSpec {
 		treatment, control = treatment+w.method.units(w.sums(s, arm)), control+w.method.units(w.sums(s, w.control))
 	}
 	strata := w.strata(arm)
-	both, _ := stats.Stratified(strata, Alpha) // sharedStrata excludes the strata that would cause an error
+	both, _ := stats.Stratified(strata, experiment.DefaultAlpha) // sharedStrata excludes the strata that would cause an error
 	spec := testSpec{
 		units: treatment + control, minArmUnits: min(treatment, control), inAllStrata: len(strata) == len(w.sharedStrata(w.control)),
 		values: [2]stats.Number{both.Control.Value, both.Treatment.Value}, information: information,

@@ -53,7 +53,7 @@ func (s Scope) Quantile(ctx context.Context, m experiment.Metric, treatment int1
 		return points, 0, err
 	}
 	points.N = effective
-	low, high, ok := stats.QuantileRanks(effective, m.Quantile, analysis.Alpha)
+	low, high, ok := stats.QuantileRanks(effective, m.Quantile, analysis.QuantileAlpha)
 	if !ok {
 		points.Low, points.High = points.At, points.At
 		return points, units, nil

@@ -51,7 +51,7 @@ func (p *PastExperiment) Analyze(q content.PowerQuery) (content.Power, error) {
 	}
 	if fixedUnits := out.Plan.FixedHorizon.Units; q.Lift != 0 && fixedUnits != nil {
 		// Suggest a value for planned_units (a group sequential test), rounded up to a multiple of 100.
-		out.Planned = max(100, int64(math.Ceil(groupSequentialInflation*float64(*fixedUnits)/100))*100)
+		out.Planned = max(100, int64(math.Ceil(groupSequentialInflation(q.SignificanceLevel)*float64(*fixedUnits)/100))*100)
 	}
 	for _, days := range []int{7, 14, 28, 56} {
 		after, err := calc.liftsAfter(days)
@@ -67,7 +67,7 @@ func (p *PastExperiment) Analyze(q content.PowerQuery) (content.Power, error) {
 	return out, nil
 }
 
-// fillDesign fills in the weights, the number of goals, the power and the factor levels that q omits.
+// fillDesign fills in the weights, the number of goals, the power, the significance level and the factor levels that q omits.
 func (p *PastExperiment) fillDesign(q *content.PowerQuery) error {
 	if q.Weights == nil {
 		if q.Weights = []int{1, 1}; p.Key != "" {
@@ -84,6 +84,7 @@ func (p *PastExperiment) fillDesign(q *content.PowerQuery) error {
 		}
 	}
 	q.Goals, q.Power = cmp.Or(q.Goals, goals, 1), cmp.Or(q.Power, defaultPower)
+	q.SignificanceLevel = cmp.Or(q.SignificanceLevel, p.Alpha())
 	if q.Levels != nil {
 		return nil
 	}
@@ -99,7 +100,7 @@ func (p *PastExperiment) fillDesign(q *content.PowerQuery) error {
 
 // designOf returns the fixed-horizon design that compares each treatment with the control on each goal.
 func designOf(q content.PowerQuery, weights []int) stats.Design {
-	d := stats.Design{Alpha: analysis.Alpha, Power: q.Power, Tests: q.Goals * (len(weights) - 1)}
+	d := stats.Design{Alpha: q.SignificanceLevel, Power: q.Power, Tests: q.Goals * (len(weights) - 1)}
 	for _, w := range weights {
 		d.Shares = append(d.Shares, float64(w))
 	}

@@ -18,9 +18,6 @@ const PaceSpan = 7 * day
 
 const (
 	day = 24 * time.Hour
-	// groupSequentialInflation is the factor by which a group sequential test with four analyses needs more units than
-	// a fixed-horizon test.
-	groupSequentialInflation = 1.02
 )
 
 // Pace summarizes the exposure times of a random sample of a run's units.
@@ -58,6 +55,12 @@ func Outlook(e experiment.Experiment, r content.Report, pace Pace) *content.Outl
 	return out
 }
 
+// groupSequentialInflation returns the factor by which a group sequential test with four analyses needs more units than a
+// fixed-horizon test. The formula approximates the exact factor at 80 % power to within 0.003.
+func groupSequentialInflation(alpha float64) float64 {
+	return 1 + 0.02*math.Pow(alpha/experiment.DefaultAlpha, 0.6)
+}
+
 // estimateNextAnalysis sets out.Days to the estimated time until the next interim analysis of a group sequential test is
 // evaluated. Unless an analysis already waits for its follow-up period, it also sets out.Needed to the next sample size.
 func estimateNextAnalysis(p content.Plan, now time.Time, out *content.Outlook) {
@@ -91,7 +94,7 @@ func estimatePower(e experiment.Experiment, r content.Report, m content.Metric, 
 		if r.StoppedAt == nil {
 			out.Units = p.Units
 		}
-		units = float64(min(out.Units, p.Units)) * analyzedShare / groupSequentialInflation
+		units = float64(min(out.Units, p.Units)) * analyzedShare / groupSequentialInflation(r.Alpha)
 	}
 	if r.Method.Plan != nil || e.FixedHorizon {
 		method = calc.fixedHorizon

@@ -3,6 +3,7 @@ package power
 import (
 	"slices"
 
+	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 )
@@ -89,5 +90,5 @@ func checkDesign(q content.PowerQuery) error {
 	case q.Correlation != nil && !(*q.Correlation >= 0 && *q.Correlation < 1):
 		return analysis.Invalid("correlation", "must be at least 0 and below 1")
 	}
-	return nil
+	return experiment.ValidateSignificanceLevel(q.SignificanceLevel)
 }
