@@ -41,7 +41,7 @@ func (d *draft) definition(base experiment.Definition, zone *time.Location) (exp
 	if d.FollowUp != "" {
 		out.FollowUpHours = new(errs.parseNumber("follow_up_hours", d.FollowUp))
 	}
-	out.Factors, out.Ramp = d.parseFactors(), d.parseRamp(errs, base.Ramp, zone)
+	out.Factors, out.Ramp = d.parseFactors(errs), d.parseRamp(errs, base.Ramp, zone)
 	out.Treatments, out.Metrics = d.parseTreatments(errs), d.parseMetrics(errs)
 	for _, r := range d.Requires {
 		out.Requires = append(out.Requires, experiment.Requirement{Experiment: r.Experiment, Treatments: splitList(r.Treatments)})
@@ -104,10 +104,10 @@ func (d *draft) parseMetrics(errs problems) []experiment.Metric {
 	return out
 }
 
-func (d *draft) parseFactors() []experiment.Factor {
+func (d *draft) parseFactors(errs problems) []experiment.Factor {
 	var out []experiment.Factor
-	for _, f := range d.Factors {
-		out = append(out, experiment.Factor{Name: f.Name, Levels: parseLevels(f.Levels)})
+	for i, f := range d.Factors {
+		out = append(out, experiment.Factor{Name: f.Name, Levels: errs.parseLevels(fmt.Sprintf("factors[%d].levels", i), f.Levels)})
 	}
 	return out
 }

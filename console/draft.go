@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"fmt"
 	"net/url"
 	"slices"
@@ -103,7 +104,7 @@ func draftOf(e client.Experiment, zone *time.Location) draft {
 		d.Planned = strconv.FormatInt(e.PlannedUnits, 10)
 	}
 	if e.FollowUpHours != nil {
-		d.FollowUp = strconv.FormatFloat(*e.FollowUpHours, 'f', -1, 64)
+		d.FollowUp = cmp.Or(numberText(*e.FollowUpHours), "0")
 	}
 	if e.ExpectedUnits > 0 {
 		d.Expected = strconv.FormatInt(e.ExpectedUnits, 10)

@@ -53,7 +53,7 @@ func (p *formPage) ManyPlaces() bool { return len(p.Places) == maxOptions }
 func (p *formPage) WeightShare(i int) string {
 	errs, weights, total := problems{}, make([]int64, len(p.Treatments)), 0.0
 	for j, t := range p.Treatments {
-		weights[j] = errs.parseInt("treatments[].weight", t.Weight)
+		weights[j] = errs.parseInt("weight", t.Weight)
 		total += float64(weights[j])
 	}
 	if len(errs) > 0 || total == 0 || slices.Min(weights) < 0 {
@@ -205,7 +205,7 @@ func (v *visit) submitExperiment(stored *client.Experiment) error {
 	p := newFormPage(d, stored, s)
 	p.Eligible = p.Choices.extendRule(v, &p.formErrors, "eligible")
 	switch button := v.r.PostFormValue("do"); {
-	case p.hasErrors(), v.pressedAddCondition(), p.handleSharedMetricButton(button, v.posted("shared")):
+	case p.hasErrors(), v.pressedBuilderButton(), p.handleSharedMetricButton(button, v.posted("shared")):
 	case p.handleRowButton(button):
 		p.Focus = p.addedInput(button)
 	case button == "cross":
@@ -275,7 +275,10 @@ func (p *formPage) saveOrPreview(ctx context.Context, v *visit, s catalog, butto
 
 // crossFactors replaces the treatments with one treatment per combination of factor levels.
 func (p *formPage) crossFactors() {
-	cells, err := experiment.Cross(p.parseFactors())
+	cells, err := experiment.Cross(p.parseFactors(p.Problems))
+	if p.HasProblems("factors") {
+		return
+	}
 	if invalid, ok := errors.AsType[*experiment.InvalidError](err); ok {
 		p.addFieldError(invalid.Field, invalid.Reason)
 		return
@@ -289,7 +292,7 @@ func (p *formPage) crossFactors() {
 // crossFactorsIfNeeded calls crossFactors if the user entered factors without editing the treatments, or has added a
 // factor since. It reports whether it replaced the treatments, in which case it also sets p.Notice.
 func (p *formPage) crossFactorsIfNeeded() bool {
-	factors, complete := p.parseFactors(), true
+	factors, complete := p.parseFactors(problems{}), true
 	if _, err := experiment.Cross(factors); len(factors) == 0 || p.Ran() || err != nil {
 		return false
 	}

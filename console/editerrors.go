@@ -57,7 +57,7 @@ func (p *formPage) inputNames() []string {
 	list("treatments", len(p.Treatments), "name", "key", "weight", "values")
 	names = append(names, "aa", "factors")
 	list("factors", len(p.Factors), "name", "levels")
-	names = append(names, "slots", "unit_type", "layer", "domain", "eligible", "condition.attribute", "condition.operator", "condition.value", "requires")
+	names = append(names, "slots", "unit_type", "layer", "domain", "eligible", "condition.attribute", "condition.operator", "condition.value", "condition.segment", "requires")
 	list("requires", len(p.Requires), "experiment", "treatments")
 	names = append(names, "start", "end", "max_units", "ramp")
 	list("ramp", len(p.Ramp), "at", "slots")

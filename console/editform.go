@@ -46,8 +46,10 @@ func (*formErrors) Where(field string) string {
 type input struct {
 	Name, Label, Value, Hint, Problem, Type string
 
-	List string // the ID of the datalist with suggestions, if any
-	form *formErrors
+	List        string   // the ID of the datalist with suggestions, if any
+	Options     []option // the choices, if the input is a selection
+	IsFlagValue bool     // the script replaces the input when the user selects another type of flag
+	form        *formErrors
 }
 
 // Input returns the template data for one form input.
@@ -62,6 +64,14 @@ func (m *formErrors) Input(name, label, value, hint string) input {
 // Suggesting returns the input with the suggestions of the datalist that has the given ID.
 func (i input) Suggesting(list string) input {
 	i.List = list
+	return i
+}
+
+// Offering returns the input as a selection. A value that is not among the options is offered too, so that it is not lost.
+func (i input) Offering(options ...option) input {
+	if i.Options = options; i.Value != "" && !slices.ContainsFunc(options, func(o option) bool { return o.Key == i.Value }) {
+		i.Options = append(slices.Clip(options), option{i.Value, i.Value})
+	}
 	return i
 }
 

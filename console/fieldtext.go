@@ -2,58 +2,52 @@ package console
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"math"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 	"unicode"
 
+	"github.com/xpd-platform/xpd/console/internal/numberinput"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/tabular/cells"
 )
 
 // problems maps field names to error messages. Its parse methods record an error for the field if the text is invalid.
 type problems map[string]string
 
-// parseNumber parses an optional number.
+// record stores err, if there is one, as the problem of a field.
+func (p problems) record(field string, err error) {
+	if err != nil {
+		p[field] = sentence(err.Error())
+	}
+}
+
+// parseNumber parses an optional number, which may have a percent sign.
 func (p problems) parseNumber(field, text string) float64 {
 	if text == "" {
 		return 0
 	}
-	if strings.Contains(text, ",") && groupedDigits.MatchString(text) {
-		p[field] = "Enter the number without a comma (" + strings.ReplaceAll(text, ",", "") + "), or use a point as the decimal mark."
-		return 0
-	}
-	n, err := strconv.ParseFloat(withoutPercent(strings.ReplaceAll(text, ",", ".")), 64)
-	if err != nil || math.IsNaN(n) || math.IsInf(n, 0) {
-		p[field] = "Must be a number."
-		return 0
-	}
+	n, err := numberinput.ParseFloat(withoutPercent(text))
+	p.record(field, err)
 	return n
 }
 
-func withoutPercent(text string) string { return strings.TrimSpace(strings.TrimSuffix(text, "%")) }
-
-// groupedDigits matches a number with thousands separators.
-var groupedDigits = regexp.MustCompile(`^[1-9]\d{0,2}([,.' \x{a0}\x{202f}]\d{3})+$`)
-
-// parseInt parses an optional integer. It also accepts forms such as 10,000 and, for a weight, 50 %.
+// parseInt is like parseNumber for a whole number.
 func (p problems) parseInt(field, text string) int64 {
 	if text == "" {
 		return 0
 	}
-	if groupedDigits.MatchString(text) && !strings.HasSuffix(field, ".weight") { // as a weight, 33.333 is a decimal
-		text = strings.Join(strings.FieldsFunc(text, func(r rune) bool { return !unicode.IsDigit(r) }), "")
-	}
-	n, err := strconv.ParseInt(withoutPercent(text), 10, 64)
-	if err != nil {
-		p[field] = "Must be a whole number."
-	}
+	n, err := numberinput.ParseInt(withoutPercent(text))
+	p.record(field, err)
 	return n
 }
+
+func withoutPercent(text string) string { return strings.TrimSpace(strings.TrimSuffix(text, "%")) }
 
 // parseTime parses an optional time. The input has no seconds, so a text that equals stored returns stored unchanged.
 func (p problems) parseTime(field, text string, stored *time.Time, zone *time.Location) *time.Time {
@@ -63,9 +57,14 @@ func (p problems) parseTime(field, text string, stored *time.Time, zone *time.Lo
 	if text == "" {
 		return nil
 	}
-	at, err := time.ParseInLocation(localLayout, text, zone)
+	wall, err := time.Parse(localLayout, text)
 	if err != nil {
 		p[field] = "Must be a date and time, such as 2026-05-04T08:00."
+		return nil
+	}
+	at := time.Date(wall.Year(), wall.Month(), wall.Day(), wall.Hour(), wall.Minute(), 0, 0, zone)
+	if at.Format(localLayout) != wall.Format(localLayout) {
+		p[field] = fmt.Sprintf("%s does not exist in %s on that day, because the clocks go forward. Enter another time.", wall.Format("15:04"), zone)
 		return nil
 	}
 	return &at
@@ -88,7 +87,7 @@ func (p problems) parseValues(field, text string) map[string]experiment.Value {
 		if out == nil {
 			out = map[string]experiment.Value{}
 		}
-		out[name] = valueFrom(value)
+		out[name] = p.parseValue(field, value)
 	}
 	return out
 }
@@ -99,6 +98,20 @@ func cutValue(line string) (name, value string, found bool) {
 		name, value, found = strings.Cut(line, "=")
 	}
 	return strings.TrimSpace(name), strings.TrimSpace(value), found
+}
+
+// parseValue is like valueFrom, but refuses an ambiguous number.
+func (p problems) parseValue(field, text string) experiment.Value {
+	if isAmbiguousNumber(text) {
+		_, err := numberinput.Normalize(text)
+		p.record(field, fmt.Errorf("%w, or %q for text", err, text))
+	}
+	return valueFrom(text)
+}
+
+func isAmbiguousNumber(text string) bool {
+	_, err := numberinput.Normalize(text)
+	return errors.Is(err, numberinput.ErrAmbiguous)
 }
 
 // valueFrom reads text as JSON if it can. Digits that do not fit an integer stay a string, because
@@ -124,22 +137,22 @@ func valuesText(values map[string]experiment.Value) string {
 // valueText is the inverse of valueFrom.
 func valueText(v experiment.Value) string {
 	s, isText := v.Any().(string)
-	if isText && s != "" && valueFrom(s).Equal(v) && s == strings.TrimSpace(s) && !strings.Contains(s, "\n") {
+	if isText && s != "" && valueFrom(s).Equal(v) && s == strings.TrimSpace(s) && !strings.Contains(s, "\n") && !isAmbiguousNumber(s) {
 		return s
 	}
 	text, err := json.Marshal(v)
 	if err != nil {
 		return fmt.Sprint(v.Any())
 	}
-	return string(text)
+	return cells.Disambiguate(string(text))
 }
 
 // parseLevels parses one factor level per line.
-func parseLevels(text string) []experiment.Value {
+func (p problems) parseLevels(field, text string) []experiment.Value {
 	var out []experiment.Value
 	for line := range strings.Lines(text) {
 		if line = strings.TrimSpace(line); line != "" {
-			out = append(out, valueFrom(line))
+			out = append(out, p.parseValue(field, line))
 		}
 	}
 	return out
@@ -178,7 +191,7 @@ func numberText(v float64) string {
 	if v == 0 {
 		return ""
 	}
-	return strconv.FormatFloat(v, 'f', -1, 64)
+	return numberinput.Format(v)
 }
 
 // shareText formats a number of slots as a percentage. It is the inverse of slotsOf.

@@ -40,6 +40,7 @@ type flagPage struct {
 	Form      flagForm
 	Proposed  []change // the changes of the pending proposal
 	Warnings  []string // from the dry run
+	PastSteps string   // the warning about steps in the past; saving requires that the user has seen it
 	MayChange bool
 	Choices   formChoices
 }
@@ -79,7 +80,7 @@ func (p *flagPage) load(v *visit) (err error) {
 	} else if err != nil {
 		return err
 	}
-	p.Form, p.MayChange = newFlagForm(p.Stored.FlagDefinition, v.zone), v.mayChange(p.Stored.Owner)
+	p.Form, p.MayChange = newFlagForm(p.Stored.FlagDefinition, v.c.Now(), v.zone), v.mayChange(p.Stored.Owner)
 	if p.Version == 0 {
 		p.Version = p.Stored.Version
 	}
@@ -136,7 +137,7 @@ func (p *flagPage) submitDefinition(v *visit) (next string, _ error) {
 	for i := range p.Form.Rules {
 		p.Form.Rules[i].When = p.Choices.extendRule(v, &p.formErrors, ruleInput(i, "when"))
 	}
-	if p.hasErrors() || v.pressedAddCondition() {
+	if p.hasErrors() || v.pressedBuilderButton() {
 		return "", nil
 	}
 	if button := v.posted("do"); p.Form.editRows(button) {
@@ -155,6 +156,10 @@ func (p *flagPage) submitDefinition(v *visit) (next string, _ error) {
 		return "", nil
 	}
 	ctx := p.withNote(v.ctx, v)
+	if p.PastSteps = strings.Join(describePastSteps(d.Rules, v.c.Now(), v.zone), " "); p.PastSteps != "" && p.PastSteps != v.posted("past_steps") {
+		ctx = experiment.WithNote(v.ctx, experiment.Note{Reason: p.Reason, DryRun: true})
+	}
+	restorePastSteps(d.Rules, p.Stored.Rules, v.c.Now())
 	f, err := v.api.Flags().Put(ctx, d, p.Version)
 	switch {
 	case err != nil:

@@ -7,7 +7,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/xpd-platform/xpd/console/internal/numberinput"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/tabular/cells"
 )
 
 // flagForm holds the text of the inputs for a flag's definition. The inputs are named after the fields of the API.
@@ -25,9 +27,11 @@ type flagRuleForm struct {
 
 type rolloutStepForm struct{ At, Percent string }
 
-func newFlagForm(d experiment.FlagDefinition, zone *time.Location) flagForm {
+// newFlagForm returns the form for d. Each rule has its current percentage, and only the steps that are still to come.
+func newFlagForm(d experiment.FlagDefinition, now time.Time, zone *time.Location) flagForm {
 	f := flagForm{Key: d.Key, Description: d.Description, Owner: d.Owner, Type: string(d.Type), UnitType: d.UnitType, Default: formatFlagInput(d.Default)}
 	for _, r := range d.Normalize().Rules {
+		r.Rollout = remainingRollout(r.Rollout, now)
 		row := flagRuleForm{When: r.When, Value: formatFlagInput(r.Value), Percent: fmt.Sprint(*r.Percent), Domain: r.Domain, Experiment: r.Experiment}
 		for _, step := range r.Schedule {
 			row.Schedule = append(row.Schedule, rolloutStepForm{localTime(&step.At, zone), fmt.Sprint(step.Percent)})
@@ -47,7 +51,15 @@ func formatFlagInput(v experiment.Value) string {
 	if text, ok := v.Any().(string); ok {
 		return text
 	}
-	return v.Literal()
+	return cells.Disambiguate(v.Literal())
+}
+
+// ValueInput returns the input for one of the flag's values, which is a selection if the flag is boolean.
+func (f *flagForm) ValueInput(in input) input {
+	if in.IsFlagValue = true; f.Type == string(experiment.FlagBoolean) {
+		return in.Offering(option{"false", "false"}, option{"true", "true"})
+	}
+	return in
 }
 
 func ruleInput(rule int, field string) string { return fmt.Sprintf("rules[%d].%s", rule, field) }
@@ -136,6 +148,13 @@ func (f *flagForm) parse(p problems, stored experiment.FlagDefinition, zone *tim
 }
 
 func (p problems) parseFlagValue(t experiment.FlagType, field, text string) experiment.Value {
+	if t == experiment.FlagNumber {
+		number, err := numberinput.Normalize(text)
+		if p.record(field, err); err != nil {
+			return experiment.Value{}
+		}
+		text = number
+	}
 	v, err := t.ParseValue(field, text)
 	if err != nil {
 		p[field] = sentence(strings.TrimPrefix(err.Error(), field+": "))

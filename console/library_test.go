@@ -84,7 +84,7 @@ func TestLibrary(t *testing.T) { //nolint:tparallel // and so they take turns
 func checkDisplayNames(t *testing.T, s shop) {
 	t.Helper()
 	checkSaved(t, s.submitForm("/console/new-experiment", newExperimentForm(url.Values{
-		"key": {""}, "name": {"Größe: Café"}, "slots": {"12,5 %"}, "max_units": {"10,000"}, "more": {"bucketing: {method: unleash, seed: x}"},
+		"key": {""}, "name": {"Größe: Café"}, "slots": {"12,5 %"}, "max_units": {"10 000"}, "more": {"bucketing: {method: unleash, seed: x}"},
 		"treatments[0].key": {""}, "treatments[0].name": {"50 %"}, "treatments[1].key": {"50 €"},
 		"treatments[2].key": {""}, "treatments[2].name": {"绿"}, "treatments[2].weight": {"50 %"}, "metrics[0].key": {"Orders"}, "metrics[0].event": {"Purchase"},
 	})))

@@ -4,7 +4,6 @@ import (
 	"context"
 	"math"
 	"net/url"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -111,22 +110,15 @@ func servePower(v *visit) error {
 	return v.showOrPart("power", "Sample size calculator", page)
 }
 
-// commaGrouped matches a number with commas as thousands separators. Any other comma is a decimal mark.
-var commaGrouped = regexp.MustCompile(`^[+-]?[1-9]\d{0,2}(,\d{3})+(\.\d*)?$`)
-
 // parseNumber parses a field and divides it by divisor, which is 100 for a percentage. It returns nil if the field is
 // empty or invalid, and records an error if it is invalid.
 func (p powerPage) parseNumber(name string, divisor float64) *float64 {
-	text := strings.TrimSuffix(strings.Join(strings.Fields(plainText(p.typed.Get(name))), ""), "%")
-	if text == "" {
-		return nil
+	text := strings.TrimSpace(p.typed.Get(name))
+	n := p.problems.parseNumber(name, text)
+	if math.Abs(n) >= 1e15 {
+		p.problems[name] = "Enter a number with at most 15 digits."
 	}
-	if commaGrouped.MatchString(text) {
-		text = strings.ReplaceAll(text, ",", "")
-	}
-	n, err := strconv.ParseFloat(strings.Replace(text, ",", ".", 1), 64)
-	if err != nil || !(math.Abs(n) < 1e15) { // also rejects NaN and infinity
-		p.problems[name] = "Enter a number, such as 5 or 4.5."
+	if text == "" || p.problems[name] != "" {
 		return nil
 	}
 	return new(n / divisor)

@@ -17,10 +17,10 @@ func (p *formPage) proposeSampleSize(ctx context.Context, v *visit) error {
 		Rate: new(p.Problems.parseNumber("rate", p.Rate) / 100), Lift: p.Problems.parseNumber("lift", p.Lift) / 100,
 		UnitsPerDay: 1000, // required, but the sample size does not depend on it
 	}
-	if !(*q.Rate > 0 && *q.Rate < 1) {
+	if p.Problems["rate"] == "" && !(*q.Rate > 0 && *q.Rate < 1) {
 		p.Problems["rate"] = "Must be between 0 and 100."
 	}
-	if q.Lift == 0 {
+	if p.Problems["lift"] == "" && q.Lift == 0 {
 		p.Problems["lift"] = "Must be a number other than 0, such as 10."
 	}
 	if len(p.Problems) > 0 {

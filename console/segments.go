@@ -119,7 +119,7 @@ func (p *segmentPage) save(v *visit, taken func(string) bool) (done string, err 
 	if p.New {
 		p.Key = v.posted("key")
 	}
-	if v.pressedAddCondition() {
+	if v.pressedBuilderButton() {
 		return "", nil
 	}
 	if p.New {

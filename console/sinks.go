@@ -3,7 +3,6 @@ package console
 import (
 	"net/http"
 	"strings"
-	"time"
 
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/pipeline"
@@ -61,13 +60,10 @@ func (c *console) changeSink(v *visit) error {
 		page.Problem = "Nothing was changed: " + reason
 		return v.showSinks(http.StatusUnprocessableEntity, page)
 	}
-	var from *time.Time
-	if text := v.r.PostFormValue("from"); text != "" {
-		t, err := time.ParseInLocation("2006-01-02T15:04", text, v.zone)
-		if err != nil {
-			return refuse("the start time is not a valid date and time.")
-		}
-		from = &t
+	invalid := problems{}
+	from := invalid.parseTime("from", v.posted("from"), nil, v.zone)
+	if len(invalid) > 0 {
+		return refuse("the start time is invalid. " + invalid["from"])
 	}
 	err := pipeline.CheckName(name)
 	if err != nil {

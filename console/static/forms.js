@@ -15,3 +15,17 @@
   };
   for (const input of weights) input.addEventListener("input", updateShares);
 }
+
+// Gives a new flag the value inputs of the selected type. Without this script, the inputs change when the form is submitted.
+document.querySelector('.editor:has([data-flag-value]) select[name="type"]')?.addEventListener("change", (event) => {
+  const type = event.target.value;
+  for (const old of document.querySelectorAll("[data-flag-value]")) {
+    const next = document.createElement({ boolean: "select", json: "textarea" }[type] ?? "input");
+    for (const { name, value } of old.attributes) {
+      if (name !== "value") next.setAttribute(name, value);
+    }
+    if (type === "boolean") next.append(new Option("false"), new Option("true", "true", false, old.value === "true"));
+    else if (!old.matches("select")) next.value = old.value;
+    old.replaceWith(next);
+  }
+});

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/xpd-platform/xpd/console/internal/numberinput"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/targeting"
 )
@@ -18,6 +19,7 @@ type operand int
 
 const (
 	noValue      operand = iota
+	truthValue           // none, but the attribute must be a boolean
 	oneValue             // a string, a number or a boolean
 	manyValues           // several such values, separated by commas
 	numberValue          // a number
@@ -38,6 +40,8 @@ func Operators() []Operator {
 	return []Operator{
 		{"equals", "is", oneValue, "%[1]s == %[2]s"},
 		{"not-equals", "is not", oneValue, "%[1]s != %[2]s"},
+		{"true", "is true", truthValue, "%[1]s == true"},
+		{"false", "is false", truthValue, "%[1]s == false"},
 		{"in", "is one of", manyValues, "%[1]s in [%[2]s]"},
 		{"not-in", "is none of", manyValues, "!(%[1]s in [%[2]s])"},
 		{"at-least", "is at least", numberValue, "%[1]s >= %[2]s"},
@@ -102,6 +106,8 @@ func (o operand) fits(t experiment.AttributeType) bool {
 		return t == "" || t == experiment.AttributeString
 	case elementValue:
 		return t == "" || t == experiment.AttributeList
+	case truthValue:
+		return t == "" || t == experiment.AttributeBoolean
 	case noValue:
 	}
 	return true
@@ -117,7 +123,7 @@ var (
 func (c Condition) formatOperand(o operand, valueType experiment.AttributeType) (string, error) {
 	values := []string{c.Value}
 	switch o {
-	case noValue:
+	case noValue, truthValue:
 		return "", nil
 	case manyValues:
 		values = splitValues(c.Value)
@@ -136,18 +142,25 @@ func (c Condition) formatOperand(o operand, valueType experiment.AttributeType) 
 		valueType = inferType(values)
 	}
 	for i, value := range values {
-		switch {
-		case valueType == experiment.AttributeString:
-			values[i] = quote(value)
-		case valueType == experiment.AttributeNumber && !number.MatchString(value):
-			return "", invalid("value", "enter a number, such as 18 or 2.5")
-		case valueType == experiment.AttributeBoolean && !isBoolean(value):
-			return "", invalid("value", "enter true or false")
-		case valueType == experiment.AttributeBoolean:
-			values[i] = strings.ToLower(value)
+		var err error
+		if values[i], err = formatLiteral(value, valueType); err != nil {
+			return "", invalid("value", "%s", err)
 		}
 	}
 	return strings.Join(values, ", "), nil
+}
+
+// formatLiteral returns a typed value as a literal of the given type.
+func formatLiteral(value string, t experiment.AttributeType) (string, error) {
+	switch {
+	case t == experiment.AttributeNumber:
+		return numberinput.Normalize(value)
+	case t != experiment.AttributeBoolean:
+		return quote(value), nil
+	case !isBoolean(value):
+		return "", errors.New("enter true or false")
+	}
+	return strings.ToLower(value), nil
 }
 
 // splitValues splits text at the commas that are outside double quotes.
@@ -162,12 +175,18 @@ func splitValues(text string) []string {
 // inferType returns the type that all values appear to have. Mixed values are strings.
 func inferType(values []string) experiment.AttributeType {
 	switch {
-	case !slices.ContainsFunc(values, func(v string) bool { return !number.MatchString(v) }):
+	case !slices.ContainsFunc(values, func(v string) bool { return !looksLikeNumber(v) }):
 		return experiment.AttributeNumber
 	case !slices.ContainsFunc(values, func(v string) bool { return !isBoolean(v) }):
 		return experiment.AttributeBoolean
 	}
 	return experiment.AttributeString
+}
+
+// looksLikeNumber reports whether text is a plain number, or an ambiguous number that must not silently become a string.
+func looksLikeNumber(text string) bool {
+	_, err := numberinput.Normalize(text)
+	return number.MatchString(text) || errors.Is(err, numberinput.ErrAmbiguous)
 }
 
 func isBoolean(text string) bool {
@@ -192,18 +211,12 @@ func formatAttribute(name string) string {
 	return "attributes[" + strconv.Quote(name) + "]"
 }
 
-// And returns a rule that requires both rule, which may be empty, and condition.
-func And(rule, condition string) string {
-	if rule == "" {
-		return condition
+// InSegment returns the condition that a unit is in a segment. A key with the prefix ! gives the opposite condition.
+func InSegment(key string) string {
+	if key, isNegated := strings.CutPrefix(key, "!"); isNegated {
+		return "!segment(" + strconv.Quote(key) + ")"
 	}
-	if strings.Contains(rule[strings.LastIndex(rule, "\n")+1:], "//") { // A comment would swallow the rest of the line.
-		rule += "\n"
-	}
-	if strings.ContainsAny(rule, "|?") { // The operators || and ?: bind less tightly than &&.
-		rule = "(" + rule + ")"
-	}
-	return rule + " && " + condition
+	return "segment(" + strconv.Quote(key) + ")"
 }
 
 func invalid(field, format string, args ...any) error {

@@ -1,0 +1,49 @@
+package console
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/xpd-platform/xpd/experiment"
+)
+
+// remainingRollout returns the percentage that is in effect now, with the steps that are still to come.
+func remainingRollout(r experiment.Rollout, now time.Time) experiment.Rollout {
+	isPast := func(s experiment.RolloutStep) bool { return !s.At.After(now) }
+	return experiment.Rollout{Percent: new(r.PercentAt(now)), Schedule: slices.DeleteFunc(slices.Clone(r.Schedule), isPast)}
+}
+
+// restorePastSteps gives each rule whose rollout the user has not edited its stored rollout. The form omits past steps, and their
+// absence must not count as a change.
+func restorePastSteps(rules, stored []experiment.FlagRule, now time.Time) {
+	for i, r := range rules {
+		isUnedited := func(old experiment.FlagRule) bool {
+			shown := remainingRollout(old.Rollout, now)
+			return *shown.Percent == *r.Percent && slices.EqualFunc(shown.Schedule, r.Schedule, func(a, b experiment.RolloutStep) bool {
+				return a.At.Equal(b.At) && a.Percent == b.Percent
+			})
+		}
+		moved := slices.IndexFunc(stored, func(old experiment.FlagRule) bool { return old.When == r.When && isUnedited(old) })
+		switch {
+		case i < len(stored) && stored[i].When == r.When && isUnedited(stored[i]):
+			rules[i].Rollout = stored[i].Rollout
+		case moved >= 0:
+			rules[i].Rollout = stored[moved].Rollout
+		}
+	}
+}
+
+// describePastSteps returns a warning for each rule that has a step in the past. Such a step overrides the percentage in the form.
+func describePastSteps(rules []experiment.FlagRule, now time.Time, zone *time.Location) (warnings []string) {
+	for i, r := range rules {
+		for j, step := range slices.Backward(r.Schedule) {
+			if !step.At.After(now) {
+				warnings = append(warnings, fmt.Sprintf("Step %d of rule %d starts in the past, on %s. The rule will serve %g %% immediately. Check the date.",
+					j+1, i+1, dayAndTime(step.At, zone), step.Percent))
+				break
+			}
+		}
+	}
+	return warnings
+}
