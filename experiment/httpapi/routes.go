@@ -24,9 +24,11 @@ func (s *server) buildTable() route.Table {
 	}
 	if s.Targets != nil {
 		rows = append(rows, listTargetRoutes(s.Targets, s.Logger)...)
+		rows = append(rows, s.listSegmentRestoreRoutes()...)
 	}
 	if s.Flags != nil {
 		rows = append(rows, s.listFlagRoutes()...)
+		rows = append(rows, s.listFlagHistoryRoutes()...)
 	}
 	if s.Aliaser != nil {
 		rows = append(rows, listAliasRoutes(s.Aliaser)...)
