@@ -61,7 +61,7 @@ func TestReport_edits(t *testing.T) {
 	putSegment(`age > 2`)
 	f.importExposures(t, "blue", time.Now(), units("c", 2)...)
 	putSegment(`age > 3`)
-	for _, id := range []string{"x", "y", "z"} {
+	for _, id := range []string{"c0", "c1", "c0"} {
 		if _, err := f.ListUnits(bob, "staff", []experiment.UnitKey{unit(id).Key()}); err != nil {
 			t.Fatal(err)
 		}

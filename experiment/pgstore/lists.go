@@ -44,12 +44,16 @@ func (s *Store) ReviseList(
 		case version != 0 && old.Version != version:
 			return old, nil, fmt.Errorf("cannot replace the ID list of segment %q: %w", key, experiment.ErrConflict)
 		}
-		changes = experiment.SegmentChanges(old, old, list)
+		enrolled, err := s.countEnrolledIDs(ctx, old, units)
+		if err != nil {
+			return old, nil, fmt.Errorf("cannot replace the ID list of segment %q: count the enrolled IDs: %w", key, err)
+		}
+		changes = enrolled.classify(experiment.SegmentChanges(old, old, list))
 		if experiment.NoteOf(ctx).DryRun {
 			old.Listed, old.Version, old.UpdatedAt = int64(len(units)), old.Version+1, s.timestamp()
 			return old, changes, nil
 		}
-		stored, err = s.replaceList(ctx, old, units, list)
+		stored, err = s.replaceList(ctx, old, units, listEdit{list, enrolled})
 		if errors.Is(err, errListReplaced) {
 			continue
 		}
@@ -94,7 +98,7 @@ WHERE key = @key`
 // replaceList writes the new list, swaps it in and deletes the old list. d holds the numbers of added and removed units, for
 // the version history. replaceList returns errListReplaced if the segment has changed since old was read.
 func (s *Store) replaceList(
-	ctx context.Context, old experiment.Segment, units []experiment.UnitKey, d experiment.ListChange,
+	ctx context.Context, old experiment.Segment, units []experiment.UnitKey, d listEdit,
 ) (stored experiment.Segment, err error) {
 	list, err := s.writeList(ctx, units)
 	if err != nil {
@@ -118,7 +122,7 @@ func (s *Store) replaceList(
 		if stored, err = readSegment(ctx, tx, g.Key); err != nil {
 			return false, err
 		}
-		return false, saveTargetVersion(ctx, tx, note, segmentVersion(g, experiment.ListChange{}), segmentVersion(stored, d))
+		return false, saveTargetVersion(ctx, tx, note, segmentVersion(g, experiment.ListChange{}), listVersion(stored, d))
 	})
 	unused := old.List
 	if errors.Is(err, errListReplaced) || errors.As(err, new(*experiment.LeasedError)) {

@@ -22,6 +22,7 @@ ORDER BY kind, key, version`
 
 // TargetEdits returns the versions of domains and segments that bias the current run of e, oldest first. These are edits
 // that were made during the run, after its first unit had enrolled. Each version lists only the changes that cause a bias.
+// An edit of an ID list counts only if it added or removed a unit that was enrolled in the run.
 func (s *Store) TargetEdits(ctx context.Context, e experiment.Experiment) ([]experiment.TargetVersion, error) {
 	var rows []targetRow
 	err := s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) (err error) {
@@ -36,8 +37,11 @@ func (s *Store) TargetEdits(ctx context.Context, e experiment.Experiment) ([]exp
 		}
 		var versions []experiment.TargetVersion
 		versions, err = decodeTargetVersions(rows[:n])
-		for _, v := range versions {
+		for i, v := range versions {
 			v.Changes = experiment.Biased(v.Changes)
+			if _, list, _ := rows[i].decode(); !list.Enrolled.touches(e.Key) { // decodeTargetVersions has checked the row.
+				continue
+			}
 			duringRun := e.Run != nil && v.At.After(e.Run.StartedAt) && (e.Run.StoppedAt.IsZero() || v.At.Before(e.Run.StoppedAt))
 			if len(v.Changes) > 0 && duringRun {
 				out = append(out, v)

@@ -27,9 +27,16 @@ type targetRow struct {
 // listRecord is the stored form of a segment version, including the size of its ID list and the numbers of added and removed units.
 type listRecord struct {
 	segmentRecord
-	experiment.ListChange
+	listEdit
 
 	Listed int64 `json:"listed"` // the number of units in the list
+}
+
+// listEdit describes how a version of a segment changed the ID list.
+type listEdit struct {
+	experiment.ListChange
+
+	Enrolled enrolledIDs `json:"enrolled,omitzero"` // absent in the versions that earlier releases wrote
 }
 
 type layerRecord struct {
@@ -51,7 +58,11 @@ func layerVersion(l experiment.Layer) targetRow {
 }
 
 func segmentVersion(g experiment.Segment, list experiment.ListChange) targetRow {
-	record := listRecord{segmentRecord{Description: g.Description, Rule: g.Rule}, list, g.Listed}
+	return listVersion(g, listEdit{ListChange: list})
+}
+
+func listVersion(g experiment.Segment, edit listEdit) targetRow {
+	record := listRecord{segmentRecord{Description: g.Description, Rule: g.Rule}, edit, g.Listed}
 	return newTargetRow(experiment.TargetSegment, g.Key, g.Version, record, g.UpdatedAt)
 }
 
@@ -145,7 +156,7 @@ func decodeTargetVersions(rows []targetRow) ([]experiment.TargetVersion, error) 
 	out := make([]experiment.TargetVersion, len(rows))
 	for i, r := range rows {
 		v := experiment.TargetVersion{Kind: r.Kind, Key: r.Key, Version: r.Version, At: r.At.UTC(), Author: r.Author, Reason: r.Reason}
-		var list experiment.ListChange
+		var list listEdit
 		var err error
 		if v.Definition, list, err = r.decode(); err != nil {
 			return nil, fmt.Errorf("decode version %d: %w", r.Version, err)
@@ -157,7 +168,7 @@ func decodeTargetVersions(rows []targetRow) ([]experiment.TargetVersion, error) 
 				v.Changes = experiment.DomainChanges(old, next)
 			case experiment.Segment:
 				old, _ := out[i-1].Definition.(experiment.Segment)
-				v.Changes = experiment.SegmentChanges(old, next, list)
+				v.Changes = list.Enrolled.classify(experiment.SegmentChanges(old, next, list.ListChange))
 			case experiment.FeatureFlag:
 				old, _ := out[i-1].Definition.(experiment.FeatureFlag)
 				v.Changes = experiment.FlagChanges(old, next)
@@ -169,7 +180,7 @@ func decodeTargetVersions(rows []targetRow) ([]experiment.TargetVersion, error) 
 }
 
 // decode returns the domain, layer or segment of r and, for a segment, the change of its ID list.
-func (r targetRow) decode() (definition any, list experiment.ListChange, err error) {
+func (r targetRow) decode() (definition any, list listEdit, err error) {
 	switch r.Kind {
 	case experiment.TargetDomain:
 		var d domainRecord
@@ -182,7 +193,7 @@ func (r targetRow) decode() (definition any, list experiment.ListChange, err err
 	case experiment.TargetSegment:
 		var g listRecord
 		err = json.Unmarshal(r.Definition, &g)
-		return experiment.Segment{Key: r.Key, Description: g.Description, Rule: g.Rule, Listed: g.Listed}, g.ListChange, err
+		return experiment.Segment{Key: r.Key, Description: g.Description, Rule: g.Rule, Listed: g.Listed}, g.listEdit, err
 	case experiment.TargetFlag:
 		f := experiment.FeatureFlag{Version: r.Version}
 		err = json.Unmarshal(r.Definition, &f)
