@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"net/url"
 
@@ -15,12 +16,17 @@ func (c *Client) Report(ctx context.Context, experimentKey string) (content.Repo
 }
 
 // ReportWith is like Report, but takes settings that select the run, the units and the events.
-func (c *Client) ReportWith(ctx context.Context, experimentKey string, s content.Settings) (content.Report, error) {
+func (c *Client) ReportWith(ctx context.Context, experimentKey string, s content.Settings) (r content.Report, err error) {
 	path := experimentPath(experimentKey) + "/report"
 	if s.Afresh {
-		return c.recomputeReport(ctx, path, s)
+		r, err = c.recomputeReport(ctx, path, s)
+	} else {
+		r, err = fetchAnalysis[content.Report](ctx, c, path, s.Query())
 	}
-	return fetchAnalysis[content.Report](ctx, c, path, s.Query())
+	if err == nil && r.DateRange.IsZero() != s.DateRange.IsZero() {
+		return content.Report{}, errors.New("the node runs an older version of xpd, which ignores the date range: upgrade every node first")
+	}
+	return r, err
 }
 
 // Reports offers the analyses that complement [Client.Report], and maintains the data behind reports.
@@ -53,7 +59,7 @@ func (r Reports) Power(ctx context.Context, q content.PowerQuery) (content.Power
 // Preview estimates how long a report takes, and lists the properties by which it can be broken down. While the
 // report is being computed, the preview also has the progress.
 func (r Reports) Preview(ctx context.Context, experimentKey string, s content.Settings) (content.Preview, error) {
-	q := content.Settings{Run: s.Run, By: s.By, Days: s.Days, Baseline: s.Baseline}.Query()
+	q := content.Settings{Run: s.Run, By: s.By, Days: s.Days, Baseline: s.Baseline, DateRange: s.DateRange}.Query()
 	return fetch[content.Preview](ctx, r.client, call{method: http.MethodGet, path: experimentPath(experimentKey) + "/report/preview?" + q.Encode()})
 }
 

@@ -295,7 +295,7 @@ func labelOf(f content.Finding) label {
 		out.Class, out.Sign = "same", "="
 	case content.Untrusted:
 		out.Sign = "⚠"
-	case content.Untested, content.Young, content.Waiting:
+	case content.Untested, content.Young, content.Waiting, content.Exploratory:
 	}
 	return out
 }

@@ -8,6 +8,9 @@ type Version struct {
 	Reason       string
 	AcceptedBias bool     // the author overrode a *BiasError
 	Changes      []Change // differences from the previous version; empty for the first version
+
+	// FlagKillSwitches has the periods that began during this version, in which a flag's kill switch switched the experiment off.
+	FlagKillSwitches []KillSwitchPeriod
 }
 
 // Drawn counts the units that one version of a definition has enrolled in a run.

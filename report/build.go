@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -60,7 +61,10 @@ func (r *reading) buildReport(ctx context.Context, e experiment.Experiment, stat
 	if err != nil {
 		return out, err
 	}
-	e = withLevelOfRun(e, versions)
+	if e = withLevelOfRun(e, versions); !settings.DateRange.IsZero() {
+		// A plan's interim analyses cover all units, so a date range gets always-valid intervals instead.
+		e.ExpectedUnits, e.PlannedUnits = cmp.Or(e.ExpectedUnits, e.PlannedUnits), 0
+	}
 	read := r.read
 	if state.EventsArchived { // The report need not wait for the columnar copy.
 		read = r.readPostgreSQL
@@ -69,6 +73,7 @@ func (r *reading) buildReport(ctx context.Context, e experiment.Experiment, stat
 		out = Report{
 			Experiment: e.Key, State: e.State, Version: e.Version, Run: e.Run.No, StartedAt: e.Run.StartedAt.UTC(), GeneratedAt: r.now.UTC(),
 			Alpha: e.Alpha(), Tolerance: analysis.Tolerance(settings).Seconds(), AfterStop: settings.AfterStop.Seconds(), AsOf: settings.AsOf,
+			DateRange: settings.DateRange, EnrollsFrom: findScheduledStart(e, r.now),
 		}
 		if !e.Run.StoppedAt.IsZero() {
 			out.StoppedAt = &e.Run.StoppedAt
@@ -93,10 +98,25 @@ func (r *reading) buildReport(ctx context.Context, e experiment.Experiment, stat
 		return out, err
 	}
 	out.Edits = append(edits, result.weightEdits...)
-	if err = result.design.Evaluate(&out, result.archivedPValues); err == nil {
+	out.KillSwitches = clipKillSwitches(listKillSwitches(versions), out, pace.First)
+	if err = result.design.Evaluate(&out, result.archivedPValues); err == nil && settings.DateRange.IsZero() {
 		out.Outlook = power.Outlook(e, out, pace)
 	}
 	return out, err
+}
+
+// findScheduledStart returns when the start date and the ramp let e enroll its first unit, or zero if that time is not in the future.
+func findScheduledStart(e experiment.Experiment, now time.Time) (start time.Time) {
+	if e.Start != nil {
+		start = *e.Start
+	}
+	if len(e.Ramp) > 0 && e.Ramp[0].At.After(start) {
+		start = e.Ramp[0].At
+	}
+	if !e.State.Live() || !start.After(now) {
+		return time.Time{}
+	}
+	return start.UTC()
 }
 
 // freezeState says where the results of a run come from. A change of the state invalidates the run's stored results.

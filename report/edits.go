@@ -46,21 +46,23 @@ func targetEdits(ctx context.Context, past Past, e experiment.Experiment) ([]Edi
 	return out, nil
 }
 
-// readVersions returns the versions of e that belong to its run, oldest first.
+// readVersions returns the versions of e up to the end of its run, oldest first.
 func (r *Reporter) readVersions(ctx context.Context, e experiment.Experiment) ([]experiment.Version, error) {
 	if r.o.Past == nil {
 		return nil, nil
 	}
 	versions, err := r.o.Past.Versions(ctx, e.Key)
-	return slices.DeleteFunc(slices.Clone(versions), func(v experiment.Version) bool {
-		return v.Run == nil || v.Run.ID != e.Run.ID || v.Version > e.Version
-	}), err
+	return slices.DeleteFunc(slices.Clone(versions), func(v experiment.Version) bool { return v.Version > e.Version }), err
+}
+
+func isOfRun(v experiment.Version, run *experiment.Run) bool {
+	return v.Run != nil && v.Run.ID == run.ID
 }
 
 // withLevelOfRun returns e with the significance level that its run started with. A level that was set after the stop is meant for
 // the next run.
 func withLevelOfRun(e experiment.Experiment, versions []experiment.Version) experiment.Experiment {
-	if i := slices.IndexFunc(versions, func(v experiment.Version) bool { return v.State.Live() }); i >= 0 {
+	if i := slices.IndexFunc(versions, func(v experiment.Version) bool { return isOfRun(v, e.Run) && v.State.Live() }); i >= 0 {
 		e.SignificanceLevel = versions[i].SignificanceLevel
 	}
 	return e
@@ -70,6 +72,9 @@ func withLevelOfRun(e experiment.Experiment, versions []experiment.Version) expe
 func (r *Reporter) biasingEdits(ctx context.Context, e experiment.Experiment, versions []experiment.Version) ([]Edit, error) {
 	var out []Edit
 	for _, v := range versions {
+		if !isOfRun(v, e.Run) {
+			continue
+		}
 		for _, c := range experiment.Biased(v.Changes) {
 			if !v.Run.StoppedAt.IsZero() && !c.IsOfMethod() { // after the stop, only a change of the method affects the result
 				continue

@@ -96,7 +96,10 @@ func (w *world) randomRequests() map[string]func(resultSource) (any, error) {
 	}
 	detailed := s
 	detailed.By, detailed.Days, detailed.Baseline, detailed.Outlook = pick(w, "device", "page", "city"), pick(w, 1, 3), pick(w, "", "green"), true
+	ranged := detailed
+	ranged.DateRange = content.DateRange{From: pick(w, time.Time{}, w.randomTime(60)), To: w.randomTime(100).Add(31 * time.Hour)}
 	return map[string]func(resultSource) (any, error){
+		"report " + ranged.Query().Encode():   func(r resultSource) (any, error) { return r.ReportWith(ctx, "button", ranged) },
 		"report":                              func(r resultSource) (any, error) { return r.ReportWith(ctx, "button", s) },
 		"report " + detailed.Query().Encode(): func(r resultSource) (any, error) { return r.ReportWith(ctx, "button", detailed) },
 		"history": func(r resultSource) (any, error) {

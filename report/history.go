@@ -40,7 +40,7 @@ func (r *Reporter) planHistory(ctx context.Context, key string, q content.Histor
 		return plan{}, err
 	}
 	q.Settings = canonicalSettings(q.Settings, e.Run.No)
-	q.Settings.By, q.Settings.Days = "", 0
+	q.Settings.By, q.Settings.Days, q.Settings.DateRange = "", 0, content.DateRange{}
 	return plan{
 		request: request{Experiment: key, History: &q}, definitions: []any{e, state}, run: e.Run.ID, queries: len(metrics),
 		compute: func(ctx context.Context, rd *reading) (_ any, units int64, err error) {

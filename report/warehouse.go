@@ -68,6 +68,8 @@ func (r *Reporter) fillFromWarehouse(ctx context.Context, req reportRequest, fil
 		return fallBack(unusableReason(sink))
 	case req.e.PlannedUnits > 0:
 		return fallBack("the sink cannot compute the interim analyses of a group sequential test")
+	case !req.settings.DateRange.IsZero():
+		return fallBack("the sink cannot compute a date range")
 	case q.Events.Offset == nil:
 		return fallBack("the report's snapshot has no offset in the export stream")
 	}

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"net/url"
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
@@ -26,8 +27,11 @@ type reportCmd struct {
 	AsOf        *time.Time    `placeholder:"TIME" help:"Count only data received by this time, such as 2026-03-13T00:00:00Z."`
 	Afresh      bool          `name:"recompute" aliases:"afresh" help:"Recompute the report from all events, replace its stored result, and evaluate its interim analyses again."`
 
+	From string `placeholder:"DATE" help:"Include only units first exposed at or after this date or time. A date range gives no verdict."`
+	To   string `placeholder:"DATE" help:"Include only units first exposed before this date or time, and their events before it."`
+
 	History bool     `help:"Show how the results developed day by day."`
-	TZ      string   `name:"time-zone" placeholder:"ZONE" aliases:"tz" help:"With --history: time zone for day boundaries, such as Europe/Berlin (default: UTC)."`
+	TZ      string   `name:"time-zone" placeholder:"ZONE" aliases:"tz" help:"With --history, --from or --to: time zone for day boundaries, such as Europe/Berlin (default: UTC)."`
 	Metric  []string `placeholder:"KEY" help:"With --history: show only these metrics."`
 	CSV     bool     `name:"csv" xor:"format" help:"With --history: print CSV. Amounts are in minor units, such as cents."`
 	Decimal bool     `help:"With --csv: print amounts as decimals, such as 19.99."`
@@ -37,11 +41,9 @@ type reportCmd struct {
 
 // Run prints the report or its history.
 func (c *reportCmd) Run(ctx context.Context, s streams) error {
-	if !c.History && (c.TZ != "" || c.Metric != nil || c.CSV) {
-		return errors.New("--time-zone, --metric and --csv require --history")
-	}
-	if c.History && (c.By != "" || c.Days != 0) {
-		return errors.New("--by and --days cannot be combined with --history")
+	dateRange, err := c.checkFlags()
+	if err != nil {
+		return err
 	}
 	conn, service, err := openService(c.Flags, s)
 	if err != nil {
@@ -49,6 +51,7 @@ func (c *reportCmd) Run(ctx context.Context, s streams) error {
 	}
 	settings := content.Settings{
 		Run: c.No, Tolerance: &c.Tolerance, AfterStop: c.AfterStop, Conflicting: c.Conflicting, By: c.By, Days: c.Days, AsOf: c.AsOf, Afresh: c.Afresh,
+		DateRange: dateRange,
 	}
 	if c.History {
 		began := time.Now()
@@ -71,6 +74,20 @@ func (c *reportCmd) Run(ctx context.Context, s streams) error {
 		return conn.Explain(err)
 	}
 	return output.Print(s.out, c.JSON, found, found.WriteText)
+}
+
+// checkFlags returns an error for flags that do not fit together, and otherwise the requested date range.
+func (c *reportCmd) checkFlags() (content.DateRange, error) {
+	parsed, err := content.ParseSettings(url.Values{"from": {c.From}, "to": {c.To}, "tz": {c.TZ}})
+	switch hasRange := c.From != "" || c.To != ""; {
+	case !c.History && (c.TZ != "" && !hasRange || c.Metric != nil || c.CSV):
+		err = errors.New("--time-zone, --metric and --csv require --history")
+	case c.History && (c.By != "" || c.Days != 0):
+		err = errors.New("--by and --days cannot be combined with --history")
+	case c.History && hasRange:
+		err = errors.New("--from and --to cannot be combined with --history")
+	}
+	return parsed.DateRange, err
 }
 
 // fetchReport returns a report. To recompute the latest run, it first deletes the run's stored results and interim analyses.

@@ -125,7 +125,7 @@ func (s *server) retriedChanges(r *http.Request, e experiment.Experiment) []expe
 func encodeVersion(v experiment.Version) wire.Version {
 	out := wire.Version{
 		Version: v.Version, State: v.State, At: v.UpdatedAt, Author: v.Author, Reason: v.Reason,
-		AcceptedBias: v.AcceptedBias, Changes: v.Changes,
+		AcceptedBias: v.AcceptedBias, Changes: v.Changes, FlagKillSwitches: v.FlagKillSwitches,
 	}
 	if v.Run != nil {
 		out.Run = v.Run.No

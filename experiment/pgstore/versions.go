@@ -69,6 +69,9 @@ func (s *Store) Versions(ctx context.Context, key string) ([]experiment.Version,
 	if err == nil {
 		err = s.fillChanges(ctx, versions)
 	}
+	if err == nil {
+		err = s.addFlagKillSwitches(ctx, versions)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("read the versions of experiment %q: %w", key, err)
 	}

@@ -73,6 +73,8 @@ type Version struct {
 	Reason       string              `json:"reason,omitempty"`
 	AcceptedBias bool                `json:"accepted_bias,omitempty"` // The change was forced with accept_bias.
 	Changes      []experiment.Change `json:"changes,omitempty"`       // The differences from the previous version.
+	// The periods that began during this version, in which the kill switch of one of the experiment's flags was active.
+	FlagKillSwitches []experiment.KillSwitchPeriod `json:"flag_kill_switches,omitempty"`
 	// Absent in a list. To revert to this version, send the definition back unchanged.
 	Definition *experiment.Definition `json:"definition,omitempty"`
 }

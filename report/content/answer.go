@@ -71,6 +71,8 @@ func decide(r Report) (answer, winner string, standing Standing) {
 		answer, winner, named = c.controlLeadsText(), c.control.Treatment, c.others
 	case r.bias() != "":
 		return "Unreliable result: " + r.bias() + ". " + c.noWinnerText(), "", Doubtful
+	case len(r.KillSwitches) > 0:
+		return c.noWinnerText() + " However, the time under a kill switch may hide an effect.", "", Open
 	default:
 		return c.noWinnerText(), "", Open
 	}
@@ -117,6 +119,10 @@ func (r Report) rankByFirstGoal() (c ranking, reason string) {
 	}
 	first := r.firstGoal()
 	switch {
+	case !r.DateRange.IsZero() && r.Exposed() == 0:
+		return c, "No result: no unit was first exposed in the date range."
+	case !r.DateRange.IsZero():
+		return c, "No verdict: the results of a date range are exploratory, because trying several ranges finds differences by chance. Decide by the whole run."
 	case !slices.ContainsFunc(r.Treatments, func(t Treatment) bool { return t.Exposed > 0 }):
 		return c, prefix + "no unit has been exposed to its treatment."
 	case first == nil:

@@ -47,6 +47,9 @@ func (r Report) excludedEventLines(e LeftOutEvents) []string {
 	if r.StoppedAt != nil {
 		open = "units whose metric window was still open at the stop"
 	}
+	if end := r.DateRange.To; !end.IsZero() && (r.StoppedAt == nil || !end.After(r.StoppedAt.Add(time.Duration(r.AfterStop*float64(time.Second))))) {
+		after, open = "events after the date range", "units whose metric window was still open at the end of the date range"
+	}
 	return exclusionLines([]exclusion{
 		{e.BeforeExposure, before},
 		{e.AfterStop, after},

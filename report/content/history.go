@@ -24,7 +24,7 @@ const metricParam = "metric"
 // ParseHistoryQuery parses the URL query of a History request. Errors are of type *experiment.InvalidError. It does not
 // check that the metrics exist.
 func ParseHistoryQuery(q url.Values) (HistoryQuery, error) {
-	for _, name := range []string{propertyParam, daysParam} {
+	for _, name := range []string{propertyParam, daysParam, fromParam, toParam} {
 		if q.Get(name) != "" {
 			return HistoryQuery{}, &experiment.InvalidError{Field: name, Reason: "is supported only by the report, not by the daily history: remove the parameter"}
 		}

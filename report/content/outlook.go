@@ -38,6 +38,8 @@ func (r Report) When() string {
 		return "not in this run"
 	case r.Answered():
 		return "available now"
+	case r.Exposed() == 0 && !r.EnrollsFrom.IsZero():
+		return "after the scheduled start"
 	case r.Method.Plan != nil && r.Method.Plan.Look == r.Method.Plan.Looks:
 		return "when the run stops"
 	case o == nil:

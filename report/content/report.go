@@ -51,6 +51,10 @@ type Report struct {
 	Outlook     *Outlook         `json:"outlook,omitempty"`   // Present only on request.
 
 	AgainstBaseline *AgainstBaseline `json:"against_baseline,omitempty"` // Present only if the request names a baseline.
+
+	DateRange    DateRange                     `json:"date_range,omitzero"`     // Present only on request. The report then has no verdict.
+	KillSwitches []experiment.KillSwitchPeriod `json:"kill_switches,omitempty"` // The periods whose events count although no unit got its treatment.
+	EnrollsFrom  time.Time                     `json:"enrolls_from,omitzero"`   // The scheduled start of enrollment. Present only before that time.
 }
 
 // AgainstBaseline repeats the comparisons of a report with another treatment in the control's role. These comparisons do not

@@ -63,7 +63,7 @@ func ParseSeriesQuery(q url.Values) (SeriesQuery, error) {
 
 // Query encodes s as a URL query. It is the inverse of ParseSeriesQuery.
 func (s SeriesQuery) Query() url.Values {
-	s.Settings.By, s.Settings.Days, s.Settings.Baseline = "", 0, ""
+	s.Settings.By, s.Settings.Days, s.Settings.Baseline, s.Settings.DateRange = "", 0, "", DateRange{}
 	q := s.Settings.Query()
 	for name, value := range map[string]string{
 		byParam: string(s.By), timeZoneParam: s.TimeZone, fromParam: s.From, toParam: s.To, experimentParam: s.Experiment, eventParam: s.Event,

@@ -33,6 +33,9 @@ type Settings struct {
 	Afresh      bool           // recompute from raw events, even if a stored result exists
 	Outlook     bool           // also estimate the time to a verdict and the power
 	Baseline    string         // the key of a treatment with which to also compare all other treatments
+
+	// DateRange is omitted from stored requests if it is zero, so that all releases store the other requests in the same form.
+	DateRange DateRange `json:",omitzero"`
 }
 
 // Names of the query parameters.
@@ -85,7 +88,8 @@ func ParseSettings(q url.Values) (Settings, error) {
 		}
 		s.AsOf = &at
 	}
-	return s, nil
+	s.DateRange, err = parseDateRange(q)
+	return s, err
 }
 
 // parseSeconds parses a parameter that is a number of seconds from 0 to limit. given is false if the parameter is empty.
@@ -134,6 +138,7 @@ func (s Settings) Query() url.Values {
 	if s.AsOf != nil {
 		q.Set(asOfParam, s.AsOf.Format(time.RFC3339Nano))
 	}
+	s.DateRange.addTo(q)
 	return q
 }
 

@@ -96,7 +96,9 @@ func (r Report) problems() (out []string) {
 	addIf(r.Checks.hasPreExposureBias(), "pre-experiment imbalance")
 	addIf(len(r.Edits) > 0, "edited during the run")
 	addIf(r.Checks.interactionCaveat() != "", "interacts with another experiment")
-	addIf(r.Exposed() == 0, "no exposures")
+	addIf(r.isSwitchedOff(), "kill switch active")
+	addIf(len(r.KillSwitches) > 0 && !r.isSwitchedOff(), "diluted by a kill switch")
+	addIf(r.Exposed() == 0 && r.EnrollsFrom.IsZero(), "no exposures")
 	if p := r.Method.Plan; p != nil && r.StoppedAt == nil {
 		addIf(p.Look == p.Looks && p.Exposed > p.Units, "past its planned sample size")
 	}

@@ -25,6 +25,9 @@ func (r Report) WriteText(w io.Writer) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s\n", cmp.Or(r.Experiment, "all experiments in "+r.Domain))
 	writeParagraph(&b, "", r.Answer)
+	if !r.DateRange.IsZero() {
+		writeParagraph(&b, "", r.DateRange.Describe("units", func(t time.Time) string { return t.UTC().Format(secondLayout) }))
+	}
 	if p := r.Method.Plan; p != nil {
 		writeParagraph(&b, "", p.Text())
 	}
@@ -63,6 +66,7 @@ func (r Report) WriteText(w io.Writer) error {
 		writeParagraph(&b, "", line)
 	}
 	r.writeEdits(&b)
+	r.writeKillSwitches(&b)
 	r.SRM.write(&b)
 	for _, line := range r.Checks.Quiet() {
 		writeParagraph(&b, "", line)

@@ -24,6 +24,8 @@ const (
 	Young     Finding = "too few yet"           // the run continues, and has too little data for a meaningful interval
 	Waiting   Finding = "is judged later"       // the test method allows no verdict yet
 	Untrusted Finding = "cannot be trusted"     // the sample ratio mismatch check or the pre-experiment balance check failed
+
+	Exploratory Finding = "exploratory" // the report covers a date range, for which no test is valid
 )
 
 // Label returns the text to display for the finding.
@@ -41,7 +43,7 @@ func (f Finding) Label() string {
 		return "needs more data"
 	case Waiting:
 		return "not tested yet"
-	case Better, Worse, NoVerdict, Untrusted:
+	case Better, Worse, NoVerdict, Untrusted, Exploratory:
 	}
 	return string(f)
 }
@@ -77,7 +79,7 @@ func (r Report) Verdict(m Metric) string {
 		}
 	}
 	var parts []string
-	for _, v := range []Finding{Better, Worse, Holds, Unclear, Unlikely, Untested, Young, Waiting, Untrusted} {
+	for _, v := range []Finding{Better, Worse, Holds, Unclear, Unlikely, Untested, Young, Waiting, Untrusted, Exploratory} {
 		if len(byFinding[v]) > 0 {
 			parts = append(parts, v.Label()+": "+strings.Join(byFinding[v], ", "))
 		}
@@ -93,6 +95,8 @@ func (r Report) Find(m Metric, c Comparison) Finding {
 		return Untrusted
 	case c.Withheld == NotYet || r.Method.FixedHorizon && r.StoppedAt == nil:
 		return Waiting
+	case !r.DateRange.IsZero():
+		return Exploratory
 	case m.Direction(c, r.Alpha) > 0:
 		return Better
 	case m.Direction(c, r.Alpha) < 0 && (effect.Estimate.Defined || c.Earlier != nil):

@@ -19,6 +19,9 @@ func Warn(r Report) []string {
 			outOfRange = append(outOfRange, m.Metric+" excludes "+words.CountNoun(n, "event")+" with out-of-range numbers")
 		}
 	}
+	if len(r.KillSwitches) > 0 {
+		out = append(out, r.killSwitchWarning())
+	}
 	if unsigned != nil {
 		out = append(out, fmt.Sprintf("Browsers without a signed user token sent %s. Any visitor can forge such events for any user. "+
 			"Sign the unit IDs in your application, or set skip_unsigned in the metric.", strings.Join(unsigned, ", ")))
@@ -30,7 +33,7 @@ func Warn(r Report) []string {
 		out = append(out, fmt.Sprintf("Most units (%s) were shown the parameter value of another experiment and are excluded. Put both experiments in one layer. "+
 			"If your application uses the two values separately, give the parameters different names, and include the units with --conflicting.", words.Count(n)))
 	}
-	if m := r.firstGoal(); m != nil && r.StoppedAt != nil && 2*m.LeftOut.OpenWindow > r.Exposed() {
+	if m := r.firstGoal(); m != nil && r.StoppedAt != nil && r.DateRange.To.IsZero() && 2*m.LeftOut.OpenWindow > r.Exposed() {
 		out = append(out, fmt.Sprintf("The run stopped before the metric window of %s had closed for most units (%s), so those units are excluded. "+
 			"To count their outcomes after the stop, use xpd report --after-stop with the length of the window.", m.Metric, words.Count(m.LeftOut.OpenWindow)))
 	}

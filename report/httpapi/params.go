@@ -25,6 +25,14 @@ func breakdownParams() []route.Param {
 	}
 }
 
+func dateRangeParams() []route.Param {
+	return []route.Param{
+		route.Query[string]("from", "Include only the units that were first exposed at or after this date or time. The report then has no verdict."),
+		route.Query[string]("to", "Include only the units that were first exposed before this date or time, and their events before it. The report then has no verdict."),
+		timeZoneParam(),
+	}
+}
+
 func runParam() route.Param {
 	return route.Query[int]("run", "The number of a run of the experiment. The default is the latest run.").Constrain("minimum=1")
 }

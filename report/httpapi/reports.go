@@ -23,7 +23,7 @@ func reportRoutes(b reportBuilder) []route.Route {
 			}
 			return b.ReportWith(r.Context(), key, settings)
 		}),
-		Params: slices.Concat(attributionParams(), breakdownParams(), []route.Param{
+		Params: slices.Concat(attributionParams(), breakdownParams(), dateRangeParams(), []route.Param{
 			recomputeParam(),
 			route.Query[bool]("outlook", "Add an estimate of the run's power and of the time until a verdict.").Constrain("default=false"),
 			baselineParam(),
@@ -53,7 +53,7 @@ func summaryRoutes(s summarizer) []route.Route {
 			}
 			return s.Preview(r.Context(), key, settings)
 		}),
-		Params: append([]route.Param{runParam(), baselineParam()}, breakdownParams()...),
+		Params: append([]route.Param{runParam(), baselineParam()}, slices.Concat(breakdownParams(), dateRangeParams())...),
 	}, {
 		Pattern: "GET /v1/experiments/{key}/report/gist", ID: "getGist", Summary: "Compute the report of the latest run and summarize it",
 		Description: "The summary is saved for GET /v1/gists.",

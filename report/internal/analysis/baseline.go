@@ -24,6 +24,7 @@ func (d *Design) compareWithBaseline(ctx context.Context, s Source, counts []Cou
 		return nil, Invalid("baseline", "the run has no treatment %q: choose one of %s", baseline, strings.Join(keys, ", "))
 	}
 	other := NewDesign(e, d.weights)
+	other.isExploratory = d.isExploratory
 	metrics, err := other.measureAll(ctx, s, other.arms(s.Strata(), counts))
 	if err != nil {
 		return nil, err

@@ -17,6 +17,8 @@ type Design struct {
 	analyses   []content.Analysis               // analyses of a planned run
 	tests      map[*content.Comparison]testSpec // how each measured comparison was computed
 	weightedSE map[*stats.Number]stats.Number   // standard errors of the results' weighted values
+
+	isExploratory bool // the data cover a date range, so comparisons get intervals but no deciding p-value
 }
 
 // NewDesign returns the design of a run, given the experiment as of that run and the treatment weights of all its

@@ -169,7 +169,9 @@ func (d *Design) finalizeComparison(c *content.Comparison, p stats.Number, level
 	}
 	spec := d.tests[c]
 	intervals, err := spec.intervals(spec.rule.alpha(level, spec.units))
-	c.Decisive, c.Intervals = p, &intervals
+	if c.Intervals = &intervals; !d.isExploratory {
+		c.Decisive = p
+	}
 	return err
 }
 

@@ -15,7 +15,7 @@ import (
 func (d *Design) factorEffects(results []content.Result) ([]content.FactorEffect, error) {
 	e := d.e
 	cells, levels, units := d.factorialCells(results)
-	if len(cells) < 2 {
+	if len(cells) < 2 || d.isExploratory {
 		return nil, nil
 	}
 	decisionRule := d.tests[content.Metric{Results: results}.Comparisons()[0]].rule

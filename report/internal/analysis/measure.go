@@ -15,6 +15,7 @@ import (
 // Fill computes the unit counts and the comparisons of a report into out. The caller must then call Evaluate, which adds the
 // verdicts and the overall conclusion. interim is empty unless the run has a group sequential test.
 func (d *Design) Fill(ctx context.Context, s Source, interim Interim, settings content.Settings, out *content.Report) error {
+	d.isExploratory = !settings.DateRange.IsZero()
 	counts, err := s.Counts(ctx)
 	if err != nil {
 		return err

@@ -67,6 +67,10 @@ func CustomSetting(settings content.Settings) string {
 		return "afresh"
 	case settings.AsOf != nil:
 		return "as_of"
+	case !settings.DateRange.From.IsZero():
+		return "from"
+	case !settings.DateRange.To.IsZero():
+		return "to"
 	case settings.AfterStop != 0:
 		return "after_stop_seconds"
 	case settings.Conflicting:

@@ -172,7 +172,7 @@ func (d *Design) evaluateSegments(r *content.Report) error {
 			s.Metrics[i].Answer = r.Verdict(m)
 		}
 	}
-	if len(r.Segments) > 0 {
+	if len(r.Segments) > 0 && !d.isExploratory {
 		r.Differing = d.checkHeterogeneity(*r)
 	}
 	return nil

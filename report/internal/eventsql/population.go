@@ -66,7 +66,7 @@ func fromExposedSQL(q *Query, s Scope) string {
 
 // isCountedSQL returns the condition that the unit a was exposed, is within the scope, and is not excluded.
 func isCountedSQL(q *Query, s Scope) string {
-	sql := `a.exposed_at IS NOT NULL` + unitSubsetSQL(q, s) + ` AND a.unit_key NOT IN (` + excludedSQL(s) + `)`
+	sql := `a.exposed_at IS NOT NULL` + unitSubsetSQL(q, s) + inDateRangeSQL(q, s) + ` AND a.unit_key NOT IN (` + excludedSQL(s) + `)`
 	if !s.conflicting {
 		sql += ` AND a.unit_key NOT IN (` + conflictingSQL(q, s) + `)`
 	}
@@ -85,6 +85,20 @@ func unitSubsetSQL(q *Query, s Scope) string {
 		return ` AND a.unit_key < ` + q.Arg(*s.maxKey, "uuid")
 	}
 	return ""
+}
+
+// inDateRangeSQL returns an AND condition that the unit a was first exposed in the scope's date range, or "".
+func inDateRangeSQL(q *Query, s Scope) (sql string) {
+	if from := s.dateRange.From; !from.IsZero() {
+		sql += ` AND ` + exposedSQL + ` >= ` + q.Arg(from, "timestamptz")
+	}
+	if to := s.dateRange.To; !to.IsZero() {
+		sql += ` AND ` + exposedSQL + ` < ` + q.Arg(to, "timestamptz")
+	}
+	if sql != "" {
+		sql += ` AND a.exposed_at IS NOT NULL`
+	}
+	return sql
 }
 
 // excludedSQL selects the manually excluded units.

@@ -81,6 +81,7 @@ type Scope struct {
 	domain       *domainUnits  // if set, the units of a domain replace the run's units
 	events       string        // if set, an SQL expression that replaces the event table
 
+	dateRange   content.DateRange // restricts the scope to the units that were first exposed in the range
 	strata      analysis.Strata
 	maxKey      *[16]byte // restricts the scope to lower unit keys, for sampling; nil means all units
 	preExposure bool      // metrics count the events before exposure instead of after it
@@ -114,7 +115,21 @@ func NewScope(v View, run experiment.Run, s content.Settings, now time.Time) Sco
 			out.Horizon = until
 		}
 	}
-	return out
+	return out.inDateRange(s.DateRange)
+}
+
+// inDateRange restricts s to the units that were first exposed in the range, and to their events before its end.
+func (s Scope) inDateRange(r content.DateRange) Scope {
+	if s.dateRange = r; r.To.IsZero() {
+		return s
+	}
+	if last := r.To.Add(-time.Microsecond); s.until == nil || last.Before(*s.until) {
+		s.until = &last
+	}
+	if r.To.Before(s.Horizon) {
+		s.Horizon = r.To
+	}
+	return s
 }
 
 // Stratified returns a copy of s whose sums are also grouped by strata, the periods between changes of the treatment

@@ -17,7 +17,7 @@ func membersSQL(q *Query, s Scope) string {
 			a.unit_key IN (` + excludedSQL(s) + `) AS excluded,
 			a.unit_key IN (` + conflictingSQL(q, s) + `) AS conflicting, ` + segment + ` AS segment
 		FROM ` + assignedSQL(q, s) + ` a` + join + `
-		WHERE true` + unitSubsetSQL(q, s)
+		WHERE true` + unitSubsetSQL(q, s) + inDateRangeSQL(q, s)
 	if s.asOf != nil {
 		sql += ` AND a.assigned_at <= ` + q.Arg(*s.asOf, "timestamptz")
 	}

@@ -1,0 +1,95 @@
+package pgstore
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/experiment"
+)
+
+// flagKillSwitchesSQL reads the periods in which the flags $1 were switched off, oldest first. The end is null while a period lasts,
+// and also if the flag was deleted during the period, because a deletion creates no version.
+const flagKillSwitchesSQL = `
+SELECT key, at, until, author, reason, until IS NULL AND NOT EXISTS (SELECT FROM feature_flag f WHERE f.key = toggle.key) AS deleted
+FROM (
+	SELECT *, lead(at) OVER (PARTITION BY key ORDER BY version) AS until
+	FROM (
+		SELECT key, version, at, author, reason, definition @> '{"switched_off": true}' AS is_off,
+			lag(definition @> '{"switched_off": true}', 1, false) OVER (PARTITION BY key ORDER BY version) AS was_off
+		FROM target_version
+		WHERE kind = 'flag' AND key = ANY ($1::text[])
+	) v
+	WHERE is_off <> was_off
+) toggle
+WHERE is_off
+ORDER BY at, key`
+
+// flagKillSwitchRow mirrors flagKillSwitchesSQL.
+type flagKillSwitchRow struct {
+	Key            string
+	At             time.Time
+	Until          *time.Time
+	Author, Reason string
+	Deleted        bool
+}
+
+// addFlagKillSwitches sets the FlagKillSwitches of all versions of an experiment, which are ordered oldest first.
+func (s *Store) addFlagKillSwitches(ctx context.Context, versions []experiment.Version) error {
+	var names []string
+	for _, v := range versions {
+		for _, t := range v.Treatments {
+			for name := range t.Values {
+				names = append(names, name)
+			}
+		}
+	}
+	if names == nil {
+		return nil
+	}
+	slices.Sort(names)
+	names = slices.Compact(names)
+	var rows []flagKillSwitchRow
+	err := s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) (err error) {
+		found, _ := c.Query(ctx, flagKillSwitchesSQL, names) // CollectRows returns the error.
+		rows, err = pgx.CollectRows(found, pgx.RowToStructByPos[flagKillSwitchRow])
+		return err
+	})
+	for _, r := range rows {
+		r.addTo(versions)
+	}
+	return err
+}
+
+// addTo adds the parts of the period in which the experiment had started, was not archived, and set the flag's value.
+func (r flagKillSwitchRow) addTo(versions []experiment.Version) {
+	setsFlag := func(t experiment.Treatment) bool { return t.Values[r.Key] != experiment.Value{} }
+	var open *experiment.KillSwitchPeriod
+	for i := range versions {
+		v := &versions[i]
+		if r.Until != nil && !v.UpdatedAt.Before(*r.Until) {
+			break
+		}
+		if i+1 < len(versions) && !versions[i+1].UpdatedAt.After(r.At) {
+			continue
+		}
+		hasFlag := v.State != experiment.StateArchived && slices.ContainsFunc(v.Treatments, setsFlag)
+		if r.Deleted && (!hasFlag || v.Version == 1 && v.UpdatedAt.After(r.At)) { // From here on, the flag may have been deleted.
+			r.Until = &v.UpdatedAt
+			break
+		}
+		switch applies := hasFlag && v.Run != nil; {
+		case applies && open == nil:
+			from := slices.MaxFunc([]time.Time{r.At.UTC(), v.UpdatedAt}, time.Time.Compare)
+			v.FlagKillSwitches = append(v.FlagKillSwitches, experiment.KillSwitchPeriod{Flag: r.Key, From: from, Author: r.Author, Reason: r.Reason})
+			open = &v.FlagKillSwitches[len(v.FlagKillSwitches)-1]
+		case !applies && open != nil:
+			open.To, open = v.UpdatedAt, nil
+		}
+	}
+	if open != nil && r.Until != nil {
+		open.To = r.Until.UTC()
+	}
+}

@@ -1,0 +1,59 @@
+package content
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/words"
+)
+
+// isSwitchedOff reports whether a kill switch is still active.
+func (r Report) isSwitchedOff() bool {
+	return slices.ContainsFunc(r.KillSwitches, func(p experiment.KillSwitchPeriod) bool { return p.To.IsZero() })
+}
+
+// timeSwitchedOff returns the time in which at least one kill switch was active.
+func (r Report) timeSwitchedOff() (total time.Duration) {
+	var counted time.Time // the end of the time that total includes
+	for _, p := range r.KillSwitches {
+		if p.To.IsZero() {
+			p.To = r.GeneratedAt
+		}
+		if p.From.Before(counted) {
+			p.From = counted
+		}
+		if p.To.After(p.From) {
+			total, counted = total+p.To.Sub(p.From), p.To
+		}
+	}
+	return total
+}
+
+// killSwitchWarning explains how the time under a kill switch affects the results. r must have at least one such period.
+func (r Report) killSwitchWarning() string {
+	var subjects []string
+	for _, p := range r.KillSwitches {
+		if !slices.Contains(subjects, p.Subject()) {
+			subjects = append(subjects, p.Subject())
+		}
+	}
+	text := fmt.Sprintf("The kill switch of %s was active for %s", strings.Join(subjects, " or "), words.Elapsed(r.timeSwitchedOff()))
+	if r.isSwitchedOff() {
+		text += " so far"
+	}
+	if r.Exposed() == 0 {
+		return text + ". No unit is enrolled while a kill switch is active."
+	}
+	return text + ". No unit got its treatment in that time, but the events count, which dilutes the effects. " +
+		"To see the effects without that time, select a date range that ends before it."
+}
+
+// writeKillSwitches writes a line for each period under a kill switch.
+func (r Report) writeKillSwitches(b *strings.Builder) {
+	for _, p := range r.KillSwitches {
+		writeParagraph(b, "", "kill switch: "+p.Describe(func(t time.Time) string { return t.UTC().Format(minuteLayout) }))
+	}
+}
