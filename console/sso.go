@@ -98,6 +98,10 @@ func (c *console) finishOIDC(v *visit) error {
 			"of at most 200 bytes without a comma: ask an admin to choose another --oidc-name-claim", user.Name)})
 	}
 	signIn := access.SignIn{Name: user.Name, Account: user.Account, Groups: c.GroupRoles.Mapped(user.Groups)}
+	if hasIndividualRoles := len(c.Tokens.SignInRoles(nil, signIn)) > 0; user.GroupsOmitted && !hasIndividualRoles {
+		return showOIDCError(v, next, &openid.Error{Message: "the identity provider did not send the groups of " + user.Name + ", because there are too many: " +
+			"ask an admin to give you individual roles, or to make the provider send only the groups that xpd uses"})
+	}
 	roles := c.Tokens.SignInRoles(c.GroupRoles, signIn)
 	// A known user's sign-in is recorded even without roles, so that the user's sessions and approvals lose the former
 	// roles. Strangers are not recorded.

@@ -33,15 +33,17 @@ type claims = map[string]any
 type mockProvider struct {
 	*httptest.Server
 
-	mu         sync.Mutex
-	down       bool
-	secret     string
-	metadata   claims // overrides fields of the metadata
-	idClaims   claims // overrides claims of the ID token; a nil value removes the claim
-	userInfo   claims
-	published  *ecdsa.PrivateKey
-	signingKey *ecdsa.PrivateKey
-	requests   map[string]url.Values // the authorization requests, by their unused code
+	mu           sync.Mutex
+	down         bool
+	secret       string
+	metadata     claims // overrides fields of the metadata
+	idClaims     claims // overrides claims of the ID token; a nil value removes the claim
+	accessClaims claims // if not nil, the access token is a JWT with the group growth, and with these claims
+	userInfo     claims
+	accessToken  string // the latest access token
+	published    *ecdsa.PrivateKey
+	signingKey   *ecdsa.PrivateKey
+	requests     map[string]url.Values // the authorization requests, by their unused code
 }
 
 func newSigningKey(t *testing.T) *ecdsa.PrivateKey {
@@ -88,7 +90,7 @@ func (p *mockProvider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprintf(w, `<a id="continue" href="%s">Continue</a>`, html.EscapeString(p.authorize(r.URL.Query())))
 	case path == "/token":
 		p.serveToken(w, r)
-	case path == "/userinfo" && r.Header.Get("Authorization") == "Bearer access":
+	case path == "/userinfo" && r.Header.Get("Authorization") == "Bearer "+p.accessToken:
 		writeJSON(w, http.StatusOK, p.userInfo)
 	default:
 		keys := oidctest.Server{PublicKeys: []oidctest.PublicKey{{PublicKey: p.published.Public(), KeyID: "key", Algorithm: oidc.ES256}}}
@@ -121,6 +123,15 @@ func (p *mockProvider) serveToken(w http.ResponseWriter, r *http.Request) {
 	}
 	maps.Copy(all, p.idClaims)
 	maps.DeleteFunc(all, func(_ string, value any) bool { return value == nil })
-	payload, _ := json.Marshal(all)
-	writeJSON(w, http.StatusOK, claims{"access_token": "access", "token_type": "Bearer", "id_token": oidctest.SignIDToken(p.signingKey, "key", oidc.ES256, string(payload))})
+	if p.accessToken = "access"; p.accessClaims != nil {
+		access := claims{"iss": p.URL, "aud": "account", "azp": mockClientID, "sub": "1", "exp": all["exp"], "groups": []string{"growth"}}
+		maps.Copy(access, p.accessClaims)
+		p.accessToken = p.signToken(access)
+	}
+	writeJSON(w, http.StatusOK, claims{"access_token": p.accessToken, "token_type": "Bearer", "id_token": p.signToken(all)})
+}
+
+func (p *mockProvider) signToken(c claims) string {
+	payload, _ := json.Marshal(c)
+	return oidctest.SignIDToken(p.signingKey, "key", oidc.ES256, string(payload))
 }

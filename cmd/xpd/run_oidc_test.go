@@ -48,6 +48,7 @@ func TestRunConfig_oidc(t *testing.T) {
 		id + "oidc-issuer: https://a:SECRET@login.example":                         "without a user name or password",
 		id + "oidc-issuer: https://login.example/.well-known/openid-configuration": "omit /.well-known/",
 		valid + "oidc-role: [a=boss]":                                              `--oidc-role "a=boss": unknown role`,
+		valid + "oidc-require-claim: [hd]":                                         "must have the form CLAIM=VALUE",
 		valid + "oidc-console-url: xpd.example":                                    "only a scheme and a host",
 		valid + "oidc-console-url: https://xpd.example/tools":                      "only a scheme and a host",
 	} {

@@ -12,13 +12,18 @@ import (
 	"golang.org/x/oauth2"
 )
 
-const emailClaim = "email"
+const (
+	emailClaim   = "email"
+	googleIssuer = "https://accounts.google.com"
+)
 
 // User is a user whom the provider has authenticated.
 type User struct {
 	Name    string
 	Account string // a hash of the issuer and the subject, which never change for an account
 	Groups  []string
+	// GroupsOmitted means that the user has too many groups for a token, so the provider sent none. Entra ID calls this a group overage.
+	GroupsOmitted bool
 }
 
 // claims holds the claims of an ID token or of a UserInfo response.
@@ -60,11 +65,14 @@ func (c *Client) identifyUser(ctx context.Context, provider *oidc.Provider, toke
 	}
 	name, nameErr := c.readName(fromToken)
 	lacksGroups := c.o.GroupsClaim != "" && fromToken.find(c.o.GroupsClaim) == nil
-	if (nameErr != nil || lacksGroups) && provider.UserInfoEndpoint() != "" {
+	if (nameErr != nil || lacksGroups || c.o.RequiredClaims.isAnyMissing(fromToken)) && provider.UserInfoEndpoint() != "" {
 		var err error
 		if fromUserInfo, err = fetchUserInfo(ctx, provider, token, idToken.Subject); err != nil {
 			return User{}, err
 		}
+	}
+	if err := c.o.RequiredClaims.check(fromToken, fromUserInfo); err != nil {
+		return User{}, err
 	}
 	if nameErr != nil && fromUserInfo.find(c.o.NameClaim) != nil {
 		name, nameErr = c.readName(fromUserInfo)
@@ -74,15 +82,29 @@ func (c *Client) identifyUser(ctx context.Context, provider *oidc.Provider, toke
 	}
 	account := sha256.Sum256([]byte(c.o.Issuer + "\n" + idToken.Subject))
 	user := User{Name: name, Account: hex.EncodeToString(account[:16]), Groups: fromToken.findList(c.o.GroupsClaim)}
-	if lacksGroups {
+	if !lacksGroups {
+		return user, nil
+	}
+	if fromUserInfo.find(c.o.GroupsClaim) != nil {
 		user.Groups = fromUserInfo.findList(c.o.GroupsClaim)
+	} else {
+		user.Groups = c.readAccessToken(ctx, provider, token, idToken.Subject).findList(c.o.GroupsClaim)
 	}
 	// A provider may replace a long list of groups with a reference to its own API, which is called a distributed claim.
-	if lacksGroups && len(user.Groups) == 0 && fromToken.find("_claim_names."+c.o.GroupsClaim) != nil {
-		return User{}, &Error{Message: "the identity provider did not send the groups of " + name + ", because there are too many: " +
-			"ask an admin to make the provider send only the groups that xpd uses"}
-	}
+	user.GroupsOmitted = len(user.Groups) == 0 && fromToken.find("_claim_names."+c.o.GroupsClaim) != nil
 	return user, nil
+}
+
+// readAccessToken returns the claims of an access token that is a JWT which the provider signed for this client and this user. It returns
+// nil for any other token. By default, Keycloak puts a user's roles only in the access token.
+func (c *Client) readAccessToken(ctx context.Context, provider *oidc.Provider, token *oauth2.Token, subject string) claims {
+	// The audience of an access token is a resource server, so the claim azp identifies the client.
+	verified, err := provider.Verifier(&oidc.Config{SkipClientIDCheck: true}).Verify(ctx, token.AccessToken)
+	var found claims
+	if err != nil || verified.Subject != subject || verified.Claims(&found) != nil || found["azp"] != c.o.ClientID {
+		return nil
+	}
+	return found
 }
 
 // readName returns the user's name. An email address counts only if the same claims say that it is verified, because
@@ -97,8 +119,18 @@ func (c *Client) readName(from claims) (string, error) {
 	case c.o.NameClaim == emailClaim && !verified && !c.o.AllowUnverifiedEmail:
 		return "", &Error{Message: fmt.Sprintf("the identity provider has not verified the email address %.200s: "+
 			"verify the address at the provider, or ask an admin about --oidc-allow-unverified-email", name)}
+	case c.o.NameClaim == emailClaim && c.o.Issuer == googleIssuer && !isHostedByGoogle(name, from) && !c.o.AllowUnverifiedEmail:
+		return "", &Error{Message: fmt.Sprintf("this Google account is a personal account, so Google cannot confirm that you still own the address %.200s: "+
+			"sign in with your Google Workspace account", name)}
 	}
 	return name, nil
+}
+
+// isHostedByGoogle reports whether an address belongs to Gmail or to a Google Workspace domain. Google verifies any other address only
+// once, so a former employee's personal account keeps a company address.
+func isHostedByGoogle(address string, from claims) bool {
+	domain, _ := from["hd"].(string)
+	return domain != "" || strings.HasSuffix(strings.ToLower(address), "@gmail.com")
 }
 
 func fetchUserInfo(ctx context.Context, provider *oidc.Provider, token *oauth2.Token, subject string) (claims, error) {

@@ -34,7 +34,8 @@ type Options struct {
 	Scopes          []string // requested in addition to openid; if empty, the provider's metadata decides
 	NameClaim       string
 	GroupsClaim     string // empty if groups are not needed
-	// AllowUnverifiedEmail accepts the claim email as the user's name even if email_verified is not true.
+	RequiredClaims  RequiredClaims
+	// AllowUnverifiedEmail accepts the claim email as the user's name even if the provider does not vouch for the address.
 	AllowUnverifiedEmail bool
 }
 
