@@ -199,8 +199,8 @@ func editSegments(t *testing.T, s shop) {
 	checkSaved(t, create("age > 7"))
 	const list = "/console/upload/segments/staff"
 	form := map[string]string{"do": "list", "type": "user", "ids": "cleo"}
-	checkPageShows(t, s.sendFile(list, "ids.csv", "anna\r\nbob;Berlin\r\n", form).Body.String(), "Line 2: has several columns")
-	checkSaved(t, s.sendFile(list, "ids.csv", "\ufeffid\r\nanna\r\nbob\r\n", form))
+	checkPageShows(t, s.sendFile(list, "ids.csv", "anna;Bonn\r\nbob;Berlin\r\n", form).Body.String(), "Line 1 has several columns")
+	checkSaved(t, s.sendFile(list, "ids.csv", "\ufeffcity,user_id\r\nBonn,\"anna\"\r\nBerlin,bob\r\n", form))
 	checkContains(t, s.readPageText("/console/segments/staff"), "all units that match age > 7 , and the units on its ID list (3)")
 }
 

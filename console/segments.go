@@ -2,14 +2,11 @@ package console
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
@@ -67,6 +64,7 @@ type segmentPage struct {
 	Is                     segmentRow // the stored segment
 	Key, Description, Rule string     // the input of the form for the rule
 	Type, IDs              string     // the input of the form for the list: the unit type, and one ID per line
+	Column                 string     // the heading or the number of the ID column, if the list is a table
 	Choices                formChoices
 }
 
@@ -149,27 +147,15 @@ func (p *segmentPage) save(v *visit, taken func(string) bool) (done string, err 
 // replaceList replaces the segment's list with the typed IDs and the IDs in the uploaded file, or clears the list if
 // empty is true. It returns the key of the confirmation message, or "" after a validation error.
 func (p *segmentPage) replaceList(v *visit, empty bool) (done string, err error) {
-	p.Type, p.IDs = v.posted("type"), v.posted("ids")
-	text := p.IDs
-	if file, _, err := v.r.FormFile("file"); err == nil {
-		content, err := io.ReadAll(file)
-		if err := errors.Join(err, file.Close()); err != nil {
+	p.Type, p.IDs, p.Column = v.posted("type"), v.posted("ids"), v.posted("column")
+	var ids []string
+	if !empty {
+		if ids, err = readListedIDs(v, p.Problems, keyFrom(p.Type)); err != nil || p.hasErrors() {
 			return "", err
 		}
-		text = strings.TrimSpace(string(content) + "\n" + text)
-	}
-	if empty {
-		text = ""
-	} else if text == "" {
-		p.Problems["ids"] = "Enter one ID per line, or select a file of IDs."
-		return "", nil
 	}
 	ctx := experiment.WithNote(v.ctx, experiment.Note{Reason: p.Reason})
-	_, err = v.api.Targets().ListUnits(ctx, p.Key, keyFrom(p.Type), []string{text})
-	if problem, ok := asFixableProblem(err); ok && strings.HasPrefix(problem.Field, "line ") {
-		p.Problems["ids"] = sentence(problem.Field + ": " + strings.Replace(problem.Detail, "the body", "the list", 1))
-		return "", nil
-	}
+	_, err = v.api.Targets().ListUnits(ctx, p.Key, keyFrom(p.Type), ids)
 	if err != nil {
 		return "", p.addAPIError(err, "type")
 	}
