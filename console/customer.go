@@ -14,6 +14,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/access"
 )
 
 // customerPage is the user lookup, which explains the treatments of one unit.
@@ -76,6 +77,9 @@ type timelineEntry struct {
 }
 
 func (c *console) customer(v *visit) error {
+	if !v.may(access.RoleExperimenter, access.RoleAssign) {
+		return missingRoleError("experimenter or assign")
+	}
 	ctx, cancel := v.pageContext()
 	defer cancel()
 	page := &customerPage{

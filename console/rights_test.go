@@ -74,6 +74,9 @@ var (
 func TestRights_showOnlyPermittedLinksAndForms(t *testing.T) {
 	t.Parallel()
 	s := newGuardedShop(t)
+	author := s.signInAs(t, "experimenter")
+	checkSaved(t, author.submitForm("/console/new-flag", url.Values{"do": {"save"}, "key": {"chat"}, "type": {"boolean"}, "default": {"false"}}))
+	checkSaved(t, author.submitForm("/console/new-segment", url.Values{"do": {"save"}, "key": {"staff"}}))
 	for _, role := range []string{"viewer", "owner:search", "experimenter"} {
 		b, from := s.signInAs(t, role), map[string]string{}
 		for todo := []string{"/console/experiments"}; len(todo) > 0; todo = todo[1:] {
@@ -97,8 +100,9 @@ func TestRights_showOnlyPermittedLinksAndForms(t *testing.T) {
 		for path, want := range map[string]bool{
 			"experiments/theirs": true, "new-experiment": role != "viewer", "experiments/mine/edit": role != "viewer", "experiments/mine/links": role != "viewer",
 			"experiments/theirs/steps/stop": role == "experimenter", "customers": role == "experimenter",
+			"upload": role == "experimenter", "upload/definitions": role != "viewer", "flags/chat": true,
 		} {
-			if led, opens := from["/console/"+path] != "", b.get("/console/"+path).Code == http.StatusOK; led != want || opens != want && path != "customers" {
+			if led, opens := from["/console/"+path] != "", b.get("/console/"+path).Code == http.StatusOK; led != want || opens != want {
 				t.Errorf("%s has a link to %s: %t, and can open the page: %t; want %t", role, path, led, opens, want)
 			}
 		}
