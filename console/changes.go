@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
 )
@@ -20,6 +21,12 @@ func formatChange(c experiment.Change) (from, to string) {
 	}
 	if c.Field == "holdout" {
 		return holdoutText(before), holdoutText(after)
+	}
+	if c.Field == "ramp" {
+		return formatRamp(before), formatRamp(after)
+	}
+	if c.Field == "start" || c.Field == "end" {
+		return formatChangedTime(before), formatChangedTime(after)
 	}
 	a, isList := before.([]any)
 	b, alsoList := after.([]any)
@@ -34,6 +41,26 @@ func subtractList(a, b []any) []any {
 	return slices.DeleteFunc(slices.Clone(a), func(x any) bool {
 		return slices.ContainsFunc(b, func(y any) bool { return reflect.DeepEqual(x, y) })
 	})
+}
+
+// formatChangedTime formats an optional time in UTC, which the page converts to the viewer's time zone.
+func formatChangedTime(v any) string {
+	text := formatJSONValue(v)
+	if at, err := time.Parse(time.RFC3339, text); err == nil {
+		return at.UTC().Format(time.RFC3339)
+	}
+	return text
+}
+
+func formatRamp(v any) string {
+	ramp, _ := v.([]any)
+	steps := make([]any, len(ramp))
+	for i, item := range ramp {
+		step, _ := item.(map[string]any)
+		slots, _ := step["slots"].(float64)
+		steps[i] = percent(slots/experiment.SlotCount) + " from " + formatChangedTime(step["at"])
+	}
+	return formatJSONValue(steps)
 }
 
 func holdoutText(v any) string {

@@ -36,8 +36,8 @@ func newPreview(ctx context.Context, v *visit, p *formPage, def experiment.Defin
 		stored = def.WithNewest(p.shared) // the dry run for a new layer does not return the real definition
 	}
 	out := &preview{
-		Changes: newChanges(inZone(e.Changes, v.zone)), Biased: len(experiment.Biased(e.Changes)) > 0,
-		Launch: v.launchSummary(ctx, stored), Warnings: p.rewrittenNumbers(),
+		Changes: newChanges(e.Changes), Biased: len(experiment.Biased(e.Changes)) > 0,
+		Launch: v.launchSummary(ctx, stored), Warnings: append(p.rewrittenNumbers(), describePastRampSteps(def, p.Was, v.c.Now(), v.zone)...),
 	}
 	if p.Rate != "" && p.Lift != "" && def.PlannedUnits == 0 {
 		out.Warnings = append(out.Warnings, "No sample size is planned. To use the baseline rate and the effect that you entered, click “Calculate sample size”.")
@@ -65,6 +65,17 @@ func newPreview(ctx context.Context, v *visit, p *formPage, def experiment.Defin
 		out.Text = "There are no changes to save."
 	}
 	return out
+}
+
+// describePastRampSteps returns a warning for each new or edited ramp step whose time has passed. The experiment stored is nil if def is new.
+func describePastRampSteps(def experiment.Definition, stored *client.Experiment, now time.Time, zone *time.Location) (warnings []string) {
+	for i, step := range def.Ramp {
+		isStored := stored != nil && slices.ContainsFunc(stored.Ramp, func(s experiment.RampStep) bool { return s.At.Equal(step.At) && s.Slots == step.Slots })
+		if !isStored && !step.At.After(now) {
+			warnings = append(warnings, fmt.Sprintf("Ramp step %d starts in the past, on %s, so the ramp does not wait for this step. Check the date.", i+1, dayAndTime(step.At, zone)))
+		}
+	}
+	return warnings
 }
 
 // jsonValues formats parameters as an application receives them, so that strings and numbers look different.
@@ -135,33 +146,4 @@ func describeSchedule(d experiment.Definition, zone *time.Location) string {
 
 func dayAndTime(t time.Time, zone *time.Location) string {
 	return t.In(zone).Format(dayLayout + ", 15:04")
-}
-
-// inZone returns the changes with their times formatted in the viewer's time zone, as in the form.
-func inZone(changes []experiment.Change, zone *time.Location) []experiment.Change {
-	var local func(v any) any
-	local = func(v any) any {
-		switch x := v.(type) {
-		case string:
-			if at, err := time.Parse(time.RFC3339Nano, x); err == nil {
-				return dayAndTime(at, zone)
-			}
-		case []any:
-			steps := make([]any, len(x))
-			for i, item := range x {
-				step, _ := item.(map[string]any) // only a ramp is a list, and its steps are objects
-				slots, _ := step["slots"].(float64)
-				steps[i] = fmt.Sprintf("%s from %v", percent(slots/experiment.SlotCount), local(step["at"]))
-			}
-			return steps
-		}
-		return v
-	}
-	changes = slices.Clone(changes)
-	for i, c := range changes {
-		if c.Field == "start" || c.Field == "end" || c.Field == "ramp" {
-			changes[i].From, changes[i].To = local(c.From), local(c.To)
-		}
-	}
-	return changes
 }

@@ -84,6 +84,24 @@ func TestFlagForm_editsTheCurrentPercentage(t *testing.T) {
 	b.resubmit(path, page, url.Values{"do": {"save"}}, http.StatusSeeOther)
 }
 
+func TestForms_useTheViewersZone(t *testing.T) {
+	t.Parallel()
+	api := newService(t)
+	b, path := newBrowser(t, api), newScheduledFlag(t, api)
+	b.cookies["xpd_zone"] = "Europe%2FBerlin"
+	page := b.get(path).Body.String()
+	b.cookies["xpd_zone"] = "Asia%2FTokyo" // Another tab reports a new zone.
+	checkPageShows(t, b.resubmit(path, page, nil, http.StatusOK), "There are no changes to save.", "Times are in Europe/Berlin")
+	preview := tags.ReplaceAllString(b.resubmit(path, page, url.Values{"rules[0].percent": {"70"}}, http.StatusOK), "")
+	checkContains(t, preview, "5 May 2026, 10:00")
+	checkOmits(t, preview, ":00Z")
+	skipped := url.Values{"rules[0].schedule[0].at": {"2027-03-28T02:30"}}
+	checkPageShows(t, b.resubmit(path, page, skipped, http.StatusUnprocessableEntity), "02:30 does not exist in Europe/Berlin on that day")
+
+	ramp := url.Values{"name": {"Ramped"}, "ramp[0].at": {"2025-05-04T10:00"}, "ramp[0].slots": {"10"}}
+	checkPageShows(t, b.resubmit("/console/new-experiment", b.get("/console/new-experiment").Body.String(), ramp, http.StatusOK), "Ramp step 1 starts in the past")
+}
+
 func (f *service) readFlag(t *testing.T, key string) (flag experiment.FeatureFlag) {
 	t.Helper()
 	check(t, json.Unmarshal(f.sendJSON(t, http.MethodGet, "/v1/flags/"+key, ""), &flag))

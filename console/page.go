@@ -14,6 +14,8 @@ import (
 	"slices"
 	"strconv"
 	"time"
+
+	"github.com/xpd-platform/xpd/console/internal/localtime"
 )
 
 // pages maps page names to their templates.
@@ -84,6 +86,7 @@ func (v *visit) render(status int, name, part, title string, data any) error {
 			return fmt.Errorf("render page %s: %w", name, err)
 		}
 	}
+	page = localtime.Rewrite(page, v.zone)
 	v.w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	v.w.Header().Set("Content-Length", strconv.Itoa(len(page)))
 	v.w.WriteHeader(status)
@@ -100,13 +103,12 @@ func browserZoneName(r *http.Request) string {
 	return name
 }
 
-// zoneOf returns the viewer's time zone, or UTC until it is known.
-func zoneOf(r *http.Request) *time.Location {
-	name := browserZoneName(r)
-	if zone, err := time.LoadLocation(name); err == nil && name != "Local" {
+// loadZone returns the time zone with the given name, or fallback if the name is empty or unknown.
+func loadZone(name string, fallback *time.Location) *time.Location {
+	if zone, err := time.LoadLocation(name); err == nil && name != "" && name != "Local" {
 		return zone
 	}
-	return time.UTC
+	return fallback
 }
 
 // staticAssets maps file names to the embedded static files.

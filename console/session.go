@@ -24,7 +24,7 @@ const (
 )
 
 // errCSRF means that a form did not come from a console page.
-var errCSRF = errors.New("the form did not come from the console, or was loaded before you signed in: go back, reload the page and submit the form again")
+var errCSRF = errors.New("the form did not come from the console, or was loaded before you signed in: go back and submit the form again")
 
 // newCookie returns an HttpOnly, same-site cookie for the console's paths. An empty value deletes the cookie.
 func (v *visit) newCookie(name, value string, life time.Duration) *http.Cookie {
@@ -70,6 +70,7 @@ func (c *console) checkCSRF(r *http.Request) error {
 
 type signInPage struct {
 	Next    string // the path to open after the sign-in
+	Unsaved bool   // a form was submitted after the session had ended
 	Problem string // why the token was refused
 
 	OIDC            bool   // offer single sign-on with OpenID Connect
@@ -86,7 +87,7 @@ func (c *console) signInForm(v *visit) error {
 	if c.Tokens == nil || v.ssoUser != "" {
 		return v.redirect(Root)
 	}
-	return showSignIn(v, http.StatusOK, signInPage{Next: safeRedirectTarget(v.r.FormValue("next"))})
+	return showSignIn(v, http.StatusOK, signInPage{Next: safeRedirectTarget(v.r.FormValue("next")), Unsaved: v.r.FormValue("unsaved") != ""})
 }
 
 // signIn starts a session. It does not use the database, because a DBA must be able to sign in during an outage.
@@ -144,6 +145,8 @@ func firstPage(roles []access.Role) string {
 		return Root + "cluster"
 	case slices.Contains(roles, access.RoleAdmin):
 		return Root + "access"
+	case slices.Contains(roles, access.RoleIngest) && !slices.Contains(roles, access.RoleAssign):
+		return Root + "upload"
 	}
 	return Root + "customers"
 }

@@ -45,7 +45,7 @@ func (c *console) serve(h handler) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), reportTimeout)
 		defer cancel()
-		v := &visit{c: c, w: w, r: r, ctx: ctx, zone: zoneOf(r)}
+		v := &visit{c: c, w: w, r: r, ctx: ctx, zone: loadZone(browserZoneName(r), time.UTC)}
 		principal, named, problem := c.Proxy.SignedInUser(r)
 		if problem != nil {
 			v.showError(problem)
@@ -68,7 +68,7 @@ func (c *console) serve(h handler) http.HandlerFunc {
 			return
 		}
 		if v.api == nil {
-			_ = v.redirect(Root + "sign-in?next=" + url.QueryEscape(r.URL.RequestURI()))
+			_ = v.redirect(signInURL(r))
 			return
 		}
 		err := checkFormAccess(v) //nolint:contextcheck // v holds the context
@@ -79,6 +79,19 @@ func (c *console) serve(h handler) http.HandlerFunc {
 			v.showError(err)
 		}
 	}
+}
+
+// signInURL returns the sign-in page for a request without a session. After a submitted form, the sign-in leads back to the form's page,
+// where the script restores the input.
+func signInURL(r *http.Request) string {
+	if r.Method != http.MethodPost {
+		return Root + "sign-in?next=" + url.QueryEscape(r.URL.RequestURI())
+	}
+	next := r.URL
+	if page, err := url.Parse(r.Referer()); err == nil && strings.HasPrefix(page.Path, Root) {
+		next = page
+	}
+	return Root + "sign-in?unsaved=1&next=" + url.QueryEscape(next.RequestURI())
 }
 
 // actAs makes the visit's API calls act as a user who signed in with single sign-on, and therefore has no token.
@@ -135,6 +148,7 @@ func authenticate(v *visit) (err error) {
 		if err := v.c.checkCSRF(v.r); err != nil {
 			return err
 		}
+		v.zone = loadZone(v.r.PostFormValue("form_zone"), v.zone) // Another tab may have changed the cookie since the form was shown.
 	}
 	v.csrfToken = v.ensureCSRFToken()
 	if needsToken && v.token == "" && !isSignIn && !slices.Contains([]string{Root + "sign-out", Root + "shared"}, v.r.URL.Path) {

@@ -157,16 +157,6 @@ document.addEventListener("click", (event) => {
   }
 });
 
-// Warn before the user leaves a form that has unsaved input.
-for (const form of document.querySelectorAll(".editor")) {
-  let unsaved = !("zone" in page.dataset); // The response to a POST shows input that is not saved yet.
-  form.addEventListener("input", () => { unsaved = true; });
-  form.addEventListener("submit", () => { unsaved = false; });
-  addEventListener("beforeunload", (event) => {
-    if (unsaved) event.preventDefault();
-  });
-}
-
 addCopyButtons(document);
 loadSlowParts();
 document.querySelectorAll("[data-follow]").forEach(autoRefresh);
