@@ -54,10 +54,21 @@ func (t Targets) DeleteSegment(ctx context.Context, key string) error {
 
 // ListUnits replaces a segment's list of IDs with the given IDs, which all have the type unitType.
 func (t Targets) ListUnits(ctx context.Context, segment, unitType string, ids []string) (experiment.Segment, error) {
-	return fetch[experiment.Segment](ctx, t.c, call{
+	g, err := t.ReplaceList(ctx, segment, unitType, ids, 0)
+	return g.Segment, err
+}
+
+// ReplaceList is like [Targets.ListUnits], but changes only the given version, and returns the warnings. A dry run also returns the
+// numbers of added and removed IDs. Version 0 matches any version.
+func (t Targets) ReplaceList(ctx context.Context, segment, unitType string, ids []string, version int64) (ChangedSegment, error) {
+	q := call{
 		method: http.MethodPut, path: segmentUnitsPath(ctx, segment, unitType),
 		lines: []byte(strings.Join(ids, "\n") + "\n"), slow: true, background: true,
-	})
+	}
+	if version != 0 {
+		q.ifMatch = etag(version)
+	}
+	return fetch[ChangedSegment](ctx, t.c, q)
 }
 
 // TryTreatment makes a unit a tester: it forces the unit's treatment, whatever the experiment's state. An empty

@@ -17,15 +17,17 @@ import (
 
 // flagCmd groups the commands for feature flags. This file has the commands that only read.
 type flagCmd struct {
-	List     listFlagsCmd      `cmd:"" help:"List feature flags, and when each was last evaluated."`
-	Show     showFlagCmd       `cmd:"" help:"Show a flag's definition in the format of xpd apply."`
-	Versions targetVersionsCmd `cmd:"" help:"List a flag's versions with their authors and reasons."`
-	Explain  explainFlagCmd    `cmd:"" help:"Explain which value a unit gets from a flag."`
+	List      listFlagsCmd       `cmd:"" help:"List feature flags, and when each was last evaluated."`
+	Show      showFlagCmd        `cmd:"" help:"Show a flag's definition in the format of xpd apply."`
+	Versions  targetVersionsCmd  `cmd:"" help:"List a flag's versions with their authors and reasons."`
+	Explain   explainFlagCmd     `cmd:"" help:"Explain which value a unit gets from a flag."`
+	Proposals closedProposalsCmd `cmd:"" name:"closed-proposals" help:"List a flag's rejected, withdrawn, replaced and discarded proposals, with their comments."`
 
 	Create    createFlagCmd  `cmd:"" help:"Create a flag without rules." detail:"Add rules with xpd flag rollout, xpd apply or the console."`
 	Rollout   rolloutFlagCmd `cmd:"" help:"Set the percentage of a rule, or roll the rule back with 0." detail:"The command replaces the rule's schedule. It adds a rule if the flag has no rules, or no rule with the condition of --when."`
 	SwitchOff switchFlagCmd  `cmd:"" help:"Give every unit the default value immediately (kill switch)."`
 	SwitchOn  switchFlagCmd  `cmd:"" help:"Apply the flag's rules and experiments again after switch-off."`
+	Restore   restoreFlagCmd `cmd:"" help:"Restore the definition of an earlier version." detail:"The change needs approval like any other change. The kill switch stays unchanged."`
 	Approve   approveFlagCmd `cmd:"" help:"Show or approve the proposed change of a flag."`
 	Reject    rejectFlagCmd  `cmd:"" help:"Reject or withdraw the proposed change of a flag."`
 
@@ -45,7 +47,12 @@ func fetchFlag(ctx context.Context, c serviceFlags, s streams, key string) (expe
 	})
 }
 
-type listFlagsCmd struct{ serviceFlags }
+type listFlagsCmd struct {
+	Owner string   `placeholder:"NAME" help:"List only the flags of this owner."`
+	Tag   []string `placeholder:"TAG" help:"List only the flags that have this tag. Repeat the option to require several tags."`
+
+	serviceFlags
+}
 
 // Run lists the flags.
 func (c *listFlagsCmd) Run(ctx context.Context, s streams) error {
@@ -53,13 +60,17 @@ func (c *listFlagsCmd) Run(ctx context.Context, s streams) error {
 	if err != nil {
 		return err
 	}
-	t := output.NewTable("FLAG", "STATUS", "DEFAULT", "RULES", "EXPERIMENTS", "LAST EVALUATED")
+	list.Flags = slices.DeleteFunc(list.Flags, func(f experiment.FlagStatus) bool {
+		return c.Owner != "" && !strings.EqualFold(f.Owner, c.Owner) || slices.ContainsFunc(c.Tag, func(tag string) bool { return !f.HasTag(tag) })
+	})
+	t := output.NewTable("FLAG", "STATUS", "DEFAULT", "RULES", "EXPERIMENTS", "LAST EVALUATED", "OWNER", "TAGS")
 	for _, f := range list.Flags {
 		evaluated := "never"
 		if !f.EvaluatedAt.IsZero() {
 			evaluated = f.EvaluatedAt.Local().Format("2006-01-02 15:04")
 		}
-		t.AddRow(f.Key, f.DescribeStatus(), f.Default.Literal(), f.SummarizeRules(time.Now()), cmp.Or(strings.Join(f.Experiments, ", "), "-"), evaluated)
+		t.AddRow(f.Key, f.DescribeStatus(), f.Default.Abbreviate(), f.SummarizeRules(time.Now()), cmp.Or(strings.Join(f.Experiments, ", "), "-"), evaluated,
+			cmp.Or(f.Owner, "-"), cmp.Or(strings.Join(f.Tags, ", "), "-"))
 	}
 	return output.Print(s.out, c.JSON, list.Flags, t.Write)
 }

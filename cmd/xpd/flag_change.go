@@ -61,11 +61,12 @@ type createFlagCmd struct {
 	UnitType    string              `default:"user" placeholder:"TYPE" help:"Type of the units that rollouts divide."`
 	Description string              `placeholder:"TEXT" help:"Purpose of the flag."`
 	Owner       string              `placeholder:"NAME" help:"Team that owns the flag."`
+	Tag         []string            `placeholder:"TAG" help:"Label for finding the flag. Repeatable."`
 }
 
 // Run creates the flag. It refuses to replace an existing flag.
 func (c *createFlagCmd) Run(ctx context.Context, s streams) (err error) {
-	d := experiment.FlagDefinition{Key: c.Key, Type: c.Type, UnitType: c.UnitType, Description: c.Description, Owner: c.Owner}
+	d := experiment.FlagDefinition{Key: c.Key, Type: c.Type, UnitType: c.UnitType, Description: c.Description, Owner: c.Owner, Tags: c.Tag}
 	if d.Default, err = parseFlagValue(c.Type, "--default", c.Default, false); err != nil {
 		return err
 	}
@@ -137,7 +138,7 @@ func (c *approveFlagCmd) Run(ctx context.Context, s streams) error {
 
 type rejectFlagCmd struct{ flagChangeOptions }
 
-// Run discards the pending proposal.
+// Run moves the pending proposal to the history.
 func (c *rejectFlagCmd) Run(ctx context.Context, s streams) error {
 	return runDeletion(c.withNote(ctx), c.serviceFlags, s, "the proposal for the flag", c.Key, func(ctx context.Context, cl *client.Client) error {
 		f, err := cl.Flags().Get(ctx, c.Key)

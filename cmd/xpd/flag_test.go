@@ -76,7 +76,16 @@ func TestFlagCommands(t *testing.T) {
 	wantError("experiment switch-on search_test", "the experiment is archived")
 	s.wantContains("an outdated file", apply(shown.String()), []string{"+ rules[0].experiment", "the rule from search_test is skipped"})
 	s.xpd("flag delete new_search", "deleted the flag new_search")
+	s.xpd("flag restore new_search 2 --reason undo", "true for 10 %", "active")
+	s.xpd("flag versions new_search", "restored version 2: undo")
+	s.xpd("flag closed-proposals new_search", "no closed proposals")
+	s.xpd("flag create banner --owner web --tag sale")
+	if out := s.xpd("flag list --owner Web --tag SALE", "banner", "web sale"); strings.Contains(out, "new_search") {
+		t.Errorf("the filters keep another flag: %s", out)
+	}
 	apply("segments: [{key: staff}]")
 	s.xpd("segment delete staff", "deleted the segment staff")
 	s.xpd("segment versions staff", "version 1")
+	s.xpd("segment restore staff 1", "segment staff: version 2")
+	wantError("segment restore staff 7", "has no version 7")
 }

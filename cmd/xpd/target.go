@@ -25,11 +25,12 @@ type targetCmd struct {
 	Versions targetVersionsCmd `cmd:"" help:"List a ${kind}'s versions with their authors and reasons."`
 }
 
-// segmentCmd adds deletion to the commands of targetCmd.
+// segmentCmd adds restoring and deletion to the commands of targetCmd.
 type segmentCmd struct {
 	targetCmd
 
-	Delete deleteSegmentCmd `cmd:"" help:"Delete a segment that no rule uses, with its list of IDs."`
+	Restore restoreSegmentCmd `cmd:"" help:"Restore the rule and the description of an earlier version." detail:"The list of IDs stays unchanged."`
+	Delete  deleteSegmentCmd  `cmd:"" help:"Delete a segment that no rule uses, with its list of IDs."`
 }
 
 type deleteSegmentCmd struct {

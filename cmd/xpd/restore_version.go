@@ -1,0 +1,85 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/cmd/internal/output"
+	"github.com/xpd-platform/xpd/experiment"
+)
+
+type restoreFlagCmd struct {
+	flagChangeOptions
+
+	Earlier int64 `arg:"" name:"version" help:"Number of the version, from xpd flag versions."`
+}
+
+// Run restores the version, or proposes the change if the flag requires approval.
+func (c *restoreFlagCmd) Run(ctx context.Context, s streams) error {
+	return c.runChange(ctx, s, func(ctx context.Context, flags client.Flags) (experiment.FlagStatus, error) {
+		return flags.Restore(ctx, c.Key, c.Earlier, 0)
+	})
+}
+
+type closedProposalsCmd struct {
+	Key string `arg:"" help:"Key of the flag."`
+
+	serviceFlags
+}
+
+// Run prints the newest proposal first.
+func (c *closedProposalsCmd) Run(ctx context.Context, s streams) error {
+	closed, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) ([]client.ClosedFlagProposal, error) {
+		return cl.Flags().ClosedProposals(ctx, c.Key)
+	})
+	if err != nil {
+		return err
+	}
+	if len(closed) == 0 {
+		return output.Printf(s.out, c.JSON, closed, "the flag %s has no closed proposals\n", c.Key)
+	}
+	const layout = "2006-01-02 15:04"
+	return output.Print(s.out, c.JSON, closed, func(w io.Writer) error {
+		for _, p := range closed {
+			fmt.Fprintln(w, strings.TrimSuffix(fmt.Sprintf("proposal %d, %s, by %s: %s", p.ID, p.At.Local().Format(layout), p.Author, p.Reason), ": "))
+			for _, change := range p.Changes {
+				fmt.Fprintln(w, "   ", formatChange(change))
+			}
+			fmt.Fprintln(w, strings.TrimSuffix(fmt.Sprintf("    %s, %s, by %s: %s", p.Outcome, p.ClosedAt.Local().Format(layout), p.ClosedBy, p.Comment), ": "))
+		}
+		return nil
+	})
+}
+
+type restoreSegmentCmd struct {
+	Key     string `arg:"" help:"Key of the segment."`
+	Earlier int64  `arg:"" name:"version" help:"Number of the version, from xpd segment versions."`
+	Reason  string `placeholder:"TEXT" help:"Reason for the change, recorded in the segment's history."`
+
+	changeFlags
+	serviceFlags
+}
+
+// Run restores the version.
+func (c *restoreSegmentCmd) Run(ctx context.Context, s streams) error {
+	ctx = experiment.WithNote(ctx, experiment.Note{Reason: c.Reason, DryRun: c.DryRun})
+	g, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) (client.ChangedSegment, error) {
+		return cl.Targets().RestoreSegment(ctx, c.Key, c.Earlier, 0)
+	})
+	if err != nil {
+		return err
+	}
+	for _, w := range g.Warnings {
+		fmt.Fprintln(s.err, "warning:", w)
+	}
+	if !c.JSON {
+		printChanges(s.out, g.Changes)
+	}
+	if c.DryRun {
+		return output.DryRun(s.out, c.JSON, "save the segment "+c.Key)
+	}
+	return output.Printf(s.out, c.JSON, g, "segment %s: version %d\n", g.Key, g.Version)
+}
