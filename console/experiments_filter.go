@@ -59,6 +59,11 @@ func matchesQuery(e client.Experiment, query string) bool {
 	for _, t := range e.Treatments {
 		parts = append(parts, t.Key, t.Name)
 	}
+	return containsAllWords(parts, query)
+}
+
+// containsAllWords reports whether every word of query occurs in one of the parts. Case does not matter.
+func containsAllWords(parts []string, query string) bool {
 	text := strings.ToLower(strings.Join(parts, "\n"))
 	for word := range strings.FieldsSeq(strings.ToLower(query)) {
 		if !strings.Contains(text, word) {

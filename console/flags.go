@@ -22,16 +22,6 @@ func flagRoutes() map[string]handler {
 	}
 }
 
-func listFlags(v *visit) error {
-	ctx, cancel := v.pageContext()
-	defer cancel()
-	list, err := v.api.Flags().List(ctx, experiment.DefaultStaleDays)
-	if err != nil {
-		return err
-	}
-	return v.show(http.StatusOK, "flags", "Flags", list)
-}
-
 // flagPage shows a feature flag, with its kill switch, its pending proposal and a form for its definition.
 type flagPage struct {
 	targetForm

@@ -1,0 +1,126 @@
+package console
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/xpd-platform/xpd/experiment"
+)
+
+// impactView is the data of the template "impact", which every preview uses to show the affected flags.
+type impactView struct {
+	Flags          []flagImpactView
+	ApprovalDomain string
+}
+
+type flagImpactView struct {
+	experiment.FlagImpact
+
+	Lines []moveView
+}
+
+// moveView describes a group of units that gets another value.
+type moveView struct {
+	experiment.ValueMove
+
+	Units string // the audience with its share
+	When  string // empty if the value changes at once
+}
+
+// HasFrom reports whether the flag had a value before the change.
+func (m moveView) HasFrom() bool { return m.From != experiment.Value{} }
+
+// HasTo reports whether the flag has a value after the change.
+func (m moveView) HasTo() bool { return m.To != experiment.Value{} }
+
+func (v *visit) describeImpact(impact experiment.Impact) *impactView {
+	view := &impactView{ApprovalDomain: impact.ApprovalDomain}
+	for _, f := range impact.Flags {
+		view.Flags = append(view.Flags, v.describeFlagImpact(f))
+	}
+	return view
+}
+
+// describeImpactIfRelevant returns nil for a change that has nothing to do with flags, so that its preview does not mention them.
+func (v *visit) describeImpactIfRelevant(impact experiment.Impact, usedByFlags bool) *impactView {
+	if len(impact.Flags) == 0 && !usedByFlags {
+		return nil
+	}
+	return v.describeImpact(impact)
+}
+
+func (v *visit) describeFlagImpact(f experiment.FlagImpact) flagImpactView {
+	view := flagImpactView{FlagImpact: f}
+	for _, m := range f.Moves {
+		line := moveView{ValueMove: m, Units: sentenceCase(m.Audience)}
+		if m.Percent < 100 {
+			line.Units = "Up to " + strconv.FormatFloat(m.Percent, 'f', -1, 64) + "\u00a0% of " + m.Audience
+		}
+		if !m.At.IsZero() {
+			line.When = "From " + dayAndTime(m.At, v.zone) + ". "
+		}
+		if m.Dormant {
+			line.When += "Only after a kill switch is toggled or an experiment resumes."
+		}
+		view.Lines = append(view.Lines, line)
+	}
+	return view
+}
+
+// AffectsUnits reports whether a flag changes its value for any unit. The receiver may be nil.
+func (i *impactView) AffectsUnits() bool { return i != nil && len(i.Flags) > 0 }
+
+// NameButton returns the text of the button that confirms the change. The receiver may be nil.
+func (i *impactView) NameButton(text string) string {
+	if i != nil && i.ApprovalDomain != "" {
+		return "Request approval"
+	}
+	return text
+}
+
+// correctEffects removes the label "affects only new units" from changes that affect a flag, because flags are not sticky.
+func (i *impactView) correctEffects(changes []change) []change {
+	changes = slices.Clone(changes)
+	for n, c := range changes {
+		if i.AffectsUnits() && c.Effect == effectOf(experiment.EffectNewUnits) {
+			changes[n].Effect, changes[n].Why = label{}, ""
+		}
+	}
+	return changes
+}
+
+// digestPreview identifies what a preview has shown. A form sends the digest back, so that nothing else can be confirmed.
+func digestPreview(parts ...any) string {
+	text, _ := json.Marshal(parts) //nolint:errchkjson,nolintlint // the parts were decoded from JSON or typed into a form
+	return fmt.Sprintf("%x", sha256.Sum256(text))
+}
+
+// formatWarnings turns the API's warnings into sentences. It drops the warnings that the template "impact" shows in more detail.
+func formatWarnings(warnings []string) (out []string) {
+	for _, warning := range warnings {
+		field, text, _ := strings.Cut(warning, ": ")
+		if field != "flags" && !strings.HasPrefix(warning, "approval: the domain ") && !strings.HasPrefix(warning, "experiments: the change biases ") {
+			out = append(out, sentence(cmp.Or(text, warning)))
+		}
+	}
+	return out
+}
+
+// nameOutcome returns the value of the query parameter "done" after a change. The receiver may be nil.
+func (i *impactView) nameOutcome(applied string) string {
+	if i != nil && i.ApprovalDomain != "" {
+		return "proposed"
+	}
+	return applied
+}
+
+// isChangeRequest reports whether err says that the change is stored as a change request, and waits for approval.
+func isChangeRequest(err error) bool {
+	p, ok := asProblem(err)
+	return ok && p.Field == "change_request"
+}
