@@ -7,7 +7,12 @@ const BATCH = 12e3; // bytes: all requests of a closing page must fit into 64 kB
 const MEMORY = "xpd:memory";
 const QUEUE = "xpd:queue:"; // one key per item, so that tabs never overwrite each other's items
 
-const text = JSON.stringify;
+const text = (value) => JSON.stringify(value, function (name, v) {
+  if (typeof v == "bigint") return JSON.rawJSON?.(String(v)) ?? Number(v);
+  if (typeof v == "string" && this[name].toFixed) return Number(v); // a decimal
+  return v instanceof Set ? [...v] : v;
+});
+const typeOf = (value) => (Array.isArray(value) ? "array" : typeof value);
 const bytes = (value) => new Blob([text(value)]).size;
 const fill = (pattern) => pattern.replace(/x/g, () => (crypto.getRandomValues(new Uint8Array(1))[0] & 15).toString(16));
 const uuid = () => fill("xxxxxxxx-xxxx-4xxx-8xxx-xxxxxxxxxxxx");
@@ -216,7 +221,7 @@ export function connect(options) {
     value(name, otherwise) {
       const { values, treatments } = known();
       const value = values?.[name] ?? treatments?.find((t) => t.values?.[name] != null)?.values[name];
-      return value != null && (otherwise == null || typeof value == typeof otherwise) ? value : otherwise;
+      return value != null && (otherwise == null || typeOf(value) == typeOf(otherwise)) ? structuredClone(value) : otherwise;
     },
     async expose(experiment, ...where) {
       await ready;
@@ -242,7 +247,7 @@ export function connect(options) {
       items.forEach(({ item }, i) => xpd.track("recommended", { properties: { item, model, version, position: i + 1 } }));
     },
     track(type, fields) {
-      const event = attempt(() => JSON.parse(text({ id: eventId(), unit, type, ...fields }, (_, v) => (typeof v == "bigint" ? Number(v) : v))));
+      const event = attempt(() => JSON.parse(text({ id: eventId(), unit, type, ...fields })));
       if (event) enqueue({ event });
       else warn(`${type}: the event cannot be encoded as JSON`);
     },

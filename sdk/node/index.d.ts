@@ -10,7 +10,15 @@ export interface Unit {
 }
 
 export type Value = string | number | boolean;
-export type Scalar = Value | bigint | Date;
+/** The value of a flag or a parameter. An object or an array is a JSON value, in which an integer beyond 2^53 is a bigint. */
+export type FlagValue = Value | object;
+
+/** A number of decimal.js, big.js, bignumber.js or Prisma. */
+export interface Decimal {
+  toFixed(): string;
+  toJSON(): string;
+}
+export type Scalar = Value | bigint | Date | Decimal | { toJSON(): Value | null };
 
 export interface Logger {
   warn(message: string): unknown;
@@ -32,7 +40,7 @@ export interface ClientOptions {
 
 export interface TreatmentOptions {
   /** The input of targeting rules. */
-  attributes?: Record<string, Scalar | readonly Scalar[] | null | undefined>;
+  attributes?: Record<string, Scalar | readonly Scalar[] | ReadonlySet<Scalar> | null | undefined>;
   /** Preview tokens, each of which forces a treatment. */
   previews?: readonly string[];
   /** The feature flags to evaluate, or "*" for all flags. Only their experiments and the named experiments enroll the unit. */
@@ -40,11 +48,11 @@ export interface TreatmentOptions {
 }
 
 export interface EventFields {
-  value?: number | bigint;
+  value?: number | bigint | Decimal;
   properties?: Record<string, Scalar | null | undefined>;
   /** Required for a purchase, in minor units such as cents. */
-  itemsTotal?: number | bigint;
-  discounts?: number | bigint;
+  itemsTotal?: number | bigint | Decimal;
+  discounts?: number | bigint | Decimal;
   /** Required for a purchase: an ISO 4217 code such as "EUR". */
   currency?: string;
   orderId?: ID;
@@ -54,12 +62,14 @@ export interface EventFields {
   eventId?: string;
 }
 
-/** Returns a parameter, or the fallback if the parameter is missing or has another type than the fallback. */
+/** Returns a copy of a parameter, or the fallback if the parameter is missing or has another type than the fallback. */
 export interface ValueGetter {
   (name: string, fallback: string): string;
   (name: string, fallback: number): number;
   (name: string, fallback: boolean): boolean;
-  (name: string, fallback?: null): Value | null | undefined;
+  (name: string, fallback: bigint): bigint;
+  <T extends object>(name: string, fallback: T): T;
+  (name: string, fallback?: null): FlagValue | null | undefined;
 }
 
 /** A unit's treatment (variant) in one experiment. */
@@ -69,7 +79,7 @@ export interface Treatment {
   readonly key?: string;
   /** Why the unit has or lacks a treatment, such as "assigned". The reason is "error" if the request failed. */
   readonly reason: string;
-  readonly values: Readonly<Record<string, Value>>;
+  readonly values: Readonly<Record<string, FlagValue>>;
   readonly run?: number;
   readonly unit?: Unit;
   readonly error?: Error;
@@ -79,7 +89,7 @@ export interface Treatment {
 /** A unit's treatments in several experiments. */
 export interface Treatments extends Iterable<Treatment> {
   /** The parameters of all treatments, merged over the values of flags and domains. */
-  readonly values: Readonly<Record<string, Value>>;
+  readonly values: Readonly<Record<string, FlagValue>>;
   readonly error?: Error;
   /** Returns the treatment in an experiment. An experiment that is not in the response has a treatment without a key. */
   get(experiment: string): Treatment;
@@ -110,10 +120,13 @@ export class Client {
   /**
    * Returns the unit's value of a feature flag, and queues the exposures of the experiments that run on the flag.
    * Returns the fallback if the request fails, the flag does not exist, or the value has another type than the fallback.
+   * The fallback records no exposure. The members of an object or an array are not checked against `T`.
    */
   flag(unit: UnitLike, key: string, fallback: boolean, options?: TreatmentOptions): Promise<boolean>;
   flag(unit: UnitLike, key: string, fallback: string, options?: TreatmentOptions): Promise<string>;
   flag(unit: UnitLike, key: string, fallback: number, options?: TreatmentOptions): Promise<number>;
+  flag(unit: UnitLike, key: string, fallback: bigint, options?: TreatmentOptions): Promise<bigint>;
+  flag<T extends object>(unit: UnitLike, key: string, fallback: T, options?: TreatmentOptions): Promise<T>;
 
   /** Returns the unit's treatment in one experiment. If the request fails, the treatment's `value` returns your fallbacks. */
   treatment(unit: UnitLike, experiment: string, options?: TreatmentOptions): Promise<Treatment>;

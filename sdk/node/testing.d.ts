@@ -1,4 +1,4 @@
-import { Client, Logger, Unit, UnitLike, Value } from "./index";
+import { Client, FlagValue, Logger, Unit, UnitLike, Value } from "./index";
 
 /** An event in the JSON form of the HTTP API. */
 export interface RecordedEvent {
@@ -7,7 +7,7 @@ export interface RecordedEvent {
   type: string;
   occurred_at: string;
   value?: number;
-  properties?: Record<string, Value>;
+  properties?: Record<string, Value | bigint>;
   items_total?: number;
   discounts?: number;
   currency?: string;
@@ -27,7 +27,7 @@ export class FakeClient extends Client {
   exposures: { unit: Unit; experiment: string }[];
   aliases: { from: Unit; to: Unit }[];
   /** Gives a treatment with these parameters to one unit, or by default to all other units. */
-  assign(experiment: string, treatment: string, values?: Record<string, Value>, options?: { unit?: UnitLike }): void;
+  assign(experiment: string, treatment: string, values?: Record<string, FlagValue>, options?: { unit?: UnitLike }): void;
   /** Gives a flag's value to one unit, or by default to all other units. A treatment that sets the key overrides the flag. */
-  setFlag(key: string, value: Value, options?: { unit?: UnitLike }): void;
+  setFlag(key: string, value: FlagValue, options?: { unit?: UnitLike }): void;
 }

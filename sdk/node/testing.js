@@ -3,6 +3,7 @@
 
 const { Client } = require("./lib/client");
 const { RejectedError, UnavailableError } = require("./lib/errors");
+const { encodeJSON, parseJSON } = require("./lib/json");
 const { Session } = require("./lib/session");
 const { parseUnit } = require("./lib/units");
 
@@ -24,7 +25,7 @@ class FakeClient extends Client {
     this.aliases = [];
     /** @type {{ unit?: Unit, decision: Decision }[]} The latest assignment is first. */
     this._assignments = [];
-    /** @type {{ unit?: Unit, key: string, value: import("./index").Value }[]} */
+    /** @type {{ unit?: Unit, key: string, value: import("./index").FlagValue }[]} */
     this._flags = [];
     /** @type {Session} */
     this._session = new FakeSession(this, this._session.log);
@@ -88,7 +89,7 @@ class FakeSession extends Session {
 
   /** @type {Session["addEvent"]} */
   addEvent(event) {
-    if (!this.fake.events.some(({ id }) => id === event.id)) this.fake.events.push(JSON.parse(JSON.stringify(event)));
+    if (!this.fake.events.some(({ id }) => id === event.id)) this.fake.events.push(parseJSON(encodeJSON(event)));
     this.events.sent++;
     return true;
   }

@@ -7,7 +7,7 @@ const { FLUSH_TIMEOUT } = require("./dispatcher");
 const { buildEvent, convertAttribute, convertFields } = require("./encoding");
 const { RejectedError, ThrottledLog, toError } = require("./errors");
 const { Session } = require("./session");
-const { buildTreatments } = require("./treatments");
+const { buildTreatments, convertValue } = require("./treatments");
 const { describe, parseUnit } = require("./units");
 
 const ALIAS_TIMEOUT = 5e3;
@@ -52,12 +52,13 @@ class Client {
       return fallback;
     }
     const treatments = await this.treatments(unit, undefined, { ...options, flags: [key] });
-    this.expose(treatments);
-    const value = treatments.value(key, fallback);
-    if (![undefined, value].includes(treatments.value(key))) {
+    const served = treatments.value(key);
+    if (served !== undefined && convertValue(served, fallback) === undefined) { // The user does not see the treatment.
       this._session.log.warn(`type of ${key}`, `the flag "${key}" has another type than the fallback, so the fallback applies`);
+      return fallback;
     }
-    return value;
+    this.expose(treatments);
+    return treatments.value(key, fallback);
   }
 
   /** @type {API["treatment"]} */

@@ -2,12 +2,12 @@
 "use strict";
 
 const { randomUUID } = require("node:crypto");
-const { isDate } = require("node:util").types;
+const { isDate, isSet } = require("node:util").types;
 const { toError } = require("./errors");
 const { checkKey, describe, formatID, parseUnit } = require("./units");
 
 /** @typedef {import("./errors").ThrottledLog} ThrottledLog */
-/** @typedef {import("../index").Value} Value */
+/** @typedef {string | number | boolean | bigint} Scalar */
 
 const MAX_PROPERTY_BYTES = 256;
 const ROUNDING_ERROR = 1e-4; // 19.99 * 100 is 1998.9999999999998, which means 1999
@@ -95,7 +95,8 @@ function formatTime(name, value) {
 
 /** @type {(name: string, value: unknown) => number} */
 function convertNumber(name, value) {
-  if ((typeof value === "number" || typeof value === "bigint") && Number.isFinite(Number(value))) return Number(value);
+  const number = isDecimal(value) ? Number(value.toFixed()) : value;
+  if ((typeof number === "number" || typeof number === "bigint") && Number.isFinite(Number(number))) return Number(number);
   throw new TypeError(`${name} must be a finite number, not ${describe(value)}`);
 }
 
@@ -106,21 +107,39 @@ function convertAmount(name, value) {
   throw new TypeError(`${name} is ${number}, but must be a whole number of minor units: pass 1999 for 19.99 EUR`);
 }
 
-/** @type {(value: unknown) => Value} */
+/**
+ * Recognizes the numbers of decimal.js, big.js, bignumber.js and Prisma.
+ * @param {any} value
+ * @returns {value is import("../index").Decimal}
+ */
+function isDecimal(value) {
+  return typeof Object(value).toFixed === "function" && typeof value.toJSON === "function";
+}
+
+/** @type {(value: bigint) => Scalar} */
+function convertInteger(value) {
+  return BigInt.asIntN(64, value) === value ? value : String(value); // xpd would round a longer number.
+}
+
+/** @type {(value: any) => Scalar} */
 function convertScalar(value) {
-  if (typeof value === "string" || typeof value === "boolean") return value;
   if (isDate(value)) return formatTime("the value", value);
-  if (typeof value === "bigint" && !Number.isSafeInteger(Number(value))) return String(value); // A number would lose digits.
-  if (typeof value === "number" || typeof value === "bigint") return convertNumber("the value", value);
+  if (typeof value === "bigint") return convertInteger(value);
+  if (isDecimal(value)) {
+    return /^-?\d+$/.test(value.toFixed()) ? convertInteger(BigInt(value.toFixed())) : convertNumber("the value", value);
+  }
+  const plain = typeof Object(value).toJSON === "function" ? value.toJSON() : value;
+  if (typeof plain === "string" || typeof plain === "boolean") return plain;
+  if (typeof plain === "number") return convertNumber("the value", plain);
   throw new TypeError(`the value must be a string, a number or a boolean, not ${describe(value)}`);
 }
 
-/** @type {(value: unknown) => Value | Value[]} */
+/** @type {(value: unknown) => Scalar | Scalar[]} */
 function convertAttribute(value) {
-  return Array.isArray(value) ? value.map(convertScalar) : convertScalar(value);
+  return Array.isArray(value) || isSet(value) ? Array.from(Object(value), convertScalar) : convertScalar(value);
 }
 
-/** @type {(value: unknown) => Value} */
+/** @type {(value: unknown) => Scalar} */
 function convertProperty(value) {
   const scalar = convertScalar(value);
   if (typeof scalar !== "string" || Buffer.byteLength(scalar) <= MAX_PROPERTY_BYTES) return scalar;

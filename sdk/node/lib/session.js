@@ -4,6 +4,7 @@
 const { Breaker } = require("./breaker");
 const { Dispatcher } = require("./dispatcher");
 const { UnavailableError } = require("./errors");
+const { encodeJSON } = require("./json");
 const { Queue } = require("./queue");
 const { Call } = require("./transport");
 
@@ -71,7 +72,7 @@ class Session {
    * @returns {Promise<any>}
    */
   async fetchTreatments(request) {
-    const body = JSON.stringify(request);
+    const body = encodeJSON(request);
     const { timeout } = this;
     const flags = (request.experiments || []).length === 0 ? String(request.flags || "") : "";
     return this.breaker.call(flags, timeout, (retry) => this.post({ path: "/v1/treatments", buildBody: () => body, timeout, retry }));
@@ -82,7 +83,7 @@ class Session {
    * @returns {boolean}
    */
   addEvent(event) {
-    const added = this.events.add(JSON.stringify(event));
+    const added = this.events.add(encodeJSON(event));
     if (added) this.dispatcher.wake();
     return added;
   }

@@ -2,6 +2,7 @@
 "use strict";
 
 const { RejectedError, UnavailableError } = require("./errors");
+const { parseJSON } = require("./json");
 
 // All times are in milliseconds.
 const HEDGE_DELAY = 100; // before a request also goes to a second address
@@ -146,7 +147,7 @@ const addJitter = (delay) => delay * (0.875 + Math.random() / 4);
 /** @type {(text: string) => Record<string, unknown>} */
 function parseObject(text) {
   try {
-    return Object(JSON.parse(text));
+    return Object(parseJSON(text));
   } catch (_) {
     return {};
   }

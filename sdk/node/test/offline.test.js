@@ -53,6 +53,15 @@ test("the fake simulates an outage", async ({ logger }) => {
   assert.equal((await fake.treatment("ann", "button")).key, "green");
 });
 
+test("a value that falls back records no exposure", async (f) => {
+  const fake = new FakeClient({ logger: f.logger });
+  fake.assign("menu", "long", { items: ["a", "b"] });
+  assert.deepEqual(await fake.flag("ann", "items", { a: 1 }), { a: 1 });
+  f.assertLoggedOnce("another type");
+  assert.deepEqual(await fake.flag("bob", "items", ["c"]), ["a", "b"]);
+  assert.deepEqual(fake.exposures.map(({ unit }) => unit.id), ["bob"]);
+});
+
 test("a flag exposes only its experiments", async () => {
   const fake = new FakeClient();
   fake.setFlag("color", "red", { unit: "bob" });

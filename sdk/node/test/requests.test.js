@@ -16,6 +16,25 @@ test("a value has the type of the fallback", async (f) => {
   assert.deepEqual([value("columns", 3), value("columns", false), value("new", false), value("toString")], [4, false, true, undefined]);
 });
 
+test("a JSON value is an exact copy", async (f) => {
+  const body = '{"treatments": [], "values": {"menu": {"ids": [9007199254740993, "\\"9007199254740993", 2]}, "id": 9007199254740993}}';
+  const server = await f.serve(() => `HTTP/1.1 200 OK\r\nContent-Length: ${body.length}\r\n\r\n${body}`);
+  const { value, values } = await f.connect([server]).treatments("ann");
+  const id = BigInt("9007199254740993");
+  value("menu", { ids: [0] }).ids.pop();
+  assert.deepEqual(value("menu", {}), { ids: [id, '"9007199254740993', 2] });
+  assert.deepEqual([value("menu", []), value("id", BigInt(0)), value("id", 0)], [[], id, 2 ** 53]);
+  assert.equal(JSON.parse(JSON.stringify(values)).id, 2 ** 53); // Applications embed the values in pages.
+});
+
+test("attributes can be sets, decimals and objects with toJSON", async (f) => {
+  const server = await f.serve();
+  const price = { toFixed: () => "19.99", toJSON: () => "19.99" };
+  const attributes = { tags: new Set(["new", BigInt(3)]), price, zip: { toJSON: () => "12345" }, long: BigInt(2) ** BigInt(63) };
+  await f.connect([server]).treatment("ann", "button", { attributes });
+  assert.deepEqual(server.requests[0].body.attributes, { tags: ["new", 3], price: 19.99, zip: "12345", long: "9223372036854775808" });
+});
+
 test("an empty list of experiments enrolls in none", async (f) => {
   const server = await f.serve();
   assert.deepEqual([...(await f.connect([server]).treatments("ann", []))], []);

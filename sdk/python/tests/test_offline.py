@@ -1,5 +1,6 @@
 """The parts that need no server: signed user tokens and the test double."""
 
+from decimal import Decimal
 from unittest import mock
 
 import xpd
@@ -33,6 +34,31 @@ class FakeClientTest(TestCase):
         with self.assertLogs("xpd"):
             self.assertIs(fake.flag("ann", "color", False), False)
         self.assertEqual(fake.exposures, [(xpd.Unit("user", "eva"), "button")])
+
+    def test_value_that_falls_back_records_no_exposure(self) -> None:
+        fake = FakeClient()
+        fake.assign("menu", "long", {"items": ["a", "b"]})
+        self.assertEqual(fake.flag("ann", "items", {"a": 1}), {"a": 1})
+        self.assert_logged("another type")
+        self.assertEqual(fake.flag("bob", "items", ["c"]), ["a", "b"])
+        self.assertEqual(fake.exposures, [(xpd.Unit("user", "bob"), "menu")])
+
+    def test_every_number_type_accepts_a_fraction(self) -> None:
+        fake = FakeClient()
+        fake.set_flag("rate", 0.15)
+        self.assertEqual([fake.flag("ann", "rate", default) for default in (0, 0.0, Decimal(0))], [0.15, 0.15, Decimal("0.15")])
+
+    def test_json_value_is_a_copy(self) -> None:
+        fake = FakeClient()
+        fake.set_flag("menu", {"items": ["a"]})
+        treatments = fake.treatments("ann")
+        treatments.value("menu", {"items": [""]})["items"].pop()
+        self.assertEqual(treatments.value("menu", None), {"items": ["a"]})
+
+    def test_large_integers_keep_their_digits(self) -> None:
+        fake = FakeClient()
+        fake.track("ann", "visit", properties={"decimal": Decimal(2**53 + 1), "long": 2**63})
+        self.assertEqual(fake.events[0]["properties"], {"decimal": 2**53 + 1, "long": str(2**63)})
 
     def test_assigns_and_records(self) -> None:
         fake = FakeClient()

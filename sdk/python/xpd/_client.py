@@ -13,7 +13,7 @@ from ._encoding import Number
 from ._errors import Error, RejectedError
 from ._session import FLUSH_TIMEOUT, Session, Settings, identify_process
 from ._transport import JSON, Request
-from ._treatments import Treatment, Treatments, parse_treatments
+from ._treatments import Treatment, Treatments, convert_value, parse_treatments
 from ._units import ID, UnitLike, check_key, format_id, parse_unit
 
 T = TypeVar("T")
@@ -74,16 +74,17 @@ class Client:
         """Return the unit's value of a feature flag, and queue the exposures of the experiments that run on the flag.
 
         Return `default` if the request fails, the flag does not exist, or the value has another type than `default`.
+        `default` records no exposure.
         """
         if key == "*":  # xpd would enroll the unit in the experiments of all flags.
             self._get_session().log.warn("*", 'flag() needs the key of one flag, so your default applies: use treatments(flags=["*"])')
             return default
         treatments = self.treatments(unit, flags=[key], attributes=attributes)
-        self.expose(treatments)
-        value = treatments.value(key, default)
-        if treatments.values.get(key, value) != value:
+        if key in treatments.values and convert_value(treatments.values[key], default) is None:  # The user does not see the treatment.
             self._get_session().log.warn(f"type of {key}", f"the flag {key!r} has another type than your default, so your default applies")
-        return value
+            return default
+        self.expose(treatments)
+        return treatments.value(key, default)
 
     def treatment(
         self, unit: UnitLike, experiment: str, *, attributes: Optional[Mapping[str, object]] = None, previews: Sequence[str] = (),

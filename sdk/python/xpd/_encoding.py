@@ -69,6 +69,10 @@ def convert_scalar(value: object) -> object:
         return value.isoformat()
     if isinstance(value, UUID):
         return str(value)
+    if isinstance(value, Decimal) and abs(convert_number("the value", value)) >= 2**53 and value == int(value):
+        value = int(value)  # A float would lose digits.
+    if isinstance(value, int) and not -2**63 <= value < 2**63:
+        return str(value)  # xpd would round the number.
     if isinstance(value, (numbers.Real, Decimal)):
         return convert_number("the value", value)
     raise ValueError(f"the value must be a string, a number or a boolean, not {type(value).__name__}")

@@ -1,6 +1,8 @@
 """The results of a request for treatments."""
 
+from copy import deepcopy
 from dataclasses import dataclass, field
+from decimal import Decimal
 from typing import Any, Iterator, Mapping, Optional, TypeVar
 
 from ._units import Unit
@@ -24,7 +26,7 @@ class Treatment:
     error: Optional[Exception] = None
 
     def value(self, name: str, default: T) -> T:
-        """Return a parameter of the treatment, or `default` if the parameter is missing or has another type than `default`."""
+        """Return a copy of a parameter, or `default` if the parameter is missing or has another type than `default`."""
         return _value_or(self.values.get(name), default)
 
 
@@ -60,12 +62,20 @@ def parse_treatments(unit: Unit, response: Mapping[str, Any]) -> Treatments:
     return Treatments(by_experiment, response.get("values") or {})
 
 
+def convert_value(value: Any, default: object) -> Any:
+    """Return a copy of a JSON value in the type of `default`, or None if the types do not match."""
+    if type(value) in (int, float):
+        # JSON has one number type. A default of 0 therefore accepts 0.15, and 4.0 is the same value as 4.
+        if type(default) is int:
+            return int(value) if value == int(value) else value
+        if type(default) is float:
+            return float(value)
+        if isinstance(default, Decimal):
+            return Decimal(str(value))
+    default_type = dict if isinstance(default, Mapping) else list if type(default) is tuple else type(default)
+    return deepcopy(value) if default is None or type(value) is default_type else None
+
+
 def _value_or(value: Any, default: T) -> T:
-    # JSON has one number type, so 4 and 4.0 are the same parameter value.
-    if type(default) is float and type(value) is int:
-        value = float(value)
-    elif type(default) is int and type(value) is float and value.is_integer():
-        value = int(value)
-    matches = value is not None and (default is None or type(value) is type(default))
-    result: T = value if matches else default
-    return result
+    converted: Optional[T] = convert_value(value, default)
+    return default if converted is None else converted

@@ -1,6 +1,7 @@
 """A test double for applications that use xpd.Client."""
 
 import json
+from copy import deepcopy
 from typing import Any, Mapping, Optional
 
 from ._client import Client
@@ -69,7 +70,7 @@ class _FakeSession(Session):
         decisions = [self._fake._decide(unit, key) for key in dict.fromkeys(request.get("experiments", []) + implied)]
         for decision in decisions:
             values.update(decision.get("values", {}))
-        return {"treatments": decisions, "values": values}
+        return deepcopy({"treatments": decisions, "values": values})
 
     def post(self, request: Request) -> JSON:
         """Merge two IDs. The other requests do not reach this method."""
