@@ -17,13 +17,16 @@ const (
 	reasonDisabled = "DISABLED"        // the application's default applies
 )
 
+// noVariant is the variant of a unit without a treatment and a value. The providers for Python and Ruby require a variant.
+const noVariant = "none"
+
 // Evaluation is the result of a flag for one user. If the value is absent, the application's default applies.
 //
 //openapi:name FlagEvaluation
 type Evaluation struct {
 	Key      string            `json:"key"`
 	Reason   string            `json:"reason" jsonschema:"enum=STATIC,enum=TARGETING_MATCH,enum=SPLIT,enum=DISABLED"`
-	Variant  string            `json:"variant,omitempty"` // The key of the treatment, or the source of a feature flag's value.
+	Variant  string            `json:"variant,omitempty"` // The key of the treatment, the source of the value, or none. Always present.
 	Value    *experiment.Value `json:"value,omitempty"`
 	Metadata Metadata          `json:"metadata"` // Always present, because the Java provider requires it.
 }
@@ -140,7 +143,7 @@ func (a Found) Evaluate(f experiment.Flag) Evaluation {
 	}
 	d := a.features[f.Key]
 	if d == nil {
-		return Evaluation{Key: f.Key, Reason: reasonDisabled}
+		return Evaluation{Key: f.Key, Reason: reasonDisabled, Variant: noVariant}
 	}
 	// A flag that is switched off is not DISABLED, because SDKs would then ignore the flag's default value.
 	e := Evaluation{Key: f.Key, Reason: reasonStatic, Variant: string(d.Source), Metadata: Metadata{Detail: d.Detail, Version: d.Version, Rule: d.Rule}}
@@ -170,7 +173,7 @@ func (a Found) evaluateDecisions(f experiment.Flag) Evaluation {
 		}
 	}
 	e := Evaluation{
-		Key: f.Key, Reason: reasonDisabled, Variant: winner.Treatment,
+		Key: f.Key, Reason: reasonDisabled, Variant: cmp.Or(winner.Treatment, noVariant),
 		Metadata: Metadata{
 			Experiment: winner.Experiment, Reason: winner.Reason, Detail: winner.Detail, Run: winner.Run, Version: winner.Version,
 			Warning: a.units[winner.Experiment].Doubt(),
@@ -179,7 +182,7 @@ func (a Found) evaluateDecisions(f experiment.Flag) Evaluation {
 	if !ok {
 		return e
 	}
-	e.Value, e.Reason = &value, reasonStatic
+	e.Value, e.Reason, e.Variant = &value, reasonStatic, cmp.Or(winner.Treatment, string(experiment.SourceDomain))
 	if winner.Reason == experiment.ReasonAssigned {
 		e.Reason = reasonSplit
 	}

@@ -157,7 +157,7 @@ func (s *Server) evaluate(w http.ResponseWriter, r *http.Request) error {
 			s.Enqueue(u, d)
 		}
 	}
-	return problem.WriteJSON(w, http.StatusOK, decisions.Evaluate(flag))
+	return problem.WriteJSON(w, http.StatusOK, adaptToProvider(r, decisions.Evaluate(flag)))
 }
 
 // evaluations holds the results of all flags.
@@ -190,14 +190,21 @@ func (s *Server) evaluateAll(w http.ResponseWriter, r *http.Request) error {
 			results = append(results, e)
 		}
 	}
-	body, err := json.Marshal(evaluations{results, streamsFor(r, since)})
+	response := evaluations{Flags: results}
+	if !isKotlinProvider(r) {
+		response.Streams = streamsFor(r, since)
+	}
+	body, err := json.Marshal(response)
 	if err != nil {
 		return fmt.Errorf("encode flag evaluations: %w", err)
 	}
 	// The response includes the URL of the event stream, which contains the revision and the token. The ETag ignores the
 	// revision: a client that subscribes with an old revision only gets one event too many. The ETag includes the token,
 	// because a cached URL with an old token would stop working.
-	encodedFlags, _, _ := bytes.Cut(body, []byte(`,"eventStreams":`)) // A JSON string cannot contain these quotes.
+	encodedFlags := body
+	if response.Streams != nil {
+		encodedFlags = body[:bytes.LastIndex(body, []byte(`,"eventStreams":`))] // A JSON value can have this field too.
+	}
 	if checkETag(w, r, encodedFlags, r.Header.Get("Authorization")) {
 		w.WriteHeader(http.StatusNotModified)
 		return nil

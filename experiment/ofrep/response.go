@@ -28,10 +28,10 @@ const (
 type flagError struct {
 	status int
 
-	Key      string   `json:"key,omitempty"` // The key of the flag, if the request named one.
-	Code     string   `json:"errorCode"`
-	Details  string   `json:"errorDetails"`
-	Metadata struct{} `json:"metadata"` // Always present, because the Java provider requires it.
+	Key      string    `json:"key,omitempty"` // The key of the flag, if the request named one.
+	Code     string    `json:"errorCode"`
+	Details  string    `json:"errorDetails"`
+	Metadata *struct{} `json:"metadata,omitempty"` // Present with the key. The Java provider requires the field, and the Kotlin provider rejects it.
 }
 
 func (f *flagError) Error() string { return f.Code + ": " + f.Details }
@@ -75,14 +75,16 @@ func (s *Server) handle(h func(http.ResponseWriter, *http.Request) error) http.H
 			return
 		}
 		f := *toFlagError(err)
-		f.Key = flagKey(r)
+		if f.Key = flagKey(r); f.Key != "" {
+			f.Metadata = &struct{}{}
+		}
 		if f.status == http.StatusTooManyRequests {
 			w.Header().Set("Retry-After", "1")
 		}
 		if f.status == http.StatusInternalServerError && ctx.Err() == nil && !errors.Is(err, context.DeadlineExceeded) {
 			s.Logger.ErrorContext(ctx, "flag evaluation failed", "error", err)
 		}
-		if err := problem.WriteJSON(w, f.status, f); err != nil {
+		if err := problem.WriteJSON(w, f.status, adaptToProvider(r, f)); err != nil {
 			s.Logger.ErrorContext(ctx, "cannot encode the OFREP error response", "error", err)
 		}
 	}

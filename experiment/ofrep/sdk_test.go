@@ -44,12 +44,12 @@ func TestSDK(t *testing.T) {
 		{"a float without a fraction", toEvaluation(c.FloatValueDetails(ctx, "whole", 0.1, who)), evaluation{2.0, "SPLIT", "on", ""}},
 		{"an integer as a float", toEvaluation(c.FloatValueDetails(ctx, "checkout.columns", 0.1, who)), evaluation{4.0, "SPLIT", "on", ""}},
 		{"an object", toEvaluation(c.ObjectValueDetails(ctx, "checkout.colour", nil, who)), evaluation{"green", "SPLIT", "on", ""}},
-		{"a domain's value", toEvaluation(c.StringValueDetails(ctx, "banner", "", who)), evaluation{"hello", "STATIC", "", ""}},
+		{"a domain's value", toEvaluation(c.StringValueDetails(ctx, "banner", "", who)), evaluation{"hello", "STATIC", "domain", ""}},
 
-		{"not eligible", toEvaluation(c.StringValueDetails(ctx, "greeting", "hi", who)), evaluation{"hi", "DISABLED", "", ""}},
-		{"a draft", toEvaluation(c.BooleanValueDetails(ctx, "secret", false, who)), evaluation{false, "DISABLED", "", ""}},
-		{"a stopped experiment", toEvaluation(c.IntValueDetails(ctx, "past", 7, who)), evaluation{int64(7), "DISABLED", "", ""}},
-		{"an archived experiment", toEvaluation(c.FloatValueDetails(ctx, "gone", 7, who)), evaluation{7.0, "DISABLED", "", ""}},
+		{"not eligible", toEvaluation(c.StringValueDetails(ctx, "greeting", "hi", who)), evaluation{"hi", "DISABLED", "none", ""}},
+		{"a draft", toEvaluation(c.BooleanValueDetails(ctx, "secret", false, who)), evaluation{false, "DISABLED", "none", ""}},
+		{"a stopped experiment", toEvaluation(c.IntValueDetails(ctx, "past", 7, who)), evaluation{int64(7), "DISABLED", "none", ""}},
+		{"an archived experiment", toEvaluation(c.FloatValueDetails(ctx, "gone", 7, who)), evaluation{7.0, "DISABLED", "none", ""}},
 
 		{"the wrong type", toEvaluation(c.BooleanValueDetails(ctx, "checkout.colour", true, who)), evaluation{true, "ERROR", "", openfeature.TypeMismatchCode}},
 		{"a fraction as an integer", toEvaluation(c.IntValueDetails(ctx, "share", 1, who)), evaluation{int64(1), "ERROR", "", openfeature.TypeMismatchCode}},

@@ -38,7 +38,7 @@ func (m *memStore) Decide(_ context.Context, q experiment.Question) (experiment.
 	m.asked = append(m.asked, q)
 	decisions, fresh := m.definitions.Decide(q, experiment.Known{Assignments: m.assigned[q.Unit], Forced: m.forced[q.Unit]}, time.Unix(100, 0))
 	m.assigned[q.Unit] = append(m.assigned[q.Unit], fresh...)
-	return m.definitions.Answer(q.Unit, decisions), nil
+	return m.definitions.Respond(q, experiment.Known{}, decisions, time.Unix(100, 0)), nil
 }
 
 func (m *memStore) Expose(_ context.Context, u experiment.Unit, reqs []experiment.ExposureRequest) ([]experiment.ExposureResult, error) {
