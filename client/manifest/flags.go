@@ -44,7 +44,10 @@ func checkAudienceFields(node *yaml.Node) (err error) {
 			return &yamlfile.Error{Line: name.Line, Err: errors.New("percent must be a plain number such as 10 or 0.5, without quotes, signs or leading zeros")}
 		}
 	}
-	for _, child := range node.Content {
+	for i, child := range node.Content {
+		if node.Kind == yaml.MappingNode && i%2 == 1 && slices.Contains([]string{"default", "value"}, node.Content[i-1].Value) {
+			continue // A JSON value can have fields of any name.
+		}
 		err = cmp.Or(err, checkAudienceFields(child))
 	}
 	return err

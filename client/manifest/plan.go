@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -261,8 +262,13 @@ func toJSONValue(v any) any {
 }
 
 // flatten stores each scalar value of v in into, under its path. List elements are named by their key if they have one,
-// so that an insertion does not make all later elements differ.
+// so that an insertion does not make all later elements differ. A JSON value is stored whole, because its order and its empty
+// parts matter.
 func flatten(path string, v any, into map[string]string) {
+	if valuePath.MatchString(path) {
+		into[path] = encodeForTerminal(v)
+		return
+	}
 	switch x := v.(type) {
 	case map[string]any:
 		for name, part := range x {
@@ -271,16 +277,23 @@ func flatten(path string, v any, into map[string]string) {
 	case []any:
 		for i, part := range x {
 			name := fmt.Sprint(i)
-			if fields, ok := part.(map[string]any); ok && fields["key"] != nil {
+			if fields, ok := part.(map[string]any); ok && fields["key"] != nil && !strings.HasSuffix(path, ".levels") {
 				name = fmt.Sprint(fields["key"])
 			}
 			flatten(path+"["+name+"]", part, into)
 		}
 	default:
-		var b strings.Builder
-		enc := json.NewEncoder(&b)
-		enc.SetEscapeHTML(false) // the output is shown in a terminal
-		_ = enc.Encode(x)        // a decoded JSON value can always be encoded
-		into[path] = strings.TrimSpace(b.String())
+		into[path] = encodeForTerminal(x)
 	}
+}
+
+// valuePath matches the paths of the values of flags, parameters and factors.
+var valuePath = regexp.MustCompile(`^(default|rules\[\d+]\.value|(treatments\[[^]]+]\.)?values\..+|factors\[\d+]\.levels\[\d+])$`)
+
+func encodeForTerminal(v any) string {
+	var b strings.Builder
+	enc := json.NewEncoder(&b)
+	enc.SetEscapeHTML(false)
+	_ = enc.Encode(v) // a decoded JSON value can always be encoded
+	return strings.TrimSpace(b.String())
 }

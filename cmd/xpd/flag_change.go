@@ -56,7 +56,7 @@ func printChanges(w io.Writer, changes []experiment.Change) {
 type createFlagCmd struct {
 	flagChangeOptions
 
-	Type        experiment.FlagType `default:"boolean" enum:"boolean,string,number" placeholder:"TYPE" help:"Type of the flag's values: boolean, string or number."`
+	Type        experiment.FlagType `default:"boolean" enum:"boolean,string,number,json" placeholder:"TYPE" help:"Type of the flag's values: boolean, string, number or json (an object or an array)."`
 	Default     *string             `placeholder:"VALUE" help:"Value if no rule matches, and while the flag is switched off. Required unless the type is boolean, whose default is false."`
 	UnitType    string              `default:"user" placeholder:"TYPE" help:"Type of the units that rollouts divide."`
 	Description string              `placeholder:"TEXT" help:"Purpose of the flag."`

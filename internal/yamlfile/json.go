@@ -55,6 +55,9 @@ func convertNode(n *yaml.Node, depth int) ([]byte, error) {
 }
 
 func convertScalar(n *yaml.Node) ([]byte, error) {
+	if tag := n.ShortTag(); (tag == "!!int" || tag == "!!float") && json.Valid([]byte(n.Value)) {
+		return []byte(n.Value), nil // Numbers in objects and arrays keep every digit.
+	}
 	switch n.ShortTag() {
 	case "!!null":
 		return []byte("null"), nil
