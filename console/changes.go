@@ -16,6 +16,9 @@ import (
 // formatChange formats the old and the new value of a change. If both are lists, it omits their common elements.
 func formatChange(c experiment.Change) (from, to string) {
 	before, after := c.From, c.To
+	if c.Field == "values" || strings.HasSuffix(c.Field, ".values") {
+		return formatJSONValue(encodeJSONValues(before)), formatJSONValue(encodeJSONValues(after))
+	}
 	if c.Field == "slots" {
 		return slotsText(before), slotsText(after)
 	}

@@ -71,14 +71,14 @@ func (p problems) parseTime(field, text string, stored *time.Time, zone *time.Lo
 }
 
 // parseValues parses one parameter per line, such as "button: green". A value that looks like a number is a number,
-// unless it is quoted.
+// unless it is quoted. A JSON object or array may span several lines.
 func (p problems) parseValues(field, text string) map[string]experiment.Value {
 	var out map[string]experiment.Value
-	for line := range strings.Lines(text) {
-		line = strings.TrimSpace(line)
-		if line == "" {
-			continue
-		}
+	findValue := func(line string) string {
+		_, value, _ := cutValue(line)
+		return value
+	}
+	for _, line := range splitValueLines(text, findValue) {
 		name, value, found := cutValue(line)
 		if !found {
 			p[field] = "Enter one name and value per line, such as: button: green"
@@ -100,8 +100,11 @@ func cutValue(line string) (name, value string, found bool) {
 	return strings.TrimSpace(name), strings.TrimSpace(value), found
 }
 
-// parseValue is like valueFrom, but refuses an ambiguous number.
+// parseValue is like valueFrom, but refuses an ambiguous number and malformed JSON.
 func (p problems) parseValue(field, text string) experiment.Value {
+	if jsonAttempt.MatchString(text) {
+		return p.parseFlagValue(experiment.FlagJSON, field, text)
+	}
 	if isAmbiguousNumber(text) {
 		_, err := numberinput.Normalize(text)
 		p.record(field, fmt.Errorf("%w, or %q for text", err, text))
@@ -136,8 +139,11 @@ func valuesText(values map[string]experiment.Value) string {
 
 // valueText is the inverse of valueFrom.
 func valueText(v experiment.Value) string {
+	if v.IsJSON() {
+		return v.Literal()
+	}
 	s, isText := v.Any().(string)
-	if isText && s != "" && valueFrom(s).Equal(v) && s == strings.TrimSpace(s) && !strings.Contains(s, "\n") && !isAmbiguousNumber(s) {
+	if isText && s != "" && !jsonAttempt.MatchString(s) && valueFrom(s).Equal(v) && s == strings.TrimSpace(s) && !strings.Contains(s, "\n") && !isAmbiguousNumber(s) {
 		return s
 	}
 	text, err := json.Marshal(v)
@@ -150,10 +156,8 @@ func valueText(v experiment.Value) string {
 // parseLevels parses one factor level per line.
 func (p problems) parseLevels(field, text string) []experiment.Value {
 	var out []experiment.Value
-	for line := range strings.Lines(text) {
-		if line = strings.TrimSpace(line); line != "" {
-			out = append(out, p.parseValue(field, line))
-		}
+	for _, line := range splitValueLines(text, strings.TrimSpace) {
+		out = append(out, p.parseValue(field, line))
 	}
 	return out
 }

@@ -51,13 +51,19 @@ func formatFlagInput(v experiment.Value) string {
 	if text, ok := v.Any().(string); ok {
 		return text
 	}
+	if v.IsJSON() {
+		return indentJSON(v)
+	}
 	return cells.Disambiguate(v.Literal())
 }
 
-// ValueInput returns the input for one of the flag's values, which is a selection if the flag is boolean.
+// ValueInput returns the input for one of the flag's values, which is a selection if the flag is boolean, and a text area for JSON.
 func (f *flagForm) ValueInput(in input) input {
 	if in.IsFlagValue = true; f.Type == string(experiment.FlagBoolean) {
 		return in.Offering(option{"false", "false"}, option{"true", "true"})
+	}
+	if f.Type == string(experiment.FlagJSON) {
+		in.Type = "textarea"
 	}
 	return in
 }
