@@ -282,9 +282,11 @@ func testServerResponse(s *site) {
 	var answer map[string]any
 	check(s.t, json.Unmarshal(s.sendRequest(server, "/v1/treatments", `{"unit":{"type":"user","id":"bob"}}`).Body.Bytes(), &answer))
 	answer["storage"] = nil
+	answer["values"] = map[string]any{"menu": map[string]any{"items": []string{"a"}}}
 	before := s.requestCount()
 	s.visitAs("bob", answer)
 	s.wantEqual("the button", s.evalJS(`xpd.value("button", "blue")`), "green")
+	s.wantEqual("a JSON value", s.evalJS(`xpd.value("menu", {}).items.pop(); JSON.stringify([xpd.value("menu", {}), xpd.value("menu", [])])`), `[{"items":["a"]},[]]`)
 	// The visitor's clock is a day ahead.
 	s.evalJS(`const now = Date.now; Date.now = () => now() + 864e5; xpd.expose("checkout_button"); xpd.track("cart")`)
 	s.flushQueue()

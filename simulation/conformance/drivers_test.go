@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math/big"
 	"os"
 	"os/exec"
 	"sync"
@@ -36,7 +37,7 @@ type config struct {
 
 // command is one call of an SDK.
 type command struct {
-	Op         string         `json:"op"`   // treatment, flag, purchase, alias, sign or flush
+	Op         string         `json:"op"`   // treatment, flag, value, purchase, alias, sign or flush
 	User       any            `json:"user"` // a string or an integer
 	Experiment string         `json:"experiment"`
 	Flag       string         `json:"flag"`
@@ -45,6 +46,9 @@ type command struct {
 	Purchase   purchase       `json:"purchase"`
 	Account    string         `json:"account"`
 	SigningKey string         `json:"signing_key"`
+
+	Fallback    string `json:"fallback"`     // of the operation value, as JSON
+	NativeTypes bool   `json:"native_types"` // send the driver's own attributes or properties: account, price and tags
 }
 
 type purchase struct {
@@ -63,6 +67,7 @@ type result struct {
 	Reason    string `json:"reason"`  // "error" if the request failed
 	Color     string `json:"color"`   // a parameter with the default "default"
 	Columns   int64  `json:"columns"` // a parameter with the default -1
+	Value     string `json:"value"`   // the value of a flag, as JSON
 	Token     string `json:"token"`
 	Lost      int    `json:"lost"` // the events and exposures that the SDK has reported as lost
 }
@@ -151,8 +156,13 @@ func (d *goDriver) execute(ctx context.Context, c command) (result, error) {
 	case "flag":
 		answer, err := d.client.Ask(ctx, client.Question{Unit: unit, Flags: []string{c.Flag}, Attributes: c.Attributes})
 		return result{Color: answer.StringOr(c.Flag, "default")}, err
+	case "value":
+		return d.readValue(ctx, c)
 	case "purchase":
 		p := c.Purchase
+		if c.NativeTypes {
+			p.Properties = map[string]experiment.Value{"account": experiment.IntValue(1234567890123456789), "price": experiment.FloatValue(19.99)}
+		}
 		err := d.recorder.Record(client.Event{
 			ID: p.EventID, Unit: unit, Type: "purchase", OrderID: p.OrderID, ItemsTotal: &p.ItemsTotal, Currency: p.Currency, Properties: p.Properties,
 		})
@@ -186,6 +196,31 @@ func (d *goDriver) getTreatment(ctx context.Context, c command) (result, error) 
 		err = errors.Join(err, d.recorder.Expose(user(c.User), t))
 	}
 	return r, err
+}
+
+func (d *goDriver) readValue(ctx context.Context, c command) (result, error) {
+	if c.NativeTypes {
+		c.Attributes = map[string]any{"account": big.NewInt(1234567890123456789), "price": json.Number("19.99"), "tags": []string{"new"}}
+	}
+	answer, err := d.client.Ask(ctx, client.Question{Unit: user(c.User), Flags: []string{c.Flag}, Attributes: c.Attributes})
+	var value any
+	err = errors.Join(err, json.Unmarshal([]byte(c.Fallback), &value))
+	switch fallback := value.(type) {
+	case map[string]any:
+		value = client.JSONOr(answer.Values, c.Flag, fallback)
+	case []any:
+		value = client.JSONOr(answer.Values, c.Flag, fallback)
+	case string:
+		value = answer.StringOr(c.Flag, fallback)
+	case bool:
+		value = answer.BoolOr(c.Flag, fallback)
+	case float64:
+		if value = answer.FloatOr(c.Flag, fallback); fallback >= 1<<53 {
+			value = answer.IntOr(c.Flag, int64(fallback))
+		}
+	}
+	text, encodeErr := json.Marshal(value)
+	return result{Value: string(text)}, errors.Join(err, encodeErr)
 }
 
 func user(id any) client.Unit { return client.Unit{Type: "user", ID: fmt.Sprint(id)} }

@@ -1,6 +1,7 @@
 package provider_test
 
 import (
+	"encoding/json"
 	"fmt"
 	"log/slog"
 	"testing"
@@ -42,6 +43,27 @@ func TestProvider_withClienttest(t *testing.T) {
 	}
 	s.SetDown(false)
 	check(t, p.ShutdownWithContext(contextWithTimeout(t)))
+}
+
+func TestProvider_jsonValues(t *testing.T) {
+	t.Parallel()
+	s, ctx := clienttest.New(), t.Context()
+	ann, bob := client.Unit{Type: "user", ID: "ann"}, client.Unit{Type: "user", ID: "bob"}
+	s.Assign("menus", "long", map[string]any{"menu": map[string]any{"ids": []int64{2, 1<<53 + 1}}})
+	p := provider.New(s.Client(client.Options{}), local.Options{Logger: slog.New(slog.DiscardHandler)})
+	c := newSDKClient(t, "", p)
+	for range 2 {
+		got, _ := c.Object(ctx, "menu", nil, openfeature.NewEvaluationContext(ann.ID, nil)).(map[string]any)
+		if diff := cmp.Diff(map[string]any{"ids": []any{2.0, json.Number("9007199254740993")}}, got); diff != "" {
+			t.Errorf("the value (-want +got):\n%s", diff)
+		}
+		clear(got) // This must not change the cached value.
+	}
+	c.String(ctx, "menu", "fallback", openfeature.NewEvaluationContext(bob.ID, nil))
+	check(t, p.ShutdownWithContext(contextWithTimeout(t)))
+	if !s.Exposed(ann, "menus") || s.Exposed(bob, "menus") {
+		t.Error("want an exposure only for the user who got the value")
+	}
 }
 
 func TestTrack_acceptsUsualOpenFeatureCalls(t *testing.T) {

@@ -3,6 +3,9 @@
 
 const { createInterface } = require("node:readline");
 const { Client, signUserToken } = require("../../../sdk/node");
+const { encodeJSON, parseJSON } = require("../../../sdk/node/lib/json");
+
+const NATIVE_PROPERTIES = { account: BigInt("1234567890123456789"), price: { toFixed: () => "19.99", toJSON: () => "19.99" } };
 
 /** @type {(client: Client, command: any, longTimeout: { timeout: number }) => Promise<object>} */
 async function execute(client, command, longTimeout) {
@@ -15,8 +18,13 @@ async function execute(client, command, longTimeout) {
     }
     case "flag":
       return { color: await client.flag(command.user, command.flag, "default", { attributes: command.attributes }) };
+    case "value": {
+      const attributes = command.native_types ? { ...NATIVE_PROPERTIES, tags: new Set(["new"]) } : command.attributes;
+      return { value: encodeJSON(await client.flag(command.user, command.flag, parseJSON(command.fallback), { attributes })) };
+    }
     case "purchase": {
-      const { items_total: itemsTotal, order_id: orderId, event_id: eventId, currency, properties } = command.purchase;
+      const { items_total: itemsTotal, order_id: orderId, event_id: eventId, currency } = command.purchase;
+      const properties = command.native_types ? NATIVE_PROPERTIES : command.purchase.properties;
       return { ok: client.track(command.user, "purchase", { itemsTotal, orderId, eventId, currency, properties }) };
     }
     case "alias":

@@ -2,9 +2,12 @@
 
 import json
 import sys
+from decimal import Decimal
 from typing import Any
 
 import xpd
+
+NATIVE_PROPERTIES = {"account": 1234567890123456789, "price": Decimal("19.99")}
 
 config = json.loads(sys.stdin.readline())
 timeout, long_timeout = config["timeout_ms"] / 1000, config["long_timeout_ms"] / 1000
@@ -23,7 +26,12 @@ def execute(command: dict[str, Any]) -> dict[str, Any]:
         }
     if operation == "flag":
         return {"color": client.flag(user, command["flag"], "default", attributes=command["attributes"])}
+    if operation == "value":
+        attributes = {**NATIVE_PROPERTIES, "tags": {"new"}} if command["native_types"] else command["attributes"]
+        return {"value": json.dumps(client.flag(user, command["flag"], json.loads(command["fallback"]), attributes=attributes))}
     if operation == "purchase":
+        if command["native_types"]:
+            command["purchase"]["properties"] = NATIVE_PROPERTIES
         return {"ok": client.track(user, "purchase", **command["purchase"])}
     if operation == "alias":
         return {"ok": client.alias(user, command["account"], timeout=long_timeout)}
