@@ -51,6 +51,25 @@ func (s *Store) refresh(ctx context.Context, outdated int64) (*experiment.Snapsh
 	return s.reload(ctx)
 }
 
+// loadLatest returns a snapshot that includes every change that was committed before the call.
+func (s *Store) loadLatest(ctx context.Context) (*experiment.Snapshot, error) {
+	version, err := s.readVersion(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return s.awaitVersion(ctx, version)
+}
+
+func (s *Store) readVersion(ctx context.Context) (version int64, err error) {
+	err = s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
+		return c.QueryRow(ctx, versionSQL).Scan(&version)
+	})
+	if err != nil {
+		return 0, fmt.Errorf("read the version of the experiment definitions: %w", err)
+	}
+	return version, nil
+}
+
 // awaitVersion returns a snapshot that includes the change that created version. It reloads even a snapshot with a
 // higher version, because that version may have been lost in a failover.
 func (s *Store) awaitVersion(ctx context.Context, version int64) (*experiment.Snapshot, error) {
@@ -172,12 +191,9 @@ func (s *Store) pollChanges(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var version int64
-	err = s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
-		return c.QueryRow(ctx, versionSQL).Scan(&version)
-	})
+	version, err := s.readVersion(ctx)
 	if err != nil {
-		return fmt.Errorf("read the version of the experiment definitions: %w", err)
+		return err
 	}
 	if version != snap.Version() {
 		if snap, err = s.refresh(ctx, snap.Version()); err != nil {

@@ -77,7 +77,7 @@ func excludePreviewed(ctx context.Context, db DB, u experiment.Unit, runs []int3
 // PreviewTreatment returns a preview token, which forces a treatment in every request that includes it, until the token
 // expires.
 func (s *Store) PreviewTreatment(ctx context.Context, key, treatment string, expires time.Time) (string, error) {
-	snap, err := s.refresh(ctx, 0) // Another node may have just created the experiment.
+	snap, err := s.loadLatest(ctx) // Another node may have just created the experiment or the treatment.
 	if err != nil {
 		return "", fmt.Errorf("cannot create a preview token for experiment %q: %w", key, err)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/storetest"
 )
 
@@ -119,5 +120,23 @@ func TestExpose_newRunElsewhere(t *testing.T) {
 	storetest.MustDecide(t, a, storetest.User(1), "button")
 	if got, err := b.Expose(t.Context(), storetest.User(1), seen); err != nil || got[0].Outcome != experiment.ExposureConfirmed {
 		t.Errorf("Expose() = %+v, %v, want it confirmed in the new run", got, err)
+	}
+}
+
+func TestPreviewTreatment_createdElsewhere(t *testing.T) {
+	t.Parallel()
+	pool := storetest.NewDB(t)
+	a := storetest.Start(t, storetest.Options(pool))
+	storetest.MustLayer(t, a, "layer")
+	b, err := pgstore.New(storetest.Options(pool)) // Without Run, node b gets no notification of changes.
+	if err == nil {
+		_, err = b.Definitions(t.Context())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	e := storetest.MustRun(t, a, storetest.EvenSplit("button", "layer", 0, experiment.SlotCount))
+	if _, err := b.PreviewTreatment(t.Context(), e.Key, e.Treatments[0].Key, storetest.Noon); err != nil {
+		t.Error(err)
 	}
 }
