@@ -54,7 +54,8 @@ func TestFlags_shippedRuleFollowsItsExperiment(t *testing.T) {
 		{e + "ship 2", `{"treatment":"new","percent":0}`, "0"},
 		{e + "ship 2", `{"treatment":"new","percent":0}`, "0"}, // a retry
 		{e + "stop", `{"ship":"new"}`, "0"},                    // does not undo a rollback
-		{e + "ship", `{"treatment":"new"}`, "1"},
+		{e + "ship", `{"treatment":"new"}`, "0"},
+		{e + "ship", `{"treatment":"new","percent":100}`, "1"},
 		{e + "switch-off", "", "0"},
 		{e + "switch-on", "", "1"},
 		{"POST /v1/flags/price/switch-off", "", "0"},

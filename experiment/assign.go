@@ -17,12 +17,11 @@ func (s *Snapshot) Assign(u Unit, existing []Assignment, keys []string, now time
 // fresh. The decisions based on fresh are valid only once the caller has stored those rows, and a stored row takes
 // precedence over a computed row. A decision not to enroll is never stored.
 func (s *Snapshot) Decide(q Question, known Known, now time.Time) (decisions []Decision, fresh []Assignment) {
-	a := evaluation{question: q, requestedUnit: q.Unit, known: known, now: now}
-	a.question.Unit = known.Speaker(q.Unit)
+	a := newEvaluation(q, known, now)
 	if q.Trace != nil {
 		*q.Trace = Trace{} // Discard the trace of an earlier attempt.
 	}
-	decisions = s.decideAll(&a)
+	decisions = s.decideAll(a)
 	return decisions, a.fresh
 }
 
@@ -55,9 +54,21 @@ type evaluation struct {
 	local       *localEvaluation // nil except in local evaluation
 
 	requestedUnit Unit // the ID in the request, if question.Unit was replaced with the canonical ID of a merged identity
+	ignoresStops  bool // evaluate as if no kill switch, pause, withdrawal or exclusion applied; see wouldGetTreatment
+}
+
+func newEvaluation(q Question, known Known, now time.Time) *evaluation {
+	a := &evaluation{question: q, requestedUnit: q.Unit, known: known, now: now}
+	a.question.Unit = known.Speaker(q.Unit)
+	return a
 }
 
 func (a *evaluation) decide(e *entry) Decision {
+	if len(e.exclusions) > 0 {
+		if refusal := a.checkExclusions(e); refusal.Reason != "" {
+			return refusal
+		}
+	}
 	if a.local != nil {
 		return a.local.decide(e)
 	}
@@ -72,7 +83,7 @@ func (a *evaluation) runChecks(e *entry) Decision {
 		return e.refuse(ReasonWrongUnitType)
 	}
 	a.addTrace(e, "switched_off", e.describeKillSwitch)
-	if e.SwitchedOff && e.State != StateArchived {
+	if e.SwitchedOff && e.State != StateArchived && !a.ignoresStops {
 		return e.refuse(ReasonSwitchedOff)
 	}
 	t := a.forcedTreatment(e)
@@ -90,7 +101,7 @@ func (a *evaluation) runChecks(e *entry) Decision {
 		if a.hasEarlierClaim(e, row) {
 			return e.refuse(ReasonLayerClaimed)
 		}
-		return e.decideFromRow(row)
+		return a.decideFromRow(e, row)
 	}
 	if refusal := a.checkEnrollment(e); refusal.Reason != "" {
 		return refusal
@@ -116,7 +127,7 @@ func (a *evaluation) runChecks(e *entry) Decision {
 // biased sample.
 func (a *evaluation) checkEnrollment(e *entry) Decision {
 	u, domain := a.question.Unit, e.layer.domain
-	if e.State == StatePaused {
+	if e.State == StatePaused && !a.ignoresStops {
 		return e.refuse(ReasonPaused)
 	}
 	a.addTrace(e, "schedule", func() string { return e.describeSchedule(a.now) })
@@ -276,7 +287,7 @@ func (a *evaluation) decideNotLive(e *entry) Decision {
 			return e.refuse(ReasonLayerClaimed)
 		}
 		if row != nil && !a.hasEarlierClaim(e, row) {
-			return e.decideFromRow(row)
+			return a.decideFromRow(e, row)
 		}
 	}
 	return e.refuse(ReasonStopped)
@@ -324,9 +335,9 @@ func (e *entry) refuse(reason Reason) Decision {
 }
 
 // decideFromRow returns the decision for a stored assignment.
-func (e *entry) decideFromRow(row *Assignment) Decision {
+func (a *evaluation) decideFromRow(e *entry, row *Assignment) Decision {
 	t := e.byNo[row.Treatment]
-	if t.Emptied {
+	if t.Emptied && !a.ignoresStops {
 		return e.refuse(ReasonEmptied)
 	}
 	return e.grant(t, ReasonAssigned)

@@ -128,6 +128,8 @@ func (s *Snapshot) Ships(key string) bool {
 func (s *Snapshot) RestrictGrant(g *Grant, protocolVersion int) {
 	if protocolVersion < flagsForm {
 		s.hideFlags(g)
+	} else if protocolVersion < orderedRulesForm {
+		s.hideOrderedRules(g)
 	}
 	if protocolVersion >= testedAudienceForm {
 		return

@@ -64,6 +64,7 @@ const (
 	ReasonShipped      Reason = "shipped"           // the experiment has ended, and the treatment was shipped
 	ReasonSwitchedOff  Reason = "switched_off"      // the kill switch is on
 	ReasonEmptied      Reason = "treatment_emptied" // the unit's treatment was withdrawn
+	ReasonExcluded     Reason = "excluded"          // a flag's rule above the experiment matches the unit
 	ReasonHoldout      Reason = "holdout"           // a domain keeps the unit out of experiments
 	ReasonPrerequisite Reason = "prerequisite"      // the unit does not meet a prerequisite
 	ReasonNotEligible  Reason = "not_eligible"      // the targeting rule does not match

@@ -207,15 +207,30 @@ type Answer struct {
 // Merge adds the response for another unit of the same user. allExperiments is true if the request named no experiments or flags.
 func (a *Answer) Merge(other Answer, allExperiments bool) {
 	a.Warnings = append(a.Warnings, other.Warnings...)
+	flagValues := a.findReorderedValues()
+	maps.Copy(flagValues, other.findReorderedValues())
 	a.Decisions = mergeDecisions(a.Decisions, other.Decisions, allExperiments)
 	maps.Copy(a.Values, other.Values)
 	Overlay(a.Values, a.Decisions) // Treatments override the domain defaults of both units.
+	maps.Copy(a.Values, flagValues)
 	for _, d := range other.Flags {
 		i := slices.IndexFunc(a.Flags, func(o FlagDecision) bool { return o.Flag == d.Flag })
 		if i >= 0 && a.Flags[i].Source == SourceWrongUnitType {
 			a.Flags[i] = d
 		}
 	}
+}
+
+// findReorderedValues returns the values that differ from what Overlay gives, because the order of a flag's rules has decided them.
+func (a *Answer) findReorderedValues() map[string]Value {
+	overlaid, reordered := map[string]Value{}, map[string]Value{}
+	Overlay(overlaid, a.Decisions)
+	for name, v := range overlaid {
+		if served, ok := a.Values[name]; ok && served != v {
+			reordered[name] = served
+		}
+	}
+	return reordered
 }
 
 // mergeDecisions combines the decisions for two units of one user. If all experiments were requested, each experiment

@@ -70,6 +70,8 @@ func (t explainer) explain(a Account) string {
 		if f := e.findSwitchedOffFlag(); f != "" {
 			return "The experiment runs on the flag " + f + ", which is switched off (kill switch)."
 		}
+	case ReasonExcluded:
+		return "The experiment does not apply, because " + t.last.Found + ", and that rule precedes the experiment."
 	case ReasonNotStarted:
 		return "Enrollment starts on " + e.Start.UTC().Format(explainTimeLayout) + "."
 	case ReasonEnded:

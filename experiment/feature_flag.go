@@ -40,12 +40,13 @@ type FlagDefinition struct {
 // FlagRule gives a value to a percentage of the units that meet its conditions. All other units continue with the next rule.
 type FlagRule struct {
 	When  string `json:"when,omitempty" jsonschema:"maxLength=4096"` // A targeting rule. If absent, every unit matches.
-	Value Value  `json:"value"`
+	Value Value  `json:"value,omitzero"`                             // Required, except in the position of an experiment.
 	Rollout
 
 	// The rule matches only units in this domain, except for holdouts that withhold shipped treatments.
 	Domain string `json:"domain,omitempty"`
-	// The experiment whose treatment the rule ships. The rule is skipped while that experiment is switched off.
+	// Without a value, the rule is the position of this experiment in the list. With a value, the rule ships a treatment of this
+	// experiment, and gives the control's or the default value while the experiment is switched off.
 	Experiment string `json:"experiment,omitempty"`
 }
 
@@ -65,7 +66,7 @@ func (d FlagDefinition) Normalize() FlagDefinition {
 	d.Type, d.UnitType = cmp.Or(d.Type, FlagType(d.Default.typeName())), cmp.Or(d.UnitType, "user")
 	d.Rules = slices.Clone(d.Rules)
 	for i, r := range d.Rules {
-		d.Rules[i].When, d.Rules[i].Rollout = strings.TrimSpace(r.When), r.normalize()
+		d.Rules[i] = r.normalize()
 	}
 	return d
 }
@@ -96,6 +97,9 @@ func (d FlagDefinition) Validate() error {
 func (d FlagDefinition) validateRule(prefix string, r FlagRule) error {
 	if r.Experiment != "" && checkKey(r.Experiment) != "" {
 		return invalid(prefix+"experiment", "%s", checkKey(r.Experiment))
+	}
+	if r.IsExperiment() {
+		return d.validatePosition(prefix, r)
 	}
 	if strings.ContainsRune(r.When, 0) {
 		return invalid(prefix+"when", "must not contain a NUL character")
@@ -172,6 +176,9 @@ func nilIfEmpty(text string) any {
 
 // Describe returns all fields of the rule in one line.
 func (r FlagRule) Describe() string {
+	if r.IsExperiment() {
+		return "the experiment " + r.Experiment
+	}
 	text := r.Value.Literal() + " for " + r.DescribePercentages()
 	if r.Domain != "" {
 		text += " in the domain " + r.Domain

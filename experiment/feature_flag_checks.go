@@ -109,7 +109,9 @@ func (d Definitions) CheckExperimentFlags(e Experiment) error {
 func (d Definitions) FlagWarnings(f FlagDefinition) (warnings []string) {
 	old, exists := d.FindFlag(f.Key)
 	for _, e := range d.Experiments {
-		ships, hadRule, hasRule := e.shippedValues()[f.Key] != Value{}, old.findShippedRule(e.Key) >= 0, f.findShippedRule(e.Key) >= 0
+		ships := e.shippedValues()[f.Key] != Value{}
+		_, hadRule := old.ShippedRule(e.Key)
+		_, hasRule := f.ShippedRule(e.Key)
 		switch {
 		case !hasRule && (hadRule || !exists && ships):
 			warnings = append(warnings, fmt.Sprintf("rules: the flag has no rule for the treatment that %s shipped, so units may lose that treatment", e.Key))
@@ -119,13 +121,9 @@ func (d Definitions) FlagWarnings(f FlagDefinition) (warnings []string) {
 			warnings = append(warnings, fmt.Sprintf("rules: this change adds a rule from %s, although that experiment does not ship the value now", e.Key))
 		}
 	}
-	for _, e := range d.ExperimentsOn(f.Key) {
-		if !e.SwitchedOff && (e.State.Live() || e.Outcome.Keep) {
-			warnings = append(warnings, fmt.Sprintf("experiments: %s overrides the rules for its enrolled units; the flag's kill switch overrides both", e.Key))
-		}
-	}
+	warnings = append(warnings, d.warnAboutPositions(f)...)
 	for i, r := range f.Rules[:max(len(f.Rules)-1, 0)] {
-		if r.When == "" && r.Domain == "" && len(r.Schedule) == 0 && r.initialPercent() == 100 {
+		if !r.IsExperiment() && r.When == "" && r.Domain == "" && len(r.Schedule) == 0 && r.initialPercent() == 100 {
 			return append(warnings, fmt.Sprintf("rules: rule %d matches every unit, so the rules after it have no effect", i+1))
 		}
 	}

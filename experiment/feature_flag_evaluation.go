@@ -12,10 +12,11 @@ import (
 // FlagSource says where a unit's value of a feature flag comes from, or why the unit has no value.
 type FlagSource string
 
-// Sources of values. The first five are in their order of precedence.
+// Sources of values.
 const (
 	SourceKillSwitch FlagSource = "switched_off" // the default value, because the flag is switched off
 	SourceExperiment FlagSource = "experiment"   // the unit's assigned or forced treatment
+	SourceControl    FlagSource = "control"      // the control's value, because an experiment withholds its treatments from the unit
 	SourceRule       FlagSource = "rule"
 	SourceDomain     FlagSource = "domain"
 	SourceDefault    FlagSource = "default"
@@ -32,7 +33,7 @@ type FlagDecision struct {
 	Source     FlagSource `json:"source"`
 	Rule       int        `json:"rule,omitempty"`       // The number of the matching rule, from 1.
 	Partial    bool       `json:"partial,omitempty"`    // The matching rule is rolled out to less than 100 %.
-	Experiment string     `json:"experiment,omitempty"` // The experiment that overrides the flag.
+	Experiment string     `json:"experiment,omitempty"` // The experiment that determines the value.
 	Detail     string     `json:"detail,omitempty"`     // The error of the first rule that could not be evaluated.
 	Version    int64      `json:"version,omitempty"`
 	Steps      []Finding  `json:"steps,omitempty"` // In an explanation, the checks that led to the value.
@@ -47,12 +48,17 @@ func (s *Snapshot) Respond(q Question, known Known, decisions []Decision, now ti
 	return a
 }
 
-// RespondLocally is Respond without the unit's stored data. mayBeMerged means that the unit may belong to a merged identity. If
-// complete is false, at least one flag needs stored data and has its default value.
+// RespondLocally is RespondAlone without an SDK lease. mayBeMerged means that the unit may belong to a merged identity.
 func (s *Snapshot) RespondLocally(q Question, mayBeMerged bool, decisions []Decision, now time.Time) (a Answer, complete bool) {
+	return s.RespondAlone(q, Alone{Ended: true, Person: mayBeMerged}, decisions, now)
+}
+
+// RespondAlone is Respond without the unit's stored data. decisions is the result of DecideAlone for the same arguments. If
+// complete is false, at least one flag needs stored data and has its default value.
+func (s *Snapshot) RespondAlone(q Question, state Alone, decisions []Decision, now time.Time) (a Answer, complete bool) {
 	a = s.Answer(q.Unit, decisions)
 	flags := s.selectFlags(q)
-	return a, len(flags) == 0 || s.newLocalFlagEvaluation(q, mayBeMerged, now).addFlags(&a, flags)
+	return a, len(flags) == 0 || newLocalFlagEvaluation(q, state, s.storedNames, now).addFlags(&a, flags)
 }
 
 // IsStateless reports whether q requests only flags whose values do not depend on assignments. q must include the experiments of
@@ -79,7 +85,8 @@ func (s *Snapshot) RespondStateless(q Question, now time.Time) (a Answer, comple
 type flagEvaluation struct {
 	evaluation
 
-	result FlagDecision // for the flag that is being evaluated
+	result             FlagDecision // for the flag that is being evaluated
+	ignoresAssignments bool         // the evaluation is part of a decision about an experiment
 }
 
 func newFlagEvaluation(q Question, known Known, now time.Time) *flagEvaluation {
@@ -87,11 +94,24 @@ func newFlagEvaluation(q Question, known Known, now time.Time) *flagEvaluation {
 }
 
 // newLocalFlagEvaluation returns an evaluation that sets local.needsNode instead of reading stored data.
-func (s *Snapshot) newLocalFlagEvaluation(q Question, mayBeMerged bool, now time.Time) *flagEvaluation {
+func newLocalFlagEvaluation(q Question, state Alone, storedNames []string, now time.Time) *flagEvaluation {
 	a := newFlagEvaluation(q, Known{}, now)
-	a.local = &localEvaluation{Alone: Alone{Person: mayBeMerged}, storedNames: s.storedNames}
+	a.local = &localEvaluation{Alone: state, storedNames: storedNames}
 	a.question.Stored = a.local
 	return a
+}
+
+// newFlagEvaluation returns an evaluation of flags for a decision about an experiment.
+func (a *evaluation) newFlagEvaluation() (flags *flagEvaluation) {
+	q := a.question
+	q.Unit = cmp.Or(a.requestedUnit, q.Unit)
+	if a.local != nil {
+		flags = newLocalFlagEvaluation(q, a.local.Alone, a.local.storedNames, a.now)
+	} else {
+		flags = newFlagEvaluation(q, a.known, a.now)
+	}
+	flags.ignoresStops, flags.ignoresAssignments = a.ignoresStops, true
+	return flags
 }
 
 // addFlags adds the flags' values to answer, and reports whether all data that the flags need was available.
@@ -136,16 +156,33 @@ func (a *flagEvaluation) findValue(f *flagEntry, decisions []Decision) (Value, F
 	case f.UnitType != a.question.Unit.Type:
 		a.addStep("unit_type", func() string { return "the flag applies to units of the type " + f.UnitType })
 		return Value{}, SourceWrongUnitType
-	case f.SwitchedOff:
+	case f.SwitchedOff && !a.ignoresStops:
 		a.addStep("switched_off", func() string { return "the kill switch is active, so every unit gets the default value" })
 		return f.Default, SourceKillSwitch
 	}
-	if v, ok := a.findTreatmentValue(f, decisions); ok {
-		return v, SourceExperiment
-	}
-	for i := range f.rules {
-		if r := &f.rules[i]; a.meetsConditions(f, r, i+1) && a.isInRollout(r, i+1) {
-			a.result.Rule, a.result.Partial = i+1, r.PercentAt(a.now) < 100
+	return a.applyRules(f, f.rules, decisions)
+}
+
+// applyRules returns the value of the first of the rules that applies to the unit, or else the value of its domain or the default.
+func (a *flagEvaluation) applyRules(f *flagEntry, rules []flagRuleEntry, decisions []Decision) (Value, FlagSource) {
+	for i := range rules {
+		switch r := &rules[i]; {
+		case r.IsExperiment() && r.experiment == nil:
+			a.addRuleStep(r.Number, func() string { return "skipped, because no experiment " + r.Experiment + " runs on the flag" })
+		case r.IsExperiment():
+			d := findDecision(decisions, r.Experiment)
+			if v, ok := a.findTreatmentValue(f, r.experiment, d); ok {
+				a.result.Rule, a.result.Experiment = r.Number, r.Experiment
+				return v, SourceExperiment
+			}
+			if a.mayHold(r.experiment, d) {
+				return a.applyHold(f, r, rules[i+1:], decisions)
+			}
+		case r.switchedOff && !a.ignoresStops:
+			a.addRuleStep(r.Number, func() string { return "skipped, because the experiment " + r.Experiment + " is switched off" })
+			return a.applyHold(f, r, rules[i+1:], decisions)
+		case a.matchesRule(f, r):
+			a.result.Rule, a.result.Partial = r.Number, r.PercentAt(a.now) < 100
 			return r.Value, SourceRule
 		}
 	}
@@ -162,36 +199,48 @@ func (a *flagEvaluation) findValue(f *flagEntry, decisions []Decision) (Value, F
 	return f.Default, SourceDefault
 }
 
-// findTreatmentValue returns the value that an assigned or forced treatment sets. The experiment with the greatest key wins.
-func (a *flagEvaluation) findTreatmentValue(f *flagEntry, decisions []Decision) (Value, bool) {
-	for _, e := range slices.Backward(f.experiments) {
-		i := slices.IndexFunc(decisions, func(d Decision) bool { return d.Experiment == e.Key })
-		if i < 0 || e.shipped != nil && decisions[i].Reason != ReasonForced {
-			continue
-		}
-		d := &decisions[i]
-		a.addStep("experiment", func() string {
-			return fmt.Sprintf("the unit's treatment in %s is %s (%s)", e.Key, cmp.Or(d.Treatment, "none"), d.Reason)
-		})
-		if d.Reason == ReasonLeaseEnded && a.local != nil { // The unit may be in the control group, so no rule may apply.
-			a.local.needsNode = true
-			break
-		}
-		if v, ok := d.Values[f.Key]; ok {
-			a.result.Experiment = e.Key
-			return v, true
+// findTreatmentValue returns the value that the unit's assigned or forced treatment in e sets. d is the unit's decision in e, or nil.
+func (a *flagEvaluation) findTreatmentValue(f *flagEntry, e *entry, d *Decision) (Value, bool) {
+	if d == nil || e.shipped != nil && d.Reason != ReasonForced {
+		return Value{}, false
+	}
+	a.addStep("experiment", func() string {
+		return fmt.Sprintf("the unit's treatment in %s is %s (%s)", e.Key, cmp.Or(d.Treatment, "none"), d.Reason)
+	})
+	if d.Reason == ReasonLeaseEnded && a.local != nil { // The unit may be in the control group, so no later rule may apply.
+		a.local.needsNode = true
+	}
+	v, ok := d.Values[f.Key]
+	return v, ok
+}
+
+// findDecision returns the decision about the experiment with the given key, or nil.
+func findDecision(decisions []Decision, key string) *Decision {
+	for i := range decisions {
+		if decisions[i].Experiment == key {
+			return &decisions[i]
 		}
 	}
-	return Value{}, false
+	return nil
+}
+
+// matchesRule reports whether a rule with a value applies to the unit, regardless of kill switches.
+func (a *flagEvaluation) matchesRule(f *flagEntry, r *flagRuleEntry) bool {
+	return a.meetsConditions(f, r, r.Number) && a.isInRollout(r, r.Number)
+}
+
+// matchCondition evaluates a targeting rule.
+func (a *flagEvaluation) matchCondition(rule Rule, segments map[string]*compiledSegment) (bool, error) {
+	if _, uncompiled := rule.(failingRule); uncompiled && a.local != nil { // A later version of xpd may have written the rule.
+		a.local.needsNode = true
+	}
+	return rule.Match(a.facts(segments))
 }
 
 // meetsConditions checks everything about rule number no except its percentage. A rule that cannot be evaluated, usually because an
 // attribute is missing, does not match.
 func (a *flagEvaluation) meetsConditions(f *flagEntry, r *flagRuleEntry, no int) bool {
 	switch {
-	case r.switchedOff:
-		a.addRuleStep(no, func() string { return "skipped, because the experiment " + r.Experiment + " is switched off" })
-		return false
 	case r.domain != nil && !r.domain.contains(a.canonicalUnit()):
 		a.addRuleStep(no, func() string { return "the unit is outside the domain " + r.Domain })
 		return false
@@ -201,10 +250,7 @@ func (a *flagEvaluation) meetsConditions(f *flagEntry, r *flagRuleEntry, no int)
 	case r.when == nil:
 		return true
 	}
-	if _, uncompiled := r.when.(failingRule); uncompiled && a.local != nil { // A later version of xpd may have written the rule.
-		a.local.needsNode = true
-	}
-	matches, err := r.when.Match(a.facts(f.snapshot.segments))
+	matches, err := a.matchCondition(r.when, f.snapshot.segments)
 	if err != nil {
 		a.addRuleStep(no, func() string { return r.When + " cannot be evaluated: " + err.Error() })
 		if a.result.Detail == "" && len(a.question.Flags) > 0 {
@@ -254,18 +300,12 @@ func (a *flagEvaluation) addRuleStep(no int, describe func() string) {
 // flagsMatchShipped reports whether the flags give the unit the values of e's shipped treatment. Only such a unit gets the
 // treatment, so an application that reads the treatment follows the same rollout as an application that reads the flag.
 func (a *evaluation) flagsMatchShipped(e *entry) bool {
-	q := a.question
-	q.Unit = cmp.Or(a.requestedUnit, q.Unit)
 	for _, f := range e.flags {
 		shipped, ok := e.shipped.Values[f.Key]
 		if !ok {
 			continue
 		}
-		flags := newFlagEvaluation(q, a.known, a.now)
-		if a.local != nil {
-			flags = f.snapshot.newLocalFlagEvaluation(q, a.local.Person, a.now)
-		}
-		d := flags.decideFlag(f, nil)
+		d := a.newFlagEvaluation().decideFlag(f, nil)
 		if d.Source == SourceUnavailable {
 			a.local.needsNode = true
 		}

@@ -14,14 +14,15 @@ type flagEntry struct {
 	FeatureFlag
 
 	snapshot    *Snapshot
-	rules       []flagRuleEntry
-	experiments []*entry // the unarchived experiments that run on the flag, sorted by key
-	inSubdomain bool     // a domain other than the root sets the flag's value
+	rules       []flagRuleEntry // the rules and experiments, in the order of evaluation
+	experiments []*entry        // the unarchived experiments that run on the flag, sorted by key
+	inSubdomain bool            // a domain other than the root sets the flag's value
 }
 
 type flagRuleEntry struct {
-	FlagRule
+	ListedRule
 
+	experiment  *entry      // nil if the rule names no experiment, or positions an experiment that does not run on the flag
 	when        Rule        // nil if every unit matches
 	domain      *domainNode // nil if the rule's domain excludes no unit
 	salt        []byte
@@ -33,7 +34,7 @@ func (s *Snapshot) indexFeatureFlags() {
 	s.featureFlags = make(map[string]*flagEntry, len(s.source.Flags))
 	for _, f := range s.source.Flags {
 		indexed := &flagEntry{FeatureFlag: f, snapshot: s}
-		indexed.rules = mapSlice(f.Rules, func(r FlagRule) flagRuleEntry { return s.indexFlagRule(f.Key, r) })
+		indexed.rules = mapSlice(listRules(nil, f.Rules), func(r ListedRule) flagRuleEntry { return s.indexFlagRule(f.Key, r) })
 		indexed.inSubdomain = slices.ContainsFunc(s.source.Domains, func(d Domain) bool {
 			return d.Key != EveryoneDomain && d.Values[f.Key] != Value{}
 		})
@@ -44,21 +45,50 @@ func (s *Snapshot) indexFeatureFlags() {
 		e := s.entries[key]
 		for _, name := range e.valueNames() {
 			if f := s.featureFlags[name]; f != nil && e.State != StateArchived {
-				f.experiments, e.flags = append(f.experiments, e), append(e.flags, f)
-				// The experiment would otherwise enroll and expose units that do not get their treatment's value.
-				e.SwitchedOff = e.SwitchedOff || f.SwitchedOff
+				f.addExperiment(e)
 			}
+		}
+	}
+	for _, f := range s.sortedFlags {
+		f.indexExclusions()
+	}
+}
+
+// addExperiment links f with e, whose key must be greater than the keys of the experiments added before. An experiment without a
+// position comes first. That includes an experiment with a shipped rule, whose entry applies only to testers.
+func (f *flagEntry) addExperiment(e *entry) {
+	f.experiments, e.flags = append(f.experiments, e), append(e.flags, f)
+	// The experiment would otherwise enroll and expose units that do not get their treatment's value.
+	e.SwitchedOff = e.SwitchedOff || f.SwitchedOff
+	if i := f.findPosition(e); i >= 0 {
+		f.rules[i].experiment = e
+	} else {
+		f.rules = slices.Insert(f.rules, 0, flagRuleEntry{ListedRule: ListedRule{FlagRule: FlagRule{Experiment: e.Key}}, experiment: e})
+	}
+}
+
+// findPosition returns the index of e in f.rules, or -1.
+func (f *flagEntry) findPosition(e *entry) int {
+	return slices.IndexFunc(f.rules, func(r flagRuleEntry) bool { return r.IsExperiment() && r.Experiment == e.Key })
+}
+
+// indexExclusions records the rules above each experiment that gives sticky treatments.
+func (f *flagEntry) indexExclusions() {
+	first := slices.IndexFunc(f.rules, func(r flagRuleEntry) bool { return !r.IsExperiment() })
+	for _, e := range f.experiments {
+		if i := f.findPosition(e); first >= 0 && first < i && e.givesStickyTreatments() {
+			e.exclusions = append(e.exclusions, exclusion{f, f.rules[first:i]})
 		}
 	}
 }
 
 // indexFlagRule compiles a rule of the given flag. The salt depends only on keys, so editing or reordering rules moves no unit to
 // another bucket. The rules that one experiment ships share a salt, so a unit gets all values of the treatment or none.
-func (s *Snapshot) indexFlagRule(flag string, r FlagRule) flagRuleEntry {
-	indexed := flagRuleEntry{FlagRule: r, when: compileWith(s.source.Compile, r.When), salt: []byte("flag/" + flag)}
-	if r.Experiment != "" {
+func (s *Snapshot) indexFlagRule(flag string, r ListedRule) flagRuleEntry {
+	indexed := flagRuleEntry{ListedRule: r, when: compileWith(s.source.Compile, r.When), salt: []byte("flag/" + flag)}
+	if r.Experiment != "" && !r.IsExperiment() {
 		e := s.entries[r.Experiment]
-		indexed.salt, indexed.switchedOff = []byte("ship/"+r.Experiment), e != nil && e.SwitchedOff
+		indexed.experiment, indexed.salt, indexed.switchedOff = e, []byte("ship/"+r.Experiment), e != nil && e.SwitchedOff
 	}
 	if d := s.domains[r.Domain]; r.Domain != "" && d != nil && (d.parent != nil || d.Withhold && d.Holdout > 0) {
 		indexed.domain = d
@@ -117,7 +147,11 @@ func (s *Snapshot) findFlagsDecidedBy(experiments []string) (found []*flagEntry)
 
 // needsAssignments reports whether decisions about e can depend on stored assignments.
 func (e *entry) needsAssignments() bool {
-	return !e.SwitchedOff && (e.State.Live() || e.keepsUnits() || e.shipped != nil && len(e.requires) > 0)
+	return e.givesStickyTreatments() || !e.SwitchedOff && e.shipped != nil && len(e.requires) > 0
+}
+
+func (e *entry) givesStickyTreatments() bool {
+	return !e.SwitchedOff && (e.State.Live() || e.keepsUnits())
 }
 
 // findSwitchedOffFlag returns the key of a flag whose kill switch has switched e off, or "".

@@ -1,8 +1,10 @@
 package experiment
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -14,11 +16,6 @@ func (e *Experiment) shippedValues() map[string]Value {
 	return nil
 }
 
-// findShippedRule returns the index of the rule that ships a treatment of the experiment, or -1.
-func (d FlagDefinition) findShippedRule(experiment string) int {
-	return slices.IndexFunc(d.Rules, func(r FlagRule) bool { return r.Experiment == experiment })
-}
-
 // SetsFlag reports whether the treatment with the given key sets the value of one of the flags.
 func (e *Experiment) SetsFlag(treatment string, flags []FeatureFlag) bool {
 	t := findTreatment(e, treatment)
@@ -27,35 +24,41 @@ func (e *Experiment) SetsFlag(treatment string, flags []FeatureFlag) bool {
 
 // ShipToFlags returns the flags that change when an experiment changes from previous to next, or an *InvalidError.
 //
-// Shipping a treatment adds a first rule for the tested audience to each flag that the treatment sets. The rule has the given
-// rollout, and nil means 100 %. The rule follows later edits of the experiment, and is removed if the experiment gets another
-// outcome or a new run. The rule stays when the experiment is archived, unless the experiment is switched off.
+// Shipping a treatment gives each flag that the treatment sets a rule for the tested audience, at the experiment's position. The
+// rule has the given rollout, and nil means 100 %. The rule follows later edits of the experiment, except in the fields that a user
+// has edited on the flag. The rule ends if the experiment gets another outcome or a new run. The rule stays when the experiment
+// is archived, unless the experiment is switched off.
 func (d Definitions) ShipToFlags(previous, next Experiment, rollout *Rollout) (changed []FeatureFlag, _ error) {
-	if next.State == StateArchived && !next.SwitchedOff {
-		return nil, nil
-	}
 	newlyShipped := rollout != nil || previous.Outcome.Ship != next.Outcome.Ship
 	if err := d.checkShipping(next, rollout, newlyShipped || len(previous.Requires) == 0); err != nil {
 		return nil, err
 	}
 	for _, old := range d.Flags {
-		before, rule := d.buildShippedRule(&previous, old.Key), d.buildShippedRule(&next, old.Key)
-		if before.Value == (Value{}) && rule.Value == (Value{}) || !newlyShipped && before.hasSameTarget(rule) {
+		f := old
+		f.Rules = slices.Clone(old.Rules)
+		switch before, rule := d.buildShippedRule(&previous, f.Key), d.buildShippedRule(&next, f.Key); {
+		case next.State == StateArchived:
+			f.Rules = slices.DeleteFunc(f.Rules, func(r FlagRule) bool { return r.Experiment == next.Key && (r.IsExperiment() || next.SwitchedOff) })
+		case rule.Value != Value{}:
+			f.shipRule(before, rule, shipment{previous.Outcome.Ship != next.Outcome.Ship, rollout, next.UpdatedAt})
+		default:
+			f.endTreatments(&previous, &next)
+		}
+		if slices.EqualFunc(old.Rules, f.Rules, FlagRule.equal) {
 			continue
 		}
-		if rollout != nil {
-			rule.Rollout = *rollout
-		}
-		f := old
-		f.FlagDefinition = old.withShippedRule(rule, newlyShipped).Normalize()
 		if err := f.Validate(); err != nil {
 			return nil, invalid("ship", "cannot add a rule to the flag %s: %s", f.Key, err)
 		}
-		if len(FlagChanges(old, f)) > 0 {
-			changed = append(changed, f)
-		}
+		changed = append(changed, f)
 	}
 	return changed, nil
+}
+
+func (r FlagRule) equal(other FlagRule) bool {
+	return r.When == other.When && r.Value == other.Value && r.Domain == other.Domain && r.Experiment == other.Experiment &&
+		r.initialPercent() == other.initialPercent() &&
+		slices.EqualFunc(r.Schedule, other.Schedule, func(a, b RolloutStep) bool { return a.At.Equal(b.At) && a.Percent == b.Percent })
 }
 
 // DescribeIncompleteShipping returns a warning if f has no rule for the value that e ships, or a rule below 100 %. It returns "" otherwise.
@@ -64,14 +67,30 @@ func (f FeatureFlag) DescribeIncompleteShipping(e Experiment, now time.Time) str
 		return ""
 	}
 	state := "still has no rule for that treatment"
-	if i := f.findShippedRule(e.Key); i >= 0 {
-		if f.Rules[i].PercentAt(now) == 100 {
+	if r, ok := f.ShippedRule(e.Key); ok {
+		if r.PercentAt(now) == 100 {
 			return ""
 		}
-		state = "keeps its rollout of " + f.Rules[i].DescribePercentages()
+		state = "keeps its rollout of " + r.DescribePercentages()
 	}
 	return fmt.Sprintf("ship: %s was already shipped, so the flag %s %s: to ship at 100 %%, run xpd experiment ship %s %[1]s 100",
 		e.Outcome.Ship, f.Key, state, e.Key)
+}
+
+// WarnAboutRepeatedShipping describes what f keeps when e ships its treatment again with the requested rollout.
+func (f FeatureFlag) WarnAboutRepeatedShipping(e Experiment, requested Rollout, now time.Time) (warnings []string) {
+	r, isLive := f.ShippedRule(e.Key)
+	if incomplete := f.DescribeIncompleteShipping(e, now); incomplete != "" && requested.Percent == nil && requested.Schedule == nil {
+		warnings = append(warnings, incomplete)
+	} else if next := r.continueWith(requested, now); isLive && requested.Schedule == nil && next.lastStep().After(now) {
+		warnings = append(warnings, fmt.Sprintf("ship: the flag %s keeps its schedule, so the rollout is %s: to cancel the schedule, edit the flag's rule",
+			f.Key, next.DescribePercentages()))
+	}
+	if isLive && r.When != strings.TrimSpace(e.Eligible) {
+		warnings = append(warnings, fmt.Sprintf("ship: the flag %s keeps its own condition, which differs from the experiment's targeting rule: %s",
+			f.Key, cmp.Or(r.When, "all units")))
+	}
+	return warnings
 }
 
 // checkShipping validates a rollout of e. If checkPrerequisites is set, it also refuses to ship to a flag with prerequisites.
@@ -91,23 +110,78 @@ func (d Definitions) checkShipping(e Experiment, rollout *Rollout, checkPrerequi
 
 // buildShippedRule returns the rule that e ships to a flag. The rule has no value if e ships nothing to that flag.
 func (d Definitions) buildShippedRule(e *Experiment, flag string) FlagRule {
-	return FlagRule{When: e.Eligible, Value: e.shippedValues()[flag], Domain: domainOf(e.Layer, d.Layers), Experiment: e.Key}
+	return FlagRule{When: strings.TrimSpace(e.Eligible), Value: e.shippedValues()[flag], Domain: domainOf(e.Layer, d.Layers), Experiment: e.Key}
 }
 
-// withShippedRule returns d with rule in place of the earlier rule of the same experiment. Unless the treatment is newly shipped,
-// the earlier rollout stays, and a rule that a user has removed stays removed.
-func (d FlagDefinition) withShippedRule(rule FlagRule, newlyShipped bool) FlagDefinition {
-	d.Rules = slices.Clone(d.Rules)
-	switch i := d.findShippedRule(rule.Experiment); {
-	case rule.Value == Value{}:
-		d.Rules = slices.DeleteFunc(d.Rules, func(r FlagRule) bool { return r.Experiment == rule.Experiment })
-	case i >= 0:
-		if !newlyShipped {
-			rule.Rollout = d.Rules[i].Rollout
-		}
-		d.Rules[i] = rule
-	case newlyShipped:
-		d.Rules = slices.Insert(d.Rules, 0, rule)
+// shipment is a step or an edit of an experiment that ships a treatment.
+type shipment struct {
+	isNew   bool     // the experiment did not ship this treatment before
+	rollout *Rollout // the requested rollout, if any
+	now     time.Time
+}
+
+// shipRule puts rule at the position of its experiment. before is the rule that the previous version of the experiment shipped.
+// Without a request for a percentage, a repeated shipment undoes neither a rollback nor the removal of the rule.
+func (f *FeatureFlag) shipRule(before, rule FlagRule, s shipment) {
+	requested := *cmp.Or(s.rollout, &Rollout{})
+	keepsRollout := !s.isNew && requested.Percent == nil && requested.Schedule == nil
+	rule.Rollout = requested.normalize()
+	live, isLive := f.ShippedRule(rule.Experiment)
+	if isLive {
+		rule.When, rule.Domain = keepEdit(before.When, live.When, rule.When), keepEdit(before.Domain, live.Domain, rule.Domain)
 	}
-	return d
+	if isLive && !s.isNew {
+		rule.Value, rule.Rollout = keepEdit(before.Value, live.Value, rule.Value), live.continueWith(requested, s.now)
+	}
+	switch i := f.findRuleOf(rule.Experiment); {
+	case !isLive && keepsRollout:
+	case i >= 0:
+		f.Rules[i] = rule
+	default:
+		f.Rules = slices.Insert(f.Rules, 0, rule)
+	}
+}
+
+// keepEdit returns live if a user has changed that field of a rule from the shipped value, and otherwise next.
+func keepEdit[T comparable](shipped, live, next T) T {
+	if live != shipped {
+		return live
+	}
+	return next
+}
+
+// continueWith returns the rollout r after a repeated shipment that requests another rollout. A rollback cancels the scheduled
+// steps, which would undo the rollback. Otherwise, r keeps whatever the request omits.
+func (r Rollout) continueWith(requested Rollout, now time.Time) Rollout {
+	live := r.PercentAt(now)
+	percent := *cmp.Or(requested.Percent, &live)
+	next := Rollout{Percent: &percent, Schedule: requested.Schedule}
+	switch isRollback := requested.Percent != nil && (percent < live || percent == 0); {
+	case requested.Schedule != nil || isRollback:
+	case percent == live:
+		return r
+	default:
+		next.Schedule = slices.DeleteFunc(slices.Clone(r.Schedule), func(s RolloutStep) bool { return !s.At.After(now) || s.Percent <= percent })
+	}
+	return next.normalize()
+}
+
+// endTreatments updates f for an experiment that ships no value to f. A shipped rule becomes the experiment's position again. A
+// revert needs a position if a later rule could spread a treatment's value, because only an experiment with a position holds its units.
+func (f *FeatureFlag) endTreatments(previous, next *Experiment) {
+	position, i := FlagRule{Experiment: next.Key}, f.findRuleOf(next.Key)
+	isSpreading := func(r FlagRule) bool {
+		return r.Experiment != next.Key && next.replacesValue(f.FlagDefinition, r.Value) &&
+			!r.staysWithin(Rollout{Percent: new(0.0)}, next.UpdatedAt)
+	}
+	needsHold := next.isReverted() && slices.Contains(next.valueNames(), f.Key) && slices.ContainsFunc(f.Rules, isSpreading)
+	_, hasShippedRule := f.ShippedRule(next.Key)
+	switch endsRule := hasShippedRule && previous.shippedValues()[f.Key] != (Value{}); {
+	case endsRule && (i > 0 || needsHold):
+		f.Rules[i] = position
+	case endsRule:
+		f.Rules = f.Rules[1:]
+	case i < 0 && needsHold && (previous.State.Live() || previous.Outcome.Keep) && len(f.Rules) < maxFlagRules:
+		f.Rules = slices.Insert(f.Rules, 0, position)
+	}
 }

@@ -26,7 +26,9 @@ type FlagStatus struct {
 	Stale       string        `json:"stale,omitempty"`       // Why the flag can probably be removed.
 	Proposal    *FlagProposal `json:"proposal,omitempty"`
 
-	SkippedRules []int `json:"skipped_rules,omitempty"` // The numbers of the rules whose experiment is switched off.
+	SkippedRules []int `json:"skipped_rules,omitempty"` // The numbers of the shipped rules whose experiment is switched off.
+	// The experiments that have no position in the rules. They precede rule 1, in this order.
+	LeadingExperiments []string `json:"leading_experiments,omitempty"`
 
 	Changes  []Change `json:"changes,omitempty"` // The changes that the request made or proposed.
 	Warnings []string `json:"warnings,omitempty"`
@@ -76,7 +78,7 @@ func (d Definitions) ListFlags(flags []FlagStatus, staleDays int, now time.Time)
 		f := &list.Flags[i]
 		experiments := d.ExperimentsOn(f.Key)
 		f.Experiments = mapSlice(experiments, func(e Experiment) string { return e.Key })
-		f.SkippedRules = d.findSkippedRules(f.Rules)
+		f.SkippedRules, f.LeadingExperiments = d.findSkippedRules(f.Rules), f.findLeadingExperiments(experiments)
 		underTest := slices.ContainsFunc(experiments, func(e Experiment) bool { return e.State != StateStopped || e.Outcome.Keep })
 		scheduled := slices.ContainsFunc(f.Rules, func(r FlagRule) bool { return r.lastStep().After(cutoff) })
 		if underTest || scheduled || f.UpdatedAt.After(cutoff) || f.Proposal != nil {
@@ -98,7 +100,8 @@ func (d Definitions) ListFlags(flags []FlagStatus, staleDays int, now time.Time)
 
 func (d Definitions) findSkippedRules(rules []FlagRule) (numbers []int) {
 	for i, r := range rules {
-		if r.Experiment != "" && slices.ContainsFunc(d.Experiments, func(e Experiment) bool { return e.Key == r.Experiment && e.SwitchedOff }) {
+		isSwitchedOff := func(e Experiment) bool { return e.Key == r.Experiment && e.SwitchedOff }
+		if r.Experiment != "" && !r.IsExperiment() && slices.ContainsFunc(d.Experiments, isSwitchedOff) {
 			numbers = append(numbers, i+1)
 		}
 	}
@@ -112,7 +115,11 @@ func (d Definitions) listServedValues(f FlagStatus, now time.Time) (values []Val
 	}
 	excludesUnits := func(domain Domain) bool { return domain.shareOfParent() < 1 || domain.Withhold && domain.Holdout > 0 }
 	for i, r := range f.Rules {
-		if r.PercentAt(now) == 0 || slices.Contains(f.SkippedRules, i+1) {
+		if r.IsExperiment() || slices.Contains(f.SkippedRules, i+1) {
+			values = append(values, d.listHeldValues(f.FlagDefinition, r.Experiment)...)
+			continue
+		}
+		if r.PercentAt(now) == 0 {
 			continue
 		}
 		values = append(values, r.Value)
@@ -126,6 +133,18 @@ func (d Definitions) listServedValues(f FlagStatus, now time.Time) (values []Val
 		}
 	}
 	return slices.Compact(append(values, f.Default))
+}
+
+// listHeldValues returns the value that the experiment with the given key may give to the units that it holds, if any.
+func (d Definitions) listHeldValues(f FlagDefinition, key string) []Value {
+	for i := range d.Experiments {
+		if e := &d.Experiments[i]; e.Key == key {
+			if held, _ := e.findHeldValue(f); held != (Value{}) {
+				return []Value{held}
+			}
+		}
+	}
+	return nil
 }
 
 // CheckDelete returns an *InvalidError if the flag is in use. With force, recent evaluations do not count.
@@ -163,6 +182,9 @@ func (f FlagStatus) DescribeStatus() string {
 func (f FlagStatus) SummarizeRules(now time.Time) string {
 	const maxShown, maxValueLength = 2, 30
 	parts := mapSlice(f.Rules[:min(len(f.Rules), maxShown)], func(r FlagRule) string {
+		if r.IsExperiment() {
+			return "experiment " + r.Experiment
+		}
 		value := []rune(r.Value.Literal())
 		if len(value) > maxValueLength {
 			value = append(value[:maxValueLength-1], '…')

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -99,6 +100,8 @@ func TestFlag_precedence(t *testing.T) {
 	d.Flags[0].SwitchedOff = false
 	expect("treatment", experiment.SourceExperiment)
 	d.Experiments[0].State = experiment.StatePaused
+	expect("default", experiment.SourceDefault) // The experiment has no control, so it holds its units at the default value.
+	d.Experiments[0].State = experiment.StateDraft
 	expect("rule", experiment.SourceRule)
 	d.Flags[0].Rules = nil
 	expect("domain", experiment.SourceDomain)
@@ -228,5 +231,60 @@ func TestFlagProposal_lateApprovalSkipsNoStep(t *testing.T) {
 	}
 	if p.CheckSchedule(experiment.FeatureFlag{}, late) == nil {
 		t.Error("a late approval starts the rollout at its last step")
+	}
+}
+
+func TestFlag_heldValue(t *testing.T) {
+	t.Parallel()
+	const rule = `{"key":"f","default":"default","rules":[{"value":"rule"}]}`
+	for name, tt := range map[string]struct {
+		flag, control string
+		withdrawn     bool
+		want          string
+	}{
+		"a later rule applies":      {flag: rule, control: "control", want: "control"},
+		"no later rule applies":     {flag: `{"key":"f","default":"default"}`, control: "control", want: "default"},
+		"the default is under test": {flag: `{"key":"f","default":"treatment"}`, control: "control", want: "control"},
+		"the control sets no value": {flag: rule, want: "rule"},
+		"the control is withdrawn":  {flag: rule, control: "control", withdrawn: true, want: "default"},
+	} {
+		d := defineFlagExperiment(experiment.StateRunning, experiment.Outcome{})
+		control := experiment.Treatment{No: 1, Key: "old", Control: true, Emptied: tt.withdrawn}
+		if tt.control != "" {
+			control.Values = map[string]experiment.Value{"f": experiment.StringValue(tt.control)}
+		}
+		e := &d.Experiments[0]
+		e.SwitchedOff, e.Treatments = true, append(e.Treatments, control)
+		if got := evaluateFlags(indexFlags(t, d, tt.flag), 1, experiment.Known{}, flagTime).Values["f"]; got.Any() != tt.want {
+			t.Errorf("%s: got %s, want %s", name, got.Literal(), tt.want)
+		}
+	}
+}
+
+// The order of the rules, and not the order of the keys, decides the value, the warning and the units that a report excludes.
+func TestFlag_higherExperimentOverrides(t *testing.T) {
+	t.Parallel()
+	d := defineFlagExperiment(experiment.StateRunning, experiment.Outcome{})
+	lower := d.Experiments[0]
+	lower.ID, lower.Key, lower.Layer, lower.Run = 2, "z", "m", &experiment.Run{ID: 2, No: 1}
+	lower.Treatments = []experiment.Treatment{{Key: "new", Weight: 1, Values: map[string]experiment.Value{"f": experiment.StringValue("lower")}}}
+	d.Layers, d.Experiments = append(d.Layers, experiment.Layer{Key: "m", UnitType: "user"}), append(d.Experiments, lower)
+	d.Flags = []experiment.FeatureFlag{parseFlag(t, `{"key":"f","default":"default","rules":[{"experiment":"z"}]}`)}
+	if list := d.ListRules(d.Flags[0].FlagDefinition); len(list) != 2 || list[0].Experiment != "e" || list[0].Number != 0 || list[1].Number != 1 {
+		t.Errorf("the list is %+v, want e before rule 1", list)
+	}
+	s, u, known := indexFlags(t, d), experiment.Unit{Type: "user", ID: "1"}, experiment.Known{Assignments: []experiment.Assignment{{RunID: 1}, {RunID: 2}}}
+	a := evaluateFlags(s, 1, known, flagTime)
+	if a.Merge(experiment.Answer{}, false); a.Values["f"].Any() != "treatment" {
+		t.Errorf("a response for several units has the values %v", a.Values)
+	}
+	if got := lower.ClashesOnFlags(d.Experiments, d.Layers, d.Flags); len(got) != 1 || !strings.Contains(got[0], "get the value from e,") {
+		t.Errorf("the warnings are %q", got)
+	}
+	if !s.Overridden("z", u, known, flagTime) || s.Overridden("e", u, known, flagTime) {
+		t.Error("only the lower experiment must exclude the unit from its report")
+	}
+	if d.Experiments[0].SwitchedOff = true; !indexFlags(t, d).Overridden("z", u, known, flagTime) {
+		t.Error("the lower experiment counts a unit that the higher experiment holds")
 	}
 }

@@ -13,10 +13,11 @@ const (
 
 	// LeaseForm is the version of the local evaluation protocol. It increases whenever a client needs new logic to
 	// decide as the nodes do. A node does not grant a layer to a client whose version is too low for that layer.
-	LeaseForm = 3
+	LeaseForm = 4
 
 	testedAudienceForm = 2 // the first protocol version that supports Outcome.TestedAudience
 	flagsForm          = 3 // the first protocol version that supports feature flags
+	orderedRulesForm   = 4 // the first protocol version that supports positions of experiments in flags, and holds
 )
 
 // Catalogue is a pseudo-layer that stands for the list of experiments. While a lease holds it, no experiment starts
@@ -43,7 +44,7 @@ type Lease struct {
 //openapi:name LeaseRenewal
 //openapi:closed
 type Renewal struct {
-	Form    int     `json:"form"`                                        // The protocol version. Version 2 adds outcome.tested_audience, and 3 adds flags.
+	Form    int     `json:"form"`                                        // The protocol version. Version 2 adds outcome.tested_audience, 3 flags, and 4 ordered experiments.
 	Name    string  `json:"name"`                                        // The name of the SDK process.
 	Seconds float64 `json:"seconds" jsonschema:"minimum=1,maximum=3600"` // The duration of the lease.
 	No      int64   `json:"no"`                                          // A sequence number from 1. A renewal is rejected if a later renewal has already arrived.

@@ -96,9 +96,7 @@ type Enrolled struct {
 // If ok is false, the caller must request the decisions from a node. After the lease has expired, ok is always true, and
 // the decisions are the best that the cached data allows.
 func (s *Snapshot) DecideAlone(q Question, state Alone, now time.Time) (decisions []Decision, enrolled Enrolled, ok bool) {
-	a := &localEvaluation{Alone: state, storedNames: s.storedNames}
-	a.evaluation = evaluation{question: q, now: now, local: a}
-	a.question.Stored = a
+	a := newLocalEvaluation(q, state, s.storedNames, now)
 	if a.capacity = len(q.Experiments); a.capacity == 0 {
 		a.capacity = len(s.byUnitType[q.Unit.Type])
 	}
@@ -129,6 +127,13 @@ type localEvaluation struct {
 	capacity    int      // the initial capacity of the slices in enrolled
 }
 
+func newLocalEvaluation(q Question, state Alone, storedNames []string, now time.Time) *localEvaluation {
+	a := &localEvaluation{Alone: state, storedNames: storedNames}
+	a.evaluation = evaluation{question: q, now: now, local: a}
+	a.question.Stored = a
+	return a
+}
+
 // Attribute implements StoredAttributes. Only the names of stored attributes are known locally, so reading a stored
 // attribute defers the decision to a node.
 func (a *localEvaluation) Attribute(name string) (any, bool) {
@@ -138,7 +143,7 @@ func (a *localEvaluation) Attribute(name string) (any, bool) {
 
 // decide returns the decision about e from the cache or from the checks. It sets needsNode if neither is reliable.
 func (a *localEvaluation) decide(e *entry) Decision {
-	if e.layer.UnitType != a.question.Unit.Type || e.SwitchedOff {
+	if e.layer.UnitType != a.question.Unit.Type || e.SwitchedOff && !a.ignoresStops {
 		return a.runChecks(e)
 	}
 	memo, cached := a.findMemo(e)
@@ -146,7 +151,7 @@ func (a *localEvaluation) decide(e *entry) Decision {
 	if a.Ended {
 		switch {
 		case cached && (memo.Trust == TrustTold || sticky && cacheableReasons[memo.reason] == ReasonAssigned):
-			return decideFromMemo(e, memo)
+			return a.decideFromMemo(e, memo)
 		case sticky:
 			return e.refuse(ReasonLeaseEnded)
 		case e.shipsByAttributes():
@@ -159,14 +164,14 @@ func (a *localEvaluation) decide(e *entry) Decision {
 	case a.needsNode || filter == nil || isNearScheduleStep(e, a.Heard, a.now):
 		return a.deferToNode()
 	case memo.Trust == TrustTold:
-		return decideFromMemo(e, memo)
+		return a.decideFromMemo(e, memo)
 	case a.Person || sticky && filter.Strays.Has(a.Print):
 		return a.deferToNode()
 	case memo.Trust == TrustDrawn:
-		return decideFromMemo(e, memo)
+		return a.decideFromMemo(e, memo)
 	}
 	d := a.decideAsNew(e, filter)
-	if sticky && cached && cacheableReasons[memo.reason] == ReasonAssigned && d.Treatment != decideFromMemo(e, memo).Treatment {
+	if sticky && cached && cacheableReasons[memo.reason] == ReasonAssigned && d.Treatment != a.decideFromMemo(e, memo).Treatment {
 		return a.deferToNode() // This process gave the unit another treatment, which the filters may not show yet.
 	}
 	return d
@@ -192,7 +197,7 @@ func (a *localEvaluation) decideAsNew(e *entry, filter *LayerFilter) Decision {
 	d := a.runChecks(e)
 	switch d.Reason { //nolint:exhaustive // the other reasons are correct for every unit outside the Strays filter
 	case ReasonAssigned:
-		a.needsNode = a.needsNode || e.MaxUnits > 0
+		a.needsNode = a.needsNode || e.MaxUnits > 0 && !a.ignoresStops
 	case ReasonPaused, ReasonEnded, ReasonPrerequisite, ReasonNotEligible, ReasonRuleFailed:
 		_, uncompiled := e.rule.(failingRule)
 		a.needsNode = a.needsNode || uncompiled || filter.Members.Has(a.Print)
@@ -226,7 +231,8 @@ func (a *localEvaluation) checkSegment(s *compiledSegment) {
 func (a *localEvaluation) findMemo(e *entry) (Memo, bool) {
 	for _, memos := range [...][]Memo{a.enrolled.Memos, a.Memos} {
 		for _, m := range memos {
-			if m.experiment == e.ID && (e.Run == nil || m.run == e.Run.ID) {
+			isStop := cacheableReasons[m.reason] == ReasonPaused || cacheableReasons[m.reason] == ReasonEmptied
+			if m.experiment == e.ID && (e.Run == nil || m.run == e.Run.ID) && (!isStop || !a.ignoresStops) {
 				return m, true
 			}
 		}
@@ -234,10 +240,10 @@ func (a *localEvaluation) findMemo(e *entry) (Memo, bool) {
 	return Memo{}, false
 }
 
-func decideFromMemo(e *entry, m Memo) Decision {
+func (a *localEvaluation) decideFromMemo(e *entry, m Memo) Decision {
 	reason, t := cacheableReasons[m.reason], e.byNo[m.treatment]
 	if reason == ReasonAssigned {
-		return e.decideFromRow(&Assignment{Treatment: m.treatment})
+		return a.decideFromRow(e, &Assignment{Treatment: m.treatment})
 	}
 	if reason == ReasonForced || reason == ReasonShipped {
 		return e.grant(t, reason)

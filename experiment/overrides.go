@@ -1,6 +1,7 @@
 package experiment
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -12,6 +13,11 @@ import (
 // units as e. Only one of the two values is shown, and the overridden experiment does not count the unit.
 // Experiments in one layer are mutually exclusive, and layers in different domains are assumed to have different units.
 func (e *Experiment) Clashes(others []Experiment, layers []Layer) []string {
+	return e.ClashesOnFlags(others, layers, nil)
+}
+
+// ClashesOnFlags is Clashes for experiments that may have positions in the rules of the given flags.
+func (e *Experiment) ClashesOnFlags(others []Experiment, layers []Layer, flags []FeatureFlag) []string {
 	if !e.State.OwnsSlots() || len(e.Slots) == 0 {
 		return nil
 	}
@@ -36,8 +42,8 @@ func (e *Experiment) Clashes(others []Experiment, layers []Layer) []string {
 		if len(names) == 0 || slots == 0 {
 			continue
 		}
-		// Overlay applies the experiments in the order of their keys, so the greater key wins.
-		winner, loser := max(e.Key, o.Key), min(e.Key, o.Key)
+		flag, _ := Definitions{Flags: flags}.FindFlag(names[0])
+		winner, loser := flag.rankExperiments(e.Key, o.Key)
 		percent := strconv.FormatFloat(100*float64(slots)/SlotCount, 'f', -1, 64)
 		out = append(out, fmt.Sprintf("treatments: experiment %s also sets %s, for up to %s %% of the units of %s; "+
 			"these units get the value from %s, and the report of %s excludes them: put both experiments in one layer",
@@ -59,22 +65,41 @@ func (d Definition) valueNames() []string {
 	return slices.Compact(names)
 }
 
-// indexOverrides records, for each experiment, the experiments in other layers that set the same parameter and win because
-// their key is greater. If B has A as a prerequisite, B refines the treatments of A and does not count as overriding A.
+// indexOverrides records, for each experiment, the experiments in other layers that set the same parameter and take
+// precedence. If B has A as a prerequisite, B refines the treatments of A and does not count as overriding A.
 func (s *Snapshot) indexOverrides() {
 	for _, entries := range s.byUnitType {
 		setters := map[string][]*entry{}
 		for _, later := range entries {
 			for _, name := range later.valueNames() {
 				for _, e := range setters[name] {
-					if e.layer != later.layer && !later.dependsOn(e) && !slices.Contains(e.overriders, later) {
-						e.overriders = append(e.overriders, later)
-					}
+					s.addOverride(name, e, later)
 				}
 				setters[name] = append(setters[name], later)
 			}
 		}
 	}
+}
+
+// addOverride records which of two experiments that set the parameter name overrides the other.
+func (s *Snapshot) addOverride(name string, a, b *entry) {
+	var flag FlagDefinition
+	if f := s.featureFlags[name]; f != nil {
+		flag = f.FlagDefinition
+	}
+	first, second := flag.rankExperiments(a.Key, b.Key)
+	if winner, loser := s.entries[first], s.entries[second]; a.layer != b.layer && !winner.dependsOn(loser) && !slices.Contains(loser.overriders, winner) {
+		loser.overriders = append(loser.overriders, winner)
+	}
+}
+
+// rankExperiments returns two experiments that set the flag's value in their order of precedence. Without positions, as for a
+// parameter that is not a flag, the greater key comes first.
+func (d FlagDefinition) rankExperiments(a, b string) (first, second string) {
+	if cmp.Or(cmp.Compare(d.findRuleOf(a), d.findRuleOf(b)), cmp.Compare(b, a)) < 0 {
+		return a, b
+	}
+	return b, a
 }
 
 // dependsOn reports whether other is a direct or indirect prerequisite of e.
@@ -99,6 +124,9 @@ func (s *Snapshot) Overridden(key string, u Unit, known Known, now time.Time) bo
 	return slices.ContainsFunc(e.overriders, func(overrider *entry) bool {
 		a := evaluation{question: Question{Unit: known.Speaker(u)}, known: known, now: now}
 		d := a.decide(overrider)
+		if d.Reason.isStop() && overrider.holdsFlagOf(e) {
+			return d.Reason == ReasonEmptied || a.wouldGetTreatment(overrider)
+		}
 		return len(a.fresh) == 0 && d.Reason != ReasonShipped && // An assignment that is not stored was never requested or shown.
 			slices.ContainsFunc(e.valueNames(), func(name string) bool { _, sets := d.Values[name]; return sets })
 	})

@@ -65,6 +65,7 @@ type entry struct {
 	overriders  []*entry     // the experiments in other layers that set one of its parameters and take precedence
 	shipped     *Treatment   // nil if no treatment is shipped
 	flags       []*flagEntry // the feature flags that the experiment runs on
+	exclusions  []exclusion  // the rules of these flags that precede the experiment
 }
 
 // prerequisite is a Requirement whose experiment has been resolved.

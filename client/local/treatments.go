@@ -159,7 +159,7 @@ func (q request) decide(snap *experiment.Snapshot, state experiment.Alone, at ti
 	if !decided || !q.needsValues {
 		return experiment.Answer{Decisions: decisions}, enrolled, decided
 	}
-	a, complete := snap.RespondLocally(q.Question, state.Person, decisions, at)
+	a, complete := snap.RespondAlone(q.Question, state, decisions, at)
 	if !complete && !state.Ended {
 		return experiment.Answer{}, experiment.Enrolled{}, false
 	}

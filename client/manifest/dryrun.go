@@ -96,9 +96,13 @@ func (p *planner) checkLayersAndSlots(ctx context.Context, have []client.Experim
 	for _, l := range layers {
 		known = append(known, experiment.Layer{Key: l.Key, Domain: l.Domain})
 	}
+	var flags []experiment.FeatureFlag
+	for _, f := range want.Flags {
+		flags = append(flags, experiment.FeatureFlag{FlagDefinition: f})
+	}
 	p.conflicts = map[string][]string{}
 	for _, e := range experiments {
-		p.conflicts["experiment "+e.Key] = e.Clashes(experiments, known)
+		p.conflicts["experiment "+e.Key] = e.ClashesOnFlags(experiments, known, flags)
 	}
 	return nil
 }

@@ -83,14 +83,16 @@ func (c *rolloutFlagCmd) Run(ctx context.Context, s streams) error {
 
 // selectRule returns the rule of d that the options name. It appends a rule without a value if the options describe a new rule.
 func (c *rolloutFlagCmd) selectRule(d *experiment.FlagDefinition) (*experiment.FlagRule, error) {
-	switch {
+	hasValue := func(r experiment.FlagRule) bool { return !r.IsExperiment() }
+	switch first := slices.IndexFunc(d.Rules, hasValue); {
 	case c.When != nil:
 		when := strings.TrimSpace(*c.When)
-		if i := slices.IndexFunc(d.Rules, func(r experiment.FlagRule) bool { return r.When == when }); i >= 0 {
+		if i := slices.IndexFunc(d.Rules, func(r experiment.FlagRule) bool { return hasValue(r) && r.When == when }); i >= 0 {
 			return &d.Rules[i], nil
 		}
 		simplify := strings.NewReplacer(" ", "", "'", `"`).Replace
-		if i := slices.IndexFunc(d.Rules, func(r experiment.FlagRule) bool { return simplify(r.When) == simplify(when) }); i >= 0 {
+		isSimilar := func(r experiment.FlagRule) bool { return hasValue(r) && simplify(r.When) == simplify(when) }
+		if i := slices.IndexFunc(d.Rules, isSimilar); i >= 0 {
 			return nil, fmt.Errorf("rule %d has almost the same condition, %s: change that rule with --rule %[1]d", i+1, d.Rules[i].When)
 		}
 		d.Rules = append(d.Rules, experiment.FlagRule{When: when})
@@ -98,11 +100,16 @@ func (c *rolloutFlagCmd) selectRule(d *experiment.FlagDefinition) (*experiment.F
 		if *c.Rule < 1 || *c.Rule > len(d.Rules) {
 			return nil, fmt.Errorf("the flag %s has no rule %d: rules are numbered from 1; run xpd flag show %[1]s to see the rules", d.Key, *c.Rule)
 		}
+		if r := d.Rules[*c.Rule-1]; r.IsExperiment() {
+			return nil, fmt.Errorf("rule %d is the experiment %s, which has no percentage: change the experiment's slots or ramp instead", *c.Rule, r.Experiment)
+		}
 		return &d.Rules[*c.Rule-1], nil
-	case len(d.Rules) > 1:
+	case first >= 0 && slices.ContainsFunc(d.Rules[first+1:], hasValue):
 		return nil, fmt.Errorf("the flag %s has %d rules: choose a rule with --rule or --when; xpd flag show %[1]s lists the rules", d.Key, len(d.Rules))
-	case len(d.Rules) == 0:
-		d.Rules = []experiment.FlagRule{{}}
+	case first >= 0:
+		return &d.Rules[first], nil
+	default:
+		d.Rules = append(d.Rules, experiment.FlagRule{})
 	}
 	return &d.Rules[len(d.Rules)-1], nil
 }

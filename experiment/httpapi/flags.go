@@ -94,14 +94,36 @@ func (s *server) getFlag(r *route.Request, key string) (experiment.FlagStatus, e
 	return s.Flags.Get(r.Context(), key)
 }
 
+// flagInput is a flag whose rules may have the value null. Earlier Go clients send null for the position of an experiment.
+type flagInput struct {
+	experiment.FlagStatus
+
+	Rules []struct {
+		experiment.FlagRule
+
+		Value *experiment.Value `json:"value"`
+	} `json:"rules"`
+}
+
+func (in flagInput) toDefinition() experiment.FlagDefinition {
+	d := in.FlagDefinition
+	for _, r := range in.Rules {
+		if r.Value != nil {
+			r.FlagRule.Value = *r.Value
+		}
+		d.Rules = append(d.Rules, r.FlagRule)
+	}
+	return d
+}
+
 // putFlag accepts a flag as the API returned it, and ignores the read-only fields.
 func (s *server) putFlag(r *route.Request, _ string) (experiment.FlagStatus, error) {
-	var in experiment.FlagStatus
+	var in flagInput
 	version, err := readKeyedBody(r, &in, &in.Key)
 	if err != nil {
-		return in, err
+		return experiment.FlagStatus{}, err
 	}
-	f, err := s.Flags.Put(r.Context(), in.FlagDefinition, version)
+	f, err := s.Flags.Put(r.Context(), in.toDefinition(), version)
 	switch {
 	case in.SwitchedOff && !f.SwitchedOff:
 		f.Warnings = append(f.Warnings, "switched_off: this field is read-only, and the flag is on: use switch-off to activate the kill switch")
@@ -184,7 +206,11 @@ func (s *server) shipToFlags(r *route.Request, key string) (wire.Experiment, err
 	if err != nil {
 		return wire.Experiment{}, err
 	}
-	return s.describeChange(r, previous, e), nil
+	out := s.describeChange(r, previous, e)
+	if previous.Outcome.Ship == in.Treatment {
+		out.Warnings = append(out.Warnings, s.warnAboutKeptRollouts(r.Context(), e, in.Rollout)...)
+	}
+	return out, nil
 }
 
 // limitFlagAudience restricts the outcome o to the tested audience if o ships a treatment of e that sets a flag.
@@ -199,7 +225,8 @@ func (s *server) limitFlagAudience(ctx context.Context, e experiment.Experiment,
 	return o, err
 }
 
-// warnAboutSwitchedOffFlags names the flags whose kill switch keeps e from giving treatments.
+// warnAboutSwitchedOffFlags names the flags whose kill switch keeps e from giving treatments, and the flags in which the reverted
+// experiment e keeps later rules from applying.
 func (s *server) warnAboutSwitchedOffFlags(ctx context.Context, e experiment.Experiment) (warnings []string) {
 	if s.Flags == nil || !slices.ContainsFunc(e.Treatments, func(t experiment.Treatment) bool { return len(t.Values) > 0 }) {
 		return nil
@@ -209,20 +236,23 @@ func (s *server) warnAboutSwitchedOffFlags(ctx context.Context, e experiment.Exp
 		if f.SwitchedOff && slices.Contains(f.Experiments, e.Key) {
 			warnings = append(warnings, "treatments: the flag "+f.Key+" is switched off, so no unit gets a treatment until the flag is switched on")
 		}
+		if warning := f.DescribeHold(e); warning != "" {
+			warnings = append(warnings, warning)
+		}
 	}
 	return warnings
 }
 
-// warnAboutKeptRollouts names the flags that give the shipped treatment of e to less than the tested audience. A repeated stop leaves
-// their rules unchanged, because a retry or a script would otherwise undo a rollback.
-func (s *server) warnAboutKeptRollouts(ctx context.Context, e experiment.Experiment) (warnings []string) {
+// warnAboutKeptRollouts names the percentages, schedules and conditions that the flags keep when e ships its treatment again with the
+// requested rollout. A retry or a script would otherwise undo a rollback.
+func (s *server) warnAboutKeptRollouts(ctx context.Context, e experiment.Experiment, requested experiment.Rollout) (warnings []string) {
 	if s.Flags == nil {
 		return nil
 	}
 	list, _ := s.Flags.List(ctx, experiment.DefaultStaleDays) // The change has been made, so a failure only omits the warning.
 	for _, f := range list.Flags {
-		if warning := f.DescribeIncompleteShipping(e, s.Now()); warning != "" && f.Version != 0 {
-			warnings = append(warnings, warning)
+		if f.Version != 0 {
+			warnings = append(warnings, f.WarnAboutRepeatedShipping(e, requested, s.Now())...)
 		}
 	}
 	return warnings

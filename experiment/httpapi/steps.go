@@ -59,7 +59,7 @@ func (s *server) handleTransition(r *route.Request, key string, t experiment.Tra
 	}
 	out := s.describeChange(r, previous, e, outside...)
 	if step.To == experiment.StateStopped && e.Outcome.Ship != "" && e.Outcome.Ship == previous.Outcome.Ship {
-		out.Warnings = append(out.Warnings, s.warnAboutKeptRollouts(r.Context(), e)...)
+		out.Warnings = append(out.Warnings, s.warnAboutKeptRollouts(r.Context(), e, experiment.Rollout{})...)
 	}
 	return out, nil
 }

@@ -46,7 +46,14 @@ func crossExperimentWarnings(ctx context.Context, s *server, e experiment.Experi
 	if err != nil {
 		return nil
 	}
-	return append(e.Clashes(others, layers), warnAboutDependents(e, others)...)
+	var flags []experiment.FeatureFlag
+	if s.Flags != nil && len(e.Clashes(others, layers)) > 0 {
+		list, _ := s.Flags.List(ctx, experiment.DefaultStaleDays)
+		for _, f := range list.Flags {
+			flags = append(flags, f.FeatureFlag)
+		}
+	}
+	return append(e.ClashesOnFlags(others, layers, flags), warnAboutDependents(e, others)...)
 }
 
 // warnAboutDependents names the experiments whose prerequisite no unit meets, because e has stopped giving treatments.

@@ -13,7 +13,7 @@ import (
 
 // The SQL comment in listenSQL advertises this node's features to other nodes, through pg_stat_activity. A "form" is a
 // version of the format in which definitions are stored; see recordForm. A node without such a comment reads forms 1 and 2.
-const listenSQL = `LISTEN xpd_definitions /* form 9, leases, audiences */`
+const listenSQL = `LISTEN xpd_definitions /* format 5 */`
 
 const olderNodesSQL = `
 SELECT DISTINCT coalesce(host(client_addr), 'this host')
@@ -27,8 +27,15 @@ const (
 	listenOfForm3 = `LISTEN xpd_definitions /* form 3 */` // up to form 7
 	listenOfForm8 = `LISTEN xpd_definitions /* form 8 */` // without leases
 
-	listenWithoutAudiences = `LISTEN xpd_definitions /* form 8, leases */` // cannot ship to the tested audience
+	listenWithoutAudiences = `LISTEN xpd_definitions /* form 8, leases */`            // cannot ship to the tested audience
+	listenOfFormat4        = `LISTEN xpd_definitions /* form 9, leases, audiences */` // release bb028343
 )
+
+// requireFormat5 returns an *experiment.InvalidError for field while a node runs release bb028343 or an earlier release. feature
+// names the unsupported feature in the error message.
+func requireFormat5(ctx context.Context, q tables.Querier, field, feature string) error {
+	return rejectOlderNodes(ctx, q, field, feature, listenOfForm2, listenOfForm3, listenOfForm8, listenWithoutAudiences, listenOfFormat4)
+}
 
 // requireDomainSupport is requireTargetingSupport for a domain. If d requires approvals (SecondPerson), it also returns an
 // error while a node runs an xpd that would start experiments without approval.

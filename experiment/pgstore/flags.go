@@ -63,6 +63,9 @@ func syncFlags(ctx context.Context, tx pgx.Tx, next experiment.Experiment, rollo
 		return err
 	}
 	changed, err := d.ShipToFlags(previous, next, rollout)
+	if err == nil {
+		changed, err = omitUnsupportedPositions(ctx, tx, d, changed)
+	}
 	if err != nil {
 		return err
 	}

@@ -138,6 +138,7 @@ func New(o Options) (*Store, error) {
 	s.flags = &flagstore.Store{
 		DB: o.DB, Now: s.timestamp, Logger: o.Logger,
 		Change: s.change, ReadDefinitions: s.readCompilableDefinitions, CheckRule: rules.check, CheckNodes: requireFlagSupport,
+		CheckPositions: requirePositionSupport,
 	}
 	s.leases = leases.NewManager(o.DB, leases.Store{
 		Definitions: s.Definitions, Refresh: s.refresh, AwaitVersion: s.awaitVersion, CheckNodes: requireLeaseSupport, WriteDecisions: s.writeDecisions,

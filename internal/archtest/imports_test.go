@@ -156,9 +156,10 @@ func checkImport(from, imp string) string {
 	switch {
 	case dependencyRank(to) > dependencyRank(from) && !namesNodes(from, to) && !aliasesTypes(from, to):
 		return "nobody imports upward"
-	case to == "internal/pgtest" && !strings.HasSuffix(from, "/apitest") && !strings.HasSuffix(from, "/storetest"), to == "internal/route/openapitest":
+	case to == "internal/pgtest" && !strings.HasSuffix(from, "/apitest") && !strings.HasSuffix(from, "/storetest"), to == "internal/route/openapitest",
+		to == "experiment/internal/flagtest":
 		return "only tests may use test support"
-	case areSiblingAdapters(from, to) && from != "tuning/tuningbench": // The benchmark uses the adapters for its measurements.
+	case areSiblingAdapters(from, to) && from != "tuning/tuningbench" && from != "experiment/internal/flagtest": // a benchmark, and test support
 		return "adapters of one domain package must not import each other"
 	case from == "simulation/oracle" && (to == "experiment" || to == "stats"):
 		return "the oracle must not know how the product decides"

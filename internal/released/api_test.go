@@ -16,7 +16,9 @@ import (
 var accepted = map[string]map[string]string{"403573d": {
 	"./experiment.Event: old is comparable, new is not": "see noLongerComparable",
 }, "e40197a": {
-	"./experiment.LeaseForm: value changed from 1 to 3": "the constant is the current protocol version, and nodes still serve version 1",
+	"./experiment.LeaseForm: value changed from 1 to 4": "the constant is the current protocol version, and nodes still serve version 1",
+}, "bb02834": {
+	"./experiment.LeaseForm: value changed from 3 to 4": "the constant is the current protocol version, and nodes still serve version 3",
 }}
 
 // noLongerComparable lists the types that were comparable in release 403573d, but no longer in e40197a4.

@@ -113,6 +113,10 @@ func (s *Store) checkDefinition(ctx context.Context, e *edit, d experiment.FlagD
 	if err := e.definitions.CheckFlag(d); err != nil {
 		return err
 	}
+	live, _ := e.definitions.FindFlag(d.Key)
+	if err := s.CheckPositions(ctx, e.tx, live.FlagDefinition, d); err != nil {
+		return err
+	}
 	e.warnings = e.definitions.FlagWarnings(d)
 	if err := access.CheckOwner(ctx, "the flag "+d.Key, d.Owner); err != nil || e.current.Version != 0 {
 		return err

@@ -33,6 +33,8 @@ type Store struct {
 	CheckRule func(field, text string, readStored func() (string, error)) error
 	// CheckNodes returns an *experiment.InvalidError while any node runs a version without feature flags.
 	CheckNodes func(ctx context.Context, q tables.Querier) error
+	// CheckPositions returns an *experiment.InvalidError if next adds the position of an experiment that some node cannot evaluate.
+	CheckPositions func(ctx context.Context, q tables.Querier, old, next experiment.FlagDefinition) error
 }
 
 // ReadAll returns all flags, sorted by key.
