@@ -21,6 +21,7 @@ type breakdownPage struct {
 	Asked      int            // the requested run, or 0 for the latest
 	By         string         // the event property to group by, or "" for a breakdown by days
 	Days       int            // the number of days since exposure to group by, or 0
+	Absolute   bool           // show absolute differences instead of lifts
 	Properties []string       // the properties that the page suggests
 	Units      string         // the plural of the unit type
 	Metrics    []metricTab
@@ -50,7 +51,7 @@ func serveBreakdown(v *visit) error {
 	if page.Experiment, err = v.loadExperimentHead(e, breakdownTab); err != nil {
 		return err
 	}
-	if page.By == "" {
+	if page.Absolute = v.wantsDifferences(); page.By == "" {
 		page.Days, _ = strconv.Atoi(v.r.FormValue("days")) // an invalid number means no breakdown by days
 	}
 	s := content.Settings{Run: page.Asked, By: page.By, Days: page.Days}
@@ -128,6 +129,7 @@ func (p *breakdownPage) fill(r content.Report, unit, metricKey string) {
 		p.Metric.Notes = []string{"This breakdown excludes sales in other currencies."}
 	}
 	scale := commonScale(r, overall, parts)
+	scale.Relative, p.Metric.Absolute = scale.Relative && !p.Absolute, p.Absolute
 	var effects []figure.Effect
 	for _, part := range parts {
 		rows, partEffects := resultRows(r, part.metrics[0], scale, unit)

@@ -30,7 +30,9 @@ type experimentPage struct { //nolint:recvcheck // templates receive it by value
 	Values       []string       // the names of the treatments' parameters
 	Steps        []stepLink     // the available state transitions
 	Result       *result
-	VersionsLate bool // Versions is slow to load, so the browser script fetches it after the page is shown
+	VersionsLate bool          // Versions is slow to load, so the browser script fetches it after the page is shown
+	DateRange    dateRangeForm // set in the results tab
+	AtStop       *audienceView // in the setup tab, the definition at the stop, if it was edited since
 	Notes        notesPart
 	Versions     []version
 	Asked        int               // the requested run, or 0 for the latest
@@ -101,16 +103,17 @@ func (v *visit) loadExperimentPage() (page experimentPage, err error) {
 	if page.Making, err = newDefinitionNotices(ctx, v, e); err != nil {
 		return page, err
 	}
-	if page.Tab == setupTab && !page.Rights.Review.Waits {
+	if page.Tab != setupTab {
+		err = page.addReport(v)
+		return page, err
+	}
+	if !page.Rights.Review.Waits {
 		page.Launch = v.launchSummary(ctx, e.Definition)
 	}
-	if e.Run != nil && page.Tab != setupTab {
-		err = page.addReport(v)
-	}
+	err = page.addDefinitionAtStop(ctx, v)
 	// Listing the versions can be slow, because the API may have to count units to detect a biasing edit.
-	mayBeHeldBack := e.SwitchedOff || e.State == experiment.StatePaused // HeldBack reads the versions
-	page.VersionsLate = e.Run != nil && !mayBeHeldBack && v.timeBudget() == budgetWithScript
-	if err == nil && (page.Tab == setupTab || mayBeHeldBack) && !page.VersionsLate {
+	page.VersionsLate = e.Run != nil && page.Versions == nil && v.timeBudget() == budgetWithScript
+	if err == nil && page.Versions == nil && !page.VersionsLate {
 		page.Versions, err = v.loadVersions(e.Key, content.NamesOf(e.Definition))
 	}
 	return page, err
@@ -163,9 +166,15 @@ POST /v1/exposures
 // addReport adds the results, unless they take too long to compute.
 func (p *experimentPage) addReport(v *visit) (err error) {
 	s := content.Settings{Run: p.Asked, Outlook: true, Baseline: v.r.URL.Query().Get("baseline")}
+	if p.Tab == resultsTab && !p.Alone {
+		if p.DateRange = v.readDateRange(); !p.DateRange.isValid() {
+			return nil
+		}
+		s.DateRange = p.DateRange.Range
+	}
 	var r *content.Report
 	if r, p.pending, err = v.fetchReport(p.Key, s); r != nil {
-		p.Result = newNamedResult(*r, p.Definition, p.Unit)
+		p.Result = newNamedResult(*r, p.Definition, p.Unit, v.wantsDifferences())
 	}
 	return err
 }

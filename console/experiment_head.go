@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/report/content"
 )
 
 // The tabs of an experiment's page. The tabs for time series and breakdowns have their own paths.
@@ -38,7 +39,9 @@ func (v *visit) loadExperimentHead(e client.Experiment, tab string) (page experi
 	}
 	ctx, cancel := v.pageContext()
 	defer cancel()
-	page.Rights, err = newRightsPart(ctx, v, e)
+	if page.Rights, err = newRightsPart(ctx, v, e); err == nil && isHeldBack(e) {
+		page.Versions, err = v.loadVersions(e.Key, content.NamesOf(e.Definition))
+	}
 	return page, err
 }
 
@@ -79,7 +82,11 @@ func (p experimentPage) Tabs() (tabs []link) {
 
 // PrimaryStep returns the transition that usually comes next in the experiment's state, or nil if the viewer may not take it.
 func (p experimentPage) PrimaryStep() *stepLink {
-	for _, step := range []client.Step{client.SwitchOn, client.Start, client.Resume, client.Stop} {
+	steps := []client.Step{client.SwitchOn, client.Start, client.Resume, client.Stop}
+	if held := p.HeldBy(); held != nil && held.IsAutomatic() { // Overruling a guardrail is not the usual next step.
+		steps = []client.Step{client.Stop}
+	}
+	for _, step := range steps {
 		if i := slices.IndexFunc(p.Steps, func(s stepLink) bool { return s.Step == step }); i >= 0 {
 			if !p.Rights.Allows(step) {
 				return nil

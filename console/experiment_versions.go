@@ -30,7 +30,7 @@ func (v *visit) loadVersions(key string, names content.Names) (out []version, er
 	defer cancel()
 	versions, err := v.api.Versions().List(ctx, key)
 	for _, entry := range versions {
-		if entry.Author == "xpd" {
+		if entry.Author == automaticAuthor {
 			entry.Reason = names.Reason(entry.Reason)
 		}
 		out = append(out, newVersion(entry))

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/stats/figure"
 )
@@ -28,6 +29,7 @@ func (v *metricView) addFactors(r content.Report, m content.Metric, defined []ex
 				levels[i] = fmt.Sprint(level.Any())
 			}
 			row := factorRow{Factor: strings.Join(f.Factors, " with "), Levels: strings.Join(levels, " with ")}
+			row.Level = words.ConfidenceInterval(r.Alpha)
 			row.setEffect(c.Difference, c.P, scale)
 			row.setVerdict(r.Find(m, content.Comparison{Difference: c.Difference, P: c.P, Decisive: c.P})) // Find returns the verdict
 			i := slices.IndexFunc(defined, func(d experiment.Factor) bool { return d.Name == f.Factors[0] })

@@ -81,7 +81,7 @@ func (c *console) history(v *visit) error {
 	}
 	if history != nil {
 		page.fill(*history, words.Plural(unit))
-		page.AnalysisRows = analysisRows(history.Analyses, page.Called)
+		page.AnalysisRows = analysisRows(history.Analyses, page.Called, history.Alpha)
 		page.Dated = markCharts(page.Charts, notes, true)
 	}
 	return v.showOrPart("history", "Time series of "+e.Title(), page)
@@ -181,7 +181,7 @@ func (p *historyPage) addComparisons(m content.MetricHistory) {
 		name := subject + " vs. control" + currency
 		column := strings.ReplaceAll(subject+" against the control"+currency, "|", "/") // the headers of downloads are a released format
 		p.Head = append(p.Head,
-			historyCell{Text: name, File: column + "|Change in"}, historyCell{Text: "95 % confidence interval", File: "Interval from|Interval to"})
+			historyCell{Text: name, File: column + "|Change in"}, historyCell{Text: words.ConfidenceInterval(p.Alpha), File: "Interval from|Interval to"})
 		t := trend{name: name, scale: scale, sequential: !p.FixedHorizon}
 		for i, day := range m.Days {
 			effect := scale.Effect(*day.Results[j].Difference, *day.Results[j].Lift)

@@ -38,6 +38,7 @@ func (v *visit) launchSummary(ctx context.Context, d experiment.Definition) *lau
 
 func newLaunchSummary(d experiment.Definition) *launchSummary {
 	s := &launchSummary{Method: analysisMethod(d)}
+	s.Method += " The significance level is " + percent(d.Alpha()) + ", and cannot be changed during a run."
 	for _, m := range d.Metrics {
 		s.Metrics = append(s.Metrics, summarizeMetric(m, len(d.Ramp) > 0))
 	}

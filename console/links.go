@@ -115,7 +115,10 @@ func serveSharedResult(v *visit) error {
 		for i := range r.Edits {
 			r.Edits[i].Author = "" // hide token names from outsiders
 		}
-		page.Result = newNamedResult(r, page.Definition, page.Unit)
+		for i := range r.KillSwitches {
+			r.KillSwitches[i].Author, r.KillSwitches[i].Reason = "", ""
+		}
+		page.Result = newNamedResult(r, page.Definition, page.Unit, false)
 		return nil
 	})
 	if err != nil {

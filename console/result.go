@@ -27,6 +27,8 @@ type result struct {
 	Baselines []link       // the choices for the baseline; each Path is a treatment's key, or empty for the control
 	Baseline  string       // the name of the baseline, if it is not the control
 
+	Absolute bool // the viewer asked for absolute differences instead of lifts
+
 	analyses []analysisRow // the interim analyses of a group sequential test
 
 	names content.Names // the display names of treatments and metrics
@@ -54,9 +56,11 @@ type metricView struct {
 	Factors    []factorRow // the effects in a factorial experiment
 	FactorAxis axis        // the axis for the confidence intervals of Factors
 
+	Absolute      bool // the viewer asked for absolute differences instead of lifts
 	LowerIsBetter bool
 	group         string          // the heading of the metric's group
 	lifts         []figure.Effect // by row; nil if the changes are absolute differences
+	differences   []figure.Effect // by row; set if Absolute is true
 }
 
 // resultRow is one treatment's result for a metric.
@@ -71,6 +75,7 @@ type resultRow struct {
 	Verdict   label
 	Change    string       // the lift, or the absolute difference if the scale is not relative
 	Interval  string       // the confidence interval of Change
+	Level     string       // the name of the interval, with its confidence level
 	Chance    string       // the p-value
 	Likely    string       // the chance to beat control
 	Plot      *interval    // nil if there is no confidence interval
@@ -114,12 +119,14 @@ type stepUnits struct {
 // stepWidth is the width in pixels of a bar that represents 100 %.
 const stepWidth = 160.0
 
-// newNamedResult formats a report, using the display names from d. The argument unit is the unit type.
-func newNamedResult(r content.Report, d experiment.Definition, unit string) *result {
+// newNamedResult formats a report, using the display names from d. The argument unit is the unit type. With absolute,
+// all changes are absolute differences.
+func newNamedResult(r content.Report, d experiment.Definition, unit string, absolute bool) *result {
 	names := content.NamesOf(d)
 	baselines := baselineChoices(r, names)
 	names.Put(&r) // replace keys with display names
 	out := &result{Report: r, Answer: label{"open", "…", withNoBreakSpaces(r.Answer)}, Outlook: r.OutlookText(words.Plural(unit)), Baselines: baselines, names: names}
+	out.Absolute = absolute
 	switch r.Standing() { // how reliable the conclusion is
 	case content.Invalid:
 		out.Answer.Class, out.Answer.Sign = "bad", "⚠"
@@ -130,13 +137,13 @@ func newNamedResult(r content.Report, d experiment.Definition, unit string) *res
 	case content.Open: // no verdict
 	}
 	out.countUnits(unit)
-	out.analyses = analysisRows(r.AnalysisSummaries(), content.Names{}) // the report already has the display names
-	out.Metrics = newMetricViews(r, d.Factors, unit)
+	out.analyses = analysisRows(r.AnalysisSummaries(), content.Names{}, r.Alpha) // the report already has the display names
+	out.Metrics = newMetricViews(r, d.Factors, unit, absolute)
 	out.Details = out.Metrics
 	if b := r.AgainstBaseline; b != nil {
 		against := r
 		against.Metrics, against.Method.Plan = b.Metrics, nil // the plan's analyses cover only the control
-		out.Baseline, out.Details = names.Treatment(b.Treatment), newMetricViews(against, nil, unit)
+		out.Baseline, out.Details = names.Treatment(b.Treatment), newMetricViews(against, nil, unit, absolute)
 	}
 	out.Table = newResultTable(out.Details)
 	for _, line := range r.UnitsLeftOut() {
@@ -164,11 +171,11 @@ func baselineChoices(r content.Report, names content.Names) (choices []link) {
 }
 
 // newMetricViews returns a view for each metric and each displayed currency.
-func newMetricViews(r content.Report, factors []experiment.Factor, unit string) (views []metricView) {
+func newMetricViews(r content.Report, factors []experiment.Factor, unit string, absolute bool) (views []metricView) {
 	for _, m := range r.Metrics {
 		shown, omitted := m.ShownCurrencies()
 		for _, in := range m.Currencies()[:1+len(shown)] {
-			views = append(views, newMetricView(r, in, factors, unit))
+			views = append(views, newMetricView(r, in, factors, unit, absolute))
 		}
 		if last := &views[len(views)-1]; omitted != "" {
 			last.Notes = append(last.Notes, omitted)
@@ -206,13 +213,15 @@ func (out *result) countUnits(unit string) {
 	}
 }
 
-func newMetricView(r content.Report, m content.Metric, factors []experiment.Factor, unit string) metricView {
+func newMetricView(r content.Report, m content.Metric, factors []experiment.Factor, unit string, absolute bool) metricView {
 	v := metricView{Key: keyOfMetric(m), Name: m.Metric, What: m.Caption(unit), Problem: sentence(m.Problem), Currency: m.Currency}
 	v.LowerIsBetter, v.group = m.LowerIsBetter, groupOf(m)
 	scale := m.Scale(r.Method)
+	scale.Relative = scale.Relative && !absolute
 	rows, effects := resultRows(r, m, scale, unit)
-	v.Rows = rows
-	if scale.Relative {
+	if v.Rows, v.Absolute = rows, absolute; absolute {
+		v.differences = effects
+	} else if scale.Relative {
 		v.lifts = effects
 	}
 	v.plotEffects(effects, scale)
@@ -233,6 +242,7 @@ func resultRows(r content.Report, m content.Metric, scale content.Scale, unit st
 		if m.Kind.Traits().Share {
 			row.Of = words.Count(o.Converted) + " of " + words.Count(o.Units)
 		}
+		row.Level = words.ConfidenceInterval(r.Alpha)
 		row.File.setResult(o, scale)
 		if c := o.Comparison; c != nil {
 			difference, lift, p := c.Shown(r.Method)
@@ -262,6 +272,9 @@ func (v *metricView) plotEffects(effects []figure.Effect, scale content.Scale) {
 		v.Rows[i].Plot = v.Axis.interval(e, v.Rows[i].Verdict.Class)
 	}
 }
+
+// Level returns the name of the confidence intervals, with their level.
+func (out *result) Level() string { return words.ConfidenceInterval(out.Report.Alpha) }
 
 // Edited returns the display name of a field that was edited during the run.
 func (out *result) Edited(field string) string {

@@ -3,6 +3,7 @@ package console
 import (
 	"time"
 
+	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/report/content"
 )
 
@@ -18,15 +19,15 @@ type analysisRow struct {
 }
 
 // analysisRows converts interim analyses to rows, using the display names of treatments and metrics.
-func analysisRows(analyses []content.AnalysisSummary, names content.Names) (rows []analysisRow) {
+func analysisRows(analyses []content.AnalysisSummary, names content.Names, alpha float64) (rows []analysisRow) {
 	for _, a := range analyses {
 		row := analysisRow{Name: a.Name, Metric: names.Metric(a.Metric), Units: a.Units, Until: a.Until, Waiting: a.Metric == ""}
-		if row.Waiting {
+		if row.Level = words.ConfidenceInterval(alpha); row.Waiting {
 			row.First, row.Verdict = true, label{"none", "◷", "waiting for outcomes"}
 			rows = append(rows, row)
 		}
 		for i, r := range a.Results {
-			row.resultRow = resultRow{First: i == 0, Treatment: names.Treatment(r.Treatment), Control: r.Difference == nil, Value: typeset(a.Scale.Value(r.Value))}
+			row.resultRow = resultRow{Level: row.Level, First: i == 0, Treatment: names.Treatment(r.Treatment), Control: r.Difference == nil, Value: typeset(a.Scale.Value(r.Value))}
 			row.File.Value, row.File.Currency = withoutUnit(a.Scale.Value(r.Value)), a.Scale.Currency
 			if !row.Control {
 				row.setEffect(a.Scale.Effect(*r.Difference, *r.Lift), r.P, a.Scale)

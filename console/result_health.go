@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/report/content"
 )
@@ -47,7 +48,11 @@ func (out *result) Checks() []healthCheck {
 	if len(r.Edits) > 0 {
 		edits.Text = "The results may be biased by " + words.CountNoun(len(r.Edits), "edit") + "."
 	}
-	return append(checks, edits)
+	killSwitch := healthCheck{"Kill switch", checkOutcome(true, false), "No kill switch has been active while events were counted."}
+	if len(r.KillSwitches) > 0 {
+		killSwitch.Outcome, killSwitch.Text = label{"warning", "!", "warning"}, "No unit got its treatment in these periods:"
+	}
+	return append(checks, edits, killSwitch)
 }
 
 func interactionCheck(c content.Checks) healthCheck {
@@ -58,6 +63,17 @@ func interactionCheck(c content.Checks) healthCheck {
 	}
 	text := "Tests whether the effect depends on the treatment in another experiment with the same units: " + strings.Join(others, ", ") + "."
 	return healthCheck{"Interactions", checkOutcome(ran, failed), text}
+}
+
+// KillSwitches returns the periods under a kill switch, with display names in the reasons that xpd gave.
+func (out *result) KillSwitches() (periods []experiment.KillSwitchPeriod) {
+	for _, p := range out.Report.KillSwitches {
+		if p.Author == automaticAuthor {
+			p.Reason = out.names.Reason(p.Reason)
+		}
+		periods = append(periods, p)
+	}
+	return periods
 }
 
 // Health summarizes the checks and the warnings of the report.

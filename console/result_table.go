@@ -43,6 +43,7 @@ type comparisonRow struct {
 	resultRow
 
 	Against resultRow
+	Axis    axis // the axis of Plot
 }
 
 // groupOf returns the heading of the group that a metric belongs to.
@@ -72,23 +73,28 @@ func newResultTable(metrics []metricView) resultTable {
 	table.HasUnconfirmed = slices.ContainsFunc(metrics, func(m metricView) bool {
 		return slices.ContainsFunc(m.Rows, func(r resultRow) bool { return r.Unconfirmed })
 	})
-	table.HasDifferences = slices.ContainsFunc(metrics, func(m metricView) bool { return m.lifts == nil && m.Axis.Ticks != nil })
+	table.HasDifferences = slices.ContainsFunc(metrics, func(m metricView) bool { return m.lifts == nil && !m.Absolute && m.Axis.Ticks != nil })
 	return table
 }
 
-// comparisonRows returns the rows of a metric. A metric that is shown as an absolute difference has no place on the axis.
+// comparisonRows returns the rows of a metric. A metric that is shown as an absolute difference has no place on the shared axis.
+// If all metrics are shown that way, each gets its own axis with zero in the middle, so that the zero lines align.
 func (t resultTable) comparisonRows(m metricView) (rows []comparisonRow) {
 	control := slices.IndexFunc(m.Rows, func(r resultRow) bool { return r.Control })
 	if control < 0 || m.Problem != "" {
 		return nil
 	}
+	plotted, on := m.lifts, t.Axis
+	if m.Absolute {
+		plotted, on = m.differences, newSymmetricAxis(m.differences)
+	}
 	for i, r := range m.Rows {
 		if r.Control {
 			continue
 		}
-		row := comparisonRow{r, m.Rows[control]}
-		if row.Plot = nil; m.lifts != nil {
-			row.Plot = t.Axis.interval(m.lifts[i], r.Verdict.Class)
+		row := comparisonRow{r, m.Rows[control], on}
+		if row.Plot = nil; plotted != nil {
+			row.Plot = on.interval(plotted[i], r.Verdict.Class)
 		}
 		if r.controlValue != "" && r.controlValue != row.Against.Value {
 			row.Against.Value, row.Against.Of = r.controlValue, "in the same periods"
@@ -121,6 +127,18 @@ func newSharedAxis(metrics []metricView) axis {
 		lifts[i].Interval = figure.Between(max(e.Interval.Low, -limit), min(e.Interval.High, limit))
 	}
 	return newAxis(lifts, content.Scale{Relative: true})
+}
+
+// newSymmetricAxis returns an axis for the effects that has zero in the middle and no other grid lines.
+func newSymmetricAxis(effects []figure.Effect) axis {
+	mirrored := slices.Clone(effects)
+	for _, e := range effects {
+		e.Estimate.Value, e.Interval.Low, e.Interval.High = -e.Estimate.Value, -e.Interval.High, -e.Interval.Low
+		mirrored = append(mirrored, e)
+	}
+	out := newAxis(mirrored, content.Scale{})
+	out.Ticks = slices.DeleteFunc(out.Ticks, func(t tick) bool { return t.X != out.Zero })
+	return out
 }
 
 // looksDecisive reports whether a chance to beat control is so high or so low that a reader would expect a significant result.

@@ -206,17 +206,6 @@ func (p rightsPart) Allows(step client.Step) bool {
 	return p.MayChange && (!lacksApproval || !servesTreatments)
 }
 
-// HeldBack returns the reason why xpd automatically paused the experiment or switched it off, if that was the latest
-// change.
-func (p experimentPage) HeldBack() string {
-	for _, v := range p.Versions {
-		if v.Version.Version == p.Version && v.Author == "xpd" && (p.SwitchedOff || p.State == experiment.StatePaused) {
-			return v.Reason
-		}
-	}
-	return ""
-}
-
 func changeApproval(v *visit) (err error) {
 	ctx, cancel := v.pageContext()
 	defer cancel()

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/content"
 )
 
@@ -108,15 +109,21 @@ func (v *visit) summarize(experiments []client.Experiment, budget time.Duration)
 	if err != nil {
 		return out, err
 	}
+	flags, err := v.fetchFlagsByExperiment(experiments)
+	if err != nil {
+		return out, err
+	}
 	budgetCtx, cancel := context.WithTimeout(v.ctx, budget)
 	defer cancel()
 	out.After = v.r.URL.Query().Get("after")
 	for _, e := range experiments {
+		e.SwitchedOff = e.SwitchedOff || flags[e.Key].switchedOff
 		out.Rows = append(out.Rows, summaryRow{e, summaries[e.Key]})
 	}
 	slices.SortFunc(out.Rows, func(a, b summaryRow) int { return strings.Compare(a.Key, b.Key) })
 	for i, row := range out.Rows {
-		switch stale := row.Run != nil && row.Key > out.After && (row.Gist == nil || row.Gist.Stale(row.Version, row.Run.StoppedAt, v.c.Now())); {
+		switch stale := row.Run != nil && row.Key > out.After &&
+			(row.Gist == nil || row.Gist.Stale(row.Version, row.Run.StoppedAt, v.c.Now()) || row.Gist.At.Before(flags[row.Key].changedAt)); {
 		case stale && budgetCtx.Err() != nil:
 			out.Stale++
 		case stale:
@@ -124,6 +131,30 @@ func (v *visit) summarize(experiments []client.Experiment, budget time.Duration)
 		}
 	}
 	return out, nil
+}
+
+// flagState summarizes the flags on which an experiment runs.
+type flagState struct {
+	switchedOff bool      // the kill switch of a flag is active, which also switches the experiment off
+	changedAt   time.Time // the latest change of any of the flags
+}
+
+// fetchFlagsByExperiment returns the state of each experiment's flags, by the key of the experiment.
+func (v *visit) fetchFlagsByExperiment(experiments []client.Experiment) (map[string]flagState, error) {
+	states := map[string]flagState{}
+	if !slices.ContainsFunc(experiments, func(e client.Experiment) bool {
+		return slices.ContainsFunc(e.Treatments, func(t experiment.Treatment) bool { return len(t.Values) > 0 })
+	}) {
+		return states, nil
+	}
+	list, err := v.api.Flags().List(v.ctx, experiment.DefaultStaleDays)
+	for _, f := range list.Flags {
+		for _, key := range f.Experiments {
+			s := states[key]
+			states[key] = flagState{s.switchedOff || f.SwitchedOff, slices.MaxFunc([]time.Time{s.changedAt, f.UpdatedAt}, time.Time.Compare)}
+		}
+	}
+	return states, err
 }
 
 func (v *visit) savedSummaries() (map[string]*content.Gist, error) {

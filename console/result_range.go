@@ -1,0 +1,79 @@
+package console
+
+import (
+	"errors"
+	"net/url"
+	"time"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/report/content"
+)
+
+// The query parameters that select what the results tab shows.
+const (
+	firstDayParam   = "from"       // the first day of a date range, in the viewer's time zone
+	lastDayParam    = "through"    // the last day of a date range
+	beforeParam     = "before"     // instead of lastDayParam, the exact end of a date range
+	differenceParam = "difference" // with the value "absolute", differences replace the lifts
+)
+
+// dateRangeForm is the form that restricts the results to a date range.
+type dateRangeForm struct {
+	First, Last field
+	Range       content.DateRange // zero unless the URL has a valid range
+	IsOpen      bool              // the URL asks for the form or for a date range, valid or not
+	Kept        url.Values        // the other parameters of the page, for hidden inputs
+}
+
+func (f dateRangeForm) isValid() bool { return f.First.Problem == "" && f.Last.Problem == "" }
+
+// readDateRange reads the date range from the URL.
+func (v *visit) readDateRange() dateRangeForm {
+	q := v.r.URL.Query()
+	form := dateRangeForm{
+		First: field{Name: firstDayParam, Label: "First day", Type: "date", Value: q.Get(firstDayParam)},
+		Last:  field{Name: lastDayParam, Label: "Last day", Type: "date", Value: q.Get(lastDayParam)},
+		Kept:  url.Values{"run": q["run"], "baseline": q["baseline"], differenceParam: q[differenceParam]},
+	}
+	form.IsOpen = q.Has("range") || form.First.Value+form.Last.Value+q.Get(beforeParam) != ""
+	end := form.Last.Value
+	if last, err := time.Parse(time.DateOnly, end); err == nil {
+		end = last.AddDate(0, 0, 1).Format(time.DateOnly)
+	} else if end == "" {
+		end = q.Get(beforeParam)
+	}
+	settings, err := content.ParseSettings(url.Values{"from": {form.First.Value}, "to": {end}, "tz": {v.zone.String()}})
+	switch invalid, isInvalid := errors.AsType[*experiment.InvalidError](err); {
+	case !isInvalid:
+		form.Range = settings.DateRange
+	case invalid.Field == "from":
+		form.First.Problem = "Enter a date, such as 2026-03-13."
+	default:
+		form.Last.Problem = "Enter a date that is not before the first day."
+	}
+	return form
+}
+
+// wantsDifferences reports whether the URL asks for absolute differences instead of lifts.
+func (v *visit) wantsDifferences() bool { return v.r.URL.Query().Get(differenceParam) == "absolute" }
+
+// WantsDifferences is wantsDifferences for templates.
+func (f frame) WantsDifferences() bool { return f.visit.wantsDifferences() }
+
+func (f frame) formatTime(t time.Time) string { return f.At(t).Text }
+
+// DescribeRange says which units and events a date range selects, in the viewer's time zone.
+func (f frame) DescribeRange(r content.DateRange, units string) string {
+	return r.Describe(units, f.formatTime)
+}
+
+// DescribePeriod describes a period under a kill switch, in the viewer's time zone.
+func (f frame) DescribePeriod(p experiment.KillSwitchPeriod) string {
+	return sentence(p.Describe(f.formatTime))
+}
+
+// ResultsBeforeURL returns the URL of the shown run's results up to a time.
+func (p experimentPage) ResultsBeforeURL(end time.Time) string {
+	u, _ := url.Parse(p.TabURL(resultsTab, p.Asked)) // TabURL returns a valid URL.
+	return withParams(*u, beforeParam, end.UTC().Format(time.RFC3339Nano))
+}
