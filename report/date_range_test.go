@@ -14,7 +14,7 @@ import (
 
 func TestDateRange_selectsUnitsByTheirFirstExposure(t *testing.T) {
 	t.Parallel()
-	runOnBothEngines(t, withPlan(1000), func(s *story) {
+	runOnBothEngines(t, withPlan(5000), func(s *story) {
 		s.simulateWave(1000, 100, 225)
 		s.advanceClock(day)
 		from := s.now()

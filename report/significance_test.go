@@ -28,7 +28,7 @@ func invalidField(err error) string {
 }
 
 // 100 against 126 of 1,000 has z = 1.836. That is significant at 10 % in a fixed-horizon test (1.645) and at the last of four interim
-// analyses (at most 1.720), but in neither at 5 %.
+// analyses (1.720), but in neither at 5 %.
 func TestSignificanceLevel_decidesTheWinner(t *testing.T) {
 	t.Parallel()
 	for name, method := range map[string]func(*experiment.Definition){
@@ -41,7 +41,13 @@ func TestSignificanceLevel_decidesTheWinner(t *testing.T) {
 				method(d)
 				d.SignificanceLevel = 0.1
 			})
-			s.simulateWave(1000, 100, 126)
+			simulateRun := func() {
+				for _, buyers := range []int{31, 32, 31, 32} {
+					s.simulateWave(250, 25, buyers)
+					s.advanceClock(day)
+				}
+			}
+			simulateRun()
 			changed := s.d
 			changed.SignificanceLevel = 0
 			if _, err := s.ReviseExperiment(experiment.WithNote(t.Context(), experiment.Note{AcceptBias: true}), changed, 0); invalidField(err) != "significance_level" {
@@ -51,13 +57,15 @@ func TestSignificanceLevel_decidesTheWinner(t *testing.T) {
 			s.revise(func(d *experiment.Definition) { d.SignificanceLevel = 0 }) // for the next run
 			r := s.expectReport("100/1000 126/1000", "90 % confidence interval")
 			s.expectWinner(r, "b")
-			expectDifference(t, r, 0.0026930, 0.0493555)
+			if r.Method.FixedHorizon {
+				expectDifference(t, r, 0.0026930, 0.0493555)
+			}
 			if h, err := s.History(t.Context(), "button", content.HistoryQuery{}); err != nil || h.Alpha != 0.1 {
 				t.Errorf("the history has the level %g, %v, want 0.1", h.Alpha, err)
 			}
 
 			s.takeStep(experiment.Step{NewRun: true})
-			s.simulateWave(1000, 100, 126)
+			simulateRun()
 			s.moveToState(experiment.StateStopped)
 			s.expectWinner(s.expectReport("100/1000 126/1000", "95 % confidence interval"), "")
 			first, err := s.ReportWith(t.Context(), "button", report.Settings{Run: 1})

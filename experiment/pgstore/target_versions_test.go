@@ -69,8 +69,8 @@ INSERT INTO segment (key, definition, version, list, listed, created_at, updated
 		}
 	}
 	if diff := cmp.Diff([]string{
-		":", `anna: rule "old" "new" bias`, `anna: units null {"added":3,"removed":0} bias`,
-		`anna: units null {"added":1,"removed":2} bias`, `anna: units null {"added":0,"removed":2} bias`,
+		":", `anna: rule "old" "new" bias`, `anna: units null {"added":3,"removed":0} new_units`,
+		`anna: units null {"added":1,"removed":2} new_units`, `anna: units null {"added":0,"removed":2} new_units`,
 	}, changed()); diff != "" {
 		t.Errorf("versions (-want +got):\n%s", diff)
 	}
