@@ -2,6 +2,7 @@ package console
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,7 +16,7 @@ import (
 func formFields() []string {
 	return []string{
 		"key", "name", "layer", "description", "owner", "tags", "slots", "treatments", "factors", "start", "end", "ramp", "eligible", "requires",
-		"max_units", "aa", "metrics", "fixed_horizon", "planned_units", "follow_up_hours", "expected_units",
+		"max_units", "aa", "metrics", "fixed_horizon", "planned_units", "follow_up_hours", "expected_units", "significance_level",
 	}
 }
 
@@ -38,6 +39,9 @@ func (d *draft) definition(base experiment.Definition, zone *time.Location) (exp
 	out.Start, out.End = errs.parseTime("start", d.Start, base.Start, zone), errs.parseTime("end", d.End, base.End, zone)
 	out.MaxUnits = errs.parseInt("max_units", d.MaxUnits)
 	out.PlannedUnits, out.ExpectedUnits = errs.parseInt("planned_units", d.Planned), errs.parseInt("expected_units", d.Expected)
+	if out.SignificanceLevel = base.SignificanceLevel; d.Significance != significanceText(base) {
+		out.SignificanceLevel = errs.parseSignificanceLevel(d.Significance)
+	}
 	if d.FollowUp != "" {
 		out.FollowUpHours = new(errs.parseNumber("follow_up_hours", d.FollowUp))
 	}
@@ -47,6 +51,21 @@ func (d *draft) definition(base experiment.Definition, zone *time.Location) (exp
 		out.Requires = append(out.Requires, experiment.Requirement{Experiment: r.Experiment, Treatments: splitList(r.Treatments)})
 	}
 	return out, errs
+}
+
+// significanceText formats the significance level of d as a percentage, or returns "" if d sets none.
+func significanceText(d experiment.Definition) string {
+	return numberText(math.Round(1e8*d.SignificanceLevel) / 1e6) // rounded to hide floating-point error
+}
+
+// parseSignificanceLevel parses a significance level in percent. It returns 0 for empty text.
+func (p problems) parseSignificanceLevel(text string) float64 {
+	const field = "significance_level"
+	level := p.parseNumber(field, text) / 100
+	if p[field] == "" && text != "" && (level == 0 || experiment.ValidateSignificanceLevel(level) != nil) {
+		p[field] = "Enter a percentage from 0.1 to 20, such as 10 for 90 % confidence intervals."
+	}
+	return level
 }
 
 // keepIfUnchanged returns stored if typed differs from it only by a form's whitespace normalization, so that the

@@ -34,6 +34,7 @@ type draft struct {
 	Planned, Expected             string // sample sizes, in units
 	FollowUp                      string // in hours
 	Rate, Lift                    string // the baseline conversion rate and the lift to detect, in percent; used to propose Planned
+	Significance                  string // the significance level, in percent
 	FixedHorizon                  bool
 	More                          string // YAML for the fields that have no input
 
@@ -100,6 +101,7 @@ func draftOf(e client.Experiment, zone *time.Location) draft {
 		Key: e.Key, Name: e.Name, Description: e.Description, Owner: e.Owner, Layer: e.Layer, Share: shareText(slotsIn(e.Slots)), Eligible: e.Eligible, AA: e.AA,
 		Start: localTime(e.Start, zone), End: localTime(e.End, zone), FixedHorizon: e.FixedHorizon, Version: e.Version, Tags: strings.Join(e.Tags, ", "),
 	}
+	d.Significance = significanceText(e.Definition)
 	if e.PlannedUnits > 0 {
 		d.Planned = strconv.FormatInt(e.PlannedUnits, 10)
 	}
@@ -146,7 +148,7 @@ func readDraft(q url.Values) draft {
 		Eligible: get("eligible"), Start: get("start"), End: get("end"), MaxUnits: get("max_units"), FixedHorizon: q.Has("fixed_horizon"),
 		Planned: get("planned_units"), FollowUp: get("follow_up_hours"), Expected: get("expected_units"), Rate: get("rate"), Lift: get("lift"),
 		More:   strings.TrimRight(strings.ReplaceAll(q.Get("more"), "\r\n", "\n"), " \n"), // leading lines are kept, because errors refer to line numbers
-		Reason: get("reason"), AcceptBias: q.Has("accept_bias"), Tags: get("tags"),
+		Reason: get("reason"), AcceptBias: q.Has("accept_bias"), Tags: get("tags"), Significance: get("significance_level"),
 	}
 	d.Version, _ = strconv.ParseInt(get("version"), 10, 64) // the API rejects an invalid version
 	forEachRow(q, "treatments", "key", func(prefix string) {

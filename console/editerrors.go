@@ -63,7 +63,7 @@ func (p *formPage) inputNames() []string {
 	list("ramp", len(p.Ramp), "at", "slots")
 	names = append(names, "metrics")
 	list("metrics", len(p.Metrics), metricFields()...)
-	return append(names, "rate", "lift", "planned_units", "fixed_horizon", "follow_up_hours", "expected_units", "more", "reason")
+	return append(names, "rate", "lift", "planned_units", "fixed_horizon", "follow_up_hours", "expected_units", "significance_level", "more", "reason")
 }
 
 // Wrong returns the names of the fields that have errors, in page order.

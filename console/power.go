@@ -135,6 +135,7 @@ func (p powerPage) parseQuery() content.PowerQuery {
 		Lift: orZero("lift", 100), Days: int(math.Ceil(orZero("days", 1))), Experiment: p.typed.Get("experiment"), Metric: strings.TrimSpace(p.typed.Get("metric")),
 		UnitsPerDay: orZero("units_per_day", 1), Rate: p.parseNumber("rate", 100), Mean: p.parseNumber("mean", 1), SD: p.parseNumber("sd", 1),
 		Traffic: orZero("traffic", 100), Goals: int(orZero("goals", 1)), Power: orZero("power", 100),
+		SignificanceLevel: p.problems.parseSignificanceLevel(strings.TrimSpace(p.typed.Get("significance_level"))),
 	}
 	for text := range strings.FieldsFuncSeq(p.typed.Get("weights"), func(r rune) bool { return strings.ContainsRune(":,/ %", r) }) {
 		n, err := strconv.Atoi(text)

@@ -16,6 +16,8 @@ func (p *formPage) proposeSampleSize(ctx context.Context, v *visit) error {
 	q := content.PowerQuery{
 		Rate: new(p.Problems.parseNumber("rate", p.Rate) / 100), Lift: p.Problems.parseNumber("lift", p.Lift) / 100,
 		UnitsPerDay: 1000, // required, but the sample size does not depend on it
+
+		SignificanceLevel: p.Problems.parseSignificanceLevel(p.Significance),
 	}
 	if p.Problems["rate"] == "" && !(*q.Rate > 0 && *q.Rate < 1) {
 		p.Problems["rate"] = "Must be between 0 and 100."

@@ -69,7 +69,7 @@ func TestDraft_preservesTheDefinition(t *testing.T) {
 			}},
 		},
 		Start: &start, Ramp: []experiment.RampStep{{At: start, Slots: 7}}, Eligible: "age > 7", MaxUnits: 99, FixedHorizon: true, PlannedUnits: 400, ExpectedUnits: 500,
-		Requires: []experiment.Requirement{{Experiment: "other"}}, FollowUpHours: new(1.5),
+		Requires: []experiment.Requirement{{Experiment: "other"}}, FollowUpHours: new(1.5), SignificanceLevel: 0.07,
 		Metrics: []experiment.Metric{
 			{Key: "a", Kind: experiment.MetricSales, Event: "purchase", Guardrail: true, Margin: 0.07, Cap: &most, BaselineDays: 14},
 			{Key: "b", Kind: experiment.MetricFunnel, Event: "purchase", Observed: true, Steps: &experiment.Steps{"view", "cart"}, Window: &experiment.Window{ToHours: 24}},

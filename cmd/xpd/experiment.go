@@ -56,8 +56,13 @@ type listExperimentsCmd struct {
 
 // Run lists the experiments.
 func (c *listExperimentsCmd) Run(ctx context.Context, s streams) error {
+	var flags experiment.FlagList
 	experiments, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) ([]client.Experiment, error) {
-		return cl.Experiments(ctx, experiment.State(c.State))
+		found, err := cl.Experiments(ctx, experiment.State(c.State))
+		if err == nil && !c.JSON {
+			flags, _ = cl.Flags().List(ctx, experiment.DefaultStaleDays) // An older node has no flags.
+		}
+		return found, err
 	})
 	if err != nil {
 		return err
@@ -70,6 +75,8 @@ func (c *listExperimentsCmd) Run(ctx context.Context, s streams) error {
 		state, run, since := string(e.State), "-", "-"
 		if e.SwitchedOff {
 			state += ", off"
+		} else if slices.ContainsFunc(flags.Flags, func(f experiment.FlagStatus) bool { return f.SwitchedOff && slices.Contains(f.Experiments, e.Key) }) {
+			state += ", flag off"
 		}
 		if e.Run != nil {
 			run, since = fmt.Sprint(e.Run.No), e.Run.StartedAt.Local().Format("2006-01-02 15:04")

@@ -202,6 +202,9 @@ func (c *experimentVersionsCmd) Run(ctx context.Context, s streams) error {
 	return printVersions(ctx, &c.serviceFlags, s, func(ctx context.Context, cl *client.Client) ([]client.Version, error) {
 		return cl.Versions().List(ctx, c.Key)
 	}, func(v client.Version) client.TargetVersion {
+		for _, p := range v.FlagKillSwitches {
+			v.Changes = append(v.Changes, experiment.Change{Field: "kill switch", To: p.Describe(func(t time.Time) string { return t.Local().Format("2006-01-02 15:04") })})
+		}
 		return client.TargetVersion{Version: v.Version, At: v.At, Author: v.Author, Reason: v.Reason, Changes: v.Changes}
 	})
 }
