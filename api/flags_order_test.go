@@ -89,7 +89,7 @@ func TestFlags_exclusionAboveAnExperimentWins(t *testing.T) {
 	assigned := o.readChat("u", "DE")
 	o.want(200, "vic", "GET /v1/flags/chat", "", `"leading_experiments":["chat_test"]`)
 
-	o.want(200, "ann", "PUT /v1/flags/chat?accept_bias=1", `{"default":false,"rules":[`+exclusion+`,`+position+`]}`, position)
+	o.want(200, "ann", "PUT /v1/flags/chat", `{"default":false,"rules":[`+exclusion+`,`+position+`]}`, position)
 	o.wantChat("with the exclusion", "u", "DE", "-----"+assigned[5:])
 	o.want(200, "web", "POST /v1/treatments", blockedUser, `"reason":"excluded"`, `"values":{"chat":false}`)
 	o.want(200, "web", "POST /ofrep/v1/evaluate/flags/chat", `{"context":{"targetingKey":"u0","country":"DE"}}`, `"value":false`, `"rule":1`)
@@ -101,10 +101,10 @@ func TestFlags_exclusionAboveAnExperimentWins(t *testing.T) {
 	o.want(422, "ann", "PUT /v1/flags/chat", `{"default":false,"rules":[{"experiment":"chat_test","percent":5}]}`, "set only the field experiment")
 	o.want(422, "ann", "PUT /v1/flags/chat", `{"default":false,"rules":[`+position+`,`+position+`]}`, "more than one rule")
 
-	o.want(200, "ann", "PUT /v1/flags/chat?accept_bias=1", `{"default":false,"rules":[`+position+`,`+exclusion+`]}`)
+	o.want(200, "ann", "PUT /v1/flags/chat", `{"default":false,"rules":[`+position+`,`+exclusion+`]}`)
 	o.wantChat("without the exclusion", "u", "DE", assigned)
 
-	o.want(200, "ann", "PUT /v1/flags/chat?accept_bias=1", `{"default":false,"rules":[`+exclusion+`,`+position+`]}`)
+	o.want(200, "ann", "PUT /v1/flags/chat", `{"default":false,"rules":[`+exclusion+`,`+position+`]}`)
 	o.want(200, "ann", "POST"+chatExperiment+"/ship", `{"treatment":"on"}`)
 	o.wantChat("after shipping", "u", "DE", "-----"+strings.Repeat("+", chatUsers-5))
 	o.want(200, "ann", "POST"+chatExperiment+"/new-run 3", "")

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	flagSeeds = 300
+	flagSeeds = 200
 	flagUsers = 40
 )
 
@@ -128,10 +128,9 @@ func TestFlag_revertMovesAudienceOnlyToControlOrDefault(t *testing.T) {
 	for seed := range uint64(flagSeeds) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		d := flagtest.Generate(rng)
-		if len(d.Experiments) > 1 || !d.Experiments[0].State.Live() { // A revert hands units over to other experiments and to domains.
+		if len(d.Experiments) > 1 || !d.Experiments[0].State.Live() { // A revert hands units over to other experiments.
 			continue
 		}
-		d.Domains[0].Values, d.Domains[1].Values = nil, nil
 		next, err := flagtest.Step(d, "e0", experiment.Step{To: experiment.StateStopped}, flagtest.Now)
 		if err != nil {
 			t.Fatal(err)

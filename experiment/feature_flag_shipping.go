@@ -42,7 +42,7 @@ func (d Definitions) ShipToFlags(previous, next Experiment, rollout *Rollout) (c
 		case rule.Value != Value{}:
 			f.shipRule(before, rule, shipment{previous.Outcome.Ship != next.Outcome.Ship, rollout, next.UpdatedAt})
 		default:
-			f.endTreatments(&previous, &next)
+			f.endTreatments(&previous, &next, d.Domains)
 		}
 		if slices.EqualFunc(old.Rules, f.Rules, FlagRule.equal) {
 			continue
@@ -167,14 +167,15 @@ func (r Rollout) continueWith(requested Rollout, now time.Time) Rollout {
 }
 
 // endTreatments updates f for an experiment that ships no value to f. A shipped rule becomes the experiment's position again. A
-// revert needs a position if a later rule could spread a treatment's value, because only an experiment with a position holds its units.
-func (f *FeatureFlag) endTreatments(previous, next *Experiment) {
+// revert needs a position if a rule or a domain could spread a treatment's value, because only an experiment with a position holds units.
+func (f *FeatureFlag) endTreatments(previous, next *Experiment, domains []Domain) {
 	position, i := FlagRule{Experiment: next.Key}, f.findRuleOf(next.Key)
 	isSpreading := func(r FlagRule) bool {
 		return r.Experiment != next.Key && next.replacesValue(f.FlagDefinition, r.Value) &&
 			!r.staysWithin(Rollout{Percent: new(0.0)}, next.UpdatedAt)
 	}
-	needsHold := next.isReverted() && slices.Contains(next.valueNames(), f.Key) && slices.ContainsFunc(f.Rules, isSpreading)
+	needsHold := next.isReverted() && slices.Contains(next.valueNames(), f.Key) && (slices.ContainsFunc(f.Rules, isSpreading) ||
+		slices.ContainsFunc(domains, func(d Domain) bool { return next.replacesValue(f.FlagDefinition, d.Values[f.Key]) }))
 	_, hasShippedRule := f.ShippedRule(next.Key)
 	switch endsRule := hasShippedRule && previous.shippedValues()[f.Key] != (Value{}); {
 	case endsRule && (i > 0 || needsHold):

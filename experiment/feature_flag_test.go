@@ -287,4 +287,8 @@ func TestFlag_higherExperimentOverrides(t *testing.T) {
 	if d.Experiments[0].SwitchedOff = true; !indexFlags(t, d).Overridden("z", u, known, flagTime) {
 		t.Error("the lower experiment counts a unit that the higher experiment holds")
 	}
+	d.Experiments[0].State, d.Flags[0].Rules = experiment.StateStopped, []experiment.FlagRule{{Experiment: "e"}, {Experiment: "z"}}
+	if !indexFlags(t, d).Overridden("z", u, known, flagTime) {
+		t.Error("the lower experiment counts a unit that a reverted experiment holds")
+	}
 }

@@ -77,6 +77,7 @@ func (s *Snapshot) indexOverrides() {
 				}
 				setters[name] = append(setters[name], later)
 			}
+			later.overriders = append(later.overriders, later.findRevertedAbove()...)
 		}
 	}
 }
@@ -91,6 +92,18 @@ func (s *Snapshot) addOverride(name string, a, b *entry) {
 	if winner, loser := s.entries[first], s.entries[second]; a.layer != b.layer && !winner.dependsOn(loser) && !slices.Contains(loser.overriders, winner) {
 		loser.overriders = append(loser.overriders, winner)
 	}
+}
+
+// findRevertedAbove returns the reverted experiments whose positions precede e, and whose holds can replace a value of e.
+func (e *entry) findRevertedAbove() (found []*entry) {
+	for _, f := range e.flags {
+		for _, r := range f.rules[:f.findPosition(e)] {
+			if r.IsExperiment() && r.Number > 0 && r.experiment != nil && r.experiment.isReverted() && e.setsReplacedValue(f, r.experiment) {
+				found = append(found, r.experiment)
+			}
+		}
+	}
+	return found
 }
 
 // rankExperiments returns two experiments that set the flag's value in their order of precedence. Without positions, as for a
@@ -123,6 +136,9 @@ func (s *Snapshot) Overridden(key string, u Unit, known Known, now time.Time) bo
 	e := s.entries[key]
 	return slices.ContainsFunc(e.overriders, func(overrider *entry) bool {
 		a := evaluation{question: Question{Unit: known.Speaker(u)}, known: known, now: now}
+		if overrider.isReverted() {
+			return a.newFlagEvaluation().isInTraffic(overrider)
+		}
 		d := a.decide(overrider)
 		if d.Reason.isStop() && overrider.holdsFlagOf(e) {
 			return d.Reason == ReasonEmptied || a.wouldGetTreatment(overrider)

@@ -55,6 +55,9 @@ func syncFlags(ctx context.Context, tx pgx.Tx, next experiment.Experiment, rollo
 	if d.Layers, err = readLayers(ctx, tx); err != nil {
 		return err
 	}
+	if d.Domains, err = readDomains(ctx, tx); err != nil {
+		return err
+	}
 	if err := d.CheckExperimentFlags(next); err != nil && next.State != experiment.StateArchived {
 		return err
 	}
