@@ -108,10 +108,34 @@ func TestFlagLifeCycle(t *testing.T) { //nolint:paralleltest // one cluster at a
 		})
 	}
 
-	t.Log("An experiment overrides the flag, and its winner is shipped to a part of the tested audience.")
+	t.Log("An experiment overrides the flag.")
 	must(t, simulation.Install(ctx, f.admin, []client.Definition{define(button, `country == "DE"`)}))
 	assigned := apps.awaitColors(t, "DE", "blue", "green")
 	f.expectStored(t, fmt.Sprint("DE", assigned["green"][0]), "green", 0)
+
+	t.Log("The experiment's kill switch does not pass its users to a later rule, and a rule above the experiment excludes them.")
+	color, err := flags.Get(ctx, "color")
+	must(t, err)
+	position := experiment.FlagRule{Experiment: button}
+	setRules := func(rules ...experiment.FlagRule) {
+		t.Helper()
+		d := color.FlagDefinition
+		d.Rules = rules
+		succeed(flags.Put(ctx, d, 0))
+	}
+	setRules(position, experiment.FlagRule{Value: experiment.StringValue("green")})
+	succeed(f.admin.MoveExperiment(ctx, button, client.SwitchOff, 0))
+	apps.awaitColors(t, "DE", "blue")
+	apps.awaitColors(t, "FR", "green")
+	setRules(experiment.FlagRule{When: `country == "DE"`, Value: color.Default}, position)
+	succeed(f.admin.MoveExperiment(ctx, button, client.SwitchOn, 0))
+	apps.awaitColors(t, "DE", "gray")
+	setRules(color.Rules...)
+	if got := apps.awaitColors(t, "DE", "blue", "green"); !maps.EqualFunc(got, assigned, slices.Equal) {
+		t.Errorf("after the exclusion, got %v, want %v", got, assigned)
+	}
+
+	t.Log("The winner is shipped to a part of the tested audience.")
 	succeed(flags.Ship(ctx, button, "green", experiment.Rollout{Percent: new(30.0)}, 0))
 	firstStep := apps.awaitColors(t, "DE", "gray", "green")
 
