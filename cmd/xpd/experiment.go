@@ -27,7 +27,7 @@ type experimentCmd struct {
 	Pause     stepCmd `cmd:"" help:"Pause enrollment. Enrolled units keep their treatments."`
 	Resume    stepCmd `cmd:"" help:"Resume enrollment in a paused experiment."`
 	Stop      stopCmd `cmd:"" help:"Stop an experiment, and optionally ship a treatment."`
-	Ship      shipCmd `cmd:"" help:"Stop an experiment, and roll a treatment out through its flags." detail:"Each flag that the treatment sets gets a rule for the tested audience. Run the command again to change the percentage of these rules."`
+	Ship      shipCmd `cmd:"" help:"Stop an experiment, and roll a treatment out through its flags." detail:"Each flag that the treatment sets gets a rule for the tested audience. Run the command again to change the percentage of these rules. A lower percentage cancels their scheduled steps."`
 	Archive   stepCmd `cmd:"" help:"Archive an experiment. Its results stay available."`
 	SwitchOff stepCmd `cmd:"" help:"Stop serving all treatments immediately (kill switch)."`
 	SwitchOn  stepCmd `cmd:"" help:"Serve treatments again after switch-off."`

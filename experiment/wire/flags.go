@@ -15,7 +15,8 @@ type FlagExplanations struct {
 	Warnings []string                  `json:"warnings,omitempty"` // Possible mistakes in the request.
 }
 
-// ShipRequest ships a treatment to the tested audience, as a rule of each flag that the treatment sets.
+// ShipRequest ships a treatment to the tested audience, as a rule of each flag that the treatment sets. If the treatment is
+// already shipped, the rules keep the percentage and the schedule that the request omits, but a lower percentage cancels the schedule.
 //
 //openapi:closed
 type ShipRequest struct {
