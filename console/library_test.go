@@ -133,7 +133,7 @@ func editDates(t *testing.T, s shop) {
 	s.startInOwnLayer(t, "dated")
 	const path = "/console/experiments/dated/edit"
 	w := s.resubmitForm(path, s.get(path), url.Values{"do": {"preview"}, "end": {"2026-05-05T09:30"}})
-	checkPageShows(t, w.Body.String(), "<ins>5 May 2026, 09:30</ins>")
+	checkPageShows(t, w.Body.String(), ">5 May 2026, 09:30</time></ins>")
 	checkSaved(t, s.resubmitForm(path, w, url.Values{"do": {"save"}}))
 	checkContains(t, s.readPageText("/console/experiments/dated"), "Enrollment ended on 5 May 2026, 09:30")
 }
