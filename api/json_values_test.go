@@ -6,6 +6,8 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+
+	"github.com/jackc/pgx/v5"
 )
 
 const (
@@ -30,6 +32,31 @@ func TestJSONValues_areStoredExactly(t *testing.T) {
 	o.want(200, "ann", "GET /v1/experiments/menus", "", canonicalJSON)
 	filter := `"metrics":[{"key":"views","kind":"count","event":"view","where":{"tags":["new"]}}],`
 	o.want(422, "ann", "POST /v1/experiments", definitionOf("menus", "", filter), `"field":"metrics[0].where.tags"`)
+}
+
+// A node of the previous release could not load any definitions if one had a JSON value.
+func TestJSONValues_waitForAllNodes(t *testing.T) {
+	t.Parallel()
+	o := newTeamNode(t)
+	older, err := pgx.ConnectConfig(t.Context(), o.pool.Config().ConnConfig)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = older.Close(t.Context()) })
+	if _, err := older.Exec(t.Context(), "LISTEN xpd_definitions /* form 9, leases, audiences */"); err != nil {
+		t.Fatal(err)
+	}
+	const refusal = "does not support JSON values"
+	withJSON := func(key string) string {
+		return strings.Replace(definitionOf(key, "", ""), `"price":1`, `"price":[1]`, 1)
+	}
+	o.want(200, "ann", "PUT /v1/flags/plain", `{"default":true}`)
+	o.want(422, "ann", "PUT /v1/flags/menu", `{"default":{}}`, refusal)
+	o.want(422, "ann", "PUT /v1/domains/everyone", `{"values":{"theme":{}}}`, refusal)
+	o.createDraft("ann", "draft", "", "", "")
+	o.want(422, "ann", "PUT /v1/experiments/draft 1", withJSON("draft"), refusal)
+	o.want(201, "ann", "POST /v1/layers", `{"key":"fresh","unit_type":"user"}`)
+	o.want(422, "ann", "POST /v1/experiments", withJSON("fresh"), refusal)
 }
 
 // Older Go clients and edges reject a whole response that contains an object as a value.

@@ -11,6 +11,7 @@ import (
 func TestFlags_jsonValues(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
+	s.get("/console/new-flag")
 	form := url.Values{"do": {"save"}, "key": {"menu"}, "type": {"json"}, "default": {"{\r\n  'id': 1\r\n}"}}
 	checkPageShows(t, s.submitForm("/console/new-flag", form).Body.String(), "Is not valid JSON", "in line 2")
 	form.Set("default", "{\r\n  \"Title\": \"</textarea>\", \"id\": 12345678901234567890\r\n}")

@@ -153,7 +153,7 @@ func FlagChanges(old, next FeatureFlag) []Change {
 	compare("tags", nilIfEmpty(strings.Join(old.Tags, ", ")), nilIfEmpty(strings.Join(next.Tags, ", ")), EffectNothing)
 	compare("type", nilIfEmpty(string(old.Type)), string(next.Type), EffectUnits)
 	compare("unit_type", nilIfEmpty(old.UnitType), next.UnitType, EffectUnits)
-	compare("default", old.Default.Any(), next.Default.Any(), EffectUnits)
+	compare("default", old.Default.describeInChange(), next.Default.describeInChange(), EffectUnits)
 	compare("switched_off", old.SwitchedOff, next.SwitchedOff, EffectUnits)
 	describe := func(rules []FlagRule, i int) any {
 		if i >= len(rules) {

@@ -42,6 +42,14 @@ func (v Value) IsJSON() bool {
 	return ok
 }
 
+// describeInChange returns v for a Change. A JSON value is given as text, because clients would round its numbers.
+func (v Value) describeInChange() any {
+	if v.IsJSON() {
+		return v.Literal()
+	}
+	return v.Any()
+}
+
 // String returns the canonical text.
 func (j JSON) String() string { return j.text }
 

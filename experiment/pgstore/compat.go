@@ -3,6 +3,8 @@ package pgstore
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
@@ -40,6 +42,9 @@ func requireFormat5(ctx context.Context, q tables.Querier, field, feature string
 // requireDomainSupport is requireTargetingSupport for a domain. If d requires approvals (SecondPerson), it also returns an
 // error while a node runs an xpd that would start experiments without approval.
 func requireDomainSupport(ctx context.Context, tx pgx.Tx, d experiment.Domain) error {
+	if err := requireJSONSupport(ctx, tx, "values", slices.Collect(maps.Values(d.Values))...); err != nil {
+		return err
+	}
 	if d.SecondPerson {
 		return rejectOlderNodes(ctx, tx, "second_person", "approvals", listenOfForm2, listenOfForm3)
 	}
@@ -121,10 +126,11 @@ func checkEligible(ctx context.Context, s *Store, d experiment.Definition) error
 	})
 }
 
-// checkRequires returns an *experiment.InvalidError if e has prerequisites that no unit can meet. others lists all stored experiments.
+// checkRequires returns an *experiment.InvalidError if e has prerequisites that no unit can meet, or values that a node cannot
+// read. others lists all stored experiments.
 func checkRequires(ctx context.Context, tx pgx.Tx, e experiment.Experiment, others []experiment.Experiment) error {
-	if len(e.Requires) == 0 {
-		return nil
+	if err := requireExperimentSupport(ctx, tx, e, others); err != nil || len(e.Requires) == 0 {
+		return err
 	}
 	layers, err := readLayers(ctx, tx)
 	if err != nil {

@@ -10,8 +10,14 @@ import (
 )
 
 // requirePositionSupport returns an *experiment.InvalidError if next adds the position of an experiment to the flag old while a
-// node runs a release that would evaluate the position as a rule without a value.
+// node runs a release that would evaluate the position as a rule without a value. It also checks that every node can read a new
+// flag's values.
 func requirePositionSupport(ctx context.Context, q tables.Querier, old, next experiment.FlagDefinition) error {
+	if old.Type != next.Type {
+		if err := requireJSONSupport(ctx, q, "default", next.Default); err != nil {
+			return err
+		}
+	}
 	if !next.AddsPosition(old) {
 		return nil
 	}
