@@ -1,6 +1,7 @@
 package experiment
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -70,6 +71,31 @@ func (d Definitions) listFlagGuards() (guards []valueGuard) {
 	return guards
 }
 
+// FlagApprovalDomains returns, for each guarded flag, the domain that requires approval. The root domain guards all flags. Another
+// domain guards the flags that the domain or its experiments set, and the flags that have a rule for the domain.
+func (d Definitions) FlagApprovalDomains() map[string]string {
+	if !slices.ContainsFunc(d.Domains, func(domain Domain) bool { return domain.SecondPerson }) {
+		return nil
+	}
+	byValue, byFlag, root := map[string]string{}, map[string]string{}, SecondPersonFor(EveryoneDomain, d.Domains)
+	for _, g := range d.valueGuards("") {
+		for _, name := range g.values {
+			byValue[name] = cmp.Or(byValue[name], g.guardedBy)
+		}
+	}
+	for _, f := range d.Flags {
+		if domain := cmp.Or(byValue[f.Key], root); domain != "" {
+			byFlag[f.Key] = domain
+		}
+	}
+	return byFlag
+}
+
+func (d Definitions) isFlag(name string) bool {
+	_, ok := d.FindFlag(name)
+	return ok
+}
+
 // servedDomain returns the key of the domain whose units can get a treatment of e.
 func (d Definitions) servedDomain(e Experiment) string {
 	if e.Outcome.ShipsToEveryone() {
@@ -102,6 +128,9 @@ func (d Definitions) matchGuards(e Experiment, guards []valueGuard) ApprovalRule
 		i := slices.IndexFunc(names, func(name string) bool { return slices.Contains(g.values, name) })
 		if i < 0 {
 			continue
+		}
+		if k := slices.IndexFunc(names, func(name string) bool { return slices.Contains(g.values, name) && d.isFlag(name) }); k >= 0 {
+			return ApprovalRule{Domain: g.guardedBy, Value: names[k]} // A flag is guarded for all units.
 		}
 		// Domains divide each unit type separately, and one user is a unit of several types.
 		otherType := g.unitType != "" && g.unitType != unitType

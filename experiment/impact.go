@@ -46,7 +46,7 @@ func (m ValueMove) Describe() string {
 		if v == (Value{}) {
 			return source
 		}
-		return v.Literal() + " (" + source + ")"
+		return v.Abbreviate() + " (" + source + ")"
 	}
 	text := fmt.Sprintf("from %s to %s for ", describe(m.From, m.FromSource), describe(m.To, m.ToSource))
 	if m.Percent < 100 {
@@ -56,6 +56,15 @@ func (m ValueMove) Describe() string {
 		text += ", once a kill switch is toggled or an experiment resumes"
 	}
 	return text
+}
+
+// HoldValue returns the value of the flag f for a unit from which e withholds its treatments, given the value v that the flag's later
+// rules give the unit.
+func (e *Experiment) HoldValue(f FlagDefinition, v Value) Value {
+	if e.replacesValue(f, v) {
+		v, _ = e.findHeldValue(f)
+	}
+	return v
 }
 
 // ImpactRecord is an entry in the history of the values that a feature flag serves.

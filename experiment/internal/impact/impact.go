@@ -1,0 +1,208 @@
+// Package impact computes which feature flags a change of the definitions affects, and which rights and approvals the change needs.
+//
+// The package turns each version of a flag into an ordered list of branches, whose conditions are opaque facts about a unit, and
+// then finds the pairs of an old and a new branch that one unit can meet. It never evaluates a targeting rule, so two different
+// rules count as unrelated. It therefore reports every real change of a value, and some changes that reach nobody.
+package impact
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/xpd-platform/xpd/experiment"
+)
+
+// maxListedMoves limits the moves that are listed for one flag.
+const maxListedMoves = 12
+
+// Kinds of subjects.
+const (
+	KindFlag       = "flag"
+	KindExperiment = "experiment"
+	KindSegment    = "segment"
+	KindDomain     = "domain"
+)
+
+// Subject is the object that a change edits, with the details that the definitions do not show.
+type Subject struct {
+	Kind, Key string
+
+	List   experiment.ListChange // how the segment's ID list changes
+	Tester *TesterChange         // set if the change only forces a treatment for one unit
+}
+
+// TesterChange holds the keys of a unit's forced treatments before and after a change. An empty key means no forced treatment.
+type TesterChange struct{ From, To string }
+
+// Change is a change of the definitions.
+type Change struct {
+	Subject
+
+	Before, After experiment.Definitions
+	Tested        []int32 // the IDs of the experiments that have testers
+	Now           time.Time
+}
+
+// Assessment is the impact of a change, and what follows from the impact.
+type Assessment struct {
+	experiment.Impact
+
+	// Notable omits from Flags what belongs in no history: see Assess on layers.
+	Notable []experiment.FlagImpact
+	// Restricted lists the flags that only a caller with the right of the flag's owner may change in this way.
+	Restricted []experiment.FlagImpact
+}
+
+// Assess returns the impact of c.
+//
+// A change to what a guarded flag serves needs approval, unless the change is a rollback. A change also counts if a kill switch or
+// a pause hides it, because ending those needs no new approval. These changes need neither approval nor the right of a flag's owner:
+//   - activating a kill switch, pausing an experiment, withdrawing a treatment and removing a tester;
+//   - the release of an ended experiment's units to the other experiments of its layer, which enroll those units as approved.
+func Assess(c Change) Assessment {
+	out := Assessment{Impact: experiment.Impact{Flags: []experiment.FlagImpact{}}}
+	before, after := newSides(&c)
+	oldGuards, newGuards := c.Before.FlagApprovalDomains(), c.After.FlagApprovalDomains()
+	isUrgent, togglesFlag := isUrgentChange(before, after), togglesFlagSwitch(before, after)
+	keys := slices.Concat(slices.Collect(maps.Keys(before.flags)), slices.Collect(maps.Keys(after.flags)))
+	slices.Sort(keys)
+	for _, key := range slices.Compact(keys) {
+		moves, released := compareFlag(before, after, key)
+		guard := cmp.Or(oldGuards[key], newGuards[key])
+		if c.Kind == KindFlag && key == c.Key && newGuards[key] == "" { // Removing the guard would free all later changes.
+			out.ApprovalDomain = cmp.Or(out.ApprovalDomain, guard)
+		}
+		if len(moves)+len(released) == 0 {
+			continue
+		}
+		f := summarizeMoves(before, after, key, slices.Concat(moves, released))
+		f.ApprovalDomain = guard
+		if out.Flags = append(out.Flags, f); len(moves) == 0 {
+			continue
+		}
+		if out.Notable = append(out.Notable, f); isUrgent {
+			continue
+		}
+		isRollback := rollsBack(before.flags[key], moves)
+		if !isRollback && !togglesFlag {
+			out.ApprovalDomain = cmp.Or(out.ApprovalDomain, guard)
+		}
+		// An experiment can always take back its own values.
+		isOwnValue := func(m move) bool { return c.Kind == KindExperiment && m.from.experiment == c.Key }
+		if f.Owner != "" && (!isRollback || !all(moves, isOwnValue)) {
+			out.Restricted = append(out.Restricted, f)
+		}
+	}
+	return out
+}
+
+// compareFlag returns the moves of one flag. released holds the further moves that only occur because an experiment of the same
+// layer starts or ceases to hold its units.
+func compareFlag(before, after *side, key string) (moves, released []move) {
+	compare := func(v view) []move {
+		return findMoves(before.listBranches(key, v), after.listBranches(key, v), before.change.Now)
+	}
+	moves = compare(view{})
+	hidden := compare(view{resumed: true})
+	if old, next := before.flags[key], after.flags[key]; old != nil && next != nil {
+		hidden = append(hidden, findMoves(listDefault(old), listDefault(next), before.change.Now)...) // The kill switch serves the default.
+	}
+	for _, m := range hidden {
+		m.Dormant = true
+		m.redundant = slices.ContainsFunc(moves, func(o move) bool { return !o.Dormant && o.From == m.From && o.To == m.To })
+		moves = append(moves, m)
+	}
+	if len(before.soleClaims)+len(after.soleClaims) > 0 {
+		released = slices.DeleteFunc(compare(view{claims: true}), func(m move) bool {
+			return slices.ContainsFunc(moves, func(o move) bool { return !o.Dormant && o.From == m.From && o.To == m.To })
+		})
+	}
+	return moves, released
+}
+
+// summarizeMoves describes the moves of one flag.
+func summarizeMoves(before, after *side, key string, moves []move) experiment.FlagImpact {
+	c := before.change
+	f := experiment.FlagImpact{Flag: key, Owner: cmp.Or(before.flags[key], after.flags[key]).Owner, Rollback: rollsBack(before.flags[key], moves)}
+	for _, m := range moves {
+		if c.Tester != nil {
+			m.Audience, m.Percent = "one tester", 100
+		}
+		switch {
+		case m.redundant || slices.Contains(f.Moves, m.ValueMove):
+		case len(f.Moves) < maxListedMoves:
+			f.Moves = append(f.Moves, m.ValueMove)
+		default:
+			f.Omitted++
+		}
+		for _, pair := range [][2]*branch{{m.from, m.to}, {m.to, m.from}} {
+			if e := pair[0].experiment; pair[0].enrolled && pair[1].excludes && c.Kind != KindExperiment && !togglesFlagSwitch(before, after) {
+				f.Biases = appendNew(f.Biases, e)
+			}
+		}
+		if c.Kind == KindExperiment && c.Tester == nil && m.to.experiment == c.Key && !m.to.held && m.from.experiment != c.Key && m.from.when != "" {
+			f.Overridden = appendNew(f.Overridden, m.FromSource+" ("+m.From.Abbreviate()+" when "+m.from.when+")")
+		}
+	}
+	return f
+}
+
+// rollsBack reports whether units move only to the default value of old, or from a treatment to its control.
+func rollsBack(old *experiment.FeatureFlag, moves []move) bool {
+	return old != nil && all(moves, func(m move) bool {
+		isOwnHold := m.to.held && !m.from.held && m.to.experiment == m.from.experiment
+		return m.To == old.Default || m.To == m.from.control && m.To != experiment.Value{} || isOwnHold && m.to.replaced
+	})
+}
+
+// togglesFlagSwitch reports whether the change activates or releases the kill switch of a flag. A release restores only what was
+// approved, because edits need the same approval while the flag is switched off.
+func togglesFlagSwitch(before, after *side) bool {
+	old, next := before.flags[before.change.Key], after.flags[before.change.Key]
+	return before.change.Kind == KindFlag && old != nil && next != nil && old.SwitchedOff != next.SwitchedOff
+}
+
+// isUrgentChange reports whether the change only activates a kill switch, pauses an experiment, withdraws treatments or removes a
+// tester.
+func isUrgentChange(before, after *side) bool {
+	c := before.change
+	if c.Tester != nil {
+		return c.Tester.To == ""
+	}
+	if togglesFlagSwitch(before, after) {
+		return after.flags[c.Key].SwitchedOff
+	}
+	old, next := before.experiments[c.Key], after.experiments[c.Key]
+	if c.Kind != KindExperiment || old == nil || next == nil {
+		return false
+	}
+	changes := slices.DeleteFunc(experiment.Changes(old, next, experiment.AnyUnits), func(d experiment.Change) bool {
+		return slices.Contains([]string{"name", "description", "owner", "tags"}, d.Field)
+	})
+	return len(changes) > 0 && all(changes, func(d experiment.Change) bool {
+		withdraws := func(t experiment.Treatment) bool { // Without the control's weight, all new units would get other treatments.
+			field, _ := strings.CutPrefix(d.Field, "treatments."+t.Key+".")
+			return t.Emptied && (field == "emptied" || field == "weight" && !t.Control)
+		}
+		return d.Field == "switched_off" && next.SwitchedOff || d.Field == "state" && next.State == experiment.StatePaused ||
+			slices.ContainsFunc(next.Treatments, withdraws)
+	})
+}
+
+func all[T any](items []T, holds func(T) bool) bool {
+	return !slices.ContainsFunc(items, func(item T) bool { return !holds(item) })
+}
+
+func appendNew(texts []string, text string) []string {
+	if slices.Contains(texts, text) {
+		return texts
+	}
+	return append(texts, text)
+}
+
+// roundUp rounds a positive percentage up to two decimal places, ignoring the error of floating-point arithmetic.
+func roundUp(percent float64) float64 { return max(0.01, math.Ceil(percent*100-1e-6)/100) }
