@@ -134,7 +134,8 @@ func (s *Service) Handler(n Node) http.Handler {
 	return httpapi.New(httpapi.Options{
 		Assigner: store, Recorder: store, Layers: store, Experiments: store, Drafts: store, Past: store,
 		Importer: ownerCheckedImporter{store, o.Guard}, Data: store, Targets: store, Aliaser: store, Leaser: store.Leases(), Reviews: store, Links: store.Links(),
-		Flags: store.Flags(), FlagProposals: store.Flags(), ReceivedNames: store.ReceivedNames, ApprovalInbox: store, Conclusions: store,
+		Flags: store.Flags(), FlagProposals: store.Flags(), Impacts: store.Impacts(),
+		ReceivedNames: store.ReceivedNames, ApprovalInbox: store, Conclusions: store,
 		NewWorkbook: func() (httpapi.Workbook, error) { return xlsx.New() },
 		Domains:     store.Domains, EventTypes: store.EventTypes, UnitTypes: store.UnitTypes, Guard: o.Guard, Origins: o.Guard.Origins,
 		Ready: n.Ready, Metrics: n.Metrics, Served: n.Served,

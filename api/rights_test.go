@@ -123,13 +123,16 @@ func TestRights_viewersAndOthersOwnersOnlyRead(t *testing.T) {
 	walked := 0
 	err := chi.Walk(o.Routes.(chi.Routes), func(method, route string, _ http.Handler, _ ...func(http.Handler) http.Handler) error {
 		reads := method == http.MethodGet && !personal(route) || route == "/v1/power" || route == "/v1/links/find"
-		if reads || method == http.MethodOptions {
+		decidesRequest := strings.HasPrefix(route, "/v1/change-requests/") // The rights depend on the request; see TestImpact_segmentOfAGuardedFlag.
+		if reads || decidesRequest || method == http.MethodOptions {
 			return nil
 		}
 		walked++
 		body := "{}"
 		if route == "/v1/flags/{key}" {
 			body = `{"default":true,"owner":"Team A"}`
+		} else if strings.HasSuffix(route, "/restore") {
+			body = `{"version":1}`
 		}
 		for _, who := range []string{"vic", "olga"} {
 			if w := o.sendRequest(who, method+" "+fill.Replace(route)+" 2", body); w.Code != http.StatusForbidden && (who == "vic" || route != "/v1/layers" && route != "/v1/experiments") {

@@ -140,6 +140,7 @@ func (c *Client) do(ctx context.Context, q call, out any) error {
 	if err != nil {
 		return fmt.Errorf("%s %s: %w", q.method, q.path, err)
 	}
+	copyImpact(ctx, q.method, respBody)
 	if out == nil {
 		return nil
 	}

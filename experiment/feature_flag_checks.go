@@ -140,23 +140,22 @@ func (d Definitions) KillSwitchWarnings(flag string) (warnings []string) {
 	return warnings
 }
 
-// FlagApprovalDomain returns the domain that requires approval for changes to f, or "". The root domain guards all flags. Another
-// domain guards the flags that the domain or its experiments set, and the flags that have a rule for the domain.
+// FlagApprovalDomain returns the domain that requires approval for changes to f, or "".
+//
+// Deprecated: Use FlagApprovalDomains.
 func (d Definitions) FlagApprovalDomain(f FlagDefinition) string {
 	d.Flags = append(slices.Clip(d.Flags), FeatureFlag{FlagDefinition: f})
-	for _, g := range d.valueGuards("") {
-		if slices.Contains(g.values, f.Key) {
-			return g.guardedBy
-		}
-	}
-	return SecondPersonFor(EveryoneDomain, d.Domains)
+	return d.FlagApprovalDomains()[f.Key]
 }
 
-// IsRollback reports whether next affects units only by lowering percentages of d, which never waits for an approver. Lowering a
-// rule that gives the default value is not a rollback, because later rules would reach more units.
+// IsRollback reports whether next only lowers percentages of d, in a flag whose rules give one value other than the default.
+//
+// Deprecated: A dry run returns FlagImpact.Rollback, which also takes experiments and domains into account.
 func (d FlagDefinition) IsRollback(next FlagDefinition, now time.Time) bool {
 	return d.Default == next.Default && slices.EqualFunc(d.Rules, next.Rules, func(old, r FlagRule) bool {
-		return old.hasSameTarget(r) && r.staysWithin(old.Rollout, now) && (!r.Value.isEquivalent(d.Default) || old.staysWithin(r.Rollout, now))
+		lowersOnlyValue := !r.Value.isEquivalent(d.Default) &&
+			!slices.ContainsFunc(d.Rules, func(o FlagRule) bool { return o.Value != r.Value && !o.Value.isEquivalent(d.Default) })
+		return old.hasSameTarget(r) && r.staysWithin(old.Rollout, now) && (lowersOnlyValue || old.staysWithin(r.Rollout, now))
 	})
 }
 
@@ -166,6 +165,8 @@ func (r FlagRule) hasSameTarget(other FlagRule) bool {
 }
 
 // CheckSegmentUnused returns an *InvalidError if a flag, another segment or an unarchived experiment uses the segment.
+//
+// Deprecated: The API's TargetUsage also covers pending proposals.
 func (d Definitions) CheckSegmentUnused(key string) error {
 	var users []string
 	check := func(user, rule string) {

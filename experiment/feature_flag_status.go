@@ -32,6 +32,7 @@ type FlagStatus struct {
 
 	Changes  []Change `json:"changes,omitempty"` // The changes that the request made or proposed.
 	Warnings []string `json:"warnings,omitempty"`
+	Impact   *Impact  `json:"impact,omitempty"` // How the request changes the values of flags. Absent if no value changes.
 }
 
 // FlagProposal is a change of a feature flag that takes effect when another user approves it.
@@ -42,6 +43,7 @@ type FlagProposal struct {
 	Author     string         `json:"author"`
 	Reason     string         `json:"reason,omitempty"`
 	At         time.Time      `json:"at"`
+	Impact     *Impact        `json:"impact,omitempty"` // What an approval would change now. Only set when a single flag is read.
 }
 
 // CheckSchedule returns an *AgreementError if a new step has become due while the proposal was waiting, because an approval would

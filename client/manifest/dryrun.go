@@ -21,6 +21,9 @@ func (p *planner) dryRun(ctx context.Context) error {
 		var err error
 		note.Impact = &p.steps[i].Impact
 		p.steps[i].Warnings, err = step.apply(experiment.WithNote(ctx, note))
+		if domain := note.Impact.ApprovalDomain; domain != "" && len(p.steps[i].Warnings) == 0 { // Steps for segments and domains return no warnings.
+			p.steps[i].Warnings = []string{"approval: the domain " + domain + " guards an affected flag, so the change takes effect only after a colleague approves it"}
+		}
 		_, name, _ := strings.Cut(step.What, " ")
 		for _, w := range p.conflicts[name] {
 			if !slices.Contains(p.steps[i].Warnings, w) {

@@ -69,10 +69,13 @@ func (s *server) listFlagRoutes() []route.Route {
 	}}))
 }
 
-// withFlagETag passes the path parameter key to serve, and sets the ETag of the resulting flag.
+// withFlagETag passes the path parameter key to serve, and sets the ETag of the resulting flag and the impact of the change.
 func withFlagETag(serve func(*route.Request, string) (experiment.FlagStatus, error)) func(*route.Request) (experiment.FlagStatus, error) {
 	return withKey(func(r *route.Request, key string) (experiment.FlagStatus, error) {
 		f, err := serve(r, key)
+		if f.Impact = impactOf(r.Context()); f.Impact != nil {
+			f.Warnings = append(f.Warnings, warnAboutBias(f.Impact)...)
+		}
 		if err == nil && f.Version != 0 {
 			setStoredETag(r, f.Version)
 		}

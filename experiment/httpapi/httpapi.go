@@ -87,6 +87,7 @@ type Options struct {
 
 	Flags         Flags // feature flags; requires FlagProposals
 	FlagProposals FlagProposals
+	Impacts       Impacts // the impact of changes on flags, and change requests
 
 	// NewWorkbook enables exports in the xlsx format.
 	NewWorkbook func() (Workbook, error)

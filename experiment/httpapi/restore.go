@@ -108,6 +108,7 @@ func (s *server) restoreSegment(r *route.Request) (segmentJSON, error) {
 		out.Warnings = warnings{fmt.Sprintf("listed: the ID list has changed since version %d and is not restored, because xpd keeps only the current list: "+
 			"upload the earlier IDs again", in.versions[0].Version)}
 	}
+	out.Impact, out.Warnings = impactOf(r.Context()), append(out.Warnings, warnAboutImpact(r.Context(), true)...)
 	return out, nil
 }
 

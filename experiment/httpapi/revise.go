@@ -25,6 +25,7 @@ type revisionRequest struct {
 	UpdatedAt *time.Time       `json:"updated_at"`
 	Warnings  []string         `json:"warnings"`
 	Changes   json.RawMessage  `json:"changes"`
+	Impact    json.RawMessage  `json:"impact"`
 	Units     int64            `json:"units"`
 
 	NewlyIncluded []string `json:"newly_included"`

@@ -30,6 +30,9 @@ func (s *server) buildTable() route.Table {
 		rows = append(rows, s.listFlagRoutes()...)
 		rows = append(rows, s.listFlagHistoryRoutes()...)
 	}
+	if s.Impacts != nil {
+		rows = append(rows, s.listImpactRoutes()...)
+	}
 	if s.Aliaser != nil {
 		rows = append(rows, listAliasRoutes(s.Aliaser)...)
 	}

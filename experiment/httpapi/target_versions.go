@@ -101,7 +101,9 @@ func (s *targetServer) loadVersions(r *http.Request, kind experiment.TargetKind)
 type domainJSON struct {
 	experiment.Domain
 
-	Changes []experiment.Change `json:"changes,omitempty"` // In a dry run, the changes that the request would make.
+	Changes  []experiment.Change `json:"changes,omitempty"`  // In a dry run, the changes that the request would make.
+	Warnings warnings            `json:"warnings,omitempty"` // The affected flags, and whether the change needs approval.
+	Impact   *experiment.Impact  `json:"impact,omitempty"`   // How the request changes the values of flags. Absent if no value changes.
 }
 
 // segmentJSON is a saved audience: the units that match its rule and the units on its list.
@@ -112,7 +114,8 @@ type segmentJSON struct {
 	experiment.Segment
 
 	Changes  []experiment.Change `json:"changes,omitempty"`  // In a dry run, the changes that the request would make.
-	Warnings warnings            `json:"warnings,omitempty"` // Warnings about IDs in a new list that many users may share.
+	Warnings warnings            `json:"warnings,omitempty"` // The affected flags, and IDs in a new list that many users may share.
+	Impact   *experiment.Impact  `json:"impact,omitempty"`   // How the request changes the values of flags. Absent if no value changes.
 }
 
 // domainsWithRoot returns all domains, followed by the implicit root domain.

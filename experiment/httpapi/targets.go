@@ -143,7 +143,7 @@ func (s *targetServer) putDomain(r *route.Request) (domainJSON, error) {
 		return domainJSON{}, err
 	}
 	setStoredETag(r, stored.Version)
-	return domainJSON{stored, changes}, nil
+	return domainJSON{stored, changes, warnAboutImpact(r.Context(), true), impactOf(r.Context())}, nil
 }
 
 func (s *targetServer) listSegments(r *route.Request) (wire.Segments, error) {
@@ -193,7 +193,7 @@ func (s *targetServer) putSegment(r *route.Request) (segmentJSON, error) {
 		return segmentJSON{}, err
 	}
 	setStoredETag(r, stored.Version)
-	return segmentJSON{Segment: stored, Changes: changes}, nil
+	return segmentJSON{stored, changes, warnAboutImpact(r.Context(), true), impactOf(r.Context())}, nil
 }
 
 // putSegmentUnits reads one ID per line. Only the hashed keys are stored, so the list contains no IDs.
@@ -236,7 +236,7 @@ func (s *targetServer) putSegmentUnits(r *route.Request, key string) (segmentJSO
 	if err != nil {
 		return segmentJSON{}, err
 	}
-	stored.Warnings = warns
+	stored.Warnings, stored.Impact = append(warns, warnAboutImpact(r.Context(), true)...), impactOf(r.Context())
 	setStoredETag(r, stored.Version)
 	return stored, nil
 }
@@ -245,7 +245,9 @@ func (s *targetServer) putTester(r *route.Request, req wire.Tester) (wire.Tester
 	if req.Treatment == "" {
 		return wire.Tester{}, invalid("treatment", "is required")
 	}
-	return req, s.setTester(r.Request, req.Treatment)
+	err := s.setTester(r.Request, req.Treatment)
+	req.Impact = impactOf(r.Context())
+	return req, err
 }
 
 func (s *targetServer) deleteTester(r *route.Request) (route.None, error) {

@@ -41,6 +41,7 @@ func readNote(logger *slog.Logger) func(http.Handler) http.Handler {
 			if n.AcceptBias, err = boolParam(r, "accept_bias"); err != nil {
 				return err
 			}
+			n.Impact = new(experiment.Impact)
 			next.ServeHTTP(w, r.WithContext(experiment.WithNote(r.Context(), n)))
 			return nil
 		})
@@ -69,6 +70,7 @@ func (s *server) describeChange(r *route.Request, previous, e experiment.Experim
 	out := encodeExperiment(e)
 	out.Warnings = append(experimentWarnings(e, s.Now()), crossExperimentWarnings(r.Context(), s, e)...)
 	out.Warnings = append(out.Warnings, s.warnAboutSwitchedOffFlags(r.Context(), e)...)
+	out.Impact, out.Warnings = impactOf(r.Context()), append(out.Warnings, warnAboutImpact(r.Context(), false)...)
 	if out.NewlyIncluded = newlyIncluded; len(newlyIncluded) > 0 {
 		out.Warnings = append(out.Warnings, "ship: shipping to everyone also gives the treatment to these untested units: "+strings.Join(newlyIncluded, "; ")+
 			": to exclude these units, ship to the tested audience (tested_audience)")

@@ -16,36 +16,38 @@ import (
 
 // checkRights returns an error if the caller may not store next, because of the experiment's owner or a missing approval.
 // next is the new version of the experiment. checkRights runs in the transaction that stores next, so that the owner and
-// the version cannot change in between.
-func (s *Store) checkRights(ctx context.Context, tx pgx.Tx, next experiment.Experiment) error {
+// the version cannot change in between. reviewed means that next starts, resumes or switches on an approved definition.
+func (s *Store) checkRights(ctx context.Context, tx pgx.Tx, next experiment.Experiment) (reviewed bool, _ error) {
 	previous, err := readExperiment(ctx, tx, next.Key)
 	if errors.Is(err, experiment.ErrNotFound) {
-		return checkCreation(ctx, tx, next)
+		return false, checkCreation(ctx, tx, next)
 	}
 	if err != nil {
-		return err
+		return false, err
 	}
 	for _, owner := range []string{previous.Owner, next.Owner} {
 		if err := access.CheckOwner(ctx, next.Key, owner); err != nil {
-			return err
+			return false, err
 		}
 	}
 	definitions, err := readApprovalDefinitions(ctx, tx)
 	rule := definitions.ApprovalRule(next)
 	if err != nil || rule.Domain == "" {
-		return err
+		return false, err
 	}
 	history, err := s.readReviewHistory(ctx, tx, previous)
 	if err != nil {
-		return err
+		return false, err
 	}
 	caller, _ := access.PrincipalOf(ctx)
 	approvalsByOthers := slices.DeleteFunc(history.approvals, func(a experiment.Agreement) bool { return access.SameName(a.By, caller.UserName()) })
 	err = definitions.CheckReviewed(rule, history.versions, next, approvalsByOthers, history.rejections)
 	if err != nil && caller.Name == "" {
-		return newNoTokensError(rule.Domain)
+		return false, newNoTokensError(rule.Domain)
 	}
-	return err
+	goesLive := next.State == experiment.StateRunning && (previous.State != next.State || previous.Run.No != next.Run.No) ||
+		previous.SwitchedOff && !next.SwitchedOff
+	return rule.GuardsStart() && goesLive, err
 }
 
 // checkCreation returns an error if the caller may not create an experiment with the owner and the key of e.

@@ -12,8 +12,8 @@ import (
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 )
 
-// change applies fn as a change of the definitions, which are the layers, domains, segments and experiments. fn returns
-// done = true if the definitions need no new version, for example because an earlier attempt has committed. See applyChange.
+// change applies fn as a change of the definitions that cannot affect a flag's values; see changeOrRequest for other changes. fn
+// returns done = true if the definitions need no new version, for example because an earlier attempt has committed. See applyChange.
 func (s *Store) change(ctx context.Context, fn tables.ChangeFunc) error {
 	return s.applyChange(ctx, tables.Change{Apply: fn})
 }
@@ -35,11 +35,11 @@ func (s *Store) tryChange(ctx context.Context, ch tables.Change) error {
 		return err
 	}
 	defer s.changing.Release(1)
-	dryRun := experiment.NoteOf(ctx).DryRun
+	note := experiment.NoteOf(ctx)
 	var version int64
 	err := s.db.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		err := pgx.BeginFunc(ctx, c, func(tx pgx.Tx) (err error) {
-			version, err = s.writeChange(ctx, tx, ch, dryRun)
+			version, err = s.writeChange(ctx, tx, ch, note)
 			return err
 		})
 		if errors.Is(err, errDryRun) {
@@ -47,7 +47,7 @@ func (s *Store) tryChange(ctx context.Context, ch tables.Change) error {
 		}
 		return err
 	})
-	if err != nil || dryRun {
+	if err != nil || note.DryRun {
 		return err
 	}
 	_, err = s.awaitVersion(ctx, version)
@@ -56,7 +56,7 @@ func (s *Store) tryChange(ctx context.Context, ch tables.Change) error {
 
 // writeChange is the transaction of a change. It returns the resulting version of the definitions. It returns errDryRun
 // for a dry run, and the error of leases.Fence if an SDK lease holds a layer that the change affects.
-func (s *Store) writeChange(ctx context.Context, tx pgx.Tx, ch tables.Change, dryRun bool) (int64, error) {
+func (s *Store) writeChange(ctx context.Context, tx pgx.Tx, ch tables.Change, note experiment.Note) (int64, error) {
 	if err := lockExclusive(ctx, tx); err != nil {
 		return 0, err
 	}
@@ -64,11 +64,11 @@ func (s *Store) writeChange(ctx context.Context, tx pgx.Tx, ch tables.Change, dr
 	if err != nil {
 		return 0, err
 	}
-	done, err := ch.Apply(ctx, tx)
+	done, err := s.passGate(ctx, tx, ch, note)
 	if err != nil {
 		return 0, err
 	}
-	if dryRun {
+	if note.DryRun {
 		return 0, errDryRun
 	}
 	version, err := finishChange(ctx, tx, done)

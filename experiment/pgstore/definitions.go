@@ -10,6 +10,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/internal/impact"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/impactstore"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 )
 
@@ -100,7 +102,7 @@ func (s *Store) CreateExperiment(ctx context.Context, d experiment.Definition) (
 	if err := checkEligible(ctx, s, d); err != nil {
 		return experiment.Experiment{}, fmt.Errorf("create experiment %q: %w", d.Key, err)
 	}
-	return s.changeExperiment(ctx, "create", d.Key, nil, func(ctx context.Context, tx pgx.Tx) (experiment.Experiment, error) {
+	return s.changeExperiment(ctx, "create", impactstore.Request{Key: d.Key}, func(ctx context.Context, tx pgx.Tx) (experiment.Experiment, error) {
 		filled, err := resolveSharedMetrics(ctx, tx, d, nil)
 		if err != nil {
 			return experiment.Experiment{}, err
@@ -135,7 +137,8 @@ func (s *Store) ReviseExperiment(ctx context.Context, d experiment.Definition, v
 	if err != nil {
 		return experiment.Experiment{}, fmt.Errorf("update experiment %q: %w", d.Key, err)
 	}
-	return s.changeExperiment(ctx, "update", d.Key, nil, func(ctx context.Context, tx pgx.Tx) (experiment.Experiment, error) {
+	request := impactstore.Request{Key: d.Key, Definition: &d, AcceptBias: experiment.NoteOf(ctx).AcceptBias}
+	return s.changeExperiment(ctx, "update", request, func(ctx context.Context, tx pgx.Tx) (experiment.Experiment, error) {
 		e, err := readExperimentAtVersion(ctx, tx, d.Key, version)
 		if err != nil {
 			return e, err
@@ -160,7 +163,8 @@ func (s *Store) MoveExperiment(ctx context.Context, key string, to experiment.St
 // slots that another experiment now owns.
 func (s *Store) StepExperiment(ctx context.Context, key string, step experiment.Step, version int64) (experiment.Experiment, error) {
 	salt := newSalt()
-	return s.changeExperiment(ctx, "change the state of", key, step.Rollout, func(ctx context.Context, tx pgx.Tx) (experiment.Experiment, error) {
+	request := impactstore.Request{Key: key, Step: (*impactstore.Step)(&step)}
+	return s.changeExperiment(ctx, "change the state of", request, func(ctx context.Context, tx pgx.Tx) (experiment.Experiment, error) {
 		e, err := readExperimentAtVersion(ctx, tx, key, version)
 		if err != nil {
 			return e, err
@@ -186,14 +190,18 @@ func (s *Store) StepExperiment(ctx context.Context, key string, step experiment.
 }
 
 // changeExperiment calls next to compute the next version of an experiment, then checks and stores that version in the
-// same transaction. action names the operation in error messages, such as "create". rollout is Step.Rollout.
+// same transaction. action names the operation in error messages, such as "create". r describes the change.
 func (s *Store) changeExperiment(
-	ctx context.Context, action, key string, rollout *experiment.Rollout,
+	ctx context.Context, action string, r impactstore.Request,
 	next func(ctx context.Context, tx pgx.Tx) (experiment.Experiment, error),
 ) (experiment.Experiment, error) {
-	changeID, note := uuid.New(), experiment.NoteOf(ctx)
+	changeID, note, key := uuid.New(), experiment.NoteOf(ctx), r.Key
+	var rollout *experiment.Rollout
+	if r.Kind = impact.KindExperiment; r.Step != nil {
+		rollout = r.Step.Rollout
+	}
 	var changed experiment.Experiment
-	err := s.change(ctx, func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
+	err := s.changeOrRequest(ctx, r, func(ctx context.Context, tx pgx.Tx, gate *tables.Gate) (done bool, err error) {
 		if done, err := isChangeCommitted(ctx, tx, changeID); err != nil || done {
 			if err == nil {
 				changed, err = readExperiment(ctx, tx, key)
@@ -204,7 +212,7 @@ func (s *Store) changeExperiment(
 		if err != nil {
 			return false, err
 		}
-		if err := s.checkRights(ctx, tx, e); err != nil {
+		if gate.Approved, err = s.checkRights(ctx, tx, e); err != nil {
 			return false, err
 		}
 		if err := checkOtherExperiments(ctx, tx, e); err != nil {

@@ -10,7 +10,9 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/internal/impact"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/flagstore"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/impactstore"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 )
 
@@ -109,7 +111,7 @@ func (s *Store) PutDomain(ctx context.Context, d experiment.Domain, version int6
 	salts := [4][]byte{newSalt(), newSalt(), newSalt(), newSalt()}
 	note := experiment.NoteOf(ctx)
 	var stored experiment.Domain
-	err := s.change(ctx, func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
+	err := s.changeOrRequest(ctx, impactstore.Request{Kind: impact.KindDomain, Key: d.Key, Domain: &d}, func(ctx context.Context, tx pgx.Tx, _ *tables.Gate) (done bool, err error) {
 		domains, err := readDomains(ctx, tx)
 		if err != nil {
 			return false, err

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/impactstore"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 )
 
@@ -80,5 +81,6 @@ func queueErase(b *pgx.Batch, old [16]byte, secret string, counts *experiment.Fo
 	b.Queue(`DELETE FROM forced WHERE unit_key = $1`, old)
 	b.Queue(`UPDATE segment SET listed = listed - 1 WHERE list IN (SELECT list FROM segment_unit WHERE unit_key = $1 AND list = segment.list)`, old)
 	b.Queue(`DELETE FROM segment_unit WHERE list IN (SELECT list FROM segment) AND unit_key = $1`, old)
+	b.Queue(impactstore.EraseUnitSQL, old)
 	b.Queue(`DELETE FROM unit WHERE key = $1`, old)
 }

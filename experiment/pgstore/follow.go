@@ -124,6 +124,8 @@ func (s *Store) loadSnapshot(ctx context.Context) (*experiment.Snapshot, error) 
 	if err != nil {
 		return nil, fmt.Errorf("load the experiment definitions: %w", err)
 	}
+	d.Compile = s.compiler.rule
+	s.loaded.Store(&d)
 	return snap, nil
 }
 

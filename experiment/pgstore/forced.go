@@ -9,11 +9,17 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/internal/impact"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/impactstore"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
+	"github.com/xpd-platform/xpd/internal/access"
 )
 
 const forceSQL = `
 INSERT INTO forced (unit_key, experiment_id, treatment, at) VALUES ($1, $2, $3, $4)
 ON CONFLICT (unit_key, experiment_id) DO UPDATE SET treatment = excluded.treatment`
+
+const forcedTreatmentSQL = `SELECT coalesce(max(treatment), '') FROM forced WHERE unit_key = $1 AND experiment_id = $2`
 
 // insertTesterUnitSQL stores the unit's type and ID, so that testers can be listed.
 const insertTesterUnitSQL = `INSERT INTO unit (key, type, id) VALUES ($1, $2, $3) ON CONFLICT DO NOTHING`
@@ -31,9 +37,14 @@ ON CONFLICT DO NOTHING`
 // runs that already exclude the unit continue to do so. It returns experiment.ErrNotFound or an *experiment.InvalidError.
 func (s *Store) ForceTreatment(ctx context.Context, key string, u experiment.Unit, treatment string) error {
 	unit, at := [16]byte(u.Key()), s.timestamp()
-	err := s.change(ctx, func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
+	request := impactstore.Request{Kind: impact.KindExperiment, Key: key, Tester: &impactstore.Tester{Type: u.Type, ID: u.ID, Treatment: treatment}}
+	err := s.changeOrRequest(ctx, request, func(ctx context.Context, tx pgx.Tx, gate *tables.Gate) (done bool, err error) {
 		e, err := readExperiment(ctx, tx, key)
 		if err != nil {
+			return false, err
+		}
+		gate.Tester = &impact.TesterChange{To: treatment}
+		if err := tx.QueryRow(ctx, forcedTreatmentSQL, unit, e.ID).Scan(&gate.Tester.From); err != nil {
 			return false, err
 		}
 		if treatment == "" {
@@ -75,9 +86,13 @@ func excludePreviewed(ctx context.Context, db DB, u experiment.Unit, runs []int3
 }
 
 // PreviewTreatment returns a preview token, which forces a treatment in every request that includes it, until the token
-// expires.
+// expires. The token needs no approval, but the caller must have the right to change the flags that the treatment sets.
 func (s *Store) PreviewTreatment(ctx context.Context, key, treatment string, expires time.Time) (string, error) {
 	snap, err := s.loadLatest(ctx) // Another node may have just created the experiment or the treatment.
+	if err == nil && access.IsOwnerRestricted(ctx) {
+		d, subject := *s.loaded.Load(), impact.Subject{Kind: impact.KindExperiment, Key: key, Tester: &impact.TesterChange{To: treatment}}
+		err = checkFlagOwners(ctx, impact.Assess(impact.Change{Subject: subject, Before: d, After: d, Now: s.now()}))
+	}
 	if err != nil {
 		return "", fmt.Errorf("cannot create a preview token for experiment %q: %w", key, err)
 	}

@@ -10,6 +10,9 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/internal/impact"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/impactstore"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 	"github.com/xpd-platform/xpd/internal/pgtx"
 )
 
@@ -51,7 +54,7 @@ func (s *Store) ReviseList(
 		changes = enrolled.classify(experiment.SegmentChanges(old, old, list))
 		if experiment.NoteOf(ctx).DryRun {
 			old.Listed, old.Version, old.UpdatedAt = int64(len(units)), old.Version+1, s.timestamp()
-			return old, changes, nil
+			return old, changes, s.previewList(ctx, key, list)
 		}
 		stored, err = s.replaceList(ctx, old, units, listEdit{list, enrolled})
 		if errors.Is(err, errListReplaced) {
@@ -105,7 +108,8 @@ func (s *Store) replaceList(
 		return old, err
 	}
 	note := experiment.NoteOf(ctx)
-	err = s.change(ctx, func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
+	request := impactstore.Request{Kind: impact.KindSegment, Key: old.Key, List: &d.ListChange, Units: units}
+	err = s.changeOrRequest(ctx, request, func(ctx context.Context, tx pgx.Tx, _ *tables.Gate) (done bool, err error) {
 		g, err := readSegment(ctx, tx, old.Key)
 		switch {
 		case err != nil:
@@ -125,13 +129,22 @@ func (s *Store) replaceList(
 		return false, saveTargetVersion(ctx, tx, note, segmentVersion(g, experiment.ListChange{}), listVersion(stored, d))
 	})
 	unused := old.List
-	if errors.Is(err, errListReplaced) || errors.As(err, new(*experiment.LeasedError)) {
+	if errors.Is(err, errListReplaced) || errors.As(err, new(*experiment.LeasedError)) || errors.As(err, new(*experiment.AgreementError)) {
 		unused = list
 	} else if err != nil {
 		return stored, err // The new list may be in use, so drop neither.
 	}
 	s.discardList(ctx, old.Key, unused)
 	return stored, err
+}
+
+// previewList computes the impact of a new ID list, in a dry run. A list that does not exist stands in for the new list.
+func (s *Store) previewList(ctx context.Context, key string, list experiment.ListChange) error {
+	request := impactstore.Request{Kind: impact.KindSegment, Key: key, List: &list}
+	return s.changeOrRequest(ctx, request, func(ctx context.Context, tx pgx.Tx, _ *tables.Gate) (done bool, err error) {
+		_, err = tx.Exec(ctx, `UPDATE segment SET list = -1 WHERE key = $1`, key)
+		return false, err
+	})
 }
 
 // writeList stores units as a list that no segment uses yet. It returns the list's ID, or 0 for an empty list.

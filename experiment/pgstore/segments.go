@@ -10,6 +10,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/internal/impact"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/impactstore"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 )
 
@@ -87,7 +89,8 @@ VALUES (@key, @definition, (SELECT coalesce(max(version), 0) + 1 FROM target_ver
 ON CONFLICT (key) DO UPDATE SET definition = excluded.definition, version = segment.version + 1, updated_at = excluded.updated_at`
 
 // PutSegment creates or updates a segment, and leaves its list unchanged. version must be the current version, or 0 to
-// skip that check. It returns an *experiment.InvalidError or experiment.ErrConflict.
+// skip that check. It returns an *experiment.InvalidError, experiment.ErrConflict, or an *experiment.AgreementError if the
+// change waits for approval.
 func (s *Store) PutSegment(ctx context.Context, g experiment.Segment, version int64) (experiment.Segment, error) {
 	if err := g.Validate(); err != nil {
 		return experiment.Segment{}, err
@@ -109,7 +112,7 @@ func (s *Store) PutSegment(ctx context.Context, g experiment.Segment, version in
 	}
 	note := experiment.NoteOf(ctx)
 	var stored experiment.Segment
-	err = s.change(ctx, func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
+	err = s.changeOrRequest(ctx, impactstore.Request{Kind: impact.KindSegment, Key: g.Key, Segment: &g}, func(ctx context.Context, tx pgx.Tx, _ *tables.Gate) (done bool, err error) {
 		old, err := querySegments(ctx, tx, g.Key)
 		switch {
 		case err != nil:
@@ -150,11 +153,7 @@ func (s *Store) DeleteSegment(ctx context.Context, key string) error {
 		if err != nil {
 			return false, err
 		}
-		definitions, err := s.readCompilableDefinitions(ctx, tx)
-		if err != nil {
-			return false, err
-		}
-		if err := definitions.CheckSegmentUnused(key); err != nil {
+		if err := s.impacts.CheckSegmentUnused(ctx, tx, key); err != nil {
 			return false, err
 		}
 		deleted = g

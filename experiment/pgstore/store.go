@@ -15,6 +15,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/flagstore"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/impactstore"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/imports"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/leases"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/links"
@@ -92,11 +93,13 @@ type Store struct {
 	imports  *imports.Importer
 	leases   *leases.Manager
 	flags    *flagstore.Store
+	impacts  *impactstore.Store
 	received *received.Store
 
 	snapshot atomic.Pointer[experiment.Snapshot]
-	checked  atomic.Pointer[time.Time] // when snapshot was last known to be current
-	loading  *semaphore.Weighted       // held while a snapshot is loaded
+	loaded   atomic.Pointer[experiment.Definitions] // the definitions of the latest snapshot
+	checked  atomic.Pointer[time.Time]              // when snapshot was last known to be current
+	loading  *semaphore.Weighted                    // held while a snapshot is loaded
 
 	// changing serializes this node's changes. Concurrent changes would each hold a connection while they wait for the
 	// definitions lock, and could exhaust the pool.
@@ -137,9 +140,10 @@ func New(o Options) (*Store, error) {
 	s.imports = imports.New(o.DB, o.Now, s.applyChange, s.received)
 	s.flags = &flagstore.Store{
 		DB: o.DB, Now: s.timestamp, Logger: o.Logger,
-		Change: s.change, ReadDefinitions: s.readCompilableDefinitions, CheckRule: rules.check, CheckNodes: requireFlagSupport,
+		Change: s.applyChange, ReadDefinitions: s.readCompilableDefinitions, CheckRule: rules.check, CheckNodes: requireFlagSupport,
 		CheckPositions: requirePositionSupport,
 	}
+	s.impacts = &impactstore.Store{DB: o.DB, Now: s.timestamp, Change: s.change, ReadDefinitions: s.readCompilableDefinitions, Apply: s.applyRequest}
 	s.leases = leases.NewManager(o.DB, leases.Store{
 		Definitions: s.Definitions, Refresh: s.refresh, AwaitVersion: s.awaitVersion, CheckNodes: requireLeaseSupport, WriteDecisions: s.writeDecisions,
 		FlagUsage: &s.flags.Usage,

@@ -20,7 +20,7 @@ FROM target_version
 WHERE kind = 'domain' AND key = ANY ($1::text[]) OR kind = 'segment' AND key = ANY ($2::text[])
 ORDER BY kind, key, version`
 
-// TargetEdits returns the versions of domains and segments that bias the current run of e, oldest first. These are edits
+// TargetEdits returns the versions of domains, segments and flags that bias the current run of e, oldest first. These are edits
 // that were made during the run, after its first unit had enrolled. Each version lists only the changes that cause a bias.
 // An edit of an ID list counts only if it added or removed a unit that was enrolled in the run.
 func (s *Store) TargetEdits(ctx context.Context, e experiment.Experiment) ([]experiment.TargetVersion, error) {
@@ -48,6 +48,9 @@ func (s *Store) TargetEdits(ctx context.Context, e experiment.Experiment) ([]exp
 			}
 		}
 		rows = rows[n:]
+	}
+	if err == nil {
+		out, err = s.addExclusionEdits(ctx, e, out)
 	}
 	slices.SortStableFunc(out, func(a, b experiment.TargetVersion) int { return a.At.Compare(b.At) })
 	for len(out) > 0 && err == nil {

@@ -55,6 +55,8 @@ type Experiment struct {
 	// The groups of units outside the tested audience that get the treatment. Set in the response to a stop that ships to
 	// everyone, and to its dry run.
 	NewlyIncluded []string `json:"newly_included,omitempty"`
+
+	Impact *experiment.Impact `json:"impact,omitempty"` // How the request changes the values of flags. Absent if no value changes.
 }
 
 // Experiments is a list of experiments.

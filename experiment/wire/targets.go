@@ -45,6 +45,8 @@ type TargetVersions struct {
 //openapi:closed
 type Tester struct {
 	Treatment string `json:"treatment"`
+
+	Impact *experiment.Impact `json:"impact,omitempty"` // How the request changes the values of flags. Absent if no value changes.
 }
 
 // PreviewRequest describes a new preview token.

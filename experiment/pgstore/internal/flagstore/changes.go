@@ -10,6 +10,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/internal/impact"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 	"github.com/xpd-platform/xpd/experiment/wire"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/flagoutbox"
@@ -26,13 +28,30 @@ type edit struct {
 	changes  []experiment.Change
 	warnings []string
 	written  bool // the live definitions have changed
+
+	gate     *tables.Gate
+	proposed experiment.FlagDefinition // becomes the proposal if the gate requires approval
 }
 
 // runEdit calls apply under the definitions lock, and returns the flag's resulting status.
 func (s *Store) runEdit(ctx context.Context, key string, apply func(context.Context, *edit) error) (result experiment.FlagStatus, err error) {
 	note := experiment.NoteOf(ctx)
-	err = s.Change(ctx, func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
-		e := &edit{tx: tx, note: note, now: s.Now()}
+	var e *edit
+	finish := func(ctx context.Context) (err error) {
+		result, err = e.readStatus(ctx, key)
+		result.Changes, result.Warnings = e.changes, e.warnings
+		return err
+	}
+	gate := &tables.Gate{Subject: impact.Subject{Kind: impact.KindFlag, Key: key}}
+	gate.Propose = func(ctx context.Context, tx pgx.Tx, _ impact.Change, i experiment.Impact) error {
+		e.tx = tx
+		if err := e.propose(ctx, e.proposed, i.ApprovalDomain); err != nil {
+			return err
+		}
+		return finish(ctx)
+	}
+	err = s.Change(ctx, tables.Change{Gate: gate, Apply: func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
+		e = &edit{tx: tx, note: note, now: s.Now(), gate: gate}
 		if e.definitions, err = s.ReadDefinitions(ctx, tx); err != nil {
 			return false, err
 		}
@@ -45,10 +64,8 @@ func (s *Store) runEdit(ctx context.Context, key string, apply func(context.Cont
 		if err := apply(ctx, e); err != nil {
 			return false, err
 		}
-		result, err = e.readStatus(ctx, key)
-		result.Changes, result.Warnings = e.changes, e.warnings
-		return !e.written, err
-	})
+		return !e.written, finish(ctx)
+	}})
 	if err != nil {
 		return result, fmt.Errorf("change the flag %q: %w", key, err)
 	}
@@ -80,10 +97,7 @@ func (s *Store) Put(ctx context.Context, d experiment.FlagDefinition, version in
 		if err := s.checkDefinition(ctx, e, d); err != nil {
 			return err
 		}
-		isRollback := e.current.Version != 0 && e.current.IsRollback(d, e.now)
-		if domain := e.definitions.FlagApprovalDomain(d); domain != "" && !isRollback {
-			return e.propose(ctx, d, domain)
-		}
+		e.proposed = d
 		return e.save(ctx, d, e.current.SwitchedOff)
 	})
 }
@@ -146,9 +160,11 @@ func (s *Store) SetKillSwitch(ctx context.Context, key string, off bool) (experi
 	})
 }
 
+const discardWarning = "approval: this change discards the pending proposal by "
+
 func (e *edit) save(ctx context.Context, d experiment.FlagDefinition, switchedOff bool) error {
 	if discardsProposal(e.current, d) {
-		e.warnings = append(e.warnings, "approval: this change discards the pending proposal by "+e.current.Proposal.Author)
+		e.warnings = append(e.warnings, discardWarning+e.current.Proposal.Author)
 	}
 	e.written = true
 	return Save(ctx, e.tx, experiment.FeatureFlag{FlagDefinition: d, SwitchedOff: switchedOff}, e.note, e.now)
@@ -205,7 +221,7 @@ func (s *Store) Delete(ctx context.Context, key string, force bool) error {
 		if err := cmp.Or(e.current.CheckDelete(force, e.now), e.checkGuardedDeletion(ctx)); err != nil {
 			return err
 		}
-		attempted, e.written = true, true
+		attempted, e.written, e.gate.Approved = true, true, true // An admin needs no approver.
 		if err := e.recorder().removeProposal(ctx, wire.ProposalDiscarded); err != nil || e.current.Version == 0 {
 			return err
 		}

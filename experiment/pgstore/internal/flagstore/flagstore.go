@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/internal/impact"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 	"github.com/xpd-platform/xpd/internal/flagusage"
 	"github.com/xpd-platform/xpd/internal/pgtx"
@@ -25,7 +26,7 @@ type Store struct {
 	Usage  flagusage.Tracker // the evaluations that RecordUsage has not stored yet
 
 	// Change runs a transaction that changes the definitions.
-	Change func(ctx context.Context, fn tables.ChangeFunc) error
+	Change func(ctx context.Context, ch tables.Change) error
 	// ReadDefinitions returns all definitions, with their Compile function.
 	ReadDefinitions func(ctx context.Context, tx pgx.Tx) (experiment.Definitions, error)
 	// CheckRule returns an *experiment.InvalidError for field if a targeting rule does not compile, or if the rule exceeds the
@@ -112,7 +113,29 @@ func (s *Store) Get(ctx context.Context, key string) (experiment.FlagStatus, err
 	if i < 0 {
 		return experiment.FlagStatus{}, notFoundError(key)
 	}
-	return list.Flags[i], nil
+	f := list.Flags[i]
+	if f.Proposal != nil {
+		f.Proposal.Impact, err = s.assessProposal(ctx, f)
+	}
+	return f, err
+}
+
+// assessProposal returns the impact that approving the pending proposal of f would have now.
+func (s *Store) assessProposal(ctx context.Context, f experiment.FlagStatus) (*experiment.Impact, error) {
+	c := impact.Change{Subject: impact.Subject{Kind: impact.KindFlag, Key: f.Key}, Now: s.Now()}
+	err := pgtx.ReadSnapshot(ctx, s.DB, func(ctx context.Context, tx pgx.Tx) (err error) {
+		if c.Before, err = s.ReadDefinitions(ctx, tx); err == nil {
+			c.Tested, err = tables.ReadTested(ctx, tx)
+		}
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("compute the impact of the proposal for the flag %q: %w", f.Key, err)
+	}
+	c.After = c.Before
+	others := slices.DeleteFunc(slices.Clone(c.Before.Flags), func(o experiment.FeatureFlag) bool { return o.Key == f.Key })
+	c.After.Flags = append(others, experiment.FeatureFlag{FlagDefinition: f.Proposal.Definition, SwitchedOff: f.SwitchedOff})
+	return new(impact.Assess(c).Impact), nil
 }
 
 // notFoundError is experiment.ErrNotFound for the flag with this key.

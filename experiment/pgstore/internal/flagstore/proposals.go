@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/xpd-platform/xpd/experiment"
@@ -25,6 +26,7 @@ func (e *edit) propose(ctx context.Context, d experiment.FlagDefinition, domain 
 	if caller.Name == "" {
 		return newNoTokensError()
 	}
+	e.warnings = slices.DeleteFunc(e.warnings, func(w string) bool { return strings.HasPrefix(w, discardWarning) }) // The save was undone.
 	if p := e.current.Proposal; p != nil && len(listChanges(experiment.FeatureFlag{FlagDefinition: p.Definition, Version: 1}, d)) > 0 {
 		e.warnings = append(e.warnings, "approval: this change replaces the pending proposal by "+p.Author)
 	}
@@ -73,7 +75,7 @@ func (s *Store) Approve(ctx context.Context, key string, id int64) (experiment.F
 			return err
 		}
 		e.note = experiment.Note{Author: p.Author + ", approved by " + caller.UserName(), Reason: strings.Trim(p.Reason+"; "+e.note.Reason, "; ")}
-		e.changes, e.current.Proposal = p.Changes, nil
+		e.changes, e.current.Proposal, e.gate.Approved, e.gate.Note = p.Changes, nil, true, &e.note
 		return e.save(ctx, p.Definition, e.current.SwitchedOff)
 	})
 }
@@ -93,7 +95,7 @@ func (s *Store) Reject(ctx context.Context, key string) error {
 // checkGuardedDeletion allows only admins to delete a flag that requires approval, because a deletion changes the units' values.
 func (e *edit) checkGuardedDeletion(ctx context.Context) error {
 	caller, _ := access.PrincipalOf(ctx)
-	domain := e.definitions.FlagApprovalDomain(e.current.FlagDefinition)
+	domain := e.definitions.FlagApprovalDomains()[e.current.Key]
 	if domain == "" || e.current.Version == 0 || caller.Name == "" || access.Has(caller.Roles, access.RoleAdmin) {
 		return nil
 	}

@@ -33,6 +33,7 @@ type ChangeFunc = func(ctx context.Context, tx pgx.Tx) (done bool, err error)
 // Change is one change of the definitions.
 type Change struct {
 	Apply         ChangeFunc
+	Gate          *Gate  // required if Apply edits a flag, an experiment, a tester, a segment or a domain
 	ImportInto    string // the experiment into which Apply imports assignments, if any
 	WaitForLeases bool   // wait for SDK leases until the context ends, instead of a few seconds
 }

@@ -1,0 +1,33 @@
+package tables
+
+import (
+	"context"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/internal/impact"
+)
+
+// Gate describes a change that can affect the values of feature flags, for the checks that all such changes pass. The change's
+// ChangeFunc may set Subject, Approved and Note.
+type Gate struct {
+	impact.Subject
+
+	// Approved means that another user has approved the change, or that the change needs no approval for a reason of its own.
+	Approved bool
+	// Note, if not nil, replaces the request's note in the flags' histories.
+	Note *experiment.Note
+	// Propose stores the change for an approver. It is called instead of keeping a change that needs approval, in a transaction
+	// in which the ChangeFunc has been undone.
+	Propose func(ctx context.Context, tx pgx.Tx, c impact.Change, i experiment.Impact) error
+
+	Prepare func(ctx context.Context, tx pgx.Tx) error // if not nil, runs before the ChangeFunc
+	Check   func(i experiment.Impact) error            // if not nil, can refuse the change for its impact
+}
+
+// ReadTested returns the IDs of the experiments that have testers.
+func ReadTested(ctx context.Context, tx pgx.Tx) (ids []int32, err error) {
+	err = tx.QueryRow(ctx, `SELECT ARRAY(SELECT DISTINCT experiment_id FROM forced)`).Scan(&ids)
+	return ids, err
+}
