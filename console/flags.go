@@ -19,6 +19,9 @@ func flagRoutes() map[string]handler {
 		"POST new-flag":    editFlag,
 		"GET flags/{key}":  editFlag,
 		"POST flags/{key}": editFlag,
+
+		"GET change-requests":  reviewChangeRequests,
+		"POST change-requests": reviewChangeRequests,
 	}
 }
 

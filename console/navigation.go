@@ -43,6 +43,7 @@ func navSections() []navSection {
 		}},
 		{"Flags", []navPage{
 			{"flags", "Flags", readers, "experiments/flags.md", []string{"new-flag"}},
+			{"change-requests", "Change requests", readers, "experiments/impact.md#change-requests", nil},
 		}},
 		{"Metrics", []navPage{
 			{"metrics", "Shared metrics", readers, "experiments/metrics.md", []string{"new-metric"}},

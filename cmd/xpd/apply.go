@@ -130,6 +130,7 @@ func (c *applyCmd) printPlan(s streams, steps []manifest.Step) error {
 		for _, line := range step.Changes {
 			fmt.Fprintln(s.out, "   ", line)
 		}
+		printImpact(s.out, "    ", step.Impact)
 		for _, w := range step.Warnings {
 			fmt.Fprintln(s.out, "    warning:", w)
 		}

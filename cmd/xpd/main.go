@@ -37,6 +37,8 @@ type cli struct {
 	Segment    segmentCmd    `cmd:"" set:"kind=segment" group:"Experiments" help:"Show and delete audience segments."`
 	Lease      leaseCmd      `cmd:"" group:"Experiments" help:"Manage the leases of SDKs that use local evaluation."`
 
+	ChangeRequest changeRequestCmd `cmd:"" group:"Experiments" help:"Review changes that affect flags which require approval."`
+
 	Report   reportCmd   `cmd:"" group:"Results" help:"Show an experiment's results."`
 	Series   seriesCmd   `cmd:"" group:"Results" help:"Show sessions, orders and sales over time."`
 	Power    powerCmd    `cmd:"" group:"Results" help:"Calculate an experiment's duration or detectable effect."`

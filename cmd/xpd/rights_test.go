@@ -12,18 +12,19 @@ import (
 	"github.com/xpd-platform/xpd/internal/access"
 )
 
-// An owner applies a file that needs a colleague's approval, and shares the result through a link.
-func TestApproveAndLink(t *testing.T) {
-	t.Parallel()
+// startTeamNode starts a node with the users olga, eva and max. write stores a file and returns its path. says runs a command as a
+// user, checks that the output matches want, and returns the last submatch.
+func startTeamNode(t *testing.T) (write func(name, text string) string, says func(who, command, want string) string) {
+	t.Helper()
 	dir := t.TempDir()
-	write := func(name, text string) string {
+	write = func(name, text string) string {
 		t.Helper()
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		return filepath.Join(dir, name)
 	}
-	for name, roles := range map[string]string{"olga": "owner:Team A", "eva": "experimenter"} {
+	for name, roles := range map[string]string{"olga": "owner:Team A", "eva": "experimenter", "max": "experimenter"} {
 		token, _, err := runToken(t, "new", name, "--roles", roles, "--file", filepath.Join(dir, "tokens"))
 		if err != nil {
 			t.Fatal(err)
@@ -37,7 +38,7 @@ func TestApproveAndLink(t *testing.T) {
 		}
 		o.Guard = access.New(access.Options{Tokens: tokens, Logger: o.Logger, Registry: o.Registry})
 	})
-	says := func(who, command, want string) string {
+	says = func(who, command, want string) string {
 		t.Helper()
 		var out strings.Builder
 		args := append(strings.Fields(command), "--server", node.URL, "--token-file", filepath.Join(dir, who))
@@ -50,6 +51,31 @@ func TestApproveAndLink(t *testing.T) {
 		}
 		return found[len(found)-1]
 	}
+	return write, says
+}
+
+func TestChangeRequest_fileEditsTheSegmentOfAGuardedFlag(t *testing.T) {
+	t.Parallel()
+	write, says := startTeamNode(t)
+	const file = "segments:\n- {key: vip, rule: plan == 'gold'}\nflags:\n- {key: chat, default: false, rules: [{when: segment('vip'), value: true}]}\n"
+	says("eva", "apply --yes -f "+write("flags.yaml", file), "done: create flag chat")
+	says("eva", "apply --yes -f "+write("domain.yaml", "domains:\n- {key: everyone, second_person: true}\n"), "everyone")
+	says("eva", "flag rollout chat 40 --dry-run", `impact: chat changes from true \(rule 1\) to false \(the default\) for up to 60 % of units that match`)
+	edited := write("flags.yaml", strings.Replace(file, "gold", "free", 1))
+	says("eva", "apply --dry-run -f "+edited, `(?s)impact: chat changes.*warning: approval`)
+	says("max", "change-request list", "no change request")
+	says("eva", "apply --yes -f "+edited, `(?s)failed.*xpd change-request approve 1`)
+	says("max", "change-request reject 1 --reason early", "rejected change request 1")
+	says("eva", "apply --yes -f "+edited, `(?s)failed.*xpd change-request approve 2`)
+	says("max", "change-request list --all", `(?s)change request 2 for the segment vip.*free.*impact: chat changes.*rejected by max: early`)
+	says("max", "change-request approve 2", "approved change request 2")
+	says("eva", "apply --dry-run -f "+edited, "no changes")
+}
+
+// An owner applies a file that needs a colleague's approval, and shares the result through a link.
+func TestApproveAndLink(t *testing.T) {
+	t.Parallel()
+	write, says := startTeamNode(t)
 	domain := write("domain.yaml", "domains:\n- {key: everyone, second_person: true}\n")
 	const file = `layers:
 - {key: price, unit_type: user}

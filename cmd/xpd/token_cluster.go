@@ -10,6 +10,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/cmd/internal/output"
+	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
@@ -22,8 +23,13 @@ func callService[T any](ctx context.Context, c serviceFlags, s streams, call fun
 	if err != nil {
 		return out, err
 	}
-	if out, err = call(ctx, cl); err != nil {
+	note := experiment.NoteOf(ctx)
+	note.Impact = new(experiment.Impact)
+	if out, err = call(experiment.WithNote(ctx, note), cl); err != nil {
 		return out, conn.Explain(err)
+	}
+	if note.DryRun {
+		printImpact(s.err, "", *note.Impact)
 	}
 	return out, nil
 }
