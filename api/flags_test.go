@@ -16,7 +16,7 @@ func TestFlags_refusalsNameTheField(t *testing.T) {
 	for body, field := range map[string]string{
 		`{}`:                                   "default",
 		`{"type":"boolean","default":"false"}`: "default",
-		`{"type":"json","default":1}`:          "type",
+		`{"type":"date","default":1}`:          "type",
 		`{"default":1,"rules":[{"value":1},{"value":"2"}]}`:                "rules[1].value",
 		`{"default":1,"rules":[{"value":1,"when":"country = 'DE'"}]}`:      "rules[0].when",
 		`{"default":1,"rules":[{"value":1,"when":"segment('typo')"}]}`:     "rules[0].when",

@@ -36,7 +36,7 @@ func stubOptions() Options {
 	logger := slog.New(slog.DiscardHandler)
 	return Options{
 		Importer: stub, Data: stub, Aliaser: stub, Leaser: stub, Reviews: stub,
-		Flags: struct{ Flags }{}, ApprovalInbox: struct{ ApprovalInbox }{}, Conclusions: struct{ Conclusions }{},
+		Flags: struct{ Flags }{}, Impacts: struct{ Impacts }{}, ApprovalInbox: struct{ ApprovalInbox }{}, Conclusions: struct{ Conclusions }{},
 		Targets: struct {
 			Targets
 			optionalTargets
