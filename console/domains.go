@@ -85,10 +85,13 @@ func editDomain(v *visit) error {
 			return notFoundError("domain", key)
 		}
 		p.Is, p.Users, p.Told, title = p.All[i], p.All[i].Users, describeDomain(p.All[i].Domain), key
-		if p.Is.Version > 0 {
-			if err := p.loadHistory(ctx, v, experiment.TargetDomain, key); err != nil {
-				return err
-			}
+		usage, err := v.api.Targets().Usage(ctx)
+		if err != nil {
+			return err
+		}
+		p.Usage = usage.Domains[key]
+		if err := p.loadHistory(ctx, v, experiment.TargetDomain, key, false); err != nil {
+			return err
 		}
 	}
 	if v.isPost() {
@@ -144,6 +147,7 @@ func (p *domainPage) save(ctx context.Context, v *visit) (key string, err error)
 		return d.Key, nil
 	}
 	p.setPreview(describeDomain(d), experiment.DomainChanges(p.Is.Domain, d))
+	p.addImpact(v)
 	return "", nil
 }
 

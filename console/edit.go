@@ -112,6 +112,13 @@ func (c *console) newExperiment(v *visit) error {
 		}
 		d, notice = copyOf(e, v.zone, s), "This is a copy of "+e.Title()+", without its dates, units and results. The copy is not saved yet."
 	}
+	if key := v.r.URL.Query().Get("flag"); key != "" {
+		f, err := v.api.Flags().Get(ctx, key)
+		if err != nil {
+			return err
+		}
+		notice = d.prefillFromFlag(f)
+	}
 	if owners := v.owners(); len(owners) > 0 && !v.mayChange(d.Owner) {
 		d.Owner = owners[0]
 	}
@@ -238,6 +245,7 @@ func (p *formPage) saveOrPreview(ctx context.Context, v *visit, s catalog, butto
 		return "", nil
 	}
 	note := experiment.Note{Reason: p.Reason, AcceptBias: p.Was != nil && (p.AcceptBias || button == "insist"), DryRun: button != "save" && button != "insist"}
+	note.Impact = new(experiment.Impact)
 	var e client.Experiment
 	done := "changed"
 	switch {
@@ -267,10 +275,20 @@ func (p *formPage) saveOrPreview(ctx context.Context, v *visit, s catalog, butto
 		if p.Preview = newPreview(ctx, v, p, def, e); p.Was == nil {
 			p.Preview.Text = enrollmentText(def, *cmp.Or(layer, new(s.layer(def.Layer))), s.domains, v)
 		}
+		p.Preview.Impact = v.describeImpactIfRelevant(*note.Impact, false)
+		p.Preview.Changes = p.Preview.Impact.correctEffects(p.Preview.Changes)
 	case !p.hasErrors():
-		next = Root + "experiments/" + url.PathEscape(e.Key) + "?done=" + done
+		next = v.finishSaving(ctx, e, done)
 	}
 	return next, err
+}
+
+// finishSaving positions an experiment that was added on a flag's page, and returns the redirect target.
+func (v *visit) finishSaving(ctx context.Context, e client.Experiment, done string) string {
+	if flag := v.r.URL.Query().Get("flag"); flag != "" && !v.placeOnFlag(ctx, flag, e) {
+		return Root + "flags/" + url.PathEscape(flag) + "?done=unplaced"
+	}
+	return Root + "experiments/" + url.PathEscape(e.Key) + "?done=" + done
 }
 
 // crossFactors replaces the treatments with one treatment per combination of factor levels.

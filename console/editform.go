@@ -135,7 +135,7 @@ func asFixableProblem(err error) (*client.Problem, bool) {
 	if ok && p.Type == client.ProblemLeased {
 		return p, true
 	}
-	return p, ok && p.Status < http.StatusInternalServerError && p.Status != http.StatusForbidden && p.Status != http.StatusUnauthorized
+	return p, ok && !isChangeRequest(err) && p.Status < http.StatusInternalServerError && p.Status != http.StatusForbidden && p.Status != http.StatusUnauthorized
 }
 
 // posted returns a field of the submitted form, trimmed and with CRLF converted to LF.

@@ -21,6 +21,7 @@ type preview struct {
 	Changes  []change
 	Units    *int64 // the number of enrolled units, or nil if there are none
 	Warnings []string
+	Impact   *impactView       // the affected flags, or nil if the change has nothing to do with flags
 	Biased   bool              // at least one change would bias the results
 	Values   []treatmentValues // the parameters of each treatment
 	Launch   *launchSummary    // the metrics and the analysis method, to check before the start
@@ -47,7 +48,7 @@ func newPreview(ctx context.Context, v *visit, p *formPage, def experiment.Defin
 	}
 	for _, w := range e.Warnings {
 		shownWithChange := slices.ContainsFunc(e.Changes, func(c experiment.Change) bool { return c.Why != "" && strings.Contains(w, c.Why) })
-		if !shownWithChange && !slices.Contains(def.ValueWarnings(), w) { // the launch summary shows the value warnings
+		if !shownWithChange && !isImpactWarning(w) && !slices.Contains(def.ValueWarnings(), w) { // the launch summary shows the value warnings
 			out.Warnings = append(out.Warnings, sentence(w))
 		}
 	}

@@ -1,15 +1,14 @@
 package console
 
 import (
-	"context"
+	"cmp"
 	"net/http"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/access"
 )
 
 func flagRoutes() map[string]handler {
@@ -19,6 +18,9 @@ func flagRoutes() map[string]handler {
 		"POST new-flag":    editFlag,
 		"GET flags/{key}":  editFlag,
 		"POST flags/{key}": editFlag,
+
+		"GET flags/{key}/restore":  restoreVersion(experiment.TargetFlag),
+		"POST flags/{key}/restore": restoreVersion(experiment.TargetFlag),
 
 		"GET change-requests":  reviewChangeRequests,
 		"POST change-requests": reviewChangeRequests,
@@ -36,6 +38,10 @@ type flagPage struct {
 	PastSteps string   // the warning about steps in the past; saving requires that the user has seen it
 	MayChange bool
 	Choices   formChoices
+
+	Rules          []listedRule // the stored rules and experiments, in order
+	ProposedImpact *impactView
+	IsProposer     bool // the viewer is the author of the pending proposal
 }
 
 func editFlag(v *visit) error {
@@ -77,17 +83,17 @@ func (p *flagPage) load(v *visit) (err error) {
 	if p.Version == 0 {
 		p.Version = p.Stored.Version
 	}
-	if p.Stored.Proposal != nil {
-		p.Proposed = withoutEffects(newChanges(p.Stored.Proposal.Changes))
+	if proposal := p.Stored.Proposal; proposal != nil {
+		p.Proposed, p.IsProposer = withoutEffects(newChanges(proposal.Changes)), access.SameName(proposal.Author, v.person)
+		if proposal.Impact != nil {
+			p.ProposedImpact = v.describeImpact(experiment.Impact{Flags: proposal.Impact.Flags})
+		}
 	}
-	if p.Stored.Version == 0 { // The flag is only proposed, so it has no history.
-		return nil
+	if p.Rules, err = v.listRules(v.ctx, p.Stored); err != nil {
+		return err
 	}
-	err = p.loadHistory(v.ctx, v, experiment.TargetFlag, p.Stored.Key)
-	for i, version := range p.History {
-		p.History[i].Changes = withoutEffects(version.Changes)
-	}
-	return err
+	p.Form.findLeading(p.Stored)
+	return p.loadHistory(v.ctx, v, experiment.TargetFlag, p.Stored.Key, p.MayChange)
 }
 
 func isNotFound(err error) bool {
@@ -105,7 +111,7 @@ func withoutEffects(changes []change) []change {
 
 // submit handles the pressed button. It returns the path to redirect to, or "" to show the form again.
 func (p *flagPage) submit(v *visit) (next string, err error) {
-	flags, key, ctx := v.api.Flags(), p.Stored.Key, experiment.WithNote(v.ctx, experiment.Note{Reason: p.Reason})
+	flags, key, ctx := v.api.Flags(), p.Stored.Key, experiment.WithNote(v.ctx, experiment.Note{Reason: cmp.Or(v.posted("comment"), p.Reason)})
 	switch v.posted("do") {
 	case "switch-off":
 		_, err = flags.SwitchOff(ctx, key)
@@ -115,7 +121,10 @@ func (p *flagPage) submit(v *visit) (next string, err error) {
 		id, _ := strconv.ParseInt(v.posted("proposal"), 10, 64) // The API rejects an invalid ID.
 		_, err = flags.Approve(ctx, key, id)
 	case "reject":
-		return "flags?done=proposal-rejected", flags.Reject(ctx, key)
+		if next = "flags/" + url.PathEscape(key); p.Stored.Version == 0 { // The flag was only proposed, so its page is gone.
+			next = "flags"
+		}
+		return next + "?done=proposal-rejected", flags.Reject(ctx, key)
 	case "delete":
 		return "flags?done=flag-deleted", flags.Delete(ctx, key, v.posted("force") != "")
 	default:
@@ -127,13 +136,19 @@ func (p *flagPage) submit(v *visit) (next string, err error) {
 // submitDefinition changes the form's rows, previews the definition or saves the definition.
 func (p *flagPage) submitDefinition(v *visit) (next string, _ error) {
 	p.Form.readPosted(v, p.New)
+	p.Form.findLeading(p.Stored)
 	for i := range p.Form.Rules {
 		p.Form.Rules[i].When = p.Choices.extendRule(v, &p.formErrors, ruleInput(i, "when"))
 	}
 	if p.hasErrors() || v.pressedBuilderButton() {
 		return "", nil
 	}
+	if moved, ok := p.Form.moveRow(v.posted("do")); ok {
+		p.Focus = ruleInput(moved, "place")
+		return "", nil
+	}
 	if button := v.posted("do"); p.Form.editRows(button) {
+		p.Form.findLeading(p.Stored)
 		if button == "add-rule" {
 			p.Focus = ruleInput(len(p.Form.Rules)-1, "when")
 		}
@@ -150,25 +165,26 @@ func (p *flagPage) submitDefinition(v *visit) (next string, _ error) {
 	}
 	ctx := p.withNote(v.ctx, v)
 	if p.PastSteps = strings.Join(describePastSteps(d.Rules, v.c.Now(), v.zone), " "); p.PastSteps != "" && p.PastSteps != v.posted("past_steps") {
-		ctx = experiment.WithNote(v.ctx, experiment.Note{Reason: p.Reason, DryRun: true})
+		ctx = experiment.WithNote(v.ctx, experiment.Note{Reason: p.Reason, DryRun: true, Impact: &p.impact})
 	}
 	restorePastSteps(d.Rules, p.Stored.Rules, v.c.Now())
 	f, err := v.api.Flags().Put(ctx, d, p.Version)
 	switch {
 	case err != nil:
 		return "", err
-	case !experiment.NoteOf(ctx).DryRun && f.Version == p.Stored.Version: // The change is only proposed, or there is no change.
+	case !experiment.NoteOf(ctx).DryRun && p.impact.ApprovalDomain != "":
+		return "flags/" + url.PathEscape(d.Key) + "?done=proposed", nil
+	case !experiment.NoteOf(ctx).DryRun && f.Version == p.Stored.Version: // There is no change.
 		return "flags/" + url.PathEscape(d.Key), nil
 	case !experiment.NoteOf(ctx).DryRun:
 		return "flags/" + url.PathEscape(d.Key) + "?done=saved", nil
 	}
 	if p.Preview = new(preview{Changes: withoutEffects(newChanges(f.Changes))}); len(f.Changes) == 0 {
 		p.Preview.Text = "There are no changes to save."
+	} else {
+		p.Preview.Impact = v.describeImpact(p.impact)
 	}
-	for _, warning := range f.Warnings {
-		_, text, _ := strings.Cut(warning, ": ")
-		p.Warnings = append(p.Warnings, sentence(text))
-	}
+	p.Warnings = formatWarnings(f.Warnings)
 	return "", nil
 }
 
@@ -185,13 +201,4 @@ func (p *flagPage) checkNewKey(v *visit, key string) error {
 		return nil
 	}
 	return err
-}
-
-// fetchExperimentFlags returns the flags that an experiment runs on.
-func fetchExperimentFlags(ctx context.Context, api *client.Client, e client.Experiment) ([]experiment.FlagStatus, error) {
-	if !slices.ContainsFunc(e.Treatments, func(t experiment.Treatment) bool { return len(t.Values) > 0 }) {
-		return nil, nil
-	}
-	list, err := api.Flags().List(ctx, experiment.DefaultStaleDays)
-	return slices.DeleteFunc(list.Flags, func(f experiment.FlagStatus) bool { return f.Version == 0 || !slices.Contains(f.Experiments, e.Key) }), err
 }

@@ -15,12 +15,15 @@ import (
 // flagForm holds the text of the inputs for a flag's definition. The inputs are named after the fields of the API.
 type flagForm struct {
 	Key, Description, Owner, Type, UnitType, Default string
+	Tags                                             string // separated by commas
 
-	Rules []flagRuleForm
+	Leading []string // the experiments that precede rule 1, because no rule positions them
+	Rules   []flagRuleForm
 }
 
 type flagRuleForm struct {
 	When, Value, Percent, Domain, Experiment string
+	IsPosition                               bool // the row only positions Experiment
 
 	Schedule []rolloutStepForm
 }
@@ -30,7 +33,12 @@ type rolloutStepForm struct{ At, Percent string }
 // newFlagForm returns the form for d. Each rule has its current percentage, and only the steps that are still to come.
 func newFlagForm(d experiment.FlagDefinition, now time.Time, zone *time.Location) flagForm {
 	f := flagForm{Key: d.Key, Description: d.Description, Owner: d.Owner, Type: string(d.Type), UnitType: d.UnitType, Default: formatFlagInput(d.Default)}
+	f.Tags = strings.Join(d.Tags, ", ")
 	for _, r := range d.Normalize().Rules {
+		if r.IsExperiment() {
+			f.Rules = append(f.Rules, flagRuleForm{Experiment: r.Experiment, IsPosition: true})
+			continue
+		}
 		r.Rollout = remainingRollout(r.Rollout, now)
 		row := flagRuleForm{When: r.When, Value: formatFlagInput(r.Value), Percent: fmt.Sprint(*r.Percent), Domain: r.Domain, Experiment: r.Experiment}
 		for _, step := range r.Schedule {
@@ -84,10 +92,11 @@ func (f *flagForm) readPosted(v *visit, isNew bool) {
 		readValue = v.r.PostFormValue
 	}
 	f.Description, f.Owner, f.Default, f.Rules = v.posted("description"), v.posted("owner"), readValue("default"), nil
-	for i := 0; v.r.PostForm.Has(ruleInput(i, "value")); i++ {
+	f.Tags = v.posted("tags")
+	for i := 0; v.r.PostForm.Has(ruleInput(i, "value")) || v.r.PostForm.Has(ruleInput(i, "experiment")); i++ {
 		row := flagRuleForm{
 			When: v.posted(ruleInput(i, "when")), Value: readValue(ruleInput(i, "value")), Percent: v.posted(ruleInput(i, "percent")),
-			Domain: v.posted(ruleInput(i, "domain")), Experiment: v.posted(ruleInput(i, "experiment")),
+			Domain: v.posted(ruleInput(i, "domain")), Experiment: v.posted(ruleInput(i, "experiment")), IsPosition: !v.r.PostForm.Has(ruleInput(i, "value")),
 		}
 		for j := 0; v.r.PostForm.Has(stepInput(i, j, "at")); j++ {
 			if step := (rolloutStepForm{v.posted(stepInput(i, j, "at")), v.posted(stepInput(i, j, "percent"))}); step != (rolloutStepForm{}) {
@@ -115,8 +124,6 @@ func (f *flagForm) editRows(button string) bool {
 		return false
 	case action == "remove-rule":
 		f.Rules = slices.Delete(f.Rules, i, i+1)
-	case action == "raise-rule" && i > 0:
-		f.Rules[i-1], f.Rules[i] = f.Rules[i], f.Rules[i-1]
 	case action == "add-step":
 		f.Rules[i].Schedule = append(f.Rules[i].Schedule, rolloutStepForm{})
 	case action == "roll-back": // The result is previewed like any other edit.
@@ -131,7 +138,7 @@ func (f *flagForm) parse(p problems, stored experiment.FlagDefinition, zone *tim
 	d := experiment.FlagDefinition{
 		Key: f.Key, Description: keepIfUnchanged(f.Description, stored.Description), Owner: f.Owner, Type: experiment.FlagType(f.Type), UnitType: f.UnitType,
 	}
-	d.Default = p.parseFlagValue(d.Type, "default", f.Default)
+	d.Tags, d.Default = parseTags(f.Tags), p.parseFlagValue(d.Type, "default", f.Default)
 	storedTimes := map[string]*time.Time{} // The inputs have no seconds, so an unchanged input stands for the stored time.
 	for _, r := range stored.Rules {
 		for _, step := range r.Schedule {
@@ -139,6 +146,10 @@ func (f *flagForm) parse(p problems, stored experiment.FlagDefinition, zone *tim
 		}
 	}
 	for i, row := range f.Rules {
+		if row.IsPosition {
+			d.Rules = append(d.Rules, experiment.FlagRule{Experiment: row.Experiment})
+			continue
+		}
 		r := experiment.FlagRule{When: row.When, Value: p.parseFlagValue(d.Type, ruleInput(i, "value"), row.Value), Domain: row.Domain, Experiment: row.Experiment}
 		r.Percent = new(p.parseRequiredPercent(ruleInput(i, "percent"), row.Percent))
 		for j, step := range row.Schedule {
@@ -176,7 +187,7 @@ func (p problems) parseRequiredPercent(field, text string) float64 {
 }
 
 func (f *flagForm) listInputNames() []string {
-	names := []string{"key", "type", "unit_type", "description", "owner", "default", "reason"}
+	names := []string{"key", "type", "unit_type", "description", "owner", "tags", "default", "reason"}
 	for i, r := range f.Rules {
 		names = append(names, ruleInput(i, "when"), ruleInput(i, "value"), ruleInput(i, "percent"))
 		for j := range r.Schedule {

@@ -18,6 +18,9 @@ func remainingRollout(r experiment.Rollout, now time.Time) experiment.Rollout {
 // absence must not count as a change.
 func restorePastSteps(rules, stored []experiment.FlagRule, now time.Time) {
 	for i, r := range rules {
+		if r.IsExperiment() {
+			continue
+		}
 		isUnedited := func(old experiment.FlagRule) bool {
 			shown := remainingRollout(old.Rollout, now)
 			return *shown.Percent == *r.Percent && slices.EqualFunc(shown.Schedule, r.Schedule, func(a, b experiment.RolloutStep) bool {

@@ -45,7 +45,8 @@ func TestFlags_fromCreationToDeletion(t *testing.T) {
 	})
 	s.applySteps(t, "search", client.Start)
 	submit("/console/experiments/search/steps/stop", "", url.Values{"outcome": {"ship:new"}, "percent": {""}}, http.StatusConflict, "Rollout percentage")
-	submit("/console/experiments/search/steps/stop", "", url.Values{"outcome": {"ship:new"}, "percent": {"20"}}, http.StatusSeeOther)
+	const stop = "/console/experiments/search/steps/stop"
+	checkSaved(t, s.resubmitForm(stop, s.resubmitForm(stop, s.get(stop), url.Values{"outcome": {"ship:new"}, "percent": {"20"}}), nil))
 	checkPageShows(t, s.get(page).Body.String(), "true for 20 %", "shipped from search")
 	checkPageShows(t, s.get("/console/experiments/search").Body.String(), "is rolled out through the flag")
 	checkPageShows(t, s.get("/console/flags").Body.String(), "New.search", "never")

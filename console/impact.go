@@ -100,15 +100,20 @@ func digestPreview(parts ...any) string {
 	return fmt.Sprintf("%x", sha256.Sum256(text))
 }
 
-// formatWarnings turns the API's warnings into sentences. It drops the warnings that the template "impact" shows in more detail.
+// formatWarnings turns the API's warnings into sentences, except for the warnings about the impact.
 func formatWarnings(warnings []string) (out []string) {
 	for _, warning := range warnings {
-		field, text, _ := strings.Cut(warning, ": ")
-		if field != "flags" && !strings.HasPrefix(warning, "approval: the domain ") && !strings.HasPrefix(warning, "experiments: the change biases ") {
+		if _, text, _ := strings.Cut(warning, ": "); !isImpactWarning(warning) {
 			out = append(out, sentence(cmp.Or(text, warning)))
 		}
 	}
 	return out
+}
+
+// isImpactWarning reports whether the template "impact" shows the subject of an API warning in more detail.
+func isImpactWarning(warning string) bool {
+	prefixes := []string{"flags: ", "approval: the domain ", "experiments: the change biases "}
+	return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(warning, prefix) })
 }
 
 // nameOutcome returns the value of the query parameter "done" after a change. The receiver may be nil.
@@ -118,6 +123,9 @@ func (i *impactView) nameOutcome(applied string) string {
 	}
 	return applied
 }
+
+// changeRequestedURL is the page that follows a change that was stored as a change request.
+const changeRequestedURL = Root + "change-requests?done=proposed"
 
 // isChangeRequest reports whether err says that the change is stored as a change request, and waits for approval.
 func isChangeRequest(err error) bool {

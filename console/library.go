@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"time"
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
@@ -39,24 +38,29 @@ func (u dependents) First() dependents { return u[:min(len(u), maxDependents)] }
 // Others returns the number of experiments that First omits.
 func (u dependents) Others() int { return max(0, len(u)-maxDependents) }
 
+// listLiveKeys returns the keys of the first experiments that are running or paused.
+func (u dependents) listLiveKeys() (keys []string) {
+	for _, e := range u.First() {
+		if e.State.Live() {
+			keys = append(keys, e.Key)
+		}
+	}
+	return keys
+}
+
 // targetForm holds the state that is common to the forms for domains, segments and shared metrics.
 type targetForm struct {
 	formErrors
+	targetHistory
 
-	New     bool       // the form creates an object instead of editing one
-	Version int64      // the version being edited
-	Reason  string     // the reason for the change, which the history shows
-	Preview *preview   // the effect of saving, after a dry run
-	Users   dependents // the experiments that use the object
-	History []targetVersion
-}
+	New     bool             // the form creates an object instead of editing one
+	Version int64            // the version being edited
+	Reason  string           // the reason for the change, which the history shows
+	Preview *preview         // the effect of saving, after a dry run
+	Users   dependents       // the experiments that use the object
+	Usage   experiment.Usage // everything that uses a domain or a segment
 
-// targetVersion is one change in the history of a domain or a segment. The API calls these objects targets.
-type targetVersion struct {
-	Version        int64
-	At             time.Time
-	Author, Reason string
-	Changes        []change
+	impact experiment.Impact // the impact of the last change or dry run with the context of withNote
 }
 
 func newTargetForm(v *visit) targetForm {
@@ -67,7 +71,13 @@ func (v *visit) isPost() bool { return v.r.Method == http.MethodPost }
 
 // withNote adds the form's reason to ctx, and requests a dry run unless the save button was pressed.
 func (f *targetForm) withNote(ctx context.Context, v *visit) context.Context {
-	return experiment.WithNote(ctx, experiment.Note{Reason: f.Reason, DryRun: v.posted("do") != "save"})
+	return experiment.WithNote(ctx, experiment.Note{Reason: f.Reason, DryRun: v.posted("do") != "save", Impact: &f.impact})
+}
+
+// addImpact adds the flags that the dry run affects to the preview.
+func (f *targetForm) addImpact(v *visit) {
+	f.Preview.Impact = v.describeImpactIfRelevant(f.impact, len(f.Usage.Flags) > 0)
+	f.Preview.Changes = f.Preview.Impact.correctEffects(f.Preview.Changes)
 }
 
 // newKey derives the key for a new object. It records an error if the key is empty or taken, because saving would
@@ -92,7 +102,7 @@ func (f *targetForm) setPreview(text string, changes []experiment.Change) {
 	if len(changes) == 0 {
 		f.Preview.Text = "There are no changes to save."
 	}
-	if !slices.ContainsFunc(f.Users, func(e client.Experiment) bool { return e.State.Live() }) {
+	if len(f.Users.listLiveKeys()) == 0 {
 		for i, c := range changes { // no experiment is running or paused, so no result can be biased
 			if c.Effect == experiment.EffectBias {
 				changes[i].Effect, changes[i].Why = experiment.EffectNewUnits, ""
@@ -103,14 +113,4 @@ func (f *targetForm) setPreview(text string, changes []experiment.Change) {
 	if text, err := json.Marshal(changes); err == nil && json.Unmarshal(text, &decoded) == nil {
 		f.Preview.Changes, f.Preview.Biased = newChanges(decoded), len(experiment.Biased(decoded)) > 0
 	}
-}
-
-// loadHistory loads the latest versions into f.History.
-func (f *targetForm) loadHistory(ctx context.Context, v *visit, kind experiment.TargetKind, key string) error {
-	const maxVersions = 30
-	versions, err := v.api.Targets().Versions(ctx, kind, key)
-	for _, entry := range versions[:min(len(versions), maxVersions)] {
-		f.History = append(f.History, targetVersion{entry.Version, entry.At, entry.Author, entry.Reason, newChanges(entry.Changes)})
-	}
-	return err
 }

@@ -24,11 +24,13 @@ func libraryRoutes(*console) map[string]handler {
 		"GET domains/{key}":              editDomain,
 		"POST domains/{key}":             editDomain,
 		"GET segments":                   listSegments,
-		"GET new-segment":                editSegment,
-		"POST new-segment":               editSegment,
-		"GET segments/{key}":             editSegment,
-		"POST segments/{key}":            editSegment,
-		"POST upload/segments/{key}":     withUpload(editSegment),
+		"GET new-segment":                files.editSegment,
+		"POST new-segment":               files.editSegment,
+		"GET segments/{key}":             files.editSegment,
+		"POST segments/{key}":            files.editSegment,
+		"POST upload/segments/{key}":     withUpload(files.editSegment),
+		"GET segments/{key}/restore":     restoreVersion(experiment.TargetSegment),
+		"POST segments/{key}/restore":    restoreVersion(experiment.TargetSegment),
 		"GET excluded":                   serveExcludedUnits,
 		"POST excluded":                  serveExcludedUnits,
 		"GET experiments/{key}/testers":  serveTesters,
@@ -49,7 +51,7 @@ type definitionNotices struct {
 	Ended   bool          // the end time has passed, but the experiment is not stopped
 	Waiting bool          // the experiment is started, but its start time is in the future
 
-	Flags []experiment.FlagStatus // the flags that the experiment runs on
+	Flags experimentFlags
 }
 
 // newerMetric is a shared metric that has changed. Here describes the experiment's definition, and Now the newest one.

@@ -200,7 +200,8 @@ func editSegments(t *testing.T, s shop) {
 	const list = "/console/upload/segments/staff"
 	form := map[string]string{"do": "list", "type": "user", "ids": "cleo"}
 	checkPageShows(t, s.sendFile(list, "ids.csv", "anna;Bonn\r\nbob;Berlin\r\n", form).Body.String(), "Line 1 has several columns")
-	checkSaved(t, s.sendFile(list, "ids.csv", "\ufeffcity,user_id\r\nBonn,\"anna\"\r\nBerlin,bob\r\n", form))
+	preview := s.sendFile(list, "ids.csv", "\ufeffcity,user_id\r\nBonn,\"anna\"\r\nBerlin,bob\r\n", form)
+	checkSaved(t, s.resubmitForm(list, preview, url.Values{"confirm": {"list"}}))
 	checkContains(t, s.readPageText("/console/segments/staff"), "all units that match age > 7 , and the units on its ID list (3)")
 }
 

@@ -1,48 +1,40 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
 	"net/url"
-	"regexp"
 	"slices"
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/access"
 )
 
-// segmentRow is a segment with the experiments whose rules refer to it, directly or through other segments.
+// segmentRow is a segment with the definitions whose rules refer to it, directly or through other segments.
 type segmentRow struct {
 	experiment.Segment
 
 	Users dependents
+	Usage experiment.Usage
 }
-
-var segmentReference = regexp.MustCompile(`\bsegment\(\s*["']([a-z0-9_-]+)["']`)
 
 func segmentRows(ctx context.Context, v *visit) ([]segmentRow, error) {
 	segments, err := v.api.Targets().Segments(ctx)
 	if err != nil || len(segments) == 0 {
 		return nil, err
 	}
+	usage, err := v.api.Targets().Usage(ctx)
+	if err != nil {
+		return nil, err
+	}
 	experiments, err := v.api.Experiments(ctx, "")
-	rules, references := map[string]string{}, map[[2]string]bool{}
-	for _, g := range segments {
-		rules[g.Key] = g.Rule
-	}
-	for _, e := range experiments {
-		for texts := []string{e.Eligible}; len(texts) > 0; texts = texts[1:] {
-			for _, found := range segmentReference.FindAllStringSubmatch(texts[0], -1) {
-				if pair := [2]string{e.Key, found[1]}; !references[pair] {
-					references[pair], texts = true, append(texts, rules[found[1]])
-				}
-			}
-		}
-	}
 	rows := make([]segmentRow, len(segments))
 	for i, g := range segments {
-		rows[i] = segmentRow{g, findDependents(experiments, func(e client.Experiment) bool { return references[[2]string{e.Key, g.Key}] })}
+		used := usage.Segments[g.Key]
+		rows[i] = segmentRow{g, findDependents(experiments, func(e client.Experiment) bool { return slices.Contains(used.Experiments, e.Key) }), used}
 	}
 	return rows, err
 }
@@ -66,9 +58,18 @@ type segmentPage struct {
 	Type, IDs              string     // the input of the form for the list: the unit type, and one ID per line
 	Column                 string     // the heading or the number of the ID column, if the list is a table
 	Choices                formChoices
+
+	ListReason         string
+	Upload, UploadName string // the ID and the name of the file of IDs that the preview has read
+	ListPreview        *listPreview
 }
 
-func editSegment(v *visit) error {
+// IsUnused reports whether nothing depends on the segment.
+func (p *segmentPage) IsUnused() bool {
+	return len(p.Usage.Experiments)+len(p.Usage.Flags)+len(p.Usage.Segments)+len(p.Usage.Proposals) == 0
+}
+
+func (s *uploadStore) editSegment(v *visit) error {
 	rows, err := segmentRows(v.ctx, v)
 	if err != nil {
 		return err
@@ -79,17 +80,18 @@ func editSegment(v *visit) error {
 		if find(key) < 0 {
 			return notFoundError("segment", key)
 		}
-		p.Is, p.Users, title = rows[find(key)], rows[find(key)].Users, key
-		if err := p.loadHistory(v.ctx, v, experiment.TargetSegment, key); err != nil {
+		p.Is, title = rows[find(key)], key
+		p.Users, p.Usage = p.Is.Users, p.Is.Usage
+		if err := p.loadHistory(v.ctx, v, experiment.TargetSegment, key, v.may(access.RoleExperimenter)); err != nil {
 			return err
 		}
 	}
 	p.Key, p.Description, p.Rule = p.Is.Key, p.Is.Description, p.Is.Rule
 	done := ""
-	switch button := v.posted("do"); {
+	switch button := cmp.Or(v.posted("confirm"), v.posted("do")); {
 	case button == "list" || button == "empty":
 		p.Version = p.Is.Version
-		done, err = p.replaceList(v, button == "empty")
+		done, err = p.replaceList(v, s, button)
 	case button == "delete":
 		p.Version = p.Is.Version
 		if err = v.api.Targets().DeleteSegment(v.ctx, p.Key); err == nil {
@@ -141,23 +143,6 @@ func (p *segmentPage) save(v *visit, taken func(string) bool) (done string, err 
 	}
 	text := fmt.Sprintf("The segment contains all units that %s. Targeting rules refer to the segment as segment(%q).", criteria, g.Key)
 	p.setPreview(text, experiment.SegmentChanges(p.Is.Segment, g, experiment.ListChange{}))
+	p.addImpact(v)
 	return "", nil
-}
-
-// replaceList replaces the segment's list with the typed IDs and the IDs in the uploaded file, or clears the list if
-// empty is true. It returns the key of the confirmation message, or "" after a validation error.
-func (p *segmentPage) replaceList(v *visit, empty bool) (done string, err error) {
-	p.Type, p.IDs, p.Column = v.posted("type"), v.posted("ids"), v.posted("column")
-	var ids []string
-	if !empty {
-		if ids, err = readListedIDs(v, p.Problems, keyFrom(p.Type)); err != nil || p.hasErrors() {
-			return "", err
-		}
-	}
-	ctx := experiment.WithNote(v.ctx, experiment.Note{Reason: p.Reason})
-	_, err = v.api.Targets().ListUnits(ctx, p.Key, keyFrom(p.Type), ids)
-	if err != nil {
-		return "", p.addAPIError(err, "type")
-	}
-	return "listed", nil
 }

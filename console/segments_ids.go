@@ -1,27 +1,15 @@
 package console
 
-import (
-	"errors"
-	"io"
-
-	"github.com/xpd-platform/xpd/console/internal/idlist"
-)
+import "github.com/xpd-platform/xpd/console/internal/idlist"
 
 // readListedIDs returns the IDs in a form's uploaded file and in its input "ids". If there are none, or if the input is invalid,
 // readListedIDs records a problem.
-func readListedIDs(v *visit, p problems, unitType string) ([]string, error) {
-	var uploaded []byte
-	if file, _, err := v.r.FormFile("file"); err == nil {
-		uploaded, err = io.ReadAll(file)
-		if err := errors.Join(err, file.Close()); err != nil {
-			return nil, err
-		}
-	}
+func readListedIDs(v *visit, p problems, uploaded []byte, unitType string) []string {
 	column := v.posted("column")
 	ids, err := idlist.Read(uploaded, unitType, column)
 	if err != nil {
 		p["ids"] = "The file was not accepted. " + sentence(err.Error())
-		return nil, nil //nolint:nilerr // the error is the user's, and is shown in the form
+		return nil
 	}
 	if len(ids) > 0 { // The column refers to the file.
 		column = ""
@@ -30,5 +18,5 @@ func readListedIDs(v *visit, p problems, unitType string) ([]string, error) {
 	if p.record("ids", err); err == nil && len(ids)+len(typed) == 0 {
 		p["ids"] = "Enter one ID per line, or select a file of IDs."
 	}
-	return append(ids, typed...), nil
+	return append(ids, typed...)
 }

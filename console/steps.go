@@ -121,16 +121,21 @@ type stepPage struct {
 	AsksConclusion bool // the stop form has a field for the conclusion, because the run has none yet
 	Conclusion     string
 
-	Flags   []experiment.FlagStatus // before a stop: the flags that the experiment runs on
-	Percent string                  // the percentage at which the rollout through these flags starts
+	Flags  experimentFlags
+	Impact *impactView // the flags that the step affects; for a stop, only after the user has chosen an outcome
+
+	Rollouts   []liveRollout // before a stop: what the experiment ships now
+	Percent    string        // the percentage of the rollout through the flags
+	LiveChoice string        // the choice that leaves all rollouts as they are, if there is one
+	Previewed  string        // the digest of the stop's preview
 }
 
 // Submit returns the text of the button that confirms the transition.
 func (p *stepPage) Submit() string {
 	if p.Step == client.Stop && p.State != experiment.StateStopped {
-		return "Apply decision"
+		return p.Impact.NameButton("Apply decision")
 	}
-	return p.Button
+	return p.Impact.NameButton(p.Button)
 }
 
 // haltOption explains one of the three transitions that halt an experiment.
@@ -151,6 +156,9 @@ func (p *stepPage) HaltOptions() []haltOption {
 	if !inProgress || !slices.ContainsFunc(options, func(o haltOption) bool { return o.Step == p.Step }) {
 		return nil
 	}
+	if len(p.Flags) > 0 {
+		options[1].Effect = "Use this when a treatment causes harm. The experiment's units get the control's value or the flag's default at once. You can switch on again."
+	}
 	available := stepsFrom(p.Experiment)
 	for i, o := range options {
 		options[i].Linked = o.Step != p.Step && slices.ContainsFunc(available, func(l stepLink) bool { return l.Step == o.Step })
@@ -159,11 +167,12 @@ func (p *stepPage) HaltOptions() []haltOption {
 }
 
 func (c *console) stepForm(v *visit) error {
-	return v.showStepForm(http.StatusOK, "")
+	return v.showStepForm(http.StatusOK, "", nil)
 }
 
-// showStepForm renders the confirmation page of a state transition, with a preview of its effect.
-func (v *visit) showStepForm(status int, problem string) error {
+// showStepForm renders the confirmation page of a state transition, with a preview of its effect. A stop has a preview only
+// after the user has chosen an outcome, and stop is nil until then.
+func (v *visit) showStepForm(status int, problem string, stop *stopPreview) error {
 	ctx, cancel := v.pageContext()
 	defer cancel()
 	page := &stepPage{Step: client.Step(v.r.PathValue("step")), Problem: problem, Reason: v.r.PostFormValue("reason"), Outcome: v.r.PostFormValue("outcome")}
@@ -175,6 +184,12 @@ func (v *visit) showStepForm(status int, problem string) error {
 		return err
 	}
 	page.stepTexts = textsInState(page.Step, page.State)
+	if page.Flags, err = fetchExperimentFlags(ctx, v.api, page.Experiment); err != nil {
+		return err
+	}
+	if stop != nil {
+		page.Impact, page.Warnings, page.Previewed = stop.Impact, stop.Warnings, stop.Digest
+	}
 	if err := page.addAudience(ctx, v); err != nil {
 		return err
 	}
@@ -190,15 +205,26 @@ func (v *visit) showStepForm(status int, problem string) error {
 		}
 		page.addRecommendation(ctx, v)
 	} else if problem == "" {
-		dryRun, err := v.api.MoveExperiment(experiment.WithNote(ctx, experiment.Note{DryRun: true}), page.Key, page.Step, page.Version)
-		if p, ok := asProblem(err); ok && p.Status < http.StatusInternalServerError && p.Status != http.StatusForbidden {
-			page.Problem = sentence(p.Detail)
-		} else if err != nil {
+		if err := page.addDryRun(ctx, v); err != nil {
 			return err
 		}
-		page.Preview, page.Warnings = newChanges(dryRun.Changes), append(page.archiveWarnings(), dependentWarnings(dryRun.Warnings)...)
 	}
 	return v.show(status, "step", page.Button+" "+page.Title(), page)
+}
+
+// addDryRun adds the effects of the step, or the reason why the API would refuse the step.
+func (p *stepPage) addDryRun(ctx context.Context, v *visit) error {
+	var impact experiment.Impact
+	dryRun, err := v.api.MoveExperiment(experiment.WithNote(ctx, experiment.Note{DryRun: true, Impact: &impact}), p.Key, p.Step, p.Version)
+	p.Warnings = append(p.archiveWarnings(), dependentWarnings(dryRun.Warnings)...)
+	// A user who may change the experiment can still lack the right to change one of its flags.
+	if refusal, ok := asProblem(err); ok && refusal.Status < http.StatusInternalServerError && (refusal.Status != http.StatusForbidden || v.mayChange(p.Owner)) {
+		p.Problem = sentence(refusal.Detail)
+		return nil
+	}
+	p.Impact = v.describeImpactIfRelevant(impact, len(p.Flags) > 0)
+	p.Preview = p.Impact.correctEffects(newChanges(dryRun.Changes))
+	return err
 }
 
 // archiveWarnings names what units lose if the page archives an experiment that still serves a treatment.
@@ -251,9 +277,8 @@ func (p *stepPage) addAudience(ctx context.Context, v *visit) (err error) {
 	if p.Audience = v.r.PostFormValue("audience"); p.Audience == "" && p.Experiment.Outcome.ShipsToEveryone() {
 		p.Audience = "everyone"
 	}
-	p.Percent = cmp.Or(v.r.PostFormValue("percent"), "100")
-	p.Flags, err = fetchExperimentFlags(ctx, v.api, p.Experiment)
-	return err
+	p.addRollouts(v)
+	return nil
 }
 
 func (v *visit) layerAndDomains(ctx context.Context, key string) (client.Layer, []experiment.Domain, error) {
@@ -307,47 +332,44 @@ func (c *console) takeStep(v *visit) error {
 	version := versionOf(v.r)
 	conclusion := normalizeInput(v.r.PostFormValue("conclusion"))
 	if invalid, ok := errors.AsType[*experiment.InvalidError](experiment.Conclusion{Text: conclusion}.Validate()); ok && conclusion != "" {
-		return v.showStepForm(http.StatusUnprocessableEntity, "Nothing was changed. "+sentence("the conclusion "+invalid.Reason))
+		return v.showStepForm(http.StatusUnprocessableEntity, "Nothing was changed. "+sentence("the conclusion "+invalid.Reason), nil)
 	}
 	var err error
 	if step == client.Stop {
-		err = v.stopExperiment(ctx, key, version)
+		var preview *stopPreview
+		if preview, err = v.previewStop(ctx, key, version); preview != nil {
+			return v.showStepForm(http.StatusOK, "", preview)
+		} else if err == nil {
+			_, err = v.stopExperiment(ctx, key, version)
+		}
 	} else {
 		_, err = v.api.MoveExperiment(ctx, key, step, version)
 	}
-	refusals := []int{http.StatusConflict, http.StatusUnprocessableEntity, http.StatusPreconditionFailed}
-	if p, ok := asProblem(err); ok && (p.Type == client.ProblemLeased || slices.Contains(refusals, p.Status)) {
-		return v.showStepForm(http.StatusConflict, problemText(p))
+	if p, ok := asRefusedStep(err); ok {
+		return v.showStepForm(http.StatusConflict, problemText(p), nil)
 	}
-	if err != nil {
+	if err != nil && !isChangeRequest(err) {
 		return err
+	}
+	next := Root + "experiments/" + url.PathEscape(key) + "?done=" + url.QueryEscape(cmp.Or(v.r.PostFormValue("done"), string(step)))
+	outcome := "The experiment has stopped. "
+	if err != nil {
+		next, outcome = changeRequestedURL, "The decision is waiting for approval. "
 	}
 	if conclusion != "" {
 		run, _ := strconv.Atoi(v.r.PostFormValue("run")) // the API rejects an invalid run
 		if _, err := v.api.Conclusions().Put(ctx, key, run, conclusion); err != nil {
-			return v.showUnsavedConclusion(run, conclusion, "The experiment has stopped. ", err)
+			return v.showUnsavedConclusion(run, conclusion, outcome, err)
 		}
 	}
-	done := cmp.Or(v.r.PostFormValue("done"), string(step))
-	return v.redirect(Root + "experiments/" + url.PathEscape(key) + "?done=" + url.QueryEscape(done))
+	return v.redirect(next)
 }
 
-// stopExperiment applies the outcome in the stop form. The form has a percentage only if the experiment runs on a flag.
-func (v *visit) stopExperiment(ctx context.Context, key string, version int64) error {
-	outcome := outcomeOf(v.r.PostFormValue("outcome"), v.r.PostFormValue("audience"))
-	if outcome.Ship != "" && v.r.PostForm.Has("percent") {
-		invalid := problems{}
-		share := invalid.parseRequiredPercent("percent", v.posted("percent"))
-		if len(invalid) > 0 {
-			return &client.Problem{Status: http.StatusUnprocessableEntity, Detail: "enter a rollout percentage between 0 and 100"}
-		}
-		_, err := v.api.Flags().Ship(ctx, key, outcome.Ship, experiment.Rollout{Percent: &share}, version)
-		if p, ok := asProblem(err); !ok || p.Field != "treatment" || share < 100 { // A treatment that sets no flag can still be shipped at once.
-			return err
-		}
-	}
-	_, err := v.api.StopExperiment(ctx, key, outcome, version)
-	return err
+// asRefusedStep returns err as a Problem, and reports whether the confirmation page should show the problem.
+func asRefusedStep(err error) (*client.Problem, bool) {
+	refusals := []int{http.StatusConflict, http.StatusUnprocessableEntity, http.StatusPreconditionFailed}
+	p, ok := asProblem(err)
+	return p, ok && !isChangeRequest(err) && (p.Type == client.ProblemLeased || slices.Contains(refusals, p.Status))
 }
 
 // versionOf returns the version for which a form was rendered, or 0 if the form has none.
@@ -399,6 +421,12 @@ func doneText(name string) string {
 		return "The segment was deleted."
 	case "proposal-rejected":
 		return "The proposed change was rejected."
+	case "proposed":
+		return "The change is waiting for approval, and has no effect yet."
+	case "restored":
+		return "The version was restored."
+	case "unplaced":
+		return "The experiment was saved as a draft. It is still above the flag's exclusions, so move it down before you start it."
 	case "listed":
 		return "The ID list was replaced."
 	case "tester":

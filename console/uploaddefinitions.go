@@ -1,11 +1,11 @@
 package console
 
 import (
-	"crypto/sha256"
-	"encoding/json"
+	"context"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -27,10 +27,24 @@ type definitionsPage struct {
 	Bias         bool     // a step was refused because it would bias results
 	Lines        []string // further errors in Text
 
-	Planned bool            // the page shows a preview of Steps, and nothing was applied
-	Steps   []manifest.Step // the changes that make the stored definitions match Text
-	Seen    string          // a hash of the previewed text and steps; only these steps can be applied
-	Done    []string        // the descriptions of the applied steps
+	Planned bool          // the page shows a preview of Steps, and nothing was applied
+	Steps   []plannedStep // the changes that make the stored definitions match Text
+	Seen    string        // a hash of the previewed text and steps; only these steps can be applied
+	Done    []string      // the descriptions of the applied steps
+	Waiting []string      // the descriptions of the steps that wait for approval
+}
+
+// plannedStep is a step with the flags that it affects.
+type plannedStep struct {
+	manifest.Step
+
+	Affected *impactView
+	Cautions []string
+}
+
+// AffectsFlags reports whether a step changes the value of a flag for any unit.
+func (p *definitionsPage) AffectsFlags() bool {
+	return slices.ContainsFunc(p.Steps, func(s plannedStep) bool { return s.Affected.AffectsUnits() })
 }
 
 func uploadDefinitions(v *visit) error {
@@ -84,32 +98,43 @@ func (p *definitionsPage) previewOrApply(v *visit) error {
 		return err
 	}
 	ctx := experiment.WithNote(v.ctx, experiment.Note{Reason: p.Reason, AcceptBias: p.AcceptBias})
-	if p.Steps, err = manifest.Plan(ctx, v.api, want); err != nil {
+	steps, err := manifest.Plan(ctx, v.api, want)
+	if err != nil {
 		return p.addFailure(v, err)
 	}
-	plan, err := json.Marshal([]any{p.Text, p.Steps})
-	if err != nil {
-		return err
+	for _, step := range steps {
+		p.Steps = append(p.Steps, plannedStep{step, v.describeImpactIfRelevant(step.Impact, false), slices.DeleteFunc(slices.Clone(step.Warnings), isImpactWarning)})
 	}
-	p.Seen = fmt.Sprintf("%x", sha256.Sum256(plan))
+	p.Seen = digestPreview(p.Text, steps)
 	if p.Planned = v.posted("do") != "apply" || v.posted("seen") != p.Seen; p.Planned {
 		if v.posted("do") == "apply" {
 			p.General = append(p.General, "Nothing was applied, because the text or the stored definitions have changed since the preview. Review the steps again.")
 		}
 		return nil
 	}
+	return p.applySteps(ctx, v)
+}
+
+// applySteps takes the steps in order, until one fails.
+func (p *definitionsPage) applySteps(ctx context.Context, v *visit) error {
 	for _, step := range p.Steps {
-		if _, err := step.Take(ctx); err != nil {
+		note := experiment.NoteOf(ctx)
+		note.Impact = new(experiment.Impact)
+		switch _, err := step.Take(experiment.WithNote(ctx, note)); {
+		case isChangeRequest(err), err == nil && note.Impact.ApprovalDomain != "":
+			p.Waiting = append(p.Waiting, step.What)
+		case err != nil:
 			return p.addFailure(v, fmt.Errorf("%s: %w", step.What, err))
+		default:
+			p.Done = append(p.Done, step.What)
 		}
-		p.Done = append(p.Done, step.What)
 	}
 	return nil
 }
 
 // addFailure shows why a step failed. If the request has ended and nothing was applied, it returns err instead.
 func (p *definitionsPage) addFailure(v *visit, err error) error {
-	if v.ctx.Err() != nil && len(p.Done) == 0 {
+	if v.ctx.Err() != nil && len(p.Done)+len(p.Waiting) == 0 {
 		return err
 	}
 	text := err.Error()

@@ -194,6 +194,10 @@ type errorPage struct {
 
 // showError renders the error page for err.
 func (v *visit) showError(err error) {
+	if isChangeRequest(err) { // The API reports this outcome as a refusal, but the user has done nothing wrong.
+		_ = v.redirect(changeRequestedURL)
+		return
+	}
 	status, f := http.StatusInternalServerError, errorPage{Text: "Internal error"}
 	p, isProblem := asProblem(err)
 	switch {

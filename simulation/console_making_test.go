@@ -99,7 +99,8 @@ func (m maker) library(t *testing.T) {
 		press("Save changes"), see("The definition was saved."), accessible(t), press("Domains and holdouts"), see("20 % of everyone"), withAxe(t),
 
 		press("Users"), press("Segments"), press("New segment"), fill("Name", "Our staff"), press("Preview changes"), press("Save changes"),
-		fill("IDs (one per line)", "anna\nbob"), press("Replace list"), see("the units on its ID list (2)"), accessible(t), press("Segments"), see("our_staff"), withAxe(t),
+		fill("IDs (one per line)", "anna\nbob"), press("Preview new list"), see("IDs added: 2"), press("Replace list"),
+		see("the units on its ID list (2)"), accessible(t), press("Segments"), see("our_staff"), withAxe(t),
 
 		press("Excluded users"), fill("ID", "crawler-7"), fill("Reason", "a bot"), press("Exclude user"), see("The user is now excluded from all reports."), withAxe(t),
 		press("Include in reports crawler-7"), see("The user is included in reports again."),

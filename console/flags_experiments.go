@@ -1,0 +1,86 @@
+package console
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/experiment"
+)
+
+// experimentFlags holds the flags that an experiment runs on, or has shipped a rule to.
+type experimentFlags []experiment.FlagStatus
+
+func fetchExperimentFlags(ctx context.Context, api *client.Client, e client.Experiment) (experimentFlags, error) {
+	if !slices.ContainsFunc(e.Treatments, func(t experiment.Treatment) bool { return len(t.Values) > 0 }) {
+		return nil, nil
+	}
+	list, err := api.Flags().List(ctx, experiment.DefaultStaleDays)
+	return slices.DeleteFunc(list.Flags, func(f experiment.FlagStatus) bool {
+		_, hasRule := f.ShippedRule(e.Key)
+		return f.Version == 0 || !hasRule && !slices.Contains(f.Experiments, e.Key)
+	}), err
+}
+
+// liveRollout is the state of an experiment's shipped treatment on one flag.
+type liveRollout struct {
+	Flag    experiment.FlagStatus
+	Rule    experiment.FlagRule
+	Number  int                      // the rule's number, or 0 if a user has removed the rule
+	Percent float64                  // 0 without a rule
+	Steps   []experiment.RolloutStep // the steps that are still to come
+}
+
+// Rollouts returns the live state of each flag that the shipped treatment of e sets.
+func (flags experimentFlags) Rollouts(e client.Experiment, now time.Time) (rollouts []liveRollout) {
+	shipped := slices.IndexFunc(e.Treatments, func(t experiment.Treatment) bool { return t.Key == e.Outcome.Ship })
+	for _, f := range flags {
+		r := liveRollout{Flag: f}
+		r.Number = 1 + slices.IndexFunc(f.Rules, func(rule experiment.FlagRule) bool { return rule.Experiment == e.Key && !rule.IsExperiment() })
+		if r.Number > 0 {
+			r.Rule = f.Rules[r.Number-1]
+			r.Percent = r.Rule.PercentAt(now)
+			r.Steps = slices.DeleteFunc(slices.Clone(r.Rule.Schedule), func(s experiment.RolloutStep) bool { return !s.At.After(now) })
+		} else if shipped < 0 || e.Treatments[shipped].Values[f.Key] == (experiment.Value{}) {
+			continue
+		}
+		rollouts = append(rollouts, r)
+	}
+	return rollouts
+}
+
+// prefillFromFlag makes d an experiment on the flag, whose control gets the default value. It returns the notice for the form.
+func (d *draft) prefillFromFlag(f experiment.FlagStatus) string {
+	d.Name, d.Owner, d.UnitType = "Test of "+f.Key, f.Owner, f.UnitType
+	tested := f.Default
+	if i := slices.IndexFunc(f.Rules, func(r experiment.FlagRule) bool { return !r.IsExperiment() && r.Value != f.Default }); i >= 0 {
+		tested = f.Rules[i].Value
+	} else if on, isBoolean := f.Default.Any().(bool); isBoolean {
+		tested = experiment.BoolValue(!on)
+	}
+	for i, value := range []experiment.Value{f.Default, tested} {
+		d.Treatments[i].Values = valuesText(map[string]experiment.Value{f.Key: value})
+	}
+	return fmt.Sprintf("This experiment runs on the flag %s. Check the flag's value under the parameters of each treatment. "+
+		"The experiment is placed below the flag's leading exclusions, so excluded units are not enrolled.", f.Key)
+}
+
+// placeOnFlag positions the new experiment e below the leading exclusions of a flag. It returns false if the user has to do that,
+// because the API refuses the change or the change would discard a proposal.
+func (v *visit) placeOnFlag(ctx context.Context, key string, e client.Experiment) bool {
+	f, err := v.api.Flags().Get(ctx, key)
+	if err != nil {
+		return false
+	}
+	placed := f.PlaceExperiment(e.Key)
+	if !slices.Contains(f.Experiments, e.Key) || placed.Rules[0].Experiment == e.Key { // Without a position, the experiment is first too.
+		return true
+	}
+	if f.Proposal != nil {
+		return false
+	}
+	stored, err := v.api.Flags().Put(experiment.WithNote(ctx, experiment.Note{Reason: "added the experiment " + e.Key}), placed, f.Version)
+	return err == nil && stored.Proposal == nil
+}

@@ -1,0 +1,94 @@
+package console
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/words"
+)
+
+// listPreview is the effect of replacing or clearing a segment's ID list.
+type listPreview struct {
+	Text     string
+	Button   string // the value of the button that confirms: list or empty
+	Warnings []string
+	Impact   *impactView
+	Digest   string
+}
+
+// readUpload returns the content of the uploaded file of IDs, if there is one. A browser sends a file only once, so readUpload keeps
+// the file for the confirmation.
+func (p *segmentPage) readUpload(v *visit, files *uploadStore) ([]byte, error) {
+	upload := files.get(v.csrfToken, v.posted("upload"))
+	if file, header, err := v.r.FormFile("file"); err == nil {
+		upload, err = files.put(v.csrfToken, header.Filename, file)
+		if err := errors.Join(err, file.Close()); err != nil {
+			return nil, err
+		}
+	}
+	if upload == nil {
+		if v.posted("upload") != "" {
+			p.Problems["ids"] = "The uploaded file has expired. Select the file again."
+		}
+		return nil, nil
+	}
+	p.Upload, p.UploadName = upload.id, upload.name
+	return os.ReadFile(upload.path())
+}
+
+// replaceList previews replacing the segment's list, or clearing the list if button is "empty". If the user has confirmed the same
+// preview, replaceList makes the change and returns the key of the confirmation message.
+func (p *segmentPage) replaceList(v *visit, files *uploadStore, button string) (done string, err error) {
+	p.Type, p.IDs, p.Column, p.ListReason = v.posted("type"), v.posted("ids"), v.posted("column"), v.posted("list_reason")
+	var ids []string
+	if button != "empty" {
+		uploaded, err := p.readUpload(v, files)
+		if err != nil || p.hasErrors() {
+			return "", err
+		}
+		if ids = readListedIDs(v, p.Problems, uploaded, keyFrom(p.Type)); p.hasErrors() {
+			return "", nil
+		}
+	}
+	var impact experiment.Impact
+	replace := func(note experiment.Note) (client.ChangedSegment, error) {
+		return v.api.Targets().ReplaceList(experiment.WithNote(v.ctx, note), p.Key, keyFrom(p.Type), ids, p.Is.Version)
+	}
+	g, err := replace(experiment.Note{DryRun: true, Impact: &impact})
+	if err != nil {
+		return "", p.addAPIError(err, "type")
+	}
+	digest := digestPreview(p.Type, ids, p.Is.Version, impact)
+	if v.posted("confirm") == button && v.posted("previewed") == digest {
+		if _, err := replace(experiment.Note{Reason: p.ListReason}); err != nil {
+			return "", p.addAPIError(err, "type")
+		}
+		return "listed", nil
+	}
+	p.ListPreview = &listPreview{
+		Text: describeListChange(p.Is.Listed, g), Button: button, Warnings: formatWarnings(g.Warnings), Digest: digest,
+		Impact: v.describeImpactIfRelevant(impact, len(p.Usage.Flags) > 0),
+	}
+	if live := p.Users.listLiveKeys(); len(live) > 0 && len(experiment.Biased(g.Changes)) > 0 {
+		p.ListPreview.Warnings = append(p.ListPreview.Warnings, "The audience of "+strings.Join(live, ", ")+" changes. "+
+			"If an added or removed ID is enrolled, the results become unreliable, and only a new run corrects that.")
+	}
+	return "", nil
+}
+
+// describeListChange describes the dry run g of a list that has had the given number of IDs.
+func describeListChange(before int64, g client.ChangedSegment) string {
+	for _, c := range g.Changes {
+		if counts, ok := c.To.(map[string]any); ok {
+			added, _ := counts["added"].(float64)
+			removed, _ := counts["removed"].(float64)
+			return fmt.Sprintf("IDs added: %s. IDs removed: %s. The list changes from %s to %s IDs. The previous list cannot be restored.",
+				words.Count(int64(added)), words.Count(int64(removed)), words.Count(before), words.Count(g.Listed))
+		}
+	}
+	return "The list already has exactly these IDs."
+}

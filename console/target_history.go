@@ -1,0 +1,119 @@
+package console
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+	"slices"
+	"time"
+
+	"github.com/xpd-platform/xpd/experiment"
+)
+
+// maxHistory limits the entries of a history, unless the viewer asks for all of them.
+const maxHistory = 30
+
+// targetHistory is the history of a flag, a segment or a domain. The API calls these objects targets.
+type targetHistory struct {
+	History []historyEntry             // newest first
+	Older   int                        // the number of entries that History omits
+	Waiting []experiment.ChangeRequest // the pending change requests that concern the object
+}
+
+// historyEntry is a version, a proposal that ended without an approval, or a change of another object that affected a flag.
+type historyEntry struct {
+	Title          string
+	At             time.Time
+	Author, Reason string
+	Changes        []change
+
+	Version    int64  // 0 unless the entry is a version
+	RestoreURL string // empty if the version cannot be restored
+
+	Proposer, ProposerReason string
+
+	Cause, CauseURL string // the other object
+	Impact          *flagImpactView
+}
+
+// loadHistory loads the history of an object. With mayRestore, the earlier versions link to their restore page.
+func (h *targetHistory) loadHistory(ctx context.Context, v *visit, kind experiment.TargetKind, key string, mayRestore bool) error {
+	versions, err := v.api.Targets().Versions(ctx, kind, key)
+	if err != nil && !isNotFound(err) { // A flag that is only proposed has no versions, and neither has an unchanged root domain.
+		return err
+	}
+	for i, version := range versions {
+		entry := historyEntry{Title: "Changed", At: version.At, Author: version.Author, Reason: version.Reason, Version: version.Version}
+		switch changes := version.Changes; {
+		case len(changes) == 0:
+			entry.Title = "Created"
+		case len(changes) == 1 && changes[0].Field == "switched_off" && changes[0].To == true:
+			entry.Title = "Switched off"
+		case len(changes) == 1 && changes[0].Field == "switched_off":
+			entry.Title = "Switched on"
+		default: // The stored labels only guess which units were affected.
+			entry.Changes = withoutEffects(newChanges(changes))
+		}
+		if mayRestore && i > 0 {
+			entry.RestoreURL = fmt.Sprintf("%s/restore?version=%d", objectURL(string(kind), key), version.Version)
+		}
+		h.History = append(h.History, entry)
+	}
+	if err := h.addChangeRequests(ctx, v, kind, key); err != nil {
+		return err
+	}
+	if kind == experiment.TargetFlag {
+		if err := h.addFlagEntries(ctx, v, key); err != nil {
+			return err
+		}
+	}
+	slices.SortStableFunc(h.History, func(a, b historyEntry) int { return b.At.Compare(a.At) })
+	if len(h.History) > maxHistory && v.r.URL.Query().Get("history") != "all" {
+		h.History, h.Older = h.History[:maxHistory], len(h.History)-maxHistory
+	}
+	return nil
+}
+
+func objectURL(kind, key string) string { return Root + kind + "s/" + url.PathEscape(key) }
+
+func (h *targetHistory) addChangeRequests(ctx context.Context, v *visit, kind experiment.TargetKind, key string) error {
+	requests, err := v.api.ChangeRequests().List(ctx)
+	for _, r := range requests {
+		isSubject := r.Kind == string(kind) && r.Key == key
+		isAffected := kind == experiment.TargetFlag && slices.ContainsFunc(r.Impact.Flags, func(f experiment.FlagImpact) bool { return f.Flag == key })
+		switch {
+		case r.IsPending() && (isSubject || isAffected):
+			h.Waiting = append(h.Waiting, r)
+		case isSubject && r.Status != "approved":
+			h.History = append(h.History, historyEntry{
+				Title: "Proposal " + r.Status, At: r.At, Author: r.ClosedBy, Reason: r.Comment,
+				Proposer: r.Author, ProposerReason: r.Reason, Changes: withoutEffects(newChanges(r.Changes)),
+			})
+		}
+	}
+	return err
+}
+
+// addFlagEntries adds the closed proposals of a flag, and the changes of other objects that affected the flag.
+func (h *targetHistory) addFlagEntries(ctx context.Context, v *visit, key string) error {
+	closed, err := v.api.Flags().ClosedProposals(ctx, key)
+	if err != nil {
+		return err
+	}
+	for _, p := range closed {
+		h.History = append(h.History, historyEntry{
+			Title: "Proposal " + string(p.Outcome), At: p.ClosedAt, Author: p.ClosedBy, Reason: p.Comment,
+			Proposer: p.Author, ProposerReason: p.Reason, Changes: withoutEffects(newChanges(p.Changes)),
+		})
+	}
+	records, err := v.api.Flags().Impacts(ctx, key)
+	for _, r := range records {
+		if r.Kind != string(experiment.TargetFlag) || r.Key != key {
+			h.History = append(h.History, historyEntry{
+				Title: "Values changed through the " + r.Kind, At: r.At, Author: r.Author, Reason: r.Reason,
+				Cause: r.Key, CauseURL: objectURL(r.Kind, r.Key), Impact: new(v.describeFlagImpact(r.FlagImpact)),
+			})
+		}
+	}
+	return err
+}
