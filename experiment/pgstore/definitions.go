@@ -316,6 +316,9 @@ func writeVersion(ctx context.Context, tx pgx.Tx, e experiment.Experiment, chang
 			return err
 		}
 	}
+	if err := requireSignificanceSupport(ctx, tx, e); err != nil {
+		return err
+	}
 	definition, err := json.Marshal(record)
 	if err != nil {
 		return fmt.Errorf("encode definition: %w", err)

@@ -95,7 +95,7 @@ func (r stubReporter) Power(_ context.Context, q content.PowerQuery) (content.Po
 	}
 	q = content.PowerQuery{
 		Lift: 0.05, Days: 14, Experiment: "button", Metric: "m", UnitsPerDay: 1.5, Rate: new(0.5), Mean: new(1.5), SD: new(1.5),
-		Weights: []int{1, 1}, Traffic: 0.5, Goals: 1, Power: 0.8, BaselineDays: 14, Correlation: new(0.5), Levels: []int{2, 2},
+		Weights: []int{1, 1}, Traffic: 0.5, Goals: 1, Power: 0.8, SignificanceLevel: 0.1, BaselineDays: 14, Correlation: new(0.5), Levels: []int{2, 2},
 	}
 	plan := content.PowerPlan{Lift: stats.Number{Value: 0.05, Defined: true}, Days: new(14), Units: new(int64(9))}
 	plans := content.PowerPlans{Watched: plan, FixedHorizon: content.PowerPlan{}}
@@ -144,6 +144,8 @@ func send(t *testing.T, req *http.Request, accept ...string) *httptest.ResponseR
 	full.Method.Plan = &content.Plan{At: new(time.Unix(2, 0)), Next: 50, Shown: content.AnalysisInterim, Analyzed: 25, Overrun: true, Pending: &full.Analyses[0]}
 	full.Place, full.Source = &pipeline.Place{Generation: 1, Position: 2}, &content.Source{From: content.FromClickHouse, Except: []string{"m"}, Why: "both"}
 	full.Engine, full.IgnoredMetrics = content.FromClickHouse, []string{"m"}
+	full.DateRange, full.EnrollsFrom = content.DateRange{From: time.Unix(1, 0), To: time.Unix(2, 0)}, time.Unix(3, 0)
+	full.KillSwitches = []experiment.KillSwitchPeriod{{Flag: "chat", From: time.Unix(1, 0)}}
 	full.Outlook = &content.Outlook{FirstExposure: new(time.Unix(1, 0)), Needed: 9, Days: 1}
 	full.AgainstBaseline = &content.AgainstBaseline{Treatment: "green", Metrics: full.Metrics}
 	full.Checks = &content.Checks{Overlaps: []content.Overlap{{Experiment: "banner"}}}

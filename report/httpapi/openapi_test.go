@@ -21,7 +21,7 @@ func TestOpenAPI_isCurrent(t *testing.T) {
 		kinds = append(kinds, string(k.Kind))
 	}
 	openapitest.Check(t, openapitest.Document{
-		Table: Table(Options{}), Closed: true, External: []string{"Metric", "Value"},
+		Table: Table(Options{}), Closed: true, External: []string{"KillSwitchPeriod", "Metric", "Value"},
 		Enums:       map[string][]string{"ReportMetric.kind": kinds, "ReportHistoryMetric.kind": kinds},
 		Substitutes: map[reflect.Type]reflect.Type{reflect.TypeFor[pipeline.Place](): reflect.TypeFor[inlinePlace]()},
 	})
