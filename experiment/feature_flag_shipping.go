@@ -40,9 +40,9 @@ func (d Definitions) ShipToFlags(previous, next Experiment, rollout *Rollout) (c
 		case next.State == StateArchived:
 			f.Rules = slices.DeleteFunc(f.Rules, func(r FlagRule) bool { return r.Experiment == next.Key && (r.IsExperiment() || next.SwitchedOff) })
 		case rule.Value != Value{}:
-			f.shipRule(before, rule, shipment{previous.Outcome.Ship != next.Outcome.Ship, rollout, next.UpdatedAt})
+			f.Rules = f.shipRule(before, rule, shipment{previous.Outcome.Ship != next.Outcome.Ship, rollout, next.UpdatedAt})
 		default:
-			f.endTreatments(&previous, &next, d.Domains)
+			f.Rules = f.endTreatments(&previous, &next, d.Domains)
 		}
 		if slices.EqualFunc(old.Rules, f.Rules, FlagRule.equal) {
 			continue
@@ -120,9 +120,10 @@ type shipment struct {
 	now     time.Time
 }
 
-// shipRule puts rule at the position of its experiment. before is the rule that the previous version of the experiment shipped.
-// Without a request for a percentage, a repeated shipment undoes neither a rollback nor the removal of the rule.
-func (f *FeatureFlag) shipRule(before, rule FlagRule, s shipment) {
+// shipRule returns the rules of f, modified in place, with rule at the position of its experiment. before is the rule that the
+// previous version of the experiment shipped. Without a request for a percentage, a repeated shipment undoes neither a rollback nor
+// the removal of the rule.
+func (f FeatureFlag) shipRule(before, rule FlagRule, s shipment) []FlagRule {
 	requested := *cmp.Or(s.rollout, &Rollout{})
 	keepsRollout := !s.isNew && requested.Percent == nil && requested.Schedule == nil
 	rule.Rollout = requested.normalize()
@@ -138,8 +139,9 @@ func (f *FeatureFlag) shipRule(before, rule FlagRule, s shipment) {
 	case i >= 0:
 		f.Rules[i] = rule
 	default:
-		f.Rules = slices.Insert(f.Rules, 0, rule)
+		return slices.Insert(f.Rules, 0, rule)
 	}
+	return f.Rules
 }
 
 // keepEdit returns live if a user has changed that field of a rule from the shipped value, and otherwise next.
@@ -166,9 +168,10 @@ func (r Rollout) continueWith(requested Rollout, now time.Time) Rollout {
 	return next.normalize()
 }
 
-// endTreatments updates f for an experiment that ships no value to f. A shipped rule becomes the experiment's position again. A
-// revert needs a position if a rule or a domain could spread a treatment's value, because only an experiment with a position holds units.
-func (f *FeatureFlag) endTreatments(previous, next *Experiment, domains []Domain) {
+// endTreatments returns the rules of f, modified in place, for an experiment that ships no value to f. A shipped rule becomes the
+// experiment's position again. A revert needs a position if a rule or a domain could spread a treatment's value, because a reverted
+// experiment holds units only while it has a position.
+func (f FeatureFlag) endTreatments(previous, next *Experiment, domains []Domain) []FlagRule {
 	position, i := FlagRule{Experiment: next.Key}, f.findRuleOf(next.Key)
 	isSpreading := func(r FlagRule) bool {
 		return r.Experiment != next.Key && next.replacesValue(f.FlagDefinition, r.Value) &&
@@ -181,8 +184,9 @@ func (f *FeatureFlag) endTreatments(previous, next *Experiment, domains []Domain
 	case endsRule && (i > 0 || needsHold):
 		f.Rules[i] = position
 	case endsRule:
-		f.Rules = f.Rules[1:]
+		return f.Rules[1:]
 	case i < 0 && needsHold && (previous.State.Live() || previous.Outcome.Keep) && len(f.Rules) < maxFlagRules:
-		f.Rules = slices.Insert(f.Rules, 0, position)
+		return slices.Insert(f.Rules, 0, position)
 	}
+	return f.Rules
 }
