@@ -36,7 +36,7 @@ func TestChangeRequests_approverSeesTheImpactAndDecides(t *testing.T) {
 	checkContains(t, viewer.readPageText(page), "No change request is waiting")
 
 	requestShipping()
-	checkContains(t, approver.readPageText(page), "Request 1", "It won", "Flag chat", "Approve and apply")
+	checkContains(t, approver.readPageText(page), "Request 1", "It won", "value of the flag chat", "Approve and apply")
 	checkOmits(t, author.readPageText(page), "Approve and apply")
 	checkOmits(t, viewer.readPageText(page), "Approve and apply", "Reject change", "Withdraw request")
 	checkContains(t, author.submitForm(page, url.Values{"do": {"approve"}, "id": {"1"}}).Body.String(), "your own change request")

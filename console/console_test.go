@@ -250,7 +250,7 @@ func TestCSRF(t *testing.T) {
 	if got := api.listChanges(); len(got) > 0 {
 		t.Errorf("the API received the changes %v, want none", got)
 	}
-	if w := b.submitForm(path, form(own)); w.Code != http.StatusSeeOther || len(api.listChanges()) != 1 {
+	if w := b.submitForm(path, form(own)); w.Code != http.StatusSeeOther || len(api.listChanges()) != 2 { // A dry run precedes the stop.
 		t.Errorf("a form with the correct token: status %d, changes %v", w.Code, api.listChanges())
 	}
 }

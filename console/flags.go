@@ -101,10 +101,10 @@ func isNotFound(err error) bool {
 	return ok && p.Status == http.StatusNotFound
 }
 
-// withoutEffects removes the labels about enrolled units, which flags do not have.
+// withoutEffects removes the labels about enrolled units, with their explanations.
 func withoutEffects(changes []change) []change {
 	for i := range changes {
-		changes[i].Effect = label{}
+		changes[i].Effect, changes[i].Why = label{}, ""
 	}
 	return changes
 }
@@ -121,6 +121,10 @@ func (p *flagPage) submit(v *visit) (next string, err error) {
 		id, _ := strconv.ParseInt(v.posted("proposal"), 10, 64) // The API rejects an invalid ID.
 		_, err = flags.Approve(ctx, key, id)
 	case "reject":
+		if pending := p.Stored.Proposal; pending != nil && v.posted("proposal") != strconv.FormatInt(pending.ID, 10) {
+			p.General = append(p.General, "Nothing was rejected, because the proposal has been replaced in the meantime. Review the new proposal.")
+			return "", nil
+		}
 		if next = "flags/" + url.PathEscape(key); p.Stored.Version == 0 { // The flag was only proposed, so its page is gone.
 			next = "flags"
 		}

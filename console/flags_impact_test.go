@@ -61,7 +61,7 @@ func TestFlagPage_ordersRulesAndExperiments(t *testing.T) {
 	s := newShop(t)
 	s.putChat(t, newBoolRule(`country == "US"`, false))
 	s.draftChatTest(t)
-	checkShows(t, s.get("/console/experiments/trial/steps/start"), `Flag <a href="/console/flags/chat">`, "The experiment overrides")
+	checkShows(t, s.get("/console/experiments/trial/steps/start"), `value of the flag <a href="/console/flags/chat">`, "The experiment overrides")
 	s.applySteps(t, "trial", client.Start)
 
 	checkSaved(t, s.resubmitForm(chatPage, s.get(chatPage), url.Values{"do": {"save"}, "description": {"Chat"}, "tags": {"support, web"}}))
@@ -153,7 +153,7 @@ func TestSegmentPage_showsAffectedFlags(t *testing.T) {
 	checkShows(t, s.get(restore), "nothing to restore")
 
 	w = s.sendFile(list, "ids.csv", "anna\nbob\n", map[string]string{"do": "list", "type": "user"})
-	checkShows(t, w, "IDs added: 2", "ids.csv", `Flag <a href="`+chatPage)
+	checkShows(t, w, "IDs added: 2", "ids.csv", `value of the flag <a href="`+chatPage)
 	w = s.resubmitForm(list, w, url.Values{"confirm": {"list"}, "ids": {"cleo"}})
 	checkShows(t, w, "IDs added: 3")
 	checkContains(t, s.readPageText(page), "ID list (0)")
@@ -161,7 +161,7 @@ func TestSegmentPage_showsAffectedFlags(t *testing.T) {
 	checkContains(t, s.readPageText(page), "ID list (3)")
 
 	const domain = "/console/domains/everyone"
-	checkShows(t, s.resubmitForm(domain, s.get(domain), url.Values{"do": {"preview"}, "values": {"chat: true"}}), `Flag <a href="`+chatPage)
+	checkShows(t, s.resubmitForm(domain, s.get(domain), url.Values{"do": {"preview"}, "values": {"chat: true"}}), `value of the flag <a href="`+chatPage)
 }
 
 func TestGuardedFlag_pagesSayWhatWaitsForApproval(t *testing.T) {
@@ -177,14 +177,15 @@ func TestGuardedFlag_pagesSayWhatWaitsForApproval(t *testing.T) {
 	author, approver := s.signInAs(t, "experimenter"), s.signInAs(t, "owner:search")
 
 	w := author.sendFile(upload, "a.yaml", "segments: [{key: vip, rule: paying}]\nflags: [{key: chat, owner: Search, default: true}]", nil)
-	checkShows(t, w, `Flag <a href="`+chatPage, "requires approval")
+	checkShows(t, w, `value of the flag <a href="`+chatPage, "requires approval")
 	w = author.resubmitForm(upload, w, press("apply"))
 	checkShows(t, w, "Waiting for approval", "change segment vip", "change flag chat")
 	checkOmits(t, w.Body.String(), "Changes applied")
 
 	w = approver.get(chatPage)
 	checkShows(t, w, "<ins><code>true</code></ins>", "A change of the segment vip")
-	checkSaved(t, approver.submitForm(chatPage, url.Values{"do": {"reject"}, "comment": {"Not <yet>"}}))
+	checkShows(t, approver.submitForm(chatPage, url.Values{"do": {"reject"}, "proposal": {"0"}}), "Nothing was rejected")
+	checkSaved(t, approver.resubmitForm(chatPage, w, url.Values{"do": {"reject"}, "comment": {"Not <yet>"}}))
 	checkShows(t, author.get(chatPage), "Proposal rejected", "Not <yet>", "token-2 had proposed")
 
 	w = author.get(restore)

@@ -103,7 +103,11 @@ func digestPreview(parts ...any) string {
 // formatWarnings turns the API's warnings into sentences, except for the warnings about the impact.
 func formatWarnings(warnings []string) (out []string) {
 	for _, warning := range warnings {
-		if _, text, _ := strings.Cut(warning, ": "); !isImpactWarning(warning) {
+		field, text, _ := strings.Cut(warning, ": ")
+		if field == "experiments" { // The text starts with a key, which must keep its case.
+			text = "the experiment " + text
+		}
+		if !isImpactWarning(warning) {
 			out = append(out, sentence(cmp.Or(text, warning)))
 		}
 	}
