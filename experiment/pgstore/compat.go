@@ -126,11 +126,10 @@ func checkEligible(ctx context.Context, s *Store, d experiment.Definition) error
 	})
 }
 
-// checkRequires returns an *experiment.InvalidError if e has prerequisites that no unit can meet, or values that a node cannot
-// read. others lists all stored experiments.
+// checkRequires returns an *experiment.InvalidError if e has prerequisites that no unit can meet. others lists all stored experiments.
 func checkRequires(ctx context.Context, tx pgx.Tx, e experiment.Experiment, others []experiment.Experiment) error {
-	if err := requireExperimentSupport(ctx, tx, e, others); err != nil || len(e.Requires) == 0 {
-		return err
+	if len(e.Requires) == 0 {
+		return nil
 	}
 	layers, err := readLayers(ctx, tx)
 	if err != nil {

@@ -230,13 +230,17 @@ func (s *Store) changeExperiment(
 	return changed, nil
 }
 
-// checkOtherExperiments returns an error if the slots or the prerequisites of e conflict with the stored experiments.
+// checkOtherExperiments returns an error if the slots or the prerequisites of e conflict with the stored experiments, or if
+// a node cannot read the values of e.
 func checkOtherExperiments(ctx context.Context, tx pgx.Tx, e experiment.Experiment) error {
 	others, err := readExperiments(ctx, tx, "")
 	if err != nil {
 		return err
 	}
 	if err := e.CheckSlots(others); err != nil {
+		return err
+	}
+	if err := requireExperimentSupport(ctx, tx, e, others); err != nil {
 		return err
 	}
 	return checkRequires(ctx, tx, e, others)
