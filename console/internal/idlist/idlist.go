@@ -61,18 +61,22 @@ func (l *list) readLines(content []byte, _ string) error {
 	return nil
 }
 
-// isHeading reports whether a cell names the ID column, regardless of case, spaces and punctuation.
-func (l *list) isHeading(cell string) bool {
+// isHeading reports whether a cell is one of the names, regardless of case, spaces and punctuation.
+func isHeading(cell string, names ...string) bool {
 	t := tabular.Table{Header: []string{cell}}
-	return slices.ContainsFunc([]string{l.unitType + "_id", "unit_id", "id"}, func(name string) bool {
+	return slices.ContainsFunc(names, func(name string) bool {
 		_, err := t.Column(name)
 		return err == nil
 	})
 }
 
 func (l *list) add(line int64, cell string) error {
-	if len(l.ids) == 0 && l.isHeading(cell) {
+	const maxTitleLines = 20
+	switch {
+	case len(l.ids) == 0 && isHeading(cell, l.unitType+"_id", "unit_id", "id"):
 		return nil
+	case len(l.ids) <= maxTitleLines && isHeading(cell, l.unitType+"_id", "unit_id"):
+		return fmt.Errorf("line %d is the heading %s, so the lines above it may not be IDs: remove those lines or the heading", line, tabular.Trim(cell))
 	}
 	id, err := cells.ID(unquote(tabular.Trim(cell)))
 	switch {

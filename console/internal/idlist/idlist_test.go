@@ -38,6 +38,7 @@ func TestRead_refusesWhatItWouldMisread(t *testing.T) {
 		{"id,city\nanna,\"Bonn\nbob,Rome\ncleo,Oslo\"\n", "", "stray quotes"},
 		{"anna\n1.23E+15", "", "line 2: 1.23E+15 is an ID that a spreadsheet converted"},
 		{"anna\nundefined", "", "line 2: the ID "},
+		{"# Exported today\nuser_id\nanna", "", "line 2 is the heading user_id"},
 		{"id,city\n", "", "has no IDs"},
 	} {
 		if got, err := idlist.Read([]byte(tt.content), "user", tt.column); err == nil || !strings.Contains(err.Error(), tt.want) {
