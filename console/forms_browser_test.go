@@ -1,7 +1,6 @@
 package console_test
 
 import (
-	"context"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -14,13 +13,13 @@ import (
 
 // newFormTab opens the console in Chromium. It returns a function that runs a script once on the current page, and then waits until
 // a condition holds on the same or on a later page.
-func newFormTab(t *testing.T, h http.Handler) (ctx context.Context, run func(script, condition string)) {
+func newFormTab(t *testing.T, h http.Handler) (run func(script, condition string)) {
 	t.Helper()
-	ctx = openChromium(t)
+	ctx := openChromium(t)
 	server := httptest.NewServer(h)
 	t.Cleanup(server.Close)
 	check(t, chromedp.Do(ctx, chromedp.Navigate(server.URL+"/console/static/icon.svg")))
-	return ctx, func(script, condition string) {
+	return func(script, condition string) {
 		t.Helper()
 		const helpers = `const $ = (s) => document.querySelector(s), shows = (text) => document.body.innerText.includes(text),
 			type = (name, value) => Object.assign(document.getElementsByName(name)[0], {value}).dispatchEvent(new Event("input", {bubbles: true})),
@@ -37,7 +36,7 @@ func TestForms_keepInputInChromium(t *testing.T) {
 	b := newBrowser(t, newService(t, withTokens(t)))
 	var isExpired atomic.Bool
 	var saves atomic.Int32
-	_, run := newFormTab(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	run := newFormTab(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.PostFormValue("token") != "" {
 			isExpired.Store(false)
 		}

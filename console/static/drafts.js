@@ -101,6 +101,8 @@
     form.addEventListener("input", () => unsaved.add(form));
   }
 
+  /** @type {HTMLFormElement | null} */
+  let sentForm = null;
   let busyUntil = 0; // A submission is under way. The limit applies if the user stops the browser.
   document.addEventListener("submit", (event) => {
     const form = event.target;
@@ -111,13 +113,15 @@
       unsaved.clear();
       return sessionStorage.clear();
     }
-    if (forms.includes(form)) saveDraft(form);
+    sentForm = forms.includes(form) ? form : null;
+    if (sentForm) saveDraft(form);
     unsaved.delete(form);
     store("submitted", { page: identifyPage(location.href), draft: draftKey(form) });
   });
   addEventListener("pageshow", (event) => {
     if (!event.persisted) return; // Otherwise Back has revived this page, whose input may be older than the draft.
     busyUntil = 0;
+    if (sentForm && !load(draftKey(sentForm))) return location.reload(); // The form was saved.
     for (const form of forms.filter(restoreDraft)) unsaved.add(form);
   });
   addEventListener("beforeunload", (event) => {
