@@ -7,7 +7,7 @@ from typing import Any
 
 import xpd
 
-NATIVE_PROPERTIES = {"account": 1234567890123456789, "price": Decimal("19.99")}
+NATIVE_PROPERTIES: dict[str, Any] = {"account": 1234567890123456789, "price": Decimal("19.99")}
 
 config = json.loads(sys.stdin.readline())
 timeout, long_timeout = config["timeout_ms"] / 1000, config["long_timeout_ms"] / 1000
