@@ -102,7 +102,7 @@ func (s *Store) CreateExperiment(ctx context.Context, d experiment.Definition) (
 	if err := checkEligible(ctx, s, d); err != nil {
 		return experiment.Experiment{}, fmt.Errorf("create experiment %q: %w", d.Key, err)
 	}
-	return s.changeExperiment(ctx, "create", impactstore.Request{Key: d.Key}, func(ctx context.Context, tx pgx.Tx) (experiment.Experiment, error) {
+	return s.changeExperiment(ctx, "create", impactstore.Request{Key: d.Key, Definition: &d}, func(ctx context.Context, tx pgx.Tx) (experiment.Experiment, error) {
 		filled, err := resolveSharedMetrics(ctx, tx, d, nil)
 		if err != nil {
 			return experiment.Experiment{}, err

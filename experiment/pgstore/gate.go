@@ -36,6 +36,8 @@ func (s *Store) applyRequest(ctx context.Context, r impactstore.Request, version
 		_, _, err = s.ReviseList(ctx, r.Key, r.Units, version)
 	case r.Domain != nil:
 		_, err = s.PutDomain(ctx, *r.Domain, version)
+	case r.Definition != nil && version == 0:
+		_, err = s.CreateExperiment(ctx, *r.Definition)
 	case r.Definition != nil:
 		_, err = s.ReviseExperiment(ctx, *r.Definition, version)
 	case r.Step != nil:

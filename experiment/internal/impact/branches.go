@@ -16,6 +16,7 @@ const maxHoldBranches = 64
 // view selects a variant of the definitions.
 type view struct {
 	resumed bool // no kill switch is active and no experiment is paused, except for an experiment whose definition the change edits
+	stopped bool // but the kill switch of every rule that ships a treatment is active
 	claims  bool // take into account which experiments hold their units against the other experiments of their layer
 }
 
@@ -73,7 +74,10 @@ func (s *side) listRuleBranches(f *experiment.FeatureFlag, i int, v view, later 
 	r := f.Rules[i]
 	b := s.matchFlagRule(f, r)
 	if s.isRuleSwitchedOff(r, v) {
-		return s.newHold(f, s.experiments[r.Experiment], later).listBranches(b, false)
+		if e := s.experiments[r.Experiment]; e != nil {
+			return s.newHold(f, e, later).listBranches(b, false)
+		}
+		return nil
 	}
 	b.value, b.source, b.when, b.experiment, b.excludes = r.Value, "rule "+strconv.Itoa(i+1), r.When, r.Experiment, true
 	return []branch{b}
@@ -82,7 +86,7 @@ func (s *side) listRuleBranches(f *experiment.FeatureFlag, i int, v view, later 
 // isRuleSwitchedOff reports whether r ships a treatment of an experiment whose own kill switch is active.
 func (s *side) isRuleSwitchedOff(r experiment.FlagRule, v view) bool {
 	e := s.experiments[r.Experiment]
-	return e != nil && e.SwitchedOff && !s.isResumed(e, v)
+	return v.stopped && r.Experiment != "" || e != nil && e.SwitchedOff && !s.isResumed(e, v)
 }
 
 // hold gives the units from which an experiment withholds its treatments the values of the later branches, except for the values

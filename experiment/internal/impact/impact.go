@@ -110,6 +110,10 @@ func compareFlag(before, after *side, key string) (moves, released []move) {
 	hidden := compare(view{resumed: true})
 	if old, next := before.flags[key], after.flags[key]; old != nil && next != nil {
 		hidden = append(hidden, findMoves(listDefault(old), listDefault(next), before.change.Now)...) // The kill switch serves the default.
+		if isShipped := func(r experiment.FlagRule) bool { return r.Experiment != "" && !r.IsExperiment() }; editsDefinition(before) &&
+			(slices.ContainsFunc(old.Rules, isShipped) || slices.ContainsFunc(next.Rules, isShipped)) {
+			hidden = append(hidden, compare(view{resumed: true, stopped: true})...) // An edit must not prepare a kill switch to release a value.
+		}
 	}
 	for _, m := range hidden {
 		m.Dormant = true
@@ -122,6 +126,11 @@ func compareFlag(before, after *side, key string) (moves, released []move) {
 		})
 	}
 	return moves, released
+}
+
+// editsDefinition reports whether the change is anything but a step of an experiment or a change of a tester.
+func editsDefinition(before *side) bool {
+	return before.change.Kind != KindExperiment || before.editsOnly || before.experiments[before.change.Key] == nil
 }
 
 // summarizeMoves describes the moves of one flag.

@@ -44,6 +44,8 @@ func TestAssess_describesAudienceAndShare(t *testing.T) {
 	const germans, vip = `country == "DE"`, `segment("vip")`
 	scheduled := newRule("", "a", 10)
 	scheduled.Schedule = []experiment.RolloutStep{{At: flagtest.Now.AddDate(0, 0, 1), Percent: 50}}
+	tied := newRule("", "a", 100)
+	tied.Experiment = "later"
 	for name, c := range map[string]struct {
 		before, after rules
 		want          []string
@@ -58,6 +60,11 @@ func TestAssess_describesAudienceAndShare(t *testing.T) {
 			rules{newRule("", "a", 95), newRule("", "b", 100)},
 			rules{newRule("", "a", 0), newRule("", "b", 100)},
 			[]string{`from "a" (rule 1) to "b" (rule 2) for up to 95 % of all units`, "needs approval"},
+		},
+		"a rule that an experiment's kill switch would skip": {
+			rules{newRule("", "a", 100), newRule("", "b", 100)},
+			rules{tied, newRule("", "b", 100)},
+			[]string{`from "a" (rule 1) to "b" (rule 2) for all units, once a kill switch is toggled or an experiment resumes`, "needs approval"},
 		},
 		"a schedule": {
 			rules{newRule("", "a", 10)},
