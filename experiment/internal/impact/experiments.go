@@ -97,7 +97,7 @@ func (s *side) listGroups(e *experiment.Experiment, f *experiment.FeatureFlag, v
 	case slices.Contains(c.Tested, e.ID):
 		tester := s.findVariable("tester", e.Key)
 		for i, t := range e.Treatments {
-			forced := condition{variable: tester, value: t.Key, text: "are testers of " + e.Key}
+			forced := condition{variable: tester, value: t.Key, text: "are testers of the treatment " + t.Key + " of " + e.Key}
 			groups = append(groups, group{branch: branch{conditions: []condition{forced}}, treatment: &e.Treatments[i]})
 		}
 		common = append(common, condition{variable: tester})
@@ -108,7 +108,7 @@ func (s *side) listGroups(e *experiment.Experiment, f *experiment.FeatureFlag, v
 	if s.hasAssignments(e) {
 		assignment := s.findVariable("assignment", e.Run.ID)
 		for i, t := range e.Treatments {
-			enrolled := condition{variable: assignment, value: t.Key, text: "are enrolled in " + e.Key}
+			enrolled := condition{variable: assignment, value: t.Key, text: "are enrolled in the treatment " + t.Key + " of " + e.Key}
 			b := branch{conditions: append(slices.Clip(common), enrolled), enrolled: e.State.Live()}
 			groups = append(groups, group{branch: b, treatment: &e.Treatments[i], isHeld: t.Emptied})
 		}
