@@ -58,7 +58,7 @@ func TestSinks(t *testing.T) {
 		{url.Values{"do": {"add"}, "to": {"/elsewhere"}}, http.StatusUnprocessableEntity, `<details class="card" open><summary>New sink`},
 		{url.Values{"do": {"pause"}}, http.StatusSeeOther, "Resume"},
 		{url.Values{"do": {"resume"}}, http.StatusSeeOther, "Pause"},
-		{url.Values{"do": {"replay"}, "from": {"soon"}}, http.StatusUnprocessableEntity, "the start time is not a valid date and time"},
+		{url.Values{"do": {"replay"}, "from": {"soon"}}, http.StatusUnprocessableEntity, "the start time is invalid. Must be a date and time"},
 		{url.Values{"do": {"replay"}, "from": {"2026-05-04T10:00"}}, http.StatusSeeOther, "0 B of 1 GB"},
 	} {
 		step.form.Set("name", "lake")
