@@ -68,7 +68,7 @@ func (d *evaluator) safePosition(pledged map[pgcluster.NodeID]pgcluster.Report) 
 // endOfCompleteRecords returns the end of the last complete WAL record in r. A commit is acknowledged only once its whole record
 // is flushed, so the result includes every commit that r's node has confirmed. Unlike r.Position, the result stays in the node's
 // WAL through a restart and through a change of timeline. If the node reports no partial record for its current position, as
-// earlier releases never do, the result is r.Position. See docs/internals/decisions/partial-records.md.
+// earlier releases never do, the result is r.Position. See docs/internals/decisions/partial-wal-records.md.
 func endOfCompleteRecords(r pgcluster.Report) pgcluster.Position {
 	if r.Partial.Received != r.Position {
 		return r.Position

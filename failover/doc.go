@@ -104,7 +104,7 @@
 // An operator can exclude a node (State.Absent) for maintenance, to fence it, or to reclone its data. The node first
 // leaves the sync set, and is treated like any other node until then. An absent node is never chosen for promotion.
 // Each reclone has a number, and the agent makes one copy per number, so a delayed order cannot delete data; see
-// docs/internals/decisions/operate.md.
+// docs/internals/decisions/node-maintenance.md.
 //
 // # WAL lineage
 //

@@ -106,7 +106,7 @@ func (s State) withoutAbsence(v View, id pgcluster.NodeID, kind AbsenceKind, mis
 }
 
 // Fence stops PostgreSQL on node id and keeps it stopped until Unfence. A standby first leaves the sync set. Fencing
-// the primary blocks writes and causes no automatic failover; docs/internals/decisions/operate.md explains why. It
+// the primary blocks writes and causes no automatic failover; docs/internals/decisions/node-maintenance.md explains why. It
 // returns a *RefusedError for a witness, and for a standby that the cluster cannot spare.
 func Fence(s State, v View, p Policy, id pgcluster.NodeID, reason string) (State, error) {
 	d := newRequest(s, v, p)
