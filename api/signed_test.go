@@ -83,7 +83,7 @@ func TestSignedPage_isLimitedToItsUnits(t *testing.T) {
 
 func TestSignedPage_asDocumented(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../docs/operations/security.md")
+	page, err := os.ReadFile("../docs/operations/signed-user-tokens.md")
 	check(t, err)
 	line := regexp.MustCompile(`(?m)^    .*openssl dgst.*$`).Find(page)
 	s := newTestNode(t)

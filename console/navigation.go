@@ -47,12 +47,12 @@ func navSections() []navSection {
 		}},
 		{"Metrics", []navPage{
 			{"metrics", "Shared metrics", readers, "experiments/metrics.md", []string{"new-metric"}},
-			{"figures", "Time series", readers, "experiments/results.md#time-series", nil},
+			{"figures", "Time series", readers, "experiments/breakdowns.md#time-series", nil},
 		}},
 		{"Users", []navPage{
 			{"customers", "User lookup", []access.Role{access.RoleAssign, access.RoleExperimenter}, consoleManual + "#looking-up-a-user", nil},
 			{"segments", "Segments", readers, "experiments/targeting.md", []string{"new-segment", "upload/segments"}},
-			{"excluded", "Excluded users", editors, "experiments/results.md#which-units-and-events-count", nil},
+			{"excluded", "Excluded users", editors, "experiments/report-scope.md", nil},
 		}},
 		{"Data", []navPage{
 			{"setup", "SDK set-up", readers, "sdks/setup.md", nil},
@@ -69,8 +69,8 @@ func navSections() []navSection {
 		{"Settings", []navPage{
 			{"domains", "Domains, holdouts and approvals", readers, "experiments/layers.md", []string{"new-domain"}},
 			{"upload/definitions", "Upload definitions", []access.Role{access.RoleExperimenter, access.RoleOwner}, "experiments/creating.md", nil},
-			{"access", "Tokens", admins, "operations/security.md", nil},
-			{"access/people", "Console users", admins, "operations/security.md", nil},
+			{"access", "Tokens", admins, "operations/tokens.md", nil},
+			{"access/people", "Console users", admins, "operations/tokens.md#tokens-and-users-stored-in-the-cluster", nil},
 		}},
 	}
 }

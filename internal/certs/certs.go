@@ -7,7 +7,7 @@
 // client authentication. A certificate from the CA without that URI passes verification, but gives no access to
 // anything that is reserved for nodes.
 //
-// There are no revocation lists. If a node's key is compromised, rotate the CA; see docs/operations/security.md.
+// There are no revocation lists. If a node's key is compromised, rotate the CA; see docs/operations/tls.md.
 package certs
 
 import (

@@ -55,11 +55,11 @@ func TestSite_inChromium(t *testing.T) {
 		"XPD-D021":                            "reference/doctor-codes.html#xpd-d021",
 		"point-in-time recovery":              "operations/backups.html",
 		"How do I delete a user's data? GDPR": "data/privacy.html",
-		"sample ratio mismatch":               "experiments/results.html",
+		"sample ratio mismatch":               "experiments/data-quality.html",
 		"split brain":                         "operations/high-availability.html",
 		"pgbounc":                             "operations/endpoints.html",
 		"mutually exclusive experiments":      "experiments/layers.html",
-		"rotating certificates":               "operations/security.html",
+		"rotating certificates":               "operations/tls.html",
 	} {
 		results := strings.Fields(evaluate(fmt.Sprintf(`{
 			const box = document.querySelector("input");
