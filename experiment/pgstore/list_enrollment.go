@@ -80,7 +80,7 @@ func (s *Store) countEnrolledIDs(ctx context.Context, g experiment.Segment, unit
 		if _, err := tx.Exec(ctx, limitCountSQL); err != nil {
 			return err
 		}
-		rows, _ := tx.Query(ctx, countEnrolledIDsSQL, g.List, keys, runs) // ForEachRow returns the error.
+		rows, _ := tx.Query(ctx, countEnrolledIDsSQL, g.List, keys, runs) //nolint:rowserrcheck // ForEachRow checks the error
 		var key string
 		var count int64
 		_, err = pgx.ForEachRow(rows, []any{&key, &count}, func() error {

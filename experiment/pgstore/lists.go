@@ -126,7 +126,7 @@ func (s *Store) replaceList(
 		if stored, err = readSegment(ctx, tx, g.Key); err != nil {
 			return false, err
 		}
-		return false, saveTargetVersion(ctx, tx, note, segmentVersion(g, experiment.ListChange{}), listVersion(stored, d))
+		return false, saveTargetVersion(ctx, tx, note, segmentVersion(g), listVersion(stored, d))
 	})
 	unused := old.List
 	if errors.Is(err, errListReplaced) || errors.As(err, new(*experiment.LeasedError)) || errors.As(err, new(*experiment.AgreementError)) {

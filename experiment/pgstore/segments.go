@@ -131,9 +131,9 @@ func (s *Store) PutSegment(ctx context.Context, g experiment.Segment, version in
 		}
 		var before targetRow
 		if len(old) == 1 {
-			before = segmentVersion(old[0], experiment.ListChange{})
+			before = segmentVersion(old[0])
 		}
-		return false, saveTargetVersion(ctx, tx, note, before, segmentVersion(stored, experiment.ListChange{}))
+		return false, saveTargetVersion(ctx, tx, note, before, segmentVersion(stored))
 	})
 	if err != nil {
 		return experiment.Segment{}, fmt.Errorf("save segment %q: %w", g.Key, err)

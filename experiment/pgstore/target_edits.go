@@ -35,19 +35,9 @@ func (s *Store) TargetEdits(ctx context.Context, e experiment.Experiment) ([]exp
 		if n < 0 {
 			n = len(rows)
 		}
-		var versions []experiment.TargetVersion
-		versions, err = decodeTargetVersions(rows[:n])
-		for i, v := range versions {
-			v.Changes = experiment.Biased(v.Changes)
-			if _, list, _ := rows[i].decode(); !list.Enrolled.touches(e.Key) { // decodeTargetVersions has checked the row.
-				continue
-			}
-			duringRun := e.Run != nil && v.At.After(e.Run.StartedAt) && (e.Run.StoppedAt.IsZero() || v.At.Before(e.Run.StoppedAt))
-			if len(v.Changes) > 0 && duringRun {
-				out = append(out, v)
-			}
-		}
-		rows = rows[n:]
+		var edits []experiment.TargetVersion
+		edits, err = selectBiasingEdits(e, rows[:n])
+		out, rows = append(out, edits...), rows[n:]
 	}
 	if err == nil {
 		out, err = s.addExclusionEdits(ctx, e, out)
@@ -64,6 +54,20 @@ func (s *Store) TargetEdits(ctx context.Context, e experiment.Experiment) ([]exp
 		return nil, fmt.Errorf("read the edits of the domains and segments that experiment %q depends on: %w", e.Key, err)
 	}
 	return out, nil
+}
+
+// selectBiasingEdits returns those versions of one domain or segment that bias the current run of e.
+func selectBiasingEdits(e experiment.Experiment, rows []targetRow) (edits []experiment.TargetVersion, err error) {
+	versions, err := decodeTargetVersions(rows)
+	for i, v := range versions {
+		v.Changes = experiment.Biased(v.Changes)
+		_, list, _ := rows[i].decode() // decodeTargetVersions has checked the row.
+		duringRun := e.Run != nil && v.At.After(e.Run.StartedAt) && (e.Run.StoppedAt.IsZero() || v.At.Before(e.Run.StoppedAt))
+		if len(v.Changes) > 0 && duringRun && list.Enrolled.touches(e.Key) {
+			edits = append(edits, v)
+		}
+	}
+	return edits, err
 }
 
 // readTargetVersionsFor returns all versions of the domains and segments on which the enrollment of e depends.

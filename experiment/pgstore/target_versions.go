@@ -57,9 +57,7 @@ func layerVersion(l experiment.Layer) targetRow {
 	return newTargetRow(experiment.TargetLayer, l.Key, 1, layerRecord{l.UnitType, l.Domain}, l.CreatedAt)
 }
 
-func segmentVersion(g experiment.Segment, list experiment.ListChange) targetRow {
-	return listVersion(g, listEdit{ListChange: list})
-}
+func segmentVersion(g experiment.Segment) targetRow { return listVersion(g, listEdit{}) }
 
 func listVersion(g experiment.Segment, edit listEdit) targetRow {
 	record := listRecord{segmentRecord{Description: g.Description, Rule: g.Rule}, edit, g.Listed}
@@ -145,7 +143,7 @@ func currentTarget(ctx context.Context, q tables.Querier, kind experiment.Target
 		return layerVersion(l), err
 	case experiment.TargetSegment:
 		g, err := readSegment(ctx, q, key)
-		return segmentVersion(g, experiment.ListChange{}), err
+		return segmentVersion(g), err
 	case experiment.TargetFlag: // readTarget does not need the current state, because every version of a flag is stored.
 	}
 	return targetRow{}, experiment.ErrNotFound

@@ -38,7 +38,7 @@ func NewTask(db pgtx.DB, queue func(notify.Message) bool) task.Task {
 // buildMessages returns one message for each entry, in order. If a kind has more than maxSeparate entries, one message in the
 // place of its last entry stands for all of them.
 func buildMessages(entries []flagoutbox.Entry) (messages []notify.Message) {
-	byKind := map[flagoutbox.Kind][]flagoutbox.Entry{}
+	byKind := make(map[flagoutbox.Kind][]flagoutbox.Entry)
 	for _, e := range entries {
 		byKind[e.Kind] = append(byKind[e.Kind], e)
 	}

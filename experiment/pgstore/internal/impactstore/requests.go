@@ -133,9 +133,9 @@ RETURNING id`
 
 // storeRequest stores r, which would make the change c, and replaces an earlier request with the same topic.
 func storeRequest(ctx context.Context, tx pgx.Tx, r Request, c impact.Change, i experiment.Impact, note experiment.Note) (id int64, err error) {
-	units := make([][16]byte, len(r.Units))
-	for k, u := range r.Units {
-		units[k] = u
+	units := make([][16]byte, 0, len(r.Units))
+	for _, u := range r.Units {
+		units = append(units, u)
 	}
 	topic := ""
 	switch {
