@@ -199,7 +199,7 @@ func fullDefinition(key string) experiment.Definition {
 		Factors: []experiment.Factor{{Name: "n", Levels: []experiment.Value{text, number, experiment.StringValue("")}}},
 		Start:   &began, End: &end, Ramp: []experiment.RampStep{{At: began.Add(time.Second), Slots: 7}, {At: began.Add(2 * time.Second), Slots: 1001}},
 		Eligible: " country == \"DE\"\n  && age > 7\n", Requires: []experiment.Requirement{{Experiment: "button", Treatments: []string{"blue", "green"}}}, MaxUnits: 99,
-		Bucketing: &experiment.Bucketing{Method: "growthbook_v2", Seed: "whole", Coverage: &coverage}, FixedHorizon: true,
+		Bucketing: &experiment.Bucketing{Method: "growthbook_v2", Seed: "whole", Coverage: &coverage}, FixedHorizon: true, SignificanceLevel: 0.025,
 		Metrics: []experiment.Metric{
 			{Key: "sales", Name: "Sales", OnHarm: experiment.OnHarmSwitchOff, Kind: experiment.MetricSales, Event: "purchase", LowerIsBetter: true, SkipUnsigned: true, Guardrail: true, Margin: 0.02, Cap: &most},
 			{

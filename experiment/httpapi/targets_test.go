@@ -120,7 +120,7 @@ func TestTargets_versions(t *testing.T) {
 	a.mustSend(t, 412, "PUT", "/v1/segments/staff/units?type=user", "u3\n", "If-Match", `"1"`)
 	for path, want := range map[string]string{
 		"domains/everyone":          `"changes":[{"field":"holdout","from":100,"to":500,"effect":"bias"`,
-		"segments/staff/units":      `"changes":[{"field":"units","to":{"added":1,"removed":1},"effect":"bias"`,
+		"segments/staff/units":      `"changes":[{"field":"units","to":{"added":1,"removed":1},"effect":"new_units"`,
 		"segments/staff?reason=why": `"changes":[{"field":"description","from":"Our own","effect":"nothing"}]`,
 	} {
 		body, query := `{"holdout":500}`, "?dry_run=1"
@@ -137,7 +137,7 @@ func TestTargets_versions(t *testing.T) {
 	for path, want := range map[string]string{
 		"layers/page/versions/1":       `"author":"127.0.0.1","reason":"launch","definition":{"key":"page","unit_type":"user"`,
 		"domains/everyone/versions":    `"version":2`,
-		"segments/staff/versions":      `"reason":"May","changes":[{"field":"units","to":{"added":2,"removed":0},"effect":"bias"`,
+		"segments/staff/versions":      `"reason":"May","changes":[{"field":"units","to":{"added":2,"removed":0},"effect":"new_units"`,
 		"segments/staff/versions/2":    `"definition":{"key":"staff","description":"Our own","listed":2}`,
 		"domains/everyone/versions/99": "",
 		"layers/nope/versions":         "",

@@ -182,7 +182,7 @@ func emptyFields(path string, values ...reflect.Value) []string {
 		var empty []string
 		for i := range typ.NumField() {
 			f := typ.Field(i)
-			if f.Tag.Get("json") == "-" || !f.IsExported() {
+			if f.Tag.Get("json") == "-" || !f.IsExported() || f.Name == "Impact" { // The tests of impacts need flags, and are in the package api.
 				continue
 			}
 			fields := make([]reflect.Value, len(values))

@@ -110,7 +110,7 @@ func findFaultTests(t *testing.T) map[string]faultTest {
 			}
 			for _, decl := range parsed.Decls {
 				if f, ok := decl.(*ast.FuncDecl); ok && faultName.MatchString(f.Name.Name) {
-					all[f.Name.Name] = faultTest{where, callsFunction(f, "slow")}
+					all[f.Name.Name] = faultTest{where, callsFunction(f, "slow") || callsFunction(f, "skipUnlessSlow")}
 				}
 			}
 		}
