@@ -117,6 +117,7 @@ func (s sqlStory) queryEvents() {
 	s.checkReportSQL("report_planned", report.Settings{})
 	s.e.PlannedUnits = 0
 	s.checkReportSQL("report_as_of", report.Settings{AsOf: new(s.at.AddDate(100, 0, 0))})
+	s.checkReportSQL("report_date_range", report.Settings{DateRange: content.DateRange{From: s.at, To: s.at.AddDate(100, 0, 0)}})
 	s.must(s.reporter.Series(ctx, content.SeriesQuery{}))
 	s.must(s.reporter.Series(ctx, content.SeriesQuery{Experiment: "button"}))
 	s.log.checkGolden(s.t, "series")
