@@ -276,6 +276,14 @@ func (v *metricView) plotEffects(effects []figure.Effect, scale content.Scale) {
 // Level returns the name of the confidence intervals, with their level.
 func (out *result) Level() string { return words.ConfidenceInterval(out.Report.Alpha) }
 
+// CustomLevel returns the significance level, or "" if it is the default.
+func (out *result) CustomLevel() string {
+	if out.Report.Alpha == experiment.DefaultAlpha {
+		return ""
+	}
+	return percent(out.Report.Alpha)
+}
+
 // Edited returns the display name of a field that was edited during the run.
 func (out *result) Edited(field string) string {
 	if parts := strings.Split(field, "."); len(parts) > 1 && parts[0] == "treatments" {

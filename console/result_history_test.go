@@ -64,7 +64,7 @@ func TestResult_dateRangeAndAbsoluteDifferences(t *testing.T) {
 	s.exposeUsers(t, "range", "new", daysAgo(2), 300, 60)
 	const page = "/console/experiments/range?wait=1"
 	// A separate implementation in Python gives -0.78897 to 10.01365 points.
-	checkContains(t, s.readPageText(page+"&difference=absolute"), "99 % confidence interval", "+4.6 points", "-0.789 points to +10 points")
+	checkContains(t, s.readPageText(page+"&difference=absolute"), "significance level 1 %", "99 % confidence interval", "+4.6 points", "-0.789 points to +10 points")
 	for _, path := range []string{page, "/console/experiments/range/history?wait=1", "/console/experiments/range/breakdown?days=7&wait=1"} {
 		checkContains(t, s.readPageText(path), "99 % confidence interval")
 		checkOmits(t, s.readPageText(path), "95 % confidence interval")
