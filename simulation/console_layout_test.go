@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"github.com/chromedp/cdproto/cdp"
+	cdppage "github.com/chromedp/cdproto/page"
 	"github.com/chromedp/cdproto/security"
 	"github.com/chromedp/chromedp"
 
@@ -40,6 +41,7 @@ func TestLayout(t *testing.T) { //nolint:paralleltest // see faults_test.go
 		_, err := cdp.Call(ctx, tab, security.SetIgnoreCertificateErrors, security.SetIgnoreCertificateErrorsParams{Ignore: true})
 		return err
 	}), colours("light"), follow(c.root+"sign-in"), see("Times are in Europe/Berlin."))
+	acceptDialogs(tab)
 	c.checkPage("sign-in")
 	c.do(fill("Token", cluster.Token()), press("Sign in"), see("Sign out"))
 
@@ -175,16 +177,22 @@ func pageFeatures(address string) []string {
 // checkAfter opens a page, performs actions, and checks the resulting page.
 func (c *layoutCrawler) checkAfter(name, address string, actions ...act) {
 	c.t.Helper()
-	c.do(chromedp.Func(acceptLeaving), chromedp.Navigate(c.root+address))
+	c.do(chromedp.Navigate(c.root + address))
 	c.do(actions...)
 	c.checkPage(name)
 }
 
-// acceptLeaving keeps a form with unsaved input from opening a dialog when the test leaves the page.
-// The synthetic event only marks the input as saved, and does not send the form.
-func acceptLeaving(ctx context.Context, tab *chromedp.Target) error {
-	_, err := chromedp.Evaluate[bool](`document.querySelectorAll("form").forEach((form) => form.dispatchEvent(new Event("submit"))), true`)(ctx, tab)
-	return err
+// acceptDialogs confirms every dialog of the tab, such as the warning about unsaved input, which would block a navigation.
+func acceptDialogs(tab context.Context) {
+	dialogs := chromedp.Events(tab, cdppage.JavascriptDialogOpening)
+	go func() {
+		for _, err := range dialogs {
+			if err != nil {
+				return
+			}
+			_, _ = chromedp.Call(tab, cdppage.HandleJavaScriptDialog, cdppage.HandleJavaScriptDialogParams{Accept: true}) // The tab may have closed.
+		}
+	}()
 }
 
 var nonWordCharacters = regexp.MustCompile(`\W+`)
