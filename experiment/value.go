@@ -14,7 +14,7 @@ import (
 //
 // A number is an int64 or a float64. The zero Value holds nothing and is not valid.
 //
-//openapi:schema {"oneOf": [{"type": "string"}, {"type": "boolean"}, {"type": "number", "format": "double"}, {"type": "object", "additionalProperties": true}, {"type": "array", "items": {}}]}
+//openapi:schema {"oneOf": [{"type": "string"}, {"type": "boolean"}, {"type": "number", "format": "double"}, {"type": "object", "additionalProperties": true}, {"type": "array", "items": {"description": "Any JSON value."}}]}
 type Value struct{ v any }
 
 // StringValue returns a Value that holds s.
