@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/failover"
@@ -64,7 +66,7 @@ func TestAPIWrites(t *testing.T) { //nolint:tparallel // The subtests share a cl
 		record := func() error {
 			ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 			defer cancel()
-			_, err := api.Record(ctx, []client.Event{{Unit: client.Unit{Type: "user", ID: "known"}, Type: "view"}})
+			_, err := api.Record(ctx, []client.Event{{ID: uuid.NewString(), Unit: client.Unit{Type: "user", ID: "known"}, Type: "view"}})
 			return err
 		}
 		must(t, poll.Until(ctx, 200*time.Millisecond, func(ctx context.Context) (bool, error) {
