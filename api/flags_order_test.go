@@ -6,8 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/wire"
 )
@@ -138,14 +136,7 @@ func TestFlags_shippingAgainKeepsTheRule(t *testing.T) {
 func TestFlags_positionsWaitForAllNodes(t *testing.T) {
 	t.Parallel()
 	o := newChatNode(t, `{"value":true}`)
-	older, err := pgx.ConnectConfig(t.Context(), o.pool.Config().ConnConfig)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = older.Close(t.Context()) })
-	if _, err := older.Exec(t.Context(), "LISTEN xpd_definitions /* form 9, leases, audiences */"); err != nil {
-		t.Fatal(err)
-	}
+	connectOlderNode(t, o.pool.Config().ConnConfig, "form 9, leases, audiences")
 	o.want(422, "ann", "PUT /v1/flags/chat", `{"default":false,"rules":[{"value":true},{"experiment":"chat_test"}]}`, "upgrade every node first")
 	o.want(200, "ann", "POST"+chatExperiment+"/stop", `{}`)
 	o.want(200, "vic", "GET /v1/flags/chat", "", `"rules":[{"value":true,"percent":100}]`, `"version":1`)

@@ -6,8 +6,6 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-
-	"github.com/jackc/pgx/v5"
 )
 
 const (
@@ -38,14 +36,7 @@ func TestJSONValues_areStoredExactly(t *testing.T) {
 func TestJSONValues_waitForAllNodes(t *testing.T) {
 	t.Parallel()
 	o := newTeamNode(t)
-	older, err := pgx.ConnectConfig(t.Context(), o.pool.Config().ConnConfig)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = older.Close(t.Context()) })
-	if _, err := older.Exec(t.Context(), "LISTEN xpd_definitions /* form 9, leases, audiences */"); err != nil {
-		t.Fatal(err)
-	}
+	connectOlderNode(t, o.pool.Config().ConnConfig, "form 9, leases, audiences")
 	const refusal = "does not support JSON values"
 	withJSON := func(key string) string {
 		return strings.Replace(definitionOf(key, "", ""), `"price":1`, `"price":[1]`, 1)

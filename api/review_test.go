@@ -99,14 +99,7 @@ func TestRejection_endsWithItsExperiment(t *testing.T) {
 func TestRejection_waitsForAllNodes(t *testing.T) {
 	t.Parallel()
 	o := newGuardedNode(t)
-	older, err := pgx.ConnectConfig(t.Context(), o.pool.Config().ConnConfig)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = older.Close(t.Context()) })
-	if _, err := older.Exec(t.Context(), "LISTEN xpd_definitions /* form 8, leases */"); err != nil {
-		t.Fatal(err)
-	}
+	connectOlderNode(t, o.pool.Config().ConnConfig, "form 8, leases")
 	o.want(422, "bob", "PUT /v1/experiments/dearer/rejection 2", objection, "upgrade every node first")
 }
 
@@ -239,4 +232,17 @@ func TestConclusions(t *testing.T) {
 		o.want(204, "olga", "DELETE"+e+"/conclusions/1", "")
 	}
 	o.want(200, "vic", "GET"+e+"/conclusions", "", `[{"run":2,`)
+}
+
+// connectOlderNode opens the session by which a node of an earlier release advertises its features.
+func connectOlderNode(t *testing.T, config *pgx.ConnConfig, features string) {
+	t.Helper()
+	conn, err := pgx.ConnectConfig(t.Context(), config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = conn.Close(t.Context()) })
+	if _, err := conn.Exec(t.Context(), "LISTEN xpd_definitions /* "+features+" */"); err != nil {
+		t.Fatal(err)
+	}
 }
