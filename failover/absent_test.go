@@ -80,7 +80,7 @@ func TestStep_maintenance(t *testing.T) {
 				standby("n2"), standby("n3", restOrderDone))), want: openWithoutN3,
 		},
 		{
-			name: "maintenance ends by itself: it is told to follow", state: steadyStateWith(withSyncSet(1, "n2"), n3InMaintenance(), func(s *failover.State) {
+			name: "maintenance expires: the node gets a follow order", state: steadyStateWith(withSyncSet(1, "n2"), n3InMaintenance(), func(s *failover.State) {
 				a := s.Absent["n3"]
 				a.Until = noon
 				s.Absent["n3"] = a
@@ -131,7 +131,7 @@ func TestStep_reclone(t *testing.T) {
 				> n1 lead e1 ANY 1 (n2) barrier true open true`,
 		},
 		{
-			name: "then it is told to", state: steadyStateWith(withSyncSet(1, "n2"), recloning), view: newView(primarySyncedToN2(n3Streams), standby("n2"), standby("n3")),
+			name: "then the node gets the order", state: steadyStateWith(withSyncSet(1, "n2"), recloning), view: newView(primarySyncedToN2(n3Streams), standby("n2"), standby("n3")),
 			want: openWithoutN3 + `
 				> n3 follow e1 n1`,
 		},

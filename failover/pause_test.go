@@ -63,7 +63,7 @@ func TestStep_paused(t *testing.T) {
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A pending ANY 1 (n2) mark 0/0`,
 		},
 		{
-			name: "F6 xpd of the primary was restarted: it is told again that it is open", state: pausedUntil(hour, steadyState()),
+			name: "F6 xpd of the primary was restarted: the primary gets the open order again", state: pausedUntil(hour, steadyState()),
 			view: atNoon(newView(primary(func(r *pgcluster.Report) { r.Open, r.Order = 0, pgcluster.OrderStatus{} }), standby("n2"), standby("n3"))),
 			want: primaryUnchanged + `
 				> n1 lead e1 ANY 1 (n2, n3) barrier true open true`,

@@ -207,7 +207,7 @@ func TestTrial_reverts(t *testing.T) {
 		{"a node is still reconnecting", inPhase(failover.TrialConfirm), newTrialView(14*time.Second, 1, nil, cannotConnect, nil), ""},
 		{"no connection is left for a node", inPhase(failover.TrialConfirm), newTrialView(time.Second, 1, outOfConnections, cannotConnect, nil), "n2 cannot connect to PostgreSQL on n1, because all connections are in use"},
 		{"all nodes have their connections", inPhase(failover.TrialConfirm), newTrialView(15*time.Second, 1, outOfConnections, nil, nil), ""},
-		{"somebody sets it otherwise", changed, newTrialView(10*time.Second, 1, nil, nil, nil), "work_mem was changed during the trial"},
+		{"another user changes the setting", changed, newTrialView(10*time.Second, 1, nil, nil, nil), "work_mem was changed during the trial"},
 		{"another node does not take it", inPhase(failover.TrialAll), newTrialView(time.Second, 1, rejectedSettings("shared_buffers=2GB: no"), nil, nil), "PostgreSQL on n1 rejected shared_buffers=2GB: no"},
 		{"a standby is gone", inPhase(failover.TrialAll), loseN2(newTrialView(time.Second, 1, nil, nil, nil)), "n2 is no longer streaming"},
 		{"a node never takes it", inPhase(failover.TrialAll), newTrialView(time.Hour, 0, nil, nil, nil), "n1, n2, n3 did not apply the new settings in time"},

@@ -326,7 +326,7 @@ func TestGuard_rejectsDNSRebinding(t *testing.T) {
 	}
 }
 
-// TestGuard_rejectsAtTheConnectionLimit is told that there is no room for any caller.
+// The connection limit admits no caller in this test.
 func TestGuard_rejectsAtTheConnectionLimit(t *testing.T) {
 	t.Parallel()
 	var told []string

@@ -193,7 +193,7 @@ func findShareAt(from, to *branch, blockers []*branch, at time.Time) float64 {
 	return percent
 }
 
-// describeAudience names the units that meet all of met. Of the exceptions, it names only those that the change has touched.
+// describeAudience describes the units that satisfy every condition in met. The text includes only the exceptions that the change has edited.
 func (c *comparison) describeAudience(met, exceptions []condition) string {
 	var included, excluded []string
 	for _, cond := range met {
