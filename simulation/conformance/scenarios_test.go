@@ -23,14 +23,13 @@ type scenario struct {
 
 func runScenarios(t *testing.T, f *fixture, language string, c config) {
 	t.Helper()
-	for name, run := range map[string]func(scenario, *testing.T){
+	scenarios := map[string]func(scenario, *testing.T){
 		"purchase":           scenario.testPurchase,
 		"exposure on demand": scenario.testExposureOnDemand,
 		"feature flag":       scenario.testFlag,
 		"JSON values":        scenario.testJSONValues,
 		"numbers":            scenario.testNumbers,
 		"native types":       scenario.testNativeTypes,
-		"fallback exposure":  scenario.testFallbackIsNoExposure,
 		"IDs":                scenario.testIDs,
 		"targeting":          scenario.testTargeting,
 		"repeated event ID":  scenario.testRepeatedEventID,
@@ -38,7 +37,11 @@ func runScenarios(t *testing.T, f *fixture, language string, c config) {
 		"many events":        scenario.testManyEvents,
 		"identity merging":   scenario.testIdentityMerging,
 		"signed user token":  scenario.testSignedUserToken,
-	} {
+	}
+	if language != "go" { // Go applications check a value's type and record its exposure themselves.
+		scenarios["fallback exposure"] = scenario.testFallbackIsNoExposure
+	}
+	for name, run := range scenarios {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			run(scenario{fixture: f, app: startDriver(t, language, c), language: language, config: c}, t)

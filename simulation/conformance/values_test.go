@@ -76,9 +76,6 @@ func (s scenario) testNativeTypes(t *testing.T) {
 // A user who gets the fallback has not seen the treatment.
 func (s scenario) testFallbackIsNoExposure(t *testing.T) {
 	t.Helper()
-	if s.language == "go" {
-		t.Skip("Go applications record exposures themselves")
-	}
 	flag := s.putFlag(t, `"default": ["default"]`)
 	key := strings.TrimPrefix(flag, "flag.")
 	d := define(key, "")
