@@ -233,7 +233,8 @@ func ignoreWording() cmp.Option {
 }
 
 // dropCorrected removes the values that were wrong in a release's responses. The test for differences between segments
-// ignored interim analyses, and the confidence interval of a ratio's lift was too narrow.
+// ignored interim analyses, and the confidence interval of a ratio's lift was too narrow. Every edit of an ID list counted as a
+// bias, even if the edit touched no enrolled unit.
 func dropCorrected(answer any) {
 	switch v := answer.(type) {
 	case []any:
@@ -242,6 +243,9 @@ func dropCorrected(answer any) {
 		}
 	case map[string]any:
 		delete(v, "differing")
+		if v["field"] == "units" {
+			delete(v, "effect")
+		}
 		if watched, ok := v["watched"].(map[string]any); ok && v["test"] == "delta" {
 			delete(watched, "lift")
 		}
