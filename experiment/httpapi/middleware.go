@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -39,16 +40,33 @@ func (m *metrics) observe(next http.Handler) http.Handler {
 		start := time.Now()
 		ww := middleware.NewWrapResponseWriter(w, r.ProtoMajor)
 		next.ServeHTTP(ww, r)
-		code := ww.Status()
-		if code == 0 {
-			code = http.StatusOK
-		}
 		elapsed, route := time.Since(start), problem.Route(r)
+		code := findRecordedStatus(r, ww.Status(), elapsed)
 		m.duration.WithLabelValues(route, methodOf(r), strconv.Itoa(code)).Observe(elapsed.Seconds())
 		if m.served != nil {
 			m.served(route, code, start.Add(elapsed), elapsed)
 		}
 	})
+}
+
+const (
+	// statusClientClosed is recorded for a request that its client no longer needed. nginx uses the same number.
+	statusClientClosed = 499
+	// clientPatience is just under the SDKs' default timeout. A client that gives up later has probably timed out.
+	clientPatience = 900 * time.Millisecond
+)
+
+// findRecordedStatus returns the status under which a response is counted. A client cancels the slower of two hedged requests, which
+// must not count as a failure of the node, because failures raise alerts and revert settings trials.
+func findRecordedStatus(r *http.Request, written int, elapsed time.Duration) int {
+	switch {
+	case written == 0:
+		return http.StatusOK
+	case written == http.StatusServiceUnavailable && errors.Is(r.Context().Err(), context.Canceled) && elapsed < clientPatience:
+		return statusClientClosed
+	default:
+		return written
+	}
 }
 
 // methodOf returns the request's method for use as a metric label. Unusual methods become "other", which bounds the label's values.
