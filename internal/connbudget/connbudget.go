@@ -12,6 +12,10 @@ import (
 // background tasks.
 const perNode = 24
 
+// MaxRoleLimit bounds the role settings xpd.pool_size and xpd.max_clients. Only superusers can change these settings, because
+// PostgreSQL does not know them.
+const MaxRoleLimit = 20000
+
 // The settings that determine the budget. Reserved exists since PostgreSQL 16.
 const (
 	Max               = "max_connections"

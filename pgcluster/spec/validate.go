@@ -8,6 +8,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/xpd-platform/xpd/internal/connbudget"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -149,14 +150,14 @@ func (v *validator) checkSettings(at Path, kind string, settings Settings) {
 
 // checkPoolLimit checks the limits of the endpoints. PostgreSQL accepts any name and value for these settings.
 func (v *validator) checkPoolLimit(at Path, kind, setting, value string) {
-	const maxLimit = 20000
 	if !strings.HasPrefix(setting, "xpd.pool") && !strings.HasPrefix(setting, "xpd.max") {
 		return
 	}
 	n, err := strconv.Atoi(value)
 	v.require(kind == "role" && (setting == "xpd.pool_size" || setting == "xpd.max_clients"), at,
 		"%s has no effect on a %s: the endpoints read only the role settings xpd.pool_size and xpd.max_clients", setting, kind)
-	v.require(err == nil && n >= 1 && n <= maxLimit, at, "%s must be a whole number from 1 to %d, got %q", setting, maxLimit, value)
+	v.require(err == nil && n >= 1 && n <= connbudget.MaxRoleLimit, at,
+		"%s must be a whole number from 1 to %d, got %q", setting, connbudget.MaxRoleLimit, value)
 }
 
 func (v *validator) checkLocale(at Path, db Database) {

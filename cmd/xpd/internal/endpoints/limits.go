@@ -10,17 +10,13 @@ import (
 	"strings"
 	"time"
 
+	"github.com/xpd-platform/xpd/internal/connbudget"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-const (
-	// maxLimit bounds the role settings xpd.pool_size and xpd.max_clients. Only superusers can change these settings,
-	// because PostgreSQL does not know them.
-	maxLimit = 20000
-	// minRejection is how long a role counts as full. It limits the reloads for a role that stays close to its limit.
-	minRejection = 2 * time.Second
-)
+// minRejection is how long a role counts as full. It limits the reloads for a role that stays close to its limit.
+const minRejection = 2 * time.Second
 
 // poolLimits holds the limits in PgBouncer's configuration.
 type poolLimits struct {
@@ -35,7 +31,7 @@ func (r *loginRole) parseLimits() (invalid []string) {
 	for _, setting := range r.Limits {
 		name, text, _ := strings.Cut(setting, "=")
 		switch n, err := strconv.Atoi(text); {
-		case err != nil || n < 1 || n > maxLimit || name == "xpd.pool_size" && !isConfigurable(r.Name):
+		case err != nil || n < 1 || n > connbudget.MaxRoleLimit || name == "xpd.pool_size" && !isConfigurable(r.Name):
 			invalid = append(invalid, fmt.Sprintf("%.60s of %s", setting, r.Name))
 		case name == "xpd.pool_size":
 			r.poolSize = n

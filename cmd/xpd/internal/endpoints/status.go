@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/failover/wire"
+	"github.com/xpd-platform/xpd/internal/connbudget"
 	"github.com/xpd-platform/xpd/internal/finding"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
@@ -124,7 +125,7 @@ func (c *catalog) diagnose() []finding.Finding {
 			`set each password again in psql, with SET password_encryption = 'scram-sha-256' and \password NAME`),
 		finding.WarnAbout(c.invalidLimits, codeInvalidLimit, "the endpoints ignore these role settings",
 			fmt.Sprintf("set a number from 1 to %d with ALTER ROLE NAME SET, without IN DATABASE; "+
-				"xpd.pool_size also needs a role name of ASCII letters, digits, dots, dashes and underscores", maxLimit)))
+				"xpd.pool_size also needs a role name of ASCII letters, digits, dots, dashes and underscores", connbudget.MaxRoleLimit)))
 }
 
 func (s portStatus) diagnose(now time.Time) (findings []finding.Finding) {
