@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/cmd/internal/clihelp"
 	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/experiment"
 )
@@ -109,6 +110,9 @@ func (c *explainFlagCmd) Run(ctx context.Context, s streams) error {
 	}
 	q := client.Question{Unit: client.Unit{Type: f.UnitType, ID: c.ID}, Flags: []string{c.Key}, Attributes: map[string]any{}}
 	for name, text := range c.Attribute {
+		if err := clihelp.CheckUnambiguous(text); err != nil {
+			return fmt.Errorf("--attribute %s: %w, or %q for text", name, err, text)
+		}
 		if q.Attributes[name] = text; json.Valid([]byte(text)) {
 			q.Attributes[name] = json.RawMessage(text)
 		}

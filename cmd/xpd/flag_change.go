@@ -10,6 +10,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/cmd/internal/clihelp"
 	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/experiment"
 )
@@ -87,6 +88,11 @@ func (c *createFlagCmd) Run(ctx context.Context, s streams) (err error) {
 
 // parseFlagValue parses the text of an option. Only a boolean flag can omit the option, and then gets booleanDefault.
 func parseFlagValue(t experiment.FlagType, option string, text *string, booleanDefault bool) (experiment.Value, error) {
+	if text != nil && t == experiment.FlagNumber {
+		if err := clihelp.CheckUnambiguous(*text); err != nil {
+			return experiment.Value{}, fmt.Errorf("%s: %w", option, err)
+		}
+	}
 	switch {
 	case text != nil:
 		return t.ParseValue(option, *text)

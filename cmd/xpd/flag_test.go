@@ -35,6 +35,9 @@ func TestFlagCommands(t *testing.T) {
 		}
 	}
 	wantError("flag rollout new_search 20 --rule 0", "has no rule 0")
+	for _, command := range []string{"flag create limit --type number --default 6.000", "flag explain new_search ann -a spent=6.000", "power --units-per-day 6.000"} {
+		wantError(command, "6.000 is ambiguous: enter 6000 or 6")
+	}
 	apply(files[0][1])
 	s.xpd("flag rollout new_search 100 --rule 2", "version 4")
 	s.xpd("flag rollout new_search 0 --rule 2 --dry-run", "true for 0 %")

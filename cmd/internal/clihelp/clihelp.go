@@ -13,10 +13,10 @@ import (
 	"github.com/alecthomas/kong"
 )
 
-// Options returns the kong options that format the help and parse integers. examples is the text of the program's
+// Options returns the kong options that format the help and parse numbers. examples is the text of the program's
 // examples file.
 func Options(examples string) []kong.Option {
-	return append(decimalIntegers(),
+	return append(decimalIntegers(), unambiguousFloats(),
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true, NoExpandSubcommands: true, FlagsLast: true}),
 		kong.ValueFormatter(formatValue),
 		kong.PostBuild(func(k *kong.Kong) error {
