@@ -32,6 +32,8 @@ type definitionsPage struct {
 	Seen    string        // a hash of the previewed text and steps; only these steps can be applied
 	Done    []string      // the descriptions of the applied steps
 	Waiting []string      // the descriptions of the steps that wait for approval
+
+	Deferred []string // the descriptions of the steps that were not taken, because they depend on a waiting step
 }
 
 // plannedStep is a step with the flags that it affects.
@@ -112,24 +114,24 @@ func (p *definitionsPage) previewOrApply(v *visit) error {
 		}
 		return nil
 	}
-	return p.applySteps(ctx, v)
+	return p.applySteps(ctx, v, steps)
 }
 
 // applySteps takes the steps in order, until one fails.
-func (p *definitionsPage) applySteps(ctx context.Context, v *visit) error {
-	for _, step := range p.Steps {
-		note := experiment.NoteOf(ctx)
-		note.Impact = new(experiment.Impact)
-		switch _, err := step.Take(experiment.WithNote(ctx, note)); {
-		case isChangeRequest(err), err == nil && note.Impact.ApprovalDomain != "":
-			p.Waiting = append(p.Waiting, step.What)
-		case err != nil:
-			return p.addFailure(v, fmt.Errorf("%s: %w", step.What, err))
-		default:
+func (p *definitionsPage) applySteps(ctx context.Context, v *visit, steps []manifest.Step) (err error) {
+	manifest.Apply(ctx, steps, func(step manifest.Step, result manifest.Result) {
+		switch result.Outcome {
+		case manifest.Applied:
 			p.Done = append(p.Done, step.What)
+		case manifest.Waiting:
+			p.Waiting = append(p.Waiting, step.What)
+		case manifest.Deferred:
+			p.Deferred = append(p.Deferred, step.What)
+		case manifest.Failed:
+			err = p.addFailure(v, fmt.Errorf("%s: %w", step.What, result.Err))
 		}
-	}
-	return nil
+	})
+	return err
 }
 
 // addFailure shows why a step failed. If the request has ended and nothing was applied, it returns err instead.

@@ -92,30 +92,33 @@ func (c *applyCmd) Run(ctx context.Context, s streams) error {
 	case !c.Yes && !c.JSON && !confirm(s, "Apply these changes?"):
 		return errors.New("not confirmed: nothing was changed")
 	}
-	for _, step := range steps {
-		// Take applies the step, and step.What describes the step.
-		warnings, err := step.Take(ctx)
-		if err != nil {
-			return fmt.Errorf("%s: %w", step.What, conn.Explain(err))
+	return c.applySteps(ctx, s, steps, conn.Explain)
+}
+
+// applySteps takes the steps and prints their outcomes. A step that waits for approval is no error, but a step that was not taken is.
+func (c *applyCmd) applySteps(ctx context.Context, s streams, steps []manifest.Step, explain func(error) error) (err error) {
+	labels := map[manifest.Outcome]string{
+		manifest.Applied: "done:", manifest.Waiting: "waiting for approval:", manifest.Deferred: "deferred:", manifest.Failed: "failed:",
+	}
+	manifest.Apply(ctx, steps, func(step manifest.Step, result manifest.Result) {
+		if result.Outcome == manifest.Failed {
+			err = fmt.Errorf("%s: %w", step.What, explain(result.Err))
+			return
 		}
-		for _, w := range warnings {
+		if result.Outcome == manifest.Deferred && err == nil {
+			err = fmt.Errorf("%s: the step was deferred, because it depends on a change that is waiting for approval: "+
+				"run the command again after the approval", step.What)
+		}
+		for _, w := range result.Warnings {
 			if c.JSON || !slices.Contains(step.Warnings, w) { // The text output has already shown the plan's warnings.
 				fmt.Fprintf(s.err, "warning: %s: %s\n", step.What, w)
 			}
 		}
 		if !c.JSON {
-			fmt.Fprintln(s.out, describeStepResult(warnings), step.What)
+			fmt.Fprintln(s.out, labels[result.Outcome], step.What)
 		}
-	}
-	return nil
-}
-
-// describeStepResult distinguishes an applied change from a change of a flag that was only proposed.
-func describeStepResult(warnings []string) string {
-	if slices.ContainsFunc(warnings, func(w string) bool { return strings.HasPrefix(w, "approval:") }) {
-		return "waiting for approval:"
-	}
-	return "done:"
+	})
+	return err
 }
 
 func (c *applyCmd) printPlan(s streams, steps []manifest.Step) error {
