@@ -54,9 +54,10 @@ func serveBreakdown(v *visit) error {
 	if page.Absolute = v.wantsDifferences(); page.By == "" {
 		page.Days, _ = strconv.Atoi(v.r.FormValue("days")) // an invalid number means no breakdown by days
 	}
-	s := content.Settings{Run: page.Asked, By: page.By, Days: page.Days}
+	page.Experiment.DateRange = v.readDateRange()
+	s := content.Settings{Run: page.Asked, By: page.By, Days: page.Days, DateRange: page.Experiment.DateRange.Range}
 	var r *content.Report
-	if s.By != "" || s.Days != 0 { // otherwise nothing is selected yet, and the page shows only the form
+	if (s.By != "" || s.Days != 0) && page.Experiment.DateRange.isValid() { // otherwise the page shows only the forms
 		if r, page.pending, err = v.fetchReport(e.Key, s); err != nil {
 			return err
 		}

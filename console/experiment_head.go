@@ -1,6 +1,7 @@
 package console
 
 import (
+	"maps"
 	"net/url"
 	"slices"
 	"strconv"
@@ -51,7 +52,7 @@ func (f frame) Over(data any) frame {
 	return f
 }
 
-// TabURL returns the URL of a tab for a run. Run 0 is the latest run.
+// TabURL returns the URL of a tab for a run. Run 0 is the latest run. The results and the breakdowns share their date range.
 func (p experimentPage) TabURL(tab string, run int) string {
 	u, q := url.URL{Path: Root + "experiments/" + p.Key}, url.Values{}
 	switch tab {
@@ -59,6 +60,9 @@ func (p experimentPage) TabURL(tab string, run int) string {
 		u.Path += "/" + tab
 	case healthTab, setupTab:
 		q.Set(tabParam, tab)
+	}
+	if (tab == resultsTab || tab == breakdownTab) && run == p.Asked {
+		maps.Copy(q, p.DateRange.Params)
 	}
 	if run != 0 {
 		q.Set("run", strconv.Itoa(run))

@@ -61,7 +61,7 @@ func TestResult_dateRangeAndAbsoluteDifferences(t *testing.T) {
 	s.exposeUsers(t, "range", "old", daysAgo(4), 700, 70)
 	s.exposeUsers(t, "range", "new", daysAgo(4), 700, 86)
 	s.exposeUsers(t, "range", "old", daysAgo(2), 300, 30)
-	s.exposeUsers(t, "range", "new", daysAgo(2), 300, 60)
+	late := s.exposeUsers(t, "range", "new", daysAgo(2), 300, 60)
 	const page = "/console/experiments/range?wait=1"
 	// A separate implementation in Python gives -0.78897 to 10.01365 points.
 	checkContains(t, s.readPageText(page+"&difference=absolute"), "significance level 1 %", "99 % confidence interval", "+4.6 points", "-0.789 points to +10 points")
@@ -78,6 +78,13 @@ func TestResult_dateRangeAndAbsoluteDifferences(t *testing.T) {
 		t.Errorf("the download has %s, want an exploratory difference of 10 points", file)
 	}
 	checkContains(t, s.readPageText(page+"&from="+day+"&through=2020-01-01"), "Enter a date that is not before the first day.")
+
+	breakdown := "/console/experiments/range/breakdown?" + url.Values{"from": {day}, "through": {day}}.Encode()
+	checkContains(t, html.UnescapeString(s.get(ranged).Body.String()), `href="`+breakdown+`"`)
+	s.recordProperty(t, daysAgo(3), "device", "phone", late)
+	text := s.readPageText(breakdown + "&by=device&wait=1")
+	checkContains(t, text, "users that were first exposed at or after", "60 of 300", "Show whole run")
+	checkOmits(t, text, "of 700", "of 1,000")
 }
 
 func TestExperiment_keepsTheReasonOfAnAutomaticSwitchOff(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// The query parameters that select what the results tab shows.
+// The query parameters that select what the results and the breakdowns show.
 const (
 	firstDayParam   = "from"       // the first day of a date range, in the viewer's time zone
 	lastDayParam    = "through"    // the last day of a date range
@@ -23,6 +23,7 @@ type dateRangeForm struct {
 	Range       content.DateRange // zero unless the URL has a valid range
 	IsOpen      bool              // the URL asks for the form or for a date range, valid or not
 	Kept        url.Values        // the other parameters of the page, for hidden inputs
+	Params      url.Values        // the parameters of the range, for links and other forms
 }
 
 func (f dateRangeForm) isValid() bool { return f.First.Problem == "" && f.Last.Problem == "" }
@@ -33,8 +34,9 @@ func (v *visit) readDateRange() dateRangeForm {
 	form := dateRangeForm{
 		First: field{Name: firstDayParam, Label: "First day", Type: "date", Value: q.Get(firstDayParam)},
 		Last:  field{Name: lastDayParam, Label: "Last day", Type: "date", Value: q.Get(lastDayParam)},
-		Kept:  url.Values{"run": q["run"], "baseline": q["baseline"], differenceParam: q[differenceParam]},
+		Kept:  selectParams(q, "run", "baseline", "by", "days", "metric", differenceParam),
 	}
+	form.Params = selectParams(q, firstDayParam, lastDayParam, beforeParam)
 	form.IsOpen = q.Has("range") || form.First.Value+form.Last.Value+q.Get(beforeParam) != ""
 	end := form.Last.Value
 	if last, err := time.Parse(time.DateOnly, end); err == nil {
@@ -52,6 +54,17 @@ func (v *visit) readDateRange() dateRangeForm {
 		form.Last.Problem = "Enter a date that is not before the first day."
 	}
 	return form
+}
+
+// selectParams returns those of the named parameters that are not empty.
+func selectParams(q url.Values, names ...string) url.Values {
+	selected := url.Values{}
+	for _, name := range names {
+		if value := q.Get(name); value != "" {
+			selected.Set(name, value)
+		}
+	}
+	return selected
 }
 
 // wantsDifferences reports whether the URL asks for absolute differences instead of lifts.
