@@ -115,8 +115,10 @@ func serveSharedResult(v *visit) error {
 		for i := range r.Edits {
 			r.Edits[i].Author = "" // hide token names from outsiders
 		}
-		for i := range r.KillSwitches {
-			r.KillSwitches[i].Author, r.KillSwitches[i].Reason = "", ""
+		for _, periods := range [][]experiment.KillSwitchPeriod{r.KillSwitches, r.Withdrawals} {
+			for i := range periods {
+				periods[i].Author, periods[i].Reason = "", ""
+			}
 		}
 		page.Result = newNamedResult(r, page.Definition, page.Unit, false)
 		return nil

@@ -83,6 +83,7 @@ func TestResult_ofALateTreatment(t *testing.T) {
 	_, err = s.store.ReviseExperiment(experiment.WithNote(t.Context(), experiment.Note{AcceptBias: true}), d, 0)
 	check(t, err)
 	checkContains(t, s.readPageText("/console/experiments/late/steps/stop"), "Ship third to everyone (withdrawn during the run)")
+	checkContains(t, s.readPageText("/console/experiments/late?wait=1&tab=health"), "Withdrawn treatments ! warning", "The treatment third has been withdrawn since")
 }
 
 // The result, its history and their files list the analyses of a plan, and a breakdown by an outcome has a warning.

@@ -2,6 +2,7 @@ package console
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/xpd-platform/xpd/experiment"
@@ -50,9 +51,13 @@ func (out *result) Checks() []healthCheck {
 	}
 	killSwitch := healthCheck{"Kill switch", checkOutcome(true, false), "No kill switch has been active while events were counted."}
 	if len(r.KillSwitches) > 0 {
-		killSwitch.Outcome, killSwitch.Text = label{"warning", "!", "warning"}, "No unit got its treatment in these periods:"
+		killSwitch.Outcome, killSwitch.Text = label{"warning", "!", "warning"}, "No unit got its treatment in the periods under a kill switch, which are listed below."
 	}
-	return append(checks, edits, killSwitch)
+	if checks = append(checks, edits, killSwitch); len(r.Withdrawals) > 0 {
+		text := "The units of a withdrawn treatment did not get that treatment in the periods that are listed below."
+		checks = append(checks, healthCheck{"Withdrawn treatments", label{"warning", "!", "warning"}, text})
+	}
+	return checks
 }
 
 func interactionCheck(c content.Checks) healthCheck {
@@ -65,14 +70,15 @@ func interactionCheck(c content.Checks) healthCheck {
 	return healthCheck{"Interactions", checkOutcome(ran, failed), text}
 }
 
-// KillSwitches returns the periods under a kill switch, with display names in the reasons that xpd gave.
+// KillSwitches returns the periods under a kill switch and the withdrawals, oldest first, with display names in the reasons that xpd gave.
 func (out *result) KillSwitches() (periods []experiment.KillSwitchPeriod) {
-	for _, p := range out.Report.KillSwitches {
+	for _, p := range slices.Concat(out.Report.KillSwitches, out.Report.Withdrawals) {
 		if p.Author == automaticAuthor {
 			p.Reason = out.names.Reason(p.Reason)
 		}
 		periods = append(periods, p)
 	}
+	slices.SortStableFunc(periods, func(a, b experiment.KillSwitchPeriod) int { return a.From.Compare(b.From) })
 	return periods
 }
 

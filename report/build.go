@@ -99,6 +99,7 @@ func (r *reading) buildReport(ctx context.Context, e experiment.Experiment, stat
 	}
 	out.Edits = append(edits, result.weightEdits...)
 	out.KillSwitches = clipKillSwitches(listKillSwitches(versions), out, pace.First)
+	out.Withdrawals = clipWithdrawals(listWithdrawals(versions), out, pace.First)
 	if err = result.design.Evaluate(&out, result.archivedPValues); err == nil && settings.DateRange.IsZero() {
 		out.Outlook = power.Outlook(e, out, pace)
 	}

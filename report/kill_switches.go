@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/report/content"
 )
 
 // listKillSwitches returns the periods in which an experiment or one of its flags was switched off, oldest first, given all versions
@@ -21,6 +22,31 @@ func listKillSwitches(versions []experiment.Version) (periods []experiment.KillS
 		periods = append(periods, v.FlagKillSwitches...)
 	}
 	return periods
+}
+
+// listWithdrawals returns the periods in which a treatment was withdrawn, oldest first, given all versions of the experiment.
+func listWithdrawals(versions []experiment.Version) (periods []experiment.KillSwitchPeriod) {
+	open := map[string]int{} // by treatment, the index of the period that lasts
+	for _, v := range versions {
+		for _, t := range v.Treatments {
+			switch i, isOpen := open[t.Key]; {
+			case t.Emptied && !isOpen:
+				open[t.Key] = len(periods)
+				periods = append(periods, experiment.KillSwitchPeriod{Treatment: t.Key, From: v.UpdatedAt, Author: v.Author, Reason: v.Reason})
+			case !t.Emptied && isOpen:
+				periods[i].To = v.UpdatedAt
+				delete(open, t.Key)
+			}
+		}
+	}
+	return periods
+}
+
+// clipWithdrawals is clipKillSwitches for withdrawals. It omits the treatments without exposed units, which lose nothing.
+func clipWithdrawals(periods []experiment.KillSwitchPeriod, r Report, firstExposure *time.Time) []experiment.KillSwitchPeriod {
+	return clipKillSwitches(slices.DeleteFunc(periods, func(p experiment.KillSwitchPeriod) bool {
+		return !slices.ContainsFunc(r.Treatments, func(t content.Treatment) bool { return t.Treatment == p.Treatment && t.Exposed > 0 })
+	}), r, firstExposure)
 }
 
 // clipKillSwitches returns the parts of the periods in which r counts events. firstExposure is nil if no unit was exposed.

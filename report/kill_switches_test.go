@@ -118,3 +118,32 @@ func TestGist_scheduledRunNeedsNoExposures(t *testing.T) {
 		s.advanceClock(day)
 	}
 }
+
+func TestReport_deletionEndsTheKillSwitchOfAFlag(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, nil)
+	s.createFlag("chat")
+	s.switchFlag("chat", true)
+	s.must(s.Flags().Delete(t.Context(), "chat", true))
+	s.revise(setFlag("chat"))
+	s.simulateWave(20, 1, 1)
+	s.createFlag("chat")
+	expectKillSwitches(t, s.readCurrentReport())
+}
+
+func TestReport_listsTheTimeWithAWithdrawnTreatment(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, nil)
+	s.simulateWave(1000, 100, 100)
+	s.revise(func(d *experiment.Definition) { d.Treatments[1].Weight, d.Treatments[1].Emptied = 0, true })
+	r := s.expectReport("100/1000 100/1000", "Units of the treatment b did not get their treatment", "withdrawal: the treatment b has been withdrawn since")
+	if got := r.Gist().Troubles; !slices.Equal(got, []string{"diluted by a withdrawal"}) {
+		t.Errorf("the problems are %q", got)
+	}
+	s.revise(func(d *experiment.Definition) { d.Treatments[1].Weight, d.Treatments[1].Emptied = 1, false })
+	r = s.expectReport("100/1000 100/1000", "the treatment b was withdrawn from", "may hide an effect")
+	before, err := s.ReportWith(t.Context(), "button", report.Settings{DateRange: content.DateRange{To: r.Withdrawals[0].From}})
+	if s.must(err); len(r.Withdrawals) != 1 || before.Withdrawals != nil {
+		t.Errorf("the run has the withdrawals %+v, and the time before them has %+v", r.Withdrawals, before.Withdrawals)
+	}
+}

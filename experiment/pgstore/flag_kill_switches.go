@@ -10,17 +10,24 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// flagKillSwitchesSQL reads the periods in which the flags $1 were switched off, oldest first. The end is null while a period lasts,
-// and also if the flag was deleted during the period, because a deletion creates no version.
+// flagKillSwitchesSQL reads the periods in which the flags $1 were switched off, oldest first. A deletion creates no version, so its
+// time comes from the impact in which the flag loses its value. The end is null while a period lasts, and also if an earlier release,
+// which recorded no impacts, deleted the flag during the period.
 const flagKillSwitchesSQL = `
 SELECT key, at, until, author, reason, until IS NULL AND NOT EXISTS (SELECT FROM feature_flag f WHERE f.key = toggle.key) AS deleted
 FROM (
-	SELECT *, lead(at) OVER (PARTITION BY key ORDER BY version) AS until
+	SELECT *, lead(at) OVER (PARTITION BY key ORDER BY version, is_deletion) AS until
 	FROM (
-		SELECT key, version, at, author, reason, definition @> '{"switched_off": true}' AS is_off,
-			lag(definition @> '{"switched_off": true}', 1, false) OVER (PARTITION BY key ORDER BY version) AS was_off
-		FROM target_version
-		WHERE kind = 'flag' AND key = ANY ($1::text[])
+		SELECT *, lag(is_off, 1, false) OVER (PARTITION BY key ORDER BY version, is_deletion) AS was_off
+		FROM (
+			SELECT key, version, false AS is_deletion, at, author, reason, definition @> '{"switched_off": true}' AS is_off
+			FROM target_version
+			WHERE kind = 'flag' AND key = ANY ($1::text[])
+			UNION ALL
+			SELECT key, version, true, at, author, reason, false
+			FROM flag_impact
+			WHERE flag = ANY ($1::text[]) AND kind = 'flag' AND key = flag AND impact #> '{moves,0,to}' IS NULL
+		) change
 	) v
 	WHERE is_off <> was_off
 ) toggle

@@ -73,6 +73,8 @@ func decide(r Report) (answer, winner string, standing Standing) {
 		return "Unreliable result: " + r.bias() + ". " + c.noWinnerText(), "", Doubtful
 	case len(r.KillSwitches) > 0:
 		return c.noWinnerText() + " However, the time under a kill switch may hide an effect.", "", Open
+	case len(r.Withdrawals) > 0:
+		return c.noWinnerText() + " However, the time in which a treatment was withdrawn may hide an effect.", "", Open
 	default:
 		return c.noWinnerText(), "", Open
 	}

@@ -34,13 +34,7 @@ func (r Report) timeSwitchedOff() (total time.Duration) {
 
 // killSwitchWarning explains how the time under a kill switch affects the results. r must have at least one such period.
 func (r Report) killSwitchWarning() string {
-	var subjects []string
-	for _, p := range r.KillSwitches {
-		if !slices.Contains(subjects, p.Subject()) {
-			subjects = append(subjects, p.Subject())
-		}
-	}
-	text := fmt.Sprintf("The kill switch of %s was active for %s", strings.Join(subjects, " or "), words.Elapsed(r.timeSwitchedOff()))
+	text := fmt.Sprintf("The kill switch of %s was active for %s", joinSubjects(r.KillSwitches), words.Elapsed(r.timeSwitchedOff()))
 	if r.isSwitchedOff() {
 		text += " so far"
 	}
@@ -51,9 +45,30 @@ func (r Report) killSwitchWarning() string {
 		"To see the effects without that time, select a date range that ends before it."
 }
 
-// writeKillSwitches writes a line for each period under a kill switch.
+// withdrawalWarning explains how withdrawals affect the results. r must have at least one withdrawal.
+func (r Report) withdrawalWarning() string {
+	return fmt.Sprintf("Units of %s did not get their treatment while it was withdrawn, but their events count, which dilutes the effects. "+
+		"To see the effects without that time, select a date range that ends before it.", joinSubjects(r.Withdrawals))
+}
+
+// joinSubjects names each subject of the periods once.
+func joinSubjects(periods []experiment.KillSwitchPeriod) string {
+	var subjects []string
+	for _, p := range periods {
+		if !slices.Contains(subjects, p.Subject()) {
+			subjects = append(subjects, p.Subject())
+		}
+	}
+	return strings.Join(subjects, " or ")
+}
+
+// writeKillSwitches writes a line for each period under a kill switch, and for each withdrawal.
 func (r Report) writeKillSwitches(b *strings.Builder) {
+	format := func(t time.Time) string { return t.UTC().Format(minuteLayout) }
 	for _, p := range r.KillSwitches {
-		writeParagraph(b, "", "kill switch: "+p.Describe(func(t time.Time) string { return t.UTC().Format(minuteLayout) }))
+		writeParagraph(b, "", "kill switch: "+p.Describe(format))
+	}
+	for _, p := range r.Withdrawals {
+		writeParagraph(b, "", "withdrawal: "+p.Describe(format))
 	}
 }

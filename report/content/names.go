@@ -75,6 +75,9 @@ func (n Names) Put(r *Report) {
 		quoted.treatments[key], unquoted.treatments["“"+name+"”"] = "“"+name+"”", name
 	}
 	quoted.replaceKeys(r.Treatments, r.Metrics)
+	for i, p := range r.Withdrawals {
+		r.Withdrawals[i].Treatment = quoted.Treatment(p.Treatment)
+	}
 	if r.Checks != nil {
 		r.Checks.Metric = n.Metric(r.Checks.Metric)
 	}

@@ -54,6 +54,7 @@ type Report struct {
 
 	DateRange    DateRange                     `json:"date_range,omitzero"`     // Present only on request. The report then has no verdict.
 	KillSwitches []experiment.KillSwitchPeriod `json:"kill_switches,omitempty"` // The periods whose events count although no unit got its treatment.
+	Withdrawals  []experiment.KillSwitchPeriod `json:"withdrawals,omitempty"`   // The periods whose events count for a treatment although it was withdrawn.
 	EnrollsFrom  time.Time                     `json:"enrolls_from,omitzero"`   // The scheduled start of enrollment. Present only before that time.
 }
 

@@ -22,6 +22,9 @@ func Warn(r Report) []string {
 	if len(r.KillSwitches) > 0 {
 		out = append(out, r.killSwitchWarning())
 	}
+	if len(r.Withdrawals) > 0 {
+		out = append(out, r.withdrawalWarning())
+	}
 	if unsigned != nil {
 		out = append(out, fmt.Sprintf("Browsers without a signed user token sent %s. Any visitor can forge such events for any user. "+
 			"Sign the unit IDs in your application, or set skip_unsigned in the metric.", strings.Join(unsigned, ", ")))
