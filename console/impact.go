@@ -15,6 +15,7 @@ import (
 // impactView is the data of the template "impact", which every preview uses to show the affected flags.
 type impactView struct {
 	Flags          []flagImpactView
+	Unguarded      []string
 	ApprovalDomain string
 }
 
@@ -39,7 +40,7 @@ func (m moveView) HasFrom() bool { return m.From != experiment.Value{} }
 func (m moveView) HasTo() bool { return m.To != experiment.Value{} }
 
 func (v *visit) describeImpact(impact experiment.Impact) *impactView {
-	view := &impactView{ApprovalDomain: impact.ApprovalDomain}
+	view := &impactView{Unguarded: impact.Unguarded, ApprovalDomain: impact.ApprovalDomain}
 	for _, f := range impact.Flags {
 		view.Flags = append(view.Flags, v.describeFlagImpact(f))
 	}
@@ -48,7 +49,7 @@ func (v *visit) describeImpact(impact experiment.Impact) *impactView {
 
 // describeImpactIfRelevant returns nil for a change that has nothing to do with flags, so that its preview does not mention them.
 func (v *visit) describeImpactIfRelevant(impact experiment.Impact, usedByFlags bool) *impactView {
-	if len(impact.Flags) == 0 && !usedByFlags {
+	if len(impact.Flags)+len(impact.Unguarded) == 0 && !usedByFlags {
 		return nil
 	}
 	return v.describeImpact(impact)

@@ -34,7 +34,8 @@ type valueGuard struct {
 }
 
 // valueGuards returns a guard for each domain that requires approval, and for each experiment in such a domain. It omits
-// the experiment with the key except, and experiments that are archived or stopped without an outcome.
+// the experiment with the key except, and archived experiments. A reverted experiment guards only its flags: a revert needs no
+// approval, so it must not end a flag's guard.
 func (d Definitions) valueGuards(except string) []valueGuard {
 	var guards []valueGuard
 	for _, domain := range d.Domains {
@@ -48,10 +49,11 @@ func (d Definitions) valueGuards(except string) []valueGuard {
 	}
 	for _, e := range d.Experiments {
 		guardedBy := SecondPersonFor(domainOf(e.Layer, d.Layers), d.Domains)
-		ended := e.State == StateArchived || e.State == StateStopped && e.Outcome == Outcome{}
-		if guardedBy != "" && e.Key != except && !ended {
-			guards = append(guards, valueGuard{guardedBy, e.valueNames(), e.State == StateDraft, d.servedDomain(e), findLayer(e.Layer, d.Layers).UnitType})
+		if guardedBy == "" || e.Key == except || e.State == StateArchived {
+			continue
 		}
+		names := slices.DeleteFunc(e.valueNames(), func(name string) bool { return e.isReverted() && !d.isFlag(name) })
+		guards = append(guards, valueGuard{guardedBy, names, e.State == StateDraft, d.servedDomain(e), findLayer(e.Layer, d.Layers).UnitType})
 	}
 	return append(guards, d.listFlagGuards()...)
 }

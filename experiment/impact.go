@@ -9,6 +9,8 @@ import (
 // to change for nobody, but a flag that is not listed changes for nobody.
 type Impact struct {
 	Flags []FlagImpact `json:"flags"` // Sorted by key.
+	// The flags whose later changes would no longer need approval. Sorted.
+	Unguarded []string `json:"unguarded,omitempty"`
 	// The domain that requires another user to approve the change. Absent if the change takes effect at once.
 	ApprovalDomain string `json:"approval_domain,omitempty"`
 }
@@ -78,11 +80,11 @@ type ImpactRecord struct {
 	Key    string    `json:"key"`  // The key of that object.
 }
 
-// ChangeRequest is a change of an experiment, a segment or a domain that affects a guarded flag. The change takes effect when
-// another user approves it.
+// ChangeRequest is a change of an experiment, a segment or a domain that affects a guarded flag, or the release of a flag's kill
+// switch. The change takes effect when another user approves it.
 type ChangeRequest struct {
 	ID      int64     `json:"id"`
-	Kind    string    `json:"kind"` // experiment, segment or domain
+	Kind    string    `json:"kind"` // experiment, segment, domain or flag
 	Key     string    `json:"key"`
 	Changes []Change  `json:"changes,omitempty"`
 	Impact  Impact    `json:"impact"`

@@ -96,8 +96,11 @@ func (c *rejectChangeRequestCmd) Run(ctx context.Context, s streams) error {
 	return c.runDecision(ctx, s, "reject", "rejected", client.ChangeRequests.Reject)
 }
 
-// printImpact prints one line for each group of units that gets another value of a flag.
+// printImpact prints one line for each group of units that gets another value of a flag, and for each flag that loses its guard.
 func printImpact(w io.Writer, indent string, i experiment.Impact) {
+	for _, flag := range i.Unguarded {
+		fmt.Fprintf(w, "%simpact: later changes of %s no longer need approval\n", indent, flag)
+	}
 	for _, f := range i.Flags {
 		for _, m := range f.Moves {
 			line := fmt.Sprintf("%simpact: %s changes %s", indent, f.Flag, output.OneLine(m.Describe()))

@@ -52,7 +52,8 @@ func (s *server) listFlagRoutes() []route.Route {
 		Access: route.Experiments(), Handler: route.NoBody(withFlagETag(s.switchFlagOff)), Params: changeParams(), Responses: describeETag(),
 	}, {
 		Pattern: "POST /v1/flags/{key}/switch-on", ID: "switchFlagOn", Summary: "Release a flag's kill switch",
-		Access: route.Experiments(), Handler: route.NoBody(withFlagETag(s.switchFlagOn)), Params: changeParams(), Responses: describeETag(),
+		Description: "A release that needs approval is stored as a change request, and the response has the status 409.",
+		Access:      route.Experiments(), Handler: route.NoBody(withFlagETag(s.switchFlagOn)), Params: changeParams(), Responses: describeETag(),
 	}, {
 		Pattern: "POST /v1/flags/{key}/approve", ID: "approveFlagProposal", Summary: "Approve and apply the proposed change of a flag",
 		Access: route.Experiments(), Handler: route.Decoding[wire.FlagApproval](withFlagETag(s.approveFlag)), Params: changeParams(), Responses: describeETag(),

@@ -91,6 +91,9 @@ func warnAboutImpact(ctx context.Context, namesFlags bool) (out warnings) {
 	if i.ApprovalDomain != "" {
 		out.add(fmt.Sprintf("approval: the domain %s guards an affected flag, so the change takes effect only after a colleague approves it", i.ApprovalDomain))
 	}
+	for _, flag := range i.Unguarded {
+		out.add("flags: later changes of the flag " + flag + " no longer need approval")
+	}
 	for _, f := range i.Flags {
 		if namesFlags {
 			out.add(fmt.Sprintf("flags: the value of the flag %s changes, for example %s", f.Flag, f.Moves[0].Describe()))

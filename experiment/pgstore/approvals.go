@@ -16,7 +16,8 @@ import (
 
 // checkRights returns an error if the caller may not store next, because of the experiment's owner or a missing approval.
 // next is the new version of the experiment. checkRights runs in the transaction that stores next, so that the owner and
-// the version cannot change in between. reviewed means that next starts, resumes or switches on an approved definition.
+// the version cannot change in between. reviewed means that next starts, resumes or switches on the very version that another
+// user has approved.
 func (s *Store) checkRights(ctx context.Context, tx pgx.Tx, next experiment.Experiment) (reviewed bool, _ error) {
 	previous, err := readExperiment(ctx, tx, next.Key)
 	if errors.Is(err, experiment.ErrNotFound) {
@@ -47,7 +48,8 @@ func (s *Store) checkRights(ctx context.Context, tx pgx.Tx, next experiment.Expe
 	}
 	goesLive := next.State == experiment.StateRunning && (previous.State != next.State || previous.Run.No != next.Run.No) ||
 		previous.SwitchedOff && !next.SwitchedOff
-	return rule.GuardsStart() && goesLive, err
+	isApproved := slices.ContainsFunc(approvalsByOthers, func(a experiment.Agreement) bool { return a.Version == previous.Version && !a.Lapsed })
+	return rule.GuardsStart() && goesLive && isApproved, err
 }
 
 // checkCreation returns an error if the caller may not create an experiment with the owner and the key of e.

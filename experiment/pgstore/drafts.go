@@ -8,6 +8,9 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/internal/impact"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/impactstore"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 )
 
 const deleteDraftSQL = `
@@ -18,10 +21,11 @@ WITH versions AS (DELETE FROM experiment_version WHERE experiment_id = $1 RETURN
 DELETE FROM experiment WHERE id = $1`
 
 // Delete removes a draft experiment with its versions and testers. version must be the current version, or 0 to skip
-// that check. It returns an *experiment.InvalidError, experiment.ErrNotFound or experiment.ErrConflict.
+// that check. It returns an *experiment.InvalidError, an *experiment.AgreementError, experiment.ErrNotFound or experiment.ErrConflict.
 func (s *Store) Delete(ctx context.Context, key string, version int64) error {
 	var attemptedID int32 // the ID that an earlier attempt with an unknown outcome tried to delete
-	err := s.change(ctx, func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
+	request := impactstore.Request{Kind: impact.KindExperiment, Key: key, Deletion: true}
+	err := s.changeOrRequest(ctx, request, func(ctx context.Context, tx pgx.Tx, _ *tables.Gate) (done bool, err error) {
 		e, err := readExperimentAtVersion(ctx, tx, key, version)
 		if attemptedID != 0 && (errors.Is(err, experiment.ErrNotFound) || err == nil && e.ID != attemptedID) {
 			return true, nil

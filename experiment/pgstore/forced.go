@@ -12,7 +12,6 @@ import (
 	"github.com/xpd-platform/xpd/experiment/internal/impact"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/impactstore"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
-	"github.com/xpd-platform/xpd/internal/access"
 )
 
 const forceSQL = `
@@ -86,15 +85,32 @@ func excludePreviewed(ctx context.Context, db DB, u experiment.Unit, runs []int3
 }
 
 // PreviewTreatment returns a preview token, which forces a treatment in every request that includes it, until the token
-// expires. The token needs no approval, but the caller must have the right to change the flags that the treatment sets.
-func (s *Store) PreviewTreatment(ctx context.Context, key, treatment string, expires time.Time) (string, error) {
+// expires. The token needs the same rights and approval as a tester.
+func (s *Store) PreviewTreatment(ctx context.Context, key, treatment string, expires time.Time) (token string, err error) {
 	snap, err := s.loadLatest(ctx) // Another node may have just created the experiment or the treatment.
-	if err == nil && access.IsOwnerRestricted(ctx) {
-		d, subject := *s.loaded.Load(), impact.Subject{Kind: impact.KindExperiment, Key: key, Tester: &impact.TesterChange{To: treatment}}
-		err = checkFlagOwners(ctx, impact.Assess(impact.Change{Subject: subject, Before: d, After: d, Now: s.now()}))
+	if err == nil {
+		if token, err = snap.Preview(key, treatment, expires); err != nil {
+			return "", err
+		}
+		err = s.recordPreview(ctx, key, treatment, expires)
 	}
 	if err != nil {
 		return "", fmt.Errorf("cannot create a preview token for experiment %q: %w", key, err)
 	}
-	return snap.Preview(key, treatment, expires)
+	if experiment.NoteOf(ctx).DryRun { // A dry run passes the gate without an approval.
+		return "", nil
+	}
+	return token, nil
+}
+
+// recordPreview passes a preview token through the gate, and makes later changes of the experiment account for the token.
+func (s *Store) recordPreview(ctx context.Context, key, treatment string, expires time.Time) error {
+	request := impactstore.Request{Kind: impact.KindExperiment, Key: key, Preview: treatment}
+	return s.changeOrRequest(ctx, request, func(ctx context.Context, tx pgx.Tx, gate *tables.Gate) (done bool, err error) {
+		gate.Tester = &impact.TesterChange{To: treatment, IsPreview: true}
+		if gate.Approved, err = impactstore.IsPreviewApproved(ctx, tx, key, treatment, s.timestamp()); err != nil {
+			return false, err
+		}
+		return false, impactstore.RecordPreview(ctx, tx, key, s.timestamp(), expires)
+	})
 }

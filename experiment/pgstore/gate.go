@@ -44,6 +44,12 @@ func (s *Store) applyRequest(ctx context.Context, r impactstore.Request, version
 		_, err = s.StepExperiment(ctx, r.Key, experiment.Step(*r.Step), version)
 	case r.Tester != nil:
 		err = s.ForceTreatment(ctx, r.Key, r.Tester.Unit(), r.Tester.Treatment)
+	case r.Preview != "":
+		err = s.recordPreview(ctx, r.Key, r.Preview, s.timestamp().Add(impactstore.PreviewApprovalLifetime))
+	case r.Deletion:
+		err = s.Delete(ctx, r.Key, version)
+	case r.FlagRelease:
+		_, err = s.flags.SetKillSwitch(ctx, r.Key, false)
 	default:
 		err = errors.New("a later version of xpd made the change request: approve the request on an upgraded node")
 	}
@@ -68,6 +74,9 @@ func (s *Store) passGate(ctx context.Context, tx pgx.Tx, ch tables.Change, note 
 	}
 	if len(c.Before.Flags) == 0 && gate.Kind != impact.KindFlag {
 		return ch.Apply(ctx, tx)
+	}
+	if c.Tested, err = tables.ReadTested(ctx, tx, c.Now); err != nil {
+		return false, err
 	}
 	savepoint, err := tx.Begin(ctx)
 	if err != nil {
@@ -100,9 +109,6 @@ func (s *Store) passGate(ctx context.Context, tx pgx.Tx, ch tables.Change, note 
 // ApprovalDomain only if the approval is missing.
 func (s *Store) assessChange(ctx context.Context, tx pgx.Tx, c *impact.Change, gate *tables.Gate) (a impact.Assessment, err error) {
 	if c.After, err = s.readCompilableDefinitions(ctx, tx); err != nil {
-		return a, err
-	}
-	if c.Tested, err = tables.ReadTested(ctx, tx); err != nil {
 		return a, err
 	}
 	a = impact.Assess(*c)

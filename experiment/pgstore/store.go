@@ -138,12 +138,12 @@ func New(o Options) (*Store, error) {
 	}
 	s.received = &received.Store{DB: o.DB, Now: o.Now, Logger: o.Logger}
 	s.imports = imports.New(o.DB, o.Now, s.applyChange, s.received)
+	s.impacts = &impactstore.Store{DB: o.DB, Now: s.timestamp, Change: s.change, ReadDefinitions: s.readCompilableDefinitions, Apply: s.applyRequest}
 	s.flags = &flagstore.Store{
 		DB: o.DB, Now: s.timestamp, Logger: o.Logger,
 		Change: s.applyChange, ReadDefinitions: s.readCompilableDefinitions, CheckRule: rules.check, CheckNodes: requireFlagSupport,
-		CheckPositions: requirePositionSupport,
+		CheckPositions: requirePositionSupport, NewReleaseGate: s.impacts.NewReleaseGate,
 	}
-	s.impacts = &impactstore.Store{DB: o.DB, Now: s.timestamp, Change: s.change, ReadDefinitions: s.readCompilableDefinitions, Apply: s.applyRequest}
 	s.leases = leases.NewManager(o.DB, leases.Store{
 		Definitions: s.Definitions, Refresh: s.refresh, AwaitVersion: s.awaitVersion, CheckNodes: requireLeaseSupport, WriteDecisions: s.writeDecisions,
 		FlagUsage: &s.flags.Usage,

@@ -22,9 +22,9 @@ type action struct {
 	impact.Subject
 
 	name     string
+	kind     string // the kind of action, if a test counts that kind
 	after    experiment.Definitions
 	isUrgent bool                             // the action must never wait for approval or for an owner
-	restores bool                             // the action releases the kill switch of a flag
 	editUser func(i int, u *experiment.Known) // changes a user's stored data; may be nil
 }
 
@@ -38,7 +38,11 @@ func newWorld(seed uint64) *world {
 	for i := range w.d.Flags {
 		w.d.Flags[i].Owner = "finance"
 	}
-	if e := pick(rng, w.d.Experiments...); rng.IntN(3) == 0 {
+	e := pick(rng, w.d.Experiments...)
+	if i := slices.IndexFunc(w.d.Experiments, func(e experiment.Experiment) bool { return e.Run == nil }); i >= 0 {
+		e = w.d.Experiments[i]
+	}
+	if rng.IntN(3) == 0 || e.Run == nil {
 		for i, t := range e.Treatments {
 			w.users[i+1].Known.Forced = []experiment.Forced{{Experiment: e.ID, Treatment: t.Key}}
 		}
@@ -58,19 +62,21 @@ func (w *world) visit() {
 	}
 }
 
-func (w *world) listTested() (ids []int32) {
-	for _, u := range w.users {
-		for _, f := range u.Known.Forced {
-			ids = append(ids, f.Experiment)
+func (w *world) listTested() (keys []string) {
+	for _, e := range w.d.Experiments {
+		isForced := func(f experiment.Forced) bool { return f.Experiment == e.ID }
+		if slices.ContainsFunc(w.users, func(u *flagtest.User) bool { return slices.ContainsFunc(u.Known.Forced, isForced) }) {
+			keys = append(keys, e.Key)
 		}
 	}
-	return ids
+	return keys
 }
 
 // chooseAction returns a random action, or false if the chosen action is not possible.
 func (w *world) chooseAction() (action, bool) {
 	a := action{after: flagtest.Clone(w.d)}
-	ok := pick(w.rng, w.editFlag, w.editFlag, w.editFlag, w.takeStep, w.takeStep, w.editExperiment, w.editSegment, w.editDomain, w.editTester)(&a)
+	ok := pick(w.rng, w.editFlag, w.editFlag, w.editFlag, w.takeStep, w.takeStep, w.editExperiment, w.editSegment, w.editDomain, w.editTester,
+		w.deleteDraft, w.archive)(&a)
 	_, err := a.after.Snapshot()
 	return a, ok && err == nil
 }
@@ -83,7 +89,7 @@ func (w *world) editFlag(a *action) bool {
 	switch a.name = pick(w.rng, "switch", "default", "insert", "position", "delete", "swap", "percent", "percent", "condition", "value"); {
 	case a.name == "switch":
 		f.SwitchedOff = !f.SwitchedOff
-		a.isUrgent, a.restores = f.SwitchedOff, !f.SwitchedOff
+		a.isUrgent, a.kind = f.SwitchedOff, "release"
 	case a.name == "default":
 		f.Default = flagtest.GenerateValue(w.rng, f.Key)
 	case a.name == "insert":
@@ -116,6 +122,7 @@ func (w *world) takeStep(a *action) bool {
 	}
 	var err error
 	a.Kind, a.Key, a.name, a.isUrgent = impact.KindExperiment, e.Key, fmt.Sprint(t.Name, t.Step.Outcome), t.Name == "pause" || t.Name == "switch-off"
+	a.kind = t.Name
 	a.after, err = flagtest.Step(w.d, e.Key, t.Step, flagtest.Now)
 	return err == nil && t.Available(e.State, e.SwitchedOff)
 }
@@ -143,6 +150,33 @@ func (w *world) editExperiment(a *action) bool {
 		e.End = new(flagtest.Now.AddDate(0, 0, pick(w.rng, -1, 1)))
 	}
 	return e.State != experiment.StateArchived && slices.ContainsFunc(e.Treatments, func(t experiment.Treatment) bool { return t.Weight > 0 })
+}
+
+// archive archives a stopped experiment that holds or keeps its units, which takeStep seldom does.
+func (w *world) archive(a *action) bool {
+	i := slices.IndexFunc(w.d.Experiments, func(e experiment.Experiment) bool { return e.State == experiment.StateStopped && e.Outcome.Ship == "" })
+	if i < 0 {
+		return false
+	}
+	var err error
+	a.Kind, a.Key, a.name, a.kind = impact.KindExperiment, w.d.Experiments[i].Key, "archive", "archive"
+	a.after, err = flagtest.Step(w.d, a.Key, experiment.Step{To: experiment.StateArchived}, flagtest.Now)
+	return err == nil
+}
+
+// deleteDraft deletes a draft, and prefers a draft that has testers.
+func (w *world) deleteDraft(a *action) bool {
+	isDraft := func(e experiment.Experiment) bool { return e.CheckDelete(w.d.Experiments) == nil }
+	i := slices.IndexFunc(w.d.Experiments, func(e experiment.Experiment) bool { return isDraft(e) && slices.Contains(w.listTested(), e.Key) })
+	if i < 0 {
+		i = slices.IndexFunc(w.d.Experiments, isDraft)
+	}
+	if i < 0 || len(w.d.Experiments) == 1 {
+		return false
+	}
+	a.Kind, a.Key, a.name, a.kind = impact.KindExperiment, w.d.Experiments[i].Key, "delete", "deletion"
+	a.after.Experiments = slices.Delete(a.after.Experiments, i, i+1)
+	return true
 }
 
 func (w *world) editSegment(a *action) bool {
@@ -186,7 +220,7 @@ func (w *world) editTester(a *action) bool {
 	if i := slices.IndexFunc(w.users[n].Known.Forced, isThis); i >= 0 {
 		change.From = w.users[n].Known.Forced[i].Treatment
 	}
-	a.Kind, a.Key, a.Tester, a.name, a.isUrgent = impact.KindExperiment, e.Key, &change, fmt.Sprint("tester ", change), change.To == ""
+	a.Kind, a.Key, a.Tester, a.name = impact.KindExperiment, e.Key, &change, fmt.Sprint("tester ", change)
 	a.editUser = func(i int, u *experiment.Known) {
 		if i != n {
 			return

@@ -94,10 +94,10 @@ func (s *side) listGroups(e *experiment.Experiment, f *experiment.FeatureFlag, v
 		if i := slices.IndexFunc(e.Treatments, func(t experiment.Treatment) bool { return t.Key == s.forced }); i >= 0 {
 			return []group{{treatment: &e.Treatments[i]}}
 		}
-	case slices.Contains(c.Tested, e.ID):
+	case slices.Contains(c.Tested, e.Key):
 		tester := s.findVariable("tester", e.Key)
 		for i, t := range e.Treatments {
-			forced := condition{variable: tester, value: t.Key, text: "are testers of the treatment " + t.Key + " of " + e.Key}
+			forced := condition{variable: tester, value: t.Key, text: "test or preview the treatment " + t.Key + " of " + e.Key}
 			groups = append(groups, group{branch: branch{conditions: []condition{forced}}, treatment: &e.Treatments[i]})
 		}
 		common = append(common, condition{variable: tester})

@@ -36,14 +36,24 @@ type Subject struct {
 }
 
 // TesterChange holds the keys of a unit's forced treatments before and after a change. An empty key means no forced treatment.
-type TesterChange struct{ From, To string }
+type TesterChange struct {
+	From, To  string
+	IsPreview bool // a preview link forces the treatment, for every unit that opens the link
+}
+
+func (t TesterChange) describeAudience() string {
+	if t.IsPreview {
+		return "units that open the preview link"
+	}
+	return "one tester"
+}
 
 // Change is a change of the definitions.
 type Change struct {
 	Subject
 
 	Before, After experiment.Definitions
-	Tested        []int32 // the IDs of the experiments that have testers
+	Tested        []string // the keys of the experiments that have testers or valid preview links before the change
 	Now           time.Time
 }
 
@@ -59,22 +69,25 @@ type Assessment struct {
 
 // Assess returns the impact of c.
 //
-// A change to what a guarded flag serves needs approval, unless the change is a rollback. A change also counts if a kill switch or
-// a pause hides it, because ending those needs no new approval. These changes need neither approval nor the right of a flag's owner:
-//   - activating a kill switch, pausing an experiment, withdrawing a treatment and removing a tester;
+// A change to what a guarded flag serves needs approval, unless the change is a rollback. So does the removal of a flag's guard, which
+// would free all later changes. A change also counts if a kill switch or a pause hides it, because the approver of their end does not
+// see the hidden edits. These changes need neither approval nor the right of a flag's owner:
+//   - activating a kill switch, pausing an experiment and withdrawing a treatment;
 //   - the release of an ended experiment's units to the other experiments of its layer, which enroll those units as approved.
 func Assess(c Change) Assessment {
 	out := Assessment{Impact: experiment.Impact{Flags: []experiment.FlagImpact{}}}
 	before, after := newSides(&c)
 	oldGuards, newGuards := c.Before.FlagApprovalDomains(), c.After.FlagApprovalDomains()
-	isUrgent, togglesFlag := isUrgentChange(before, after), togglesFlagSwitch(before, after)
+	isUrgent := isUrgentChange(before, after)
+	// Only an admin can end a domain's requirement, and needs no approver for that.
+	endsRequirement := c.Kind == KindDomain && experiment.SecondPersonFor(c.Key, c.After.Domains) == ""
 	keys := slices.Concat(slices.Collect(maps.Keys(before.flags)), slices.Collect(maps.Keys(after.flags)))
 	slices.Sort(keys)
 	for _, key := range slices.Compact(keys) {
 		moves, released := compareFlag(before, after, key)
 		guard := cmp.Or(oldGuards[key], newGuards[key])
-		if c.Kind == KindFlag && key == c.Key && newGuards[key] == "" { // Removing the guard would free all later changes.
-			out.ApprovalDomain = cmp.Or(out.ApprovalDomain, guard)
+		if guard != "" && newGuards[key] == "" && after.flags[key] != nil && !endsRequirement {
+			out.ApprovalDomain, out.Unguarded = cmp.Or(out.ApprovalDomain, guard), append(out.Unguarded, key)
 		}
 		if len(moves)+len(released) == 0 {
 			continue
@@ -88,7 +101,7 @@ func Assess(c Change) Assessment {
 			continue
 		}
 		isRollback := rollsBack(before.flags[key], moves)
-		if !isRollback && !togglesFlag {
+		if !isRollback {
 			out.ApprovalDomain = cmp.Or(out.ApprovalDomain, guard)
 		}
 		// An experiment can always take back its own values.
@@ -139,7 +152,7 @@ func summarizeMoves(before, after *side, key string, moves []move) experiment.Fl
 	f := experiment.FlagImpact{Flag: key, Owner: cmp.Or(before.flags[key], after.flags[key]).Owner, Rollback: rollsBack(before.flags[key], moves)}
 	for _, m := range moves {
 		if c.Tester != nil {
-			m.Audience, m.Percent = "one tester", 100
+			m.Audience, m.Percent = c.Tester.describeAudience(), 100
 		}
 		switch {
 		case m.redundant || slices.Contains(f.Moves, m.ValueMove):
@@ -168,20 +181,15 @@ func rollsBack(old *experiment.FeatureFlag, moves []move) bool {
 	})
 }
 
-// togglesFlagSwitch reports whether the change activates or releases the kill switch of a flag. A release restores only what was
-// approved, because edits need the same approval while the flag is switched off.
+// togglesFlagSwitch reports whether the change activates or releases the kill switch of a flag.
 func togglesFlagSwitch(before, after *side) bool {
 	old, next := before.flags[before.change.Key], after.flags[before.change.Key]
 	return before.change.Kind == KindFlag && old != nil && next != nil && old.SwitchedOff != next.SwitchedOff
 }
 
-// isUrgentChange reports whether the change only activates a kill switch, pauses an experiment, withdraws treatments or removes a
-// tester.
+// isUrgentChange reports whether the change only activates a kill switch, pauses an experiment or withdraws treatments.
 func isUrgentChange(before, after *side) bool {
 	c := before.change
-	if c.Tester != nil {
-		return c.Tester.To == ""
-	}
 	if togglesFlagSwitch(before, after) {
 		return after.flags[c.Key].SwitchedOff
 	}

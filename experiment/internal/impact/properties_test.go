@@ -112,7 +112,7 @@ func TestAssess_agreesWithRealEvaluation(t *testing.T) {
 		}
 	}
 	t.Log(counts)
-	for _, outcome := range []string{"nobody is affected", "rollback", "needs approval", "urgent", "hidden", "bias", "layer claim"} {
+	for _, outcome := range []string{"nobody is affected", "rollback", "needs approval", "urgent", "hidden", "bias", "layer claim", "release", "archive", "deletion"} {
 		if counts[outcome] < 3 {
 			t.Errorf("the seeds cover the case %q only %d times", outcome, counts[outcome])
 		}
@@ -157,7 +157,8 @@ func (w *world) checkAssessment(t *testing.T, a action, got impact.Assessment, c
 			require(isRestricted || a.Kind == impact.KindExperiment, "an owned flag changes without the owner's right", o)
 		default:
 			counts["needs approval"]++
-			require(got.ApprovalDomain != "" || a.restores, "a guarded flag changes without approval", o)
+			counts[a.kind]++
+			require(got.ApprovalDomain != "", "a guarded flag changes without approval", o)
 			require(isRestricted, "an owned flag changes without the owner's right", o)
 		}
 	}
@@ -176,7 +177,7 @@ func (w *world) checkAssessment(t *testing.T, a action, got impact.Assessment, c
 			}
 		}
 	}
-	if a.Kind != impact.KindExperiment && a.name != "switch" { // Ending a stop needs no new approval, so the stop must hide nothing.
+	if a.Kind != impact.KindExperiment && a.name != "switch" { // The approver of the end of a stop sees no earlier edits.
 		before := resumeAll(w.d)
 		for _, o := range w.observe(t, before, resumeAll(a.after), a, flagtest.Now) {
 			if f, _ := findFlag(got.Flags, o.flag); slices.ContainsFunc(f.Moves, func(m experiment.ValueMove) bool { return m.Dormant }) {
@@ -200,6 +201,38 @@ func (w *world) findExcluded(o observation) string {
 		}
 	}
 	return ""
+}
+
+// If only a part of the units is guarded, no sequence of unapproved actions ends a flag's guard, and still no urgent action waits.
+func TestAssess_guardEndsOnlyWithApproval(t *testing.T) {
+	t.Parallel()
+	ended := map[string]int{}
+	for seed := range uint64(seeds) {
+		w := newWorld(seed)
+		w.d.Domains[0].SecondPerson, w.d.Domains[1].SecondPerson = false, true
+		for range 8 {
+			a, ok := w.chooseAction()
+			if !ok {
+				continue
+			}
+			got := impact.Assess(impact.Change{Subject: a.Subject, Before: w.d, After: a.after, Tested: w.listTested(), Now: flagtest.Now})
+			if a.isUrgent && got.ApprovalDomain != "" {
+				t.Fatalf("seed %d, %s %s: the urgent action %s waits: %+v", seed, a.Kind, a.Key, a.name, got.Impact)
+			}
+			for flag := range w.d.FlagApprovalDomains() {
+				if a.after.FlagApprovalDomains()[flag] != "" {
+					continue
+				}
+				if ended[a.Kind]++; got.ApprovalDomain == "" || !slices.Contains(got.Unguarded, flag) || a.kind == "stop" {
+					t.Fatalf("seed %d, %s %s: %s ends the guard of %s: %+v", seed, a.Kind, a.Key, a.name, flag, got.Impact)
+				}
+			}
+			w.d = a.after
+		}
+	}
+	if len(ended) < 3 {
+		t.Errorf("the guards ended through %v, want flags, experiments and domains", ended)
+	}
 }
 
 // Lowering a percentage never waits if the later rules give only the default value, and no experiment depends on the rule.

@@ -33,22 +33,29 @@ type edit struct {
 	proposed experiment.FlagDefinition // becomes the proposal if the gate requires approval
 }
 
-// runEdit calls apply under the definitions lock, and returns the flag's resulting status.
-func (s *Store) runEdit(ctx context.Context, key string, apply func(context.Context, *edit) error) (result experiment.FlagStatus, err error) {
-	note := experiment.NoteOf(ctx)
+// runEdit calls apply under the definitions lock, and returns the flag's resulting status. An edit that needs approval becomes the
+// flag's proposal.
+func (s *Store) runEdit(ctx context.Context, key string, apply func(context.Context, *edit) error) (experiment.FlagStatus, error) {
+	return s.runGatedEdit(ctx, &tables.Gate{Subject: impact.Subject{Kind: impact.KindFlag, Key: key}}, apply)
+}
+
+// runGatedEdit is runEdit with a gate that may have its own Propose function.
+func (s *Store) runGatedEdit(ctx context.Context, gate *tables.Gate, apply func(context.Context, *edit) error) (result experiment.FlagStatus, err error) {
+	key, note := gate.Key, experiment.NoteOf(ctx)
 	var e *edit
 	finish := func(ctx context.Context) (err error) {
 		result, err = e.readStatus(ctx, key)
 		result.Changes, result.Warnings = e.changes, e.warnings
 		return err
 	}
-	gate := &tables.Gate{Subject: impact.Subject{Kind: impact.KindFlag, Key: key}}
-	gate.Propose = func(ctx context.Context, tx pgx.Tx, _ impact.Change, i experiment.Impact) error {
-		e.tx = tx
-		if err := e.propose(ctx, e.proposed, i.ApprovalDomain); err != nil {
-			return err
+	if gate.Propose == nil {
+		gate.Propose = func(ctx context.Context, tx pgx.Tx, _ impact.Change, i experiment.Impact) error {
+			e.tx = tx
+			if err := e.propose(ctx, e.proposed, i.ApprovalDomain); err != nil {
+				return err
+			}
+			return finish(ctx)
 		}
-		return finish(ctx)
 	}
 	err = s.Change(ctx, tables.Change{Gate: gate, Apply: func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
 		e = &edit{tx: tx, note: note, now: s.Now(), gate: gate}
@@ -143,9 +150,10 @@ func (s *Store) checkDefinition(ctx context.Context, e *edit, d experiment.FlagD
 	return s.CheckNodes(ctx, e.tx)
 }
 
-// SetKillSwitch activates or releases the kill switch of a flag, which never needs approval. It returns experiment.ErrNotFound.
+// SetKillSwitch activates or releases the kill switch of a flag. Activating never needs approval. It returns experiment.ErrNotFound,
+// or an *experiment.AgreementError if the release was stored as a change request.
 func (s *Store) SetKillSwitch(ctx context.Context, key string, off bool) (experiment.FlagStatus, error) {
-	return s.runEdit(ctx, key, func(ctx context.Context, e *edit) error {
+	toggle := func(ctx context.Context, e *edit) error {
 		if off {
 			e.warnings = e.definitions.KillSwitchWarnings(key)
 		}
@@ -157,7 +165,16 @@ func (s *Store) SetKillSwitch(ctx context.Context, key string, off bool) (experi
 		}
 		e.changes = experiment.FlagChanges(e.current.FeatureFlag, experiment.FeatureFlag{FlagDefinition: e.current.FlagDefinition, SwitchedOff: off})
 		return e.save(ctx, e.current.FlagDefinition, off)
-	})
+	}
+	if off {
+		return s.runEdit(ctx, key, toggle)
+	}
+	gate, pending := s.NewReleaseGate(ctx, key)
+	status, err := s.runGatedEdit(ctx, gate, toggle)
+	if err = cmp.Or(err, pending()); err != nil {
+		return experiment.FlagStatus{}, err
+	}
+	return status, nil
 }
 
 const discardWarning = "approval: this change discards the pending proposal by "

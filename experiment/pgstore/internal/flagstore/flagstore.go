@@ -36,6 +36,9 @@ type Store struct {
 	CheckNodes func(ctx context.Context, q tables.Querier) error
 	// CheckPositions returns an *experiment.InvalidError if next adds the position of an experiment that some node cannot evaluate.
 	CheckPositions func(ctx context.Context, q tables.Querier, old, next experiment.FlagDefinition) error
+	// NewReleaseGate returns the gate that turns the release of a kill switch into a change request. After the transaction, pending
+	// returns the error that says so, or nil.
+	NewReleaseGate func(ctx context.Context, key string) (gate *tables.Gate, pending func() error)
 }
 
 // ReadAll returns all flags, sorted by key.
@@ -125,7 +128,7 @@ func (s *Store) assessProposal(ctx context.Context, f experiment.FlagStatus) (*e
 	c := impact.Change{Subject: impact.Subject{Kind: impact.KindFlag, Key: f.Key}, Now: s.Now()}
 	err := pgtx.ReadSnapshot(ctx, s.DB, func(ctx context.Context, tx pgx.Tx) (err error) {
 		if c.Before, err = s.ReadDefinitions(ctx, tx); err == nil {
-			c.Tested, err = tables.ReadTested(ctx, tx)
+			c.Tested, err = tables.ReadTested(ctx, tx, c.Now)
 		}
 		return err
 	})

@@ -8,7 +8,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/experiment/internal/impact"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/pgtx"
@@ -20,17 +19,18 @@ type storedRequest struct {
 
 	request Request
 	version int64  // the version of the subject on which the request is based
-	owner   string // the current owner of the subject, if that is an experiment
+	owner   string // the current owner of the subject, if that is an experiment or a flag
 }
 
 // requestsSQL reads the request $1, or the pending and the latest closed requests if $1 is 0.
 const requestsSQL = `
 SELECT r.id, r.kind, r.key, r.changes, r.impact, r.author, r.reason, r.at, r.status, r.closed_by, r.comment, r.request, r.version,
-	coalesce(v.definition ->> 'owner', '')
+	coalesce(v.definition ->> 'owner', f.definition ->> 'owner', '')
 FROM change_request r
 LEFT JOIN experiment e ON r.kind = 'experiment' AND e.key = r.key
 LEFT JOIN experiment_version v ON v.experiment_id = e.id AND v.version = e.version
-WHERE $1::bigint IN (0, r.id)
+LEFT JOIN feature_flag f ON r.kind = 'flag' AND f.key = r.key
+WHERE $1::bigint IN (0, r.id) AND r.status <> 'issued'
 ORDER BY r.status <> 'pending', r.id DESC
 LIMIT $2`
 
@@ -43,7 +43,7 @@ func readRequests(ctx context.Context, q tables.Querier, id int64) ([]storedRequ
 	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (r storedRequest, err error) {
 		err = row.Scan(&r.ID, &r.Kind, &r.Key, &r.Changes, &r.Impact, &r.Author, &r.Reason, &r.At, &r.Status, &r.ClosedBy, &r.Comment, &r.request, &r.version, &r.owner)
 		r.At, r.request.Kind, r.request.Key = r.At.UTC(), r.Kind, r.Key
-		mayDecide := access.Has(caller.Roles, access.RoleExperimenter) || r.Kind == impact.KindExperiment && access.Owns(caller.Roles, r.owner)
+		mayDecide := access.Has(caller.Roles, access.RoleExperimenter) || r.owner != "" && access.Owns(caller.Roles, r.owner)
 		r.MayApprove = mayDecide && r.Status == statusPending && caller.Name != "" && !access.SameName(r.Author, caller.UserName())
 		r.MayReject = r.Status == statusPending && (mayDecide || caller.Name == "")
 		if t := r.request.Tester; t != nil && mayDecide { // Viewers must not see the IDs of units.

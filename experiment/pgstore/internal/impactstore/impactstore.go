@@ -44,7 +44,7 @@ FROM jsonb_array_elements($1) AS i`
 // Record adds the applied change c to the history of the given flags, and notifies the receivers about flags that have no new version
 // to notify them. It also closes the pending change requests that c has outdated.
 func Record(ctx context.Context, tx pgx.Tx, c impact.Change, flags []experiment.FlagImpact, note experiment.Note) error {
-	if c.Tester == nil && c.Kind != impact.KindFlag {
+	if c.Tester == nil {
 		if err := closeRequests(ctx, tx, closing{statusOutdated, note, c.Now}, `kind = $5 AND key = $6`, c.Kind, c.Key); err != nil {
 			return err
 		}

@@ -37,6 +37,10 @@ type Request struct {
 	Step       *Step                  `json:"step,omitempty"`
 	Tester     *Tester                `json:"tester,omitempty"`
 
+	Preview     string `json:"preview,omitempty"`      // the treatment for which to allow preview links
+	Deletion    bool   `json:"deletion,omitempty"`     // delete the draft
+	FlagRelease bool   `json:"flag_release,omitempty"` // release the flag's kill switch
+
 	AcceptBias bool                 `json:"accept_bias,omitempty"` // for Definition
 	Units      []experiment.UnitKey `json:"-"`                     // the new ID list, for List
 }
@@ -96,11 +100,20 @@ func (s *Store) NewGate(ctx context.Context, r Request) (gate *tables.Gate, pend
 			return nil
 		}
 		id, err := storeRequest(ctx, tx, r, c, i, experiment.Note{Author: caller.UserName(), Reason: note.Reason})
-		outcome = requestedError{&experiment.AgreementError{Reason: fmt.Sprintf("%s, so the change is stored as change request %d and has no effect yet: "+
-			"ask a colleague to approve it under Change requests in the console, or with xpd change-request approve %[2]d", describeRequirement(i), id)}}
+		reason := fmt.Sprintf("%s, so the change is stored as change request %d and has no effect yet: "+
+			"ask a colleague to approve it under Change requests in the console, or with xpd change-request approve %[2]d", describeRequirement(i), id)
+		if r.Preview != "" {
+			reason += ", and then create the preview link again"
+		}
+		outcome = requestedError{&experiment.AgreementError{Reason: reason}}
 		return err
 	}
 	return gate, func() error { return outcome }
+}
+
+// NewReleaseGate is NewGate for the release of a flag's kill switch.
+func (s *Store) NewReleaseGate(ctx context.Context, flag string) (gate *tables.Gate, pending func() error) {
+	return s.NewGate(ctx, Request{Kind: impact.KindFlag, Key: flag, FlagRelease: true})
 }
 
 // requestedError reports that a change was stored as a change request. Clients recognize it by its field.
@@ -116,6 +129,9 @@ func (e requestedError) Problem() (slug, detail, field string) {
 
 func describeRequirement(i experiment.Impact) string {
 	k := slices.IndexFunc(i.Flags, func(f experiment.FlagImpact) bool { return f.ApprovalDomain == i.ApprovalDomain && !f.Rollback })
+	if k < 0 && len(i.Unguarded) > 0 {
+		return fmt.Sprintf("the change ends the requirement of the domain %s to approve changes of the flag %s", i.ApprovalDomain, i.Unguarded[0])
+	}
 	return fmt.Sprintf("the change affects the flag %s, for which the domain %s requires approval", i.Flags[max(k, 0)].Flag, i.ApprovalDomain)
 }
 
@@ -141,6 +157,8 @@ func storeRequest(ctx context.Context, tx pgx.Tx, r Request, c impact.Change, i 
 	switch {
 	case r.List != nil:
 		topic = "list"
+	case r.Preview != "":
+		topic = "preview " + r.Preview
 	case r.Tester != nil:
 		units = append(units, r.Tester.Unit().Key())
 		topic = fmt.Sprintf("%x", units[0])
@@ -198,8 +216,10 @@ func newClosedError(r experiment.ChangeRequest) error {
 	return &experiment.AgreementError{Reason: fmt.Sprintf("change request %d is %s: if the change is still needed, make it again", r.ID, r.Status)}
 }
 
-// checkReviewed returns an *experiment.AgreementError if the change would now give a guarded flag a value that r did not show.
+// checkReviewed returns an *experiment.AgreementError if the change would now give a guarded flag a value that r did not show, or end
+// a guard that r did not name.
 func checkReviewed(r experiment.ChangeRequest, now experiment.Impact) error {
+	unreviewed := slices.DeleteFunc(slices.Clone(now.Unguarded), func(flag string) bool { return slices.Contains(r.Impact.Unguarded, flag) })
 	for _, f := range now.Flags {
 		var reviewed []experiment.ValueMove
 		if k := slices.IndexFunc(r.Impact.Flags, func(o experiment.FlagImpact) bool { return o.Flag == f.Flag }); k >= 0 {
@@ -209,9 +229,12 @@ func checkReviewed(r experiment.ChangeRequest, now experiment.Impact) error {
 			return !slices.ContainsFunc(reviewed, func(o experiment.ValueMove) bool { return o.To == m.To && o.Percent >= m.Percent })
 		}
 		if f.ApprovalDomain != "" && !f.Rollback && slices.ContainsFunc(f.Moves, isNew) {
-			return &experiment.AgreementError{Reason: fmt.Sprintf("other definitions have changed since change request %d was made, so its effect "+
-				"on the flag %s differs from the one shown: ask %s to make the change again", r.ID, f.Flag, r.Author)}
+			unreviewed = append(unreviewed, f.Flag)
 		}
 	}
-	return nil
+	if len(unreviewed) == 0 {
+		return nil
+	}
+	return &experiment.AgreementError{Reason: fmt.Sprintf("other definitions have changed since change request %d was made, so its effect "+
+		"on the flag %s differs from the one shown: ask %s to make the change again", r.ID, unreviewed[0], r.Author)}
 }

@@ -2,6 +2,7 @@ package tables
 
 import (
 	"context"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -26,8 +27,15 @@ type Gate struct {
 	Check   func(i experiment.Impact) error            // if not nil, can refuse the change for its impact
 }
 
-// ReadTested returns the IDs of the experiments that have testers.
-func ReadTested(ctx context.Context, tx pgx.Tx) (ids []int32, err error) {
-	err = tx.QueryRow(ctx, `SELECT ARRAY(SELECT DISTINCT experiment_id FROM forced)`).Scan(&ids)
-	return ids, err
+const testedSQL = `
+SELECT ARRAY(
+	SELECT key FROM experiment WHERE id IN (SELECT experiment_id FROM forced)
+	UNION
+	SELECT key FROM change_request WHERE status = 'issued' AND closed_at > $1
+)`
+
+// ReadTested returns the keys of the experiments that have testers or valid preview tokens.
+func ReadTested(ctx context.Context, tx pgx.Tx, now time.Time) (keys []string, err error) {
+	err = tx.QueryRow(ctx, testedSQL, now).Scan(&keys)
+	return keys, err
 }
