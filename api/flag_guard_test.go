@@ -107,7 +107,7 @@ func TestGuard_deletingADraftWithTesters(t *testing.T) {
 func TestGuard_outlastsTheRevertOfADomainsLastExperiment(t *testing.T) {
 	t.Parallel()
 	const e = "POST /v1/experiments/test/"
-	for rules, request := range map[string]string{`[]`: "1", `[{"value":true}]`: "2"} { // With the rule, the reverted experiment holds its units.
+	for _, rules := range []string{`[]`, `[{"value":true}]`} { // With the rule, the reverted experiment holds its units.
 		o := newTeamNode(t)
 		o.want(200, "ann", "PUT /v1/flags/f", `{"default":false,"rules":`+rules+`}`)
 		o.want(200, "ann", "PUT /v1/domains/money", `{"slots":[{"from":0,"to":10000}],"second_person":true}`)
@@ -115,16 +115,12 @@ func TestGuard_outlastsTheRevertOfADomainsLastExperiment(t *testing.T) {
 		o.want(201, "ann", "POST /v1/experiments", experimentOn("test", "", "f", "false", "true"))
 		o.want(200, "bob", "PUT /v1/experiments/test/agreement 1", "")
 		o.want(200, "ann", e+"start", "")
-		if rules == `[]` {
-			o.want(200, "ann", e+"stop", "")
-		} else { // Enrolled units that have left the experiment's audience would get the rule's value.
-			o.approveRequest("ann", "bob", e+"stop", "")
-		}
+		o.want(200, "ann", e+"stop", "")
 		o.want(200, "ann", "PUT /v1/flags/f", `{"default":true}`, `"proposal"`)
-		o.want(409, "ann", e+"archive", "", "change request "+request, "the flag f")
+		o.want(409, "ann", e+"archive", "", "change request 1", "the flag f")
 		o.want(200, "vic", "GET /v1/change-requests", "", `"unguarded":["f"]`)
 		o.wantFlag("f", `"value":false`)
-		o.want(200, "bob", "POST /v1/change-requests/"+request+"/approve", "")
+		o.want(200, "bob", "POST /v1/change-requests/1/approve", "")
 		o.want(200, "ann", "PUT /v1/flags/f", `{"default":true}`)
 		o.wantFlag("f", `"value":true`)
 	}

@@ -74,6 +74,7 @@ func TestFlags_stoppingAnExperimentDoesNotSpreadItsTreatment(t *testing.T) {
 
 	o.want(200, "ann", "POST"+chatExperiment+"/stop", `{}`, "remove rule 1 or archive the experiment")
 	o.wantChat("after the revert", "u", "DE", "-")
+	o.wantChat("after the revert", "u", "FR", "-")
 	o.wantChat("after the revert", "new", "FR", "+")
 	o.want(200, "ann", "POST"+chatExperiment+"/archive", "")
 	o.wantChat("after archiving", "u", "DE", "+")

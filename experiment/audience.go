@@ -131,6 +131,11 @@ func (s *Snapshot) RestrictGrant(g *Grant, protocolVersion int) {
 	} else if protocolVersion < orderedRulesForm {
 		s.hideOrderedRules(g)
 	}
+	if protocolVersion < orderedRulesForm && g.Definitions != nil {
+		for i := range g.Definitions.Experiments {
+			g.Definitions.Experiments[i].Hold = nil
+		}
+	}
 	if protocolVersion >= testedAudienceForm {
 		return
 	}

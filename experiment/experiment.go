@@ -51,6 +51,8 @@ type Experiment struct {
 	SwitchedOff bool    `json:"switched_off,omitempty"` // the kill switch: no unit gets a treatment, in any state
 	Outcome     Outcome `json:"outcome,omitzero"`       // set when the experiment is stopped
 
+	Hold *RevertHold `json:"-"` // set only while the experiment is reverted; see Definitions.ApplyToFlags
+
 	Version   int64     `json:"version"`
 	Run       *Run      `json:"run,omitempty"` // nil until the experiment is first started
 	CreatedAt time.Time `json:"created_at"`

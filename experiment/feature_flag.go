@@ -10,7 +10,7 @@ import (
 // Limits of feature flags.
 const (
 	MaxFlags     = 2000
-	maxFlagRules = 50
+	maxFlagRules = 50 // per flag, for the rules with a value and separately for the positions of experiments
 )
 
 // FlagType is the type of a feature flag's values.
@@ -30,11 +30,11 @@ type FlagDefinition struct {
 	Key         string     `json:"key" jsonschema:"optional"` // The name of the value that the flag sets.
 	Description string     `json:"description,omitempty" jsonschema:"maxLength=4096"`
 	Owner       string     `json:"owner,omitempty"`
-	Tags        []string   `json:"tags,omitempty" jsonschema:"maxItems=20"`  // Labels for finding the flag.
-	Type        FlagType   `json:"type,omitempty"`                           // If absent, the type is that of the default value.
-	UnitType    string     `json:"unit_type,omitempty"`                      // The type of the units that rollouts divide. If absent, the type is user.
-	Default     Value      `json:"default"`                                  // The value if no rule matches, and while the flag is switched off.
-	Rules       []FlagRule `json:"rules,omitempty" jsonschema:"maxItems=50"` // The first matching rule gives the value.
+	Tags        []string   `json:"tags,omitempty" jsonschema:"maxItems=20"`   // Labels for finding the flag.
+	Type        FlagType   `json:"type,omitempty"`                            // If absent, the type is that of the default value.
+	UnitType    string     `json:"unit_type,omitempty"`                       // The type of the units that rollouts divide. If absent, the type is user.
+	Default     Value      `json:"default"`                                   // The value if no rule matches, and while the flag is switched off.
+	Rules       []FlagRule `json:"rules,omitempty" jsonschema:"maxItems=100"` // The first matching rule gives the value. At most 50 rules have a value.
 }
 
 // FlagRule gives a value to a percentage of the units that meet its conditions. All other units continue with the next rule.
@@ -73,7 +73,7 @@ func (d FlagDefinition) Normalize() FlagDefinition {
 
 // Validate returns an *InvalidError for the first invalid field of a normalized definition. It does not compile the rules.
 func (d FlagDefinition) Validate() error {
-	switch {
+	switch valued := len(slices.DeleteFunc(slices.Clone(d.Rules), FlagRule.IsExperiment)); {
 	case !IsFlagKey(d.Key):
 		return invalid("key", "must be 1 to %d characters from a-z, A-Z, 0-9, _, - and ., and must not start with a dot", valueNameLength)
 	case len(d.Description) > maxDescription || strings.ContainsRune(d.Description, 0):
@@ -84,8 +84,8 @@ func (d FlagDefinition) Validate() error {
 		return invalid("type", "must be boolean, string, number or json, not %.70q", d.Type)
 	case checkKey(d.UnitType) != "":
 		return invalid("unit_type", "%s", checkKey(d.UnitType))
-	case len(d.Rules) > maxFlagRules:
-		return invalid("rules", "must have at most %d rules", maxFlagRules)
+	case max(valued, len(d.Rules)-valued) > maxFlagRules:
+		return invalid("rules", "must have at most %d rules with a value, and at most %[1]d positions of experiments", maxFlagRules)
 	}
 	err := cmp.Or(Definition{Tags: d.Tags}.validateTags(), d.checkValue("default", d.Default))
 	for i, r := range d.Rules {

@@ -15,11 +15,20 @@ func (d Definitions) FindFlag(key string) (FeatureFlag, bool) {
 	return FeatureFlag{}, false
 }
 
-// ExperimentsOn returns the unarchived experiments that run on a flag, which means that a treatment sets the flag's value.
+// FindExperiment returns the experiment with the given key.
+func (d Definitions) FindExperiment(key string) (Experiment, bool) {
+	if i := slices.IndexFunc(d.Experiments, func(e Experiment) bool { return e.Key == key }); i >= 0 {
+		return d.Experiments[i], true
+	}
+	return Experiment{}, false
+}
+
+// ExperimentsOn returns the unarchived experiments that run on a flag, which means that a treatment sets the flag's value or
+// that the experiment holds units in the flag since its revert.
 func (d Definitions) ExperimentsOn(flag string) (found []Experiment) {
 	sets := func(t Treatment) bool { return t.Values[flag] != Value{} }
 	for i := range d.Experiments {
-		if e := &d.Experiments[i]; e.State != StateArchived && slices.ContainsFunc(e.Treatments, sets) {
+		if e := &d.Experiments[i]; e.State != StateArchived && (slices.ContainsFunc(e.Treatments, sets) || e.holdsFlag(flag)) {
 			found = append(found, *e)
 		}
 	}

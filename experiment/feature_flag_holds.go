@@ -56,7 +56,7 @@ func (a *flagEvaluation) isHeld(f *flagEntry, r *flagRuleEntry, decisions []Deci
 	if !r.IsExperiment() {
 		return a.matchesRule(f, r)
 	}
-	if r.Number > 0 && e.isReverted() && a.isInTraffic(e) {
+	if a.isHeldByRevert(f, r) {
 		return true
 	}
 	if d := findDecision(decisions, e.Key); d != nil && d.Reason == ReasonEmptied {
@@ -81,27 +81,14 @@ func (a *evaluation) wouldGetTreatment(e *entry) bool {
 	return d.Reason == ReasonAssigned || d.Reason == ReasonForced
 }
 
-// isInTraffic reports whether the unit is in the domain, the slots and the audience of e. A reverted experiment holds these units
-// instead of its enrolled units, so that the flag no longer needs assignments.
-func (a *flagEvaluation) isInTraffic(e *entry) bool {
-	u, domain := a.canonicalUnit(), e.layer.domain
-	slot := e.layer.slot(u)
-	if !domain.contains(u) || domain.findHoldout(u) != nil || !slices.ContainsFunc(e.Slots, func(r SlotRange) bool { return r.From <= slot && slot < r.To }) {
-		return false
-	}
-	if e.rule == nil {
-		return true
-	}
-	matches, err := a.matchCondition(e.rule, e.segments)
-	return matches && err == nil
-}
-
-// isReverted reports whether e is stopped and serves nothing.
-func (e *Experiment) isReverted() bool { return e.State == StateStopped && e.Outcome == Outcome{} }
-
 // findHeldValue returns the value of f for the units that e holds: the control's value, or the default value if the control is
 // withdrawn. It returns no value if the control does not set the flag, because the control group then follows the later rules too.
 func (e *Experiment) findHeldValue(f FlagDefinition) (Value, FlagSource) {
+	if hold, ok := e.FindHold(f.Key); ok && hold.Control == (Value{}) {
+		return f.Default, SourceDefault
+	} else if ok {
+		return hold.Control, SourceControl
+	}
 	i := slices.IndexFunc(e.Treatments, func(t Treatment) bool { return t.Control && !t.Emptied })
 	if i < 0 {
 		return f.Default, SourceDefault

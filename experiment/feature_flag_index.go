@@ -27,6 +27,8 @@ type flagRuleEntry struct {
 	domain      *domainNode // nil if the rule's domain excludes no unit
 	salt        []byte
 	switchedOff bool // the kill switch of the rule's experiment is active
+
+	ended []flagRuleEntry // at the position of a reverted experiment, the shipped rules whose units are held
 }
 
 // indexFeatureFlags compiles the feature flags, and links each flag with the experiments that set its value.
@@ -43,7 +45,7 @@ func (s *Snapshot) indexFeatureFlags() {
 	slices.SortFunc(s.sortedFlags, func(a, b *flagEntry) int { return cmp.Compare(a.Key, b.Key) })
 	for _, key := range slices.Sorted(maps.Keys(s.entries)) {
 		e := s.entries[key]
-		for _, name := range e.valueNames() {
+		for _, name := range e.ListFlagNames() {
 			if f := s.featureFlags[name]; f != nil && e.State != StateArchived {
 				f.addExperiment(e)
 			}
@@ -61,7 +63,11 @@ func (f *flagEntry) addExperiment(e *entry) {
 	// The experiment would otherwise enroll and expose units that do not get their treatment's value.
 	e.SwitchedOff = e.SwitchedOff || f.SwitchedOff
 	if i := f.findPosition(e); i >= 0 {
+		hold, _ := e.FindHold(f.Key)
 		f.rules[i].experiment = e
+		f.rules[i].ended = mapSlice(hold.Shipped, func(r FlagRule) flagRuleEntry {
+			return f.snapshot.indexFlagRule(f.Key, ListedRule{r, f.rules[i].Number})
+		})
 	} else {
 		f.rules = slices.Insert(f.rules, 0, flagRuleEntry{ListedRule: ListedRule{FlagRule: FlagRule{Experiment: e.Key}}, experiment: e})
 	}

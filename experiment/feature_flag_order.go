@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 )
 
 // IsExperiment reports whether the rule is the position of an experiment in the flag's list. Such a rule has no value, condition
@@ -89,16 +90,22 @@ func (d Definitions) warnAboutPositions(f FlagDefinition) (warnings []string) {
 		case r.Number == 0 && !experiments[i].SwitchedOff && (experiments[i].State.Live() || experiments[i].Outcome.Keep):
 			warnings = append(warnings, fmt.Sprintf("experiments: %s overrides the rules for its enrolled units: "+
 				"to exclude units, position the experiment below a rule for these units", r.Experiment))
-		case r.Number > 0 && experiments[i].isReverted() && n < len(list)-1:
+		case r.Number > 0 && experiments[i].holdsFlag(f.Key) && n < len(list)-1:
 			warnings = append(warnings, experiments[i].describeHold(f.Key, r.Number))
 		}
 	}
 	return warnings
 }
 
-// DescribeHold returns a warning if e is reverted and keeps the later rules of f from applying to its traffic, and otherwise "".
+// DescribeHold returns a warning if e is reverted, and either keeps the later rules of f from applying to its units or still has a
+// shipped rule in f. It returns "" otherwise.
 func (f FeatureFlag) DescribeHold(e Experiment) string {
-	if i := f.findRuleOf(e.Key); i >= 0 && i < len(f.Rules)-1 && f.Rules[i].IsExperiment() && e.isReverted() {
+	switch i := f.findRuleOf(e.Key); {
+	case i < 0 || !e.isReverted():
+	case !f.Rules[i].IsExperiment():
+		return fmt.Sprintf("rules: %s is reverted, but rule %d of the flag %s still ships its treatment: revert the experiment again to end the rule",
+			e.Key, i+1, f.Key)
+	case i < len(f.Rules)-1 && e.holdsFlag(f.Key):
 		return e.describeHold(f.Key, i+1)
 	}
 	return ""
@@ -134,4 +141,43 @@ func (r FlagRule) normalize() FlagRule {
 		r.Percent = nil
 	}
 	return r
+}
+
+// ListExclusions returns the rules with a value above the position of the experiment. Their units get no treatment.
+func (d FlagDefinition) ListExclusions(experiment string) []ListedRule {
+	i := d.findRuleOf(experiment)
+	if i < 0 {
+		return nil
+	}
+	return slices.DeleteFunc(listRules(nil, d.Rules[:i]), func(r ListedRule) bool { return r.IsExperiment() })
+}
+
+// ExclusionStep is a scheduled step that changes which units a rule excludes from an experiment.
+type ExclusionStep struct {
+	RolloutStep
+
+	Rule     int     // the number of the rule
+	Previous float64 // the percentage before the step
+}
+
+// ListExclusionSteps returns the steps after the given time of the rules above the position of the experiment.
+func (d FlagDefinition) ListExclusionSteps(experiment string, after time.Time) (steps []ExclusionStep) {
+	if _, ships := d.ShippedRule(experiment); ships { // A shipped rule is no position.
+		return nil
+	}
+	for _, r := range d.ListExclusions(experiment) {
+		previous := r.initialPercent()
+		for _, step := range r.Schedule {
+			if step.At.After(after) && step.Percent != previous {
+				steps = append(steps, ExclusionStep{step, r.Number, previous})
+			}
+			previous = step.Percent
+		}
+	}
+	return steps
+}
+
+// Describe returns the step in one line.
+func (s ExclusionStep) Describe() string {
+	return fmt.Sprintf("rule %d goes from %g %% to %g %% at %s", s.Rule, s.Previous, s.Percent, s.At.Format(time.RFC3339))
 }

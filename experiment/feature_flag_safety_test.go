@@ -123,27 +123,49 @@ func TestFlag_stopsMoveUsersOnlyToControlOrDefault(t *testing.T) {
 	}
 }
 
-func TestFlag_revertMovesAudienceOnlyToControlOrDefault(t *testing.T) {
+// revertExperiment reverts e, if e has ever run.
+func revertExperiment(d experiment.Definitions, e experiment.Experiment) experiment.Definitions {
+	if next, err := flagtest.Step(d, e.Key, experiment.Step{To: experiment.StateStopped}, flagtest.Now); err == nil {
+		return next
+	}
+	return d
+}
+
+// The users whom an experiment serves or holds get the control's or the default value after its revert, whatever else the flag has.
+func TestFlag_revertMovesUsersOnlyToControlOrDefault(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(flagSeeds) {
-		rng := rand.New(rand.NewPCG(seed, 1))
-		d := flagtest.Generate(rng)
-		if len(d.Experiments) > 1 || !d.Experiments[0].State.Live() { // A revert hands units over to other experiments.
+	checked := 0
+	for seed := range uint64(2 * flagSeeds) {
+		rng, d, users := generateFlags(t, seed)
+		e := d.Experiments[rng.IntN(len(d.Experiments))]
+		isDependent := func(o experiment.Experiment) bool { return len(o.Requires) > 0 && o.Requires[0].Experiment == e.Key }
+		if e.Run == nil || e.State == experiment.StateArchived || slices.ContainsFunc(d.Experiments, isDependent) {
 			continue
 		}
-		next, err := flagtest.Step(d, "e0", experiment.Step{To: experiment.StateStopped}, flagtest.Now)
-		if err != nil {
-			t.Fatal(err)
+		if seed%3 == 0 && e.Outcome.Ship != "" { // A user restores the shipped rules after a first revert.
+			d.Experiments = revertExperiment(d, e).Experiments
 		}
+		next := revertExperiment(d, e)
 		before, after := indexDefinitions(t, d), indexDefinitions(t, next)
-		for _, u := range flagtest.Users(flagUsers) {
-			old, now := u.Visit(before, flagtest.Now), u.Evaluate(after, flagtest.Now)
-			for _, f := range next.Flags {
-				if old.Values[f.Key] != now.Values[f.Key] && !isSafeValue(next, f, now) {
-					t.Fatalf("seed %d: the revert moves %s in the flag %s\nfrom %+v\nto   %+v", seed, u.Unit.ID, f.Key, old, now)
+		for i, f := range d.Flags {
+			control, holds := e.Treatments[0].Values[f.Key]
+			if _, ships := next.Flags[i].ShippedRule(e.Key); ships {
+				t.Fatalf("seed %d: the flag %s keeps the rule that %s shipped", seed, f.Key, e.Key)
+			}
+			for _, u := range users {
+				old, now := u.Evaluate(before, flagtest.Now).Flags[i], u.Evaluate(after, flagtest.Now).Flags[i]
+				isServed := old.Experiment == e.Key || old.Source == experiment.SourceRule && f.Rules[old.Rule-1].Experiment == e.Key
+				if !holds || !isServed || now.Source == experiment.SourceExperiment && e.Outcome.Ship != "" && now.Rule < old.Rule {
+					continue // A shipped rule may have excluded the user from an experiment that is higher in this flag.
+				}
+				if checked++; now.Value != control && now.Value != f.Default {
+					t.Fatalf("seed %d: the revert of %s moves %s\nfrom %+v\nto   %+v", seed, e.Key, u.Unit.ID, old, now)
 				}
 			}
 		}
+	}
+	if checked < 10*flagSeeds {
+		t.Errorf("only %d values were checked", checked)
 	}
 }
 
@@ -219,6 +241,8 @@ func TestFlag_nodesAndLocalEvaluationAgree(t *testing.T) {
 		rng, d, users := generateFlags(t, seed)
 		if seed%2 == 0 {
 			d, _ = stopAtRandom(t, rng, d, users)
+		} else if seed%4 == 1 {
+			d = revertExperiment(d, d.Experiments[0])
 		}
 		node := indexDefinitions(t, d)
 		for _, form := range []int{experiment.LeaseForm, releasedForm} {
@@ -227,7 +251,8 @@ func TestFlag_nodesAndLocalEvaluationAgree(t *testing.T) {
 			hasPosition := func(f experiment.FeatureFlag) bool {
 				return slices.ContainsFunc(f.Rules, experiment.FlagRule.IsExperiment)
 			}
-			if err != nil || form == releasedForm && slices.ContainsFunc(definitions.Flags, hasPosition) {
+			hasHold := func(e experiment.PortableExperiment) bool { return e.Hold != nil }
+			if err != nil || form == releasedForm && (slices.ContainsFunc(definitions.Flags, hasPosition) || slices.ContainsFunc(definitions.Experiments, hasHold)) {
 				t.Fatalf("seed %d: protocol version %d gets the flags %+v, %v", seed, form, definitions.Flags, err)
 			}
 			for _, u := range users {

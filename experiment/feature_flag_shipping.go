@@ -22,13 +22,28 @@ func (e *Experiment) SetsFlag(treatment string, flags []FeatureFlag) bool {
 	return t != nil && slices.ContainsFunc(flags, func(f FeatureFlag) bool { return t.Values[f.Key] != Value{} })
 }
 
+// ApplyToFlags returns the flags that change when an experiment changes from previous to next, or an *InvalidError. step is the
+// zero Step for an edit. In addition to what ShipToFlags does, a revert sets next.Hold and positions the hold, and every stop or new
+// run also ends a shipped rule that a user has restored.
+func (d Definitions) ApplyToFlags(previous Experiment, next *Experiment, step Step) ([]FeatureFlag, error) {
+	if step.To == StateStopped && next.isReverted() && step.Rollout == nil {
+		return d.revert(&previous, next), nil
+	}
+	return d.updateShippedRules(previous, *next, step)
+}
+
 // ShipToFlags returns the flags that change when an experiment changes from previous to next, or an *InvalidError.
 //
 // Shipping a treatment gives each flag that the treatment sets a rule for the tested audience, at the experiment's position. The
 // rule has the given rollout, and nil means 100 %. The rule follows later edits of the experiment, except in the fields that a user
 // has edited on the flag. The rule ends if the experiment gets another outcome or a new run. The rule stays when the experiment
 // is archived, unless the experiment is switched off.
-func (d Definitions) ShipToFlags(previous, next Experiment, rollout *Rollout) (changed []FeatureFlag, _ error) {
+func (d Definitions) ShipToFlags(previous, next Experiment, rollout *Rollout) ([]FeatureFlag, error) {
+	return d.updateShippedRules(previous, next, Step{Rollout: rollout})
+}
+
+func (d Definitions) updateShippedRules(previous, next Experiment, step Step) (changed []FeatureFlag, _ error) {
+	rollout := step.Rollout
 	newlyShipped := rollout != nil || previous.Outcome.Ship != next.Outcome.Ship
 	if err := d.checkShipping(next, rollout, newlyShipped || len(previous.Requires) == 0); err != nil {
 		return nil, err
@@ -41,8 +56,8 @@ func (d Definitions) ShipToFlags(previous, next Experiment, rollout *Rollout) (c
 			f.Rules = slices.DeleteFunc(f.Rules, func(r FlagRule) bool { return r.Experiment == next.Key && (r.IsExperiment() || next.SwitchedOff) })
 		case rule.Value != Value{}:
 			f.Rules = f.shipRule(before, rule, shipment{previous.Outcome.Ship != next.Outcome.Ship, rollout, next.UpdatedAt})
-		default:
-			f.Rules = f.endTreatments(&previous, &next, d.Domains)
+		case before.Value != Value{} || step.NewRun || step.To == StateStopped:
+			f.Rules = f.endShippedRules(next.Key)
 		}
 		if slices.EqualFunc(old.Rules, f.Rules, FlagRule.equal) {
 			continue
@@ -168,25 +183,16 @@ func (r Rollout) continueWith(requested Rollout, now time.Time) Rollout {
 	return next.normalize()
 }
 
-// endTreatments returns the rules of f, modified in place, for an experiment that ships no value to f. A shipped rule becomes the
-// experiment's position again. A revert needs a position if a rule or a domain could spread a treatment's value, because a reverted
-// experiment holds units only while it has a position.
-func (f FeatureFlag) endTreatments(previous, next *Experiment, domains []Domain) []FlagRule {
-	position, i := FlagRule{Experiment: next.Key}, f.findRuleOf(next.Key)
-	isSpreading := func(r FlagRule) bool {
-		return r.Experiment != next.Key && next.replacesValue(f.FlagDefinition, r.Value) &&
-			!r.staysWithin(Rollout{Percent: new(0.0)}, next.UpdatedAt)
+// endShippedRules returns the rules of f, modified in place, without the rules that the experiment has shipped. The experiment keeps
+// its position below other rules.
+func (f FeatureFlag) endShippedRules(experiment string) []FlagRule {
+	i := f.findRuleOf(experiment)
+	if i < 0 || f.Rules[i].IsExperiment() {
+		return f.Rules
 	}
-	needsHold := next.isReverted() && slices.Contains(next.valueNames(), f.Key) && (slices.ContainsFunc(f.Rules, isSpreading) ||
-		slices.ContainsFunc(domains, func(d Domain) bool { return next.replacesValue(f.FlagDefinition, d.Values[f.Key]) }))
-	_, hasShippedRule := f.ShippedRule(next.Key)
-	switch endsRule := hasShippedRule && previous.shippedValues()[f.Key] != (Value{}); {
-	case endsRule && (i > 0 || needsHold):
-		f.Rules[i] = position
-	case endsRule:
-		return f.Rules[1:]
-	case i < 0 && needsHold && (previous.State.Live() || previous.Outcome.Keep) && len(f.Rules) < maxFlagRules:
-		return slices.Insert(f.Rules, 0, position)
+	rules := slices.DeleteFunc(f.Rules, func(r FlagRule) bool { return r.Experiment == experiment })
+	if i > 0 {
+		return slices.Insert(rules, i, FlagRule{Experiment: experiment})
 	}
-	return f.Rules
+	return rules
 }

@@ -288,6 +288,7 @@ func TestFlag_higherExperimentOverrides(t *testing.T) {
 		t.Error("the lower experiment counts a unit that the higher experiment holds")
 	}
 	d.Experiments[0].State, d.Flags[0].Rules = experiment.StateStopped, []experiment.FlagRule{{Experiment: "e"}, {Experiment: "z"}}
+	d.Experiments[0].Hold = &experiment.RevertHold{Enrolled: []string{"new"}, Flags: map[string]experiment.FlagHold{"f": {}}}
 	if !indexFlags(t, d).Overridden("z", u, known, flagTime) {
 		t.Error("the lower experiment counts a unit that a reverted experiment holds")
 	}

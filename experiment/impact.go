@@ -13,6 +13,27 @@ type Impact struct {
 	Unguarded []string `json:"unguarded,omitempty"`
 	// The domain that requires another user to approve the change. Absent if the change takes effect at once.
 	ApprovalDomain string `json:"approval_domain,omitempty"`
+	// The approvals, proposals and change requests that end with the change, because they would now have an impact that nobody has reviewed.
+	Canceled []CanceledReview `json:"canceled,omitempty"`
+}
+
+// CanceledReview is a change request, or else the approval of an experiment or the proposal for a flag, that another change ends.
+type CanceledReview struct {
+	Kind    string `json:"kind"` // The kind of the reviewed object: experiment, flag or segment.
+	Key     string `json:"key"`
+	Request int64  `json:"request,omitempty"` // The ID of the change request.
+	Flag    string `json:"flag"`              // A flag on which the impact would differ.
+}
+
+// Describe names the review, and gives the reason for its end.
+func (r CanceledReview) Describe() string {
+	review := "the approval of the experiment " + r.Key
+	if r.Request != 0 {
+		review = fmt.Sprintf("change request %d for the %s %s", r.Request, r.Kind, r.Key)
+	} else if r.Kind == "flag" {
+		review = "the proposal for the flag " + r.Key
+	}
+	return review + ", which would now give other units a value of the flag " + r.Flag
 }
 
 // FlagImpact says how a change affects the values of one feature flag.
@@ -27,6 +48,10 @@ type FlagImpact struct {
 	ApprovalDomain string   `json:"approval_domain,omitempty"` // The domain that guards the flag, if any.
 	Biases         []string `json:"biases,omitempty"`          // The experiments whose enrolled units a rule excludes or readmits.
 	Overridden     []string `json:"overridden,omitempty"`      // The targeted rules that the changed experiment newly overrides.
+	// The values that units get from later rules or domains because they leave the changed experiment. Rollbacks are not listed.
+	Reached []string `json:"reached,omitempty"`
+	// The scheduled steps of the rules above the starting experiment, which will exclude or readmit enrolled units.
+	BiasingSteps []string `json:"biasing_steps,omitempty"`
 }
 
 // ValueMove is a group of units that gets another value of a flag.

@@ -66,14 +66,14 @@ func enrollmentSignatures(s *Snapshot) map[string]string {
 // be able to evaluate locally.
 type LayerRuns struct {
 	Layer   string
-	All     []int32 // the runs whose units keep their treatments
+	All     []int32 // the runs whose units keep their treatments, or are held after a revert
 	Members []int32 // the subset of All that may now refuse units that they once enrolled
 }
 
 // LayerRuns returns the runs of every layer.
 func (s *Snapshot) LayerRuns() []LayerRuns {
 	return mapSlice(s.layers, func(l layerTable) LayerRuns {
-		out := LayerRuns{Layer: l.Key}
+		out := LayerRuns{Layer: l.Key, All: slices.Clone(l.heldRuns), Members: slices.Clone(l.heldRuns)}
 		for _, e := range l.claiming {
 			out.All = append(out.All, e.Run.ID)
 			checksEnrollment := e.rule != nil || len(e.Requires) > 0 || e.State == StatePaused || e.End != nil

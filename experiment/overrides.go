@@ -98,7 +98,7 @@ func (s *Snapshot) addOverride(name string, a, b *entry) {
 func (e *entry) findRevertedAbove() (found []*entry) {
 	for _, f := range e.flags {
 		for _, r := range f.rules[:f.findPosition(e)] {
-			if r.IsExperiment() && r.Number > 0 && r.experiment != nil && r.experiment.isReverted() && e.setsReplacedValue(f, r.experiment) {
+			if r.IsExperiment() && r.Number > 0 && r.experiment != nil && r.experiment.holdsFlag(f.Key) && e.setsReplacedValue(f, r.experiment) {
 				found = append(found, r.experiment)
 			}
 		}
@@ -137,7 +137,10 @@ func (s *Snapshot) Overridden(key string, u Unit, known Known, now time.Time) bo
 	return slices.ContainsFunc(e.overriders, func(overrider *entry) bool {
 		a := evaluation{question: Question{Unit: known.Speaker(u)}, known: known, now: now}
 		if overrider.isReverted() {
-			return a.newFlagEvaluation().isInTraffic(overrider)
+			flags := newFlagEvaluation(Question{Unit: u}, known, now)
+			return slices.ContainsFunc(overrider.flags, func(f *flagEntry) bool {
+				return slices.Contains(e.flags, f) && flags.isHeldByRevert(f, &f.rules[f.findPosition(overrider)])
+			})
 		}
 		d := a.decide(overrider)
 		if d.Reason.isStop() && overrider.holdsFlagOf(e) {

@@ -78,6 +78,7 @@ type PortableExperiment struct {
 	Requires    []Requirement       `json:"requires,omitempty"`
 	MaxUnits    int64               `json:"max_units,omitempty"`
 	Bucketing   *Bucketing          `json:"bucketing,omitempty"`
+	Hold        *RevertHold         `json:"hold,omitempty"`
 }
 
 // PortableRun is a run in the form that an SDK needs for local evaluation.
@@ -127,7 +128,7 @@ func portableSegment(g Segment) PortableSegment { return PortableSegment{g.Key, 
 func portableExperiment(e Experiment) PortableExperiment {
 	p := PortableExperiment{
 		ID: e.ID, Key: e.Key, Layer: e.Layer, Version: e.Version, State: e.State, SwitchedOff: e.SwitchedOff, Outcome: e.Outcome, Slots: e.Slots,
-		Start: e.Start, End: e.End, Ramp: e.Ramp, Eligible: e.Eligible, Requires: e.Requires, MaxUnits: e.MaxUnits, Bucketing: e.Bucketing,
+		Start: e.Start, End: e.End, Ramp: e.Ramp, Eligible: e.Eligible, Requires: e.Requires, MaxUnits: e.MaxUnits, Bucketing: e.Bucketing, Hold: e.Hold,
 		Treatments: mapSlice(e.Treatments, func(t Treatment) PortableTreatment {
 			return PortableTreatment{t.No, t.Key, t.Control, t.Weight, t.Emptied, t.Values}
 		}),
@@ -162,7 +163,7 @@ func (p *Portable) Snapshot(version int64, compile func(text string) (Rule, erro
 }
 
 func (p PortableExperiment) experiment() Experiment {
-	e := Experiment{ID: p.ID, State: p.State, SwitchedOff: p.SwitchedOff, Outcome: p.Outcome, Version: p.Version, Definition: Definition{
+	e := Experiment{ID: p.ID, State: p.State, SwitchedOff: p.SwitchedOff, Outcome: p.Outcome, Hold: p.Hold, Version: p.Version, Definition: Definition{
 		Key: p.Key, Layer: p.Layer, Slots: p.Slots,
 		Start: p.Start, End: p.End, Ramp: p.Ramp, Eligible: p.Eligible, Requires: p.Requires, MaxUnits: p.MaxUnits, Bucketing: p.Bucketing,
 		Treatments: mapSlice(p.Treatments, func(t PortableTreatment) Treatment {

@@ -59,6 +59,7 @@ type entry struct {
 	weights     []int                // in the order of Treatments
 	byNo        map[int16]*Treatment // by Treatment.No
 	rule        Rule                 // nil if every unit is eligible
+	heldRule    Rule                 // the compiled Hold.Eligible
 	compile     func(string) (Rule, error)
 	segments    map[string]*compiledSegment
 	requires    []prerequisite
@@ -80,6 +81,7 @@ type layerTable struct {
 	domain   *domainNode
 	owned    []ownedSlots // sorted, disjoint; running and paused experiments only
 	claiming []*entry     // the experiments whose units are excluded from the rest of the layer
+	heldRuns []int32      // the reverted runs whose enrolled units are held
 }
 
 // ownedSlots is a range of slots together with the running or paused experiment that owns it.
@@ -154,6 +156,12 @@ func (s *Snapshot) addExperiment(e Experiment, layer *layerTable, compile func(s
 	}
 	if e.State != StateArchived { // An archived experiment never evaluates its rule.
 		en.rule = compileWith(compile, e.Eligible)
+	}
+	if e.Hold != nil {
+		en.heldRule = compileWith(compile, e.Hold.Eligible)
+	}
+	if en.holdsEnrolledUnits() {
+		layer.heldRuns = append(layer.heldRuns, e.Run.ID)
 	}
 	for i := range en.Treatments {
 		t := &en.Treatments[i]

@@ -40,6 +40,9 @@ func (e *Experiment) Take(s Step, now time.Time) (Experiment, error) {
 		}
 		next.SwitchedOff = s.SwitchOff
 	}
+	if !next.isReverted() {
+		next.Hold = nil
+	}
 	if next.State == StateRunning && next.Run == nil {
 		next.Run = &Run{No: 1, StartedAt: now}
 	}
@@ -51,7 +54,7 @@ func (e *Experiment) startNewRun(now time.Time) (Experiment, error) {
 		return *e, &TransitionError{From: e.State, To: StateRunning}
 	}
 	next := *e
-	next.State, next.Outcome = StateRunning, Outcome{}
+	next.State, next.Outcome, next.Hold = StateRunning, Outcome{}, nil
 	next.Bucketing = nil // The imported bucketing would repeat the previous assignments.
 	next.Run = &Run{No: e.Run.No + 1, StartedAt: now}
 	next.Version++

@@ -75,7 +75,7 @@ func withFlagETag(serve func(*route.Request, string) (experiment.FlagStatus, err
 	return withKey(func(r *route.Request, key string) (experiment.FlagStatus, error) {
 		f, err := serve(r, key)
 		if f.Impact = impactOf(r.Context()); f.Impact != nil {
-			f.Warnings = append(f.Warnings, warnAboutBias(f.Impact)...)
+			f.Warnings = append(f.Warnings, warnAboutFlagImpact(f.Impact)...)
 		}
 		if err == nil && f.Version != 0 {
 			setStoredETag(r, f.Version)

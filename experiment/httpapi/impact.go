@@ -75,7 +75,7 @@ func withRequestID[Out any](serve func(*route.Request, int64) (Out, error)) func
 
 // impactOf returns the impact of the change that the store has made in ctx, or nil if the change affects no flag and needs no approval.
 func impactOf(ctx context.Context) *experiment.Impact {
-	if i := experiment.NoteOf(ctx).Impact; i != nil && (len(i.Flags) > 0 || i.ApprovalDomain != "") {
+	if i := experiment.NoteOf(ctx).Impact; i != nil && (len(i.Flags)+len(i.Canceled) > 0 || i.ApprovalDomain != "") {
 		return i
 	}
 	return nil
@@ -101,16 +101,30 @@ func warnAboutImpact(ctx context.Context, namesFlags bool) (out warnings) {
 		for _, rule := range f.Overridden {
 			out.add(fmt.Sprintf("flags: the experiment overrides %s of the flag %s: to exclude these units, move that rule above the experiment", rule, f.Flag))
 		}
+		for _, value := range f.Reached {
+			out.add(fmt.Sprintf("flags: units that leave the experiment get %s of the flag %s", value, f.Flag))
+		}
+		for _, step := range f.BiasingSteps {
+			out.add(fmt.Sprintf("flags: above the experiment in the flag %s, %s, which will bias the result: "+
+				"remove the step, or move the experiment above that rule", f.Flag, step))
+		}
+	}
+	return append(out, warnAboutCanceledReviews(i)...)
+}
+
+func warnAboutCanceledReviews(i *experiment.Impact) (out warnings) {
+	for _, r := range i.Canceled {
+		out.add("approval: the change cancels " + r.Describe())
 	}
 	return out
 }
 
-// warnAboutBias names the experiments whose results the change of a flag biases.
-func warnAboutBias(i *experiment.Impact) (out warnings) {
+// warnAboutFlagImpact names the experiments whose results the change of a flag biases, and the reviews that the change cancels.
+func warnAboutFlagImpact(i *experiment.Impact) (out warnings) {
 	for _, f := range i.Flags {
 		for _, key := range f.Biases {
 			out.add("experiments: the change biases " + key + ", because " + impact.BiasReason)
 		}
 	}
-	return out
+	return append(out, warnAboutCanceledReviews(i)...)
 }

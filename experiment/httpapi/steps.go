@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/wire"
@@ -51,8 +52,14 @@ func (s *server) handleTransition(r *route.Request, key string, t experiment.Tra
 	if err != nil {
 		return wire.Experiment{}, err
 	}
+	isApplied := step.isApplied(previous, version)
+	if isApplied && step.hasOutcome && step.Outcome.Ship == "" {
+		if isApplied, err = s.lacksShippedRule(r.Context(), key); err != nil {
+			return wire.Experiment{}, err
+		}
+	}
 	e := previous
-	if !step.isApplied(e, version) {
+	if !isApplied {
 		if e, err = s.applyStep(r.Request, step, e, version); err != nil {
 			return wire.Experiment{}, err
 		}
@@ -62,6 +69,19 @@ func (s *server) handleTransition(r *route.Request, key string, t experiment.Tra
 		out.Warnings = append(out.Warnings, s.warnAboutKeptRollouts(r.Context(), e, experiment.Rollout{})...)
 	}
 	return out, nil
+}
+
+// lacksShippedRule reports whether no flag has a rule that ships a treatment of the experiment. A file or the restore of a flag can
+// bring back such a rule after the experiment has stopped shipping.
+func (s *server) lacksShippedRule(ctx context.Context, key string) (bool, error) {
+	if s.Flags == nil {
+		return true, nil
+	}
+	list, err := s.Flags.List(ctx, experiment.DefaultStaleDays)
+	return !slices.ContainsFunc(list.Flags, func(f experiment.FlagStatus) bool {
+		_, ships := f.ShippedRule(key)
+		return ships && f.Version != 0
+	}), err
 }
 
 // newlyIncluded describes the units outside the tested audience of e that get a treatment with the outcome o.

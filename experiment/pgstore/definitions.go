@@ -196,9 +196,9 @@ func (s *Store) changeExperiment(
 	next func(ctx context.Context, tx pgx.Tx) (experiment.Experiment, error),
 ) (experiment.Experiment, error) {
 	changeID, note, key := uuid.New(), experiment.NoteOf(ctx), r.Key
-	var rollout *experiment.Rollout
+	var step experiment.Step
 	if r.Kind = impact.KindExperiment; r.Step != nil {
-		rollout = r.Step.Rollout
+		step = experiment.Step(*r.Step)
 	}
 	var changed experiment.Experiment
 	err := s.changeOrRequest(ctx, r, func(ctx context.Context, tx pgx.Tx, gate *tables.Gate) (done bool, err error) {
@@ -218,7 +218,7 @@ func (s *Store) changeExperiment(
 		if err := checkOtherExperiments(ctx, tx, e); err != nil {
 			return false, err
 		}
-		if err := syncFlags(ctx, tx, e, rollout, note); err != nil {
+		if err := syncFlags(ctx, tx, &e, step, note); err != nil {
 			return false, err
 		}
 		changed = e

@@ -3,7 +3,6 @@ package pgstore
 import (
 	"cmp"
 	"context"
-	"errors"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -44,11 +43,11 @@ func (s *Store) readCompilableDefinitions(ctx context.Context, tx pgx.Tx) (exper
 	return d, err
 }
 
-// syncFlags checks next, the new version of an experiment, against the flags, and updates the rules that the experiment ships. It
-// must run before next is stored.
-func syncFlags(ctx context.Context, tx pgx.Tx, next experiment.Experiment, rollout *experiment.Rollout, note experiment.Note) error {
+// syncFlags checks next, the new version of an experiment, against the flags, and updates the rules that the experiment ships. A
+// revert also sets next.Hold. syncFlags must run before next is stored.
+func syncFlags(ctx context.Context, tx pgx.Tx, next *experiment.Experiment, step experiment.Step, note experiment.Note) error {
 	flags, err := flagstore.ReadAll(ctx, tx)
-	if err != nil || len(flags) == 0 && rollout == nil {
+	if err != nil || len(flags) == 0 && step.Rollout == nil {
 		return err
 	}
 	d := experiment.Definitions{Flags: flags}
@@ -58,14 +57,14 @@ func syncFlags(ctx context.Context, tx pgx.Tx, next experiment.Experiment, rollo
 	if d.Domains, err = readDomains(ctx, tx); err != nil {
 		return err
 	}
-	if err := d.CheckExperimentFlags(next); err != nil && next.State != experiment.StateArchived {
+	if err := d.CheckExperimentFlags(*next); err != nil && next.State != experiment.StateArchived {
 		return err
 	}
-	previous, err := readExperiment(ctx, tx, next.Key)
-	if err != nil && !errors.Is(err, experiment.ErrNotFound) {
+	if d.Experiments, err = readExperiments(ctx, tx, ""); err != nil {
 		return err
 	}
-	changed, err := d.ShipToFlags(previous, next, rollout)
+	previous, _ := d.FindExperiment(next.Key)
+	changed, err := d.ApplyToFlags(previous, next, step)
 	if err == nil {
 		changed, err = omitUnsupportedPositions(ctx, tx, d, changed)
 	}

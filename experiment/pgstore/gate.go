@@ -3,11 +3,13 @@ package pgstore
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/internal/impact"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/flagstore"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/impactstore"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 	"github.com/xpd-platform/xpd/internal/access"
@@ -72,7 +74,10 @@ func (s *Store) passGate(ctx context.Context, tx pgx.Tx, ch tables.Change, note 
 	if c.Before, err = s.readCurrentDefinitions(ctx, tx); err != nil {
 		return false, err
 	}
-	if len(c.Before.Flags) == 0 && gate.Kind != impact.KindFlag {
+	if c.Pending, err = impactstore.ReadPending(ctx, tx); err != nil {
+		return false, err
+	}
+	if len(c.Before.Flags)+len(c.Pending) == 0 && gate.Kind != impact.KindFlag {
 		return ch.Apply(ctx, tx)
 	}
 	if c.Tested, err = tables.ReadTested(ctx, tx, c.Now); err != nil {
@@ -102,7 +107,26 @@ func (s *Store) passGate(ctx context.Context, tx pgx.Tx, ch tables.Change, note 
 	if gate.Note != nil {
 		note = *gate.Note
 	}
-	return false, impactstore.Record(ctx, tx, c, a.Notable, note)
+	if err := impactstore.Record(ctx, tx, c, a.Notable, note); err != nil {
+		return false, err
+	}
+	return false, cancelReviews(ctx, tx, c, a.Canceled, note.Author)
+}
+
+// cancelReviews ends the approvals, proposals and change requests that the change c has made obsolete.
+func cancelReviews(ctx context.Context, tx pgx.Tx, c impact.Change, reviews []experiment.CanceledReview, author string) (err error) {
+	for _, r := range reviews {
+		note := experiment.Note{Author: author, Reason: fmt.Sprintf("a change of the %s %s altered the impact on the flag %s", c.Kind, c.Key, r.Flag)}
+		if r.Kind == impact.KindFlag {
+			err = flagstore.DiscardProposal(ctx, tx, r.Key, note, c.Now)
+		} else {
+			err = impactstore.CancelReview(ctx, tx, c, r, note)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // assessChange completes c with the definitions that tx has written, and checks the caller's rights. The result has an

@@ -93,7 +93,7 @@ LEFT JOIN LATERAL (
 	ORDER BY version DESC
 	LIMIT 1
 ) live ON true
-CROSS JOIN (SELECT '{form,name,description,owner,tags,switched_off,ship,ship_to_audience,keep,accepted_bias}'::text[] AS fields) harmless
+CROSS JOIN (SELECT '{form,name,description,owner,tags,switched_off,ship,ship_to_audience,keep,hold,accepted_bias}'::text[] AS fields) harmless
 WHERE e.state <> 'archived' AND (
 	live.version IS NULL
 	OR live.version < e.version AND live.definition - harmless.fields <> v.definition - harmless.fields

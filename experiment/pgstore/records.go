@@ -56,6 +56,9 @@ type definitionRecord struct {
 
 	SignificanceLevel float64 `json:"significance_level,omitempty"` // from form 11 on
 
+	// Hold exists from form 11 on. It is not inherited, because no flag has a position for a hold while an older node runs.
+	Hold *experiment.RevertHold `json:"hold,omitempty"`
+
 	AcceptedBias bool `json:"accepted_bias,omitempty"` // the author accepted that this version biases the results; not inherited
 }
 
@@ -204,7 +207,7 @@ func newRecord(e experiment.Experiment) definitionRecord {
 		Form: recordForm, Description: d.Description, Slots: [][2]int{}, Start: d.Start, End: d.End,
 		Eligible: d.Eligible, AA: d.AA, MaxUnits: d.MaxUnits, Bucketing: d.Bucketing, SwitchedOff: e.SwitchedOff, Ship: e.Outcome.Ship, Keep: e.Outcome.Keep,
 		FixedHorizon: d.FixedHorizon, Owner: d.Owner, Name: d.Name, PlannedUnits: d.PlannedUnits, ExpectedUnits: d.ExpectedUnits,
-		FollowUpHours: d.FollowUpHours, Tags: d.Tags, SignificanceLevel: d.SignificanceLevel,
+		FollowUpHours: d.FollowUpHours, Tags: d.Tags, SignificanceLevel: d.SignificanceLevel, Hold: e.Hold,
 	}
 	if e.Outcome.TestedAudience {
 		r.Ship, r.ShipToAudience = "", e.Outcome.Ship
@@ -246,7 +249,7 @@ func decodeDefinition(text, donor []byte, e *experiment.Experiment) error {
 	d.Description, d.Tags, d.Start, d.End, d.Eligible, d.AA = r.Description, r.Tags, r.Start, r.End, r.Eligible, r.AA
 	d.MaxUnits, d.Bucketing, d.FixedHorizon, d.Owner = r.MaxUnits, r.Bucketing, r.FixedHorizon, r.Owner
 	d.PlannedUnits, d.FollowUpHours, d.ExpectedUnits, d.Name = r.PlannedUnits, r.FollowUpHours, r.ExpectedUnits, r.Name
-	d.SignificanceLevel = r.SignificanceLevel
+	d.SignificanceLevel, e.Hold = r.SignificanceLevel, r.Hold
 	e.SwitchedOff, e.Outcome = r.SwitchedOff, experiment.Outcome{Ship: r.Ship, Keep: r.Keep}
 	if r.ShipToAudience != "" {
 		e.Outcome = experiment.Outcome{Ship: r.ShipToAudience, TestedAudience: true}

@@ -40,7 +40,7 @@ func Step(d experiment.Definitions, key string, step experiment.Step, now time.T
 		next.Run.ID = next.ID*100 + int32(next.Run.No) //nolint:gosec // tests have few runs
 		next.Run.Salt = fmt.Append(nil, "run ", next.Run.ID)
 	}
-	changed, err := d.ShipToFlags(*e, next, step.Rollout)
+	changed, err := d.ApplyToFlags(*e, &next, step)
 	for _, f := range changed {
 		f.Version++
 		d.Flags[slices.IndexFunc(d.Flags, func(old experiment.FeatureFlag) bool { return old.Key == f.Key })] = f

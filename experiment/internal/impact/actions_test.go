@@ -122,7 +122,7 @@ func (w *world) takeStep(a *action) bool {
 	}
 	var err error
 	a.Kind, a.Key, a.name, a.isUrgent = impact.KindExperiment, e.Key, fmt.Sprint(t.Name, t.Step.Outcome), t.Name == "pause" || t.Name == "switch-off"
-	a.kind = t.Name
+	a.kind, a.isUrgent = t.Name, a.isUrgent || t.Name == "stop" && t.Step.Outcome == experiment.Outcome{}
 	a.after, err = flagtest.Step(w.d, e.Key, t.Step, flagtest.Now)
 	return err == nil && t.Available(e.State, e.SwitchedOff)
 }

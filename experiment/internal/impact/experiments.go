@@ -12,6 +12,7 @@ type group struct {
 
 	treatment *experiment.Treatment
 	isHeld    bool // a pause, a withdrawal or a prerequisite holds the units
+	shadows   bool // the held units also meet a later group
 }
 
 // isResumed reports whether the view ignores the kill switch and the pause of e. Ending those after an edit of e needs approval or
@@ -37,8 +38,11 @@ func isReverted(e *experiment.Experiment) bool {
 // listExperimentBranches returns the branches of an experiment that runs on f. placed means that the rules of f position e.
 func (s *side) listExperimentBranches(f *experiment.FeatureFlag, e *experiment.Experiment, placed bool, v view, later []branch) (branches []branch) {
 	groups := s.listGroups(e, f, v)
-	holdsTraffic := placed && isReverted(e)
-	if len(groups) == 0 && !holdsTraffic {
+	var reverted []branch
+	if placed {
+		reverted = s.listRevertedUnits(f, e)
+	}
+	if len(groups)+len(reverted) == 0 {
 		return nil
 	}
 	h, isOff := s.newHold(f, e, later), s.isSwitchedOff(e, v)
@@ -57,16 +61,46 @@ func (s *side) listExperimentBranches(f *experiment.FeatureFlag, e *experiment.E
 	}
 	for _, g := range groups {
 		if isOff || g.isHeld {
-			branches = append(branches, h.listBranches(g.branch, false)...)
+			branches = append(branches, h.listBranches(g.branch, g.shadows && !isOff)...)
 		} else if g.value = g.treatment.Values[f.Key]; g.value != (experiment.Value{}) {
 			g.source, g.experiment, g.control = "the treatment "+g.treatment.Key+" of "+e.Key, e.Key, control
 			branches = append(branches, g.branch)
 		}
 	}
-	if holdsTraffic {
-		branches = append(branches, h.listBranches(branch{conditions: s.matchTraffic(e), percent: findTrafficPercent(e)}, false)...)
+	for _, units := range reverted {
+		branches = append(branches, h.listBranches(units, false)...)
 	}
 	return branches
+}
+
+// listRevertedUnits returns the units that e holds in f since its revert.
+func (s *side) listRevertedUnits(f *experiment.FeatureFlag, e *experiment.Experiment) (held []branch) {
+	hold, ok := e.FindHold(f.Key)
+	if !ok {
+		return nil
+	}
+	run := *e
+	run.Slots, run.Eligible = e.Hold.Slots, e.Hold.Eligible
+	traffic := branch{conditions: s.matchTraffic(&run), percent: findTrafficPercent(&run)}
+	for _, key := range e.Hold.Enrolled {
+		held = append(held, branch{conditions: []condition{s.matchAssignment(e, key)}})
+	}
+	if len(held) > 0 {
+		traffic.conditions = append([]condition{s.matchAssignment(e, "")}, traffic.conditions...)
+	}
+	for _, r := range hold.Shipped {
+		held = append(held, s.matchFlagRule(f, r))
+	}
+	return append(held, traffic)
+}
+
+// matchAssignment returns the condition that a unit is enrolled in the given treatment of e. An empty key stands for no assignment.
+func (s *side) matchAssignment(e *experiment.Experiment, treatment string) condition {
+	c := condition{variable: s.findVariable("assignment", e.Run.ID), value: treatment, text: "are not yet enrolled in " + e.Key}
+	if treatment != "" {
+		c.text = "are enrolled in the treatment " + treatment + " of " + e.Key
+	}
+	return c
 }
 
 // listExclusions returns the units that the rules above e exclude from e. It omits the rules that give these units a value of the
@@ -106,13 +140,11 @@ func (s *side) listGroups(e *experiment.Experiment, f *experiment.FeatureFlag, v
 		common = append(common, condition{variable: s.findVariable("claim", other, e.Key), text: "have no assignment in " + other})
 	}
 	if s.hasAssignments(e) {
-		assignment := s.findVariable("assignment", e.Run.ID)
 		for i, t := range e.Treatments {
-			enrolled := condition{variable: assignment, value: t.Key, text: "are enrolled in the treatment " + t.Key + " of " + e.Key}
-			b := branch{conditions: append(slices.Clip(common), enrolled), enrolled: e.State.Live()}
+			b := branch{conditions: append(slices.Clip(common), s.matchAssignment(e, t.Key)), enrolled: e.State.Live()}
 			groups = append(groups, group{branch: b, treatment: &e.Treatments[i], isHeld: t.Emptied})
 		}
-		common = append(common, condition{variable: assignment, text: "are not yet enrolled in " + e.Key})
+		common = append(common, s.matchAssignment(e, ""))
 	}
 	if e.State.Live() {
 		groups = append(groups, s.listNewGroups(e, f, common, v)...)
@@ -133,18 +165,7 @@ func (s *side) listNewGroups(e *experiment.Experiment, f *experiment.FeatureFlag
 	if e.Start != nil || e.End != nil || len(e.Ramp) > 0 {
 		common = append(common, condition{variable: s.findVariable("schedule", e.Key, e.Start, e.End, e.Ramp, e.Slots)})
 	}
-	audiences := []group{{branch: branch{conditions: common}, isHeld: s.isPaused(e, v)}}
-	if len(e.Requires) > 0 {
-		met := condition{variable: s.findPrerequisites(e, v, false), text: "meet the prerequisites of " + e.Key}
-		actual := s.findPrerequisites(e, v, true)
-		audiences[0].conditions = append(slices.Clip(common), met)
-		if actual != met.variable && !audiences[0].isHeld {
-			audiences = []group{
-				{branch: branch{conditions: append(slices.Clip(common), condition{variable: actual, text: met.text})}},
-				{branch: branch{conditions: append(slices.Clip(common), met, condition{variable: actual, value: "unmet"})}, isHeld: true},
-			}
-		}
-	}
+	audiences := s.listAudiences(e, common, v)
 	var drawn []*experiment.Treatment
 	total, isExhaustive := 0, e.Bucketing == nil
 	for i, t := range e.Treatments {
@@ -168,10 +189,44 @@ func (s *side) listNewGroups(e *experiment.Experiment, f *experiment.FeatureFlag
 	return groups
 }
 
+// listAudiences divides the units that meet the common conditions and the prerequisites of e by whether a stop holds them.
+func (s *side) listAudiences(e *experiment.Experiment, common []condition, v view) []group {
+	audience := group{branch: branch{conditions: common}, isHeld: s.isPaused(e, v)}
+	if len(e.Requires) == 0 {
+		return []group{audience}
+	}
+	met := condition{variable: s.findPrerequisites(e, v, false), text: "meet the prerequisites of " + e.Key}
+	actual := s.findPrerequisites(e, v, true)
+	audience.conditions = append(slices.Clip(common), met)
+	audience.isHeld = audience.isHeld || slices.ContainsFunc(e.Requires, func(r experiment.Requirement) bool {
+		return s.experiments[r.Experiment] != nil && s.isSwitchedOff(s.experiments[r.Experiment], v)
+	})
+	if actual == met.variable || audience.isHeld {
+		return []group{audience}
+	}
+	stopped := branch{conditions: append(slices.Clip(audience.conditions), condition{variable: actual, value: "unmet"})}
+	audiences := []group{{branch: stopped, isHeld: true, shadows: true}, audience}
+	if s.requiresShipment(e) { // A hold can give a unit the shipped value.
+		audiences = append(audiences, group{branch: branch{conditions: append(slices.Clip(common), condition{variable: actual, text: met.text})}})
+	}
+	return audiences
+}
+
+// requiresShipment reports whether a direct or indirect prerequisite of e ships a treatment.
+func (s *side) requiresShipment(e *experiment.Experiment) bool {
+	return slices.ContainsFunc(e.Requires, func(r experiment.Requirement) bool {
+		other := s.experiments[r.Experiment]
+		return other != nil && (other.Outcome.Ship != "" || s.requiresShipment(other))
+	})
+}
+
 // matchTraffic returns the conditions under which a unit is in the audience, the domain and the slots of e.
 func (s *side) matchTraffic(e *experiment.Experiment) []condition {
-	slots := condition{variable: s.findVariable("traffic", e.Layer, e.Slots)}
-	return slices.Concat(s.matchRule(e.Eligible), s.matchDomain(s.findDomain(e), everyHoldout), []condition{slots})
+	conditions := slices.Concat(s.matchRule(e.Eligible), s.matchDomain(s.findDomain(e), everyHoldout))
+	if findTrafficPercent(e) < 100 {
+		conditions = append(conditions, condition{variable: s.findVariable("traffic", e.Layer, e.Slots)})
+	}
+	return conditions
 }
 
 func findTrafficPercent(e *experiment.Experiment) float64 {
@@ -184,7 +239,7 @@ func findTrafficPercent(e *experiment.Experiment) float64 {
 
 // findDraw returns the variable for the treatment that the hash of a new unit selects.
 func (s *side) findDraw(e *experiment.Experiment) int {
-	parts := []any{"draw", runID(e), e.Bucketing}
+	parts := []any{"draw", e.Key, runID(e), e.Bucketing}
 	for _, t := range e.Treatments {
 		parts = append(parts, t.Key, t.Weight)
 	}
@@ -259,8 +314,14 @@ func (s *side) describeShipping(e *experiment.Experiment, v view, withStops bool
 		for _, r := range f.Rules {
 			b, other := s.matchFlagRule(f, r), s.experiments[r.Experiment]
 			parts = append(parts, listVariables(b.conditions), b.salt, b.rollout, r.Value)
-			if other != nil && (r.IsExperiment() && isReverted(other) || !r.IsExperiment() && withStops && s.isRuleSwitchedOff(r, v)) {
-				parts = append(parts, listVariables(s.matchTraffic(other)), isReverted(other), describeValues(other, f))
+			if other != nil && r.IsExperiment() {
+				hold, _ := other.FindHold(f.Key)
+				for _, units := range s.listRevertedUnits(f, other) {
+					parts = append(parts, listVariables(units.conditions), units.rollout, hold.Control)
+				}
+			} else if other != nil && withStops && s.isRuleSwitchedOff(r, v) {
+				hold, _ := other.FindHold(f.Key)
+				parts = append(parts, isReverted(other), hold.Control, describeValues(other, f))
 			}
 		}
 		for _, d := range s.domainsSetting[f.Key] {

@@ -54,6 +54,7 @@ type Change struct {
 
 	Before, After experiment.Definitions
 	Tested        []string // the keys of the experiments that have testers or valid preview links before the change
+	Pending       []Pending
 	Now           time.Time
 }
 
@@ -72,7 +73,7 @@ type Assessment struct {
 // A change to what a guarded flag serves needs approval, unless the change is a rollback. So does the removal of a flag's guard, which
 // would free all later changes. A change also counts if a kill switch or a pause hides it, because the approver of their end does not
 // see the hidden edits. These changes need neither approval nor the right of a flag's owner:
-//   - activating a kill switch, pausing an experiment and withdrawing a treatment;
+//   - activating a kill switch, pausing or reverting an experiment, and withdrawing a treatment;
 //   - the release of an ended experiment's units to the other experiments of its layer, which enroll those units as approved.
 func Assess(c Change) Assessment {
 	out := Assessment{Impact: experiment.Impact{Flags: []experiment.FlagImpact{}}}
@@ -83,8 +84,10 @@ func Assess(c Change) Assessment {
 	endsRequirement := c.Kind == KindDomain && experiment.SecondPersonFor(c.Key, c.After.Domains) == ""
 	keys := slices.Concat(slices.Collect(maps.Keys(before.flags)), slices.Collect(maps.Keys(after.flags)))
 	slices.Sort(keys)
+	shown := map[string][]move{}
 	for _, key := range slices.Compact(keys) {
 		moves, released := compareFlag(before, after, key)
+		shown[key] = moves
 		guard := cmp.Or(oldGuards[key], newGuards[key])
 		if guard != "" && newGuards[key] == "" && after.flags[key] != nil && !endsRequirement {
 			out.ApprovalDomain, out.Unguarded = cmp.Or(out.ApprovalDomain, guard), append(out.Unguarded, key)
@@ -109,6 +112,9 @@ func Assess(c Change) Assessment {
 		if f.Owner != "" && (!isRollback || !all(moves, isOwnValue)) {
 			out.Restricted = append(out.Restricted, f)
 		}
+	}
+	if !isUrgent {
+		out.Canceled = findCanceled(before, after, shown)
 	}
 	return out
 }
@@ -169,8 +175,28 @@ func summarizeMoves(before, after *side, key string, moves []move) experiment.Fl
 		if c.Kind == KindExperiment && c.Tester == nil && m.to.experiment == c.Key && !m.to.held && m.from.experiment != c.Key && m.from.when != "" {
 			f.Overridden = appendNew(f.Overridden, m.FromSource+" ("+m.From.Abbreviate()+" when "+m.from.when+")")
 		}
+		isReleased := c.Kind == KindExperiment && c.Tester == nil && m.from.experiment == c.Key && m.to.experiment == "" && !m.Dormant
+		if isReleased && !rollsBack(before.flags[key], []move{m}) {
+			f.Reached = appendNew(f.Reached, m.To.Abbreviate()+" from "+m.ToSource)
+		}
 	}
+	f.BiasingSteps = listBiasingSteps(after, key)
 	return f
+}
+
+// listBiasingSteps describes the scheduled steps above the experiment whose run the change begins, in the flag with the given key.
+func listBiasingSteps(after *side, key string) (steps []string) {
+	e, f, from := after.experiments[after.change.Key], after.flags[key], after.change.Now
+	if after.newRun == 0 || !slices.Contains(after.flagsOf[e.Key], f) {
+		return nil
+	}
+	if e.Start != nil && e.Start.After(from) {
+		from = *e.Start
+	}
+	for _, step := range f.ListExclusionSteps(e.Key, from) {
+		steps = append(steps, step.Describe())
+	}
+	return steps
 }
 
 // rollsBack reports whether units move only to the default value of old, or from a treatment to its control.
@@ -187,7 +213,7 @@ func togglesFlagSwitch(before, after *side) bool {
 	return before.change.Kind == KindFlag && old != nil && next != nil && old.SwitchedOff != next.SwitchedOff
 }
 
-// isUrgentChange reports whether the change only activates a kill switch, pauses an experiment or withdraws treatments.
+// isUrgentChange reports whether the change only activates a kill switch, pauses or reverts an experiment, or withdraws treatments.
 func isUrgentChange(before, after *side) bool {
 	c := before.change
 	if togglesFlagSwitch(before, after) {
@@ -200,6 +226,9 @@ func isUrgentChange(before, after *side) bool {
 	changes := slices.DeleteFunc(experiment.Changes(old, next, experiment.AnyUnits), func(d experiment.Change) bool {
 		return slices.Contains([]string{"name", "description", "owner", "tags"}, d.Field)
 	})
+	if isReverted(next) && (!isReverted(old) || hasShippedRule(before, c.Key) && !hasShippedRule(after, c.Key)) {
+		return all(changes, func(d experiment.Change) bool { return d.Field == "state" || d.Field == "outcome" })
+	}
 	return len(changes) > 0 && all(changes, func(d experiment.Change) bool {
 		withdraws := func(t experiment.Treatment) bool { // Without the control's weight, all new units would get other treatments.
 			field, _ := strings.CutPrefix(d.Field, "treatments."+t.Key+".")
@@ -208,6 +237,15 @@ func isUrgentChange(before, after *side) bool {
 		return d.Field == "switched_off" && next.SwitchedOff || d.Field == "state" && next.State == experiment.StatePaused ||
 			slices.ContainsFunc(next.Treatments, withdraws)
 	})
+}
+
+func hasShippedRule(s *side, key string) bool {
+	for _, f := range s.flags {
+		if _, ok := f.ShippedRule(key); ok {
+			return true
+		}
+	}
+	return false
 }
 
 func all[T any](items []T, holds func(T) bool) bool {

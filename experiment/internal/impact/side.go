@@ -38,8 +38,10 @@ type side struct {
 }
 
 // newSides indexes both versions of the definitions.
-func newSides(c *Change) (before, after *side) {
-	variables := map[string]int{}
+func newSides(c *Change) (before, after *side) { return newSidesWith(c, map[string]int{}) }
+
+// newSidesWith is newSides with the variables of other sides, so that the branches of all these sides can be compared.
+func newSidesWith(c *Change, variables map[string]int) (before, after *side) {
 	before, after = newSide(c, c.Before, variables), newSide(c, c.After, variables)
 	before.shorterList, after.shorterList = c.List.Added > 0 && c.List.Removed == 0, c.List.Removed > 0 && c.List.Added == 0
 	if c.Tester != nil {
@@ -97,12 +99,7 @@ func newSide(c *Change, d experiment.Definitions, variables map[string]int) *sid
 
 // linkFlags records the flags that e runs on.
 func (s *side) linkFlags(e *experiment.Experiment) {
-	var names []string
-	for _, t := range e.Treatments {
-		names = slices.AppendSeq(names, maps.Keys(t.Values))
-	}
-	slices.Sort(names)
-	for _, name := range slices.Compact(names) {
+	for _, name := range e.ListFlagNames() {
 		if f := s.flags[name]; f != nil && e.State != experiment.StateArchived {
 			s.experimentsOn[name], s.flagsOf[e.Key] = append(s.experimentsOn[name], e), append(s.flagsOf[e.Key], f)
 		}

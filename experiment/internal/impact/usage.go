@@ -32,7 +32,7 @@ func FindUsage(d experiment.Definitions, proposals []experiment.FlagDefinition) 
 	for _, key := range slices.Sorted(maps.Keys(s.experiments)) {
 		if e := s.experiments[key]; e.State != experiment.StateArchived {
 			var deps dependencies
-			deps.addAudience(s, e.Eligible, s.findDomain(e))
+			deps.addTraffic(s, e)
 			record(deps, func(u *experiment.Usage) { u.Experiments = append(u.Experiments, key) })
 		}
 	}
@@ -87,13 +87,24 @@ func (d *dependencies) addRules(s *side, rules []experiment.FlagRule) {
 	}
 }
 
+// addTraffic adds the audience of e, and the audiences that e holds since its revert.
+func (d *dependencies) addTraffic(s *side, e *experiment.Experiment) {
+	d.addAudience(s, e.Eligible, s.findDomain(e))
+	if e.Hold != nil {
+		d.addAudience(s, e.Hold.Eligible, "")
+		for _, hold := range e.Hold.Flags {
+			d.addRules(s, hold.Shipped)
+		}
+	}
+}
+
 // addExperiment adds the audience of e and of its prerequisites.
 func (d *dependencies) addExperiment(s *side, e *experiment.Experiment) {
 	if e == nil || slices.Contains(d.experiments, e.Key) {
 		return
 	}
 	d.experiments = append(d.experiments, e.Key)
-	d.addAudience(s, e.Eligible, s.findDomain(e))
+	d.addTraffic(s, e)
 	for _, r := range e.Requires {
 		d.addExperiment(s, s.experiments[r.Experiment])
 	}

@@ -71,6 +71,15 @@ func (r recorder) removeProposal(ctx context.Context, outcome wire.ProposalOutco
 	return r.recordClosedProposal(ctx, outcome)
 }
 
+// DiscardProposal ends the pending proposal of a flag, if the flag has one. The caller must hold the definitions lock.
+func DiscardProposal(ctx context.Context, tx pgx.Tx, key string, note experiment.Note, at time.Time) error {
+	found, err := readStatuses(ctx, tx, key)
+	if err != nil || len(found) == 0 {
+		return err
+	}
+	return recorder{tx, found[0], note, at}.removeProposal(ctx, wire.ProposalDiscarded)
+}
+
 const closeProposalSQL = `
 INSERT INTO feature_flag_closed_proposal (key, id, proposal, outcome, closed_by, comment, closed_at) VALUES ($1, $2, $3, $4, $5, $6, $7)`
 

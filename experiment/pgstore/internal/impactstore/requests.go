@@ -190,9 +190,23 @@ const closeRequestsSQL = `
 UPDATE change_request SET status = $1, closed_by = $2, comment = $3, closed_at = $4, request = '{}', units = '{}', topic = ''
 WHERE status = 'pending' AND `
 
-// closeRequests ends the pending requests that meet a condition, whose parameters start at $5.
+// closeRequests ends the pending requests that meet a condition, whose parameters start at $5. It notifies the receivers of the
+// requests that end without effect.
 func closeRequests(ctx context.Context, tx pgx.Tx, c closing, condition string, args ...any) error {
-	_, err := tx.Exec(ctx, closeRequestsSQL+condition, append([]any{c.status, c.note.Author, c.note.Reason, c.at}, args...)...)
+	rows, err := tx.Query(ctx, closeRequestsSQL+condition+` RETURNING id, kind, key, impact`, append([]any{c.status, c.note.Author, c.note.Reason, c.at}, args...)...)
+	if err != nil {
+		return err
+	}
+	closed, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (r experiment.ChangeRequest, err error) {
+		err = row.Scan(&r.ID, &r.Kind, &r.Key, &r.Impact)
+		return r, err
+	})
+	for _, r := range closed {
+		if err == nil && c.status != statusApproved {
+			event := fmt.Sprintf("will not change through the %s %s, because change request %d was %s%s", r.Kind, r.Key, r.ID, c.status, describeNote(c.note))
+			err = notify(ctx, tx, r.Impact.Flags, flagoutbox.KindProposalClosed, c.at, event)
+		}
+	}
 	return err
 }
 
