@@ -17,6 +17,7 @@ type impactView struct {
 	Flags          []flagImpactView
 	Unguarded      []string
 	ApprovalDomain string
+	Canceled       []experiment.CanceledReview
 }
 
 type flagImpactView struct {
@@ -40,7 +41,7 @@ func (m moveView) HasFrom() bool { return m.From != experiment.Value{} }
 func (m moveView) HasTo() bool { return m.To != experiment.Value{} }
 
 func (v *visit) describeImpact(impact experiment.Impact) *impactView {
-	view := &impactView{Unguarded: impact.Unguarded, ApprovalDomain: impact.ApprovalDomain}
+	view := &impactView{Unguarded: impact.Unguarded, Canceled: impact.Canceled, ApprovalDomain: impact.ApprovalDomain}
 	for _, f := range impact.Flags {
 		view.Flags = append(view.Flags, v.describeFlagImpact(f))
 	}
@@ -49,7 +50,7 @@ func (v *visit) describeImpact(impact experiment.Impact) *impactView {
 
 // describeImpactIfRelevant returns nil for a change that has nothing to do with flags, so that its preview does not mention them.
 func (v *visit) describeImpactIfRelevant(impact experiment.Impact, usedByFlags bool) *impactView {
-	if len(impact.Flags)+len(impact.Unguarded) == 0 && !usedByFlags {
+	if len(impact.Flags)+len(impact.Unguarded)+len(impact.Canceled) == 0 && !usedByFlags {
 		return nil
 	}
 	return v.describeImpact(impact)
@@ -117,7 +118,7 @@ func formatWarnings(warnings []string) (out []string) {
 
 // isImpactWarning reports whether the template "impact" shows the subject of an API warning in more detail.
 func isImpactWarning(warning string) bool {
-	prefixes := []string{"flags: ", "approval: the domain ", "experiments: the change biases "}
+	prefixes := []string{"flags: ", "approval: the domain ", "approval: the change cancels ", "experiments: the change biases "}
 	return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(warning, prefix) })
 }
 

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/words"
 )
@@ -18,6 +19,15 @@ type launchPlan struct {
 	Traffic traffic
 	Arms    []plannedTreatment
 	Summary *launchSummary
+
+	Exclusions []plannedExclusion
+}
+
+// plannedExclusion is a rule above the experiment's position in a flag.
+type plannedExclusion struct {
+	experiment.ListedRule
+
+	Flag string
 }
 
 // Plan returns the plan that the approval section shows, or nil.
@@ -50,5 +60,11 @@ func (v *visit) launchPlan(ctx context.Context, d experiment.Definition, summary
 		}
 		p.Arms = append(p.Arms, arm)
 	}
-	return p, nil
+	flags, err := fetchExperimentFlags(ctx, v.api, client.Experiment{Definition: d})
+	for _, f := range flags {
+		for _, r := range f.ListExclusions(d.Key) {
+			p.Exclusions = append(p.Exclusions, plannedExclusion{r, f.Key})
+		}
+	}
+	return p, err
 }

@@ -96,10 +96,14 @@ func (c *rejectChangeRequestCmd) Run(ctx context.Context, s streams) error {
 	return c.runDecision(ctx, s, "reject", "rejected", client.ChangeRequests.Reject)
 }
 
-// printImpact prints one line for each group of units that gets another value of a flag, and for each flag that loses its guard.
+// printImpact prints one line for each group of units that gets another value of a flag, each flag that loses its guard, and each
+// canceled review.
 func printImpact(w io.Writer, indent string, i experiment.Impact) {
 	for _, flag := range i.Unguarded {
 		fmt.Fprintf(w, "%simpact: later changes of %s no longer need approval\n", indent, flag)
+	}
+	for _, r := range i.Canceled {
+		fmt.Fprintf(w, "%simpact: the change cancels %s\n", indent, r.Describe())
 	}
 	for _, f := range i.Flags {
 		for _, m := range f.Moves {
