@@ -31,6 +31,12 @@ func formatChange(c experiment.Change) (from, to string) {
 	if c.Field == "start" || c.Field == "end" {
 		return formatChangedTime(before), formatChangedTime(after)
 	}
+	if c.Field == "default" && c.Effect == experiment.EffectUnits { // a flag's default value
+		return formatJSONValue(encodeBoolean(before)), formatJSONValue(encodeBoolean(after))
+	}
+	if before == true && after == nil || before == nil && after == true { // The API omits a setting that is false.
+		before, after = before == true, after == true
+	}
 	a, isList := before.([]any)
 	b, alsoList := after.([]any)
 	if isList && alsoList && c.Field != "treatments" && c.Field != "tags" { // treatments can change their order, and tags are short

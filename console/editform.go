@@ -28,18 +28,17 @@ func (m *formErrors) Wrong() []string { return slices.Sorted(maps.Keys(m.Problem
 
 // Where returns a field's label for the error summary, such as "Treatment 2, weight".
 func (*formErrors) Where(field string) string {
-	row, rest, inRow := strings.Cut(field, "].")
-	if !inRow {
-		row, rest = "", field
+	parts := strings.Split(field, "].")
+	last := len(parts) - 1
+	rows := map[string]string{"ramp": "ramp step", "requires": "prerequisite", "schedule": "step"}
+	for i, row := range parts[:last] {
+		list, at, _ := strings.Cut(row, "[")
+		index, _ := strconv.Atoi(at) // the form generates valid indexes
+		parts[i] = fmt.Sprintf("%s %d", cmp.Or(rows[list], strings.TrimSuffix(list, "s")), index+1)
 	}
 	known := map[string]string{"slots": "traffic share", "eligible": "targeting rule", "more": "additional fields", "at": "start", "values": "parameters"}
-	text := strings.NewReplacer("_", " ", ".", " ").Replace(cmp.Or(known[rest], rest))
-	if list, at, ok := strings.Cut(row, "["); ok {
-		i, _ := strconv.Atoi(at) // the form generates valid indexes
-		rows := map[string]string{"ramp": "ramp step", "requires": "prerequisite"}
-		text = fmt.Sprintf("%s %d, %s", cmp.Or(rows[list], strings.TrimSuffix(list, "s")), i+1, text)
-	}
-	return sentenceCase(text)
+	parts[last] = strings.NewReplacer("_", " ", ".", " ").Replace(cmp.Or(known[parts[last]], parts[last]))
+	return sentenceCase(strings.Join(parts, ", "))
 }
 
 // input is a form input with its label and its error.

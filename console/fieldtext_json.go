@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"maps"
 	"regexp"
+	"strconv"
 	"strings"
 
 	"github.com/xpd-platform/xpd/experiment"
@@ -42,9 +43,19 @@ func encodeJSONValues(parameters any) any {
 	for name, value := range values {
 		if v, err := experiment.JSONValue(value); err == nil {
 			encoded[name] = v.Literal()
+		} else {
+			encoded[name] = encodeBoolean(value)
 		}
 	}
 	return encoded
+}
+
+// encodeBoolean replaces a boolean by its text, so that a change shows the value that an application receives instead of yes or no.
+func encodeBoolean(value any) any {
+	if b, ok := value.(bool); ok {
+		return strconv.FormatBool(b)
+	}
+	return value
 }
 
 // indentJSON formats a JSON value for a text area.

@@ -139,12 +139,6 @@ func (f *flagForm) parse(p problems, stored experiment.FlagDefinition, zone *tim
 		Key: f.Key, Description: keepIfUnchanged(f.Description, stored.Description), Owner: f.Owner, Type: experiment.FlagType(f.Type), UnitType: f.UnitType,
 	}
 	d.Tags, d.Default = parseTags(f.Tags), p.parseFlagValue(d.Type, "default", f.Default)
-	storedTimes := map[string]*time.Time{} // The inputs have no seconds, so an unchanged input stands for the stored time.
-	for _, r := range stored.Rules {
-		for _, step := range r.Schedule {
-			storedTimes[localTime(&step.At, zone)] = &step.At
-		}
-	}
 	for i, row := range f.Rules {
 		if row.IsPosition {
 			d.Rules = append(d.Rules, experiment.FlagRule{Experiment: row.Experiment})
@@ -154,7 +148,7 @@ func (f *flagForm) parse(p problems, stored experiment.FlagDefinition, zone *tim
 		r.Percent = new(p.parseRequiredPercent(ruleInput(i, "percent"), row.Percent))
 		for j, step := range row.Schedule {
 			parsed := experiment.RolloutStep{Percent: p.parseRequiredPercent(stepInput(i, j, "percent"), step.Percent)}
-			if at := p.parseTime(stepInput(i, j, "at"), step.At, storedTimes[step.At], zone); at != nil {
+			if at := p.parseTime(stepInput(i, j, "at"), step.At, findStoredTime(stored.Rules, i, r.Schedule, step.At, zone), zone); at != nil {
 				parsed.At = *at
 			}
 			r.Schedule = append(r.Schedule, parsed)

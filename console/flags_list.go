@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
 )
@@ -38,6 +39,25 @@ func listFlags(v *visit) (err error) {
 func listFilterChoices(names []string) []string {
 	slices.SortStableFunc(names, func(a, b string) int { return strings.Compare(strings.ToLower(a), strings.ToLower(b)) })
 	return slices.DeleteFunc(slices.CompactFunc(names, strings.EqualFold), func(name string) bool { return name == "" })
+}
+
+// DescribeStatus returns the status of f, and says if all of its rules are at 0 %.
+func (*flagListPage) DescribeStatus(f experiment.FlagStatus, now time.Time) string {
+	servesUnits := func(r experiment.FlagRule) bool { return !r.IsExperiment() && r.PercentAt(now) > 0 }
+	if f.SwitchedOff || len(f.Rules) == 0 || len(f.Experiments) > 0 || slices.ContainsFunc(f.Rules, servesUnits) {
+		return f.DescribeStatus()
+	}
+	return strings.Replace(f.DescribeStatus(), "active", "at 0\u00a0%", 1)
+}
+
+// SummarizeRules returns the first rules of f in the order of their evaluation, including experiments that have no position.
+func (*flagListPage) SummarizeRules(f experiment.FlagStatus, now time.Time) string {
+	var rules []experiment.FlagRule
+	for _, r := range f.ListRules() {
+		rules = append(rules, r.FlagRule)
+	}
+	f.Rules = rules
+	return f.SummarizeRules(now)
 }
 
 // IsFiltered reports whether any filter is set.

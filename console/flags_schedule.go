@@ -37,6 +37,19 @@ func restorePastSteps(rules, stored []experiment.FlagRule, now time.Time) {
 	}
 }
 
+// findStoredTime returns the time of the stored step that an input stands for, or nil. An input has no seconds and no UTC offset, so
+// several steps can have the same text. The result follows the rule's earlier steps, and preferably comes from the same rule.
+func findStoredTime(stored []experiment.FlagRule, rule int, earlier []experiment.RolloutStep, text string, zone *time.Location) *time.Time {
+	for _, r := range slices.Concat(stored[min(rule, len(stored)):], stored) {
+		for _, step := range r.Schedule {
+			if localTime(&step.At, zone) == text && (len(earlier) == 0 || step.At.After(earlier[len(earlier)-1].At)) {
+				return &step.At
+			}
+		}
+	}
+	return nil
+}
+
 // describePastSteps returns a warning for each rule that has a step in the past. Such a step overrides the percentage in the form.
 func describePastSteps(rules []experiment.FlagRule, now time.Time, zone *time.Location) (warnings []string) {
 	for i, r := range rules {
