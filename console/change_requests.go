@@ -31,7 +31,7 @@ func reviewChangeRequests(v *visit) error {
 		id, _ := strconv.ParseInt(v.posted("id"), 10, 64) // The API rejects an invalid ID.
 		decide, done := v.api.ChangeRequests().Reject, "proposal-rejected"
 		if v.posted("do") == "approve" {
-			decide, done = v.api.ChangeRequests().Approve, "changed"
+			decide, done = v.api.ChangeRequests().Approve, "proposal-approved"
 		}
 		if err := p.addAPIError(decide(experiment.WithNote(v.ctx, experiment.Note{Reason: v.posted("reason")}), id)); err != nil {
 			return err

@@ -43,8 +43,12 @@ func TestChangeRequests_approverSeesTheImpactAndDecides(t *testing.T) {
 	checkSaved(t, approver.submitForm(page, url.Values{"do": {"reject"}, "id": {"1"}, "reason": {"Wait a week"}}))
 	checkContains(t, author.readPageText(page), "rejected by token-2", "Wait a week")
 
-	requestShipping()
-	checkSaved(t, approver.submitForm(page, url.Values{"do": {"approve"}, "id": {"2"}}))
+	const ship = "/console/experiments/mine/steps/stop"
+	w := author.resubmitForm(ship, author.get(ship), url.Values{"outcome": {"ship:" + e.Treatments[1].Key}, "percent": {"25"}, "conclusion": {"A clear win"}})
+	checkShows(t, author.resubmitForm(ship, w, nil), "The decision is waiting for approval", "save the conclusion after the approval", "A clear win")
+	w = approver.submitForm(page, url.Values{"do": {"approve"}, "id": {"2"}})
+	checkSaved(t, w)
+	checkShows(t, approver.get(w.Header().Get("Location")), "The change was approved and applied.")
 	if f, err := s.store.Flags().Get(t.Context(), "chat"); err != nil || len(f.Rules) != 1 || *f.Rules[0].Percent != 25 {
 		t.Errorf("after the approval, the flag has the rules %+v, error %v", f.Rules, err)
 	}

@@ -3,6 +3,7 @@ package console_test
 import (
 	"html"
 	"log/slog"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -22,9 +23,16 @@ func testLogger(t *testing.T) *slog.Logger {
 	return slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelError}))
 }
 
-// submitForm posts a form. It adds the browser's CSRF token, unless the form already has a token.
+// submitForm posts a form. It adds the browser's CSRF token, unless the form already has a token. A save button exists only
+// in a preview, so submitForm requests the preview first if the form saves and does not come from a preview.
 func (b *browser) submitForm(path string, form url.Values) *httptest.ResponseRecorder {
 	b.t.Helper()
+	if button := form.Get("do"); slices.Contains([]string{"save", "insist", "rerun"}, button) && !form.Has("previewed") {
+		form = maps.Clone(form)
+		form.Set("do", "preview")
+		form.Set("previewed", readFormValues(b.t, b.submitForm(path, form).Body.String()).Get("previewed"))
+		form.Set("do", button)
+	}
 	if !form.Has("form") {
 		form.Set("form", b.cookies["xpd_form"])
 	}

@@ -139,11 +139,14 @@ func (p *domainPage) save(ctx context.Context, v *visit) (key string, err error)
 	if p.Is.Version == 0 {
 		version = 0
 	}
-	ctx = p.withNote(ctx, v)
-	if _, err := v.api.Targets().PutDomain(ctx, d, version); err != nil {
+	saved, err := p.saveIfPreviewed(ctx, v, func(ctx context.Context) (any, error) {
+		_, err := v.api.Targets().PutDomain(ctx, d, version)
+		return d, err
+	})
+	if err != nil {
 		return "", p.addAPIError(err, "key", "description", "parent", "slots", "holdout", "values", "second_person", "reason")
 	}
-	if !experiment.NoteOf(ctx).DryRun {
+	if saved {
 		return d.Key, nil
 	}
 	p.setPreview(describeDomain(d), experiment.DomainChanges(p.Is.Domain, d))

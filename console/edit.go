@@ -236,51 +236,40 @@ func (v *visit) submitExperiment(stored *client.Experiment) error {
 	return v.showForm(p)
 }
 
-// saveOrPreview saves the form and returns the redirect target. After a validation error or a dry run, it returns ""
+// saveOrPreview saves the form if the user has confirmed its preview, and returns the redirect target. Otherwise, it returns ""
 // and leaves the problems or the preview in p. The button is "save", "insist" (save and accept the bias) or "rerun"
-// (save and start a new run). Any other button requests a dry run.
+// (save and start a new run). Any other button requests a preview.
 func (p *formPage) saveOrPreview(ctx context.Context, v *visit, s catalog, button string) (next string, err error) {
 	def, layer := p.buildDefinition(v, s)
 	if p.hasErrors() {
 		return "", nil
 	}
-	note := experiment.Note{Reason: p.Reason, AcceptBias: p.Was != nil && (p.AcceptBias || button == "insist"), DryRun: button != "save" && button != "insist"}
-	note.Impact = new(experiment.Impact)
+	if err := p.addPreview(ctx, v, def, layer, s); err != nil || p.Preview == nil {
+		return "", err
+	}
+	reruns := button == "rerun" && p.Ran()
+	pressedSave := !p.hasErrors() && (button == "save" && p.Bias == "" || button == "insist" || reruns)
+	if !v.confirmPreview(pressedSave, def.WithNewest(p.shared), layer, p.Preview.Impact) {
+		return "", nil
+	}
+	p.Preview, p.Bias = nil, ""
 	var e client.Experiment
 	done := "changed"
 	switch {
-	case button == "rerun" && p.Ran():
-		note.DryRun, done = false, string(client.NewRun)
+	case reruns:
+		done = string(client.NewRun)
 		e, err = p.saveAsNewRun(ctx, v, def)
 	case p.Was == nil:
 		done = "created"
 		fallthrough
 	default:
+		note := experiment.Note{Reason: p.Reason, AcceptBias: p.Was != nil && (p.AcceptBias || button == "insist")}
 		e, err = p.save(experiment.WithNote(ctx, note), v, def, layer, s)
 	}
-	if problem, ok := asProblem(err); ok && problem.Type == client.ProblemStaleETag && p.Was != nil {
-		// Preview the form against the current version, so that the user's input is not lost.
-		p.Version, note.DryRun = p.Was.Version, true
-		p.General = append(p.General, "Another user has changed the experiment in the meantime. Nothing was saved. "+
-			"Review the preview below, because saving this form may revert that user's changes.")
-		e, err = p.save(experiment.WithNote(ctx, note), v, def, layer, s)
+	if err = p.addRefusal(err); err != nil || p.hasErrors() || p.Bias != "" {
+		return "", err
 	}
-	if problem, ok := asFixableProblem(err); ok {
-		p.addRefusal(problem)
-		return "", nil
-	}
-	switch {
-	case err != nil:
-	case note.DryRun:
-		if p.Preview = newPreview(ctx, v, p, def, e); p.Was == nil {
-			p.Preview.Text = enrollmentText(def, *cmp.Or(layer, new(s.layer(def.Layer))), s.domains, v)
-		}
-		p.Preview.Impact = v.describeImpactIfRelevant(*note.Impact, false)
-		p.Preview.Changes = p.Preview.Impact.correctEffects(p.Preview.Changes)
-	case !p.hasErrors():
-		next = v.finishSaving(ctx, e, done)
-	}
-	return next, err
+	return v.finishSaving(ctx, e, done), nil
 }
 
 // finishSaving positions an experiment that was added on a flag's page, and returns the redirect target.

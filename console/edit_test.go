@@ -99,8 +99,8 @@ func TestCreate(t *testing.T) {
 	if to := w.Header().Get("Location"); to != "/console/experiments/fresh?done=created" {
 		t.Errorf("redirected to %q: %s", to, w.Body)
 	}
-	want := []string{"POST /v1/experiments?dry_run=1", "POST /v1/experiments?dry_run=1", "POST /v1/layers", "POST /v1/experiments"}
-	if diff := cmp.Diff(want, api.listChanges()); diff != "" {
+	want := []string{"POST /v1/layers", "POST /v1/experiments"}
+	if diff := cmp.Diff(want, api.listStoredChanges()); diff != "" {
 		t.Errorf("API requests (-want +got):\n%s", diff)
 	}
 	for button, want := range map[string]string{
@@ -127,10 +127,17 @@ func TestChange_bias(t *testing.T) {
 	if w := b.submitForm(path, form); w.Code != http.StatusSeeOther {
 		t.Errorf("%d: %s", w.Code, w.Body)
 	}
-	want := []string{"PUT /v1/experiments/button?reason=more", "PUT /v1/experiments/button?accept_bias=1&reason=more"}
-	if diff := cmp.Diff(want, api.listChanges()); diff != "" {
+	want := []string{"PUT /v1/experiments/button?accept_bias=1&reason=more"}
+	if diff := cmp.Diff(want, api.listStoredChanges()); diff != "" {
 		t.Errorf("API requests (-want +got):\n%s", diff)
 	}
+}
+
+func TestChange_namesTheSignificanceLevelInPercent(t *testing.T) {
+	t.Parallel()
+	const path = "/console/experiments/button/edit"
+	b := newBrowser(t, newService(t))
+	checkShows(t, b.resubmitForm(path, b.get(path), url.Values{"significance_level": {"10"}}), "Is 5 % and cannot be changed")
 }
 
 // Submitting the edit form unchanged preserves every field of the definition.
@@ -151,9 +158,7 @@ func TestChange_nothing(t *testing.T) {
 		was, err := api.store.Experiment(t.Context(), key)
 		check(t, err)
 		path := "/console/experiments/" + key + "/edit"
-		form := readFormValues(t, b.get(path).Body.String())
-		form.Set("do", "save")
-		w := b.submitForm(path, form)
+		w := b.resubmitForm(path, b.resubmitForm(path, b.get(path), press("preview")), press("save"))
 		if w.Code != http.StatusSeeOther {
 			t.Fatalf("%s, %d: %s", key, w.Code, w.Body)
 		}
@@ -218,8 +223,8 @@ func TestChange_concurrentEdit(t *testing.T) {
 	maps.Copy(form, url.Values{"do": {"save"}, "slots": {"60"}, "accept_bias": {"on"}})
 	w := b.submitForm(path, form)
 	checkPageShows(t, w.Body.String(), "Another user has changed the experiment in the meantime.", "<h2>Preview</h2>", `name="version" value="3"`)
-	want := []string{"PUT /v1/experiments/button?accept_bias=1", "PUT /v1/experiments/button?accept_bias=1&dry_run=1"}
-	if diff := cmp.Diff(want, api.listChanges()); diff != "" {
-		t.Errorf("API requests (-want +got):\n%s", diff)
+	if got := api.listStoredChanges(); len(got) > 0 {
+		t.Errorf("the API received the changes %v, want none", got)
 	}
+	checkSaved(t, b.resubmitForm(path, w, press("save")))
 }

@@ -10,16 +10,26 @@ import (
 )
 
 // addRefusal shows in the form why the API rejected a change. A change that would bias the results goes to p.Bias, so that the
-// user can confirm it.
-func (p *formPage) addRefusal(problem *client.Problem) {
+// user can confirm it. addRefusal returns any error that the user cannot fix.
+func (p *formPage) addRefusal(err error) error {
+	problem, ok := asFixableProblem(err)
 	switch {
+	case !ok:
+		return err
 	case problem.Type == client.ProblemBias:
-		p.Bias = sentence(strings.TrimSuffix(problem.Detail, ". To make the change anyway, set accept_bias=1"))
+		p.Bias = describeBias(problem)
 	case problem.Field == "" || problem.Type == client.ProblemStaleETag:
 		p.General = append(p.General, problemText(problem))
+	case problem.Field == "significance_level" && p.Was != nil: // The API names a fraction, but the form takes a percentage.
+		p.addFieldError(problem.Field, strings.Replace(problem.Detail, fmt.Sprintf("is %g ", p.Was.Alpha()), "is "+percent(p.Was.Alpha())+" ", 1))
 	default:
 		p.addFieldError(problem.Field, problem.Detail)
 	}
+	return nil
+}
+
+func describeBias(problem *client.Problem) string {
+	return sentence(strings.TrimSuffix(problem.Detail, ". To make the change anyway, set accept_bias=1"))
 }
 
 // addFieldError shows a message at the input where the user can fix the field. For a field that is set in the YAML text box

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -29,6 +30,36 @@ type preview struct {
 
 // treatmentValues is a treatment's display name with its formatted parameters.
 type treatmentValues struct{ Treatment, Values string }
+
+// addPreview sets p.Preview from a dry run, or records why the API would refuse def. A change that needs the user to accept a bias
+// gets both p.Bias and a preview.
+func (p *formPage) addPreview(ctx context.Context, v *visit, def experiment.Definition, layer *client.Layer, s catalog) error {
+	note := experiment.Note{Reason: p.Reason, AcceptBias: p.Was != nil && p.AcceptBias, DryRun: true, Impact: new(experiment.Impact)}
+	e, err := p.save(experiment.WithNote(ctx, note), v, def, layer, s)
+	if problem, ok := asProblem(err); ok && problem.Type == client.ProblemStaleETag && p.Was != nil {
+		// Preview the form against the current version, so that the user's input is not lost.
+		p.Version = p.Was.Version
+		p.General = append(p.General, "Another user has changed the experiment in the meantime. Nothing was saved. "+
+			"Review the preview below, because saving this form may revert that user's changes.")
+		e, err = p.save(experiment.WithNote(ctx, note), v, def, layer, s)
+	}
+	if problem, ok := asProblem(err); ok && problem.Type == client.ProblemBias {
+		p.Bias, note.AcceptBias = describeBias(problem), true
+		e, err = p.save(experiment.WithNote(ctx, note), v, def, layer, s)
+	}
+	if err != nil {
+		p.Bias = ""
+		return p.addRefusal(err)
+	}
+	if p.Preview = newPreview(ctx, v, p, def, e); p.Was == nil {
+		p.Preview.Text = enrollmentText(def, *cmp.Or(layer, new(s.layer(def.Layer))), s.domains, v)
+	}
+	p.Preview.Impact = v.describeImpactIfRelevant(*note.Impact, false)
+	if p.Preview.Changes = p.Preview.Impact.correctEffects(p.Preview.Changes); p.Bias != "" { // The refusal already explains the effects.
+		p.Preview.Changes = withoutEffects(p.Preview.Changes)
+	}
+	return nil
+}
 
 // newPreview describes the effect of saving def. The experiment e is the API's response to the dry run.
 func newPreview(ctx context.Context, v *visit, p *formPage, def experiment.Definition, e client.Experiment) *preview {

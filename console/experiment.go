@@ -100,7 +100,7 @@ func (v *visit) loadExperimentPage() (page experimentPage, err error) {
 	if page.Notes, err = v.notesPart(ctx, e.Key); err != nil {
 		return page, err
 	}
-	if page.Making, err = newDefinitionNotices(ctx, v, e); err != nil {
+	if page.Making, err = newDefinitionNotices(ctx, v, e, page.Making.Flags); err != nil {
 		return page, err
 	}
 	if page.Tab != setupTab {

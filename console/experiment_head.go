@@ -40,6 +40,9 @@ func (v *visit) loadExperimentHead(e client.Experiment, tab string) (page experi
 	}
 	ctx, cancel := v.pageContext()
 	defer cancel()
+	if page.Making.Flags, err = fetchExperimentFlags(ctx, v.api, e); err != nil {
+		return page, err
+	}
 	if page.Rights, err = newRightsPart(ctx, v, e); err == nil && isHeldBack(e) {
 		page.Versions, err = v.loadVersions(e.Key, content.NamesOf(e.Definition))
 	}

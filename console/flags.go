@@ -2,10 +2,11 @@ package console
 
 import (
 	"cmp"
+	"context"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/access"
@@ -35,7 +36,6 @@ type flagPage struct {
 	Form      flagForm
 	Proposed  []change // the changes of the pending proposal
 	Warnings  []string // from the dry run
-	PastSteps string   // the warning about steps in the past; saving requires that the user has seen it
 	MayChange bool
 	Choices   formChoices
 
@@ -46,7 +46,9 @@ type flagPage struct {
 
 func editFlag(v *visit) error {
 	p, title := &flagPage{targetForm: newTargetForm(v), Choices: v.loadChoices(v.ctx)}, "New flag"
-	if err := p.load(v); err != nil {
+	if err := p.load(v); isNotFound(err) && p.Stored.Key == "" {
+		return v.showDeleted(experiment.TargetFlag, v.r.PathValue("key"), v.may(access.RoleExperimenter, access.RoleOwner))
+	} else if err != nil {
 		return err
 	}
 	if !p.New {
@@ -74,9 +76,7 @@ func (p *flagPage) load(v *visit) (err error) {
 		p.MayChange = v.mayChange(p.Form.Owner)
 		return nil
 	}
-	if p.Stored, err = v.api.Flags().Get(v.ctx, v.r.PathValue("key")); isNotFound(err) {
-		return notFoundError("flag", v.r.PathValue("key"))
-	} else if err != nil {
+	if p.Stored, err = v.api.Flags().Get(v.ctx, v.r.PathValue("key")); err != nil {
 		return err
 	}
 	p.Form, p.MayChange = newFlagForm(p.Stored.FlagDefinition, v.c.Now(), v.zone), v.mayChange(p.Stored.Owner)
@@ -120,6 +120,7 @@ func (p *flagPage) submit(v *visit) (next string, err error) {
 	case "approve":
 		id, _ := strconv.ParseInt(v.posted("proposal"), 10, 64) // The API rejects an invalid ID.
 		_, err = flags.Approve(ctx, key, id)
+		return "flags/" + url.PathEscape(key) + "?done=proposal-approved", err
 	case "reject":
 		if pending := p.Stored.Proposal; pending != nil && v.posted("proposal") != strconv.FormatInt(pending.ID, 10) {
 			p.General = append(p.General, "Nothing was rejected, because the proposal has been replaced in the meantime. Review the new proposal.")
@@ -167,20 +168,26 @@ func (p *flagPage) submitDefinition(v *visit) (next string, _ error) {
 	if p.hasErrors() {
 		return "", nil
 	}
-	ctx := p.withNote(v.ctx, v)
-	if p.PastSteps = strings.Join(describePastSteps(d.Rules, v.c.Now(), v.zone), " "); p.PastSteps != "" && p.PastSteps != v.posted("past_steps") {
-		ctx = experiment.WithNote(v.ctx, experiment.Note{Reason: p.Reason, DryRun: true, Impact: &p.impact})
-	}
+	return p.saveOrPreview(v, d)
+}
+
+// saveOrPreview saves d if the user has confirmed its preview, and otherwise leaves the preview in p.
+func (p *flagPage) saveOrPreview(v *visit, d experiment.FlagDefinition) (next string, _ error) {
+	pastSteps := describePastSteps(d.Rules, v.c.Now(), v.zone)
 	restorePastSteps(d.Rules, p.Stored.Rules, v.c.Now())
-	f, err := v.api.Flags().Put(ctx, d, p.Version)
+	var f experiment.FlagStatus
+	saved, err := p.saveIfPreviewed(v.ctx, v, func(ctx context.Context) (_ any, err error) {
+		f, err = v.api.Flags().Put(ctx, d, p.Version)
+		return []any{d, pastSteps, f.Warnings}, err
+	})
 	switch {
 	case err != nil:
 		return "", err
-	case !experiment.NoteOf(ctx).DryRun && p.impact.ApprovalDomain != "":
+	case saved && p.impact.ApprovalDomain != "":
 		return "flags/" + url.PathEscape(d.Key) + "?done=proposed", nil
-	case !experiment.NoteOf(ctx).DryRun && f.Version == p.Stored.Version: // There is no change.
+	case saved && f.Version == p.Stored.Version: // There is no change.
 		return "flags/" + url.PathEscape(d.Key), nil
-	case !experiment.NoteOf(ctx).DryRun:
+	case saved:
 		return "flags/" + url.PathEscape(d.Key) + "?done=saved", nil
 	}
 	if p.Preview = new(preview{Changes: withoutEffects(newChanges(f.Changes))}); len(f.Changes) == 0 {
@@ -188,7 +195,7 @@ func (p *flagPage) submitDefinition(v *visit) (next string, _ error) {
 	} else {
 		p.Preview.Impact = v.describeImpact(p.impact)
 	}
-	p.Warnings = formatWarnings(f.Warnings)
+	p.Warnings = slices.Concat(pastSteps, formatWarnings(f.Warnings))
 	return "", nil
 }
 

@@ -24,6 +24,12 @@ func fetchExperimentFlags(ctx context.Context, api *client.Client, e client.Expe
 	}), err
 }
 
+// ApplyKillSwitches returns e, switched off if one of its flags is switched off.
+func (flags experimentFlags) ApplyKillSwitches(e client.Experiment) client.Experiment {
+	e.SwitchedOff = e.SwitchedOff || slices.ContainsFunc(flags, func(f experiment.FlagStatus) bool { return f.SwitchedOff })
+	return e
+}
+
 // liveRollout is the state of an experiment's shipped treatment on one flag.
 type liveRollout struct {
 	Flag    experiment.FlagStatus

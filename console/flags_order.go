@@ -15,6 +15,7 @@ type listedRule struct {
 	experiment.ListedRule
 
 	Test    *client.Experiment // the experiment at this position, if it exists and sets the flag
+	Served  client.Experiment  // Test, switched off while the flag is switched off
 	Share   string             // the share of all units that Test enrolls
 	Arms    []armValue
 	Skipped bool // the rule's experiment is switched off
@@ -24,7 +25,7 @@ type listedRule struct {
 type armValue struct {
 	experiment.Treatment
 
-	Value string // empty if the treatment does not set the flag
+	Value *experiment.Value // nil if the treatment does not set the flag
 }
 
 // listRules returns the rules and the experiments of f in the order of their evaluation.
@@ -42,10 +43,11 @@ func (v *visit) listRules(ctx context.Context, f experiment.FlagStatus) ([]liste
 				return nil, err
 			}
 			rule.Test, rule.Share = &e, trafficOf(layer, domains).At(e.Definition, v.c.Now())
+			rule.Served = experimentFlags{f}.ApplyKillSwitches(e)
 			for _, t := range e.Treatments {
 				arm := armValue{Treatment: t}
 				if value, ok := t.Values[f.Key]; ok {
-					arm.Value = value.Abbreviate()
+					arm.Value = &value
 				}
 				rule.Arms = append(rule.Arms, arm)
 			}

@@ -31,6 +31,9 @@ func templateFuncs(files staticAssets) template.FuncMap {
 		"plot":     func(a axis, i *interval) intervalPlot { return intervalPlot{a, i} },
 		"slots":    func(n int) string { return percent(float64(n) / experiment.SlotCount) },
 		"harmed":   harmedGuardrails,
+
+		"isLong":    func(v experiment.Value) bool { return v.Abbreviate() != v.Literal() },
+		"fullValue": formatFlagInput,
 	}
 }
 

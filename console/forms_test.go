@@ -78,8 +78,7 @@ func TestFlagForm_editsTheCurrentPercentage(t *testing.T) {
 		t.Errorf("after typing 0, the rule is %s", rule.Describe())
 	}
 
-	// The first attempt to save a step in the past only shows the warning.
-	page = b.resubmit(path, b.get(path).Body.String(), url.Values{"rules[0].schedule[0].at": {"2025-03-28T01:30"}, "do": {"save"}}, http.StatusOK)
+	page = b.resubmit(path, b.get(path).Body.String(), url.Values{"rules[0].schedule[0].at": {"2025-03-28T01:30"}}, http.StatusOK)
 	checkPageShows(t, page, "Step 1 of rule 1 starts in the past, on 28 Mar 2025, 01:30. The rule will serve 100 % immediately.")
 	b.resubmit(path, page, url.Values{"do": {"save"}}, http.StatusSeeOther)
 }

@@ -2,9 +2,6 @@ package console
 
 import (
 	"cmp"
-	"crypto/sha256"
-	"encoding/json"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -94,12 +91,6 @@ func (i *impactView) correctEffects(changes []change) []change {
 		}
 	}
 	return changes
-}
-
-// digestPreview identifies what a preview has shown. A form sends the digest back, so that nothing else can be confirmed.
-func digestPreview(parts ...any) string {
-	text, _ := json.Marshal(parts) //nolint:errchkjson,nolintlint // the parts were decoded from JSON or typed into a form
-	return fmt.Sprintf("%x", sha256.Sum256(text))
 }
 
 // formatWarnings turns the API's warnings into sentences, except for the warnings about the impact.

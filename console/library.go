@@ -60,7 +60,7 @@ type targetForm struct {
 	Users   dependents       // the experiments that use the object
 	Usage   experiment.Usage // everything that uses a domain or a segment
 
-	impact experiment.Impact // the impact of the last change or dry run with the context of withNote
+	impact experiment.Impact // the impact of the last call of saveIfPreviewed
 }
 
 func newTargetForm(v *visit) targetForm {
@@ -69,9 +69,9 @@ func newTargetForm(v *visit) targetForm {
 
 func (v *visit) isPost() bool { return v.r.Method == http.MethodPost }
 
-// withNote adds the form's reason to ctx, and requests a dry run unless the save button was pressed.
-func (f *targetForm) withNote(ctx context.Context, v *visit) context.Context {
-	return experiment.WithNote(ctx, experiment.Note{Reason: f.Reason, DryRun: v.posted("do") != "save", Impact: &f.impact})
+// saveIfPreviewed is applyIfPreviewed with the form's reason and save button.
+func (f *targetForm) saveIfPreviewed(ctx context.Context, v *visit, call previewedCall) (saved bool, _ error) {
+	return v.applyIfPreviewed(ctx, experiment.Note{Reason: f.Reason, Impact: &f.impact}, v.posted("do") == "save", call)
 }
 
 // addImpact adds the flags that the dry run affects to the preview.

@@ -57,13 +57,10 @@ type definitionNotices struct {
 // newerMetric is a shared metric that has changed. Here describes the experiment's definition, and Now the newest one.
 type newerMetric struct{ Key, Title, Here, Now string }
 
-func newDefinitionNotices(ctx context.Context, v *visit, e client.Experiment) (definitionNotices, error) {
+func newDefinitionNotices(ctx context.Context, v *visit, e client.Experiment, flags experimentFlags) (definitionNotices, error) {
 	now := v.c.Now()
 	part := definitionNotices{Ended: e.State.Live() && e.End != nil && !e.End.After(now), Waiting: e.State.Live() && e.Start != nil && e.Start.After(now)}
-	var err error
-	if part.Flags, err = fetchExperimentFlags(ctx, v.api, e); err != nil {
-		return part, err
-	}
+	part.Flags = flags
 	if e.State == experiment.StateArchived || !slices.ContainsFunc(e.Metrics, func(m experiment.Metric) bool { return m.Shared }) {
 		return part, nil
 	}

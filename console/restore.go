@@ -3,6 +3,8 @@ package console
 import (
 	"context"
 	"fmt"
+	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -16,12 +18,34 @@ type restorePage struct {
 	Kind      experiment.TargetKind
 	Key, Back string // Back is the URL of the object's page
 	Earlier   int64  // the version to restore
-	Current   int64  // the version that the preview compares with
+	Current   int64  // the version that the preview compares with, or 0 if the object is deleted
 	Reason    string
 
-	Changes  []change
-	Warnings []string
-	Impact   *impactView
+	IsPossible bool // the dry run has succeeded, and has found something to restore
+	Changes    []change
+	Warnings   []string
+	Impact     *impactView
+}
+
+// deletedPage shows the history of a deleted flag or segment.
+type deletedPage struct {
+	targetHistory
+
+	Kind experiment.TargetKind
+}
+
+// showDeleted responds to a request for a flag or a segment that does not exist. If the object has existed, the page lists its versions.
+func (v *visit) showDeleted(kind experiment.TargetKind, key string, mayRestore bool) error {
+	ctx, cancel := v.pageContext()
+	defer cancel()
+	p := &deletedPage{targetHistory{IsDeleted: true}, kind}
+	if err := p.loadHistory(ctx, v, kind, key, mayRestore); err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(p.History, func(e historyEntry) bool { return e.Version > 0 }) {
+		return notFoundError(string(kind), key)
+	}
+	return v.show(http.StatusNotFound, "deleted", key, p)
 }
 
 func restoreVersion(kind experiment.TargetKind) handler {
@@ -31,45 +55,67 @@ func restoreVersion(kind experiment.TargetKind) handler {
 		p := &restorePage{formErrors: newFormErrors(), Kind: kind, Key: v.r.PathValue("key"), Reason: v.posted("reason")}
 		p.Back = objectURL(string(kind), p.Key)
 		p.Earlier, _ = strconv.ParseInt(v.r.URL.Query().Get("version"), 10, 64) // The API rejects an invalid version.
-		if v.isPost() {
-			p.Current = versionOf(v.r)
-			err := p.restore(ctx, v, false)
-			if err := p.addAPIError(err, "reason"); err != nil {
-				return err
-			}
-			if !p.hasErrors() {
-				return v.redirect(p.Back + "?done=" + p.Impact.nameOutcome("restored"))
-			}
-		}
-		versions, err := v.api.Targets().Versions(ctx, kind, p.Key)
-		if err != nil {
+		var err error
+		if p.Current, err = v.fetchCurrentVersion(ctx, kind, p.Key); err != nil {
 			return err
 		}
-		p.Current = versions[0].Version
-		if err := p.addAPIError(p.restore(ctx, v, true), "reason"); err != nil {
+		var impact experiment.Impact
+		restored, err := v.applyIfPreviewed(ctx, experiment.Note{Impact: &impact}, v.isPost(), func(ctx context.Context) (any, error) {
+			err := p.restore(ctx, v)
+			return []any{p.Earlier, p.Current, p.Warnings}, err
+		})
+		if err := p.addAPIError(err, "reason"); err != nil {
 			return err
+		}
+		if p.Impact = v.describeImpact(impact); restored {
+			return v.redirect(p.Back + "?done=" + p.Impact.nameOutcome("restored"))
 		}
 		return v.show(p.status(), "restore", fmt.Sprintf("Restore version %d of %s", p.Earlier, p.Key), p)
 	}
 }
 
-// restore calls the API, and keeps the changes, the warnings and the impact of the response.
-func (p *restorePage) restore(ctx context.Context, v *visit, dryRun bool) error {
-	var impact experiment.Impact
-	note := experiment.Note{DryRun: dryRun, Impact: &impact}
-	if !dryRun {
-		note.Reason = p.Reason
+// fetchCurrentVersion returns the version of a flag or a segment, or 0 if the object does not exist.
+func (v *visit) fetchCurrentVersion(ctx context.Context, kind experiment.TargetKind, key string) (int64, error) {
+	if kind == experiment.TargetFlag {
+		f, err := v.api.Flags().Get(ctx, key)
+		if isNotFound(err) {
+			return 0, nil
+		}
+		return f.Version, err
 	}
-	ctx = experiment.WithNote(ctx, note)
+	segments, err := v.api.Targets().Segments(ctx)
+	if i := slices.IndexFunc(segments, func(g experiment.Segment) bool { return g.Key == key }); i >= 0 {
+		return segments[i].Version, nil
+	}
+	return 0, err
+}
+
+// restore calls the API, and keeps the changes and the warnings of a dry run. A dry run has no reason, so that an invalid reason
+// does not remove the preview and the form.
+func (p *restorePage) restore(ctx context.Context, v *visit) error {
+	note := experiment.NoteOf(ctx)
+	if !note.DryRun {
+		note.Reason = p.Reason
+		ctx = experiment.WithNote(ctx, note)
+	}
 	if p.Kind == experiment.TargetFlag {
 		f, err := v.api.Flags().Restore(ctx, p.Key, p.Earlier, p.Current)
-		p.Changes, p.Warnings, p.Impact = withoutEffects(newChanges(f.Changes)), formatWarnings(f.Warnings), v.describeImpact(impact)
+		if err == nil && note.DryRun {
+			p.IsPossible, p.Changes = len(f.Changes) > 0, withoutEffects(newChanges(f.Changes))
+			if f.Proposal != nil && note.Impact.ApprovalDomain != "" { // The restored rules are only proposed.
+				f.Rules = f.Proposal.Definition.Rules
+			}
+			p.Warnings = append(describePastSteps(f.Rules, v.c.Now(), v.zone), formatWarnings(f.Warnings)...)
+		}
 		return err
 	}
 	g, err := v.api.Targets().RestoreSegment(ctx, p.Key, p.Earlier, p.Current)
-	p.Changes, p.Warnings, p.Impact = withoutEffects(newChanges(g.Changes)), formatWarnings(g.Warnings), v.describeImpact(impact)
-	if err != nil || !dryRun || len(experiment.Biased(g.Changes)) == 0 {
+	if err != nil || !note.DryRun {
 		return err
+	}
+	p.IsPossible, p.Changes, p.Warnings = len(g.Changes) > 0 || p.Current == 0, withoutEffects(newChanges(g.Changes)), formatWarnings(g.Warnings)
+	if len(experiment.Biased(g.Changes)) == 0 {
+		return nil
 	}
 	rows, err := segmentRows(ctx, v)
 	for _, row := range rows {

@@ -78,7 +78,7 @@ func (s *uploadStore) editSegment(v *visit) error {
 	p, title := &segmentPage{targetForm: newTargetForm(v), Type: "user", Choices: v.loadChoices(v.ctx)}, "New segment"
 	if key := v.r.PathValue("key"); !p.New {
 		if find(key) < 0 {
-			return notFoundError("segment", key)
+			return v.showDeleted(experiment.TargetSegment, key, v.may(access.RoleExperimenter))
 		}
 		p.Is, title = rows[find(key)], key
 		p.Users, p.Usage = p.Is.Users, p.Is.Usage
@@ -130,11 +130,15 @@ func (p *segmentPage) save(v *visit, taken func(string) bool) (done string, err 
 	if p.hasErrors() {
 		return "", nil
 	}
-	g, ctx := experiment.Segment{Key: p.Key, Description: p.Description, Rule: keepIfUnchanged(p.Rule, p.Is.Rule)}, p.withNote(v.ctx, v)
-	if _, err := v.api.Targets().PutSegment(ctx, g, p.Version); err != nil {
+	g := experiment.Segment{Key: p.Key, Description: p.Description, Rule: keepIfUnchanged(p.Rule, p.Is.Rule)}
+	saved, err := p.saveIfPreviewed(v.ctx, v, func(ctx context.Context) (any, error) {
+		_, err := v.api.Targets().PutSegment(ctx, g, p.Version)
+		return g, err
+	})
+	if err != nil {
 		return "", p.addAPIError(err, "key", "description", "rule", "reason")
 	}
-	if !experiment.NoteOf(ctx).DryRun {
+	if saved {
 		return "saved", nil
 	}
 	criteria := "are on its ID list"

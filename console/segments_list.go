@@ -1,10 +1,10 @@
 package console
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
-	"strings"
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
@@ -17,7 +17,6 @@ type listPreview struct {
 	Button   string // the value of the button that confirms: list or empty
 	Warnings []string
 	Impact   *impactView
-	Digest   string
 }
 
 // readUpload returns the content of the uploaded file of IDs, if there is one. A browser sends a file only once, so readUpload keeps
@@ -55,27 +54,30 @@ func (p *segmentPage) replaceList(v *visit, files *uploadStore, button string) (
 		}
 	}
 	var impact experiment.Impact
-	replace := func(note experiment.Note) (client.ChangedSegment, error) {
-		return v.api.Targets().ReplaceList(experiment.WithNote(v.ctx, note), p.Key, keyFrom(p.Type), ids, p.Is.Version)
-	}
-	g, err := replace(experiment.Note{DryRun: true, Impact: &impact})
+	var g client.ChangedSegment
+	note := experiment.Note{Reason: p.ListReason, Impact: &impact}
+	replaced, err := v.applyIfPreviewed(v.ctx, note, v.posted("confirm") == button, func(ctx context.Context) (_ any, err error) {
+		g, err = v.api.Targets().ReplaceList(ctx, p.Key, keyFrom(p.Type), ids, p.Is.Version)
+		return []any{p.Type, ids, p.Is.Version, len(experiment.Biased(g.Changes))}, err
+	})
 	if err != nil {
 		return "", p.addAPIError(err, "type")
 	}
-	digest := digestPreview(p.Type, ids, p.Is.Version, impact)
-	if v.posted("confirm") == button && v.posted("previewed") == digest {
-		if _, err := replace(experiment.Note{Reason: p.ListReason}); err != nil {
-			return "", p.addAPIError(err, "type")
-		}
+	if replaced {
 		return "listed", nil
 	}
 	p.ListPreview = &listPreview{
-		Text: describeListChange(p.Is.Listed, g), Button: button, Warnings: formatWarnings(g.Warnings), Digest: digest,
+		Text: describeListChange(p.Is.Listed, g), Button: button, Warnings: formatWarnings(g.Warnings),
 		Impact: v.describeImpactIfRelevant(impact, len(p.Usage.Flags) > 0),
 	}
-	if live := p.Users.listLiveKeys(); len(live) > 0 && len(experiment.Biased(g.Changes)) > 0 {
-		p.ListPreview.Warnings = append(p.ListPreview.Warnings, "The audience of "+strings.Join(live, ", ")+" changes. "+
-			"If an added or removed ID is enrolled, the results become unreliable, and only a new run corrects that.")
+	for _, c := range g.Changes { // The API's explanation counts the enrolled IDs.
+		switch {
+		case len(p.Users.listLiveKeys()) == 0:
+		case c.Effect == experiment.EffectBias:
+			p.ListPreview.Warnings = append(p.ListPreview.Warnings, sentence(c.Why))
+		default:
+			p.ListPreview.Text += " " + sentence(c.Why)
+		}
 	}
 	return "", nil
 }

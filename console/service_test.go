@@ -9,6 +9,8 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -75,6 +77,11 @@ func (f *service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	f.mu.Unlock()
 	f.ServeMux.ServeHTTP(w, r)
+}
+
+// listStoredChanges is like listChanges, without the dry runs.
+func (f *service) listStoredChanges() []string {
+	return slices.DeleteFunc(f.listChanges(), func(request string) bool { return strings.Contains(request, "dry_run=1") })
 }
 
 func (f *service) listChanges() []string {

@@ -134,11 +134,14 @@ func (p *sharedPage) save(ctx context.Context, v *visit, taken func(string) bool
 	if p.hasErrors() {
 		return "", nil
 	}
-	ctx = p.withNote(ctx, v)
-	if _, err := v.api.SharedMetrics().Put(ctx, m, p.Version); err != nil {
+	saved, err := p.saveIfPreviewed(ctx, v, func(ctx context.Context) (any, error) {
+		_, err := v.api.SharedMetrics().Put(ctx, m, p.Version)
+		return m, err
+	})
+	if err != nil {
 		return "", p.addAPIError(err, append(metricFields(), "description", "default", "reason")...)
 	}
-	if !experiment.NoteOf(ctx).DryRun {
+	if saved {
 		return "saved", nil
 	}
 	p.Preview = &preview{Text: sentence(m.Title() + " measures: " + describeMetric(m.Metric))}

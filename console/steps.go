@@ -127,12 +127,13 @@ type stepPage struct {
 	Rollouts   []liveRollout // before a stop: what the experiment ships now
 	Percent    string        // the percentage of the rollout through the flags
 	LiveChoice string        // the choice that leaves all rollouts as they are, if there is one
-	Previewed  string        // the digest of the stop's preview
+
+	HasMixedRollouts bool // the flags have different percentages
 }
 
 // Submit returns the text of the button that confirms the transition.
 func (p *stepPage) Submit() string {
-	if p.Step == client.Stop && p.State != experiment.StateStopped {
+	if p.Step == client.Stop {
 		return p.Impact.NameButton("Apply decision")
 	}
 	return p.Impact.NameButton(p.Button)
@@ -188,7 +189,7 @@ func (v *visit) showStepForm(status int, problem string, stop *stopPreview) erro
 		return err
 	}
 	if stop != nil {
-		page.Impact, page.Warnings, page.Previewed = stop.Impact, stop.Warnings, stop.Digest
+		page.Impact, page.Warnings = stop.Impact, stop.Warnings
 	}
 	if err := page.addAudience(ctx, v); err != nil {
 		return err
@@ -204,10 +205,8 @@ func (v *visit) showStepForm(status int, problem string, stop *stopPreview) erro
 			return err
 		}
 		page.addRecommendation(ctx, v)
-	} else if problem == "" {
-		if err := page.addDryRun(ctx, v); err != nil {
-			return err
-		}
+	} else if err := page.addDryRun(ctx, v); err != nil {
+		return err
 	}
 	return v.show(status, "step", page.Button+" "+page.Title(), page)
 }
@@ -219,9 +218,10 @@ func (p *stepPage) addDryRun(ctx context.Context, v *visit) error {
 	p.Warnings = append(p.archiveWarnings(), dependentWarnings(dryRun.Warnings)...)
 	// A user who may change the experiment can still lack the right to change one of its flags.
 	if refusal, ok := asProblem(err); ok && refusal.Status < http.StatusInternalServerError && (refusal.Status != http.StatusForbidden || v.mayChange(p.Owner)) {
-		p.Problem = sentence(refusal.Detail)
+		p.Problem = cmp.Or(p.Problem, sentence(refusal.Detail))
 		return nil
 	}
+	v.confirmPreview(false, p.Step, impact)
 	p.Impact = v.describeImpactIfRelevant(impact, len(p.Flags) > 0)
 	p.Preview = p.Impact.correctEffects(newChanges(dryRun.Changes))
 	return err
@@ -335,15 +335,25 @@ func (c *console) takeStep(v *visit) error {
 		return v.showStepForm(http.StatusUnprocessableEntity, "Nothing was changed. "+sentence("the conclusion "+invalid.Reason), nil)
 	}
 	var err error
-	if step == client.Stop {
+	switch step { //nolint:exhaustive // the default covers all other steps
+	case client.Stop:
 		var preview *stopPreview
 		if preview, err = v.previewStop(ctx, key, version); preview != nil {
 			return v.showStepForm(http.StatusOK, "", preview)
 		} else if err == nil {
 			_, err = v.stopExperiment(ctx, key, version)
 		}
-	} else {
+	case client.SwitchOff: // The kill switch never waits for another preview.
 		_, err = v.api.MoveExperiment(ctx, key, step, version)
+	default:
+		var applied bool
+		applied, err = v.applyIfPreviewed(ctx, experiment.NoteOf(ctx), true, func(ctx context.Context) (any, error) {
+			_, err := v.api.MoveExperiment(ctx, key, step, version)
+			return step, err
+		})
+		if err == nil && !applied {
+			return v.showStepForm(http.StatusOK, "", nil)
+		}
 	}
 	if p, ok := asRefusedStep(err); ok {
 		return v.showStepForm(http.StatusConflict, problemText(p), nil)
@@ -351,16 +361,27 @@ func (c *console) takeStep(v *visit) error {
 	if err != nil && !isChangeRequest(err) {
 		return err
 	}
-	next := Root + "experiments/" + url.PathEscape(key) + "?done=" + url.QueryEscape(cmp.Or(v.r.PostFormValue("done"), string(step)))
+	return v.finishStep(ctx, conclusion, err != nil)
+}
+
+// finishStep saves the conclusion of the stop form, if there is one, and leaves the confirmation page.
+func (v *visit) finishStep(ctx context.Context, conclusion string, awaitsApproval bool) error {
+	key := v.r.PathValue("key")
+	next := Root + "experiments/" + url.PathEscape(key) + "?done=" + url.QueryEscape(cmp.Or(v.r.PostFormValue("done"), v.r.PathValue("step")))
 	outcome := "The experiment has stopped. "
-	if err != nil {
+	if awaitsApproval {
 		next, outcome = changeRequestedURL, "The decision is waiting for approval. "
 	}
-	if conclusion != "" {
-		run, _ := strconv.Atoi(v.r.PostFormValue("run")) // the API rejects an invalid run
-		if _, err := v.api.Conclusions().Put(ctx, key, run, conclusion); err != nil {
-			return v.showUnsavedConclusion(run, conclusion, outcome, err)
-		}
+	if conclusion == "" {
+		return v.redirect(next)
+	}
+	run, _ := strconv.Atoi(v.r.PostFormValue("run")) // the API rejects an invalid run
+	_, err := v.api.Conclusions().Put(ctx, key, run, conclusion)
+	if p, ok := asRefusedStep(err); ok && awaitsApproval {
+		err = &client.Problem{Status: p.Status, Detail: "the run continues until the approval. Keep this page open or copy the text, and save the conclusion after the approval"}
+	}
+	if err != nil {
+		return v.showUnsavedConclusion(run, conclusion, outcome, err)
 	}
 	return v.redirect(next)
 }
@@ -416,9 +437,11 @@ func doneText(name string) string {
 	case "conclusion-deleted":
 		return "The conclusion was deleted."
 	case "flag-deleted":
-		return "The flag was deleted."
+		return "The flag was deleted. To restore the flag, open its previous URL."
 	case "segment-deleted":
 		return "The segment was deleted."
+	case "proposal-approved":
+		return "The change was approved and applied."
 	case "proposal-rejected":
 		return "The proposed change was rejected."
 	case "proposed":

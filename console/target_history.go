@@ -18,6 +18,8 @@ type targetHistory struct {
 	History []historyEntry             // newest first
 	Older   int                        // the number of entries that History omits
 	Waiting []experiment.ChangeRequest // the pending change requests that concern the object
+
+	IsDeleted bool // the object does not exist, so its latest version can be restored too
 }
 
 // historyEntry is a version, a proposal that ended without an approval, or a change of another object that affected a flag.
@@ -54,7 +56,7 @@ func (h *targetHistory) loadHistory(ctx context.Context, v *visit, kind experime
 		default: // The stored labels only guess which units were affected.
 			entry.Changes = withoutEffects(newChanges(changes))
 		}
-		if mayRestore && i > 0 {
+		if mayRestore && (i > 0 || h.IsDeleted) {
 			entry.RestoreURL = fmt.Sprintf("%s/restore?version=%d", objectURL(string(kind), key), version.Version)
 		}
 		h.History = append(h.History, entry)
@@ -62,7 +64,7 @@ func (h *targetHistory) loadHistory(ctx context.Context, v *visit, kind experime
 	if err := h.addChangeRequests(ctx, v, kind, key); err != nil {
 		return err
 	}
-	if kind == experiment.TargetFlag {
+	if kind == experiment.TargetFlag && !h.IsDeleted {
 		if err := h.addFlagEntries(ctx, v, key); err != nil {
 			return err
 		}

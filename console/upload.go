@@ -3,7 +3,6 @@ package console
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"mime"
@@ -39,7 +38,6 @@ type uploadPage struct {
 	Settings    url.Values // the form's input, by the names of the flags of xpd import
 	Others      []string   // the keys of the started experiments
 
-	Seen            string           // a hash of the previewed settings; only these settings can be imported
 	Lines, Rejected []csvimport.Line // the first accepted lines and the first rejected lines of the dry run
 	Remarks         []string         // notes on how the file was interpreted
 	Warnings        []string
@@ -144,15 +142,15 @@ func (p *uploadPage) previewOrImport(v *visit, f *storedUpload) error {
 		}
 		return nil
 	}
-	p.Seen = fmt.Sprintf("%x", sha256.Sum256([]byte(p.Settings.Encode())))
+	settings := p.Settings.Encode()
 	o := csvimport.Options{
-		File: f.path(), Rejects: f.rejectsPath(), Restart: f.imported != p.Seen, Remark: func(text string) { p.Remarks = append(p.Remarks, text) },
+		File: f.path(), Rejects: f.rejectsPath(), Restart: f.imported != settings, Remark: func(text string) { p.Remarks = append(p.Remarks, text) },
 		Format: csvimport.Format{Separator: p.Settings.Get("separator"), Encoding: p.Settings.Get("encoding"), Sheet: p.Settings.Get("sheet")},
 	}
-	if o.DryRun = v.posted("do") != "import" || v.posted("seen") != p.Seen; o.DryRun {
+	if o.DryRun = !v.confirmPreview(v.posted("do") == "import", f.id, settings); o.DryRun {
 		o.Preview = p.addPreviewLine
 	} else {
-		f.imported = p.Seen
+		f.imported = settings
 	}
 	result, err := run(o)
 	_, isProblem := asProblem(err)

@@ -29,7 +29,6 @@ type definitionsPage struct {
 
 	Planned bool          // the page shows a preview of Steps, and nothing was applied
 	Steps   []plannedStep // the changes that make the stored definitions match Text
-	Seen    string        // a hash of the previewed text and steps; only these steps can be applied
 	Done    []string      // the descriptions of the applied steps
 	Waiting []string      // the descriptions of the steps that wait for approval
 
@@ -107,11 +106,7 @@ func (p *definitionsPage) previewOrApply(v *visit) error {
 	for _, step := range steps {
 		p.Steps = append(p.Steps, plannedStep{step, v.describeImpactIfRelevant(step.Impact, false), slices.DeleteFunc(slices.Clone(step.Warnings), isImpactWarning)})
 	}
-	p.Seen = digestPreview(p.Text, steps)
-	if p.Planned = v.posted("do") != "apply" || v.posted("seen") != p.Seen; p.Planned {
-		if v.posted("do") == "apply" {
-			p.General = append(p.General, "Nothing was applied, because the text or the stored definitions have changed since the preview. Review the steps again.")
-		}
+	if p.Planned = !v.confirmPreview(v.posted("do") == "apply", p.Text, steps); p.Planned {
 		return nil
 	}
 	return p.applySteps(ctx, v, steps)

@@ -45,7 +45,7 @@ type storedUpload struct {
 	owner         string // the uploader's CSRF token; no other browser can access the file
 
 	busy     sync.Mutex // held during a preview, an import or the removal of the file
-	imported string     // the settings hash of the last import, to which the checkpoint belongs
+	imported string     // the settings of the last import, to which the checkpoint belongs
 }
 
 func newUploadStore() *uploadStore { return &uploadStore{} }

@@ -29,6 +29,8 @@ type visit struct {
 
 	name   string // the token's name, or ssoUser
 	person string // the person who owns the token, or ssoUser
+
+	confirmation confirmation
 }
 
 // handler responds to a console request. It returns an error only if it has written nothing.

@@ -62,7 +62,7 @@
       else control.setAttribute("value", value);
     });
     for (const secret of copy.querySelectorAll(secrets)) secret.removeAttribute("value");
-    for (const outdated of copy.querySelectorAll("#preview, #bias, .copy, .restored")) outdated.remove();
+    for (const outdated of copy.querySelectorAll("#preview, #bias, #outdated, .copy, .restored")) outdated.remove();
     store(draftKey(form), { user: root.dataset.user, input: describeInput(form), markup: copy.innerHTML });
   };
 
