@@ -33,29 +33,36 @@ func findCanceled(before, after *side, shown map[string][]move) (canceled []expe
 		if p.Kind == c.Kind && p.Key == c.Key || p.Flag != nil && c.Kind != KindSegment && c.Kind != KindDomain {
 			continue
 		}
-		assumed := *c
-		var errBefore, errAfter error
-		assumed.Before, errBefore = p.apply(c.Before, c.Now)
-		assumed.After, errAfter = p.apply(c.After, c.Now)
-		if errBefore != nil || errAfter != nil { // The pending change would be refused.
-			continue
-		}
-		old, next := newSidesWith(&assumed, before.variables)
-		for _, key := range p.listFlags(old) {
-			v := view{resumed: true}
-			isUnreviewed := func(m move) bool {
-				return !rollsBack(old.flags[key], []move{m}) && !slices.ContainsFunc(shown[key], func(o move) bool {
-					return o.To == m.To && o.to.matchesSameUnits(m.to) && o.Percent >= m.Percent
-				})
-			}
-			if next.flags[key] != nil && slices.ContainsFunc(findMoves(old.listBranches(key, v), next.listBranches(key, v), c.Now), isUnreviewed) {
-				p.CanceledReview.Flag = key
-				canceled = append(canceled, p.CanceledReview)
-				break
-			}
+		if flag := p.findUnreviewedFlag(before, shown); flag != "" {
+			review := p.CanceledReview
+			review.Flag = flag
+			canceled = append(canceled, review)
 		}
 	}
 	return canceled
+}
+
+// findUnreviewedFlag returns the key of a flag on which the change of the side s widens the impact of p, or "".
+func (p Pending) findUnreviewedFlag(s *side, shown map[string][]move) string {
+	c := *s.change
+	var errBefore, errAfter error
+	c.Before, errBefore = p.apply(c.Before, c.Now)
+	c.After, errAfter = p.apply(c.After, c.Now)
+	if errBefore != nil || errAfter != nil { // The pending change would be refused.
+		return ""
+	}
+	before, after := newSidesWith(&c, s.variables)
+	for _, key := range p.listFlags(before) {
+		isUnreviewed := func(m move) bool {
+			isShown := func(o move) bool { return o.To == m.To && o.to.matchesSameUnits(m.to) && o.Percent >= m.Percent }
+			return !rollsBack(before.flags[key], []move{m}) && !slices.ContainsFunc(shown[key], isShown)
+		}
+		v := view{resumed: true}
+		if after.flags[key] != nil && slices.ContainsFunc(findMoves(before.listBranches(key, v), after.listBranches(key, v), c.Now), isUnreviewed) {
+			return key
+		}
+	}
+	return ""
 }
 
 // listFlags returns the sorted keys of the flags that p may affect.
