@@ -2,6 +2,7 @@ package months
 
 import (
 	"bufio"
+	"compress/flate"
 	"compress/gzip"
 	"encoding/csv"
 	"errors"
@@ -63,13 +64,13 @@ func Read(path string, each func(Row) error) (err error) {
 	defer file.Close()
 	unpacked, err := gzip.NewReader(bufio.NewReaderSize(file, 1<<16))
 	if err != nil {
-		return err
+		return explainDamage(err)
 	}
 	in := csv.NewReader(unpacked)
 	in.ReuseRecord = true
 	names, err := in.Read()
 	if err != nil && !errors.Is(err, io.EOF) {
-		return err
+		return explainDamage(err)
 	}
 	if !slices.Equal(names, Columns()) {
 		return errors.New("not a file written by xpd archive: the header row has different columns")
@@ -80,7 +81,7 @@ func Read(path string, each func(Row) error) (err error) {
 			return nil
 		}
 		if err != nil {
-			return err
+			return explainDamage(err)
 		}
 		for i, c := range r {
 			r[i] = strings.TrimPrefix(c, "'")
@@ -93,6 +94,15 @@ func Read(path string, each func(Row) error) (err error) {
 			return err
 		}
 	}
+}
+
+// explainDamage adds the cause and the remedy to an error that shows an incomplete or corrupt gzip stream.
+func explainDamage(err error) error {
+	_, corrupt := errors.AsType[flate.CorruptInputError](err)
+	if corrupt || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, gzip.ErrChecksum) {
+		return fmt.Errorf("the file is truncated or damaged (%w): replace it with an intact copy", err)
+	}
+	return err
 }
 
 // escapeFormula adds the apostrophe that Writer describes. It leaves numbers, such as -5, unchanged.

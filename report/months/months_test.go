@@ -64,6 +64,14 @@ func TestFile(t *testing.T) {
 			t.Errorf("a file that is %s: %v", name, err)
 		}
 	}
+	for size := range len(whole) {
+		if err := os.WriteFile(path, whole[:size], 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if err := months.Read(path, none); err == nil || !strings.Contains(err.Error(), "is truncated or damaged") {
+			t.Fatalf("the first %d of %d bytes: %v", size, len(whole), err)
+		}
+	}
 	if err := months.Read(writeFile(t, append(sampleRows()[0][:4:4], slices.Repeat([]string{"x"}, 9)...)), none); err == nil || !strings.Contains(err.Error(), "line 2: occurred_at") {
 		t.Errorf("an event without a time: %v", err)
 	}
