@@ -29,3 +29,14 @@ func TestParse_refusesYAMLThatChangesAnAudience(t *testing.T) {
 		}
 	}
 }
+
+func TestParse_locatesAnInvalidTime(t *testing.T) {
+	t.Parallel()
+	const flag = "flags:\n- key: f\n  default: false\n  rules:\n  - value: true\n    schedule:\n    - {percent: 5, at: 2030-02-01T09:00:00Z}\n    - percent: 10\n      at: "
+	for _, at := range []string{"2030-03-01 09:00:00Z", "2030-03-01", "2030-02-30T09:00:00Z", "tomorrow"} {
+		_, problems := manifest.Parse("f.yaml", []byte(flag+at), targeting.Rules())
+		if want := `f.yaml:9: "` + at + `" is not a valid time: write`; len(problems) != 1 || !strings.HasPrefix(problems[0].Error(), want) {
+			t.Errorf("got %v, want %q", problems, want)
+		}
+	}
+}

@@ -57,6 +57,9 @@ func parentsOf(node *yaml.Node, name string) []*yaml.Node {
 // lineOf returns the line of the value at a path such as treatments[1].weight, or of its nearest existing ancestor. If
 // the path omits a list index, lineOf picks the element whose value has the type that reason mentions.
 func lineOf(node *yaml.Node, path, reason string) int {
+	if at := findInvalidTime(node, reason); at != nil {
+		return at.Line
+	}
 	parts := strings.FieldsFunc(path, func(r rune) bool { return r == '.' || r == '[' || r == ']' })
 	for i, part := range parts {
 		next := yamlfile.Child(node, part)
@@ -73,6 +76,19 @@ func lineOf(node *yaml.Node, path, reason string) int {
 		node = next
 	}
 	return node.Line
+}
+
+// findInvalidTime returns the value under node that reason reports as an invalid time, or nil. Such an error has no path.
+func findInvalidTime(node *yaml.Node, reason string) *yaml.Node {
+	if node.Kind == yaml.ScalarNode && problem.DescribeInvalidTime(node.Value) == reason {
+		return node
+	}
+	for _, child := range node.Content {
+		if at := findInvalidTime(child, reason); at != nil {
+			return at
+		}
+	}
+	return nil
 }
 
 // mentionsTypeOf reports whether reason, the text of a decoding error, contains the name of the JSON type of node.

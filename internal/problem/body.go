@@ -117,6 +117,9 @@ func jsonProblem(err error) *Problem {
 	if e, ok := errors.AsType[*json.SyntaxError](err); ok {
 		return &Problem{Kind: BadJSON(), Detail: fmt.Sprintf("%s at byte %d", e.Error(), e.Offset)}
 	}
+	if e, ok := errors.AsType[*time.ParseError](err); ok {
+		return &Problem{Kind: BadJSON(), Detail: DescribeInvalidTime(e.Value)}
+	}
 	// encoding/json has no error type for an unknown field, so the field name is parsed from the message.
 	if quoted, ok := strings.CutPrefix(err.Error(), "json: unknown field "); ok {
 		field, unquoteErr := strconv.Unquote(quoted)
@@ -129,6 +132,11 @@ func jsonProblem(err error) *Problem {
 		return &Problem{Kind: BadJSON(), Detail: "the body ends before the JSON value is complete"}
 	}
 	return &Problem{Kind: BadJSON(), Detail: err.Error()}
+}
+
+// DescribeInvalidTime returns the detail of the problem for a JSON string that is not a time in the format of RFC 3339.
+func DescribeInvalidTime(text string) string {
+	return fmt.Sprintf("%.60q is not a valid time: write a date, the letter T, a time with seconds and an offset, such as 2026-01-31T09:00:00Z", text)
 }
 
 // jsonPath removes the names of embedded structs from a field path of encoding/json. Only those names contain capital
