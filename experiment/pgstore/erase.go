@@ -11,11 +11,27 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/impactstore"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
+	"github.com/xpd-platform/xpd/internal/dblock"
+)
+
+const (
+	lockErasuresSQL = `SELECT pg_advisory_xact_lock(` + dblock.Erasures + `)`
+
+	// recordErasureSQL records that the IDs $1 were erased at the time $2. The new epoch differs from the previous epoch, and is
+	// random so that it does not reveal the number of erasures to browsers.
+	recordErasureSQL = `
+WITH recorded AS (
+	INSERT INTO erasure (unit_hash, erased_at) SELECT erasure_hash(key), $2 FROM unnest($1::uuid[]) AS u (key)
+	ON CONFLICT (unit_hash) DO UPDATE SET erased_at = greatest(erasure.erased_at, excluded.erased_at)
+)
+UPDATE erasure_state SET latest = greatest(latest, $2), epoch = (epoch + floor(random() * 1e9)::int) % 1000000001 + 1 WHERE one`
 )
 
 // ForgetUnit erases u and all IDs that were merged with u, and anonymizes their assignments, exposures and events. Reports
 // stay unchanged, but the rows no longer identify anyone. ForgetUnit returns the numbers of anonymized rows. It runs as
 // a change of the definitions, so that no node serves the IDs from its cache or enrolls them concurrently.
+//
+// ForgetUnit records the time of the erasure, even for an unknown ID, so that earlier data is discarded if it arrives later.
 func (s *Store) ForgetUnit(ctx context.Context, u experiment.Unit) (experiment.Forgotten, error) {
 	secret := rand.Text()
 	var out experiment.Forgotten
@@ -32,7 +48,11 @@ func (s *Store) ForgetUnit(ctx context.Context, u experiment.Unit) (experiment.F
 			return false, err
 		}
 		var found experiment.Forgotten
+		if _, err := tx.Exec(ctx, lockErasuresSQL); err != nil {
+			return false, err
+		}
 		var b pgx.Batch
+		b.Queue(recordErasureSQL, ids, s.timestamp())
 		for _, id := range ids {
 			queueErase(&b, id, secret, &found)
 		}
@@ -77,6 +97,7 @@ func queueErase(b *pgx.Batch, old [16]byte, secret string, counts *experiment.Fo
 	b.Queue(`UPDATE exclusion SET unit_key = $2, reason = '' WHERE unit_key = $1`, old, anonymous)
 	b.Queue(`UPDATE alias SET unit_key = $2 WHERE unit_key = $1`, old, anonymous)
 	b.Queue(`UPDATE alias SET person = $2 WHERE person = $1`, old, anonymous)
+	b.Queue(`DELETE FROM early_exposure WHERE unit_key = $1`, old)
 	b.Queue(`DELETE FROM unit_attribute WHERE unit_key = $1`, old)
 	b.Queue(`DELETE FROM forced WHERE unit_key = $1`, old)
 	b.Queue(`UPDATE segment SET listed = listed - 1 WHERE list IN (SELECT list FROM segment_unit WHERE unit_key = $1 AND list = segment.list)`, old)

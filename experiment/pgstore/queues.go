@@ -58,6 +58,7 @@ func writingSQL() []string {
 		tables.CheckDefinitionsSQL, tables.InsertUnitsSQL, insertAssignmentsSQL, tables.AwaitStandbysSQL, readAssignmentsSQL,
 		insertExposuresSQL, tables.AwaitStandbysIfUnwrittenSQL, readExposuresSQL, readOwnExposuresSQL, tables.InsertEventsSQL, readOwnEventsSQL, replaceEventsSQL,
 		insertOverriddenSQL, shareIdentitiesSQL, changedIdentitiesSQL, insertIfUnchangedSQL,
+		tables.ShareErasuresSQL, tables.FindErasedSQL,
 		tables.ShareDefinitionsSQL, lockAliasesSQL, readIdentitiesSQL, lockIdentitiesSQL, writeAliasesSQL, insertAliasConflictsSQL,
 	}
 }

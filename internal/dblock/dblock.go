@@ -3,12 +3,14 @@
 package dblock
 
 // Lock IDs as SQL literals, in the order in which a transaction must take the locks. The locks of merged identities,
-// which have two keys (7300128 and a partition), come last.
+// which have two keys (7300128 and a partition), come after Aliases.
 const (
 	Imports     = "7300128432" // serializes the transactions that each store one part of a bulk import
 	Changes     = "7300128433" // taken before the exclusive lock on Definitions, and by each part of a bulk import of assignments
 	Definitions = "7300128431" // shared lock for assignments, exclusive lock for changes of definitions and migrations
 	Aliases     = "7300128434" // serializes identity merges
+	Erasures    = "7300128438" // shared lock for writes of events and exposures, exclusive lock for the erasure of a unit
+	Early       = "7300128439" // exclusive lock for keeping exposures without an assignment, shared lock for applying them
 	Aggregates  = "7300128435" // serializes the conversion of incremental aggregates with their updates by earlier releases
 	Sinks       = "7300128436" // serializes adding and removing sinks
 	ChangeLog   = "7300128437" // serializes registering a columnar copy and pruning the table change_log
