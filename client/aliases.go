@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"net/http"
+	"time"
 
 	"github.com/xpd-platform/xpd/experiment/wire"
 )
@@ -14,7 +15,13 @@ import (
 // A *Problem of type ProblemNotJoined means that from is already merged with another user, as happens on a shared
 // device. The two IDs then stay separate, and both keep working.
 func (c *Client) Alias(ctx context.Context, from, to Unit) error {
-	in := wire.Alias{From: from, To: to}
+	return c.AliasAt(ctx, from, to, time.Time{})
+}
+
+// AliasAt is like Alias for a sign-in at the given time, or now if at is zero. Use AliasAt if your application queues merges.
+// The service ignores a merge from before the erasure of either ID.
+func (c *Client) AliasAt(ctx context.Context, from, to Unit, at time.Time) error {
+	in := wire.Alias{From: from, To: to, At: at}
 	if err := c.do(ctx, call{method: http.MethodPost, path: "/v1/aliases", in: in, hedgeable: true}, nil); err != nil {
 		return err
 	}

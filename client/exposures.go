@@ -23,9 +23,24 @@ type exposureKey struct {
 	experiment string
 }
 
+// exposureRun identifies the assignment to which an exposure belongs. Its epoch changes with every erasure, because a unit that
+// returns after its erasure gets a new assignment in the same run.
+type exposureRun struct {
+	no    int
+	epoch int32
+}
+
+func exposureRunOf(t Treatment) exposureRun { return exposureRun{t.Run, t.ExposureEpoch} }
+
+// queuedExposure is an exposure that a Recorder has recently queued.
+type queuedExposure struct {
+	run exposureRun
+	at  int64 // in microseconds since 1970
+}
+
 // cachedExposure is the cached run and exposure time of a unit in one experiment.
 type cachedExposure struct {
-	run          int
+	run          exposureRun
 	at           time.Time // the first exposure in this run, or zero if unknown
 	runConfirmed bool      // a response with treatments has confirmed the run since the last call of Expose
 }
@@ -37,21 +52,21 @@ func cacheRuns(cache *ttlCache[exposureKey, cachedExposure], u Unit, treatments 
 		if t.Reason != experiment.ReasonAssigned {
 			continue
 		}
-		key, same := exposureKey{u, t.Experiment}, false
-		cache.update(key, func(k *cachedExposure) { same, k.runConfirmed = k.run == t.Run, k.run == t.Run })
+		key, run, same := exposureKey{u, t.Experiment}, exposureRunOf(t), false
+		cache.update(key, func(k *cachedExposure) { same, k.runConfirmed = k.run == run, k.run == run })
 		if !same {
-			cache.put(key, cachedExposure{run: t.Run, runConfirmed: true})
+			cache.put(key, cachedExposure{run: run, runConfirmed: true})
 		}
 	}
 }
 
 // Expose records that the unit saw its treatments of the named experiments at the given time, or now if at is zero.
 //
-// Only the first exposure in a run counts. Expose therefore serves a repeated exposure from its cache if the client
+// Only the earliest exposure in a run counts. Expose therefore serves a later exposure from its cache if the client
 // has received a treatment of the same run since the previous call. See Options.Exposures. Use Recorder.Expose to
 // record exposures without waiting and without losing them during an outage.
 func (c *Client) Expose(ctx context.Context, u Unit, at time.Time, experiments ...string) ([]Exposure, error) {
-	known, uncached, runs := lookUpExposures(c.exposures, u, experiments)
+	known, uncached, runs := lookUpExposures(c.exposures, u, at, experiments)
 	if len(uncached) == 0 && len(known) > 0 {
 		return known, nil
 	}
@@ -75,17 +90,19 @@ func (c *Client) Expose(ctx context.Context, u Unit, at time.Time, experiments .
 }
 
 // lookUpExposures splits experiments, without duplicates, into the cached exposures and the uncached experiments, which
-// need a request. For each uncached experiment, runs has the cached run, or 0 if the run is unknown. It clears runConfirmed
+// need a request. For each uncached experiment, runs has the cached run, or zero if the run is unknown. It clears runConfirmed
 // in each entry that it reads, so the entry is used again only after another response has confirmed the run.
-func lookUpExposures(cache *ttlCache[exposureKey, cachedExposure], u Unit, experiments []string) (known []Exposure, uncached []string, runs map[string]int) {
-	runs = map[string]int{}
+func lookUpExposures(
+	cache *ttlCache[exposureKey, cachedExposure], u Unit, at time.Time, experiments []string,
+) (known []Exposure, uncached []string, runs map[string]exposureRun) {
+	runs = map[string]exposureRun{}
 	for i, key := range experiments {
 		if slices.Contains(experiments[:i], key) {
 			continue
 		}
 		var cached cachedExposure
 		cache.update(exposureKey{u, key}, func(k *cachedExposure) { cached, k.runConfirmed = *k, false })
-		if cached.runConfirmed && !cached.at.IsZero() {
+		if cached.runConfirmed && !cached.at.IsZero() && (at.IsZero() || !at.Before(cached.at)) {
 			known = append(known, Exposure{Experiment: key, Result: experiment.ExposureAlready, ExposedAt: &cached.at})
 			continue
 		}

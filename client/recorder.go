@@ -43,8 +43,8 @@ type RecorderOptions struct {
 	// nor on disk when Close ran out of time. Only one goroutine calls Lost at a time, and sending pauses during the
 	// call.
 	Lost func(events []Event, cause error)
-	// LostExposure is like Lost, for an exposure. For example, an exposure is lost if a new run started before it was
-	// sent.
+	// LostExposure is like Lost, for an exposure. For example, an exposure is lost if the unit was erased before the
+	// exposure was sent.
 	LostExposure func(u Unit, experiment string, cause error)
 	// Logger receives messages about lost data and delivery failures. It defaults to slog.Default().
 	Logger *slog.Logger
@@ -64,8 +64,8 @@ type Recorder struct {
 	flushing        semaphore // held while decisions (assignments made by local evaluation) are being sent
 	deliveryFailing bool      // a delivery failure was logged and has not ended; used only by run
 
-	exposed *ttlCache[exposureKey, int] // the run of each recently queued exposure
-	warned  *ttlCache[string, bool]     // dropped properties that were recently logged
+	exposed *ttlCache[exposureKey, queuedExposure]
+	warned  *ttlCache[string, bool] // dropped properties that were recently logged
 	log     limitedLog
 	spool   *spool // nil if the Recorder has no directory
 
@@ -137,7 +137,7 @@ func newRecorder(c *Client, o RecorderOptions) *Recorder {
 	o.Logger = cmp.Or(o.Logger, slog.Default())
 	return &Recorder{
 		c: c, o: o, batchReady: make(chan struct{}, 1), closing: make(chan struct{}), done: make(chan struct{}), flushing: make(semaphore, 1),
-		exposed: newTTLCache[exposureKey, int](c.exposures.size, exposureTTL), warned: newTTLCache[string, bool](warnedCacheSize, time.Hour),
+		exposed: newTTLCache[exposureKey, queuedExposure](c.exposures.size, exposureTTL), warned: newTTLCache[string, bool](warnedCacheSize, time.Hour),
 		log:    limitedLog{o.Logger, newTTLCache[string, bool](warnedCacheSize, time.Minute)},
 		events: queue{kind: kindEvent}, exposures: queue{kind: kindExposure}, decisions: queue{kind: kindDecision}, progress: make(chan struct{}),
 	}
@@ -192,13 +192,16 @@ func (r *Recorder) Expose(u Unit, treatments ...Treatment) error {
 	return r.ExposeAt(u, time.Now(), treatments...)
 }
 
-// ExposeAt is like Expose for an exposure that happened at the given time, on this host's clock.
+// ExposeAt is like Expose for an exposure that happened at the given time, on this host's clock. An exposure is not skipped
+// if it precedes the recently queued exposure.
 func (r *Recorder) ExposeAt(u Unit, at time.Time, treatments ...Treatment) error {
 	s := wire.ExposuresRequest{Unit: u, At: at.UTC()}
-	runs := map[string]int{}
+	runs := map[string]exposureRun{}
 	for _, t := range treatments {
-		if run, ok := r.exposed.get(exposureKey{u, t.Experiment}); t.Reason == experiment.ReasonAssigned && (!ok || run != t.Run) {
-			s.Experiments, runs[t.Experiment] = append(s.Experiments, t.Experiment), t.Run
+		queued, ok := r.exposed.get(exposureKey{u, t.Experiment})
+		isRepeat := ok && queued.run == exposureRunOf(t) && (at.IsZero() || queued.at <= at.UnixMicro())
+		if t.Reason == experiment.ReasonAssigned && !isRepeat {
+			s.Experiments, runs[t.Experiment] = append(s.Experiments, t.Experiment), exposureRunOf(t)
 		}
 	}
 	if len(runs) == 0 {
@@ -211,7 +214,7 @@ func (r *Recorder) ExposeAt(u Unit, at time.Time, treatments ...Treatment) error
 		return err
 	}
 	for key, run := range runs {
-		r.exposed.put(exposureKey{u, key}, run)
+		r.exposed.put(exposureKey{u, key}, queuedExposure{run, cmp.Or(at, time.Now()).UnixMicro()})
 	}
 	return nil
 }

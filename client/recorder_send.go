@@ -181,12 +181,24 @@ func (r *Recorder) sendExposures(ctx context.Context, batch []entry) (int, error
 			r.reportLostExposures(ctx, s.Unit, s.Experiments, errs[i])
 		}
 		for _, x := range results[i] {
-			if x.ExposedAt == nil {
-				r.reportLostExposures(ctx, s.Unit, []string{x.Experiment}, fmt.Errorf("%s: a new run has started, or the unit was deleted", x.Result))
+			switch {
+			case x.Pending: // If the assignment never arrives, the unit needs another exposure.
+				r.exposed.remove(exposureKey{s.Unit, x.Experiment})
+			case x.ExposedAt == nil:
+				r.reportLostExposures(ctx, s.Unit, []string{x.Experiment}, explainLostExposure(x))
 			}
 		}
 	}
 	return len(batch), nil
+}
+
+// explainLostExposure returns the possible causes of a result without an exposure time.
+func explainLostExposure(x Exposure) error {
+	if x.Result == experiment.ExposureUnknownExperiment {
+		return fmt.Errorf("%s: no experiment has this key", x.Result)
+	}
+	return fmt.Errorf("%s: the unit has no assignment in this experiment: check the unit's type and ID; the unit may also have been erased, "+
+		"or an older node received the exposure before another process had stored the assignment", x.Result)
 }
 
 // postExposure sends one exposure request. Like postEvents, it repeats the request with sent_at if the time is rejected.

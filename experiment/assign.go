@@ -347,7 +347,7 @@ func (a *evaluation) decideFromRow(e *entry, row *Assignment) Decision {
 func (e *entry) grant(t *Treatment, reason Reason) Decision {
 	d := Decision{Experiment: e.Key, Treatment: t.Key, Values: t.Values, Reason: reason, Version: e.Version}
 	if reason == ReasonAssigned {
-		d.Run, d.RunID = e.Run.No, e.Run.ID
+		d.Run, d.RunID, d.ExposureEpoch = e.Run.No, e.Run.ID, e.exposureEpoch
 	}
 	return d
 }

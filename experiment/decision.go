@@ -2,7 +2,7 @@ package experiment
 
 import "time"
 
-// Assignment is the stored record of a unit's treatment in a run. It is written once.
+// Assignment is the stored record of a unit's treatment in a run. The treatment never changes.
 type Assignment struct {
 	RunID     int32
 	Treatment int16 // Treatment.No
@@ -82,4 +82,6 @@ type Decision struct {
 	Run        int    // the run's number, from 1
 	RunID      int32
 	Version    int64 // the version of the definition that gave Values; 0 if the experiment is unknown
+
+	ExposureEpoch int32 // Definitions.ExposureEpoch; set only for ReasonAssigned
 }

@@ -6,7 +6,23 @@ import "time"
 type ExposureRequest struct {
 	Experiment string
 	At         time.Time
+	// Untrusted means that no server has stated At, because a browser sent the exposure or the request had no time. Such a time
+	// is used only for the first exposure of an assignment that is already stored.
+	Untrusted bool
 }
+
+// ExposureRun returns the ID of the experiment's current run, or 0 if no unit of the given type can have an assignment.
+// precedesRun is true if an exposure at the given time belongs to an earlier run.
+func (s *Snapshot) ExposureRun(experimentKey, unitType string, at time.Time) (runID int32, precedesRun bool) {
+	e := s.entries[experimentKey]
+	if e == nil || e.Run == nil || e.layer.UnitType != unitType {
+		return 0, false
+	}
+	return e.Run.ID, e.Run.No > 1 && e.Run.StartedAt.Sub(at) > ScheduleMargin
+}
+
+// ExposureEpoch returns Definitions.ExposureEpoch.
+func (s *Snapshot) ExposureEpoch() int32 { return s.source.ExposureEpoch }
 
 // ExposureOutcome is the result of reporting an exposure.
 type ExposureOutcome string
@@ -25,6 +41,7 @@ type ExposureResult struct {
 	Experiment string
 	Outcome    ExposureOutcome
 	At         time.Time
+	Pending    bool // the outcome is ExposureNotAssigned, but the exposure is kept in case an SDK delivers the assignment
 }
 
 // History holds the assignments and events of a unit.

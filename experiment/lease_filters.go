@@ -143,6 +143,7 @@ func (s *Snapshot) Row(u Unit, g Given, at time.Time) (row Assignment, run RunOf
 // Fit describes how a locally evaluated assignment relates to the stored data.
 type Fit struct {
 	Present bool    // the assignment is already stored
+	Earlier bool    // the assignment is already stored, but with a later time
 	Beaten  bool    // a conflicting assignment in the same run or layer was stored first, and stays
 	Spoils  []int32 // the runs whose reports must exclude the unit, because it saw two treatments
 
@@ -164,6 +165,7 @@ func (s *Snapshot) Fit(u Unit, experiment int32, row Assignment, known Known, no
 		if f.Present = stored.Treatment == row.Treatment; !f.Present {
 			f.Beaten, f.Spoils = true, []int32{row.RunID}
 		}
+		f.Earlier = f.Present && row.At.Before(stored.At)
 		return f
 	}
 	e := s.byRun[row.RunID]

@@ -17,6 +17,8 @@ type Portable struct {
 	Experiments []PortableExperiment `json:"experiments"`
 	Flags       []FeatureFlag        `json:"flags,omitempty"`
 	Fed         []string             `json:"fed,omitempty"` // The names of the attributes that feeds have loaded. Only the nodes have their values.
+
+	ExposureEpoch int32 `json:"exposure_epoch,omitempty"` // Changes whenever a unit is erased. The SDK must then send repeated exposures again.
 }
 
 // PortableDomain is a domain in the form that an SDK needs for local evaluation.
@@ -111,7 +113,7 @@ func (s *Snapshot) Portable() *Portable {
 	return &Portable{
 		Domains: mapSlice(d.Domains, portableDomain), Segments: mapSlice(d.Segments, portableSegment), Experiments: mapSlice(d.Experiments, portableExperiment),
 		Layers: mapSlice(d.Layers, func(l Layer) PortableLayer { return PortableLayer{l.ID, l.Key, l.UnitType, l.Domain, l.Salt} }),
-		Flags:  mapSlice(d.Flags, portableFlag),
+		Flags:  mapSlice(d.Flags, portableFlag), ExposureEpoch: d.ExposureEpoch,
 	}
 }
 
@@ -143,7 +145,7 @@ func portableExperiment(e Experiment) PortableExperiment {
 func (p *Portable) Snapshot(version int64, compile func(text string) (Rule, error)) (*Snapshot, error) {
 	return Definitions{
 		Version: version, Compile: compile, Experiments: mapSlice(p.Experiments, PortableExperiment.experiment),
-		Flags: p.Flags, StoredNames: slices.Clone(p.Fed),
+		Flags: p.Flags, StoredNames: slices.Clone(p.Fed), ExposureEpoch: p.ExposureEpoch,
 		Domains: mapSlice(p.Domains, func(d PortableDomain) Domain {
 			return Domain{
 				Key: d.Key, Parent: d.Parent, Slots: d.Slots, Holdout: d.Holdout, Withhold: d.Withhold, Values: d.Values, Salt: d.Salt, HoldoutSalt: d.HoldoutSalt,

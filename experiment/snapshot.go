@@ -20,6 +20,10 @@ type Definitions struct {
 	Trying      bool     // at least one tester exists
 	Aliased     bool     // at least one merged identity exists
 
+	// ExposureEpoch changes whenever a unit is erased, and is 0 before the first erasure. A cache of recorded exposures is valid
+	// only within one epoch, because an erased unit that returns must be exposed again.
+	ExposureEpoch int32
+
 	Compile func(text string) (Rule, error) // if nil, every targeting rule fails
 }
 
@@ -67,6 +71,8 @@ type entry struct {
 	shipped     *Treatment   // nil if no treatment is shipped
 	flags       []*flagEntry // the feature flags that the experiment runs on
 	exclusions  []exclusion  // the rules of these flags that precede the experiment
+
+	exposureEpoch int32 // Definitions.ExposureEpoch
 }
 
 // prerequisite is a Requirement whose experiment has been resolved.
@@ -152,7 +158,7 @@ func (d Definitions) Snapshot() (*Snapshot, error) {
 func (s *Snapshot) addExperiment(e Experiment, layer *layerTable, compile func(string) (Rule, error)) error {
 	en := &entry{
 		Experiment: e, layer: layer, byNo: make(map[int16]*Treatment, len(e.Treatments)),
-		compile: compile, segments: s.segments, weights: weights(e.Treatments),
+		compile: compile, segments: s.segments, weights: weights(e.Treatments), exposureEpoch: s.source.ExposureEpoch,
 	}
 	if e.State != StateArchived { // An archived experiment never evaluates its rule.
 		en.rule = compileWith(compile, e.Eligible)

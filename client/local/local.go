@@ -169,18 +169,22 @@ func newRecorder(c *client.Client, o Options) (*client.Recorder, error) {
 
 // Alias is like client.Client.Alias. In this process, the merge takes effect immediately.
 func (l *Client) Alias(ctx context.Context, from, to client.Unit) error {
+	return l.AliasAt(ctx, from, to, time.Time{})
+}
+
+// AliasAt is like client.Client.AliasAt.
+func (l *Client) AliasAt(ctx context.Context, from, to client.Unit, at time.Time) error {
 	if err := l.flushFor(ctx, from, to); err != nil {
 		return err
 	}
-	err := l.c.Alias(ctx, from, to)
+	err := l.c.AliasAt(ctx, from, to, at)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.cache.markMerged([]experiment.Print{fingerprintOf(from), fingerprintOf(to)}, time.Now()) // the merge may have succeeded despite an error
 	return err
 }
 
-// Expose is like client.Recorder.Expose. Always use this method for treatments from l, because their assignments may
-// not be stored yet.
+// Expose is like client.Recorder.Expose.
 func (l *Client) Expose(u client.Unit, treatments ...client.Treatment) error {
 	return l.recorder.Expose(u, treatments...)
 }
@@ -207,7 +211,7 @@ func (l *Client) Flush(ctx context.Context) error {
 }
 
 // FlushAssignments returns nil once all assignments so far are stored. Call it if another process is about to request
-// the same unit with different attributes, or to record the unit's exposure.
+// the same unit with different attributes.
 func (l *Client) FlushAssignments(ctx context.Context) error {
 	l.mu.Lock()
 	queued, now := l.queued, time.Now()

@@ -112,6 +112,7 @@ func (l *Client) evaluateLocally(q request, cachedOnly bool) (_ client.Answer, d
 		d := &combined.Decisions[i]
 		out.Treatments[i] = client.Treatment{
 			Experiment: d.Experiment, Treatment: d.Treatment, Values: d.Values, Reason: d.Reason, Detail: d.Detail, Run: d.Run, Version: d.Version,
+			ExposureEpoch: d.ExposureEpoch,
 		}
 	}
 	return out, true

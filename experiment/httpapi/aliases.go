@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/wire"
@@ -13,6 +14,11 @@ import (
 // belongs to another identity, and experiment.ErrTooManyIDs if the identity would have too many IDs.
 type Aliaser interface {
 	Alias(ctx context.Context, from, to experiment.Unit) error
+}
+
+// timedAliaser is an Aliaser that ignores a merge from before the erasure of either ID.
+type timedAliaser interface {
+	AliasAt(ctx context.Context, from, to experiment.Unit, at time.Time) error
 }
 
 func listAliasRoutes(aliases Aliaser) []route.Route {
@@ -29,6 +35,7 @@ type aliasServer struct{ aliases Aliaser }
 type aliasInput struct {
 	From unitInput `json:"from"`
 	To   unitInput `json:"to"`
+	At   *string   `json:"merged_at"` // the default is now
 }
 
 func (s *aliasServer) alias(r *route.Request) (wire.Alias, error) {
@@ -50,8 +57,20 @@ func (s *aliasServer) alias(r *route.Request) (wire.Alias, error) {
 	if err := experiment.CheckJoin(units[0], units[1]); err != nil {
 		return wire.Alias{}, err
 	}
-	if err := s.aliases.Alias(r.Context(), units[0], units[1]); err != nil {
+	if err := s.merge(r.Context(), units[0], units[1], req.At); err != nil {
 		return wire.Alias{}, err
 	}
 	return wire.Alias{From: req.From.echo(), To: req.To.echo()}, nil
+}
+
+func (s *aliasServer) merge(ctx context.Context, from, to experiment.Unit, mergedAt *string) error {
+	timed, ok := s.aliases.(timedAliaser)
+	if !ok || mergedAt == nil {
+		return s.aliases.Alias(ctx, from, to)
+	}
+	at, err := experiment.ParseTime("merged_at", *mergedAt)
+	if err != nil {
+		return err
+	}
+	return timed.AliasAt(ctx, from, to, at)
 }

@@ -86,7 +86,7 @@ func (s *server) resolveTreatments(ctx context.Context, req treatmentsInput, str
 func encodeDecision(d experiment.Decision) wire.Decision {
 	return wire.Decision{
 		Experiment: d.Experiment, Treatment: d.Treatment, Values: d.Values,
-		Reason: d.Reason, Detail: d.Detail, Run: d.Run, Version: d.Version,
+		Reason: d.Reason, Detail: d.Detail, Run: d.Run, Version: d.Version, ExposureEpoch: d.ExposureEpoch,
 	}
 }
 

@@ -57,7 +57,7 @@ func (s *server) recordExposures(w http.ResponseWriter, r *http.Request) error {
 	if err := checkSigned(r.Context(), unit); err != nil {
 		return err
 	}
-	exposures, err := req.toRequests(s.Now())
+	exposures, err := req.toRequests(s.Now(), senderOf(r.Context()))
 	if err != nil {
 		return err
 	}
@@ -76,14 +76,14 @@ func (s *server) recordExposures(w http.ResponseWriter, r *http.Request) error {
 	resp := wire.ExposuresResponse{Exposures: make([]wire.Exposure, len(results)), Warnings: warns}
 	for i, res := range results {
 		resp.Exposures[i] = wire.Exposure{
-			Experiment: res.Experiment, Result: res.Outcome, ExposedAt: utcOrNil(res.At),
+			Experiment: res.Experiment, Result: res.Outcome, ExposedAt: utcOrNil(res.At), Pending: res.Pending,
 		}
 	}
 	return problem.WriteJSON(w, http.StatusOK, resp)
 }
 
 // toRequests returns one request for each distinct experiment.
-func (req exposuresInput) toRequests(now time.Time) ([]experiment.ExposureRequest, error) {
+func (req exposuresInput) toRequests(now time.Time, sender experiment.Sender) ([]experiment.ExposureRequest, error) {
 	if n := len(req.Experiments); n == 0 || n > maxKeys {
 		return nil, invalid("experiments", "must have 1 to %d entries, but has %d", maxKeys, n)
 	}
@@ -105,7 +105,7 @@ func (req exposuresInput) toRequests(now time.Time) ([]experiment.ExposureReques
 	for _, key := range req.Experiments {
 		if !seen[key] {
 			seen[key] = true
-			out = append(out, experiment.ExposureRequest{Experiment: key, At: at})
+			out = append(out, experiment.ExposureRequest{Experiment: key, At: at, Untrusted: req.ExposedAt == nil || sender != experiment.SenderServer})
 		}
 	}
 	return out, nil

@@ -20,7 +20,7 @@ const (
 	exposureTimeout     = 30 * time.Second // per exposure; long enough for a failover
 	drainTimeout        = 2 * time.Second  // for all remaining exposures at shutdown
 	dedupCacheSize      = 100_000
-	dedupTTL            = 10 * time.Minute // expires, so that an erased unit that returns is exposed again
+	dedupTTL            = 10 * time.Minute // about the length of a user's visit
 )
 
 // exposure records that a treatment was returned for a unit.
@@ -28,13 +28,16 @@ type exposure struct {
 	unit       experiment.Unit
 	experiment string
 	run        int32
+	epoch      int32 // changes with every erasure, so that an erased unit that returns is exposed again
 	at         time.Time
 }
 
 type exposureKey struct {
-	unit experiment.UnitKey
-	run  int32
+	unit       experiment.UnitKey
+	run, epoch int32
 }
+
+func (e exposure) key() exposureKey { return exposureKey{e.unit.Key(), e.run, e.epoch} }
 
 // exposureRecorder stores exposures in the background. An exposure that is lost to a shutdown or a full queue is
 // recorded when the unit is next evaluated.
@@ -61,7 +64,7 @@ func newExposureRecorder(store Store, reg prometheus.Registerer) *exposureRecord
 
 // enqueue queues e, unless it was recently queued. It never blocks.
 func (x *exposureRecorder) enqueue(e exposure) {
-	key := exposureKey{e.unit.Key(), e.run}
+	key := e.key()
 	if at, ok := x.recent.Get(key); ok && e.at.Sub(at) < dedupTTL {
 		return
 	}
@@ -89,7 +92,7 @@ func (x *exposureRecorder) run(ctx context.Context) error {
 	confirm := func(e exposure) {
 		g.Go(func() error {
 			if panics.Contain(ctx, "the recording of OFREP exposures", func() { x.record(work, e) }) {
-				x.markLost(exposureKey{e.unit.Key(), e.run})
+				x.markLost(e.key())
 			}
 			return nil
 		})
@@ -111,7 +114,7 @@ func (x *exposureRecorder) record(ctx context.Context, e exposure) {
 	ctx, cancel := context.WithTimeout(ctx, exposureTimeout)
 	defer cancel()
 	if _, err := x.store.Expose(ctx, e.unit, []experiment.ExposureRequest{{Experiment: e.experiment, At: e.at}}); err != nil {
-		x.markLost(exposureKey{e.unit.Key(), e.run})
+		x.markLost(e.key())
 		return
 	}
 	x.counts.WithLabelValues("stored").Inc()

@@ -72,7 +72,7 @@ func New(o Options) *Server {
 	if o.Enqueue == nil {
 		s.exposures = newExposureRecorder(o.Store, o.Registry)
 		s.Enqueue = func(u experiment.Unit, d experiment.Decision) {
-			s.exposures.enqueue(exposure{u, d.Experiment, d.RunID, s.Now()})
+			s.exposures.enqueue(exposure{u, d.Experiment, d.RunID, d.ExposureEpoch, s.Now()})
 		}
 	}
 	return s

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -17,7 +18,10 @@ import (
 )
 
 // aliasRequest is a request to merge two IDs into one identity.
-type aliasRequest struct{ from, to experiment.Unit }
+type aliasRequest struct {
+	from, to experiment.Unit
+	at       time.Time // when the user signed in
+}
 
 // Alias merges the identities of from and to, by the rules of experiment.People.Join. An identity is the set of IDs that belong
 // to one user. In each run, all IDs of the merged identity then get the treatment that was assigned first. This node
@@ -26,6 +30,11 @@ type aliasRequest struct{ from, to experiment.Unit }
 //
 // It returns an *experiment.InvalidError, experiment.ErrOtherPerson or experiment.ErrTooManyIDs.
 func (s *Store) Alias(ctx context.Context, from, to experiment.Unit) error {
+	return s.AliasAt(ctx, from, to, s.now())
+}
+
+// AliasAt is Alias for a sign-in at the given time. It does nothing if either ID was erased after that time.
+func (s *Store) AliasAt(ctx context.Context, from, to experiment.Unit, at time.Time) error {
 	if from.Type != to.Type {
 		return &experiment.InvalidError{Field: "to.type", Reason: fmt.Sprintf("must be %q, because only IDs of the same unit type can be merged", from.Type)}
 	}
@@ -35,9 +44,9 @@ func (s *Store) Alias(ctx context.Context, from, to experiment.Unit) error {
 	}
 	var rejection error
 	if snap.Aliased() {
-		rejection, err = s.aliases.submit(ctx, aliasRequest{from, to}, 1)
+		rejection, err = s.aliases.submit(ctx, aliasRequest{from, to, at}, 1)
 	} else {
-		rejection, err = s.storeFirstAlias(ctx, aliasRequest{from, to})
+		rejection, err = s.storeFirstAlias(ctx, aliasRequest{from, to, at})
 	}
 	if err = errors.Join(rejection, err); err != nil {
 		return fmt.Errorf("merge IDs: %w", err)
@@ -79,6 +88,7 @@ func (s *Store) flushAliases(ctx context.Context, requests []aliasRequest) ([]er
 type aliasBatch struct {
 	requests   []aliasRequest
 	rejections []error // one per request; nil if the IDs are now merged
+	erased     []int   // the positions of the IDs that were erased after their request's time, with two positions per request
 
 	// Both maps (experiment.People) map each ID to its canonical ID, which represents the identity and is stored as alias.person.
 	before, after experiment.People // before and after the merges of this batch
@@ -133,6 +143,9 @@ func (j *aliasBatch) run(ctx context.Context, tx pgx.Tx) error {
 	}
 	var canonicalIDs [][16]byte // the previous canonical IDs, which other transactions may be enrolling
 	for i, q := range j.requests {
+		if j.precedesErasure(i) {
+			continue
+		}
 		from, to := q.from.Key(), q.to.Key()
 		old := j.after.Of(to)
 		merged, err := j.after.Join(from, to)
@@ -147,16 +160,21 @@ func (j *aliasBatch) run(ctx context.Context, tx pgx.Tx) error {
 	return j.write(ctx, tx, canonicalIDs)
 }
 
-// read takes the alias lock and loads the current identities of the requested IDs.
+func (j *aliasBatch) precedesErasure(request int) bool {
+	return slices.ContainsFunc(j.erased, func(position int) bool { return position/2 == request })
+}
+
+// read takes the alias lock and loads the current identities and the erasures of the requested IDs.
 func (j *aliasBatch) read(ctx context.Context, tx pgx.Tx) error {
-	keys := make([][16]byte, 0, 2*len(j.requests))
+	keys, times := make([][16]byte, 0, 2*len(j.requests)), make([]time.Time, 0, 2*len(j.requests))
 	for _, q := range j.requests {
-		keys = append(keys, q.from.Key(), q.to.Key())
+		keys, times = append(keys, q.from.Key(), q.to.Key()), append(times, q.at, q.at)
 	}
 	var b pgx.Batch
 	b.Queue(tables.ByKeySQL)
 	b.Queue(tables.ShareDefinitionsSQL)
 	b.Queue(lockAliasesSQL)
+	b.Queue(tables.FindErasedSQL, keys, times).QueryRow(func(r pgx.Row) error { return r.Scan(&j.erased) })
 	b.Queue(readIdentitiesSQL, keys).Query(func(r pgx.Rows) error {
 		var id, canonical [16]byte
 		_, err := pgx.ForEachRow(r, []any{&id, &canonical}, func() error {
@@ -191,8 +209,10 @@ func (j *aliasBatch) write(ctx context.Context, tx pgx.Tx, canonicalIDs [][16]by
 		}
 	}
 	units := map[experiment.UnitKey]experiment.Unit{}
-	for _, q := range j.requests {
-		units[q.from.Key()], units[q.to.Key()] = q.from, q.to
+	for i, q := range j.requests {
+		if !j.precedesErasure(i) {
+			units[q.from.Key()], units[q.to.Key()] = q.from, q.to
+		}
 	}
 	u := tables.NewUnits(units)
 	var b pgx.Batch

@@ -12,6 +12,9 @@ import (
 // maxLabeled limits the number of experiments that have their own Prometheus series.
 const maxLabeled = 200
 
+// outcomePending is the label of an exposure that is kept until its assignment arrives.
+const outcomePending experiment.ExposureOutcome = "pending"
+
 // experimentCounters holds the per-experiment Prometheus counters. The counters are resolved when the definitions
 // change, so counting takes no lock, and a key that a client sends never creates a series.
 type experimentCounters struct {
@@ -63,7 +66,7 @@ func (t *experimentCounters) newCounterSet(key string, treatments []experiment.T
 	for _, tr := range treatments {
 		e.units[tr.No], e.treatments[tr.Key] = t.units.WithLabelValues(key, tr.Key), true
 	}
-	for _, o := range []experiment.ExposureOutcome{experiment.ExposureConfirmed, experiment.ExposureAlready, experiment.ExposureNotAssigned} {
+	for _, o := range []experiment.ExposureOutcome{experiment.ExposureConfirmed, experiment.ExposureAlready, experiment.ExposureNotAssigned, outcomePending} {
 		e.exposures[o] = t.exposures.WithLabelValues(key, string(o))
 	}
 	return e
@@ -110,6 +113,9 @@ func (t *experimentCounters) countEnrollments(assignments ...experiment.Assignme
 }
 
 func (t *experimentCounters) countExposure(r experiment.ExposureResult) {
+	if r.Pending {
+		r.Outcome = outcomePending
+	}
 	if c := t.forExperiment(r.Experiment).exposures[r.Outcome]; c != nil {
 		c.Inc()
 	}

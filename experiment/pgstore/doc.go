@@ -14,7 +14,7 @@
 // for a commit, which ensures that the standbys have those rows (tables.AwaitStandbysSQL). A unit that is not in the cache
 // is enrolled and looked up in one transaction (uncached.go).
 //
-// Assignments are written once, so a request for one unit never invalidates the cache entry of another. An entry is valid
+// An assignment's treatment never changes, so a request for one unit never invalidates the cache entry of another. An entry is valid
 // only for the version of the definitions under which it was read, and only until the next scheduled start, end or ramp
 // step. Within those limits, no other node can have enrolled the unit in an experiment that this node would refuse.
 //

@@ -106,6 +106,9 @@ type enrollBatch struct {
 	units         map[experiment.UnitKey]experiment.Unit
 	pending       map[rowKey]experiment.Assignment // the rows to insert
 	aliasVersions map[experiment.UnitKey]int64     // the aliasVersion of each unit; empty while no aliases exist
+
+	// afterInsert, if set, queues further statements of the transaction. It may add existing rows to stored, which saves reading them.
+	afterInsert func(b *pgx.Batch, rows assignmentColumns, stored map[rowKey]experiment.Assignment)
 }
 
 // newEnrollBatch collects the requests that were computed under the given version of the definitions.
@@ -167,6 +170,9 @@ func (e enrollBatch) store(ctx context.Context, db DB) (written enrollBatchResul
 			})
 			return err
 		})
+		if e.afterInsert != nil {
+			e.afterInsert(&b, rows, written.stored)
+		}
 		err := c.SendBatch(ctx, &b).Close()
 		if tables.HasCode(err, tables.CodeStale) {
 			written.stale = true

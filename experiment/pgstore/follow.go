@@ -151,6 +151,9 @@ func readDefinitions(ctx context.Context, tx pgx.Tx) (d experiment.Definitions, 
 	if err := tx.QueryRow(ctx, `SELECT EXISTS (SELECT FROM forced), EXISTS (SELECT FROM alias)`).Scan(&d.Trying, &d.Aliased); err != nil {
 		return d, err
 	}
+	if err := tx.QueryRow(ctx, `SELECT epoch FROM erasure_state`).Scan(&d.ExposureEpoch); err != nil {
+		return d, err
+	}
 	d.Experiments, err = readExperiments(ctx, tx, "")
 	return d, err
 }

@@ -58,7 +58,7 @@ func writingSQL() []string {
 		tables.CheckDefinitionsSQL, tables.InsertUnitsSQL, insertAssignmentsSQL, tables.AwaitStandbysSQL, readAssignmentsSQL,
 		insertExposuresSQL, tables.AwaitStandbysIfUnwrittenSQL, readExposuresSQL, readOwnExposuresSQL, tables.InsertEventsSQL, readOwnEventsSQL, replaceEventsSQL,
 		insertOverriddenSQL, shareIdentitiesSQL, changedIdentitiesSQL, insertIfUnchangedSQL,
-		tables.ShareErasuresSQL, tables.FindErasedSQL,
+		tables.ShareErasuresSQL, tables.FindErasedSQL, lockIfEarlySQL, keepEarlyExposuresSQL,
 		tables.ShareDefinitionsSQL, lockAliasesSQL, readIdentitiesSQL, lockIdentitiesSQL, writeAliasesSQL, insertAliasConflictsSQL,
 	}
 }

@@ -14,7 +14,8 @@ import (
 )
 
 // writeDecisions stores the assignments that SDKs made by local evaluation, and returns how many were new, already stored or
-// conflicting. A unit that already has another treatment keeps that treatment, and reports exclude the unit.
+// conflicting. A unit that already has another treatment keeps that treatment, and reports exclude the unit. If the treatments
+// are equal, the earlier time is kept. An assignment from before the unit's erasure is rejected.
 //
 // Most decisions match what a node would have assigned, and are written concurrently with other enrollments.
 // Decisions that arrive after an edit or an identity merge are written under the exclusive definitions lock.
@@ -51,7 +52,7 @@ func (s *Store) tryWriteDecisions(ctx context.Context, snap *experiment.Snapshot
 		return &decisionWriter{
 			db: db, snap: snap, now: s.timestamp(), exclusive: exclusive, enrollBatch: newEnrollBatch(nil, snap.Version()),
 			known: map[experiment.UnitKey]experiment.Known{}, conflictRows: map[rowKey]experiment.Assignment{}, strays: map[string][]byte{},
-			runs: map[experiment.RunOf]int32{},
+			runs: map[experiment.RunOf]int32{}, overridden: map[rowKey]bool{},
 		}
 	}
 	if !exclusive {
@@ -87,6 +88,7 @@ type decisionWriter struct {
 	mergedIdentities [][16]byte                              // the merged identities that get new rows
 	needsNewVersion  bool                                    // a node would not make one of the assignments now, so the unit caches are stale
 	runs             map[experiment.RunOf]int32              // caches the results of lookUpEarlierRun
+	overridden       map[rowKey]bool                         // the pending rows for which another experiment overrides a parameter
 
 	inserted []experiment.Assignment
 	deferred []experiment.Decided // the decisions that need the exclusive definitions lock
@@ -105,11 +107,14 @@ func (w txDB) Read(ctx context.Context, fn func(context.Context, *pgx.Conn) erro
 
 // run looks up the units, classifies their decisions and stores the new rows. It returns errStale if the definitions have changed.
 func (w *decisionWriter) run(ctx context.Context, decisions []experiment.Decided) error {
-	keys := make([]experiment.UnitKey, len(decisions))
+	keys, times := make([]experiment.UnitKey, len(decisions)), make([]time.Time, len(decisions))
 	for i, d := range decisions {
-		keys[i] = d.Unit.Key()
+		keys[i], times[i] = d.Unit.Key(), w.timeOf(d)
 	}
-	found, err := lookUpUnits(ctx, w.db, w.snap, allRuns, keys, nil)
+	var erased []int // An erasure changes the version of the definitions, so the insert fails after a later erasure.
+	found, err := lookUpUnits(ctx, w.db, w.snap, allRuns, keys, func(b *pgx.Batch) {
+		b.Queue(tables.FindErasedSQL, tables.UUIDs(keys), times).QueryRow(func(r pgx.Row) error { return r.Scan(&erased) })
+	})
 	if err != nil {
 		return err
 	}
@@ -117,7 +122,9 @@ func (w *decisionWriter) run(ctx context.Context, decisions []experiment.Decided
 		return errStale
 	}
 	for i, d := range decisions {
-		if err := w.plan(ctx, d, found[i].canonical(keys[i]), found[i].known); err != nil {
+		if slices.Contains(erased, i) {
+			w.Rejected = append(w.Rejected, slices.Repeat([]string{"the unit was erased after the assignment was made"}, len(d.Treatments))...)
+		} else if err := w.plan(ctx, d, found[i].unitState); err != nil {
 			return err
 		}
 	}
@@ -125,6 +132,11 @@ func (w *decisionWriter) run(ctx context.Context, decisions []experiment.Decided
 		return err
 	}
 	return w.writeSideEffects(ctx)
+}
+
+// timeOf returns the time to store for d. A time in the future comes from a wrong clock.
+func (w *decisionWriter) timeOf(d experiment.Decided) time.Time {
+	return slices.MinFunc([]time.Time{d.At.UTC().Truncate(time.Microsecond), w.now}, time.Time.Compare)
 }
 
 // lookUpEarlierRun returns the ID of a run that is not in the snapshot, because a later run has replaced it.
@@ -139,16 +151,17 @@ func (w *decisionWriter) lookUpEarlierRun(ctx context.Context, run experiment.Ru
 	return id, err
 }
 
-// plan classifies each treatment of one unit as present, conflicting, rejected, deferred or new. key is the unit's
-// canonical key, and known is its stored data. plan adds the new rows to w.pending, and updates the counts and conflicts in w.
-func (w *decisionWriter) plan(ctx context.Context, d experiment.Decided, key experiment.UnitKey, known experiment.Known) error {
-	if k, seen := w.known[key]; seen {
-		known = k
+// plan classifies each treatment of one unit as present, conflicting, rejected, deferred, earlier than the stored row, or new. It adds
+// the earlier and the new rows to w.pending, and updates the counts and conflicts in w.
+func (w *decisionWriter) plan(ctx context.Context, d experiment.Decided, state unitState) error {
+	key := state.canonical(d.Unit.Key())
+	known, seen := w.known[key]
+	if !seen {
+		known = state.known
 	}
 	deferred := experiment.Decided{Unit: d.Unit, At: d.At}
-	at := slices.MinFunc([]time.Time{d.At.UTC().Truncate(time.Microsecond), w.now}, time.Time.Compare)
 	for _, g := range d.Treatments {
-		row, runRef, err := w.snap.Row(d.Unit, g, at)
+		row, runRef, err := w.snap.Row(d.Unit, g, w.timeOf(d))
 		if err != nil {
 			w.Rejected = append(w.Rejected, err.Error())
 			continue
@@ -163,22 +176,37 @@ func (w *decisionWriter) plan(ctx context.Context, d experiment.Decided, key exp
 			w.conflictRows[rowKey{key, run}] = row
 		}
 		switch {
-		case fit.Present:
+		case fit.Present && !fit.Earlier:
 			w.Present++
 		case fit.Beaten: // A conflicting assignment was stored first.
 			w.Conflicts++
 		case !w.exclusive && (fit.Late || known.Person != nil): // A node would not make this assignment now, or the unit has merged IDs.
 			deferred.Treatments = append(deferred.Treatments, g)
 		default:
-			w.units[key], w.pending[rowKey{key, row.RunID}] = known.Speaker(d.Unit), row
-			known.Assignments = append(known.Assignments, row)
+			k := rowKey{state.assignmentKey(key, row.RunID), row.RunID}
+			if _, isRepeat := w.pending[k]; isRepeat {
+				w.Present++
+			}
+			w.units[key], w.pending[k] = known.Speaker(d.Unit), row
+			known.Assignments = append(slices.DeleteFunc(slices.Clone(known.Assignments), func(a experiment.Assignment) bool { return a.RunID == row.RunID }), row)
 			w.trackNewRow(key, w.snap.LayerOf(g.Experiment), fit, known.Person != nil)
 		}
 	}
 	if w.known[key] = known; len(deferred.Treatments) > 0 {
 		w.deferred = append(w.deferred, deferred)
 	}
+	w.trackOverridden(d, state, known)
 	return nil
+}
+
+// trackOverridden records in which experiments of d another experiment overrides a parameter. known includes the planned rows.
+func (w *decisionWriter) trackOverridden(d experiment.Decided, state unitState, known experiment.Known) {
+	for _, g := range d.Treatments {
+		if w.snap.Overridden(g.Experiment, d.Unit, known, w.now) {
+			run, _ := w.snap.Run(g.Experiment)
+			w.overridden[rowKey{state.assignmentKey(d.Unit.Key(), run), run}] = true
+		}
+	}
 }
 
 // trackNewRow records whether a new row adds a stray or makes caches stale. fit compares the row with the current definitions
@@ -203,6 +231,7 @@ func (w *decisionWriter) insert(ctx context.Context, decisions []experiment.Deci
 	if len(w.pending) == 0 {
 		return nil
 	}
+	w.afterInsert = w.queueReordering
 	written, err := w.store(ctx, w.db)
 	switch {
 	case err != nil:
@@ -226,6 +255,34 @@ func (w *decisionWriter) insert(ctx context.Context, decisions []experiment.Deci
 		w.deferred = append(w.deferred, slices.DeleteFunc(slices.Clone(decisions), func(d experiment.Decided) bool { return !written.merged[d.Unit.Key()] })...)
 	}
 	return nil
+}
+
+// moveAssignmentsSQL gives stored assignments the time and the version of an earlier assignment with the same treatment. The time
+// decides which assignment of a merged identity applies, so merged IDs are changed only under the exclusive definitions lock ($6).
+const moveAssignmentsSQL = `
+UPDATE assignment a SET assigned_at = e.assigned_at, version = e.version
+FROM unnest($1::uuid[], $2::int4[], $3::int2[], $4::int8[], $5::timestamptz[]) AS e (unit_key, run_id, treatment, version, assigned_at)
+WHERE a.unit_key = ANY ($1) AND a.unit_key = e.unit_key AND a.run_id = e.run_id AND a.treatment = e.treatment AND a.assigned_at > e.assigned_at
+	AND ($6::bool OR NOT EXISTS (SELECT FROM alias m WHERE m.unit_key = e.unit_key OFFSET 0))
+RETURNING a.unit_key, a.run_id`
+
+// queueReordering queues the statements that undo the effects of a late arrival: the assignments replace the times of later
+// assignments, and get the exposures that have overtaken them.
+func (w *decisionWriter) queueReordering(b *pgx.Batch, rows assignmentColumns, stored map[rowKey]experiment.Assignment) {
+	b.Queue(moveAssignmentsSQL, rows.units, rows.runs, rows.treatments, rows.versions, rows.times, w.exclusive).Query(func(r pgx.Rows) error {
+		moved := map[rowKey]bool{}
+		err := collectRowKeys(moved)(r)
+		for k := range moved {
+			stored[k] = w.pending[k]
+		}
+		return err
+	})
+	isOverridden := make([]bool, len(rows.units))
+	for i := range isOverridden {
+		isOverridden[i] = w.overridden[rowKey{rows.units[i], rows.runs[i]}]
+	}
+	b.Queue(shareEarlySQL)
+	b.Queue(applyEarlyExposuresSQL, rows.units, rows.runs, isOverridden)
 }
 
 // writeSideEffects records conflicts for reports, and invalidates cached identities. It also adds the strays to the lease

@@ -109,7 +109,7 @@ type Store struct {
 	lookups     *group[experiment.UnitKey, lookupResult]
 	uncached    *group[enrollRequest, lookupResult] // looks up uncached units and enrolls the new ones; see uncached.go
 	assignments *group[enrollRequest, enrollResult]
-	exposures   *group[exposureRequest, exposureResult]
+	exposures   *group[[]exposureRow, exposureResults]
 	events      *group[tables.EventBatch, []experiment.EventResult]
 	aliases     *group[aliasRequest, error]
 
@@ -171,6 +171,9 @@ func (s *Store) Run(ctx context.Context) error {
 	g.Go(func() error { return s.events.run(ctx) })
 	g.Go(func() error { return s.aliases.run(ctx) })
 	g.Go(func() error { return leases.Run(ctx, s.leases) })
+	g.Go(func() error {
+		return panics.Restart(ctx, "the expiry of early exposures", s.expireEarlyExposuresPeriodically)
+	})
 	g.Go(func() error { return panics.Restart(ctx, "the recording of flag usage", s.flags.RecordUsage) })
 	g.Go(func() error { return panics.Restart(ctx, "the recording of received names", s.received.Run) })
 	return g.Wait()

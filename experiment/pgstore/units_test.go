@@ -62,8 +62,11 @@ func TestExpose(t *testing.T) {
 			t.Errorf("the first time (-want +got):\n%s", diff)
 		}
 		want[1].Outcome = already
-		if diff := cmp.Diff(want, expose(storetest.User(1), seen.Add(-time.Second))); diff != "" {
+		if diff := cmp.Diff(want, expose(storetest.User(1), seen.Add(time.Second))); diff != "" {
 			t.Errorf("the second time (-want +got):\n%s", diff)
+		}
+		if earlier := seen.Add(-time.Second); !expose(storetest.User(1), earlier)[1].At.Equal(earlier) {
+			t.Error("an earlier exposure has not replaced the stored time")
 		}
 		if got := expose(storetest.User(3), time.Unix(0, 0))[1]; !got.At.Equal(storetest.Noon) || got.Outcome != confirmed {
 			t.Errorf("in 1970: %+v, want the time of the assignment", got)

@@ -48,6 +48,10 @@ type Decision struct {
 	Detail     string                      `json:"detail,omitempty"`  // The error of a targeting rule that failed.
 	Run        int                         `json:"run,omitempty"`     // The run that assigned the treatment.
 	Version    int64                       `json:"version,omitempty"` // The version of the definition that supplied the values.
+
+	// Changes whenever any unit is erased. A client that skips repeated exposures must send an exposure again if the run or this
+	// number has changed. Only set if the reason is assigned.
+	ExposureEpoch int32 `json:"exposure_epoch,omitempty"`
 }
 
 // StringOr returns the value with the given name. It returns fallback if the unit has no treatment, or if the value is
@@ -87,7 +91,7 @@ type ExposuresRequest struct {
 	Unit        Unit     `json:"unit"`
 	Experiments []string `json:"experiments" jsonschema:"minItems=1,maxItems=1000"`
 	// The default is now. A time up to 5 minutes in the future counts as now. A time before the assignment counts as the
-	// time of the assignment.
+	// time of the assignment. The earliest time wins, except that a browser cannot change a stored time.
 	At time.Time `json:"exposed_at,omitzero"`
 	// The current time on the client's clock. The node corrects the other times of the request for the clock skew.
 	SentAt time.Time `json:"sent_at,omitzero"`
@@ -104,4 +108,6 @@ type Exposure struct {
 	Experiment string                     `json:"experiment"`
 	Result     experiment.ExposureOutcome `json:"result"`
 	ExposedAt  *time.Time                 `json:"exposed_at,omitempty"` // The time of the first exposure, which reports use.
+	// The result is not_assigned, but the exposure is kept. It counts if an edge or an SDK delivers the assignment later.
+	Pending bool `json:"pending,omitempty"`
 }

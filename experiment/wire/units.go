@@ -24,6 +24,8 @@ type Unit struct {
 type Alias struct {
 	From Unit `json:"from"` // The anonymous ID.
 	To   Unit `json:"to"`   // The ID after sign-in.
+	// The time of the sign-in. The default is now. The request has no effect if either ID was erased after this time.
+	At time.Time `json:"merged_at,omitzero"`
 }
 
 // History holds the assignments and events of a unit.

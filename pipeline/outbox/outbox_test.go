@@ -94,6 +94,30 @@ func TestRunner_consistentAtEveryOffset(t *testing.T) {
 	}
 }
 
+// An assignment and an exposure that arrive late move the stored times, and the sink receives new versions of both rows.
+func TestRunner_sendsEarlierTimes(t *testing.T) {
+	t.Parallel()
+	b, ctx := newFixture(t), t.Context()
+	m := b.addSink("lake")
+	_, err := b.simulateVisit(ctx, 1)
+	b.must(err)
+	b.expectSinkMatches("lake")
+	decisions, err := b.shop.Treatments(ctx, unit(1), []string{"button"})
+	b.must(err)
+	d, earlier := decisions[0], time.Now().Add(-time.Hour).Truncate(time.Second)
+	given := []experiment.Given{{Experiment: d.Experiment, Run: d.Run, Treatment: d.Treatment, Version: d.Version}}
+	_, assignErr := b.shop.Leases().Write(ctx, []experiment.Decided{{Unit: unit(1), At: earlier, Treatments: given}})
+	_, exposeErr := b.shop.Expose(ctx, unit(1), []experiment.ExposureRequest{{Experiment: "button", At: earlier}})
+	b.must(errors.Join(assignErr, exposeErr))
+	b.expectSinkMatches("lake")
+	_, got := m.copyContents()
+	for _, column := range []string{"assigned_at", "exposed_at"} {
+		if !slices.ContainsFunc(got, func(r pipeline.Record) bool { at, _ := r.Value(column).(time.Time); return at.Equal(earlier) }) {
+			t.Errorf("the sink has no row with %s = %s", column, earlier)
+		}
+	}
+}
+
 func TestRunner_orderOfCommits(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)

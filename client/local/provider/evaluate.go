@@ -137,7 +137,7 @@ func (p *Provider) evaluate(ctx context.Context, key string, evalCtx openfeature
 			return
 		}
 		for u, d := range found.Seen() { // Seen yields the decisions that count as exposures.
-			seen := client.Treatment{Experiment: d.Experiment, Reason: d.Reason, Run: d.Run}
+			seen := client.Treatment{Experiment: d.Experiment, Reason: d.Reason, Run: d.Run, ExposureEpoch: d.ExposureEpoch}
 			p.reportDropped(ctx, "exposure", l.Expose(client.Unit{Type: u.Type, ID: u.ID}, seen))
 		}
 	}, nil
@@ -155,6 +155,7 @@ func requestTreatments(ctx context.Context, l *local.Client, definitions *experi
 	for i, t := range a.Treatments {
 		out.Decisions[i] = experiment.Decision{
 			Experiment: t.Experiment, Treatment: t.Treatment, Values: t.Values, Reason: t.Reason, Detail: t.Detail, Run: t.Run, Version: t.Version,
+			ExposureEpoch: t.ExposureEpoch,
 		}
 	}
 	return out, err

@@ -59,6 +59,7 @@ func (s store) Decide(ctx context.Context, q experiment.Question) (experiment.An
 	for i, t := range a.Treatments {
 		out.Decisions[i] = experiment.Decision{
 			Experiment: t.Experiment, Treatment: t.Treatment, Values: t.Values, Reason: t.Reason, Detail: t.Detail, Run: t.Run, Version: t.Version,
+			ExposureEpoch: t.ExposureEpoch,
 		}
 	}
 	return out, nil
@@ -86,7 +87,8 @@ func (s store) Expose(ctx context.Context, u experiment.Unit, requests []experim
 	definitions := s.sdk.Definitions()
 	results := make([]experiment.ExposureResult, len(requests))
 	at := requests[0].At.Truncate(time.Microsecond) // The exposures of a request share one time.
-	if now := time.Now().Truncate(time.Microsecond); at.After(now) {
+	now := time.Now().Truncate(time.Microsecond)
+	if at.After(now) || requests[0].Untrusted { // The cluster trusts the times that an edge sends.
 		at = now
 	}
 	var seen []client.Treatment
@@ -97,12 +99,12 @@ func (s store) Expose(ctx context.Context, u experiment.Unit, requests []experim
 		case runID != 0 || !current:
 			results[i].Outcome, results[i].At = experiment.ExposureConfirmed, at
 			// The SDK uses Run only to skip repeated exposures. A negative value cannot equal the run number that exposeEvaluated
-			// passes. With outdated definitions, the exposure may belong to a newer run, so it must not count as repeated.
+			// passes. With outdated definitions or an old time, the exposure may belong to another run, so it must not count as repeated.
 			run := -int(runID)
-			if !current {
+			if !current || now.Sub(at) > experiment.ScheduleMargin {
 				run = -int(time.Now().UnixNano())
 			}
-			seen = append(seen, client.Treatment{Experiment: r.Experiment, Reason: experiment.ReasonAssigned, Run: run})
+			seen = append(seen, client.Treatment{Experiment: r.Experiment, Reason: experiment.ReasonAssigned, Run: run, ExposureEpoch: definitions.ExposureEpoch()})
 		case known:
 			results[i].Outcome = experiment.ExposureNotAssigned
 		default:
@@ -127,7 +129,8 @@ func (s store) isCurrent(definitions *experiment.Snapshot) bool {
 // exposeEvaluated spools the exposure that an OFREP evaluation implies. It does not wait for fsync, because the
 // evaluation blocks a user's request.
 func (s store) exposeEvaluated(u experiment.Unit, d experiment.Decision) {
-	_ = s.sdk.Expose(client.Unit(u), client.Treatment{Experiment: d.Experiment, Reason: d.Reason, Run: d.Run}) // The SDK logs and counts a loss.
+	seen := client.Treatment{Experiment: d.Experiment, Reason: d.Reason, Run: d.Run, ExposureEpoch: d.ExposureEpoch}
+	_ = s.sdk.Expose(client.Unit(u), seen) // The SDK logs and counts a loss.
 }
 
 // Record implements httpapi.Recorder. It reports every event as accepted, because only the database can detect duplicates.
@@ -153,6 +156,11 @@ func (store) UnitHistory(context.Context, experiment.Unit) (experiment.History, 
 // Alias implements httpapi.Aliaser. A node performs the merge, after the pending assignments of both units are stored.
 func (s store) Alias(ctx context.Context, from, to experiment.Unit) error {
 	return fromNodeError(s.sdk.Alias(ctx, client.Unit(from), client.Unit(to)))
+}
+
+// AliasAt is Alias for a request that states the time of the sign-in.
+func (s store) AliasAt(ctx context.Context, from, to experiment.Unit, at time.Time) error {
+	return fromNodeError(s.sdk.AliasAt(ctx, client.Unit(from), client.Unit(to), at))
 }
 
 // unavailableError is a temporary failure, which the API reports with status 503.

@@ -54,6 +54,10 @@ const (
 	// InUseSQL is a condition that is true if any lease or filter exists. A change of the definitions must then call Fence.
 	InUseSQL = `EXISTS (SELECT FROM lease) OR EXISTS (SELECT FROM lease_filter)`
 
+	// EverUsedSQL is a condition that is true if the cluster has ever granted a lease. Leases and filters are deleted an hour after
+	// they end, although an SDK may still have unsent assignments, but the sequence of filter IDs remains.
+	EverUsedSQL = `(SELECT is_called FROM lease_filter_id_seq) OR EXISTS (SELECT FROM lease)`
+
 	// adoptLeasesSQL extends the leases that another PostgreSQL server timed, as before a failover, because that server's clock
 	// may differ. The column server holds the start time of the server that timed the lease. Each such lease gets up to five
 	// more minutes, but ends at most one lease length from now.

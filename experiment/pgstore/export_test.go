@@ -1,0 +1,7 @@
+package pgstore
+
+import "context"
+
+func (s *Store) ExpireEarlyExposures(ctx context.Context) error {
+	return expireEarlyExposures(ctx, s.db)
+}
