@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/wire"
 )
 
