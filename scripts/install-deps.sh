@@ -5,8 +5,8 @@
 #
 # The script always checks Go, which it never installs. It normally provides PostgreSQL's server
 # binaries, the C and C++ compilers and, for root, the tools that partition networks. A purpose adds:
-#   test        zsh, fish, OpenSSL, curl, Python, Django, Node.js and PgBouncer, which some tests run
-#   sdks        curl, Python with venv, Node.js with npm, and PHP and Java for the examples
+#   test        zsh, fish, OpenSSL, curl, Python, Django, uWSGI, Gunicorn, Node.js and PgBouncer, which some tests run
+#   sdks        curl, Python with venv, uWSGI, Gunicorn, Node.js with npm, and PHP and Java for the examples
 #   lint        flake8, mypy, ESLint and TypeScript, instead of PostgreSQL
 #   engine      only the C++ compiler, which links the report engine
 #   package     only the C++ compilers for the architectures in ARCHS (default: amd64 and arm64)
@@ -147,7 +147,8 @@ missing_packages() {
     need zsh fish openssl curl
   fi
   if is_for test sdks cluster; then
-    need python3
+    need python3 gunicorn
+    command -v uwsgi_python3 >/dev/null || echo uwsgi-plugin-python3 # unlike the package uwsgi, it starts no service
     command -v node >/dev/null || echo nodejs
   fi
   if is_for sdks cluster; then

@@ -15,6 +15,12 @@ func TestPython(t *testing.T) {
 	runUnitTests(t, "python", `Ran [1-9]\d* tests`, "python3", "-B", "-m", "unittest")
 }
 
+func TestPython_underWSGIServers(t *testing.T) {
+	t.Parallel()
+	requirePrograms(t, "uwsgi_python3", "gunicorn")
+	runUnitTests(t, "python", `Ran [1-9]\d* tests`, "python3", "-B", "-m", "unittest", "tests.wsgi_servers")
+}
+
 func TestNode(t *testing.T) {
 	t.Parallel()
 	files, err := filepath.Glob("node/test/*.test.js")
@@ -24,12 +30,19 @@ func TestNode(t *testing.T) {
 	runUnitTests(t, ".", `# pass [1-9]`, "node", append([]string{"--test", "--test-reporter=tap"}, files...)...)
 }
 
+func requirePrograms(t *testing.T, programs ...string) {
+	t.Helper()
+	for _, program := range programs {
+		if _, err := exec.LookPath(program); err != nil {
+			t.Skipf("%s is not installed: make test installs it", program)
+		}
+	}
+}
+
 // runUnitTests runs a test runner in dir. The output must match summary, because a runner that finds no test succeeds too.
 func runUnitTests(t *testing.T, dir, summary, program string, args ...string) {
 	t.Helper()
-	if _, err := exec.LookPath(program); err != nil {
-		t.Skipf("%s is not installed: make test installs it", program)
-	}
+	requirePrograms(t, program)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, program, args...)

@@ -1,6 +1,8 @@
 """Treatments, failover, timeouts and connections."""
 
+import itertools
 import json
+import socket
 import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -9,6 +11,8 @@ from typing import Any
 from unittest import mock
 
 import xpd
+from xpd._connection import Address
+from xpd._operation import run
 from xpd._transport import Request
 
 from .server import JSON, LONG_TIMEOUT, Reply, TestCase, problem, respond_normally
@@ -95,7 +99,7 @@ class FailoverTest(TestCase):
         broken = self.serve(lambda path, body: problem(503, "unavailable"))
         session = self.connect(broken.url, self.serve().url)._get_session()
         for _ in range(3):
-            session.post(Request("/v1/treatments", lambda: b"{}", LONG_TIMEOUT, hedge_delay=LONG_TIMEOUT))
+            run(session.post(Request("/v1/treatments", lambda: b"{}", LONG_TIMEOUT, hedge_delay=LONG_TIMEOUT)))
         self.assertEqual(len(broken.requests), 1)
 
     def test_hung_address_is_hedged(self) -> None:
@@ -126,6 +130,24 @@ class FailoverTest(TestCase):
         self.assertIn(f"{server.url}: no response in 0.2 s", str(first.error))
         self.assertIn("circuit breaker", str(second.error))
         self.assert_logged("default values apply")
+
+    def test_stall_of_the_process_is_not_a_timeout(self) -> None:
+        client = self.connect(self.serve().url)
+        format_request, monotonic, offset = Address.format_request, time.monotonic, 0
+
+        def stall_and_format(address: Address, path: str, token: str, body: bytes) -> bytes:
+            nonlocal offset
+            offset += 3600
+            return format_request(address, path, token, body)
+
+        with mock.patch.object(Address, "format_request", stall_and_format), mock.patch("time.monotonic", lambda: monotonic() + offset):
+            self.assertEqual([client.treatment(user, "button").error for user in range(3)], [None] * 3)
+
+    def test_outage_opens_the_circuit_breaker_of_a_process_that_stalls_all_the_time(self) -> None:
+        client = self.connect("http://" + self.bind_port(listen=True), timeout=0.2)
+        with mock.patch("time.monotonic", itertools.count(time.monotonic()).__next__), mock.patch("xpd._breaker.BREAKER_INTERVAL", 1e6):
+            self.assertIn("no response", str(client.treatment("ann", "button").error))
+            self.assertIn("circuit breaker", str(client.treatment("bob", "button").error))
 
     def test_circuit_breaker_closes_again(self) -> None:
         client = self.connect(self.serve(self.hang).url, timeout=0.2)
@@ -189,6 +211,21 @@ class ConnectionTest(TestCase):
             for url in (unix.url, unix.url.replace(":", "://"), tcp.url.replace("127.0.0.1", "localhost") + "/xpd/"):
                 self.assertEqual(self.connect(url, token="secret\n").treatment("ann", "button").key, "green")
         self.assertEqual((tcp.requests[0][0], tcp.authorization), ("/xpd/v1/treatments", "Bearer secret"))
+
+    def test_timeout_and_failover_cover_dns_lookups(self) -> None:
+        server, resolve = self.serve(), socket.getaddrinfo
+
+        def look_up(host: str, port: int, **options: Any) -> Any:
+            if host == "hung.test":
+                self.released.wait()
+            if host != "good.test":
+                raise socket.gaierror("unknown name")
+            return resolve("127.0.0.1", port, **options)
+
+        hung, unknown, good = (server.url.replace("127.0.0.1", f"{name}.test") for name in ("hung", "unknown", "good"))
+        with mock.patch("socket.getaddrinfo", look_up):
+            self.assertIn("no response", str(self.connect(hung, timeout=0.05).treatment("ann", "button").error))
+            self.assertEqual(self.connect(hung, unknown, good).treatment("ann", "button").key, "green")
 
     def test_invalid_options(self) -> None:
         cases: list[tuple[Any, JSON, str]] = [

@@ -4,7 +4,8 @@ import threading
 import time
 from typing import Callable, TypeVar
 
-from ._errors import UnavailableError
+from ._errors import RejectedError, UnavailableError
+from ._operation import Operation
 
 T = TypeVar("T")
 
@@ -27,7 +28,7 @@ class Breaker:
         self._next_trial = 0.0  # zero while the circuit breaker is closed
         self._failed_until: dict[str, float] = {}  # by the flags of a request
 
-    def call(self, flags: str, timeout: float, send: Callable[[bool], T]) -> T:
+    def call(self, flags: str, timeout: float, send: Callable[[bool], Operation[T]]) -> Operation[T]:
         """Return send(retry), or raise UnavailableError. `flags` identifies a request for only flags, and is otherwise empty."""
         began = time.monotonic()
         with self._lock:
@@ -37,28 +38,28 @@ class Breaker:
                 raise UnavailableError("no xpd address was available for the previous request (the circuit breaker is open)")
             if is_guarded and is_open:
                 self._next_trial = began + timeout + BREAKER_INTERVAL
-        is_available = True
-        try:
-            return send(not is_open)
+        try:  # A cancelled request says nothing about xpd, and is not recorded.
+            response = yield from send(not is_open)
         except UnavailableError:
-            is_available = False
+            self._record_failure(flags, began, is_guarded)
             raise
-        finally:
-            with self._lock:
-                if is_available:
-                    self._record_response(flags, is_guarded)
-                else:
-                    self._record_failure(flags, began, is_guarded)
+        except RejectedError:
+            self._record_response(flags, is_guarded)
+            raise
+        self._record_response(flags, is_guarded)
+        return response
 
     def _record_response(self, flags: str, is_guarded: bool) -> None:
-        self._failed_until.pop(flags, None)
-        if is_guarded:
-            self._last_response, self._next_trial = time.monotonic(), 0.0
+        with self._lock:
+            self._failed_until.pop(flags, None)
+            if is_guarded:
+                self._last_response, self._next_trial = time.monotonic(), 0.0
 
     def _record_failure(self, flags: str, began: float, is_guarded: bool) -> None:
-        now = time.monotonic()
-        if len(self._failed_until) >= FAILED_FLAGS_SIZE:
-            self._failed_until.clear()
-        self._failed_until[flags] = now + FAILURE_TIME
-        if self._last_response <= began and (is_guarded or not self._next_trial):
-            self._next_trial = now + BREAKER_INTERVAL
+        with self._lock:
+            now = time.monotonic()
+            if len(self._failed_until) >= FAILED_FLAGS_SIZE:
+                self._failed_until.clear()
+            self._failed_until[flags] = now + FAILURE_TIME
+            if self._last_response <= began and (is_guarded or not self._next_trial):
+                self._next_trial = now + BREAKER_INTERVAL

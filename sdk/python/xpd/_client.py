@@ -1,203 +1,55 @@
-"""The client that applications use."""
+"""The clients that applications use."""
 
-import os
-import re
-import ssl
-from datetime import datetime
-from typing import Mapping, NamedTuple, Optional, Sequence, TypeVar, Union
-from uuid import UUID
+import asyncio
+from typing import Sequence, TypeVar
 
-from . import _encoding as encoding
-from ._connection import Address
-from ._encoding import Number
-from ._errors import Error, RejectedError
-from ._session import FLUSH_TIMEOUT, Session, Settings, identify_process
-from ._transport import JSON, Request
-from ._treatments import Treatment, Treatments, convert_value, parse_treatments
-from ._units import ID, UnitLike, check_key, format_id, parse_unit
+from ._base_client import Attributes, BaseClient, Keys
+from ._operation import run, run_async
+from ._session import FLUSH_TIMEOUT
+from ._treatments import Treatment, Treatments
+from ._units import UnitLike
 
 T = TypeVar("T")
-Self = TypeVar("Self", bound="Client")
+Self = TypeVar("Self", bound=BaseClient)
+
+ALIAS_TIMEOUT = 5.0  # seconds
 
 
-class Stats(NamedTuple):
-    """The number of events and exposures that this process has waiting, has delivered and has lost."""
-
-    queued: int
-    sent: int
-    lost: int
-
-
-class Client:
+class Client(BaseClient):
     """Gets treatments from xpd, and sends exposures and events in the background.
 
     Create one client at startup. The client is safe to share between threads and to use after a fork. `treatment`, `treatments`,
     `flag`, `expose` and `track` raise no errors: they report problems to the logger "xpd".
     """
 
-    def __init__(
-        self,
-        addresses: Union[str, Sequence[str]],
-        *,
-        token: Optional[str] = None,
-        timeout: float = 1.0,
-        ca_file: Union[str, "os.PathLike[str]", None] = None,
-        queue_size: int = 10_000,
-    ) -> None:
-        """Validate the options, without connecting. An invalid option raises ValueError, and an unreadable `ca_file` OSError.
-
-        `addresses` are the URLs of the nodes or of an edge in order of preference, as a list or separated by commas. `timeout` limits
-        a request for treatments, in seconds. `ca_file` has the certificates to trust instead of the host's. `queue_size` limits the
-        unsent events, and separately the unsent exposures.
-        """
-        parsed = [Address(url.strip()) for url in (addresses.split(",") if isinstance(addresses, str) else addresses)]
-        if not parsed:
-            raise ValueError("at least one address is required, such as http://localhost:8301")
-        if not (0 < timeout < float("inf") and queue_size >= 1):
-            raise ValueError(f"timeout and queue_size must be positive, but are {timeout} and {queue_size}")
-        tls = ssl.create_default_context(cafile=ca_file) if any(address.uses_tls for address in parsed) else None
-        self._settings = Settings(parsed, tls, timeout, queue_size)
-        self._sessions: dict[tuple[int, int], Session] = {}
-        self.set_token(token)
-
-    def set_token(self, token: Optional[str]) -> None:
-        """Replace the API token. Queued events are sent with the new token."""
-        token = (token or "").strip()
-        if not re.fullmatch("[!-~]*", token):
-            raise ValueError("the token contains an invalid character, such as a space or a line break")
-        for address in self._settings.addresses:
-            if token and not address.protects_token():
-                raise ValueError(f"refusing to send a token unencrypted to {address.url}: use https, a loopback address or a Unix socket")
-        self._settings.token = token
-
-    def flag(self, unit: UnitLike, key: str, default: T, *, attributes: Optional[Mapping[str, object]] = None) -> T:
+    def flag(self, unit: UnitLike, key: str, default: T, *, attributes: Attributes = None) -> T:
         """Return the unit's value of a feature flag, and queue the exposures of the experiments that run on the flag.
 
         Return `default` if the request fails, the flag does not exist, or the value has another type than `default`.
         `default` records no exposure.
         """
-        if key == "*":  # xpd would enroll the unit in the experiments of all flags.
-            self._get_session().log.warn("*", 'flag() needs the key of one flag, so your default applies: use treatments(flags=["*"])')
-            return default
-        treatments = self.treatments(unit, flags=[key], attributes=attributes)
-        if key in treatments.values and convert_value(treatments.values[key], default) is None:  # The user does not see the treatment.
-            self._get_session().log.warn(f"type of {key}", f"the flag {key!r} has another type than your default, so your default applies")
-            return default
-        self.expose(treatments)
-        return treatments.value(key, default)
+        return run(self._fetch_flag(unit, key, default, attributes))
 
-    def treatment(
-        self, unit: UnitLike, experiment: str, *, attributes: Optional[Mapping[str, object]] = None, previews: Sequence[str] = (),
-    ) -> Treatment:
+    def treatment(self, unit: UnitLike, experiment: str, *, attributes: Attributes = None, previews: Sequence[str] = ()) -> Treatment:
         """Return the unit's treatment in one experiment. If the request fails, the treatment's `value` returns your defaults."""
         return self.treatments(unit, [experiment], attributes=attributes, previews=previews)[experiment]
 
     def treatments(
-        self,
-        unit: UnitLike,
-        experiments: Optional[Sequence[str]] = None,
-        *,
-        attributes: Optional[Mapping[str, object]] = None,
-        previews: Sequence[str] = (),
-        flags: Optional[Sequence[str]] = None,
+        self, unit: UnitLike, experiments: Keys = None, *, attributes: Attributes = None, previews: Sequence[str] = (), flags: Keys = None,
     ) -> Treatments:
         """Return the unit's treatments and flag values in one request.
 
         Without `experiments` and `flags`, evaluate every flag, and enroll the unit in every experiment that applies.
         """
-        session = self._get_session()
-        try:
-            parsed = parse_unit(unit)
-            request: JSON = {"unit": parsed._asdict()}
-            selection = {name: _to_list(keys) for name, keys in (("experiments", experiments), ("flags", flags)) if keys is not None}
-            if selection and not any(selection.values()):
-                return Treatments()
-            request.update(selection)
-            if attributes:
-                request["attributes"] = encoding.convert_attributes(attributes, session.log)
-            if previews:
-                request["previews"] = _to_list(previews)
-            response = session.fetch_treatments(request)
-            treatments = parse_treatments(parsed, response)
-            for flag in response.get("flags", ()):
-                if "value" not in flag and flag["flag"] in selection["flags"]:
-                    name = f"the flag {flag['flag']!r}"
-                    session.log.warn(name, f"{name} has no value ({flag['source']}), so your default applies")
-        except (Error, ValueError, TypeError, KeyError) as error:
-            session.log.warn(type(error).__name__, f"cannot get treatments, so the default values apply: {error}")
-            return Treatments(error=error)
-        for treatment in treatments:
-            if treatment.reason == "unknown_experiment":
-                session.log.warn("unknown", f"the experiment {treatment.experiment!r} does not exist, so the default values apply")
-        return treatments
+        return run(self._fetch_treatments(unit, experiments, attributes, previews, flags))
 
-    def expose(self, *treatments: Union[Treatment, Treatments]) -> bool:
-        """Queue the fact that the unit saw these treatments. Return False if an exposure was lost.
-
-        Call `expose` whenever you show a treatment, including the control. Repeats and defaults are skipped.
-        """
-        session = self._get_session()
-        shown: list[Treatment] = []
-        for item in treatments:
-            shown += list(item) if isinstance(item, Treatments) else [item]
-        return all([
-            session.add_exposure(t, {"unit": t.unit._asdict(), "experiments": [t.experiment], "exposed_at": encoding.format_now()})
-            for t in shown if t.reason == "assigned" and t.unit
-        ])
-
-    def track(
-        self,
-        unit: UnitLike,
-        event_type: str,
-        *,
-        value: Optional[Number] = None,
-        properties: Optional[Mapping[str, object]] = None,
-        items_total: Optional[Number] = None,
-        discounts: Optional[Number] = None,
-        currency: Optional[str] = None,
-        order_id: Optional[ID] = None,
-        occurred_at: Optional[datetime] = None,
-        event_id: Union[str, UUID, None] = None,
-    ) -> bool:
-        """Queue an event. Return False if the event was lost, because it is invalid or the queue is full.
-
-        A "purchase" needs `currency`, and `items_total` in minor units such as cents. xpd stores each `event_id` only once.
-        """
-        session = self._get_session()
-        try:
-            fields = {
-                "id": encoding.generate_event_id() if event_id is None else encoding.format_event_id(event_id),
-                "unit": parse_unit(unit)._asdict(),
-                "type": check_key("the event type", event_type),
-                "occurred_at": encoding.format_now() if occurred_at is None else encoding.format_time(occurred_at, session.log),
-                "value": None if value is None else encoding.convert_number("value", value),
-                "properties": encoding.convert_fields("property", properties, encoding.convert_property, session.log) or None,
-                "items_total": None if items_total is None else encoding.convert_amount("items_total", items_total),
-                "discounts": None if discounts is None else encoding.convert_amount("discounts", discounts),
-                "currency": currency,
-                "order_id": None if order_id is None else format_id("order_id", order_id),
-            }
-            event = {name: field for name, field in fields.items() if field is not None}
-            encoding.check_money(event)
-            return session.add_event(event)
-        except (ValueError, TypeError, OverflowError) as error:
-            session.events.record_loss("invalid", f"the {event_type!r} event is invalid: {error}")
-            return False
-
-    def alias(self, anonymous: UnitLike, account: UnitLike, *, timeout: float = 5.0) -> bool:
+    def alias(self, anonymous: UnitLike, account: UnitLike, *, timeout: float = ALIAS_TIMEOUT) -> bool:
         """Merge an anonymous ID into an account's ID at sign-in, and wait until xpd has stored the merge.
 
         Return False if xpd keeps the IDs separate, as on a shared device. Raise ValueError for an invalid ID, and xpd.Error if the
         request fails.
         """
-        body = encoding.encode_json({"from": parse_unit(anonymous)._asdict(), "to": parse_unit(account)._asdict()})
-        try:
-            self._get_session().post(Request("/v1/aliases", lambda: body, timeout))
-        except RejectedError as error:
-            if error.type == "/problems/not-joined":
-                return False
-            raise
-        return True
+        return run(self._merge_ids(anonymous, account, timeout))
 
     def flush(self, timeout: float = FLUSH_TIMEOUT) -> bool:
         """Wait until xpd has responded to everything that is queued now. After `timeout` seconds, return False and keep the rest queued."""
@@ -207,25 +59,47 @@ class Client:
         """Flush, count the rest as lost, and release the threads and connections. A normal exit of the process closes the client too."""
         return self._get_session().close(timeout)
 
-    def stats(self) -> Stats:
-        session = self._get_session()
-        events, exposures = session.events, session.exposures
-        return Stats(len(events) + len(exposures), events.sent + exposures.sent, events.lost + exposures.lost)
-
     def __enter__(self: Self) -> Self:
         return self
 
     def __exit__(self, *exception: object) -> None:
         self.close()
 
-    def _get_session(self) -> Session:
-        # This method takes no lock, because a fork can copy a lock while another thread holds it.
-        process = identify_process()
-        return self._sessions.get(process) or self._sessions.setdefault(process, self._create_session())
 
-    def _create_session(self) -> Session:
-        return Session(self._settings)
+class AsyncClient(BaseClient):
+    """Client for asyncio. The methods that wait for xpd are coroutines, and `expose` and `track` return at once.
 
+    The client belongs to no event loop, so you can create the client at import time and share it between loops.
+    """
 
-def _to_list(keys: Sequence[str]) -> list[str]:
-    return [keys] if isinstance(keys, str) else list(keys)
+    async def flag(self, unit: UnitLike, key: str, default: T, *, attributes: Attributes = None) -> T:
+        """Like Client.flag."""
+        return await run_async(self._fetch_flag(unit, key, default, attributes))
+
+    async def treatment(self, unit: UnitLike, experiment: str, *, attributes: Attributes = None, previews: Sequence[str] = ()) -> Treatment:
+        """Like Client.treatment."""
+        return (await self.treatments(unit, [experiment], attributes=attributes, previews=previews))[experiment]
+
+    async def treatments(
+        self, unit: UnitLike, experiments: Keys = None, *, attributes: Attributes = None, previews: Sequence[str] = (), flags: Keys = None,
+    ) -> Treatments:
+        """Like Client.treatments."""
+        return await run_async(self._fetch_treatments(unit, experiments, attributes, previews, flags))
+
+    async def alias(self, anonymous: UnitLike, account: UnitLike, *, timeout: float = ALIAS_TIMEOUT) -> bool:
+        """Like Client.alias."""
+        return await run_async(self._merge_ids(anonymous, account, timeout))
+
+    async def flush(self, timeout: float = FLUSH_TIMEOUT) -> bool:
+        """Like Client.flush."""
+        return await asyncio.to_thread(self._get_session().flush, timeout)
+
+    async def close(self, timeout: float = FLUSH_TIMEOUT) -> bool:
+        """Like Client.close."""
+        return await asyncio.to_thread(self._get_session().close, timeout)
+
+    async def __aenter__(self: Self) -> Self:
+        return self
+
+    async def __aexit__(self, *exception: object) -> None:
+        await self.close()

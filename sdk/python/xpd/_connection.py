@@ -12,14 +12,19 @@ import ipaddress
 import os
 import socket
 import ssl
+import threading
 import time
 from collections import deque
+from concurrent.futures import Future
+from contextlib import suppress
 from selectors import EVENT_READ, EVENT_WRITE
-from typing import Any, Callable, Generator, NamedTuple, Optional, TypeVar, cast
+from typing import Any, Callable, Generator, NamedTuple, Optional, TypeVar, Union, cast
 from urllib.parse import quote, urlsplit
 
+from . import _uwsgi as uwsgi
+from ._operation import Wait
+
 T = TypeVar("T")
-Wait = tuple[socket.socket, int]  # a socket, and the selector event to wait for
 Steps = Generator[Wait, None, T]
 
 MAX_IDLE_CONNECTIONS = 32
@@ -47,6 +52,7 @@ class Address:
             raise ValueError(f"the address {url!r} is invalid: use http://HOST:PORT, https://HOST:PORT or unix:/PATH")
         self.uses_tls = parts.scheme == "https"
         self.host = parts.hostname or "localhost"
+        self.ip = _parse_ip(self.host)
         self.port = parts.port or (443 if self.uses_tls else 80)
         self.host_header = parts.netloc or "localhost"
         self.prefix = "" if self.socket_path else quote(parts.path.rstrip("/"), safe="/%")
@@ -59,10 +65,14 @@ class Address:
         ).encode() + body
 
     def protects_token(self) -> bool:
-        try:
-            return self.uses_tls or self.host == "localhost" or ipaddress.ip_address(self.host).is_loopback
-        except ValueError:
-            return False
+        return self.uses_tls or self.host == "localhost" or self.ip is not None and self.ip.is_loopback
+
+
+def _parse_ip(host: str) -> Union[ipaddress.IPv4Address, ipaddress.IPv6Address, None]:
+    try:
+        return ipaddress.ip_address(host)
+    except ValueError:
+        return None
 
 
 class Pool:
@@ -102,7 +112,7 @@ class Pool:
     def _connect(self) -> Steps[socket.socket]:
         if self.address.socket_path:
             return (yield from self._connect_to(socket.AF_UNIX, self.address.socket_path))
-        *others, last = socket.getaddrinfo(self.address.host, self.address.port, type=socket.SOCK_STREAM)
+        *others, last = yield from _resolve(self.address)
         for family, _, _, _, target in others:
             try:
                 return (yield from self._connect_to(family, target))
@@ -153,6 +163,33 @@ class Pool:
                 self._idle.append((sock, time.monotonic()))
             else:
                 sock.close()
+
+
+def _resolve(address: Address) -> Steps[list[Any]]:
+    """Return the result of getaddrinfo. A DNS lookup runs in a thread, so that it neither outlasts the timeout nor blocks an event loop."""
+    def look_up() -> list[Any]:
+        return socket.getaddrinfo(address.host, address.port, type=socket.SOCK_STREAM)
+
+    if address.ip or address.host == "localhost" or uwsgi.is_master():
+        return look_up()
+    result: Future[list[Any]] = Future()
+    reader, writer = socket.socketpair()
+
+    def look_up_and_signal() -> None:
+        try:
+            result.set_result(look_up())
+        except Exception as error:
+            result.set_exception(error)
+        with writer, suppress(OSError):
+            writer.shutdown(socket.SHUT_WR)  # Closing is not enough, because a forked child may have a copy of the socket.
+
+    with reader:
+        try:
+            threading.Thread(target=look_up_and_signal, name="xpd-dns", daemon=True).start()
+        except RuntimeError:  # Python 3.12 starts no thread in an atexit handler.
+            look_up_and_signal()
+        yield reader, EVENT_READ
+    return result.result()
 
 
 def _when_ready(sock: socket.socket, event: int, operation: Callable[[], T]) -> Steps[T]:

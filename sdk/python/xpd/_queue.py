@@ -8,6 +8,7 @@ from collections import OrderedDict
 from dataclasses import dataclass
 from typing import Callable, Optional
 
+from . import _uwsgi as uwsgi
 from ._errors import RejectedError, ThrottledLog
 from ._transport import MAX_BACKOFF, MIN_BACKOFF, add_jitter
 
@@ -15,6 +16,7 @@ MAX_ENTRY_BYTES = 64_000
 MAX_BATCH_BYTES = 500_000  # half of a node's limit
 REQUEST_TIMEOUT = 20.0  # seconds; longer than a node waits for a new primary
 IDLE_TIME = 10.0  # seconds after which an idle thread exits
+INLINE_PAUSE = 10.0  # seconds for which add does not wait again, after xpd has not responded in time
 
 # Sends a batch within a timeout. For each entry, the result has the reason for which xpd rejected the entry, or None.
 Send = Callable[[list[bytes], float], list[Optional[str]]]
@@ -31,14 +33,18 @@ class _Entry:
 class Queue:
     """Keeps each entry until xpd has stored it or has rejected its content.
 
-    Threads start on demand and send at once. Entries that arrive during a request form the next batch.
+    Threads start on demand and send at once. Entries that arrive during a request form the next batch. Where uWSGI allows no sender
+    threads, `add` sends from the caller's thread, for at most `inline_timeout` seconds.
     """
 
-    def __init__(self, kind: str, send: Send, log: ThrottledLog, *, capacity: int, batch_size: int, max_threads: int) -> None:
+    def __init__(
+        self, kind: str, send: Send, log: ThrottledLog, *, capacity: int, batch_size: int, max_threads: int, inline_timeout: float,
+    ) -> None:
         self.sent = 0
         self.lost = 0
         self._kind, self._send, self._log = kind, send, log
         self._capacity, self._batch_size, self._max_threads = capacity, batch_size, max_threads
+        self._inline_timeout, self._inline_paused_until = inline_timeout, 0.0
         lock = threading.RLock()  # reentrant, because a signal handler may call close
         self._has_work, self._has_progress = threading.Condition(lock), threading.Condition(lock)
         self._entries: OrderedDict[int, _Entry] = OrderedDict()
@@ -61,16 +67,23 @@ class Queue:
             elif len(self._entries) >= self._capacity:
                 cause = f"the queue is full with {self._capacity} entries: call flush regularly in a batch job, or raise queue_size"
             else:
+                cause = ""
                 self._entries[self._next_number] = _Entry(self._next_number, text, on_loss)
                 self._next_number += 1
-                self._has_work.notify()
-                if self._threads < min(self._max_threads, len(self._entries)):
-                    self._start_thread()
-                return True
-        if on_loss:
-            on_loss()
-        self.record_loss("refused", cause)
-        return False
+        if cause:
+            if on_loss:
+                on_loss()
+            self.record_loss("refused", cause)
+        if uwsgi.allows_sender_threads():
+            self._wake_thread()
+        else:
+            self._send_inline()
+        return not cause
+
+    def add_all(self, other: "Queue") -> None:
+        """Add the entries of the parent process's queue. This method does not take that queue's lock, which a fork may have copied."""
+        for entry in list(other._entries.values()):
+            self.add(entry.text)
 
     def record_loss(self, topic: str, cause: str, count: int = 1) -> None:
         with self._has_work:
@@ -105,12 +118,21 @@ class Queue:
         if count:
             self.record_loss("closed", f"xpd had not confirmed them at shutdown: {self._last_error}", count)
 
-    def _start_thread(self) -> None:
-        try:
-            threading.Thread(target=self._run_thread, name=f"xpd-{self._kind}s", daemon=True).start()
-            self._threads += 1
-        except RuntimeError:
-            pass  # Python 3.12 starts no thread in an atexit handler. flush sends the entries instead.
+    def _wake_thread(self) -> None:
+        with self._has_work:
+            self._has_work.notify()
+            if self._threads >= min(self._max_threads, len(self._entries)):
+                return
+            try:
+                threading.Thread(target=self._run_thread, name=f"xpd-{self._kind}s", daemon=True).start()
+                self._threads += 1
+            except RuntimeError:
+                pass  # Python 3.12 starts no thread in an atexit handler. flush sends the entries instead.
+
+    def _send_inline(self) -> None:
+        now = time.monotonic()
+        if now >= self._inline_paused_until and not self.flush(now + self._inline_timeout):
+            self._inline_paused_until = time.monotonic() + INLINE_PAUSE
 
     def _run_thread(self) -> None:
         while True:

@@ -9,12 +9,15 @@ import time
 import weakref
 from collections import OrderedDict
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Optional
 
+from . import _uwsgi as uwsgi
 from ._breaker import Breaker
 from ._connection import Address, Pool
 from ._encoding import encode_json, format_now
 from ._errors import ThrottledLog, logger
+from ._operation import Operation, run
 from ._queue import Queue
 from ._transport import JSON, LATER_HEDGE_DELAY, Call, Request
 from ._treatments import Treatment
@@ -39,9 +42,11 @@ class Session:
 
     def __init__(self, settings: Settings) -> None:
         self.log = ThrottledLog()
+        create_queue = partial(Queue, log=self.log, capacity=settings.queue_size, inline_timeout=settings.timeout)
         # Events have one thread, because the order of a purchase and its correction matters.
-        self.events = Queue("event", self._send_events, self.log, capacity=settings.queue_size, batch_size=400, max_threads=1)
-        self.exposures = Queue("exposure", self._send_exposure, self.log, capacity=settings.queue_size, batch_size=1, max_threads=8)
+        self.events = create_queue("event", self._send_events, batch_size=400, max_threads=1)
+        self.exposures = create_queue("exposure", self._send_exposure, batch_size=1, max_threads=8)
+        self._is_uwsgi_master = uwsgi.is_master()
         self._settings = settings
         self._process = identify_process()
         self._pools = [Pool(address, settings.tls) for address in settings.addresses]
@@ -53,9 +58,15 @@ class Session:
         if "multiprocessing.util" in sys.modules:  # A multiprocessing child runs these finalizers, but no atexit handlers.
             sys.modules["multiprocessing.util"].Finalize(self, _close_at_exit, args=(weakref.ref(self),), exitpriority=0)
 
-    def post(self, request: Request) -> JSON:
+    def inherit_queues(self, ancestor: "Session") -> None:
+        """Take over what uWSGI's master could not send, because the master never tries again. xpd ignores the duplicates."""
+        if ancestor is not self and ancestor._is_uwsgi_master:
+            self.events.add_all(ancestor.events)
+            self.exposures.add_all(ancestor.exposures)
+
+    def post(self, request: Request) -> Operation[JSON]:
         try:
-            response = Call(self._pools, self._settings.token, request).run()
+            response = yield from Call(self._pools, self._settings.token, request).send()
         finally:
             if self._closed:
                 self._close_connections()
@@ -63,7 +74,7 @@ class Session:
             self.log.warn(request.path, f"{request.path} returned a warning: {warning}")
         return response
 
-    def fetch_treatments(self, request: JSON) -> JSON:
+    def fetch_treatments(self, request: JSON) -> Operation[JSON]:
         """Request treatments through the circuit breaker."""
         body, timeout = encode_json(request), self._settings.timeout
         flags = repr(request["flags"]) if request.get("flags") and not request.get("experiments") else ""
@@ -119,7 +130,7 @@ class Session:
         def build_body() -> bytes:
             return b'%s,"sent_at":"%s"}' % (body[:-1], format_now().encode())
 
-        return self.post(Request(path, build_body, timeout, LATER_HEDGE_DELAY, retry=False))
+        return run(self.post(Request(path, build_body, timeout, LATER_HEDGE_DELAY, retry=False)))
 
 
 _sessions: "weakref.WeakSet[Session]" = weakref.WeakSet()

@@ -3,13 +3,13 @@
 import http.client
 import json
 import random
-import selectors
 import time
 from dataclasses import dataclass
 from typing import Any, Callable, Optional, Sequence
 
-from ._connection import Pool, Response, Steps, Wait
+from ._connection import Pool, Response, Steps
 from ._errors import RejectedError, UnavailableError
+from ._operation import Operation, Poll, Wait
 
 JSON = dict[str, Any]
 
@@ -19,6 +19,8 @@ LATER_HEDGE_DELAY = 1.0  # before a third address, and before the second address
 AVOID_TIME = 10.0  # for which a failed or slow address is tried last
 MIN_BACKOFF = 0.02
 MAX_BACKOFF = 1.0  # also the wait after a response with Retry-After
+MIN_TICK = 0.005
+TICKS_PER_TIMEOUT = 20
 
 RESULT_FIELDS = {"/v1/treatments": "treatments", "/v1/exposures": "exposures", "/v1/events": "results", "/v1/aliases": "to"}
 
@@ -35,8 +37,26 @@ class Request:
 @dataclass
 class _Attempt:
     steps: Steps[Response]
-    started: float
+    started: float  # on the call's stopwatch
     wait: Optional[Wait] = None
+
+
+class _Stopwatch:
+    """Measures the time for which the process was able to send and receive. A stall of the process must not look like an outage of xpd.
+
+    The owner reads the stopwatch at least once per tick. A much longer gap between two readings is a stall, and counts as two ticks.
+    """
+
+    def __init__(self, timeout: float) -> None:
+        self.tick = max(timeout / TICKS_PER_TIMEOUT, MIN_TICK)
+        self._elapsed = 0.0
+        self._last_reading = time.monotonic()
+
+    def read(self) -> float:
+        now = time.monotonic()
+        self._elapsed += min(now - self._last_reading, 2 * self.tick)
+        self._last_reading = now
+        return self._elapsed
 
 
 class Call:
@@ -49,21 +69,21 @@ class Call:
     def __init__(self, pools: Sequence[Pool], token: str, request: Request) -> None:
         self._pools, self._token, self._request = pools, token, request
         self._hedge_delay = min(request.hedge_delay, request.timeout / 3)
-        self._next_start = time.monotonic()
-        self._deadline = self._next_start + request.timeout
+        self._stopwatch = _Stopwatch(request.timeout)
+        self._next_start = 0.0  # on the stopwatch
         self._untried: list[Pool] = []  # the addresses that this round has not tried yet
         self._attempts: dict[Pool, _Attempt] = {}
         self._failures: dict[Pool, str] = {}
         self._backoff = MIN_BACKOFF
 
-    def run(self) -> JSON:
+    def send(self) -> Operation[JSON]:
         """Return the response, or raise RejectedError or UnavailableError."""
         try:
             while True:
-                for pool in self._start_attempt() or self._wait():
+                for pool in self._start_attempt() or (yield from self._wait()):
                     if (result := self._advance(pool)) is not None:
                         return result
-                if time.monotonic() >= self._deadline or not (self._request.retry or self._untried or self._attempts):
+                if self._stopwatch.read() >= self._request.timeout or not (self._request.retry or self._untried or self._attempts):
                     self._failures.update((pool, f"no response in {self._request.timeout:g} s") for pool in self._attempts)
                     causes = "; ".join(f"{pool.address.url}: {cause}" for pool, cause in self._failures.items())
                     raise UnavailableError(f"no xpd address is available ({causes})")
@@ -72,34 +92,29 @@ class Call:
         finally:
             for pool, attempt in self._attempts.items():
                 attempt.steps.close()
-                if time.monotonic() - attempt.started >= self._hedge_delay:
+                if self._stopwatch.read() - attempt.started >= self._hedge_delay:
                     pool.avoid_until = time.monotonic() + AVOID_TIME
 
     def _start_attempt(self) -> list[Pool]:
         """Start the next attempt if one is due, and return its address."""
-        now = time.monotonic()
-        if now < self._next_start:
+        now, elapsed = time.monotonic(), self._stopwatch.read()
+        if elapsed < self._next_start:
             return []
         if not self._untried:
             self._untried = sorted((p for p in self._pools if p not in self._attempts), key=lambda p: max(p.avoid_until, now))
-        self._next_start = now + (LATER_HEDGE_DELAY if self._attempts else self._hedge_delay)
+        self._next_start = elapsed + (LATER_HEDGE_DELAY if self._attempts else self._hedge_delay)
         if not self._untried:
             return []
         pool = self._untried.pop(0)
-        self._attempts[pool] = _Attempt(pool.post(self._request.path, self._token, self._request.build_body), now)
+        self._attempts[pool] = _Attempt(pool.post(self._request.path, self._token, self._request.build_body), elapsed)
         return [pool]
 
-    def _wait(self) -> list[Pool]:
-        """Wait until the next attempt is due, or until attempts can continue. Return the addresses of those attempts."""
-        timeout = max(0, min(self._next_start, self._deadline) - time.monotonic())
-        if not self._attempts:
-            time.sleep(timeout)
-            return []
-        with selectors.DefaultSelector() as selector:
-            for pool, attempt in self._attempts.items():
-                if attempt.wait:
-                    selector.register(*attempt.wait, pool)
-            return [key.data for key, _ in selector.select(timeout)]
+    def _wait(self) -> Operation[list[Pool]]:
+        """Wait for at most one tick, until the next attempt is due or attempts can continue. Return the addresses of those attempts."""
+        remaining = min(self._next_start, self._request.timeout) - self._stopwatch.read()
+        pools = {attempt.wait: pool for pool, attempt in self._attempts.items() if attempt.wait}
+        ready = yield Poll(list(pools), max(0, min(remaining, self._stopwatch.tick)))
+        return [pools[wait] for wait in ready]
 
     def _advance(self, pool: Pool) -> Optional[JSON]:
         attempt = self._attempts[pool]
@@ -135,10 +150,9 @@ class Call:
         return None
 
     def _record_failure(self, pool: Pool, cause: str) -> None:
-        now = time.monotonic()
         self._failures[pool] = cause
-        pool.avoid_until = now + AVOID_TIME
-        self._next_start = now
+        pool.avoid_until = time.monotonic() + AVOID_TIME
+        self._next_start = self._stopwatch.read()
         if not self._untried:
             self._next_start += add_jitter(self._backoff)
             self._backoff = min(2 * self._backoff, MAX_BACKOFF)

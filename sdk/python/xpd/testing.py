@@ -1,26 +1,23 @@
-"""A test double for applications that use xpd.Client."""
+"""Test doubles for applications that use xpd.Client or xpd.AsyncClient."""
 
 import json
 from copy import deepcopy
 from typing import Any, Mapping, Optional
 
-from ._client import Client
+from ._base_client import BaseClient
+from ._client import AsyncClient, Client
 from ._encoding import encode_json
 from ._errors import RejectedError, UnavailableError
+from ._operation import Operation
 from ._session import Session
 from ._transport import JSON, Request
 from ._treatments import Treatment
 from ._units import Unit, UnitLike, parse_unit
 
-__all__ = ["FakeClient"]
+__all__ = ["FakeAsyncClient", "FakeClient"]
 
 
-class FakeClient(Client):
-    """A Client that needs no server and starts no thread. The test chooses the treatments, and reads what the application recorded.
-
-    The fake validates IDs and events as Client does. While `down` is True, treatments have their defaults and `alias` fails.
-    """
-
+class _Fake(BaseClient):
     def __init__(self) -> None:
         super().__init__("http://localhost")
         self.down = False
@@ -54,13 +51,24 @@ class FakeClient(Client):
         return {"experiment": experiment, "reason": "traffic" if is_known else "unknown_experiment"}
 
 
+class FakeClient(_Fake, Client):
+    """A Client that needs no server and starts no thread. The test chooses the treatments, and reads what the application recorded.
+
+    The fake validates IDs and events as Client does. While `down` is True, treatments have their defaults and `alias` fails.
+    """
+
+
+class FakeAsyncClient(_Fake, AsyncClient):
+    """FakeClient for applications that use AsyncClient."""
+
+
 class _FakeSession(Session):
-    def __init__(self, fake: FakeClient) -> None:
+    def __init__(self, fake: _Fake) -> None:
         super().__init__(fake._settings)
         self._fake = fake
 
-    def fetch_treatments(self, request: JSON) -> JSON:
-        self._check_available()
+    def fetch_treatments(self, request: JSON) -> Operation[JSON]:
+        yield from self._connect()
         request = json.loads(encode_json(request))
         unit, named = Unit(**request["unit"]), request.get("flags", [])
         everything = not named and not request.get("experiments")
@@ -72,9 +80,9 @@ class _FakeSession(Session):
             values.update(decision.get("values", {}))
         return deepcopy({"treatments": decisions, "values": values})
 
-    def post(self, request: Request) -> JSON:
+    def post(self, request: Request) -> Operation[JSON]:
         """Merge two IDs. The other requests do not reach this method."""
-        self._check_available()
+        yield from self._connect()
         alias: JSON = json.loads(request.build_body())
         account = Unit(**alias["to"])
         if self._fake.aliases.setdefault(Unit(**alias["from"]), account) != account:
@@ -94,6 +102,7 @@ class _FakeSession(Session):
             self.exposures.sent += 1
         return True
 
-    def _check_available(self) -> None:
+    def _connect(self) -> Operation[None]:
+        yield from ()  # The fake never waits.
         if self._fake.down:
             raise UnavailableError("no xpd address is available (FakeClient.down is set)")
