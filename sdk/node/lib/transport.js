@@ -10,6 +10,8 @@ const LATER_HEDGE_DELAY = 1e3; // before a third address, and before the second 
 const AVOID_TIME = 10e3; // for which a failed or slow address is tried last
 const MIN_BACKOFF = 20;
 const MAX_BACKOFF = 1e3; // also the wait after a response with Retry-After
+const MIN_TICK = 5;
+const TICKS_PER_TIMEOUT = 20;
 const MAX_TIMER = 2 ** 31 - 1; // setTimeout reads a longer delay as 1 ms
 
 const RESULT_FIELDS = { "/v1/treatments": "treatments", "/v1/exposures": "exposures", "/v1/events": "results", "/v1/aliases": "to" };
@@ -54,9 +56,22 @@ class Call {
     /** @type {NodeJS.Timeout | undefined} */
     this.nextStart = undefined;
     this.finished = false;
-    // If the application blocked the event loop, the response may be waiting. setImmediate lets Node.js read it first.
-    this.deadline = setTimeout(() => setImmediate(() => this.giveUp()), Math.min(request.timeout, MAX_TIMER));
-    if (request.background) this.deadline.unref();
+    /** @type {NodeJS.Timeout | undefined} */
+    this.ticker = undefined;
+    this.countDown(request.timeout);
+  }
+
+  /**
+   * Gives up after the remaining time. A stall of the process must not look like an outage of xpd, so the time passes in short ticks,
+   * and a very late tick counts as only two.
+   * @param {number} remaining
+   */
+  countDown(remaining) {
+    if (remaining <= 0) return this.giveUp();
+    const began = performance.now();
+    const tick = Math.min(Math.max(this.request.timeout / TICKS_PER_TIMEOUT, MIN_TICK), remaining, MAX_TIMER);
+    this.ticker = setTimeout(() => this.countDown(remaining - Math.min(Math.max(performance.now() - began, tick), 2 * tick)), tick);
+    if (this.request.background) this.ticker.unref();
   }
 
   startAttempt() {
@@ -130,7 +145,7 @@ class Call {
   finish(error, result) {
     if (this.finished) return;
     this.finished = true;
-    clearTimeout(this.deadline);
+    clearTimeout(this.ticker);
     clearTimeout(this.nextStart);
     const now = performance.now();
     for (const [address, { started, cancel }] of this.attempts) {

@@ -113,6 +113,24 @@ test("a timeout gives the fallbacks and opens the circuit breaker until xpd reco
   }
 });
 
+/** @type {(milliseconds: number) => unknown} */
+const blockEventLoop = (milliseconds) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, milliseconds);
+
+test("a stall of the event loop is not a timeout", async (f) => {
+  const client = f.connect([await f.serve()], { timeout: 1000 });
+  const stalled = client.flag("ann", "new", false);
+  blockEventLoop(1100);
+  assert.deepEqual([await stalled, await client.flag("bob", "new", false), f.logged], [true, true, []]);
+});
+
+test("an outage opens the circuit breaker of a process that stalls all the time", async (f) => {
+  const client = f.connect([await f.serve(f.hang)], { timeout: 50 });
+  const stalls = setInterval(blockEventLoop, 1, 60);
+  f.cleanups.push(() => clearInterval(stalls));
+  assert.match(String((await client.treatment("ann", "button")).error), /no response/);
+  assert.match(String((await client.treatment("bob", "button")).error), /circuit breaker/);
+});
+
 test("a flag that needs no database passes the open circuit breaker", async (f) => {
   const fromMemory = { treatments: [], values: { killed: false } };
   const server = await f.serve((_, { flags }) => (String(flags) === "killed" ? [200, fromMemory] : problem(503, "unavailable")));
