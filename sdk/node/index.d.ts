@@ -81,6 +81,8 @@ export interface Treatment {
   readonly reason: string;
   readonly values: Readonly<Record<string, FlagValue>>;
   readonly run?: number;
+  /** Changes with every erasure, after which an exposure is not a repeat. */
+  readonly exposureEpoch?: number;
   readonly unit?: Unit;
   readonly error?: Error;
   value: ValueGetter;
@@ -90,9 +92,16 @@ export interface Treatment {
 export interface Treatments extends Iterable<Treatment> {
   /** The parameters of all treatments, merged over the values of flags and domains. */
   readonly values: Readonly<Record<string, FlagValue>>;
+  /** During an outage, the flags and parameters whose values xpd does not know. `values` lacks these names. */
+  readonly unavailable: readonly string[];
   readonly error?: Error;
   /** Returns the treatment in an experiment. An experiment that is not in the response has a treatment without a key. */
   get(experiment: string): Treatment;
+  /**
+   * Returns the HTML element that gives these treatments and values to the browser SDK. `token` is a signed user token.
+   * The element is safe to insert into a page as it is. After a failed request, the page uses its defaults.
+   */
+  embed(options?: { token?: string }): string;
   value: ValueGetter;
 }
 
@@ -119,7 +128,7 @@ export class Client {
 
   /**
    * Returns the unit's value of a feature flag, and queues the exposures of the experiments that run on the flag.
-   * Returns the fallback if the request fails, the flag does not exist, or the value has another type than the fallback.
+   * Returns the fallback if xpd cannot evaluate the flag, the flag does not exist, or the value has another type than the fallback.
    * The fallback records no exposure. The members of an object or an array are not checked against `T`.
    */
   flag(unit: UnitLike, key: string, fallback: boolean, options?: TreatmentOptions): Promise<boolean>;

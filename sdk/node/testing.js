@@ -95,7 +95,7 @@ class FakeSession extends Session {
   }
 
   /** @type {Session["addExposure"]} */
-  addExposure(unit, experiment) {
+  addExposure(unit, { experiment }) {
     if (!this.fake.exposures.some((e) => e.experiment === experiment && isSameUnit(e.unit, unit))) {
       this.fake.exposures.push({ unit, experiment });
       this.exposures.sent++;

@@ -52,6 +52,7 @@ class Client {
       return fallback;
     }
     const treatments = await this.treatments(unit, undefined, { ...options, flags: [key] });
+    if (treatments.unavailable.includes(key)) return fallback;
     const served = treatments.value(key);
     if (served !== undefined && convertValue(served, fallback) === undefined) { // The user does not see the treatment.
       this._session.log.warn(`type of ${key}`, `the flag "${key}" has another type than the fallback, so the fallback applies`);
@@ -69,11 +70,13 @@ class Client {
   /** @type {API["treatments"]} */
   async treatments(unit, experiments, options) {
     const { log } = this._session;
+    let parsed;
     try {
       const { attributes, previews, flags, ...unknown } = options || {};
       for (const name of Object.keys(unknown)) log.warn("option", `the option "${name}" is ignored: pass targeting data in attributes`);
+      parsed = parseUnit(unit);
       const request = {
-        unit: parseUnit(unit),
+        unit: parsed,
         experiments: typeof experiments === "string" ? [experiments] : experiments,
         attributes: attributes && convertFields("attribute", attributes, convertAttribute, log),
         previews,
@@ -81,16 +84,13 @@ class Client {
       };
       const asksForNone = request.experiments && request.experiments.length === 0 && !flags;
       const response = asksForNone ? { treatments: [] } : await this._session.fetchTreatments(request);
-      const treatments = buildTreatments(response, { unit: request.unit });
-      for (const { experiment, reason } of treatments) {
-        if (reason === "unknown_experiment") log.warn("unknown", `the experiment "${experiment}" does not exist, so the fallbacks apply`);
-      }
-      warnAboutMissingFlags(log, flags, response.flags);
+      const treatments = buildTreatments(response, { unit: parsed });
+      warnAboutFallbacks(log, treatments, flags, response.flags);
       return treatments;
     } catch (thrown) {
       const error = toError(thrown);
       log.warn(error.name, `cannot get treatments, so the fallbacks apply: ${error.message}`);
-      return buildTreatments({ treatments: [] }, { error });
+      return buildTreatments({ treatments: [] }, { unit: parsed, error });
     }
   }
 
@@ -99,8 +99,8 @@ class Client {
     const session = this._session;
     const shown = treatments.flatMap((item) => (Symbol.iterator in Object(item) ? Array.from(Object(item)) : [item]));
     const queued = shown.map((treatment) => {
-      const { reason, unit, experiment, run } = Object(treatment);
-      if (reason) return reason !== "assigned" || !unit || session.addExposure(unit, experiment, run);
+      const { reason, unit } = Object(treatment);
+      if (reason) return reason !== "assigned" || !unit || session.addExposure(unit, Object(treatment));
       session.exposures.recordLoss("invalid", `expose needs the awaited result of treatment, not ${describe(treatment)}`);
       return false;
     });
@@ -146,11 +146,23 @@ class Client {
   }
 }
 
-/** @type {(log: ThrottledLog, requested?: readonly string[], results?: { flag: string, source: string, value?: unknown }[]) => void} */
-function warnAboutMissingFlags(log, requested = [], results = []) {
-  for (const { flag, source } of results.filter((result) => result.value === undefined && requested.includes(result.flag))) {
+/**
+ * @param {ThrottledLog} log
+ * @param {import("../index").Treatments} treatments
+ * @param {readonly string[]} requested The keys of the requested flags.
+ * @param {import("./treatments").FlagDecision[]} flags
+ */
+function warnAboutFallbacks(log, treatments, requested = [], flags = []) {
+  const names = [...treatments.unavailable];
+  for (const { flag, source, value } of flags) {
+    if (value !== undefined || !requested.includes(flag) || names.includes(flag)) continue;
     log.warn(`flag ${flag}`, `the flag "${flag}" has no value (${source}), so the fallback applies`);
   }
+  for (const { experiment, reason } of treatments) {
+    if (reason === "unknown_experiment") log.warn("unknown", `the experiment "${experiment}" does not exist, so the fallbacks apply`);
+    if (reason === "unavailable") names.push(experiment);
+  }
+  if (names.length > 0) log.warn("unavailable", `xpd cannot evaluate ${names.join(", ")} during an outage, so the fallbacks apply`);
 }
 
 module.exports = { Client };

@@ -81,6 +81,17 @@ function generateEventID() {
   return `${time.slice(0, 8)}-${time.slice(8)}-7${randomUUID().slice(15)}`;
 }
 
+let lastStamp = 0; // in microseconds
+
+/**
+ * Returns the current time with six decimal places. Each result is later than the previous result.
+ * @returns {string}
+ */
+function createStamp() {
+  lastStamp = Math.max(Date.now() * 1000, lastStamp + 1);
+  return new Date(Math.floor(lastStamp / 1000)).toISOString().replace("Z", `${String(lastStamp % 1000).padStart(3, "0")}Z`);
+}
+
 /** @type {(name: string, value: unknown) => string} */
 function checkUUID(name, value) {
   if (typeof value === "string" && /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i.test(value)) return value;
@@ -146,4 +157,4 @@ function convertProperty(value) {
   throw new TypeError(`the value is longer than ${MAX_PROPERTY_BYTES} bytes`);
 }
 
-module.exports = { buildEvent, convertAttribute, convertFields };
+module.exports = { buildEvent, convertAttribute, convertFields, createStamp };

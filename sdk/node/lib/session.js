@@ -3,17 +3,17 @@
 
 const { Breaker } = require("./breaker");
 const { Dispatcher } = require("./dispatcher");
+const { createStamp } = require("./encoding");
 const { UnavailableError } = require("./errors");
+const { ExposureCache } = require("./exposure-cache");
 const { encodeJSON } = require("./json");
 const { Queue } = require("./queue");
 const { Call } = require("./transport");
 
-// All times are in milliseconds.
-const BACKGROUND_TIMEOUT = 20e3; // longer than a node waits for a new primary
-const EXPOSURE_CACHE_TIME = 600e3;
-const EXPOSURE_CACHE_SIZE = 50e3;
+const BACKGROUND_TIMEOUT = 20e3; // milliseconds; longer than a node waits for a new primary
 
 /** @typedef {import("../index").Unit} Unit */
+/** @typedef {{ result: string, field?: string, reason?: string }} EventResult */
 
 /** @type {WeakMap<Session, string>} The tokens are kept here, so that printing a client does not reveal its token. */
 const tokens = new WeakMap();
@@ -27,14 +27,13 @@ class Session {
     this.addresses = addresses;
     this.timeout = timeout;
     this.log = log;
-    // Events have one request at a time, because the order of a purchase and its correction matters.
+    // Events have one request at a time, because older nodes order a purchase and its correction by their arrival.
     this.events = new Queue({ kind: "event", capacity, batchSize: 400, maxRequests: 1, log, send: (b) => this.sendEvents(b) });
     this.exposures = new Queue({ kind: "exposure", capacity, batchSize: 1, maxRequests: 32, log, send: (b) => this.sendExposure(b[0]) });
     this.dispatcher = new Dispatcher([this.events, this.exposures]);
     /** @type {Set<Call>} */
     this.calls = new Set();
-    /** @type {Map<string, number>} */
-    this.exposedUntil = new Map();
+    this.exposed = new ExposureCache();
     this.breaker = new Breaker();
   }
 
@@ -79,11 +78,12 @@ class Session {
   }
 
   /**
+   * Queues an event with its creation stamp, which tells xpd the order of events that pass through different queues.
    * @param {import("../testing").RecordedEvent} event
    * @returns {boolean}
    */
   addEvent(event) {
-    const added = this.events.add(encodeJSON(event));
+    const added = this.events.add(encodeJSON({ ...event, created_at: createStamp() }));
     if (added) this.dispatcher.wake();
     return added;
   }
@@ -91,19 +91,14 @@ class Session {
   /**
    * Queues an exposure, unless the same exposure was queued recently.
    * @param {Unit} unit
-   * @param {string} experiment
-   * @param {number | undefined} run
+   * @param {import("../index").Treatment} treatment
    * @returns {boolean}
    */
-  addExposure(unit, experiment, run) {
-    const key = JSON.stringify([unit.type, unit.id, experiment, run]);
-    const now = performance.now();
-    if ((this.exposedUntil.get(key) || 0) > now) return true;
-    this.exposedUntil.delete(key);
-    this.exposedUntil.set(key, now + EXPOSURE_CACHE_TIME);
-    if (this.exposedUntil.size > EXPOSURE_CACHE_SIZE) this.exposedUntil.delete(this.exposedUntil.keys().next().value);
+  addExposure(unit, treatment) {
+    if (!this.exposed.add(unit, treatment)) return true;
+    const { experiment } = treatment;
     const exposure = { unit, experiments: [experiment], exposed_at: new Date() };
-    const added = this.exposures.add(JSON.stringify(exposure), () => this.exposedUntil.delete(key));
+    const added = this.exposures.add(JSON.stringify(exposure), () => this.exposed.forget(unit, experiment));
     if (added) this.dispatcher.wake();
     return added;
   }
@@ -129,8 +124,15 @@ class Session {
    * @returns {Promise<string[]>}
    */
   async sendEvents(batch) {
-    /** @type {{ results: { result: string, field?: string, reason?: string }[] }} */
-    const { results } = await this.postWithSentAt("/v1/events", `{"events":[${batch.join(",")}]}`);
+    /** @type {(events: string[]) => Promise<EventResult[]>} */
+    const postEvents = async (events) => (await this.postWithSentAt("/v1/events", `{"events":[${events.join(",")}]}`)).results;
+    const results = await postEvents(batch);
+    // Older nodes and edges reject the stamp, which is the last member. Behind a load balancer, the next request may reach a newer node.
+    const refused = [...results.keys()].filter((i) => results[i].field === `events[${i}].created_at`);
+    if (refused.length > 0) {
+      const repeated = await postEvents(refused.map((i) => batch[i].replace(/,"created_at":"[^"]*"}$/, "}")));
+      repeated.forEach((result, n) => (results[refused[n]] = result));
+    }
     return results.map(({ result, field, reason }) => (result === "rejected" ? `${field}: ${reason}` : ""));
   }
 
@@ -139,9 +141,10 @@ class Session {
    * @returns {Promise<string[]>}
    */
   async sendExposure(exposure) {
-    /** @type {{ exposures: { experiment: string, result: string }[] }} */
-    const { exposures } = await this.postWithSentAt("/v1/exposures", exposure);
-    return exposures.map((e) => (["not_assigned", "unknown_experiment"].includes(e.result) ? `${e.experiment}: ${e.result}` : ""));
+    const [{ experiment, result, pending }] = (await this.postWithSentAt("/v1/exposures", exposure)).exposures;
+    // xpd keeps a pending exposure until the assignment arrives, which may never happen.
+    if (pending) this.exposed.forget(JSON.parse(exposure).unit, experiment);
+    return [!pending && ["not_assigned", "unknown_experiment"].includes(result) ? `${experiment}: ${result}` : ""];
   }
 
   /**

@@ -21,6 +21,7 @@ test("IDs, amounts, times and properties are converted", async (f) => {
   assert.deepEqual(server.events.slice(0, 3).map(({ unit }) => unit.id), ["0", "1180591620717411303424", "Zoë/東京🙂"]);
   assert.match(server.events[0].id, /^.{8}-.{4}-7...-[89ab]...-.{12}$/);
   assert.deepEqual(server.events[3], {
+    created_at: server.events[3].created_at,
     id: eventId, unit: { type: "user", id: "ann" }, type: "purchase", occurred_at: "2001-09-09T01:46:40.000Z", items_total: 1999,
     discounts: 0, currency: "EUR", order_id: "17", properties: { gift: false, day: "1970-01-01T00:00:00.000Z", item: String(ids[1]) },
   });
@@ -50,6 +51,54 @@ test("an invalid event is counted and logged", async (f) => {
   }
 });
 
+test("stamps increase within a millisecond", async (f) => {
+  const server = await f.serve();
+  const client = f.connect([server]);
+  const began = Date.now();
+  for (let i = 0; i < 500; i++) client.track("ann", "visit", { occurredAt: new Date(1e12) });
+  assert.ok(await client.flush(LONG_TIMEOUT));
+  const stamps = server.events.map((event) => String(event.created_at));
+  assert.deepEqual(stamps, [...new Set(stamps)].sort());
+  assert.ok(stamps.every((stamp) => /\.\d{6}Z$/.test(stamp) && Date.parse(stamp) >= began && Date.parse(stamp) <= Date.now() + 1));
+});
+
+test("an older node gets events without stamps", async (f) => {
+  const server = await f.serve((_, /** @type {{ events: any[] }} */ { events }) => {
+    const fields = events.map((event) => (event.value === 2 ? "type" : event.created_at && "created_at"));
+    const results = fields.map((field, i) => ({ result: "rejected", field: `events[${i}].${field}` }));
+    return fields.every(Boolean) ? [200, { results }] : undefined;
+  });
+  const client = f.connect([server]);
+  const properties = { a: 1, created_at: "x" };
+  for (let value = 0; value < 5; value++) client.track("ann", "visit", { value, properties });
+  assert.ok(await client.flush(LONG_TIMEOUT));
+  assert.deepEqual(server.events.map((event) => [event.value, event.properties]), [0, 1, 3, 4].map((value) => [value, properties]));
+  assert.deepEqual(client.stats(), { queued: 0, sent: 4, lost: 1 });
+});
+
+test("an exposure is sent again after an erasure", async (f) => {
+  const decision = { experiment: "button", treatment: "green", reason: "assigned", run: 1 };
+  const client = f.connect([await f.serve((path) => (path === "/v1/treatments" ? [200, { treatments: [decision] }] : undefined))]);
+  for (const [change, want] of [[{}, 1], [{}, 1], [{ exposure_epoch: 7 }, 2], [{}, 2], [{ run: 2 }, 3]]) {
+    Object.assign(decision, change);
+    client.expose(await client.treatment("ann", "button"));
+    assert.ok(await client.flush(LONG_TIMEOUT));
+    assert.equal(client.stats().sent, want);
+  }
+});
+
+test("a pending exposure is no loss and is not cached", async (f) => {
+  const server = await f.serve();
+  const client = f.connect([server]);
+  const treatment = await client.treatment("ann", "button");
+  server.script = () => [200, { exposures: [{ experiment: "button", result: "not_assigned", pending: true }] }];
+  for (let i = 0; i < 2; i++) {
+    client.expose(treatment);
+    assert.ok(await client.flush(LONG_TIMEOUT));
+  }
+  assert.deepEqual([client.stats(), f.logged], [{ queued: 0, sent: 2, lost: 0 }, []]);
+});
+
 test("retries keep the event and renew sent_at, even if the logger throws", async (f) => {
   /** @type {import("./server").Reply[]} */
   const failures = ["", problem(500, "internal"), problem(403, "forbidden"), [400, { from: "a proxy" }]];
@@ -74,7 +123,7 @@ test("a new token sends the queued events", async (f) => {
 });
 
 test("a refused batch loses only the offending event", async (f) => {
-  const server = await f.serve((_, body) => (JSON.stringify(body).includes('"value":7}') ? [413, {}] : undefined));
+  const server = await f.serve((_, body) => (JSON.stringify(body).includes('"value":7,') ? [413, {}] : undefined));
   const client = f.connect([server]);
   const values = [...Array(1000).keys()];
   for (const value of values) client.track("ann", "visit", { value });

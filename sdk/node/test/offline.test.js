@@ -72,3 +72,27 @@ test("a flag exposes only its experiments", async () => {
   assert.equal(await fake.flag("ann", "color", false), false);
   assert.deepEqual(fake.exposures, [{ unit: { type: "user", id: "eva" }, experiment: "button" }]);
 });
+
+/** @type {(element: string) => unknown} */
+function readOptions(element) {
+  const [, text] = /^<script type="application\/json" id="xpd">([^<>&$]*)<\/script>$/.exec(element) || assert.fail(element);
+  return JSON.parse(text);
+}
+
+test("embedded text stays text", async () => {
+  const fake = new FakeClient();
+  const text = "</script><!--<script>&amp;$`\u2028\\";
+  fake.assign("button", "green", { label: text, ids: [BigInt(7)] });
+  fake.assign("secret", "on", {}, { unit: "bob" });
+  assert.deepEqual(readOptions((await fake.treatments(text)).embed({ token: "signed" })), {
+    unit: { type: "user", id: text }, token: "signed", values: { label: text, ids: [7] },
+    treatments: [{ experiment: "button", treatment: "green", reason: "assigned", run: 1, exposure_epoch: 0 }],
+  });
+});
+
+test("a failed request embeds the unit", async ({ logger }) => {
+  const fake = new FakeClient({ logger });
+  fake.down = true;
+  const want = { unit: { type: "user", id: "12" }, token: "", treatments: [], values: {} };
+  assert.deepEqual(readOptions((await fake.treatments(12)).embed()), want);
+});

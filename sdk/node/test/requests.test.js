@@ -150,6 +150,20 @@ test("a flag that needs no database passes the open circuit breaker", async (f) 
   assert.match(await getError("other"), /circuit breaker/);
 });
 
+test("an unavailable flag gets the fallback without an exposure", async (f) => {
+  const known = { treatments: [{ experiment: "button", treatment: "green", reason: "assigned" }], values: { chat: true } };
+  const current = { flags: [{ flag: "beta", source: "unavailable" }], unavailable: ["beta"] };
+  const older = { flags: [{ flag: "beta", source: "unavailable", value: false }], values: { chat: true, beta: false } };
+  for (const response of [current, older]) {
+    const client = f.connect([await f.serve(() => [200, { ...known, ...response }])]);
+    assert.equal(await client.flag("ann", "beta", true), true);
+    const { values, unavailable, error } = await client.treatments("ann", [], { flags: ["beta", "chat"] });
+    assert.deepEqual([values, unavailable, error], [{ chat: true }, ["beta"], undefined]);
+    assert.deepEqual(client.stats(), { queued: 0, sent: 0, lost: 0 });
+    assert.deepEqual(f.logged.splice(0), ["xpd: xpd cannot evaluate beta during an outage, so the fallbacks apply"]);
+  }
+});
+
 test("flag refuses the wildcard", async (f) => {
   const server = await f.serve();
   assert.equal(await f.connect([server]).flag("ann", "*", false), false);

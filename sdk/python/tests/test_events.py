@@ -154,6 +154,52 @@ class DeliveryTest(TestCase):
         self.assertTrue(client.flush(LONG_TIMEOUT))
         self.assertEqual(len(server.events), 1)
 
+    def test_stamps_increase_even_if_the_clock_does_not(self) -> None:
+        server = self.serve()
+        client = self.connect(server.url)
+        for nanoseconds in (5_000, 5_000, 0, 9_000):
+            with mock.patch("time.time_ns", return_value=1_800_000_000 * 10**9 + nanoseconds):
+                client.track("ann", "visit", occurred_at=datetime.now(timezone.utc))
+        self.assertTrue(client.flush(LONG_TIMEOUT))
+        self.assertEqual([event["created_at"] for event in server.events], [f"2027-01-15T08:00:00.00000{i}+00:00" for i in (5, 6, 7, 9)])
+
+    def test_older_node_gets_events_without_stamps(self) -> None:
+        def reject_stamps(path: str, body: JSON) -> Reply:
+            self.released.wait()
+            fields = ["type" if event["value"] == 2 else "created_at" if "created_at" in event else "" for event in body["events"]]
+            results = [{"result": "rejected", "field": f"events[{i}].{field}"} for i, field in enumerate(fields)]
+            return (200, {"results": results}) if all(fields) else None
+
+        server = self.serve(reject_stamps)
+        client = self.connect(server.url)
+        for i in range(5):
+            client.track("ann", "visit", value=i, properties={"a": 1, "created_at": "x"})
+        self.released.set()
+        self.assertTrue(client.flush(LONG_TIMEOUT))
+        self.assertEqual([(e["value"], e["properties"]["created_at"]) for e in server.events], [(i, "x") for i in (0, 1, 3, 4)])
+        self.assertEqual(client.stats(), xpd.Stats(queued=0, sent=4, lost=1))
+
+    def test_exposure_is_sent_again_after_an_erasure(self) -> None:
+        decision: JSON = {"experiment": "button", "treatment": "green", "reason": "assigned", "run": 1}
+        server = self.serve(lambda path, body: (200, {"treatments": [decision]}) if path == "/v1/treatments" else None)
+        client = self.connect(server.url)
+        steps: list[tuple[JSON, int]] = [({}, 1), ({}, 1), ({"exposure_epoch": 7}, 2), ({}, 2), ({"run": 2}, 3)]
+        for change, want in steps:
+            decision.update(change)
+            client.expose(client.treatment("ann", "button"))
+            self.assertTrue(client.flush(LONG_TIMEOUT))
+            self.assertEqual(client.stats().sent, want)
+
+    def test_pending_exposure_is_no_loss_and_is_not_cached(self) -> None:
+        server = self.serve()
+        client = self.connect(server.url)
+        treatment = client.treatment("ann", "button")
+        server.script = lambda path, body: (200, {"exposures": [{"experiment": "button", "result": "not_assigned", "pending": True}]})
+        for _ in range(2):
+            client.expose(treatment)
+            self.assertTrue(client.flush(LONG_TIMEOUT))
+        self.assertEqual((client.stats(), self.logged), (xpd.Stats(queued=0, sent=2, lost=0), []))
+
     def test_exposure_is_sent_once_unless_it_was_lost(self) -> None:
         server = self.serve()
         client = self.connect(server.url)

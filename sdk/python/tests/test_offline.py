@@ -1,6 +1,8 @@
 """The parts that need no server: signed user tokens and the test double."""
 
+import json
 from decimal import Decimal
+from typing import Any
 from unittest import mock
 
 import xpd
@@ -21,6 +23,28 @@ class SigningTest(TestCase):
         self.assertRaisesRegex(ValueError, "signing key", xpd.sign_user_token, "server-token", "ann")
         self.assertRaisesRegex(ValueError, "placeholder", xpd.sign_user_token, "shop:key", "None")
         self.assertRaisesRegex(ValueError, "31 days", xpd.sign_user_token, "shop:key", "ann", expires_in=1800000000)
+
+
+class EmbeddingTest(TestCase):
+    def read_options(self, element: Any) -> Any:
+        text = element.__html__().removeprefix('<script type="application/json" id="xpd">').removesuffix("</script>")
+        self.assertNotRegex(text, "[<>&\u2028]")
+        return json.loads(text)
+
+    def test_text_stays_text(self) -> None:
+        fake, text = FakeClient(), "</script><!--<script>&amp;\u2028\\"
+        fake.assign("button", "green", {"label": text})
+        fake.assign("secret", "on", unit="bob")
+        self.assertEqual(self.read_options(fake.treatments(text).embed(token="signed")), {
+            "unit": {"type": "user", "id": text}, "token": "signed", "values": {"label": text},
+            "treatments": [{"experiment": "button", "treatment": "green", "reason": "assigned", "run": 1, "exposure_epoch": 0}],
+        })
+
+    def test_failed_request_keeps_the_unit(self) -> None:
+        fake = FakeClient()
+        fake.down = True
+        want = {"unit": {"type": "user", "id": "12"}, "token": "", "treatments": [], "values": {}}
+        self.assertEqual(self.read_options(fake.treatments(12).embed()), want)
 
 
 class FakeClientTest(TestCase):

@@ -49,6 +49,19 @@ class TreatmentTest(TestCase):
         self.assertEqual(server.requests, [])
         self.assert_logged("the unit ID must be a str, an int or a UUID, not NoneType")
 
+    def test_unavailable_flag_gets_the_default_without_an_exposure(self) -> None:
+        known = {"treatments": [{"experiment": "button", "treatment": "green", "reason": "assigned"}], "values": {"chat": True}}
+        current: JSON = {"flags": [{"flag": "beta", "source": "unavailable"}], "unavailable": ["beta"]}
+        older: JSON = {"flags": [{"flag": "beta", "source": "unavailable", "value": False}], "values": {"chat": True, "beta": False}}
+        for response in (current, older):
+            self.logged.clear()
+            client = self.connect(self.serve(lambda path, body: (200, {**known, **response})).url)
+            self.assertIs(client.flag("ann", "beta", True), True)
+            treatments = client.treatments("ann", flags=["beta", "chat"])
+            self.assertEqual((treatments.values, treatments.unavailable, treatments.error), ({"chat": True}, {"beta"}, None))
+            self.assertEqual(client.stats(), xpd.Stats(queued=0, sent=0, lost=0))
+            self.assertEqual(self.logged, ["xpd: xpd cannot evaluate beta during an outage, so your defaults apply"])
+
     def test_flag_refuses_the_wildcard(self) -> None:
         server = self.serve()
         self.assertIs(self.connect(server.url).flag("ann", "*", False), False)

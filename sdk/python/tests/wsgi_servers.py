@@ -66,7 +66,7 @@ class WSGIServerTest(TestCase):
         """Start a server and yield its port. After a failure, print the server's log."""
         environment = {**os.environ, "TEST_XPD_URL": xpd_url, "TEST_XPD_TIMEOUT": str(timeout), "PYTHONDONTWRITEBYTECODE": "1"}
         with socket.create_server(("127.0.0.1", 0)) as listener, tempfile.TemporaryFile("w+") as log, subprocess.Popen(
-            command.split(), cwd=Path(__file__).parent.parent, env=environment, stdin=listener, stdout=log, stderr=log,
+            command.split(), cwd=Path(__file__).parent.parent, env=environment, stdin=listener.fileno(), stdout=log, stderr=log,
             start_new_session=True,
         ) as process:
             try:

@@ -10,7 +10,7 @@ from uuid import UUID
 from . import _encoding as encoding
 from ._connection import Address
 from ._encoding import Number
-from ._errors import Error, RejectedError
+from ._errors import Error, RejectedError, ThrottledLog
 from ._operation import Operation
 from ._session import Session, Settings, identify_process
 from ._transport import JSON, Request
@@ -77,10 +77,7 @@ class BaseClient:
         shown: list[Treatment] = []
         for item in treatments:
             shown += list(item) if isinstance(item, Treatments) else [item]
-        return all([
-            session.add_exposure(t, {"unit": t.unit._asdict(), "experiments": [t.experiment], "exposed_at": encoding.format_now()})
-            for t in shown if t.reason == "assigned" and t.unit
-        ])
+        return all([session.add_exposure(t.unit, t) for t in shown if t.reason == "assigned" and t.unit])
 
     def track(
         self,
@@ -131,6 +128,8 @@ class BaseClient:
             self._get_session().log.warn("*", 'flag() needs the key of one flag, so your default applies: use treatments(flags=["*"])')
             return default
         treatments = yield from self._fetch_treatments(unit, None, attributes, (), [key])
+        if key in treatments.unavailable:
+            return default
         if key in treatments.values and convert_value(treatments.values[key], default) is None:  # The user does not see the treatment.
             self._get_session().log.warn(f"type of {key}", f"the flag {key!r} has another type than your default, so your default applies")
             return default
@@ -141,12 +140,13 @@ class BaseClient:
         self, unit: UnitLike, experiments: Keys, attributes: Attributes, previews: Sequence[str], flags: Keys,
     ) -> Operation[Treatments]:
         session = self._get_session()
+        parsed = None
         try:
             parsed = parse_unit(unit)
             request: JSON = {"unit": parsed._asdict()}
             selection = {name: _to_list(keys) for name, keys in (("experiments", experiments), ("flags", flags)) if keys is not None}
             if selection and not any(selection.values()):
-                return Treatments()
+                return Treatments(unit=parsed)
             request.update(selection)
             if attributes:
                 request["attributes"] = encoding.convert_attributes(attributes, session.log)
@@ -154,17 +154,11 @@ class BaseClient:
                 request["previews"] = _to_list(previews)
             response = yield from session.fetch_treatments(request)
             treatments = parse_treatments(parsed, response)
-            for flag in response.get("flags", ()):
-                if "value" not in flag and flag["flag"] in selection["flags"]:
-                    name = f"the flag {flag['flag']!r}"
-                    session.log.warn(name, f"{name} has no value ({flag['source']}), so your default applies")
+            _warn_about_defaults(session.log, treatments, [f for f in response.get("flags", ()) if f["flag"] in selection["flags"]])
+            return treatments
         except (Error, ValueError, TypeError, KeyError) as error:
             session.log.warn(type(error).__name__, f"cannot get treatments, so the default values apply: {error}")
-            return Treatments(error=error)
-        for treatment in treatments:
-            if treatment.reason == "unknown_experiment":
-                session.log.warn("unknown", f"the experiment {treatment.experiment!r} does not exist, so the default values apply")
-        return treatments
+            return Treatments(error=error, unit=parsed)
 
     def _merge_ids(self, anonymous: UnitLike, account: UnitLike, timeout: float) -> Operation[bool]:
         body = encoding.encode_json({"from": parse_unit(anonymous)._asdict(), "to": parse_unit(account)._asdict()})
@@ -188,6 +182,18 @@ class BaseClient:
 
     def _create_session(self) -> Session:
         return Session(self._settings)
+
+
+def _warn_about_defaults(log: ThrottledLog, treatments: Treatments, requested_flags: list[JSON]) -> None:
+    for flag in requested_flags:
+        if "value" not in flag and flag["flag"] not in treatments.unavailable:
+            name = f"the flag {flag['flag']!r}"
+            log.warn(name, f"{name} has no value ({flag['source']}), so your default applies")
+    for treatment in treatments:
+        if treatment.reason == "unknown_experiment":
+            log.warn("unknown", f"the experiment {treatment.experiment!r} does not exist, so the default values apply")
+    if names := treatments.unavailable | {t.experiment for t in treatments if t.reason == "unavailable"}:
+        log.warn("unavailable", f"xpd cannot evaluate {', '.join(sorted(names))} during an outage, so your defaults apply")
 
 
 def _to_list(keys: Sequence[str]) -> list[str]:

@@ -25,7 +25,7 @@ class Client(BaseClient):
     def flag(self, unit: UnitLike, key: str, default: T, *, attributes: Attributes = None) -> T:
         """Return the unit's value of a feature flag, and queue the exposures of the experiments that run on the flag.
 
-        Return `default` if the request fails, the flag does not exist, or the value has another type than `default`.
+        Return `default` if xpd cannot evaluate the flag, the flag does not exist, or the value has another type than `default`.
         `default` records no exposure.
         """
         return run(self._fetch_flag(unit, key, default, attributes))

@@ -5,7 +5,7 @@ import math
 import numbers
 import re
 import time
-from datetime import date, datetime, timezone
+from datetime import date, datetime, timedelta, timezone
 from decimal import Decimal
 from enum import Enum
 from typing import Any, Callable, Mapping, Optional, Union
@@ -25,6 +25,10 @@ def encode_json(value: object) -> bytes:
 
 def format_now() -> str:
     return datetime.fromtimestamp(time.time(), timezone.utc).isoformat()
+
+
+def format_microseconds(since_epoch: int) -> str:
+    return (datetime.fromtimestamp(0, timezone.utc) + timedelta(microseconds=since_epoch)).isoformat()
 
 
 def format_time(moment: datetime, log: ThrottledLog) -> str:

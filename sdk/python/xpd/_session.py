@@ -1,13 +1,13 @@
 """The state that a client has in one process: connections, queues and the circuit breaker."""
 
 import atexit
+import json
 import os
 import ssl
 import sys
 import threading
 import time
 import weakref
-from collections import OrderedDict
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Optional
@@ -15,17 +15,16 @@ from typing import Optional
 from . import _uwsgi as uwsgi
 from ._breaker import Breaker
 from ._connection import Address, Pool
-from ._encoding import encode_json, format_now
+from ._encoding import encode_json, format_microseconds, format_now
 from ._errors import ThrottledLog, logger
+from ._exposure_cache import ExposureCache
 from ._operation import Operation, run
 from ._queue import Queue
 from ._transport import JSON, LATER_HEDGE_DELAY, Call, Request
 from ._treatments import Treatment
+from ._units import Unit
 
-# All times are in seconds.
-FLUSH_TIMEOUT = 5.0
-EXPOSURE_CACHE_TIME = 600.0
-EXPOSURE_CACHE_SIZE = 50_000
+FLUSH_TIMEOUT = 5.0  # seconds
 
 
 @dataclass
@@ -43,7 +42,7 @@ class Session:
     def __init__(self, settings: Settings) -> None:
         self.log = ThrottledLog()
         create_queue = partial(Queue, log=self.log, capacity=settings.queue_size, inline_timeout=settings.timeout)
-        # Events have one thread, because the order of a purchase and its correction matters.
+        # Events have one thread, because older nodes order a purchase and its correction by their arrival.
         self.events = create_queue("event", self._send_events, batch_size=400, max_threads=1)
         self.exposures = create_queue("exposure", self._send_exposure, batch_size=1, max_threads=8)
         self._is_uwsgi_master = uwsgi.is_master()
@@ -51,7 +50,8 @@ class Session:
         self._process = identify_process()
         self._pools = [Pool(address, settings.tls) for address in settings.addresses]
         self._lock = threading.RLock()
-        self._exposed_until: OrderedDict[object, float] = OrderedDict()
+        self._last_stamp = 0  # in microseconds
+        self._exposed = ExposureCache()
         self._breaker = Breaker()
         self._closed = False
         _sessions.add(self)
@@ -81,19 +81,17 @@ class Session:
         return self._breaker.call(flags, timeout, lambda retry: self.post(Request("/v1/treatments", lambda: body, timeout, retry=retry)))
 
     def add_event(self, event: JSON) -> bool:
-        return self.events.add(encode_json(event))
-
-    def add_exposure(self, treatment: Treatment, exposure: JSON) -> bool:
-        """Queue an exposure, unless the same exposure was queued recently."""
-        key, now = (treatment.unit, treatment.experiment, treatment.run), time.monotonic()
+        """Queue an event with its creation stamp, which tells xpd the order of events that pass through different queues."""
         with self._lock:
-            if self._exposed_until.get(key, now) > now:
-                return True
-            self._exposed_until[key] = now + EXPOSURE_CACHE_TIME
-            self._exposed_until.move_to_end(key)
-            if len(self._exposed_until) > EXPOSURE_CACHE_SIZE:
-                self._exposed_until.popitem(last=False)
-        return self.exposures.add(encode_json(exposure), on_loss=lambda: self._forget_exposure(key))
+            stamp = self._last_stamp = max(time.time_ns() // 1000, self._last_stamp + 1)
+        return self.events.add(encode_json({**event, "created_at": format_microseconds(stamp)}))
+
+    def add_exposure(self, unit: Unit, treatment: Treatment) -> bool:
+        """Queue an exposure, unless the same exposure was queued recently."""
+        if not self._exposed.add(unit, treatment):
+            return True
+        exposure = {"unit": unit._asdict(), "experiments": [treatment.experiment], "exposed_at": format_now()}
+        return self.exposures.add(encode_json(exposure), on_loss=partial(self._exposed.forget, unit, treatment.experiment))
 
     def flush(self, timeout: float) -> bool:
         deadline = time.monotonic() + timeout
@@ -113,17 +111,23 @@ class Session:
         for pool in self._pools:
             pool.close_idle()
 
-    def _forget_exposure(self, key: object) -> None:
-        with self._lock:
-            self._exposed_until.pop(key, None)
-
     def _send_events(self, batch: list[bytes], timeout: float) -> list[Optional[str]]:
-        results = self._post_with_sent_at("/v1/events", b'{"events":[%s]}' % b",".join(batch), timeout)["results"]
+        def post_events(events: list[bytes]) -> list[JSON]:
+            return list(self._post_with_sent_at("/v1/events", b'{"events":[%s]}' % b",".join(events), timeout)["results"])
+
+        results = post_events(batch)
+        # Older nodes and edges reject the stamp, which is the last member. Behind a load balancer, the next request may reach a newer node.
+        if refused := [i for i, r in enumerate(results) if r.get("field") == f"events[{i}].created_at"]:
+            for i, result in zip(refused, post_events([batch[i].rpartition(b',"created_at":')[0] + b"}" for i in refused])):
+                results[i] = result
         return [f"{r.get('field')}: {r.get('reason')}" if r["result"] == "rejected" else None for r in results]
 
     def _send_exposure(self, batch: list[bytes], timeout: float) -> list[Optional[str]]:
-        results = self._post_with_sent_at("/v1/exposures", batch[0], timeout)["exposures"]
-        return [f"{r['experiment']}: {r['result']}" if r["result"] in ("not_assigned", "unknown_experiment") else None for r in results]
+        (result,) = self._post_with_sent_at("/v1/exposures", batch[0], timeout)["exposures"]
+        if result.get("pending"):  # xpd keeps the exposure until the assignment arrives, which may never happen.
+            self._exposed.forget(Unit(**json.loads(batch[0])["unit"]), result["experiment"])
+            return [None]
+        return [f"{result['experiment']}: {result['result']}" if result["result"] in ("not_assigned", "unknown_experiment") else None]
 
     def _post_with_sent_at(self, path: str, body: bytes, timeout: float) -> JSON:
         """Add the current time to a JSON object and send it. xpd uses sent_at to correct the timestamps of a host with a wrong clock."""

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from decimal import Decimal
 from typing import Any, Iterator, Mapping, Optional, TypeVar
 
+from ._html import format_options_element
 from ._units import Unit
 
 T = TypeVar("T")
@@ -24,6 +25,7 @@ class Treatment:
     run: int = 0
     unit: Optional[Unit] = None
     error: Optional[Exception] = None
+    exposure_epoch: int = 0  # changes with every erasure, after which an exposure is not a repeat
 
     def value(self, name: str, default: T) -> T:
         """Return a copy of a parameter, or `default` if the parameter is missing or has another type than `default`."""
@@ -32,11 +34,16 @@ class Treatment:
 
 @dataclass(frozen=True)
 class Treatments:
-    """A unit's treatments in several experiments. Iterate over the treatments, or index them by experiment key."""
+    """A unit's treatments in several experiments. Iterate over the treatments, or index them by experiment key.
+
+    During an outage, `unavailable` names the flags and parameters whose values xpd does not know. `values` lacks these names.
+    """
 
     by_experiment: Mapping[str, Treatment] = field(default_factory=dict)
     values: Mapping[str, Any] = field(default_factory=dict)
     error: Optional[Exception] = None
+    unit: Optional[Unit] = None
+    unavailable: frozenset[str] = frozenset()
 
     def __iter__(self) -> Iterator[Treatment]:
         return iter(self.by_experiment.values())
@@ -53,13 +60,32 @@ class Treatments:
         """Like Treatment.value, for the parameters of all treatments merged over the values of flags and domains."""
         return _value_or(self.values.get(name), default)
 
+    def embed(self, *, token: Optional[str] = None) -> str:
+        """Return the HTML element that gives these treatments and values to the browser SDK. `token` is a signed user token.
+
+        The element is safe to insert into a page as it is. After a failed request, the page uses its defaults.
+        """
+        treatments = [
+            {"experiment": t.experiment, "treatment": t.key, "reason": t.reason, "run": t.run, "exposure_epoch": t.exposure_epoch}
+            for t in self if t.key
+        ]
+        unit = self.unit and self.unit._asdict()
+        return format_options_element({"unit": unit, "token": token or "", "treatments": treatments, "values": dict(self.values)})
+
 
 def parse_treatments(unit: Unit, response: Mapping[str, Any]) -> Treatments:
     by_experiment = {
-        t["experiment"]: Treatment(t["experiment"], t["reason"], t.get("treatment"), t.get("values") or {}, t.get("run", 0), unit)
+        t["experiment"]: Treatment(
+            t["experiment"], t["reason"], t.get("treatment"), t.get("values") or {}, t.get("run", 0), unit,
+            exposure_epoch=t.get("exposure_epoch", 0),
+        )
         for t in response["treatments"]
     }
-    return Treatments(by_experiment, response.get("values") or {})
+    # Older nodes and edges report an unavailable flag only by its source, and send the flag's default as the value.
+    unavailable = frozenset(f["flag"] for f in response.get("flags", ()) if f["source"] == "unavailable")
+    unavailable |= frozenset(response.get("unavailable", ()))
+    values = {name: value for name, value in (response.get("values") or {}).items() if name not in unavailable}
+    return Treatments(by_experiment, values, unit=unit, unavailable=unavailable)
 
 
 def convert_value(value: Any, default: object) -> Any:

@@ -95,8 +95,8 @@ class _FakeSession(Session):
         self.events.sent += 1
         return True
 
-    def add_exposure(self, treatment: Treatment, exposure: JSON) -> bool:
-        entry = (Unit(**exposure["unit"]), treatment.experiment)
+    def add_exposure(self, unit: Unit, treatment: Treatment) -> bool:
+        entry = (unit, treatment.experiment)
         if entry not in self._fake.exposures:
             self._fake.exposures.append(entry)
             self.exposures.sent += 1
