@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"github.com/xpd-platform/xpd/client/internal/stall"
 )
 
 const (
@@ -27,8 +29,8 @@ func (e unavailableError) Unwrap() error { return e.error }
 func (e unavailableError) Is(target error) bool { return target == ErrUnavailable }
 
 // tryWithBreaker calls sendWithRetries, and applies the timeout Options.GiveUp and the circuit breaker to
-// latency-sensitive calls. The breaker opens when a call gets no response. Calls then fail immediately, except for
-// periodic trial calls, until a node responds.
+// latency-sensitive calls. The breaker opens when a call gets no response, unless the process itself was stalled. Calls
+// then fail immediately, except for periodic trial calls, until a node responds.
 //
 // A node serves most flags without its database. A request for only flags therefore bypasses the breaker, unless the
 // previous request for the same flags failed.
@@ -44,11 +46,12 @@ func (c *Client) tryWithBreaker(ctx context.Context, q call, body []byte) ([]byt
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.callTimeout)
 	defer cancel()
+	watch := stall.Start()
 	respBody, err := c.sendWithRetries(ctx, q, body)
-	switch now := time.Now(); {
+	switch stalled, now := watch.Stop(), time.Now(); {
 	case err == nil && q.flags != "":
 		c.nodes.forgetFailedFlags(q.flags)
-	case errors.Is(err, ErrUnavailable) && now.Sub(began) >= breakerMinWait:
+	case errors.Is(err, ErrUnavailable) && now.Sub(began) >= breakerMinWait && !stalled:
 		c.nodes.openBreaker(q.flags, began, now)
 	}
 	return respBody, err
