@@ -18,6 +18,8 @@ const fill = (pattern) => pattern.replace(/x/g, () => (crypto.getRandomValues(ne
 const uuid = () => fill("xxxxxxxx-xxxx-4xxx-8xxx-xxxxxxxxxxxx");
 // Time-ordered IDs (UUID version 7) are cheaper to store.
 const eventId = () => fill(Date.now().toString(16).padStart(12, 0).replace(/.{8}/, "$&-") + "-7xxx-8xxx-xxxxxxxxxxxx");
+// The values that xpd does not know during an outage. Older nodes mark them only in flags.
+const listUnavailable = (json) => json.unavailable || json.flags?.filter((f) => f.source == "unavailable").map((f) => f.flag) || [];
 
 // Storage may be blocked, full or corrupt.
 function attempt(f) {
@@ -107,13 +109,14 @@ export function connect(options) {
     const age = Math.abs(Date.now() - memory.at);
     if (cached && age < maxAge) return (shown = cached);
     const pending = post("/v1/treatments", () => question, token, timeout / 3).then((answer) => {
-      if (!answer?.ok) return answer;
-      save(MEMORY, Object.assign(memory, { question: key, answer: answer.json, at: Date.now() }));
+      if (answer?.ok && !listUnavailable(answer.json).length) save(MEMORY, Object.assign(memory, { question: key, answer: answer.json, at: Date.now() }));
       return answer;
     });
     const answer = await Promise.race([pending, new Promise((late) => setTimeout(late, timeout))]);
     if (!answer) warn(`no response from ${servers}: check that xpd is reachable and that its --allow-origin includes ${location.origin}`);
-    shown = answer?.ok ? answer.json : (age < 10 * MINUTE && cached) || {};
+    const recent = (age < 10 * MINUTE && cached) || {};
+    shown = answer?.ok ? answer.json : recent;
+    for (const name of listUnavailable(shown)) (shown.values ||= {})[name] = recent.values?.[name];
   }
   const ready = loadTreatments().then(() => xpd);
   const known = () => shown || warn("await ready first") || {};
@@ -205,10 +208,11 @@ export function connect(options) {
   addEventListener("online", flush);
   if (queue.size) flush();
 
-  function recordExposure({ experiment, run }) {
-    const last = memory.seen[experiment];
-    if (last?.run === run && Math.abs(Date.now() - last?.at) < 10 * MINUTE) return;
-    memory.seen[experiment] = { run, at: Date.now() };
+  // The epoch changes with every erasure, after which an exposure is not a repeat.
+  function recordExposure({ experiment, run, exposure_epoch }) {
+    const last = memory.seen[experiment], epoch = exposure_epoch || undefined;
+    if (last?.run === run && last?.epoch === epoch && Math.abs(Date.now() - last?.at) < 10 * MINUTE) return;
+    memory.seen[experiment] = { run, epoch, at: Date.now() };
     save(MEMORY, memory);
     // The response omits the experiment's unit type, so send all units. xpd ignores units of other types.
     for (const u of [unit, ...(o.units || [])]) enqueue({ exposure: { unit: u, experiments: [experiment] } });
