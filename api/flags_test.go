@@ -17,12 +17,14 @@ func TestFlags_refusalsNameTheField(t *testing.T) {
 		`{}`:                                   "default",
 		`{"type":"boolean","default":"false"}`: "default",
 		`{"type":"date","default":1}`:          "type",
-		`{"default":1,"rules":[{"value":1},{"value":"2"}]}`:                "rules[1].value",
-		`{"default":1,"rules":[{"value":1,"when":"country = 'DE'"}]}`:      "rules[0].when",
-		`{"default":1,"rules":[{"value":1,"when":"segment('typo')"}]}`:     "rules[0].when",
-		`{"default":1,"rules":[{"value":1,"percent":101}]}`:                "rules[0].percent",
-		`{"default":1,"rules":[{"value":1,"domain":"typo"}]}`:              "rules[0].domain",
-		`{"default":1,"rules":[{"value":1,"schedule":[{"percent":100}]}]}`: "rules[0].schedule[0].at",
+		`{"default":1,"rules":[{"value":1},{"value":"2"}]}`:                              "rules[1].value",
+		`{"default":1,"rules":[{"value":1,"when":"country = 'DE'"}]}`:                    "rules[0].when",
+		`{"default":1,"rules":[{"value":1,"when":"segment('typo')"}]}`:                   "rules[0].when",
+		`{"default":1,"rules":[{"value":1,"percent":101}]}`:                              "rules[0].percent",
+		`{"default":1,"rules":[{"value":1,"percent":null}]}`:                             "rules[0].percent",
+		`{"default":1,"rules":[{"value":1,"schedule":[{"at":"2030-01-01T00:00:00Z"}]}]}`: "rules[0].schedule[0].percent",
+		`{"default":1,"rules":[{"value":1,"domain":"typo"}]}`:                            "rules[0].domain",
+		`{"default":1,"rules":[{"value":1,"schedule":[{"percent":100}]}]}`:               "rules[0].schedule[0].at",
 	} {
 		o.want(422, "ann", "PUT /v1/flags/f", body, `"field":"`+field+`"`)
 	}
@@ -50,6 +52,7 @@ func TestFlags_shippedRuleFollowsItsExperiment(t *testing.T) {
 	o.want(200, "ann", e+"start", "")
 	o.want(422, "ann", e+"ship", `{"treatment":"new","percent":5}`, "sets no flag")
 	o.want(200, "ann", "PUT /v1/flags/price", `{"default":0}`)
+	o.want(422, "ann", e+"ship", `{"treatment":"new","percent":null}`, `"field":"percent"`)
 	for _, step := range []struct{ request, body, price string }{
 		{e + "ship 2", `{"treatment":"new","percent":0}`, "0"},
 		{e + "ship 2", `{"treatment":"new","percent":0}`, "0"}, // a retry

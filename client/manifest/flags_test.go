@@ -19,9 +19,13 @@ func TestParse_refusesYAMLThatChangesAnAudience(t *testing.T) {
 		flag + "percent:":                               "f.yaml:6: percent is empty",
 		flag + "percent: 010":                           "f.yaml:6: percent must be a plain number",
 		flag + "schedule: [{percent: 10%}]":             "f.yaml:6: percent must be a plain number",
-		flag + "when: '!staff'":                         "",
-		flag + "when: !!str vip && !staff":              "",
-		flag + "percent: 0.5":                           "",
+		flag + "schedule: [{at: 2030-01-01T00:00:00Z}]": "f.yaml:6: every step of a schedule needs a percent",
+		"flags: [{key: f, default: no}]":                "f.yaml:1: the default no is a string",
+		"flags: [{key: f, default: 'no'}, {key: g, default: no, type: string}]": "",
+		"flags: [{key: f, default: off, rules: [{value: basic}]}]":              "",
+		flag + "when: '!staff'":            "",
+		flag + "when: !!str vip && !staff": "",
+		flag + "percent: 0.5":              "",
 	} {
 		_, problems := manifest.Parse("f.yaml", []byte(text), targeting.Rules())
 		if (len(problems) == 0) != (want == "") || want != "" && !strings.HasPrefix(problems[0].Error(), want) {

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strconv"
 
@@ -104,20 +105,28 @@ type flagInput struct {
 
 	Rules []struct {
 		experiment.FlagRule
+		rolloutInput // Its fields hide those of FlagRule.Rollout.
 
 		Value *experiment.Value `json:"value"`
 	} `json:"rules"`
 }
 
-func (in flagInput) toDefinition() experiment.FlagDefinition {
+func (in flagInput) toDefinition() (_ experiment.FlagDefinition, err error) {
 	d := in.FlagDefinition
-	for _, r := range in.Rules {
+	for i, r := range in.Rules {
+		rule := r.FlagRule
 		if r.Value != nil {
-			r.FlagRule.Value = *r.Value
+			rule.Value = *r.Value
 		}
-		d.Rules = append(d.Rules, r.FlagRule)
+		if rule.IsExperiment() && string(r.Percent) == "null" { // A position has no percentage.
+			r.Percent = nil
+		}
+		if rule.Rollout, err = r.toRollout(fmt.Sprintf("rules[%d].", i)); err != nil {
+			return d, err
+		}
+		d.Rules = append(d.Rules, rule)
 	}
-	return d
+	return d, nil
 }
 
 // putFlag accepts a flag as the API returned it, and ignores the read-only fields.
@@ -127,7 +136,11 @@ func (s *server) putFlag(r *route.Request, _ string) (experiment.FlagStatus, err
 	if err != nil {
 		return experiment.FlagStatus{}, err
 	}
-	f, err := s.Flags.Put(r.Context(), in.toDefinition(), version)
+	d, err := in.toDefinition()
+	if err != nil {
+		return experiment.FlagStatus{}, err
+	}
+	f, err := s.Flags.Put(r.Context(), d, version)
 	switch {
 	case in.SwitchedOff && !f.SwitchedOff:
 		f.Warnings = append(f.Warnings, "switched_off: this field is read-only, and the flag is on: use switch-off to activate the kill switch")
@@ -186,12 +199,20 @@ func (s *server) explainFlags(r *route.Request) (wire.FlagExplanations, error) {
 
 // shipToFlags stops an experiment and ships a treatment with a rollout, in one transaction.
 func (s *server) shipToFlags(r *route.Request, key string) (wire.Experiment, error) {
-	var in wire.ShipRequest
+	var in struct { // documented as wire.ShipRequest
+		rolloutInput
+
+		Treatment string `json:"treatment"`
+	}
 	if err := r.Decode(&in); err != nil {
 		return wire.Experiment{}, err
 	}
 	if in.Treatment == "" {
 		return wire.Experiment{}, invalid("treatment", "is required")
+	}
+	rollout, err := in.toRollout("")
+	if err != nil {
+		return wire.Experiment{}, err
 	}
 	version, err := parseIfMatch(r.Request)
 	if err != nil {
@@ -201,7 +222,7 @@ func (s *server) shipToFlags(r *route.Request, key string) (wire.Experiment, err
 	if err != nil {
 		return wire.Experiment{}, err
 	}
-	step := experiment.Step{To: experiment.StateStopped, Outcome: experiment.Outcome{Ship: in.Treatment, TestedAudience: true}, Rollout: &in.Rollout}
+	step := experiment.Step{To: experiment.StateStopped, Outcome: experiment.Outcome{Ship: in.Treatment, TestedAudience: true}, Rollout: &rollout}
 	isRetry := version == previous.Version-1 && previous.Outcome == step.Outcome
 	if version != 0 && version != previous.Version && !isRetry {
 		return wire.Experiment{}, experiment.ErrConflict
@@ -212,7 +233,7 @@ func (s *server) shipToFlags(r *route.Request, key string) (wire.Experiment, err
 	}
 	out := s.describeChange(r, previous, e)
 	if previous.Outcome.Ship == in.Treatment {
-		out.Warnings = append(out.Warnings, s.warnAboutKeptRollouts(r.Context(), e, in.Rollout)...)
+		out.Warnings = append(out.Warnings, s.warnAboutKeptRollouts(r.Context(), e, rollout)...)
 	}
 	return out, nil
 }
