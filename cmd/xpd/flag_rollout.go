@@ -76,6 +76,10 @@ func (c *rolloutFlagCmd) Run(ctx context.Context, s streams) error {
 		if err != nil {
 			return f, err
 		}
+		if c.Rule == nil && c.When == nil && rule.When != "" && rule.PercentAt(time.Now()) == 100 && *rollout.Percent > 0 {
+			fmt.Fprintf(s.err, "warning: this sets the percentage of the flag's only rule, which was 100 %% and applies only when %s; "+
+				"to release to all other units, keep that rule at 100 and run xpd flag rollout %s %s --when ''\n", rule.When, c.Key, c.Percent)
+		}
 		rule.Rollout = rollout
 		return flags.Put(ctx, f.FlagDefinition, f.Version)
 	})

@@ -8,6 +8,17 @@ import (
 	"testing"
 )
 
+func TestFlagRollout_warnsBeforeLoweringAConditionalRule(t *testing.T) {
+	t.Parallel()
+	s := newRealShop(t)
+	s.xpd("flag create tools")
+	s.xpd("flag rollout tools 100 --when staff")
+	s.xpd("flag rollout tools 10 --dry-run", "applies only when staff", "xpd flag rollout tools 10 --when ''")
+	if out := s.xpd("flag rollout tools 10 --when=", "rule 2", "true for 10 %"); strings.Contains(out, "warning") {
+		t.Errorf("adding a rule gives a warning: %s", out)
+	}
+}
+
 // The test follows the manual, and applies its definition files as they are printed.
 func TestFlagCommands(t *testing.T) {
 	t.Parallel()
