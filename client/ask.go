@@ -3,7 +3,10 @@ package client
 import (
 	"context"
 	"net/http"
+	"slices"
 	"strings"
+
+	"github.com/xpd-platform/xpd/experiment"
 )
 
 // Ask is like [Client.Treatments], but takes a full request, which can have attributes, previews or several IDs of one
@@ -18,5 +21,16 @@ func (c *Client) Ask(ctx context.Context, q Question) (Answer, error) {
 	for _, u := range append([]Unit{q.Unit}, q.Units...) {
 		cacheRuns(c.exposures, u, a.Treatments)
 	}
+	a.withholdUnknownFlags()
 	return a, err
+}
+
+// withholdUnknownFlags removes the default values that older nodes and edges return for unknown flags.
+func (a *Answer) withholdUnknownFlags() {
+	for i, f := range a.Flags {
+		if f.Source == experiment.SourceUnavailable && !slices.Contains(a.Unavailable, f.Flag) {
+			a.Flags[i].Value, a.Unavailable = experiment.Value{}, append(a.Unavailable, f.Flag)
+			delete(a.Values, f.Flag)
+		}
+	}
 }

@@ -18,6 +18,9 @@ type Answer struct {
 	Flags      []experiment.FlagDecision   // the details of the flags that the request names
 	Problem    *Problem                    // why one request of TreatmentsOfMany failed, or nil
 	Warnings   []string                    // about suspicious IDs and ignored attributes
+
+	// Unavailable lists the flags and parameters that Values lacks because they are unknown during an outage.
+	Unavailable []string
 }
 
 // BoolOr returns the value of a flag or a parameter. It returns fallback if the request failed, or if the value is missing or has
@@ -79,7 +82,8 @@ func (c *Client) TreatmentsOfMany(ctx context.Context, questions []Question) ([]
 	}
 	answers := make([]Answer, len(out.Results))
 	for i, r := range out.Results {
-		answers[i] = Answer{r.Answer.Treatments, r.Answer.Values, r.Answer.Flags, r.Problem, r.Answer.Warnings}
+		answers[i] = Answer{r.Answer.Treatments, r.Answer.Values, r.Answer.Flags, r.Problem, r.Answer.Warnings, r.Answer.Unavailable}
+		answers[i].withholdUnknownFlags()
 		if i < len(questions) {
 			cacheRuns(c.exposures, questions[i].Unit, r.Answer.Treatments)
 		}

@@ -31,6 +31,9 @@ func (c *Client) Treatments(ctx context.Context, u Unit, experiments ...string) 
 	if ok && errors.Is(err, ErrUnavailable) {
 		return cached.clone(), nil
 	}
+	if slices.ContainsFunc(out.Treatments, func(t Treatment) bool { return t.Reason.IsUnknown() }) {
+		return cached.fillUnknown(out.Treatments), err
+	}
 	if err == nil && c.treatmentTTL > 0 {
 		c.treatments.put(key, cachedTreatments{out.Treatments, time.Now()})
 		return cachedTreatments{treatments: out.Treatments}.clone(), nil
@@ -57,6 +60,16 @@ type treatmentsKey struct {
 type cachedTreatments struct {
 	treatments []Treatment
 	at         time.Time
+}
+
+// fillUnknown replaces the unknown treatments of a partial response with cached treatments, in place.
+func (k cachedTreatments) fillUnknown(partial []Treatment) []Treatment {
+	for _, t := range k.clone() {
+		if i := slices.IndexFunc(partial, func(p Treatment) bool { return p.Experiment == t.Experiment && p.Reason.IsUnknown() }); i >= 0 {
+			partial[i] = t
+		}
+	}
+	return partial
 }
 
 // clone returns a copy of the treatments that the caller may modify.

@@ -28,7 +28,7 @@ func (s *Snapshot) Decide(q Question, known Known, now time.Time) (decisions []D
 func (s *Snapshot) decideAll(a *evaluation) []Decision {
 	keys := a.question.Experiments
 	if keys == nil {
-		return mapSlice(s.byUnitType[a.question.Unit.Type], a.decide)
+		return mapSlice(s.byUnitType[a.question.Unit.Type], a.decideRequested)
 	}
 	decisions := make([]Decision, 0, len(keys))
 	for i, key := range keys {
@@ -36,7 +36,7 @@ func (s *Snapshot) decideAll(a *evaluation) []Decision {
 			continue
 		}
 		if e, ok := s.entries[key]; ok {
-			decisions = append(decisions, a.decide(e))
+			decisions = append(decisions, a.decideRequested(e))
 		} else {
 			decisions = append(decisions, Decision{Experiment: key, Reason: ReasonUnknownExperiment})
 		}
@@ -62,6 +62,17 @@ func newEvaluation(q Question, known Known, now time.Time) *evaluation {
 	a.question.Unit = known.Speaker(q.Unit)
 	return a
 }
+
+// decideRequested decides about an experiment that is not evaluated as a prerequisite.
+func (a *evaluation) decideRequested(e *entry) Decision {
+	if a.local != nil && a.local.lacksNode() {
+		return a.local.decideWithoutNode(e)
+	}
+	return a.decide(e)
+}
+
+// needsNode reports whether a local evaluation has reached data that only nodes have.
+func (a *evaluation) needsNode() bool { return a.local != nil && a.local.needsNode }
 
 func (a *evaluation) decide(e *entry) Decision {
 	if len(e.exclusions) > 0 {

@@ -113,6 +113,19 @@ func (e *entry) shipsByAttributes() bool {
 	return e.shipped != nil && (len(e.flags) > 0 || e.Outcome.TestedAudience && (e.rule != nil || len(e.requires) > 0))
 }
 
+// shipsByID reports whether a domain or a holdout limits the shipped treatment. A merged identity then needs its canonical ID.
+func (e *entry) shipsByID() bool {
+	if e.shipped == nil {
+		return false
+	}
+	for d := e.layer.domain; d != nil; d = d.parent {
+		if d.Withhold && d.Holdout > 0 || e.Outcome.TestedAudience && d.parent != nil {
+			return true
+		}
+	}
+	return false
+}
+
 // Ships reports whether the experiment with the given key is stopped and ships a treatment.
 func (s *Snapshot) Ships(key string) bool {
 	e := s.entries[key]

@@ -69,6 +69,7 @@ const (
 	ReasonPrerequisite Reason = "prerequisite"      // the unit does not meet a prerequisite
 	ReasonNotEligible  Reason = "not_eligible"      // the targeting rule does not match
 	ReasonRuleFailed   Reason = "rule_failed"       // the targeting rule cannot be evaluated; Detail says why
+	ReasonUnavailable  Reason = "unavailable"       // the treatment depends on stored data that cannot be read now
 )
 
 // Decision is the result for one unit and experiment. Treatment and Values are set only if Reason comes with a

@@ -202,6 +202,8 @@ type Answer struct {
 	Values    map[string]Value // the effective parameters, from all decisions, the flags and the unit's domains
 	Flags     []FlagDecision   // set only if the request names flags
 	Warnings  []string         // warnings about the request
+
+	Unavailable []string // the sorted names that Values lacks, because they depend on stored data that cannot be read now
 }
 
 // Merge adds the response for another unit of the same user. allExperiments is true if the request named no experiments or flags.
@@ -213,6 +215,7 @@ func (a *Answer) Merge(other Answer, allExperiments bool) {
 	maps.Copy(a.Values, other.Values)
 	Overlay(a.Values, a.Decisions) // Treatments override the domain defaults of both units.
 	maps.Copy(a.Values, flagValues)
+	a.withhold(other.Unavailable)
 	for _, d := range other.Flags {
 		i := slices.IndexFunc(a.Flags, func(o FlagDecision) bool { return o.Flag == d.Flag })
 		if i >= 0 && a.Flags[i].Source == SourceWrongUnitType {

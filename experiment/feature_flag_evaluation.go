@@ -21,7 +21,7 @@ const (
 	SourceDomain     FlagSource = "domain"
 	SourceDefault    FlagSource = "default"
 
-	SourceUnavailable   FlagSource = "unavailable"     // the default value, because the flag needs stored data that cannot be read now
+	SourceUnavailable   FlagSource = "unavailable"     // no value, because the flag needs stored data that cannot be read now
 	SourceUnknownFlag   FlagSource = "unknown_flag"    // no value
 	SourceWrongUnitType FlagSource = "wrong_unit_type" // no value
 )
@@ -29,7 +29,7 @@ const (
 // FlagDecision is the value that a unit gets from one feature flag.
 type FlagDecision struct {
 	Flag       string     `json:"flag"`
-	Value      Value      `json:"value,omitzero"` // Absent if the source is unknown_flag or wrong_unit_type.
+	Value      Value      `json:"value,omitzero"` // Absent if the source is unavailable, unknown_flag or wrong_unit_type.
 	Source     FlagSource `json:"source"`
 	Rule       int        `json:"rule,omitempty"`       // The number of the matching rule, from 1.
 	Partial    bool       `json:"partial,omitempty"`    // The matching rule is rolled out to less than 100 %.
@@ -54,9 +54,12 @@ func (s *Snapshot) RespondLocally(q Question, mayBeMerged bool, decisions []Deci
 }
 
 // RespondAlone is Respond without the unit's stored data. decisions is the result of DecideAlone for the same arguments. If
-// complete is false, at least one flag needs stored data and has its default value.
+// complete is false, a flag needs stored data for its value or for its source. Answer.Unavailable lists the unknown values.
 func (s *Snapshot) RespondAlone(q Question, state Alone, decisions []Decision, now time.Time) (a Answer, complete bool) {
 	a = s.Answer(q.Unit, decisions)
+	if state.lacksNode() {
+		a.withhold(s.listUnknownValues(state.Person, decisions))
+	}
 	flags := s.selectFlags(q)
 	return a, len(flags) == 0 || newLocalFlagEvaluation(q, state, s.storedNames, now).addFlags(&a, flags)
 }
@@ -73,11 +76,16 @@ func (s *Snapshot) IsStateless(q Question) bool {
 // RespondStateless serves a request for which IsStateless is true, without the unit's stored data. If complete is false, that data
 // might change the response.
 func (s *Snapshot) RespondStateless(q Question, now time.Time) (a Answer, complete bool) {
-	decisions, _, _ := s.DecideAlone(q, Alone{Ended: true, Person: s.aliased}, now)
-	decided := slices.DeleteFunc(decisions, func(d Decision) bool { return d.Reason == ReasonLeaseEnded })
-	a, complete = s.RespondLocally(q, s.aliased, decided, now)
+	return s.RespondWithLists(q, nil, now)
+}
+
+// RespondWithLists is RespondStateless with the ID lists that are in memory.
+func (s *Snapshot) RespondWithLists(q Question, lists ListHashes, now time.Time) (a Answer, complete bool) {
+	state := Alone{Unreachable: true, Catalogue: true, Person: s.aliased, Lists: lists}
+	decisions, _, _ := s.DecideAlone(q, state, now)
+	a, complete = s.RespondAlone(q, state, decisions, now)
 	dependsOnIdentity := len(decisions) > 0 && (s.hasTesters || s.aliased) || s.aliased && s.ValuesByUnit()
-	return a, complete && len(decided) == len(decisions) && !dependsOnIdentity
+	return a, complete && !dependsOnIdentity && !hasUnknownTreatment(decisions)
 }
 
 // flagEvaluation evaluates feature flags for one request. Rules and rollouts use the ID in the request, so that they need no
@@ -87,6 +95,7 @@ type flagEvaluation struct {
 
 	result             FlagDecision // for the flag that is being evaluated
 	ignoresAssignments bool         // the evaluation is part of a decision about an experiment
+	skippedUnknownRule bool         // see applyUnknownRule
 }
 
 func newFlagEvaluation(q Question, known Known, now time.Time) *flagEvaluation {
@@ -118,31 +127,34 @@ func (a *evaluation) newFlagEvaluation() (flags *flagEvaluation) {
 func (a *flagEvaluation) addFlags(answer *Answer, flags []*flagEntry) (complete bool) {
 	values := make(map[string]Value, len(answer.Values)+len(flags))
 	maps.Copy(values, answer.Values)
-	answer.Values, complete = values, true
+	answer.Values = values
 	if len(a.question.Flags) > 0 {
 		answer.Flags = make([]FlagDecision, 0, len(flags))
 	}
+	var unknown []string
 	for _, f := range flags {
 		d := a.decideFlag(f, answer.Decisions)
 		if d.Value != (Value{}) {
 			values[f.Key] = d.Value
+			answer.Unavailable = slices.DeleteFunc(answer.Unavailable, func(name string) bool { return name == f.Key })
+		} else if d.Source == SourceUnavailable {
+			unknown = append(unknown, f.Key)
 		}
 		if answer.Flags != nil {
 			answer.Flags = append(answer.Flags, d)
 		}
-		complete = complete && d.Source != SourceUnavailable
 	}
-	return complete
+	answer.withhold(unknown)
+	return len(unknown) == 0 && !a.skippedUnknownRule
 }
 
 // decideFlag returns the value of f, given the unit's decisions in the experiments that run on f.
 func (a *flagEvaluation) decideFlag(f *flagEntry, decisions []Decision) FlagDecision {
 	a.result = FlagDecision{Flag: f.Key, Version: f.Version}
 	value, source := a.findValue(f, decisions)
-	if a.local != nil && a.local.needsNode {
-		// Skipping the rule instead would give the value of a later rule to the units that this rule excludes.
+	if a.needsNode() {
 		a.local.needsNode = false
-		return FlagDecision{Flag: f.Key, Version: f.Version, Value: f.Default, Source: SourceUnavailable}
+		return FlagDecision{Flag: f.Key, Version: f.Version, Source: SourceUnavailable}
 	}
 	a.result.Value, a.result.Source = value, source
 	return a.result
@@ -171,6 +183,10 @@ func (a *flagEvaluation) applyRules(f *flagEntry, rules []flagRuleEntry, decisio
 			a.addRuleStep(r.Number, func() string { return "skipped, because no experiment " + r.Experiment + " runs on the flag" })
 		case r.IsExperiment():
 			d := findDecision(decisions, r.Experiment)
+			if d != nil && r.experiment.shipped == nil && r.experiment.mayGiveUnknownTreatment(d, decisions) && a.local != nil {
+				a.local.needsNode = true // The unit may be in the control group, so no later rule may apply.
+				return Value{}, SourceUnavailable
+			}
 			if v, ok := a.findTreatmentValue(f, r.experiment, d); ok {
 				a.result.Rule, a.result.Experiment = r.Number, r.Experiment
 				return v, SourceExperiment
@@ -181,11 +197,27 @@ func (a *flagEvaluation) applyRules(f *flagEntry, rules []flagRuleEntry, decisio
 		case r.switchedOff && !a.ignoresStops:
 			a.addRuleStep(r.Number, func() string { return "skipped, because the experiment " + r.Experiment + " is switched off" })
 			return a.applyHold(f, r, rules[i+1:], decisions)
-		case a.matchesRule(f, r):
+		case a.matchesRule(f, r) && !a.needsNode():
 			a.result.Rule, a.result.Partial = r.Number, r.PercentAt(a.now) < 100
 			return r.Value, SourceRule
+		case a.needsNode():
+			return a.applyUnknownRule(f, r, rules[i+1:], decisions)
 		}
 	}
+	return a.findDefaultValue(f)
+}
+
+// applyUnknownRule continues after a rule that needs a node. The value is known only if the later rules give the rule's own value.
+// The source is then that of the later rules, although the unit may match r.
+func (a *flagEvaluation) applyUnknownRule(f *flagEntry, r *flagRuleEntry, later []flagRuleEntry, decisions []Decision) (Value, FlagSource) {
+	a.local.needsNode, a.skippedUnknownRule = false, true
+	value, source := a.applyRules(f, later, decisions)
+	a.local.needsNode = a.local.needsNode || !value.isEquivalent(r.Value)
+	return value, source
+}
+
+// findDefaultValue returns the value for a unit that matches no rule: that of the unit's domain, or else the flag's default.
+func (a *flagEvaluation) findDefaultValue(f *flagEntry) (Value, FlagSource) {
 	values := f.snapshot.everyone.Values
 	if f.inSubdomain {
 		values = map[string]Value{}
@@ -207,9 +239,6 @@ func (a *flagEvaluation) findTreatmentValue(f *flagEntry, e *entry, d *Decision)
 	a.addStep("experiment", func() string {
 		return fmt.Sprintf("the unit's treatment in %s is %s (%s)", e.Key, cmp.Or(d.Treatment, "none"), d.Reason)
 	})
-	if d.Reason == ReasonLeaseEnded && a.local != nil { // The unit may be in the control group, so no later rule may apply.
-		a.local.needsNode = true
-	}
 	v, ok := d.Values[f.Key]
 	return v, ok
 }
@@ -226,7 +255,13 @@ func findDecision(decisions []Decision, key string) *Decision {
 
 // matchesRule reports whether a rule with a value applies to the unit, regardless of kill switches.
 func (a *flagEvaluation) matchesRule(f *flagEntry, r *flagRuleEntry) bool {
-	return a.meetsConditions(f, r, r.Number) && a.isInRollout(r, r.Number)
+	neededNode := a.needsNode()
+	meets := a.meetsConditions(f, r, r.Number)
+	if a.needsNode() && !a.isInRollout(r, r.Number) { // The unknown condition does not matter.
+		a.local.needsNode = neededNode
+		return false
+	}
+	return meets && a.isInRollout(r, r.Number)
 }
 
 // matchCondition evaluates a targeting rule.
@@ -253,7 +288,7 @@ func (a *flagEvaluation) meetsConditions(f *flagEntry, r *flagRuleEntry, no int)
 	matches, err := a.matchCondition(r.when, f.snapshot.segments)
 	if err != nil {
 		a.addRuleStep(no, func() string { return r.When + " cannot be evaluated: " + err.Error() })
-		if a.result.Detail == "" && len(a.question.Flags) > 0 {
+		if a.result.Detail == "" && len(a.question.Flags) > 0 && !a.needsNode() {
 			a.result.Detail = fmt.Sprintf("rule %d: %s", no, err)
 		}
 		return false

@@ -74,8 +74,8 @@ func (a *evaluation) wouldGetTreatment(e *entry) bool {
 		unstopped = &newLocalEvaluation(q, a.local.Alone, a.local.storedNames, a.now).evaluation
 	}
 	unstopped.ignoresStops = true
-	d := unstopped.decide(e)
-	if a.local != nil && (unstopped.local.needsNode || d.Reason == ReasonLeaseEnded) {
+	d := unstopped.decideRequested(e)
+	if unstopped.needsNode() {
 		a.local.needsNode = true
 	}
 	return d.Reason == ReasonAssigned || d.Reason == ReasonForced
@@ -124,9 +124,9 @@ func (a *evaluation) checkExclusions(e *entry) Decision {
 		for i := range x.rules {
 			r := &x.rules[i]
 			matches := !r.IsExperiment() && flags.matchesRule(x.flag, r)
-			if a.local != nil && flags.local.needsNode {
+			if flags.needsNode() {
 				a.local.needsNode = true
-				return e.refuse(ReasonLeaseEnded)
+				return e.refuse(ReasonUnavailable)
 			}
 			if matches {
 				a.addTrace(e, "flag", func() string { return fmt.Sprintf("the unit matches rule %d of the flag %s", r.Number, x.flag.Key) })

@@ -205,7 +205,7 @@ func (s *Snapshot) deleteFlagValues(values map[string]Value) {
 
 // listEnrollingFlagParts returns the parts of e's flags that affect enrollment. A flag affects enrollment only if it ships a
 // treatment of e, and a running or paused experiment has e as a prerequisite.
-func (s *Snapshot) listEnrollingFlagParts(e *entry) (parts []any) {
+func (s *Snapshot) listEnrollingFlagParts(e *entry, leased *Snapshot) (parts []any) {
 	enrollsThroughE := func(other *entry) bool { return other.State.Live() && other.dependsOn(e) }
 	if e.shipped == nil || len(e.flags) == 0 || !slices.ContainsFunc(s.byUnitType[e.layer.UnitType], enrollsThroughE) {
 		return nil
@@ -213,11 +213,7 @@ func (s *Snapshot) listEnrollingFlagParts(e *entry) (parts []any) {
 	for _, f := range e.flags {
 		parts = append(parts, f.Default, f.Rules)
 		for _, r := range f.Rules {
-			for _, key := range s.source.Asked(Experiment{Definition: Definition{Eligible: r.When}}).Segments {
-				if g := s.segments[key]; g != nil {
-					parts = append(parts, portableSegment(g.Segment))
-				}
-			}
+			parts = append(parts, s.listSegmentParts(r.When, leased)...)
 		}
 	}
 	return parts

@@ -133,29 +133,30 @@ func TestFlag_shippedValuesStayTogetherAndHonorHoldouts(t *testing.T) {
 	}
 }
 
-func TestFlag_withoutStoredDataGivesTheDefault(t *testing.T) {
+func TestFlag_withoutStoredDataGivesOnlyKnownValues(t *testing.T) {
 	t.Parallel()
 	d := experiment.Definitions{Segments: []experiment.Segment{{Key: "blocked", List: 7}}, StoredNames: []string{"plan"}}
 	s := indexFlags(t, d, `{"key":"plain","default":0,"rules":[{"when":"other > 1","value":1},{"value":2}]}`,
 		`{"key":"listed","default":0,"rules":[{"when":"segment('blocked')","value":1},{"value":2}]}`,
+		`{"key":"released","default":0,"rules":[{"when":"segment('blocked')","value":2},{"when":"plan == 'free'","value":1,"percent":0},{"value":2}]}`,
 		`{"key":"fed","default":0,"rules":[{"when":"plan == 'free'","value":1},{"value":2}]}`)
 	q := experiment.Question{Unit: experiment.Unit{Type: "user", ID: "1"}, Flags: []string{experiment.AllFlags}}
 	a, complete := s.RespondStateless(s.AddFlagExperiments(q), flagTime)
-	if got := fmt.Sprint(a.Values, complete); got != "map[fed:{0} listed:{0} plain:{2}] false" {
+	if got := fmt.Sprint(a.Values, a.Unavailable, complete); got != "map[plain:{2} released:{2}] [fed listed] false" {
 		t.Errorf("without stored data, got %s", got)
 	}
-	if got := fmt.Sprint(evaluateFlags(s, 1, experiment.Known{Lists: []int32{7}}, flagTime).Values); got != "map[fed:{2} listed:{1} plain:{2}]" {
+	if got := fmt.Sprint(evaluateFlags(s, 1, experiment.Known{Lists: []int32{7}}, flagTime).Values); got != "map[fed:{2} listed:{1} plain:{2} released:{2}]" {
 		t.Errorf("with stored data, got %s", got)
 	}
 }
 
-func TestFlag_offlineUnitWithUnknownTreatmentGetsTheDefault(t *testing.T) {
+func TestFlag_offlineUnitWithUnknownTreatmentGetsNoValue(t *testing.T) {
 	t.Parallel()
 	s := indexFlags(t, defineFlagExperiment(experiment.StateRunning, experiment.Outcome{}),
 		`{"key":"f","default":"default","rules":[{"value":"rule"}]}`, `{"key":"plain","default":"default","rules":[{"value":"rule"}]}`)
 	q := s.AddFlagExperiments(experiment.Question{Unit: experiment.Unit{Type: "user", ID: "1"}, Flags: []string{"f", "plain"}})
 	memo, _ := s.Memo("user", experiment.Decision{Experiment: "e", Treatment: "new", Reason: experiment.ReasonAssigned, Run: 1}, experiment.TrustTold)
-	for want, memos := range map[string][]experiment.Memo{"default unavailable rule": nil, "treatment experiment rule": {memo}} {
+	for want, memos := range map[string][]experiment.Memo{"<nil> unavailable rule": nil, "treatment experiment rule": {memo}} {
 		decisions, _, _ := s.DecideAlone(q, experiment.Alone{Ended: true, Memos: memos}, flagTime)
 		a, _ := s.RespondLocally(q, false, decisions, flagTime)
 		if got := fmt.Sprintf("%v %s %v", a.Values["f"].Any(), a.Flags[0].Source, a.Values["plain"].Any()); got != want {

@@ -18,6 +18,7 @@ const (
 	testedAudienceForm = 2 // the first protocol version that supports Outcome.TestedAudience
 	flagsForm          = 3 // the first protocol version that supports feature flags
 	orderedRulesForm   = 4 // the first protocol version that supports positions of experiments in flags, and holds
+	listsForm          = 4 // the first protocol version whose grants have ID lists, which a client may ignore
 )
 
 // Catalogue is a pseudo-layer that stands for the list of experiments. While a lease holds it, no experiment starts
@@ -98,6 +99,9 @@ type Grant struct {
 	Strays map[string][]byte `json:"strays,omitempty"`
 	// By layer, the fingerprints of enrolled units that a targeting rule, a prerequisite, a pause or an end time might now exclude.
 	Members map[string][]byte `json:"members,omitempty"`
+	// By segment, the sorted 8-byte hashes of the IDs on a small list, including merged IDs. The lists are complete if the grant
+	// has definitions. Otherwise, each list has only the hashes to add, and is usually empty.
+	Lists ListHashes `json:"lists,omitempty"`
 }
 
 // LeasedError reports that a change was not made because SDK processes may still be evaluating the old definitions

@@ -13,7 +13,7 @@ import (
 // count as a difference.
 func (s *Snapshot) Redrawn(next *Snapshot) []string {
 	changed := map[string]bool{}
-	before, after := enrollmentSignatures(s), enrollmentSignatures(next)
+	before, after := enrollmentSignatures(s, s), enrollmentSignatures(next, s)
 	for key, signature := range after {
 		if before[key] == "" {
 			changed[Catalogue] = true
@@ -31,8 +31,9 @@ func (s *Snapshot) Redrawn(next *Snapshot) []string {
 }
 
 // enrollmentSignatures returns, for each experiment that gives treatments, a serialization of everything that
-// determines enrollment. It removes the fields that are known to be irrelevant, so a new field counts by default.
-func enrollmentSignatures(s *Snapshot) map[string]string {
+// determines enrollment. It removes the fields that are known to be irrelevant, so a new field counts by default. leased is the
+// snapshot that SDKs have.
+func enrollmentSignatures(s, leased *Snapshot) map[string]string {
 	out := map[string]string{}
 	for _, entries := range s.byUnitType {
 		for _, e := range entries {
@@ -41,18 +42,13 @@ func enrollmentSignatures(s *Snapshot) map[string]string {
 			for i := range p.Treatments {
 				p.Treatments[i].Values, p.Treatments[i].Emptied = nil, false
 			}
-			parts := append(s.listEnrollingFlagParts(e), p)
+			parts := append(s.listEnrollingFlagParts(e, leased), p)
 			for d := e.layer.domain; d != nil; d = d.parent {
 				ancestor := portableDomain(d.Domain)
 				ancestor.Values, ancestor.Withhold = nil, false
 				parts = append(parts, ancestor)
 			}
-			for _, key := range s.source.Asked(e.Experiment).Segments {
-				if g := s.segments[key]; g != nil {
-					parts = append(parts, portableSegment(g.Segment))
-				}
-			}
-			text, err := json.Marshal(parts)
+			text, err := json.Marshal(append(parts, s.listSegmentParts(e.Eligible, leased)...))
 			if err != nil { // Only a time after the year 9999 fails, and such a time cannot be stored.
 				text = fmt.Append(nil, s.version)
 			}
@@ -60,6 +56,21 @@ func enrollmentSignatures(s *Snapshot) map[string]string {
 		}
 	}
 	return out
+}
+
+// listSegmentParts returns the parts of a signature for the segments of a rule. The ID of a list counts if SDKs may have the list.
+func (s *Snapshot) listSegmentParts(rule string, leased *Snapshot) (parts []any) {
+	for _, key := range s.source.Asked(Experiment{Definition: Definition{Eligible: rule}}).Segments {
+		g := s.segments[key]
+		if g == nil {
+			continue
+		}
+		parts = append(parts, portableSegment(g.Segment))
+		if old := leased.segments[key]; old != nil && old.hasSmallList() {
+			parts = append(parts, g.List)
+		}
+	}
+	return parts
 }
 
 // LayerRuns lists the runs whose assignments make up a layer's LayerFilter, which identifies the units that an SDK may not

@@ -19,11 +19,18 @@ type Alone struct {
 	Catalogue bool                    // the lease covers the list of experiments, so that list is known to be complete
 	Heard     time.Time               // when the filters were last known to be complete
 	Ended     bool                    // the lease has expired and no node is reachable, so no new unit is enrolled
+	Lists     ListHashes              // the segments' ID lists that are known locally
+
+	// Unreachable means that no node serves this request. Units are still enrolled in the experiments that need no node.
+	Unreachable bool
 
 	Print  Print  // the unit's fingerprint, which is looked up in the filters
 	Person bool   // the unit may be a tester or part of a merged identity, whose data only nodes have
 	Memos  []Memo // the cached decisions about the unit
 }
+
+// lacksNode reports whether the evaluation must return a partial result instead of deferring to a node.
+func (s *Alone) lacksNode() bool { return s.Ended || s.Unreachable }
 
 // Trust says how reliable a cached decision (Memo) is.
 type Trust uint8
@@ -93,19 +100,20 @@ type Enrolled struct {
 
 // DecideAlone is Decide for local evaluation under an SDK lease. If ok is true, the decisions equal those of a node with
 // access to the database, and the caller must store enrolled, which includes assignments in prerequisite experiments.
-// If ok is false, the caller must request the decisions from a node. After the lease has expired, ok is always true, and
-// the decisions are the best that the cached data allows.
+// If ok is false, the caller must request the decisions from a node. If state.Ended or state.Unreachable is set, ok is always
+// true. A decision that needs a node then comes from the cache, or has a reason for which Reason.IsUnknown is true.
 func (s *Snapshot) DecideAlone(q Question, state Alone, now time.Time) (decisions []Decision, enrolled Enrolled, ok bool) {
 	a := newLocalEvaluation(q, state, s.storedNames, now)
 	if a.capacity = len(q.Experiments); a.capacity == 0 {
 		a.capacity = len(s.byUnitType[q.Unit.Type])
 	}
 	decisions = s.decideAll(&a.evaluation)
-	if state.Ended {
-		return decisions, Enrolled{}, true
+	for i := range decisions {
+		if d := &decisions[i]; d.Reason == ReasonUnknownExperiment && !state.Catalogue && !state.Ended { // The experiment may have just started.
+			d.Reason, a.needsNode = ReasonUnavailable, true
+		}
 	}
-	unknown := func(d Decision) bool { return d.Reason == ReasonUnknownExperiment }
-	if a.needsNode || !state.Catalogue && (q.Experiments == nil || slices.ContainsFunc(decisions, unknown)) {
+	if !state.lacksNode() && (a.needsNode || !state.Catalogue && q.Experiments == nil) {
 		return nil, Enrolled{}, false
 	}
 	return decisions, a.enrolled, true
@@ -123,6 +131,7 @@ type localEvaluation struct {
 
 	storedNames []string // the names of the attributes whose values only nodes have
 	needsNode   bool     // local data is not enough for at least one decision
+	cachedOnly  bool     // the current attempt ignores the lease: it accepts outdated assignments from the cache, and enrolls no unit
 	enrolled    Enrolled // the assignments made so far
 	capacity    int      // the initial capacity of the slices in enrolled
 }
@@ -141,6 +150,26 @@ func (a *localEvaluation) Attribute(name string) (any, bool) {
 	return nil, false
 }
 
+// decideWithoutNode decides about e independently of the request's other experiments: under the lease if possible, and otherwise
+// from the cache. It leaves needsNode set if the treatment is unknown.
+func (a *localEvaluation) decideWithoutNode(e *entry) Decision {
+	for _, a.cachedOnly = range [...]bool{false, true} {
+		if !a.cachedOnly && (a.Ended || len(a.Layers) == 0) {
+			continue
+		}
+		before := a.enrolled
+		a.needsNode = false
+		if d := a.evaluation.decide(e); !a.needsNode {
+			return d
+		}
+		a.enrolled = before
+	}
+	if a.Ended {
+		return e.refuse(ReasonLeaseEnded)
+	}
+	return e.refuse(ReasonUnavailable)
+}
+
 // decide returns the decision about e from the cache or from the checks. It sets needsNode if neither is reliable.
 func (a *localEvaluation) decide(e *entry) Decision {
 	if e.layer.UnitType != a.question.Unit.Type || e.SwitchedOff && !a.ignoresStops {
@@ -148,14 +177,12 @@ func (a *localEvaluation) decide(e *entry) Decision {
 	}
 	memo, cached := a.findMemo(e)
 	sticky := e.State.Live() || e.keepsUnits()
-	if a.Ended {
+	if a.cachedOnly {
 		switch {
 		case cached && (memo.Trust == TrustTold || sticky && cacheableReasons[memo.reason] == ReasonAssigned):
 			return a.decideFromMemo(e, memo)
-		case sticky:
-			return e.refuse(ReasonLeaseEnded)
-		case e.shipsByAttributes():
-			return a.shipOffline(e)
+		case sticky, a.Person && e.shipsByID():
+			return a.deferToNode()
 		}
 		return a.runChecks(e)
 	}
@@ -174,19 +201,6 @@ func (a *localEvaluation) decide(e *entry) Decision {
 	if sticky && cached && cacheableReasons[memo.reason] == ReasonAssigned && d.Treatment != a.decideFromMemo(e, memo).Treatment {
 		return a.deferToNode() // This process gave the unit another treatment, which the filters may not show yet.
 	}
-	return d
-}
-
-// shipOffline decides about a treatment that is shipped to the tested audience, after the lease has expired. The unit
-// gets no treatment if the audience depends on data that only nodes have, such as the list of a segment.
-func (a *localEvaluation) shipOffline(e *entry) Decision {
-	neededNode := a.needsNode
-	a.needsNode = false
-	d := a.runChecks(e)
-	if a.needsNode {
-		d = e.refuse(ReasonLeaseEnded)
-	}
-	a.needsNode = a.needsNode || neededNode
 	return d
 }
 
@@ -218,13 +232,6 @@ func (a *localEvaluation) enroll(e *entry, t *Treatment) {
 	}
 	a.enrolled.Given = append(a.enrolled.Given, Given{e.Key, e.Run.No, t.Key, e.Version})
 	a.enrolled.Memos = append(a.enrolled.Memos, Memo{experiment: e.ID, run: e.Run.ID, treatment: t.No, Trust: TrustDrawn}) // Reason 0 is ReasonAssigned.
-}
-
-// checkSegment defers the decision to a node if the segment has a list, or a rule that this version cannot compile.
-func (a *localEvaluation) checkSegment(s *compiledSegment) {
-	if _, uncompiled := s.rule.(failingRule); uncompiled || s.List != 0 {
-		a.needsNode = true
-	}
 }
 
 // findMemo returns the cached decision for the current run of e. Assignments from this evaluation take precedence.

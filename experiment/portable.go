@@ -1,6 +1,7 @@
 package experiment
 
 import (
+	"errors"
 	"slices"
 	"time"
 )
@@ -19,6 +20,7 @@ type Portable struct {
 	Fed         []string             `json:"fed,omitempty"` // The names of the attributes that feeds have loaded. Only the nodes have their values.
 
 	ExposureEpoch int32 `json:"exposure_epoch,omitempty"` // Changes whenever a unit is erased. The SDK must then send repeated exposures again.
+	Merged        bool  `json:"merged,omitempty"`         // At least one merged identity exists.
 }
 
 // PortableDomain is a domain in the form that an SDK needs for local evaluation.
@@ -55,7 +57,7 @@ type PortableLayer struct {
 type PortableSegment struct {
 	Key    string `json:"key"`
 	Rule   string `json:"rule,omitempty"`
-	Listed bool   `json:"listed,omitempty"` // The segment has a list of units, which only the nodes know.
+	Listed bool   `json:"listed,omitempty"` // The segment has a list of units. The grant includes the list if it is small.
 }
 
 // PortableExperiment is an experiment in the form that an SDK needs for local evaluation.
@@ -106,14 +108,13 @@ type PortableTreatment struct {
 	Values  map[string]Value `json:"values,omitempty"`
 }
 
-// Portable returns the definitions from which s was built, in the form that an SDK needs for local evaluation. The caller must
-// set Fed, the names of the attributes that feeds have loaded.
+// Portable returns the definitions from which s was built, in the form that an SDK needs for local evaluation.
 func (s *Snapshot) Portable() *Portable {
 	d := s.source
 	return &Portable{
 		Domains: mapSlice(d.Domains, portableDomain), Segments: mapSlice(d.Segments, portableSegment), Experiments: mapSlice(d.Experiments, portableExperiment),
 		Layers: mapSlice(d.Layers, func(l Layer) PortableLayer { return PortableLayer{l.ID, l.Key, l.UnitType, l.Domain, l.Salt} }),
-		Flags:  mapSlice(d.Flags, portableFlag), ExposureEpoch: d.ExposureEpoch,
+		Flags:  mapSlice(d.Flags, portableFlag), Fed: slices.Clone(d.StoredNames), Merged: d.Aliased, ExposureEpoch: d.ExposureEpoch,
 	}
 }
 
@@ -145,7 +146,7 @@ func portableExperiment(e Experiment) PortableExperiment {
 func (p *Portable) Snapshot(version int64, compile func(text string) (Rule, error)) (*Snapshot, error) {
 	return Definitions{
 		Version: version, Compile: compile, Experiments: mapSlice(p.Experiments, PortableExperiment.experiment),
-		Flags: p.Flags, StoredNames: slices.Clone(p.Fed), ExposureEpoch: p.ExposureEpoch,
+		Flags: p.Flags, StoredNames: slices.Clone(p.Fed), Aliased: p.Merged, ExposureEpoch: p.ExposureEpoch,
 		Domains: mapSlice(p.Domains, func(d PortableDomain) Domain {
 			return Domain{
 				Key: d.Key, Parent: d.Parent, Slots: d.Slots, Holdout: d.Holdout, Withhold: d.Withhold, Values: d.Values, Salt: d.Salt, HoldoutSalt: d.HoldoutSalt,
@@ -162,6 +163,25 @@ func (p *Portable) Snapshot(version int64, compile func(text string) (Rule, erro
 			return out
 		}),
 	}.Snapshot()
+}
+
+// CachedDefinitions is what an SDK, an edge or a node keeps on disk for a start during an outage.
+type CachedDefinitions struct {
+	Form        int        `json:"form"` // the writer's LeaseForm
+	Version     int64      `json:"version"`
+	Definitions *Portable  `json:"definitions"`
+	Lists       ListHashes `json:"lists,omitempty"`
+}
+
+// Snapshot indexes the cached definitions, or returns the reason why this release cannot use them.
+func (c CachedDefinitions) Snapshot(compile func(text string) (Rule, error)) (*Snapshot, error) {
+	switch {
+	case c.Form > LeaseForm:
+		return nil, errors.New("a newer release wrote the definitions, and this release might misinterpret them")
+	case c.Definitions == nil:
+		return nil, errors.New("the definitions are missing")
+	}
+	return c.Definitions.Snapshot(c.Version, compile)
 }
 
 func (p PortableExperiment) experiment() Experiment {

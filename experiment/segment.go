@@ -60,40 +60,60 @@ type segmentResult struct {
 func (a *evaluation) segmentMatcher(segments map[string]*compiledSegment, within []string, cache map[string]segmentResult) func(key string) (bool, error) {
 	return func(key string) (bool, error) {
 		s, ok := segments[key]
-		if ok && a.local != nil {
-			a.local.checkSegment(s)
-		}
-		switch {
-		case !ok:
+		if !ok {
 			return false, fmt.Errorf("segment %q does not exist", key)
-		case s.List != 0 && slices.Contains(a.known.Lists, s.List):
+		}
+		listed, known := a.isListed(s)
+		if listed {
 			return true, nil
-		case s.rule == nil:
-			return false, nil
-		case slices.Contains(within, key):
-			return false, fmt.Errorf("segment %q refers to itself", key)
 		}
-		if cached, ok := cache[key]; ok {
-			return cached.in, cached.err
-		}
-		nestedCache := cache
-		if nestedCache == nil {
-			nestedCache = map[string]segmentResult{}
-		}
-		in, err := s.rule.Match(Facts{
-			Unit:       a.question.Unit,
-			Attributes: a.question.Attributes,
-			Stored:     a.question.Stored,
-			InSegment:  a.segmentMatcher(segments, append(slices.Clip(within), key), nestedCache),
-		})
-		if err != nil {
-			in, err = false, fmt.Errorf("segment %q: %w", key, err)
-		}
-		if cache != nil {
-			cache[key] = segmentResult{in, err}
+		in, err := a.matchSegmentRule(s, segments, within, cache)
+		if _, uncompiled := s.rule.(failingRule); a.local != nil && !in && (uncompiled || !known) {
+			a.local.needsNode = true
 		}
 		return in, err
 	}
+}
+
+// isListed reports whether the unit is on the list of s. known is false if local evaluation lacks the list.
+func (a *evaluation) isListed(s *compiledSegment) (listed, known bool) {
+	switch {
+	case s.List == 0:
+		return false, true
+	case a.local != nil:
+		return a.local.Lists.contains(s.Key, a.question.Unit)
+	}
+	return slices.Contains(a.known.Lists, s.List), true
+}
+
+// matchSegmentRule evaluates the rule of s. The other arguments are those of segmentMatcher.
+func (a *evaluation) matchSegmentRule(s *compiledSegment, segments map[string]*compiledSegment, within []string, cache map[string]segmentResult) (bool, error) {
+	if s.rule == nil {
+		return false, nil
+	}
+	if slices.Contains(within, s.Key) {
+		return false, fmt.Errorf("segment %q refers to itself", s.Key)
+	}
+	if cached, ok := cache[s.Key]; ok {
+		return cached.in, cached.err
+	}
+	nestedCache := cache
+	if nestedCache == nil {
+		nestedCache = map[string]segmentResult{}
+	}
+	in, err := s.rule.Match(Facts{
+		Unit:       a.question.Unit,
+		Attributes: a.question.Attributes,
+		Stored:     a.question.Stored,
+		InSegment:  a.segmentMatcher(segments, append(slices.Clip(within), s.Key), nestedCache),
+	})
+	if err != nil {
+		in, err = false, fmt.Errorf("segment %q: %w", s.Key, err)
+	}
+	if cache != nil {
+		cache[s.Key] = segmentResult{in, err}
+	}
+	return in, err
 }
 
 // compileWith compiles text, and returns nil if text is empty. If the text does not compile, perhaps because a later

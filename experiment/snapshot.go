@@ -53,6 +53,8 @@ type Snapshot struct {
 	byRun       map[int32]*entry // by run ID, the experiments whose units keep their treatments
 	runsInUse   []int32          // the current runs of the experiments that are not archived
 	storedNames []string         // the attributes whose values only the database has
+
+	portableLists []int32 // see ListsFor
 }
 
 // entry is an experiment together with the indexes that Decide uses.
@@ -241,6 +243,7 @@ func (s *Snapshot) finalize() error {
 	}
 	s.indexFlags()
 	s.indexOverrides()
+	s.indexPortableLists()
 	return s.checkOwners()
 }
 

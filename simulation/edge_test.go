@@ -116,7 +116,7 @@ func TestEdge_killedWithThePrimary(t *testing.T) { //nolint:paralleltest // see 
 		t.Helper()
 		edge, err := edgeproc.Start(ctx, edgeproc.Options{
 			Program: clustertest.Program(t, "xpd"), Servers: c.URLs(), CAFile: c.CAFile(), TokenFile: c.TokenFile(), Dir: dir,
-			Flags: []string{"--lease=1h"}, Log: t.Output(), // The lease outlasts a failover on any machine.
+			Flags: []string{"--lease=1h", "--timeout=1m"}, Log: t.Output(), // Both outlast a failover on any machine.
 		})
 		require(err)
 		t.Cleanup(edge.Kill)

@@ -44,7 +44,7 @@ type lease struct {
 func (k *lease) start(ctx context.Context) error {
 	var cached *view
 	if k.file != nil {
-		cached = k.file.load(ctx, &k.rules)
+		cached = k.file.loadView(&k.rules)
 	}
 	if cached == nil {
 		return k.acquire(ctx)
@@ -130,7 +130,7 @@ func (k *lease) renew(ctx context.Context) (recalled bool, err error) {
 	defer cancel()
 	r := k.nextRenewal()
 	r.Holds, r.Cursor = old.holds, old.cursor
-	if old.snap != nil && !old.fromCache {
+	if old.snap != nil && !old.fromCache && !old.lacksLists {
 		r.Version = old.snap.Version()
 	}
 	sent := time.Now()
@@ -148,7 +148,7 @@ func (k *lease) renew(ctx context.Context) (recalled bool, err error) {
 	v.expiresAt, v.written = sent.Add(k.o.Lease), written
 	k.install(v, g.Whole, identities)
 	if k.file != nil {
-		k.file.confirm(g)
+		k.file.confirm(g, v.lists)
 	}
 	for layer := range old.holds {
 		if _, stillHeld := v.holds[layer]; !stillHeld {
@@ -242,7 +242,7 @@ func (k *lease) watchToken(ctx context.Context) {
 		}
 		l.mu.Unlock()
 		if overdue {
-			k.o.Logger.ErrorContext(ctx, "xpd: the token was rejected, so the SDK lease has ended; call SetToken or restart with a valid token", "error", p)
+			k.o.Logger.ErrorContext(ctx, "xpd: the token was rejected, so the SDK lease has ended; give this process a valid token", "error", p)
 		}
 	}
 }

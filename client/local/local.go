@@ -16,12 +16,18 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/cachefile"
 	"github.com/xpd-platform/xpd/internal/flagusage"
 )
 
 // ReasonLeaseEnded means that the process has been offline for longer than its lease and has no cached treatment for
 // the unit.
 const ReasonLeaseEnded = experiment.ReasonLeaseEnded
+
+// ErrEvaluatedWithoutNode means that an evaluation needed a node, and no node served it. The result is still usable. Its unknown
+// treatments have the reason experiment.ReasonUnavailable, and Answer.Unavailable lists its unknown values. The error also wraps the
+// cause, which is usually client.ErrUnavailable.
+var ErrEvaluatedWithoutNode = errors.New("the result has only what this process knows")
 
 const (
 	defaultLease = 10 * time.Second // longer than a failover
@@ -142,7 +148,7 @@ func NewWith(ctx context.Context, c *client.Client, o Options) (*Client, error) 
 		return nil, err
 	}
 	if o.Folder != "" {
-		l.lease.file = newDefinitionsFile(o.Folder, o.Logger)
+		l.lease.file = &definitionsFile{File: cachefile.New[experiment.CachedDefinitions](o.Folder, o.Logger)}
 	}
 	if err := l.lease.start(ctx); err != nil {
 		canceled, cancel := context.WithCancel(ctx)
@@ -155,7 +161,7 @@ func NewWith(ctx context.Context, c *client.Client, o Options) (*Client, error) 
 	l.renewing.Go(func() { l.lease.watchConnectivity(ctx) })
 	l.renewing.Go(func() { l.lease.watchToken(ctx) })
 	if l.lease.file != nil {
-		l.renewing.Go(func() { l.lease.file.saveUpdates(ctx) })
+		l.renewing.Go(func() { l.lease.file.Run(ctx) })
 	}
 	return l, nil
 }

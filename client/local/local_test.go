@@ -218,10 +218,10 @@ func TestAsk_forwardsWhatNeedsANode(t *testing.T) {
 		b.startExperiment(key, func(d *client.Definition) { assignOnly(0)(d); change(d); d.Layer = key })
 	}
 	s := b.openProcess(local.Options{})
-	for _, key := range []string{"listed", "fed", "bounded"} {
+	for key, forwarded := range map[string]int{"listed": 0, "fed": 1, "bounded": 1} {
 		var got string
-		if n := s.countForwarded(func() { got = s.treatmentOf(user(1), key, nil) }); n != 1 || got != "blue" {
-			t.Errorf("%s: %s with %d forwarded requests, want blue with one", key, got, n)
+		if n := s.countForwarded(func() { got = s.treatmentOf(user(1), key, nil) }); n != forwarded || got != "blue" {
+			t.Errorf("%s: %s with %d forwarded requests, want blue with %d", key, got, n, forwarded)
 		}
 	}
 	if n := s.countForwarded(func() { s.treatmentOf(user(2), "fed", map[string]any{"plan": "free"}) }); n != 0 {

@@ -97,6 +97,9 @@ func TestNewWith_startsFromCachedDefinitions(t *testing.T) {
 			t.Errorf("offline, %s is %s with %+v, want %s", key, got, s.Status(), want)
 		}
 	}
+	if got := s.treatmentOf(user(1), "price", map[string]any{"country": "DE", "nested": map[string]any{}}); got != "green" {
+		t.Errorf("offline, with an attribute that a node would ignore, price is %s, want green", got)
+	}
 	b.reviseExperiment("button", assignOnly(1))
 	s.transport.cut.Store(false)
 	s.waitUntilCurrent()

@@ -43,7 +43,8 @@ func TestShippedToTheTestedAudience(t *testing.T) {
 	s.waitForStatus("the process is offline", func(st local.Status) bool { return st.Alone })
 	want(user(2), "price", germany, "green")
 	want(user(2), "price", france, "not_eligible")
-	want(user(9), "banner", germany, "lease_ended") // Only nodes know the segment's list of units.
+	want(user(9), "banner", germany, "not_eligible")
+	want(user(2), "banner", germany, "green")
 }
 
 // A client of form 1 would ship to everyone, so it has to ask the nodes.

@@ -3,6 +3,8 @@ package local
 import (
 	"context"
 	"errors"
+	"fmt"
+	"net/http"
 	"slices"
 	"time"
 
@@ -19,7 +21,7 @@ const (
 
 // Treatments is like client.Client.Treatments, except that the treatments' parameters (Values) are shared and must not be modified.
 // If a request to a node fails or exceeds Options.Timeout, Treatments returns the locally known treatments together with
-// the error.
+// ErrEvaluatedWithoutNode.
 func (l *Client) Treatments(ctx context.Context, u client.Unit, experiments ...string) ([]client.Treatment, error) {
 	a, err := l.evaluate(ctx, client.Question{Unit: u, Experiments: experiments}, false)
 	return a.Treatments, err
@@ -44,8 +46,17 @@ type request struct {
 	needsValues bool          // the caller needs Answer.Values, the merged parameters of all treatments and domains
 }
 
+// mode says what a local evaluation does about results that need a node.
+type mode int
+
+const (
+	modeComplete   mode = iota // return no result at all
+	modePartial                // take these results from the cache, or mark them as unknown
+	modeCachedOnly             // like modePartial, and also enroll the unit in no experiment
+)
+
 // evaluate serves a request locally if possible, and otherwise forwards it to a node. If no node responds, it falls
-// back to the cached treatments. If needsValues is true, the result includes the combined Answer.Values.
+// back to a partial result. If needsValues is true, the result includes the combined Answer.Values.
 func (l *Client) evaluate(ctx context.Context, in client.Question, needsValues bool) (client.Answer, error) {
 	q := request{units: append([]client.Unit{in.Unit}, in.Units...), needsValues: needsValues}
 	if len(in.Experiments) > 0 {
@@ -58,23 +69,44 @@ func (l *Client) evaluate(ctx context.Context, in client.Question, needsValues b
 	var attributesValid bool
 	q.Attributes, attributesValid = targeting.Attributes(in.Attributes)
 	valid := q.isValid()
-	if valid && attributesValid && len(in.Previews) == 0 {
-		if a, decided := l.evaluateLocally(q, false); decided {
+	isPlain := valid && attributesValid && len(in.Previews) == 0
+	if isPlain {
+		if a, decided := l.evaluateLocally(q, modeComplete); decided {
 			l.evaluated.Add(1)
 			return a, nil
 		}
 	}
 	l.forwarded.Add(1)
 	a, offline, err := l.forward(ctx, in, q)
-	if p, refused := errors.AsType[*client.Problem](err); err == nil || !valid || refused && p.Status < 500 && !offline {
+	// A node without a primary also responds partially. It knows less than this process, which can tell merged IDs from other IDs.
+	if !valid || err == nil && len(a.Unavailable) == 0 || isRejection(err) && !offline {
 		return a, err
 	}
-	a, _ = l.evaluateLocally(q, true)
-	if snap := l.Definitions(); offline || snap.IsStateless(snap.AddFlagExperiments(q.Question)) {
+	a = l.evaluateWithoutNode(q, isPlain)
+	if len(in.Previews) > 0 {
+		a.Warnings = []string{"previews: not applied, because only a node can apply a preview, and no node responded"}
+	}
+	if snap := l.Definitions(); err == nil || offline || snap.IsStateless(snap.AddFlagExperiments(q.Question)) {
 		return a, nil
 	}
-	a.Treatments = slices.DeleteFunc(a.Treatments, func(t client.Treatment) bool { return t.Reason == ReasonLeaseEnded })
-	return a, err
+	return a, fmt.Errorf("%w: %w", ErrEvaluatedWithoutNode, err)
+}
+
+// isRejection reports whether a node has refused the request itself, and not the token or the load.
+func isRejection(err error) bool {
+	p, ok := errors.AsType[*client.Problem](err)
+	return ok && p.Status < http.StatusInternalServerError && p.Status != http.StatusTooManyRequests && !refusesToken(p)
+}
+
+// evaluateWithoutNode returns what this process knows about q.
+func (l *Client) evaluateWithoutNode(q request, mayEnroll bool) client.Answer {
+	if mayEnroll {
+		if a, queued := l.evaluateLocally(q, modePartial); queued {
+			return a
+		}
+	}
+	a, _ := l.evaluateLocally(q, modeCachedOnly)
+	return a
 }
 
 // isValid reports whether the request is within the limits, and its units are valid and all have different types.
@@ -91,13 +123,13 @@ func (q request) isValid() bool {
 	return true
 }
 
-// evaluateLocally returns the treatments of all units of q, and queues any new assignments. It returns false if the request
-// cannot be served without a node. With cachedOnly, it enrolls no new units and always returns true.
-func (l *Client) evaluateLocally(q request, cachedOnly bool) (_ client.Answer, decided bool) {
+// evaluateLocally returns the treatments of all units of q, and queues any new assignments. It returns false if the queue
+// is full or, with modeComplete, if the request needs a node.
+func (l *Client) evaluateLocally(q request, m mode) (_ client.Answer, decided bool) {
 	var combined experiment.Answer
 	for i, u := range q.units {
 		q.Unit = experiment.Unit(u)
-		a, decided := l.evaluateUnit(q, cachedOnly)
+		a, decided := l.evaluateUnit(q, m)
 		if !decided {
 			return client.Answer{}, false
 		}
@@ -107,7 +139,9 @@ func (l *Client) evaluateLocally(q request, cachedOnly bool) (_ client.Answer, d
 			combined.Merge(a, q.Experiments == nil)
 		}
 	}
-	out := client.Answer{Treatments: make([]client.Treatment, len(combined.Decisions)), Values: combined.Values, Flags: combined.Flags}
+	out := client.Answer{
+		Treatments: make([]client.Treatment, len(combined.Decisions)), Values: combined.Values, Flags: combined.Flags, Unavailable: combined.Unavailable,
+	}
 	for i := range combined.Decisions {
 		d := &combined.Decisions[i]
 		out.Treatments[i] = client.Treatment{
@@ -118,13 +152,12 @@ func (l *Client) evaluateLocally(q request, cachedOnly bool) (_ client.Answer, d
 	return out, true
 }
 
-// evaluateUnit returns the response for q.Unit, and queues any new assignments.
-// decided is false if a node must decide instead. For cachedOnly, see evaluateLocally.
-func (l *Client) evaluateUnit(q request, cachedOnly bool) (_ experiment.Answer, decided bool) {
+// evaluateUnit is evaluateLocally for q.Unit.
+func (l *Client) evaluateUnit(q request, m mode) (_ experiment.Answer, decided bool) {
 	u, p := client.Unit(q.Unit), q.Unit.Key().Print()
 	for {
 		l.mu.Lock()
-		v, enrollmentEnded, cached := l.view, cachedOnly || l.offline, l.cache.get(p, u)
+		v, offline, cached := l.view, l.offline, l.cache.get(p, u)
 		_, merged := l.cache.merged[p]
 		l.mu.Unlock()
 		now := time.Now()
@@ -133,14 +166,22 @@ func (l *Client) evaluateUnit(q request, cachedOnly bool) (_ experiment.Answer, 
 		// last known to be complete at Heard. Catalogue means that the list of experiments is complete, and Ended that no new unit may
 		// be enrolled. Print is the unit's hash, Person marks a possible tester or merged identity, and Memos are cached decisions.
 		state := experiment.Alone{
-			Layers: v.layers, Catalogue: v.layers[experiment.Catalogue] != nil, Heard: v.renewedAt.Add(v.clockOffset), Ended: enrollmentEnded,
-			Print: p, Person: merged || v.identities.Has(p), Memos: cached.forPeriod(current).decisions,
+			Layers: v.layers, Catalogue: v.layers[experiment.Catalogue] != nil, Heard: v.renewedAt.Add(v.clockOffset), Ended: offline,
+			Unreachable: m != modeComplete, Print: p, Memos: cached.forPeriod(current).decisions,
+			Person: merged || v.identities.Has(p) || v.fromCache && v.snap.Aliased(), // The cached definitions have no filters.
+		}
+		if !merged { // The lists may lack a recent merge.
+			state.Lists = v.lists
 		}
 		notInFilter := cached.period != current && cached.lastDecision > v.written // the unit has a local decision that no filter includes yet
+		mayEnroll := m != modeCachedOnly && v.hasLease(now) && len(v.holds) > 0 && !notInFilter
 		// If default parameters differ between units, only a node can compute the parameters of a tester or a merged identity.
 		valuesMayNeedNode := q.needsValues && state.Person
-		if !enrollmentEnded && (!v.hasLease(now) || len(v.holds) == 0 || notInFilter || valuesMayNeedNode && v.snap.ValuesByUnit()) {
+		if m == modeComplete && !offline && (!mayEnroll || valuesMayNeedNode && v.snap.ValuesByUnit()) {
 			return experiment.Answer{}, false
+		}
+		if !mayEnroll {
+			state.Layers = nil
 		}
 		at := now.Add(v.clockOffset)
 		a, enrolled, decided := q.decide(v.snap, state, at)
@@ -161,7 +202,7 @@ func (q request) decide(snap *experiment.Snapshot, state experiment.Alone, at ti
 		return experiment.Answer{Decisions: decisions}, enrolled, decided
 	}
 	a, complete := snap.RespondAlone(q.Question, state, decisions, at)
-	if !complete && !state.Ended {
+	if !complete && !state.Ended && !state.Unreachable {
 		return experiment.Answer{}, experiment.Enrolled{}, false
 	}
 	return a, enrolled, true

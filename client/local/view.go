@@ -19,6 +19,8 @@ type view struct {
 	holds      map[string]int64                   // the layers that the process may evaluate locally, each with the number of its filter
 	layers     map[string]*experiment.LayerFilter // the filters of these layers
 	identities experiment.Filter                  // testers and merged identities
+	lists      experiment.ListHashes              // the small ID lists of segments
+	lacksLists bool                               // the node offers more lists, for example because it was upgraded after it sent snap
 	cursor     string                             // makes the next grant include only newer fingerprints
 
 	renewedAt   time.Time     // when the renewal was sent; the filters cover everything stored before
@@ -35,12 +37,15 @@ func (v *view) applyGrant(g experiment.Grant, identities []experiment.Print, sen
 		snap: v.snap, since: v.since, holds: g.Holds, layers: map[string]*experiment.LayerFilter{}, cursor: g.Cursor, renewedAt: sent,
 		clockOffset: min(max(v.clockOffset, g.Now.Sub(now)), g.Now.Sub(sent)), // the node read its clock between sent and now
 	}
-	if g.Definitions != nil {
+	if g.Definitions == nil {
+		next.lists = v.lists.With(g.Lists)
+		next.lacksLists = len(next.lists) < len(g.Lists)
+	} else {
 		var err error
-		if next.snap, err = rules.snapshot(g.Definitions, g.Version); err != nil {
+		if next.snap, err = rules.snapshot(definitionsOf(g)); err != nil {
 			return nil, fmt.Errorf("load the experiment definitions: %w", err)
 		}
-		next.since = now
+		next.since, next.lists = now, g.Lists
 	}
 	if next.snap == nil || next.snap.Version() != g.Version || g.Cursor == "" {
 		return nil, errors.New("the lease response has no experiment definitions: the server is probably not xpd")
@@ -114,13 +119,13 @@ type compiledRule struct {
 	err  error
 }
 
-// snapshot builds a snapshot from the definitions in p, and compiles only the rules that are not cached.
-func (r *ruleCache) snapshot(p *experiment.Portable, version int64) (*experiment.Snapshot, error) {
+// snapshot builds a snapshot from the definitions, and compiles only the rules that are not cached.
+func (r *ruleCache) snapshot(d experiment.CachedDefinitions) (*experiment.Snapshot, error) {
 	old, current := r.compiled, map[string]compiledRule{}
 	r.compiled = current
 	done := false
 	defer func() { done = true }()
-	return p.Snapshot(version, func(text string) (experiment.Rule, error) {
+	return d.Snapshot(func(text string) (experiment.Rule, error) {
 		if done { // a later call for an explanation, possibly from another goroutine
 			return targeting.Rules()(text)
 		}

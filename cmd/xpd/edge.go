@@ -33,7 +33,7 @@ type edgeCmd struct {
 	TLSKey       string        `name:"tls-key" env:"XPD_EDGE_TLS_KEY" placeholder:"FILE" help:"Private key of --tls-cert."`
 	Name         string        `env:"XPD_EDGE_NAME" placeholder:"NAME" help:"Name of the edge's lease, which experimenters see when an edit waits (default: the host name and process ID)."`
 	Lease        time.Duration `default:"10s" env:"XPD_EDGE_LEASE" placeholder:"DURATION" help:"How long the edge enrolls new units without reaching a node. Edits wait this long for an edge that is killed or unreachable."`
-	Timeout      time.Duration `default:"1s" env:"XPD_EDGE_TIMEOUT" placeholder:"DURATION" help:"Maximum time that an evaluation waits for a node, if the edge cannot evaluate the unit itself."`
+	Timeout      time.Duration `default:"200ms" env:"XPD_EDGE_TIMEOUT" placeholder:"DURATION" help:"Maximum time that an evaluation waits for a node. The edge then returns the values that it knows. Keep this well below the timeout of your SDKs."`
 	CacheUnits   int           `default:"25000" env:"XPD_EDGE_CACHE_UNITS" placeholder:"N" help:"Number of recent units that keep their treatments while the edge is offline."`
 	Drain        time.Duration `default:"5s" env:"XPD_EDGE_DRAIN" placeholder:"DURATION" help:"Time that running requests get to finish at shutdown. Sending the spool then gets the same time."`
 	LogLevel     slog.Level    `default:"info" env:"XPD_EDGE_LOG_LEVEL" placeholder:"LEVEL" help:"Log level: debug, info, warn or error."`

@@ -20,16 +20,22 @@ const (
 // noVariant is the variant of a unit without a treatment and a value. The providers for Python and Ruby require a variant.
 const noVariant = "none"
 
+// unknownVariant is the variant of a flag whose value depends on stored data that cannot be read now.
+const unknownVariant = string(experiment.SourceUnavailable)
+
 // Evaluation is the result of a flag for one user. If the value is absent, the application's default applies.
 //
 //openapi:name FlagEvaluation
 type Evaluation struct {
 	Key      string            `json:"key"`
 	Reason   string            `json:"reason" jsonschema:"enum=STATIC,enum=TARGETING_MATCH,enum=SPLIT,enum=DISABLED"`
-	Variant  string            `json:"variant,omitempty"` // The key of the treatment, the source of the value, or none. Always present.
+	Variant  string            `json:"variant,omitempty"` // The key of the treatment, the source of the value, none or unavailable. Always present.
 	Value    *experiment.Value `json:"value,omitempty"`
 	Metadata Metadata          `json:"metadata"` // Always present, because the Java provider requires it.
 }
+
+// IsUnknown reports whether the value is absent because of an outage. Such an evaluation must record no exposure.
+func (e Evaluation) IsUnknown() bool { return e.Metadata.Source == experiment.SourceUnavailable }
 
 // Metadata holds the details of xpd's decision. The version is a string, because OpenFeature's telemetry requires one.
 //
@@ -42,7 +48,7 @@ type Metadata struct {
 	Version    int64             `json:"version,omitempty,string" jsonschema:"format="`
 	Warning    string            `json:"warning,omitempty"` // Set if the ID looks like a placeholder that many users share.
 
-	Source experiment.FlagSource `json:"source,omitempty"` // For a feature flag, where the value comes from.
+	Source experiment.FlagSource `json:"source,omitempty"` // For a feature flag, where the value comes from. For any unknown value, unavailable.
 	Rule   int                   `json:"rule,omitempty"`   // For a feature flag, the number of the matching rule.
 }
 
@@ -52,6 +58,7 @@ type Found struct {
 	units     map[string]experiment.Unit          // the evaluated unit, by experiment key
 	domains   map[string]experiment.Value         // the domains' default parameter values, used where no treatment sets the parameter
 	features  map[string]*experiment.FlagDecision // by flag
+	unknown   []string                            // the names of the values that are unavailable
 }
 
 // Decide calls assign once per unit type to evaluate all experiments that determine the flags. The user is evaluated as
@@ -120,6 +127,7 @@ func (a Found) withResponse(u experiment.Unit, requested []string, response expe
 			a.features[d.Flag] = d
 		}
 	}
+	a.unknown = append(a.unknown, response.Unavailable...)
 	return a
 }
 
@@ -138,6 +146,9 @@ func (a Found) Seen() iter.Seq2[experiment.Unit, experiment.Decision] {
 
 // Evaluate returns the result of f for the user.
 func (a Found) Evaluate(f experiment.Flag) Evaluation {
+	if e, unknown := a.evaluateUnknown(f); unknown {
+		return e
+	}
 	if !f.Feature {
 		return a.evaluateDecisions(f)
 	}
@@ -158,6 +169,18 @@ func (a Found) Evaluate(f experiment.Flag) Evaluation {
 	}
 	e.Value, e.Metadata.Source = &d.Value, d.Source
 	return e
+}
+
+// evaluateUnknown returns the result of f if its value is unknown because of an outage.
+func (a Found) evaluateUnknown(f experiment.Flag) (_ Evaluation, unknown bool) {
+	m := Metadata{Source: experiment.SourceUnavailable}
+	if f.Experiment {
+		d := a.winningDecision(f)
+		m.Experiment, m.Reason, m.Version, unknown = d.Experiment, d.Reason, d.Version, d.Reason.IsUnknown()
+	} else {
+		unknown = slices.Contains(a.unknown, f.Key)
+	}
+	return Evaluation{Key: f.Key, Reason: reasonDisabled, Variant: unknownVariant, Metadata: m}, unknown
 }
 
 // evaluateDecisions returns the result of f according to the treatments and the domains.

@@ -73,7 +73,7 @@ func (s *server) resolveTreatments(ctx context.Context, req treatmentsInput, str
 		return nil, err
 	}
 	resp := wire.TreatmentsResponse{Unit: req.Unit.echo(), Treatments: make([]wire.Decision, len(result.Decisions)), Values: result.Values, Flags: result.Flags}
-	resp.Warnings = slices.Concat(result.Warnings, warns)
+	resp.Unavailable, resp.Warnings = result.Unavailable, slices.Concat(result.Warnings, warns)
 	if strict && len(resp.Warnings) > 0 {
 		return nil, warningToError(resp.Warnings[0])
 	}

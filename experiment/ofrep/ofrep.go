@@ -152,12 +152,13 @@ func (s *Server) evaluate(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if p.Exposes {
+	result := decisions.Evaluate(flag)
+	if p.Exposes && !result.IsUnknown() {
 		for u, d := range decisions.Seen() {
 			s.Enqueue(u, d)
 		}
 	}
-	return problem.WriteJSON(w, http.StatusOK, adaptToProvider(r, decisions.Evaluate(flag)))
+	return problem.WriteJSON(w, http.StatusOK, adaptToProvider(r, result))
 }
 
 // evaluations holds the results of all flags.

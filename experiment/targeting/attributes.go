@@ -10,12 +10,13 @@ import (
 )
 
 // Attributes normalizes an application's attributes to the values that a node would decode from their JSON form. It
-// returns false if a node would reject or drop any of them. It does not modify the map in, but may return that map.
+// returns false if a node would reject or drop any of them, together with the attributes that a node would keep. It does
+// not modify the map in, but may return that map.
 func Attributes(in map[string]any) (map[string]any, bool) {
 	if len(in) > clientinput.MaxAttributes {
 		return nil, false
 	}
-	out, shared := in, true
+	out, shared, valid := in, true, true
 	for name, v := range in {
 		if survivesJSON(v) {
 			continue
@@ -27,18 +28,17 @@ func Attributes(in map[string]any) (map[string]any, bool) {
 			out[name] = int64(n)
 			continue
 		}
+		delete(out, name) // A null attribute counts as absent.
 		text, err := json.Marshal(v)
 		if err != nil {
-			return nil, false
+			valid = false
+			continue
 		}
 		decoded, dropped := clientinput.Attributes(map[string]json.RawMessage{name: text})
-		if len(dropped) > 0 {
-			return nil, false
-		}
-		delete(out, name) // A null attribute counts as absent.
+		valid = valid && len(dropped) == 0
 		maps.Copy(out, decoded)
 	}
-	return out, true
+	return out, valid
 }
 
 // survivesJSON reports whether a JSON round trip leaves v unchanged.

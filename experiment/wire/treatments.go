@@ -34,9 +34,11 @@ type BatchRequest struct {
 type TreatmentsResponse struct {
 	Unit       Unit                        `json:"unit"`
 	Treatments []Decision                  `json:"treatments"`
-	Values     map[string]experiment.Value `json:"values,omitempty"`   // The merged values of all treatments, flags and domains.
-	Flags      []experiment.FlagDecision   `json:"flags,omitempty"`    // The details of the flags that the request names.
-	Warnings   []string                    `json:"warnings,omitempty"` // Possible mistakes in the request.
+	Values     map[string]experiment.Value `json:"values,omitempty"` // The merged values of all treatments, flags and domains.
+	Flags      []experiment.FlagDecision   `json:"flags,omitempty"`  // The details of the flags that the request names.
+	// During an outage, the names of the flags and parameters that values lacks because they are unknown.
+	Unavailable []string `json:"unavailable,omitempty"`
+	Warnings    []string `json:"warnings,omitempty"` // Possible mistakes in the request.
 }
 
 // Decision is the treatment that a unit gets from one experiment, or the reason why the unit gets none.

@@ -97,6 +97,7 @@ func startEdge(t *testing.T, cluster *localcluster.Cluster, flags ...string) *ed
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), longTimeout)
 	defer cancel()
+	flags = append([]string{"--timeout=1s"}, flags...) // A busy machine must not cause partial responses.
 	edge, err := edgeproc.Start(ctx, edgeproc.Options{
 		Program: clustertest.Program(t, "xpd"), Servers: cluster.URLs(), CAFile: cluster.CAFile(),
 		TokenFile: cluster.TokenFile(access.RoleAssign, access.RoleIngest), Dir: t.TempDir(), Flags: flags, Log: t.Output(),

@@ -178,7 +178,7 @@ func (j *Judge) checkMergedValues(q Question, got client.Answer) {
 	j.Checked[checkValues]++
 	for _, t := range got.Treatments {
 		for _, name := range slices.Sorted(maps.Keys(t.Values)) {
-			if got.Values[name] != t.Values[name] && !strings.HasPrefix(name, "teaser.") {
+			if got.Values[name] != t.Values[name] && !strings.HasPrefix(name, "teaser.") && !slices.Contains(got.Unavailable, name) {
 				j.addViolation(checkValues, j.units[q.Person.User], "the response's merged parameters are missing or differ in "+name, observation{q.Began, q.Ended, t})
 			}
 		}

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/simulation/internal/edgeproc"
 	"github.com/xpd-platform/xpd/simulation/oracle"
 )
@@ -116,6 +118,8 @@ func (e *edgeApplication) whileAlive(ctx context.Context, do func(context.Contex
 	return errors.Join(errNoResponse, err)
 }
 
+const unavailableRetry = 50 * time.Millisecond
+
 var errRejected = errors.New("the edge did not accept the data")
 
 func (e *edgeApplication) ask(ctx context.Context, q client.Question) (out ShopAnswer, _ error) {
@@ -125,7 +129,14 @@ func (e *edgeApplication) ask(ctx context.Context, q client.Question) (out ShopA
 		if err != nil {
 			return err
 		}
-		if out.Answer, err = e.client.Ask(ctx, q); err != nil {
+		// Like a node, the edge must eventually know every treatment, unless its lease has expired.
+		if err := poll.Until(ctx, unavailableRetry, func(ctx context.Context) (_ bool, err error) {
+			out.Answer, err = e.client.Ask(ctx, q)
+			isUnavailable := func(t client.Treatment) bool { return t.Reason == experiment.ReasonUnavailable }
+			hasExpired := func(t client.Treatment) bool { return t.Reason == experiment.ReasonLeaseEnded }
+			treatments := out.Answer.Treatments
+			return slices.ContainsFunc(treatments, hasExpired) || len(out.Answer.Unavailable) == 0 && !slices.ContainsFunc(treatments, isUnavailable), err
+		}); err != nil {
 			return err
 		}
 		after, err := e.Status(ctx)

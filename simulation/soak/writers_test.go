@@ -49,7 +49,7 @@ type edgeUsers struct {
 func startEdge(ctx context.Context, t *testing.T, c *cluster) *edgeUsers {
 	t.Helper()
 	process, err := edgeproc.Start(ctx, edgeproc.Options{
-		Program: clustertest.Program(t, "xpd"), Servers: c.URLs(), Dir: c.sharedPath("edge"), Flags: []string{smallCache},
+		Program: clustertest.Program(t, "xpd"), Servers: c.URLs(), Dir: c.sharedPath("edge"), Flags: []string{smallCache, "--timeout=30s"},
 		CAFile: c.CAFile(), TokenFile: c.TokenFile(access.RoleAssign, access.RoleIngest),
 	})
 	must(t, err)

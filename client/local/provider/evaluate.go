@@ -132,8 +132,9 @@ func (p *Provider) evaluate(ctx context.Context, key string, evalCtx openfeature
 	if err != nil {
 		return flags.Evaluation{}, nil, err
 	}
-	return found.Evaluate(flag), func() {
-		if !user.Exposes {
+	result := found.Evaluate(flag)
+	return result, func() {
+		if !user.Exposes || result.IsUnknown() {
 			return
 		}
 		for u, d := range found.Seen() { // Seen yields the decisions that count as exposures.
@@ -148,10 +149,10 @@ func requestTreatments(ctx context.Context, l *local.Client, definitions *experi
 		return definitions.Answer(q.Unit, nil), nil
 	}
 	a, err := l.Ask(ctx, client.Question{Unit: client.Unit(q.Unit), Attributes: q.Attributes, Experiments: q.Experiments, Flags: q.Flags})
-	if errors.Is(err, client.ErrUnavailable) && (len(a.Treatments) == len(q.Experiments) || len(a.Flags) > 0) {
+	if errors.Is(err, local.ErrEvaluatedWithoutNode) {
 		err = nil // the unit's cached treatments and the flag's rules are better than the application's default
 	}
-	out := experiment.Answer{Values: a.Values, Flags: a.Flags, Decisions: make([]experiment.Decision, len(a.Treatments))}
+	out := experiment.Answer{Values: a.Values, Flags: a.Flags, Unavailable: a.Unavailable, Decisions: make([]experiment.Decision, len(a.Treatments))}
 	for i, t := range a.Treatments {
 		out.Decisions[i] = experiment.Decision{
 			Experiment: t.Experiment, Treatment: t.Treatment, Values: t.Values, Reason: t.Reason, Detail: t.Detail, Run: t.Run, Version: t.Version,

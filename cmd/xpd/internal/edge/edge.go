@@ -64,6 +64,7 @@ type edge struct {
 	guardedMonitoring http.Handler
 	forwarder         http.Handler // nil if no request may be forwarded
 	forwarded         *prometheus.CounterVec
+	incomplete        prometheus.Counter
 	service           atomic.Pointer[service] // nil until the definitions are loaded
 }
 

@@ -18,6 +18,10 @@ func (e *edge) registerMetrics() {
 		Name: "xpd_edge_forwarded_requests_total",
 		Help: "Requests that the edge passed to a node with the caller's own credentials, by reason.",
 	}, []string{"reason"})
+	e.incomplete = factory.NewCounter(prometheus.CounterOpts{
+		Name: "xpd_edge_incomplete_evaluations_total",
+		Help: "Evaluations of a unit in which a treatment or a value was unknown, because no node responded.",
+	})
 	gauge := func(name, help string, labels prometheus.Labels, value func(local.Status) float64) {
 		factory.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help, ConstLabels: labels}, func() float64 { return value(e.sdkStatus()) })
 	}

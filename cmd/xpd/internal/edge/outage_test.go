@@ -28,7 +28,7 @@ func newEvent() string {
 	return strings.Replace(viewEvent, "7f1c0c3e-0000-4000-8000-000000000001", uuid.NewString(), 1)
 }
 
-// Within its lease, an edge that is cut off enrolls new units. Only requests that need a node fail.
+// Within its lease, an edge that is cut off enrolls new units. Only the treatments that need a node are unknown.
 func TestEdge_cutOffWithinLease(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, false)
@@ -42,8 +42,8 @@ func TestEdge_cutOffWithinLease(t *testing.T) {
 	e.want(200, `"assigned"`, postTreatments, annRequest)
 	e.want(200, `"confirmed"`, postExposures, annRequest)
 	e.want(200, `"accepted":1`, postEvents, newEvent())
-	e.want(503, "needs a node", postTreatments, `{"unit":{"type":"user","id":"bob"},"experiments":["limited"]}`)
-	e.want(500, `"GENERAL","errorDetails":"the edge needs a node`, "POST /ofrep/v1/evaluate/flags/limited", `{"context":{"targetingKey":"bob"}}`)
+	e.want(200, `"reason":"unavailable"`, postTreatments, `{"unit":{"type":"user","id":"bob"},"experiments":["limited"]}`)
+	e.want(200, `"variant":"unavailable"`, "POST /ofrep/v1/evaluate/flags/limited", `{"context":{"targetingKey":"bob"}}`)
 	e.want(200, `"spooled_assignments":1,"spooled_exposures":1,"spooled_events":1`, "GET /status", "")
 
 	c.cut.Store(false)

@@ -27,7 +27,7 @@ type service struct {
 
 // newService puts the node's handlers in front of sdk, so that an edge parses requests and reports errors as a node does.
 func (e *edge) newService(sdk *local.Client) *service {
-	s := store{sdk}
+	s := store{sdk: sdk, incomplete: e.incomplete}
 	flags := ofrep.New(ofrep.Options{Store: s, Enqueue: s.exposeEvaluated, Guard: e.guard, Now: time.Now, Logger: e.Logger, Registry: e.Registry})
 	return &service{sdk, httpapi.New(httpapi.Options{
 		Assigner: s, Recorder: s, Aliaser: s, UnitTypes: s.UnitTypes, Tables: []route.Table{flags.Table()},

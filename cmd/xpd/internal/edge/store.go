@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/client/local"
 	"github.com/xpd-platform/xpd/experiment"
@@ -17,7 +19,10 @@ import (
 )
 
 // store is the backend of the node's HTTP handlers on an edge. It uses local evaluation and the spool instead of a database.
-type store struct{ sdk *local.Client }
+type store struct {
+	sdk        *local.Client
+	incomplete prometheus.Counter // counts the evaluations with an unknown treatment or value
+}
 
 // Definitions implements ofrep.Store.
 func (s store) Definitions(context.Context) (*experiment.Snapshot, error) {
@@ -33,7 +38,8 @@ func (s store) Treatments(ctx context.Context, u experiment.Unit, keys []string)
 	return a.Decisions, err
 }
 
-// Decide implements httpapi.Decider and ofrep.Store.
+// Decide implements httpapi.Decider and ofrep.Store. If no node responds, it returns a partial result, because an error would open
+// the caller's circuit breaker for all users.
 func (s store) Decide(ctx context.Context, q experiment.Question) (experiment.Answer, error) {
 	// An empty list requests only the domains' values, but the SDK takes it to mean all experiments. No experiment has the key "".
 	onlyValues := q.Experiments != nil && len(q.Experiments)+len(q.Flags) == 0
@@ -44,15 +50,20 @@ func (s store) Decide(ctx context.Context, q experiment.Question) (experiment.An
 		q.Attributes[name] = preserveFloats(v)
 	}
 	a, err := s.sdk.Ask(ctx, client.Question{Unit: client.Unit(q.Unit), Attributes: q.Attributes, Experiments: q.Experiments, Flags: q.Flags, Previews: q.Previews})
-	if err != nil {
+	if err != nil && !errors.Is(err, local.ErrEvaluatedWithoutNode) {
 		return experiment.Answer{}, fromNodeError(err)
 	}
 	if onlyValues {
 		a.Treatments = nil
 	}
+	if len(a.Unavailable) > 0 || slices.ContainsFunc(a.Treatments, func(t client.Treatment) bool { return t.Reason.IsUnknown() }) {
+		s.incomplete.Inc()
+	}
 	// The handler adds the warnings about the unit and the attributes itself.
 	warnings := slices.DeleteFunc(a.Warnings, func(w string) bool { return !strings.HasPrefix(w, "previews:") })
-	out := experiment.Answer{Decisions: make([]experiment.Decision, len(a.Treatments)), Values: a.Values, Flags: a.Flags, Warnings: warnings}
+	out := experiment.Answer{
+		Decisions: make([]experiment.Decision, len(a.Treatments)), Values: a.Values, Flags: a.Flags, Unavailable: a.Unavailable, Warnings: warnings,
+	}
 	if out.Values == nil { // Answer.Merge writes to the map.
 		out.Values = map[string]experiment.Value{}
 	}

@@ -51,9 +51,9 @@ const (
 // addFingerprints adds to a grant, the response to a lease renewal, the fingerprints (prefixes of unit keys) that the SDK does
 // not have yet. They identify units that the SDK cannot evaluate locally. A filter is the set of fingerprints of one layer.
 // sdkFilters gives the filter ID of each layer that the SDK has, as of the transaction snapshot. If g.Whole is set, the SDK
-// needs all fingerprints. The next grant may repeat some fingerprints.
-func (m *Manager) addFingerprints(ctx context.Context, g *experiment.Grant, sdkFilters map[string]int64, snapshot string) error {
-	p := grantReader{Grant: g, since: snapshot, layers: map[int64]string{}}
+// needs all fingerprints. The next grant may repeat some fingerprints. lists names the ID lists to include.
+func (m *Manager) addFingerprints(ctx context.Context, g *experiment.Grant, sdkFilters map[string]int64, lists []int32, snapshot string) error {
+	p := grantReader{Grant: g, since: snapshot, lists: lists, layers: map[int64]string{}}
 	for layer, id := range g.Holds {
 		switch p.layers[id] = layer; {
 		case layer == experiment.Catalogue: // This pseudo-layer for the list of experiments has no filter.
@@ -83,6 +83,7 @@ type grantReader struct {
 	*experiment.Grant
 
 	since                        string           // the transaction snapshot of the SDK's last grant
+	lists                        []int32          // the ID lists to include
 	layers                       map[int64]string // layer keys by filter ID
 	missingFilters, knownFilters []int64          // the filters that the SDK lacks, and the filters that it has
 }
@@ -122,6 +123,11 @@ func (p *grantReader) read(ctx context.Context, c *pgx.Conn) error {
 	if !p.Whole {
 		b.Queue(newFingerprintsSQL, p.knownFilters, p.since).Query(p.scanFilterFingerprints)
 		b.Queue(newAliasFingerprintsSQL, p.since).QueryRow(p.scanUnitFingerprints)
+	}
+	if p.Definitions != nil { // The lists come last, so that they cover every merge that People reports.
+		QueueLists(&b, p.lists, "", &p.Lists)
+	} else {
+		QueueLists(&b, p.lists, p.since, &p.Lists)
 	}
 	return c.SendBatch(ctx, &b).Close()
 }

@@ -82,7 +82,7 @@ func (m *Manager) Renew(ctx context.Context, id [16]byte, r experiment.Renewal) 
 			g.Definitions = snap.Portable()
 		}
 		snap.RestrictGrant(&g, r.Form)
-		err = m.addFingerprints(ctx, &g, r.Holds, since)
+		err = m.addFingerprints(ctx, &g, r.Holds, snap.ListsFor(r.Form), since)
 	}
 	g.Now = m.now().UTC()
 	return g, err
