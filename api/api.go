@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/xpd-platform/xpd/api/internal/xlsx"
+	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/httpapi"
 	"github.com/xpd-platform/xpd/experiment/ofrep"
 	"github.com/xpd-platform/xpd/experiment/pgstore"
@@ -52,6 +53,9 @@ type Options struct {
 	StoreReportsAbove int64
 	OlderNodes        func() []string
 
+	// CacheDir is a directory for the definitions, with which a node serves flags if it starts during an outage. It may be empty.
+	CacheDir string
+
 	// MaxBlocked returns the length of an outage after which requests fail immediately. It may be nil.
 	MaxBlocked func() time.Duration
 }
@@ -69,7 +73,7 @@ type Service struct {
 func New(o Options) (*Service, error) {
 	store, err := pgstore.New(pgstore.Options{
 		DB: o.DB, ListenConn: o.ListenConn, Now: o.Now, CacheUnits: o.CacheUnits, Compile: targeting.Rules(), LimitRule: targeting.CheckLimits,
-		MayApprove: o.Guard.MayChange, MaxBlocked: o.MaxBlocked, Logger: o.Logger, Registry: o.Registry,
+		MayApprove: o.Guard.MayChange, MaxBlocked: o.MaxBlocked, CacheDir: o.CacheDir, Logger: o.Logger, Registry: o.Registry,
 	})
 	if err != nil {
 		return nil, err
@@ -90,9 +94,17 @@ func New(o Options) (*Service, error) {
 		return e.Owner, err
 	})
 	flags := ofrep.New(ofrep.Options{
-		Store: store, Guard: o.Guard, Now: o.Now, Timeout: o.Timeout, Longer: o.Longer, Logger: o.Logger, Registry: o.Registry,
+		Store: flagStore{store}, Guard: o.Guard, Now: o.Now, Timeout: o.Timeout, Longer: o.Longer, Logger: o.Logger, Registry: o.Registry,
 	})
 	return &Service{Store: store, Reporter: reporter, o: o, flags: flags}, nil
+}
+
+// flagStore makes OFREP use the cached definitions on a node that starts during an outage.
+type flagStore struct{ *pgstore.Store }
+
+// Definitions implements ofrep.Store.
+func (s flagStore) Definitions(ctx context.Context) (*experiment.Snapshot, error) {
+	return s.FlagDefinitions(ctx)
 }
 
 // Run does the service's background work until ctx ends. The schema must be up to date (see migrations.Apply). Cancel

@@ -19,19 +19,31 @@ const flagLookupTimeout = 500 * time.Millisecond
 // Flags returns the store of feature flags.
 func (s *Store) Flags() *flagstore.Store { return s.flags }
 
+// definitionsFor returns the definitions for a request. Only a stateless request for flags may get cached definitions.
+func (s *Store) definitionsFor(ctx context.Context, q experiment.Question) (*experiment.Snapshot, error) {
+	if s.snapshot.Load() == nil && q.Trace == nil && len(q.Flags) > 0 {
+		if snap, err := s.FlagDefinitions(ctx); err != nil || snap.IsStateless(snap.AddFlagExperiments(q)) {
+			return snap, err
+		}
+	}
+	return s.Definitions(ctx)
+}
+
 // decideStateless serves a request for flags that needs no assignment. It reads the database only if stored data can change the
 // response, and uses the response from memory if that read fails.
 func (s *Store) decideStateless(ctx context.Context, snap *experiment.Snapshot, q experiment.Question) experiment.Answer {
-	fromMemory, complete := snap.RespondStateless(q, s.now())
-	if complete {
-		return fromMemory
+	if a, complete := snap.RespondStateless(q, s.now()); complete {
+		return a
+	}
+	if snap == s.outage.fromFile { // The node has not reached the database yet.
+		return s.respondFromMemory(snap, q)
 	}
 	ctx, cancel := context.WithTimeout(ctx, flagLookupTimeout)
 	defer cancel()
 	a, err := s.decideWithStoredData(ctx, snap, q)
 	if err != nil {
 		s.log.DebugContext(ctx, "evaluating feature flags without the unit's stored data", "error", err)
-		return fromMemory
+		return s.respondFromMemory(snap, q)
 	}
 	return a
 }

@@ -93,6 +93,10 @@ func (s *Store) reload(ctx context.Context) (*experiment.Snapshot, error) {
 	s.checked.Store(&now)
 	s.metrics.experiments.syncSeries(snap.Running())
 	s.snapshot.Store(snap)
+	select {
+	case s.reloaded <- struct{}{}:
+	default:
+	}
 	return snap, nil
 }
 

@@ -56,6 +56,9 @@ type Options struct {
 	// fail immediately until the database responds. If MaxBlocked is nil, each request waits until its context ends.
 	MaxBlocked func() time.Duration
 
+	// CacheDir is a directory in which the store caches the definitions, to serve flags if it starts during an outage. It may be empty.
+	CacheDir string
+
 	CacheUnits int // the capacity of the unit cache; the default is 200,000
 	MaxQueue   int // the number of units or events that may wait in each queue; the default is 20,000
 }
@@ -100,6 +103,8 @@ type Store struct {
 	loaded   atomic.Pointer[experiment.Definitions] // the definitions of the latest snapshot
 	checked  atomic.Pointer[time.Time]              // when snapshot was last known to be current
 	loading  *semaphore.Weighted                    // held while a snapshot is loaded
+	reloaded chan struct{}                          // signals a new snapshot to maintainOutageCache
+	outage   outageCache
 
 	// changing serializes this node's changes. Concurrent changes would each hold a connection while they wait for the
 	// definitions lock, and could exhaust the pool.
@@ -134,7 +139,10 @@ func New(o Options) (*Store, error) {
 	s := &Store{
 		db: o.DB, listen: o.ListenConn, now: o.Now, log: o.Logger, cache: units, compiler: rules,
 		loading: semaphore.NewWeighted(1), changing: semaphore.NewWeighted(1), aliasFollower: aliasFollower{db: o.DB, cache: units},
-		mayApprove: o.MayApprove, maxBlocked: o.MaxBlocked,
+		mayApprove: o.MayApprove, maxBlocked: o.MaxBlocked, reloaded: make(chan struct{}, 1),
+	}
+	if o.CacheDir != "" {
+		s.openOutageCache(o.CacheDir)
 	}
 	s.received = &received.Store{DB: o.DB, Now: o.Now, Logger: o.Logger}
 	s.imports = imports.New(o.DB, o.Now, s.applyChange, s.received)
@@ -164,6 +172,7 @@ func New(o Options) (*Store, error) {
 func (s *Store) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return s.followDefinitions(ctx) })
+	g.Go(func() error { return s.maintainOutageCache(ctx) })
 	g.Go(func() error { return s.lookups.run(ctx) })
 	g.Go(func() error { return s.uncached.run(ctx) })
 	g.Go(func() error { return s.assignments.run(ctx) })

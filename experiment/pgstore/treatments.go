@@ -32,7 +32,7 @@ func (s *Store) Decide(ctx context.Context, q experiment.Question) (a experiment
 			s.metrics.countRuleFailures(a.Decisions)
 		}
 	}()
-	snap, err := s.Definitions(ctx)
+	snap, err := s.definitionsFor(ctx, q)
 	if err != nil {
 		return a, err
 	}

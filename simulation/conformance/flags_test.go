@@ -88,7 +88,7 @@ func TestFlagLifeCycle(t *testing.T) { //nolint:paralleltest // one cluster at a
 	i := slices.IndexFunc(members, func(m pgcluster.Member) bool { return m.ID == primary })
 	standby, apps := members[(i+1)%3].ID, startFlagApps(t, f, f.cluster.URLs()[(i+2)%3])
 
-	t.Log("A flag targets one country, and another flag needs the database.")
+	t.Log("A flag targets one country, and another flag uses an ID list.")
 	succeed(f.admin.Targets().PutSegment(ctx, experiment.Segment{Key: "blocked"}, 0))
 	succeed(f.admin.Targets().ListUnits(ctx, "blocked", "user", []string{"bot"}))
 	succeed(flags.Put(ctx, experiment.FlagDefinition{Key: "limit", Default: experiment.IntValue(1), Rules: []experiment.FlagRule{
@@ -147,9 +147,10 @@ func TestFlagLifeCycle(t *testing.T) { //nolint:paralleltest // one cluster at a
 	}
 	apps.awaitColors(t, "FR", "gray")
 	for name, app := range apps {
-		got, err := app.IntValueDetails(ctx, "limit", -1, openfeature.NewEvaluationContext("uncached", nil))
-		if err != nil || got.Value != 1 || got.FlagMetadata["source"] != "unavailable" {
-			t.Errorf("%s: without the list, want the flag's default value, got %+v, %v", name, got, err)
+		for user, want := range map[string]int64{"bot": 0, "uncached": 100} {
+			if got, err := app.IntValueDetails(ctx, "limit", -1, openfeature.NewEvaluationContext(user, nil)); err != nil || got.Value != want {
+				t.Errorf("%s: during the outage, %s gets %+v, %v; want %d by the list in memory", name, user, got, err, want)
+			}
 		}
 	}
 	must(t, f.cluster.StartNode(standby))

@@ -198,7 +198,7 @@ func (d *daemon) initExperiments() (err error) {
 	d.service, err = api.New(api.Options{
 		DB: d.database, ListenConn: d.database.connect, Guard: d.guard, Now: time.Now, CacheUnits: d.CacheUnits, Timeout: d.Timeout,
 		Logger: d.Logger, Registry: d.Registry, SinkKeys: sinkOpener{credentialsFile: d.Keys}.loadCredentials, Longer: d.membership.plannedPause,
-		MaxBlocked: d.maxBlocked, ReportEngine: d.engineOptions(), OlderNodes: d.listNodesWithAggregates,
+		MaxBlocked: d.maxBlocked, CacheDir: d.Dir, ReportEngine: d.engineOptions(), OlderNodes: d.listNodesWithAggregates,
 	})
 	if err == nil {
 		d.feeds, d.models = newFeeds(d), newModels(d)
