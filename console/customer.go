@@ -270,7 +270,9 @@ func summarizeOrders(events []client.Event, received map[string]time.Time) []ord
 		if i < 0 {
 			i, orders = len(orders), append(orders, &orderEvents{id: e.OrderID, currency: e.Currency})
 		}
-		t := experiment.OrderTotal{ItemsTotal: *e.ItemsTotal, Discounts: *cmp.Or(e.Discounts, new(int64)), OccurredAt: e.OccurredAt, ReceivedAt: received[e.ID]}
+		t := experiment.OrderTotal{
+			ItemsTotal: *e.ItemsTotal, Discounts: *cmp.Or(e.Discounts, new(int64)), OccurredAt: e.OccurredAt, ReceivedAt: received[e.ID], CreatedAt: e.CreatedAt,
+		}
 		if t.ItemsTotal < 0 {
 			orders[i].refunds = append(orders[i].refunds, t)
 		} else {

@@ -98,6 +98,10 @@ type Event struct {
 	Order      string // the order ID of a purchase; if empty, the purchase is its own order
 	Sender     Sender // set by the service, never by the caller
 
+	// CreatedAt is the creation stamp: when an SDK or an edge accepted the event, before any queue. It takes the place of the
+	// arrival time wherever the sequence of events matters. It is zero if the sender gave no stamp.
+	CreatedAt time.Time
+
 	// Properties are additional facts about the event, such as device.
 	Properties map[string]Value
 }
@@ -118,6 +122,9 @@ func (e Event) Validate(now time.Time) error {
 	}
 	if e.OccurredAt.Year() < 1970 {
 		return invalid("occurred_at", "is before 1970")
+	}
+	if !e.CreatedAt.IsZero() && e.CreatedAt.Year() < 1970 {
+		return invalid("created_at", "is before 1970")
 	}
 	if e.Value != nil && (math.IsNaN(*e.Value) || math.IsInf(*e.Value, 0)) {
 		return invalid("value", "must be a finite number")

@@ -7,44 +7,53 @@ import (
 )
 
 // ClockSkew is the assumed maximum difference between the clocks of an application's servers. For order totals that are
-// no further apart, the order of arrival is more reliable than the timestamps.
+// no further apart, the order of sending is more reliable than the timestamps.
 const ClockSkew = maxClockAhead
 
 // OrderTotal is the total of an order according to one purchase event that is not a refund.
 type OrderTotal struct {
 	ItemsTotal, Discounts  int64
 	OccurredAt, ReceivedAt time.Time
+	CreatedAt              time.Time // the event's creation stamp, or zero
+}
+
+// sequenceTime returns the time that places t in the order of sending: its creation stamp, or else its arrival.
+func (t OrderTotal) sequenceTime() time.Time {
+	if t.CreatedAt.IsZero() {
+		return t.ReceivedAt
+	}
+	return t.CreatedAt
 }
 
 func byOccurrence(a, b OrderTotal) int { return a.OccurredAt.Compare(b.OccurredAt) }
 
-func byArrival(a, b OrderTotal) int {
-	return cmp.Or(a.ReceivedAt.Compare(b.ReceivedAt), byOccurrence(a, b))
+func bySending(a, b OrderTotal) int {
+	return cmp.Or(a.sequenceTime().Compare(b.sequenceTime()), byOccurrence(a, b))
 }
 
 // Standing returns the effective total of an order. totals must not be empty.
 //
-// A cancellation, which has an ItemsTotal of 0, wins if it is last by timestamp or by arrival. Otherwise the result is the
-// last to arrive among the totals within ClockSkew of the latest timestamp. Older totals are late arrivals, such as
+// A cancellation, which has an ItemsTotal of 0, wins if it is last by timestamp or was sent last. Otherwise the result is the
+// last one sent among the totals within ClockSkew of the latest timestamp. Older totals were sent late, such as
 // imported history.
 func Standing(totals []OrderTotal) OrderTotal {
-	latest, last := slices.MaxFunc(totals, byOccurrence).OccurredAt, slices.MaxFunc(totals, byArrival).ReceivedAt
+	latest, last := slices.MaxFunc(totals, byOccurrence).OccurredAt, slices.MaxFunc(totals, bySending).sequenceTime()
 	var recent []OrderTotal
 	for _, t := range totals {
-		if t.ItemsTotal == 0 && (t.OccurredAt.Equal(latest) || t.ReceivedAt.Equal(last)) {
+		if t.ItemsTotal == 0 && (t.OccurredAt.Equal(latest) || t.sequenceTime().Equal(last)) {
 			return t
 		}
 		if latest.Sub(t.OccurredAt) <= ClockSkew {
 			recent = append(recent, t)
 		}
 	}
-	return slices.MaxFunc(recent, byArrival)
+	return slices.MaxFunc(recent, bySending)
 }
 
-// Placed returns when the order with these totals was placed. That is the timestamp of the first total to arrive. If the
+// Placed returns when the order with these totals was placed. That is the timestamp of the first total sent. If the
 // earliest timestamp is more than ClockSkew older, Placed returns the earliest timestamp instead. totals must not be empty.
 func Placed(totals []OrderTotal) time.Time {
-	earliest, first := slices.MinFunc(totals, byOccurrence).OccurredAt, slices.MinFunc(totals, byArrival).OccurredAt
+	earliest, first := slices.MinFunc(totals, byOccurrence).OccurredAt, slices.MinFunc(totals, bySending).OccurredAt
 	if first.Sub(earliest) <= ClockSkew {
 		return first
 	}

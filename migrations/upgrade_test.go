@@ -97,6 +97,33 @@ COMMIT`); err != nil {
 	}
 }
 
+// TestApply_eventStamps checks that the column created_at reaches every partition and the view event_intake, and that no table is rewritten.
+func TestApply_eventStamps(t *testing.T) {
+	t.Parallel()
+	pool := pgtest.New(t)
+	migrateTo(t, pool, 29)
+	const files = `SELECT string_agg(pg_relation_filenode(rel) || ' ' || is_current, ',' ORDER BY rel) FROM event_partition`
+	var before, after, stamped string
+	if _, err := pool.Exec(t.Context(), `SELECT start_event_partition('event_1'); SELECT start_event_partition('event_2')`); err != nil {
+		t.Fatal(err)
+	}
+	if err := pool.QueryRow(t.Context(), files).Scan(&before); err != nil {
+		t.Fatal(err)
+	}
+	migrateBehindReport(t, pool, "created_at")
+	if err := pool.QueryRow(t.Context(), files).Scan(&after); err != nil || after != before {
+		t.Errorf("the partitions' files are %s, %v, want %s", after, err, before)
+	}
+	const row = ` (id, unit_key, type, occurred_at, received_at, created_at) VALUES (gen_random_uuid(), gen_random_uuid(), 'view', now(), now(), now());`
+	if _, err := pool.Exec(t.Context(), `INSERT INTO event_intake`+row+`SELECT start_event_partition('event_3'); INSERT INTO event`+row); err != nil {
+		t.Fatal(err)
+	}
+	err := pool.QueryRow(t.Context(), `SELECT string_agg(tableoid::regclass::text, ' ' ORDER BY tableoid) FROM event WHERE created_at IS NOT NULL`).Scan(&stamped)
+	if err != nil || stamped != "event_2 event_3" {
+		t.Errorf("the stamped events are in %q, %v, want event_2 and event_3", stamped, err)
+	}
+}
+
 // TestApply_behindImport checks that a migration that waits for a long import into one table does not
 // block writes to other tables.
 func TestApply_behindImport(t *testing.T) {

@@ -111,6 +111,11 @@ func (w *world) changeWeights() {
 
 func (w *world) stop() { w.must(w.MoveExperiment(w.t.Context(), "button", experiment.StateStopped, 0)) }
 
+// stampEventsSQL gives three quarters of a unit's events a creation stamp that is unrelated to their arrival.
+const stampEventsSQL = `
+UPDATE event SET created_at = $2::timestamptz + get_byte(uuid_send(id), 1) % 8 * interval '1 microsecond'
+WHERE unit_key = $1 AND created_at IS NULL AND get_byte(uuid_send(id), 0) % 4 > 0`
+
 // simulate applies random actions. Their times are multiples of half an hour, so that ties and the edges of windows occur.
 func (w *world) simulate(actions int) {
 	ctx := w.t.Context()
@@ -146,6 +151,7 @@ INSERT INTO unit_attribute VALUES ($1, $2, '{"city": "fed"}') ON CONFLICT DO NOT
 				events[i] = w.randomEvent(id)
 			}
 			w.must(w.ImportEvents(ctx, events))
+			w.must(w.pool.Exec(ctx, stampEventsSQL, [16]byte(unit(id).Key()), w.begin))
 		}
 	}
 }

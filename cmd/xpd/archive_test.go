@@ -156,6 +156,7 @@ func (s *archiveFixture) importEvents(t *testing.T, from time.Time, days int) {
 	if err := s.VoidEvent(t.Context(), all[0].ID); err != nil {
 		t.Fatal(err)
 	}
+	s.exec(t, `UPDATE event SET created_at = occurred_at + interval '1 microsecond' WHERE get_byte(uuid_send(id), 15) % 2 = 0`)
 }
 
 // insertBulkEvents inserts enough events that the archive processes the table in several parts.

@@ -37,12 +37,14 @@ type eventInput struct {
 	OrderID    clientinput.ID      `json:"order_id"`
 
 	Properties map[string]json.RawMessage `json:"properties"`
+	CreatedAt  *string                    `json:"created_at"`
 }
 
 func encodeEvent(e experiment.Event) wire.Event {
 	return wire.Event{
 		ID: e.ID.String(), Type: e.Type, OccurredAt: e.OccurredAt.UTC(), Value: e.Value,
 		ItemsTotal: e.ItemsTotal, Discounts: e.Discounts, Currency: e.Currency, OrderID: e.Order, Properties: e.Properties,
+		CreatedAt: e.CreatedAt.UTC(),
 	}
 }
 
@@ -107,6 +109,7 @@ func (s *server) recordEvents(w http.ResponseWriter, r *http.Request) error {
 	if strict && len(resp.Warnings) > 0 {
 		return invalid("events", "%s", resp.Warnings[0])
 	}
+	separateEqualStamps(valid)
 	if err := s.storeEvents(r.Context(), valid, indexes, resp.Results); err != nil {
 		return err
 	}
@@ -132,16 +135,6 @@ func (s *server) storeEvents(ctx context.Context, events []experiment.Event, ind
 	return nil
 }
 
-// clockOffset returns the correction to add to a client's timestamps, based on its sent_at value. It returns 0 without
-// sent_at.
-func clockOffset(sentAt *string, now time.Time) (time.Duration, error) {
-	if sentAt == nil {
-		return 0, nil
-	}
-	at, err := experiment.ParseTime("sent_at", *sentAt)
-	return now.Sub(at), err
-}
-
 // parse decodes and validates an event, and also returns the invalid parts that it dropped. The offset corrects the
 // client's clock. The receiver is filled in as far as possible, so that a rejected event can be reported by its ID.
 func (in *eventInput) parse(ctx context.Context, raw json.RawMessage, now time.Time, offset time.Duration) (experiment.Event, clientinput.DroppedFields, error) {
@@ -159,7 +152,14 @@ func (in *eventInput) parse(ctx context.Context, raw json.RawMessage, now time.T
 	e.Properties, dropped = clientinput.Properties(in.Properties)
 	e.Order, noOrder = experiment.AdmitOrder(e.Order)
 	dropped = append(dropped, noOrder...)
-	e.Sender = senderOf(ctx)
+	// A browser's stamp is ignored. With an early stamp, the browser's total would decide when the order was placed.
+	if e.Sender = senderOf(ctx); e.Sender == experiment.SenderServer && in.CreatedAt != nil {
+		stamp, err := experiment.ParseTime("created_at", *in.CreatedAt)
+		if err != nil {
+			return e, nil, err
+		}
+		e.CreatedAt = correctStamp(stamp, offset, now)
+	}
 	return e, dropped, cmp.Or(checkSigned(ctx, e.Unit), e.Validate(now))
 }
 

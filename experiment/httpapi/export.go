@@ -69,6 +69,8 @@ type exportedEvent struct {
 	// One of server, signed_page and unsigned_page. Absent if an older version of xpd stored the event. CSV omits this
 	// field, because a new column would break existing table imports.
 	Sender string `json:"sender,omitempty"`
+	// The creation stamp, if the sender gave one. CSV omits this field too.
+	CreatedAt time.Time `json:"created_at,omitzero"`
 }
 
 func (e exportedEvent) columns() []string {
@@ -140,7 +142,7 @@ func (s *dataServer) exportEvents(w http.ResponseWriter, r *http.Request) error 
 			for i, e := range page {
 				lines[i] = exportedEvent{
 					e.ID.String(), e.Unit.Type, e.Unit.ID, e.Type, e.OccurredAt.UTC(), e.ReceivedAt.UTC(),
-					e.Value, e.ItemsTotal, e.Discounts, e.Currency, e.Order, e.Properties, e.Sender.String(),
+					e.Value, e.ItemsTotal, e.Discounts, e.Currency, e.Order, e.Properties, e.Sender.String(), e.CreatedAt.UTC(),
 				}
 			}
 			return writePage(out, lines)

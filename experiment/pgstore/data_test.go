@@ -98,7 +98,7 @@ func TestExport(t *testing.T) {
 	}
 
 	sent := storetest.PageView(1, storetest.User(1))
-	sent.Properties, sent.Sender = storetest.Properties(), experiment.SenderSignedPage
+	sent.Properties, sent.Sender, sent.CreatedAt = storetest.Properties(), experiment.SenderSignedPage, storetest.Noon
 	if _, err := s.Record(t.Context(), []experiment.Event{sent}); err != nil {
 		t.Fatal(err)
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype/zeronull"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
@@ -30,7 +31,8 @@ WHERE a.unit_key = $1
 ORDER BY a.assigned_at DESC, x.key, r.no`
 
 const eventsOfSQL = `
-SELECT id, type, occurred_at, value, items_total, discounts, coalesce(currency, ''), coalesce(order_id, ''), properties, coalesce(sender, 0), received_at
+SELECT id, type, occurred_at, value, items_total, discounts, coalesce(currency, ''), coalesce(order_id, ''), properties, coalesce(sender, 0), received_at,
+	created_at
 FROM event
 WHERE unit_key = $1
 ORDER BY occurred_at DESC, id
@@ -133,8 +135,9 @@ func scanEvent(r pgx.CollectableRow, u experiment.Unit, h *experiment.History) (
 	e := experiment.Event{Unit: u}
 	var id [16]byte
 	var received time.Time
-	err := r.Scan(&id, &e.Type, &e.OccurredAt, &e.Value, &e.ItemsTotal, &e.Discounts, &e.Currency, &e.Order, &e.Properties, &e.Sender, &received)
-	e.ID, e.OccurredAt = id, e.OccurredAt.UTC()
+	err := r.Scan(&id, &e.Type, &e.OccurredAt, &e.Value, &e.ItemsTotal, &e.Discounts, &e.Currency, &e.Order, &e.Properties, &e.Sender, &received,
+		(*zeronull.Timestamptz)(&e.CreatedAt))
+	e.ID, e.OccurredAt, e.CreatedAt = id, e.OccurredAt.UTC(), e.CreatedAt.UTC()
 	if e.Order != "" {
 		if h.Received == nil {
 			h.Received = map[experiment.EventID]time.Time{}

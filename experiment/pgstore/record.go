@@ -11,7 +11,7 @@ import (
 )
 
 // Record stores events, which must be valid, and returns one result per event, in order. Among events with the same ID,
-// the first is kept regardless of content, unless a later event has a more trusted sender. A server is more trusted than a
+// the first created is kept regardless of content, unless a later event has a more trusted sender. A server is more trusted than a
 // browser, so a browser cannot use up the ID of a server's event.
 func (s *Store) Record(ctx context.Context, events []experiment.Event) ([]experiment.EventResult, error) {
 	if len(events) == 0 {
@@ -64,6 +64,7 @@ func (s *Store) flushEvents(ctx context.Context, batches []tables.EventBatch) ([
 		b = pgx.Batch{}
 		b.Queue(tables.ByKeySQL)
 		b.Queue(replaceEventsSQL, columns.Args()...).Query(accept)
+		b.Queue(tables.KeepEarliestEventsSQL, columns.Args()...)
 		return c.SendBatch(ctx, &b).Close()
 	})
 	if err != nil {

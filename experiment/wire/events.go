@@ -39,6 +39,10 @@ type Event struct {
 	// Additional properties of the event, such as the device. A string has at most 256 bytes, and null counts as absent.
 	// Invalid properties are dropped with a warning.
 	Properties map[string]experiment.Value `json:"properties,omitempty" jsonschema:"maxProperties=32"`
+
+	// When the sender created the event, before any queue, in microseconds or finer. It decides which total of an order was sent last.
+	// The SDKs and the edge set it. The default is the time of arrival, which always applies to events from browsers.
+	CreatedAt time.Time `json:"created_at,omitzero"`
 }
 
 // EventsResponse reports the results of a batch of events.

@@ -39,8 +39,8 @@ type History struct {
 
 	// Maps the ID of each event from a browser to its sender: signed_page (with a signed user token) or unsigned_page (without).
 	PageEvents map[string]string `json:"page_events,omitempty"`
-	// Maps the ID of each purchase that has an order ID to its arrival time. The arrival time decides between totals of
-	// one order that occurred at nearly the same time.
+	// Maps the ID of each purchase that has an order ID to its arrival time. For a purchase without created_at, the
+	// arrival time decides between totals of one order that occurred at nearly the same time.
 	Received map[string]time.Time `json:"received,omitempty"`
 	// The strings, numbers and booleans that feeds (scheduled imports) have loaded for the unit.
 	Attributes map[string]any `json:"attributes,omitempty"`

@@ -68,6 +68,9 @@ func (s *shop) event(n int, typ string, at time.Time) experiment.Event {
 	}
 	sender := pick(s, experiment.SenderServer, experiment.SenderServer, experiment.SenderSignedPage, experiment.SenderUnsignedPage)
 	e := experiment.Event{ID: experiment.EventID(id), Unit: unit(n), Type: typ, OccurredAt: at, Sender: sender, Properties: s.randomProperties()}
+	if id[0]%4 > 0 { // The creation stamps are unrelated to the order of arrival.
+		e.CreatedAt = s.arrivalTime(n).Add(time.Duration(id[1]%8) * time.Microsecond)
+	}
 	if s.IntN(4) > 0 {
 		e.Value = new(float64(s.IntN(200_000)-20_000) / pick(s, 1.0, 100, 1e6))
 	}

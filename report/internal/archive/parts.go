@@ -28,6 +28,9 @@ SELECT set_config('plan_cache_mode', 'force_custom_plan', true), set_config('jit
 const (
 	monthSQL = `to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM')`
 
+	// asTextSQL completes the arguments of to_char for a time.
+	asTextSQL = ` AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'`
+
 	// countPartsSQL returns the number of parts of $1 blocks in the largest partition.
 	countPartsSQL = `SELECT ceil(max(heap_bytes) / current_setting('block_size')::float8 / $1)::bigint FROM event_partition`
 
@@ -35,13 +38,14 @@ const (
 	// and $2 is the first block of the next part.
 	inPartSQL = `e.ctid >= $1::text::tid AND e.ctid < $2::text::tid`
 
-	// propertiesSQL adds the event's sender (experiment.Sender) to its properties, under a name that no real property
+	// propertiesSQL adds the event's sender (experiment.Sender) and creation stamp to its properties, under names that no real property
 	// can have. This keeps files and checksums compatible with earlier releases.
-	propertiesSQL = `CASE WHEN e.sender IS NOT NULL THEN coalesce(e.properties, '{}') || jsonb_build_object('(sender)', e.sender) ELSE e.properties END`
+	propertiesSQL = `CASE WHEN e.sender IS NULL AND e.created_at IS NULL THEN e.properties ELSE coalesce(e.properties, '{}') ||
+		jsonb_strip_nulls(jsonb_build_object('(sender)', e.sender, '(created_at)', to_char(e.created_at` + asTextSQL + `))) END`
 
 	// eventColumnsSQL selects the columns of months.Row that follow the event ID and the unit.
 	eventColumnsSQL = `e.type,
-		to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), to_char(e.received_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'),
+		to_char(e.occurred_at` + asTextSQL + `), to_char(e.received_at` + asTextSQL + `),
 		coalesce(e.value::text, ''), coalesce(e.items_total::text, ''), coalesce(e.discounts::text, ''), coalesce(e.currency::text, ''),
 		coalesce(e.order_id, ''), coalesce(` + propertiesSQL + `::text, ''), e.unit_key::text`
 
@@ -217,10 +221,11 @@ ON CONFLICT DO NOTHING`
 
 	restoreEventsSQL = `
 WITH back AS (
-	INSERT INTO event_intake AS e (id, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties, sender, unit_key)
+	INSERT INTO event_intake AS e (id, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties, sender, created_at, unit_key)
 	SELECT (r ->> 0)::uuid, r ->> 3, (r ->> 4)::timestamptz, (r ->> 5)::timestamptz, nullif(r ->> 6, '')::float8, nullif(r ->> 7, '')::bigint,
 		nullif(r ->> 8, '')::bigint, nullif(r ->> 9, ''), nullif(r ->> 10, ''),
-		nullif(nullif(r ->> 11, '')::jsonb - '(sender)', '{}'), (nullif(r ->> 11, '')::jsonb ->> '(sender)')::smallint, (r ->> 12)::uuid ` + fromRowsSQL + `
+		nullif(nullif(r ->> 11, '')::jsonb - '(sender)' - '(created_at)', '{}'), (nullif(r ->> 11, '')::jsonb ->> '(sender)')::smallint,
+		(nullif(r ->> 11, '')::jsonb ->> '(created_at)')::timestamptz, (r ->> 12)::uuid ` + fromRowsSQL + `
 	WHERE NOT EXISTS (SELECT FROM event WHERE id = (r ->> 0)::uuid OFFSET 0)
 	ORDER BY 1
 	ON CONFLICT DO NOTHING

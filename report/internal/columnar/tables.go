@@ -14,7 +14,7 @@ import (
 )
 
 // format is the version of the copy's tables. A copy with another version is rebuilt.
-const format = 1
+const format = 2
 
 type column struct {
 	name string
@@ -70,6 +70,7 @@ func tables() []table {
 			{"order_id", engine.Text},
 			{"properties", engine.Properties},
 			{"sender", engine.Integer},
+			{"created_at", engine.Time},
 		}},
 		{name: "assignment", source: 'a', keyColumns: 2, columns: []column{
 			unit, run, {"treatment", engine.Integer}, {"version", engine.Integer}, {"assigned_at", engine.Time}, imported,

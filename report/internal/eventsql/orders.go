@@ -9,16 +9,19 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
+// sequenceSQL selects the column sequence_at, the time that places the event e in the order of sending.
+const sequenceSQL = `coalesce(e.created_at, e.received_at) AS sequence_at`
+
 // overruledSQL marks the purchase events whose order has a total from a more trusted sender. order lists the columns
 // that identify an order. As a result, a browser client cannot correct, cancel, refund or backdate an order that the
-// application's server reported. Unknown senders count as servers. The first total received still determines when the
+// application's server reported. Unknown senders count as servers. The first total sent still determines when the
 // order was placed, because browsers report many orders that the server only corrects or cancels. The column
 // came_first marks that first total.
 func overruledSQL(purchases, order string) string {
 	sender := fmt.Sprintf(`coalesce(sender, %d)`, experiment.SenderServer)
 	return `
 		SELECT *, (sender > min(` + sender + `) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS overruled,
-			received_at = min(received_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
+			sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
 		FROM (` + purchases + `) sent
 		WINDOW whole AS (PARTITION BY ` + order + `)`
 }
@@ -43,15 +46,15 @@ func rankOrderEventsSQL(q *Query, purchases, order string) string {
 				ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
 			items_total >= 0 AND 1 = row_number() OVER (
 				PARTITION BY ` + order + `
-				ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR received_at = last_received) DESC,
-					occurred_at >= latest - ` + skew + ` DESC, received_at DESC, occurred_at DESC, id) AS stands
+				ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
+					occurred_at >= latest - ` + skew + ` DESC, sequence_at DESC, occurred_at DESC, id) AS stands
 		FROM (
 			SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
 				coalesce(sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole, 0) AS refunds,
 				min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
 				min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
 				max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
-				max(received_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_received
+				max(sequence_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_sent
 			FROM (` + overruledSQL(purchases, order) + `) seen
 			WINDOW whole AS (PARTITION BY ` + order + `)
 		) timed`
@@ -89,7 +92,7 @@ func purchasesSQL(q *Query, s Scope, c eventFilter, kind experiment.MetricTraits
 // of the order supersedes.
 func classifiedPurchasesSQL(q *Query, s Scope, c eventFilter, kind experiment.MetricTraits) string {
 	const order = `unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END`
-	columns := `, e.id, e.received_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.sender, ` + q.decimalColumnsSQL()
+	columns := `, e.id, ` + sequenceSQL + `, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.sender, ` + q.decimalColumnsSQL()
 	where := c.where
 	if c.where = nil; where != nil && len(*where) > 0 {
 		columns += `, ` + q.hasAnyPropertySQL(slices.Sorted(maps.Keys(*where))) + ` AS tells, ` + q.matchesSQL(*where) + ` AS matches`
@@ -115,7 +118,7 @@ func filterOrdersSQL(q *Query, purchases, order string) string {
 		SELECT * FROM (
 			SELECT *, first_value(matches AND (came_first OR NOT overruled)) OVER (
 				PARTITION BY ` + order + `
-				ORDER BY (tells AND (came_first OR NOT overruled)) IS NOT TRUE, abs(` + q.microsecondsSQL(`occurred_at - placed_at`) + `), received_at, id) AS chosen
+				ORDER BY (tells AND (came_first OR NOT overruled)) IS NOT TRUE, abs(` + q.microsecondsSQL(`occurred_at - placed_at`) + `), sequence_at, id) AS chosen
 			FROM (` + purchases + `) told
 		) told
 		WHERE chosen`

@@ -13,7 +13,7 @@ import (
 // unit's events count. The query ends with a WHERE condition, so callers can append further conditions.
 func seriesEventsSQL(q *Query, s Scope, table string) string {
 	columns := amountAboveSQL(experiment.MaxAmount) + ` AS out_of_range,
-			e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id, e.sender`
+			e.id, e.type, e.occurred_at, ` + sequenceSQL + `, e.items_total, e.discounts, e.currency, e.order_id, e.sender`
 	var sql string
 	if s.Run != 0 {
 		sql = `

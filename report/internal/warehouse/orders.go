@@ -61,7 +61,7 @@ FROM ` + r.exposedEventsSQL(condition, columns) + `)`, nil
 		hasProperty, matches = `hasAny(property_names, [`+clickhouse.Quote(slices.Sorted(maps.Keys(*c.Where))...)+`])`, matchesSQL(*c.Where)
 	}
 	sql := ordersSQL(r.exposedEventsSQL(condition, fmt.Sprintf(`%s, key AS name, isNotNull(order_id) AS named, ifNull(order_id, key) AS order_name,
-		assumeNotNull(received_at_us) AS received, assumeNotNull(items_total) AS amount, ifNull(discounts, 0) AS off, ifNull(currency, '') AS code,
+		assumeNotNull(ifNull(created_at_us, received_at_us)) AS sent, assumeNotNull(items_total) AS amount, ifNull(discounts, 0) AS off, ifNull(currency, '') AS code,
 		ifNull(sender, %d) AS trust, materialize(%s) AS tells, materialize(%s) AS matches`, columns, experiment.SenderServer, hasProperty, matches)), hasProperty != `0`)
 	if r.orders[sql] == "" {
 		r.orders[sql] = fmt.Sprint("xpd_orders", len(r.orders))
@@ -80,40 +80,40 @@ func forceReadSQL(columns string) string { return `NOT ignore(` + columns + `)` 
 // window functions. Lambdas must not capture arrays, because ClickHouse would copy the captured array for each element.
 //
 // purchases is the subquery with the purchase events. An event is overruled (overs) if a more trusted sender reported a total for
-// the same order. It is accepted (heards) unless it is overruled and arrived later than the order's first total. If filtered is
+// the same order. It is accepted (heards) unless it is overruled and was sent later than the order's first total. If filtered is
 // true, the metric has a property filter, and the result has only the orders that match.
 //
-// In purchases, named is true if the event has an order ID, off is its discount, code is its currency, trust is its sender (lower
-// is more trusted), and tells is true if it has a filtered property. Within the query, standing is the array index of the
-// effective total. eventsSQL describes the columns of the result.
+// In purchases, named is true if the event has an order ID, sent is its creation stamp or else its arrival time, off is its discount,
+// code is its currency, trust is its sender (lower is more trusted), and tells is true if it has a filtered property. Within the query,
+// standing is the array index of the effective total. eventsSQL describes the columns of the result.
 func ordersSQL(purchases string, filtered bool) string {
 	const carried = `person, cell, part, exposed, late, beyond, named, totals, ts, rs, names, amounts, offs, codes, vals, unsigneds, tellings, matchings`
 	skew := itoa(experiment.ClockSkew.Microseconds())
 	grouped := `
-	SELECT person, cell, part, exposed, late, beyond, named, groupArray(t) AS ts, groupArray(received) AS rs, groupArray(name) AS names,
+	SELECT person, cell, part, exposed, late, beyond, named, groupArray(t) AS ts, groupArray(sent) AS rs, groupArray(name) AS names,
 		groupArray(amount) AS amounts, groupArray(off) AS offs, groupArray(code) AS codes, groupArray(val) AS vals, groupArray(unsigned) AS unsigneds,
 		groupArray(tells) AS tellings, groupArray(matches) AS matchings, groupArray(trust) AS trusts,
-		countIf(amount >= 0) AS totals, minIf(trust, amount >= 0) AS best, minIf(received, amount >= 0) AS first_received
+		countIf(amount >= 0) AS totals, minIf(trust, amount >= 0) AS best, minIf(sent, amount >= 0) AS first_sent
 	FROM ` + purchases + `
 	GROUP BY person, cell, part, exposed, late, beyond, named, order_name`
 	accepted := `
 	SELECT ` + carried + `, arrayMap(s -> totals > 0 AND s > best, trusts) AS overs,
-		arrayMap((s, r) -> totals = 0 OR s <= best OR r = first_received, trusts, rs) AS heards,
-		arrayReduce('min', arrayFilter((x, a, r) -> a >= 0 AND r = first_received, ts, amounts, rs)) AS first_at
-	FROM (` + grouped + `) WHERE ` + forceReadSQL(`totals, best, first_received`)
+		arrayMap((s, r) -> totals = 0 OR s <= best OR r = first_sent, trusts, rs) AS heards,
+		arrayReduce('min', arrayFilter((x, a, r) -> a >= 0 AND r = first_sent, ts, amounts, rs)) AS first_at
+	FROM (` + grouped + `) WHERE ` + forceReadSQL(`totals, best, first_sent`)
 	timed := `
 	SELECT ` + carried + `, overs, heards, first_at, arrayCount(h -> h, heards) AS purchases,
 		arraySum(arrayFilter((a, o) -> a < 0 AND NOT o, amounts, overs)) AS refunds,
 		arrayReduce('min', arrayFilter((x, a, h) -> a >= 0 AND h, ts, amounts, heards)) AS earliest,
 		arrayReduce('max', arrayFilter((x, a, o) -> a >= 0 AND NOT o, ts, amounts, overs)) AS latest,
-		arrayReduce('max', arrayFilter((r, a, o) -> a >= 0 AND NOT o, rs, amounts, overs)) AS last_received
+		arrayReduce('max', arrayFilter((r, a, o) -> a >= 0 AND NOT o, rs, amounts, overs)) AS last_sent
 	FROM (` + accepted + `)`
 	ranked := `
 	SELECT ` + carried + `, overs, heards, purchases, refunds, totals = 0 AND named AS stray,
 		multiIf(totals = 0, ts[1], first_at <= earliest + ` + skew + `, first_at, earliest) AS placed,
-		arraySort((i, o, a, x, r, n) -> (o, a < 0, NOT (a = 0 AND (x = latest OR r = last_received)), x < latest - ` + skew + `, -r, -x, n),
+		arraySort((i, o, a, x, r, n) -> (o, a < 0, NOT (a = 0 AND (x = latest OR r = last_sent)), x < latest - ` + skew + `, -r, -x, n),
 			arrayEnumerate(ts), overs, amounts, ts, rs, names)[1] AS standing
-	FROM (` + timed + `) WHERE ` + forceReadSQL(`latest, last_received`)
+	FROM (` + timed + `) WHERE ` + forceReadSQL(`latest, last_sent`)
 	chosen := `1`
 	if filtered {
 		chosen = `arraySort((m, tl, h, x, r, n) -> (NOT (tl AND h), if(stray, 0, greatest(x - placed, placed - x)), r, n),

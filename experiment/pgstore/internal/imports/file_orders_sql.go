@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
+	"github.com/jackc/pgx/v5/pgtype/zeronull"
 
 	"github.com/xpd-platform/xpd/experiment"
 )
@@ -22,7 +23,8 @@ const (
 	// trustedTotalSQL excludes refunds, and the events of browsers, which any file overrules. Sender 1 is a server.
 	trustedTotalSQL = `e.items_total >= 0 AND coalesce(e.sender, 1) = 1`
 
-	totalColumnsSQL = `e.order_id, e.id, e.unit_key, e.type, coalesce(e.currency::text, ''), e.items_total, coalesce(e.discounts, 0), e.occurred_at, e.received_at`
+	totalColumnsSQL = `e.order_id, e.id, e.unit_key, e.type, coalesce(e.currency::text, ''), e.items_total, coalesce(e.discounts, 0), e.occurred_at, e.received_at,
+		e.created_at`
 
 	// otherUnitsTotalsSQL returns the totals that files have loaded under the same order IDs for other units. The limit
 	// bounds the work for a source that numbers the orders of each customer from 1.
@@ -171,7 +173,10 @@ func queryTotals(ctx context.Context, tx pgx.Tx, add func(order string, t orderT
 	}
 	var order string
 	var t orderTotal
-	columns := []any{&order, (*[16]byte)(&t.id), (*[16]byte)(&t.unit), &t.eventType, &t.currency, &t.ItemsTotal, &t.Discounts, &t.OccurredAt, &t.ReceivedAt}
+	columns := []any{
+		&order, (*[16]byte)(&t.id), (*[16]byte)(&t.unit), &t.eventType, &t.currency, &t.ItemsTotal, &t.Discounts, &t.OccurredAt, &t.ReceivedAt,
+		(*zeronull.Timestamptz)(&t.CreatedAt),
+	}
 	_, err = pgx.ForEachRow(rows, columns, func() error {
 		add(order, t)
 		return nil

@@ -6,8 +6,8 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// Arrivals holds, for each purchase order, the delay to add to the arrival time of the order's next total. The arrival time
-// decides which total reports use, but a batch has only one such time. Each further total therefore arrives one microsecond later.
+// Arrivals holds, for each purchase order, the delay to add to the arrival time of the order's next total. Without creation stamps,
+// the arrival time decides which total reports use, but a batch has only one such time. Each further total therefore arrives one microsecond later.
 type Arrivals map[OrderKey]time.Duration
 
 // OrderKey identifies an order. Order IDs are scoped by unit.

@@ -7,15 +7,17 @@ import (
 	"slices"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgtype/zeronull"
+
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// EventColumnsSQL lists the columns that writers of events set.
+// EventColumnsSQL lists the columns that all writers of events set. Only the events API also sets created_at.
 const EventColumnsSQL = `id, unit_key, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties, sender`
 
 const unnestEventsSQL = `unnest($1::uuid[], $2::uuid[], $3::text[], $4::timestamptz[], $5::timestamptz[],
-		$6::float8[], $7::int8[], $8::int8[], $9::text[], $10::text[], $11::text[], $12::int2[])
-	AS e (` + EventColumnsSQL + `)`
+		$6::float8[], $7::int8[], $8::int8[], $9::text[], $10::text[], $11::text[], $12::int2[], $13::timestamptz[])
+	AS e (` + EventColumnsSQL + `, created_at)`
 
 // IfNewEventSQL ends an insert into event_intake, the current partition, from rows with the alias e. The condition skips the IDs
 // that earlier partitions have, and the partition's primary key decides between concurrent writers. OFFSET forces one index
@@ -26,8 +28,8 @@ ON CONFLICT DO NOTHING`
 
 // InsertEventsSQL takes Events.Args and returns the IDs of the inserted events.
 const InsertEventsSQL = `
-INSERT INTO event_intake (` + EventColumnsSQL + `)
-SELECT id, unit_key, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties::jsonb, sender
+INSERT INTO event_intake (` + EventColumnsSQL + `, created_at)
+SELECT id, unit_key, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties::jsonb, sender, created_at
 FROM ` + unnestEventsSQL + IfNewEventSQL + `
 RETURNING id`
 
@@ -40,10 +42,21 @@ func SenderOf(e *experiment.Event) experiment.Sender {
 // higher number. It keeps events whose sender is unknown, and voided events, whose type is in parentheses.
 const ReplaceEventsSQL = `
 UPDATE event old
-SET (unit_key, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties, sender) =
-	(e.unit_key, e.type, e.occurred_at, e.received_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.properties::jsonb, e.sender)
+SET (unit_key, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties, sender, created_at) =
+	(e.unit_key, e.type, e.occurred_at, e.received_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.properties::jsonb, e.sender, e.created_at)
 FROM ` + unnestEventsSQL + `
 WHERE old.id = e.id AND old.sender > e.sender AND old.type NOT LIKE '(%'`
+
+// KeepEarliestEventsSQL takes Events.Args and replaces the stored events that the same kind of sender created later for the
+// same unit. The first event with an ID thus wins even if it arrives last. The arrival time stays, so that the event remains in
+// reports as of an earlier time.
+const KeepEarliestEventsSQL = `
+UPDATE event old
+SET (type, occurred_at, value, items_total, discounts, currency, order_id, properties, created_at) =
+	(e.type, e.occurred_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.properties::jsonb, e.created_at)
+FROM ` + unnestEventsSQL + `
+WHERE old.id = e.id AND old.sender = e.sender AND old.unit_key = e.unit_key AND old.type NOT LIKE '(%'
+	AND e.created_at < coalesce(old.created_at, old.received_at)`
 
 // EventBatch contains events that arrived together.
 type EventBatch struct {
@@ -61,11 +74,12 @@ type Events struct {
 	currencies, orders []*string
 	properties         []*string
 	senders            []int16
+	created            []zeronull.Timestamptz
 }
 
-// Args returns the arguments of InsertEventsSQL and ReplaceEventsSQL.
+// Args returns the arguments of InsertEventsSQL, ReplaceEventsSQL and KeepEarliestEventsSQL.
 func (c Events) Args() []any {
-	return []any{c.IDs, c.units, c.types, c.occurred, c.Received, c.values, c.items, c.discounts, c.currencies, c.orders, c.properties, c.senders}
+	return []any{c.IDs, c.units, c.types, c.occurred, c.Received, c.values, c.items, c.discounts, c.currencies, c.orders, c.properties, c.senders, c.created}
 }
 
 // Sender returns the sender of the event with the given ID, which must be in c.
@@ -75,7 +89,7 @@ func (c Events) Sender(id [16]byte) experiment.Sender {
 }
 
 // NewEvents returns the events of the batches and their units. If several events have the same ID, NewEvents
-// keeps the first event of the most trusted sender.
+// keeps the event that the most trusted sender created first.
 func NewEvents(batches []EventBatch) (Events, Units) {
 	type received struct {
 		experiment.Event
@@ -90,7 +104,7 @@ func NewEvents(batches []EventBatch) (Events, Units) {
 		}
 	}
 	slices.SortStableFunc(events, func(a, b received) int {
-		return cmp.Or(bytes.Compare(a.ID[:], b.ID[:]), cmp.Compare(SenderOf(&a.Event), SenderOf(&b.Event)))
+		return cmp.Or(bytes.Compare(a.ID[:], b.ID[:]), cmp.Compare(SenderOf(&a.Event), SenderOf(&b.Event)), compareStamps(a.CreatedAt, b.CreatedAt))
 	})
 	events = slices.CompactFunc(events, func(a, b received) bool { return a.ID == b.ID })
 	var c Events
@@ -103,6 +117,7 @@ func NewEvents(batches []EventBatch) (Events, Units) {
 		c.types = append(c.types, e.Type)
 		c.occurred = append(c.occurred, e.OccurredAt)
 		c.Received = append(c.Received, e.at)
+		c.created = append(c.created, zeronull.Timestamptz(e.CreatedAt))
 		c.values = append(c.values, e.Value)
 		c.items = append(c.items, e.ItemsTotal)
 		c.discounts = append(c.discounts, e.Discounts)
@@ -111,6 +126,14 @@ func NewEvents(batches []EventBatch) (Events, Units) {
 		c.properties = append(c.properties, textOrNull(EncodeProperties(e.Properties)))
 	}
 	return c, NewUnits(units)
+}
+
+// compareStamps orders the creation stamps of events that arrive together. An event without a stamp counts as created on arrival, and so is last.
+func compareStamps(a, b time.Time) int {
+	if a.IsZero() || b.IsZero() {
+		return b.Compare(a)
+	}
+	return a.Compare(b)
 }
 
 // EncodeProperties returns the properties as JSON, or "" if there are none.

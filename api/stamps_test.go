@@ -1,0 +1,69 @@
+package api_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/xpd-platform/xpd/api"
+)
+
+// newFrozenNode returns a node whose clock stays at noon.
+func newFrozenNode(t *testing.T) testNode {
+	t.Helper()
+	return newTestNode(t, func(o *api.Options) {
+		o.Now = func() time.Time { return time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC) }
+	})
+}
+
+// stampedTotal returns a total of ann's order, with a creation stamp that is given as a time of day.
+func stampedTotal(n, total int, stamp string) string {
+	return event(n, "ann", fmt.Sprintf(`"type":"purchase","order_id":"a","currency":"EUR","items_total":%d,"created_at":"2026-03-01T%sZ"`, total, stamp))
+}
+
+const storedStampsSQL = `SELECT items_total, (created_at AT TIME ZONE 'UTC')::time FROM event ORDER BY id`
+
+func TestEvents_stamps(t *testing.T) {
+	t.Parallel()
+	s := newFrozenNode(t)
+	for i, c := range []struct{ name, token, stamp, sentAt, want string }{
+		{"a right clock and a slow network", server, "11:00:00.000001", "11:59:58.1", "11:00:00.000001"},
+		{"a clock that is behind", server, "10:00:00", "10:59:59.99", "11:00:00"},
+		{"the same clock with a longer delay", server, "10:00:00", "10:59:59.5", "11:00:00"},
+		{"a clock that is ahead", server, "12:00:00", "12:59:59.99", "11:00:00"},
+		{"a stamp in the future", server, "13:00:00", "12:00:00", "12:00:00"},
+		{"a browser", public, "11:00:00", "12:00:00", ""},
+	} {
+		body := fmt.Sprintf(`{"sent_at":"2026-03-01T%sZ","events":[%s]}`, c.sentAt, stampedTotal(i+1, i, c.stamp))
+		s.want(c.token, "/v1/events", body, 200, `"accepted":1`)
+		s.wantStored(fmt.Sprintf(`%s OFFSET %d`, storedStampsSQL, i), fmt.Sprintf("(%d,%s)", i, c.want))
+	}
+	s.want(server, "/v1/events", events(stampedTotal(9, 1, "noon")), 200, `"field":"events[0].created_at"`)
+	s.want(server, "/v1/units/user/ann", "", 200, `"created_at":"2026-03-01T11:00:00.000001Z"`)
+	s.want(server, "/v1/export/events", "", 200, `"created_at":"2026-03-01T11:00:00.000001Z"`)
+}
+
+func TestEvents_equalStampsKeepTheirSequence(t *testing.T) {
+	t.Parallel()
+	s := newFrozenNode(t)
+	s.want(server, "/v1/events", events(stampedTotal(2, 30, "11:00:00"), stampedTotal(1, 50, "11:00:00")), 200, `"accepted":2`)
+	s.wantStored(storedStampsSQL, "(50,11:00:00.000001) (30,11:00:00)")
+}
+
+func TestEvents_firstCreatedDuplicateWins(t *testing.T) {
+	t.Parallel()
+	s := newFrozenNode(t)
+	s.want(server, "/v1/events", events(stampedTotal(1, 4, "11:04:00"), stampedTotal(1, 3, "11:03:00")), 200, `"accepted":1`)
+	s.wantStored(storedStampsSQL, "(3,11:03:00)")
+	for _, e := range []string{
+		stampedTotal(1, 2, "11:02:00"),
+		stampedTotal(1, 5, "11:05:00"),
+		strings.Replace(stampedTotal(1, 1, "11:01:00"), "ann", "bob", 1),
+	} {
+		s.want(server, "/v1/events", events(e), 200, `"duplicate":1`)
+		s.wantStored(storedStampsSQL, "(2,11:02:00)")
+	}
+	s.want(public, "/v1/events", events(stampedTotal(1, 1, "11:01:00")), 200, `"duplicate":1`)
+	s.wantStored(storedStampsSQL, "(2,11:02:00)")
+}
