@@ -69,6 +69,8 @@ type Recorder struct {
 	log     limitedLog
 	spool   *spool // nil if the Recorder has no directory
 
+	stamps stampClock
+
 	clockAhead     atomic.Bool // the service has rejected a time as being in the future, so requests include sent_at
 	sentAtRejected atomic.Bool // a node is too old to accept sent_at
 	clockLogged    atomic.Bool // the wrong clock was logged
@@ -143,7 +145,7 @@ func newRecorder(c *Client, o RecorderOptions) *Recorder {
 	}
 }
 
-// Record queues an event and returns immediately. It fills in a missing ID, sets a missing time to now, and drops
+// Record queues an event and returns immediately. It fills in a missing ID, sets missing times to now, and drops
 // invalid properties. It returns an *experiment.InvalidError for an event that the service would reject, and ErrFull if
 // the queue is full.
 func (r *Recorder) Record(e Event) error {
@@ -154,7 +156,10 @@ func (r *Recorder) Record(e Event) error {
 	if e.OccurredAt.IsZero() {
 		e.OccurredAt = now
 	}
-	e.OccurredAt = e.OccurredAt.UTC()
+	if e.CreatedAt.IsZero() {
+		e.CreatedAt = r.stamps.next(now)
+	}
+	e.OccurredAt, e.CreatedAt = e.OccurredAt.UTC(), e.CreatedAt.UTC()
 	var dropped []*experiment.InvalidError
 	e.Properties, dropped = experiment.AdmitProperties(e.Properties)
 	if err := checkEvent(e, now); err != nil {
@@ -181,7 +186,7 @@ func checkEvent(e Event, now time.Time) error {
 	}
 	return experiment.Event{
 		ID: id, Unit: unit, Type: e.Type, OccurredAt: e.OccurredAt, Value: e.Value,
-		ItemsTotal: e.ItemsTotal, Discounts: e.Discounts, Currency: e.Currency, Order: e.OrderID,
+		ItemsTotal: e.ItemsTotal, Discounts: e.Discounts, Currency: e.Currency, Order: e.OrderID, CreatedAt: e.CreatedAt,
 	}.Validate(now)
 }
 

@@ -112,7 +112,11 @@ func (r *Recorder) sendEvents(ctx context.Context, batch []entry) (int, error) {
 	if len(batch) == 0 {
 		return 0, nil
 	}
-	results, err := r.postEvents(ctx, batch)
+	texts := make([]json.RawMessage, len(batch))
+	for i, e := range batch {
+		texts[i] = e.text
+	}
+	results, err := sendWithStampFallback(texts, func(events []json.RawMessage) ([]EventResult, error) { return r.postEvents(ctx, events) })
 	switch {
 	case err == nil:
 		var lost []entry
@@ -140,15 +144,9 @@ func (r *Recorder) sendEvents(ctx context.Context, batch []entry) (int, error) {
 
 // postEvents sends a batch in one request and returns a result for each event. If the service rejects a time as being in
 // the future, postEvents sends the batch again with sent_at, which lets the service correct the times.
-func (r *Recorder) postEvents(ctx context.Context, batch []entry) ([]EventResult, error) {
-	var in struct {
-		Events []json.RawMessage `json:"events"`
-	}
-	for _, e := range batch {
-		in.Events = append(in.Events, e.text)
-	}
+func (r *Recorder) postEvents(ctx context.Context, batch []json.RawMessage) ([]EventResult, error) {
 	var out wire.EventsResponse
-	corrected, err := r.postTimes(ctx, "/v1/events", in, &out)
+	corrected, err := r.postTimes(ctx, "/v1/events", encodedEvents{batch}, &out)
 	if err != nil {
 		return nil, err
 	}

@@ -2,6 +2,8 @@ package client
 
 import (
 	"context"
+	"encoding/json"
+	"fmt"
 	"net/http"
 	"net/url"
 
@@ -22,13 +24,25 @@ type EventResult = wire.EventResult
 
 // Record durably stores up to 1,000 events and returns a result for each, in the same order. With Options.Strict, it
 // also returns a *RejectedError if any event was rejected.
+//
+// Record sets no creation stamps, because the events arrive before it returns. If the events come from your own queue, set
+// Event.CreatedAt to the time at which they entered that queue.
 func (c *Client) Record(ctx context.Context, events []Event) ([]EventResult, error) {
-	in := wire.EventsRequest{Events: events}
-	var out wire.EventsResponse
-	if err := c.do(ctx, call{method: http.MethodPost, path: "/v1/events", in: in, hedgeable: true}, &out); err != nil {
+	texts := make([]json.RawMessage, len(events))
+	for i, e := range events {
+		var err error
+		if texts[i], err = json.Marshal(e); err != nil {
+			return nil, fmt.Errorf("client: encode event %s: %w", e.ID, err)
+		}
+	}
+	results, err := sendWithStampFallback(texts, func(batch []json.RawMessage) ([]EventResult, error) {
+		out, err := fetch[wire.EventsResponse](ctx, c, call{method: http.MethodPost, path: "/v1/events", in: encodedEvents{batch}, hedgeable: true})
+		return out.Results, err
+	})
+	if err != nil {
 		return nil, err
 	}
-	return out.Results, c.strictError(out.Results, nil)
+	return results, c.strictError(results, nil)
 }
 
 // History holds the assignments and events of a unit.

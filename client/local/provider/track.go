@@ -87,7 +87,7 @@ func (p *Provider) recordEvent(event string, at time.Time, evalCtx openfeature.E
 	if err != nil {
 		return err
 	}
-	e := client.Event{Unit: client.Unit{Type: u.Type, ID: u.ID}, Type: event, OccurredAt: at, Properties: map[string]experiment.Value{}}
+	e := client.Event{Unit: client.Unit{Type: u.Type, ID: u.ID}, Type: event, OccurredAt: at, CreatedAt: at, Properties: map[string]experiment.Value{}}
 	if err := applyDetails(&e, details); err != nil {
 		return err
 	}

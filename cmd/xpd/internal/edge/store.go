@@ -152,6 +152,7 @@ func (s store) Record(ctx context.Context, events []experiment.Event) ([]experim
 		if err := s.sdk.Record(client.Event{
 			ID: e.ID.String(), Unit: client.Unit(e.Unit), Type: e.Type, OccurredAt: e.OccurredAt, Value: e.Value,
 			ItemsTotal: e.ItemsTotal, Discounts: e.Discounts, Currency: e.Currency, OrderID: e.Order, Properties: e.Properties,
+			CreatedAt: e.CreatedAt, // The SDK stamps an event that has no stamp.
 		}); err != nil {
 			return nil, fromSpoolError(err) // The client repeats the whole batch, and the cluster discards the duplicates.
 		}
