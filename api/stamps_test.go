@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/api"
+	"github.com/xpd-platform/xpd/experiment"
 )
 
 // newFrozenNode returns a node whose clock stays at noon.
@@ -66,4 +67,21 @@ func TestEvents_firstCreatedDuplicateWins(t *testing.T) {
 	}
 	s.want(public, "/v1/events", events(stampedTotal(1, 1, "11:01:00")), 200, `"duplicate":1`)
 	s.wantStored(storedStampsSQL, "(2,11:02:00)")
+}
+
+func TestEvents_fromBeforeAnErasure(t *testing.T) {
+	t.Parallel()
+	s := newFrozenNode(t)
+	s.want(public, "/v1/events", events(event(1, "ann", view)), 200, `"accepted":1`)
+	_, err := s.Store.ForgetUnit(t.Context(), experiment.Unit{Type: "user", ID: "ann"})
+	check(t, err)
+	late := []string{
+		stampedTotal(1, 1, "11:59:59"), // This event would replace the browser's anonymized event.
+		stampedTotal(2, 2, "11:59:59"),
+		event(3, "ann", view+`,"occurred_at":"2026-03-01T11:59:59Z"`),
+	}
+	s.want(server, "/v1/events", events(late...), 200, `"duplicate":3`)
+	s.wantStored(`SELECT (SELECT count(*) FROM unit), type FROM event`, "(0,view)")
+	s.want(server, "/v1/events", events(append(late, stampedTotal(4, 4, "12:00:00"))...), 200, `"accepted":1`)
+	s.wantStored(`SELECT u.id, items_total FROM event JOIN unit u ON u.key = unit_key`, "(ann,4)")
 }

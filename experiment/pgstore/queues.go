@@ -59,7 +59,7 @@ func writingSQL() []string {
 		insertExposuresSQL, tables.AwaitStandbysIfUnwrittenSQL, readExposuresSQL, readOwnExposuresSQL, tables.InsertEventsSQL, readOwnEventsSQL, replaceEventsSQL,
 		insertOverriddenSQL, shareIdentitiesSQL, changedIdentitiesSQL, insertIfUnchangedSQL,
 		tables.ShareErasuresSQL, tables.FindErasedSQL, lockIfEarlySQL, keepEarlyExposuresSQL,
-		tables.KeepEarliestEventsSQL,
+		tables.InsertEventUnitsSQL, tables.KeepEarliestEventsSQL,
 		tables.ShareDefinitionsSQL, lockAliasesSQL, readIdentitiesSQL, lockIdentitiesSQL, writeAliasesSQL, insertAliasConflictsSQL,
 	}
 }

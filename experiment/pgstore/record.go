@@ -12,7 +12,8 @@ import (
 
 // Record stores events, which must be valid, and returns one result per event, in order. Among events with the same ID,
 // the first created is kept regardless of content, unless a later event has a more trusted sender. A server is more trusted than a
-// browser, so a browser cannot use up the ID of a server's event.
+// browser, so a browser cannot use up the ID of a server's event. An event from before its unit's erasure is discarded, and
+// is reported as a duplicate.
 func (s *Store) Record(ctx context.Context, events []experiment.Event) ([]experiment.EventResult, error) {
 	if len(events) == 0 {
 		return []experiment.EventResult{}, nil
@@ -37,7 +38,7 @@ WHERE id = ANY ($1::uuid[]) AND received_at = ANY ($2::timestamptz[])`
 // flushEvents stores the events and their units in one transaction and one round trip. Only duplicates need a second
 // round trip.
 func (s *Store) flushEvents(ctx context.Context, batches []tables.EventBatch) ([][]experiment.EventResult, error) {
-	columns, units := tables.NewEvents(batches)
+	columns := tables.NewEvents(batches)
 	var accepted map[experiment.EventID]bool
 	tries := 0
 	err := s.db.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
@@ -52,7 +53,8 @@ func (s *Store) flushEvents(ctx context.Context, batches []tables.EventBatch) ([
 		}
 		var b pgx.Batch
 		b.Queue(tables.GenericPlanSQL)
-		b.Queue(tables.InsertUnitsSQL, units.Keys, units.Types, units.IDs)
+		b.Queue(tables.ShareErasuresSQL)
+		b.Queue(tables.InsertEventUnitsSQL, columns.UnitArgs()...)
 		b.Queue(tables.InsertEventsSQL, columns.Args()...).Query(accept)
 		b.Queue(tables.AwaitStandbysIfUnwrittenSQL)
 		if tries++; tries > 1 {
@@ -63,6 +65,7 @@ func (s *Store) flushEvents(ctx context.Context, batches []tables.EventBatch) ([
 		}
 		b = pgx.Batch{}
 		b.Queue(tables.ByKeySQL)
+		b.Queue(tables.ShareErasuresSQL)
 		b.Queue(replaceEventsSQL, columns.Args()...).Query(accept)
 		b.Queue(tables.KeepEarliestEventsSQL, columns.Args()...)
 		return c.SendBatch(ctx, &b).Close()

@@ -229,7 +229,7 @@ func replaceImported(ctx context.Context, tx pgx.Tx, rows []eventRow, now time.T
 			r.Events = append(r.Events, *row.event)
 		}
 	}
-	columns, _ := tables.NewEvents([]tables.EventBatch{r})
+	columns := tables.NewEvents([]tables.EventBatch{r})
 	tag, err := tx.Exec(ctx, replaceImportedSQL, columns.Args()...)
 	if err != nil {
 		return 0, fmt.Errorf("cannot replace events that browsers sent: %w", err)

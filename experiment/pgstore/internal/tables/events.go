@@ -15,15 +15,27 @@ import (
 // EventColumnsSQL lists the columns that all writers of events set. Only the events API also sets created_at.
 const EventColumnsSQL = `id, unit_key, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties, sender`
 
-const unnestEventsSQL = `unnest($1::uuid[], $2::uuid[], $3::text[], $4::timestamptz[], $5::timestamptz[],
+// unnestEventsSQL is a table e with the rows of Events.Args, except for the events that occurred or were created before their
+// unit's erasure.
+const unnestEventsSQL = `(
+	SELECT * FROM unnest($1::uuid[], $2::uuid[], $3::text[], $4::timestamptz[], $5::timestamptz[],
 		$6::float8[], $7::int8[], $8::int8[], $9::text[], $10::text[], $11::text[], $12::int2[], $13::timestamptz[])
-	AS e (` + EventColumnsSQL + `, created_at)`
+		AS e (` + EventColumnsSQL + `, created_at)
+	WHERE least(occurred_at, created_at) >= ` + LatestErasureSQL + ` OR least(occurred_at, created_at) >= erased_at(unit_key)
+) e`
 
 // IfNewEventSQL ends an insert into event_intake, the current partition, from rows with the alias e. The condition skips the IDs
 // that earlier partitions have, and the partition's primary key decides between concurrent writers. OFFSET forces one index
 // lookup per row.
 const IfNewEventSQL = `
 WHERE NOT EXISTS (SELECT FROM event WHERE id = e.id OFFSET 0)
+ON CONFLICT DO NOTHING`
+
+// InsertEventUnitsSQL is InsertUnitsSQL for Events.UnitArgs. It skips a unit if all of the unit's events precede its erasure.
+const InsertEventUnitsSQL = `
+INSERT INTO unit (key, type, id)
+SELECT key, type, id FROM unnest($1::uuid[], $2::text[], $3::text[], $4::timestamptz[]) AS u (key, type, id, latest)
+WHERE u.latest >= ` + LatestErasureSQL + ` OR u.latest >= erased_at(key)
 ON CONFLICT DO NOTHING`
 
 // InsertEventsSQL takes Events.Args and returns the IDs of the inserted events.
@@ -75,6 +87,19 @@ type Events struct {
 	properties         []*string
 	senders            []int16
 	created            []zeronull.Timestamptz
+
+	distinctUnits Units
+	latest        map[experiment.UnitKey]time.Time // for each unit, the latest time that unnestEventsSQL compares with an erasure
+}
+
+// UnitArgs returns the arguments of InsertEventUnitsSQL.
+func (c Events) UnitArgs() []any {
+	u := c.distinctUnits
+	latest := make([]time.Time, len(u.Keys))
+	for i, key := range u.Keys {
+		latest[i] = c.latest[key]
+	}
+	return []any{u.Keys, u.Types, u.IDs, latest}
 }
 
 // Args returns the arguments of InsertEventsSQL, ReplaceEventsSQL and KeepEarliestEventsSQL.
@@ -88,9 +113,9 @@ func (c Events) Sender(id [16]byte) experiment.Sender {
 	return experiment.Sender(c.senders[i])
 }
 
-// NewEvents returns the events of the batches and their units. If several events have the same ID, NewEvents
+// NewEvents returns the events of the batches. If several events have the same ID, NewEvents
 // keeps the event that the most trusted sender created first.
-func NewEvents(batches []EventBatch) (Events, Units) {
+func NewEvents(batches []EventBatch) Events {
 	type received struct {
 		experiment.Event
 		at time.Time
@@ -107,10 +132,13 @@ func NewEvents(batches []EventBatch) (Events, Units) {
 		return cmp.Or(bytes.Compare(a.ID[:], b.ID[:]), cmp.Compare(SenderOf(&a.Event), SenderOf(&b.Event)), compareStamps(a.CreatedAt, b.CreatedAt))
 	})
 	events = slices.CompactFunc(events, func(a, b received) bool { return a.ID == b.ID })
-	var c Events
+	c := Events{latest: map[experiment.UnitKey]time.Time{}}
 	for _, e := range events {
 		key := e.Unit.Key()
 		units[key] = e.Unit
+		if at := slices.MinFunc([]time.Time{e.CreatedAt, e.OccurredAt}, compareStamps); at.After(c.latest[key]) {
+			c.latest[key] = at
+		}
 		c.senders = append(c.senders, int16(SenderOf(&e.Event)))
 		c.IDs = append(c.IDs, e.ID)
 		c.units = append(c.units, key)
@@ -125,7 +153,8 @@ func NewEvents(batches []EventBatch) (Events, Units) {
 		c.orders = append(c.orders, textOrNull(e.Order))
 		c.properties = append(c.properties, textOrNull(EncodeProperties(e.Properties)))
 	}
-	return c, NewUnits(units)
+	c.distinctUnits = NewUnits(units)
+	return c
 }
 
 // compareStamps orders the creation stamps of events that arrive together. An event without a stamp counts as created on arrival, and so is last.
