@@ -95,6 +95,7 @@ type pastEvent struct {
 	Unit       wire.Unit `json:"unit,omitzero"` // Only set for a merged identity.
 
 	Properties map[string]experiment.Value `json:"properties,omitempty"`
+	CreatedAt  time.Time                   `json:"created_at,omitzero"` // The creation stamp, if the sender gave one.
 }
 
 func TestOpenAPI_isCurrent(t *testing.T) {

@@ -174,14 +174,16 @@ SELECT month, count(*), mod(sum(hash), 1152921504606846976)::bigint
 FROM (SELECT to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM') AS month, ('x' || left(encode(sha256(convert_to(array_to_string(ARRAY[e.id::text, e.type,
                 to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), to_char(e.received_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'),
                 coalesce(e.value::text, ''), coalesce(e.items_total::text, ''), coalesce(e.discounts::text, ''), coalesce(e.currency::text, ''),
-                coalesce(e.order_id, ''), coalesce(CASE WHEN e.sender IS NOT NULL THEN coalesce(e.properties, '{}') || jsonb_build_object('(sender)', e.sender) ELSE e.properties END::text, ''), e.unit_key::text], E'\t'), 'UTF8')), 'hex'), 15))::bit(60)::bigint AS hash FROM event e WHERE e.ctid >= $1::text::tid AND e.ctid < $2::text::tid AND e.occurred_at < $3) event
+                coalesce(e.order_id, ''), coalesce(CASE WHEN e.sender IS NULL AND e.created_at IS NULL THEN e.properties ELSE coalesce(e.properties, '{}') ||
+                  jsonb_strip_nulls(jsonb_build_object('(sender)', e.sender, '(created_at)', to_char(e.created_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'))) END::text, ''), e.unit_key::text], E'\t'), 'UTF8')), 'hex'), 15))::bit(60)::bigint AS hash FROM event e WHERE e.ctid >= $1::text::tid AND e.ctid < $2::text::tid AND e.occurred_at < $3) event
 GROUP BY month
 ORDER BY month;
 
 SELECT ARRAY[e.id::text, coalesce(u.type, ''), coalesce(u.id, ''), e.type,
   to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), to_char(e.received_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'),
   coalesce(e.value::text, ''), coalesce(e.items_total::text, ''), coalesce(e.discounts::text, ''), coalesce(e.currency::text, ''),
-  coalesce(e.order_id, ''), coalesce(CASE WHEN e.sender IS NOT NULL THEN coalesce(e.properties, '{}') || jsonb_build_object('(sender)', e.sender) ELSE e.properties END::text, ''), e.unit_key::text]
+  coalesce(e.order_id, ''), coalesce(CASE WHEN e.sender IS NULL AND e.created_at IS NULL THEN e.properties ELSE coalesce(e.properties, '{}') ||
+    jsonb_strip_nulls(jsonb_build_object('(sender)', e.sender, '(created_at)', to_char(e.created_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'))) END::text, ''), e.unit_key::text]
 FROM event e
 LEFT JOIN unit u ON u.key = e.unit_key
 WHERE e.ctid >= $1::text::tid AND e.ctid < $2::text::tid AND to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM') = ANY ($3::text[]);
@@ -193,7 +195,8 @@ WITH event AS (
   DELETE FROM event e WHERE e.ctid >= $1::text::tid AND e.ctid < $2::text::tid AND to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM') = ANY ($3::text[]) RETURNING to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM') AS month, ('x' || left(encode(sha256(convert_to(array_to_string(ARRAY[e.id::text, e.type,
                 to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), to_char(e.received_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'),
                 coalesce(e.value::text, ''), coalesce(e.items_total::text, ''), coalesce(e.discounts::text, ''), coalesce(e.currency::text, ''),
-                coalesce(e.order_id, ''), coalesce(CASE WHEN e.sender IS NOT NULL THEN coalesce(e.properties, '{}') || jsonb_build_object('(sender)', e.sender) ELSE e.properties END::text, ''), e.unit_key::text], E'\t'), 'UTF8')), 'hex'), 15))::bit(60)::bigint AS hash
+                coalesce(e.order_id, ''), coalesce(CASE WHEN e.sender IS NULL AND e.created_at IS NULL THEN e.properties ELSE coalesce(e.properties, '{}') ||
+                  jsonb_strip_nulls(jsonb_build_object('(sender)', e.sender, '(created_at)', to_char(e.created_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'))) END::text, ''), e.unit_key::text], E'\t'), 'UTF8')), 'hex'), 15))::bit(60)::bigint AS hash
 )
 SELECT month, count(*), mod(sum(hash), 1152921504606846976)::bigint FROM event GROUP BY month ORDER BY month;
 
@@ -208,17 +211,19 @@ ORDER BY 1
 ON CONFLICT DO NOTHING;
 
 WITH back AS (
-  INSERT INTO event_intake AS e (id, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties, sender, unit_key)
+  INSERT INTO event_intake AS e (id, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties, sender, created_at, unit_key)
   SELECT (r ->> 0)::uuid, r ->> 3, (r ->> 4)::timestamptz, (r ->> 5)::timestamptz, nullif(r ->> 6, '')::float8, nullif(r ->> 7, '')::bigint,
     nullif(r ->> 8, '')::bigint, nullif(r ->> 9, ''), nullif(r ->> 10, ''),
-    nullif(nullif(r ->> 11, '')::jsonb - '(sender)', '{}'), (nullif(r ->> 11, '')::jsonb ->> '(sender)')::smallint, (r ->> 12)::uuid FROM jsonb_array_elements($1::jsonb) r
+    nullif(nullif(r ->> 11, '')::jsonb - '(sender)' - '(created_at)', '{}'), (nullif(r ->> 11, '')::jsonb ->> '(sender)')::smallint,
+    (nullif(r ->> 11, '')::jsonb ->> '(created_at)')::timestamptz, (r ->> 12)::uuid FROM jsonb_array_elements($1::jsonb) r
   WHERE NOT EXISTS (SELECT FROM event WHERE id = (r ->> 0)::uuid OFFSET 0)
   ORDER BY 1
   ON CONFLICT DO NOTHING
   RETURNING to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM') AS month, ('x' || left(encode(sha256(convert_to(array_to_string(ARRAY[e.id::text, e.type,
                 to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), to_char(e.received_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'),
                 coalesce(e.value::text, ''), coalesce(e.items_total::text, ''), coalesce(e.discounts::text, ''), coalesce(e.currency::text, ''),
-                coalesce(e.order_id, ''), coalesce(CASE WHEN e.sender IS NOT NULL THEN coalesce(e.properties, '{}') || jsonb_build_object('(sender)', e.sender) ELSE e.properties END::text, ''), e.unit_key::text], E'\t'), 'UTF8')), 'hex'), 15))::bit(60)::bigint AS hash
+                coalesce(e.order_id, ''), coalesce(CASE WHEN e.sender IS NULL AND e.created_at IS NULL THEN e.properties ELSE coalesce(e.properties, '{}') ||
+                  jsonb_strip_nulls(jsonb_build_object('(sender)', e.sender, '(created_at)', to_char(e.created_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'))) END::text, ''), e.unit_key::text], E'\t'), 'UTF8')), 'hex'), 15))::bit(60)::bigint AS hash
 )
 SELECT month, count(*), mod(sum(hash), 1152921504606846976)::bigint FROM back GROUP BY month ORDER BY month;
 

@@ -36,20 +36,20 @@ FROM (
                     ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
                     items_total >= 0 AND 1 = row_number() OVER (
                       PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
-                    ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR received_at = last_received) DESC,
-                      occurred_at >= latest - $4::interval DESC, received_at DESC, occurred_at DESC, id) AS stands
+                    ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
+                      occurred_at >= latest - $4::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
                   FROM (
                     SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
                       coalesce(sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole, 0) AS refunds,
                       min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
                       min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
                       max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
-                      max(received_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_received
+                      max(sequence_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_sent
                     FROM (
                       SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS overruled,
-                        received_at = min(received_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
+                        sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
                       FROM (SELECT *, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range FROM (
-                          SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, e.received_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value::text::numeric AS digits, 0 AS scale
+                          SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value::text::numeric AS digits, 0 AS scale
                           FROM event e JOIN (
                             SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                               greatest(a.exposed_at, a.assigned_at) AS exposed

@@ -163,20 +163,20 @@ FROM (
                 ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
                 items_total >= 0 AND 1 = row_number() OVER (
                   PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
-                ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR received_at = last_received) DESC,
-                  occurred_at >= latest - $25::interval DESC, received_at DESC, occurred_at DESC, id) AS stands
+                ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
+                  occurred_at >= latest - $25::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
               FROM (
                 SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
                   coalesce(sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole, 0) AS refunds,
                   min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
                   min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
                   max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
-                  max(received_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_received
+                  max(sequence_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_sent
                 FROM (
                   SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS overruled,
-                    received_at = min(received_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
+                    sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
                   FROM (SELECT *, (abs(coalesce(value, 0)) > 1e+19) AS out_of_range FROM (
-                      SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, e.received_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value::text::numeric AS digits, 0 AS scale
+                      SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value::text::numeric AS digits, 0 AS scale
                       FROM event e JOIN (
                         SELECT a.id, a.unit_key, (a.treatment + 32768 * CASE WHEN g.value IS NULL THEN 0 WHEN g.value = $2::text THEN 1 WHEN g.value = $3::text THEN 2 WHEN g.value = $4::text THEN 3 WHEN g.value = $5::text THEN 4 WHEN g.value = $6::text THEN 5 WHEN g.value = $7::text THEN 6 WHEN g.value = $8::text THEN 7 WHEN g.value = $9::text THEN 8 WHEN g.value = $10::text THEN 9 WHEN g.value = $11::text THEN 10 WHEN g.value = $12::text THEN 11 WHEN g.value = $13::text THEN 12 WHEN g.value = $14::text THEN 13 WHEN g.value = $15::text THEN 14 WHEN g.value = $16::text THEN 15 WHEN g.value = $17::text THEN 16 WHEN g.value = $18::text THEN 17 WHEN g.value = $19::text THEN 18 WHEN g.value = $20::text THEN 19 WHEN g.value = $21::text THEN 20 ELSE 20 END)::integer AS treatment,
                           greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -212,20 +212,20 @@ SELECT coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BET
               ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
               items_total >= 0 AND 1 = row_number() OVER (
                 PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
-              ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR received_at = last_received) DESC,
-                occurred_at >= latest - $26::interval DESC, received_at DESC, occurred_at DESC, id) AS stands
+              ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
+                occurred_at >= latest - $26::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
             FROM (
               SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
                 coalesce(sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole, 0) AS refunds,
                 min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
                 min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
                 max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
-                max(received_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_received
+                max(sequence_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_sent
               FROM (
                 SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS overruled,
-                  received_at = min(received_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
+                  sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
                 FROM (SELECT *, (abs(coalesce(value, 0)) > 1e+19) AS out_of_range FROM (
-                    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, e.received_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value::text::numeric AS digits, 0 AS scale
+                    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value::text::numeric AS digits, 0 AS scale
                     FROM event e JOIN (
                       SELECT a.id, a.unit_key, (a.treatment + 32768 * CASE WHEN g.value IS NULL THEN 0 WHEN g.value = $3::text THEN 1 WHEN g.value = $4::text THEN 2 WHEN g.value = $5::text THEN 3 WHEN g.value = $6::text THEN 4 WHEN g.value = $7::text THEN 5 WHEN g.value = $8::text THEN 6 WHEN g.value = $9::text THEN 7 WHEN g.value = $10::text THEN 8 WHEN g.value = $11::text THEN 9 WHEN g.value = $12::text THEN 10 WHEN g.value = $13::text THEN 11 WHEN g.value = $14::text THEN 12 WHEN g.value = $15::text THEN 13 WHEN g.value = $16::text THEN 14 WHEN g.value = $17::text THEN 15 WHEN g.value = $18::text THEN 16 WHEN g.value = $19::text THEN 17 WHEN g.value = $20::text THEN 18 WHEN g.value = $21::text THEN 19 WHEN g.value = $22::text THEN 20 ELSE 20 END)::integer AS treatment,
                         greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -260,20 +260,20 @@ SELECT coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BET
               ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
               items_total >= 0 AND 1 = row_number() OVER (
                 PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
-              ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR received_at = last_received) DESC,
-                occurred_at >= latest - $26::interval DESC, received_at DESC, occurred_at DESC, id) AS stands
+              ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
+                occurred_at >= latest - $26::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
             FROM (
               SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
                 coalesce(sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole, 0) AS refunds,
                 min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
                 min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
                 max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
-                max(received_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_received
+                max(sequence_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_sent
               FROM (
                 SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS overruled,
-                  received_at = min(received_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
+                  sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
                 FROM (SELECT *, (abs(coalesce(value, 0)) > 1e+19) AS out_of_range FROM (
-                    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, e.received_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value::text::numeric AS digits, 0 AS scale
+                    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value::text::numeric AS digits, 0 AS scale
                     FROM event e JOIN (
                       SELECT a.id, a.unit_key, (a.treatment + 32768 * CASE WHEN g.value IS NULL THEN 0 WHEN g.value = $3::text THEN 1 WHEN g.value = $4::text THEN 2 WHEN g.value = $5::text THEN 3 WHEN g.value = $6::text THEN 4 WHEN g.value = $7::text THEN 5 WHEN g.value = $8::text THEN 6 WHEN g.value = $9::text THEN 7 WHEN g.value = $10::text THEN 8 WHEN g.value = $11::text THEN 9 WHEN g.value = $12::text THEN 10 WHEN g.value = $13::text THEN 11 WHEN g.value = $14::text THEN 12 WHEN g.value = $15::text THEN 13 WHEN g.value = $16::text THEN 14 WHEN g.value = $17::text THEN 15 WHEN g.value = $18::text THEN 16 WHEN g.value = $19::text THEN 17 WHEN g.value = $20::text THEN 18 WHEN g.value = $21::text THEN 19 WHEN g.value = $22::text THEN 20 ELSE 20 END)::integer AS treatment,
                         greatest(a.exposed_at, a.assigned_at) AS exposed

@@ -5,7 +5,7 @@ FROM (
     count(*) FILTER (WHERE type = $3::text) AS events
   FROM (
     SELECT $1::integer AS treatment, e.unit_key AS unit_key, '-infinity'::timestamptz AS since, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range,
-      e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id, e.sender
+      e.id, e.type, e.occurred_at, coalesce(e.created_at, e.received_at) AS sequence_at, e.items_total, e.discounts, e.currency, e.order_id, e.sender
     FROM event e
     WHERE e.unit_key NOT IN (SELECT unit_key FROM exclusion) AND e.type NOT LIKE '(%' AND e.occurred_at >= $4::timestamptz AND e.occurred_at < $5::timestamptz) did
   WHERE occurred_at >= since
@@ -30,21 +30,21 @@ FROM (
         ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
         items_total >= 0 AND 1 = row_number() OVER (
           PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
-        ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR received_at = last_received) DESC,
-          occurred_at >= latest - $5::interval DESC, received_at DESC, occurred_at DESC, id) AS stands
+        ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
+          occurred_at >= latest - $5::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
       FROM (
         SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
           coalesce(sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole, 0) AS refunds,
           min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
           min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
           max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
-          max(received_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_received
+          max(sequence_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_sent
         FROM (
           SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS overruled,
-            received_at = min(received_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
+            sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
           FROM (
             SELECT $1::integer AS treatment, e.unit_key AS unit_key, '-infinity'::timestamptz AS since, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range,
-              e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id, e.sender
+              e.id, e.type, e.occurred_at, coalesce(e.created_at, e.received_at) AS sequence_at, e.items_total, e.discounts, e.currency, e.order_id, e.sender
             FROM event e
             WHERE e.unit_key NOT IN (SELECT unit_key FROM exclusion)
               AND e.type = 'purchase' AND (e.order_id IS NOT NULL OR e.occurred_at >= $2::timestamptz AND e.occurred_at < $3::timestamptz)) sent
@@ -66,7 +66,7 @@ FROM (
     count(*) FILTER (WHERE type = $3::text) AS events
   FROM (
     SELECT a.treatment, a.unit_key, a.exposed - $4::interval AS since, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range,
-      e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id, e.sender
+      e.id, e.type, e.occurred_at, coalesce(e.created_at, e.received_at) AS sequence_at, e.items_total, e.discounts, e.currency, e.order_id, e.sender
     FROM event e JOIN (
       SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
         greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -99,21 +99,21 @@ FROM (
         ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
         items_total >= 0 AND 1 = row_number() OVER (
           PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
-        ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR received_at = last_received) DESC,
-          occurred_at >= latest - $7::interval DESC, received_at DESC, occurred_at DESC, id) AS stands
+        ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
+          occurred_at >= latest - $7::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
       FROM (
         SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
           coalesce(sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole, 0) AS refunds,
           min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
           min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
           max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
-          max(received_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_received
+          max(sequence_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_sent
         FROM (
           SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS overruled,
-            received_at = min(received_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
+            sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
           FROM (
             SELECT a.treatment, a.unit_key, a.exposed - $2::interval AS since, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range,
-              e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id, e.sender
+              e.id, e.type, e.occurred_at, coalesce(e.created_at, e.received_at) AS sequence_at, e.items_total, e.discounts, e.currency, e.order_id, e.sender
             FROM event e JOIN (
               SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                 greatest(a.exposed_at, a.assigned_at) AS exposed
