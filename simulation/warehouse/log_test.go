@@ -117,9 +117,13 @@ func (s *shop) act(units int) {
 }
 
 func (s *shop) record(events []experiment.Event) {
-	_, err := s.Record(s.t.Context(), events)
+	results, err := s.Record(s.t.Context(), events)
 	must(s.t, err)
-	s.events = append(s.events, events...)
+	for i, r := range results {
+		if r.Outcome == experiment.EventAccepted { // Events from before an erasure are discarded.
+			s.events = append(s.events, events[i])
+		}
+	}
 }
 
 // change applies every operation that creates a second version of a row to some of the units.

@@ -171,6 +171,7 @@ func TestSink_addsWhatIsMissing(t *testing.T) {
 	must(t, open(t, s.URL("xpd")).Write(t.Context(), batch(1, 1, record("events", 1, 1, "old", "type", "view"))))
 	for _, sql := range []string{ // the schema of an earlier release, with a column that a user has added
 		`DROP TABLE xpd.events`, `ALTER TABLE xpd.events_versions DROP COLUMN sender`, `ALTER TABLE xpd.events_versions ADD COLUMN mine String AFTER key`,
+		`ALTER TABLE xpd.events_versions DROP COLUMN created_at, DROP COLUMN created_at_us`,
 		`CREATE VIEW xpd.events AS SELECT key FROM xpd.events_versions`, `DROP TABLE xpd.units`, `DROP TABLE xpd.units_versions`,
 	} {
 		must(t, s.Client("xpd").Exec(t.Context(), sql))
