@@ -167,8 +167,8 @@ func restartAfterFailover(ctx context.Context, c *localcluster.Cluster, killed p
 	return c.WaitReady(ctx)
 }
 
-// Most users go to edges, which are killed, cut off and paused while experiments are edited. The leases outlast the test, so that
-// no edit overtakes an assignment however slow the machine is.
+// Most users go to edges behind a round-robin load balancer. The edges are killed, cut off and paused while experiments are edited.
+// The leases outlast the test, so that no edit overtakes an assignment however slow the machine is.
 func TestWorld_edges(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	c := dedicated(t, new(bed)).use(t)
 	ctx, cancel := context.WithTimeout(t.Context(), faultPatience)
@@ -185,7 +185,7 @@ func TestWorld_edges(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	if err := errors.Join(r.WriteText(t.Output()), r.Err()); err != nil {
 		t.Error(err)
 	}
-	if r.Visits != 300 || r.Local.ToEdges == 0 || r.Local.Answered == 0 || len(r.Faults) == 0 {
+	if r.Visits != 300 || r.Local.ToEdges == 0 || r.Local.Answered == 0 || r.Exposures == 0 || len(r.Faults) == 0 {
 		t.Errorf("%d visits, %+v, faults %v: too little happened", r.Visits, r.Local, r.Faults)
 	}
 }

@@ -62,6 +62,11 @@ func (j *Judge) StoredEvents(ids map[string]bool) {
 	}
 }
 
+// ExposureLosses is like Losses for only the exposures that an edge or a Recorder accepted.
+func (j *Judge) ExposureLosses() (accepted, lost int) {
+	return j.Checked[checkExposureStored], j.Wrong[checkExposureStored]
+}
+
 // Losses returns how many accepted assignments, exposures and events were checked against the stored data, and how many
 // of them were missing.
 func (j *Judge) Losses() (accepted, lost int) {

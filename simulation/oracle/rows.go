@@ -67,8 +67,8 @@ func (j *Judge) Finish() []Test {
 	return tests
 }
 
-// checkResponsesStored checks that the unit's acknowledged assignments and exposures are stored unchanged, and that a
-// stored row explains each layer_claimed response.
+// checkResponsesStored checks that the unit's acknowledged assignments and exposures are stored, and that a stored row
+// explains each layer_claimed response. An exposure's time may have become earlier, if the unit also had buffered exposures.
 func (j *Judge) checkResponsesStored(u *unit) {
 	for _, runKey := range slices.SortedFunc(maps.Keys(u.assigned), func(a, b run) int { return cmp.Or(cmp.Compare(a.experiment, b.experiment), a.no-b.no) }) {
 		j.Checked[checkStored]++
@@ -83,7 +83,8 @@ func (j *Judge) checkResponsesStored(u *unit) {
 	for _, x := range u.exposures {
 		j.Checked[checkStored]++
 		if !slices.ContainsFunc(u.rows, func(r *row) bool {
-			return r.Experiment == x.experiment && r.ExposedAt != nil && isSameInstant(*r.ExposedAt, x.at)
+			return r.Experiment == x.experiment && r.ExposedAt != nil &&
+				(isSameInstant(*r.ExposedAt, x.at) || len(u.bufferedExposures) > 0 && r.ExposedAt.Before(x.at))
 		}) {
 			j.addViolation(checkStored, u, fmt.Sprintf("the exposure to %s at %s is not stored", x.experiment, x.at))
 		}

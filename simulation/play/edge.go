@@ -15,6 +15,7 @@ import (
 )
 
 // Edges configures the edges (xpd edge). Together with the applications of Shops, they serve two thirds of the visits.
+// The edges are behind a round-robin load balancer, so the requests of one visit go to different edges.
 type Edges struct {
 	Number            int
 	Program           string        // the xpd binary
@@ -40,7 +41,7 @@ func (sim *runner) openEdges(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		s.isEdge = true
+		s.isEdge, sim.edges = true, append(sim.edges, s)
 		servers := sim.s.URLs
 		if o.Faults > 0 {
 			if s.link, err = openLink(ctx, servers); err != nil {
@@ -59,6 +60,15 @@ func (sim *runner) openEdges(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// balance returns the receiver of a visit's next request. An application serves its whole visit, but edges take turns. The
+// balancer is not an HTTP proxy, because the oracle needs the state of the edge that responds.
+func (sim *runner) balance(s *localShop) *localShop {
+	if !s.isEdge {
+		return s
+	}
+	return sim.edges[sim.edgeTurn.Add(1)%int64(len(sim.edges))]
 }
 
 // cutEdge cuts the link of an edge for a while. The edge continues to serve visits.

@@ -184,10 +184,10 @@ func (sim *runner) visitLocally(ctx context.Context, v world.Visit) {
 		} else if a.Twice {
 			both.Go(func() { sim.requestLocalTreatments(ctx, sim.local[(turn+1)%len(sim.local)], v, a) })
 		}
-		got = append(got, sim.requestLocalTreatments(ctx, s, v, a)...)
+		got = append(got, sim.requestLocalTreatments(ctx, sim.balance(s), v, a)...)
 		both.Wait()
 	}
-	sim.recordAsync(shopRecorder{ctx, s}, v, got)
+	sim.recordAsync(shopRecorder{ctx, sim, s}, v, got)
 	sim.mu.Lock()
 	defer sim.mu.Unlock()
 	sim.r.Visits++
@@ -223,19 +223,20 @@ func (sim *runner) requestLocalTreatments(ctx context.Context, s *localShop, v w
 	return got.Treatments
 }
 
-// shopRecorder is a recorder that forwards to an application process.
+// shopRecorder is a recorder that forwards to an application process, or to the load balancer of the edges.
 type shopRecorder struct {
 	ctx context.Context //nolint:containedctx // the recorder lives for only one visit
+	sim *runner
 	s   *localShop
 }
 
 func (t shopRecorder) Expose(u client.Unit, seen ...client.Treatment) error {
-	_, err := t.s.call(t.ctx, func(app application, ctx context.Context) error { return app.expose(ctx, u, seen) })
+	_, err := t.sim.balance(t.s).call(t.ctx, func(app application, ctx context.Context) error { return app.expose(ctx, u, seen) })
 	return err
 }
 
 func (t shopRecorder) Record(e client.Event) error {
-	_, err := t.s.call(t.ctx, func(app application, ctx context.Context) error { return app.record(ctx, e) })
+	_, err := t.sim.balance(t.s).call(t.ctx, func(app application, ctx context.Context) error { return app.record(ctx, e) })
 	return err
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
@@ -48,6 +49,9 @@ type runner struct {
 	shop  *shop          // the application that buffers exposures and events, without local evaluation
 	local []*localShop   // the applications with local evaluation, and the edges
 	judge *oracle.Judge  // the test oracle
+
+	edges    []*localShop // the edges in local
+	edgeTurn atomic.Int64 // the round-robin counter of balance
 
 	editing sync.Mutex // held during an edit, and by a fault that edits must wait for
 

@@ -23,6 +23,9 @@ type Report struct {
 	Taken       int    `json:"taken"`       // assignments, exposures and events that the service or a Recorder accepted
 	Lost        int    `json:"lost"`        // accepted items that were not stored
 
+	Exposures     int `json:"buffered_exposures"` // the part of Taken that is exposures accepted by an edge or a Recorder
+	LostExposures int `json:"lost_exposures"`     // the part of Exposures that was not stored
+
 	Local Local `json:"local,omitzero"`
 
 	Edits  map[string]int `json:"edits"`  // counts for "made" and "refused"
@@ -59,13 +62,14 @@ func (r Report) WriteText(w io.Writer) error {
 	fmt.Fprintf(&b, "%d experiments with %d assignments were edited %d times; %d invalid edits were correctly rejected.\n",
 		r.Experiments, r.Assignments, r.Edits["made"], r.Edits["refused"])
 	fmt.Fprintf(&b, "Of %d accepted assignments, exposures and events, %d were lost.\n", r.Taken, r.Lost)
+	fmt.Fprintf(&b, "Of %d exposures that edges and SDKs buffered, %d were lost.\n", r.Exposures, r.LostExposures)
 	fmt.Fprintf(&b, "Every edit took effect on all nodes within %.1f s.\n", r.Latest)
 	if l := r.Local; l.Questions > 0 {
 		fmt.Fprintf(&b, "Local evaluation served %d of %d requests without a node; %d requests had different attributes before the unit's enrollment had propagated.\n",
 			l.Answered, l.Questions, l.Unheard)
 	}
 	if r.Local.ToEdges > 0 {
-		fmt.Fprintf(&b, "Edges received %d of these requests.\n", r.Local.ToEdges)
+		fmt.Fprintf(&b, "Edges behind a round-robin load balancer received %d of these requests.\n", r.Local.ToEdges)
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.Faults)) {
 		fmt.Fprintf(&b, "%d × %s\n", r.Faults[name], displayName(name))

@@ -63,6 +63,7 @@ func (sim *runner) verify(ctx context.Context) error {
 	sim.r.Checked, sim.r.Wrong, sim.r.Latest = sim.judge.Checked, sim.judge.Wrong, sim.judge.Latest.Seconds()
 	sim.r.Local.Unheard = sim.judge.Unheard
 	sim.r.Taken, sim.r.Lost = sim.judge.Losses()
+	sim.r.Exposures, sim.r.LostExposures = sim.judge.ExposureLosses()
 	sim.r.Violations = append(sim.r.Violations, sim.judge.Found...)
 	if sim.o.Cluster == nil {
 		return sim.cleanUp(ctx)

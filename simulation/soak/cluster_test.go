@@ -155,12 +155,17 @@ func (c *cluster) awaitRows(t *testing.T, name string, acknowledged map[string]s
 			if err != nil {
 				return err
 			}
+			lost, example := 0, ""
 			for key, want := range acknowledged {
 				if stored[key] != want {
-					return fmt.Errorf("%s on %s: %s is %q, but %q was acknowledged", name, m.ID, key, stored[key], want)
+					lost, example = lost+1, key
 				}
 			}
-			return nil
+			if lost == 0 {
+				return nil
+			}
+			return fmt.Errorf("%s has lost or changed %d of %d %s: for example, %s is %q, but %q was acknowledged",
+				m.ID, lost, len(acknowledged), name, example, stored[example], acknowledged[example])
 		})
 	}
 	t.Logf("every node has all %d %s", len(acknowledged), name)

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// longLivedNode is the node whose xpd is never killed, because a restart would hide a leak. The edge is never killed either.
+	// longLivedNode is the node whose xpd is never killed, because a restart would hide a leak. The edges are never killed either.
 	longLivedNode pgcluster.NodeID = "n1"
 	// faultDuration is long enough for a failover and for the expiry of a node lease.
 	faultDuration = 6 * time.Second
@@ -93,7 +93,7 @@ func (in *injector) listFaults(ctx context.Context, primary, standby pgcluster.N
 		{fmt.Sprintf("all processes of %s are killed", killable), func() error { return c.KillNode(ctx, killable) }, restart},
 		{fmt.Sprintf("xpd on %s is killed", killable), func() error { return c.KillXPD(killable) }, restart},
 		{"planned switchover", func() error { _, err := c.api.Switchover(ctx, standby, "soak test"); return err }, automatic},
-		{"the edge is paused", func() error { return in.edge.Signal(syscall.SIGSTOP) }, func() error { return in.edge.Signal(syscall.SIGCONT) }},
+		{"an edge is paused", func() error { return in.edge.Signal(syscall.SIGSTOP) }, func() error { return in.edge.Signal(syscall.SIGCONT) }},
 		{"the sink's directory is missing", func() error { return os.Rename(sink, sink+".away") }, func() error { return os.Rename(sink+".away", sink) }},
 	}
 }

@@ -80,17 +80,20 @@ func (u resourceUsage) sample(ctx context.Context, t *testing.T, c *cluster, edg
 	}
 	u.add("PostgreSQL connections", float64(connections), 15)
 
-	response, err := edge.HTTP.Get(edge.URL + "/metrics")
-	must(t, err)
-	defer response.Body.Close()
-	metrics, err := io.ReadAll(response.Body)
-	must(t, err)
-	u.addProcess(t, "edge", string(metrics))
-	u.add("edge spool (MB)", diskUse(c.sharedPath("edge")), 4)
+	for i, process := range edge.edges {
+		response, err := process.HTTP.Get(process.URL + "/metrics")
+		must(t, err)
+		metrics, err := io.ReadAll(response.Body)
+		must(t, err)
+		must(t, response.Body.Close())
+		u.addProcess(t, edgeName(i), string(metrics))
+		u.add(edgeName(i)+" spool (MB)", diskUse(c.sharedPath(edgeName(i))), 4)
+	}
 	u.add("backup repository (MB)", diskUse(c.sharedPath(repositoryName)), unlimited)
 
-	// These tables are the queues of the sink and of the columnar copies.
-	for table, size := range c.queryPrimary(ctx, t, "xpd", `SELECT name, pg_total_relation_size('public.' || name)::text FROM unnest('{outbox,change_log}'::text[]) name`) {
+	// These tables are the queues of the sink, of the columnar copies and of the exposures that wait for their assignments.
+	const sizesSQL = `SELECT name, pg_total_relation_size('public.' || name)::text FROM unnest('{outbox,change_log,early_exposure}'::text[]) name`
+	for table, size := range c.queryPrimary(ctx, t, "xpd", sizesSQL) {
 		u.add("table "+table+" (MB)", parseNumber(t, size)/megabyte, 16)
 	}
 }

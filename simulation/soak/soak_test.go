@@ -41,9 +41,9 @@ func TestSoak(t *testing.T) { //nolint:paralleltest // the test needs all CPUs
 
 	rules := faulttest.Rules{Patience: duration + time.Duration(rounds)*waitTimeout, Rate: 100}
 	faulttest.Run(t, c.Cluster, rules, func(ctx context.Context, s *simulation.Session) error {
-		edge = startEdge(ctx, t, c)
+		edge = startEdges(ctx, t, c)
 		clients := []*repeater{
-			{name: "edge", pause: 50 * time.Millisecond, step: edge.visit},
+			{name: "edges", pause: 50 * time.Millisecond, step: edge.visit},
 			{name: "pooled application", pause: 20 * time.Millisecond, step: app.placeOrder, mayFail: true},
 			{name: "feed", pause: 5 * time.Second, step: feed.writeFile},
 			{name: "reports", pause: 5 * time.Second, step: c.requestReport, mayFail: true},
@@ -51,7 +51,7 @@ func TestSoak(t *testing.T) { //nolint:paralleltest // the test needs all CPUs
 		for _, r := range clients {
 			defer r.start(ctx, t)()
 		}
-		faults := injector{Session: s, cluster: c, edge: edge.Process, random: rand.New(rand.NewPCG(seed, 0))}
+		faults := injector{Session: s, cluster: c, edge: edge.edges[0], random: rand.New(rand.NewPCG(seed, 0))}
 		start := time.Now()
 		for round := 1; round <= rounds; round++ {
 			must(t, s.Hold(ctx, time.Until(start.Add(time.Duration(round)*interval))))

@@ -13,82 +13,13 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/xpd-platform/xpd/client"
-	"github.com/xpd-platform/xpd/internal/access"
-	"github.com/xpd-platform/xpd/simulation/clustertest"
-	"github.com/xpd-platform/xpd/simulation/internal/edgeproc"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
 // The writers in this file add to the load of faulttest.Run. Each writer remembers its acknowledged writes, and verifies them
 // after the load has ended.
 
-const (
-	eventsSQL      = `SELECT id::text, items_total::text FROM public.event`
-	ordersSQL      = `SELECT id, total::text FROM public.orders`
-	assignmentsSQL = `
-SELECT unit.id, treatment.key
-FROM public.assignment
-JOIN public.unit ON unit.key = assignment.unit_key
-JOIN public.run ON run.id = assignment.run_id
-JOIN public.experiment ON experiment.id = run.experiment_id AND experiment.key = '` + experimentKey + `'
-JOIN public.treatment ON treatment.experiment_id = experiment.id AND treatment.no = assignment.treatment`
-	exposuresSQL = assignmentsSQL + `
-JOIN public.exposure ON exposure.unit_key = unit.key AND exposure.run_id = run.id`
-)
-
-// edgeUsers sends new and returning users through an edge.
-type edgeUsers struct {
-	*edgeproc.Process
-
-	api               *client.Client
-	assigned, exposed map[string]string // treatments by user ID
-	purchases         map[string]string // amounts by event ID
-}
-
-func startEdge(ctx context.Context, t *testing.T, c *cluster) *edgeUsers {
-	t.Helper()
-	process, err := edgeproc.Start(ctx, edgeproc.Options{
-		Program: clustertest.Program(t, "xpd"), Servers: c.URLs(), Dir: c.sharedPath("edge"), Flags: []string{smallCache, "--timeout=30s"},
-		CAFile: c.CAFile(), TokenFile: c.TokenFile(access.RoleAssign, access.RoleIngest),
-	})
-	must(t, err)
-	t.Cleanup(process.Kill)
-	eventually(ctx, t, func(ctx context.Context) error { _, err := process.Await(ctx, edgeproc.Status.IsIdle); return err })
-	api, err := client.NewWith([]string{process.URL}, client.Options{Strict: true})
-	must(t, err)
-	return &edgeUsers{Process: process, api: api, assigned: map[string]string{}, exposed: map[string]string{}, purchases: map[string]string{}}
-}
-
-func (e *edgeUsers) visit(ctx context.Context) error {
-	known := len(e.assigned)
-	user := client.Unit{Type: "user", ID: fmt.Sprint("edge-", min(known, rand.IntN(2*known+1)))} // half of the users are new
-	got, err := e.api.Treatment(ctx, user, experimentKey)
-	if err != nil {
-		return err
-	}
-	if earlier, isReturning := e.assigned[user.ID]; got.Treatment == "" || isReturning && got.Treatment != earlier {
-		return fmt.Errorf("%s had the treatment %q, and now gets %+v", user.ID, earlier, got)
-	}
-	e.assigned[user.ID] = got.Treatment
-	if _, err := e.api.Expose(ctx, user, time.Time{}, experimentKey); err != nil {
-		return err
-	}
-	e.exposed[user.ID] = got.Treatment
-	id, total := uuid.NewString(), randomAmount()
-	if _, err := e.api.Record(ctx, []client.Event{{ID: id, Unit: user, Type: "purchase", ItemsTotal: &total, Currency: "EUR"}}); err != nil {
-		return err
-	}
-	e.purchases[id] = fmt.Sprint(total)
-	return nil
-}
-
-func (e *edgeUsers) verify(t *testing.T, c *cluster) {
-	t.Helper()
-	c.awaitRows(t, "assignments of the edge", e.assigned, "xpd", assignmentsSQL)
-	c.awaitRows(t, "exposures of the edge", e.exposed, "xpd", exposuresSQL)
-	c.awaitRows(t, "purchases of the edge", e.purchases, "xpd", eventsSQL)
-}
+const ordersSQL = `SELECT id, total::text FROM public.orders`
 
 // application writes to its own database through the pooled endpoint.
 type application struct {
@@ -124,7 +55,7 @@ func (a *application) verify(t *testing.T, c *cluster) {
 	c.awaitRows(t, "orders of the pooled application", a.orders, "shop", ordersSQL)
 }
 
-// feed writes files of orders, which a scheduled feed loads. The customers are users of the edge, so the orders change the report.
+// feed writes files of orders, which a scheduled feed loads. The customers are users of the edges, so the orders change the report.
 type feed struct {
 	dir    string
 	orders map[string]string // amounts by order ID
