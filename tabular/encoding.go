@@ -9,7 +9,6 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"golang.org/x/text/encoding/charmap"
 	"golang.org/x/text/encoding/htmlindex"
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
@@ -17,12 +16,13 @@ import (
 
 // charsetReader converts text to UTF-8.
 type charsetReader struct {
-	in   *bufio.Reader
-	out  io.Reader // nil while all input has been ASCII
-	name string    // the source encoding; empty while no conversion is needed
+	in     *bufio.Reader
+	out    io.Reader // nil while all input has been ASCII
+	remark string    // names the source encoding; empty while no conversion is needed
+	recent []byte    // the end of the ASCII input so far, in which the first other word may start
 }
 
-// windowBytes is how much input is inspected to choose between UTF-8 and Windows-1252.
+// windowBytes is how much input is inspected to choose between UTF-8 and the code pages.
 const windowBytes = 16 << 10
 
 // Text detects the encoding of in and returns a reader that yields UTF-8.
@@ -52,7 +52,7 @@ func newCharsetReader(in *bufio.Reader, encodingName string) (*charsetReader, er
 }
 
 func (d *charsetReader) useUTF16(order unicode.Endianness) {
-	d.name = "UTF-16"
+	d.remark = "the text encoding is UTF-16"
 	d.out = transform.NewReader(d.in, unicode.UTF16(order, unicode.UseBOM).NewDecoder())
 }
 
@@ -70,12 +70,12 @@ func (d *charsetReader) useEncoding(name string) error {
 		d.out = transform.NewReader(d.in, unicode.BOMOverride(transform.Nop))
 		return nil
 	}
-	d.name = name
+	d.remark = "the text encoding is " + name
 	d.out = transform.NewReader(d.in, e.NewDecoder())
 	return nil
 }
 
-// Read passes ASCII through, and chooses between UTF-8 and Windows-1252 at the first non-ASCII byte, however late that
+// Read passes ASCII through, and chooses between UTF-8 and a code page at the first non-ASCII byte, however late that
 // occurs.
 func (d *charsetReader) Read(p []byte) (int, error) {
 	if d.out != nil {
@@ -92,12 +92,14 @@ func (d *charsetReader) Read(p []byte) (int, error) {
 	if ascii == 0 {
 		d.out = d.in
 		if !isMostlyUTF8(window) {
-			d.name = "Windows-1252"
-			d.out = transform.NewReader(d.in, charmap.Windows1252.NewDecoder())
+			page, example := guessCodePage(append(d.recent, window...))
+			d.remark = fmt.Sprintf("the text is not UTF-8, and %s was assumed: if %.40q looks wrong, set --encoding", page.name, example)
+			d.out = transform.NewReader(d.in, page.charmap.NewDecoder())
 		}
 		return d.out.Read(p)
 	}
 	n := copy(p, window[:ascii])
+	d.recent = append(d.recent[:0], window[max(0, n-32):n]...)
 	_, _ = d.in.Discard(n)
 	return n, nil
 }

@@ -124,7 +124,7 @@ func (f *budgetedFile) ReadAt(p []byte, offset int64) (int, error) {
 // createTemp returns a temporary file that Close removes. Where the system allows it, the file is
 // unlinked at once, so that a killed process leaves nothing behind.
 func (t *Table) createTemp() (*os.File, error) {
-	f, err := os.CreateTemp("", "xpd-import-*")
+	f, err := os.CreateTemp(t.tempDir, "xpd-import-*")
 	if err != nil {
 		return nil, err
 	}

@@ -44,7 +44,8 @@ func (r *recordReader) next() (Row, error) {
 		if err != nil {
 			return Row{}, err
 		}
-		if first.text == "" {
+		// Each of several concatenated files can start with a byte order mark.
+		if first.text = strings.TrimPrefix(first.text, "\ufeff"); first.text == "" {
 			continue
 		}
 		rec := Row{Line: r.line, Last: r.line, Raw: first.text}

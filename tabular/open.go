@@ -37,7 +37,7 @@ type File interface {
 
 // Open detects the format of in and reads through the header.
 func Open(in io.Reader, o Options) (*Table, error) {
-	t := &Table{meter: meter{canceled: o.Canceled}}
+	t := &Table{meter: meter{canceled: o.Canceled}, tempDir: o.TempDir}
 	if err := t.open(in, o, 0); err != nil {
 		return nil, errors.Join(err, t.Close())
 	}
@@ -56,7 +56,7 @@ func (t *Table) open(in io.Reader, o Options, depth int) (err error) {
 		stream = meteredReader{in, &t.meter}
 	}
 	buffered := bufio.NewReaderSize(stream, maxRecord)
-	head, err := buffered.Peek(8)
+	head, err := buffered.Peek(tarMagicOffset + 8)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return err
 	}
@@ -91,6 +91,9 @@ func (t *Table) open(in io.Reader, o Options, depth int) (err error) {
 	return t.openText(buffered, o)
 }
 
+// tarMagicOffset is the position of the magic number in the header of a tar archive.
+const tarMagicOffset = 257
+
 // describeUnsupported recognizes an unsupported format by its first bytes, and returns its name with advice. It returns
 // "" for other input.
 func describeUnsupported(head []byte) string {
@@ -105,6 +108,9 @@ func describeUnsupported(head []byte) string {
 		if bytes.HasPrefix(head, []byte(f.magic)) {
 			return f.name
 		}
+	}
+	if magic := string(head[min(len(head), tarMagicOffset):]); magic == "ustar\x0000" || magic == "ustar  \x00" { // POSIX and GNU
+		return "a tar archive, which is not supported: extract the file first, or compress it without tar"
 	}
 	return ""
 }
@@ -134,6 +140,8 @@ func (t *Table) openZip(in io.Reader, buffered io.Reader, o Options, depth int) 
 		switch {
 		case entry.Name == "xl/workbook.xml":
 			return t.openWorkbook(archive, o)
+		case entry.Name == "xl/workbook.bin":
+			return errors.New("is a binary Excel workbook (.xlsb): save it as .xlsx or CSV")
 		case entry.Name == "content.xml":
 			return errors.New("is an OpenDocument file: save it as .xlsx or CSV")
 		case entry.FileInfo().IsDir(), strings.HasPrefix(entry.Name, "__MACOSX/"), strings.HasPrefix(path.Base(entry.Name), "."):
@@ -239,42 +247,46 @@ func (t *Table) openDelimited(text *bufio.Reader, head string, o Options) error 
 	if err != nil {
 		return err
 	}
-	best, separator := headerCandidate{found: -1}, separators[0]
+	if len(o.ColumnNames) > 1 { // Without a header, decimal commas can look like separators, so the comma loses a tie.
+		separators = append(separators[1:], separators[0])
+	}
+	best, separator := headerCandidate{score: -1}, separators[0]
 	for _, s := range separators {
 		// head may end in the middle of a row, which then does not match as a header.
 		r := newRecordReader(strings.NewReader(head), s)
 		for range skip {
 			_, _ = r.next() // separatorCandidates has already seen this line.
 		}
-		h, err := findHeader(r.next, o.Columns)
+		h, err := o.findHeader(r.next, false)
 		if err != nil {
 			return err
 		}
-		if h.found > best.found || h.found == best.found && h.found < len(o.Columns) && h.width > best.width {
+		if h.score > best.score || h.score == best.score && !h.complete && len(h.fields) > len(best.fields) {
 			best, separator = h, s
 		}
 	}
-	if best.found == 0 && len(o.Columns) > 0 && textBeforeJSON.MatchString(head) {
+	if best.absent && !best.complete {
+		return fmt.Errorf("has no row with %d fields at its start: give one name for each column in --column-names, or set --separator", len(o.ColumnNames))
+	}
+	if best.score == 0 && len(o.Columns) > 0 && textBeforeJSON.MatchString(head) {
 		return errors.New("has a comment or a Markdown fence before its JSON: remove everything before the first bracket")
 	}
 	rows := newRecordReader(text, separator)
 	t.rows, t.quoted.separator = rows, string(separator)
-	for range skip + best.row {
+	for range skip {
 		if _, err := rows.next(); err != nil {
 			return err
 		}
 	}
-	first, err := rows.next()
+	header, err := best.readHeader(rows)
 	if err != nil {
 		return err
 	}
-	if first.Bad != "" {
-		return errors.New("the header " + first.Bad)
-	}
-	t.Header, t.firstLine = first.Fields, first.Line
+	t.Header, t.firstLine = header.Fields, header.Line
 	if IsExport(t.Header) {
 		t.rows = unescapingReader{rows}
 	}
+	t.rows = t.skipRepeatedHeaders(t.rows, t.Header, o)
 	if separator != ',' && !slices.Contains([]string{string(separator), separatorName(separator)}, o.Separator) {
 		t.remarks = append(t.remarks, "fields are separated by "+separatorName(separator)+"s")
 	}

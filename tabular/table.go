@@ -3,7 +3,6 @@ package tabular
 import (
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"unicode"
@@ -18,9 +17,14 @@ type Options struct {
 	Objects   []string // JSON members whose entire object becomes a column, in addition to being flattened
 	Separator string   // field separator; "" to detect it
 	Encoding  string   // such as windows-1252 or utf-16; "" to detect it
-	Sheet     string   // workbook sheet; "" for the first sheet with the columns, preferring visible sheets
+	Sheet     string   // workbook sheet, or AllSheets; "" for the first sheet with the columns, preferring visible sheets
 	Rows      string   // path to the rows in JSON, such as data.orders, or the name of the row element in XML
 
+	// ColumnNames names the columns of delimited text or of a workbook that has no header. An unused column can have an
+	// empty name. If the first row has all these names, that row is the header. The other formats ignore ColumnNames.
+	ColumnNames []string
+	// TempDir is the directory for temporary files, or "" for the system's default.
+	TempDir string
 	// Canceled is called regularly if it is set. An error stops the reading. Pass a context's Err method.
 	Canceled func() error
 	// Needed reports whether the caller reads a column in addition to the columns named above. If Needed is set, a Parquet
@@ -42,11 +46,13 @@ type Row struct {
 	Fields []string // nil if the row could not be parsed
 	Bad    string   // why the row could not be parsed, or ""
 
+	// Section is the number of headers between the first header and the row. Each further sheet and each repeated header counts.
+	Section int
 	// Numeric marks the fields that the file stores as numbers. Such a field has a point as its
 	// decimal mark in every locale. Numeric may be shorter than Fields; use IsNumeric.
 	Numeric []bool
-	// Omitted marks the columns of Options.Later that a JSON or XML row does not have at all, as opposed to
-	// having them null or empty. Omitted is nil if the row omits no such column.
+	// Omitted marks the columns of Options.Later that a JSON or XML row or a sheet does not have at all, as opposed to
+	// having them null or empty. Omitted may be nil if the row omits no such column.
 	Omitted []bool
 }
 
@@ -74,13 +80,20 @@ type Table struct {
 
 	rows      rowReader
 	ahead     []Row // rows that Peek has read ahead
+	aheadErr  error // the error that follows the rows in ahead
 	blankRows int64
 	remarks   []string // notes for Remarks
 	charset   *charsetReader
 	closers   []func() error
-	firstLine int64      // the line of the header; 0 for JSON, XML and Parquet
+	firstLine int64      // the line of the header; 0 if the file has no header
 	meter     meter      // counts the input bytes and checks for cancellation
 	quoted    quotedRows // counts the lines in quoted CSV fields that look like rows
+	tempDir   string
+
+	section         int      // Row.Section of the latest row
+	repeatedHeaders int64    // the number of skipped rows that repeat the header
+	sheetStarts     []string // describes the line at which each sheet after the first begins
+	uncalculated    int64    // the number of formulas below the header that have no saved result
 }
 
 // rowReader is the reader of one format. Its next method returns io.EOF after the last row, and may return blank rows.
@@ -99,6 +112,9 @@ func (t *Table) Next() (Row, error) {
 }
 
 func (t *Table) readRow() (_ Row, err error) {
+	if t.aheadErr != nil {
+		return Row{}, t.aheadErr
+	}
 	defer recoverPanic(&err)
 	for range limit.EmptyRows + 1 {
 		if err := t.meter.checkCanceled(); err != nil {
@@ -117,6 +133,7 @@ func (t *Table) readRow() (_ Row, err error) {
 			continue
 		}
 		t.quoted.inspectRow(r)
+		r.Section = t.section
 		return r, nil
 	}
 	return Row{}, limit.EmptyRowsError()
@@ -127,6 +144,7 @@ func (t *Table) Peek(i int) (Row, error) {
 	for len(t.ahead) <= i {
 		r, err := t.readRow()
 		if err != nil {
+			t.aheadErr = err // Next must return the error too.
 			return Row{}, err
 		}
 		t.ahead = append(t.ahead, r)
@@ -141,8 +159,11 @@ func (t *Table) Column(name string) (int, error) { return findColumn(t.Header, n
 // Remarks returns notes and warnings about anything unusual in the file so far, such as its encoding or skipped rows.
 func (t *Table) Remarks() []string {
 	notes := slices.Clone(t.remarks)
-	if t.charset != nil && t.charset.name != "" {
-		notes = append(notes, "the text encoding is "+t.charset.name)
+	if t.charset != nil && t.charset.remark != "" {
+		notes = append(notes, t.charset.remark)
+	}
+	if len(t.sheetStarts) > 0 {
+		notes = append(notes, "line numbers continue across the sheets: "+strings.Join(t.sheetStarts, ", "))
 	}
 	if t.firstLine > 1 {
 		notes = append(notes, fmt.Sprintf("the header is on line %d", t.firstLine))
@@ -150,8 +171,11 @@ func (t *Table) Remarks() []string {
 	if t.blankRows > 0 {
 		notes = append(notes, fmt.Sprintf("empty rows were skipped (%d)", t.blankRows))
 	}
-	if s, ok := t.rows.(*sheetReader); ok && s.uncalculated > 0 {
-		notes = append(notes, fmt.Sprintf("formulas have no saved result (%d): open the workbook in a spreadsheet program and save it again", s.uncalculated))
+	if t.repeatedHeaders > 0 {
+		notes = append(notes, fmt.Sprintf("rows that repeat the header were skipped (%d)", t.repeatedHeaders))
+	}
+	if t.uncalculated > 0 {
+		notes = append(notes, fmt.Sprintf("formulas have no saved result (%d): open the workbook in a spreadsheet program and save it again", t.uncalculated))
 	}
 	if q := t.quoted; q.lines > 0 {
 		notes = append(notes, fmt.Sprintf("quoted fields contain lines that look like rows (%d), first in lines %d to %d: "+
@@ -224,45 +248,4 @@ func keepAlphanumeric(s string) string {
 		}
 		return -1
 	}, s)
-}
-
-// maxHeaderRows is the number of leading rows that are searched for the header. Hand-made files often have titles above
-// it.
-const maxHeaderRows = 30
-
-// headerCandidate is a row that may be the header.
-type headerCandidate struct {
-	row   int // zero-based row index
-	found int // number of expected columns in the row
-	width int // number of fields in the row
-}
-
-// findHeader returns the first of the rows that contain the most expected columns.
-func findHeader(next func() (Row, error), columns []string) (headerCandidate, error) {
-	best := headerCandidate{found: -1}
-	for i := range maxHeaderRows {
-		r, err := next()
-		if errors.Is(err, io.EOF) {
-			break
-		}
-		if err != nil {
-			return best, err
-		}
-		if r.Bad == "" && isBlank(r.Fields) {
-			continue
-		}
-		h := headerCandidate{row: i, width: len(r.Fields)}
-		for _, c := range columns {
-			if hasColumn(r.Fields, c) {
-				h.found++
-			}
-		}
-		if h.found > best.found {
-			best = h
-		}
-		if h.found == len(columns) {
-			break
-		}
-	}
-	return best, nil
 }

@@ -1,6 +1,7 @@
 package tabular_test
 
 import (
+	"archive/tar"
 	"archive/zip"
 	"bytes"
 	"compress/gzip"
@@ -83,6 +84,18 @@ func buildZip(tb testing.TB, files ...string) string {
 	return out.String()
 }
 
+func buildTar(tb testing.TB, format tar.Format) string {
+	tb.Helper()
+	var out bytes.Buffer
+	w := tar.NewWriter(&out)
+	errHeader := w.WriteHeader(&tar.Header{Name: "a.csv", Size: int64(len(clean)), Format: format})
+	_, err := io.WriteString(w, clean)
+	if err := errors.Join(errHeader, err, w.Close()); err != nil {
+		tb.Fatal(err)
+	}
+	return out.String()
+}
+
 func compressGzip(text string) string {
 	var out bytes.Buffer
 	w := gzip.NewWriter(&out)
@@ -139,6 +152,12 @@ func TestOpen(t *testing.T) {
 		{"a JSON array", `[{"id":1,"größe":"a","assigned_at":"x"},` + "\n" + `{"größe":"ü","id":"2","assigned_at":"y"}]`, "1 1 a x\n2 2 ü y\n"},
 		{"a truncated JSON array", `[{"id":1,"größe":"a","assigned_at":"x"},`, "EOF"},
 		{"an old workbook", "\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1", "save it as .xlsx"},
+		{"a binary workbook", buildZip(t, "[Content_Types].xml", "", "xl/workbook.bin", ""), "is a binary Excel workbook (.xlsb)"},
+		{"tar", compressGzip(buildTar(t, tar.FormatUSTAR)), "is a tar archive"},
+		{"GNU tar", buildTar(t, tar.FormatGNU), "is a tar archive"},
+		{"concatenated files", "id,Größe,assigned_at\n1,a,x\n\ufeff\"id\",Größe,assigned_at\n2,ü,y\n", "2 1 a x\n4 2 ü y\n"},
+		{"concatenated files in two orders", clean + "Größe,id,assigned_at\n", "line 4 repeats the header with the columns in another order"},
+		{"a value that is a column name", "id,Größe,assigned_at\nid,id,x\n", "2 id id x\n"},
 		{"Parquet", "PAR1\x15\x04", "truncated or corrupt"},
 		{"HTML", "<html><table>", "is an HTML or XML document"},
 		{"only whitespace", " \n", "is empty"},
@@ -190,6 +209,11 @@ func TestOpen_booleansAndDatesOfWorkbooks(t *testing.T) {
 		{1, 0, false, "1"},
 		{46053, 14, false, "2026-01-31"},
 		{44591, 14, true, "2026-01-31"},
+		{1, 14, false, "1900-01-01"},
+		{59.5, 22, false, "1900-02-28 12:00:00"},
+		{60, 14, false, "60"},
+		{61, 14, false, "1900-03-01"},
+		{60, 14, true, "1904-03-01"},
 		{46053.333333333336, 22, false, "2026-01-31 08:00:00"},
 		{46053.5 + 0.25/86400, `[$-407]DD\.MM\.YYYY`, false, "2026-01-31 12:00:00.25"},
 		{0.75, 20, false, "18:00:00"},

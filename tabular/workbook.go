@@ -35,8 +35,7 @@ type sheetEntry struct {
 	hidden               bool
 }
 
-// openWorkbook opens the first sheet that has all expected columns, or else the sheet with the most of them. Visible
-// sheets come before hidden sheets.
+// openWorkbook reads the workbook's index, and opens the sheets that the options select.
 func (t *Table) openWorkbook(archive *zip.Reader, o Options) error {
 	b := &workbook{table: t, parts: map[string]*zip.File{}, strings: newSharedStrings(t)}
 	for _, f := range archive.File {
@@ -46,75 +45,11 @@ func (t *Table) openWorkbook(archive *zip.Reader, o Options) error {
 	if err := b.readIndex(); err != nil {
 		return fmt.Errorf("read the workbook: %w", err)
 	}
-	sheets, err := b.selectSheets(o.Sheet)
+	sheets, err := b.chooseSheets(o)
 	if err != nil {
 		return err
 	}
-	best, chosen := headerCandidate{found: -1}, sheetEntry{}
-	for _, entry := range sheets {
-		sheet, err := b.openSheet(entry)
-		if err != nil {
-			return err
-		}
-		h, err := findHeader(sheet.next, o.Columns)
-		if err := errors.Join(err, sheet.close()); err != nil {
-			return err
-		}
-		if h.width > 0 && h.found > best.found {
-			best, chosen = h, entry
-		}
-		if best.found == len(o.Columns) {
-			break
-		}
-	}
-	if best.found < 0 {
-		return errors.New("the workbook has no sheet that contains rows")
-	}
-	return t.beginSheet(b, chosen, best)
-}
-
-// selectSheets returns the named sheet. If name is empty, it returns all sheets, with the visible sheets first.
-func (b *workbook) selectSheets(name string) ([]sheetEntry, error) {
-	if name == "" {
-		visible := slices.DeleteFunc(slices.Clone(b.sheets), func(s sheetEntry) bool { return s.hidden })
-		hidden := slices.DeleteFunc(slices.Clone(b.sheets), func(s sheetEntry) bool { return !s.hidden })
-		return append(visible, hidden...), nil
-	}
-	var names []string
-	for _, s := range b.sheets {
-		if strings.EqualFold(s.name, name) {
-			return []sheetEntry{s}, nil
-		}
-		names = append(names, s.name)
-	}
-	return nil, fmt.Errorf("read the workbook: sheet %s does not exist; its sheets are %.1000s", name, strings.Join(names, ", "))
-}
-
-// beginSheet makes the sheet the source of the table's rows, and reads through its header row h.
-func (t *Table) beginSheet(b *workbook, entry sheetEntry, h headerCandidate) error {
-	sheet, err := b.openSheet(entry)
-	if err != nil {
-		return err
-	}
-	t.closers = append(t.closers, sheet.close)
-	t.rows = sheet
-	for range h.row {
-		if _, err := sheet.next(); err != nil {
-			return err
-		}
-	}
-	first, err := sheet.next()
-	if err != nil {
-		return err
-	}
-	t.Header, t.firstLine, sheet.width = first.Fields, first.Line, len(first.Fields)
-	sheet.exact = IsExport(t.Header)
-	remark := fmt.Sprintf("the rows are read from the sheet %q", entry.name)
-	if entry.hidden {
-		remark += ", which is hidden"
-	}
-	t.remarks = append(t.remarks, remark)
-	return nil
+	return t.beginSheets(b, sheets, o)
 }
 
 // partReader reads one file of the archive, and adds its size to that of the workbook when it is closed.

@@ -25,8 +25,6 @@ type sheetReader struct {
 	ahead Row   // the next row in the file, which may follow empty rows that the file omits; Line is 0 until the row is read
 	width int   // number of header columns; 0 during the search for the header
 	exact bool  // the file is an xpd export, so numbers are not rounded; a long number may be an ID
-
-	uncalculated int64 // formulas below the header that have no saved result
 }
 
 func (b *workbook) openSheet(entry sheetEntry) (*sheetReader, error) {
@@ -126,7 +124,7 @@ func (s *sheetReader) readCell(cell xml.StartElement) (text string, numeric bool
 	})
 	if err == nil && hasFormula && text == "" && !hasEmptyText {
 		if s.width > 0 {
-			s.uncalculated++
+			s.book.table.uncalculated++
 		}
 		return Uncalculated, false, nil
 	}

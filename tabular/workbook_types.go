@@ -25,28 +25,41 @@ func isDateFormat(id int, code string, literal *regexp.Regexp) bool {
 // formatSerialDate returns the date or time that a workbook stores as a number of days, or "" if
 // the number is out of range. The days count from 1904 if from1904 is true, and otherwise from 1900.
 func formatSerialDate(stored string, from1904 bool) string {
-	const pastLastDay = 2_958_466 // the day after 9999-12-31
 	days, err := strconv.ParseFloat(stored, 64)
-	if err != nil || !(days >= 0 && days < pastLastDay) {
+	at, ok := SerialTime(days, from1904)
+	switch {
+	case err != nil || !ok:
 		return ""
+	case days < 1:
+		return at.Format("15:04:05.999")
+	case at.Equal(at.Truncate(24 * time.Hour)):
+		return at.Format(time.DateOnly)
+	}
+	return at.Format("2006-01-02 15:04:05.999")
+}
+
+// SerialTime converts a spreadsheet's serial date to a wall-clock time, which it returns as UTC. The days count from 1904 if
+// from1904 is true, and otherwise from 1900. It returns false if the number is not a date.
+func SerialTime(days float64, from1904 bool) (time.Time, bool) {
+	const (
+		pastLastDay  = 2_958_466 // the day after 9999-12-31
+		falseLeapDay = 60        // Excel counts 29 February 1900, which did not exist.
+	)
+	fullDays, fraction := math.Modf(days)
+	if !(days >= 0 && days < pastLastDay) || !from1904 && fullDays == falseLeapDay {
+		return time.Time{}, false
 	}
 	epoch := time.Date(1899, 12, 30, 0, 0, 0, 0, time.UTC)
 	if from1904 {
 		epoch = time.Date(1904, 1, 1, 0, 0, 0, 0, time.UTC)
+	} else if fullDays < falseLeapDay {
+		fullDays++
 	}
-	fullDays, fraction := math.Modf(days)
 	seconds := fraction * 24 * 60 * 60
 	if near := math.Round(seconds); math.Abs(near-seconds) < 0.1 { // Compensate for truncated digits.
 		seconds = near
 	}
-	at := epoch.AddDate(0, 0, int(fullDays)).Add(time.Duration(math.Round(seconds*1000)) * time.Millisecond)
-	switch {
-	case fullDays == 0:
-		return at.Format("15:04:05.999")
-	case seconds == 0:
-		return at.Format(time.DateOnly)
-	}
-	return at.Format("2006-01-02 15:04:05.999")
+	return epoch.AddDate(0, 0, int(fullDays)).Add(time.Duration(math.Round(seconds*1000)) * time.Millisecond), true
 }
 
 // roundToDisplayed returns a number as a spreadsheet displays it: with 15 digits, where the file has the 17

@@ -51,6 +51,11 @@ func TestClock(t *testing.T) {
 
 		{cells.Clock{}, "2026-12-01 08:00:00", "in UTC or in another time zone: specify --time-zone"},
 		{cells.Clock{}, "2026-12-01", "specify --time-zone"},
+		{in, "2026120109", "may be 2026-12-01 09:00 or a Unix time in the year 2034: specify --date-order ymd"},
+		{cells.Clock{Zone: berlin, Order: cells.YearFirst}, "2026120109", want},
+		{cells.Clock{Unix: true}, "2026120109", "2034-03-16T11:08:29Z"},
+		{in, "202612010900", want},
+		{cells.Clock{Zone: time.UTC, Workbook: true}, "59", "1900-02-28T00:00:00Z"},
 		{cells.Clock{}, "46357.333333", "may be 2026-12-01 08:00 in UTC"},
 		{in, "03/04/2026", "03/04/2026 is ambiguous and may be 3 April or 4 March: specify --date-order"},
 		{in, "03/04/26", "specify --date-order"},

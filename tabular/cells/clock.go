@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 	"unicode"
+
+	"github.com/xpd-platform/xpd/tabular"
 )
 
 // Order is the order of day, month and year in a date that does not start with a four-digit year.
@@ -29,6 +31,7 @@ type Clock struct {
 	Order    Order          // for dates such as 03/04/2026; "" if unknown
 	Workbook bool           // small numbers are serial dates: days since 1900
 	Date1904 bool           // serial dates count from 1904 instead
+	Unix     bool           // a number such as 2026120510 is a Unix time, and not a date and an hour; see WeighUnix
 }
 
 // Parse parses a date or time. It returns a *DoubtError if the cell is ambiguous, and ErrNotTime if the cell is not a
@@ -91,8 +94,27 @@ func (c Clock) applyZone(zone *time.Location, wall time.Time, cell string) (time
 	return time.Date(wall.Year(), wall.Month(), wall.Day(), wall.Hour(), wall.Minute(), wall.Second(), wall.Nanosecond(), zone), nil
 }
 
-// maxSerial is the serial date of the last day of the year 9999.
-const maxSerial = 2_958_465
+// parseDateAndHour parses ten digits such as 2026120510, and reports whether they can be a date and an hour.
+func parseDateAndHour(cell string) (time.Time, bool) {
+	const layout = "2006010215"
+	if len(cell) != len(layout) || cell[:2] != "19" && cell[:2] != "20" {
+		return time.Time{}, false
+	}
+	wall, err := time.Parse(layout, cell)
+	return wall, err == nil
+}
+
+// WeighUnix returns 1 for a cell that can only be a Unix time in seconds, -1 for a cell that can also be a date and an
+// hour, and 0 for other cells. Few Unix times look like a date, so set Clock.Unix if the sum over a column is positive.
+func WeighUnix(cell string) int {
+	if _, ok := parseDateAndHour(cell); ok {
+		return -1
+	}
+	if integer, _ := cutDigits(cell); len(integer) == 9 || len(integer) == 10 {
+		return 1
+	}
+	return 0
+}
 
 // parseNumeric parses a Unix time, whose unit follows from the number of digits, a date without separators, or a
 // spreadsheet's serial date. integer is the part of cell before the decimal point.
@@ -102,6 +124,15 @@ func (c Clock) parseNumeric(cell, integer string) (time.Time, error) {
 		return time.Time{}, ErrNotTime
 	}
 	fraction := cell[len(integer):]
+	if wall, ok := parseDateAndHour(cell); ok && !c.Unix {
+		if c.Order == YearFirst {
+			return c.applyZone(nil, wall, cell)
+		}
+		return time.Time{}, &DoubtError{
+			Text: cell, Decide: "--date-order ymd for a date and an hour",
+			Readings: wall.Format("2006-01-02 15:04") + " or a Unix time in the year " + time.Unix(n, 0).UTC().Format("2006"),
+		}
+	}
 	switch len(integer) {
 	case 9, 10:
 		nanos, _ := strconv.ParseFloat("0"+fraction, 64) // The caller has checked the digits.
@@ -110,7 +141,7 @@ func (c Clock) parseNumeric(cell, integer string) (time.Time, error) {
 		return time.UnixMilli(n).UTC(), nil
 	case 16:
 		return time.UnixMicro(n).UTC(), nil
-	case 8, 14:
+	case 8, 12, 14:
 		layout := "20060102150405"[:len(integer)]
 		wall, err := time.Parse(layout, integer)
 		if err != nil || fraction != "" {
@@ -119,23 +150,15 @@ func (c Clock) parseNumeric(cell, integer string) (time.Time, error) {
 		return c.applyZone(nil, wall, cell)
 	}
 	// Outside a workbook, only serial dates from about 1954 to 2119 are plausible.
-	if n < 1 || n > maxSerial || !c.Workbook && (n < 20_000 || n > 80_000) {
+	if n < 1 || !c.Workbook && (n < 20_000 || n > 80_000) {
 		return time.Time{}, ErrNotTime
 	}
 	days, err := strconv.ParseFloat(cell, 64)
-	if err != nil {
+	wall, ok := tabular.SerialTime(days, c.Date1904)
+	if err != nil || !ok {
 		return time.Time{}, ErrNotTime
 	}
-	epoch := time.Date(1899, 12, 30, 0, 0, 0, 0, time.UTC)
-	if c.Date1904 {
-		epoch = time.Date(1904, 1, 1, 0, 0, 0, 0, time.UTC)
-	}
-	seconds := (days - float64(n)) * 24 * 60 * 60
-	if near := math.Round(seconds); math.Abs(near-seconds) < 0.1 { // Compensate for truncated digits.
-		seconds = near
-	}
-	sinceMidnight := time.Duration(math.Round(seconds*1000)) * time.Millisecond
-	return c.applyZone(nil, epoch.AddDate(0, 0, int(n)).Add(sinceMidnight), cell)
+	return c.applyZone(nil, wall, cell)
 }
 
 // cutZone removes a trailing offset or UTC designator. The location is nil if the cell has neither.

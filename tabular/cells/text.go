@@ -108,15 +108,3 @@ func Bool(cell string) (value, ok bool) {
 	}
 	return false, false
 }
-
-// IsTotal reports whether a cell is the label of a totals row.
-func IsTotal(cell string) bool {
-	if len(cell) > 16 {
-		return false
-	}
-	switch strings.ToLower(strings.TrimRight(tabular.Trim(cell), ": ")) {
-	case "total", "totals", "grand total", "sum", "summe", "gesamt", "gesamtsumme", "somme", "suma", "totale", "totaal":
-		return true
-	}
-	return false
-}

@@ -1,0 +1,137 @@
+package tabular
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+)
+
+// maxHeaderRows is the number of leading rows that are searched for the header. Hand-made files often have titles above
+// it.
+const maxHeaderRows = 30
+
+// headerCandidate is a row that may be the header.
+type headerCandidate struct {
+	row      int      // zero-based row index
+	fields   []string // the column names
+	score    int      // higher for a better candidate; -1 if the file has no rows
+	complete bool     // the candidate has all expected columns
+	absent   bool     // the file has no header, so fields is Options.ColumnNames
+}
+
+// findHeader returns the first of the rows that contain the most expected columns. If ColumnNames is set, it
+// instead counts the rows that have one field for each name. ragged is true if such a row may have further fields.
+func (o Options) findHeader(next func() (Row, error), ragged bool) (headerCandidate, error) {
+	best := headerCandidate{score: -1}
+	for i := range maxHeaderRows {
+		r, err := next()
+		switch {
+		case errors.Is(err, io.EOF):
+			return best, nil
+		case err != nil:
+			return best, err
+		case r.Bad == "" && isBlank(r.Fields):
+		case len(o.ColumnNames) == 0:
+			if found := countColumns(r.Fields, o.Columns); found > best.score {
+				best = headerCandidate{row: i, fields: r.Fields, score: found, complete: found == len(o.Columns)}
+			}
+			if best.complete {
+				return best, nil
+			}
+		case best.score < 0 && hasAllNames(r.Fields, o.ColumnNames): // A rejects file has a header, although its input has none.
+			return headerCandidate{row: i, fields: r.Fields, score: maxHeaderRows + 1, complete: true}, nil
+		default:
+			best.fields, best.absent, best.score = o.ColumnNames, true, max(best.score, 0)
+			if extra := len(r.Fields) - len(o.ColumnNames); extra == 0 || ragged && extra > 0 {
+				best.score, best.complete = best.score+1, true
+			}
+		}
+	}
+	return best, nil
+}
+
+// countColumns returns how many of the columns a header has.
+func countColumns(header, columns []string) (found int) {
+	for _, c := range columns {
+		if hasColumn(header, c) {
+			found++
+		}
+	}
+	return found
+}
+
+// hasAllNames reports whether fields contains every name that is not empty.
+func hasAllNames(fields, names []string) bool {
+	return !slices.ContainsFunc(names, func(name string) bool { return name != "" && !hasColumn(fields, name) })
+}
+
+// readHeader reads through the header, and returns it. For a file without a header, it reads nothing and returns
+// a row with the line number 0.
+func (h headerCandidate) readHeader(rows rowReader) (header Row, err error) {
+	if h.absent {
+		return Row{Fields: slices.Clone(h.fields)}, nil
+	}
+	for range h.row + 1 {
+		if header, err = rows.next(); err != nil {
+			return Row{}, err
+		}
+	}
+	if header.Bad != "" {
+		return Row{}, errors.New("the header " + header.Bad)
+	}
+	return header, nil
+}
+
+// LacksHeader reports whether the header is probably a row of data, because one of its names starts with a digit.
+func (t *Table) LacksHeader() bool {
+	return t.firstLine > 0 && slices.ContainsFunc(t.Header, func(name string) bool { return name != "" && name[0] >= '0' && name[0] <= '9' })
+}
+
+// repeatSkipper skips the rows that repeat the header, as in files that were concatenated.
+type repeatSkipper struct {
+	rows   rowReader
+	table  *Table
+	header []string        // the trimmed names
+	known  map[string]bool // the names in header
+	probe  int             // the index of the first name that is not empty
+}
+
+// skipRepeatedHeaders returns a reader of the rows that differ from the header. A caller that expects no columns
+// may use the header as data, so it gets all rows.
+func (t *Table) skipRepeatedHeaders(rows rowReader, header []string, o Options) rowReader {
+	s := &repeatSkipper{rows: rows, table: t, header: trimAll(header), known: map[string]bool{}}
+	for _, name := range s.header {
+		s.known[name] = true
+	}
+	if s.probe = slices.IndexFunc(s.header, func(name string) bool { return name != "" }); s.probe < 0 || len(o.Columns) == 0 {
+		return rows
+	}
+	return s
+}
+
+func (s *repeatSkipper) next() (Row, error) {
+	for {
+		r, err := s.rows.next()
+		if err != nil || len(r.Fields) != len(s.header) || !s.known[Trim(r.Fields[s.probe])] {
+			return r, err
+		}
+		names := trimAll(r.Fields)
+		if !slices.Equal(names, s.header) {
+			if slices.Sort(names); slices.Equal(names, slices.Sorted(slices.Values(s.header))) {
+				return Row{}, fmt.Errorf("line %d repeats the header with the columns in another order: split the file at that line", r.Line)
+			}
+			return r, nil
+		}
+		s.table.section++
+		s.table.repeatedHeaders++
+	}
+}
+
+func trimAll(fields []string) []string {
+	trimmed := make([]string, len(fields))
+	for i, f := range fields {
+		trimmed[i] = Trim(f)
+	}
+	return trimmed
+}
