@@ -47,6 +47,7 @@ func ImportAssignments(ctx context.Context, to AssignmentSender, o Options, a As
 		p.load = func(ctx context.Context, part client.ImportPart, rows []client.ImportedAssignment) (client.ImportResult, error) {
 			return loader.LoadAssignments(ctx, part, batch(rows))
 		}
+		p.needsLastPart = true
 	}
 	return runImport(ctx, o, p)
 }

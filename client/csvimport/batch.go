@@ -180,11 +180,24 @@ func (im *importer[R]) flush(ctx context.Context) error {
 	}
 	im.parts++
 	part := client.ImportPart{Import: im.id, No: im.parts, Last: b.last == im.end}
+	if im.lastRow = nil; !part.Last {
+		im.lastRow = []R{b.rows[len(b.rows)-1]}
+	}
 	go func() {
 		defer close(b.done)
 		b.result, b.err = im.send(ctx, b.rows, part, previous)
 	}()
 	return nil
+}
+
+// sendLastPart ends a bulk import whose final lines yielded no rows. The service refuses an empty part, so the part
+// repeats a row, which changes nothing.
+func (im *importer[R]) sendLastPart(ctx context.Context) error {
+	if !im.plan.needsLastPart || im.lastRow == nil {
+		return nil
+	}
+	_, err := im.send(ctx, im.lastRow, client.ImportPart{Import: im.id, No: im.parts + 1, Last: true}, nil)
+	return err
 }
 
 // awaitAll waits for all pending uploads, in order.

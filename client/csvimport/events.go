@@ -31,12 +31,15 @@ type Events struct {
 	Columns []EventColumn `json:",omitempty"` // columns that each yield events of one type
 
 	// These fields describe an event log, in which every line is one event. The event's type is the value in
-	// TypeColumn, or else Type. Lines whose type is PurchaseType (by default "purchase") are read as purchases with
-	// amounts. ValueColumn names the column with the value of any other event.
-	Type         string `json:",omitempty"`
-	TypeColumn   string `json:",omitempty"`
-	PurchaseType string `json:",omitempty"`
-	ValueColumn  string `json:",omitempty"`
+	// TypeColumn, or else Type. Lines whose type is PurchaseType or one of PurchaseTypes (by default "purchase") are read as
+	// purchases with amounts. Lines with one of RefundTypes are read as purchases with negative amounts, whichever sign the
+	// file has. ValueColumn names the column with the value of any other event.
+	Type          string   `json:",omitempty"`
+	TypeColumn    string   `json:",omitempty"`
+	PurchaseType  string   `json:",omitempty"`
+	PurchaseTypes []string `json:",omitempty"`
+	RefundTypes   []string `json:",omitempty"`
+	ValueColumn   string   `json:",omitempty"`
 
 	// A line has a purchase if ItemsTotalColumn is set and its cell is not empty. Amounts are integers in minor units,
 	// such as 1999, or decimals, such as 19.99.
@@ -62,7 +65,7 @@ func ImportEvents(ctx context.Context, to EventSender, o Options, e Events) (Res
 	if len(e.Columns) == 0 && e.ItemsTotalColumn == "" && e.Type == "" && e.TypeColumn == "" {
 		return Result{}, errors.New("no event column is specified: name a column that holds events, purchase totals or event types, or give one event type for all lines")
 	}
-	if err := e.validate(); err != nil {
+	if err := errors.Join(e.validate(), e.validateTypes()); err != nil {
 		return Result{}, err
 	}
 	p := plan[client.ImportedEvent]{
@@ -122,8 +125,8 @@ type eventParser struct {
 	log        *eventLog      // nil unless the file is an event log, with one event per line
 	money      *moneyColumns
 	properties *propertyColumns
-	seen       map[uint64]struct{} // prefixes of content-derived IDs, to count duplicates
-	duplicates int64               // the number of duplicate events
+	audit      *cellAudit
+	duplicates duplicateEvents
 	orders     repeatedOrders
 	example    string // a description of the first purchase
 }
@@ -135,12 +138,9 @@ func pluralize(n int64, noun string) string {
 	return strconv.FormatInt(n, 10) + " " + noun + "s"
 }
 
-// maxSeen is the largest number of event IDs that an eventParser remembers to detect duplicates.
-const maxSeen = 1 << 20
-
 // bind finds the mapped columns in the header of t, and returns a parser for the lines of t.
 func (e Events) bind(t *tabular.Table) (parser[client.ImportedEvent], error) {
-	p := &eventParser{e: e, seen: map[uint64]struct{}{}}
+	p := &eventParser{e: e}
 	var errs [7]error
 	p.properties, errs[5] = newPropertyColumns(t, e.mappedColumns(), e.PropertyColumns)
 	p.unitColumn, errs[0] = newUnitColumn(t, e.UnitType, e.UnitColumn, e.Reading)
@@ -156,7 +156,11 @@ func (e Events) bind(t *tabular.Table) (parser[client.ImportedEvent], error) {
 		allErrs = append(allErrs, err)
 		p.values = append(p.values, &valueColumn{EventColumn: c, index: index, mark: e.mark()})
 	}
-	return p, errors.Join(allErrs...)
+	if err := errors.Join(allErrs...); err != nil {
+		return nil, err
+	}
+	p.audit = newCellAudit(t, p)
+	return p, nil
 }
 
 // inspect examines one line to detect the columns' formats, and reports whether further lines can be skipped.
@@ -187,23 +191,17 @@ func (p *eventParser) normalize(fields []string) {
 // remarks returns notes for the user about the parsed lines. Keep their wording: package feed/convert matches on
 // "the first purchase", "counts once" and the flag names.
 func (p *eventParser) remarks() []string {
-	notes := slices.Concat(p.unitColumn.remarks(), p.properties.remarks(), p.item.remarks(), p.orders.listRemarks())
+	notes := slices.Concat(p.audit.Remarks(), p.unitColumn.remarks(), p.properties.remarks(), p.item.remarks(), p.orders.listRemarks())
 	for _, c := range p.values {
 		if text := c.remark(); text != "" {
 			notes = append(notes, text)
 		}
 	}
-	if text := p.log.remark(); text != "" {
-		notes = append(notes, text)
-	}
+	notes = append(notes, p.log.listRemarks()...)
 	if p.example != "" {
 		notes = append(notes, "the first purchase is "+p.example)
 	}
-	if p.duplicates > 0 {
-		notes = append(notes, pluralize(p.duplicates, "event")+" duplicated an earlier event, and each event counts once: "+
-			"if these are separate events, distinguish them by --event-id-column or --occurred-at-column, or the lines of an order by --item-column")
-	}
-	return notes
+	return append(notes, p.duplicates.listRemarks()...)
 }
 
 func (p *eventParser) parse(fields []string) ([]client.ImportedEvent, error) {
@@ -245,9 +243,10 @@ func (p *eventParser) parse(fields []string) ([]client.ImportedEvent, error) {
 			p.example = describePurchase(purchase)
 		}
 	}
+	p.audit.checkLine(fields, events)
 	for i := range events {
-		events[i].ID = p.eventID(sourceID, events[i])
-		p.countDuplicate(sourceID, events[i].ID)
+		events[i].ID = p.eventID(sourceID, events[i], happened && i == len(events)-1 && p.log.isRefund(fields))
+		p.duplicates.addEvent(sourceID, events[i])
 		p.item.countMissing(events[i])
 		p.orders.addEvent(events[i])
 	}
@@ -269,9 +268,12 @@ func (p *eventParser) readPurchase(fields []string, base client.ImportedEvent, o
 		return e, false, nil
 	}
 	purchase, hasTotal, err := p.money.read(fields, base)
-	if err == nil && !hasTotal {
+	switch {
+	case err == nil && !hasTotal:
 		// Package feed/convert matches on the start of this text, and replaces the text from the first flag on.
 		err = fmt.Errorf("a purchase needs a total: name its column with --items-total-column, or set the event type of purchases with --purchase-type")
+	case err == nil && p.log.isRefund(fields):
+		err = p.log.convertToRefund(&purchase)
 	}
 	return purchase, hasTotal, err
 }
@@ -292,20 +294,6 @@ func (p *eventParser) sourceID(fields []string) (string, error) {
 		return "", errors.New(p.e.IDColumn + " is empty")
 	}
 	return id, nil
-}
-
-// countDuplicate counts an event whose content-derived ID has occurred before. It stops counting after maxSeen distinct
-// IDs.
-func (p *eventParser) countDuplicate(sourceID, id string) {
-	if sourceID != "" || len(p.seen) >= maxSeen {
-		return
-	}
-	sum := uuid.MustParse(id) // eventID always returns a valid UUID
-	short := binary.BigEndian.Uint64(sum[:])
-	if _, repeated := p.seen[short]; repeated {
-		p.duplicates++
-	}
-	p.seen[short] = struct{}{}
 }
 
 func describePurchase(e client.ImportedEvent) string {
@@ -339,8 +327,8 @@ const eventNamespace = "6f0e0d5a-9d0b-4c39-8c7e-0f6f3a7b1c55"
 
 // eventID returns an ID that is the same every time the line is read. See the package comment. Fields are
 // length-prefixed, so that different field lists never encode alike. Properties other than the item are not part of the
-// ID, because a later file may add properties to the same event.
-func (p *eventParser) eventID(sourceID string, e client.ImportedEvent) string {
+// ID, because a later file may add properties to the same event. isRefund is true if the line has one of Events.RefundTypes.
+func (p *eventParser) eventID(sourceID string, e client.ImportedEvent, isRefund bool) string {
 	if id, err := uuid.Parse(sourceID); err == nil && len(sourceID) == 36 && p.oneEventPerLine() {
 		return id.String() // the service may already have the event under this ID
 	}
@@ -350,6 +338,8 @@ func (p *eventParser) eventID(sourceID string, e client.ImportedEvent) string {
 		if e.OrderID != "" {
 			fields = append(fields, e.OrderID)
 		}
+	} else if isRefund { // A refund often has the ID of its purchase, and both have the same event type now.
+		fields = append(fields, "refund")
 	}
 	if item, ok := e.Properties[client.ItemProperty].Any().(string); ok && p.e.ItemColumn != "" {
 		fields = append(fields, client.ItemProperty, item)

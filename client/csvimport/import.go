@@ -13,6 +13,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/tabular"
+	"github.com/xpd-platform/xpd/tabular/cells"
 )
 
 // Suffixes of the files that are written next to the input.
@@ -98,6 +99,8 @@ type plan[R any] struct {
 	// load sends one part of a bulk import. It is nil if the sender does not support bulk imports.
 	load       func(ctx context.Context, part client.ImportPart, rows []R) (client.ImportResult, error)
 	extraBytes func(rows []R) int // bytes that rows add to a part beyond their line; may be nil
+	// needsLastPart is true if the nodes see the rows of a bulk import only after a part that is marked as the last.
+	needsLastPart bool
 }
 
 // needsColumn reports whether the plan reads the named column in addition to the required columns.
@@ -124,7 +127,6 @@ type parser[R any] interface {
 type formatDetector interface {
 	inspect(fields []string) (enough bool)
 	resolveFormat(scannedAll bool) error // ends the scan; scannedAll is true if every line was inspected
-	isTotal(fields []string) bool        // reports whether the line looks like a row of totals
 }
 
 // importer holds the state of a running import.
@@ -138,6 +140,7 @@ type importer[R any] struct {
 	state   checkpoint // the progress up to the last stored batch
 
 	numericColumns []int // the indexes of the columns that are parsed as numbers
+	totals         cells.Totals
 
 	batch    batch[R]     // the batch that is being filled
 	uploads  []*upload[R] // pending uploads, oldest first
@@ -145,6 +148,7 @@ type importer[R any] struct {
 	end      int64        // the number of the last line, once it is known
 	id       string       // the UUID of the bulk import
 	parts    int          // the number of parts sent so far
+	lastRow  []R          // the final row of the latest part, unless that part was marked as the last
 
 	cancel context.CancelFunc // cancels the pending uploads
 }
@@ -176,7 +180,9 @@ func runImport[R any](ctx context.Context, o Options, p plan[R]) (_ Result, err 
 	}
 	defer func() { err = errors.Join(err, src.Close()) }()
 	im := &importer[R]{o: o, plan: p, src: src, id: uuid.NewString()}
-	if im.parser, err = p.bind(src.Table); err != nil {
+	if im.parser, err = p.bind(src.Table); err != nil && src.LacksHeader() {
+		return Result{}, fmt.Errorf("columns of %s: %w; if the file has no header, name its columns with --column-names", o.File, err)
+	} else if err != nil {
 		return Result{}, fmt.Errorf("columns of %s: %w", o.File, err)
 	}
 	if numbers, ok := im.parser.(numberParser); ok {
@@ -212,14 +218,16 @@ func (im *importer[R]) detectFormats(ctx context.Context) error {
 		heldBytes += row.Size()
 		return row, err
 	}
+	peek := func() (tabular.Row, error) { return im.src.Peek(ahead + 1) }
 	if im.o.File != "-" {
 		rescan, err := openSource(ctx, im.o, im.plan)
 		if err != nil {
 			return err
 		}
 		defer rescan.Close()
-		next, limit = rescan.Next, math.MaxInt
+		next, peek, limit = rescan.Next, rescan.peekNext, math.MaxInt
 	}
+	var totals cells.Totals
 	for range limit {
 		row, err := next()
 		if errors.Is(err, io.EOF) {
@@ -228,8 +236,9 @@ func (im *importer[R]) detectFormats(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		isData := !totals.Skip(row, peek) && len(row.Fields) == len(im.src.Header)
 		im.protectNumbers(row)
-		if len(row.Fields) == len(im.src.Header) && im.parser.inspect(row.Fields) || heldBytes > maxHeldBytes {
+		if isData && im.parser.inspect(row.Fields) || heldBytes > maxHeldBytes {
 			break
 		}
 	}
@@ -238,7 +247,7 @@ func (im *importer[R]) detectFormats(ctx context.Context) error {
 
 // reportRemarks passes the notes on how the file was read to Options.Remark.
 func (im *importer[R]) reportRemarks() {
-	for _, text := range slices.Concat(im.src.Remarks(), im.remarks, im.parser.remarks()) {
+	for _, text := range slices.Concat(im.src.Remarks(), im.totals.Remarks(), im.remarks, im.parser.remarks()) {
 		im.o.Remark(text)
 	}
 }
@@ -255,7 +264,7 @@ func (im *importer[R]) dryRun(ctx context.Context) (Result, error) {
 		if err != nil {
 			return *r, fmt.Errorf("read %s: %w", im.o.File, err)
 		}
-		if im.skipIfTotal(rec) {
+		if im.totals.Skip(rec, im.src.peekNext) {
 			continue
 		}
 		r.Lines++
@@ -318,7 +327,10 @@ func (im *importer[R]) sendAll(ctx context.Context) error {
 	defer cancel()
 	im.cancel = cancel
 	defer im.abortUploads()
-	return errors.Join(im.readAll(ctx), im.awaitAll())
+	if err := errors.Join(im.readAll(ctx), im.awaitAll()); err != nil {
+		return err
+	}
+	return im.sendLastPart(ctx)
 }
 
 // readAll reads the lines after the checkpoint and starts an upload for each batch. It does not wait for the last uploads.
@@ -332,23 +344,14 @@ func (im *importer[R]) readAll(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("read %s after line %d: %w", im.o.File, im.batch.last, err)
 		}
-		if rec.Line <= im.state.Line || im.skipIfTotal(rec) {
-			continue // already imported by an earlier attempt, or a row of totals
+		switch {
+		case im.totals.Skip(rec, im.src.peekNext):
+		case rec.Line <= im.state.Line: // An earlier attempt has imported the line, but has not reported its remarks.
+			im.parseRecord(rec)
+		default:
+			if err := im.addRecord(ctx, rec); err != nil {
+				return err
+			}
 		}
-		if err := im.addRecord(ctx, rec); err != nil {
-			return err
-		}
 	}
-}
-
-// skipIfTotal reports whether rec is a final row of totals, which must be skipped. If so, it adds a remark.
-func (im *importer[R]) skipIfTotal(rec tabular.Row) bool {
-	if len(rec.Fields) != len(im.src.Header) || !im.parser.isTotal(rec.Fields) {
-		return false
-	}
-	if _, err := im.src.Peek(0); !errors.Is(err, io.EOF) {
-		return false
-	}
-	im.remarks = append(im.remarks, fmt.Sprintf("line %d was skipped because it is a row of totals", rec.Line))
-	return true
 }

@@ -1,6 +1,8 @@
 package csvimport
 
 import (
+	"errors"
+
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/tabular"
 )
@@ -22,7 +24,7 @@ type Parser[R any] struct{ p parser[R] }
 
 // Parser returns a Parser that converts lines to events.
 func (e Events) Parser(h Header) (Parser[client.ImportedEvent], error) {
-	if err := e.validate(); err != nil {
+	if err := errors.Join(e.validate(), e.validateTypes()); err != nil {
 		return Parser[client.ImportedEvent]{}, err
 	}
 	p, err := e.bind(h.table())
@@ -31,7 +33,7 @@ func (e Events) Parser(h Header) (Parser[client.ImportedEvent], error) {
 
 // ID returns the content-derived ID of an event whose line has no ID of its own.
 func (e Events) ID(event client.ImportedEvent) string {
-	return (&eventParser{e: e}).eventID("", event)
+	return (&eventParser{e: e}).eventID("", event, false)
 }
 
 // Parser returns a Parser that converts lines to assignments.

@@ -123,10 +123,13 @@ func (p *propertyColumns) readObject(properties map[string]experiment.Value, cel
 	return properties
 }
 
-// add adds a property to properties and returns the map. It ignores a duplicate name, and drops a property that is
-// invalid or exceeds the limit.
+// add adds a property to properties and returns the map. It drops a property that is invalid, exceeds the limit or
+// contradicts an earlier value.
 func (p *propertyColumns) add(properties map[string]experiment.Value, name string, v experiment.Value) map[string]experiment.Value {
-	if _, known := properties[name]; known {
+	if earlier, known := properties[name]; known {
+		if fmt.Sprint(earlier.Any()) != fmt.Sprint(v.Any()) {
+			p.drop(fmt.Errorf("%s.%s has two different values in one line", propertiesColumn, name))
+		}
 		return properties
 	}
 	if err := experiment.ValidateProperty(name, v); err != nil {

@@ -3,7 +3,6 @@ package csvimport
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -101,12 +100,6 @@ func (c *unitColumn) remarks() []string {
 	return notes
 }
 
-// isTotal reports whether a line looks like a row of totals.
-func (c *unitColumn) isTotal(fields []string) bool {
-	unit := tabular.Trim(fields[c.index])
-	return cells.IsTotal(unit) || unit == "" && slices.ContainsFunc(fields, cells.IsTotal)
-}
-
 // validateID applies the service's validation to an ID. The service cannot do this reliably, because JSON encoding
 // replaces invalid UTF-8. validateID also sets c.warning for the first ID that looks like a placeholder.
 func (c *unitColumn) validateID(id string) error {
@@ -130,6 +123,7 @@ type timeColumn struct {
 	ambiguous      string      // the first ambiguous time
 	order          cells.Order // the date order that the cells imply
 	conflicts      bool        // the cells imply different date orders
+	unixEvidence   int         // the sum of cells.WeighUnix
 }
 
 func newTimeColumn(t *tabular.Table, name string, r Reading) (*timeColumn, error) {
@@ -156,7 +150,7 @@ func (c *timeColumn) inspect(fields []string) bool {
 	if _, ambiguous := errors.AsType[*cells.DoubtError](err); ambiguous && c.ambiguous == "" {
 		c.ambiguous = cell
 	}
-	c.sawUnambiguous = c.sawUnambiguous || err == nil
+	c.sawUnambiguous, c.unixEvidence = c.sawUnambiguous || err == nil, c.unixEvidence+cells.WeighUnix(cell)
 	if order := cells.OrderShown(cell); order != "" {
 		c.conflicts = c.conflicts || c.order != "" && c.order != order
 		c.order = order
@@ -167,7 +161,7 @@ func (c *timeColumn) inspect(fields []string) bool {
 // resolveFormat chooses the date order. It returns an error if all cells remain ambiguous. Otherwise, ambiguous cells
 // only cause their lines to be rejected.
 func (c *timeColumn) resolveFormat() error {
-	if c.clock.Order == "" && !c.conflicts {
+	if c.clock.Unix = c.unixEvidence > 0; c.clock.Order == "" && !c.conflicts {
 		c.clock.Order = c.order
 	}
 	if c.ambiguous == "" || c.sawUnambiguous {

@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/xpd-platform/xpd/tabular"
 )
@@ -35,7 +36,17 @@ type inputID struct {
 type Format struct {
 	Separator string `json:",omitempty"` // comma, semicolon, tab or one character
 	Encoding  string `json:",omitempty"` // such as windows-1252
-	Sheet     string `json:",omitempty"` // the sheet to read from a workbook
+	Sheet     string `json:",omitempty"` // the sheet to read from a workbook, or * for all visible sheets that have the columns
+
+	ColumnNames string `json:",omitempty"` // the names of all columns, separated by commas, for a file without a header
+}
+
+// listColumnNames returns the names in f.ColumnNames, or nil if the file has a header.
+func (f Format) listColumnNames() []string {
+	if f.ColumnNames == "" {
+		return nil
+	}
+	return strings.Split(f.ColumnNames, ",")
 }
 
 // openSource opens the input with the columns that p needs. If the header of a file lacks some of them, openSource searches
@@ -78,13 +89,16 @@ func openWithLateColumns[R any](ctx context.Context, o Options, p plan[R], late 
 	var err error
 	s.Table, err = tabular.Open(in, tabular.Options{
 		Columns: p.columns, Later: late, Objects: p.objects, Canceled: ctx.Err, Needed: p.needsColumn,
-		Separator: o.Format.Separator, Encoding: o.Format.Encoding, Sheet: o.Format.Sheet,
+		Separator: o.Format.Separator, Encoding: o.Format.Encoding, Sheet: o.Format.Sheet, ColumnNames: o.Format.listColumnNames(),
 	})
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("read %s: %w", o.File, err), s.close())
 	}
 	return s, nil
 }
+
+// peekNext returns the next row without consuming it.
+func (s *source) peekNext() (tabular.Row, error) { return s.Peek(0) }
 
 // Close closes the input.
 func (s *source) Close() error { return errors.Join(s.Table.Close(), s.close()) }
