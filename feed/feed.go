@@ -90,6 +90,7 @@ func (f From) templates() []string {
 type Read struct {
 	Rows        string   `yaml:"rows"` // JSON path of the list of rows, or XML element of one row
 	Sheet       string   `yaml:"sheet"`
+	ColumnNames []string `yaml:"column_names"` // the names of all columns, for files without a header
 	Separator   string   `yaml:"separator"`
 	Encoding    string   `yaml:"encoding"`
 	TimeZone    string   `yaml:"time_zone"`
@@ -113,8 +114,8 @@ type Units struct {
 	UnitType string `yaml:"unit_type"`
 }
 
-// Events maps source columns to events. Its strings are column names, except for the literal values Type, Currency and
-// Amounts.
+// Events maps source columns to events. Its strings are column names, except for the literal values Type, PurchaseTypes,
+// RefundTypes, Currency and Amounts.
 type Events struct {
 	Units `yaml:",inline"`
 
@@ -125,6 +126,9 @@ type Events struct {
 	Value      string   `yaml:"value"`
 	Item       string   `yaml:"item"`
 	Properties []string `yaml:"properties"`
+
+	PurchaseTypes []string `yaml:"purchase_types"` // the event types whose lines are purchases; by default, purchase
+	RefundTypes   []string `yaml:"refund_types"`   // the event types whose lines are refunds
 
 	ItemsTotal     string `yaml:"items_total"`
 	Discounts      string `yaml:"discounts"`

@@ -22,13 +22,16 @@ import (
 
 // Converter converts the files of one feed, one file at a time.
 type Converter struct {
+	TempDir string // the directory for temporary files; "" for the system's default
+
 	feed        feed.Feed
 	cellParser  cellParser
 	slots       []slot   // the named values of a line, in the order of evaluation
 	where       *formula // the row filter, or nil if the feed has none
 	targetSlots []int    // the index in slots of each target column
 
-	canceled func() error // returns an error once reading should stop; see SetContext
+	canceled     func() error // returns an error once reading should stop; see SetContext
+	sortRunBytes int          // extsort.Sorter.RunBytes, which only tests set
 }
 
 // slot is a named value of a line: a source column, a property of the file such as file.name, or the result of a
@@ -134,6 +137,8 @@ func (c *cursor) bind(shape *Shape) error {
 			c.indexes[i] = index
 		case strings.HasSuffix(err.Error(), "twice"): // Package tabular has no error type for a duplicate column.
 			return err
+		case !s.optional && shape.lacksHeader:
+			return missingColumnError{fmt.Errorf("%.600w; if the file has no header, name its columns in read.column_names", err)}
 		case !s.optional:
 			return missingColumnError{fmt.Errorf("%.600w; if the column may be missing, list it in read.optional; if the rows are in a nested JSON list, set read.rows", err)}
 		}
@@ -196,6 +201,8 @@ func rewordForFeed(text string) string {
 		"--event-id-column or --occurred-at-column", "id, or add them up by sum_lines",
 		"--item-column", "to.events.item", "--whole-amounts", "to.events.amounts",
 		"--items-total-column, or set the event type of purchases with --purchase-type", "items_total",
+		"--purchase-type", "to.events.purchase_types", "--refund-type", "to.events.refund_types", "--value-column", "to.events.value",
+		"--sheet", "read.sheet", "--encoding", "read.encoding", "--separator", "read.separator", "--column-names", "read.column_names",
 		tabular.ErrMarkup.Error(), "is an HTML or XML document: for XML, set read.rows to the element of a row",
 	).Replace(text)
 	if strings.Contains(text, "after a data frame") {

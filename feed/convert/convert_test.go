@@ -91,6 +91,7 @@ func TestFormulas(t *testing.T) {
 func TestLines(t *testing.T) {
 	t.Parallel()
 	const sums = "read: {time_zone: UTC}\nto: {events: {unit: u, occurred_at: at, items_total: sum, amounts: major, currency: EUR, order: o, sum_lines: true}}"
+	const names, times = "to: {table: {name: t, columns: {name: text, n: number}}}", "read: {time_zone: UTC}\nto: {table: {name: t, columns: {at: time}}}"
 	for _, tt := range []struct{ name, feed, file, want string }{
 		{
 			"the lines of an order may be scattered or identical", sums,
@@ -108,6 +109,15 @@ func TestLines(t *testing.T) {
 			"I;B;D\n17.0;ja;03.04.2026\n1;skip;\nN/A;0;\n1,5;1;\n1;2\n",
 			"17|true|2026-04-03|NULL\nNULL|false|NULL|NULL\n5: i: \"1,5\" is not a 64-bit integer\n6: the line has 2 fields, but the header has 3",
 		},
+		{
+			"no header", "read: {column_names: [n, '', name]}\nto: {table: {name: t, columns: {name: text, n: number}}}",
+			"1,5;x;a,b\n2,5;y;c,d\n", "a,b|1.5\nc,d|2.5",
+		},
+		{"a missing header names the setting", sums, "1,a,2026-01-01,5\n", "name its columns in read.column_names"},
+		{"a subtotal and a footer", names, "name,n\na,1\nb,4\nSubtotal,5\nc,2\nTotal,7\nEnd,\n", "a|1\nb|4\nc|2\nEnd|NULL"},
+		{"a company named Total", names, "name,n\nAral,1\nShell,4\nTotal,2\n", "Aral|1\nShell|4\nTotal|2"},
+		{"a date and an hour", times, "at\n2026120510\n", "or a Unix time in the year 2034: specify read.date_order ymd"},
+		{"Unix times that look like a date", times, "at\n2026120510\n2026120530\n2026120560\n", "2034-03-16T11:15:10Z\n2034-03-16T11:15:30Z\n2034-03-16T11:16:00Z"},
 		{"an empty list", sums, "[]", ""},
 		{"a header without rows is validated", sums, "o,u,at\n", `the column "sum" does not exist`},
 		{"XML", sums, "<a/>", "set read.rows to the element of a row"},

@@ -41,6 +41,8 @@ type Shape struct {
 	date1904 bool     // the workbook counts days from 1904
 	typed    bool     // the file has a schema with column types, so numbers use a decimal point
 	sparse   []string // required columns that the file has, though perhaps not in this page's first rows
+
+	lacksHeader bool // the header looks like a row of data
 }
 
 // Input calls do for each line, and returns notes on how the lines were read. An Input can be called repeatedly.
@@ -74,12 +76,27 @@ func (c *Converter) File(name string, modified time.Time, pages []*io.SectionRea
 			} else if err != nil {
 				return nil, err
 			}
-			if i == 0 {
-				remarks = more
-			}
+			remarks = appendPageRemarks(remarks, more, i+1)
 		}
 		return remarks, nil
 	}
+}
+
+// emptyPageRemark starts the remark on a page without rows.
+const emptyPageRemark = "the file is empty"
+
+// appendPageRemarks appends the remarks on a page, unless they repeat those on the first page. The pages count from 1.
+func appendPageRemarks(remarks, more []string, page int) []string {
+	const maxRemarks = 10
+	if page == 1 {
+		return more
+	}
+	for _, text := range more {
+		if len(remarks) < maxRemarks && !slices.Contains(remarks, text) && !strings.HasPrefix(text, emptyPageRemark) { // The last page is often empty.
+			remarks = append(remarks, fmt.Sprintf("page %d: %s", page, text))
+		}
+	}
+	return remarks
 }
 
 // Count returns the number of lines in a page.
@@ -98,7 +115,7 @@ func (c *Converter) openPage(page *io.SectionReader, sparse []string) (*tabular.
 	return tabular.Open(sectionFile{io.NewSectionReader(page, 0, page.Size())}, tabular.Options{
 		Columns: c.listRequired(),
 		Later:   slices.Concat(r.Optional, sparse), Objects: c.jsonColumns(), Rows: r.Rows, Sheet: r.Sheet, Separator: r.Separator, Encoding: r.Encoding,
-		Canceled: c.canceled, Needed: func(string) bool { return false },
+		ColumnNames: r.ColumnNames, TempDir: c.TempDir, Canceled: c.canceled, Needed: func(string) bool { return false },
 	})
 }
 
@@ -114,19 +131,21 @@ func (c *Converter) readPage(shape *Shape, page *io.SectionReader, lineOffset *i
 	defer t.Close()
 	names, values := parsePartitions(shape.File, t)
 	shape.Names, shape.workbook, shape.date1904, shape.typed = slices.Concat(t.Header, names), t.Workbook, t.Date1904, t.Typed
+	shape.lacksHeader = t.LacksHeader()
 	if err := (&cursor{Converter: c}).bind(shape); err != nil { // Check the columns even if the file has no lines.
 		return nil, err
 	}
 	sparseIndexes := findColumnIndexes(t, shape.sparse)
+	var totals cells.Totals
+	peek := func() (tabular.Row, error) { return t.Peek(0) }
 	for first := *lineOffset; ; {
 		row, err := t.Next()
 		if errors.Is(err, io.EOF) {
-			return append(remarks, t.Remarks()...), nil
+			return append(totals.Remarks(), t.Remarks()...), nil
 		} else if err != nil {
 			return nil, fmt.Errorf("after line %d: %w", *lineOffset-first, err)
 		}
-		if isTotalsRow(t, row) {
-			remarks = append(remarks, fmt.Sprintf("line %d was skipped because it is a row of totals", row.Line))
+		if !t.Typed && totals.Skip(row, peek) {
 			continue
 		}
 		*lineOffset = first + row.Last
@@ -183,16 +202,6 @@ func unescapePartition(text string) string {
 		}
 		return escapes
 	})
-}
-
-// isTotalsRow reports whether row is the last row of the table and starts with a label such as "Total".
-func isTotalsRow(t *tabular.Table, row tabular.Row) bool {
-	i := slices.IndexFunc(row.Fields, func(cell string) bool { return cell != "" })
-	if i < 0 || t.Typed || !cells.IsTotal(row.Fields[i]) {
-		return false
-	}
-	_, err := t.Peek(0)
-	return errors.Is(err, io.EOF)
 }
 
 // sectionFile implements tabular.File, so that tabular reads a page without copying it.

@@ -4,6 +4,7 @@ import (
 	"archive/zip"
 	"bufio"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"os"
@@ -97,7 +98,7 @@ func watchMemory() (stop func() uint64) {
 	}
 }
 
-// BenchmarkMemory reports the peak memory while a feed reads a file and converts it to parts. It fails at 256 MiB.
+// BenchmarkMemory reports the peak memory while a feed reads a file and converts it to parts. It fails at 256 MB.
 func BenchmarkMemory(b *testing.B) {
 	const object = `{"id":%[1]d,"kg":1.125,"name":"user-%[1]d"}`
 	for _, format := range []struct {
@@ -116,29 +117,84 @@ func BenchmarkMemory(b *testing.B) {
 				continue
 			}
 			b.Run(fmt.Sprintf("%s/%d", format.name, rows), func(b *testing.B) {
-				file, err := os.Create(filepath.Join(b.TempDir(), "rows"))
-				if err != nil {
-					b.Fatal(err)
-				}
-				defer file.Close()
-				err = format.write(file, rows)
-				size, errSize := file.Seek(0, io.SeekCurrent)
-				if err := errors.Join(err, errSize); err != nil {
-					b.Fatal(err)
-				}
 				c := compileFeed(b, fmt.Sprintf("read: {rows: %q}\nto: {table: {name: t, columns: {id: integer, kg: number, name: text}}}", format.path))
-				stop := watchMemory()
-				for b.Loop() {
-					convertAll(b, c, io.NewSectionReader(file, 0, size), rows)
-				}
-				peak := stop()
-				b.ReportMetric(float64(peak)/(1<<20), "peak-MiB")
-				b.ReportMetric(float64(size)/(1<<20), "file-MiB")
-				if peak >= 256<<20 {
-					b.Errorf("the peak is %d MiB", peak>>20)
-				}
+				measureMemory(b, c, createFile(b, format.write, rows), rows)
 			})
 		}
+	}
+}
+
+var feedLines = flag.Int("feed-lines", 18_000_000, "the number of lines for BenchmarkDestinationMemory")
+
+// writeOrderLines writes a Parquet file with two lines for each order, which are half a file apart.
+func writeOrderLines(out io.Writer, lines int) error {
+	type line struct {
+		Line  int64  `parquet:"line"`
+		Order string `parquet:"order_id,plain"`
+		User  string `parquet:"user,plain"`
+		At    int64  `parquet:"at"`
+		Cents int64  `parquet:"cents"`
+		Shop  string `parquet:"shop,dict"`
+	}
+	w := parquet.NewGenericWriter[line](out, parquet.Compression(&parquet.Snappy), parquet.MaxRowsPerRowGroup(1<<20), parquet.PageBufferSize(1<<20))
+	for i := range int64(lines) {
+		order := i % int64(lines/2)
+		row := line{i, fmt.Sprint("order-", order), fmt.Sprint("user-", order), 1_700_000_000 + order, 100 + i%5000, fmt.Sprint("shop-", order%7)}
+		if _, err := w.Write([]line{row}); err != nil {
+			return err
+		}
+	}
+	return w.Close()
+}
+
+// BenchmarkDestinationMemory is like BenchmarkMemory, for every kind of destination.
+func BenchmarkDestinationMemory(b *testing.B) {
+	const purchases = "events: {unit: user, occurred_at: at, items_total: cents, amounts: minor, currency: EUR, order: order_id, properties: [shop], "
+	lines := *feedLines / 2 * 2
+	file := createFile(b, writeOrderLines, lines)
+	for _, kind := range []struct {
+		name, to string
+		rows     int
+	}{
+		{"sum_lines", purchases + "sum_lines: true}", lines / 2},
+		{"purchases", purchases + "id: line}", lines},
+		{"events", "events: {unit: user, occurred_at: at, type: viewed, value: cents, item: shop}", lines},
+		{"assignments", "assignments: {experiment: e, unit: user, treatment: shop, assigned_at: at}", lines},
+		{"attributes", "attributes: {unit: user, values: {shop: text, cents: number}}", lines},
+		{"table", "table: {name: t, key: [line], columns: {line: integer, order_id: text, at: time, cents: integer}}", lines},
+	} {
+		b.Run(kind.name, func(b *testing.B) { measureMemory(b, compileFeed(b, "to: {"+kind.to+"}"), file, kind.rows) })
+	}
+}
+
+// createFile returns a temporary file with the given number of rows.
+func createFile(b *testing.B, write func(io.Writer, int) error, rows int) *io.SectionReader {
+	b.Helper()
+	file, err := os.Create(filepath.Join(b.TempDir(), "rows"))
+	if err != nil {
+		b.Fatal(err)
+	}
+	b.Cleanup(func() { _ = file.Close() })
+	err = write(file, rows)
+	size, errSize := file.Seek(0, io.SeekCurrent)
+	if err := errors.Join(err, errSize); err != nil {
+		b.Fatal(err)
+	}
+	return io.NewSectionReader(file, 0, size)
+}
+
+// measureMemory reports the peak memory while c converts a file to the given number of rows, and fails at 256 MB.
+func measureMemory(b *testing.B, c *convert.Converter, file *io.SectionReader, rows int) {
+	b.Helper()
+	stop := watchMemory()
+	for b.Loop() {
+		convertAll(b, c, file, rows)
+	}
+	peak := stop()
+	b.ReportMetric(float64(peak)/(1<<20), "peak-MiB")
+	b.ReportMetric(float64(file.Size())/(1<<20), "file-MiB")
+	if peak >= 256e6 {
+		b.Errorf("the peak is %d MiB", peak>>20)
 	}
 }
 
@@ -148,6 +204,7 @@ func convertAll(b *testing.B, c *convert.Converter, file *io.SectionReader, rows
 	if err != nil {
 		b.Fatal(err)
 	}
+	defer plan.Close()
 	var previous *convert.Part // The loader stores one part while it converts the next.
 	err = plan.Parts(b.Context(), 5000, 0, func(_ int, p *convert.Part, _ bool) error {
 		previous = p

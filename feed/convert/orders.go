@@ -3,104 +3,129 @@ package convert
 import (
 	"cmp"
 	"context"
-	"encoding/json"
+	"errors"
 	"fmt"
+	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/tabular"
+	"github.com/xpd-platform/xpd/internal/extsort"
+	"github.com/xpd-platform/xpd/internal/ignored"
 )
-
-// maxOrders limits the orders of one file, because all of them are held in memory.
-const maxOrders = 1_000_000
 
 // orderSums adds up the lines of each order, wherever they are in a file. A purchase event carries the total of its
 // whole order. An order with a rejected line is therefore rejected entirely, because a retry of that line alone would
-// replace the total of the other lines. The methods that Plan calls do nothing on a nil *orderSums.
+// replace the total of the other lines.
+//
+// Memory does not grow with the file: the lines are sorted by order on disk, and the results are sorted back by position.
 type orderSums struct {
-	target   *eventTarget
-	indexes  map[orderKey]int   // each order's index in sums
-	sums     []experiment.Event // in the order of their first lines
-	shared   []sharedAmounts    // parallel to sums
-	lines    map[string]int64   // number of accepted lines, by order ID
-	rejected map[string]string  // reason for the rejection, by order ID
+	target *eventTarget
+
+	lines      extsort.Sorter // an encoded orderLine for each line with an order ID
+	purchases  extsort.Sorter // for each valid sum, its position and its encoded orderLine
+	rejections extsort.Sorter // for each valid line of a rejected order, its position and the reason
+	record     []byte         // a buffer for the records of the sorters
+
+	rejectedLines int64 // the number of records in rejections
+	refunds       int64 // the number of negative sums
+	ignored       ignored.Tally
 }
 
-type orderKey struct {
-	order, unit, currency string
-	load                  int64 // when the file of a retried line began to load, which keeps retried lines of different files apart
+func (c *Converter) newOrderSums(target *eventTarget) *orderSums {
+	sorter := extsort.Sorter{Dir: c.TempDir, RunBytes: c.sortRunBytes}
+	return &orderSums{target: target, lines: sorter, purchases: sorter, rejections: sorter}
 }
 
-func newOrderKey(l Line, e experiment.Event) orderKey {
-	return orderKey{e.Order, e.Unit.ID, e.Currency, l.Shape.Met.UnixMicro()}
+func (o *orderSums) close() error {
+	return errors.Join(o.lines.Close(), o.purchases.Close(), o.rejections.Close())
 }
 
-// sharedAmounts are the amounts of money that every line repeats from its order, and that are therefore added only once. This
-// happens in nested data, where each line inherits the fields of its order. An amount is nil if each line has its own.
-type sharedAmounts struct{ total, discounts *int64 }
-
-// findSharedAmounts returns the amounts of a line that come from the columns of its order.
-func (o *orderSums) findSharedAmounts(l Line, e experiment.Event) (shared sharedAmounts) {
-	mapping := &o.target.mapping
-	if !strings.Contains(mapping.ItemsTotalColumn, ".") && !strings.Contains(mapping.DiscountsColumn, ".") {
-		return shared
+// store adds o.record to a sorter.
+func (o *orderSums) store(to *extsort.Sorter) error {
+	if err := to.Add(o.record); err != nil {
+		return fmt.Errorf("cannot sort the orders for sum_lines: %w: split the export into several files, or free disk space on the node", err)
 	}
-	parents := findParents(l, mapping.OrderColumn, mapping.ItemsTotalColumn, mapping.DiscountsColumn)
-	orderParent, totalParent, discountsParent := parents[0], parents[1], parents[2]
-	isShared := func(parent string) bool { return parent != "" && (orderParent == "" || parent == orderParent) }
-	if isShared(totalParent) {
-		shared.total = e.ItemsTotal
-	}
-	if isShared(discountsParent) || isBesideOrderID(mapping.DiscountsColumn, mapping.OrderColumn) && !isBesideOrderID(mapping.ItemsTotalColumn, mapping.OrderColumn) {
-		shared.discounts = e.Discounts
-	}
-	return shared
+	return nil
 }
 
-// findParents returns, for each column, the name of the parent that the column comes from, or "". A parent is a JSON or Parquet
-// object that encloses the list of lines, and its name is the prefix of its columns, as in order.total. The text of a JSON line has
-// only the line's own members, so a prefix that the text lacks names a parent.
-func findParents(l Line, columns ...string) []string {
-	parents := make([]string, len(columns))
-	var members map[string]json.RawMessage
-	for i, column := range columns {
-		if !strings.Contains(column, ".") {
-			continue
+// buildKey returns the key of a valid line, whose event is e.
+func (o *orderSums) buildKey(l Line, fields []string, e experiment.Event) orderKey {
+	key := orderKey{order: e.Order, valid: true, unit: e.Unit.ID, currency: e.Currency, load: l.Shape.Met.UnixMicro()}
+	if o.target.isRefund(fields) {
+		key.refund = e.OccurredAt.UnixMicro() + 1
+	}
+	return key
+}
+
+// addLine records the purchase of the line at a position, which is events[0]. If the line is rejected, so is its whole order.
+func (o *orderSums) addLine(position int64, l Line, fields []string, events []experiment.Event, isRejected bool) error {
+	const maxOrderBytes = 1024 // No valid line has such a long order ID, so the rest of the ID does not matter.
+	line := orderLine{position: position}
+	if isRejected {
+		order := o.target.order(fields)
+		line.order, line.no = order[:min(len(order), maxOrderBytes)], l.No
+	} else if e := events[0]; e.Order != "" {
+		line.orderKey, line.at, line.total, line.discounts = o.buildKey(l, fields, e), e.OccurredAt, e.ItemsTotal, e.Discounts
+		line.shared, line.properties = o.findSharedAmounts(l, e), encodeProperties(e.Properties)
+	}
+	if line.order == "" {
+		return nil
+	}
+	o.record = line.appendTo(o.record[:0])
+	return o.store(&o.lines)
+}
+
+// lineReader reads the lines in the order of their keys.
+type lineReader struct {
+	in   *extsort.Reader
+	line orderLine // the current line; its order is empty at the end and after an error
+	err  error
+}
+
+func (o *orderSums) readLines() *lineReader {
+	r := &lineReader{}
+	r.in, r.err = o.lines.Read()
+	r.decodeLine()
+	return r
+}
+
+func (r *lineReader) decodeLine() {
+	if r.line = (orderLine{}); r.err == nil && r.in.Record() != nil {
+		r.line = (&decoder{r.in.Record()}).readLine()
+	}
+}
+
+func (r *lineReader) advance() {
+	r.err = r.in.Advance()
+	r.decodeLine()
+}
+
+// readSum adds up the lines that have the key of the current line. The sum has the properties of the first line. Unless
+// tally is nil, readSum counts the other values of properties in tally.
+func (r *lineReader) readSum(tally *ignored.Tally) orderLine {
+	sum := r.line
+	for r.advance(); r.line.orderKey == sum.orderKey; r.advance() {
+		l := &r.line
+		sum.total, sum.discounts = addAmounts(sum.total, l.total), addAmounts(sum.discounts, l.discounts)
+		sum.shared = sharedAmounts{keepIfEqual(sum.shared.total, l.shared.total), keepIfEqual(sum.shared.discounts, l.shared.discounts)}
+		if l.at.Before(sum.at) {
+			sum.at = l.at
 		}
-		index := slices.Index(l.Shape.Names, column)
-		if index < 0 {
-			var err error
-			if index, err = (&tabular.Table{Header: l.Shape.Names}).Column(column); err != nil {
-				continue
-			}
-		}
-		name, _, _ := strings.Cut(l.Shape.Names[index], ".")
-		if name == "_parent" || (members != nil || json.Unmarshal([]byte(l.Raw), &members) == nil) && lacksMember(members, name) {
-			parents[i] = name
+		if tally != nil && l.properties != sum.properties {
+			countLostProperties(tally, decodeProperties(sum.properties), decodeProperties(l.properties))
 		}
 	}
-	return parents
+	return sum
 }
 
-// lacksMember reports whether a JSON object exists, and has no member from which columns with this prefix come.
-func lacksMember(members map[string]json.RawMessage, prefix string) bool {
-	for member := range members {
-		if name, _, _ := strings.Cut(member, "."); strings.EqualFold(name, prefix) {
-			return false
+func countLostProperties(tally *ignored.Tally, kept, other map[string]experiment.Value) {
+	for _, name := range slices.Sorted(maps.Keys(other)) {
+		if !other[name].Equal(kept[name]) {
+			tally.Add("the property "+name, ignored.Reason{Because: "sum_lines keeps only the properties of an order's first line"}, "")
 		}
 	}
-	return members != nil
-}
-
-// isBesideOrderID reports whether a column, such as order.discount, belongs to the object that the order
-// column identifies, such as order.id. In XML, this is the only sign that a column comes from a parent.
-func isBesideOrderID(column, orderColumn string) bool {
-	i, j := strings.LastIndexByte(column, '.'), strings.LastIndexByte(orderColumn, '.')
-	return i > 0 && j > 0 && strings.EqualFold(column[:i], orderColumn[:j]) &&
-		slices.Contains([]string{"id", "no", "number"}, strings.ToLower(orderColumn[j+1:]))
 }
 
 // keepIfEqual returns a if both amounts are equal, and nil otherwise.
@@ -109,79 +134,6 @@ func keepIfEqual(a, b *int64) *int64 {
 		return nil
 	}
 	return a
-}
-
-// buildPurchase returns the purchase event for o.sums[i], with its shared amounts counted once. The caller sets the event's ID.
-func (o *orderSums) buildPurchase(i int) experiment.Event {
-	e := o.sums[i]
-	e.ItemsTotal, e.Discounts = cmp.Or(o.shared[i].total, e.ItemsTotal), cmp.Or(o.shared[i].discounts, e.Discounts)
-	return e
-}
-
-// deriveID returns the event ID for o.sums[i]. The ID depends on the plain sums of the lines, even for shared
-// amounts, so that an order keeps the ID under which an earlier release stored the order.
-func (o *orderSums) deriveID(i int) experiment.EventID {
-	e := &o.sums[i]
-	id, _ := experiment.ParseEventID(o.target.mapping.ID(client.ImportedEvent{ // The ID is always a valid UUID.
-		Unit: e.Unit.ID, Type: e.Type, OccurredAt: e.OccurredAt, ItemsTotal: e.ItemsTotal, Discounts: e.Discounts, Currency: e.Currency, OrderID: e.Order,
-	}))
-	return id
-}
-
-// VisitOrderLines calls visit with each valid line that has an order ID, and with the ID of the event
-// that Parts returns for the line. With sum_lines, all lines of an order have the same event ID.
-func (p *Plan) VisitOrderLines(ctx context.Context, visit func(Line, experiment.EventID)) error {
-	_, err := p.forEachLine(ctx, func(l Line, reason error) error {
-		var part Part
-		valid := reason == nil && p.target.add(&part, l, p.cursor.fields, p.now) == nil
-		if !valid || len(part.Events) == 0 || part.Events[0].Order == "" {
-			return nil
-		}
-		e := part.Events[0]
-		if o := p.orders; o != nil {
-			if e.Order = o.target.order(p.cursor.fields); o.rejected[e.Order] != "" {
-				return nil
-			}
-			e.ID = o.deriveID(o.indexes[newOrderKey(l, e)])
-		}
-		visit(l, e.ID)
-		return nil
-	})
-	return err
-}
-
-// addLine adds the purchase of a line, events[0], to the sum of its order. If rejected is not nil, it is the reason why
-// the line was rejected, and addLine rejects the line's whole order. It returns an error only if the file exceeds maxOrders.
-func (o *orderSums) addLine(l Line, fields []string, events []experiment.Event, rejected error) error {
-	if o == nil {
-		return nil
-	}
-	order := strings.Clone(o.target.order(fields)) // Clone so that the line's memory can be freed.
-	switch {
-	case len(o.sums)+len(o.rejected) >= maxOrders:
-		return fmt.Errorf("the file has more than %d orders, which is the limit for sum_lines: split the export into several files", maxOrders)
-	case rejected != nil && order != "" && o.rejected[order] == "":
-		o.rejected[order] = fmt.Sprintf("line %d of the same order was rejected", l.No)
-	}
-	if rejected != nil || events[0].Order == "" {
-		return nil //nolint:nilerr // a rejected line does not fail the load
-	}
-	e := events[0]
-	e.Order, e.Unit.ID = order, strings.Clone(e.Unit.ID)
-	o.lines[order]++
-	key, shared := newOrderKey(l, e), o.findSharedAmounts(l, e)
-	i, known := o.indexes[key]
-	if !known {
-		o.indexes[key], o.sums, o.shared = len(o.sums), append(o.sums, e), append(o.shared, shared)
-		return nil
-	}
-	o.shared[i] = sharedAmounts{keepIfEqual(o.shared[i].total, shared.total), keepIfEqual(o.shared[i].discounts, shared.discounts)}
-	sum := &o.sums[i]
-	sum.ItemsTotal, sum.Discounts = addAmounts(sum.ItemsTotal, e.ItemsTotal), addAmounts(sum.Discounts, e.Discounts)
-	if e.OccurredAt.Before(sum.OccurredAt) {
-		sum.OccurredAt = e.OccurredAt
-	}
-	return nil
 }
 
 // addAmounts adds two optional amounts. The sum saturates far above the limit for an event, so it cannot overflow.
@@ -196,51 +148,144 @@ func addAmounts(a, b *int64) *int64 {
 	return new(min(max(*a+*b, -limit), limit))
 }
 
-// finish rejects the orders whose sums are invalid at the time now. It returns the number of valid lines that are rejected together
-// with their orders.
-func (o *orderSums) finish(now time.Time) (rejected int64) {
-	if o == nil {
-		return 0
-	}
-	for i := range o.sums {
-		e := o.buildPurchase(i)
-		if err := e.Validate(now); err != nil && o.rejected[e.Order] == "" {
-			o.rejected[e.Order] = "the sum of the order's lines is invalid: " + err.Error()
+// finish adds up the recorded lines, and rejects the orders whose sums are invalid at the time now. One order can be larger
+// than the memory, so a first reader checks each order before a second reader stores the order's result.
+func (o *orderSums) finish(ctx context.Context, now time.Time) (err error) {
+	checked, stored := o.readLines(), o.readLines()
+	for err == nil && checked.line.order != "" && stored.err == nil {
+		order := checked.line.order
+		if reason := o.checkOrder(checked, now); reason != "" {
+			err = o.storeRejections(stored, order, reason)
+		} else {
+			err = o.storePurchases(stored, order)
 		}
+		err = cmp.Or(err, ctx.Err())
 	}
-	for order := range o.rejected {
-		rejected += o.lines[order]
-	}
-	return rejected
+	return errors.Join(checked.err, stored.err, err, o.lines.Close())
 }
 
-// purchases returns a purchase event for each order that was not rejected.
-func (o *orderSums) purchases() []experiment.Event {
-	if o == nil {
-		return nil
-	}
-	purchases := make([]experiment.Event, 0, len(o.sums))
-	for i := range o.sums {
-		e := o.buildPurchase(i)
-		if o.rejected[e.Order] != "" {
-			continue
+// checkOrder reads all lines of the current order, and returns the reason to reject the order, or "".
+func (o *orderSums) checkOrder(r *lineReader, now time.Time) (reason string) {
+	for order := r.line.order; r.line.order == order; {
+		switch sum := r.readSum(nil); {
+		case reason != "":
+		case !sum.valid:
+			reason = fmt.Sprintf("line %d of the same order was rejected", sum.no)
+		default:
+			e := o.buildPurchase(sum)
+			e.ID[0] = 1 // Any ID will do for the validation.
+			if err := e.Validate(now); err != nil {
+				reason = "the sum of the order's lines is invalid: " + err.Error()
+			}
 		}
-		e.ID = o.deriveID(i)
+	}
+	return reason
+}
+
+// storeRejections reads the lines of an order, and records the reason for each line that was valid by itself.
+func (o *orderSums) storeRejections(r *lineReader, order, reason string) (err error) {
+	for ; err == nil && r.line.order == order; r.advance() {
+		if r.line.valid {
+			o.rejectedLines++
+			o.record = append(appendPosition(o.record[:0], r.line.position), reason...)
+			err = o.store(&o.rejections)
+		}
+	}
+	return err
+}
+
+// storePurchases reads the lines of an order, and records their sums.
+func (o *orderSums) storePurchases(r *lineReader, order string) (err error) {
+	for err == nil && r.line.order == order {
+		sum := r.readSum(&o.ignored)
+		if sum.valid && *sum.total < 0 {
+			o.refunds++
+		}
+		o.record = sum.appendTo(appendPosition(o.record[:0], sum.position))
+		err = o.store(&o.purchases)
+	}
+	return err
+}
+
+// buildPurchase returns the event for a sum, with its shared amounts counted once. The caller sets the ID and the properties.
+func (o *orderSums) buildPurchase(sum orderLine) experiment.Event {
+	return experiment.Event{
+		Unit: experiment.Unit{Type: o.target.mapping.UnitType, ID: sum.unit}, Type: experiment.EventPurchase, OccurredAt: sum.at,
+		ItemsTotal: cmp.Or(sum.shared.total, sum.total), Discounts: cmp.Or(sum.shared.discounts, sum.discounts),
+		Currency: sum.currency, Order: sum.order, Sender: experiment.SenderServer,
+	}
+}
+
+// deriveID returns the event ID for a sum. The ID depends on the plain sums of the lines, even for shared
+// amounts, so that an order keeps the ID under which an earlier release stored the order.
+func (o *orderSums) deriveID(sum orderLine) experiment.EventID {
+	id, _ := experiment.ParseEventID(o.target.mapping.ID(client.ImportedEvent{ // The ID is always a valid UUID.
+		Unit: sum.unit, Type: experiment.EventPurchase, OccurredAt: sum.at, ItemsTotal: sum.total, Discounts: sum.discounts, Currency: sum.currency, OrderID: sum.order,
+	}))
+	return id
+}
+
+// forEachPurchase calls do with the key and the event of each sum that was not rejected, in the order of their first lines.
+func (o *orderSums) forEachPurchase(do func(orderKey, experiment.Event) error) error {
+	r, err := o.purchases.Read()
+	for ; err == nil && r.Record() != nil; err = r.Advance() {
+		d := decoder{r.Record()}
+		d.readPosition()
+		sum := d.readLine()
+		e := o.buildPurchase(sum)
+		e.ID, e.Properties = o.deriveID(sum), decodeProperties(sum.properties)
 		o.target.detachRefund(&e)
-		purchases = append(purchases, e)
-	}
-	return purchases
-}
-
-// countRefunds returns the number of refunds that will refer to an order.
-func (o *orderSums) countRefunds() (n int) {
-	if o == nil || o.target.ownRefunds {
-		return 0
-	}
-	for _, e := range o.sums {
-		if *e.ItemsTotal < 0 {
-			n++
+		if err := do(sum.orderKey, e); err != nil {
+			return err
 		}
 	}
-	return n
+	return err
+}
+
+// takeRejection returns the reason why the order of the line at a position was rejected, or "". r is a reader of
+// orderSums.rejections. Call takeRejection for every position, in ascending order.
+func takeRejection(r *extsort.Reader, position int64) (reason string, err error) {
+	d := decoder{r.Record()}
+	if d.rest == nil || d.readPosition() != position {
+		return "", nil
+	}
+	reason = string(d.rest)
+	return reason, r.Advance()
+}
+
+// listRemarks returns notes on ignored properties and on refunds.
+func (o *orderSums) listRemarks() []string {
+	notes := o.ignored.Remarks()
+	if o.refunds > 0 && !o.target.ownRefunds {
+		notes = append(notes, fmt.Sprintf("refunds (%d) are subtracted from the orders that they name, and are not counted if those orders are unknown: "+
+			"if refunds have their own order numbers, set own_refunds: true", o.refunds))
+	}
+	return notes
+}
+
+// VisitOrderLines calls visit with each valid line that has an order ID, and with the ID of the event that Parts returns
+// for the line. With sum_lines, all lines of an order have the same event ID, and the IDs of all orders are held in memory.
+func (p *Plan) VisitOrderLines(ctx context.Context, visit func(Line, experiment.EventID)) error {
+	ids := map[orderKey]experiment.EventID{}
+	if p.orders != nil {
+		if err := p.orders.forEachPurchase(func(key orderKey, e experiment.Event) error { ids[key] = e.ID; return nil }); err != nil {
+			return err
+		}
+	}
+	_, err := p.forEachLine(ctx, func(l Line, reason error) error {
+		var part Part
+		valid := reason == nil && p.target.add(&part, l, p.cursor.fields, p.now) == nil
+		if !valid || len(part.Events) == 0 || part.Events[0].Order == "" {
+			return nil
+		}
+		id := part.Events[0].ID
+		if p.orders != nil {
+			id, valid = ids[p.orders.buildKey(l, p.cursor.fields, part.Events[0])]
+		}
+		if valid {
+			visit(l, id)
+		}
+		return nil
+	})
+	return err
 }

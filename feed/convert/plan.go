@@ -1,6 +1,7 @@
 package convert
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/extsort"
 	"github.com/xpd-platform/xpd/tabular"
 	"github.com/xpd-platform/xpd/tabular/cells"
 )
@@ -60,22 +62,38 @@ const sampleRejects = 1000
 var errDetectionDone = errors.New("format detection is complete")
 
 // Survey is the validation pass. It checks all lines of an input, stores nothing, and returns the plan to load them.
-// Lines with a time after now are rejected. An error means that no line can be loaded.
+// Lines with a time after now are rejected. An error means that no line can be loaded. The caller must close the plan.
 func (c *Converter) Survey(ctx context.Context, in Input, now time.Time) (*Plan, error) {
 	p := &Plan{cursor: cursor{Converter: c}, target: newTarget(c.feed, &c.cellParser), in: in, now: now}
-	if e := c.feed.To.Events; e != nil && e.SumLines {
-		p.orders = &orderSums{target: p.target.(*eventTarget), indexes: map[orderKey]int{}, rejected: map[string]string{}, lines: map[string]int64{}}
-	}
 	if hasLines, err := p.detectFormats(ctx); err != nil || !hasLines {
 		return p, err
 	}
+	if e := c.feed.To.Events; e != nil && e.SumLines {
+		p.orders = c.newOrderSums(p.target.(*eventTarget))
+	}
+	if err := p.validateLines(ctx); err != nil {
+		return nil, errors.Join(err, p.Close())
+	}
+	return p, nil
+}
+
+// Close frees the plan's temporary files. It accepts a nil plan.
+func (p *Plan) Close() error {
+	if p == nil || p.orders == nil {
+		return nil
+	}
+	return p.orders.close()
+}
+
+// validateLines counts the lines and the rejected lines, adds up the orders, and collects the remarks.
+func (p *Plan) validateLines(ctx context.Context) error {
 	var scratch Part
 	var filteredOut int64
 	remarks, err := p.forEachLine(ctx, func(l Line, reason error) error {
 		p.Lines++
 		scratch = Part{Events: scratch.Events[:0]}
 		if reason == nil {
-			reason = p.target.add(&scratch, l, p.cursor.fields, now)
+			reason = p.target.add(&scratch, l, p.cursor.fields, p.now)
 		}
 		if errors.Is(reason, errFilteredOut) {
 			filteredOut++
@@ -85,24 +103,26 @@ func (c *Converter) Survey(ctx context.Context, in Input, now time.Time) (*Plan,
 				p.Sample = append(p.Sample, Reject{Line: p.cursor.prepareReject(l), Reason: p.formatReason(reason)})
 			}
 		}
-		return p.orders.addLine(l, p.cursor.fields, scratch.Events, reason)
+		if p.orders == nil {
+			return nil
+		}
+		return p.orders.addLine(p.Lines, l, p.cursor.fields, scratch.Events, reason != nil)
 	})
 	if err != nil {
-		return nil, err
+		return err
 	}
-	p.Rejected += p.orders.finish(now)
 	for _, text := range append(remarks, p.target.remarks()...) {
 		p.Remarks = append(p.Remarks, rewordForFeed(text))
 	}
-	if n := p.orders.countRefunds(); n > 0 {
-		p.Remarks = append(p.Remarks, fmt.Sprintf("refunds (%d) are subtracted from the orders that they name, and are not counted if those orders are unknown: "+
-			"if refunds have their own order numbers, set own_refunds: true", n))
+	if p.orders != nil {
+		err = p.orders.finish(ctx, p.now)
+		p.Rejected, p.Remarks = p.Rejected+p.orders.rejectedLines, append(p.Remarks, p.orders.listRemarks()...)
 	}
-	p.Remarks = append(p.Remarks, c.warnOfUnusedOptional()...)
+	p.Remarks = append(p.Remarks, p.cursor.warnOfUnusedOptional()...)
 	if filteredOut > 0 {
 		p.Remarks = append(p.Remarks, fmt.Sprintf("the where filter excluded %d of %d lines", filteredOut, p.Lines))
 	}
-	return p, nil
+	return err
 }
 
 // detectFormats passes lines to the target until the target has detected the cell formats. It returns false if there
@@ -160,36 +180,70 @@ func (p *Plan) forEachLine(ctx context.Context, do func(l Line, reason error) er
 // Parts calls do for each part of up to size lines or orders. Parts are numbered from 0, and parts with a number below
 // first are skipped. last is true for the final part, which may be empty. do may keep the part.
 func (p *Plan) Parts(ctx context.Context, size, first int, do func(no int, part *Part, last bool) error) error {
-	no, part, bytes := 0, &Part{}, 0
-	flushIfFull := func() (err error) {
-		if int(part.Lines) >= size || part.Rows() >= size || bytes > maxPartBytes {
-			if no >= first {
-				err = do(no, part, false)
-			}
-			no, part, bytes = no+1, &Part{After: part.Through, Through: part.Through}, 0
-		}
-		return err
-	}
+	w := &partWriter{part: &Part{}, size: size, first: first, do: do}
 	if p.Lines > 0 {
-		_, err := p.forEachLine(ctx, func(l Line, reason error) error {
-			err := flushIfFull()
-			bytes += l.estimateSize()
-			if part.Lines, part.Through = part.Lines+1, l.No; !errors.Is(reason, errFilteredOut) {
-				p.addLine(part, l, reason)
-			}
+		if err := p.writeLines(ctx, w); err != nil {
+			return err
+		}
+	}
+	if p.orders != nil {
+		err := p.orders.forEachPurchase(func(_ orderKey, e experiment.Event) error {
+			err := cmp.Or(ctx.Err(), w.flushIfFull())
+			w.part.Events = append(w.part.Events, e)
 			return err
 		})
 		if err != nil {
 			return err
 		}
 	}
-	for _, e := range p.orders.purchases() {
-		if err := flushIfFull(); err != nil {
+	return do(w.no, w.part, true)
+}
+
+// partWriter passes full parts to the callback of Plan.Parts, whose arguments size, first and do it holds.
+type partWriter struct {
+	part  *Part // the part that is being filled
+	no    int   // the number of part
+	bytes int   // the estimated size of the lines of part
+
+	size, first int
+	do          func(no int, part *Part, last bool) error
+}
+
+func (w *partWriter) flushIfFull() (err error) {
+	if part := w.part; int(part.Lines) >= w.size || part.Rows() >= w.size || w.bytes > maxPartBytes {
+		if w.no >= w.first {
+			err = w.do(w.no, part, false)
+		}
+		w.no, w.part, w.bytes = w.no+1, &Part{After: part.Through, Through: part.Through}, 0
+	}
+	return err
+}
+
+// writeLines adds the rows and the rejects of all lines to the parts, except for the purchases that sum_lines adds up.
+func (p *Plan) writeLines(ctx context.Context, w *partWriter) (err error) {
+	rejections := &extsort.Reader{}
+	if p.orders != nil {
+		if rejections, err = p.orders.rejections.Read(); err != nil {
 			return err
 		}
-		part.Events = append(part.Events, e)
 	}
-	return do(no, part, true)
+	var position int64
+	_, err = p.forEachLine(ctx, func(l Line, reason error) error {
+		position++
+		orderReason, err := takeRejection(rejections, position)
+		if err := cmp.Or(err, w.flushIfFull()); err != nil {
+			return err
+		}
+		if orderReason != "" {
+			reason = errors.New(orderReason)
+		}
+		w.bytes += l.estimateSize()
+		if w.part.Lines, w.part.Through = w.part.Lines+1, l.No; !errors.Is(reason, errFilteredOut) {
+			p.addLine(w.part, l, reason)
+		}
+		return nil
+	})
+	return err
 }
 
 // formatReason returns the reason for a rejection in the feed's terms, including the feed's name for the unit column.
@@ -214,9 +268,6 @@ func (p *Plan) addLine(part *Part, l Line, reason error) {
 		order = p.orders.target.order(p.cursor.fields)
 		if reason == nil && part.Events[n].Order != "" {
 			part.Events = part.Events[:n]
-			if orderReason := p.orders.rejected[order]; orderReason != "" {
-				reason = errors.New(orderReason)
-			}
 		}
 	}
 	if e, ok := p.target.(*eventTarget); ok && len(part.Events) > n {

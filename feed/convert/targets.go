@@ -1,6 +1,7 @@
 package convert
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -52,7 +53,7 @@ func newTarget(f feed.Feed, r *cellParser) target {
 	case to.Attributes != nil:
 		return &attributeTarget{Attributes: to.Attributes, cellParser: r, exactIDs: f.Read.ExactIDs}
 	}
-	return &tableTarget{Table: f.To.Table, cellParser: r, exactIDs: f.Read.ExactIDs}
+	return &tableTarget{Table: f.To.Table, cellParser: r, exactIDs: f.Read.ExactIDs, unixEvidence: make([]int, len(f.To.Table.Columns))}
 }
 
 func importOptions(f feed.Feed) csvimport.Reading {
@@ -93,6 +94,7 @@ func newEventTarget(f feed.Feed, r *cellParser) *eventTarget {
 		UnitType: e.UnitType, UnitColumn: e.Unit, IDColumn: e.ID, OccurredAtColumn: e.OccurredAt, Type: e.Type, TypeColumn: e.TypeColumn, ValueColumn: e.Value,
 		ItemsTotalColumn: e.ItemsTotal, DiscountsColumn: e.Discounts, Currency: e.Currency, CurrencyColumn: e.CurrencyColumn, OrderColumn: e.Order, ItemColumn: e.Item,
 		PropertyColumns: slices.DeleteFunc(slices.Clone(e.Properties), func(name string) bool { return name == allProperties }), Reading: importOptions(f),
+		PurchaseTypes: e.PurchaseTypes, RefundTypes: e.RefundTypes,
 	}
 	if mapping.WholeAmounts = e.Amounts; e.Type+e.TypeColumn == "" {
 		mapping.Type = experiment.EventPurchase // so that a line without a total is rejected
@@ -129,6 +131,11 @@ func (e *eventTarget) cell(fields []string, column string) string {
 
 // order returns the order ID of a line.
 func (e *eventTarget) order(fields []string) string { return e.cell(fields, e.mapping.OrderColumn) }
+
+// isRefund reports whether a line has one of the feed's refund types.
+func (e *eventTarget) isRefund(fields []string) bool {
+	return e.mapping.IsRefundType(cmp.Or(e.mapping.Type, e.cell(fields, e.mapping.TypeColumn)))
+}
 
 func (e *eventTarget) add(part *Part, _ Line, fields []string, now time.Time) error {
 	if err := e.checkMinorUnits(fields); err != nil {

@@ -26,8 +26,8 @@ func (noDetection) finalize() error       { return nil }
 func (noDetection) remarks() []string     { return nil }
 
 // normalize converts a cell to PostgreSQL's input syntax. kind is text, integer, number, bool, json, date or time.
-// normalize returns "" for an absent value.
-func (cp *cellParser) normalize(cell, kind string) (string, error) {
+// isUnix is true if the cell's column holds Unix times. normalize returns "" for an absent value.
+func (cp *cellParser) normalize(cell, kind string, isUnix bool) (string, error) {
 	cell = tabular.Trim(cell)
 	switch {
 	case !utf8.ValidString(cell) || strings.ContainsRune(cell, 0):
@@ -49,7 +49,7 @@ func (cp *cellParser) normalize(cell, kind string) (string, error) {
 		return normalizeJSON(cell)
 	}
 	clock, layout := cp.clock, time.RFC3339Nano
-	if kind == "date" {
+	if clock.Unix = isUnix; kind == "date" {
 		if layout = time.DateOnly; clock.Zone == nil {
 			clock.Zone = time.UTC
 		}
@@ -134,7 +134,7 @@ func (a *attributeTarget) add(part *Part, l Line, fields []string, _ time.Time) 
 // parseValue parses a cell as an attribute value. kind is text, bool or number. An empty cell gives the zero Value.
 func (a *attributeTarget) parseValue(cell, kind string) (v experiment.Value, err error) {
 	const maxValueBytes = 1024 // same limit as for an attribute in a request
-	switch text, err := a.cellParser.normalize(cell, kind); {
+	switch text, err := a.cellParser.normalize(cell, kind, false); {
 	case err != nil, text == "":
 		return v, err
 	case len(text) > maxValueBytes:
@@ -161,15 +161,31 @@ type tableTarget struct {
 
 	cellParser *cellParser
 	exactIDs   bool // read.exact_ids: accept keys that look as if a spreadsheet has altered them
+
+	unixEvidence  []int // for each column of times, the sum of cells.WeighUnix
+	observedLines int
 }
 
 func (t *tableTarget) columns() []string { return t.Columns.Names() }
+
+// observe finds the columns that hold Unix times.
+func (t *tableTarget) observe(fields []string) (enough bool) {
+	const maxLines = 1000
+	hasTimes := false
+	for i, column := range t.Columns {
+		if column.Value == "time" || column.Value == "date" {
+			hasTimes, t.unixEvidence[i] = true, t.unixEvidence[i]+cells.WeighUnix(tabular.Trim(fields[i]))
+		}
+	}
+	t.observedLines++
+	return !hasTimes || t.observedLines == maxLines
+}
 
 func (t *tableTarget) add(part *Part, l Line, fields []string, _ time.Time) error {
 	const maxKey = 1000 // well below PostgreSQL's limit for an index entry
 	row, keyBytes := make([]*string, len(fields)), 0
 	for i, column := range t.Columns {
-		text, err := t.cellParser.normalize(fields[i], column.Value)
+		text, err := t.cellParser.normalize(fields[i], column.Value, t.unixEvidence[i] > 0)
 		if err != nil {
 			return fmt.Errorf("%s: %w", column.Name, err)
 		}

@@ -108,6 +108,7 @@ func (r *run) loadFile(ctx context.Context, from Source, listed source.File, pre
 		f = previous
 	}
 	plan, err := r.converter.Survey(ctx, r.converter.File(f.Name, f.Modified, copied.Pages), f.Began)
+	defer plan.Close()
 	if err == nil {
 		err = r.checkEmptyFile(ctx, f.Name, copied.Pages, plan)
 	}
@@ -130,8 +131,8 @@ func (r *run) loadFile(ctx context.Context, from Source, listed source.File, pre
 // fingerprintReading identifies how a file is divided into parts. A load resumes only under the same fingerprint.
 func (r *run) fingerprintReading() string {
 	// Increase this version when lines are divided differently. Release e40197a4 gave XML rows other positions, and did not
-	// limit the size of a part.
-	const readerVersion = 2
+	// limit the size of a part. Release bb028343 counted repeated headers and subtotals as lines.
+	const readerVersion = 3
 	return fmt.Sprintf("%x %d %d", sha256.Sum256([]byte(r.Text)), r.o.PartLines, readerVersion)
 }
 

@@ -13,7 +13,7 @@ func TestLoad_restartsALoadOfLargeLinesFromAnEarlierVersion(t *testing.T) {
 	b.applyFeed("to: {table: {name: t, columns: {n: integer}}}")
 	b.writeFile("a.csv", "n,note 1,a 2,b 3,"+strings.Repeat("x", 5000))
 	b.runFeed()
-	for suffix, want := range map[string]string{" 2": "1 2 3", " 2 2": "3"} {
+	for suffix, want := range map[string]string{" 2": "1 2 3", " 2 2": "1 2 3", " 2 3": "3"} {
 		_, err := b.pool.Exec(t.Context(), `DELETE FROM feeds.t`)
 		b.must(err)
 		_, err = b.pool.Exec(t.Context(), `UPDATE feed_file SET state = 'loading', parts = 1, reading = split_part(reading, ' ', 1) || $1`, suffix)

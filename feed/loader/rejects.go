@@ -192,6 +192,7 @@ func (r *run) retryRejects(ctx context.Context) error {
 			return err
 		}))
 	}
+	defer plan.Close()
 	// The part size exceeds the number of lines plus the number of their orders, so there is exactly one part.
 	return plan.Parts(ctx, 2*len(ids)+1, 0, func(_ int, part *convert.Part, _ bool) error {
 		if err := r.rejectOutdatedTotals(ctx, plan, part); err != nil {

@@ -135,6 +135,7 @@ func (r *run) loadFeed(ctx context.Context) (err error) {
 	if r.converter, err = convert.Compile(r.Feed); err != nil {
 		return err
 	}
+	r.converter.TempDir = r.o.TempDir
 	defer r.converter.SetContext(ctx)()
 	if err := r.retryRejects(ctx); err != nil {
 		return err

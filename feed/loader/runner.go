@@ -23,7 +23,7 @@ type Source interface {
 	Close()
 }
 
-// Options configures a Runner. All fields except PartLines are required.
+// Options configures a Runner. All fields except PartLines and TempDir are required.
 type Options struct {
 	Store Store
 	Rows  pgstore.Feeding // Rows stores events, assignments and attributes.
@@ -34,7 +34,8 @@ type Options struct {
 	Open func(source.Options) (Source, error)
 	// Connect opens a session on the primary as a role that has no password. An empty role means a superuser.
 	Connect   func(ctx context.Context, role string) (*pgx.Conn, error)
-	PartLines int // PartLines is the number of lines that one transaction stores. The default is 5,000.
+	PartLines int    // PartLines is the number of lines that one transaction stores. The default is 5,000.
+	TempDir   string // TempDir is the directory for unpacked files and sorted orders. The default is the system's.
 
 	Logger   *slog.Logger
 	Registry prometheus.Registerer

@@ -77,6 +77,7 @@ func (p *httpSource) openRows(r response, list string, extraColumns []string) (*
 	read := p.o.Feed.Read
 	return tabular.Open(r.open(), tabular.Options{
 		Rows: list, Later: extraColumns, Sheet: read.Sheet, Separator: read.Separator, Encoding: read.Encoding, Canceled: p.canceled,
+		ColumnNames: read.ColumnNames, TempDir: p.o.Dir,
 	})
 }
 

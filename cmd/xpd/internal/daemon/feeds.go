@@ -35,6 +35,7 @@ func (d *daemon) listPrivatePaths() []string {
 func newFeeds(d *daemon) *loader.Runner {
 	return loader.New(loader.Options{
 		Store: feedStore(d), Rows: d.service.Store.Feeding(), Here: d.isPrimary, Tick: feedPollInterval, Logger: d.Logger, Registry: d.Registry,
+		TempDir: d.Dir, // The system's directory for temporary files may be in memory.
 		Open: func(o feedsource.Options) (loader.Source, error) {
 			file, err := credentials.Read(d.Keys)
 			if err != nil {
