@@ -26,7 +26,7 @@ type importCmd struct {
 
 // importFlags are the flags that the imports of assignments and events share.
 type importFlags struct {
-	File      string        `arg:"" placeholder:"PATH" help:"File to import, or - for standard input: delimited text with a header (such as CSV), JSON, Parquet or .xlsx. The file can be compressed as .gz, .zip, .zst or .bz2."`
+	File      string        `arg:"" placeholder:"PATH" help:"File to import, or - for standard input: delimited text (such as CSV), JSON, Parquet or .xlsx. The file can be compressed as .gz, .zip, .zst or .bz2."`
 	UnitType  string        `placeholder:"TYPE" help:"Type of the units in the file (default: user)."`
 	Rejects   string        `type:"path" placeholder:"FILE" help:"File for rejected rows (default: the input's name plus .rejects.csv)."`
 	BatchRows int           `default:"5000" placeholder:"N" help:"Rows per batch, at most 10000. With the default, the server uses larger batches where possible."`
@@ -48,7 +48,8 @@ type parsingFlags struct {
 	ExactIDs     bool   `name:"exact-ids" help:"Import IDs verbatim: keep surrounding spaces, and accept IDs such as 17.0 or 1.2E+11."`
 	Separator    string `placeholder:"CHARACTER" help:"Field separator: comma, semicolon, tab or a single character."`
 	Encoding     string `placeholder:"NAME" help:"Character encoding of the file, such as windows-1252."`
-	Sheet        string `placeholder:"NAME" help:"Sheet of a workbook to read (default: the first visible sheet that has the columns)."`
+	Sheet        string `placeholder:"NAME" help:"Sheet of a workbook to read, or '*' for all visible sheets that have the columns (default: the first such sheet)."`
+	ColumnNames  string `placeholder:"NAME,..." help:"Names of all columns, in order, for a file without a header."`
 }
 
 // reading returns the options that say how to interpret ambiguous cells, such as dates and amounts.
@@ -59,7 +60,7 @@ func (f parsingFlags) reading() csvimport.Reading {
 }
 
 func (f parsingFlags) format() csvimport.Format {
-	return csvimport.Format{Separator: f.Separator, Encoding: f.Encoding, Sheet: f.Sheet}
+	return csvimport.Format{Separator: f.Separator, Encoding: f.Encoding, Sheet: f.Sheet, ColumnNames: f.ColumnNames}
 }
 
 type importAssignmentsCmd struct {
@@ -96,7 +97,8 @@ type importEventsCmd struct {
 	Event            []string  `placeholder:"TYPE=COLUMN[:bool]" help:"Event type and the column that holds it. TRUE creates an event, a number creates an event with that value, and FALSE or an empty cell creates no event. With :bool, 1 and 0 mean TRUE and FALSE. With :number, 0 creates an event even if the column has only 0 and 1. Repeatable."`
 	TypeColumn       string    `xor:"type" placeholder:"COLUMN" help:"Column with the event type, for a file with one event per row."`
 	Type             string    `xor:"type" aliases:"event-type" placeholder:"TYPE" help:"Event type of all rows, for a file with one event per row."`
-	PurchaseType     string    `default:"purchase" placeholder:"TYPE" help:"Event type that marks a purchase in the file, such as order_completed."`
+	PurchaseType     []string  `default:"purchase" placeholder:"TYPE" help:"Event type that marks a purchase in the file, such as order_completed. Repeatable."`
+	RefundType       []string  `placeholder:"TYPE" help:"Event type that marks a refund in the file, such as order_refunded. The amount is subtracted, whether it is positive or negative. Repeatable."`
 	ValueColumn      string    `placeholder:"COLUMN" help:"Column with the value of events other than purchases."`
 	ItemColumn       string    `placeholder:"COLUMN" help:"Column with the viewed or purchased item, for recommendations. Rows with different items are different events."`
 	Property         []string  `placeholder:"COLUMN" help:"Column to store as an event property, such as device. Repeatable."`
@@ -116,10 +118,13 @@ func (c *importEventsCmd) Run(ctx context.Context, s streams) error {
 		UnitType: c.unitType(), UnitColumn: c.UnitColumn, IDColumn: c.EventIDColumn,
 		OccurredAtColumn: c.OccurredAtColumn, OccurredAt: c.OccurredAt,
 		PropertyColumns: c.Property, ItemColumn: c.ItemColumn,
-		Type: c.Type, TypeColumn: c.TypeColumn, PurchaseType: c.PurchaseType, ValueColumn: c.ValueColumn,
+		Type: c.Type, TypeColumn: c.TypeColumn, RefundTypes: c.RefundType, ValueColumn: c.ValueColumn,
 		ItemsTotalColumn: c.ItemsTotalColumn, DiscountsColumn: c.DiscountsColumn,
 		CurrencyColumn: c.CurrencyColumn, Currency: c.Currency, OrderColumn: c.OrderColumn,
 		Reading: c.reading(),
+	}
+	if len(c.PurchaseType) > 0 { // The checkpoints of earlier releases have the first type in its own field.
+		events.PurchaseType, events.PurchaseTypes = c.PurchaseType[0], c.PurchaseType[1:]
 	}
 	for _, text := range c.Event {
 		column, err := csvimport.ParseEventColumn(text)

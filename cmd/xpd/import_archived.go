@@ -43,6 +43,9 @@ func (c *importArchivedCmd) Run(ctx context.Context, s streams) error {
 		}
 		if err != nil {
 			b.progress.end()
+			if !b.sendFailed { // The file is at fault, so another attempt would fail too.
+				return err
+			}
 			return fmt.Errorf("%w\nRun the same command again to continue", conn.Explain(err))
 		}
 	}
@@ -60,6 +63,8 @@ type restorer struct {
 	rows  []months.Row    // the batch that has not been sent yet
 	bytes int             // size of rows as JSON
 	done  months.Restored // totals of the batches sent so far
+
+	sendFailed bool // the service did not store a batch
 }
 
 // add appends an event to the batch. If the batch has no space for the event, add first sends the batch.
@@ -86,6 +91,7 @@ func (b *restorer) send(ctx context.Context) error {
 	defer cancel()
 	restored, err := b.service.Restore(ctx, b.rows)
 	if err != nil {
+		b.sendFailed = true
 		return err
 	}
 	b.done.Inserted += restored.Inserted

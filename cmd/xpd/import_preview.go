@@ -11,6 +11,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/client/csvimport"
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 )
 
 // The maximum numbers of accepted and of rejected lines that a dry run prints.
@@ -19,36 +20,57 @@ const (
 	previewRejects = 20
 )
 
+// previewLine is a line in the output of a dry run.
+type previewLine struct {
+	Line   int64    `json:"line"`
+	Rows   []string `json:"rows,omitempty"`   // describes the line's assignments or events
+	Reason string   `json:"reason,omitempty"` // why the line would be rejected
+}
+
+// dryRunResult is the output of a dry run.
+type dryRunResult struct {
+	csvimport.Result
+
+	DryRun  bool          `json:"dry_run"`
+	Preview []previewLine `json:"preview"`
+	Notes   []string      `json:"notes"`
+}
+
 // preview prints how the first lines were parsed and which lines would be rejected. run must parse the file, pass each
 // line to show, and append its parsing notes to *notes. The exit code is 3 if lines would be rejected.
 func (f importFlags) preview(
 	s streams, notes *[]string, run func(show func(csvimport.Line)) (csvimport.Result, error),
-) error {
-	accepted, rejected := 0, 0
-	result, err := run(func(l csvimport.Line) {
-		switch {
-		case l.Reason != "":
-			if rejected++; rejected <= previewRejects {
-				fmt.Fprintf(s.out, "line %d would be rejected: %s\n", l.Number, l.Reason)
+) (err error) {
+	out := dryRunResult{DryRun: true, Preview: []previewLine{}}
+	remaining := map[bool]int{false: previewLines, true: previewRejects} // by whether the line is rejected
+	out.Result, err = run(func(l csvimport.Line) {
+		if isRejected := l.Reason != ""; remaining[isRejected] > 0 {
+			remaining[isRejected]--
+			line := previewLine{l.Number, l.Rows, l.Reason}
+			if out.Preview = append(out.Preview, line); !f.JSON {
+				fmt.Fprintln(s.out, line.describe())
 			}
-		case accepted < previewLines:
-			accepted++
-			if len(l.Rows) == 0 {
-				l.Rows = []string{"nothing to store"}
-			}
-			fmt.Fprintf(s.out, "line %d: %s\n", l.Number, strings.Join(l.Rows, "; "))
 		}
 	})
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(s.out, "%s lines, of which %s would be rejected. Nothing was imported. The server may reject more lines, such as lines with unknown treatments.\n",
-		formatThousands(result.Lines), formatThousands(result.Rejected))
+	out.Notes = append([]string{}, *notes...)
+	err = output.Printf(s.out, f.JSON, out,
+		"%s lines, of which %s would be rejected. Nothing was imported. The server may reject more lines, such as lines with unknown treatments.\n",
+		formatThousands(out.Lines), formatThousands(out.Rejected))
 	f.printParsingNotes(s, *notes)
-	if result.Rejected > 0 {
+	if err == nil && out.Rejected > 0 {
 		return exitError{exitRejected}
 	}
-	return nil
+	return err
+}
+
+func (l previewLine) describe() string {
+	if l.Reason != "" {
+		return fmt.Sprintf("line %d would be rejected: %s", l.Line, l.Reason)
+	}
+	return fmt.Sprintf("line %d: %s", l.Line, cmp.Or(strings.Join(l.Rows, "; "), "nothing to store"))
 }
 
 // printParsingNotes prints one line of notes on how the file was parsed. With --json the line goes to stderr, so that stdout

@@ -126,6 +126,33 @@ func TestImportEvents_stdin(t *testing.T) {
 	}
 }
 
+func TestImportEvents_dryRunAsJSON(t *testing.T) {
+	t.Parallel()
+	const log = "a,paid,19.99\na,refunded,5.00\nb,renewed,1.50\nb,upgraded,2.50\n,paid,1.00\n"
+	out, err := runAt(t, &shop{}, log, "import", "events", "-", "--dry-run", "--json", "--column-names", "user,event,amount", "--unit-column", "user",
+		"--type-column", "event", "--items-total-column", "amount", "--currency", "EUR", "--purchase-type", "paid,renewed", "--refund-type", "refunded")
+	if exit, ok := errors.AsType[exitError](err); !ok || exit.code != exitRejected {
+		t.Errorf("run() = %v, want the exit code for a rejected line", err)
+	}
+	var got dryRunResult
+	if err := json.Unmarshal([]byte(out), &got); err != nil || got.Lines != 5 || got.Rejected != 1 || len(got.Preview) != 5 {
+		t.Fatalf("the output is %s: %v", out, err)
+	}
+	for _, want := range []string{"a: purchase of -5.00 EUR", "b: purchase of 1.50 EUR", "ignored 1 value in column amount", "(upgraded)"} {
+		if !strings.Contains(out, want) {
+			t.Errorf("the output lacks %q:\n%s", want, out)
+		}
+	}
+}
+
+func TestImportArchived_truncatedFile(t *testing.T) {
+	t.Parallel()
+	_, err := runAt(t, &shop{}, "", "import", "archived", writeInputFile(t, "\x1f\x8b\x08"))
+	if err == nil || !strings.Contains(err.Error(), "is truncated or damaged") || strings.Contains(err.Error(), "again") {
+		t.Errorf("got %v, want the cause, and no advice to try again", err)
+	}
+}
+
 func TestImport_fails(t *testing.T) {
 	t.Parallel()
 	path := writeInputFile(t, "id,arm\n1,blue\n")
