@@ -144,8 +144,10 @@ func (p *uploadPage) previewOrImport(v *visit, f *storedUpload) error {
 	}
 	settings := p.Settings.Encode()
 	o := csvimport.Options{
-		File: f.path(), Rejects: f.rejectsPath(), Restart: f.imported != settings, Remark: func(text string) { p.Remarks = append(p.Remarks, text) },
-		Format: csvimport.Format{Separator: p.Settings.Get("separator"), Encoding: p.Settings.Get("encoding"), Sheet: p.Settings.Get("sheet")},
+		File: f.path(), Rejects: f.rejectsPath(), Restart: f.imported != settings, Remark: func(text string) { p.Remarks = append(p.Remarks, p.flagsToLabels(text)) },
+		Format: csvimport.Format{
+			Separator: p.Settings.Get("separator"), Encoding: p.Settings.Get("encoding"), Sheet: p.Settings.Get("sheet"), ColumnNames: p.Settings.Get("column-names"),
+		},
 	}
 	if o.DryRun = !v.confirmPreview(v.posted("do") == "import", f.id, settings); o.DryRun {
 		o.Preview = p.addPreviewLine

@@ -36,3 +36,16 @@ func TestUpload_guidesColumnMapping(t *testing.T) {
 	checkContains(t, s.resubmitForm(path, page, nil).Body.String(), `id="currency-problem"`)
 	checkPageShows(t, s.resubmitForm(path, page, url.Values{"currency": {"EUR"}}).Body.String(), "4 lines, of which 0 would be rejected")
 }
+
+func TestUpload_refundsWithoutAHeader(t *testing.T) {
+	t.Parallel()
+	const path = "/console/upload"
+	s := newShop(t)
+	page := s.sendFile(path, "log.csv", "ann,paid,19.99\nann,refunded,5.25\nben,fee,1.75\n", nil)
+	page = s.resubmitForm(path, page, url.Values{"column-names": {"user,event,amount"}})
+	page = s.resubmitForm(path, page, url.Values{
+		"unit-column": {"user"}, "type-column": {"event"}, "items-total-column": {"amount"}, "currency": {"EUR"},
+		"purchase-type": {"purchase, paid"}, "refund-type": {"refunded"},
+	})
+	checkPageShows(t, page.Body.String(), "ann: purchase of 19.99 EUR", "ann: purchase of -5.25 EUR", "ignored 1 value in column amount", "“Refund event name”")
+}

@@ -50,6 +50,7 @@ func uploadSettings() []option {
 		{"type", "Event type of all lines"},
 		{"currency", "Currency of all amounts"},
 		{"purchase-type", "Purchase event name"},
+		{"refund-type", "Refund event name"},
 		{"event", "Event columns"},
 		{"time-zone", "Time zone"},
 		{"date-order", "Date order"},
@@ -58,6 +59,7 @@ func uploadSettings() []option {
 		{"separator", "Separator"},
 		{"encoding", "Encoding"},
 		{"sheet", "Sheet"},
+		{"column-names", "Column names"},
 	}
 }
 
@@ -88,9 +90,15 @@ func guessColumns(header []string, assignments bool, into url.Values) {
 // and the separator by searching for the mapped columns, but at this point no column is mapped yet.
 func rowsFromHeader(path string, q url.Values) ([][]string, error) {
 	o := tabular.Options{Separator: q.Get("separator"), Encoding: q.Get("encoding"), Sheet: q.Get("sheet")}
+	if o.Sheet == tabular.AllSheets { // Without the mapped columns, the sheets that will be read are not known.
+		o.Sheet = ""
+	}
+	if names := q.Get("column-names"); names != "" {
+		o.ColumnNames = strings.Split(names, ",")
+	}
 	rows, workbook, err := firstRows(path, o)
-	if err != nil {
-		return nil, err
+	if err != nil || o.ColumnNames != nil {
+		return rows, err
 	}
 	rowsBySeparator := [][][]string{rows}
 	for _, o.Separator = range []string{"semicolon", "tab", "|"} {
@@ -197,7 +205,8 @@ func assignmentsOf(q url.Values) csvimport.Assignments {
 func eventsOf(q url.Values, errs problems) csvimport.Events {
 	e := csvimport.Events{
 		UnitType: q.Get("unit-type"), UnitColumn: q.Get("unit-column"), IDColumn: q.Get("event-id-column"), OccurredAtColumn: q.Get("occurred-at-column"),
-		PropertyColumns: q["property"], Type: q.Get("type"), TypeColumn: q.Get("type-column"), PurchaseType: q.Get("purchase-type"), ValueColumn: q.Get("value-column"),
+		PropertyColumns: q["property"], Type: q.Get("type"), TypeColumn: q.Get("type-column"), ValueColumn: q.Get("value-column"),
+		PurchaseTypes: strings.Split(q.Get("purchase-type"), ","), RefundTypes: strings.Split(q.Get("refund-type"), ","),
 		ItemsTotalColumn: q.Get("items-total-column"), DiscountsColumn: q.Get("discounts-column"), CurrencyColumn: q.Get("currency-column"),
 		Currency: strings.ToUpper(q.Get("currency")), OrderColumn: q.Get("order-column"), Reading: readingOf(q),
 	}
