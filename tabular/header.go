@@ -42,13 +42,23 @@ func (o Options) findHeader(next func() (Row, error), ragged bool) (headerCandid
 		case best.score < 0 && hasAllNames(r.Fields, o.ColumnNames): // A rejects file has a header, although its input has none.
 			return headerCandidate{row: i, fields: r.Fields, score: maxHeaderRows + 1, complete: true}, nil
 		default:
-			best.fields, best.absent, best.score = o.ColumnNames, true, max(best.score, 0)
-			if extra := len(r.Fields) - len(o.ColumnNames); extra == 0 || ragged && extra > 0 {
-				best.score, best.complete = best.score+1, true
-			}
+			best.countRow(r.Fields, o.ColumnNames, ragged)
 		}
 	}
 	return best, nil
+}
+
+// countRow scores a row of a file without a header. See findHeader.
+func (h *headerCandidate) countRow(fields, names []string, ragged bool) {
+	if !h.absent {
+		h.fields, h.absent, h.score = names, true, 0
+		if len(fields) == len(names)+1 && Trim(fields[len(names)]) == "" { // The lines end with a separator.
+			h.fields = append(slices.Clip(names), "")
+		}
+	}
+	if extra := len(fields) - len(h.fields); extra == 0 || ragged && extra > 0 {
+		h.score, h.complete = h.score+1, true
+	}
 }
 
 // countColumns returns how many of the columns a header has.

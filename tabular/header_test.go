@@ -59,6 +59,7 @@ func TestOpen_withoutHeader(t *testing.T) {
 		{"commas", "a,1\nb,2\n", "id|n\n1 a|1\n2 b|2"},
 		{"decimal commas", "a;1,5\nb;2,5\n", "id|n\n1 a|1,5\n2 b|2,5"},
 		{"a semicolon in one value", "a;x,1\nb,2\n", "id|n\n1 a;x|1\n2 b|2"},
+		{"a trailing separator", "a,1,\nb,2,\n", "id|n|\n1 a|1|\n2 b|2|"},
 		{"a header after all", "line,N,id\n7,1,a\n", "line|N|id\n2 7|1|a"},
 		{"too few names", "a,1,x\n", "has no row with 2 fields at its start: give one name for each column in --column-names, or set --separator"},
 		{"a workbook", string(buildSheets(t, "About", "Sales", "Jan", "a,1\nb", "Feb", "c,3,note")), "id|n\n1 a|1\n2 b|\n3 c|3"},

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
@@ -71,7 +72,7 @@ func newEventLog(t *tabular.Table, e Events) (*eventLog, error) {
 
 // normalizeType converts a name such as "Product Viewed" to a valid event type such as product_viewed.
 func normalizeType(name string) string {
-	return strings.Join(strings.FieldsFunc(strings.ToLower(name), func(r rune) bool { return r == ' ' || r == '.' || r == ':' || r == '/' }), "_")
+	return strings.Join(strings.FieldsFunc(strings.ToLower(name), func(r rune) bool { return unicode.Is(unicode.Zs, r) || r == '.' || r == ':' || r == '/' }), "_")
 }
 
 // normalizeTypes returns the normalized names that are not empty.

@@ -26,7 +26,7 @@ func TestImportEvents_refundsAndIgnoredValues(t *testing.T) {
 		"a,refund,1,19.99,7":                                     "a: purchase of -19.99 EUR",
 		"a,refund,1,0.00,7":                                      "a refund needs a total other than 0",
 		"a,refund,1,1.00,7\na,refund,2,-2.00,7":                  "refunds have both positive (1) and negative (1) totals",
-		"a,Order Completed,1,19.99,\nb,view,2,0,\nc,fee,3,1.00,": "ignored 2 values in column amount, because the event type is not a purchase or a refund (order_completed, fee)",
+		"a,Order\u00a0Paid,1,19.99,\nb,view,2,0,\nc,fee,3,1.00,": "ignored 2 values in column amount, because the event type is not a purchase or a refund (order_paid, fee)",
 		"a,purchase,1,19.99,undefined":                           "ignored 1 value in column order, because a placeholder is not an order ID (undefined)",
 		"a,view," + uuid + ",,\nb,view," + uuid + ",,":           "ignored 1 event with the ID of an earlier event but other values, first for the ID " + uuid,
 	} {
