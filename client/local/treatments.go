@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/client/internal/stall"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/targeting"
 )
@@ -242,13 +243,15 @@ func (l *Client) forward(ctx context.Context, in client.Question, q request) (_ 
 	askCtx, cancel := l.withTimeout(ctx)
 	defer cancel()
 	defer context.AfterFunc(onlineCtx, cancel)() //nolint:contextcheck // either context cancels the request
+	watch := stall.Start()
 	a, err := l.askNode(askCtx, v, in, q)
+	stalled := watch.Stop()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
 	case err == nil:
 		l.breaker.recordResponse(time.Now())
-	case errors.Is(askCtx.Err(), context.DeadlineExceeded) && ctx.Err() == nil: // one impatient caller must not affect the others
+	case errors.Is(askCtx.Err(), context.DeadlineExceeded) && ctx.Err() == nil && !stalled: // one impatient caller must not affect the others
 		l.breaker.recordTimeout(began, time.Now())
 	}
 	if errors.Is(err, client.ErrUnavailable) && ctx.Err() == nil && !l.view.hasLease(began) {
