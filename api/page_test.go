@@ -221,6 +221,8 @@ func TestScript_inChromium(t *testing.T) { //nolint:tparallel // the subtests sh
 		{"example page from the docs", testDocumentedPage},
 		{"requests once and exposes visible treatments", testRequestsOnce},
 		{"uses treatments embedded by the server", testServerResponse},
+		{"embedded text stays text, and an erased user is exposed again", testEmbedAndErase},
+		{"uses a cached value if a node does not know the value", testUnavailableValue},
 		{"a node hangs", testOneNodeHangs},
 		{"all nodes hang", testAllNodesHang},
 		{"back navigation and sign-in", testBackAndSignIn},
@@ -293,6 +295,38 @@ func testServerResponse(s *site) {
 	s.wantEqual("stored data", s.storedActivity("bob"), "exposed cart")
 	s.wantEqual("requests", fmt.Sprint(s.requestCount()-before), "0")
 	s.wantEqual("the visitor is in storage", s.evalJS(`JSON.stringify(localStorage).includes("bob")`), "false")
+}
+
+func testEmbedAndErase(s *site) {
+	const text = "</script><!--<script>&amp;"
+	visit := func() {
+		var answer client.Answer
+		check(s.t, json.Unmarshal(s.sendRequest(server, "/v1/treatments", `{"unit":{"type":"user","id":"ida"}}`).Body.Bytes(), &answer))
+		answer.Values["label"] = experiment.StringValue(text)
+		element, err := answer.Embed(s.signToken("ida"), client.Unit{Type: "user", ID: "ida"})
+		check(s.t, err)
+		s.showPage(fmt.Sprintf(`%s<script type="module">import { connect } from "%s/xpd.js"; window.xpd = await connect().ready;</script>`, element, s.proxies[0].url))
+		s.waitForJS(`!!window.xpd?.track`, "true")
+		s.evalJS(`xpd.expose("checkout_button")`)
+		s.flushQueue()
+	}
+	visit()
+	s.wantEqual("the page", s.evalJS(`[xpd.treatment("checkout_button"), xpd.value("button", ""), xpd.value("label", "")]`), "green,green,"+text)
+	s.wantEqual("stored data", s.storedActivity("ida"), "exposed")
+	_, err := s.Store.ForgetUnit(s.t.Context(), experiment.Unit{Type: "user", ID: "ida"})
+	check(s.t, err)
+	s.waitForValue("stored data after the erasure", "exposed", func() string { visit(); return s.storedActivity("ida") })
+}
+
+func testUnavailableValue(s *site) {
+	s.visitAs("jon", nil)
+	s.evalJS(fmt.Sprintf(`window.fetch = async () => Response.json({
+		treatments: [], values: {button: "default", beta: false, chat: true},
+		flags: [{flag: "button", source: "unavailable"}, {flag: "beta", source: "unavailable"}],
+	});
+	import("%s/xpd.js").then(async (m) => window.partial = await m.connect({maxAge: 0}).ready)`, s.proxies[0].url))
+	s.waitForJS(`!!window.partial`, "true")
+	s.wantEqual("the values", s.evalJS(`[partial.value("button", ""), partial.value("beta", true), partial.value("chat", false)]`), "green,true,true")
 }
 
 func testOneNodeHangs(s *site) {
