@@ -2,10 +2,14 @@ package conformance
 
 import (
 	"context"
+	"fmt"
+	"net/http"
 	"sync"
 	"sync/atomic"
 	"testing"
 
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
@@ -18,9 +22,78 @@ func TestConformance(t *testing.T) {
 			t.Run(language+"/nodes", func(t *testing.T) { runScenarios(t, f, language, f.configureNodes("n1")) })
 			t.Run(language+"/edge", func(t *testing.T) { runScenarios(t, f, language, f.configureEdge(language)) })
 		}
+		t.Run("asyncio/nodes", func(t *testing.T) { runScenarios(t, f, "asyncio", f.configureNodes("n1")) })
 	})
+	t.Run("erasure", func(t *testing.T) { testErasure(t, f) })
 	t.Run("hung node", func(t *testing.T) { testHungNode(t, f) })
 	t.Run("failover", func(t *testing.T) { testFailover(t, f) })
+	t.Run("outage", func(t *testing.T) { testOutage(t, f) })
+}
+
+// A user who returns after an erasure is exposed again, although the application has cached the first exposure.
+func testErasure(t *testing.T, f *fixture) {
+	t.Helper()
+	for _, language := range languages {
+		for _, c := range []config{f.configureNodes("n1"), f.configureEdge(language)} {
+			d, id := startDriver(t, language, c), f.newUser()
+			treatment := show(t, d, id)
+			flush(t, d, 0)
+			f.expectStored(t, id, treatment, 0)
+			f.erase(t, id)
+			eventually(t, func(ctx context.Context) error { // Nodes and edges learn of the erasure after a moment.
+				show(t, d, id)
+				d.execute(command{Op: "flush"})
+				history, err := f.admin.UnitHistory(ctx, user(id))
+				if err == nil && (len(history.Assignments) != 1 || history.Assignments[0].ExposedAt == nil) {
+					err = fmt.Errorf("%s through %s: want a new exposure, got %+v", language, c.Addresses[0], history)
+				}
+				return err
+			})
+		}
+	}
+}
+
+func (f *fixture) erase(t *testing.T, id string) {
+	t.Helper()
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodDelete, f.cluster.URLs()[0]+"/v1/units/user/"+id, nil)
+	must(t, err)
+	request.Header.Set("Authorization", "Bearer "+f.cluster.Token())
+	transport := client.NewTransport(f.cluster.Trust())
+	defer transport.CloseIdleConnections()
+	response, err := transport.RoundTrip(request)
+	must(t, err)
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		t.Fatalf("the erasure of %s returned %s", id, response.Status)
+	}
+}
+
+// After the failover, the second node is killed too. A flag that needs the database then gets the application's fallback, and
+// the edge still serves the application's other requests.
+func testOutage(t *testing.T, f *fixture) {
+	t.Helper()
+	ids := make([]string, 10_001) // too many for an edge
+	for i := range ids {
+		ids[i] = fmt.Sprint("staff-", i)
+	}
+	_, err := f.admin.Targets().PutSegment(t.Context(), experiment.Segment{Key: "staff"}, 0)
+	must(t, err)
+	_, err = f.admin.Targets().ListUnits(t.Context(), "staff", "user", ids)
+	must(t, err)
+	flag := scenario{fixture: f}.putFlag(t, `"default": "default", "rules": [{"when": "segment('staff')", "value": "staff"}]`)
+	var apps []scenario
+	for _, language := range languages {
+		s := scenario{fixture: f, app: startDriver(t, language, f.configureEdge(language)), language: language}
+		s.awaitValue(t, command{User: ids[0], Flag: flag}, `"fallback"`, `"staff"`)
+		apps = append(apps, s)
+	}
+	must(t, f.cluster.KillNode(t.Context(), findPrimary(t, f)))
+	for _, s := range apps {
+		if r := s.app.execute(command{Op: "value", User: f.newUser(), Flag: flag, Fallback: `"fallback"`}); r.Value != `"fallback"` || r.Error != "" {
+			t.Errorf("%s got %+v, want the fallback without an error", s.language, r)
+		}
+		show(t, s.app, f.newUser())
+	}
 }
 
 // The primary's node, which the applications try first, is killed while they serve users.

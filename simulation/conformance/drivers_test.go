@@ -37,7 +37,7 @@ type config struct {
 
 // command is one call of an SDK.
 type command struct {
-	Op         string         `json:"op"`   // treatment, flag, value, purchase, alias, sign or flush
+	Op         string         `json:"op"`   // treatment, flag, value, embed, purchase, alias, sign or flush
 	User       any            `json:"user"` // a string or an integer
 	Experiment string         `json:"experiment"`
 	Flag       string         `json:"flag"`
@@ -46,6 +46,7 @@ type command struct {
 	Purchase   purchase       `json:"purchase"`
 	Account    string         `json:"account"`
 	SigningKey string         `json:"signing_key"`
+	Token      string         `json:"token"` // of the operation embed
 
 	Fallback    string `json:"fallback"`     // of the operation value, as JSON
 	NativeTypes bool   `json:"native_types"` // send the driver's own attributes or properties: account, price and tags
@@ -69,6 +70,7 @@ type result struct {
 	Columns   int64  `json:"columns"` // a parameter with the default -1
 	Value     string `json:"value"`   // the value of a flag, as JSON
 	Token     string `json:"token"`
+	HTML      string `json:"html"`
 	Lost      int    `json:"lost"` // the events and exposures that the SDK has reported as lost
 }
 
@@ -86,8 +88,8 @@ func startDriver(t *testing.T, language string, c config) driver {
 	switch language {
 	case "go":
 		d = startGoDriver(t, c)
-	case "python":
-		d = startDriverProcess(t, c, "python3", "-B", "testdata/driver.py")
+	case "python", "asyncio":
+		d = startDriverProcess(t, c, "python3", "-B", "testdata/driver.py", language)
 	default:
 		d = startDriverProcess(t, c, "node", "testdata/driver.js")
 	}
@@ -158,6 +160,10 @@ func (d *goDriver) execute(ctx context.Context, c command) (result, error) {
 		return result{Color: answer.StringOr(c.Flag, "default")}, err
 	case "value":
 		return d.readValue(ctx, c)
+	case "embed":
+		answer, err := d.client.Ask(ctx, client.Question{Unit: unit, Experiments: []string{c.Experiment}})
+		element, embedErr := answer.Embed(c.Token, unit)
+		return result{HTML: string(element)}, errors.Join(err, embedErr)
 	case "purchase":
 		p := c.Purchase
 		if c.NativeTypes {

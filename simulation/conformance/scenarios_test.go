@@ -2,13 +2,17 @@ package conformance
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"maps"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/google/uuid"
 
+	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
 )
 
@@ -36,6 +40,8 @@ func runScenarios(t *testing.T, f *fixture, language string, c config) {
 		"rejected event":     scenario.testRejectedEvent,
 		"many events":        scenario.testManyEvents,
 		"identity merging":   scenario.testIdentityMerging,
+		"creation stamps":    scenario.testCreationStamps,
+		"embedding":          scenario.testEmbedding,
 		"signed user token":  scenario.testSignedUserToken,
 	}
 	if language != "go" { // Go applications check a value's type and record its exposure themselves.
@@ -187,6 +193,50 @@ func (s scenario) testSignedUserToken(t *testing.T) {
 	r := browser.execute(command{Op: "treatment", User: s.newUser(), Experiment: button})
 	if expectDefaults(t, r, "error"); !strings.Contains(r.Error, "403") {
 		t.Errorf("the error for another user is %q, want status 403", r.Error)
+	}
+}
+
+// Events keep the order in which the application recorded them, even within one millisecond.
+func (s scenario) testCreationStamps(t *testing.T) {
+	t.Helper()
+	const purchases = 20
+	id := s.newUser()
+	treatment := show(t, s.app, id)
+	for i := range purchases {
+		buy(t, s.app, id, purchase{OrderID: fmt.Sprintf("A-%02d", i)})
+	}
+	flush(t, s.app, 0)
+	events := s.expectStored(t, id, treatment, purchases)
+	slices.SortFunc(events, func(a, b client.Event) int { return strings.Compare(a.OrderID, b.OrderID) })
+	for i, e := range events[1:] {
+		if !e.CreatedAt.After(events[i].CreatedAt) {
+			t.Errorf("%s has the stamp %s, and the earlier %s has %s", e.OrderID, e.CreatedAt, events[i].OrderID, events[i].CreatedAt)
+		}
+	}
+}
+
+// The element for the browser SDK has the shape of the HTTP API's response, and no markup inside.
+func (s scenario) testEmbedding(t *testing.T) {
+	t.Helper()
+	id := s.newUser() + "</script><!--&"
+	treatment := show(t, s.app, id)
+	r := s.app.execute(command{Op: "embed", User: id, Experiment: button, Token: "signed"})
+	match := regexp.MustCompile(`^<script type="application/json" id="xpd">([^<>&]+)</script>$`).FindStringSubmatch(r.HTML)
+	if match == nil {
+		t.Fatalf("got %+v, want one element", r)
+	}
+	var got struct {
+		Unit       client.Unit                 `json:"unit"`
+		Token      string                      `json:"token"`
+		Treatments []client.Treatment          `json:"treatments"`
+		Values     map[string]experiment.Value `json:"values"`
+	}
+	must(t, json.Unmarshal([]byte(match[1]), &got))
+	answer := client.Answer{Treatments: got.Treatments, Values: got.Values}
+	embedded := answer.Treatment(button)
+	isAssigned := embedded.Treatment == treatment && embedded.Reason == experiment.ReasonAssigned && embedded.Run == 1
+	if got.Unit != user(id) || got.Token != "signed" || !isAssigned || answer.StringOr("color", "") != treatment {
+		t.Errorf("the element is %s, want the treatment %s", r.HTML, treatment)
 	}
 }
 

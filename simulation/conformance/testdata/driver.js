@@ -22,6 +22,8 @@ async function execute(client, command, longTimeout) {
       const attributes = command.native_types ? { ...NATIVE_PROPERTIES, tags: new Set(["new"]) } : command.attributes;
       return { value: encodeJSON(await client.flag(command.user, command.flag, parseJSON(command.fallback), { attributes })) };
     }
+    case "embed":
+      return { html: (await client.treatments(command.user, [command.experiment])).embed({ token: command.token }) };
     case "purchase": {
       const { items_total: itemsTotal, order_id: orderId, event_id: eventId, currency } = command.purchase;
       const properties = command.native_types ? NATIVE_PROPERTIES : command.purchase.properties;
