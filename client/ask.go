@@ -21,12 +21,12 @@ func (c *Client) Ask(ctx context.Context, q Question) (Answer, error) {
 	for _, u := range append([]Unit{q.Unit}, q.Units...) {
 		cacheRuns(c.exposures, u, a.Treatments)
 	}
-	a.withholdUnknownFlags()
+	withholdUnknownFlags(&a)
 	return a, err
 }
 
 // withholdUnknownFlags removes the default values that older nodes and edges return for unknown flags.
-func (a *Answer) withholdUnknownFlags() {
+func withholdUnknownFlags(a *Answer) {
 	for i, f := range a.Flags {
 		if f.Source == experiment.SourceUnavailable && !slices.Contains(a.Unavailable, f.Flag) {
 			a.Flags[i].Value, a.Unavailable = experiment.Value{}, append(a.Unavailable, f.Flag)

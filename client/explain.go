@@ -83,7 +83,7 @@ func (c *Client) TreatmentsOfMany(ctx context.Context, questions []Question) ([]
 	answers := make([]Answer, len(out.Results))
 	for i, r := range out.Results {
 		answers[i] = Answer{r.Answer.Treatments, r.Answer.Values, r.Answer.Flags, r.Problem, r.Answer.Warnings, r.Answer.Unavailable}
-		answers[i].withholdUnknownFlags()
+		withholdUnknownFlags(&answers[i])
 		if i < len(questions) {
 			cacheRuns(c.exposures, questions[i].Unit, r.Answer.Treatments)
 		}
