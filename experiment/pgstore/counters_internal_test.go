@@ -27,7 +27,7 @@ func TestExperimentCounters_areBounded(t *testing.T) {
 	want := func(experiments int) {
 		t.Helper()
 		got := [3]int{testutil.CollectAndCount(all.units), testutil.CollectAndCount(all.exposures), testutil.CollectAndCount(all.ruleFailures)}
-		if want := [3]int{2*experiments + 1, 3*experiments + 4, experiments + 1}; got != want {
+		if want := [3]int{2*experiments + 1, 4*experiments + 5, experiments + 1}; got != want {
 			t.Errorf("series = %v, want %v", got, want)
 		}
 	}

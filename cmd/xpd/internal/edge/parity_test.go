@@ -129,6 +129,11 @@ func TestEdge_storesWhatItAcknowledges(t *testing.T) {
 	if len(history.Assignments) != 1 || history.Assignments[0].Treatment != treatment.Treatment || history.Assignments[0].ExposedAt == nil {
 		t.Errorf("the stored assignments are %+v, want an exposure to %s", history.Assignments, treatment.Treatment)
 	}
+	if len(history.Events) == 1 {
+		if purchase.CreatedAt = history.Events[0].CreatedAt; purchase.CreatedAt.IsZero() {
+			t.Error("the edge gave the event no creation stamp")
+		}
+	}
 	if diff := cmp.Diff([]client.Event{purchase}, history.Events, cmp.Comparer(func(a, b experiment.Value) bool { return a.Any() == b.Any() })); diff != "" {
 		t.Errorf("the stored events differ (-want +got):\n%s", diff)
 	}
