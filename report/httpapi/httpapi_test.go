@@ -146,6 +146,7 @@ func send(t *testing.T, req *http.Request, accept ...string) *httptest.ResponseR
 	full.Engine, full.IgnoredMetrics = content.FromClickHouse, []string{"m"}
 	full.DateRange, full.EnrollsFrom = content.DateRange{From: time.Unix(1, 0), To: time.Unix(2, 0)}, time.Unix(3, 0)
 	full.KillSwitches = []experiment.KillSwitchPeriod{{Flag: "chat", From: time.Unix(1, 0)}}
+	full.Withdrawals = []experiment.KillSwitchPeriod{{Treatment: "green", From: time.Unix(1, 0)}}
 	full.Outlook = &content.Outlook{FirstExposure: new(time.Unix(1, 0)), Needed: 9, Days: 1}
 	full.AgainstBaseline = &content.AgainstBaseline{Treatment: "green", Metrics: full.Metrics}
 	full.Checks = &content.Checks{Overlaps: []content.Overlap{{Experiment: "banner"}}}
