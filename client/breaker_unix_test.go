@@ -23,7 +23,7 @@ type stallingTransport struct {
 	resumed atomic.Bool
 }
 
-func (s *stallingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+func (s *stallingTransport) RoundTrip(*http.Request) (*http.Response, error) {
 	if s.resumed.Load() {
 		return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader(`{"treatments":[]}`))}, nil
 	}

@@ -49,8 +49,9 @@ func guessCodePage(text []byte) (best codePage, example string) {
 func splitWords(text []byte, pages []codePage) (words [][]byte) {
 	const euroSign = 0x80 // a rare letter in Windows-1251
 	var isLetter [256]bool
-	for b := range isLetter {
-		isLetter[b] = b != euroSign && slices.ContainsFunc(pages, func(p codePage) bool { return unicode.IsLetter(p.charmap.DecodeByte(byte(b))) })
+	for i := range isLetter {
+		b := byte(i & 0xff)
+		isLetter[b] = b != euroSign && slices.ContainsFunc(pages, func(p codePage) bool { return unicode.IsLetter(p.charmap.DecodeByte(b)) })
 	}
 	for start, i := 0, 0; i <= len(text); i++ {
 		if i < len(text) && isLetter[text[i]] {

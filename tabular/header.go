@@ -78,7 +78,7 @@ func hasAllNames(fields, names []string) bool {
 
 // readHeader reads through the header, and returns it. For a file without a header, it reads nothing and returns
 // a row with the line number 0.
-func (h headerCandidate) readHeader(rows rowReader) (header Row, err error) {
+func (h *headerCandidate) readHeader(rows rowReader) (header Row, err error) {
 	if h.absent {
 		return Row{Fields: slices.Clone(h.fields)}, nil
 	}

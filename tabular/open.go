@@ -241,29 +241,15 @@ func (m crReader) Read(p []byte) (int, error) {
 // textBeforeJSON matches JSON that follows comment lines or a Markdown fence.
 var textBeforeJSON = regexp.MustCompile("^\\s*((//|#|/\\*|```).*\\n\\s*)+[[{]")
 
-// openDelimited reads delimited text that starts with head. It chooses the separator that yields the most expected header columns.
+// openDelimited reads delimited text that starts with head.
 func (t *Table) openDelimited(text *bufio.Reader, head string, o Options) error {
 	separators, skip, err := separatorCandidates(head, o.Separator)
 	if err != nil {
 		return err
 	}
-	if len(o.ColumnNames) > 1 { // Without a header, decimal commas can look like separators, so the comma loses a tie.
-		separators = append(separators[1:], separators[0])
-	}
-	best, separator := headerCandidate{score: -1}, separators[0]
-	for _, s := range separators {
-		// head may end in the middle of a row, which then does not match as a header.
-		r := newRecordReader(strings.NewReader(head), s)
-		for range skip {
-			_, _ = r.next() // separatorCandidates has already seen this line.
-		}
-		h, err := o.findHeader(r.next, false)
-		if err != nil {
-			return err
-		}
-		if h.score > best.score || h.score == best.score && !h.complete && len(h.fields) > len(best.fields) {
-			best, separator = h, s
-		}
+	best, separator, err := o.chooseSeparator(head, separators, skip)
+	if err != nil {
+		return err
 	}
 	if best.absent && !best.complete {
 		return fmt.Errorf("has no row with %d fields at its start: give one name for each column in --column-names, or set --separator", len(o.ColumnNames))
@@ -291,6 +277,29 @@ func (t *Table) openDelimited(text *bufio.Reader, head string, o Options) error 
 		t.remarks = append(t.remarks, "fields are separated by "+separatorName(separator)+"s")
 	}
 	return nil
+}
+
+// chooseSeparator returns the separator that yields the most expected header columns in head, after skip lines.
+func (o Options) chooseSeparator(head string, separators []rune, skip int) (headerCandidate, rune, error) {
+	if len(o.ColumnNames) > 1 { // Without a header, decimal commas can look like separators, so the comma loses a tie.
+		separators = append(separators[1:], separators[0])
+	}
+	best, separator := headerCandidate{score: -1}, separators[0]
+	for _, s := range separators {
+		// head may end in the middle of a row, which then does not match as a header.
+		r := newRecordReader(strings.NewReader(head), s)
+		for range skip {
+			_, _ = r.next() // separatorCandidates has already seen this line.
+		}
+		h, err := o.findHeader(r.next, false)
+		if err != nil {
+			return best, separator, err
+		}
+		if h.score > best.score || h.score == best.score && !h.complete && len(h.fields) > len(best.fields) {
+			best, separator = h, s
+		}
+	}
+	return best, separator, nil
 }
 
 // separatorCandidates returns the possible separators, most likely first, and the number of lines to skip, which is 1

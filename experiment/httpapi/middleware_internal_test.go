@@ -18,10 +18,13 @@ import (
 func TestMetrics_canceledRequests(t *testing.T) {
 	t.Parallel()
 	const serverTimeout = 5 * time.Second
-	for cancelAfter, want := range map[time.Duration]int{
-		150 * time.Millisecond: 499,
-		time.Second:            http.StatusServiceUnavailable,
-		2 * serverTimeout:      http.StatusServiceUnavailable,
+	for _, c := range []struct {
+		cancelAfter time.Duration
+		want        int
+	}{
+		{150 * time.Millisecond, 499},
+		{time.Second, http.StatusServiceUnavailable},
+		{2 * serverTimeout, http.StatusServiceUnavailable},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			blocked := problem.Handle(slog.New(slog.DiscardHandler), problem.Classify, func(_ http.ResponseWriter, r *http.Request) error {
@@ -31,11 +34,11 @@ func TestMetrics_canceledRequests(t *testing.T) {
 			var got int
 			m := newMetrics(prometheus.NewRegistry(), func(_ string, code int, _ time.Time, _ time.Duration) { got = code })
 			ctx, cancel := context.WithCancel(t.Context())
-			defer time.AfterFunc(cancelAfter, cancel).Stop()
+			defer time.AfterFunc(c.cancelAfter, cancel).Stop()
 			request := httptest.NewRequestWithContext(ctx, http.MethodPost, "/v1/treatments", nil)
 			m.observe(deadline(serverTimeout)(blocked)).ServeHTTP(httptest.NewRecorder(), request)
-			if got != want {
-				t.Errorf("a request that is canceled after %s is counted under %d, want %d", cancelAfter, got, want)
+			if got != c.want {
+				t.Errorf("a request that is canceled after %s is counted under %d, want %d", c.cancelAfter, got, c.want)
 			}
 		})
 	}

@@ -53,10 +53,10 @@ func (c exposureCall) run(ctx context.Context, snap *experiment.Snapshot) ([]exp
 		if err != nil {
 			return nil, err
 		}
+		if isCurrent && slices.EqualFunc(rows, written, exposureRow.hasSameKey) {
+			return results, nil
+		}
 		if isCurrent {
-			if slices.EqualFunc(rows, written, func(a, b exposureRow) bool { return a.rowKey == b.rowKey }) {
-				return results, nil
-			}
 			found, err := c.s.exposures.submit(ctx, rows, len(rows))
 			if err != nil {
 				return nil, err
@@ -90,6 +90,8 @@ func (c exposureCall) copyResults(results []experiment.ExposureResult, snap *exp
 		}
 	}
 }
+
+func (r exposureRow) hasSameKey(other exposureRow) bool { return r.rowKey == other.rowKey }
 
 func isNotAssigned(r experiment.ExposureResult) bool {
 	return r.Outcome == experiment.ExposureNotAssigned

@@ -108,8 +108,8 @@ func (r *run) loadFile(ctx context.Context, from Source, listed source.File, pre
 		f = previous
 	}
 	plan, err := r.converter.Survey(ctx, r.converter.File(f.Name, f.Modified, copied.Pages), f.Began)
-	defer plan.Close()
 	if err == nil {
+		defer plan.Close()
 		err = r.checkEmptyFile(ctx, f.Name, copied.Pages, plan)
 	}
 	switch {

@@ -34,6 +34,7 @@ func Warn(r Report) []string {
 	}
 	if n := r.LeftOut.Overridden; n > r.Exposed() {
 		out = append(out, fmt.Sprintf("Most units (%s) were shown the parameter value of another experiment and are excluded. Put both experiments in one layer. "+
+			"If the other experiment is reverted, it holds these units until you remove its position from the flag. "+
 			"If your application uses the two values separately, give the parameters different names, and include the units with --conflicting.", words.Count(n)))
 	}
 	if m := r.firstGoal(); m != nil && r.StoppedAt != nil && r.DateRange.To.IsZero() && 2*m.LeftOut.OpenWindow > r.Exposed() {

@@ -64,7 +64,7 @@ func TestFile(t *testing.T) {
 			t.Errorf("a file that is %s: %v", name, err)
 		}
 	}
-	for size := range len(whole) {
+	for size := range whole {
 		if err := os.WriteFile(path, whole[:size], 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -144,8 +144,8 @@ func (e *edgeApplication) ask(ctx context.Context, q client.Question) (out ShopA
 			out.Answer, err = e.client.Ask(ctx, q)
 			isUnavailable := func(t client.Treatment) bool { return t.Reason == experiment.ReasonUnavailable }
 			hasExpired := func(t client.Treatment) bool { return t.Reason == experiment.ReasonLeaseEnded }
-			treatments := out.Answer.Treatments
-			return slices.ContainsFunc(treatments, hasExpired) || len(out.Answer.Unavailable) == 0 && !slices.ContainsFunc(treatments, isUnavailable), err
+			treatments := out.Treatments
+			return slices.ContainsFunc(treatments, hasExpired) || len(out.Unavailable) == 0 && !slices.ContainsFunc(treatments, isUnavailable), err
 		}); err != nil {
 			return err
 		}

@@ -148,16 +148,16 @@ func (t *Totals) compareRow(row tabular.Row) (matches, mismatches int, sparse bo
 const sparseRatio = 20
 
 // subtract returns the part of column i that follows start.
-func (c columnSum) subtract(start []columnSum, i int) columnSum {
+func (c *columnSum) subtract(start []columnSum, i int) *columnSum {
 	if i >= len(start) {
 		return c
 	}
 	s := start[i]
-	return columnSum{[2]float64{c.sums[0] - s.sums[0], c.sums[1] - s.sums[1]}, c.numbers - s.numbers, c.texts - s.texts, c.empty - s.empty}
+	return &columnSum{[2]float64{c.sums[0] - s.sums[0], c.sums[1] - s.sums[1]}, c.numbers - s.numbers, c.texts - s.texts, c.empty - s.empty}
 }
 
 // hasTotal reports whether a number is the sum of the column or, for a column of text, the number of its cells.
-func (c columnSum) hasTotal(values [2]float64) bool {
+func (c *columnSum) hasTotal(values [2]float64) bool {
 	if c.numbers == 0 {
 		return values[0] == float64(c.texts)
 	}

@@ -3,6 +3,7 @@ package edge_test
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"strings"
 	"testing"
 	"time"
@@ -62,9 +63,7 @@ func (c caller) wantResults(id string, want map[string]string) {
 	for _, t := range a.Treatments {
 		got[t.Experiment] = string(t.Reason)
 	}
-	for name, value := range a.Values {
-		got[name] = value
-	}
+	maps.Copy(got, a.Values)
 	for _, name := range a.Unavailable {
 		got[name] += "?"
 	}
