@@ -56,6 +56,25 @@ func TestSegmentPage_countsEnrolledIDs(t *testing.T) {
 	checkShows(t, w, outdatedPreview, "1 ID in trial", "lose their verdicts")
 }
 
+func TestSegmentPage_countsIDsThatAFlagExcludes(t *testing.T) {
+	t.Parallel()
+	const list = "/console/upload/segments/staff"
+	s := newShop(t)
+	_, err := s.store.PutSegment(t.Context(), experiment.Segment{Key: "staff"}, 0)
+	check(t, err)
+	s.createDraft(t, "trial", "", func(d *experiment.Definition) {
+		d.Treatments[1].Key, d.Treatments[1].Values = "new", map[string]experiment.Value{"chat": experiment.BoolValue(true)}
+	})
+	s.putChat(t, newBoolRule(`segment("staff")`, false), experiment.FlagRule{Experiment: "trial"})
+	s.applySteps(t, "trial", client.Start)
+	w := s.sendFile(list, "ids.csv", "ann\nbob\n", map[string]string{"do": "list", "type": "user"})
+	checkShows(t, w, "No added or removed ID is enrolled")
+	checkOmits(t, w.Body.String(), "biases the results")
+
+	s.importExposures(t, "trial", "new", daysAgo(1), "ann")
+	checkShows(t, s.resubmitForm(list, w, url.Values{"confirm": {"list"}}), "1 ID in trial", "biases the results")
+}
+
 func TestFlagPage_showsLongValuesInFull(t *testing.T) {
 	t.Parallel()
 	const page = "/console/flags/menu"

@@ -66,13 +66,20 @@ func (p *segmentPage) replaceList(v *visit, files *uploadStore, button string) (
 	if replaced {
 		return "listed", nil
 	}
+	affectsRuns := len(p.Users.listLiveKeys()) > 0
+	for i, f := range impact.Flags {
+		affectsRuns = affectsRuns || len(f.Biases) > 0
+		if len(experiment.Biased(g.Changes)) == 0 { // The impact does not know which IDs are enrolled.
+			impact.Flags[i].Biases = nil
+		}
+	}
 	p.ListPreview = &listPreview{
 		Text: describeListChange(p.Is.Listed, g), Button: button, Warnings: formatWarnings(g.Warnings),
 		Impact: v.describeImpactIfRelevant(impact, len(p.Usage.Flags) > 0),
 	}
 	for _, c := range g.Changes { // The API's explanation counts the enrolled IDs.
 		switch {
-		case len(p.Users.listLiveKeys()) == 0:
+		case !affectsRuns:
 		case c.Effect == experiment.EffectBias:
 			p.ListPreview.Warnings = append(p.ListPreview.Warnings, sentence(c.Why))
 		default:
