@@ -74,7 +74,7 @@ func resultRows(tab context.Context, t *testing.T, cluster *localcluster.Cluster
 		}},
 		{"a holdout's result", []act{press("Holdout of outlet"), see("“With experiments” beats “Holdout”"), accessible(t)}},
 		{"the answer after an edit", []act{
-			chromedp.Navigate(page + "narrowed"), see("Unreliable result"), see("The targeting rule was changed"), holds(`!/The result is valid|eligible/.test(document.body.innerText)`),
+			chromedp.Navigate(page + "narrowed"), see("Unreliable result"), see("The targeting rule changed"), holds(`!/The result is valid|eligible/.test(document.body.innerText)`),
 		}},
 		{"after the end date", []act{chromedp.Navigate(page + "over"), holds(`/ended/.test(document.querySelector("h1").innerText)`)}},
 		{"counts above the list", []act{
