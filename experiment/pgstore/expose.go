@@ -70,9 +70,10 @@ func (c exposureCall) run(ctx context.Context, snap *experiment.Snapshot) ([]exp
 			}
 		}
 		if !isCurrent {
-			if snap, err = c.s.refresh(ctx, snap.Version()); err != nil {
-				return nil, err
-			}
+			snap, err = c.s.refresh(ctx, snap.Version())
+		}
+		if err != nil {
+			return nil, err
 		}
 	}
 }
