@@ -123,8 +123,8 @@ func isBlankBefore(fields []string, label string) bool {
 	return tabular.Trim(fields[slices.IndexFunc(fields, func(cell string) bool { return tabular.Trim(cell) != "" })]) == label
 }
 
-// compareRow counts the numbers of a row that are totals of their columns, and those that are not. sparse is true if the row
-// lacks a value that nearly all rows above have.
+// compareRow counts the numbers in a row that equal the totals of their columns, and the numbers that differ. sparse is true if the
+// row lacks a value that nearly all rows above have.
 func (t *Totals) compareRow(row tabular.Row) (matches, mismatches int, sparse bool) {
 	for i, sum := range t.sums {
 		var cell string

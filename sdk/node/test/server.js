@@ -38,7 +38,7 @@ class Server {
     this.url = "";
     /** @type {{ path: string, body: any, authorization?: string }[]} */
     this.requests = [];
-    /** @type {(import("../testing").RecordedEvent & { created_at?: string })[]} Those that got the normal response. */
+    /** @type {(import("../testing").RecordedEvent & { created_at?: string })[]} The events that got the normal response. */
     this.events = [];
     this.connections = 0;
     this.http = http.createServer((request, response) => {
