@@ -36,6 +36,11 @@ endif
 # a restrictive umask.
 REACHABLE := umask 022;
 
+# With PG_BIN=directory, the tests and xpd use the PostgreSQL binaries in that directory.
+ifdef PG_BIN
+export XPD_PG_BIN := $(abspath $(PG_BIN))
+endif
+
 # With PG=17 or PG=18, any target runs in a chroot of the Debian release that has that PostgreSQL version. This requires root.
 # The Go tools are built first, because only the host has the settings and certificates for downloading modules. The report
 # engine is also built on the host, so the chroot needs no C++ compiler.
@@ -98,9 +103,9 @@ demo-recommend: deps build ## train recommendation models on simulated purchases
 # scripts/test.sh defines which packages each suite has. docs/internals/testing.md describes the suites.
 
 .PHONY: test
-test: deps build gotestsum ## run the unit tests, the tests on real PostgreSQL and one failover under load; PG=17 or PG=18 chooses that version
+test: deps build gotestsum ## run the unit tests, the tests on real PostgreSQL and one failover under load; PG=17, PG=18 or PG_BIN=directory tests another PostgreSQL
 	@scripts/install-deps.sh test
-	@scripts/test.sh test
+	@scripts/test.sh $(if $(PG_BIN),postgres,test)
 
 .PHONY: test-cluster
 test-cluster: deps build gotestsum apidiff ## run the race detector, and the cluster, browser, SDK conformance, Ansible and compatibility tests

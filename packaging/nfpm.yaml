@@ -13,7 +13,7 @@ description: |
   reports results. Each host runs one xpd process and one PostgreSQL server.
   If the primary fails, xpd promotes a standby with every acknowledged commit.
 depends:
-  - postgresql-18 | postgresql-17 | postgresql-15
+  - postgresql-18 | postgresql-17 | postgresql-15 | postgresql-16
   - debconf (>= 0.5) | debconf-2.0
   - init-system-helpers (>= 1.52)
   # Only xpd-engine needs these libraries.

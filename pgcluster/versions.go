@@ -12,6 +12,7 @@ import (
 type Version struct {
 	Major   int
 	Untried bool   // xpd has not been tested with this version
+	Unknown bool   // this version is newer than all versions that xpd knows, so the features below are assumed
 	Debian  string // the Debian release that ships this version, if any
 
 	SlotFile         uint32   // the format version of a replication slot's state file
@@ -28,7 +29,7 @@ type Version struct {
 func Versions() []Version {
 	v15 := Version{Major: 15, Debian: "12", SlotFile: 2, WALGone: []string{"has already been removed"}}
 
-	v16 := v15
+	v16 := v15 // No Debian release has this version, so its features were only checked against the source code of 16.2.
 	v16.Major, v16.Debian, v16.Untried = 16, "", true
 	v16.SlotFile, v16.DecodesOnStandby, v16.RuleIncludes = 3, true, true
 
@@ -45,7 +46,7 @@ func Versions() []Version {
 }
 
 // ParseVersion parses a version as PostgreSQL prints it, such as 17, 17.6 (Debian 17.6-1) or 19beta1. A version that is
-// newer than all known versions gets the features of the newest one and is marked Untried.
+// newer than all known versions gets the features of the newest one and is marked Untried and Unknown.
 func ParseVersion(text string) (Version, error) {
 	text = strings.TrimSpace(text)
 	major, err := strconv.Atoi(strings.TrimSuffix(text, strings.TrimLeft(text, "0123456789")))
@@ -57,7 +58,7 @@ func ParseVersion(text string) (Version, error) {
 			return v, nil
 		}
 		if v.Major < major {
-			v.Major, v.Debian, v.Untried = major, "", true
+			v.Major, v.Debian, v.Untried, v.Unknown = major, "", true, true
 			return v, nil
 		}
 	}

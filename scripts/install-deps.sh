@@ -27,7 +27,7 @@ umask 022 # a private umask would make what is installed unreadable to user post
 
 readonly purpose=${1:-}
 readonly go_min=1.26
-readonly pg_versions=(18 17 15) # the versions that pgcluster/versions.go lists as tested
+readonly pg_versions=(18 17 15 16) # the versions in pgcluster/versions.go, the tested versions first
 readonly pg_programs=(postgres initdb pg_ctl pg_rewind pg_basebackup pg_controldata psql)
 readonly pg_common_conf=/etc/postgresql-common/createcluster.conf
 readonly glewlwyd_root=/opt/glewlwyd # where simulation/sso looks for Glewlwyd
@@ -49,9 +49,18 @@ check_go() {
     die "Go $go_min or newer is needed, found $have in $(command -v go)"
 }
 
+# check_pg_bin checks the directory of PostgreSQL binaries that the user chose. Tests would be skipped if it had no binaries.
+check_pg_bin() {
+  local program
+  for program in "${pg_programs[@]}"; do
+    [[ -x $XPD_PG_BIN/$program ]] || die "$XPD_PG_BIN has no program $program: set PG_BIN to the directory of PostgreSQL's server binaries"
+  done
+}
+
 # has_postgres succeeds if all binaries of one supported PostgreSQL version are installed.
 has_postgres() {
   local version program
+  [[ -z ${XPD_PG_BIN:-} ]] || return 0
   for version in "${pg_versions[@]}"; do
     for program in "${pg_programs[@]}"; do
       [[ -x /usr/lib/postgresql/$version/bin/$program ]] || continue 2
@@ -246,6 +255,7 @@ unpack_glewlwyd() (
 )
 
 check_go
+[[ -z ${XPD_PG_BIN:-} ]] || check_pg_bin
 mapfile -t packages < <(missing_packages)
 ((${#packages[@]})) || lacks_clickhouse || lacks_etcd || lacks_glewlwyd || exit 0
 

@@ -80,7 +80,7 @@ run_suite() {
   short)
     stage short -short -skip $browser $(all_packages | except "$replication|$tools|$clusters|$servers")
     ;;
-  postgres) # Runs in the chroot of another Debian release, which has no Chromium or Ansible.
+  postgres) # Tests another PostgreSQL. The chroot of another Debian release has no Chromium or Ansible.
     CGO_ENABLED=1 scripts/install-deps.sh test # includes the C compiler, which the test of a stalled disk needs
     scripts/install-deps.sh endpoints
     # shellcheck disable=SC2086 # PACKAGES is a list

@@ -12,7 +12,7 @@
 // It needs PostgreSQL's binaries on a Linux host, but no running server, Docker or TestMain. The first database of a
 // process starts a server, which takes about a second. Each Schema is built once as a template, and every database is a
 // copy of its template. The server and its files are removed when the process exits, even after a crash. The
-// environment variable XPD_PG selects an installed version, such as 17.
+// environment variable XPD_PG selects an installed version, such as 17, and XPD_PG_BIN selects a directory of binaries.
 package pgtest
 
 import (

@@ -33,7 +33,7 @@ const (
 // pgFlags select the PostgreSQL binaries and OS user.
 type pgFlags struct {
 	PGBin     string `name:"pg-bin" env:"XPD_PG_BIN" placeholder:"DIR" help:"Directory of the PostgreSQL binaries (default: the version of the existing data, or else the newest version)."`
-	PGUntried bool   `name:"pg-untried" env:"XPD_PG_UNTRIED" help:"Allow a PostgreSQL version that xpd has not been tested with."`
+	PGUntried bool   `name:"pg-untried" env:"XPD_PG_UNTRIED" help:"Allow a PostgreSQL version that is newer than the tested versions."`
 	PGUser    string `name:"pg-user" default:"postgres" env:"XPD_PG_USER" placeholder:"USER" help:"Run PostgreSQL as this user when xpd runs as root."`
 }
 

@@ -37,7 +37,7 @@ type runCmd struct {
 	Replaced     string            `env:"XPD_REPLACED" placeholder:"ID" help:"Start with an empty data directory in place of a permanently lost one. The error of the refused start shows the value to pass. Ignored on later starts."`
 	SecretFile   string            `required:"" env:"XPD_SECRET_FILE" type:"path" placeholder:"FILE" help:"File with the cluster secret: at least 32 random characters, identical on every node. Credentials for other systems are in the file named keys in the same directory."`
 	PGBin        string            `name:"pg-bin" env:"XPD_PG_BIN" placeholder:"DIR" help:"Directory of the PostgreSQL binaries (default: the version of the existing data, or else the cluster's version, or else the newest version)."`
-	PGUntried    bool              `name:"pg-untried" env:"XPD_PG_UNTRIED" help:"Allow a PostgreSQL version that xpd has not been tested with."`
+	PGUntried    bool              `name:"pg-untried" env:"XPD_PG_UNTRIED" help:"Allow a PostgreSQL version that is newer than the tested versions."`
 	PGUser       string            `name:"pg-user" default:"postgres" env:"XPD_PG_USER" placeholder:"USER" help:"Run PostgreSQL as this user when xpd runs as root."`
 	PGSetting    map[string]string `name:"pg-setting" placeholder:"NAME=VALUE" help:"PostgreSQL setting for this node. Repeatable."`
 	Programs     string            `name:"program-settings" default:"auto" enum:"auto,allow,forbid" env:"XPD_PROGRAM_SETTINGS" placeholder:"MODE" help:"Whether this host accepts PostgreSQL settings from the API that name programs or libraries, such as archive_command: allow, forbid, or auto (the cluster's initial choice)."`

@@ -17,17 +17,25 @@ import (
 	"github.com/xpd-platform/xpd/internal/osuser"
 )
 
-// BinDir returns the directory of the PostgreSQL binaries, for the major version in XPD_PG or else for the newest
-// installed version.
+// BinDir returns the directory of the PostgreSQL binaries: that of the major version in XPD_PG, or else the directory in
+// XPD_PG_BIN, or else that of the newest installed version. Like xpd, it prefers the tested versions.
 //
 //nolint:gochecknoglobals // looked up once for each test process
 var BinDir = sync.OnceValues(func() (string, error) {
-	major := cmp.Or(os.Getenv("XPD_PG"), "1[578]")
-	found, _ := filepath.Glob("/usr/lib/postgresql/" + major + "/bin/initdb") // an invalid pattern matches nothing
-	if len(found) > 0 {
-		return filepath.Dir(found[len(found)-1]), nil
+	major := os.Getenv("XPD_PG")
+	if dir := os.Getenv("XPD_PG_BIN"); dir != "" && major == "" {
+		if _, err := os.Stat(filepath.Join(dir, "initdb")); err != nil {
+			return "", fmt.Errorf("XPD_PG_BIN must be the directory of the PostgreSQL binaries: %w", err)
+		}
+		return filepath.Abs(dir)
 	}
-	if path, err := exec.LookPath("initdb"); err == nil && os.Getenv("XPD_PG") == "" {
+	for _, pattern := range []string{"1[578]", "16"} {
+		found, _ := filepath.Glob("/usr/lib/postgresql/" + cmp.Or(major, pattern) + "/bin/initdb") // an invalid pattern matches nothing
+		if len(found) > 0 {
+			return filepath.Dir(found[len(found)-1]), nil
+		}
+	}
+	if path, err := exec.LookPath("initdb"); err == nil && major == "" {
 		return filepath.Dir(path), nil
 	}
 	return "", errors.New("PostgreSQL is not installed, or not in the version that XPD_PG specifies: run apt install postgresql or make deps")

@@ -34,8 +34,7 @@ func BinDir(tb testing.TB) string {
 	return ""
 }
 
-// Major returns the major version that the binaries in BinDir report. That is the version in XPD_PG, or else the newest
-// installed version.
+// Major returns the major version that the binaries in BinDir report.
 func Major(tb testing.TB) string {
 	tb.Helper()
 	out, err := exec.CommandContext(tb.Context(), filepath.Join(BinDir(tb), "postgres"), "--version").Output()

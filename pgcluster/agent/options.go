@@ -63,7 +63,7 @@ type Options struct {
 
 	// Major is the PostgreSQL version to use while the node has no data, or 0 for the newest. See [VersionError].
 	Major   int
-	Untried bool // also allow a version that xpd has not been tested with
+	Untried bool // also allow a version that is newer than all versions that xpd knows
 
 	// AdoptFrom is the connection URI of the server that another node is about to adopt. A node without data clones that server
 	// first, and the adoption waits for the clone. AdoptPassword returns the password for the URI.

@@ -46,7 +46,8 @@ func findMajor(w installed.Criteria, major int) (installed.PostgreSQL, error) {
 	return w.Find()
 }
 
-// withBinaries returns o with the PostgreSQL installation that matches the data directory.
+// withBinaries returns o with the PostgreSQL installation that matches the data directory. It logs a notice for an
+// untested version.
 func (o Options) withBinaries(owner userfs.Owner, data string, st savedState) (Options, error) {
 	o.binarySearch = installed.Criteria{Dir: o.BinDir, Major: o.Major, Whose: "the cluster", Untried: o.Untried, User: owner.Credential}
 	version, _ := owner.ReadFile(filepath.Join(data, "PG_VERSION")) // if the file is unreadable, there is no data or a later check reports the problem
@@ -60,6 +61,10 @@ func (o Options) withBinaries(owner userfs.Owner, data string, st savedState) (O
 	}
 	found, err := find()
 	o.BinDir, o.version = found.Dir, found.Version
+	if found.Untried {
+		o.Logger.Warn("this PostgreSQL version is outside the tested matrix of xpd: see docs/operations/install.md, Versions of PostgreSQL",
+			"version", found.Major, "tested", pgcluster.TriedVersions())
+	}
 	return o, err
 }
 

@@ -49,10 +49,10 @@ func TestAgent_refusesDataOfAnotherVersion(t *testing.T) {
 	n := newNodesWith(t, 1, func(*agent.Options) {})[0]
 	n.runOrder(pgcluster.Order{Kind: pgcluster.OrderInit, Stamp: stamp(1, 1)})
 	n.stopAgent(true)
-	if err := os.WriteFile(filepath.Join(n.opts.Dir, "pg", "data", "PG_VERSION"), []byte("16\n"), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(n.opts.Dir, "pg", "data", "PG_VERSION"), []byte("99\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := agent.New(n.opts); err == nil || !strings.Contains(err.Error(), "requires PostgreSQL 16, but the binaries in") {
+	if _, err := agent.New(n.opts); err == nil || !strings.Contains(err.Error(), "requires PostgreSQL 99, but the binaries in") {
 		t.Errorf("New() = %v, want a refusal that names both versions", err)
 	}
 }

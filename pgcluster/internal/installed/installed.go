@@ -31,7 +31,7 @@ type Criteria struct {
 	Dir     string // if set, use only the binaries in this directory
 	Major   int    // required major version; 0 accepts any
 	Whose   string // the object that requires that version, such as the data directory; used in errors
-	Untried bool   // also accept versions that xpd was not tested with
+	Untried bool   // also accept versions that xpd does not know, and do not prefer the tested versions
 
 	User *syscall.Credential // user that runs the binaries; nil for the user of this process
 	Root string              // root of the host's file system; empty for /
@@ -71,21 +71,24 @@ func (w Criteria) Find() (PostgreSQL, error) {
 	return PostgreSQL{}, w.notInstalledError()
 }
 
-// candidates returns the major versions for a new cluster in order of preference. Untested versions come last, so that
-// the error can name such a version if no other is installed.
+// candidates returns the major versions for a new cluster in order of preference. Untested versions follow the tested
+// versions. Versions that w refuses come last, so that the error can name such a version if no other is installed.
 func (w Criteria) candidates() []int {
 	const future = 10 // how many major versions beyond the newest known version to consider
-	var accepted, untested []int
+	var preferred, untested, refused []int
 	known := pgcluster.Versions()
 	for major := known[len(known)-1].Major + future; major >= known[0].Major; major-- {
 		// ParseVersion fails only for versions that are older than the known versions.
-		if v, _ := pgcluster.ParseVersion(strconv.Itoa(major)); v.Untried && !w.Untried { // Untried means that xpd was not tested with v.
+		switch v, _ := pgcluster.ParseVersion(strconv.Itoa(major)); {
+		case w.Untried || !v.Untried:
+			preferred = append(preferred, major)
+		case v.Unknown:
+			refused = append(refused, major)
+		default:
 			untested = append(untested, major)
-		} else {
-			accepted = append(accepted, major)
 		}
 	}
-	return append(accepted, untested...)
+	return slices.Concat(preferred, untested, refused)
 }
 
 func (w Criteria) checkDir(dir string) (PostgreSQL, error) {
@@ -100,7 +103,7 @@ func (w Criteria) checkDir(dir string) (PostgreSQL, error) {
 	case w.Major != 0 && v.Major != w.Major:
 		return PostgreSQL{}, fmt.Errorf("%s requires PostgreSQL %d, but the binaries in %s are version %d: omit --pg-bin, or set it to the binaries of version %d",
 			w.Whose, w.Major, dir, v.Major, w.Major)
-	case v.Untried && !w.Untried:
+	case v.Unknown && !w.Untried:
 		return PostgreSQL{}, fmt.Errorf("PostgreSQL %d in %s has not been tested with xpd, which supports %s: use a supported version, or pass --pg-untried",
 			v.Major, dir, pgcluster.TriedVersions())
 	}

@@ -23,7 +23,12 @@ func TestCriteria_Find(t *testing.T) { //nolint:paralleltest // see above
 		{debian: "13.1", versions: "15 17", data: "15\n", want: "found 15"},
 		{debian: "13.1", versions: "17 19", want: "found 17"},
 		{debian: "13.1", versions: "17 19", untried: true, want: "found 19"},
-		{debian: "13.1", versions: "16", want: "has not been tested with xpd, which supports 15, 17 and 18: use a supported version, or pass --pg-untried"},
+		{debian: "trixie/sid", versions: "16", want: "found 16"}, // Ubuntu 24.04
+		{debian: "12.9", versions: "15 16", want: "found 15"},
+		{debian: "12.9", versions: "15 16", untried: true, want: "found 16"},
+		{debian: "13.1", versions: "16 19", want: "found 16"},
+		{debian: "13.1", versions: "16 17", data: "16", want: "found 16"},
+		{debian: "13.1", versions: "19", want: "has not been tested with xpd, which supports 15, 17 and 18: use a supported version, or pass --pg-untried"},
 		{debian: "13.1", versions: "14", bin: "14", untried: true, want: "PostgreSQL 14 is too old"},
 		{debian: "13.1", versions: "17", data: "9.6", want: "data: PostgreSQL 9 is too old"},
 		{debian: "13.1", versions: "15 17", data: "15", bin: "17", want: "are version 17: omit --pg-bin, or set it to the binaries of version 15"},

@@ -22,11 +22,14 @@ const (
 	slotStateMinimum = slotDatabaseAt + 4
 )
 
-// isLogicalState reports whether b is the state file of a logical slot. It accepts any format version if xpd has not been
-// tested with this PostgreSQL version (Untried).
+// isLogicalState reports whether b is the state file of a logical slot. The file must have the format of the node's
+// PostgreSQL version. A version that xpd does not know may have a later format.
 func (m *Slots) isLogicalState(b []byte) bool {
-	return len(b) >= slotStateMinimum && (binary.NativeEndian.Uint32(b[slotVersionAt:]) == m.Version().SlotFile || m.Version().Untried) &&
-		binary.NativeEndian.Uint32(b[slotDatabaseAt:]) != 0
+	if len(b) < slotStateMinimum {
+		return false
+	}
+	v, format := m.Version(), binary.NativeEndian.Uint32(b[slotVersionAt:])
+	return (format == v.SlotFile || v.Unknown && format > v.SlotFile) && binary.NativeEndian.Uint32(b[slotDatabaseAt:]) != 0
 }
 
 func (m *Slots) dir() string { return filepath.Join(m.Data, "pg_replslot") }

@@ -5,8 +5,8 @@ argument_specs:
     options:
       postgresql_version:
         description: >-
-          The major version for a new cluster. If empty, the role uses the version of existing data on any host, or else the version in the
-          oldest Debian release among the hosts.
+          The major version for a new cluster. If empty, the role uses the version of existing data on any host, or else the oldest version
+          that the hosts' distributions ship.
         type: raw
         default: ""
       postgresql_beside:

@@ -9,13 +9,21 @@
 
 - name: Check the PostgreSQL version
   ansible.builtin.assert:
-    that: postgresql_major | string in ['15', '17', '18'] and postgresql_of_data | difference([postgresql_major | string]) | length == 0
+    that: postgresql_major | string in ['15', '16', '17', '18'] and postgresql_of_data | difference([postgresql_major | string]) | length == 0
     fail_msg: >-
       postgresql_version is
       {{ postgresql_major }}{{ ', but the existing data has version ' ~ postgresql_of_data | join(' and ') if postgresql_of_data else '' }}.
-      The variable selects 15, 17 or 18 for a new cluster, and does not upgrade an existing cluster. After pgctl upgrade, set the variable
+      The variable selects 15, 16, 17 or 18 for a new cluster, and does not upgrade an existing cluster. After pgctl upgrade, set the variable
       to the new version, or remove it.
     quiet: true
+
+- name: Report an untested platform
+  ansible.builtin.debug:
+    msg: >-
+      This cluster is outside the tested matrix of xpd, because it uses {{ postgresql_untested | join(' and ') }}.
+      See "PostgreSQL 16 and Ubuntu" in docs/operations/install.md.
+  when: postgresql_untested | length > 0
+  run_once: true
 
 - name: Check whether PostgreSQL is already installed
   ansible.builtin.stat:
@@ -46,10 +54,10 @@
 
 - name: Check that the PostgreSQL version is available
   ansible.builtin.assert:
-    that: postgresql_offered.stdout | default('not asked') != '' or postgresql_major | int < postgresql_own | int
+    that: postgresql_offered.stdout | default('not asked') != '' or postgresql_from_debian_12 | bool
     fail_msg: >-
-      Debian {{ ansible_distribution_major_version }} has no package postgresql-{{ postgresql_major }}. Add the PostgreSQL project's apt
-      repository on {{ inventory_hostname }}, or use a newer Debian release.
+      {{ ansible_distribution }} {{ ansible_distribution_version }} has no package postgresql-{{ postgresql_major }}. Add the PostgreSQL
+      project's apt repository on {{ inventory_hostname }}, or use a release that has the package.
     quiet: true
   when: not ansible_check_mode
 

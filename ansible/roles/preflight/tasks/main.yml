@@ -19,10 +19,14 @@
 
 - name: Check the distribution
   ansible.builtin.assert:
-    that: ansible_distribution == 'Debian' and ansible_distribution_major_version in ['12', '13'] and ansible_architecture in ['x86_64', 'aarch64']
+    that:
+      - >-
+        ansible_distribution == 'Debian' and ansible_distribution_major_version in ['12', '13']
+        or ansible_distribution == 'Ubuntu' and ansible_distribution_version == '24.04'
+      - ansible_architecture in ['x86_64', 'aarch64']
     fail_msg: >-
       {{ ansible_distribution }} {{ ansible_distribution_version }} on {{ ansible_architecture }} is not supported. The xpd package requires
-      Debian 12 or 13 on amd64 or arm64.
+      Debian 12, Debian 13 or Ubuntu 24.04, on amd64 or arm64.
     quiet: true
 
 - name: Wait up to one minute for clock synchronization

@@ -33,7 +33,7 @@ type Options struct {
 
 	PGBin        string            // directory of PostgreSQL's binaries; empty to search for them
 	PGMajor      int               // PostgreSQL version to use while the node has no data; 0 means the newest
-	PGUntried    bool              // also allow a PostgreSQL version that xpd was not tested with
+	PGUntried    bool              // also allow a PostgreSQL version that is newer than all versions that xpd knows
 	PGUser       string            // OS user for PostgreSQL when xpd runs as root
 	PGSettings   map[string]string // PostgreSQL settings for this node
 	HostShare    int               // number of nodes on this host; 0 means 1
