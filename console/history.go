@@ -122,6 +122,7 @@ func (p *historyPage) fill(h content.History, units string) {
 		p.Lines = append(p.Lines, []historyCell{{Text: dateText(day.Date)}})
 	}
 	p.addNewUnits(units)
+	p.Notes = append(p.Notes, h.Warnings...)
 	shown, rest := h.ShownMetrics()
 	if rest != "" {
 		p.Notes = append(p.Notes, rest)

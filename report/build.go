@@ -25,19 +25,19 @@ func (r *Reporter) planReport(ctx context.Context, key string, s Settings) (plan
 	if err != nil {
 		return plan{}, err
 	}
-	state, err := r.readFreezeState(ctx, e)
+	isFrozen, err := r.isFrozen(ctx, e)
 	if err != nil {
 		return plan{}, err
 	}
 	const checkQueries = 2
 	canonical := canonicalSettings(s, e.Run.No)
 	// A recomputation ignores the stored interim analyses and the final result, so it must not replace a report that uses them.
-	canonical.Afresh = s.Afresh && (e.PlannedUnits > 0 || state.IsFrozen)
+	canonical.Afresh = s.Afresh && (e.PlannedUnits > 0 || isFrozen)
 	return plan{
-		request: request{Experiment: key, Report: &canonical}, definitions: []any{e, state}, run: e.Run.ID,
+		request: request{Experiment: key, Report: &canonical}, definitions: []any{e, isFrozen}, run: e.Run.ID,
 		queries: len(analysis.MetricsOf(e))*(1+min(s.Days, 1)) + checkQueries,
 		compute: func(ctx context.Context, rd *reading) (any, int64, error) {
-			out, err := rd.buildReport(ctx, e, state, s)
+			out, err := rd.buildReport(ctx, e, isFrozen, s)
 			if err != nil {
 				return nil, 0, fmt.Errorf("report on experiment %q: %w", key, err)
 			}
@@ -50,7 +50,7 @@ func (r *Reporter) planReport(ctx context.Context, key string, s Settings) (plan
 }
 
 // buildReport reads the results, from raw events or from the final result of a frozen run, and evaluates them.
-func (r *reading) buildReport(ctx context.Context, e experiment.Experiment, state freezeState, settings Settings) (out Report, err error) {
+func (r *reading) buildReport(ctx context.Context, e experiment.Experiment, isFrozen bool, settings Settings) (out Report, err error) {
 	var result readResult
 	var pace power.Pace
 	sink, err := r.findWarehouse(ctx)
@@ -66,7 +66,7 @@ func (r *reading) buildReport(ctx context.Context, e experiment.Experiment, stat
 		e.ExpectedUnits, e.PlannedUnits = cmp.Or(e.ExpectedUnits, e.PlannedUnits), 0
 	}
 	read := r.read
-	if state.EventsArchived { // The report need not wait for the columnar copy.
+	if isFrozen && frozen.FindRawSetting(settings) == "" { // The report need not wait for the columnar copy.
 		read = r.readPostgreSQL
 	}
 	err = read(ctx, func(ctx context.Context, v eventsql.View) error {
@@ -92,7 +92,10 @@ func (r *reading) buildReport(ctx context.Context, e experiment.Experiment, stat
 	if err != nil {
 		return out, err
 	}
-	r.storeAnalyses(ctx, e, result.newAnalyses)
+	isComplete := !analysis.GoalsLackEvents(e, out.Missing)
+	if isComplete {
+		r.storeAnalyses(ctx, e, result.newAnalyses)
+	}
 	edits, err := r.biasingEdits(ctx, e, versions)
 	if err != nil {
 		return out, err
@@ -100,7 +103,7 @@ func (r *reading) buildReport(ctx context.Context, e experiment.Experiment, stat
 	out.Edits = append(edits, result.weightEdits...)
 	out.KillSwitches = clipKillSwitches(listKillSwitches(versions), out, pace.First)
 	out.Withdrawals = clipWithdrawals(listWithdrawals(versions), out, pace.First)
-	if err = result.design.Evaluate(&out, result.archivedPValues); err == nil && settings.DateRange.IsZero() {
+	if err = result.design.Evaluate(&out, result.archivedPValues); err == nil && isComplete && settings.DateRange.IsZero() {
 		out.Outlook = power.Outlook(e, out, pace)
 	}
 	return out, err
@@ -118,27 +121,6 @@ func findScheduledStart(e experiment.Experiment, now time.Time) (start time.Time
 		return time.Time{}
 	}
 	return start.UTC()
-}
-
-// freezeState says where the results of a run come from. A change of the state invalidates the run's stored results.
-type freezeState struct {
-	IsFrozen       bool // the run has a final result
-	EventsArchived bool // the run has only its final result
-}
-
-func (r *Reporter) readFreezeState(ctx context.Context, e experiment.Experiment) (state freezeState, err error) {
-	if e.Run.StoppedAt.IsZero() {
-		return state, nil
-	}
-	err = retryWithoutAggregates(func() error {
-		return pgtx.Read(ctx, r.o.DB, func(ctx context.Context, tx pgx.Tx) (err error) {
-			if state.IsFrozen, err = frozen.Exists(ctx, tx, e); state.IsFrozen {
-				state.EventsArchived, err = frozen.HasArchivedEvents(ctx, tx, e, e.Run.StartedAt)
-			}
-			return err
-		})
-	})
-	return state, err
 }
 
 // storeAnalyses stores the interim analyses that have become final. A report must not wait while writes are blocked. If the
@@ -171,11 +153,13 @@ type reportRequest struct {
 
 // readResults fills a report from the run's final result if that can serve it, and otherwise from raw events.
 func (r *Reporter) readResults(ctx context.Context, req reportRequest, out *Report) (result readResult, err error) {
-	final, err := frozen.Read(ctx, req.events.View, req.e, req.settings)
-	switch {
+	c, err := readCoverage(ctx, req.events.View, req.e)
+	switch final := c.final; {
 	case err != nil:
-	case final == nil:
-		result, err = r.fillFromEvents(ctx, req, out)
+	case final == nil || frozen.FindRawSetting(req.settings) != "":
+		if out.Missing, err = c.checkRawReport(ctx, req); err == nil {
+			result, err = r.fillFromEvents(ctx, req, out)
+		}
 	default:
 		if result.archivedPValues = final.MissingPValues; final.Unstratified {
 			result.weightEdits = unstratifiedEdits(req.events.Strata(), req.weights)
@@ -184,10 +168,10 @@ func (r *Reporter) readResults(ctx context.Context, req reportRequest, out *Repo
 		result.design, err = final.Fill(ctx, req.events.Tx, req.e, req.weights, req.settings, out)
 	}
 	if err == nil && req.settings.By != "" {
-		out.Breakdown, err = req.events.CheckBreakdown(ctx, req.e, req.settings.By, out.Exposed())
+		out.Breakdown, err = c.checkBreakdown(ctx, req, out.Exposed())
 	}
 	if err != nil {
-		return result, err
+		return result, c.explainUnknownProperty(err)
 	}
 	return result, splitOverridden(ctx, req.events, &out.LeftOut)
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
-	"github.com/xpd-platform/xpd/report/internal/frozen"
 	"github.com/xpd-platform/xpd/report/internal/results"
 )
 
@@ -35,14 +34,14 @@ func (r *Reporter) planHistory(ctx context.Context, key string, q content.Histor
 	if err != nil {
 		return plan{}, err
 	}
-	state, err := r.readFreezeState(ctx, e)
+	isFrozen, err := r.isFrozen(ctx, e)
 	if err != nil {
 		return plan{}, err
 	}
 	q.Settings = canonicalSettings(q.Settings, e.Run.No)
 	q.Settings.By, q.Settings.Days, q.Settings.DateRange = "", 0, content.DateRange{}
 	return plan{
-		request: request{Experiment: key, History: &q}, definitions: []any{e, state}, run: e.Run.ID, queries: len(metrics),
+		request: request{Experiment: key, History: &q}, definitions: []any{e, isFrozen}, run: e.Run.ID, queries: len(metrics),
 		compute: func(ctx context.Context, rd *reading) (_ any, units int64, err error) {
 			out, err := rd.buildHistory(ctx, e, q, metrics, c)
 			for _, day := range out.Days {
@@ -69,19 +68,25 @@ func (r *reading) buildHistory(ctx context.Context, e experiment.Experiment, q c
 		out.StoppedAt = &e.Run.StoppedAt
 	}
 	err = r.read(ctx, func(ctx context.Context, v eventsql.View) error {
-		if final, err := frozen.Read(ctx, v, e, q.Settings); err != nil {
+		covered, err := readCoverage(ctx, v, e)
+		if err != nil {
 			return err
-		} else if final != nil && final.EventsArchived {
-			return final.RefuseWithoutEvents(ctx, v, e, "experiment", "has a report, but no daily history")
 		}
-		out.GeneratedAt = r.now.UTC()
-		return fillHistory(ctx, eventsql.NewScope(v, *e.Run, q.Settings, r.now), e, metrics, c, &out)
+		s, history := eventsql.NewScope(v, *e.Run, q.Settings, r.now), analysis.History{Metrics: metrics}
+		if history.Missing, err = covered.gaps.FindMissing(ctx, s, e, q.Settings); err != nil {
+			return err
+		}
+		if err := covered.final.RefuseRawRequest(history.Missing, "experiment", "has a report, but no daily history"); err != nil {
+			return err
+		}
+		out.GeneratedAt, out.Warnings = r.now.UTC(), history.Missing.Warnings()
+		return fillHistory(ctx, s, e, history, c, &out)
 	})
 	if err != nil {
 		return content.History{}, fmt.Errorf("compute the daily history of experiment %q: %w", e.Key, err)
 	}
 	if e.PlannedUnits > 0 {
-		fullReport, err := r.buildReport(ctx, e, freezeState{}, q.Settings)
+		fullReport, err := r.buildReport(ctx, e, false, q.Settings)
 		if err != nil {
 			return content.History{}, err
 		}
@@ -91,7 +96,7 @@ func (r *reading) buildHistory(ctx context.Context, e experiment.Experiment, q c
 }
 
 // fillHistory fills out with the cumulative results for each day, from the first exposure to the end of the data in s (s.Horizon).
-func fillHistory(ctx context.Context, s eventsql.Scope, e experiment.Experiment, metrics []experiment.Metric, c calendar, out *content.History) error {
+func fillHistory(ctx context.Context, s eventsql.Scope, e experiment.Experiment, history analysis.History, c calendar, out *content.History) error {
 	first, err := s.FirstExposure(ctx)
 	if err != nil {
 		return err
@@ -105,7 +110,7 @@ func fillHistory(ctx context.Context, s eventsql.Scope, e experiment.Experiment,
 	if err != nil {
 		return err
 	}
-	history := analysis.History{Design: analysis.NewDesign(e, weights), Source: s.Stratified(analysis.StrataOf(e, weights)), Metrics: metrics}
+	history.Design, history.Source = analysis.NewDesign(e, weights), s.Stratified(analysis.StrataOf(e, weights))
 	return history.Fill(ctx, days, c.midnights(days), out)
 }
 

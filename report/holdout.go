@@ -13,6 +13,7 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
+	"github.com/xpd-platform/xpd/report/internal/gaps"
 	"github.com/xpd-platform/xpd/report/internal/results"
 )
 
@@ -238,14 +239,21 @@ func (r *Reporter) holdoutMetrics(ctx context.Context, q *content.HoldoutQuery) 
 }
 
 // fillHoldout fills out with the evaluated comparison of the holdout and the other units, which e models as two treatments.
-// It returns an *experiment.InvalidError if events of the time range were archived.
+// It returns an *experiment.InvalidError if events of the time range must be restored first.
 func fillHoldout(ctx context.Context, e experiment.Experiment, s eventsql.Scope, out *Report) error {
-	archivedMonths, err := s.ArchivedMonths(ctx, out.StartedAt, s.Horizon)
-	if err == nil && archivedMonths != "" {
-		err = analysis.Invalid("from", "the events of %s were archived: start the time range later, or restore the events with xpd import archived", archivedMonths)
-	}
+	all, err := gaps.Read(ctx, s.Tx)
 	if err != nil {
 		return err
+	}
+	// An erased user whose events are missing is in neither group, so only restorable events can distort the comparison.
+	last := s.Horizon.Add(-time.Microsecond)
+	if missing := all.Restorable().Within(out.StartedAt, last); len(missing) > 0 {
+		return analysis.Invalid("from", "%s. Alternatively, start the time range later", missing.Summarize().Explain())
+	}
+	if split, err := all.FindSplitOrders(ctx, s, out.StartedAt, last); err != nil {
+		return err
+	} else if split != nil {
+		out.Missing = &content.MissingEvents{SplitOrders: split}
 	}
 	var weights []analysis.Weight
 	for _, t := range e.Treatments {

@@ -9,7 +9,6 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/report/internal/archive"
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
-	"github.com/xpd-platform/xpd/report/internal/frozen"
 	"github.com/xpd-platform/xpd/report/internal/interim"
 	"github.com/xpd-platform/xpd/report/internal/results"
 )
@@ -41,11 +40,12 @@ func (r *Reporter) RebuildSums(ctx context.Context, key string) error {
 	if err != nil || r.o.Writer == nil {
 		return err
 	}
+	isFrozen, err := r.isFrozen(ctx, e)
+	if err != nil {
+		return err
+	}
 	return pgtx.Write(ctx, r.o.Writer, func(ctx context.Context, tx pgx.Tx) error {
-		if err := results.Discard(ctx, tx, e.Run.ID); err != nil {
-			return err
-		}
-		if isFrozen, err := frozen.Exists(ctx, tx, e); err != nil || isFrozen {
+		if err := results.Discard(ctx, tx, e.Run.ID); err != nil || isFrozen {
 			return err
 		}
 		return interim.Discard(ctx, tx, e.Run.ID)

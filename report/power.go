@@ -9,7 +9,6 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
-	"github.com/xpd-platform/xpd/report/internal/frozen"
 	"github.com/xpd-platform/xpd/report/internal/power"
 	"github.com/xpd-platform/xpd/report/internal/results"
 )
@@ -85,12 +84,19 @@ func (r *Reporter) measurePastRun(ctx context.Context, v eventsql.View, q conten
 		return err
 	}
 	s = s.Stratified(analysis.StrataOf(out.Experiment, weights))
-	final, err := frozen.Read(ctx, v, out.Experiment, Settings{})
+	c, err := readCoverage(ctx, v, out.Experiment)
 	if err != nil {
 		return err
 	}
-	if final == nil {
-		return out.MeasureMetric(ctx, s, analysis.MetricsOf(out.Experiment), *m, q)
+	var lacks *content.MissingEvents
+	source, metrics := analysis.Source(s), analysis.MetricsOf(out.Experiment)
+	if c.final != nil {
+		source, metrics, lacks = c.final.Source(), c.final.NamedMetrics(out.Experiment), c.final.Missing
+	} else if lacks, err = c.gaps.FindMissing(ctx, s, out.Experiment, Settings{}); err != nil {
+		return err
 	}
-	return out.MeasureMetric(ctx, final.Source(), final.NamedMetrics(out.Experiment), *m, q)
+	if lacks.Affects(m.Key) {
+		return analysis.Invalid("experiment", "has incomplete results: %s. Alternatively, choose another experiment", lacks.Explain())
+	}
+	return out.MeasureMetric(ctx, source, metrics, *m, q)
 }

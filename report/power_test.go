@@ -15,7 +15,6 @@ import (
 	"gonum.org/v1/gonum/stat/distuv"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/report"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/stats"
@@ -308,12 +307,8 @@ func TestPower_experiment(t *testing.T) {
 	if _, err := f.MoveExperiment(t.Context(), "button", experiment.StateStopped, 0); err != nil {
 		t.Fatal(err)
 	}
-	archive := report.Archive{DB: pgtest.DB{Pool: f.pool}, Experiments: f.Store, Now: time.Now}
-	if got, err := archive.Prepare(t.Context(), []string{"2026-03"}); err != nil || len(got.Kept) != 1 {
-		t.Fatalf("Prepare() = %+v, %v", got, err)
-	}
-	if _, err := f.pool.Exec(t.Context(), `DELETE FROM event`); err != nil {
-		t.Fatal(err)
+	if files, err := archiveBefore(t.Context(), f.newArchive(), "2026-06"); err != nil || !f.readReport(t).MovedOut {
+		t.Fatalf("archiving wrote %d files and returned %v, but the run is not frozen", len(files), err)
 	}
 	if diff := cmp.Diff(before, plan(ask)); diff != "" {
 		t.Errorf("without the events (-before +after):\n%s", diff)

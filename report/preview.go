@@ -36,13 +36,13 @@ func (r *Reporter) Preview(ctx context.Context, key string, s Settings) (out con
 	if err != nil {
 		return out, err
 	}
+	isFrozen, err := r.isFrozen(ctx, e)
+	if err != nil {
+		return out, err
+	}
 	var rows int64
 	var attributes []string
-	var isFrozen bool
 	err = pgtx.Read(ctx, r.o.DB, func(ctx context.Context, tx pgx.Tx) (err error) {
-		if isFrozen, err = frozen.Exists(ctx, tx, e); err != nil {
-			return err
-		}
 		if err := tx.QueryRow(ctx, eventsql.RowsSQL).Scan(&rows); err != nil {
 			return err
 		}

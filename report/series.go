@@ -13,6 +13,7 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
+	"github.com/xpd-platform/xpd/report/internal/gaps"
 	"github.com/xpd-platform/xpd/report/internal/results"
 )
 
@@ -49,7 +50,7 @@ func (r *Reporter) planSeries(ctx context.Context, q content.SeriesQuery) (plan,
 			if out.GeneratedAt = rd.now.UTC(); rd.now.Before(s.Horizon) {
 				s.Horizon = rd.now
 			}
-			return seriesBuilder{scope: s, periods: periods, event: q.Event, treatments: treatments}.fill(ctx, &out)
+			return seriesBuilder{scope: s, run: run, periods: periods, event: q.Event, treatments: treatments}.fill(ctx, &out)
 		})
 		if err != nil {
 			return nil, 0, fmt.Errorf("compute the time series: %w", err)
@@ -65,6 +66,7 @@ func (r *Reporter) planSeries(ctx context.Context, q content.SeriesQuery) (plan,
 // seriesBuilder computes a series.
 type seriesBuilder struct {
 	scope      eventsql.Scope // scope.Run is 0 for a series of all units
+	run        experiment.Run
 	periods    calendar
 	event      string
 	treatments []experiment.Treatment // a single unnamed treatment stands for all units
@@ -93,15 +95,27 @@ func (b seriesBuilder) fill(ctx context.Context, out *content.Series) (err error
 	}
 	out.From, out.To = days[0].Format(time.DateOnly), days[len(days)-1].Format(time.DateOnly)
 	out.Points = b.points(days[:len(days)-1], visits, orders)
-	if out.Problems, err = b.missingTypeProblems(ctx, visits); err != nil {
-		return err
+	if out.Problems, err = b.removedEventProblems(ctx, begins[0], begins[len(begins)-1].Add(-time.Microsecond)); err == nil && out.Problems == nil {
+		out.Problems, err = b.missingTypeProblems(ctx, visits)
 	}
 	out.Problems = append(out.Problems, outOfRangeProblems(orders)...)
-	archivedMonths, err := b.scope.ArchivedMonths(ctx, begins[0], begins[len(begins)-1])
-	if archivedMonths != "" {
-		out.Problems = append(out.Problems, "the events of "+archivedMonths+" were archived and are not included in the series")
-	}
 	return err
+}
+
+// removedEventProblems returns a problem if archiving or retention affects the time range, which includes both times.
+func (b seriesBuilder) removedEventProblems(ctx context.Context, from, to time.Time) ([]string, error) {
+	all, err := gaps.ReadForRun(ctx, b.scope.Tx, b.run)
+	if err != nil {
+		return nil, err
+	}
+	if missing := all.Within(from, to); len(missing) > 0 {
+		return []string{"the series is incomplete: " + missing.Summarize().Describe()}, nil
+	}
+	split, err := all.FindSplitOrders(ctx, b.scope, from, to)
+	if split == nil {
+		return nil, err
+	}
+	return []string{split.Describe()}, nil
 }
 
 // points returns a point for every period and treatment, filled from the rows. Periods without rows have zeros.

@@ -229,14 +229,17 @@ func (s sqlStory) archiveAndRestoreEvents() {
 	ctx, january := s.t.Context(), []string{"2026-01"}
 	s.e.State, s.e.Run.StoppedAt = experiment.StateStopped, time.Now()
 	a := report.Archive{DB: s.db, Experiments: s, Now: time.Now}
-	s.must(a.Plan(ctx, "2026-02"))
 	s.must(a.Prepare(ctx, january))
+	s.must(a.Plan(ctx, "2026-02"))
 	found, err := a.Sums(ctx, "2026-02", 0)
 	s.must(nil, err)
 	events, err := a.Events(ctx, january, 0)
 	s.must(nil, err)
 	s.must(a.Remove(ctx, 0, found.Months))
+	s.must(s.reporter.Series(ctx, content.SeriesQuery{From: "2026-02-01", To: "2026-02-03"}))
 	s.must(a.Restore(ctx, events.Rows))
+	s.must(s.f.pool.Exec(ctx, `INSERT INTO erased_event VALUES (gen_random_uuid(), now(), NULL, '2026-01')`))
+	s.must(a.Plan(ctx, "2026-02"))
 	s.log.checkGolden(s.t, "archive")
 }
 

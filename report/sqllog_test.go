@@ -49,6 +49,16 @@ func (l *sqlLog) TraceQueryStart(ctx context.Context, _ *pgx.Conn, data pgx.Trac
 
 func (*sqlLog) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData) {}
 
+func (*sqlLog) TraceBatchStart(ctx context.Context, _ *pgx.Conn, _ pgx.TraceBatchStartData) context.Context {
+	return ctx
+}
+
+func (l *sqlLog) TraceBatchQuery(_ context.Context, _ *pgx.Conn, data pgx.TraceBatchQueryData) {
+	l.sent = append(l.sent, pgx.TraceQueryStartData{SQL: data.SQL, Args: data.Args})
+}
+
+func (*sqlLog) TraceBatchEnd(context.Context, *pgx.Conn, pgx.TraceBatchEndData) {}
+
 func (l *sqlLog) clearSent() { l.sent = nil }
 
 var (

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/report"
 )
 
@@ -31,19 +30,14 @@ func TestStoredReport_endsWithArchiving(t *testing.T) {
 	}
 }
 
-func TestRecompute_keepsTheFinalResult(t *testing.T) {
+func TestStoredReport_returnsAfterARestore(t *testing.T) {
 	t.Parallel()
 	s := newStoredStory(t)
-	archive := report.Archive{DB: pgtest.DB{Pool: s.pool}, Experiments: s.Store, Past: s.Store, Now: time.Now}
-	_, err := archive.Prepare(t.Context(), []string{"2025-06"})
-	s.must(err)
+	files := s.archiveBefore("2025-07")
 	s.recordPurchases(s.now().Add(-time.Hour), "a1-99")
-	recomputed, err := s.ReportWith(t.Context(), "button", report.Settings{Afresh: true})
-	s.must(err)
-	if got := recomputed.Metrics[0].Results[0].Converted; got != 11 {
-		t.Errorf("the recomputed report has %d buyers in the control, want 11", got)
-	}
 	s.expectReport("10/100 12/100")
+	s.restore(files[0])
+	s.expectReport("11/100 12/100")
 }
 
 func TestFinalResult_namesLaterMetrics(t *testing.T) {

@@ -19,7 +19,7 @@ type archiveCmd struct {
 	Sink    string        `placeholder:"NAME" help:"Remove events only after xpd has verified that this sink stores them. Without a directory, xpd writes no files."`
 	Before  string        `required:"" placeholder:"MONTH" help:"Archive the events from before this month (UTC), such as 2026-06."`
 	Yes     bool          `short:"y" help:"Remove the archived events from the database without a confirmation prompt."`
-	DryRun  bool          `help:"Show which months have events and which experiments need those events, without changing anything."`
+	DryRun  bool          `help:"Show the numbers of events, the affected experiments and what could no longer be computed, without changing anything."`
 	Timeout time.Duration `default:"2m" placeholder:"DURATION" help:"Maximum time to retry a failing step."`
 	JSON    bool          `help:"Print the result as JSON. Events are then removed only with --yes."`
 
@@ -28,12 +28,11 @@ type archiveCmd struct {
 	clientflags.Flags `envprefix:"XPD_"`
 }
 
-// archiveResult describes what the command did or, in a dry run, would do.
+// archiveResult describes what the command did.
 type archiveResult struct {
-	Months      []savedMonth  `json:"months"`
-	Experiments []months.Need `json:"experiments,omitempty"` // experiments that need the events
-	Removed     int64         `json:"removed"`               // number of events removed
-	FreedBytes  int64         `json:"freed_bytes,omitempty"` // the size of the partitions that were dropped
+	Months     []savedMonth `json:"months"`
+	Removed    int64        `json:"removed"`               // number of events removed
+	FreedBytes int64        `json:"freed_bytes,omitempty"` // the size of the partitions that were dropped
 }
 
 // maxArchiveRounds limits the retries when new events arrive for the months that are being archived.
@@ -130,32 +129,18 @@ func (c *archiveCmd) printSummary(out io.Writer, result *archiveResult) error {
 	return err
 }
 
-// preview prints the months that have events, and the experiments that need those events.
+// preview prints the months that have events, and the effects of their removal.
 func (c *archiveCmd) preview(ctx context.Context, out io.Writer, mover *archiver) error {
-	if err := mover.scan(ctx); err != nil {
+	p, err := mover.preview(ctx)
+	if err != nil {
 		return err
 	}
-	found := archiveResult{Months: []savedMonth{}, Experiments: mover.plan.Experiments}
-	for _, month := range mover.monthTotals() {
-		found.Months = append(found.Months, savedMonth{Month: month})
-	}
-	if c.JSON {
-		return output.JSON(out, found)
-	}
-	if len(found.Months) == 0 {
-		return c.printSummary(out, &archiveResult{})
-	}
-	if err := printMonths(out, found.Months); err != nil {
-		return err
-	}
-	for _, n := range found.Experiments {
-		text := n.Do // The experiment's state and the action that the user must take first, or "" if no action is needed.
-		if text == "" {
-			text = "is stopped: its report stays available as a final result, but can no longer be computed with other settings"
-		}
-		fmt.Fprintf(out, "%s %s\n", n.Experiment, text)
-	}
-	return nil
+	result := struct {
+		removalPreview
+
+		Removed int64 `json:"removed"`
+	}{removalPreview: p}
+	return output.Print(out, c.JSON, result, p.write)
 }
 
 // savedMonth is a month and the file or sink that stores its events.

@@ -285,7 +285,7 @@ func (s *archiveFixture) checkFrozen(t *testing.T, before report.Report) {
 		{Afresh: true}, {By: "device"}, {Days: 2}, {AsOf: new(time.Now())}, {AfterStop: time.Hour}, {Conflicting: true}, {Tolerance: new(time.Hour)},
 	} {
 		_, err := s.ReportWith(t.Context(), "button", by)
-		if invalid, ok := errors.AsType[*experiment.InvalidError](err); !ok || !strings.Contains(invalid.Reason, "are archived") {
+		if invalid, ok := errors.AsType[*experiment.InvalidError](err); !ok || !strings.Contains(invalid.Reason, "were archived") {
 			t.Errorf("a report with %+v = %v", by, err)
 		}
 	}
@@ -364,7 +364,7 @@ func TestArchive_asksForConfirmation(t *testing.T) {
 	expect("", blocked, args("--yes")...)
 	expect("", blocked, args("--dry-run")...)
 	s.moveExperiment(t, "button", experiment.StateStopped)
-	expect("", month+"   240 events\nbutton is stopped: its report stays available", args("--dry-run")...)
+	expect("", month+"   240 events\n\nAffected experiments:\n  button is stopped: its report stays available", args("--dry-run")...)
 	if _, err := os.Stat(s.archiveDir); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("a dry run made the folder: %v", err)
 	}

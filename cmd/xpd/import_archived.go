@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"slices"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/xpd-platform/xpd/client/csvimport"
 	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
 	"github.com/xpd-platform/xpd/cmd/internal/output"
+	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/report/months"
 )
 
@@ -50,6 +52,7 @@ func (c *importArchivedCmd) Run(ctx context.Context, s streams) error {
 		}
 	}
 	b.progress.end()
+	defer b.printNotes(ctx, s.err)
 	return output.Printf(s.out, c.JSON, b.done, "%s events restored, %s already existed\n",
 		formatThousands(int64(b.done.Inserted)), formatThousands(int64(b.done.Present)))
 }
@@ -65,6 +68,18 @@ type restorer struct {
 	done  months.Restored // totals of the batches sent so far
 
 	sendFailed bool // the service did not store a batch
+}
+
+// printNotes reports the skipped events, and the months that are still incomplete.
+func (b *restorer) printNotes(ctx context.Context, w io.Writer) {
+	if b.done.Erased > 0 {
+		fmt.Fprintf(w, "note: skipped %s of erased users; the stopped experiments of those users keep their final results\n", words.CountNoun(b.done.Erased, "event"))
+	}
+	ctx, cancel := context.WithTimeout(ctx, b.timeout)
+	defer cancel()
+	if r, err := b.service.Retention(ctx); err == nil && len(r.IncompleteMonths) > 0 { // The restore has succeeded even if this request fails.
+		fmt.Fprintln(w, "note: there are still", describeIncompleteMonths(r))
+	}
 }
 
 // add appends an event to the batch. If the batch has no space for the event, add first sends the batch.
@@ -96,7 +111,8 @@ func (b *restorer) send(ctx context.Context) error {
 	}
 	b.done.Inserted += restored.Inserted
 	b.done.Present += restored.Present
+	b.done.Erased += restored.Erased
 	b.rows, b.bytes = b.rows[:0], 0
-	b.progress.show(csvimport.Progress{Result: csvimport.Result{Lines: int64(b.done.Inserted + b.done.Present)}})
+	b.progress.show(csvimport.Progress{Result: csvimport.Result{Lines: int64(b.done.Inserted + b.done.Present + b.done.Erased)}})
 	return nil
 }

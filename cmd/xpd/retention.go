@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
@@ -32,6 +33,9 @@ func (c *retentionShowCmd) Run(ctx context.Context, s streams) error {
 	}
 	return output.Print(s.out, c.JSON, r, func(w io.Writer) error {
 		fmt.Fprintln(w, describeRetention(r))
+		if len(r.IncompleteMonths) > 0 {
+			fmt.Fprintln(w, describeIncompleteMonths(r))
+		}
 		if r.PartitioningPaused != "" {
 			fmt.Fprintln(w, "partitioning is paused:", r.PartitioningPaused)
 		}
@@ -65,10 +69,14 @@ func describeRetention(r months.Retention) string {
 	return text + "xpd is deleting the events from before " + r.ExpiredBefore + " in the background"
 }
 
+func describeIncompleteMonths(r months.Retention) string {
+	return "months with archived or deleted events: " + strings.Join(r.IncompleteMonths, ", ")
+}
+
 type retentionSetCmd struct {
 	Months int  `arg:"" help:"Number of months to keep in addition to the current month (UTC)."`
 	Yes    bool `short:"y" help:"Do not ask for confirmation."`
-	DryRun bool `help:"Show what would happen, without changing anything."`
+	DryRun bool `help:"Show the numbers of events, the affected experiments and what could no longer be computed, without changing anything."`
 
 	serviceFlags
 }
@@ -78,17 +86,54 @@ func (c *retentionSetCmd) Run(ctx context.Context, s streams) error {
 	if c.Months < 1 || c.Months > months.MaxRetention {
 		return fmt.Errorf("the number of months must be from 1 to %d, not %d; to keep all events, run xpd retention off", months.MaxRetention, c.Months)
 	}
-	action := "permanently delete the events from before " + months.ExpiredBefore(time.Now(), c.Months) + ", and one more month every month"
-	switch {
-	case c.DryRun:
-		return output.DryRun(s.out, c.JSON, action)
-	case c.Yes:
-	case c.JSON:
+	if c.Yes && !c.DryRun {
+		return setRetention(ctx, c.serviceFlags, s, c.Months)
+	}
+	if c.JSON && !c.DryRun {
 		return errors.New("retention deletes events permanently, and --json never prompts: add --yes to confirm")
-	case !confirm(s, "xpd will "+action+". Continue?"):
+	}
+	before := months.ExpiredBefore(time.Now(), c.Months)
+	action := "permanently delete the events from before " + before + ", and one more month every month"
+	p, err := c.preview(ctx, s, before)
+	if err != nil {
+		return err
+	}
+	if c.JSON {
+		return output.JSON(s.out, retentionDryRun{DryRun: true, Action: action, removalPreview: p})
+	}
+	if err := p.write(s.out); err != nil {
+		return err
+	}
+	if fmt.Fprintln(s.out); c.DryRun {
+		return output.DryRun(s.out, false, action)
+	}
+	if !confirm(s, "xpd will "+action+". Continue?") {
 		return errors.New("the retention setting was not changed; answer y, or add --yes to skip the question")
 	}
 	return setRetention(ctx, c.serviceFlags, s, c.Months)
+}
+
+// retentionDryRun is the JSON output of a dry run.
+type retentionDryRun struct {
+	removalPreview
+
+	DryRun bool   `json:"dry_run"`
+	Action string `json:"action"`
+}
+
+// preview returns the effects of deleting the events from before a month.
+func (c *retentionSetCmd) preview(ctx context.Context, s streams, before string) (removalPreview, error) {
+	conn, service, err := openService(c.Flags, s)
+	if err != nil {
+		return removalPreview{}, err
+	}
+	p, err := (&archiver{service: service.OldEvents(), before: before, timeout: c.Timeout, stderr: s.err}).preview(ctx)
+	for i, n := range p.Experiments {
+		if n.Do != "" {
+			p.Experiments[i].Do = "has not stopped: xpd keeps the events since " + months.Name(n.Since) + " for now, and deletes them as soon as the experiment stops"
+		}
+	}
+	return p, conn.Explain(err)
 }
 
 type retentionOffCmd struct {

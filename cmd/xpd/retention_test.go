@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"strings"
 	"testing"
@@ -116,6 +117,9 @@ func TestRetention(t *testing.T) {
 	s.expectOutput(t, "n\n", "retention set 1", "was not changed")
 	s.expectOutput(t, "y\n", "retention set 1 --json", "add --yes")
 	s.expectOutput(t, "", "retention set 1 --dry-run", "from before "+months.Name(ago(1)))
+	s.expectOutput(t, "", "retention set 1 --dry-run", "button has not stopped: xpd keeps the events since "+months.Name(ago(3)))
+	expired := s.count(t, `SELECT count(*) FROM event WHERE occurred_at < $1`, ago(4))
+	s.expectOutput(t, "", "retention set 1 --dry-run --json", fmt.Sprintf(`"events": %d,`, expired))
 	step(5, "retention is off")
 
 	s.expectOutput(t, "y\n", "retention set 1", "in the background")
@@ -125,6 +129,8 @@ func TestRetention(t *testing.T) {
 	step(3, "experiment button is running and needs the events since "+months.Name(ago(3)))
 
 	s.moveExperiment(t, "button", experiment.StateStopped)
+	s.expectOutput(t, "n\n", "retention set 1", "button is stopped: its report stays available")
+	s.expectOutput(t, "", "retention set 1 --dry-run", "cannot compute:\n  - breakdowns")
 	before, kept := s.readReport(t, false), s.count(t, `SELECT count(*) FROM event WHERE occurred_at >= $1`, ago(1))
 	step(1, "the events from before "+months.Name(ago(1))+" have been deleted")
 	if n := s.count(t, `SELECT count(*) FROM event`); n != kept || s.count(t, `SELECT count(to_regclass('event_1'))`) != 0 {

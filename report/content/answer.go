@@ -129,6 +129,8 @@ func (r Report) rankByFirstGoal() (c ranking, reason string) {
 		return c, prefix + "no unit has been exposed to its treatment."
 	case first == nil:
 		return c, "No result: the experiment has no goal metric."
+	case r.lacksEvents(first):
+		return c, "No verdict: " + r.Missing.Describe() + "."
 	case first.Problem != "":
 		return c, "No result: " + first.Problem + "."
 	case r.Method.FixedHorizon && r.StoppedAt == nil:

@@ -2,6 +2,7 @@ package content
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/xpd-platform/xpd/internal/words"
 )
@@ -15,12 +16,24 @@ type Breakdown struct {
 	Units         int64  `json:"units"`          // The number of units that were checked. A large run is sampled.
 	Known         int64  `json:"known"`          // Units that have a value.
 	AfterExposure int64  `json:"after_exposure"` // Units whose first value arrived after the exposure, or with an outcome.
+
+	// The removed events that may have had a value for the units without a value before their exposure.
+	Missing *MissingMonths `json:"missing_events,omitempty"`
 }
 
-// Warning returns an explanation of why the segments may be biased, or "". It warns if at least 10 % of the values
+// Warning returns an explanation of why the segments may be biased or incomplete, or "".
+func (b *Breakdown) Warning() string {
+	if b == nil || b.Missing == nil {
+		return b.describeBias()
+	}
+	return strings.TrimSpace(fmt.Sprintf("%s of the units have no value of %s before their exposure, and may belong to another segment: %s. %s",
+		words.Percent(1-float64(b.Known-b.AfterExposure)/float64(b.Units)), b.Property, b.Missing.Describe(), b.describeBias()))
+}
+
+// describeBias explains why the segments may be biased, or returns "". It warns if at least 10 % of the values
 // arrived after the exposure or with an outcome. A property that at least 99 % of the units have causes no selection
 // bias, regardless of when it arrived.
-func (b *Breakdown) Warning() string {
+func (b *Breakdown) describeBias() string {
 	if b == nil || b.AfterExposure == 0 || 10*b.AfterExposure < b.Known || 100*b.Known >= 99*b.Units {
 		return ""
 	}

@@ -64,6 +64,8 @@ type History struct {
 	PlannedUnits int64      `json:"planned_units,omitempty"`                           // If set, goals are compared only at the planned interim analyses.
 	SplitBroke   string     `json:"split_broke_on,omitempty" jsonschema:"format=date"` // The first day that ended with a sample ratio mismatch.
 
+	Warnings []string `json:"warnings,omitempty"` // Warnings about removed events.
+
 	Days    []HistoryDay    `json:"days"`
 	Metrics []MetricHistory `json:"metrics"` // Goals first, then guardrails, with one entry for each currency.
 

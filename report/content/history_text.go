@@ -43,6 +43,9 @@ func (h History) WriteText(w io.Writer) error {
 	if h.EveryDays > 1 {
 		fmt.Fprintf(&b, "The run is long, so the tables have one line for every %d days.\n", h.EveryDays)
 	}
+	for _, warning := range h.Warnings {
+		writeParagraph(&b, "", warning)
+	}
 	writeParagraph(&b, "", h.SplitText())
 	writeParagraph(&b, "", h.MethodText())
 	writeAnalyses(&b, h.Analyses)

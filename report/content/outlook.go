@@ -36,6 +36,8 @@ func (r Report) When() string {
 		return "run has stopped"
 	case r.Standing() == Invalid || len(r.Edits) > 0 || r.Checks.hasPreExposureBias():
 		return "not in this run"
+	case r.lacksEvents(r.firstGoal()):
+		return "not while events are missing"
 	case r.Answered():
 		return "available now"
 	case r.Exposed() == 0 && !r.EnrollsFrom.IsZero():

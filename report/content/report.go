@@ -19,6 +19,8 @@ type Report struct {
 	Experiment  string   `json:"experiment"`
 	// The metrics that were added or changed after the run's events were archived.
 	IgnoredMetrics []string `json:"ignored_metrics,omitempty"`
+	// Present if archiving or retention has removed events that the results need.
+	Missing *MissingEvents `json:"missing_events,omitempty"`
 	// Set in a holdout report, whose two groups appear as treatments and whose time range appears as the run.
 	Domain      string           `json:"domain,omitempty"`
 	State       experiment.State `json:"state"`

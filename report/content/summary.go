@@ -14,7 +14,7 @@ const (
 	OutcomeWon       Outcome = "won"           // a treatment is better than the control
 	OutcomeLost      Outcome = "lost"          // all treatments are worse than the control
 	OutcomeEven      Outcome = "no_difference" // the analysis is final and shows neither a win nor a loss
-	OutcomeUntrusted Outcome = "untrusted"     // a sample ratio mismatch, a pre-experiment imbalance or a biasing edit
+	OutcomeUntrusted Outcome = "untrusted"     // a sample ratio mismatch, a pre-experiment imbalance, a biasing edit or missing events
 )
 
 // Gist is a one-line summary of a report, for lists of experiments.
@@ -79,7 +79,7 @@ func (r Report) Gist() Gist {
 		scale := c.metric.Scale(r.Method)
 		g.Metric, g.Change = c.metric.Metric, scale.Change(scale.Effect(difference, lift).Estimate.Value)
 	}
-	if r.SRM.Mismatch || r.Checks.hasPreExposureBias() || len(r.Edits) > 0 {
+	if r.SRM.Mismatch || r.Checks.hasPreExposureBias() || len(r.Edits) > 0 || r.lacksEvents(r.firstGoal()) {
 		g.Outcome, g.Change = OutcomeUntrusted, ""
 	}
 	return g
@@ -94,6 +94,7 @@ func (r Report) problems() (out []string) {
 	}
 	addIf(r.SRM.Mismatch, "sample ratio mismatch (SRM)")
 	addIf(r.Checks.hasPreExposureBias(), "pre-experiment imbalance")
+	addIf(r.Missing != nil, "needs removed events")
 	addIf(len(r.Edits) > 0, "edited during the run")
 	addIf(r.Checks.interactionCaveat() != "", "interacts with another experiment")
 	addIf(r.isSwitchedOff(), "kill switch active")

@@ -33,8 +33,7 @@ func (r Report) WriteText(w io.Writer) error {
 	}
 	if r.Watermark.Before(r.GeneratedAt) && !r.Watermark.IsZero() && !r.MovedOut {
 		text := "Data as of " + r.Watermark.UTC().Format(secondLayout) + ". Data that arrived later are not in these results."
-		isFinal := r.Engine == "" && r.StoppedAt != nil
-		if lag := r.GeneratedAt.Sub(r.Watermark); lag >= time.Minute && !isFinal {
+		if lag := r.GeneratedAt.Sub(r.Watermark); lag >= time.Minute {
 			text += " The results are " + words.Elapsed(lag) + " behind."
 		}
 		writeParagraph(&b, "", text)
@@ -51,7 +50,7 @@ func (r Report) WriteText(w io.Writer) error {
 	b.WriteByte('\n')
 	writeParagraph(&b, "", r.Origin())
 	if r.MovedOut {
-		writeParagraph(&b, "", "The run's events were archived. The report shows the results at the time of archiving.")
+		writeParagraph(&b, "", "The run's events were archived or deleted. The report shows the final result from before their removal.")
 	}
 	b.WriteByte('\n')
 	fmt.Fprintf(&b, "%-*s %9s %11s %11s %10s\n", nameWidth+10, "treatment", "weight", "assigned", "exposed", "expected")

@@ -23,7 +23,7 @@ const (
 	Untested  Finding = "too little to compare" // the data do not allow a test
 	Young     Finding = "too few yet"           // the run continues, and has too little data for a meaningful interval
 	Waiting   Finding = "is judged later"       // the test method allows no verdict yet
-	Untrusted Finding = "cannot be trusted"     // the sample ratio mismatch check or the pre-experiment balance check failed
+	Untrusted Finding = "cannot be trusted"     // events are missing, or the SRM check or the pre-experiment balance check failed
 
 	Exploratory Finding = "exploratory" // the report covers a date range, for which no test is valid
 )
@@ -91,7 +91,7 @@ func (r Report) Verdict(m Metric) string {
 func (r Report) Find(m Metric, c Comparison) Finding {
 	effect, _, _ := c.Shown(r.Method)
 	switch {
-	case r.SRM.Mismatch || r.Checks.hasPreExposureBias():
+	case r.SRM.Mismatch || r.Checks.hasPreExposureBias() || r.lacksEvents(&m):
 		return Untrusted
 	case c.Withheld == NotYet || r.Method.FixedHorizon && r.StoppedAt == nil:
 		return Waiting

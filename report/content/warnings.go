@@ -12,7 +12,8 @@ const OutlierAdvice = "list these events with xpd outliers, and add --void to re
 
 // Warn returns the data quality warnings that a reader should know before trusting the answer.
 func Warn(r Report) []string {
-	var unsigned, outOfRange, out []string
+	out := r.Missing.Warnings()
+	var unsigned, outOfRange []string
 	for _, m := range r.Metrics {
 		unsigned = append(unsigned, m.unsignedParts()...)
 		if n := m.LeftOut.OutOfRange; n > 0 {

@@ -32,6 +32,8 @@ type Retention struct {
 	WaitingFor    string `json:"waiting_for,omitempty"`    // The experiment or sink that still needs expired events.
 	Error         string `json:"error,omitempty"`          // Why the last attempt to delete expired events failed. xpd keeps retrying.
 
+	IncompleteMonths []string `json:"incomplete_months,omitempty"` // The months with archived or deleted events that have not been restored.
+
 	Partitions         []Partition `json:"partitions"`
 	PartitioningPaused string      `json:"partitioning_paused,omitempty"` // Why xpd neither starts nor drops partitions.
 }

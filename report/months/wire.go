@@ -21,6 +21,8 @@ type Need struct {
 	Experiment string    `json:"experiment"`
 	Since      time.Time `json:"since"`        // The time of the earliest events that the experiment needs.
 	Do         string    `json:"do,omitempty"` // The action that a user must take before archiving. Absent if xpd saves the final result automatically.
+
+	Until time.Time `json:"until,omitzero"` // When the run stopped. Absent for a run that continues.
 }
 
 // Found holds the monthly counts and checksums of one part of the event table.
@@ -73,5 +75,6 @@ type Removed struct {
 //openapi:open
 type Restored struct {
 	Inserted int `json:"inserted"`
-	Present  int `json:"present"` // The number of events that were already stored.
+	Present  int `json:"present"`          // The number of events that were already stored.
+	Erased   int `json:"erased,omitempty"` // The number of events that were skipped, because their users have been erased.
 }

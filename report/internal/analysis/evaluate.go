@@ -40,6 +40,7 @@ func (d *Design) Evaluate(r *content.Report, archivedPValues []stats.Number) (er
 	if err := d.evaluateSegments(r); err != nil {
 		return err
 	}
+	withholdVerdicts(r)
 	r.Warnings = content.Warn(*r)
 	r.Answer, r.Winner = content.Decide(*r)
 	if r.BeatControl = content.BeatControl(*r); d.e.AA {

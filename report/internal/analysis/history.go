@@ -26,7 +26,8 @@ type History struct {
 	*Design
 
 	Source  historySource
-	Metrics []experiment.Metric // the metrics to report
+	Metrics []experiment.Metric    // the metrics to report
+	Missing *content.MissingEvents // A metric that lacks events has no history.
 }
 
 // maxPoints is the number of reported days above which a history switches to a longer interval.
@@ -45,7 +46,7 @@ func (p History) Fill(ctx context.Context, days, starts []time.Time, out *conten
 		return err
 	}
 	// The multiple comparison correction covers all goals, including goals that were not requested.
-	byMetric, quantilePs := map[string]dailyMetric{}, []stats.Number(nil)
+	byMetric, omittedPs := map[string]dailyMetric{}, []stats.Number(nil)
 	for _, m := range MetricsOf(p.e) {
 		if !m.IsGoal() && !slices.ContainsFunc(p.Metrics, func(o experiment.Metric) bool { return o.Key == m.Key }) {
 			continue
@@ -53,12 +54,12 @@ func (p History) Fill(ctx context.Context, days, starts []time.Time, out *conten
 		if byMetric[m.Key], err = p.measure(ctx, m, points, periodStarts); err != nil {
 			return fmt.Errorf("metric %q: %w", m.Key, err)
 		}
-		if m.IsGoal() && m.Kind.Traits().Quantile {
-			quantilePs = append(quantilePs, slices.Repeat([]stats.Number{figure.Of(1)}, len(p.e.Treatments)-1)...)
+		if m.IsGoal() && (m.Kind.Traits().Quantile || p.Missing.Affects(m.Key)) {
+			omittedPs = append(omittedPs, slices.Repeat([]stats.Number{figure.Of(1)}, len(p.e.Treatments)-1)...)
 		}
 	}
 	for i := range points {
-		if _, err := p.evaluateGoals(p.metricsOnDay(byMetric, i), quantilePs); err != nil {
+		if _, err := p.evaluateGoals(p.metricsOnDay(byMetric, i), omittedPs); err != nil {
 			return err
 		}
 	}
@@ -146,6 +147,8 @@ func (p History) measure(ctx context.Context, m experiment.Metric, points []poin
 	switch {
 	case !known:
 		out.problem = unknownKindProblem(m)
+	case p.Missing.Affects(m.Key):
+		out.problem = p.Missing.Describe()
 	case m.Kind.Traits().Quantile:
 		out.problem = "quantile metrics have no daily history; the report shows the current value"
 	}

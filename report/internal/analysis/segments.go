@@ -12,6 +12,9 @@ import (
 	"github.com/xpd-platform/xpd/stats"
 )
 
+// UnknownProperty begins the reason for refusing a breakdown by a property that no unit has.
+const UnknownProperty = "no event of the exposed units has the property"
+
 // MaxSegments is the maximum number of segments in a breakdown.
 const MaxSegments = 20
 
@@ -38,7 +41,7 @@ func readSegments(ctx context.Context, s Source, property string) ([]Segment, er
 		return nil, fmt.Errorf("group the units by the property %q: %w", property, err)
 	}
 	if len(out) == 0 || len(out) == 1 && out[0].Values[0] == "" {
-		return nil, &experiment.InvalidError{Field: "by", Reason: fmt.Sprintf("no event of the exposed units has the property %q", property)}
+		return nil, &experiment.InvalidError{Field: "by", Reason: fmt.Sprintf(UnknownProperty+" %q", property)}
 	}
 	SortSegments(out)
 	if len(out) > MaxSegments {

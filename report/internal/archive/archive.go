@@ -41,7 +41,7 @@ type Archive struct {
 }
 
 const (
-	prepareBudget   = 10 * time.Second     // after this time, a call of Prepare saves the final results of no further runs
+	stepBudget      = 10 * time.Second     // after this time, a call of Prepare saves no further final results, and closeGaps returns
 	prepareValidity = "1 day"              // after this interval, Prepare must verify again that no report needs the events
 	partBlocks      = 256                  // 2 MB
 	maxPart         = 1<<32/partBlocks - 2 // the last part whose end fits into a 32-bit block number
@@ -53,13 +53,13 @@ func (a Archive) Plan(ctx context.Context, before string) (months.Plan, error) {
 	if err != nil {
 		return months.Plan{}, err
 	}
-	runs, _, err := a.findDependentRuns(ctx, cutoff)
+	runs, _, err := a.findDependentRuns(ctx, time.Time{}, cutoff)
 	if err != nil {
 		return months.Plan{}, err
 	}
 	out := months.Plan{Experiments: []months.Need{}}
 	for _, run := range runs {
-		out.Experiments = append(out.Experiments, months.Need{Experiment: run.name(), Since: run.since.UTC(), Do: run.requiredAction()})
+		out.Experiments = append(out.Experiments, months.Need{Experiment: run.name(), Since: run.since.UTC(), Until: run.exp.Run.StoppedAt.UTC(), Do: run.requiredAction()})
 	}
 	err = a.read(ctx, func(ctx context.Context, tx pgx.Tx) error {
 		if err := tx.QueryRow(ctx, countPartsSQL, partBlocks).Scan(&out.Parts); err != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/pgtx"
 	"github.com/xpd-platform/xpd/internal/task"
 	"github.com/xpd-platform/xpd/pipeline"
-	"github.com/xpd-platform/xpd/report/internal/frozen"
+	"github.com/xpd-platform/xpd/report/internal/gaps"
 	"github.com/xpd-platform/xpd/report/months"
 )
 
@@ -37,6 +37,13 @@ func (x *Expirer) Task() task.Task {
 	return task.Task{Name: "event_retention", Interval: 10 * time.Second, Step: x.Step}
 }
 
+// storedSetting is the row of event_retention.
+type storedSetting struct {
+	months.Retention
+
+	revision int64
+}
+
 // limit says which events may be deleted now.
 type limit struct {
 	before     string // a month; "" allows no deletion
@@ -53,9 +60,14 @@ func (l *limit) lower(before, reason string) {
 // errLimitLowered ends a pass whose events are needed again.
 var errLimitLowered = errors.New("the events are no longer allowed to be deleted")
 
-// Step makes a pass over the event table if more events have expired since the last pass. An interrupted pass starts again,
-// and finds the events that are left.
+// Step notices removed events that have been imported again, and applies the retention setting.
 func (x *Expirer) Step(ctx context.Context) error {
+	return errors.Join(x.Archive.closeGaps(ctx), x.deleteExpired(ctx))
+}
+
+// deleteExpired makes a pass over the event table if more events have expired since the last pass. An interrupted pass starts again,
+// and finds the events that are left.
+func (x *Expirer) deleteExpired(ctx context.Context) error {
 	setting, allowed, err := x.findLimit(ctx)
 	if err != nil || setting.Months == 0 {
 		return err
@@ -71,7 +83,7 @@ func (x *Expirer) Step(ctx context.Context) error {
 	// The error of the last pass stays visible until a pass succeeds, or until no pass is due.
 	isDue, hasFailed := allowed.before > setting.DeletedBefore, strings.HasPrefix(setting.WaitingFor, failurePrefix)
 	if allowed.waitingFor != setting.WaitingFor && (!isDue || !hasFailed) {
-		if err := x.store(ctx, `waiting_for`, allowed.waitingFor, setting.Months); err != nil {
+		if err := x.store(ctx, `waiting_for`, allowed.waitingFor, setting); err != nil {
 			return err
 		}
 	}
@@ -84,23 +96,23 @@ func (x *Expirer) Step(ctx context.Context) error {
 		return x.recordFailure(ctx, setting, fmt.Errorf("cannot delete the expired events from before %s: %w", allowed.before, explainDeleteError(err)))
 	}
 	if hasFailed {
-		if err := x.store(ctx, `waiting_for`, allowed.waitingFor, setting.Months); err != nil {
+		if err := x.store(ctx, `waiting_for`, allowed.waitingFor, setting); err != nil {
 			return err
 		}
 	}
-	return x.store(ctx, `deleted_before`, allowed.before, setting.Months)
+	return x.store(ctx, `deleted_before`, allowed.before, setting)
 }
 
 // failurePrefix marks a value of event_retention.waiting_for as the error of the last pass.
 const failurePrefix = "error: "
 
 // recordFailure stores the error of a pass, so that every node can show the error, and returns the error.
-func (x *Expirer) recordFailure(ctx context.Context, setting months.Retention, failure error) error {
+func (x *Expirer) recordFailure(ctx context.Context, setting storedSetting, failure error) error {
 	text := failurePrefix + failure.Error()
 	if ctx.Err() != nil || text == setting.WaitingFor {
 		return failure
 	}
-	return errors.Join(failure, x.store(ctx, `waiting_for`, text, setting.Months))
+	return errors.Join(failure, x.store(ctx, `waiting_for`, text, setting))
 }
 
 // explainDeleteError replaces a foreign key violation with its cause and the remedy.
@@ -111,10 +123,10 @@ func explainDeleteError(err error) error {
 	return err
 }
 
-// store sets a column of event_retention, unless the setting has changed from keep months.
-func (x *Expirer) store(ctx context.Context, column, value string, keep int) error {
+// store sets a column of event_retention, unless the setting was stored again in the meantime.
+func (x *Expirer) store(ctx context.Context, column, value string, setting storedSetting) error {
 	err := pgtx.Write(ctx, x.Archive.DB, func(ctx context.Context, tx pgx.Tx) error {
-		_, err := tx.Exec(ctx, `UPDATE event_retention SET `+column+` = $1 WHERE months = $2`, value, keep)
+		_, err := tx.Exec(ctx, `UPDATE event_retention SET `+column+` = $1 WHERE months = $2 AND revision = $3`, value, setting.Months, setting.revision)
 		return err
 	})
 	if err != nil {
@@ -131,9 +143,10 @@ func (x *Expirer) readStarts(ctx context.Context) error {
 }
 
 // findLimit returns the setting, and the limit that results from the setting, the experiments and the sinks.
-func (x *Expirer) findLimit(ctx context.Context) (setting months.Retention, allowed limit, err error) {
+func (x *Expirer) findLimit(ctx context.Context) (setting storedSetting, allowed limit, err error) {
 	err = x.Archive.DB.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
-		return c.QueryRow(ctx, `SELECT months, deleted_before, waiting_for FROM event_retention`).Scan(&setting.Months, &setting.DeletedBefore, &setting.WaitingFor)
+		return c.QueryRow(ctx, `SELECT months, deleted_before, waiting_for, revision FROM event_retention`).
+			Scan(&setting.Months, &setting.DeletedBefore, &setting.WaitingFor, &setting.revision)
 	})
 	if err != nil || setting.Months == 0 {
 		return setting, limit{}, err
@@ -145,7 +158,7 @@ func (x *Expirer) findLimit(ctx context.Context) (setting months.Retention, allo
 	}
 	for _, e := range experiments {
 		if e.Run != nil && e.Run.StoppedAt.IsZero() {
-			since := months.Name(frozen.NeededSince(e, startOfRun(e, x.starts)))
+			since := months.Name(gaps.NeededSince(e, startOfRun(e, x.starts)))
 			allowed.lower(since, fmt.Sprintf("experiment %s is %s and needs the events since %s", e.Key, e.State, since))
 		}
 	}
@@ -224,14 +237,9 @@ func (p *deletionPass) prepare(ctx context.Context, found []months.Month) error 
 			names = append(names, m.Month)
 		}
 	}
-	for len(names) > 0 {
-		result, err := p.Archive.Prepare(ctx, names)
-		if err != nil {
-			return err
-		}
-		if result.Left == 0 {
-			p.prepared, names = append(p.prepared, names...), nil
-		}
+	if names == nil {
+		return nil
 	}
-	return nil
+	p.prepared = append(p.prepared, names...)
+	return p.Archive.prepareAll(ctx, names)
 }

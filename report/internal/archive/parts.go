@@ -13,6 +13,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/pgtx"
 	"github.com/xpd-platform/xpd/internal/throttle"
+	"github.com/xpd-platform/xpd/report/internal/gaps"
 	"github.com/xpd-platform/xpd/report/months"
 )
 
@@ -65,17 +66,19 @@ LEFT JOIN unit u ON u.key = e.unit_key
 WHERE ` + inPartSQL + ` AND ` + monthSQL + ` = ANY ($3::text[])`
 
 	removePartSQL = `
-WITH event AS (
-	DELETE FROM event e WHERE ` + inPartSQL + ` AND ` + monthSQL + ` = ANY ($3::text[]) RETURNING ` + monthSQL + ` AS month, ` + hashSQL + ` AS hash
-)
-SELECT month, ` + tallySQL + ` FROM event GROUP BY month ORDER BY month`
+WITH removed AS (
+	DELETE FROM event e WHERE ` + inPartSQL + ` AND ` + monthSQL + ` = ANY ($3::text[])
+	RETURNING ` + monthSQL + ` AS month, ` + hashSQL + ` AS hash, id, unit_key, type, occurred_at, order_id, items_total
+), ` + gaps.RecordSQL + `
+SELECT month, ` + tallySQL + ` FROM removed GROUP BY month ORDER BY month`
 
 	// addMovedSQL adds counts and checksums to moved_month, the table of archived months. It updates only the months for which
-	// Prepare allowed the removal (the column opened) within the interval $4.
+	// Prepare allowed the removal (the column opened) within the interval $4. For each, it returns whether the preparation is up to date.
 	addMovedSQL = `
 UPDATE moved_month m SET events = m.events + moved.events, checksum = (m.checksum + moved.checksum) & (1::bigint << 60) - 1
 FROM unnest($1::text[], $2::bigint[], $3::bigint[]) moved (month, events, checksum)
-WHERE m.month = moved.month AND m.opened > now() - $4::text::interval`
+WHERE m.month = moved.month AND m.opened > now() - $4::text::interval
+RETURNING m.prepared_for IS NOT DISTINCT FROM ` + revisionSQL
 )
 
 // partBounds returns the arguments of inPartSQL for a part, which is a range of partBlocks blocks of the event table.
@@ -132,17 +135,17 @@ func (a Archive) Events(ctx context.Context, names []string, part int) (months.R
 	return out, nil
 }
 
-// errChecksumMismatch rolls back a removal.
-var errChecksumMismatch = errors.New("the stored events do not match the caller's counts and checksums")
+// These errors roll back a removal.
+var (
+	errChecksumMismatch = errors.New("the stored events do not match the caller's counts and checksums")
+	errRunsChanged      = errors.New("the experiments have changed since their final results were saved")
+)
 
 // Remove deletes the events of some months from one part of the event table, if they match the counts and checksums in
 // expected exactly. Otherwise it deletes nothing and sets Changed. It succeeds if the events are already gone, so a retry
-// is safe. Remove sets xpd.moves_out, so that the triggers do not pass the deletions to the sinks.
+// is safe. If experiments have changed since Prepare, Remove first prepares the months again.
 func (a Archive) Remove(ctx context.Context, part int, expected []months.Month) (months.Removed, error) {
-	names := make([]string, len(expected))
-	for i, m := range expected {
-		names[i] = m.Month
-	}
+	names, _, _ := columnsOf(expected)
 	if _, err := a.endOfMonths(names); err != nil {
 		return months.Removed{}, err
 	}
@@ -151,35 +154,44 @@ func (a Archive) Remove(ctx context.Context, part int, expected []months.Month) 
 		return months.Removed{}, err
 	}
 	expected = slices.SortedFunc(slices.Values(expected), func(a, b months.Month) int { return cmp.Compare(a.Month, b.Month) })
-	var out months.Removed
-	err = throttledWriter{a.DB}.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
-		out = months.Removed{}
-		err := pgx.BeginFunc(ctx, c, func(tx pgx.Tx) error {
-			if _, err := tx.Exec(ctx, plannerSettingsSQL+`, set_config('xpd.moves_out', 'on', true)`); err != nil {
-				return err
-			}
-			removed, err := collectMonths(tx.Query(ctx, removePartSQL, from, to, names))
-			if err != nil || len(removed) == 0 {
-				return err
-			}
-			if !slices.Equal(removed, expected) {
-				return errChecksumMismatch
-			}
-			for _, m := range removed {
-				out.Events += m.Events
-			}
-			return addMoved(ctx, tx, removed)
+	for {
+		var out months.Removed
+		err := pgtx.Write(ctx, throttledWriter{a.DB}, func(ctx context.Context, tx pgx.Tx) (err error) {
+			out.Events, err = removeMatching(ctx, tx, from, to, expected)
+			return err
 		})
-		if errors.Is(err, errChecksumMismatch) {
-			out.Changed = true
-			return nil
+		switch {
+		case err == nil:
+			return out, nil
+		case errors.Is(err, errChecksumMismatch):
+			return months.Removed{Changed: true}, nil
+		case errors.Is(err, errRunsChanged):
+			err = a.prepareAll(ctx, names)
 		}
-		return err
-	})
-	if err != nil {
-		return months.Removed{}, fmt.Errorf("remove events: %w", err)
+		if err != nil {
+			return months.Removed{}, fmt.Errorf("remove events: %w", err)
+		}
 	}
-	return out, nil
+}
+
+// removeMatching deletes the expected events from a range of blocks, and returns their number. It sets xpd.moves_out, so that
+// the triggers do not pass the deletions to the sinks.
+func removeMatching(ctx context.Context, tx pgx.Tx, from, to string, expected []months.Month) (events int64, err error) {
+	if _, err := tx.Exec(ctx, plannerSettingsSQL+`, set_config('xpd.moves_out', 'on', true)`); err != nil {
+		return 0, err
+	}
+	names, _, _ := columnsOf(expected)
+	removed, err := collectMonths(tx.Query(ctx, removePartSQL, from, to, names))
+	if err != nil || len(removed) == 0 {
+		return 0, err
+	}
+	if !slices.Equal(removed, expected) {
+		return 0, errChecksumMismatch
+	}
+	for _, m := range removed {
+		events += m.Events
+	}
+	return events, addMoved(ctx, tx, removed)
 }
 
 // columnsOf converts months to parallel slices, for use as SQL array arguments.
@@ -195,12 +207,16 @@ func columnsOf(tallies []months.Month) (names []string, events, checksums []int6
 // of each month within prepareValidity.
 func addMoved(ctx context.Context, tx pgx.Tx, moved []months.Month) error {
 	names, events, checksums := columnsOf(moved)
-	tag, err := tx.Exec(ctx, addMovedSQL, names, events, checksums, prepareValidity)
+	rows, _ := tx.Query(ctx, addMovedSQL, names, events, checksums, prepareValidity)
+	isCurrent, err := pgx.CollectRows(rows, pgx.RowTo[bool]) // CollectRows also returns the error of Query.
 	if err != nil {
 		return err
 	}
-	if int(tag.RowsAffected()) < len(moved) {
+	if len(isCurrent) < len(moved) {
 		return &experiment.InvalidError{Field: "months", Reason: "reports may still need the events of these months; call POST /v1/archive/prepare first"}
+	}
+	if slices.Contains(isCurrent, false) {
+		return errRunsChanged
 	}
 	return nil
 }

@@ -3,13 +3,16 @@ package archive
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/report/internal/eventsql"
 	"github.com/xpd-platform/xpd/report/internal/frozen"
+	"github.com/xpd-platform/xpd/report/internal/gaps"
 	"github.com/xpd-platform/xpd/report/months"
 )
 
@@ -18,9 +21,11 @@ type dependentRun struct {
 	exp   experiment.Experiment
 	began time.Time // the run's start, or its first assignment if that is earlier
 	since time.Time // the time of the earliest events that the report needs
+
+	isPrepared bool // An earlier call of the current preparation has stored the final result.
 }
 
-func (run dependentRun) name() string {
+func (run *dependentRun) name() string {
 	if run.exp.Run.Superseded {
 		return fmt.Sprintf("%s (run %d)", run.exp.Key, run.exp.Run.No)
 	}
@@ -29,7 +34,7 @@ func (run dependentRun) name() string {
 
 // requiredAction returns what a user must do before the run's events can be archived, or "" if the run has stopped.
 // Callers put the experiment's name in front of the text.
-func (run dependentRun) requiredAction() string {
+func (run *dependentRun) requiredAction() string {
 	if !run.exp.Run.StoppedAt.IsZero() {
 		return ""
 	}
@@ -47,9 +52,9 @@ func startOfRun(e experiment.Experiment, first map[int32]time.Time) time.Time {
 	return e.Run.StartedAt
 }
 
-// findDependentRuns returns the runs that still need events from before cutoff, ordered by experiment key.
+// findDependentRuns returns the runs that still need events between from and cutoff, ordered by experiment key.
 // preExposureOnly has the runs for which only the check for pre-exposure bias needs such events.
-func (a Archive) findDependentRuns(ctx context.Context, cutoff time.Time) (out, preExposureOnly []dependentRun, err error) {
+func (a Archive) findDependentRuns(ctx context.Context, from, cutoff time.Time) (out, preExposureOnly []dependentRun, err error) {
 	experiments, err := a.Experiments.Experiments(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -63,15 +68,19 @@ func (a Archive) findDependentRuns(ctx context.Context, cutoff time.Time) (out, 
 		if err != nil {
 			return err
 		}
+		v, err := eventsql.NewView(ctx, tx)
+		if err != nil {
+			return err
+		}
 		for _, e := range experiments {
 			run := dependentRun{exp: e, began: startOfRun(e, first)}
-			run.since = frozen.NeededSince(e, run.began)
+			run.since = gaps.NeededSince(e, run.began)
 			if !run.since.Before(cutoff) && run.began.AddDate(0, 0, -content.BeforeDays).Before(cutoff) {
 				preExposureOnly = append(preExposureOnly, run)
 			}
-			if allowed, err := run.allowsArchiving(ctx, tx, cutoff); err != nil {
+			if isNeeded, err := run.checkNeed(ctx, v, from, cutoff); err != nil {
 				return err
-			} else if !allowed {
+			} else if isNeeded {
 				out = append(out, run)
 			}
 		}
@@ -83,20 +92,31 @@ func (a Archive) findDependentRuns(ctx context.Context, cutoff time.Time) (out, 
 	return out, preExposureOnly, nil
 }
 
-// allowsArchiving reports whether the run no longer needs the events from before cutoff.
-func (run dependentRun) allowsArchiving(ctx context.Context, tx pgx.Tx, cutoff time.Time) (bool, error) {
-	if !run.since.Before(cutoff) {
-		return true, nil
+// isRecentSQL reports whether the time $1 is within the current preparation, which began after the previous preparation had finished.
+const isRecentSQL = `SELECT $1 > greatest(max(opened), now() - interval '1 hour') FROM moved_month`
+
+// checkNeed reports whether the run's report still depends on the events between from and cutoff. It also sets run.isPrepared.
+func (run *dependentRun) checkNeed(ctx context.Context, v eventsql.View, from, cutoff time.Time) (bool, error) {
+	if stop := run.exp.Run.StoppedAt; stop.Before(from) || stop.IsZero() {
+		return stop.IsZero() && run.since.Before(cutoff), nil
 	}
-	if run.exp.Run.StoppedAt.IsZero() {
+	final, err := frozen.Load(ctx, v, run.exp)
+	if err != nil || final == nil {
+		return run.since.Before(cutoff), err
+	}
+	// A removal would put an outdated final result in force again, even if the current metrics no longer need the events.
+	if !run.since.Before(cutoff) && !final.Since.Before(cutoff) {
 		return false, nil
 	}
-	if frozen.IsClosed(run.exp) { // an earlier release may have archived some of the run's events, and the rest cannot give a valid result
-		if archived, err := frozen.HasArchivedEvents(ctx, tx, run.exp, run.began); archived || err != nil {
-			return archived, err
-		}
+	missing, err := gaps.ReadForRun(ctx, v.Tx, *run.exp.Run)
+	if err != nil || final.IsInForce(run.exp, missing) {
+		return false, err
 	}
-	return frozen.IsFrozen(ctx, tx, run.exp, run.began)
+	revision, err := frozen.ReadRevision(ctx, v.Tx, run.exp)
+	if err == nil && final.Revision == revision {
+		err = v.Tx.QueryRow(ctx, isRecentSQL, final.Through).Scan(&run.isPrepared)
+	}
+	return true, err
 }
 
 // collectRunTimes reads a run ID and a time from each row, and returns the times by run ID.
@@ -114,6 +134,18 @@ func collectRunTimes(rows pgx.Rows, err error) (map[int32]time.Time, error) {
 	return out, err
 }
 
+// revisionSQL increases with every change that can make a run need other events or another final result.
+const revisionSQL = `((SELECT coalesce(sum(version), 0) FROM experiment) + (SELECT coalesce(sum(batches), 0) FROM run_import))::bigint`
+
+// prepareAll calls Prepare until no run is left.
+func (a Archive) prepareAll(ctx context.Context, names []string) error {
+	for {
+		if result, err := a.Prepare(ctx, names); err != nil || result.Left == 0 {
+			return err
+		}
+	}
+}
+
 // Prepare saves the final results of stopped runs that need the events of the named months, for as many runs as fit
 // into its time budget. Once no run is left, it allows Remove for those months. If a run that has not stopped needs the
 // events, Prepare returns an *experiment.InvalidError.
@@ -123,10 +155,18 @@ func (a Archive) Prepare(ctx context.Context, names []string) (months.Prepared, 
 	if err != nil {
 		return months.Prepared{}, err
 	}
-	runs, preExposureOnly, err := a.findDependentRuns(ctx, cutoff)
+	var revision int64
+	if err := a.DB.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
+		return c.QueryRow(ctx, `SELECT `+revisionSQL).Scan(&revision)
+	}); err != nil {
+		return months.Prepared{}, fmt.Errorf("read the revision of the experiments: %w", err)
+	}
+	from, _ := months.Parse(slices.Min(names)) // endOfMonths has validated the names.
+	runs, preExposureOnly, err := a.findDependentRuns(ctx, from, cutoff)
 	if err != nil {
 		return months.Prepared{}, err
 	}
+	runs = slices.DeleteFunc(runs, func(run dependentRun) bool { return run.isPrepared })
 	for _, run := range runs {
 		if action := run.requiredAction(); action != "" {
 			return months.Prepared{}, &experiment.InvalidError{Field: "months", Reason: fmt.Sprintf("experiment %q needs the events, and %s", run.exp.Key, action)}
@@ -138,7 +178,7 @@ func (a Archive) Prepare(ctx context.Context, names []string) (months.Prepared, 
 			return months.Prepared{}, fmt.Errorf("cannot save the final results of experiment %q: %w", run.exp.Key, err)
 		}
 		out.Kept = append(out.Kept, run.name())
-		if out.Left--; out.Left > 0 && a.Now().Sub(started) > prepareBudget {
+		if out.Left--; out.Left > 0 && a.Now().Sub(started) > stepBudget {
 			return out, nil
 		}
 	}
@@ -149,8 +189,8 @@ func (a Archive) Prepare(ctx context.Context, names []string) (months.Prepared, 
 	}
 	err = a.DB.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		_, err := c.Exec(ctx, `
-INSERT INTO moved_month (month, opened, events, checksum) SELECT name, now(), 0, 0 FROM unnest($1::text[]) name
-ON CONFLICT (month) DO UPDATE SET opened = excluded.opened`, names)
+INSERT INTO moved_month (month, opened, events, checksum, prepared_for) SELECT name, now(), 0, 0, $2 FROM unnest($1::text[]) name
+ON CONFLICT (month) DO UPDATE SET opened = excluded.opened, prepared_for = excluded.prepared_for`, names, revision)
 		return err
 	})
 	if err != nil {

@@ -5,78 +5,86 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/dblock"
 	"github.com/xpd-platform/xpd/internal/pgtx"
+	"github.com/xpd-platform/xpd/report/internal/gaps"
 	"github.com/xpd-platform/xpd/report/months"
 )
 
 const (
-	// fromRowsSQL is a FROM clause for the rows in the JSON array $1.
-	fromRowsSQL = `FROM jsonb_array_elements($1::jsonb) r`
-
-	restoreUnitsSQL = `
-INSERT INTO unit (key, type, id)
-SELECT DISTINCT (r ->> 12)::uuid, r ->> 1, r ->> 2 ` + fromRowsSQL + `
-WHERE r ->> 1 <> ''
-ORDER BY 1
-ON CONFLICT DO NOTHING`
-
-	restoreEventsSQL = `
-WITH back AS (
-	INSERT INTO event_intake AS e (id, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties, sender, created_at, unit_key)
-	SELECT (r ->> 0)::uuid, r ->> 3, (r ->> 4)::timestamptz, (r ->> 5)::timestamptz, nullif(r ->> 6, '')::float8, nullif(r ->> 7, '')::bigint,
-		nullif(r ->> 8, '')::bigint, nullif(r ->> 9, ''), nullif(r ->> 10, ''),
-		nullif(nullif(r ->> 11, '')::jsonb - '(sender)' - '(created_at)', '{}'), (nullif(r ->> 11, '')::jsonb ->> '(sender)')::smallint,
-		(nullif(r ->> 11, '')::jsonb ->> '(created_at)')::timestamptz, (r ->> 12)::uuid ` + fromRowsSQL + `
-	WHERE NOT EXISTS (SELECT FROM event WHERE id = (r ->> 0)::uuid OFFSET 0)
+	// restoreSQL restores the rows in the JSON array $1. For each event, it returns the row's index, whether the event was already
+	// stored, whether its user is erased, and whether the statement has changed anything for the event.
+	//
+	// A row that was stored before its unit's erasure is skipped. An event that was imported again after its removal gets its original
+	// arrival time back, and is voided again if it was void, because both affect the results.
+	restoreSQL = `
+WITH parsed AS (
+	SELECT DISTINCT ON (id) no, (r ->> 0)::uuid AS id, r ->> 1 AS unit_type, r ->> 2 AS unit_id, r ->> 3 AS type,
+		(r ->> 4)::timestamptz AS occurred_at, (r ->> 5)::timestamptz AS received_at, nullif(r ->> 6, '')::float8 AS value,
+		nullif(r ->> 7, '')::bigint AS items_total, nullif(r ->> 8, '')::bigint AS discounts, nullif(r ->> 9, '') AS currency,
+		nullif(r ->> 10, '') AS order_id, nullif(r ->> 11, '')::jsonb AS properties, (r ->> 12)::uuid AS unit_key
+	FROM jsonb_array_elements($1::jsonb) WITH ORDINALITY sent (r, no)
+	ORDER BY id, no
+), archived AS (
+	SELECT *, (properties ->> '(sender)')::smallint AS sender, (properties ->> '(created_at)')::timestamptz AS created_at,
+		EXISTS (SELECT FROM event WHERE id = parsed.id OFFSET 0) AS is_stored,
+		received_at <= (SELECT latest FROM erasure_state) AND received_at <= erased_at(unit_key) AS is_erased
+	FROM parsed
+), units AS (
+	INSERT INTO unit (key, type, id) SELECT DISTINCT unit_key, unit_type, unit_id FROM archived WHERE unit_type <> '' AND NOT is_erased AND NOT is_stored
 	ORDER BY 1
 	ON CONFLICT DO NOTHING
-	RETURNING ` + monthSQL + ` AS month, ` + hashSQL + ` AS hash
+), inserted AS (
+	INSERT INTO event_intake (id, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties, sender, created_at, unit_key)
+	SELECT id, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, nullif(properties - '(sender)' - '(created_at)', '{}'),
+		sender, created_at, unit_key
+	FROM archived WHERE NOT is_stored AND NOT is_erased
+	ORDER BY id
+	ON CONFLICT DO NOTHING
+	RETURNING id
+), anonymized AS (
+	DELETE FROM erased_event x USING archived a WHERE x.id = a.id AND x.received_at = a.received_at AND a.unit_type = '' AND NOT a.is_stored
+), skipped AS (
+	INSERT INTO erased_event (id, erased_at, received_at, month)
+	SELECT id, erased_at(unit_key), received_at, ` + monthSQL + ` FROM archived e WHERE is_erased AND NOT is_stored
+	ON CONFLICT DO NOTHING
+	RETURNING id
+), reverted AS (
+	UPDATE event e SET received_at = a.received_at, created_at = a.created_at, sender = a.sender,
+		type = CASE WHEN a.type = '(' || e.type || ')' THEN a.type ELSE e.type END
+	FROM archived a
+	WHERE a.is_stored AND NOT a.is_erased AND e.id = a.id AND e.unit_key = a.unit_key AND e.occurred_at = a.occurred_at AND e.received_at > a.received_at
+		AND e.items_total IS NOT DISTINCT FROM a.items_total
+	RETURNING e.id
 )
-SELECT month, ` + tallySQL + ` FROM back GROUP BY month ORDER BY month`
+SELECT no - 1, is_stored, is_erased, id IN (TABLE inserted UNION ALL TABLE skipped UNION ALL TABLE reverted) FROM archived`
 
 	// subtractMovedSQL undoes addMovedSQL for restored events.
 	subtractMovedSQL = `
 UPDATE moved_month m SET events = greatest(m.events - back.events, 0),
+	listed = CASE WHEN m.events > back.events THEN m.listed - back.events ELSE 0 END,
 	checksum = CASE WHEN m.events > back.events THEN (m.checksum - back.checksum) & (1::bigint << 60) - 1 ELSE 0 END
 FROM unnest($1::text[], $2::bigint[], $3::bigint[]) back (month, events, checksum)
 WHERE m.month = back.month`
 )
 
-// Restore inserts archived events unchanged. It skips events that are already stored.
-func (a Archive) Restore(ctx context.Context, rows []months.Row) (months.Restored, error) {
+// Restore inserts archived events unchanged. It skips events that are already stored, and the events of erased users.
+func (a Archive) Restore(ctx context.Context, rows []months.Row) (out months.Restored, err error) {
 	for i, r := range rows {
 		if err := checkRow(r); err != nil {
 			return months.Restored{}, &experiment.InvalidError{Field: fmt.Sprintf("rows[%d]", i), Reason: err.Error()}
 		}
 	}
-	text, err := json.Marshal(rows)
-	if err != nil {
-		return months.Restored{}, err
-	}
-	inserted := 0
-	err = pgtx.Write(ctx, throttledWriter{a.DB}, func(ctx context.Context, tx pgx.Tx) error {
-		inserted = 0
-		if _, err := tx.Exec(ctx, plannerSettingsSQL); err != nil {
-			return err
-		}
-		if _, err := tx.Exec(ctx, restoreUnitsSQL, string(text)); err != nil {
-			return err
-		}
-		restored, err := collectMonths(tx.Query(ctx, restoreEventsSQL, string(text)))
-		if err != nil {
-			return err
-		}
-		for _, m := range restored {
-			inserted += int(m.Events)
-		}
-		names, events, checksums := columnsOf(restored)
-		_, err = tx.Exec(ctx, subtractMovedSQL, names, events, checksums)
+	err = pgtx.Write(ctx, throttledWriter{a.DB}, func(ctx context.Context, tx pgx.Tx) (err error) {
+		out, err = restoreRows(ctx, tx, rows)
 		return err
 	})
 	if pgErr, ok := errors.AsType[*pgconn.PgError](err); ok && pgerrcode.IsDataException(pgErr.Code) {
@@ -85,7 +93,66 @@ func (a Archive) Restore(ctx context.Context, rows []months.Row) (months.Restore
 	if err != nil {
 		return months.Restored{}, fmt.Errorf("restore archived events: %w", err)
 	}
-	return months.Restored{Inserted: inserted, Present: len(rows) - inserted}, nil
+	return out, a.closeGaps(ctx)
+}
+
+func restoreRows(ctx context.Context, tx pgx.Tx, rows []months.Row) (out months.Restored, err error) {
+	text, err := json.Marshal(rows)
+	if err != nil {
+		return out, err
+	}
+	if _, err := tx.Exec(ctx, plannerSettingsSQL+`, pg_advisory_xact_lock_shared(`+dblock.Erasures+`)`); err != nil {
+		return out, err
+	}
+	var i int
+	var wasStored, isErased, isChanged bool
+	back := map[string]months.Month{}
+	outcomes, _ := tx.Query(ctx, restoreSQL, string(text)) // ForEachRow also returns the error of Query.
+	_, err = pgx.ForEachRow(outcomes, []any{&i, &wasStored, &isErased, &isChanged}, func() error {
+		switch {
+		case wasStored:
+		case isErased:
+			out.Erased++
+		case isChanged:
+			out.Inserted++
+		}
+		if month := rows[i].Month(); isChanged {
+			back[month] = months.Month{Month: month, Tally: back[month].Plus(months.Of(rows[i]))}
+		}
+		return nil
+	})
+	if err != nil {
+		return out, err
+	}
+	out.Present = len(rows) - out.Inserted - out.Erased
+	names, events, checksums := columnsOf(slices.Collect(maps.Values(back)))
+	_, err = tx.Exec(ctx, subtractMovedSQL, names, events, checksums)
+	return out, err
+}
+
+// closeGaps takes the events that are back off the list of removed events. It leaves the work that exceeds its time budget to the next call.
+func (a Archive) closeGaps(ctx context.Context) error {
+	for started := a.Now(); a.Now().Sub(started) < stepBudget; {
+		var group gaps.Group
+		var found bool
+		err := a.DB.Read(ctx, func(ctx context.Context, c *pgx.Conn) (err error) {
+			group, found, err = gaps.FindReturned(ctx, c)
+			return err
+		})
+		if err != nil || !found {
+			return err
+		}
+		err = pgtx.Write(ctx, throttledWriter{a.DB}, func(ctx context.Context, tx pgx.Tx) error {
+			if _, err := tx.Exec(ctx, plannerSettingsSQL); err != nil {
+				return err
+			}
+			return group.Prune(ctx, tx)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // checkRow returns an error if r is not a valid archived event.

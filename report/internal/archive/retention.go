@@ -9,6 +9,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/pgtx"
+	"github.com/xpd-platform/xpd/report/internal/gaps"
 	"github.com/xpd-platform/xpd/report/months"
 )
 
@@ -19,6 +20,11 @@ func (a Archive) Retention(ctx context.Context) (out months.Retention, err error
 		if err := tx.QueryRow(ctx, sql).Scan(&out.Months, &out.DeletedBefore, &out.WaitingFor, &out.PartitioningPaused); err != nil {
 			return err
 		}
+		missing, err := gaps.Read(ctx, tx)
+		if err != nil {
+			return err
+		}
+		out.IncompleteMonths = missing.Restorable().Months()
 		out.Partitions, err = listPartitions(ctx, tx)
 		return err
 	})
@@ -40,7 +46,7 @@ func (a Archive) SetRetention(ctx context.Context, keep int) (months.Retention, 
 		return months.Retention{}, &experiment.InvalidError{Field: "months", Reason: reason}
 	}
 	err := pgtx.Write(ctx, a.DB, func(ctx context.Context, tx pgx.Tx) error {
-		_, err := tx.Exec(ctx, `UPDATE event_retention SET months = $1, deleted_before = '', waiting_for = ''`, keep)
+		_, err := tx.Exec(ctx, `UPDATE event_retention SET months = $1, deleted_before = '', waiting_for = '', revision = revision + 1`, keep)
 		return err
 	})
 	if err != nil {

@@ -49,7 +49,7 @@ func (s Scope) Check(ctx context.Context, e experiment.Experiment, exposed int64
 
 // storedAlarmSQL returns the p-value of a run's stored pre-exposure bias alarm, from the table unlike_run. The result is null
 // if there is no such alarm, or if no events are archived.
-const storedAlarmSQL = `SELECT min(p) FROM unlike_run WHERE run_id = $1 AND EXISTS (SELECT FROM moved_month WHERE events > 0)`
+const storedAlarmSQL = `SELECT min(p) FROM unlike_run WHERE run_id = $1 AND EXISTS (SELECT FROM incomplete_month)`
 
 // Before implements analysis.CheckSource. It returns a Source whose metrics count the events before each unit's exposure.
 func (s Scope) Before() analysis.Source {

@@ -6,10 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/report/months"
 )
 
 // typesSQL selects the event types among up to a million events, which is all events in most installations, plus the
@@ -88,15 +86,4 @@ func editDistance(a, b string) int {
 		}
 	}
 	return row[len(b)]
-}
-
-// ArchivedMonths returns a comma-separated list of the months in [from, to) whose events were archived.
-func (v View) ArchivedMonths(ctx context.Context, from, to time.Time) (string, error) {
-	var names []string
-	err := v.Tx.QueryRow(ctx, `SELECT ARRAY(SELECT month FROM moved_month WHERE events > 0 AND month BETWEEN $1 AND $2 ORDER BY month)`,
-		months.Name(from), months.Name(to.Add(-1))).Scan(&names)
-	if err != nil {
-		return "", fmt.Errorf("list the archived months: %w", err)
-	}
-	return strings.Join(names, ", "), nil
 }

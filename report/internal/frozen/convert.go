@@ -104,7 +104,7 @@ func convertAll(ctx context.Context, tx pgx.Tx, runs []experiment.Experiment) er
 
 // convertResult stores a run's final result in the current format, and verifies that the stored row gives the same report.
 func convertResult(ctx context.Context, v eventsql.View, e experiment.Experiment) error {
-	converted, err := load(ctx, v, e)
+	converted, err := Load(ctx, v, e)
 	if err != nil {
 		return err
 	}
@@ -125,7 +125,6 @@ func convertResult(ctx context.Context, v eventsql.View, e experiment.Experiment
 	var texts [2][]byte
 	for i, r := range []*Result{converted, stored} {
 		var report content.Report
-		r.EventsArchived = true
 		if _, err := r.Fill(ctx, v.Tx, e, weights, content.Settings{}, &report); err != nil {
 			return err
 		}

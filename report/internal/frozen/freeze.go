@@ -2,7 +2,6 @@ package frozen
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -11,31 +10,25 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
+	"github.com/xpd-platform/xpd/report/internal/gaps"
 	"github.com/xpd-platform/xpd/report/internal/interim"
+	"github.com/xpd-platform/xpd/report/internal/results"
 )
 
-// IsFrozen reports whether the finished run of e, which began at start, has an up-to-date final result. While the
-// raw events still exist, a final result expires after an hour, because late events may have arrived.
-func IsFrozen(ctx context.Context, tx pgx.Tx, e experiment.Experiment, start time.Time) (frozen bool, err error) {
-	legacy, err := legacyThrough(ctx, tx, e)
-	if err != nil {
-		return false, err
-	}
-	var isRecent *bool
-	err = tx.QueryRow(ctx, `SELECT greatest((SELECT through FROM frozen_result WHERE run_id = $1), $2) > now() - interval '1 hour'`, e.Run.ID, legacy).Scan(&isRecent)
-	if err != nil {
-		return false, fmt.Errorf("cannot check whether the run has a final result: %w", err)
-	}
-	if isRecent == nil || *isRecent {
-		return isRecent != nil, nil
-	}
-	return HasArchivedEvents(ctx, tx, e, NeededSince(e, start))
+// ReadRevision returns a number that increases when the experiment is edited, or when past assignments are imported into its run.
+func ReadRevision(ctx context.Context, tx pgx.Tx, e experiment.Experiment) (revision int64, err error) {
+	err = tx.QueryRow(ctx, `SELECT $1 + coalesce((SELECT batches FROM run_import WHERE run_id = $2), 0)`, e.Version, e.Run.ID).Scan(&revision)
+	return revision, err
 }
 
 // Compute returns the final result of a stopped run, or nil if the run is already frozen. start is when the run began, or the
 // time of its first assignment if that is earlier.
 func Compute(ctx context.Context, v eventsql.View, e experiment.Experiment, start time.Time) (*Result, error) {
-	if frozen, err := IsFrozen(ctx, v.Tx, e, start); frozen || err != nil {
+	missing, err := gaps.ReadForRun(ctx, v.Tx, *e.Run)
+	if err != nil {
+		return nil, err
+	}
+	if final, err := Find(ctx, v, e, missing); final != nil || err != nil {
 		return nil, err
 	}
 	weights, err := v.Weights(ctx, e.ID)
@@ -54,7 +47,13 @@ func Compute(ctx context.Context, v eventsql.View, e experiment.Experiment, star
 	if first.Before(start) {
 		start = first
 	}
-	r.Since = NeededSince(e, start).UTC()
+	r.Since = gaps.NeededSince(e, start).UTC()
+	if r.Revision, err = ReadRevision(ctx, v.Tx, e); err != nil {
+		return nil, err
+	}
+	if r.Missing, err = missing.FindMissing(ctx, s, e, content.Settings{}); err != nil {
+		return nil, err
+	}
 	if r.Counts, r.Sums, err = analysis.Record(ctx, s, e, r.Metrics); err != nil {
 		return nil, err
 	}
@@ -62,16 +61,22 @@ func Compute(ctx context.Context, v eventsql.View, e experiment.Experiment, star
 		return nil, err
 	}
 	known, _, err := interim.Compute(ctx, s, e, content.Settings{}, r.Through)
-	r.analyses = known.Analyses
+	if !analysis.GoalsLackEvents(e, r.Missing) {
+		r.analyses = known.Analyses
+	}
 	return r, err
 }
 
-// Store stores a result and its interim analyses, unless the run has a later result.
+// Store stores a result and its interim analyses, unless the run has a later result. It discards the run's cached results, which
+// would otherwise become valid again after a restore.
 func (r *Result) Store(ctx context.Context, tx pgx.Tx, e experiment.Experiment) error {
 	_, err := tx.Exec(ctx, `
 INSERT INTO frozen_result AS stored (run_id, through, result) VALUES ($1, $2, $3)
 ON CONFLICT (run_id) DO UPDATE SET through = excluded.through, result = excluded.result WHERE stored.through < excluded.through`, e.Run.ID, r.Through, r)
 	if err != nil {
+		return err
+	}
+	if err := results.Discard(ctx, tx, e.Run.ID); err != nil {
 		return err
 	}
 	return interim.Store(ctx, tx, e, r.analyses)

@@ -4,7 +4,6 @@ package frozen
 import (
 	"context"
 	"errors"
-	"fmt"
 	"reflect"
 	"slices"
 	"time"
@@ -15,8 +14,8 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
+	"github.com/xpd-platform/xpd/report/internal/gaps"
 	"github.com/xpd-platform/xpd/report/internal/interim"
-	"github.com/xpd-platform/xpd/report/months"
 	"github.com/xpd-platform/xpd/stats"
 )
 
@@ -27,57 +26,48 @@ type Result struct {
 	Since  time.Time       `json:"since,omitzero"` // the time of the earliest events that the run needs; zero if format 2 froze the run
 	Checks *content.Checks `json:"checks,omitempty"`
 
+	Missing  *content.MissingEvents `json:"missing,omitempty"`  // the events that had already been removed when the run was frozen
+	Revision int64                  `json:"revision,omitempty"` // the result of ReadRevision
+
 	// Only results that were converted from incremental aggregates have the following fields.
 	Unstratified   bool                      `json:"unstratified,omitempty"`     // the sums ignore changes of the treatment weights
 	MissingPValues []stats.Number            `json:"missing_p_values,omitempty"` // of the goals without sums, for the multiple comparison correction
 	Stop           *analysis.InterimAnalysis `json:"stop,omitempty"`             // the goals of a group sequential test at the stop
 	LegacyAnalysis *analysis.InterimAnalysis `json:"legacy_analysis,omitempty"`  // the last interim analysis of format 3
 
-	Through        time.Time `json:"-"` // the result includes everything that was committed before this time
-	EventsArchived bool      `json:"-"`
+	Through time.Time `json:"-"` // the result includes everything that was committed before this time
 
 	analyses []analysis.InterimAnalysis // from Compute, for Store
 }
 
-// Read returns the final result of e's run, or nil if the caller must read raw events for these settings. It returns an
-// *experiment.InvalidError if those events have been archived.
-func Read(ctx context.Context, v eventsql.View, e experiment.Experiment, settings content.Settings) (*Result, error) {
-	r, err := load(ctx, v, e)
-	if err != nil {
-		return nil, fmt.Errorf("read the run's final result: %w", err)
+// Find returns the final result of e's run if the run is frozen, and otherwise nil. A run is frozen while events that its final
+// result has counted are missing. missing is the result of gaps.ReadForRun.
+func Find(ctx context.Context, v eventsql.View, e experiment.Experiment, missing gaps.List) (*Result, error) {
+	if len(missing) == 0 || e.Run.StoppedAt.IsZero() {
+		return nil, nil //nolint:nilnil // nil means that the run is not frozen
 	}
-	if r == nil {
-		return nil, checkEventsPresent(ctx, v, e)
-	}
-	if r.EventsArchived = r.Since.IsZero(); !r.EventsArchived { // Format 2 froze a run only when it archived its events.
-		if r.EventsArchived, err = HasArchivedEvents(ctx, v.Tx, e, r.Since); err != nil {
-			return nil, err
-		}
-	}
-	setting := FindRawSetting(settings)
-	if !r.EventsArchived && (setting != "" || !reflect.DeepEqual(r.Metrics, bareMetrics(e)) || len(r.Sums) < len(r.Metrics)) {
-		return nil, nil //nolint:nilnil // nil means that the caller reads raw events
-	}
-	if setting != "" && settings.Afresh {
-		return nil, r.RefuseWithoutEvents(ctx, v, e, setting, "recomputing the report needs raw events")
-	}
-	if setting != "" {
-		return nil, r.RefuseWithoutEvents(ctx, v, e, setting, "needs raw events")
+	r, err := Load(ctx, v, e)
+	if err != nil || !r.IsInForce(e, missing) {
+		return nil, err
 	}
 	return r, nil
 }
 
-// Exists reports whether the run of e has a final result.
-func Exists(ctx context.Context, tx pgx.Tx, e experiment.Experiment) (bool, error) {
-	if through, err := legacyThrough(ctx, tx, e); err != nil || through != nil {
-		return through != nil, err
+// IsInForce reports whether r has counted events that are now missing. r may be nil.
+func (r *Result) IsInForce(e experiment.Experiment, missing gaps.List) bool {
+	if r == nil {
+		return false
 	}
-	stored, err := loadStored(ctx, tx, e)
-	return stored != nil, err
+	if missing = missing.Within(r.Since, e.Run.StoppedAt); !r.isComplete() {
+		missing = missing.RemovedSince(r.Through)
+	}
+	return len(missing) > 0
 }
 
-// load returns the latest final result of e's run in any format, or nil.
-func load(ctx context.Context, v eventsql.View, e experiment.Experiment) (*Result, error) {
+func (r *Result) isComplete() bool { return r.Missing == nil || len(r.Missing.Metrics) == 0 }
+
+// Load returns the latest final result of e's run in any format, or nil.
+func Load(ctx context.Context, v eventsql.View, e experiment.Experiment) (*Result, error) {
 	stored, err := loadStored(ctx, v.Tx, e)
 	if err != nil {
 		return nil, err
@@ -123,7 +113,7 @@ func (r *Result) ListLaterMetrics(e experiment.Experiment) (keys []string) {
 func (r *Result) Fill(
 	ctx context.Context, tx pgx.Tx, e experiment.Experiment, weights []analysis.Weight, settings content.Settings, out *content.Report,
 ) (*analysis.Design, error) {
-	out.Watermark, out.MovedOut, out.Checks, e.Metrics = r.Through.UTC(), r.EventsArchived, r.Checks, r.NamedMetrics(e)
+	out.Watermark, out.MovedOut, out.Missing, out.Checks, e.Metrics = r.Through.UTC(), true, r.Missing, r.Checks, r.NamedMetrics(e)
 	known, err := r.readAnalyses(ctx, tx, e)
 	if err != nil {
 		return nil, err
@@ -135,9 +125,7 @@ func (r *Result) Fill(
 // readAnalyses returns the run's interim analyses. LegacyAnalysis is included if it was significant, or if there is no other analysis.
 func (r *Result) readAnalyses(ctx context.Context, tx pgx.Tx, e experiment.Experiment) (analysis.Interim, error) {
 	known, err := interim.Read(ctx, tx, e)
-	if r.EventsArchived {
-		known.Stop = r.Stop
-	}
+	known.Stop = r.Stop
 	legacy := r.LegacyAnalysis
 	if err != nil || legacy == nil || e.PlannedUnits == 0 {
 		return known, err
@@ -163,64 +151,13 @@ func FindRawSetting(settings content.Settings) string {
 	return setting
 }
 
-// RefuseWithoutEvents returns the *experiment.InvalidError for a request that needs the archived events of a frozen run.
-// field is the request field at fault, and problem is the start of the error's reason.
-func (r *Result) RefuseWithoutEvents(ctx context.Context, v eventsql.View, e experiment.Experiment, field, problem string) error {
-	if r.Since.IsZero() {
-		return &experiment.InvalidError{Field: field, Reason: problem +
-			": an earlier release of xpd archived the run's events, so only the default report is available, even after the events are restored"}
-	}
-	return refuseUntilRestored(ctx, v, e, r.Since, field, problem)
-}
-
-// refuseUntilRestored returns an *experiment.InvalidError that names the archived months between since and the end of the run.
-// field and problem are as in RefuseWithoutEvents.
-func refuseUntilRestored(ctx context.Context, v eventsql.View, e experiment.Experiment, since time.Time, field, problem string) error {
-	names, err := v.ArchivedMonths(ctx, since, e.Run.StoppedAt.Add(time.Nanosecond)) // the end of the range is exclusive
-	if err != nil {
-		return err
-	}
-	return &experiment.InvalidError{Field: field, Reason: fmt.Sprintf(
-		"%s: the events of %s are archived. The run needs every month from %s to %s. Restore all files of the missing months with xpd import archived. "+
-			"Events that the retention setting has deleted exist only in backups and sinks",
-		problem, names, months.Name(since), months.Name(e.Run.StoppedAt))}
-}
-
-// checkEventsPresent returns an *experiment.InvalidError if the run is archived or superseded, and its events have been
-// archived. It is called when the run has no final result, for example because an earlier release stored none.
-func checkEventsPresent(ctx context.Context, v eventsql.View, e experiment.Experiment) error {
-	if !IsClosed(e) {
+// RefuseRawRequest returns an *experiment.InvalidError if a request for raw events would contradict a complete final result, only because
+// events have not been restored. r and lacks may be nil. field is the request field at fault, and problem is the start of the reason.
+func (r *Result) RefuseRawRequest(lacks *content.MissingEvents, field, problem string) error {
+	if r == nil || !r.isComplete() || lacks == nil || len(lacks.Metrics) == 0 || lacks.OnlyErased || lacks.OnlyBaseline {
 		return nil
 	}
-	missing, err := HasArchivedEvents(ctx, v.Tx, e, e.Run.StartedAt)
-	if err == nil && missing {
-		state := "is archived"
-		if e.Run.Superseded {
-			state = "has a later run"
-		}
-		err = refuseUntilRestored(ctx, v, e, e.Run.StartedAt, "experiment", state+", and its report needs raw events")
-	}
-	return err
-}
-
-// HasArchivedEvents reports whether any events between since and the end of e's run have been archived.
-func HasArchivedEvents(ctx context.Context, tx pgx.Tx, e experiment.Experiment, since time.Time) (missing bool, err error) {
-	err = tx.QueryRow(ctx, `SELECT EXISTS (SELECT FROM moved_month WHERE events > 0 AND month BETWEEN $1 AND $2)`,
-		months.Name(since), months.Name(e.Run.StoppedAt)).Scan(&missing)
-	if err != nil {
-		return false, fmt.Errorf("cannot check whether the run's events are archived: %w", err)
-	}
-	return missing, nil
-}
-
-// NeededSince returns the time of the earliest events that the metrics of e can use, for a run that began at start. The
-// time includes the pre-exposure days that CUPED uses.
-func NeededSince(e experiment.Experiment, start time.Time) time.Time {
-	days := 0
-	for _, m := range analysis.MetricsOf(e) {
-		days = max(days, m.BaselineDays)
-	}
-	return start.Add(-content.DefaultTolerance).AddDate(0, 0, -days)
+	return &experiment.InvalidError{Field: field, Reason: problem + ": " + lacks.Explain()}
 }
 
 // bareMetrics returns the metrics of e without the fields that do not affect their sums, such as names.

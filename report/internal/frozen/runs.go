@@ -34,9 +34,3 @@ func AllRuns(ctx context.Context, history VersionHistory, experiments []experime
 	}
 	return out, nil
 }
-
-// IsClosed reports whether e's run is archived or superseded, so that it cannot be resumed and its metrics cannot
-// change.
-func IsClosed(e experiment.Experiment) bool {
-	return e.State == experiment.StateArchived || e.Run.Superseded
-}

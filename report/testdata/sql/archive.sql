@@ -1,15 +1,15 @@
+SELECT ((SELECT coalesce(sum(version), 0) FROM experiment) + (SELECT coalesce(sum(batches), 0) FROM run_import))::bigint;
+
 SELECT set_config('plan_cache_mode', 'force_custom_plan', true), set_config('jit', 'off', true),
   set_config('enable_hashjoin', 'off', true), set_config('enable_mergejoin', 'off', true);
 
 SELECT run_id, min(assigned_at) FROM assignment GROUP BY run_id;
 
+SELECT result, through FROM frozen_result WHERE run_id = $1;
+
+SELECT EXISTS (SELECT FROM pg_class WHERE relname = 'kept_run' AND relnamespace = current_schema()::regnamespace);
+
 SELECT max(through) FROM kept_run WHERE run_id = $1 AND frozen;
-
-SELECT greatest((SELECT through FROM frozen_result WHERE run_id = $1), $2) > now() - interval '1 hour';
-
-SELECT ceil(max(heap_bytes) / current_setting('block_size')::float8 / $1)::bigint FROM event_partition;
-
-SELECT month, events, checksum FROM moved_month WHERE events > 0 ORDER BY month;
 
 SELECT now();
 
@@ -31,6 +31,8 @@ SELECT min(greatest(a.exposed_at, a.assigned_at)) AS earliest FROM (SELECT * FRO
       WINDOW age AS (PARTITION BY m.person ORDER BY a.assigned_at, a.treatment, a.version)
     ) merged
     GROUP BY person, treatment, version) p) a WHERE a.exposed_at IS NOT NULL;
+
+SELECT $1 + coalesce((SELECT batches FROM run_import WHERE run_id = $2), 0);
 
 -- $2 = -1m0s, $5 = visit, $6 = -336h0m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
@@ -167,8 +169,14 @@ GROUP BY period, treatment, currency, is_capped;
 INSERT INTO frozen_result AS stored (run_id, through, result) VALUES ($1, $2, $3)
 ON CONFLICT (run_id) DO UPDATE SET through = excluded.through, result = excluded.result WHERE stored.through < excluded.through;
 
-INSERT INTO moved_month (month, opened, events, checksum) SELECT name, now(), 0, 0 FROM unnest($1::text[]) name
-ON CONFLICT (month) DO UPDATE SET opened = excluded.opened;
+INSERT INTO moved_month (month, opened, events, checksum, prepared_for) SELECT name, now(), 0, 0, $2 FROM unnest($1::text[]) name
+ON CONFLICT (month) DO UPDATE SET opened = excluded.opened, prepared_for = excluded.prepared_for;
+
+SELECT $1 > greatest(max(opened), now() - interval '1 hour') FROM moved_month;
+
+SELECT ceil(max(heap_bytes) / current_setting('block_size')::float8 / $1)::bigint FROM event_partition;
+
+SELECT month, events, checksum FROM moved_month WHERE events > 0 ORDER BY month;
 
 SELECT month, count(*), mod(sum(hash), 1152921504606846976)::bigint
 FROM (SELECT to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM') AS month, ('x' || left(encode(sha256(convert_to(array_to_string(ARRAY[e.id::text, e.type,
@@ -191,43 +199,124 @@ WHERE e.ctid >= $1::text::tid AND e.ctid < $2::text::tid AND to_char(e.occurred_
 SELECT set_config('plan_cache_mode', 'force_custom_plan', true), set_config('jit', 'off', true),
   set_config('enable_hashjoin', 'off', true), set_config('enable_mergejoin', 'off', true), set_config('xpd.moves_out', 'on', true);
 
-WITH event AS (
-  DELETE FROM event e WHERE e.ctid >= $1::text::tid AND e.ctid < $2::text::tid AND to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM') = ANY ($3::text[]) RETURNING to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM') AS month, ('x' || left(encode(sha256(convert_to(array_to_string(ARRAY[e.id::text, e.type,
-                to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), to_char(e.received_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'),
-                coalesce(e.value::text, ''), coalesce(e.items_total::text, ''), coalesce(e.discounts::text, ''), coalesce(e.currency::text, ''),
-                coalesce(e.order_id, ''), coalesce(CASE WHEN e.sender IS NULL AND e.created_at IS NULL THEN e.properties ELSE coalesce(e.properties, '{}') ||
-                  jsonb_strip_nulls(jsonb_build_object('(sender)', e.sender, '(created_at)', to_char(e.created_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'))) END::text, ''), e.unit_key::text], E'\t'), 'UTF8')), 'hex'), 15))::bit(60)::bigint AS hash
-)
-SELECT month, count(*), mod(sum(hash), 1152921504606846976)::bigint FROM event GROUP BY month ORDER BY month;
-
-UPDATE moved_month m SET events = m.events + moved.events, checksum = (m.checksum + moved.checksum) & (1::bigint << 60) - 1
-FROM unnest($1::text[], $2::bigint[], $3::bigint[]) moved (month, events, checksum)
-WHERE m.month = moved.month AND m.opened > now() - $4::text::interval;
-
-INSERT INTO unit (key, type, id)
-SELECT DISTINCT (r ->> 12)::uuid, r ->> 1, r ->> 2 FROM jsonb_array_elements($1::jsonb) r
-WHERE r ->> 1 <> ''
-ORDER BY 1
-ON CONFLICT DO NOTHING;
-
-WITH back AS (
-  INSERT INTO event_intake AS e (id, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties, sender, created_at, unit_key)
-  SELECT (r ->> 0)::uuid, r ->> 3, (r ->> 4)::timestamptz, (r ->> 5)::timestamptz, nullif(r ->> 6, '')::float8, nullif(r ->> 7, '')::bigint,
-    nullif(r ->> 8, '')::bigint, nullif(r ->> 9, ''), nullif(r ->> 10, ''),
-    nullif(nullif(r ->> 11, '')::jsonb - '(sender)' - '(created_at)', '{}'), (nullif(r ->> 11, '')::jsonb ->> '(sender)')::smallint,
-    (nullif(r ->> 11, '')::jsonb ->> '(created_at)')::timestamptz, (r ->> 12)::uuid FROM jsonb_array_elements($1::jsonb) r
-  WHERE NOT EXISTS (SELECT FROM event WHERE id = (r ->> 0)::uuid OFFSET 0)
-  ORDER BY 1
-  ON CONFLICT DO NOTHING
+WITH removed AS (
+  DELETE FROM event e WHERE e.ctid >= $1::text::tid AND e.ctid < $2::text::tid AND to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM') = ANY ($3::text[])
   RETURNING to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM') AS month, ('x' || left(encode(sha256(convert_to(array_to_string(ARRAY[e.id::text, e.type,
                 to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), to_char(e.received_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'),
                 coalesce(e.value::text, ''), coalesce(e.items_total::text, ''), coalesce(e.discounts::text, ''), coalesce(e.currency::text, ''),
                 coalesce(e.order_id, ''), coalesce(CASE WHEN e.sender IS NULL AND e.created_at IS NULL THEN e.properties ELSE coalesce(e.properties, '{}') ||
-                  jsonb_strip_nulls(jsonb_build_object('(sender)', e.sender, '(created_at)', to_char(e.created_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'))) END::text, ''), e.unit_key::text], E'\t'), 'UTF8')), 'hex'), 15))::bit(60)::bigint AS hash
+                  jsonb_strip_nulls(jsonb_build_object('(sender)', e.sender, '(created_at)', to_char(e.created_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'))) END::text, ''), e.unit_key::text], E'\t'), 'UTF8')), 'hex'), 15))::bit(60)::bigint AS hash, id, unit_key, type, occurred_at, order_id, items_total
+),
+  listed AS (
+  INSERT INTO removed_event (month, ids)
+  SELECT month, array_agg(id) FROM (SELECT month, id, row_number() OVER () / 2000 AS chunk FROM removed) e GROUP BY chunk, month ORDER BY chunk
+), bounded AS (
+  UPDATE moved_month m SET listed = listed + e.events, first_at = least(first_at, e.earliest), last_at = greatest(last_at, e.latest), removed_at = now()
+  FROM (SELECT month, count(*) AS events, min(occurred_at) AS earliest, max(occurred_at) AS latest FROM removed GROUP BY month) e
+  WHERE m.month = e.month
+), split AS (
+  INSERT INTO split_order (event_id, occurred_at, month)
+  SELECT later.id, later.occurred_at, e.month
+  FROM removed e
+  CROSS JOIN LATERAL (
+    SELECT id, occurred_at FROM event
+    WHERE unit_key = ANY (ARRAY(SELECT other.unit_key FROM alias own JOIN alias other USING (person) WHERE own.unit_key = e.unit_key) || e.unit_key) AND occurred_at > e.occurred_at AND order_id = e.order_id AND type = e.type AND items_total >= 0
+      OFFSET 0
+  ) later
+  WHERE e.type = 'purchase' AND e.order_id IS NOT NULL AND e.items_total >= 0 AND to_char(later.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM') > e.month
+  ON CONFLICT DO NOTHING
 )
-SELECT month, count(*), mod(sum(hash), 1152921504606846976)::bigint FROM back GROUP BY month ORDER BY month;
+SELECT month, count(*), mod(sum(hash), 1152921504606846976)::bigint FROM removed GROUP BY month ORDER BY month;
+
+UPDATE moved_month m SET events = m.events + moved.events, checksum = (m.checksum + moved.checksum) & (1::bigint << 60) - 1
+FROM unnest($1::text[], $2::bigint[], $3::bigint[]) moved (month, events, checksum)
+WHERE m.month = moved.month AND m.opened > now() - $4::text::interval
+RETURNING m.prepared_for IS NOT DISTINCT FROM ((SELECT coalesce(sum(version), 0) FROM experiment) + (SELECT coalesce(sum(batches), 0) FROM run_import))::bigint;
+
+SELECT count(DISTINCT (e.unit_key, e.order_id)), array_agg(DISTINCT s.month)
+FROM split_order s
+CROSS JOIN LATERAL (SELECT unit_key, order_id FROM event WHERE id = s.event_id AND type = 'purchase' OFFSET 0) e
+WHERE s.month = ANY ($2::text[]) AND s.occurred_at BETWEEN $3 AND $4
+  AND ($1 = 0 OR EXISTS (SELECT FROM exposure WHERE run_id = $1 AND unit_key = ANY (ARRAY(SELECT other.unit_key FROM alias own JOIN alias other USING (person) WHERE own.unit_key = e.unit_key) || e.unit_key) OFFSET 0));
+
+SELECT set_config('plan_cache_mode', 'force_custom_plan', true), set_config('jit', 'off', true),
+  set_config('enable_hashjoin', 'off', true), set_config('enable_mergejoin', 'off', true), pg_advisory_xact_lock_shared(7300128438);
+
+WITH parsed AS (
+  SELECT DISTINCT ON (id) no, (r ->> 0)::uuid AS id, r ->> 1 AS unit_type, r ->> 2 AS unit_id, r ->> 3 AS type,
+    (r ->> 4)::timestamptz AS occurred_at, (r ->> 5)::timestamptz AS received_at, nullif(r ->> 6, '')::float8 AS value,
+    nullif(r ->> 7, '')::bigint AS items_total, nullif(r ->> 8, '')::bigint AS discounts, nullif(r ->> 9, '') AS currency,
+    nullif(r ->> 10, '') AS order_id, nullif(r ->> 11, '')::jsonb AS properties, (r ->> 12)::uuid AS unit_key
+  FROM jsonb_array_elements($1::jsonb) WITH ORDINALITY sent (r, no)
+  ORDER BY id, no
+), archived AS (
+  SELECT *, (properties ->> '(sender)')::smallint AS sender, (properties ->> '(created_at)')::timestamptz AS created_at,
+    EXISTS (SELECT FROM event WHERE id = parsed.id OFFSET 0) AS is_stored,
+    received_at <= (SELECT latest FROM erasure_state) AND received_at <= erased_at(unit_key) AS is_erased
+  FROM parsed
+), units AS (
+  INSERT INTO unit (key, type, id) SELECT DISTINCT unit_key, unit_type, unit_id FROM archived WHERE unit_type <> '' AND NOT is_erased AND NOT is_stored
+  ORDER BY 1
+  ON CONFLICT DO NOTHING
+), inserted AS (
+  INSERT INTO event_intake (id, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties, sender, created_at, unit_key)
+  SELECT id, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, nullif(properties - '(sender)' - '(created_at)', '{}'),
+    sender, created_at, unit_key
+  FROM archived WHERE NOT is_stored AND NOT is_erased
+  ORDER BY id
+  ON CONFLICT DO NOTHING
+  RETURNING id
+), anonymized AS (
+  DELETE FROM erased_event x USING archived a WHERE x.id = a.id AND x.received_at = a.received_at AND a.unit_type = '' AND NOT a.is_stored
+), skipped AS (
+  INSERT INTO erased_event (id, erased_at, received_at, month)
+  SELECT id, erased_at(unit_key), received_at, to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM') FROM archived e WHERE is_erased AND NOT is_stored
+  ON CONFLICT DO NOTHING
+  RETURNING id
+), reverted AS (
+  UPDATE event e SET received_at = a.received_at, created_at = a.created_at, sender = a.sender,
+    type = CASE WHEN a.type = '(' || e.type || ')' THEN a.type ELSE e.type END
+  FROM archived a
+  WHERE a.is_stored AND NOT a.is_erased AND e.id = a.id AND e.unit_key = a.unit_key AND e.occurred_at = a.occurred_at AND e.received_at > a.received_at
+    AND e.items_total IS NOT DISTINCT FROM a.items_total
+  RETURNING e.id
+)
+SELECT no - 1, is_stored, is_erased, id IN (TABLE inserted UNION ALL TABLE skipped UNION ALL TABLE reverted) FROM archived;
 
 UPDATE moved_month m SET events = greatest(m.events - back.events, 0),
+  listed = CASE WHEN m.events > back.events THEN m.listed - back.events ELSE 0 END,
   checksum = CASE WHEN m.events > back.events THEN (m.checksum - back.checksum) & (1::bigint << 60) - 1 ELSE 0 END
 FROM unnest($1::text[], $2::bigint[], $3::bigint[]) back (month, events, checksum)
 WHERE m.month = back.month;
+
+SELECT m.month, head.no
+FROM moved_month m
+CROSS JOIN LATERAL (SELECT no, ids[1] AS id FROM removed_event WHERE month = m.month ORDER BY no LIMIT 1) head
+WHERE EXISTS (SELECT FROM event WHERE id = head.id OFFSET 0) OR EXISTS (SELECT FROM erased_event WHERE id = head.id OFFSET 0)
+  LIMIT 1;
+
+SELECT FROM moved_month WHERE month = $1 FOR UPDATE;
+
+WITH listed AS (
+  SELECT u.id, e.id IS NOT NULL OR EXISTS (SELECT FROM erased_event WHERE id = u.id OFFSET 0) AS is_back, e.occurred_at,
+    CASE WHEN e.received_at > r.removed_at THEN erased_at(e.unit_key) END AS erased_at
+  FROM removed_event r
+  CROSS JOIN unnest(r.ids) u (id)
+  LEFT JOIN LATERAL (SELECT * FROM event WHERE id = u.id LIMIT 1) e ON true
+  WHERE r.month = $1 AND r.no = $2
+), erased AS (
+  INSERT INTO erased_event (id, erased_at, month) SELECT id, erased_at, $1 FROM listed WHERE occurred_at <= erased_at ON CONFLICT DO NOTHING
+)
+UPDATE removed_event SET ids = ARRAY(SELECT id FROM listed WHERE NOT is_back) WHERE month = $1 AND no = $2;
+
+DELETE FROM removed_event WHERE month = $1 AND no = $2 AND ids = '{}';
+
+WITH complete AS (
+  UPDATE moved_month SET events = 0, listed = 0, checksum = 0, first_at = NULL, last_at = NULL
+  WHERE month = $1 AND NOT EXISTS (SELECT FROM incomplete_month WHERE month = $1 AND is_restorable)
+  RETURNING month
+)
+DELETE FROM split_order s USING complete
+WHERE s.month = complete.month AND NOT EXISTS (SELECT FROM event e WHERE id = s.event_id AND NOT EXISTS (SELECT FROM unit WHERE key = e.unit_key));
+
+SELECT EXISTS (SELECT FROM exposure x WHERE run_id = $1 AND NOT EXISTS (SELECT FROM unit WHERE key = x.unit_key));

@@ -113,4 +113,4 @@ CROSS JOIN LATERAL (SELECT state, at, lead(at) OVER (ORDER BY version) AS until 
 CROSS JOIN LATERAL (SELECT id, started_at FROM run WHERE experiment_id = e.id AND started_at <= v.at ORDER BY no DESC LIMIT 1) r
 WHERE own.id = $1 AND v.state IN ('running', 'paused') AND v.at <= $2 AND coalesce(v.until, 'infinity') > own.started_at;
 
-SELECT min(p) FROM unlike_run WHERE run_id = $1 AND EXISTS (SELECT FROM moved_month WHERE events > 0);
+SELECT min(p) FROM unlike_run WHERE run_id = $1 AND EXISTS (SELECT FROM incomplete_month);

@@ -17,7 +17,7 @@ SELECT start_event_partition($1) WHERE to_regclass($1) IS NULL;
 
 SET LOCAL synchronous_commit = local; ANALYZE event;
 
-UPDATE event_retention SET months = $1, deleted_before = '', waiting_for = '';
+UPDATE event_retention SET months = $1, deleted_before = '', waiting_for = '', revision = revision + 1;
 
 SELECT months, deleted_before, waiting_for, (
   SELECT coalesce(
@@ -28,10 +28,10 @@ SELECT months, deleted_before, waiting_for, (
       WHERE tgrelid = 'event'::regclass AND tgfoid::regproc::text NOT IN ('touch', 'log_change', 'send_out', 'redirect_event')),
       '')) FROM event_retention;
 
-SELECT months, deleted_before, waiting_for FROM event_retention;
+SELECT months, deleted_before, waiting_for, revision FROM event_retention;
 
 SELECT EXISTS (SELECT FROM ONLY event_2026_01);
 
 SET LOCAL lock_timeout = '100ms'; DROP TABLE IF EXISTS event_2026_01;
 
-UPDATE event_retention SET deleted_before = $1 WHERE months = $2;
+UPDATE event_retention SET deleted_before = $1 WHERE months = $2 AND revision = $3;

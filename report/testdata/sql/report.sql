@@ -24,9 +24,7 @@ FROM (
     LIMIT 2000
 ) sample;
 
-SELECT result, through FROM frozen_result WHERE run_id = $1;
-
-SELECT EXISTS (SELECT FROM pg_class WHERE relname = 'kept_run' AND relnamespace = current_schema()::regnamespace);
+SELECT month, first_at, last_at, removed_at, is_restorable, erased_at FROM incomplete_month ORDER BY month;
 
 SELECT treatment, version, segment,
   count(*) FILTER (WHERE counts) AS assigned,

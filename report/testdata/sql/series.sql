@@ -56,8 +56,6 @@ FROM (
 ) counted
 GROUP BY GROUPING SETS ((treatment, period, currency), (treatment, period));
 
-SELECT ARRAY(SELECT month FROM moved_month WHERE events > 0 AND month BETWEEN $1 AND $2 ORDER BY month);
-
 -- $4 = 1m0s
 SELECT treatment, period, count(*) AS units, sum(sessions)::bigint AS sessions, sum(events)::bigint AS events
 FROM (

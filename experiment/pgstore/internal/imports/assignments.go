@@ -76,6 +76,7 @@ type assignmentImport struct {
 	numbers  map[string]int16 // treatment numbers by key
 	inserted int64
 	rejected []experiment.Rejection
+	remarks  []string
 }
 
 // importTarget is the experiment that a batch is for.
@@ -95,6 +96,7 @@ func (im *assignmentImport) result() experiment.ImportResult {
 		Inserted: int(im.inserted),
 		Present:  len(im.Rows) - len(im.rejected) - int(im.inserted),
 		Rejected: im.rejected,
+		Remarks:  im.remarks,
 	}
 }
 
@@ -105,6 +107,9 @@ func (im *assignmentImport) run(ctx context.Context, tx pgx.Tx) error {
 		return fmt.Errorf("configure the query planner: %w", err)
 	}
 	if err := im.readTarget(ctx, tx); err != nil {
+		return err
+	}
+	if err := im.checkRemovedEvents(ctx, tx); err != nil {
 		return err
 	}
 	u := im.unitsOfRows()

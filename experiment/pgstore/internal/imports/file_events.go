@@ -62,7 +62,7 @@ func (b eventBatch) store(ctx context.Context, tx pgx.Tx, now time.Time) (result
 // an event that arrives late cannot be distinguished from an archived event.
 func (b eventBatch) checkArchivedMonths(ctx context.Context, tx pgx.Tx) (eventBatch, string, error) {
 	var months []string
-	if err := tx.QueryRow(ctx, `SELECT ARRAY(SELECT month FROM moved_month WHERE events > 0)`).Scan(&months); err != nil {
+	if err := tx.QueryRow(ctx, `SELECT ARRAY(SELECT month FROM incomplete_month WHERE is_restorable)`).Scan(&months); err != nil {
 		return b, "", fmt.Errorf("list the archived months: %w", err)
 	}
 	isArchived := func(e experiment.Event) bool {

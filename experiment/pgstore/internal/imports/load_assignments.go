@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/jackc/pgx/v5"
 
@@ -84,6 +85,7 @@ func (imp *Importer) importInBatches(ctx context.Context, in experiment.Assignme
 			return total, err
 		}
 		total.Inserted, total.Present = total.Inserted+r.Inserted, total.Present+r.Present
+		total.Remarks = slices.Compact(append(total.Remarks, r.Remarks...))
 		for _, x := range r.Rejected {
 			total.Rejected = append(total.Rejected, experiment.Rejection{Row: from + x.Row, Reason: x.Reason})
 		}
@@ -149,6 +151,9 @@ func (l *assignmentLoad) run(ctx context.Context, tx pgx.Tx) error {
 	}
 	if exclusive {
 		return errNeedsExclusiveLock
+	}
+	if err := l.checkRemovedEvents(ctx, tx); err != nil {
+		return err
 	}
 	if others == 0 { // no other experiment of the layer can have one of the units
 		if err := l.copyNew(ctx, tx); err != nil || len(l.rows) == 0 {

@@ -1,0 +1,91 @@
+package gaps
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/report/internal/analysis"
+	"github.com/xpd-platform/xpd/report/internal/eventsql"
+)
+
+// NeededSince returns the time of the earliest events that the metrics of e can count by default, for a run that began at start.
+// The time includes the pre-exposure days that CUPED uses.
+func NeededSince(e experiment.Experiment, start time.Time) time.Time {
+	var longest time.Duration
+	for _, m := range analysis.MetricsOf(e) {
+		longest = max(longest, lookback(m, content.DefaultTolerance))
+	}
+	return start.Add(-longest)
+}
+
+// lookback returns how long before a unit's exposure a metric can count events.
+func lookback(m experiment.Metric, tolerance time.Duration) time.Duration {
+	return max(tolerance, time.Duration(m.BaselineDays)*24*time.Hour)
+}
+
+// FindMissing returns what the metrics of e lack if they are computed from the raw events of s, or nil if nothing is missing.
+// l is the result of ReadForRun.
+func (l List) FindMissing(ctx context.Context, s eventsql.Scope, e experiment.Experiment, settings content.Settings) (*content.MissingEvents, error) {
+	if l = l.Within(time.Time{}, s.Horizon); len(l) == 0 {
+		return nil, nil //nolint:nilnil // nil means that nothing is missing
+	}
+	start, err := s.FirstExposure(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if from := settings.DateRange.From; from.After(start) {
+		start = from
+	}
+	var out content.MissingEvents
+	var longest time.Duration
+	tolerance, metrics := analysis.Tolerance(settings), analysis.MetricsOf(e)
+	for _, m := range metrics {
+		longest = max(longest, lookback(m, tolerance))
+		if len(l.Within(start.Add(-lookback(m, tolerance)), s.Horizon)) > 0 {
+			out.Metrics = append(out.Metrics, m.Key)
+		}
+	}
+	out.MissingMonths = l.Within(start.Add(-longest), s.Horizon).Summarize()
+	out.OnlyBaseline = out.Metrics != nil && len(l.Within(start.Add(-tolerance), s.Horizon)) == 0
+	if len(out.Metrics) < len(metrics) && slices.ContainsFunc(metrics, countsOrders) {
+		out.SplitOrders, err = l.FindSplitOrders(ctx, s, start.Add(-longest), s.Horizon)
+	}
+	if err != nil || out.Metrics == nil && out.SplitOrders == nil {
+		return nil, err
+	}
+	return &out, nil
+}
+
+func countsOrders(m experiment.Metric) bool {
+	return m.Event == experiment.EventPurchase || m.Per == experiment.EventPurchase || m.Steps != nil && slices.Contains(*m.Steps, experiment.EventPurchase)
+}
+
+// mergedKeysSQL is an array with the unit key of the event e, and the keys of all IDs that were merged with that unit.
+const mergedKeysSQL = `(ARRAY(SELECT other.unit_key FROM alias own JOIN alias other USING (person) WHERE own.unit_key = e.unit_key) || e.unit_key)`
+
+const splitOrdersSQL = `
+SELECT count(DISTINCT (e.unit_key, e.order_id)), array_agg(DISTINCT s.month)
+FROM split_order s
+CROSS JOIN LATERAL (SELECT unit_key, order_id FROM event WHERE id = s.event_id AND type = 'purchase' OFFSET 0) e
+WHERE s.month = ANY ($2::text[]) AND s.occurred_at BETWEEN $3 AND $4
+	AND ($1 = 0 OR EXISTS (SELECT FROM exposure WHERE run_id = $1 AND unit_key = ANY ` + mergedKeysSQL + ` OFFSET 0))`
+
+// FindSplitOrders counts the orders of the scope's units that have a total in the time range, and whose earlier total is missing.
+// It returns nil if there is no such order.
+func (l List) FindSplitOrders(ctx context.Context, s eventsql.Scope, from, to time.Time) (found *content.SplitOrders, err error) {
+	if len(l) == 0 {
+		return found, nil
+	}
+	var out content.SplitOrders
+	if err := s.Tx.QueryRow(ctx, splitOrdersSQL, s.Run, l.Months(), from, to).Scan(&out.Orders, &out.Months); err != nil {
+		return nil, fmt.Errorf("count the orders whose earlier events were removed: %w", err)
+	}
+	if out.Orders > 0 {
+		found = &out
+	}
+	return found, nil
+}

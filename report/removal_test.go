@@ -1,0 +1,274 @@
+package report_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/pipeline"
+	"github.com/xpd-platform/xpd/report"
+	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/report/months"
+)
+
+// archiveBefore archives the events from before a month, and returns the rows of one file for each month.
+func (s *story) archiveBefore(month string) [][]months.Row {
+	s.t.Helper()
+	files, err := archiveBefore(s.t.Context(), s.newArchive(), month)
+	s.must(err)
+	return files
+}
+
+func (s *story) restore(rows []months.Row) months.Restored {
+	s.t.Helper()
+	restored, err := s.newArchive().Restore(s.t.Context(), rows)
+	s.must(err)
+	return restored
+}
+
+// expectSource checks whether the default report is the final result, and which months it lacks.
+func (s *story) expectSource(isFinal bool, missing ...string) report.Report {
+	s.t.Helper()
+	r := s.readCurrentReport()
+	var got []string
+	if r.Missing != nil {
+		got = r.Missing.Months
+	}
+	if r.MovedOut != isFinal || !slices.Equal(got, missing) {
+		s.t.Fatalf("the report is final: %t, and lacks %q; want %t and %q", r.MovedOut, got, isFinal, missing)
+	}
+	return r
+}
+
+func dayOf2025(month time.Month, day int) time.Time {
+	return time.Date(2025, month, day, 0, 0, 0, 0, time.UTC)
+}
+
+// importPastRun exposes 100 units to each treatment. A day later, 10 units of a and 60 units of b buy.
+func (s *story) importPastRun(at time.Time) {
+	s.t.Helper()
+	s.importExposures(s.t, "a", at, units("a", 100)...)
+	s.importExposures(s.t, "b", at, units("b", 100)...)
+	s.recordPurchases(at.Add(day), append(units("a", 10), units("b", 60)...)...)
+}
+
+func TestReport_namesTheMonthsToRestore(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, nil)
+	s.importPastRun(dayOf2025(time.February, 10))
+	s.recordPurchases(dayOf2025(time.January, 5), "other")
+	s.recordPurchases(dayOf2025(time.April, 5), "other")
+	s.moveToState(experiment.StateStopped)
+	files := s.archiveBefore("2025-06")
+	for i, want := range []string{"the events of 2025-02, 2025-04 were archived", "the events of 2025-04 were archived"} {
+		_, err := s.ReportWith(t.Context(), "button", report.Settings{Afresh: true})
+		if text := fmt.Sprint(err); !strings.Contains(text, want) || !strings.Contains(text, "xpd import archived") {
+			t.Errorf("got %v, want %q and the command that restores events", err, want)
+		}
+		s.expectSource(true)
+		s.restore(files[1+i])
+	}
+	s.expectSource(false)
+
+	// The live report follows an exclusion, and so does the next final result.
+	s.must(s.ExcludeUnit(t.Context(), unit("a0"), "bot"))
+	s.expectReport("9/99 60/100")
+	s.archiveBefore("2025-06")
+	s.expectSource(true)
+	s.expectReport("9/99 60/100")
+}
+
+func TestRemoval_keepsTheResultOfARunThatWasImportedLater(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		removedDay int
+		missing    []string
+		winner     string
+	}{{5, nil, "b"}, {20, []string{"2025-02"}, ""}} {
+		s := newStory(t, nil)
+		s.recordPurchases(dayOf2025(time.February, c.removedDay), "other")
+		s.archiveBefore("2025-03")
+		s.importPastRun(dayOf2025(time.February, 10))
+		s.moveToState(experiment.StateStopped)
+		s.moveToState(experiment.StateArchived)
+		s.expectSource(false, c.missing...)
+		s.archiveBefore("2025-03")
+		s.expectReport("10/100 60/100")
+		if r := s.expectSource(true, c.missing...); r.Winner != c.winner {
+			t.Errorf("after the removal of an event of day %d, the winner is %q, want %q", c.removedDay, r.Winner, c.winner)
+		}
+	}
+}
+
+func TestRemoval_withholdsEveryVerdictUntilTheRestore(t *testing.T) {
+	t.Parallel()
+	runOnBothEngines(t, withPlan(200), func(s *story) {
+		t, ctx := s.t, s.t.Context()
+		s.recordPurchases(dayOf2025(time.February, 10), units("a", 60)...)
+		files := s.archiveBefore("2025-03")
+		imported, err := s.ImportAssignments(ctx, experiment.AssignmentImport{
+			Experiment: "button", UnitType: "user", Rows: []experiment.ImportedAssignment{{Unit: unit("x"), Treatment: "a", At: dayOf2025(time.February, 10)}},
+		})
+		if s.must(err); !namesMonths(imported.Remarks...) {
+			t.Errorf("the import has the notes %q, want the missing month", imported.Remarks)
+		}
+		s.importPastRun(dayOf2025(time.February, 10))
+		if _, err := s.ReportWith(ctx, "button", report.Settings{By: "plan"}); !namesMonths(fmt.Sprint(err)) {
+			t.Errorf("the breakdown by an unknown property returned %v, want the missing month", err)
+		}
+		plan := map[string]experiment.Value{"plan": experiment.IntValue(1)}
+		s.importEvents(t, experiment.Event{Unit: unit("a0"), Type: "visit", OccurredAt: dayOf2025(time.February, 9), Properties: plan})
+		s.advanceClock(30 * day)
+		s.moveToState(experiment.StateStopped)
+		s.expectSource(false, "2025-02")
+		r, err := s.ReportWith(ctx, "button", report.Settings{By: "plan", Days: 2, Baseline: "b"})
+		s.must(err)
+		for _, m := range slices.Concat(r.Metrics, r.Segments[0].Metrics, r.Days[1].Metrics, r.Analyses[0].Metrics, r.AgainstBaseline.Metrics) {
+			if c := *m.Comparisons()[0]; c.Decided() || m.Direction(c, r.Alpha) != 0 || r.Find(m, c) != content.Untrusted {
+				t.Errorf("a comparison has a verdict: %+v", c)
+			}
+		}
+		if !namesMonths(r.Answer) || r.Winner != "" || r.Answered() || r.Gist().Outcome != content.OutcomeUntrusted {
+			t.Errorf("the report has a verdict: %s", r.Answer)
+		}
+		if _, err := s.Power(ctx, content.PowerQuery{Experiment: "button", Lift: 0.1}); !namesMonths(fmt.Sprint(err)) {
+			t.Errorf("the power analysis returned %v, want the missing month", err)
+		}
+		s.restore(files[0])
+		if r := s.expectSource(false); r.Analyses[0].Metrics[0].Results[0].Converted != 60 {
+			t.Errorf("an interim analysis of the incomplete events was stored: %+v", r.Analyses[0])
+		}
+	})
+}
+
+func TestRemoval_affectsOnlyTheMetricsWhoseBaselineIsMissing(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, nil)
+	s.recordPurchases(dayOf2025(time.April, 5), "a0")
+	s.archiveBefore("2025-05")
+	s.importPastRun(dayOf2025(time.May, 10))
+	s.moveToState(experiment.StateStopped)
+	s.revise(func(d *experiment.Definition) {
+		d.Metrics = append(d.Metrics, experiment.Metric{Key: "orders", Kind: experiment.MetricCount, Event: "purchase", BaselineDays: 90, Observed: true})
+	})
+	s.expectReport("10/100 60/100", "b is the winner", "no verdict on orders, because the CUPED baseline is incomplete: the events of 2025-04")
+}
+
+func TestRemoval_warnsOfASplitOrder(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, nil)
+	s.importPastRun(dayOf2025(time.May, 10))
+	var events []experiment.Event
+	for _, id := range []string{"a99", "not-enrolled"} {
+		placed, corrected := purchase(id, dayOf2025(time.April, 28), 500, "EUR"), purchase(id, dayOf2025(time.May, 12), 400, "EUR")
+		placed.Order, corrected.Order = id, id
+		events = append(events, placed, corrected)
+	}
+	s.importEvents(t, events...)
+	files := s.archiveBefore("2025-05")
+	s.expectReport("11/100 60/100", "of 1 earlier order may count as new orders, because the events of 2025-04")
+	s.restore(files[0])
+	s.expectReport("10/100 60/100")
+	if r := s.readCurrentReport(); r.Missing != nil {
+		t.Errorf("the warning outlasts the restore: %q", r.Warnings)
+	}
+}
+
+func TestRemove_checksRunsThatChangedAfterThePreparation(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, nil)
+	ctx, archive := t.Context(), s.newArchive()
+	_, err := archive.Prepare(ctx, []string{"2025-02"})
+	s.must(err)
+	s.importPastRun(dayOf2025(time.February, 10))
+	found, err := archive.Sums(ctx, "2025-03", 0)
+	s.must(err)
+	if _, err := archive.Remove(ctx, 0, found.Months); !strings.Contains(fmt.Sprint(err), "is running") {
+		t.Fatalf("Remove() = %v, want a refusal that names the running experiment", err)
+	}
+	s.moveToState(experiment.StateStopped)
+	_, err = archive.Remove(ctx, 0, found.Months)
+	s.must(err)
+	s.expectSource(true)
+	s.expectReport("10/100 60/100")
+}
+
+func TestRestore_countsEventsThatWereImportedAgain(t *testing.T) {
+	t.Parallel()
+	for _, byEarlierRelease := range []bool{false, true} {
+		s := newStory(t, nil)
+		s.importPastRun(dayOf2025(time.February, 10))
+		events := []experiment.Event{purchase("a99", dayOf2025(time.February, 12), 100, "EUR")}
+		s.importEvents(t, events...)
+		s.must(s.VoidEvent(t.Context(), events[0].ID))
+		s.moveToState(experiment.StateStopped)
+		file := s.archiveBefore("2025-03")[0]
+		if byEarlierRelease {
+			s.exec(`DELETE FROM removed_event; UPDATE moved_month SET listed = 0, first_at = NULL, last_at = NULL, removed_at = NULL`)
+		}
+		_, err := s.ImportEvents(t.Context(), events)
+		s.must(err)
+		for range 2 {
+			s.restore(file[1:])
+			s.expectSource(true)
+		}
+		s.restore(file)
+		s.expectSource(false)
+		s.expectReport("10/100 60/100")
+	}
+}
+
+func TestRestore_keepsErasedUsersErased(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, nil)
+	s.importPastRun(dayOf2025(time.February, 10))
+	s.moveToState(experiment.StateStopped)
+	files := s.archiveBefore("2025-03")
+	for _, id := range []string{"a0", "a1"} {
+		_, err := s.ForgetUnit(t.Context(), unit(id))
+		s.must(err)
+	}
+	s.advanceClock(day)
+	s.recordPurchases(s.now(), "a1") // This user returns.
+	files = append(files, s.archiveBefore("2025-07")...)
+	if got, want := s.restore(slices.Concat(files...)), (months.Restored{Inserted: 69, Erased: 2}); got != want {
+		t.Errorf("Restore() = %+v, want %+v", got, want)
+	}
+	var stored []string
+	s.must(s.pool.QueryRow(t.Context(), `SELECT ARRAY(SELECT u.id FROM unit u LEFT JOIN event ON unit_key = key WHERE u.id IN ('a0', 'a1'))`).Scan(&stored))
+	if !slices.Equal(stored, []string{"a1"}) {
+		t.Errorf("the erased users have the rows %q, want only the later event of a1", stored)
+	}
+	s.expectSource(true)
+	s.expectReport("10/100 60/100")
+	r, err := s.ReportWith(t.Context(), "button", report.Settings{Afresh: true})
+	if s.must(err); !strings.Contains(r.Answer, "No verdict: some events of 2025-02 could not be restored") {
+		t.Errorf("the recomputed report says %q", r.Answer)
+	}
+}
+
+func TestRetention_keepsARequestThatArrivesDuringAPass(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, nil)
+	s.recordPurchases(dayOf2025(time.February, 10), "ann")
+	expirer, calls := s.newExpirer(), 0
+	_, err := expirer.Archive.SetRetention(t.Context(), 1)
+	s.must(err)
+	expirer.Sinks = func(ctx context.Context) (_ pipeline.Sinks, err error) {
+		if calls++; calls == 3 { // The pass is about to delete the events that it has found.
+			s.recordPurchases(dayOf2025(time.January, 10), "bob")
+			_, err = expirer.Archive.SetRetention(ctx, 1)
+		}
+		return pipeline.Sinks{}, err
+	}
+	s.must(expirer.Step(t.Context()))
+	s.must(expirer.Step(t.Context()))
+	r, err := expirer.Archive.Retention(t.Context())
+	if s.must(err); !slices.Equal(r.IncompleteMonths, []string{"2025-01", "2025-02"}) {
+		t.Errorf("the events of %q were deleted, want both months", r.IncompleteMonths)
+	}
+}
