@@ -24,6 +24,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/experiment/targeting"
 	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/internal/erasure"
 	"github.com/xpd-platform/xpd/internal/problem"
 	"github.com/xpd-platform/xpd/internal/route"
 	"github.com/xpd-platform/xpd/pipeline"
@@ -58,6 +59,9 @@ type Options struct {
 
 	// MaxBlocked returns the length of an outage after which requests fail immediately. It may be nil.
 	MaxBlocked func() time.Duration
+
+	// OnErasure receives each committed erasure before the erasure is acknowledged. It may be nil.
+	OnErasure func(erasure.Ledger)
 }
 
 // Service is the A/B testing service of one node. It assigns treatments only while Run is running.
@@ -73,7 +77,7 @@ type Service struct {
 func New(o Options) (*Service, error) {
 	store, err := pgstore.New(pgstore.Options{
 		DB: o.DB, ListenConn: o.ListenConn, Now: o.Now, CacheUnits: o.CacheUnits, Compile: targeting.Rules(), LimitRule: targeting.CheckLimits,
-		MayApprove: o.Guard.MayChange, MaxBlocked: o.MaxBlocked, CacheDir: o.CacheDir, Logger: o.Logger, Registry: o.Registry,
+		MayApprove: o.Guard.MayChange, MaxBlocked: o.MaxBlocked, OnErasure: o.OnErasure, CacheDir: o.CacheDir, Logger: o.Logger, Registry: o.Registry,
 	})
 	if err != nil {
 		return nil, err

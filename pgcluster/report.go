@@ -240,6 +240,8 @@ type Report struct {
 
 	StoresResults bool `json:"stores_results,omitempty"` // True if the node's xpd needs no incremental aggregates for its reports.
 
+	LatestErasure int64 `json:"latest_erasure_us,omitempty"` // The latest time in the node's erasure ledger, in microseconds since 1970.
+
 	Order     OrderStatus `json:"order"`
 	LastError string      `json:"last_error,omitempty"` // The last error from PostgreSQL's log or from a failed probe.
 }

@@ -142,7 +142,7 @@ func previewText(p pgcluster.RestorePreview, replacesCluster bool) string {
 	writeWrapped(&b, "  ", "All writes from that point until the cluster stops accepting clients are LOST, in ALL databases: %s. Changes to roles are lost too.",
 		strings.Join(p.Databases, ", "))
 	if p.Rows != nil {
-		writeWrapped(&b, "  ", "So far, xpd would lose %s, %s and %s. The affected units may get different treatments, and users who were erased since then reappear.",
+		writeWrapped(&b, "  ", "So far, xpd would lose %s, %s and %s. The affected units may get different treatments. Users in the erasure ledger stay erased.",
 			words.CountNoun(p.Rows["assignment"], "assignment"), words.CountNoun(p.Rows["exposure"], "exposure"), words.CountNoun(p.Rows["event"], "event"))
 	}
 	writeWrapped(&b, "  ", "The cluster keeps serving requests while one node restores the backup. "+
@@ -176,7 +176,7 @@ func (c *restoreCmd) restoreToDirectory(ctx context.Context, env *env, r backup.
   psql -h %[2]s -p 5432 -U xpd_admin xpd
 To copy a database or a table into the cluster, on the primary's host:
   pgctl restore --from %[2]s --database NAME [--table NAME]
-When you are done:
+The copy still contains the users who were erased after the target. When you are done:
   %[3]s%[4]s/pg_ctl stop -D %[5]s && rm -r %[2]s
 `, restored.Reached(), shellQuote(c.To), runAs, shellQuote(restored.BinDir), shellQuote(restored.Data)))
 }

@@ -83,6 +83,9 @@ func (c *restoreCmd) restoreIntoCluster(ctx context.Context, env *env, target pg
 	if err != nil {
 		return err
 	}
+	if c.Database == ownDatabase {
+		fmt.Fprintln(env.err, "warning: the copy will contain the users who were erased after the target, so drop the copy after use")
+	}
 	if env.timeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, env.timeout)

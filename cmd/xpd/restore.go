@@ -9,6 +9,7 @@ import (
 
 	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/cmd/internal/restoreflags"
+	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/pgcluster/backup"
 )
 
@@ -49,6 +50,11 @@ func (c *restoreCmd) Run(ctx context.Context, s streams) error {
 		return output.JSON(s.out, result)
 	}
 	fmt.Fprint(s.out, result.Reached())
+	if result.Erasures > 0 {
+		fmt.Fprintf(s.out, "The erasure ledger has %s. xpd applies the ledger before it serves any data.\n", words.CountNoun(result.Erasures, "record"))
+	} else {
+		fmt.Fprintln(s.out, "The repository records no erased users.")
+	}
 	fmt.Fprintf(s.out, "The old cluster had these members:\n  %s\n", result.Heritage.Members)
 	fmt.Fprintf(s.out, "Now start xpd on every host, as for a new cluster. The node names and addresses can differ from the old ones.\n"+
 		"The other hosts copy the data from this host, and the new cluster uses the old cluster's settings.\n")

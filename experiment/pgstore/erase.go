@@ -2,29 +2,15 @@ package pgstore
 
 import (
 	"context"
-	"crypto/rand"
 	"fmt"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/experiment/pgstore/internal/impactstore"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/erase"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
-	"github.com/xpd-platform/xpd/internal/dblock"
-)
-
-const (
-	lockErasuresSQL = `SELECT pg_advisory_xact_lock(` + dblock.Erasures + `)`
-
-	// recordErasureSQL records that the IDs $1 were erased at the time $2. The new epoch differs from the previous epoch, and is
-	// random so that it does not reveal the number of erasures to browsers.
-	recordErasureSQL = `
-WITH recorded AS (
-	INSERT INTO erasure (unit_hash, erased_at) SELECT erasure_hash(key), $2 FROM unnest($1::uuid[]) AS u (key)
-	ON CONFLICT (unit_hash) DO UPDATE SET erased_at = greatest(erasure.erased_at, excluded.erased_at)
-)
-UPDATE erasure_state SET latest = greatest(latest, $2), epoch = (epoch + floor(random() * 1e9)::int) % 1000000001 + 1 WHERE one`
+	"github.com/xpd-platform/xpd/internal/erasure"
+	"github.com/xpd-platform/xpd/internal/pgtx"
 )
 
 // ForgetUnit erases u and all IDs that were merged with u, and anonymizes their assignments, exposures and events. Reports
@@ -33,7 +19,7 @@ UPDATE erasure_state SET latest = greatest(latest, $2), epoch = (epoch + floor(r
 //
 // ForgetUnit records the time of the erasure, even for an unknown ID, so that earlier data is discarded if it arrives later.
 func (s *Store) ForgetUnit(ctx context.Context, u experiment.Unit) (experiment.Forgotten, error) {
-	secret := rand.Text()
+	var added erasure.Ledger
 	var out experiment.Forgotten
 	err := s.change(ctx, func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
 		if _, err := tx.Exec(ctx, tables.ByKeySQL); err != nil {
@@ -48,15 +34,7 @@ func (s *Store) ForgetUnit(ctx context.Context, u experiment.Unit) (experiment.F
 			return false, err
 		}
 		var found experiment.Forgotten
-		if _, err := tx.Exec(ctx, lockErasuresSQL); err != nil {
-			return false, err
-		}
-		var b pgx.Batch
-		b.Queue(recordErasureSQL, ids, s.timestamp())
-		for _, id := range ids {
-			queueErase(&b, id, secret, &found)
-		}
-		err = tx.SendBatch(ctx, &b).Close()
+		found, added, err = erase.Identity(ctx, tx, ids, s.timestamp)
 		// An earlier attempt with an unknown outcome may already have anonymized the rows.
 		out.Assignments = max(out.Assignments, found.Assignments)
 		out.Exposures = max(out.Exposures, found.Exposures)
@@ -66,42 +44,25 @@ func (s *Store) ForgetUnit(ctx context.Context, u experiment.Unit) (experiment.F
 	if err != nil {
 		return experiment.Forgotten{}, fmt.Errorf("erase a unit: %w", err)
 	}
+	if s.onErasure != nil && !experiment.NoteOf(ctx).DryRun {
+		s.onErasure(added)
+	}
 	return out, nil
 }
 
-// queueErase queues the statements that replace the key of one ID with a random key, and adds the numbers of changed rows
-// to counts. secret salts the hashes of order IDs. Rows of one merged identity or one order stay linked to each other,
-// because reports aggregate by identity and by order.
-func queueErase(b *pgx.Batch, old [16]byte, secret string, counts *experiment.Forgotten) {
-	var anonymous [16]byte
-	_, _ = rand.Read(anonymous[:]) // documented never to fail
-	for _, update := range []struct {
-		sql   string
-		count *int64
-	}{
-		{`UPDATE assignment SET unit_key = $2 WHERE unit_key = $1`, &counts.Assignments},
-		{`UPDATE exposure SET unit_key = $2 WHERE unit_key = $1`, &counts.Exposures},
-	} {
-		b.Queue(update.sql, old, anonymous).Exec(func(tag pgconn.CommandTag) error {
-			*update.count += tag.RowsAffected()
-			return nil
+// NewErasureLedger returns the database's record of erasures. It needs no Store, so that a node can repeat erasures before it
+// loads any restored data.
+func NewErasureLedger(db DB) erase.Ledger {
+	return erase.Ledger{DB: db, Change: func(ctx context.Context, fn pgtx.Func) error {
+		return pgtx.Write(ctx, db, func(ctx context.Context, tx pgx.Tx) error {
+			if err := lockExclusive(ctx, tx); err != nil {
+				return err
+			}
+			if err := fn(ctx, tx); err != nil {
+				return err
+			}
+			_, err := finishChange(ctx, tx, false)
+			return err
 		})
-	}
-	// The order ID is hashed, because the application can trace it to a user.
-	b.Queue(`UPDATE event SET unit_key = $2, order_id = md5(order_id || $3) WHERE unit_key = $1`, old, anonymous, secret).
-		Exec(func(tag pgconn.CommandTag) error {
-			counts.Events += tag.RowsAffected()
-			return nil
-		})
-	b.Queue(`UPDATE assignment_conflict SET unit_key = $2 WHERE unit_key = $1`, old, anonymous)
-	b.Queue(`UPDATE exclusion SET unit_key = $2, reason = '' WHERE unit_key = $1`, old, anonymous)
-	b.Queue(`UPDATE alias SET unit_key = $2 WHERE unit_key = $1`, old, anonymous)
-	b.Queue(`UPDATE alias SET person = $2 WHERE person = $1`, old, anonymous)
-	b.Queue(`DELETE FROM early_exposure WHERE unit_key = $1`, old)
-	b.Queue(`DELETE FROM unit_attribute WHERE unit_key = $1`, old)
-	b.Queue(`DELETE FROM forced WHERE unit_key = $1`, old)
-	b.Queue(`UPDATE segment SET listed = listed - 1 WHERE list IN (SELECT list FROM segment_unit WHERE unit_key = $1 AND list = segment.list)`, old)
-	b.Queue(`DELETE FROM segment_unit WHERE list IN (SELECT list FROM segment) AND unit_key = $1`, old)
-	b.Queue(impactstore.EraseUnitSQL, old)
-	b.Queue(`DELETE FROM unit WHERE key = $1`, old)
+	}}
 }

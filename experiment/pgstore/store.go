@@ -21,6 +21,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/links"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/received"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
+	"github.com/xpd-platform/xpd/internal/erasure"
 	"github.com/xpd-platform/xpd/internal/panics"
 )
 
@@ -55,6 +56,8 @@ type Options struct {
 	// MaxBlocked returns how long a queue of requests may wait for the database. After that time, the queue's requests
 	// fail immediately until the database responds. If MaxBlocked is nil, each request waits until its context ends.
 	MaxBlocked func() time.Duration
+	// OnErasure receives each committed erasure before the erasure is acknowledged. It may be nil.
+	OnErasure func(erasure.Ledger)
 
 	// CacheDir is a directory in which the store caches the definitions, to serve flags if it starts during an outage. It may be empty.
 	CacheDir string
@@ -92,6 +95,7 @@ type Store struct {
 
 	mayApprove func(person, owner string) bool
 	maxBlocked func() time.Duration
+	onErasure  func(erasure.Ledger)
 
 	imports  *imports.Importer
 	leases   *leases.Manager
@@ -139,7 +143,7 @@ func New(o Options) (*Store, error) {
 	s := &Store{
 		db: o.DB, listen: o.ListenConn, now: o.Now, log: o.Logger, cache: units, compiler: rules,
 		loading: semaphore.NewWeighted(1), changing: semaphore.NewWeighted(1), aliasFollower: aliasFollower{db: o.DB, cache: units},
-		mayApprove: o.MayApprove, maxBlocked: o.MaxBlocked, reloaded: make(chan struct{}, 1),
+		mayApprove: o.MayApprove, maxBlocked: o.MaxBlocked, onErasure: o.OnErasure, reloaded: make(chan struct{}, 1),
 	}
 	if o.CacheDir != "" {
 		s.openOutageCache(o.CacheDir)

@@ -41,6 +41,7 @@ type Rescued struct {
 
 	LastCommit string `json:"last_commit,omitempty"` // the time of the last replayed commit, as PostgreSQL logs it
 	Warning    string `json:"warning,omitempty"`
+	Erasures   int    `json:"erasures,omitempty"` // the number of entries in the erasure ledger that a new cluster starts with
 }
 
 // Reached returns a message for operators that says which point the restore reached.
@@ -215,9 +216,16 @@ func (r Rescue) Found(ctx context.Context, nodeDir, data string, successor bool)
 	if err != nil {
 		return Rescued{}, err
 	}
-	run.Data = temp
+	erasures, err := r.collectErasures(ctx, toolConfig{plan: r.Plan, creds: r.Keys, owner: owner})
+	if err != nil {
+		return Rescued{}, err
+	}
+	run.Data, run.Erasures = temp, len(erasures.Times)
 	if err := run.restoreForNewCluster(ctx, r.Plan, successor); err != nil {
 		return Rescued{}, err
+	}
+	if err := storeErasures(owner, nodeDir, erasures); err != nil {
+		return Rescued{}, fmt.Errorf("cannot store the erasure ledger: %w", err)
 	}
 	run.Data = data
 	return run.Rescued, errors.Join(dataDir.Install(temp, dataDir.TrashPath()), owner.RemoveAll(dataDir.TrashPath()))

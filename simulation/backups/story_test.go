@@ -45,7 +45,7 @@ func TestStory(t *testing.T) {
 	s := story{s3: s3test.Start(t, "127.0.0.1")}
 	s.bed = newBed(t, localcluster.Options{Secure: true}).start()
 	for _, step := range []func(){
-		s.enableBackups, s.addSink, s.killPrimary, s.expectSinkUnits(false, "after before"), s.restoreToDirectory, s.restoreWholeCluster, s.expectSinkUnits(true, "after before"), s.addNodeFromBackup, s.recoverFromLossOfAllHosts,
+		s.enableBackups, s.addSink, s.killPrimary, s.expectSinkUnits(false, "after before gone"), s.restoreToDirectory, s.restoreWholeCluster, s.expectSinkUnits(true, "after before"), s.addNodeFromBackup, s.recoverFromLossOfAllHosts,
 		s.resumeSink, s.expectSinkUnits(true, "after anew before"),
 	} {
 		step()
@@ -152,6 +152,7 @@ func (s *story) killPrimary() {
 		return len(found) > 0
 	})
 	s.insertOrders("d")
+	s.enroll("gone")
 	s.beforeDelete = s.awaitNextSecond()
 	s.sql("DELETE FROM public.orders")
 	s.insertOrders("e")
@@ -168,6 +169,7 @@ func (s *story) restoreToDirectory() {
 }
 
 func (s *story) restoreWholeCluster() {
+	s.erase("gone") // The sink must not get this user again.
 	restore := []string{"restore", "--cluster", "--at", s.beforeDelete}
 	s.expect(0, append(restore, "--dry-run"), "ALL databases: app, postgres, xpd", "Nothing was changed")
 	s.expect(exitFailed, restore, "not confirmed")
@@ -213,12 +215,18 @@ func (s *story) addNodeFromBackup() {
 	}
 	s.pgctl("switchover", "-y")
 	s.ready()
+	s.enroll("last")
 	s.insertOrders("h")
 	s.checksum = s.writeApp()
 	s.pgctl("backup", "test")
 }
 
 func (s *story) recoverFromLossOfAllHosts() {
+	ledger := filepath.Join(s.s3.Files, "shop", "erasures")
+	old, err := os.ReadFile(ledger)
+	s.must(err)
+	s.erase("last") // The hosts are lost before they archive the WAL of this erasure.
+	s.await("upload of the erasure ledger", func() bool { now, _ := os.ReadFile(ledger); return len(now) > len(old) })
 	for _, m := range s.Members() {
 		s.must(s.KillNode(s.timeoutContext(), m.ID))
 	}

@@ -28,6 +28,7 @@ import (
 	"github.com/xpd-platform/xpd/failover/raftstore"
 	feedapi "github.com/xpd-platform/xpd/feed/httpapi"
 	"github.com/xpd-platform/xpd/feed/loader"
+	"github.com/xpd-platform/xpd/internal/erasure"
 	"github.com/xpd-platform/xpd/internal/panics"
 	"github.com/xpd-platform/xpd/internal/route"
 	"github.com/xpd-platform/xpd/internal/task"
@@ -61,6 +62,7 @@ type daemon struct {
 	membership   membership
 	requestStats requestStats
 	backups      backups
+	erasures     *erasure.Syncer
 	dispatcher   *courier.Courier // sends notifications
 	pgMetrics    postgresMetrics
 	sinks        *outbox.Runner
@@ -151,7 +153,7 @@ func (d *daemon) initCluster() (err error) {
 		Lease: d.lease, Standbys: newStandbyLister(d),
 		Logger: d.Logger, Registry: d.Registry,
 	})
-	d.database = database{pools: d.pools, member: d.member, password: d.Secret.Password(pgcluster.PasswordService), tls: d.clientTLS(), migrated: make(chan struct{})}
+	d.database = database{pools: d.pools, member: d.member, password: d.Secret.Password(pgcluster.PasswordService), tls: d.clientTLS(), prepared: make(chan struct{})}
 	return err
 }
 
@@ -193,12 +195,13 @@ func (d *daemon) member(id pgcluster.NodeID) (pgcluster.Member, bool) {
 
 // initExperiments creates the experiment service, sinks, feeds, models and background tasks.
 func (d *daemon) initExperiments() (err error) {
-	d.sinks = newSinks(d)
+	d.sinks, d.erasures = newSinks(d), newErasureSyncer(d)
 	// Longer returns the extra time that is added to a request's timeout.
 	d.service, err = api.New(api.Options{
 		DB: d.database, ListenConn: d.database.connect, Guard: d.guard, Now: time.Now, CacheUnits: d.CacheUnits, Timeout: d.Timeout,
 		Logger: d.Logger, Registry: d.Registry, SinkKeys: sinkOpener{credentialsFile: d.Keys}.loadCredentials, Longer: d.membership.plannedPause,
 		MaxBlocked: d.maxBlocked, CacheDir: d.Dir, ReportEngine: d.engineOptions(), OlderNodes: d.listNodesWithAggregates,
+		OnErasure: d.erasures.Record,
 	})
 	if err == nil {
 		d.feeds, d.models = newFeeds(d), newModels(d)
@@ -217,18 +220,22 @@ func (d *daemon) initController() {
 	})
 }
 
-// runStore migrates the schema and then runs the experiment service.
+// runStore migrates the schema, repeats any erasures that a restore has undone, and then runs the experiment service.
 func (d *daemon) runStore(ctx context.Context) error {
 	err := d.database.migrate(ctx, func(err error) {
 		d.Logger.WarnContext(ctx, "could not migrate the database schema, will retry", "error", err)
 	})
+	if err == nil {
+		err = d.erasures.AwaitApplied(ctx)
+	}
 	if ctx.Err() != nil {
 		return nil //nolint:nilerr // the daemon's shutdown interrupted the migration
 	}
 	if err != nil {
 		return err
 	}
-	return d.service.Run(ctx)
+	close(d.database.prepared)
+	return runStages(ctx, []stage{{"service", d.service.Run}, {"erasures", d.erasures.Run}})
 }
 
 // checkReady returns the reason why this node cannot serve requests, or nil.

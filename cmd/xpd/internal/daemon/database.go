@@ -34,14 +34,14 @@ type database struct {
 	password string
 	tls      func() *tls.Config // nil disables TLS
 
-	// migrated is closed once the schema is up to date. Queries wait for that, because during a rolling upgrade the
-	// older schema may lack objects that this version uses.
-	migrated chan struct{}
+	// prepared is closed once the schema is up to date and the known erasures are applied. Queries wait for that, because an
+	// older schema may lack objects that this version uses, and restored data may contain erased users.
+	prepared chan struct{}
 }
 
 // Do implements pgstore.DB.
 func (d database) Do(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error {
-	if err := d.awaitSchema(ctx); err != nil {
+	if err := d.awaitPrepared(ctx); err != nil {
 		return err
 	}
 	return translatePoolError(d.pools.Do(ctx, fn))
@@ -49,7 +49,7 @@ func (d database) Do(ctx context.Context, fn func(ctx context.Context, c *pgx.Co
 
 // Read runs fn, which only reads, on the primary.
 func (d database) Read(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error {
-	if err := d.awaitSchema(ctx); err != nil {
+	if err := d.awaitPrepared(ctx); err != nil {
 		return err
 	}
 	return translatePoolError(d.pools.Read(ctx, fn))
@@ -58,18 +58,18 @@ func (d database) Read(ctx context.Context, fn func(ctx context.Context, c *pgx.
 // ReadLong runs the long, read-only fn on a suitable standby or, if there is none, on the primary.
 // tables lists the tables that fn reads, in the syntax of LOCK TABLE.
 func (d database) ReadLong(ctx context.Context, tables string, fn func(ctx context.Context, c *pgx.Conn) error) error {
-	if err := d.awaitSchema(ctx); err != nil {
+	if err := d.awaitPrepared(ctx); err != nil {
 		return err
 	}
 	return translatePoolError(d.pools.ReadLong(ctx, tables, fn))
 }
 
-func (d database) awaitSchema(ctx context.Context) error {
+func (d database) awaitPrepared(ctx context.Context) error {
 	select {
-	case <-d.migrated:
+	case <-d.prepared:
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("failed while waiting for the schema migration: %w", ctx.Err())
+		return fmt.Errorf("failed while waiting for the schema migration and the check of erasures: %w", ctx.Err())
 	}
 }
 
@@ -132,7 +132,6 @@ func (d database) migrate(ctx context.Context, onError func(error)) error {
 			err = migrations.Apply(ctx, conf)
 		}
 		if err == nil {
-			close(d.migrated)
 			return nil
 		}
 		if !errors.Is(err, errNoPrimary) {

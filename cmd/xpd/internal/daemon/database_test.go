@@ -11,7 +11,7 @@ import (
 // A node that has just been upgraded runs no query until the schema is migrated.
 func TestDatabase_waitsForItsSchema(t *testing.T) {
 	t.Parallel()
-	d := database{migrated: make(chan struct{})}
+	d := database{prepared: make(chan struct{})}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	for name, run := range map[string]func(context.Context, func(context.Context, *pgx.Conn) error) error{"Do": d.Do, "Read": d.Read} {

@@ -1,0 +1,191 @@
+package erase_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/storetest"
+	"github.com/xpd-platform/xpd/internal/erasure"
+	"github.com/xpd-platform/xpd/internal/pgtest"
+)
+
+// site is a database with its own secret, and a store whose clock advances by one second for each action.
+type site struct {
+	*pgstore.Store
+
+	t       *testing.T
+	pool    *pgxpool.Pool
+	seconds atomic.Int64
+	ledger  erasure.Ledger
+}
+
+func newSite(t *testing.T) *site {
+	t.Helper()
+	s := &site{t: t, pool: storetest.NewDB(t)}
+	o := storetest.Options(s.pool)
+	o.Now, o.OnErasure = s.now, s.ledger.Merge
+	s.Store = storetest.Start(t, o)
+	for _, key := range []string{"early", "late"} {
+		storetest.MustLayer(t, s.Store, key)
+		storetest.MustRun(t, s.Store, storetest.EvenSplit(key, key, 0, 10000))
+	}
+	s.must(s.PutSegment(t.Context(), experiment.Segment{Key: "staff"}, 0))
+	return s
+}
+
+func (s *site) now() time.Time {
+	return storetest.Noon.Add(time.Duration(s.seconds.Load()) * time.Second)
+}
+
+func (s *site) must(_ any, err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// The first actions of act can also follow an erasure.
+const laterActions, allActions = 2, 6
+
+func (s *site) act(action, user int, key string) {
+	ctx, u, step := s.t.Context(), storetest.User(user), int(s.seconds.Add(1))
+	switch action {
+	case 0:
+		storetest.MustDecide(s.t, s.Store, u, key)
+		s.must(s.Expose(ctx, u, []experiment.ExposureRequest{{Experiment: key, At: s.now()}}))
+	case 1:
+		s.must(s.Record(ctx, []experiment.Event{storetest.PageView(step, u)}))
+	case 2: // The sender's clock is ahead.
+		s.must(s.Record(ctx, []experiment.Event{storetest.PageView(step+200, u)}))
+	case 3:
+		s.must(nil, s.Alias(ctx, storetest.User(100+step), u))
+	case 4:
+		s.must(nil, s.ExcludeUnit(ctx, u, "a bot"))
+	case 5:
+		s.must(s.pool.Exec(ctx, `WITH u AS (INSERT INTO unit VALUES ($1, 'user', $2) ON CONFLICT DO NOTHING)
+INSERT INTO unit_attribute VALUES ($1, $3, '{"plan": "pro"}')`, [16]byte(u.Key()), u.ID, s.now()))
+	}
+}
+
+// play runs a seeded history: activity, erasures, and the activity of returning users. Without erase, it skips the erasures.
+func (s *site) play(seed uint64, erase bool) {
+	const users = 24
+	r := rand.New(rand.NewPCG(seed, 0))
+	for range 40 {
+		s.act(r.IntN(allActions), r.IntN(users), "early")
+	}
+	var listed []experiment.UnitKey
+	for _, user := range r.Perm(users + 6)[:20] { // Some IDs are only in the list.
+		listed = append(listed, storetest.User(user).Key())
+	}
+	s.must(s.ListUnits(s.t.Context(), "staff", listed))
+	for range 20 {
+		user := r.IntN(users + 6)
+		if s.seconds.Add(1); erase {
+			s.must(s.ForgetUnit(s.t.Context(), storetest.User(user)))
+		}
+		s.act(1, r.IntN(users), "")
+	}
+	for range 10 {
+		s.act(r.IntN(laterActions), r.IntN(users), "late")
+	}
+}
+
+// describe lists all rows about users, with the user's number or as anonymous.
+func (s *site) describe() (text string) {
+	keys := make([][16]byte, 200)
+	for i := range keys {
+		keys[i] = storetest.User(i).Key()
+	}
+	s.must(nil, s.pool.QueryRow(s.t.Context(), `
+SELECT string_agg(line, E'\n' ORDER BY line) FROM (
+	SELECT key, 'unit' FROM unit
+	UNION ALL SELECT unit_key, concat('assignment ', assigned_at, ' exposed ', exposed_at) FROM assignment FULL JOIN exposure USING (unit_key, run_id)
+	UNION ALL SELECT unit_key, 'event ' || id FROM event
+	UNION ALL SELECT unit_key, 'alias' FROM alias UNION ALL SELECT person, 'person' FROM alias
+	UNION ALL SELECT unit_key, 'excluded ' || reason FROM exclusion
+	UNION ALL SELECT unit_key, 'attributes' FROM unit_attribute
+	UNION ALL SELECT unit_key, 'listed among ' || listed FROM segment_unit JOIN segment USING (list)
+	UNION ALL SELECT NULL, 'latest erasure ' || latest FROM erasure_state
+) r (key, what), concat(coalesce((array_position($1::uuid[], key) - 1)::text, 'anonymous'), ' ', what) line`, keys).Scan(&text))
+	return text
+}
+
+func (s *site) erasedAt(user int) (at string) {
+	s.must(nil, s.pool.QueryRow(s.t.Context(), `SELECT erased_at($1)::text`, [16]byte(storetest.User(user).Key())).Scan(&at))
+	return at
+}
+
+// apply applies a ledger from two nodes at once.
+func (s *site) apply(l erasure.Ledger) {
+	var nodes sync.WaitGroup
+	for range 2 {
+		nodes.Go(func() {
+			if err := pgstore.NewErasureLedger(pgtest.DB{Pool: s.pool}).Apply(s.t.Context(), l); err != nil {
+				s.t.Error(err)
+			}
+		})
+	}
+	nodes.Wait()
+}
+
+// A database that has lost its erasures and then gets the ledger identifies the same rows as a database that never lost them.
+func TestApply_equalsTheOriginalErasures(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(4) {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			t.Parallel()
+			original, restored := newSite(t), newSite(t)
+			original.play(seed, true)
+			restored.play(seed, false)
+			if seed%2 == 0 { // Otherwise the backup is older than the secret.
+				restored.must(restored.pool.Exec(t.Context(), `UPDATE erasure_state SET secret = $1`, original.ledger.Secrets[0][:]))
+			}
+			want := original.describe()
+			if restored.describe() == want {
+				t.Fatal("the history erases nothing")
+			}
+			restored.apply(original.ledger)
+			if got := restored.describe(); got != want {
+				t.Errorf("got:\n%s\nwant:\n%s", got, want)
+			}
+			for user := range 30 {
+				if got, want := restored.erasedAt(user), original.erasedAt(user); got != want {
+					t.Errorf("erased_at of user %d = %s, want %s", user, got, want)
+				}
+			}
+			stored, err := pgstore.NewErasureLedger(pgtest.DB{Pool: restored.pool}).Read(t.Context())
+			if missing := original.ledger.Without(stored); err != nil || !missing.IsEmpty() {
+				t.Errorf("the database lacks %v, error %v", missing, err)
+			}
+		})
+	}
+}
+
+// Undoing a restore brings back a merge that did not exist when the user was erased.
+func TestApply_followsRestoredMerges(t *testing.T) {
+	t.Parallel()
+	original, restored := newSite(t), newSite(t)
+	restored.act(0, 2, "early")
+	restored.must(nil, restored.Alias(t.Context(), storetest.User(2), storetest.User(1)))
+	original.seconds.Store(10)
+	original.must(original.ForgetUnit(t.Context(), storetest.User(1)))
+	restored.apply(original.ledger)
+	if storetest.Count(t, restored.pool, `SELECT count(*) FROM unit`) != 0 || restored.erasedAt(2) != original.erasedAt(1) {
+		t.Errorf("the merged ID is not erased:\n%s", restored.describe())
+	}
+
+	restored.must(restored.ListUnits(t.Context(), "staff", []experiment.UnitKey{storetest.User(1).Key()}))
+	restored.apply(original.ledger)
+	if storetest.Count(t, restored.pool, `SELECT count(*) FROM segment_unit`) != 1 {
+		t.Error("an erasure that was already applied has removed later data")
+	}
+}
