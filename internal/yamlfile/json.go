@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -94,8 +95,11 @@ func ToNode(v any) (*yaml.Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	return Parse(text)
+	return Parse(needsEscape.ReplaceAllFunc(text, func(char []byte) []byte { return fmt.Appendf(nil, `\u%04x`, bytes.Runes(char)[0]) }))
 }
+
+// needsEscape matches the characters that JSON allows in a string, but that YAML rejects or reads as a line break.
+var needsEscape = regexp.MustCompile(`[\x7f-\x9f\x{2028}\x{2029}\x{feff}\x{fffe}\x{ffff}]`)
 
 // Write writes n in YAML's block style. It resets the style of n and its descendants.
 func Write(w io.Writer, n *yaml.Node) error {
@@ -107,6 +111,10 @@ func Write(w io.Writer, n *yaml.Node) error {
 
 func resetStyle(n *yaml.Node) {
 	n.Style = 0
+	// The encoder writes a block that starts with white space incorrectly.
+	if needsEscape.MatchString(n.Value) || strings.Contains(n.Value, "\n") && strings.ContainsAny(n.Value[:1], " \t\n") {
+		n.Style = yaml.DoubleQuotedStyle
+	}
 	for _, c := range n.Content {
 		resetStyle(c)
 	}
