@@ -65,22 +65,26 @@ type Rules func(text string) (experiment.Rule, error)
 func Read(paths []string, rules Rules) (Set, []Problem) {
 	r := reader{rules: rules, declaredAt: map[string]string{}}
 	for _, path := range paths {
-		err := filepath.WalkDir(path, func(file string, entry fs.DirEntry, err error) error {
-			switch {
-			case err != nil:
-				return err
-			case entry.IsDir() && strings.HasPrefix(entry.Name(), ".") && file != path:
-				return filepath.SkipDir
-			case entry.IsDir(), file != path && !slices.Contains([]string{".yaml", ".yml", ".json"}, filepath.Ext(file)):
-				return nil
-			}
-			return r.readFile(file)
-		})
-		if err != nil {
+		if err := WalkFiles(path, r.readFile); err != nil {
 			r.problems = append(r.problems, Problem{File: path, Reason: err.Error()})
 		}
 	}
 	return r.set, r.problems
+}
+
+// WalkFiles calls visit for each file that Read reads for path, and stops at the first error.
+func WalkFiles(path string, visit func(file string) error) error {
+	return filepath.WalkDir(path, func(file string, entry fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case entry.IsDir() && strings.HasPrefix(entry.Name(), ".") && file != path:
+			return filepath.SkipDir
+		case entry.IsDir(), file != path && !slices.Contains([]string{".yaml", ".yml", ".json"}, filepath.Ext(file)):
+			return nil
+		}
+		return visit(file)
+	})
 }
 
 // Parse is like Read for the contents of one file.
