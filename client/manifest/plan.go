@@ -62,7 +62,7 @@ func (p *planner) planDomains(ctx context.Context, want Set) error {
 	for _, d := range have {
 		byKey[d.Key] = d
 	}
-	for _, d := range parentsFirst(want.Domains) {
+	for _, d := range orderDomains(want.Domains, byKey) {
 		old, exists := byKey[d.Key]
 		d.Version, d.CreatedAt, d.UpdatedAt = old.Version, old.CreatedAt, old.UpdatedAt
 		p.addPutStep("domain "+d.Key, exists, old, d, []string{"domain "}, func(ctx context.Context) ([]string, error) {
@@ -71,19 +71,6 @@ func (p *planner) planDomains(ctx context.Context, want Set) error {
 		})
 	}
 	return nil
-}
-
-// parentsFirst sorts domains so that each domain comes after its parent.
-func parentsFirst(domains []experiment.Domain) []experiment.Domain {
-	var out []experiment.Domain
-	for remaining := slices.Clone(domains); len(remaining) > 0; {
-		ready := func(d experiment.Domain) bool {
-			return !slices.ContainsFunc(remaining, func(o experiment.Domain) bool { return o.Key == d.Parent })
-		}
-		i := max(0, slices.IndexFunc(remaining, ready)) // in a cycle, take any domain; the cluster reports the cycle
-		out, remaining = append(out, remaining[i]), slices.Delete(remaining, i, i+1)
-	}
-	return out
 }
 
 func (p *planner) planSegments(ctx context.Context, want Set) error {
@@ -141,12 +128,13 @@ func (p *planner) planExperiments(ctx context.Context, want Set) error {
 	if err != nil {
 		return err
 	}
-	if err := p.checkLayersAndSlots(ctx, have, want); err != nil {
-		return err
-	}
 	byKey := map[string]client.Experiment{}
 	for _, e := range have {
 		byKey[e.Key] = e
+	}
+	want.Experiments = orderExperiments(want.Experiments, byKey)
+	if err := p.checkLayersAndSlots(ctx, have, want); err != nil {
+		return err
 	}
 	for _, e := range want.Experiments {
 		old, exists := byKey[e.Key]
