@@ -31,6 +31,7 @@ type cli struct {
 	Experiment experimentCmd `cmd:"" group:"Experiments" help:"List, start, stop and manage experiments."`
 	Flag       flagCmd       `cmd:"" set:"kind=flag" group:"Experiments" help:"Create, roll out and clean up feature flags."`
 	Apply      applyCmd      `cmd:"" group:"Experiments" help:"Create or update experiments and flags from files." detail:"xpd shows the changes and asks for confirmation before it applies them."`
+	Export     exportCmd     `cmd:"" group:"Experiments" help:"Write all definitions as files for xpd apply." detail:"xpd writes one file for each domain, segment, layer, shared metric, flag and experiment, and deletes the outdated files of earlier exports. To export events and assignments, see xpd sink."`
 	Validate   validateCmd   `cmd:"" group:"Experiments" help:"Check definition files for errors, without a cluster."`
 	Layer      targetCmd     `cmd:"" set:"kind=layer" group:"Experiments" help:"Show layers and their version history."`
 	Domain     targetCmd     `cmd:"" set:"kind=domain" group:"Experiments" help:"Show traffic domains and their version history."`
