@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/exportcheck"
 	"github.com/xpd-platform/xpd/cmd/xpd/internal/flagalerts"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/task"
@@ -37,6 +38,7 @@ func (d *daemon) newTaskRunner() *task.Runner {
 		modelstore.Trainer{Server: d.models, Here: d.isPrimary}.Task(),
 		d.sinks.Task(),
 		d.feeds.Task(),
+		exportcheck.NewTask(d.database),
 	)
 	return task.NewRunner(task.Options{
 		IsPrimary: d.isPrimary, IsExpected: d.isExpectedTaskError, Logger: d.Logger, Registry: d.Registry, Panics: d.panics,
