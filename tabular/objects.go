@@ -29,6 +29,7 @@ type objectReader struct {
 
 	spellings       map[string]int // indexes of the columns that accept other spellings, by normalizeSpelling
 	optionalColumns []int          // indexes of the optional columns (Options.Later), for which rows report Omitted
+	missed          *missedValues
 }
 
 // object is a flattened JSON object or XML element, with its names in file order.
@@ -50,7 +51,8 @@ func (o *object) size() int {
 
 // openObjects infers the header from a sample of the first objects.
 func (t *Table) openObjects(read func() (object, error), o Options) error {
-	r := &objectReader{read: read, indexes: map[string]int{}, lateColumns: map[string]int{}}
+	r := &objectReader{read: read, indexes: map[string]int{}, lateColumns: map[string]int{}, missed: &t.missed}
+	t.missed.isNeeded = o.Needed
 	for bytes := 0; len(r.sample) < sampleObjects && bytes < sampleBytes; {
 		next, err := r.read()
 		if _, exceeded := errors.AsType[*limit.Error](err); exceeded {
@@ -134,6 +136,7 @@ func (r *objectReader) next() (Row, error) {
 			index, known = r.lateColumns[foldName(name)]
 		}
 		if !known {
+			r.missed.countValue(&o, i)
 			continue
 		}
 		if o.Fields[index] = o.values[i]; o.numeric != nil {

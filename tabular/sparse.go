@@ -120,3 +120,25 @@ func (t *Table) SearchColumns(columns []string) (found []string, err error) {
 	}
 	return found, nil
 }
+
+// missedValues counts the values that the caller needs, but whose columns first occur after the header was inferred.
+type missedValues struct {
+	isNeeded func(column string) bool // Options.Needed
+
+	count int64
+	first string // the column of the first value
+}
+
+// countValue counts value i of o, which has no column, unless o also has the value's parent as a whole.
+func (m *missedValues) countValue(o *object, i int) {
+	name := o.names[i]
+	if m.isNeeded == nil || o.values[i] == "" || !m.isNeeded(name) {
+		return
+	}
+	if parent, _, isNested := strings.Cut(name, "."); isNested && slices.Contains(o.names, parent) {
+		return
+	}
+	if m.count++; m.count == 1 {
+		m.first = strings.Clone(name)
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/tabular/internal/limit"
 )
 
@@ -28,7 +29,7 @@ type Options struct {
 	// Canceled is called regularly if it is set. An error stops the reading. Pass a context's Err method.
 	Canceled func() error
 	// Needed reports whether the caller reads a column in addition to the columns named above. If Needed is set, a Parquet
-	// file with large row groups is read without its other columns.
+	// file with large row groups is read without its other columns, and a remark reports the needed columns that a JSON header lacks.
 	Needed func(column string) bool
 }
 
@@ -51,6 +52,8 @@ type Row struct {
 	// Numeric marks the fields that the file stores as numbers. Such a field has a point as its
 	// decimal mark in every locale. Numeric may be shorter than Fields; use IsNumeric.
 	Numeric []bool
+	// ShownAsMoney lists the indexes of the numbers that a workbook displays with a currency or with decimal places.
+	ShownAsMoney []int
 	// Omitted marks the columns of Options.Later that a JSON or XML row or a sheet does not have at all, as opposed to
 	// having them null or empty. Omitted may be nil if the row omits no such column.
 	Omitted []bool
@@ -88,6 +91,7 @@ type Table struct {
 	firstLine int64      // the line of the header; 0 if the file has no header
 	meter     meter      // counts the input bytes and checks for cancellation
 	quoted    quotedRows // counts the lines in quoted CSV fields that look like rows
+	missed    missedValues
 	tempDir   string
 
 	section         int      // Row.Section of the latest row
@@ -176,6 +180,10 @@ func (t *Table) Remarks() []string {
 	}
 	if t.uncalculated > 0 {
 		notes = append(notes, fmt.Sprintf("formulas have no saved result (%d): open the workbook in a spreadsheet program and save it again", t.uncalculated))
+	}
+	if m := t.missed; m.count > 0 {
+		notes = append(notes, fmt.Sprintf("ignored %s in columns that the first rows lack, first in %.100s: add these columns to the first row, with the value null",
+			words.CountNoun(m.count, "value"), m.first))
 	}
 	if q := t.quoted; q.lines > 0 {
 		notes = append(notes, fmt.Sprintf("quoted fields contain lines that look like rows (%d), first in lines %d to %d: "+

@@ -24,7 +24,7 @@ type workbook struct {
 	table   *Table
 	parts   map[string]*zip.File // the files in the archive, by lower-case name
 	sheets  []sheetEntry
-	dates   []bool // for each cell style, whether it shows a date or time
+	styles  []numberStyle // by the index of a cell style
 	strings sharedStrings
 
 	unpacked int64 // decompressed size of all parts so far, so that many small parts cannot evade the limits
@@ -157,20 +157,31 @@ func (b *workbook) readWorkbookElement(d *xmlDecoder, e xml.StartElement) error 
 	return nil
 }
 
-// readStyles finds the cell styles that show a number as a date or time.
+// readStyles finds out how each cell style shows a number.
 func (b *workbook) readStyles(part string) error {
-	literal, custom := regexp.MustCompile(`"[^"]*"|[\\_*].|\[[^]]*]`), map[int]bool{}
+	literal, custom := regexp.MustCompile(`"[^"]*"|[\\_*].|\[[^]]*]`), map[int]numberStyle{}
 	return b.visitMetadata(part, func(d *xmlDecoder, list xml.StartElement) error {
 		return d.eachChild(func(e xml.StartElement) error {
 			id, _ := strconv.Atoi(attributeOf(e, "numFmtId")) // The default, 0, is the format General.
 			switch list.Name.Local {
 			case "numFmts":
-				custom[id] = isDateFormat(id, strings.ToLower(attributeOf(e, "formatCode")), literal)
+				custom[id] = classifyFormat(id, strings.ToLower(attributeOf(e, "formatCode")), literal)
 			case "cellXfs":
-				isDate, known := custom[id]
-				b.dates = append(b.dates, isDate || !known && isDateFormat(id, "", literal))
+				style, known := custom[id]
+				if !known {
+					style = classifyFormat(id, "", literal)
+				}
+				b.styles = append(b.styles, style)
 			}
 			return nil
 		})
 	})
+}
+
+// styleOf returns how a cell shows its number.
+func (b *workbook) styleOf(cell xml.StartElement) numberStyle {
+	if i, _ := strconv.Atoi(attributeOf(cell, "s")); i >= 0 && i < len(b.styles) { // The default is style 0.
+		return b.styles[i]
+	}
+	return stylePlain
 }

@@ -84,6 +84,9 @@ func (s *sheetReader) readRow() error {
 			row.Fields, row.Numeric = append(row.Fields, ""), append(row.Numeric, false)
 		}
 		row.Fields[column], row.Numeric[column] = text, numeric
+		if numeric && s.book.styleOf(e) == styleMoney && len(row.ShownAsMoney) < len(row.Fields) { // A damaged row can repeat a cell.
+			row.ShownAsMoney = append(row.ShownAsMoney, column)
+		}
 		return nil
 	})
 	s.ahead = row
@@ -133,7 +136,7 @@ func (s *sheetReader) readCell(cell xml.StartElement) (text string, numeric bool
 	}
 	switch attributeOf(cell, "t") {
 	case "", "n":
-		text, numeric = s.formatNumber(strings.TrimSpace(text), attributeOf(cell, "s"))
+		text, numeric = s.formatNumber(strings.TrimSpace(text), s.book.styleOf(cell))
 	case "s":
 		text, err = s.book.strings.get(strings.TrimSpace(text))
 	case "b":
@@ -146,9 +149,9 @@ func (s *sheetReader) readCell(cell xml.StartElement) (text string, numeric bool
 	return text, numeric, err
 }
 
-// formatNumber formats a stored number according to the cell's style index. numeric is false if the style makes it a date or time.
-func (s *sheetReader) formatNumber(stored, style string) (text string, numeric bool) {
-	if i, _ := strconv.Atoi(style); i >= 0 && i < len(s.book.dates) && s.book.dates[i] {
+// formatNumber formats a stored number according to the cell's style. numeric is false if the style makes it a date or time.
+func (s *sheetReader) formatNumber(stored string, style numberStyle) (text string, numeric bool) {
+	if style == styleDate {
 		if date := formatSerialDate(stored, s.book.table.Date1904); date != "" {
 			return date, false
 		}

@@ -226,6 +226,9 @@ func (s *sheetSequence) arrangeFields(r Row) Row {
 	for i, target := range s.targets {
 		fields[target], numeric[target] = r.Fields[i], r.IsNumeric(i)
 	}
+	for i, column := range r.ShownAsMoney {
+		r.ShownAsMoney[i] = s.targets[column]
+	}
 	r.Fields, r.Numeric, r.Omitted = fields, numeric, slices.Clone(s.omitted)
 	return r
 }

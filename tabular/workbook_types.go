@@ -3,11 +3,37 @@ package tabular
 import (
 	"math"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 	"unicode/utf16"
 )
+
+// numberStyle is the way in which a workbook shows a number.
+type numberStyle uint8
+
+const (
+	stylePlain numberStyle = iota
+	styleDate              // as a date or time
+	styleMoney             // with a currency or with decimal places
+)
+
+// moneyFormat matches a format code with decimal places, a currency symbol, or a currency such as [$chf-807] or "eur".
+// [$-407] is only a locale, and _€ is only a space.
+var moneyFormat = regexp.MustCompile(`\.0|(^|[^[_])\p{Sc}|\[\$[^-]|" ?[a-z]{3} ?"`)
+
+// classifyFormat returns the style of a number format. The arguments are those of isDateFormat.
+func classifyFormat(id int, code string, literal *regexp.Regexp) numberStyle {
+	builtInMoney := []int{2, 4, 5, 6, 7, 8, 39, 40, 42, 43, 44}
+	switch {
+	case isDateFormat(id, code, literal):
+		return styleDate
+	case moneyFormat.MatchString(code), code == "" && slices.Contains(builtInMoney, id):
+		return styleMoney
+	}
+	return stylePlain
+}
 
 // isDateFormat reports whether a number format shows a date or time. It uses the format code or, for a built-in format,
 // the ID (ECMA-376, part 1, 18.8.30). Bracketed units such as [h] indicate a duration, not a time. literal matches the

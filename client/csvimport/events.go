@@ -240,7 +240,7 @@ func (p *eventParser) parse(fields []string) ([]client.ImportedEvent, error) {
 	if happened {
 		events = append(events, purchase)
 		if p.example == "" {
-			p.example = describePurchase(purchase)
+			p.example = describePurchase(purchase) + p.money.explainUnit(purchase.Currency)
 		}
 	}
 	p.audit.checkLine(fields, events)

@@ -238,6 +238,9 @@ func (im *importer[R]) detectFormats(ctx context.Context) error {
 		}
 		isData := !totals.Skip(row, peek) && len(row.Fields) == len(im.src.Header)
 		im.protectNumbers(row)
+		if numbers, ok := im.parser.(numberParser); ok && isData {
+			numbers.inspectDisplay(row)
+		}
 		if isData && im.parser.inspect(row.Fields) || heldBytes > maxHeldBytes {
 			break
 		}

@@ -3,7 +3,9 @@ package csvimport
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
@@ -22,12 +24,15 @@ type moneyColumns struct {
 	mark                              cells.Mark // the decimal mark
 
 	firstInteger, firstDecimal string                      // the first nonzero integer and the first nonzero decimal
+	firstPrice                 string                      // the first nonzero integer that is displayed like a price, such as 20 €
 	integersAreMajor           bool                        // integers are in major units
 	evidence                   struct{ major, minor bool } // which unit the data suggests for integers
 	unitKnown                  bool                        // the unit of integers is known
 	scannedAll                 bool                        // every line was inspected
 	points, commas             bool                        // whether a decimal point and a decimal comma were seen
 }
+
+const wholeAmountsAdvice = "--whole-amounts minor or major"
 
 const invalidAmountReason = "must be an integer in minor units, such as cents, or a decimal amount such as 19.99"
 
@@ -114,6 +119,31 @@ func (m *moneyColumns) inspect(fields []string) bool {
 	return false
 }
 
+// inspectDisplay looks for an integer total that has a currency in its cell, or that a workbook shows as money. Such a total
+// is probably not in minor units.
+func (m *moneyColumns) inspectDisplay(row tabular.Row) {
+	if m.items < 0 || m.unitKnown || m.firstPrice != "" || m.firstDecimal != "" {
+		return
+	}
+	cell := tabular.Trim(row.Fields[m.items])
+	hasCurrency := strings.ContainsFunc(cell, func(r rune) bool { return r != 'e' && r != 'E' && unicode.In(r, unicode.Sc, unicode.L) }) // E is an exponent.
+	if !hasCurrency && !slices.Contains(row.ShownAsMoney, m.items) {
+		return
+	}
+	currency, _ := m.currencyOf(row.Fields) // read rejects a line with an invalid currency or amount.
+	if a, ok, _ := m.parseAmount(row.Fields, m.items, currency); ok && a.Whole() && !a.Zero() && words.CurrencyDigits(a.Currency) > 0 {
+		m.firstPrice = cell
+	}
+}
+
+// explainUnit returns a clause for the note on the first purchase, or "" unless the unit of its amounts is only the default.
+func (m *moneyColumns) explainUnit(currency string) string {
+	if m.unitKnown || m.firstDecimal != "" || words.CurrencyDigits(currency) == 0 {
+		return ""
+	}
+	return ", because whole amounts are minor units unless --whole-amounts is major"
+}
+
 func firstNonEmpty(known, cell string) string {
 	if known != "" {
 		return known
@@ -143,6 +173,10 @@ func (m *moneyColumns) resolveFormat(scannedAll bool) error {
 		}
 	}
 	switch {
+	case m.firstPrice != "" && m.firstDecimal == "":
+		return fmt.Errorf("%s: %w", m.names[0], &cells.DoubtError{
+			Text: m.firstPrice, Readings: "in minor units, such as cents, or in major units as its format suggests", Decide: wholeAmountsAdvice,
+		})
 	case m.unitKnown, m.firstDecimal == "":
 	case m.evidence.major != m.evidence.minor:
 		m.integersAreMajor, m.unitKnown = m.evidence.major, true
@@ -156,7 +190,7 @@ func (m *moneyColumns) resolveFormat(scannedAll bool) error {
 func (m *moneyColumns) ambiguityError(integer string) error {
 	return fmt.Errorf("%s: %w", m.names[0], &cells.DoubtError{
 		Text: integer, Readings: fmt.Sprintf("in minor units, such as cents, or in major units like %s in the same file", m.firstDecimal),
-		Decide: "--whole-amounts minor or major",
+		Decide: wholeAmountsAdvice,
 	})
 }
 

@@ -11,6 +11,8 @@ import (
 type numberParser interface {
 	// numericColumns returns the indexes of these columns. An index of -1 must be ignored.
 	numericColumns() []int
+	// inspectDisplay examines how a line displays its numbers, during the format detection.
+	inspectDisplay(row tabular.Row)
 }
 
 func (p *eventParser) numericColumns() []int {
@@ -24,6 +26,8 @@ func (p *eventParser) numericColumns() []int {
 	return indexes
 }
 
+func (p *eventParser) inspectDisplay(row tabular.Row) { p.money.inspectDisplay(row) }
+
 // protectNumbers rewrites the fields that the file stores as typed numbers, so that the decimal mark of text cells
 // cannot change their value. The rejects file, which has no types, gets the same spelling.
 func (im *importer[R]) protectNumbers(row tabular.Row) {
@@ -36,5 +40,6 @@ func (im *importer[R]) protectNumbers(row tabular.Row) {
 
 // isPropertyColumn reports whether a column can hold properties because of its name.
 func isPropertyColumn(name string) bool {
-	return strings.HasPrefix(strings.ToLower(tabular.Trim(name)), "propert")
+	name = strings.ToLower(tabular.Trim(name))
+	return name == propertiesColumn || strings.HasPrefix(name, propertiesColumn+".") || strings.HasPrefix(name, "property_")
 }

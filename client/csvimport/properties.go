@@ -1,6 +1,7 @@
 package csvimport
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -33,6 +34,8 @@ type propertyColumns struct {
 type propertyColumn struct {
 	index int
 	name  string
+
+	isMember bool // the column is named properties.NAME, as are the columns into which a reader flattens propertiesColumn
 }
 
 // newPropertyColumns finds the property columns of t. It skips the columns in mappedColumns, which are mapped to other
@@ -57,11 +60,10 @@ func newPropertyColumns(t *tabular.Table, mappedColumns, requested []string) (*p
 				continue
 			}
 		}
-		switch {
-		case slices.Contains(indexes, index):
+		if slices.Contains(indexes, index) {
 			p.mapped[name] = true
-		case !isObjectMember || p.object < 0: // otherwise the object has the same property, with its original type
-			p.single = append(p.single, propertyColumn{index, name})
+		} else {
+			p.single = append(p.single, propertyColumn{index, name, isObjectMember})
 		}
 	}
 	for _, name := range requested {
@@ -69,7 +71,7 @@ func newPropertyColumns(t *tabular.Table, mappedColumns, requested []string) (*p
 		if err != nil {
 			return nil, err
 		}
-		p.single = append(p.single, propertyColumn{index, strings.Join(strings.Fields(name), "_")})
+		p.single = append(p.single, propertyColumn{index: index, name: strings.Join(strings.Fields(name), "_")})
 	}
 	return p, nil
 }
@@ -88,28 +90,49 @@ func (p *propertyColumns) read(fields []string, item string) map[string]experime
 	if item != "" {
 		properties = p.add(properties, client.ItemProperty, experiment.StringValue(item))
 	}
-	if p.object >= 0 {
-		if cell := tabular.Trim(fields[p.object]); cell != "" {
-			properties = p.readObject(properties, cell)
-		}
+	members := p.readObject(fields)
+	if len(members) > 0 {
+		properties = p.addMembers(properties, members)
 	}
 	for _, c := range p.single {
 		if cell := tabular.Trim(fields[c.index]); cell == tabular.Uncalculated {
 			p.drop(fmt.Errorf("%s %w", c.name, cells.ErrUncalculated))
-		} else if cell != "" {
+		} else if cell != "" && !c.repeatsMember(cell, members) {
 			properties = p.add(properties, c.name, parseProperty(cell))
 		}
 	}
 	return properties
 }
 
-// readObject adds the members of the JSON object in cell to properties, and returns the map.
-func (p *propertyColumns) readObject(properties map[string]experiment.Value, cell string) map[string]experiment.Value {
-	var members map[string]json.RawMessage
-	if json.Unmarshal([]byte(cell), &members) != nil {
-		p.drop(fmt.Errorf("%s must be a JSON object", propertiesColumn))
-		return properties
+// repeatsMember reports whether a cell only repeats one of the members of propertiesColumn, which has the original type.
+func (c propertyColumn) repeatsMember(cell string, members map[string]json.RawMessage) bool {
+	if !c.isMember {
+		return false
 	}
+	for i, r := range c.name + "." {
+		if r == '.' && bytes.IndexAny(members[c.name[:i]], "{[") == 0 { // addMembers has reported the nested value.
+			return true
+		}
+	}
+	var text string
+	member := members[c.name]
+	return member != nil && (string(member) == cell || json.Unmarshal(member, &text) == nil && tabular.Trim(text) == cell)
+}
+
+// readObject returns the members of the line's propertiesColumn, if there are any.
+func (p *propertyColumns) readObject(fields []string) map[string]json.RawMessage {
+	if p.object < 0 {
+		return nil
+	}
+	var members map[string]json.RawMessage
+	if cell := tabular.Trim(fields[p.object]); cell != "" && json.Unmarshal([]byte(cell), &members) != nil {
+		p.drop(fmt.Errorf("%s must be a JSON object", propertiesColumn))
+	}
+	return members
+}
+
+// addMembers adds the members of a JSON object to properties, and returns the map.
+func (p *propertyColumns) addMembers(properties map[string]experiment.Value, members map[string]json.RawMessage) map[string]experiment.Value {
 	for _, name := range slices.Sorted(maps.Keys(members)) { // sorted for a deterministic result
 		var v experiment.Value
 		switch {

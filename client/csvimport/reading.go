@@ -17,7 +17,7 @@ type Reading struct {
 	TimeZone     string `json:",omitempty"` // for times without an offset: UTC, Europe/Berlin, +01:00 and so on
 	DateOrder    string `json:",omitempty"` // dmy, mdy or ymd, for dates such as 03/04/2026
 	DecimalMark  string `json:",omitempty"` // point or comma, for numbers such as 1,234
-	WholeAmounts string `json:",omitempty"` // minor or major: the unit of 20 in a column that also has 19.99
+	WholeAmounts string `json:",omitempty"` // minor or major: the unit of an amount such as 20
 	ExactIDs     bool   `json:",omitempty"` // keep IDs verbatim, even with spaces or if they look like mangled numbers
 }
 

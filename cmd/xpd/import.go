@@ -44,7 +44,7 @@ type parsingFlags struct {
 	TimeZone     string `placeholder:"ZONE" aliases:"tz" help:"Time zone of timestamps without an offset, such as UTC, Europe/Berlin or +01:00."`
 	DateOrder    string `placeholder:"ORDER" help:"Field order in dates such as 03/04/2026: dmy, mdy or ymd."`
 	DecimalMark  string `placeholder:"MARK" help:"Decimal separator in numbers such as 1,234: point or comma."`
-	WholeAmounts string `placeholder:"UNIT" help:"Unit of whole amounts, such as 20, in a file that also has amounts such as 19.99: minor (cents) or major."`
+	WholeAmounts string `placeholder:"UNIT" help:"Unit of whole amounts, such as 20: minor (cents) or major (default: minor, if all amounts are plain whole numbers)."`
 	ExactIDs     bool   `name:"exact-ids" help:"Import IDs verbatim: keep surrounding spaces, and accept IDs such as 17.0 or 1.2E+11."`
 	Separator    string `placeholder:"CHARACTER" help:"Field separator: comma, semicolon, tab or a single character."`
 	Encoding     string `placeholder:"NAME" help:"Character encoding of the file, such as windows-1252."`
