@@ -147,6 +147,7 @@ func (p *uploadPage) previewOrImport(v *visit, f *storedUpload) error {
 		File: f.path(), Rejects: f.rejectsPath(), Restart: f.imported != settings, Remark: func(text string) { p.Remarks = append(p.Remarks, p.flagsToLabels(text)) },
 		Format: csvimport.Format{
 			Separator: p.Settings.Get("separator"), Encoding: p.Settings.Get("encoding"), Sheet: p.Settings.Get("sheet"), ColumnNames: p.Settings.Get("column-names"),
+			FillMerged: p.Settings.Get("fill-merged"), NullValues: p.Settings.Get("null-values"),
 		},
 	}
 	if o.DryRun = !v.confirmPreview(v.posted("do") == "import", f.id, settings); o.DryRun {

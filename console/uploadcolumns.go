@@ -60,6 +60,8 @@ func uploadSettings() []option {
 		{"encoding", "Encoding"},
 		{"sheet", "Sheet"},
 		{"column-names", "Column names"},
+		{"fill-merged", "Fill merged cells"},
+		{"null-values", "Null values"},
 	}
 }
 

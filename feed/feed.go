@@ -98,6 +98,8 @@ type Read struct {
 	DecimalMark string   `yaml:"decimal_mark"` // point or comma
 	ExactIDs    bool     `yaml:"exact_ids"`    // accept IDs that look as if a spreadsheet had reformatted them
 	Optional    []string `yaml:"optional"`     // columns that a file may lack
+	FillMerged  []string `yaml:"fill_merged"`  // columns of a workbook whose merged cells count for each of their rows
+	NullValues  []string `yaml:"null_values"`  // texts that stand for an empty cell
 }
 
 // To is the destination of a feed's rows. Exactly one field is set.

@@ -82,6 +82,9 @@ type scalar interface{ set(text string) error }
 // the errors of decode name the field and the valid alternatives.
 func (f *Feed) decode(n *yaml.Node, v reflect.Value, field string) error {
 	if n = yamlfile.Resolve(n); n.Tag == "!!null" {
+		if field == "read.null_values" && n.Value != "" {
+			return f.Wrong(field, "YAML reads %[1]s as no value: write '%[1]s' in quotes", n.Value)
+		}
 		return nil
 	}
 	if v.Kind() == reflect.Pointer {

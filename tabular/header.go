@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 )
 
 // maxHeaderRows is the number of leading rows that are searched for the header. Hand-made files often have titles above
@@ -102,15 +103,18 @@ func (t *Table) LacksHeader() bool {
 type repeatSkipper struct {
 	rows   rowReader
 	table  *Table
-	header []string        // the trimmed names
+	header []string        // the names, as foldCell returns them
 	known  map[string]bool // the names in header
 	probe  int             // the index of the first name that is not empty
+
+	ignoresCase bool // false for a single column, in which a value can easily resemble the name
 }
 
 // skipRepeatedHeaders returns a reader of the rows that differ from the header. A caller that expects no columns
 // may use the header as data, so it gets all rows.
 func (t *Table) skipRepeatedHeaders(rows rowReader, header []string, o Options) rowReader {
-	s := &repeatSkipper{rows: rows, table: t, header: trimAll(header), known: map[string]bool{}}
+	s := &repeatSkipper{rows: rows, table: t, known: map[string]bool{}, ignoresCase: len(header) > 1}
+	s.header = s.foldCells(header)
 	for _, name := range s.header {
 		s.known[name] = true
 	}
@@ -123,10 +127,10 @@ func (t *Table) skipRepeatedHeaders(rows rowReader, header []string, o Options) 
 func (s *repeatSkipper) next() (Row, error) {
 	for {
 		r, err := s.rows.next()
-		if err != nil || len(r.Fields) != len(s.header) || !s.known[Trim(r.Fields[s.probe])] {
+		if err != nil || len(r.Fields) != len(s.header) || !s.known[s.foldCell(r.Fields[s.probe])] {
 			return r, err
 		}
-		names := trimAll(r.Fields)
+		names := s.foldCells(r.Fields)
 		if !slices.Equal(names, s.header) {
 			if slices.Sort(names); slices.Equal(names, slices.Sorted(slices.Values(s.header))) {
 				return Row{}, fmt.Errorf("line %d repeats the header with the columns in another order: split the file at that line", r.Line)
@@ -136,6 +140,21 @@ func (s *repeatSkipper) next() (Row, error) {
 		s.table.section++
 		s.table.repeatedHeaders++
 	}
+}
+
+func (s *repeatSkipper) foldCell(cell string) string {
+	if s.ignoresCase {
+		cell = strings.ToLower(cell)
+	}
+	return Trim(cell)
+}
+
+func (s *repeatSkipper) foldCells(fields []string) []string {
+	folded := make([]string, len(fields))
+	for i, f := range fields {
+		folded[i] = s.foldCell(f)
+	}
+	return folded
 }
 
 func trimAll(fields []string) []string {

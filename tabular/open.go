@@ -37,7 +37,7 @@ type File interface {
 
 // Open detects the format of in and reads through the header.
 func Open(in io.Reader, o Options) (*Table, error) {
-	t := &Table{meter: meter{canceled: o.Canceled}, tempDir: o.TempDir}
+	t := &Table{meter: meter{canceled: o.Canceled}, tempDir: o.TempDir, nulls: trimAll(o.NullValues)}
 	if err := t.open(in, o, 0); err != nil {
 		return nil, errors.Join(err, t.Close())
 	}

@@ -24,6 +24,10 @@ type Options struct {
 	// ColumnNames names the columns of delimited text or of a workbook that has no header. An unused column can have an
 	// empty name. If the first row has all these names, that row is the header. The other formats ignore ColumnNames.
 	ColumnNames []string
+	// FillMerged names the columns of a workbook in which every row of a merged cell gets the cell's value.
+	FillMerged []string
+	// NullValues lists the texts that stand for an empty cell, such as \N.
+	NullValues []string
 	// TempDir is the directory for temporary files, or "" for the system's default.
 	TempDir string
 	// Canceled is called regularly if it is set. An error stops the reading. Pass a context's Err method.
@@ -54,6 +58,8 @@ type Row struct {
 	Numeric []bool
 	// ShownAsMoney lists the indexes of the numbers that a workbook displays with a currency or with decimal places.
 	ShownAsMoney []int
+	// Filled lists the indexes of the fields that Options.FillMerged has copied from a row above.
+	Filled []int
 	// Omitted marks the columns of Options.Later that a JSON or XML row or a sheet does not have at all, as opposed to
 	// having them null or empty. Omitted may be nil if the row omits no such column.
 	Omitted []bool
@@ -93,10 +99,12 @@ type Table struct {
 	quoted    quotedRows // counts the lines in quoted CSV fields that look like rows
 	missed    missedValues
 	tempDir   string
+	nulls     []string // Options.NullValues
 
 	section         int      // Row.Section of the latest row
 	repeatedHeaders int64    // the number of skipped rows that repeat the header
 	sheetStarts     []string // describes the line at which each sheet after the first begins
+	mergedColumns   []string // the quoted names of the columns whose merged cells were not filled
 	uncalculated    int64    // the number of formulas below the header that have no saved result
 }
 
@@ -137,10 +145,22 @@ func (t *Table) readRow() (_ Row, err error) {
 			continue
 		}
 		t.quoted.inspectRow(r)
+		t.clearNulls(r.Fields)
 		r.Section = t.section
 		return r, nil
 	}
 	return Row{}, limit.EmptyRowsError()
+}
+
+// clearNulls empties the fields that have one of Options.NullValues.
+func (t *Table) clearNulls(fields []string) {
+	for _, null := range t.nulls {
+		for i, field := range fields {
+			if Trim(field) == null {
+				fields[i] = ""
+			}
+		}
+	}
 }
 
 // Peek returns the row that comes i rows after the next one, or io.EOF.
@@ -180,6 +200,10 @@ func (t *Table) Remarks() []string {
 	}
 	if t.uncalculated > 0 {
 		notes = append(notes, fmt.Sprintf("formulas have no saved result (%d): open the workbook in a spreadsheet program and save it again", t.uncalculated))
+	}
+	if len(t.mergedColumns) > 0 {
+		notes = append(notes, "columns have merged cells ("+words.ShortList(t.mergedColumns)+"), whose value counts only for their first row: "+
+			"to repeat the value in each row, list the column in --fill-merged")
 	}
 	if m := t.missed; m.count > 0 {
 		notes = append(notes, fmt.Sprintf("ignored %s in columns that the first rows lack, first in %.100s: add these columns to the first row, with the value null",

@@ -25,6 +25,8 @@ type sheetReader struct {
 	ahead Row   // the next row in the file, which may follow empty rows that the file omits; Line is 0 until the row is read
 	width int   // number of header columns; 0 during the search for the header
 	exact bool  // the file is an xpd export, so numbers are not rounded; a long number may be an ID
+
+	merged mergedCells
 }
 
 func (b *workbook) openSheet(entry sheetEntry) (*sheetReader, error) {
@@ -51,13 +53,29 @@ func (s *sheetReader) next() (Row, error) {
 	if len(row.Fields) > 0 && len(row.Fields) < s.width { // A row ends at its last cell.
 		row.Fields = append(row.Fields, make([]string, s.width-len(row.Fields))...)
 	}
+	if !isBlank(row.Fields) {
+		s.merged.fillRow(&row)
+	}
 	row.Last, row.Raw = row.Line, formatCSVLine(row.Fields)
 	return row, nil
 }
 
+// findRow returns the start of the next row, or io.EOF. It reports the merged ranges that follow the last row.
+func (s *sheetReader) findRow() (xml.StartElement, error) {
+	for {
+		e, err := s.nextElement("")
+		if err != nil || e.Name.Local == "row" {
+			return e, err
+		}
+		if e.Name.Local == "mergeCell" {
+			s.merged.reportRange(s.book.table, attributeOf(e, "ref"))
+		}
+	}
+}
+
 // readRow reads the next row element into s.ahead.
 func (s *sheetReader) readRow() error {
-	start, err := s.nextElement("row")
+	start, err := s.findRow()
 	if err != nil {
 		return err
 	}

@@ -143,6 +143,11 @@ func (t *Table) beginSheets(b *workbook, sheets []foundSheet, o Options) error {
 			return limit.ValueError()
 		}
 	}
+	for _, name := range o.FillMerged {
+		if _, err := t.Column(name); err != nil && !hasColumn(o.Later, name) {
+			return fmt.Errorf("--fill-merged: %w", err)
+		}
+	}
 	remark := "the rows are read from the sheet " + names[0]
 	if len(sheets) > 1 {
 		remark = "the rows are read from the sheets " + words.ShortList(names)
@@ -178,6 +183,9 @@ func (s *sheetSequence) openSheet(found foundSheet) (header Row, err error) {
 func (s *sheetSequence) advance() error {
 	header, err := s.openSheet(s.pending[0])
 	if err != nil {
+		return err
+	}
+	if s.sheet.merged, err = s.book.findMergedCells(s.pending[0].sheetEntry, header, s.options); err != nil {
 		return err
 	}
 	t := s.book.table
@@ -228,6 +236,9 @@ func (s *sheetSequence) arrangeFields(r Row) Row {
 	}
 	for i, column := range r.ShownAsMoney {
 		r.ShownAsMoney[i] = s.targets[column]
+	}
+	for i, column := range r.Filled {
+		r.Filled[i] = s.targets[column]
 	}
 	r.Fields, r.Numeric, r.Omitted = fields, numeric, slices.Clone(s.omitted)
 	return r

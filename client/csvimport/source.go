@@ -39,14 +39,16 @@ type Format struct {
 	Sheet     string `json:",omitempty"` // the sheet to read from a workbook, or * for all visible sheets that have the columns
 
 	ColumnNames string `json:",omitempty"` // the names of all columns, separated by commas, for a file without a header
+	FillMerged  string `json:",omitempty"` // the columns, separated by commas, whose merged cells count for each of their rows
+	NullValues  string `json:",omitempty"` // the texts, separated by commas, that stand for an empty cell
 }
 
-// listColumnNames returns the names in f.ColumnNames, or nil if the file has a header.
-func (f Format) listColumnNames() []string {
-	if f.ColumnNames == "" {
+// splitList returns the items of a list that is separated by commas, or nil for an empty list.
+func splitList(list string) []string {
+	if list == "" {
 		return nil
 	}
-	return strings.Split(f.ColumnNames, ",")
+	return strings.Split(list, ",")
 }
 
 // openSource opens the input with the columns that p needs. If the header of a file lacks some of them, openSource searches
@@ -89,7 +91,8 @@ func openWithLateColumns[R any](ctx context.Context, o Options, p plan[R], late 
 	var err error
 	s.Table, err = tabular.Open(in, tabular.Options{
 		Columns: p.columns, Later: late, Objects: p.objects, Canceled: ctx.Err, Needed: p.needsColumn,
-		Separator: o.Format.Separator, Encoding: o.Format.Encoding, Sheet: o.Format.Sheet, ColumnNames: o.Format.listColumnNames(),
+		Separator: o.Format.Separator, Encoding: o.Format.Encoding, Sheet: o.Format.Sheet, ColumnNames: splitList(o.Format.ColumnNames),
+		FillMerged: splitList(o.Format.FillMerged), NullValues: splitList(o.Format.NullValues),
 	})
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("read %s: %w", o.File, err), s.close())

@@ -50,6 +50,8 @@ type parsingFlags struct {
 	Encoding     string `placeholder:"NAME" help:"Character encoding of the file, such as windows-1252."`
 	Sheet        string `placeholder:"NAME" help:"Sheet of a workbook to read, or '*' for all visible sheets that have the columns (default: the first such sheet)."`
 	ColumnNames  string `placeholder:"NAME,..." help:"Names of all columns, in order, for a file without a header."`
+	FillMerged   string `placeholder:"COLUMN,..." help:"Columns of a workbook in which every row of a merged cell gets the cell's value (default: only the first row)."`
+	NullValues   string `placeholder:"TEXT,..." help:"Texts that stand for an empty cell in any column, such as NULL."`
 }
 
 // reading returns the options that say how to interpret ambiguous cells, such as dates and amounts.
@@ -60,7 +62,9 @@ func (f parsingFlags) reading() csvimport.Reading {
 }
 
 func (f parsingFlags) format() csvimport.Format {
-	return csvimport.Format{Separator: f.Separator, Encoding: f.Encoding, Sheet: f.Sheet, ColumnNames: f.ColumnNames}
+	return csvimport.Format{
+		Separator: f.Separator, Encoding: f.Encoding, Sheet: f.Sheet, ColumnNames: f.ColumnNames, FillMerged: f.FillMerged, NullValues: f.NullValues,
+	}
 }
 
 type importAssignmentsCmd struct {

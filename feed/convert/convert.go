@@ -203,6 +203,7 @@ func rewordForFeed(text string) string {
 		"--items-total-column, or set the event type of purchases with --purchase-type", "items_total",
 		"--purchase-type", "to.events.purchase_types", "--refund-type", "to.events.refund_types", "--value-column", "to.events.value",
 		"--sheet", "read.sheet", "--encoding", "read.encoding", "--separator", "read.separator", "--column-names", "read.column_names",
+		"--fill-merged", "read.fill_merged",
 		tabular.ErrMarkup.Error(), "is an HTML or XML document: for XML, set read.rows to the element of a row",
 	).Replace(text)
 	if strings.Contains(text, "after a data frame") {

@@ -115,7 +115,8 @@ func (c *Converter) openPage(page *io.SectionReader, sparse []string) (*tabular.
 	return tabular.Open(sectionFile{io.NewSectionReader(page, 0, page.Size())}, tabular.Options{
 		Columns: c.listRequired(),
 		Later:   slices.Concat(r.Optional, sparse), Objects: c.jsonColumns(), Rows: r.Rows, Sheet: r.Sheet, Separator: r.Separator, Encoding: r.Encoding,
-		ColumnNames: r.ColumnNames, TempDir: c.TempDir, Canceled: c.canceled, Needed: func(string) bool { return false },
+		ColumnNames: r.ColumnNames, FillMerged: r.FillMerged, NullValues: r.NullValues,
+		TempDir: c.TempDir, Canceled: c.canceled, Needed: func(string) bool { return false },
 	})
 }
 

@@ -70,6 +70,12 @@ func (c *lineCount) addLine(line int64) {
 
 // Skip reports whether row is a row of totals. Call it for every row of a table, in order. peek returns the following row.
 func (t *Totals) Skip(row tabular.Row, peek func() (tabular.Row, error)) bool {
+	if len(row.Filled) > 0 { // A spreadsheet sums a merged cell once, and a merged name can precede the label of a subtotal.
+		row.Fields = slices.Clone(row.Fields)
+		for _, i := range row.Filled {
+			row.Fields[i] = ""
+		}
+	}
 	fields := row.Fields[:min(len(row.Fields), maxSummedColumns)]
 	if missing := len(fields) - len(t.sums); missing > 0 {
 		t.sums = append(t.sums, make([]columnSum, missing)...)
