@@ -99,7 +99,7 @@ func (c *Client) Session(ctx context.Context) (s *Client, end func(context.Conte
 	if err := s.disableSetting(ctx, "use_query_cache"); err != nil {
 		return nil, nil, err
 	}
-	for _, limit := range []string{"read", "group_by", "set", "join", "result", "timeout"} {
+	for _, limit := range []string{"read", "group_by", "set", "join", "result", "timeout", "transfer", "distinct", "sort"} {
 		s.params.Set(limit+"_overflow_mode", "throw")
 	}
 	s.params.Set("join_use_nulls", "0")

@@ -10,8 +10,8 @@ import (
 // cluster "replicas", the servers are the replicas of one shard.
 type Cluster []*Server
 
-// unsafeProfile makes queries return partial results while a shard is down, unless the client overrides the setting.
-const unsafeProfile = `<skip_unavailable_shards>1</skip_unavailable_shards>`
+// unsafeProfile makes queries return partial results while a shard is down or at a limit, unless the client overrides the settings.
+const unsafeProfile = `<skip_unavailable_shards>1</skip_unavailable_shards><transfer_overflow_mode>break</transfer_overflow_mode>`
 
 // StartCluster starts the given number of servers. It skips the test if ClickHouse is not installed.
 func StartCluster(tb testing.TB, servers int) Cluster {

@@ -272,3 +272,17 @@ func TestCluster_rejectsAnAddressThatDoesNotMatch(t *testing.T) {
 	defer w.Close()
 	must(t, w.Write(t.Context(), batch(1, 1, record("units", 1, 1, "u", "unit_key", "u"))))
 }
+
+func TestCluster_neverTruncatesASubqueryForTheShards(t *testing.T) {
+	t.Parallel()
+	shards := clickhousetest.StartCluster(t, 2)
+	session, end, err := shards[0].Client("default").Session(t.Context())
+	must(t, err)
+	defer end(t.Context())
+	n, err := session.Number(t.Context(), `
+		SELECT count() FROM cluster('shards', system, one) WHERE toUInt64(dummy + 999999) GLOBAL IN (SELECT number FROM numbers(1000000))
+		SETTINGS max_rows_to_transfer = 10`)
+	if err == nil || !strings.Contains(err.Error(), "exceeded") {
+		t.Errorf("the query counts %d of 2 rows, %v; want an error about the limit", n, err)
+	}
+}
