@@ -2,6 +2,7 @@ package convert
 
 import (
 	"context"
+	"time"
 
 	"github.com/xpd-platform/xpd/tabular"
 )
@@ -17,6 +18,15 @@ func (l Line) estimateSize() int {
 		return 0
 	}
 	return tabular.Row{Raw: l.Raw, Fields: l.Cells}.Size()
+}
+
+// estimateSize is like Line.estimateSize, for the sum of an order's lines. Only the properties can be large, and decoding
+// about doubles their size.
+func (l *orderLine) estimateSize() int {
+	if isRetried := l.load != (time.Time{}).UnixMicro(); isRetried {
+		return 0
+	}
+	return 2 * len(l.properties)
 }
 
 // reserveSample reports whether Plan.Sample can take another rejected line. If so, it adds the line's size to sampleBytes.

@@ -11,11 +11,13 @@ import (
 	"path/filepath"
 	"runtime/debug"
 	"runtime/metrics"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/parquet-go/parquet-go"
 
+	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/feed/convert"
 )
 
@@ -164,6 +166,43 @@ func BenchmarkDestinationMemory(b *testing.B) {
 		{"table", "table: {name: t, key: [line], columns: {line: integer, order_id: text, at: time, cents: integer}}", lines},
 	} {
 		b.Run(kind.name, func(b *testing.B) { measureMemory(b, compileFeed(b, "to: {"+kind.to+"}"), file, kind.rows) })
+	}
+}
+
+// describeWideOrders returns a sum_lines feed whose orders have the largest possible properties, and the writer of its file.
+func describeWideOrders() (text string, write func(io.Writer, int) error) {
+	var names string
+	for i := range experiment.MaxProperties {
+		names += fmt.Sprint(",p", i)
+	}
+	text = "to: {events: {unit: id, order: id, occurred_at: at, items_total: cents, amounts: minor, currency: EUR, sum_lines: true, properties: [" + names[1:] + "]}}"
+	return text, writeRows("id,at,cents"+names+"\n", "o%d,1700000099,100"+strings.Repeat(","+strings.Repeat("x", 256), experiment.MaxProperties)+"\n", "")
+}
+
+func BenchmarkWideOrdersMemory(b *testing.B) {
+	const orders = 50_000
+	text, write := describeWideOrders()
+	measureMemory(b, compileFeed(b, text), createFile(b, write, orders), orders)
+}
+
+func TestParts_limitTheBytesOfSummedOrders(t *testing.T) {
+	t.Parallel()
+	const orders = 1400 // with 11 MiB of properties
+	text, write := describeWideOrders()
+	var file strings.Builder
+	errWrite := write(&file, orders)
+	plan, err := surveyFile(t, text, "a.csv", file.String())
+	if err := errors.Join(errWrite, err); err != nil {
+		t.Fatal(err)
+	}
+	defer plan.Close()
+	var total, largest int
+	err = plan.Parts(t.Context(), 5000, 0, func(_ int, p *convert.Part, _ bool) error {
+		total, largest = total+p.Rows(), max(largest, p.Rows())
+		return nil
+	})
+	if err != nil || total != orders || largest == orders {
+		t.Errorf("the parts have %d orders, of which %d are in one part: %v", total, largest, err)
 	}
 }
 

@@ -225,8 +225,8 @@ func (o *orderSums) deriveID(sum orderLine) experiment.EventID {
 	return id
 }
 
-// forEachPurchase calls do with the key and the event of each sum that was not rejected, in the order of their first lines.
-func (o *orderSums) forEachPurchase(do func(orderKey, experiment.Event) error) error {
+// forEachPurchase calls do with each sum that was not rejected and with its event, in the order of their first lines.
+func (o *orderSums) forEachPurchase(do func(orderLine, experiment.Event) error) error {
 	r, err := o.purchases.Read()
 	for ; err == nil && r.Record() != nil; err = r.Advance() {
 		d := decoder{r.Record()}
@@ -235,7 +235,7 @@ func (o *orderSums) forEachPurchase(do func(orderKey, experiment.Event) error) e
 		e := o.buildPurchase(sum)
 		e.ID, e.Properties = o.deriveID(sum), decodeProperties(sum.properties)
 		o.target.detachRefund(&e)
-		if err := do(sum.orderKey, e); err != nil {
+		if err := do(sum, e); err != nil {
 			return err
 		}
 	}
@@ -268,7 +268,7 @@ func (o *orderSums) listRemarks() []string {
 func (p *Plan) VisitOrderLines(ctx context.Context, visit func(Line, experiment.EventID)) error {
 	ids := map[orderKey]experiment.EventID{}
 	if p.orders != nil {
-		if err := p.orders.forEachPurchase(func(key orderKey, e experiment.Event) error { ids[key] = e.ID; return nil }); err != nil {
+		if err := p.orders.forEachPurchase(func(sum orderLine, e experiment.Event) error { ids[sum.orderKey] = e.ID; return nil }); err != nil {
 			return err
 		}
 	}

@@ -187,9 +187,9 @@ func (p *Plan) Parts(ctx context.Context, size, first int, do func(no int, part 
 		}
 	}
 	if p.orders != nil {
-		err := p.orders.forEachPurchase(func(_ orderKey, e experiment.Event) error {
+		err := p.orders.forEachPurchase(func(sum orderLine, e experiment.Event) error {
 			err := cmp.Or(ctx.Err(), w.flushIfFull())
-			w.part.Events = append(w.part.Events, e)
+			w.part.Events, w.bytes = append(w.part.Events, e), w.bytes+sum.estimateSize()
 			return err
 		})
 		if err != nil {
@@ -203,7 +203,7 @@ func (p *Plan) Parts(ctx context.Context, size, first int, do func(no int, part 
 type partWriter struct {
 	part  *Part // the part that is being filled
 	no    int   // the number of part
-	bytes int   // the estimated size of the lines of part
+	bytes int   // the estimated size of the lines and summed orders of part
 
 	size, first int
 	do          func(no int, part *Part, last bool) error
