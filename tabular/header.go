@@ -19,12 +19,13 @@ type headerCandidate struct {
 	score    int      // higher for a better candidate; -1 if the file has no rows
 	complete bool     // the candidate has all expected columns
 	absent   bool     // the file has no header, so fields is Options.ColumnNames
+	skipped  int      // the number of rows above the candidate that are not empty
 }
 
 // findHeader returns the first of the rows that contain the most expected columns. If ColumnNames is set, it
 // instead counts the rows that have one field for each name. ragged is true if such a row may have further fields.
 func (o Options) findHeader(next func() (Row, error), ragged bool) (headerCandidate, error) {
-	best := headerCandidate{score: -1}
+	best, filled := headerCandidate{score: -1}, 0
 	for i := range maxHeaderRows {
 		r, err := next()
 		switch {
@@ -35,9 +36,9 @@ func (o Options) findHeader(next func() (Row, error), ragged bool) (headerCandid
 		case r.Bad == "" && isBlank(r.Fields):
 		case len(o.ColumnNames) == 0:
 			if found := countColumns(r.Fields, o.Columns); found > best.score {
-				best = headerCandidate{row: i, fields: r.Fields, score: found, complete: found == len(o.Columns)}
+				best = headerCandidate{row: i, fields: r.Fields, score: found, complete: found == len(o.Columns), skipped: filled}
 			}
-			if best.complete {
+			if filled++; best.complete {
 				return best, nil
 			}
 		case best.score < 0 && hasAllNames(r.Fields, o.ColumnNames): // A rejects file has a header, although its input has none.
@@ -75,6 +76,13 @@ func countColumns(header, columns []string) (found int) {
 // hasAllNames reports whether fields contains every name that is not empty.
 func hasAllNames(fields, names []string) bool {
 	return !slices.ContainsFunc(names, func(name string) bool { return name != "" && !hasColumn(fields, name) })
+}
+
+// noteSkippedRows reports the rows above a header. They are usually titles, but sorting a file can also move data there.
+func (t *Table) noteSkippedRows(h headerCandidate, where string) {
+	if h.skipped > 0 {
+		t.rowsAboveHeader = append(t.rowsAboveHeader, fmt.Sprint(h.skipped, where))
+	}
 }
 
 // readHeader reads through the header, and returns it. For a file without a header, it reads nothing and returns

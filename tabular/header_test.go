@@ -40,6 +40,7 @@ func TestOpen_severalSheets(t *testing.T) {
 		{
 			tabular.AllSheets, "id|n|note\n2 a|1|\n4 b|2|\n7 c|3|late\n9 d|4|",
 			`the rows are read from the sheets "Jan", "Feb", "Mar"; sheets that lack the columns were not read: "About"; ` +
+				`hidden sheets have the columns, but were not read: "Hidden"; ` +
 				`line numbers continue across the sheets: row 1 of "Feb" is line 5, row 1 of "Mar" is line 8; rows that repeat the header were skipped (1)`,
 		},
 	} {
@@ -49,6 +50,19 @@ func TestOpen_severalSheets(t *testing.T) {
 		}
 		if got := readRemarks(t, string(file), o); !strings.HasPrefix(got, tt.remarks) {
 			t.Errorf("sheet %q:\n%s\nwant\n%s", tt.sheet, got, tt.remarks)
+		}
+	}
+}
+
+func TestOpen_reportsCellsOutsideTheTable(t *testing.T) {
+	t.Parallel()
+	for want, file := range map[string]string{
+		"rows above the header were skipped (2)":          "a,1\n\nb,2\nid,n\nz,3\n",
+		`rows above the header were skipped (1 in "Feb")`: string(buildSheets(t, "Jan", "id,n\na,1", "Feb", "b,2\nid,n\nz,3")),
+		"last named column were ignored (1)":              string(buildSheets(t, "Jan", "id,n\na,1,note")),
+	} {
+		if got := readRemarks(t, file, tabular.Options{Columns: []string{"id", "n"}, Sheet: tabular.AllSheets}); !strings.Contains(got, want) {
+			t.Errorf("the remarks are %q, want %q", got, want)
 		}
 	}
 }

@@ -269,6 +269,7 @@ func (t *Table) openDelimited(text *bufio.Reader, head string, o Options) error 
 		return err
 	}
 	t.Header, t.firstLine = header.Fields, header.Line
+	t.noteSkippedRows(best, "")
 	if IsExport(t.Header) {
 		t.rows = unescapingReader{rows}
 	}

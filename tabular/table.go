@@ -92,14 +92,17 @@ type Table struct {
 	aheadErr  error // the error that follows the rows in ahead
 	blankRows int64
 	remarks   []string // notes for Remarks
-	charset   *charsetReader
-	closers   []func() error
-	firstLine int64      // the line of the header; 0 if the file has no header
-	meter     meter      // counts the input bytes and checks for cancellation
-	quoted    quotedRows // counts the lines in quoted CSV fields that look like rows
-	missed    missedValues
-	tempDir   string
-	nulls     []string // Options.NullValues
+
+	rowsAboveHeader []string // the number of skipped rows, for each sheet that has any
+	unnamedCells    int
+	charset         *charsetReader
+	closers         []func() error
+	firstLine       int64      // the line of the header; 0 if the file has no header
+	meter           meter      // counts the input bytes and checks for cancellation
+	quoted          quotedRows // counts the lines in quoted CSV fields that look like rows
+	missed          missedValues
+	tempDir         string
+	nulls           []string // Options.NullValues
 
 	section         int      // Row.Section of the latest row
 	repeatedHeaders int64    // the number of skipped rows that repeat the header
@@ -197,6 +200,12 @@ func (t *Table) Remarks() []string {
 	}
 	if t.repeatedHeaders > 0 {
 		notes = append(notes, fmt.Sprintf("rows that repeat the header were skipped (%d)", t.repeatedHeaders))
+	}
+	if len(t.rowsAboveHeader) > 0 {
+		notes = append(notes, "rows above the header were skipped ("+words.ShortList(t.rowsAboveHeader)+"): if they contain data, move the header to the top")
+	}
+	if t.unnamedCells > 0 {
+		notes = append(notes, fmt.Sprintf("cells to the right of the last named column were ignored (%d)", t.unnamedCells))
 	}
 	if t.uncalculated > 0 {
 		notes = append(notes, fmt.Sprintf("formulas have no saved result (%d): open the workbook in a spreadsheet program and save it again", t.uncalculated))

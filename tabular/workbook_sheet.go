@@ -89,7 +89,7 @@ func (s *sheetReader) readRow() error {
 			return limit.ColumnsError()
 		}
 		if s.width > 0 && column >= s.width { // Ignore notes to the right of the table.
-			return nil
+			return s.countUnnamedCell()
 		}
 		text, numeric, err := s.readCell(e)
 		if err != nil || text == "" {
@@ -124,6 +124,16 @@ func columnIndex(reference string, fallback int) int {
 		return fallback
 	}
 	return n - 1
+}
+
+// countUnnamedCell counts the current cell for the table's remarks, if the cell has a value.
+func (s *sheetReader) countUnnamedCell() error {
+	return s.eachChild(func(e xml.StartElement) error {
+		if e.Name.Local == "v" || e.Name.Local == "is" {
+			s.book.table.unnamedCells++
+		}
+		return nil
+	})
 }
 
 // readCell returns the stored value of a cell, and whether the value is a number. It does not apply the cell's number format,

@@ -52,16 +52,20 @@ func (b *workbook) chooseSheets(o Options) ([]foundSheet, error) {
 	if !best.header.complete || len(o.Columns) == 0 && o.Sheet != AllSheets {
 		return []foundSheet{best}, nil
 	}
-	others := slices.DeleteFunc(candidates, func(e sheetEntry) bool { return e.hidden || e == best.sheetEntry })
+	others := slices.DeleteFunc(candidates, func(e sheetEntry) bool { return e == best.sheetEntry })
 	return b.addOtherSheets(best, others, o)
 }
 
 // addOtherSheets returns first, followed by the others that have the expected columns if all sheets are requested.
 func (b *workbook) addOtherSheets(first foundSheet, others []sheetEntry, o Options) ([]foundSheet, error) {
 	t, chosen := b.table, []foundSheet{first}
-	var unread []string
+	var unread, hidden []string
 	for _, entry := range others {
 		switch sheet, err := b.findSheetHeader(entry, o); {
+		case entry.hidden:
+			if err == nil && sheet.header.complete {
+				hidden = append(hidden, strconv.Quote(entry.name))
+			}
 		case o.Sheet != AllSheets:
 			if err == nil && sheet.header.complete { // A damaged sheet that is not read must not fail the file.
 				unread = append(unread, strconv.Quote(entry.name))
@@ -78,6 +82,9 @@ func (b *workbook) addOtherSheets(first foundSheet, others []sheetEntry, o Optio
 		t.remarks = append(t.remarks, "sheets that lack the columns were not read: "+list)
 	} else if list != "" {
 		t.remarks = append(t.remarks, "other sheets have the columns too, but were not read ("+list+"): to read all of them, set --sheet to '*'")
+	}
+	if hidden != nil {
+		t.remarks = append(t.remarks, "hidden sheets have the columns, but were not read: "+words.ShortList(hidden))
 	}
 	return chosen, nil
 }
@@ -135,6 +142,7 @@ func (t *Table) beginSheets(b *workbook, sheets []foundSheet, o Options) error {
 		if err != nil {
 			return err
 		}
+		t.noteSkippedRows(sheet.header, " in "+strconv.Quote(sheet.name))
 		if names[i] = strconv.Quote(sheet.name); i == 0 {
 			t.Header, t.firstLine = header.Fields, header.Line
 		} else if t.Header, _ = mergeHeaders(t.Header, header.Fields, o.namedColumns()); len(t.Header) > limit.Columns {

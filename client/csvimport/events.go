@@ -269,6 +269,8 @@ func (p *eventParser) readPurchase(fields []string, base client.ImportedEvent, o
 	}
 	purchase, hasTotal, err := p.money.read(fields, base)
 	switch {
+	case err == nil && !hasTotal && p.money.items >= 0:
+		err = fmt.Errorf("a purchase needs a total, but %s is empty", p.money.names[0])
 	case err == nil && !hasTotal:
 		// Package feed/convert matches on the start of this text, and replaces the text from the first flag on.
 		err = fmt.Errorf("a purchase needs a total: name its column with --items-total-column, or set the event type of purchases with --purchase-type")
