@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/content"
@@ -98,5 +99,7 @@ func (r *Reporter) measurePastRun(ctx context.Context, v eventsql.View, q conten
 	if lacks.Affects(m.Key) {
 		return analysis.Invalid("experiment", "has incomplete results: %s. Alternatively, choose another experiment", lacks.Explain())
 	}
+	// Another metric can supply the CUPED correlation, but not from an incomplete baseline.
+	metrics = slices.DeleteFunc(slices.Clone(metrics), func(other experiment.Metric) bool { return lacks.Affects(other.Key) })
 	return out.MeasureMetric(ctx, source, metrics, *m, q)
 }

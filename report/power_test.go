@@ -299,6 +299,9 @@ func TestPower_experiment(t *testing.T) {
 	if got := plan(ask).Savings[0].How; !strings.Contains(got, "as measured for rounds") {
 		t.Errorf("savings of another metric: %s", got)
 	}
+	if got := plan(content.PowerQuery{Experiment: "button", Days: 14, BaselineDays: 30}).Question.BaselineDays; got != 30 {
+		t.Errorf("the plan has a baseline of %d days, want the requested 30", got)
+	}
 	expectRefusal(content.PowerQuery{Experiment: "button", Metric: "never", Days: 14}, `never: no event "refund" was ever received`)
 	expectRefusal(content.PowerQuery{Experiment: "button", Metric: "bougt", Days: 14}, "choose one of bought, rounds, never")
 

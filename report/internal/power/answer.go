@@ -200,7 +200,7 @@ func (p *PastExperiment) fillCorrelation(q *content.PowerQuery) string {
 		from = "as specified"
 	}
 	for _, m := range []*content.Metric{p.metric, p.cupedMetric} {
-		if m == nil || m.DefinedAs.BaselineDays == 0 || q.Correlation != nil {
+		if m == nil || m.DefinedAs.BaselineDays == 0 || q.Correlation != nil || q.BaselineDays != 0 && q.BaselineDays != m.DefinedAs.BaselineDays {
 			continue
 		}
 		for _, r := range m.Results {
