@@ -46,11 +46,12 @@ type ExposureResult struct {
 
 // History holds the assignments and events of a unit.
 type History struct {
-	Unit        Unit
-	Assignments []PastAssignment // newest first
-	Events      []Event          // newest first, up to a limit
-	MoreEvents  bool             // older events exist beyond the limit
-	Excluded    string           // why reports exclude the unit; empty if they include it
+	Unit          Unit
+	Assignments   []PastAssignment // newest first
+	Events        []Event          // newest first, up to a limit
+	MoreEvents    bool             // older events exist beyond the limit
+	MissingMonths []string         // the months in which events of any unit were archived or deleted
+	Excluded      string           // why reports exclude the unit; empty if they include it
 
 	// IDs lists all IDs of a merged identity, with the canonical ID first. The history then covers all of these IDs.
 	IDs []Unit

@@ -3,7 +3,9 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 	"log/slog"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -65,6 +67,25 @@ func TestArchive_dropsPartitions(t *testing.T) {
 	}
 	if n := s.count(t, `SELECT count(*) FROM ((TABLE event EXCEPT ALL TABLE original) UNION ALL (TABLE original EXCEPT ALL TABLE event)) other`); n != 0 {
 		t.Errorf("%d events differ after the restore", n)
+	}
+}
+
+func TestArchive_isNamedInExports(t *testing.T) {
+	t.Parallel()
+	s := newArchiveFixture(t)
+	s.importEvents(t, ago(3), 3)
+	s.expectOutput(t, "", "archive --yes --before "+months.Name(ago(1))+" "+s.archiveDir, "were removed")
+	for path, want := range map[string]bool{"units/user/ann/data": true, "export/events": true, "export/events?from=" + ago(1).Format(time.RFC3339): false} {
+		resp, err := http.Get(s.url + "/v1/" + path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		body, err := io.ReadAll(resp.Body)
+		resp.Body.Close()
+		got := resp.Header.Get("Xpd-Missing-Months") + string(body)
+		if err != nil || resp.StatusCode != http.StatusOK || strings.Contains(got, months.Name(ago(3))) != want {
+			t.Errorf("%s returned %s, %q, %v; want the archived month: %t", path, resp.Status, got, err, want)
+		}
 	}
 }
 

@@ -2,12 +2,14 @@ package httpapi
 
 import (
 	"cmp"
+	"context"
 	"encoding/csv"
 	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
@@ -137,6 +139,9 @@ func (s *dataServer) exportEvents(w http.ResponseWriter, r *http.Request) error 
 		return err
 	}
 	return s.runExport(r, out, func() error {
+		if err := s.announceMissingMonths(r.Context(), w.Header(), f); err != nil {
+			return err
+		}
 		return s.data.ExportEvents(r.Context(), f, func(page []experiment.EventRow) error {
 			lines := make([]exportedEvent, len(page))
 			for i, e := range page {
@@ -148,6 +153,21 @@ func (s *dataServer) exportEvents(w http.ResponseWriter, r *http.Request) error 
 			return writePage(out, lines)
 		})
 	})
+}
+
+// announceMissingMonths sets a header if events of the export's time range were removed. The method MissingMonths is optional for Data.
+func (s *dataServer) announceMissingMonths(ctx context.Context, h http.Header, f experiment.EventFilter) error {
+	store, ok := s.data.(interface {
+		MissingMonths(ctx context.Context, f experiment.EventFilter) ([]string, error)
+	})
+	if !ok {
+		return nil
+	}
+	months, err := store.MissingMonths(ctx, f)
+	if len(months) > 0 {
+		h.Set("Xpd-Missing-Months", strings.Join(months, ", "))
+	}
+	return err
 }
 
 // runExport runs an export, unless maxExports are already running. If the export fails after rows have been sent, it

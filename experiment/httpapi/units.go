@@ -126,7 +126,7 @@ func (s *server) getHistory(r *route.Request) (wire.History, error) {
 func encodeHistory(raw wire.Unit, h experiment.History) wire.History {
 	resp := wire.History{
 		Unit: raw, Assignments: make([]wire.Assignment, len(h.Assignments)), Events: make([]wire.Event, len(h.Events)),
-		MoreEvents: h.MoreEvents, Excluded: h.Excluded,
+		MoreEvents: h.MoreEvents, MissingMonths: h.MissingMonths, Excluded: h.Excluded,
 		Attributes: map[string]any{}, PageEvents: map[string]string{}, Received: map[string]time.Time{},
 	}
 	for name, value := range h.Attributes {

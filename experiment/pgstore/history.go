@@ -71,6 +71,7 @@ func readHistory(ctx context.Context, db DB, u experiment.Unit, maxEvents int) (
 		})
 		queueHistory(&b, u, maxEvents, &h)
 		queueAttributes(&b, u, &h.Attributes)
+		b.Queue(missingMonthsSQL, nil, nil).QueryRow(func(r pgx.Row) error { return r.Scan(&h.MissingMonths) })
 		if err := c.SendBatch(ctx, &b).Close(); err != nil || len(h.IDs) == 0 {
 			return err
 		}

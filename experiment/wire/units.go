@@ -31,11 +31,13 @@ type Alias struct {
 // History holds the assignments and events of a unit.
 type History struct {
 	Unit        Unit         `json:"unit"`
-	Assignments []Assignment `json:"assignments"`        // The newest assignment is first.
-	Events      []Event      `json:"events"`             // The newest event is first.
-	MoreEvents  bool         `json:"more_events"`        // The unit has older events than those listed.
-	Excluded    string       `json:"excluded,omitempty"` // The reason why reports exclude the unit, if they do.
-	IDs         []Unit       `json:"ids,omitempty"`      // All IDs of a merged identity.
+	Assignments []Assignment `json:"assignments"` // The newest assignment is first.
+	Events      []Event      `json:"events"`      // The newest event is first.
+	MoreEvents  bool         `json:"more_events"` // The unit has older events than those listed.
+	// The months in which events of any unit were archived or deleted. Such events are not listed.
+	MissingMonths []string `json:"missing_months,omitempty"`
+	Excluded      string   `json:"excluded,omitempty"` // The reason why reports exclude the unit, if they do.
+	IDs           []Unit   `json:"ids,omitempty"`      // All IDs of a merged identity.
 
 	// Maps the ID of each event from a browser to its sender: signed_page (with a signed user token) or unsigned_page (without).
 	PageEvents map[string]string `json:"page_events,omitempty"`
