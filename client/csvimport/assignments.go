@@ -43,12 +43,16 @@ func ImportAssignments(ctx context.Context, to AssignmentSender, o Options, a As
 			return to.ImportAssignments(ctx, batch(rows))
 		},
 	}
+	var notes serviceNotes
 	if loader, ok := to.(assignmentLoader); ok {
 		p.load = func(ctx context.Context, part client.ImportPart, rows []client.ImportedAssignment) (client.ImportResult, error) {
-			return loader.LoadAssignments(ctx, part, batch(rows))
+			result, err := loader.LoadAssignments(ctx, part, batch(rows))
+			notes.addResult(result)
+			return result, err
 		}
 		p.needsLastPart = true
 	}
+	defer notes.report(o)
 	return runImport(ctx, o, p)
 }
 

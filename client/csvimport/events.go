@@ -90,13 +90,8 @@ func ImportEvents(ctx context.Context, to EventSender, o Options, e Events) (Res
 			return result, err
 		}
 	}
-	result, err := runImport(ctx, o, p)
-	if o.Remark != nil {
-		for _, text := range notes.listRemarks() {
-			o.Remark(text)
-		}
-	}
-	return result, err
+	defer notes.report(o)
+	return runImport(ctx, o, p)
 }
 
 // mappedColumns returns the names of the columns that e maps to event fields. Unset columns are empty strings.

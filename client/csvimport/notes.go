@@ -42,3 +42,13 @@ func (n *serviceNotes) listRemarks() []string {
 	}
 	return append(notes, n.remarks...)
 }
+
+// report passes the notes to Options.Remark.
+func (n *serviceNotes) report(o Options) {
+	if o.Remark == nil {
+		return
+	}
+	for _, text := range n.listRemarks() {
+		o.Remark(text)
+	}
+}
