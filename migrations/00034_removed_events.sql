@@ -10,12 +10,17 @@ ALTER TABLE moved_month
     ADD COLUMN removed_at   timestamptz,               -- the latest removal of listed events
     ADD COLUMN prepared_for bigint;                    -- the revision of all runs when the final results were last checked
 
--- The IDs of removed events, in groups. An ID stays until its event is found in the database again.
+-- The removed events, in groups of parallel arrays. An event stays listed until it is found in the database again. The last three
+-- arrays have what an import cannot bring back, and are mostly NULL.
 CREATE TABLE removed_event (
     month      text        NOT NULL,
     no         bigint      GENERATED ALWAYS AS IDENTITY,
     removed_at timestamptz NOT NULL DEFAULT now(),
     ids        uuid[]      NOT NULL,
+    hashes     integer[]   NOT NULL, -- of the values that results depend on
+    void_types text[]      NOT NULL, -- the type of a voided event
+    senders    smallint[]  NOT NULL, -- the sender of an event from a browser
+    sent_at  timestamptz[] NOT NULL, -- the time that places an event among the events of its order
     PRIMARY KEY (month, no)
 );
 
@@ -36,10 +41,11 @@ CREATE TABLE split_order (
     PRIMARY KEY (month, event_id)
 );
 
--- Counts the imports that can change which events a run needs, or its final result.
-CREATE TABLE run_import (
-    run_id  integer NOT NULL PRIMARY KEY,
-    batches bigint  NOT NULL
+-- The changes, other than edits, that affect which events a run needs or its final result.
+CREATE TABLE run_need (
+    run_id       integer NOT NULL PRIMARY KEY,
+    revision     bigint  NOT NULL DEFAULT 1, -- increases with each import of past assignments, and with each change of orders_since
+    orders_since timestamptz                 -- when an earlier order was placed that was corrected during the run
 );
 
 -- Increases whenever the setting is stored, so that a pass notices a request to check all events again.

@@ -245,7 +245,7 @@ func fillHoldout(ctx context.Context, e experiment.Experiment, s eventsql.Scope,
 	if err != nil {
 		return err
 	}
-	// An erased user whose events are missing is in neither group, so only restorable events can distort the comparison.
+	// An erased user is in neither group, so only restorable events can distort the comparison.
 	last := s.Horizon.Add(-time.Microsecond)
 	if missing := all.Restorable().Within(out.StartedAt, last); len(missing) > 0 {
 		return analysis.Invalid("from", "%s. Alternatively, start the time range later", missing.Summarize().Explain())
@@ -261,6 +261,9 @@ func fillHoldout(ctx context.Context, e experiment.Experiment, s eventsql.Scope,
 	}
 	design := analysis.NewDesign(e, weights)
 	if err := design.Fill(ctx, s, analysis.Interim{}, Settings{}, out); err != nil {
+		return err
+	}
+	if err := s.Tx.QueryRow(ctx, `SELECT count(*) FROM erasure WHERE erased_at >= $1`, out.StartedAt).Scan(&out.LeftOut.Erased); err != nil {
 		return err
 	}
 	return design.Evaluate(out, nil)

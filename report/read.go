@@ -23,8 +23,8 @@ import (
 )
 
 // reportTables lists the tables that reports read.
-const reportTables = `alias, assignment, assignment_conflict, domain, event, exclusion, experiment, experiment_version, exposure,
-	frozen_result, interim_analysis, legacy_plan, run, run_import, unit, unit_attribute, unlike_run, ` + gaps.Tables + `, ` + outbox.Tables
+const reportTables = `alias, assignment, assignment_conflict, domain, erasure, event, exclusion, experiment, experiment_version, exposure,
+	frozen_result, interim_analysis, legacy_plan, run, run_need, unit, unit_attribute, unlike_run, ` + gaps.Tables + `, ` + outbox.Tables
 
 // The engine gets no CPU time on a busy host. PostgreSQL therefore takes over the report of a small run if the engine has not finished
 // a statement for smallRunStall, or has made slow progress for smallRunTimeout.

@@ -41,7 +41,7 @@ func TestRemoval_neverChangesAResultSilently(t *testing.T) {
 			w := newRemovalWorld(t, seed)
 			actions := []func(){
 				w.importExperiment, w.importExperiment, w.advanceExperiment, w.advanceExperiment, w.importLateEvents, w.eraseUser, w.excludeUser,
-				w.archiveMonths, w.archiveMonths, w.applyRetention, w.restoreFile, w.restoreFile, w.reloadMonth,
+				w.archiveMonths, w.archiveMonths, w.applyRetention, w.restoreFile, w.restoreFile, w.reloadMonth, w.voidEvents,
 			}
 			w.importExperiment()
 			for range 16 {
@@ -253,6 +253,17 @@ func (w *removalWorld) excludeUser() {
 	w.t.Log("exclude", id)
 	for _, f := range w.both() {
 		w.must(nil, f.ExcludeUnit(w.t.Context(), unit(id), "bot"))
+	}
+}
+
+func (w *removalWorld) voidEvents() {
+	w.t.Log("void events")
+	for _, e := range w.events {
+		if _, isRemoved := w.removed[e.ID.String()]; !isRemoved && w.rng.IntN(20) == 0 {
+			for _, f := range w.both() {
+				w.must(nil, f.VoidEvent(w.t.Context(), e.ID))
+			}
+		}
 	}
 }
 

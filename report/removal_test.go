@@ -3,6 +3,7 @@ package report_test
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -158,18 +159,79 @@ func TestRemoval_affectsOnlyTheMetricsWhoseBaselineIsMissing(t *testing.T) {
 	s.expectReport("10/100 60/100", "b is the winner", "no verdict on orders, because the CUPED baseline is incomplete: the events of 2025-04")
 }
 
-func TestRemoval_warnsOfASplitOrder(t *testing.T) {
+// importCorrectedOrders imports an order of April, and its correction in May, for each unit.
+func (s *story) importCorrectedOrders(ids ...string) {
+	s.t.Helper()
+	for _, id := range ids {
+		placed, corrected := purchase(id, dayOf2025(time.April, 28), 500, "EUR"), purchase(id, dayOf2025(time.May, 12), 400, "EUR")
+		placed.Order, corrected.Order = id, id
+		s.importEvents(s.t, placed, corrected)
+	}
+}
+
+func TestRemoval_waitsForARunWithACorrectedOrder(t *testing.T) {
 	t.Parallel()
 	s := newStory(t, nil)
 	s.importPastRun(dayOf2025(time.May, 10))
-	var events []experiment.Event
-	for _, id := range []string{"a99", "not-enrolled"} {
-		placed, corrected := purchase(id, dayOf2025(time.April, 28), 500, "EUR"), purchase(id, dayOf2025(time.May, 12), 400, "EUR")
-		placed.Order, corrected.Order = id, id
-		events = append(events, placed, corrected)
+	s.importCorrectedOrders("a99")
+	ctx, expirer := t.Context(), s.newExpirer()
+	found, err := expirer.Archive.Sums(ctx, "2025-05", 0)
+	if s.must(err); len(found.Experiments) != 1 || !strings.Contains(found.Experiments[0].Do, "before 2025-04") {
+		t.Errorf("the preview has the needs %+v, want the running experiment", found.Experiments)
 	}
-	s.importEvents(t, events...)
+	_, err = expirer.Archive.SetRetention(ctx, 1)
+	s.must(err)
+	s.must(expirer.Step(ctx))
+	s.expectReport("10/100 60/100")
+	s.moveToState(experiment.StateStopped)
+	s.archiveBefore("2025-05")
+	s.expectSource(true)
+	s.expectReport("10/100 60/100")
+}
+
+func TestReimport_countsOnlyWithTheSameValues(t *testing.T) {
+	t.Parallel()
+	for _, dropsOrderID := range []bool{false, true} {
+		s := newStory(t, nil)
+		s.advanceClock(time.Since(s.now()) - time.Hour) // The database's clock dates the removal.
+		s.importPastRun(dayOf2025(time.February, 10))
+		at := dayOf2025(time.February, 12)
+		events := []experiment.Event{purchase("a98", at, 100, "EUR"), purchase("a99", at, 100, "EUR"), purchase("a99", at, 40, "EUR")}
+		for i := range events {
+			events[i].Order = events[i].Unit.ID
+			s.importEvents(t, events[i:i+1]...)
+			s.advanceClock(time.Second)
+		}
+		s.must(s.VoidEvent(t.Context(), events[0].ID))
+		s.moveToState(experiment.StateStopped)
+		s.revise(func(d *experiment.Definition) {
+			d.Metrics = append(d.Metrics, experiment.Metric{Key: "sales", Kind: experiment.MetricSales, Event: "purchase"})
+		})
+		want, file := listFigures(s.readCurrentReport()), s.archiveBefore("2025-03")[0]
+		for _, e := range slices.Backward(events) {
+			if s.advanceClock(day); dropsOrderID {
+				e.Order = ""
+			}
+			_, err := s.ImportEvents(t.Context(), []experiment.Event{e})
+			s.must(err)
+		}
+		s.restore(file[:70])
+		if got := listFigures(s.expectSource(dropsOrderID)); !maps.Equal(got, want) {
+			t.Errorf("after the import, the results are %v, want %v", got, want)
+		}
+		s.restore(file)
+		if got := listFigures(s.expectSource(false)); !maps.Equal(got, want) {
+			t.Errorf("after the restore, the results are %v, want %v", got, want)
+		}
+	}
+}
+
+func TestRemoval_warnsOfASplitOrder(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, nil)
+	s.importCorrectedOrders("a99", "not-enrolled")
 	files := s.archiveBefore("2025-05")
+	s.importPastRun(dayOf2025(time.May, 10))
 	s.expectReport("11/100 60/100", "of 1 earlier order may count as new orders, because the events of 2025-04")
 	s.restore(files[0])
 	s.expectReport("10/100 60/100")

@@ -85,6 +85,9 @@ func (c *archiveCmd) moveEvents(ctx context.Context, s streams, mover *archiver,
 			result.FreedBytes = mover.reclaim(ctx)
 			return c.printSummary(s.out, result)
 		}
+		if err := mover.describeBlockers(); err != nil { // The scan can find further experiments.
+			return err
+		}
 		result.Months = append(result.Months, saved...)
 		if round > 0 {
 			fmt.Fprintln(mover.stderr, "more events arrived or changed during archiving:")
@@ -134,6 +137,9 @@ func (c *archiveCmd) preview(ctx context.Context, out io.Writer, mover *archiver
 	p, err := mover.preview(ctx)
 	if err != nil {
 		return err
+	}
+	if err := mover.checkSinkKind(ctx); err != nil {
+		fmt.Fprintln(mover.stderr, "warning: archiving would fail:", err)
 	}
 	result := struct {
 		removalPreview

@@ -106,18 +106,19 @@ func syncDir(path string) error {
 	return errors.Join(dir.Sync(), dir.Close())
 }
 
-// containsAllEvents reports whether file contains every event of other.
+// containsAllEvents reports whether file contains every event of other. A copy that was imported again does not count, because
+// it may lack values of the original.
 func containsAllEvents(file, other string) (bool, error) {
 	missing := map[string]struct{}{}
 	err := months.Read(other, func(r months.Row) error {
-		missing[r.ID()] = struct{}{}
+		missing[r.ID()+r.ReceivedAt()] = struct{}{}
 		return nil
 	})
 	if err != nil {
 		return false, err
 	}
 	err = months.Read(file, func(r months.Row) error {
-		delete(missing, r.ID())
+		delete(missing, r.ID()+r.ReceivedAt())
 		return nil
 	})
 	return len(missing) == 0, err

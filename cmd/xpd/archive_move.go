@@ -38,6 +38,11 @@ func (a *archiver) checkNotNeeded(ctx context.Context) error {
 	if err := a.replan(ctx); err != nil {
 		return err
 	}
+	return a.describeBlockers()
+}
+
+// describeBlockers is like checkNotNeeded, but uses the current plan.
+func (a *archiver) describeBlockers() error {
 	var blockers []string
 	for _, n := range a.plan.Experiments {
 		// Do is the action that the user must take before archiving, or "" if the experiment is no obstacle.
@@ -88,8 +93,21 @@ func (a *archiver) scan(ctx context.Context) error {
 	return a.forEachPart(ctx, "scanning", parts, func(ctx context.Context, part int) error {
 		found, err := a.service.Sums(ctx, a.before, part)
 		a.parts[part] = found.Months
+		for _, need := range found.Experiments {
+			a.addNeed(need)
+		}
 		return err
 	})
+}
+
+// addNeed adds an experiment to the plan, or extends its need to an earlier time.
+func (a *archiver) addNeed(need months.Need) {
+	i := slices.IndexFunc(a.plan.Experiments, func(n months.Need) bool { return n.Experiment == need.Experiment })
+	if i < 0 {
+		a.plan.Experiments = append(a.plan.Experiments, need)
+	} else if need.Since.Before(a.plan.Experiments[i].Since) {
+		a.plan.Experiments[i] = need
+	}
 }
 
 // monthTotals sums the tallies of all parts by month, oldest month first.

@@ -89,6 +89,17 @@ func TestArchive_isNamedInExports(t *testing.T) {
 	}
 }
 
+func TestArchive_keepsTheFileOfReimportedEvents(t *testing.T) {
+	t.Parallel()
+	s := newArchiveFixture(t)
+	s.importEvents(t, ago(3), 3)
+	s.exec(t, `CREATE TABLE reimported AS TABLE event; UPDATE reimported SET properties = NULL, received_at = now()`)
+	command := "archive --yes --before " + months.Name(ago(1)) + " " + s.archiveDir
+	s.expectOutput(t, "", command, "were removed")
+	s.exec(t, `INSERT INTO event TABLE reimported`)
+	s.expectOutput(t, "", command, months.Name(ago(3))+"-2.csv.gz")
+}
+
 func TestRetention_showsAFailure(t *testing.T) {
 	t.Parallel()
 	s := newArchiveFixture(t)

@@ -55,7 +55,7 @@ func (m MissingMonths) Explain() string {
 	if m.OnlyErased {
 		return m.Describe()
 	}
-	return m.Describe() + ". Restore all files of these months with xpd import archived, or import the events again with their original IDs"
+	return m.Describe() + ". Restore all files of these months with xpd import archived, or import the events again with their original IDs and values"
 }
 
 // Describe returns a clause that explains how the orders affect a result.

@@ -150,6 +150,8 @@ type LeftOutUnits struct {
 	Overridden       int64 `json:"overridden" jsonschema:"optional"` // Units that were shown another experiment's parameter value.
 	ExposedAfterStop int64 `json:"exposed_after_stop"`               // These units count only as assigned.
 	Excluded         int64 `json:"excluded"`                         // Units that were excluded manually, such as staff.
+	// Only in a holdout report: the IDs of any unit type that were erased since the start of the time range. Their group is unknown.
+	Erased int64 `json:"erased,omitempty"`
 }
 
 // SRM is the sample ratio mismatch check. It tests the numbers of assigned and exposed units against the weights that

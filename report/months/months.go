@@ -42,6 +42,7 @@ const (
 	unitTypeColumn = 1
 	unitColumn     = 2
 	occurredColumn = 4
+	receivedColumn = 5
 	keyColumn      = 12
 	numColumns     = 13
 )
@@ -68,6 +69,9 @@ func (r Row) Check() error {
 
 // ID returns the event's ID.
 func (r Row) ID() string { return r[idColumn] }
+
+// ReceivedAt returns the event's arrival time, which distinguishes an original from a copy that was imported again.
+func (r Row) ReceivedAt() string { return r[receivedColumn] }
 
 // Unit returns the type and the ID of the event's unit. Both are empty if the unit was erased.
 func (r Row) Unit() (unitType, id string) { return r[unitTypeColumn], r[unitColumn] }

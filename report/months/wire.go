@@ -31,6 +31,8 @@ type Need struct {
 //openapi:open
 type Found struct {
 	Months []Month `json:"months"`
+	// Further experiments that need the events, because orders of this part were corrected during their runs. Only in responses.
+	Experiments []Need `json:"experiments,omitempty"`
 }
 
 // Rows holds events in the format of the archive.

@@ -59,7 +59,7 @@ func (a Archive) Plan(ctx context.Context, before string) (months.Plan, error) {
 	}
 	out := months.Plan{Experiments: []months.Need{}}
 	for _, run := range runs {
-		out.Experiments = append(out.Experiments, months.Need{Experiment: run.name(), Since: run.since.UTC(), Until: run.exp.Run.StoppedAt.UTC(), Do: run.requiredAction()})
+		out.Experiments = append(out.Experiments, run.describe())
 	}
 	err = a.read(ctx, func(ctx context.Context, tx pgx.Tx) error {
 		if err := tx.QueryRow(ctx, countPartsSQL, partBlocks).Scan(&out.Parts); err != nil {

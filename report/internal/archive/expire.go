@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/pgtx"
 	"github.com/xpd-platform/xpd/internal/task"
 	"github.com/xpd-platform/xpd/pipeline"
@@ -137,7 +139,7 @@ func (x *Expirer) store(ctx context.Context, column, value string, setting store
 
 func (x *Expirer) readStarts(ctx context.Context) error {
 	return x.Archive.read(ctx, func(ctx context.Context, tx pgx.Tx) (err error) {
-		x.starts, err = collectRunTimes(tx.Query(ctx, firstAssignmentsSQL))
+		x.starts, err = collectRunTimes(tx.Query(ctx, earliestDataSQL))
 		return err
 	})
 }
@@ -219,14 +221,24 @@ func (p *deletionPass) deletePart(ctx context.Context, part int) (changed bool, 
 	if err := p.prepare(ctx, found.Months); err != nil {
 		return false, err
 	}
-	if _, allowed, err := p.findLimit(ctx); err != nil {
+	if err := p.checkLimit(ctx); err != nil {
 		return false, err
-	} else if allowed.before < p.before {
-		return false, errLimitLowered
 	}
 	removed, err := p.Archive.Remove(ctx, part, found.Months)
+	if _, isRefused := errors.AsType[*experiment.InvalidError](err); isRefused && p.readStarts(ctx) == nil {
+		err = cmp.Or(p.checkLimit(ctx), err) // Remove may have found that a running experiment needs the events.
+	}
 	p.deleted += removed.Events
 	return removed.Changed, err
+}
+
+// checkLimit returns errLimitLowered if the pass may no longer delete all of its months.
+func (p *deletionPass) checkLimit(ctx context.Context) error {
+	_, allowed, err := p.findLimit(ctx)
+	if err == nil && allowed.before < p.before {
+		return errLimitLowered
+	}
+	return err
 }
 
 // prepare saves the final results of the stopped runs that need the months, unless the pass has already done so.

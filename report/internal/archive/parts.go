@@ -7,12 +7,14 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/pgtx"
 	"github.com/xpd-platform/xpd/internal/throttle"
+	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/report/internal/gaps"
 	"github.com/xpd-platform/xpd/report/months"
 )
@@ -68,7 +70,7 @@ WHERE ` + inPartSQL + ` AND ` + monthSQL + ` = ANY ($3::text[])`
 	removePartSQL = `
 WITH removed AS (
 	DELETE FROM event e WHERE ` + inPartSQL + ` AND ` + monthSQL + ` = ANY ($3::text[])
-	RETURNING ` + monthSQL + ` AS month, ` + hashSQL + ` AS hash, id, unit_key, type, occurred_at, order_id, items_total
+	RETURNING ` + monthSQL + ` AS month, ` + hashSQL + ` AS hash, e.*
 ), ` + gaps.RecordSQL + `
 SELECT month, ` + tallySQL + ` FROM removed GROUP BY month ORDER BY month`
 
@@ -101,10 +103,16 @@ func (a Archive) Sums(ctx context.Context, before string, part int) (months.Foun
 		return months.Found{}, err
 	}
 	var out months.Found
+	var orders map[int32]time.Time
 	err = a.read(ctx, func(ctx context.Context, tx pgx.Tx) error {
-		out.Months, err = collectMonths(tx.Query(ctx, sumsOfPartSQL, from, to, cutoff))
+		if out.Months, err = collectMonths(tx.Query(ctx, sumsOfPartSQL, from, to, cutoff)); err == nil && len(out.Months) > 0 {
+			orders, err = collectRunTimes(tx.Query(ctx, correctedOrdersSQL, from, to, cutoff, content.DefaultTolerance))
+		}
 		return err
 	})
+	if err == nil {
+		out.Experiments, err = a.describeOrderNeeds(ctx, orders)
+	}
 	if err != nil {
 		return months.Found{}, fmt.Errorf("compute the monthly event counts and checksums: %w", err)
 	}
@@ -146,12 +154,16 @@ var (
 // is safe. If experiments have changed since Prepare, Remove first prepares the months again.
 func (a Archive) Remove(ctx context.Context, part int, expected []months.Month) (months.Removed, error) {
 	names, _, _ := columnsOf(expected)
-	if _, err := a.endOfMonths(names); err != nil {
+	cutoff, err := a.endOfMonths(names)
+	if err != nil {
 		return months.Removed{}, err
 	}
 	from, to, err := partBounds(part)
 	if err != nil {
 		return months.Removed{}, err
+	}
+	if err := a.recordOrderNeeds(ctx, from, to, cutoff); err != nil {
+		return months.Removed{}, fmt.Errorf("cannot find the experiments that need earlier orders: %w", err)
 	}
 	expected = slices.SortedFunc(slices.Values(expected), func(a, b months.Month) int { return cmp.Compare(a.Month, b.Month) })
 	for {

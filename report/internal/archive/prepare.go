@@ -19,7 +19,7 @@ import (
 // dependentRun is a run whose report needs raw events from the time since on.
 type dependentRun struct {
 	exp   experiment.Experiment
-	began time.Time // the run's start, or its first assignment if that is earlier
+	began time.Time // the run's start, or its first assignment or corrected order if that is earlier
 	since time.Time // the time of the earliest events that the report needs
 
 	isPrepared bool // An earlier call of the current preparation has stored the final result.
@@ -32,6 +32,10 @@ func (run *dependentRun) name() string {
 	return run.exp.Key
 }
 
+func (run *dependentRun) describe() months.Need {
+	return months.Need{Experiment: run.name(), Since: run.since.UTC(), Until: run.exp.Run.StoppedAt.UTC(), Do: run.requiredAction()}
+}
+
 // requiredAction returns what a user must do before the run's events can be archived, or "" if the run has stopped.
 // Callers put the experiment's name in front of the text.
 func (run *dependentRun) requiredAction() string {
@@ -41,10 +45,11 @@ func (run *dependentRun) requiredAction() string {
 	return fmt.Sprintf("is %s: stop the experiment, or archive only the months before %s", run.exp.State, months.Name(run.since))
 }
 
-const firstAssignmentsSQL = `SELECT run_id, min(assigned_at) FROM assignment GROUP BY run_id`
+const earliestDataSQL = `
+SELECT run_id, least(first, orders_since) FROM (SELECT run_id, min(assigned_at) AS first FROM assignment GROUP BY run_id) a LEFT JOIN run_need USING (run_id)`
 
-// startOfRun returns when e's run began. first has the result of firstAssignmentsSQL, because imported assignments may precede
-// the run's start.
+// startOfRun returns when e's run began. first has the result of earliestDataSQL, because imported assignments and
+// corrected orders may precede the run's start.
 func startOfRun(e experiment.Experiment, first map[int32]time.Time) time.Time {
 	if at, ok := first[e.Run.ID]; ok && at.Before(e.Run.StartedAt) {
 		return at
@@ -64,7 +69,7 @@ func (a Archive) findDependentRuns(ctx context.Context, from, cutoff time.Time) 
 	}
 	err = a.read(ctx, func(ctx context.Context, tx pgx.Tx) error {
 		out, preExposureOnly = nil, nil
-		first, err := collectRunTimes(tx.Query(ctx, firstAssignmentsSQL))
+		first, err := collectRunTimes(tx.Query(ctx, earliestDataSQL))
 		if err != nil {
 			return err
 		}
@@ -135,7 +140,7 @@ func collectRunTimes(rows pgx.Rows, err error) (map[int32]time.Time, error) {
 }
 
 // revisionSQL increases with every change that can make a run need other events or another final result.
-const revisionSQL = `((SELECT coalesce(sum(version), 0) FROM experiment) + (SELECT coalesce(sum(batches), 0) FROM run_import))::bigint`
+const revisionSQL = `((SELECT coalesce(sum(version), 0) FROM experiment) + (SELECT coalesce(sum(revision), 0) FROM run_need))::bigint`
 
 // prepareAll calls Prepare until no run is left.
 func (a Archive) prepareAll(ctx context.Context, names []string) error {

@@ -23,8 +23,8 @@ const (
 	// restoreSQL restores the rows in the JSON array $1. For each event, it returns the row's index, whether the event was already
 	// stored, whether its user is erased, and whether the statement has changed anything for the event.
 	//
-	// A row that was stored before its unit's erasure is skipped. An event that was imported again after its removal gets its original
-	// arrival time back, and is voided again if it was void, because both affect the results.
+	// A row that was stored before its unit's erasure is skipped. An event that was imported again after its removal is replaced
+	// with the archived original while its month is incomplete, but stays void or anonymous.
 	restoreSQL = `
 WITH parsed AS (
 	SELECT DISTINCT ON (id) no, (r ->> 0)::uuid AS id, r ->> 1 AS unit_type, r ->> 2 AS unit_id, r ->> 3 AS type,
@@ -35,17 +35,17 @@ WITH parsed AS (
 	ORDER BY id, no
 ), archived AS (
 	SELECT *, (properties ->> '(sender)')::smallint AS sender, (properties ->> '(created_at)')::timestamptz AS created_at,
-		EXISTS (SELECT FROM event WHERE id = parsed.id OFFSET 0) AS is_stored,
+		nullif(properties - '(sender)' - '(created_at)', '{}') AS own_properties, ` + monthSQL + ` AS month,
+		EXISTS (SELECT FROM event WHERE id = e.id OFFSET 0) AS is_stored,
 		received_at <= (SELECT latest FROM erasure_state) AND received_at <= erased_at(unit_key) AS is_erased
-	FROM parsed
+	FROM parsed e
 ), units AS (
 	INSERT INTO unit (key, type, id) SELECT DISTINCT unit_key, unit_type, unit_id FROM archived WHERE unit_type <> '' AND NOT is_erased AND NOT is_stored
 	ORDER BY 1
 	ON CONFLICT DO NOTHING
 ), inserted AS (
 	INSERT INTO event_intake (id, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties, sender, created_at, unit_key)
-	SELECT id, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, nullif(properties - '(sender)' - '(created_at)', '{}'),
-		sender, created_at, unit_key
+	SELECT id, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, own_properties, sender, created_at, unit_key
 	FROM archived WHERE NOT is_stored AND NOT is_erased
 	ORDER BY id
 	ON CONFLICT DO NOTHING
@@ -54,15 +54,16 @@ WITH parsed AS (
 	DELETE FROM erased_event x USING archived a WHERE x.id = a.id AND x.received_at = a.received_at AND a.unit_type = '' AND NOT a.is_stored
 ), skipped AS (
 	INSERT INTO erased_event (id, erased_at, received_at, month)
-	SELECT id, erased_at(unit_key), received_at, ` + monthSQL + ` FROM archived e WHERE is_erased AND NOT is_stored
+	SELECT id, erased_at(unit_key), received_at, month FROM archived WHERE is_erased AND NOT is_stored
 	ON CONFLICT DO NOTHING
 	RETURNING id
 ), reverted AS (
-	UPDATE event e SET received_at = a.received_at, created_at = a.created_at, sender = a.sender,
-		type = CASE WHEN a.type = '(' || e.type || ')' THEN a.type ELSE e.type END
+	UPDATE event e SET (type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties, sender, created_at, unit_key) = (
+		CASE WHEN e.type LIKE '(%' THEN e.type ELSE a.type END, a.occurred_at, a.received_at, a.value, a.items_total, a.discounts, a.currency, a.order_id,
+		a.own_properties, a.sender, a.created_at, a.unit_key)
 	FROM archived a
-	WHERE a.is_stored AND NOT a.is_erased AND e.id = a.id AND e.unit_key = a.unit_key AND e.occurred_at = a.occurred_at AND e.received_at > a.received_at
-		AND e.items_total IS NOT DISTINCT FROM a.items_total
+	WHERE a.is_stored AND NOT a.is_erased AND e.id = a.id AND e.received_at > a.received_at AND EXISTS (SELECT FROM unit WHERE key = e.unit_key OFFSET 0)
+		AND a.month = ANY (ARRAY(SELECT month FROM incomplete_month WHERE is_restorable))
 	RETURNING e.id
 )
 SELECT no - 1, is_stored, is_erased, id IN (TABLE inserted UNION ALL TABLE skipped UNION ALL TABLE reverted) FROM archived`

@@ -15,9 +15,9 @@ import (
 	"github.com/xpd-platform/xpd/report/internal/results"
 )
 
-// ReadRevision returns a number that increases when the experiment is edited, or when past assignments are imported into its run.
+// ReadRevision returns a number that increases when the experiment is edited, or when its run may need other events.
 func ReadRevision(ctx context.Context, tx pgx.Tx, e experiment.Experiment) (revision int64, err error) {
-	err = tx.QueryRow(ctx, `SELECT $1 + coalesce((SELECT batches FROM run_import WHERE run_id = $2), 0)`, e.Version, e.Run.ID).Scan(&revision)
+	err = tx.QueryRow(ctx, `SELECT $1 + coalesce((SELECT revision FROM run_need WHERE run_id = $2), 0)`, e.Version, e.Run.ID).Scan(&revision)
 	return revision, err
 }
 

@@ -64,15 +64,15 @@ func countsOrders(m experiment.Metric) bool {
 	return m.Event == experiment.EventPurchase || m.Per == experiment.EventPurchase || m.Steps != nil && slices.Contains(*m.Steps, experiment.EventPurchase)
 }
 
-// mergedKeysSQL is an array with the unit key of the event e, and the keys of all IDs that were merged with that unit.
-const mergedKeysSQL = `(ARRAY(SELECT other.unit_key FROM alias own JOIN alias other USING (person) WHERE own.unit_key = e.unit_key) || e.unit_key)`
+// MergedKeysSQL is an array with the unit key of the event e, and the keys of all IDs that were merged with that unit.
+const MergedKeysSQL = `(ARRAY(SELECT other.unit_key FROM alias own JOIN alias other USING (person) WHERE own.unit_key = e.unit_key) || e.unit_key)`
 
 const splitOrdersSQL = `
 SELECT count(DISTINCT (e.unit_key, e.order_id)), array_agg(DISTINCT s.month)
 FROM split_order s
 CROSS JOIN LATERAL (SELECT unit_key, order_id FROM event WHERE id = s.event_id AND type = 'purchase' OFFSET 0) e
 WHERE s.month = ANY ($2::text[]) AND s.occurred_at BETWEEN $3 AND $4
-	AND ($1 = 0 OR EXISTS (SELECT FROM exposure WHERE run_id = $1 AND unit_key = ANY ` + mergedKeysSQL + ` OFFSET 0))`
+	AND ($1 = 0 OR EXISTS (SELECT FROM exposure WHERE run_id = $1 AND unit_key = ANY ` + MergedKeysSQL + ` OFFSET 0))`
 
 // FindSplitOrders counts the orders of the scope's units that have a total in the time range, and whose earlier total is missing.
 // It returns nil if there is no such order.

@@ -1,9 +1,9 @@
-SELECT ((SELECT coalesce(sum(version), 0) FROM experiment) + (SELECT coalesce(sum(batches), 0) FROM run_import))::bigint;
+SELECT ((SELECT coalesce(sum(version), 0) FROM experiment) + (SELECT coalesce(sum(revision), 0) FROM run_need))::bigint;
 
 SELECT set_config('plan_cache_mode', 'force_custom_plan', true), set_config('jit', 'off', true),
   set_config('enable_hashjoin', 'off', true), set_config('enable_mergejoin', 'off', true);
 
-SELECT run_id, min(assigned_at) FROM assignment GROUP BY run_id;
+SELECT run_id, least(first, orders_since) FROM (SELECT run_id, min(assigned_at) AS first FROM assignment GROUP BY run_id) a LEFT JOIN run_need USING (run_id);
 
 SELECT result, through FROM frozen_result WHERE run_id = $1;
 
@@ -32,7 +32,7 @@ SELECT min(greatest(a.exposed_at, a.assigned_at)) AS earliest FROM (SELECT * FRO
     ) merged
     GROUP BY person, treatment, version) p) a WHERE a.exposed_at IS NOT NULL;
 
-SELECT $1 + coalesce((SELECT batches FROM run_import WHERE run_id = $2), 0);
+SELECT $1 + coalesce((SELECT revision FROM run_need WHERE run_id = $2), 0);
 
 -- $2 = -1m0s, $5 = visit, $6 = -336h0m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
@@ -187,6 +187,21 @@ FROM (SELECT to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM') AS month, ('x'
 GROUP BY month
 ORDER BY month;
 
+-- $4 = 1m0s
+SELECT x.run_id, min(e.occurred_at) AS since
+FROM (SELECT e.unit_key, e.occurred_at, later.occurred_at AS corrected_at FROM event e
+  CROSS JOIN LATERAL (
+    SELECT id, occurred_at FROM event
+    WHERE unit_key = ANY (ARRAY(SELECT other.unit_key FROM alias own JOIN alias other USING (person) WHERE own.unit_key = e.unit_key) || e.unit_key) AND order_id = e.order_id AND type = e.type AND items_total >= 0
+      AND occurred_at >= (date_trunc('month', e.occurred_at AT TIME ZONE 'UTC') + interval '1 month') AT TIME ZONE 'UTC'
+      OFFSET 0
+  ) later
+  WHERE e.type = 'purchase' AND e.order_id IS NOT NULL AND e.items_total >= 0 AND e.ctid >= $1::text::tid AND e.ctid < $2::text::tid AND e.occurred_at < $3 OFFSET 0) e
+CROSS JOIN LATERAL (SELECT run_id, exposed_at FROM exposure WHERE unit_key = ANY (ARRAY(SELECT other.unit_key FROM alias own JOIN alias other USING (person) WHERE own.unit_key = e.unit_key) || e.unit_key) OFFSET 0) x
+WHERE x.exposed_at BETWEEN e.occurred_at AND e.corrected_at + $4::interval
+  AND NOT EXISTS (SELECT FROM run_need n WHERE n.run_id = x.run_id AND date_trunc('month', n.orders_since, 'UTC') <= e.occurred_at)
+GROUP BY x.run_id;
+
 SELECT ARRAY[e.id::text, coalesce(u.type, ''), coalesce(u.id, ''), e.type,
   to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), to_char(e.received_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'),
   coalesce(e.value::text, ''), coalesce(e.items_total::text, ''), coalesce(e.discounts::text, ''), coalesce(e.currency::text, ''),
@@ -195,6 +210,23 @@ SELECT ARRAY[e.id::text, coalesce(u.type, ''), coalesce(u.id, ''), e.type,
 FROM event e
 LEFT JOIN unit u ON u.key = e.unit_key
 WHERE e.ctid >= $1::text::tid AND e.ctid < $2::text::tid AND to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM') = ANY ($3::text[]);
+
+-- $4 = 1m0s
+INSERT INTO run_need AS stored (run_id, orders_since)
+SELECT x.run_id, min(e.occurred_at) AS since
+FROM (SELECT e.unit_key, e.occurred_at, later.occurred_at AS corrected_at FROM event e
+  CROSS JOIN LATERAL (
+    SELECT id, occurred_at FROM event
+    WHERE unit_key = ANY (ARRAY(SELECT other.unit_key FROM alias own JOIN alias other USING (person) WHERE own.unit_key = e.unit_key) || e.unit_key) AND order_id = e.order_id AND type = e.type AND items_total >= 0
+      AND occurred_at >= (date_trunc('month', e.occurred_at AT TIME ZONE 'UTC') + interval '1 month') AT TIME ZONE 'UTC'
+      OFFSET 0
+  ) later
+  WHERE e.type = 'purchase' AND e.order_id IS NOT NULL AND e.items_total >= 0 AND e.ctid >= $1::text::tid AND e.ctid < $2::text::tid AND e.occurred_at < $3 OFFSET 0) e
+CROSS JOIN LATERAL (SELECT run_id, exposed_at FROM exposure WHERE unit_key = ANY (ARRAY(SELECT other.unit_key FROM alias own JOIN alias other USING (person) WHERE own.unit_key = e.unit_key) || e.unit_key) OFFSET 0) x
+WHERE x.exposed_at BETWEEN e.occurred_at AND e.corrected_at + $4::interval
+  AND NOT EXISTS (SELECT FROM run_need n WHERE n.run_id = x.run_id AND date_trunc('month', n.orders_since, 'UTC') <= e.occurred_at)
+GROUP BY x.run_id
+ON CONFLICT (run_id) DO UPDATE SET orders_since = least(stored.orders_since, excluded.orders_since), revision = stored.revision + 1;
 
 SELECT set_config('plan_cache_mode', 'force_custom_plan', true), set_config('jit', 'off', true),
   set_config('enable_hashjoin', 'off', true), set_config('enable_mergejoin', 'off', true), set_config('xpd.moves_out', 'on', true);
@@ -205,11 +237,16 @@ WITH removed AS (
                 to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), to_char(e.received_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'),
                 coalesce(e.value::text, ''), coalesce(e.items_total::text, ''), coalesce(e.discounts::text, ''), coalesce(e.currency::text, ''),
                 coalesce(e.order_id, ''), coalesce(CASE WHEN e.sender IS NULL AND e.created_at IS NULL THEN e.properties ELSE coalesce(e.properties, '{}') ||
-                  jsonb_strip_nulls(jsonb_build_object('(sender)', e.sender, '(created_at)', to_char(e.created_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'))) END::text, ''), e.unit_key::text], E'\t'), 'UTF8')), 'hex'), 15))::bit(60)::bigint AS hash, id, unit_key, type, occurred_at, order_id, items_total
+                  jsonb_strip_nulls(jsonb_build_object('(sender)', e.sender, '(created_at)', to_char(e.created_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'))) END::text, ''), e.unit_key::text], E'\t'), 'UTF8')), 'hex'), 15))::bit(60)::bigint AS hash, e.*
 ),
   listed AS (
-  INSERT INTO removed_event (month, ids)
-  SELECT month, array_agg(id) FROM (SELECT month, id, row_number() OVER () / 2000 AS chunk FROM removed) e GROUP BY chunk, month ORDER BY chunk
+  INSERT INTO removed_event (month, ids, hashes, void_types, senders, sent_at)
+  SELECT month, array_agg(id), array_agg(('x' || left(md5(ROW(e.unit_key, e.type, extract(epoch FROM e.occurred_at), e.value, e.items_total, nullif(e.discounts, 0),
+              e.currency, e.order_id, nullif(e.properties, '{}'))::text), 8))::bit(32)::integer), array_agg(CASE WHEN type LIKE '(%' THEN type END), array_agg(nullif(sender, 1)),
+    array_agg(CASE WHEN order_id IS NOT NULL THEN coalesce(created_at, received_at) END)
+  FROM (SELECT *, row_number() OVER () / 2000 AS chunk FROM removed) e
+  GROUP BY chunk, month
+  ORDER BY chunk
 ), bounded AS (
   UPDATE moved_month m SET listed = listed + e.events, first_at = least(first_at, e.earliest), last_at = greatest(last_at, e.latest), removed_at = now()
   FROM (SELECT month, count(*) AS events, min(occurred_at) AS earliest, max(occurred_at) AS latest FROM removed GROUP BY month) e
@@ -220,10 +257,11 @@ WITH removed AS (
   FROM removed e
   CROSS JOIN LATERAL (
     SELECT id, occurred_at FROM event
-    WHERE unit_key = ANY (ARRAY(SELECT other.unit_key FROM alias own JOIN alias other USING (person) WHERE own.unit_key = e.unit_key) || e.unit_key) AND occurred_at > e.occurred_at AND order_id = e.order_id AND type = e.type AND items_total >= 0
+    WHERE unit_key = ANY (ARRAY(SELECT other.unit_key FROM alias own JOIN alias other USING (person) WHERE own.unit_key = e.unit_key) || e.unit_key) AND order_id = e.order_id AND type = e.type AND items_total >= 0
+      AND occurred_at >= (date_trunc('month', e.occurred_at AT TIME ZONE 'UTC') + interval '1 month') AT TIME ZONE 'UTC'
       OFFSET 0
   ) later
-  WHERE e.type = 'purchase' AND e.order_id IS NOT NULL AND e.items_total >= 0 AND to_char(later.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM') > e.month
+  WHERE e.type = 'purchase' AND e.order_id IS NOT NULL AND e.items_total >= 0
   ON CONFLICT DO NOTHING
 )
 SELECT month, count(*), mod(sum(hash), 1152921504606846976)::bigint FROM removed GROUP BY month ORDER BY month;
@@ -231,7 +269,7 @@ SELECT month, count(*), mod(sum(hash), 1152921504606846976)::bigint FROM removed
 UPDATE moved_month m SET events = m.events + moved.events, checksum = (m.checksum + moved.checksum) & (1::bigint << 60) - 1
 FROM unnest($1::text[], $2::bigint[], $3::bigint[]) moved (month, events, checksum)
 WHERE m.month = moved.month AND m.opened > now() - $4::text::interval
-RETURNING m.prepared_for IS NOT DISTINCT FROM ((SELECT coalesce(sum(version), 0) FROM experiment) + (SELECT coalesce(sum(batches), 0) FROM run_import))::bigint;
+RETURNING m.prepared_for IS NOT DISTINCT FROM ((SELECT coalesce(sum(version), 0) FROM experiment) + (SELECT coalesce(sum(revision), 0) FROM run_need))::bigint;
 
 SELECT count(DISTINCT (e.unit_key, e.order_id)), array_agg(DISTINCT s.month)
 FROM split_order s
@@ -251,17 +289,17 @@ WITH parsed AS (
   ORDER BY id, no
 ), archived AS (
   SELECT *, (properties ->> '(sender)')::smallint AS sender, (properties ->> '(created_at)')::timestamptz AS created_at,
-    EXISTS (SELECT FROM event WHERE id = parsed.id OFFSET 0) AS is_stored,
+    nullif(properties - '(sender)' - '(created_at)', '{}') AS own_properties, to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM') AS month,
+    EXISTS (SELECT FROM event WHERE id = e.id OFFSET 0) AS is_stored,
     received_at <= (SELECT latest FROM erasure_state) AND received_at <= erased_at(unit_key) AS is_erased
-  FROM parsed
+  FROM parsed e
 ), units AS (
   INSERT INTO unit (key, type, id) SELECT DISTINCT unit_key, unit_type, unit_id FROM archived WHERE unit_type <> '' AND NOT is_erased AND NOT is_stored
   ORDER BY 1
   ON CONFLICT DO NOTHING
 ), inserted AS (
   INSERT INTO event_intake (id, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties, sender, created_at, unit_key)
-  SELECT id, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, nullif(properties - '(sender)' - '(created_at)', '{}'),
-    sender, created_at, unit_key
+  SELECT id, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, own_properties, sender, created_at, unit_key
   FROM archived WHERE NOT is_stored AND NOT is_erased
   ORDER BY id
   ON CONFLICT DO NOTHING
@@ -270,15 +308,16 @@ WITH parsed AS (
   DELETE FROM erased_event x USING archived a WHERE x.id = a.id AND x.received_at = a.received_at AND a.unit_type = '' AND NOT a.is_stored
 ), skipped AS (
   INSERT INTO erased_event (id, erased_at, received_at, month)
-  SELECT id, erased_at(unit_key), received_at, to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM') FROM archived e WHERE is_erased AND NOT is_stored
+  SELECT id, erased_at(unit_key), received_at, month FROM archived WHERE is_erased AND NOT is_stored
   ON CONFLICT DO NOTHING
   RETURNING id
 ), reverted AS (
-  UPDATE event e SET received_at = a.received_at, created_at = a.created_at, sender = a.sender,
-    type = CASE WHEN a.type = '(' || e.type || ')' THEN a.type ELSE e.type END
+  UPDATE event e SET (type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties, sender, created_at, unit_key) = (
+      CASE WHEN e.type LIKE '(%' THEN e.type ELSE a.type END, a.occurred_at, a.received_at, a.value, a.items_total, a.discounts, a.currency, a.order_id,
+      a.own_properties, a.sender, a.created_at, a.unit_key)
   FROM archived a
-  WHERE a.is_stored AND NOT a.is_erased AND e.id = a.id AND e.unit_key = a.unit_key AND e.occurred_at = a.occurred_at AND e.received_at > a.received_at
-    AND e.items_total IS NOT DISTINCT FROM a.items_total
+  WHERE a.is_stored AND NOT a.is_erased AND e.id = a.id AND e.received_at > a.received_at AND EXISTS (SELECT FROM unit WHERE key = e.unit_key OFFSET 0)
+    AND a.month = ANY (ARRAY(SELECT month FROM incomplete_month WHERE is_restorable))
   RETURNING e.id
 )
 SELECT no - 1, is_stored, is_erased, id IN (TABLE inserted UNION ALL TABLE skipped UNION ALL TABLE reverted) FROM archived;
@@ -289,27 +328,55 @@ UPDATE moved_month m SET events = greatest(m.events - back.events, 0),
 FROM unnest($1::text[], $2::bigint[], $3::bigint[]) back (month, events, checksum)
 WHERE m.month = back.month;
 
-SELECT m.month, head.no
+SELECT m.month, r.no
 FROM moved_month m
-CROSS JOIN LATERAL (SELECT no, ids[1] AS id FROM removed_event WHERE month = m.month ORDER BY no LIMIT 1) head
-WHERE EXISTS (SELECT FROM event WHERE id = head.id OFFSET 0) OR EXISTS (SELECT FROM erased_event WHERE id = head.id OFFSET 0)
+CROSS JOIN LATERAL (SELECT * FROM removed_event WHERE month = m.month ORDER BY no LIMIT 1) r
+CROSS JOIN LATERAL (SELECT r.ids[1] AS id, r.hashes[1] AS hash, r.void_types[1] AS void_type) u
+LEFT JOIN LATERAL (
+  SELECT *, received_at > r.removed_at AS is_imported, CASE WHEN received_at > r.removed_at THEN erased_at(unit_key) END AS erased_at
+  FROM event WHERE id = u.id LIMIT 1
+) e ON true
+CROSS JOIN LATERAL (
+  SELECT e.id IS NOT NULL AND (
+      NOT e.is_imported OR u.hash = ('x' || left(md5(ROW(e.unit_key, e.type, extract(epoch FROM e.occurred_at), e.value, e.items_total, nullif(e.discounts, 0),
+              e.currency, e.order_id, nullif(e.properties, '{}'))::text), 8))::bit(32)::integer OR u.void_type IS NOT NULL OR e.type LIKE '(%' OR e.occurred_at <= e.erased_at
+      OR NOT EXISTS (SELECT FROM unit WHERE key = e.unit_key OFFSET 0)
+  ) OR EXISTS (SELECT FROM erased_event WHERE id = u.id OFFSET 0) AS is_back
+) state
+WHERE state.is_back
   LIMIT 1;
 
 SELECT FROM moved_month WHERE month = $1 FOR UPDATE;
 
 WITH listed AS (
-  SELECT u.id, e.id IS NOT NULL OR EXISTS (SELECT FROM erased_event WHERE id = u.id OFFSET 0) AS is_back, e.occurred_at,
-    CASE WHEN e.received_at > r.removed_at THEN erased_at(e.unit_key) END AS erased_at
+  SELECT u.*, state.is_back, e.is_imported, e.occurred_at, e.erased_at
   FROM removed_event r
-  CROSS JOIN unnest(r.ids) u (id)
-  LEFT JOIN LATERAL (SELECT * FROM event WHERE id = u.id LIMIT 1) e ON true
+  CROSS JOIN unnest(r.ids, r.hashes, r.void_types, r.senders, r.sent_at) u (id, hash, void_type, sender, sent_at)
+  LEFT JOIN LATERAL (
+    SELECT *, received_at > r.removed_at AS is_imported, CASE WHEN received_at > r.removed_at THEN erased_at(unit_key) END AS erased_at
+    FROM event WHERE id = u.id LIMIT 1
+  ) e ON true
+  CROSS JOIN LATERAL (
+    SELECT e.id IS NOT NULL AND (
+        NOT e.is_imported OR u.hash = ('x' || left(md5(ROW(e.unit_key, e.type, extract(epoch FROM e.occurred_at), e.value, e.items_total, nullif(e.discounts, 0),
+                e.currency, e.order_id, nullif(e.properties, '{}'))::text), 8))::bit(32)::integer OR u.void_type IS NOT NULL OR e.type LIKE '(%' OR e.occurred_at <= e.erased_at
+        OR NOT EXISTS (SELECT FROM unit WHERE key = e.unit_key OFFSET 0)
+    ) OR EXISTS (SELECT FROM erased_event WHERE id = u.id OFFSET 0) AS is_back
+  ) state
   WHERE r.month = $1 AND r.no = $2
 ), erased AS (
   INSERT INTO erased_event (id, erased_at, month) SELECT id, erased_at, $1 FROM listed WHERE occurred_at <= erased_at ON CONFLICT DO NOTHING
+), repaired AS (
+  UPDATE event e SET type = coalesce(u.void_type, e.type), sender = coalesce(u.sender, e.sender), created_at = least(e.created_at, u.sent_at)
+  FROM listed u
+  WHERE e.id = u.id AND u.is_back AND (u.void_type IS NOT NULL OR u.is_imported AND num_nonnulls(u.sender, u.sent_at) > 0)
+    AND (u.is_imported OR e.type <> u.void_type)
+), emptied AS (
+  DELETE FROM removed_event WHERE month = $1 AND no = $2 AND (SELECT bool_and(is_back) FROM listed)
 )
-UPDATE removed_event SET ids = ARRAY(SELECT id FROM listed WHERE NOT is_back) WHERE month = $1 AND no = $2;
-
-DELETE FROM removed_event WHERE month = $1 AND no = $2 AND ids = '{}';
+UPDATE removed_event SET (ids, hashes, void_types, senders, sent_at) =
+  (SELECT array_agg(id), array_agg(hash), array_agg(void_type), array_agg(sender), array_agg(sent_at) FROM listed WHERE NOT is_back)
+WHERE month = $1 AND no = $2 AND NOT (SELECT bool_and(is_back) FROM listed);
 
 WITH complete AS (
   UPDATE moved_month SET events = 0, listed = 0, checksum = 0, first_at = NULL, last_at = NULL

@@ -95,3 +95,5 @@ FROM (
       GROUP BY unit_key, treatment, period, currency) unit) unit
 ) unit
 GROUP BY period, treatment, currency, is_capped;
+
+SELECT count(*) FROM erasure WHERE erased_at >= $1;

@@ -72,7 +72,8 @@ func (b eventBatch) checkArchivedMonths(ctx context.Context, tx pgx.Tx) (eventBa
 		return b, "", nil
 	}
 	if !b.file.Reload {
-		return b, "some events belong to months that xpd archive has removed, so archived events may be in the database again", nil
+		return b, "some events belong to months that xpd archive has removed, so archived events may be in the database again; " +
+			"if the file corrects the buyer of an archived order, load the file again after restoring the month", nil
 	}
 	unarchived := slices.DeleteFunc(slices.Clone(b.events), isArchived)
 	warning := "the reload skipped " + words.CountNoun(len(b.events)-len(unarchived), "event") +

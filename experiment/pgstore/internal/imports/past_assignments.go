@@ -11,7 +11,7 @@ import (
 // countPastImportSQL counts a batch for the run $1, so that a removal of events that is under way checks the run again. It returns
 // the months since the time $2 that lack events, and whether the run has a final result.
 const countPastImportSQL = `
-INSERT INTO run_import AS stored (run_id, batches) VALUES ($1, 1) ON CONFLICT (run_id) DO UPDATE SET batches = stored.batches + 1
+INSERT INTO run_need AS stored (run_id) VALUES ($1) ON CONFLICT (run_id) DO UPDATE SET revision = stored.revision + 1
 RETURNING ARRAY(SELECT month FROM incomplete_month WHERE is_restorable AND last_at >= $2 ORDER BY month), EXISTS (SELECT FROM frozen_result WHERE run_id = $1)`
 
 // checkRemovedEvents handles a batch that precedes the start of its run, or whose run has stopped. It adds a warning if archiving or
