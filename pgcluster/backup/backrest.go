@@ -236,8 +236,10 @@ func (b *backrest) Backup(ctx context.Context, o backupOptions) error {
 	}
 	c := call{job: "backup", timeout: stallTimeout, progress: func(percent string) { o.progress("copying files: " + percent + " %") }}
 	// Pass --no-resume, because a node that hung in an earlier backup may still write to that backup's directory.
+	// Pass --delta to compare checksums. pgBackRest would otherwise trust the modification times on the primary, although an earlier
+	// backup may have copied a file from a standby that had not written all pages yet. Only that backup's WAL repairs such a copy.
 	c.args = []string{
-		repoOption(o.repository), kind, "--no-resume", "--log-level-console=detail",
+		repoOption(o.repository), kind, "--no-resume", "--delta", "--log-level-console=detail",
 		"--annotation=" + annotation + "=" + base64.RawURLEncoding.EncodeToString(configJSON), "backup",
 	}
 	if o.primary != nil {
