@@ -156,7 +156,7 @@ func TestRemoval_affectsOnlyTheMetricsWhoseBaselineIsMissing(t *testing.T) {
 	s.revise(func(d *experiment.Definition) {
 		d.Metrics = append(d.Metrics, experiment.Metric{Key: "orders", Kind: experiment.MetricCount, Event: "purchase", BaselineDays: 90, Observed: true})
 	})
-	s.expectReport("10/100 60/100", "b is the winner", "no verdict on orders, because the CUPED baseline is incomplete: the events of 2025-04")
+	s.expectReport("10/100 60/100", "b is the winner. However, there is no verdict on orders", "no verdict on orders, because the CUPED baseline is incomplete: the events of 2025-04")
 }
 
 // importCorrectedOrders imports an order of April, and its correction in May, for each unit.

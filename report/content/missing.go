@@ -72,6 +72,20 @@ func (r Report) lacksEvents(m *Metric) bool {
 	return m != nil && m.DefinedAs != nil && r.Missing.Affects(m.DefinedAs.Key)
 }
 
+// missingEventsCaveat returns the sentence to append to the answer if metrics lack events, or "". Such a metric may hide harm.
+func (r Report) missingEventsCaveat() string {
+	var names []string
+	for _, m := range r.Metrics {
+		if r.lacksEvents(&m) {
+			names = append(names, m.Metric)
+		}
+	}
+	if names == nil {
+		return ""
+	}
+	return " However, there is no verdict on " + strings.Join(names, ", ") + ", which may be worse: " + r.Missing.Describe() + "."
+}
+
 // Warnings returns the warnings about the missing events. m may be nil.
 func (m *MissingEvents) Warnings() (out []string) {
 	switch {
