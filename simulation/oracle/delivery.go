@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/simulation/world"
 )
 
@@ -17,12 +18,8 @@ const (
 	checkExposureStored = "exposures that a Recorder took are stored"
 )
 
-// maxDeliveryDelay is how long the SDK's buffering client.Recorder may take to deliver an exposure, even across a fault. If a new
-// run of the experiment starts within that time, the exposure may be lost.
-const maxDeliveryDelay = 2 * time.Minute
-
-// Saw records that a client.Recorder accepted the exposures of user p to the treatments seen. Only treatments with the reason
-// "assigned" are tracked.
+// Saw records that an edge or a client.Recorder had accepted the exposures of user p to the treatments seen by the given time.
+// Only treatments with the reason "assigned" are tracked.
 func (j *Judge) Saw(p world.Person, seen []client.Treatment, at time.Time) {
 	u := j.unitOf(p.User, p.Family)
 	for _, t := range seen {
@@ -32,14 +29,15 @@ func (j *Judge) Saw(p world.Person, seen []client.Treatment, at time.Time) {
 	}
 }
 
-// checkExposuresStored checks that the unit's exposures that a Recorder accepted are stored.
+// checkExposuresStored checks that the unit's exposures that a Recorder accepted are stored. The stored time must not be later, so
+// that a later visit cannot hide a loss. An exposure may count for a new run that started at about the same time.
 func (j *Judge) checkExposuresStored(u *unit) {
 	for _, s := range u.bufferedExposures {
-		replaced := slices.ContainsFunc(j.histories[s.t.Experiment].versionsAt(s.began.Add(maxDeliveryDelay)), func(e *version) bool {
+		replaced := slices.ContainsFunc(j.histories[s.t.Experiment].versionsAt(s.began.Add(experiment.ScheduleMargin)), func(e *version) bool {
 			return e.Run == nil || e.Run.No != s.t.Run
 		})
 		stored := slices.ContainsFunc(u.rows, func(r *row) bool {
-			return r.run() == run{s.t.Experiment, s.t.Run} && r.ExposedAt != nil && r.ExposedAt.Before(s.began.Add(maxDeliveryDelay))
+			return r.run() == run{s.t.Experiment, s.t.Run} && r.ExposedAt != nil && (!r.ExposedAt.After(s.began) || r.ExposedAt.Equal(r.AssignedAt))
 		})
 		if !stored && replaced {
 			continue

@@ -17,7 +17,7 @@ func TestJudge_Losses(t *testing.T) {
 		j.Edited(client.Experiment{Definition: client.Definition{Key: "button"}, Version: int64(i + 1), Run: &client.Run{No: i + 1}}, at, at)
 	}
 	seen := []client.Treatment{{Experiment: "button", Reason: "assigned", Run: 1}}
-	j.Saw(p, seen, w.Start.Add(time.Minute))
+	j.Saw(p, seen, w.Start.Add(9*time.Minute))
 	j.Saw(p, seen, w.Start.Add(10*time.Minute-time.Second)) // This exposure may have raced with the new run.
 	j.Acted(p, oracle.Happened{Event: world.Event{ID: "stored"}})
 	j.Acted(p, oracle.Happened{Event: world.Event{ID: "lost"}})

@@ -67,7 +67,8 @@ func (sim *runner) recordAsync(to recorder, v world.Visit, got []client.Treatmen
 		if err := to.Expose(v.Person.User, seen...); err != nil {
 			sim.addViolation("exposures", fmt.Sprintf("the Recorder rejected the exposures of %v: %v", v.Person.User, err))
 		} else {
-			sim.enqueueCheck(func(j *oracle.Judge) { j.Saw(v.Person, seen, now) })
+			acceptedAt := time.Now()
+			sim.enqueueCheck(func(j *oracle.Judge) { j.Saw(v.Person, seen, acceptedAt) })
 		}
 	}
 	accepted := map[string]bool{}
