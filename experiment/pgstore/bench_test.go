@@ -109,6 +109,41 @@ func BenchmarkRecord(b *testing.B) {
 	b.ReportMetric(float64(b.N*each)/b.Elapsed().Seconds(), "events/s")
 }
 
+// BenchmarkRecord_singleEvents stores one event per transaction, which shows the fixed cost of the statements.
+func BenchmarkRecord_singleEvents(b *testing.B) {
+	s, n := newBenchStore(b), 0
+	measureLatency(b, 1, func() error {
+		n++
+		_, err := s.Record(b.Context(), []experiment.Event{storetest.PageView(n, storetest.User(n))})
+		return err
+	})
+}
+
+// BenchmarkExpose stores the first exposures of enrolled units, in a cluster that expects late assignments from edges.
+func BenchmarkExpose(b *testing.B) {
+	pool := newSyncDB(b)
+	s := storetest.Start(b, storetest.Options(pool))
+	storetest.MustLayer(b, s, "page")
+	storetest.MustRun(b, s, storetest.EvenSplit("page-test", "page", 0, experiment.SlotCount))
+	if _, err := pool.Exec(b.Context(), `SELECT nextval('lease_filter_id_seq')`); err != nil { // as the first SDK lease does
+		b.Fatal(err)
+	}
+	var enrolled, exposed atomic.Int64
+	for _, callers := range []int{1, 64} {
+		b.Run(fmt.Sprintf("callers=%d", callers), func(b *testing.B) {
+			measureLatency(b, 256, func() error { // The next measurement replaces these figures.
+				_, err := s.Treatments(b.Context(), storetest.User(int(enrolled.Add(1))), nil)
+				return err
+			})
+			b.StartTimer()
+			measureLatency(b, callers, func() error {
+				_, err := s.Expose(b.Context(), storetest.User(int(exposed.Add(1))), []experiment.ExposureRequest{{Experiment: "page-test", At: time.Now()}})
+				return err
+			})
+		})
+	}
+}
+
 // measureLatency runs b.N requests from the given number of concurrent callers, and reports latency percentiles and
 // throughput.
 func measureLatency(b *testing.B, callers int, request func() error) {
