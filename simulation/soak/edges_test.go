@@ -68,7 +68,7 @@ func startEdges(ctx context.Context, t *testing.T, c *cluster) *edgeUsers {
 	balancer := httptest.NewServer(&httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(addresses[turn.Add(1)%edgeCount]) }})
 	t.Cleanup(balancer.Close)
 	var err error
-	e.api, err = client.NewWith([]string{balancer.URL}, client.Options{Strict: true, Exposures: -1})
+	e.api, err = client.NewWith([]string{balancer.URL}, client.Options{HTTP: balancer.Client(), Strict: true, Exposures: -1})
 	must(t, err)
 	return e
 }

@@ -55,7 +55,9 @@ func Start(ctx context.Context, o Options) (*Process, error) {
 	if err := cmd.Start(); err != nil {
 		return nil, fmt.Errorf("start an edge: %w", err)
 	}
-	p := &Process{HTTP: &http.Client{Transport: client.NewTransport(nil)}, cmd: cmd, exited: make(chan struct{})}
+	transport := client.NewTransport(nil)
+	transport.DialContext = nil // On a saturated machine, the client's short dial timeout would make a live edge look dead.
+	p := &Process{HTTP: &http.Client{Transport: transport}, cmd: cmd, exited: make(chan struct{})}
 	listening := make(chan string, 1)
 	go func() {
 		defer close(p.exited)
