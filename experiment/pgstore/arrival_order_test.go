@@ -240,6 +240,24 @@ func TestExpose_beforeOverriddenAssignment(t *testing.T) {
 	a.wantRows(1, "assignment_conflict JOIN unit ON key = unit_key WHERE id = 'u1' AND overridden")
 }
 
+// An experiment overrides an exposure only if the unit had joined that experiment by the exposure's time.
+func TestExpose_arrivesAfterOverridingAssignment(t *testing.T) {
+	t.Parallel()
+	a := newArrivals(t)
+	a.start("overrider")
+	for user, exposedAt := range []int{11, 11, 21, 21} {
+		a.must(a.Leases().Write(t.Context(), decided(user, 20, "overrider")))
+		if user%2 == 0 {
+			a.assign(user, 10)
+		}
+		a.expose(user, exposedAt)
+		a.assign(user, 10)
+	}
+	a.wantRows(4, "exposure")
+	a.wantRows(2, "assignment_conflict")
+	a.wantRows(2, "assignment_conflict JOIN unit ON key = unit_key WHERE id IN ('u2', 'u3')")
+}
+
 func TestExpose_untrustedTimeCannotBackdate(t *testing.T) {
 	t.Parallel()
 	a := newArrivals(t)

@@ -38,13 +38,13 @@ RETURNING unit_key, run_id`
 
 	shareEarlySQL = `SELECT pg_advisory_xact_lock_shared(` + dblock.Early + `)`
 
-	// applyEarlyExposuresSQL stores the early exposures of the assignments $1 and $2, including those of merged IDs. $3 marks the overridden
-	// assignments. A unit whose exposures all happened long before the assignment had no treatment then, and stays unexposed. The minute
+	// applyEarlyExposuresSQL stores the early exposures of the assignments $1 and $2, including those of merged IDs. $3 has the results of
+	// overriddenSince. A unit whose exposures all happened long before the assignment had no treatment then, and stays unexposed. The minute
 	// allows for clock skew. A row stays in early_exposure if an earlier assignment could still move the exposure.
 	applyEarlyExposuresSQL = `
 WITH early AS (
 	SELECT w.*, id.unit_key AS early_key, first_at, assigned_at
-	FROM unnest($1::uuid[], $2::int4[], $3::bool[]) AS w (unit_key, run_id, is_overridden)
+	FROM unnest($1::uuid[], $2::int4[], $3::timestamptz[]) AS w (unit_key, run_id, overridden_since)
 	CROSS JOIN LATERAL (SELECT w.unit_key UNION SELECT o.unit_key FROM alias o WHERE o.person = (SELECT person FROM alias WHERE unit_key = w.unit_key)) id
 	CROSS JOIN LATERAL (SELECT first_at, last_at FROM early_exposure x WHERE x.unit_key = id.unit_key AND x.run_id = w.run_id LIMIT 1) x
 	CROSS JOIN LATERAL (
@@ -54,7 +54,8 @@ WITH early AS (
 	DELETE FROM early_exposure
 	WHERE unit_key = ANY (ARRAY(SELECT early_key FROM early)) AND (unit_key, run_id) IN (SELECT early_key, run_id FROM early WHERE first_at >= assigned_at)
 ), candidate AS (
-	SELECT unit_key, run_id, min(greatest(first_at, assigned_at)) AS exposed_at, true AS is_trusted, bool_or(is_overridden) AS is_overridden
+	SELECT unit_key, run_id, min(greatest(first_at, assigned_at)) AS exposed_at, true AS is_trusted,
+		min(greatest(first_at, assigned_at)) >= min(overridden_since) AS is_overridden
 	FROM early
 	GROUP BY unit_key, run_id
 )` + upsertExposuresSQL + excludeOverriddenSQL + `

@@ -122,7 +122,9 @@ func (c exposureCall) buildRows(ctx context.Context, snap *experiment.Snapshot, 
 	for i, r := range c.requests {
 		currentRun, _ := snap.Run(r.Experiment)
 		rows[i].unit = state.assignmentKey(key, rows[i].run)
-		rows[i].isOverridden = rows[i].run == currentRun && snap.Overridden(r.Experiment, c.unit, state.known, c.now)
+		if rows[i].run == currentRun {
+			rows[i].overriddenSince = overriddenSince(snap, r.Experiment, c.unit, state.known, c.now)
+		}
 	}
 	return rows, true, nil
 }

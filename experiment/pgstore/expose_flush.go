@@ -15,11 +15,12 @@ import (
 type exposureRow struct {
 	rowKey // of the assignment; the run is 0 if the experiment has no run for the unit's type
 
-	reportedKey  experiment.UnitKey // the ID in the request, which may be merged with the ID of the assignment
-	at           time.Time          // the reported time
-	isTrusted    bool               // the reported time may replace a stored time
-	trustedAt    time.Time          // the reported time if that is trusted, and otherwise the arrival time
-	isOverridden bool               // another experiment overrides a parameter of the unit's treatment
+	reportedKey experiment.UnitKey // the ID in the request, which may be merged with the ID of the assignment
+	at          time.Time          // the reported time
+	isTrusted   bool               // the reported time may replace a stored time
+	trustedAt   time.Time          // the reported time if that is trusted, and otherwise the arrival time
+
+	overriddenSince *time.Time // nil unless another experiment overrides a parameter of the unit's treatment
 }
 
 // exposureResults holds the result for each row of a request, and the current version of the definitions.
@@ -31,15 +32,16 @@ type exposureResults struct {
 const (
 	// reportedExposuresSQL is a table e with the rows of exposureArgs, except for those from before their unit's erasure.
 	reportedExposuresSQL = `(
-	SELECT * FROM unnest($1::uuid[], $2::int4[], $3::uuid[], $4::timestamptz[], $5::bool[], $6::timestamptz[], $7::bool[])
-		AS e (unit_key, run_id, reported_key, at, is_trusted, trusted_at, is_overridden)
+	SELECT * FROM unnest($1::uuid[], $2::int4[], $3::uuid[], $4::timestamptz[], $5::bool[], $6::timestamptz[], $7::timestamptz[])
+		AS e (unit_key, run_id, reported_key, at, is_trusted, trusted_at, overridden_since)
 	WHERE at >= ` + tables.LatestErasureSQL + ` OR at >= erased_at(reported_key)
 ) e`
 
 	// assignedExposuresSQL selects the earliest reported exposure of each assignment, with a time no earlier than the assignment.
 	// The rows are sorted by key. LIMIT forces one index lookup per row, which a plain join would not guarantee.
 	assignedExposuresSQL = `
-SELECT DISTINCT ON (unit_key, run_id) unit_key, run_id, greatest(at, assigned_at) AS exposed_at, is_trusted, is_overridden
+SELECT DISTINCT ON (unit_key, run_id) unit_key, run_id, greatest(at, assigned_at) AS exposed_at, is_trusted,
+	greatest(trusted_at, assigned_at) >= overridden_since AS is_overridden
 FROM ` + reportedExposuresSQL + `
 CROSS JOIN LATERAL (SELECT assigned_at FROM assignment a WHERE a.unit_key = e.unit_key AND a.run_id = e.run_id LIMIT 1) a
 ORDER BY unit_key, run_id, trusted_at`
@@ -126,7 +128,7 @@ type writtenExposures struct {
 // writeExposures stores the rows in one transaction and one round trip.
 func writeExposures(ctx context.Context, db DB, rows []exposureRow) (written writtenExposures, err error) {
 	insert, args := insertExposuresSQL, exposureArgs(rows)
-	if slices.ContainsFunc(rows, func(r exposureRow) bool { return r.isOverridden }) {
+	if slices.ContainsFunc(rows, func(r exposureRow) bool { return r.overriddenSince != nil }) {
 		insert = insertOverriddenSQL
 	}
 	tries := 0
@@ -161,12 +163,12 @@ func writeExposures(ctx context.Context, db DB, rows []exposureRow) (written wri
 func exposureArgs(rows []exposureRow) []any {
 	n := len(rows)
 	units, runs, reportedKeys := make([][16]byte, n), make([]int32, n), make([][16]byte, n)
-	times, isTrusted, trustedTimes, isOverridden := make([]time.Time, n), make([]bool, n), make([]time.Time, n), make([]bool, n)
+	times, isTrusted, trustedTimes, overrideTimes := make([]time.Time, n), make([]bool, n), make([]time.Time, n), make([]*time.Time, n)
 	for i, r := range rows {
 		units[i], runs[i], reportedKeys[i] = r.unit, r.run, r.reportedKey
-		times[i], isTrusted[i], trustedTimes[i], isOverridden[i] = r.at, r.isTrusted, r.trustedAt, r.isOverridden
+		times[i], isTrusted[i], trustedTimes[i], overrideTimes[i] = r.at, r.isTrusted, r.trustedAt, r.overriddenSince
 	}
-	return []any{units, runs, reportedKeys, times, isTrusted, trustedTimes, isOverridden}
+	return []any{units, runs, reportedKeys, times, isTrusted, trustedTimes, overrideTimes}
 }
 
 // collectRowKeys returns a function that adds the rows of a query for unit keys and runs to set.

@@ -52,7 +52,7 @@ func (s *Store) tryWriteDecisions(ctx context.Context, snap *experiment.Snapshot
 		return &decisionWriter{
 			db: db, snap: snap, now: s.timestamp(), exclusive: exclusive, enrollBatch: newEnrollBatch(nil, snap.Version()),
 			known: map[experiment.UnitKey]experiment.Known{}, conflictRows: map[rowKey]experiment.Assignment{}, strays: map[string][]byte{},
-			runs: map[experiment.RunOf]int32{}, overridden: map[rowKey]bool{},
+			runs: map[experiment.RunOf]int32{}, overridden: map[rowKey]*time.Time{},
 		}
 	}
 	if !exclusive {
@@ -88,7 +88,7 @@ type decisionWriter struct {
 	mergedIdentities [][16]byte                              // the merged identities that get new rows
 	needsNewVersion  bool                                    // a node would not make one of the assignments now, so the unit caches are stale
 	runs             map[experiment.RunOf]int32              // caches the results of lookUpEarlierRun
-	overridden       map[rowKey]bool                         // the pending rows for which another experiment overrides a parameter
+	overridden       map[rowKey]*time.Time                   // the results of overriddenSince for the pending rows
 
 	inserted []experiment.Assignment
 	deferred []experiment.Decided // the decisions that need the exclusive definitions lock
@@ -202,9 +202,9 @@ func (w *decisionWriter) plan(ctx context.Context, d experiment.Decided, state u
 // trackOverridden records in which experiments of d another experiment overrides a parameter. known includes the planned rows.
 func (w *decisionWriter) trackOverridden(d experiment.Decided, state unitState, known experiment.Known) {
 	for _, g := range d.Treatments {
-		if w.snap.Overridden(g.Experiment, d.Unit, known, w.now) {
+		if since := overriddenSince(w.snap, g.Experiment, d.Unit, known, w.now); since != nil {
 			run, _ := w.snap.Run(g.Experiment)
-			w.overridden[rowKey{state.assignmentKey(d.Unit.Key(), run), run}] = true
+			w.overridden[rowKey{state.assignmentKey(d.Unit.Key(), run), run}] = since
 		}
 	}
 }
@@ -277,12 +277,12 @@ func (w *decisionWriter) queueReordering(b *pgx.Batch, rows assignmentColumns, s
 		}
 		return err
 	})
-	isOverridden := make([]bool, len(rows.units))
-	for i := range isOverridden {
-		isOverridden[i] = w.overridden[rowKey{rows.units[i], rows.runs[i]}]
+	overrideTimes := make([]*time.Time, len(rows.units))
+	for i := range overrideTimes {
+		overrideTimes[i] = w.overridden[rowKey{rows.units[i], rows.runs[i]}]
 	}
 	b.Queue(shareEarlySQL)
-	b.Queue(applyEarlyExposuresSQL, rows.units, rows.runs, isOverridden)
+	b.Queue(applyEarlyExposuresSQL, rows.units, rows.runs, overrideTimes)
 }
 
 // writeSideEffects records conflicts for reports, and invalidates cached identities. It also adds the strays to the lease
