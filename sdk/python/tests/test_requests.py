@@ -228,12 +228,12 @@ class ConnectionTest(TestCase):
     def test_timeout_and_failover_cover_dns_lookups(self) -> None:
         server, resolve = self.serve(), socket.getaddrinfo
 
-        def look_up(host: str, port: int, **options: Any) -> Any:
+        def look_up(host: str, port: int, *options: int) -> Any:  # eventlet does not accept the standard keywords either.
             if host == "hung.test":
                 self.released.wait()
             if host != "good.test":
                 raise socket.gaierror("unknown name")
-            return resolve("127.0.0.1", port, **options)
+            return resolve("127.0.0.1", port, *options)
 
         hung, unknown, good = (server.url.replace("127.0.0.1", f"{name}.test") for name in ("hung", "unknown", "good"))
         with mock.patch("socket.getaddrinfo", look_up):

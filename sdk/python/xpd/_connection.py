@@ -168,7 +168,7 @@ class Pool:
 def _resolve(address: Address) -> Steps[list[Any]]:
     """Return the result of getaddrinfo. A DNS lookup runs in a thread, so that it neither outlasts the timeout nor blocks an event loop."""
     def look_up() -> list[Any]:
-        return socket.getaddrinfo(address.host, address.port, type=socket.SOCK_STREAM)
+        return socket.getaddrinfo(address.host, address.port, socket.AF_UNSPEC, socket.SOCK_STREAM)  # eventlet renames the keywords
 
     if address.ip or address.host == "localhost" or uwsgi.is_master():
         return look_up()
