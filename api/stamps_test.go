@@ -2,6 +2,7 @@ package api_test
 
 import (
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -43,6 +44,25 @@ func TestEvents_stamps(t *testing.T) {
 	s.want(server, "/v1/events", events(stampedTotal(9, 1, "noon")), 200, `"field":"events[0].created_at"`)
 	s.want(server, "/v1/units/user/ann", "", 200, `"created_at":"2026-03-01T11:00:00.000001Z"`)
 	s.want(server, "/v1/export/events", "", 200, `"created_at":"2026-03-01T11:00:00.000001Z"`)
+}
+
+func TestEvents_delayIsNoClockSkew(t *testing.T) {
+	t.Parallel()
+	s := newFrozenNode(t)
+	for i, c := range []struct{ name, delay, sentAt, status, want string }{
+		{"a fast request", "unknown", "11:59:59", "200", "(0,11:00:00)"},
+		{"a clock that is ahead", "unknown", "12:00:08", "200", "(1,10:59:52)"},
+		{"a slow network", "8000", "11:59:52", "200", "(2,11:00:00)"},
+		{"a clock that is behind", "3", "11:59:52", "200", "(3,11:00:08)"},
+		{"either cause", "unknown", "11:59:52", "409", "(3,11:00:08)"},
+	} {
+		body := fmt.Sprintf(`{"sent_at":"2026-03-01T%sZ","events":[%s]}`, c.sentAt, stampedTotal(i+1, i, "11:00:00"))
+		got, _ := send(t, s.Routes, http.MethodPost, "/v1/events", body, "Authorization", "Bearer "+server, "Content-Type", "application/json", "Xpd-Delay", c.delay)
+		if !strings.HasPrefix(got, c.status) {
+			t.Errorf("%s: got %s, want status %s", c.name, got, c.status)
+		}
+		s.wantStored(storedStampsSQL+" DESC LIMIT 1", c.want)
+	}
 }
 
 func TestEvents_equalStampsKeepTheirSequence(t *testing.T) {

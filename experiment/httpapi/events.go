@@ -76,7 +76,7 @@ func (s *server) recordEvents(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	now := s.Now()
-	offset, err := clockOffset(req.SentAt, now)
+	offset, err := clockOffset(r, req.SentAt, now)
 	if err != nil {
 		return err
 	}

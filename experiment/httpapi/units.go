@@ -57,7 +57,7 @@ func (s *server) recordExposures(w http.ResponseWriter, r *http.Request) error {
 	if err := checkSigned(r.Context(), unit); err != nil {
 		return err
 	}
-	exposures, err := req.toRequests(s.Now(), senderOf(r.Context()))
+	exposures, err := req.toRequests(r, s.Now())
 	if err != nil {
 		return err
 	}
@@ -83,11 +83,11 @@ func (s *server) recordExposures(w http.ResponseWriter, r *http.Request) error {
 }
 
 // toRequests returns one request for each distinct experiment.
-func (req exposuresInput) toRequests(now time.Time, sender experiment.Sender) ([]experiment.ExposureRequest, error) {
+func (req exposuresInput) toRequests(r *http.Request, now time.Time) ([]experiment.ExposureRequest, error) {
 	if n := len(req.Experiments); n == 0 || n > maxKeys {
 		return nil, invalid("experiments", "must have 1 to %d entries, but has %d", maxKeys, n)
 	}
-	offset, err := clockOffset(req.SentAt, now)
+	offset, err := clockOffset(r, req.SentAt, now)
 	if err != nil {
 		return nil, err
 	}
@@ -100,12 +100,13 @@ func (req exposuresInput) toRequests(now time.Time, sender experiment.Sender) ([
 			return nil, invalid("exposed_at", "is more than %s in the future", maxClockSkew)
 		}
 	}
+	untrusted := req.ExposedAt == nil || senderOf(r.Context()) != experiment.SenderServer
 	out := make([]experiment.ExposureRequest, 0, len(req.Experiments))
 	seen := make(map[string]bool, len(req.Experiments))
 	for _, key := range req.Experiments {
 		if !seen[key] {
 			seen[key] = true
-			out = append(out, experiment.ExposureRequest{Experiment: key, At: at, Untrusted: req.ExposedAt == nil || sender != experiment.SenderServer})
+			out = append(out, experiment.ExposureRequest{Experiment: key, At: at, Untrusted: untrusted})
 		}
 	}
 	return out, nil

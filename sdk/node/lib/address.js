@@ -35,13 +35,13 @@ class Address {
   /**
    * Starts a request and calls `done` once, unless the request is cancelled.
    * @param {string} path
-   * @param {string} token
+   * @param {Record<string, string>} extraHeaders
    * @param {() => string} buildBody
    * @param {(outcome: Response | Error) => void} done
    * @returns {() => void} A function that cancels the request.
    */
-  post(path, token, buildBody, done) {
-    const headers = { "Content-Type": "application/json", "User-Agent": "xpd-node", ...(token && { Authorization: `Bearer ${token}` }) };
+  post(path, extraHeaders, buildBody, done) {
+    const headers = { "Content-Type": "application/json", "User-Agent": "xpd-node", ...extraHeaders };
     const request = this.protocol.request({ ...this.target, agent: this.agent, method: "POST", path: this.prefix + path, headers });
     let finished = false;
     /** @type {() => unknown} */
@@ -52,7 +52,7 @@ class Address {
       finished = true;
       if (outcome instanceof Error && request.reusedSocket) {
         // The server closed the idle connection. Every request is idempotent, so send it again.
-        cancel = this.post(path, token, buildBody, done);
+        cancel = this.post(path, extraHeaders, buildBody, done);
       } else {
         done(outcome);
       }

@@ -4,7 +4,7 @@
 const { Breaker } = require("./breaker");
 const { Dispatcher } = require("./dispatcher");
 const { createStamp } = require("./encoding");
-const { UnavailableError } = require("./errors");
+const { RejectedError, UnavailableError } = require("./errors");
 const { ExposureCache } = require("./exposure-cache");
 const { encodeJSON } = require("./json");
 const { Queue } = require("./queue");
@@ -153,9 +153,17 @@ class Session {
    * @param {string} body
    * @returns {Promise<any>}
    */
-  postWithSentAt(path, body) {
+  async postWithSentAt(path, body) {
     const buildBody = () => `${body.slice(0, -1)},"sent_at":"${new Date().toISOString()}"}`;
-    return this.post({ path, buildBody, timeout: BACKGROUND_TIMEOUT, retry: false, background: true });
+    const request = { path, buildBody, timeout: BACKGROUND_TIMEOUT, retry: false, background: true };
+    const began = performance.now();
+    try {
+      return await this.post({ ...request, delay: "unknown" });
+    } catch (error) {
+      if (!(error instanceof RejectedError && error.type === "/problems/delayed")) throw error;
+    }
+    // Only the sender can tell whether the request was slow or the clock is behind.
+    return this.post({ ...request, delay: (performance.now() - began).toFixed() });
   }
 }
 

@@ -24,6 +24,7 @@ const RESULT_FIELDS = { "/v1/treatments": "treatments", "/v1/exposures": "exposu
  * @property {() => string} buildBody Called for each attempt, so that sent_at is current.
  * @property {number} timeout
  * @property {boolean} retry If false, the request fails as soon as every address has failed.
+ * @property {string} [delay] The header Xpd-Delay.
  * @property {boolean} [background] A background request is hedged later, and does not keep the process alive.
  */
 
@@ -42,7 +43,7 @@ class Call {
    */
   constructor(addresses, token, request, done) {
     this.addresses = addresses;
-    this.token = token;
+    this.headers = { ...(token && { Authorization: `Bearer ${token}` }), ...(request.delay && { "Xpd-Delay": request.delay }) };
     this.request = request;
     this.done = done;
     this.hedgeDelay = Math.min(request.background ? LATER_HEDGE_DELAY : HEDGE_DELAY, request.timeout / 3);
@@ -83,7 +84,7 @@ class Call {
     const address = this.untried.shift();
     if (!address) return;
     this.scheduleAttempt(this.attempts.size > 0 ? LATER_HEDGE_DELAY : this.hedgeDelay);
-    const cancel = address.post(this.request.path, this.token, this.request.buildBody, (outcome) => {
+    const cancel = address.post(this.request.path, this.headers, this.request.buildBody, (outcome) => {
       this.attempts.delete(address);
       if (outcome instanceof Error) this.recordFailure(address, outcome.message);
       else this.interpret(address, outcome);

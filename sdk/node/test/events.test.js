@@ -111,6 +111,16 @@ test("retries keep the event and renew sent_at, even if the logger throws", asyn
   assert.deepEqual(client.stats(), { queued: 0, sent: 1, lost: 0 });
 });
 
+test("a delayed request is repeated with its duration", async (f) => {
+  const failures = [problem(409, "delayed")];
+  const server = await f.serve(() => failures.pop());
+  const client = f.connect([server]);
+  client.track("ann", "visit");
+  assert.ok(await client.flush(LONG_TIMEOUT));
+  assert.match(server.requests.map(({ delay }) => delay).join(" "), /^unknown \d+$/);
+  assert.deepEqual([server.events.length, f.logged], [1, []]);
+});
+
 test("a new token sends the queued events", async (f) => {
   const server = await f.serve();
   server.script = () => (server.requests.slice(-1)[0].authorization === "Bearer new" ? undefined : problem(401, "unauthorized"));

@@ -36,7 +36,7 @@ class Server {
   constructor(script) {
     this.script = script;
     this.url = "";
-    /** @type {{ path: string, body: any, authorization?: string }[]} */
+    /** @type {{ path: string, body: any, authorization?: string, delay?: unknown }[]} */
     this.requests = [];
     /** @type {(import("../testing").RecordedEvent & { created_at?: string })[]} The events that got the normal response. */
     this.events = [];
@@ -51,7 +51,7 @@ class Server {
 
   /** @type {(request: http.IncomingMessage, body: any, response: http.ServerResponse) => Promise<unknown>} */
   async respond({ url: path = "", headers, socket }, body, response) {
-    this.requests.push({ path, body, authorization: headers.authorization });
+    this.requests.push({ path, body, authorization: headers.authorization, delay: headers["xpd-delay"] });
     const reply = await this.script(path, body);
     if (typeof reply === "string") return socket.end(reply);
     if (!reply) this.events.push(...(body.events || []));

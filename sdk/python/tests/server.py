@@ -48,6 +48,7 @@ class Server(socketserver.ThreadingTCPServer):
         self.requests: list[tuple[str, JSON]] = []
         self.events: list[JSON] = []  # those that got the normal response
         self.authorization: Optional[str] = None  # of the latest request
+        self.delays: list[str] = []  # the header Xpd-Delay of each request
         self.connections = 0
 
     def handle_error(self, request: object, client_address: object) -> None:
@@ -66,6 +67,7 @@ class Handler(BaseHTTPRequestHandler):
     def do_POST(self) -> None:
         body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
         self.server.authorization = self.headers["Authorization"]
+        self.server.delays.append(self.headers.get("Xpd-Delay", ""))
         self.server.requests.append((self.path, body))
         reply = self.server.script(self.path, body) if self.server.script else None
         if isinstance(reply, list):

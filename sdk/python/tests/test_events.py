@@ -93,6 +93,15 @@ class DeliveryTest(TestCase):
         self.assertEqual(client.stats(), xpd.Stats(queued=0, sent=1, lost=0))
         self.assert_logged("will be retried")
 
+    def test_delayed_request_is_repeated_with_its_duration(self) -> None:
+        failures = [problem(409, "delayed")]
+        server = self.serve(lambda path, body: failures.pop() if failures else None)
+        client = self.connect(server.url)
+        client.track("ann", "visit")
+        self.assertTrue(client.flush(LONG_TIMEOUT))
+        self.assertRegex(" ".join(server.delays), r"^unknown \d+$")
+        self.assertEqual((len(server.events), self.logged), (1, []))
+
     def test_new_token_sends_the_queued_events(self) -> None:
         server = self.serve()
         server.script = lambda path, body: None if server.authorization == "Bearer new" else problem(401, "unauthorized")

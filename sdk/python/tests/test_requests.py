@@ -148,10 +148,10 @@ class FailoverTest(TestCase):
         client = self.connect(self.serve().url)
         format_request, monotonic, offset = Address.format_request, time.monotonic, 0
 
-        def stall_and_format(address: Address, path: str, token: str, body: bytes) -> bytes:
+        def stall_and_format(address: Address, path: str, headers: dict[str, str], body: bytes) -> bytes:
             nonlocal offset
             offset += 3600
-            return format_request(address, path, token, body)
+            return format_request(address, path, headers, body)
 
         with mock.patch.object(Address, "format_request", stall_and_format), mock.patch("time.monotonic", lambda: monotonic() + offset):
             self.assertEqual([client.treatment(user, "button").error for user in range(3)], [None] * 3)

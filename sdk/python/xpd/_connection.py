@@ -18,7 +18,7 @@ from collections import deque
 from concurrent.futures import Future
 from contextlib import suppress
 from selectors import EVENT_READ, EVENT_WRITE
-from typing import Any, Callable, Generator, NamedTuple, Optional, TypeVar, Union, cast
+from typing import Any, Callable, Generator, Mapping, NamedTuple, Optional, TypeVar, Union, cast
 from urllib.parse import quote, urlsplit
 
 from . import _uwsgi as uwsgi
@@ -57,10 +57,10 @@ class Address:
         self.host_header = parts.netloc or "localhost"
         self.prefix = "" if self.socket_path else quote(parts.path.rstrip("/"), safe="/%")
 
-    def format_request(self, path: str, token: str, body: bytes) -> bytes:
-        authorization = f"Authorization: Bearer {token}\r\n" if token else ""
+    def format_request(self, path: str, headers: Mapping[str, str], body: bytes) -> bytes:
+        lines = "".join(f"{name}: {value}\r\n" for name, value in headers.items() if value)
         return (
-            f"POST {self.prefix}{path} HTTP/1.1\r\nHost: {self.host_header}\r\nUser-Agent: xpd-python\r\n{authorization}"
+            f"POST {self.prefix}{path} HTTP/1.1\r\nHost: {self.host_header}\r\nUser-Agent: xpd-python\r\n{lines}"
             f"Content-Type: application/json\r\nContent-Length: {len(body)}\r\n\r\n"
         ).encode() + body
 
@@ -84,16 +84,16 @@ class Pool:
         self._tls = tls if address.uses_tls else None
         self._idle: deque[tuple[socket.socket, float]] = deque()
 
-    def post(self, path: str, token: str, build_body: Callable[[], bytes]) -> Steps[Response]:
+    def post(self, path: str, headers: Mapping[str, str], build_body: Callable[[], bytes]) -> Steps[Response]:
         """Send a request and return the response. Closing the generator cancels the request."""
         sock = self._take_idle()
         if sock:
             try:
-                return (yield from self._exchange(sock, self.address.format_request(path, token, build_body())))
+                return (yield from self._exchange(sock, self.address.format_request(path, headers, build_body())))
             except (OSError, http.client.HTTPException):
                 self.close_idle()  # The server closed the idle connection. Every request is idempotent, so send it again.
         sock = yield from self._connect()
-        return (yield from self._exchange(sock, self.address.format_request(path, token, build_body())))
+        return (yield from self._exchange(sock, self.address.format_request(path, headers, build_body())))
 
     def close_idle(self) -> None:
         while sock := self._take_idle():

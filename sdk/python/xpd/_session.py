@@ -16,7 +16,7 @@ from . import _uwsgi as uwsgi
 from ._breaker import Breaker
 from ._connection import Address, Pool
 from ._encoding import encode_json, format_microseconds, format_now
-from ._errors import ThrottledLog, logger
+from ._errors import RejectedError, ThrottledLog, logger
 from ._exposure_cache import ExposureCache
 from ._operation import Operation, run
 from ._queue import Queue
@@ -134,7 +134,17 @@ class Session:
         def build_body() -> bytes:
             return b'%s,"sent_at":"%s"}' % (body[:-1], format_now().encode())
 
-        return run(self.post(Request(path, build_body, timeout, LATER_HEDGE_DELAY, retry=False)))
+        def post(delay: str) -> JSON:
+            return run(self.post(Request(path, build_body, timeout, LATER_HEDGE_DELAY, retry=False, delay=delay)))
+
+        began = time.monotonic()
+        try:
+            return post("unknown")
+        except RejectedError as error:
+            if error.type != "/problems/delayed":
+                raise
+        # Only the sender can tell whether the request was slow or the clock is behind.
+        return post(str(round((time.monotonic() - began) * 1000)))
 
 
 _sessions: "weakref.WeakSet[Session]" = weakref.WeakSet()

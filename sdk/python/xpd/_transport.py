@@ -32,6 +32,7 @@ class Request:
     timeout: float
     hedge_delay: float = HEDGE_DELAY
     retry: bool = True  # if False, the request fails as soon as every address has failed
+    delay: str = ""  # the header Xpd-Delay
 
 
 @dataclass
@@ -67,7 +68,8 @@ class Call:
     """
 
     def __init__(self, pools: Sequence[Pool], token: str, request: Request) -> None:
-        self._pools, self._token, self._request = pools, token, request
+        self._pools, self._request = pools, request
+        self._headers = {"Authorization": token and f"Bearer {token}", "Xpd-Delay": request.delay}
         self._hedge_delay = min(request.hedge_delay, request.timeout / 3)
         self._stopwatch = _Stopwatch(request.timeout)
         self._next_start = 0.0  # on the stopwatch
@@ -106,7 +108,7 @@ class Call:
         if not self._untried:
             return []
         pool = self._untried.pop(0)
-        self._attempts[pool] = _Attempt(pool.post(self._request.path, self._token, self._request.build_body), elapsed)
+        self._attempts[pool] = _Attempt(pool.post(self._request.path, self._headers, self._request.build_body), elapsed)
         return [pool]
 
     def _wait(self) -> Operation[list[Pool]]:
