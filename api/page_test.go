@@ -222,6 +222,7 @@ func TestScript_inChromium(t *testing.T) { //nolint:tparallel // the subtests sh
 		{"requests once and exposes visible treatments", testRequestsOnce},
 		{"uses treatments embedded by the server", testServerResponse},
 		{"embedded text stays text, and an erased user is exposed again", testEmbedAndErase},
+		{"an embedded response keeps its units and runs", testEmbeddedResponse},
 		{"uses a cached value if a node does not know the value", testUnavailableValue},
 		{"a node hangs", testOneNodeHangs},
 		{"all nodes hang", testAllNodesHang},

@@ -9,6 +9,15 @@ type ExposureRequest struct {
 	// Untrusted means that no server has stated At, because a browser sent the exposure or the request had no time. Such a time
 	// is used only for the first exposure of an assignment that is already stored.
 	Untrusted bool
+	// Run is the number of the run whose treatment the unit saw, or 0 if the sender did not name the run.
+	Run int
+}
+
+// ShowsEndedRun reports whether the unit saw the treatment of an earlier run during the current run, for example on a page that was
+// still open. Such an exposure counts for neither run.
+func (s *Snapshot) ShowsEndedRun(r ExposureRequest) bool {
+	e := s.entries[r.Experiment]
+	return e != nil && e.Run != nil && 0 < r.Run && r.Run < e.Run.No && (r.Untrusted || e.Run.StartedAt.Sub(r.At) <= ScheduleMargin)
 }
 
 // ExposureRun returns the ID of the experiment's current run, or 0 if no unit of the given type can have an assignment.

@@ -77,6 +77,9 @@ func (s *server) resolveTreatments(ctx context.Context, req treatmentsInput, str
 	if strict && len(resp.Warnings) > 0 {
 		return nil, warningToError(resp.Warnings[0])
 	}
+	for _, u := range req.Units {
+		resp.Units = append(resp.Units, u.echo())
+	}
 	for i, d := range result.Decisions {
 		resp.Treatments[i] = encodeDecision(d)
 	}

@@ -39,10 +39,11 @@ func (u unitInput) toUnit() (experiment.Unit, error) {
 
 // exposuresInput is the request body that the API documents as wire.ExposuresRequest.
 type exposuresInput struct {
-	Unit        unitInput `json:"unit"`
-	Experiments []string  `json:"experiments"`
-	ExposedAt   *string   `json:"exposed_at"` // the default is now
-	SentAt      *string   `json:"sent_at"`
+	Unit        unitInput      `json:"unit"`
+	Experiments []string       `json:"experiments"`
+	ExposedAt   *string        `json:"exposed_at"` // the default is now
+	SentAt      *string        `json:"sent_at"`
+	Runs        map[string]int `json:"runs"`
 }
 
 func (s *server) recordExposures(w http.ResponseWriter, r *http.Request) error {
@@ -106,7 +107,7 @@ func (req exposuresInput) toRequests(r *http.Request, now time.Time) ([]experime
 	for _, key := range req.Experiments {
 		if !seen[key] {
 			seen[key] = true
-			out = append(out, experiment.ExposureRequest{Experiment: key, At: at, Untrusted: untrusted})
+			out = append(out, experiment.ExposureRequest{Experiment: key, At: at, Untrusted: untrusted, Run: req.Runs[key]})
 		}
 	}
 	return out, nil

@@ -36,8 +36,8 @@ function whenVisible(f) {
 // The options override the options in <script type="application/json" id="xpd">.
 export function connect(options) {
   const embedded = JSON.parse(document.getElementById("xpd")?.textContent || "{}");
-  if (embedded.unit && options?.unit && embedded.unit.id != options.unit.id) {
-    for (const name of ["token", "treatments", "values"]) delete embedded[name]; // these belong to another user
+  if (embedded.unit && options?.unit && (embedded.unit.id != options.unit.id || embedded.unit.type != options.unit.type)) {
+    for (const name of ["token", "units", "treatments", "values"]) delete embedded[name]; // these belong to another unit
   }
   const o = { ...embedded, ...options };
   const { unit, token, timeout = 1000, maxAge = MINUTE, onError = (e) => console.warn("xpd:", e) } = o;
@@ -86,7 +86,7 @@ export function connect(options) {
             memory.first = n;
             save(MEMORY, memory);
             for (const warning of json.warnings || []) warn(warning);
-            if (!ok) warn(`${path}: ${status} ${json.field || ""} ${json.detail}`);
+            if (!ok && json.field != "runs") warn(`${path}: ${status} ${json.field || ""} ${json.detail}`);
             return end({ ok, status, json });
           }
         } catch {}
@@ -100,9 +100,13 @@ export function connect(options) {
   // The treatments of this page never change. A late response is cached for the next page.
   let shown;
   async function loadTreatments() {
-    if ("treatments" in o) return (shown = o);
     const linked = new URLSearchParams(location.search).getAll("xpd_preview"); // from the console's preview links
     const { units, attributes, experiments, flags, previews = linked.length ? linked : undefined } = o;
+    if ("treatments" in o) {
+      if (previews?.length && !o.treatments?.some((t) => t.reason == "forced")) warn("the preview is ignored: pass previews in the server's request");
+      if (embedded.treatments && units?.length && !embedded.units) warn("the embedded treatments name no units: pass units in the server's request");
+      return (shown = o);
+    }
     const question = { unit, units, experiments, flags, previews, attributes: { user_agent: navigator.userAgent, ...attributes } };
     const key = text(question);
     const cached = memory.question == key ? memory.answer : null;
@@ -166,9 +170,10 @@ export function connect(options) {
       const time = (item) => new Date(Math.min(item.at, now));
       const body = batch.event
         ? { events: [...batch.items.values()].map((item) => ({ occurred_at: time(item), ...item.event })) }
-        : { ...batch.exposure, exposed_at: time(batch) };
+        : { ...batch.exposure, runs: batch.runs, exposed_at: time(batch) };
       return { ...body, sent_at: new Date(now) };
     }, batch.token, wait);
+    if (answer?.json.field == "runs" && batch.runs) return send({ ...batch, runs: undefined }, wait); // an older node
     if (!answer || answer.json.field == "sent_at" || (answer.status == 401 && batch.who == who)) return false;
     for (const r of answer.json.results || []) if (r.result == "rejected") warn(`${r.field}: ${r.reason}`);
     for (const key of batch.items.keys()) drop(key);
@@ -215,7 +220,7 @@ export function connect(options) {
     memory.seen[experiment] = { run, epoch, at: Date.now() };
     save(MEMORY, memory);
     // The response omits the experiment's unit type, so send all units. xpd ignores units of other types.
-    for (const u of [unit, ...(o.units || [])]) enqueue({ exposure: { unit: u, experiments: [experiment] } });
+    for (const u of [unit, ...(o.units || [])]) enqueue({ exposure: { unit: u, experiments: [experiment] }, runs: { [experiment]: run } });
   }
 
   const xpd = {

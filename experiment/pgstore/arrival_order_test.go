@@ -284,8 +284,16 @@ func TestExpose_afterNewRun(t *testing.T) {
 	a.minutes.Store(200)
 	a.must(a.StepExperiment(t.Context(), "button", experiment.Step{NewRun: true}, 0))
 	storetest.MustDecide(t, a.Store, storetest.User(1), "button")
-	a.expose(1, 11)
+	a.expose(1, 12)
+	a.want(1, "200/-", "10/12")
+
+	// A page still shows the treatment of the first run.
+	a.send(1, experiment.ExposureRequest{Experiment: "button", At: minute(200), Run: 1})
+	a.send(1, experiment.ExposureRequest{Experiment: "button", At: minute(11), Run: 1})
+	a.send(1, experiment.ExposureRequest{Experiment: "button", At: minute(10), Run: 1, Untrusted: true})
 	a.want(1, "200/-", "10/11")
+	a.send(1, experiment.ExposureRequest{Experiment: "button", At: minute(200), Run: 2})
+	a.want(1, "200/200", "10/11")
 
 	a.expose(2, 11)
 	a.assign(2, 10)

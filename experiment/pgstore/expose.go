@@ -108,6 +108,9 @@ func (c exposureCall) buildRows(ctx context.Context, snap *experiment.Snapshot, 
 		if r.Untrusted {
 			rows[i].trustedAt = c.now
 		}
+		if snap.ShowsEndedRun(r) {
+			continue
+		}
 		var precedesRun bool
 		if rows[i].run, precedesRun = snap.ExposureRun(r.Experiment, c.unit.Type, rows[i].trustedAt); precedesRun {
 			if rows[i].run, err = findRunAt(ctx, c.s.db, rows[i].run, at); err != nil {

@@ -33,6 +33,7 @@ type BatchRequest struct {
 // TreatmentsResponse holds the treatments of a unit.
 type TreatmentsResponse struct {
 	Unit       Unit                        `json:"unit"`
+	Units      []Unit                      `json:"units,omitempty"` // The other IDs in the request, which the browser SDK needs in an embedded response.
 	Treatments []Decision                  `json:"treatments"`
 	Values     map[string]experiment.Value `json:"values,omitempty"` // The merged values of all treatments, flags and domains.
 	Flags      []experiment.FlagDecision   `json:"flags,omitempty"`  // The details of the flags that the request names.
@@ -97,6 +98,8 @@ type ExposuresRequest struct {
 	At time.Time `json:"exposed_at,omitzero"`
 	// The current time on the client's clock. The node corrects the other times of the request for the clock skew.
 	SentAt time.Time `json:"sent_at,omitzero"`
+	// The run of the treatment that the unit saw, by experiment. If a new run had started by then, the result is not_assigned.
+	Runs map[string]int `json:"runs,omitempty"`
 }
 
 // ExposuresResponse has one result for each experiment of the request.

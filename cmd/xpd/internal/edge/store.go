@@ -107,6 +107,8 @@ func (s store) Expose(ctx context.Context, u experiment.Unit, requests []experim
 	for i, r := range requests {
 		results[i].Experiment = r.Experiment
 		switch runID, known := definitions.Run(r.Experiment); {
+		case definitions.ShowsEndedRun(r):
+			results[i].Outcome = experiment.ExposureNotAssigned
 		case runID != 0 || !current:
 			results[i].Outcome, results[i].At = experiment.ExposureConfirmed, at
 			// The SDK uses Run only to skip repeated exposures. A negative value cannot equal the run number that exposeEvaluated
