@@ -41,6 +41,7 @@ func TestEvents_stamps(t *testing.T) {
 		s.want(c.token, "/v1/events", body, 200, `"accepted":1`)
 		s.wantStored(fmt.Sprintf(`%s OFFSET %d`, storedStampsSQL, i), fmt.Sprintf("(%d,%s)", i, c.want))
 	}
+	s.wantStored(`SELECT count(*) FROM event WHERE occurred_at <> coalesce(created_at, received_at)`, "(0)")
 	s.want(server, "/v1/events", events(stampedTotal(9, 1, "noon")), 200, `"field":"events[0].created_at"`)
 	s.want(server, "/v1/units/user/ann", "", 200, `"created_at":"2026-03-01T11:00:00.000001Z"`)
 	s.want(server, "/v1/export/events", "", 200, `"created_at":"2026-03-01T11:00:00.000001Z"`)

@@ -155,6 +155,9 @@ func (r *Recorder) Record(e Event) error {
 	}
 	if e.OccurredAt.IsZero() {
 		e.OccurredAt = now
+		if !e.CreatedAt.IsZero() && e.CreatedAt.Before(now) {
+			e.OccurredAt = e.CreatedAt
+		}
 	}
 	if e.CreatedAt.IsZero() {
 		e.CreatedAt = r.stamps.next(now)

@@ -75,7 +75,7 @@ func TestRecorder_stampsEvents(t *testing.T) {
 			t.Fatalf("Close() = %v with %d events, want %d", err, len(n.stored), len(want))
 		}
 		for i, e := range n.stored {
-			if !e.CreatedAt.Equal(want[i]) || e.Type != view.Type {
+			if !e.CreatedAt.Equal(want[i]) || e.Type != view.Type || !want[i].IsZero() && e.OccurredAt.After(want[i]) {
 				t.Errorf("event %d is %+v, want the stamp %s", i, e, want[i])
 			}
 		}

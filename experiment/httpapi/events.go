@@ -29,7 +29,7 @@ type eventInput struct {
 	ID         string              `json:"id"`
 	Unit       unitInput           `json:"unit"`
 	Type       string              `json:"type"`
-	OccurredAt *string             `json:"occurred_at"` // the default is now
+	OccurredAt *string             `json:"occurred_at"` // the default is created_at, or else now
 	Value      *float64            `json:"value"`
 	ItemsTotal *clientinput.Amount `json:"items_total"`
 	Discounts  *clientinput.Amount `json:"discounts"`
@@ -159,6 +159,9 @@ func (in *eventInput) parse(ctx context.Context, raw json.RawMessage, now time.T
 			return e, nil, err
 		}
 		e.CreatedAt = correctStamp(stamp, offset, now)
+		if in.OccurredAt == nil {
+			e.OccurredAt = e.CreatedAt
+		}
 	}
 	return e, dropped, cmp.Or(checkSigned(ctx, e.Unit), e.Validate(now))
 }

@@ -24,7 +24,7 @@ type Event struct {
 	// Required in a request. The history of a unit has this field only for a merged identity.
 	Unit Unit   `json:"unit,omitzero" jsonschema:"required"`
 	Type string `json:"type" jsonschema:"pattern=^[a-z0-9_-]{1\\,64}$"`
-	// At most 5 minutes in the future. The default is now.
+	// At most 5 minutes in the future. The default is created_at, or else now.
 	OccurredAt time.Time `json:"occurred_at,omitzero"`
 	Value      *float64  `json:"value,omitempty" jsonschema:"format=double,minimum=-1e+19,maximum=1e+19"`
 	// Required for a purchase, in minor units of the currency. A negative total is a refund.
