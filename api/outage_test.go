@@ -106,3 +106,21 @@ func TestFlags_nodeStartsDuringOutage(t *testing.T) {
 	awaitResponse(t, first, "POST /v1/flags/killed/switch-on", `{}`, "")
 	awaitResponse(t, restarted, "POST /ofrep/v1/evaluate/flags/killed", `{"context":{"targetingKey":"ann"}}`, `"value":true`)
 }
+
+func TestRequests_failAtOnceOnANodeThatStartedDuringOutage(t *testing.T) {
+	t.Parallel()
+	down := new(atomic.Bool)
+	down.Store(true)
+	node := apitest.Serve(t, apitest.NewDB(t), func(o *api.Options) {
+		o.DB, o.MaxBlocked = outageDB{o.DB, down}, func() time.Duration { return 0 }
+	})
+	const unit = `{"unit":{"type":"user","id":"ann"},`
+	for _, path := range []string{"/v1/treatments", "/v1/exposures"} {
+		got, _ := send(t, node.Routes, http.MethodPost, path, unit+`"experiments":["a"]}`, "Content-Type", "application/json")
+		if !strings.Contains(got, "has been blocked") {
+			t.Errorf("POST %s = %s, want the error of a blocked database", path, got)
+		}
+	}
+	down.Store(false)
+	awaitResponse(t, node, "POST /v1/treatments", unit+`"flags":["a"]}`, "")
+}

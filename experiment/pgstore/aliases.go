@@ -38,7 +38,7 @@ func (s *Store) AliasAt(ctx context.Context, from, to experiment.Unit, at time.T
 	if from.Type != to.Type {
 		return &experiment.InvalidError{Field: "to.type", Reason: fmt.Sprintf("must be %q, because only IDs of the same unit type can be merged", from.Type)}
 	}
-	snap, err := s.Definitions(ctx)
+	snap, err := s.definitionsUnlessBlocked(ctx)
 	if err != nil {
 		return err
 	}

@@ -21,7 +21,7 @@ import (
 func (s *Store) Expose(
 	ctx context.Context, u experiment.Unit, requests []experiment.ExposureRequest,
 ) ([]experiment.ExposureResult, error) {
-	snap, err := s.Definitions(ctx)
+	snap, err := s.definitionsUnlessBlocked(ctx)
 	var results []experiment.ExposureResult
 	if err == nil && len(requests) > 0 {
 		results, err = exposureCall{s: s, unit: u, requests: requests, now: s.timestamp()}.run(ctx, snap)

@@ -26,7 +26,7 @@ func (s *Store) definitionsFor(ctx context.Context, q experiment.Question) (*exp
 			return snap, err
 		}
 	}
-	return s.Definitions(ctx)
+	return s.definitionsUnlessBlocked(ctx)
 }
 
 // decideStateless serves a request for flags that needs no assignment. It reads the database only if stored data can change the

@@ -56,12 +56,21 @@ func (s *Store) openOutageCache(dir string) {
 	})
 }
 
+// definitionsUnlessBlocked is Definitions for a request about a unit. If the node has not reached the database within
+// Options.MaxBlocked of its start, the request fails at once, as in a blocked queue.
+func (s *Store) definitionsUnlessBlocked(ctx context.Context) (*experiment.Snapshot, error) {
+	if s.snapshot.Load() == nil && s.maxBlocked != nil && time.Since(s.createdAt) > s.maxBlocked() {
+		return nil, blockedError{}
+	}
+	return s.Definitions(ctx)
+}
+
 // FlagDefinitions is Definitions for the evaluation of flags. If the node has not reached the database since its start, it returns
 // the definitions from Options.CacheDir. These may be outdated, so they must not be used to enroll a unit.
 func (s *Store) FlagDefinitions(ctx context.Context) (*experiment.Snapshot, error) {
 	c := &s.outage
 	if c.fromFile == nil || s.snapshot.Load() != nil {
-		return s.Definitions(ctx)
+		return s.definitionsUnlessBlocked(ctx)
 	}
 	soon, cancel := context.WithDeadline(ctx, c.usableFrom)
 	defer cancel()

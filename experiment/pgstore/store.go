@@ -95,6 +95,7 @@ type Store struct {
 
 	mayApprove func(person, owner string) bool
 	maxBlocked func() time.Duration
+	createdAt  time.Time
 	onErasure  func(erasure.Ledger)
 
 	imports  *imports.Importer
@@ -143,7 +144,7 @@ func New(o Options) (*Store, error) {
 	s := &Store{
 		db: o.DB, listen: o.ListenConn, now: o.Now, log: o.Logger, cache: units, compiler: rules,
 		loading: semaphore.NewWeighted(1), changing: semaphore.NewWeighted(1), aliasFollower: aliasFollower{db: o.DB, cache: units},
-		mayApprove: o.MayApprove, maxBlocked: o.MaxBlocked, onErasure: o.OnErasure, reloaded: make(chan struct{}, 1),
+		mayApprove: o.MayApprove, maxBlocked: o.MaxBlocked, onErasure: o.OnErasure, reloaded: make(chan struct{}, 1), createdAt: time.Now(),
 	}
 	if o.CacheDir != "" {
 		s.openOutageCache(o.CacheDir)
