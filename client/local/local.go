@@ -53,6 +53,9 @@ type Options struct {
 	// responds, except for one trial every 500 ms. Timeout defaults to the client's option GiveUp, or else to 1 s. With a
 	// negative value, an evaluation waits until its context ends or the process goes offline.
 	Timeout time.Duration
+	// MergeDelay is how long Alias waits after a new merge. With 500 ms, other connected processes know of the merge before the
+	// user's next request, and do not bucket the account's ID as a new unit. By default, Alias does not wait.
+	MergeDelay time.Duration
 	// Units is the size of the cache of recent units. The cache holds up to twice this number. It defaults to 50,000.
 	Units int
 	// Recorder configures how exposures and events are sent. Its field Room also limits the number of unstored
@@ -173,7 +176,7 @@ func newRecorder(c *client.Client, o Options) (*client.Recorder, error) {
 	return client.OpenRecorder(c, o.Folder, o.Recorder)
 }
 
-// Alias is like client.Client.Alias. In this process, the merge takes effect immediately.
+// Alias is like client.Client.Alias. In this process, the merge takes effect immediately. See also Options.MergeDelay.
 func (l *Client) Alias(ctx context.Context, from, to client.Unit) error {
 	return l.AliasAt(ctx, from, to, time.Time{})
 }
@@ -184,9 +187,17 @@ func (l *Client) AliasAt(ctx context.Context, from, to client.Unit, at time.Time
 		return err
 	}
 	err := l.c.AliasAt(ctx, from, to, at)
+	ids := []experiment.Print{fingerprintOf(from), fingerprintOf(to)}
 	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.cache.markMerged([]experiment.Print{fingerprintOf(from), fingerprintOf(to)}, time.Now()) // the merge may have succeeded despite an error
+	isNew := slices.ContainsFunc(ids, func(p experiment.Print) bool {
+		_, isRecent := l.cache.merged[p]
+		return isRecent || !l.view.identities.Has(p)
+	})
+	l.cache.markMerged(ids, time.Now()) // the merge may have succeeded despite an error
+	l.mu.Unlock()
+	if err == nil && isNew {
+		sleep(ctx, l.lease.o.MergeDelay)
+	}
 	return err
 }
 

@@ -34,6 +34,7 @@ type edgeCmd struct {
 	Name         string        `env:"XPD_EDGE_NAME" placeholder:"NAME" help:"Name of the edge's lease, which experimenters see when an edit waits (default: the host name and process ID)."`
 	Lease        time.Duration `default:"10s" env:"XPD_EDGE_LEASE" placeholder:"DURATION" help:"How long the edge enrolls new units without reaching a node. Edits wait this long for an edge that is killed or unreachable."`
 	Timeout      time.Duration `default:"200ms" env:"XPD_EDGE_TIMEOUT" placeholder:"DURATION" help:"Maximum time that an evaluation waits for a node. The edge then returns the values that it knows. Keep this well below the timeout of your SDKs."`
+	MergeDelay   time.Duration `default:"500ms" env:"XPD_EDGE_MERGE_DELAY" placeholder:"DURATION" help:"Time that the response to a new merge of IDs waits, so that other edges learn of the merge first. Use 0 if each user stays on one edge."`
 	CacheUnits   int           `default:"25000" env:"XPD_EDGE_CACHE_UNITS" placeholder:"N" help:"Number of recent units that keep their treatments while the edge is offline."`
 	Drain        time.Duration `default:"5s" env:"XPD_EDGE_DRAIN" placeholder:"DURATION" help:"Time that running requests get to finish at shutdown. Sending the spool then gets the same time."`
 	LogLevel     slog.Level    `default:"info" env:"XPD_EDGE_LOG_LEVEL" placeholder:"LEVEL" help:"Log level: debug, info, warn or error."`
@@ -61,7 +62,8 @@ func (c *edgeCmd) Run(ctx context.Context, s streams) error {
 	return edge.Run(ctx, edge.Options{
 		Cluster: cluster, Listen: c.Listen, HealthListen: c.HealthListen, TokenFile: c.Tokens, TLSCert: c.TLSCert, TLSKey: c.TLSKey,
 		Dir: c.Dir, MaxSpoolBytes: c.MaxSpoolMB << 20, Name: c.Name, Lease: c.Lease, Timeout: c.Timeout, Drain: c.Drain, CacheUnits: c.CacheUnits,
-		Logger: newDaemonLogger(s.err, c.LogLevel), Registry: newProcessRegistry(),
+		MergeDelay: c.MergeDelay,
+		Logger:     newDaemonLogger(s.err, c.LogLevel), Registry: newProcessRegistry(),
 	})
 }
 

@@ -44,6 +44,7 @@ type Options struct {
 	Name          string
 	Lease         time.Duration
 	Timeout       time.Duration
+	MergeDelay    time.Duration
 	Drain         time.Duration
 	CacheUnits    int
 
@@ -165,7 +166,7 @@ func (e *edge) checkConnection(ctx context.Context) error {
 // startService waits for the definitions, and then makes the API available.
 func (e *edge) startService(ctx context.Context) error {
 	sdk, err := local.NewWith(ctx, e.cluster, local.Options{
-		Name: e.Name, Lease: e.Lease, Folder: e.Dir, Units: e.CacheUnits, Timeout: e.Timeout, Logger: e.Logger,
+		Name: e.Name, Lease: e.Lease, Folder: e.Dir, Units: e.CacheUnits, Timeout: e.Timeout, MergeDelay: e.MergeDelay, Logger: e.Logger,
 		Recorder: client.RecorderOptions{MaxSpoolBytes: e.MaxSpoolBytes},
 	})
 	if err != nil {
