@@ -218,6 +218,12 @@ func (r *Recorder) ExposeAt(u Unit, at time.Time, treatments ...Treatment) error
 	if _, err := experiment.AdmitUnit(u.Type, u.ID); err != nil {
 		return fmt.Errorf("client: record an exposure: %w", err)
 	}
+	s.Runs = map[string]int{}
+	for key, run := range runs {
+		if run.no > 0 {
+			s.Runs[key] = run.no
+		}
+	}
 	if err := r.enqueue(&r.exposures, s); err != nil {
 		return err
 	}

@@ -197,14 +197,18 @@ func explainLostExposure(x Exposure) error {
 		return fmt.Errorf("%s: no experiment has this key", x.Result)
 	}
 	return fmt.Errorf("%s: the unit has no assignment in this experiment: check the unit's type and ID; the unit may also have been erased, "+
-		"or an older node received the exposure before another process had stored the assignment", x.Result)
+		"a new run may have started, or an older node received the exposure before another process had stored the assignment", x.Result)
 }
 
 // postExposure sends one exposure request. Like postEvents, it repeats the request with sent_at if the time is rejected.
 func (r *Recorder) postExposure(ctx context.Context, s wire.ExposuresRequest) ([]Exposure, error) {
 	var out wire.ExposuresResponse
 	corrected, err := r.postTimes(ctx, "/v1/exposures", s, &out)
-	if p, refused := errors.AsType[*Problem](err); refused && p.Field == "exposed_at" && !corrected {
+	switch p, refused := errors.AsType[*Problem](err); {
+	case refused && p.Field == "runs" && s.Runs != nil: // Older nodes and edges reject the field.
+		s.Runs = nil
+		return r.postExposure(ctx, s)
+	case refused && p.Field == "exposed_at" && !corrected:
 		r.clockAhead.Store(true)
 		return r.postExposure(ctx, s)
 	}

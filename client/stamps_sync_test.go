@@ -2,6 +2,7 @@ package client_test
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -18,9 +19,13 @@ import (
 type stampNode struct {
 	isOlder bool
 	stored  []client.Event
+	runs    []int // the run that each request for an exposure named
 }
 
 func (n *stampNode) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.URL.Path == "/v1/exposures" {
+		return n.rejectRuns(r)
+	}
 	var in wire.EventsRequest
 	var out wire.EventsResponse
 	if r.URL.Path == "/v1/events" {
@@ -38,6 +43,31 @@ func (n *stampNode) RoundTrip(r *http.Request) (*http.Response, error) {
 	w := httptest.NewRecorder()
 	err := json.NewEncoder(w).Encode(out)
 	return w.Result(), err
+}
+
+// rejectRuns confirms an exposure unless it names a run, as an older node does.
+func (n *stampNode) rejectRuns(r *http.Request) (*http.Response, error) {
+	var in wire.ExposuresRequest
+	err := json.NewDecoder(r.Body).Decode(&in)
+	w := httptest.NewRecorder()
+	if n.runs = append(n.runs, in.Runs["button"]); in.Runs == nil {
+		fmt.Fprint(w, `{"exposures":[{"experiment":"button","result":"confirmed","exposed_at":"2000-01-01T00:00:00Z"}]}`)
+	} else {
+		w.Header().Set("Content-Type", "application/problem+json")
+		w.WriteHeader(http.StatusBadRequest)
+		fmt.Fprint(w, `{"type":"/problems/unknown-field","title":"unknown","status":400,"field":"runs"}`)
+	}
+	return w.Result(), err
+}
+
+func TestRecorder_runsToOlderNode(t *testing.T) {
+	t.Parallel()
+	n := new(stampNode)
+	r := client.NewRecorder(newStampClient(t, n), client.RecorderOptions{})
+	err := r.Expose(view.Unit, client.Treatment{Experiment: "button", Reason: experiment.ReasonAssigned, Run: 3})
+	if err = errors.Join(err, r.Close(t.Context())); err != nil || fmt.Sprint(n.runs) != "[3 0]" {
+		t.Errorf("the requests named the runs %v, %v; want run 3 and then none", n.runs, err)
+	}
 }
 
 func newStampClient(t *testing.T, n *stampNode) *client.Client {

@@ -97,7 +97,7 @@ class Session {
   addExposure(unit, treatment) {
     if (!this.exposed.add(unit, treatment)) return true;
     const { experiment } = treatment;
-    const exposure = { unit, experiments: [experiment], exposed_at: new Date() };
+    const exposure = { unit, experiments: [experiment], exposed_at: new Date(), runs: { [experiment]: treatment.run } };
     const added = this.exposures.add(JSON.stringify(exposure), () => this.exposed.forget(unit, experiment));
     if (added) this.dispatcher.wake();
     return added;
@@ -141,7 +141,11 @@ class Session {
    * @returns {Promise<string[]>}
    */
   async sendExposure(exposure) {
-    const [{ experiment, result, pending }] = (await this.postWithSentAt("/v1/exposures", exposure)).exposures;
+    const response = await this.postWithSentAt("/v1/exposures", exposure).catch((error) => {
+      if (error.type !== "/problems/unknown-field") throw error; // Older nodes and edges reject the runs.
+      return this.postWithSentAt("/v1/exposures", JSON.stringify({ ...JSON.parse(exposure), runs: undefined }));
+    });
+    const [{ experiment, result, pending }] = response.exposures;
     // xpd keeps a pending exposure until the assignment arrives, which may never happen.
     if (pending) this.exposed.forget(JSON.parse(exposure).unit, experiment);
     return [!pending && ["not_assigned", "unknown_experiment"].includes(result) ? `${experiment}: ${result}` : ""];

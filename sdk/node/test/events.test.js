@@ -178,3 +178,11 @@ test("an exposure is sent once, unless it was lost", async (f) => {
   assert.equal(client.expose(/** @type {any} */ (Promise.resolve(treatment))), false);
   f.assertLoggedOnce("needs the awaited result");
 });
+
+test("an older node gets exposures without runs", async (f) => {
+  const server = await f.serve((_, body) => (body.runs ? problem(400, "unknown-field") : undefined));
+  const client = f.connect([server]);
+  client.expose(await client.treatment("ann", "button"));
+  assert.ok(await client.flush(LONG_TIMEOUT));
+  assert.deepEqual([server.requests.slice(1).map(({ body }) => body.runs), f.logged], [[{ button: 1 }, undefined], []]);
+});

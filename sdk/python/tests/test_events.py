@@ -221,3 +221,10 @@ class DeliveryTest(TestCase):
         self.assertEqual(client.stats(), xpd.Stats(queued=0, sent=1, lost=1))
         self.assertIn("sent_at", server.requests[-1][1])
         self.assert_logged("button: not_assigned")
+
+    def test_older_node_gets_exposures_without_runs(self) -> None:
+        server = self.serve(lambda path, body: problem(400, "unknown-field") if "runs" in body else None)
+        client = self.connect(server.url)
+        client.expose(client.treatment("ann", "button"))
+        self.assertTrue(client.flush(LONG_TIMEOUT))
+        self.assertEqual(([body.get("runs") for _, body in server.requests[1:]], self.logged), ([{"button": 1}, None], []))

@@ -90,7 +90,8 @@ class Session:
         """Queue an exposure, unless the same exposure was queued recently."""
         if not self._exposed.add(unit, treatment):
             return True
-        exposure = {"unit": unit._asdict(), "experiments": [treatment.experiment], "exposed_at": format_now()}
+        exposure: JSON = {"unit": unit._asdict(), "experiments": [treatment.experiment], "exposed_at": format_now()}
+        exposure["runs"] = {treatment.experiment: treatment.run}
         return self.exposures.add(encode_json(exposure), on_loss=partial(self._exposed.forget, unit, treatment.experiment))
 
     def flush(self, timeout: float) -> bool:
@@ -123,7 +124,13 @@ class Session:
         return [f"{r.get('field')}: {r.get('reason')}" if r["result"] == "rejected" else None for r in results]
 
     def _send_exposure(self, batch: list[bytes], timeout: float) -> list[Optional[str]]:
-        (result,) = self._post_with_sent_at("/v1/exposures", batch[0], timeout)["exposures"]
+        try:
+            response = self._post_with_sent_at("/v1/exposures", batch[0], timeout)
+        except RejectedError as error:
+            if error.type != "/problems/unknown-field":  # Older nodes and edges reject the runs, which are the last member.
+                raise
+            response = self._post_with_sent_at("/v1/exposures", batch[0].rpartition(b',"runs":')[0] + b"}", timeout)
+        (result,) = response["exposures"]
         if result.get("pending"):  # xpd keeps the exposure until the assignment arrives, which may never happen.
             self._exposed.forget(Unit(**json.loads(batch[0])["unit"]), result["experiment"])
             return [None]

@@ -106,3 +106,25 @@ func TestEdge_exposesAgainAfterErasure(t *testing.T) {
 		t.Errorf("a merge from before the erasure has stored %d IDs", n)
 	}
 }
+
+// An edge that is cut off does not know that the run has ended, so it must pass the run on.
+func TestEdge_ignoresExposureToEndedRun(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, true)
+	o := c.edgeOptions()
+	o.Lease = time.Second
+	e := startEdge(t, o)
+	c.cut.Store(true)
+	waitFor(t, "a new run starts", func() bool {
+		_, err := c.admin.MoveExperiment(t.Context(), "button", client.NewRun, 2)
+		return err == nil
+	})
+	must(c.admin.Treatment(t.Context(), client.Unit{Type: "user", ID: "ann"}, "button"))(t)
+	const exposure = `{"unit":{"type":"user","id":"ann"},"experiments":["button"],"runs":{"button":1}}`
+	e.want(200, `"confirmed"`, postExposures, exposure)
+	c.cut.Store(false)
+	e.waitUntilExposuresAreSent()
+	if n := c.count("exposure"); n != 0 {
+		t.Errorf("%d exposures are stored, want none", n)
+	}
+}

@@ -111,11 +111,14 @@ func (s store) Expose(ctx context.Context, u experiment.Unit, requests []experim
 			results[i].Outcome = experiment.ExposureNotAssigned
 		case runID != 0 || !current:
 			results[i].Outcome, results[i].At = experiment.ExposureConfirmed, at
-			// The SDK uses Run only to skip repeated exposures. A negative value cannot equal the run number that exposeEvaluated
-			// passes. With outdated definitions or an old time, the exposure may belong to another run, so it must not count as repeated.
+			// If the caller names no run, the SDK gets a negative value, which it uses only to skip repeated exposures.
+			// With outdated definitions or an old time, the exposure may belong to another run, so it must not count as repeated.
 			run := -int(runID)
 			if !current || now.Sub(at) > experiment.ScheduleMargin {
 				run = -int(time.Now().UnixNano())
+			}
+			if r.Run > 0 {
+				run = r.Run
 			}
 			seen = append(seen, client.Treatment{Experiment: r.Experiment, Reason: experiment.ReasonAssigned, Run: run, ExposureEpoch: definitions.ExposureEpoch()})
 		case known:
