@@ -18,6 +18,9 @@ const BACKGROUND_TIMEOUT = 20e3; // milliseconds; longer than a node waits for a
 /** @type {WeakMap<Session, string>} The tokens are kept here, so that printing a client does not reveal its token. */
 const tokens = new WeakMap();
 
+/** @type {(response: { treatments?: { reason: string }[] }) => boolean} */
+const isFromOfflineEdge = ({ treatments = [] }) => treatments.some(({ reason }) => reason === "lease_ended");
+
 class Session {
   /**
    * @param {import("./address").Address[]} addresses
@@ -48,21 +51,25 @@ class Session {
   }
 
   /**
+   * Sends a request. If an offline edge could not enroll the unit, the other addresses are briefly tried too.
    * @param {import("./transport").Request} request
    * @returns {Promise<any>}
    */
-  async post(request) {
-    const response = await new Promise((resolve, reject) => {
-      const call = new Call(this.addresses, tokens.get(this) || "", request, (error, result) => {
+  async post(request, addresses = this.addresses) {
+    const [response, responder] = await new Promise((resolve, reject) => {
+      const call = new Call(addresses, tokens.get(this) || "", request, (error, result) => {
         this.calls.delete(call);
         if (error) reject(error);
-        else resolve(result);
+        else resolve([result, call.responder]);
       });
       this.calls.add(call);
       call.startAttempt();
     });
     for (const warning of response.warnings || []) this.log.warn(request.path, `${request.path} returned a warning: ${warning}`);
-    return response;
+    const others = isFromOfflineEdge(response) ? addresses.filter((a) => a !== responder && a.avoidUntil <= performance.now()) : [];
+    if (others.length === 0) return response;
+    const other = await this.post({ ...request, timeout: request.timeout / 4, retry: false }, others).catch(() => response);
+    return isFromOfflineEdge(other) ? response : other;
   }
 
   /**

@@ -57,6 +57,8 @@ class Call {
     /** @type {NodeJS.Timeout | undefined} */
     this.nextStart = undefined;
     this.finished = false;
+    /** @type {Address | undefined} The address that completed the request. */
+    this.responder = undefined;
     /** @type {NodeJS.Timeout | undefined} */
     this.ticker = undefined;
     this.countDown(request.timeout);
@@ -107,6 +109,7 @@ class Call {
     const parsed = parseObject(body);
     if (status === 200 && parsed[RESULT_FIELDS[this.request.path]]) {
       address.avoidUntil = 0;
+      this.responder = address;
       return this.finish(null, parsed);
     }
     const type = typeof parsed.type === "string" && parsed.type.startsWith("/problems/") ? parsed.type : "";

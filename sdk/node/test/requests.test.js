@@ -220,3 +220,10 @@ test("invalid options throw, and nothing reveals the token", async () => {
   }
   assert.doesNotMatch(inspect(new Client("http://[::1]:8301", { token: "secret" }), { depth: 9 }), /secret/);
 });
+
+test("an offline edge is the last resort", async (f) => {
+  const offline = await f.serve(() => [200, { treatments: [{ experiment: "button", reason: "lease_ended" }] }]);
+  const failing = await f.serve(() => problem(503, "unavailable"));
+  assert.equal((await f.connect([offline, offline, await f.serve()]).treatment("ann", "button")).key, "green");
+  assert.equal((await f.connect([offline, failing]).treatment("ann", "button")).reason, "lease_ended");
+});

@@ -225,6 +225,12 @@ class ConnectionTest(TestCase):
                 self.assertEqual(self.connect(url, token="secret\n").treatment("ann", "button").key, "green")
         self.assertEqual((tcp.requests[0][0], tcp.authorization), ("/xpd/v1/treatments", "Bearer secret"))
 
+    def test_offline_edge_is_the_last_resort(self) -> None:
+        offline = self.serve(lambda path, body: (200, {"treatments": [{"experiment": "button", "reason": "lease_ended"}]}))
+        failing = self.serve(lambda path, body: problem(503, "unavailable"))
+        self.assertEqual(self.connect(offline.url, offline.url, self.serve().url).treatment("ann", "button").key, "green")
+        self.assertEqual(self.connect(offline.url, failing.url).treatment("ann", "button").reason, "lease_ended")
+
     def test_timeout_and_failover_cover_dns_lookups(self) -> None:
         server, resolve = self.serve(), socket.getaddrinfo
 

@@ -20,7 +20,7 @@ from ._errors import RejectedError, ThrottledLog, logger
 from ._exposure_cache import ExposureCache
 from ._operation import Operation, run
 from ._queue import Queue
-from ._transport import JSON, LATER_HEDGE_DELAY, Call, Request
+from ._transport import JSON, LATER_HEDGE_DELAY, Request, send_request
 from ._treatments import Treatment
 from ._units import Unit
 
@@ -66,7 +66,7 @@ class Session:
 
     def post(self, request: Request) -> Operation[JSON]:
         try:
-            response = yield from Call(self._pools, self._settings.token, request).send()
+            response = yield from send_request(self._pools, self._settings.token, request)
         finally:
             if self._closed:
                 self._close_connections()

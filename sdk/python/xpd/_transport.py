@@ -4,7 +4,8 @@ import http.client
 import json
 import random
 import time
-from dataclasses import dataclass
+from contextlib import suppress
+from dataclasses import dataclass, replace
 from typing import Any, Callable, Optional, Sequence
 
 from ._connection import Pool, Response, Steps
@@ -70,6 +71,7 @@ class Call:
     def __init__(self, pools: Sequence[Pool], token: str, request: Request) -> None:
         self._pools, self._request = pools, request
         self._headers = {"Authorization": token and f"Bearer {token}", "Xpd-Delay": request.delay}
+        self.responder: Optional[Pool] = None  # the address that completed the request
         self._hedge_delay = min(request.hedge_delay, request.timeout / 3)
         self._stopwatch = _Stopwatch(request.timeout)
         self._next_start = 0.0  # on the stopwatch
@@ -137,7 +139,7 @@ class Call:
         """Return the result of a successful response, raise a final refusal, or record a failure that another address may not have."""
         status, body = response.status, _decode_object(response.body)
         if status == 200 and body.get(RESULT_FIELDS[self._request.path]) is not None:
-            pool.avoid_until = 0.0
+            pool.avoid_until, self.responder = 0.0, pool
             return body
         from_xpd = str(body.get("type")).startswith("/problems/")
         details = [body.get(name) for name in ("title", "field", "detail")] if from_xpd else [repr(response.body[:100])]
@@ -158,6 +160,21 @@ class Call:
         if not self._untried:
             self._next_start += add_jitter(self._backoff)
             self._backoff = min(2 * self._backoff, MAX_BACKOFF)
+
+
+def send_request(pools: Sequence[Pool], token: str, request: Request) -> Operation[JSON]:
+    """Return the response of a Call. If an offline edge could not enroll the unit, briefly try the other addresses too."""
+    call = Call(pools, token, request)
+    response = yield from call.send()
+    if _is_from_offline_edge(response) and (others := [p for p in pools if p is not call.responder and p.avoid_until <= time.monotonic()]):
+        with suppress(RejectedError, UnavailableError):
+            other = yield from send_request(others, token, replace(request, timeout=request.timeout / 4, retry=False))
+            return response if _is_from_offline_edge(other) else other
+    return response
+
+
+def _is_from_offline_edge(response: JSON) -> bool:
+    return any(t["reason"] == "lease_ended" for t in response.get("treatments", ()))
 
 
 def add_jitter(delay: float) -> float:
