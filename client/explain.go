@@ -8,7 +8,8 @@ import (
 	"github.com/xpd-platform/xpd/experiment/wire"
 )
 
-// Question is a request for the treatments of a unit.
+// Question is a request for the treatments of a unit. An empty list counts as an omitted list, so a Question without experiments and
+// flags enrolls the unit in all experiments.
 type Question = wire.TreatmentsRequest
 
 // Answer is the response to a Question. It has either treatments or a problem.

@@ -228,3 +228,9 @@ class DeliveryTest(TestCase):
         client.expose(client.treatment("ann", "button"))
         self.assertTrue(client.flush(LONG_TIMEOUT))
         self.assertEqual(([body.get("runs") for _, body in server.requests[1:]], self.logged), ([{"button": 1}, None], []))
+
+    def test_track_waits_for_the_delivery_under_uwsgi_with_gevent(self) -> None:
+        client = self.connect(self.serve().url)
+        with mock.patch.dict("sys.modules", uwsgi=mock.Mock(opt={"gevent": b"20"})):
+            client.track("ann", "visit")
+        self.assertEqual(client.stats(), xpd.Stats(queued=0, sent=1, lost=0))

@@ -34,7 +34,8 @@ class Queue:
     """Keeps each entry until xpd has stored it or has rejected its content.
 
     Threads start on demand and send at once. Entries that arrive during a request form the next batch. Where uWSGI allows no sender
-    threads, `add` sends from the caller's thread, for at most `inline_timeout` seconds.
+    threads, `add` sends from the caller's thread, for at most `inline_timeout` seconds. Where uWSGI allows no flush at exit, `add`
+    waits equally long for the delivery.
     """
 
     def __init__(
@@ -76,7 +77,7 @@ class Queue:
             self.record_loss("refused", cause)
         if uwsgi.allows_sender_threads():
             self._wake_thread()
-        else:
+        if not uwsgi.allows_sender_threads() or uwsgi.skips_exit_handlers():
             self._send_inline()
         return not cause
 

@@ -15,3 +15,8 @@ def is_master() -> bool:
 def allows_sender_threads() -> bool:
     """Without --enable-threads, a worker keeps the interpreter lock between requests, so a sender thread would not run."""
     return not is_master() and bool(getattr(sys.modules.get("uwsgi"), "has_threads", True))
+
+
+def skips_exit_handlers() -> bool:
+    """With --gevent, a worker ends without running exit handlers, even in a graceful reload."""
+    return "gevent" in getattr(sys.modules.get("uwsgi"), "opt", ())
