@@ -11,7 +11,7 @@ from typing import Any
 from unittest import mock
 
 import xpd
-from xpd._connection import Address
+from xpd._connection import Address, TLSContext
 from xpd._operation import run
 from xpd._transport import Request
 
@@ -245,6 +245,11 @@ class ConnectionTest(TestCase):
         with mock.patch("socket.getaddrinfo", look_up):
             self.assertIn("no response", str(self.connect(hung, timeout=0.05).treatment("ann", "button").error))
             self.assertEqual(self.connect(hung, unknown, good).treatment("ann", "button").key, "green")
+
+    def test_tls_context_follows_monkey_patching(self) -> None:
+        context = TLSContext(None)
+        with mock.patch("ssl.SSLContext") as patched, socket.socket() as sock:
+            self.assertIs(context.wrap_socket(sock, "localhost"), patched.return_value.wrap_socket.return_value)
 
     def test_invalid_options(self) -> None:
         cases: list[tuple[Any, JSON, str]] = [

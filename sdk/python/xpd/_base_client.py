@@ -2,13 +2,12 @@
 
 import os
 import re
-import ssl
 from datetime import datetime
 from typing import Mapping, NamedTuple, Optional, Sequence, TypeVar, Union
 from uuid import UUID
 
 from . import _encoding as encoding
-from ._connection import Address
+from ._connection import Address, TLSContext
 from ._encoding import Number
 from ._errors import Error, RejectedError, ThrottledLog
 from ._operation import Operation
@@ -53,7 +52,7 @@ class BaseClient:
             raise ValueError("at least one address is required, such as http://localhost:8301")
         if not (0 < timeout < float("inf") and queue_size >= 1):
             raise ValueError(f"timeout and queue_size must be positive, but are {timeout} and {queue_size}")
-        tls = ssl.create_default_context(cafile=ca_file) if any(address.uses_tls for address in parsed) else None
+        tls = TLSContext(ca_file) if any(address.uses_tls for address in parsed) else None
         self._settings = Settings(parsed, tls, timeout, queue_size)
         self._sessions: dict[tuple[int, int], Session] = {}
         self.set_token(token)

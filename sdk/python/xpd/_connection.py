@@ -75,10 +75,23 @@ def _parse_ip(host: str) -> Union[ipaddress.IPv4Address, ipaddress.IPv6Address, 
         return None
 
 
+class TLSContext:
+    """An SSLContext that follows monkey patching. gevent replaces the class in a worker, and an earlier context then fails."""
+
+    def __init__(self, ca_file: Union[str, "os.PathLike[str]", None]) -> None:
+        self._ca_file = os.path.abspath(ca_file) if ca_file else None
+        self._context, self._class = ssl.create_default_context(cafile=self._ca_file), ssl.SSLContext
+
+    def wrap_socket(self, sock: socket.socket, host: str) -> ssl.SSLSocket:
+        if self._class is not ssl.SSLContext:
+            self._context, self._class = ssl.create_default_context(cafile=self._ca_file), ssl.SSLContext
+        return self._context.wrap_socket(sock, server_hostname=host, do_handshake_on_connect=False)
+
+
 class Pool:
     """The idle connections to one address. The pool needs no lock, because the operations of a deque are atomic."""
 
-    def __init__(self, address: Address, tls: Optional[ssl.SSLContext]) -> None:
+    def __init__(self, address: Address, tls: Optional[TLSContext]) -> None:
         self.address = address
         self.avoid_until = 0.0  # until this time, other addresses are tried first
         self._tls = tls if address.uses_tls else None
@@ -135,7 +148,7 @@ class Pool:
                 if code := sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
                     raise OSError(code, os.strerror(code)) from None
             if self._tls:
-                sock = self._tls.wrap_socket(sock, server_hostname=self.address.host, do_handshake_on_connect=False)
+                sock = self._tls.wrap_socket(sock, self.address.host)
                 yield from _when_ready(sock, EVENT_READ, sock.do_handshake)
             return sock
         except BaseException:

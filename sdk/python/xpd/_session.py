@@ -3,7 +3,6 @@
 import atexit
 import json
 import os
-import ssl
 import sys
 import threading
 import time
@@ -14,7 +13,7 @@ from typing import Optional
 
 from . import _uwsgi as uwsgi
 from ._breaker import Breaker
-from ._connection import Address, Pool
+from ._connection import Address, Pool, TLSContext
 from ._encoding import encode_json, format_microseconds, format_now
 from ._errors import RejectedError, ThrottledLog, logger
 from ._exposure_cache import ExposureCache
@@ -30,7 +29,7 @@ FLUSH_TIMEOUT = 5.0  # seconds
 @dataclass
 class Settings:
     addresses: list[Address]
-    tls: Optional[ssl.SSLContext]
+    tls: Optional[TLSContext]
     timeout: float
     queue_size: int
     token: str = field(default="", repr=False)
