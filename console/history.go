@@ -72,7 +72,7 @@ func (c *console) history(v *visit) error {
 		q.Settings.Afresh = recompute
 		h, err := v.api.Reports().History(ctx, e.Key, q)
 		if err == nil {
-			history = &h
+			history, v.missing = &h, h.Warnings
 		}
 		return h.GeneratedAt, err
 	})

@@ -64,6 +64,7 @@ func serveHoldoutResult(v *visit) error {
 				source.Metrics = experiment.UsualMetrics()
 				source.Metrics[0].Name, source.Metrics[1].Name = "Buyers", "Sales"
 			}
+			v.missing = findMissingInReport(r)
 			page.Result = newNamedResult(r, source.Definition, unit, false)
 			page.Result.Notes = append(page.Result.Notes, "This report includes all "+words.Plural(unit)+" from their first event, whether or not they are in an experiment.")
 		}

@@ -120,6 +120,7 @@ func serveSharedResult(v *visit) error {
 				periods[i].Author, periods[i].Reason = "", ""
 			}
 		}
+		v.missing = findMissingInReport(r)
 		page.Result = newNamedResult(r, page.Definition, page.Unit, false)
 		return nil
 	})

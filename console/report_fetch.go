@@ -47,7 +47,7 @@ func (v *visit) fetchReport(key string, s content.Settings) (report *content.Rep
 		s.Afresh = recompute && mayRecompute()
 		r, err := v.api.ReportWith(ctx, key, s)
 		if err == nil {
-			report = &r
+			report, v.missing = &r, findMissingInReport(r)
 		}
 		if r.MovedOut { // the events are archived, so the result is final
 			return time.Time{}, err

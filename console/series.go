@@ -4,11 +4,13 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/csv"
 	"net/http"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/xpd-platform/xpd/internal/sheet"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/report/content"
 )
@@ -56,6 +58,7 @@ func (c *console) serveSeries(v *visit) error {
 		q.Settings.Afresh = recompute
 		s, err := v.api.Reports().Series(ctx, q)
 		if err == nil {
+			v.missing = findMissingInSeries(s)
 			page.fill(s.Shown(), names)
 		}
 		return s.GeneratedAt, err
@@ -109,8 +112,12 @@ func (c *console) serveSeriesCSV(v *visit) error {
 	if err != nil {
 		return err
 	}
+	rows := addWarningColumn(s.Table(words.PlainAmount), findMissingInSeries(s), func(text string) string { return text })
+	for i, row := range rows {
+		rows[i] = sheet.EscapeFormulas(row)
+	}
 	var b bytes.Buffer
-	if err := s.WriteSheet(&b); err != nil {
+	if err := csv.NewWriter(&b).WriteAll(rows); err != nil {
 		return err
 	}
 	v.w.Header().Set("Content-Type", "text/csv; charset=utf-8; header=present")

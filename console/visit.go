@@ -31,6 +31,7 @@ type visit struct {
 	person string // the person who owns the token, or ssoUser
 
 	confirmation confirmation
+	missing      missingEvents // set by the code that fetches the page's result
 }
 
 // handler responds to a console request. It returns an error only if it has written nothing.

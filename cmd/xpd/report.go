@@ -103,6 +103,11 @@ func fetchReport(ctx context.Context, service *client.Client, key string, settin
 }
 
 func (c *reportCmd) printHistory(s streams, h content.History) error {
+	if c.CSV { // The other formats contain the warnings.
+		for _, warning := range h.Warnings {
+			warn(s.err, warning)
+		}
+	}
 	switch {
 	case c.JSON:
 		return output.JSON(s.out, h)

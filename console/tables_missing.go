@@ -1,0 +1,47 @@
+package console
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/xpd-platform/xpd/report/content"
+)
+
+// missingEvents holds the warnings about removed events that a page's result needs. A file is read without its page, so
+// every download of the page repeats the warnings.
+type missingEvents []string
+
+func findMissingInReport(r content.Report) missingEvents {
+	warnings := r.Missing.Warnings()
+	if r.Breakdown != nil && r.Breakdown.Missing != nil {
+		warnings = append(warnings, r.Breakdown.Warning())
+	}
+	return warnings
+}
+
+// missingMonthsPattern matches the text of content.MissingMonths.Describe. A series also has other problems, such as an unknown event type.
+var missingMonthsPattern = regexp.MustCompile(`events of \d{4}-\d{2}`)
+
+func findMissingInSeries(s content.Series) (warnings missingEvents) {
+	for _, problem := range s.Problems {
+		if missingMonthsPattern.MatchString(problem) {
+			warnings = append(warnings, sentence(problem))
+		}
+	}
+	return warnings
+}
+
+// addWarningColumn returns a table, whose first row is its header, with the warnings in a last column. Unlike an extra row, a column
+// survives sorting and filtering, and cannot be mistaken for data. Without warnings, the table is unchanged.
+func addWarningColumn[Cell any](rows [][]Cell, warnings missingEvents, newCell func(text string) Cell) [][]Cell {
+	if len(warnings) == 0 || len(rows) == 0 {
+		return rows
+	}
+	out, warning := [][]Cell{append(slices.Clone(rows[0]), newCell("Warning"))}, newCell(strings.Join(warnings, " "))
+	for _, row := range rows[1:] {
+		padding := make([]Cell, max(0, len(rows[0])-len(row)))
+		out = append(out, slices.Concat(row, padding, []Cell{warning}))
+	}
+	return out
+}
