@@ -49,12 +49,23 @@ func (b eventBatch) store(ctx context.Context, tx pgx.Tx, now time.Time) (result
 		}
 	}
 	inserted, err := loadEvents(ctx, tx, b.guess, b.part, b.rows, now)
+	if err != nil {
+		return result, err
+	}
+	// An ID that is derived from a row's content cannot belong to a different event.
+	if b.file.IDs == experiment.IDsFromColumn && int(inserted) < len(b.rows) {
+		warnings, err := describeReusedIDs(ctx, tx, b.rows)
+		if err != nil {
+			return result, fmt.Errorf("cannot compare skipped rows with the stored events: %w", err)
+		}
+		result.Remarks = append(warnings, result.Remarks...)
+	}
 	result.Inserted = min(int(inserted), total)
 	result.Present = total - result.Inserted
 	if archiveWarning != "" && (b.file.Reload || inserted > 0) {
 		result.Remarks = append(result.Remarks, archiveWarning)
 	}
-	return result, err
+	return result, nil
 }
 
 // checkArchivedMonths returns a warning if the batch has events of months that xpd archive has

@@ -1,0 +1,72 @@
+package imports
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/words"
+)
+
+const readEventContentSQL = `
+SELECT id, unit_key, type, coalesce(order_id, ''), coalesce(currency, ''), coalesce(items_total, 0), coalesce(discounts, 0), coalesce(value, 0)
+FROM event WHERE id = ANY ($1::uuid[])`
+
+// eventContent holds the fields of a stored event that show whether a row with the same ID is the same event.
+type eventContent struct {
+	unit                       [16]byte
+	eventType, order, currency string
+	itemsTotal, discounts      int64
+	value                      float64
+}
+
+// matchesRow reports whether r has the stored type, order and amounts. It ignores xpd's own changes: voiding an event and
+// moving an order change the type, and an erasure replaces the unit and the order ID.
+func (c eventContent) matchesRow(r eventRow) bool {
+	e := r.event
+	sameType := c.eventType == e.Type || c.eventType == "("+e.Type+")" || c.eventType == movedType && e.Type == experiment.EventPurchase
+	sameOrder := c.order == e.Order || c.unit != r.unit
+	return sameType && sameOrder && c.currency == e.Currency &&
+		c.itemsTotal == valueOrZero(e.ItemsTotal) && c.discounts == valueOrZero(e.Discounts) && c.value == valueOrZero(e.Value)
+}
+
+func valueOrZero[T any](p *T) (value T) {
+	if p != nil {
+		value = *p
+	}
+	return value
+}
+
+// describeReusedIDs returns a warning if loadEvents has skipped rows because different events have their IDs.
+func describeReusedIDs(ctx context.Context, tx pgx.Tx, rows []eventRow) ([]string, error) {
+	byID := make(map[[16]byte]*eventRow, len(rows))
+	for i := range rows {
+		byID[rows[i].id] = &rows[i]
+	}
+	var id [16]byte
+	var c eventContent
+	var first *eventRow
+	skipped := 0
+	stored, _ := tx.Query(ctx, readEventContentSQL, idsOfEvents(rows)) // ForEachRow also returns the error of Query.
+	_, err := pgx.ForEachRow(stored, []any{&id, &c.unit, &c.eventType, &c.order, &c.currency, &c.itemsTotal, &c.discounts, &c.value}, func() error {
+		if r := byID[id]; !c.matchesRow(*r) {
+			if skipped++; first == nil || r.row < first.row {
+				first = r
+			}
+		}
+		return nil
+	})
+	if err != nil || first == nil {
+		return nil, err
+	}
+	// Callers drop repeated warnings. The event ID keeps the warnings of two batches distinct.
+	example := fmt.Sprintf("event %s, %s at %s", first.id, first.event.Type, first.event.OccurredAt.UTC().Format(time.RFC3339))
+	if first.event.Order != "" {
+		example += fmt.Sprintf(", order %q", first.event.Order)
+	}
+	return []string{"skipped " + words.CountNoun(skipped, "event") + " whose ID is already stored with another amount, order or type (first: " +
+		example + "); give each event and each correction its own ID"}, nil
+}
