@@ -34,8 +34,6 @@ type moneyColumns struct {
 
 const wholeAmountsAdvice = "--whole-amounts minor or major"
 
-const invalidAmountReason = "must be an integer in minor units, such as cents, or a decimal amount such as 19.99"
-
 func newMoneyColumns(t *tabular.Table, e Events) (*moneyColumns, error) {
 	m := &moneyColumns{
 		items: -1, names: [2]string{e.ItemsTotalColumn, e.DiscountsColumn}, mark: e.mark(),
@@ -225,14 +223,14 @@ func (m *moneyColumns) read(fields []string, e client.ImportedEvent) (client.Imp
 	for i, index := range []int{m.items, m.discounts} {
 		a, ok, err := m.parseAmount(fields, index, currency)
 		if err != nil {
-			return e, false, moneyError(m.names[i], err)
+			return e, false, m.explainError(m.names[i], err)
 		}
 		if !ok {
 			continue
 		}
 		n, err := m.toMinorUnits(a, tabular.Trim(fields[index]))
 		if err != nil {
-			return e, false, moneyError(m.names[i], err)
+			return e, false, m.explainError(m.names[i], err)
 		}
 		if i == 0 {
 			if !isCurrencyCode(a.Currency) {
@@ -250,9 +248,20 @@ func isCurrencyCode(s string) bool {
 	return len(s) == 3 && strings.Trim(s, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") == ""
 }
 
-func moneyError(column string, err error) error {
+// describeValidAmount says how to write an amount, given the unit in which this file's integers are read.
+func (m *moneyColumns) describeValidAmount() string {
+	switch {
+	case m.integersAreMajor:
+		return "a number in major units, such as 20 or 19.99"
+	case !m.unitKnown && m.firstDecimal != "": // An integer would be ambiguous.
+		return "a decimal amount such as 19.99"
+	}
+	return "an integer in minor units, such as cents, or a decimal amount such as 19.99"
+}
+
+func (m *moneyColumns) explainError(column string, err error) error {
 	if errors.Is(err, cells.ErrNotNumber) {
-		return errors.New(column + " " + invalidAmountReason)
+		return errors.New(column + " must be " + m.describeValidAmount())
 	}
 	if _, ambiguous := errors.AsType[*cells.DoubtError](err); ambiguous {
 		return fmt.Errorf("%s: %w", column, err)
