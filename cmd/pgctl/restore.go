@@ -144,6 +144,7 @@ func previewText(p pgcluster.RestorePreview, replacesCluster bool) string {
 	if p.Rows != nil {
 		writeWrapped(&b, "  ", "So far, xpd would lose %s, %s and %s. The affected units may get different treatments. Users in the erasure ledger stay erased.",
 			words.CountNoun(p.Rows["assignment"], "assignment"), words.CountNoun(p.Rows["exposure"], "exposure"), words.CountNoun(p.Rows["event"], "event"))
+		writeWrapped(&b, "  ", "Events that xpd import archived has restored since that point are lost too, but are not counted here. Import their files again afterward.")
 	}
 	writeWrapped(&b, "  ", "The cluster keeps serving requests while one node restores the backup. "+
 		"The cluster is then unavailable until a second node has a copy. Logical replication slots are lost. "+

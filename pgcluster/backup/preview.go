@@ -56,7 +56,7 @@ func (r *Runner) Preview(ctx context.Context, repository int, t pgcluster.Restor
 }
 
 // collectLaterData adds the current databases and tablespaces to out. If the target is a time, it also counts the rows
-// of each table that are newer than the target.
+// of each table that are newer than the target, or were imported after the target.
 func (r *Runner) collectLaterData(ctx context.Context, conn *pgx.Conn, out *pgcluster.RestorePreview) error {
 	err := conn.QueryRow(ctx, `SELECT (SELECT array_agg(datname::text ORDER BY datname) FROM pg_database WHERE NOT datistemplate),
 		(SELECT jsonb_object_agg(oid::text, pg_tablespace_location(oid)) FROM pg_tablespace WHERE pg_tablespace_location(oid) <> '')`).
@@ -67,14 +67,18 @@ func (r *Runner) collectLaterData(ctx context.Context, conn *pgx.Conn, out *pgcl
 	if _, err := conn.Exec(ctx, "SET statement_timeout = '4s'"); err != nil {
 		return err
 	}
-	out.Rows = map[string]int64{}
+	rows := map[string]int64{}
 	for _, t := range r.Tables {
 		var n int64
 		sql := fmt.Sprintf("SELECT count(*) FROM %s WHERE %s > $1", pgx.Identifier{"public", t.Name}.Sanitize(), pgx.Identifier{t.Time}.Sanitize())
+		if column, ok := r.ImportTimes[t.Name]; ok {
+			sql += " OR " + pgx.Identifier{column}.Sanitize() + " > $1"
+		}
 		if err := conn.QueryRow(ctx, sql, out.Target.At).Scan(&n); err != nil {
 			return err
 		}
-		out.Rows[t.Name] = n
+		rows[t.Name] = n
 	}
+	out.Rows = rows // In a partial result, a table that was not counted would appear to lose no rows.
 	return nil
 }

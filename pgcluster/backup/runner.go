@@ -55,7 +55,7 @@ type Goal struct {
 // Table names a table and its timestamp column. A restore test compares the table's latest rows.
 type Table struct{ Name, Time string }
 
-// Options configures a Runner. All fields are required.
+// Options configures a Runner. All fields except ImportTimes are required.
 type Options struct {
 	Site
 
@@ -66,6 +66,9 @@ type Options struct {
 	Remote Remote
 	Tables []Table
 	Logger *slog.Logger
+
+	// ImportTimes names, by table, the column that says when a row with an earlier timestamp was imported.
+	ImportTimes map[string]string
 }
 
 // Runner does one node's share of the backup work. Its methods are safe for concurrent use.

@@ -41,6 +41,8 @@ func newBackupRunner(d *daemon, a *agent.Agent) *backup.Runner {
 			return d.nodes.BackupRemote(ctx, node, process, run, in, out)
 		},
 		Tables: []backup.Table{{Name: "assignment", Time: "assigned_at"}, {Name: "exposure", Time: "exposed_at"}, {Name: "event", Time: "received_at"}},
+
+		ImportTimes: map[string]string{"assignment": "imported_at", "exposure": "imported_at"},
 	})
 }
 
