@@ -22,7 +22,7 @@ func TestIncrementalBackup_comparesTheContent(t *testing.T) {
 			b.must(os.WriteFile(file, []byte(content), 0o644))
 			b.must(os.Chtimes(file, modified, modified))
 		}
-		b.pgctl("backup", "now")
+		b.pgctl("backup", "create")
 	}
 	dir := filepath.Join(b.baseDir, "copy")
 	b.pgctl("restore", "--latest", "--to", dir)
