@@ -4,6 +4,7 @@ import (
 	"errors"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"runtime"
 	"strconv"
 	"testing"
@@ -13,8 +14,7 @@ import (
 
 // If a process cannot be watched, Find returns an error. Reporting the process as exited would make the agent kill a
 // running server.
-func TestPostmaster_doesNotMistakeErrorForExit(t *testing.T) {
-	t.Parallel()
+func TestPostmaster_doesNotMistakeErrorForExit(t *testing.T) { //nolint:paralleltest // the test changes the working directory
 	p := New(Options{Data: t.TempDir()}, slog.New(slog.DiscardHandler))
 	writePIDFile := func(pid int) {
 		if err := os.WriteFile(p.pidFile(), []byte(strconv.Itoa(pid)+"\n"), 0o600); err != nil {
@@ -24,6 +24,12 @@ func TestPostmaster_doesNotMistakeErrorForExit(t *testing.T) {
 	thread, end := startThread()
 	defer end()
 	writePIDFile(thread) // The ID exists, but pidfd_open rejects a thread.
+	if s, err := p.Find(); s != nil || err != nil {
+		t.Errorf("Find() = %v, %v with a PID that another program's thread has reused", s, err)
+	}
+	t.Chdir(p.opts.Data) // The thread now looks like a process of this server.
+	defer func(programs []string) { postgresPrograms = programs }(postgresPrograms)
+	postgresPrograms = []string{filepath.Base(os.Args[0])}
 	if s, err := p.Find(); s != nil || err == nil {
 		t.Errorf("Find() = %v, %v with a process that cannot be watched, want an error", s, err)
 	}

@@ -25,7 +25,9 @@ func (p *Postmaster) Find() (*Server, error) {
 		return nil, nil // A negative PID means single-user mode, which is not a server.
 	}
 	s, err := newServer(pid, p.MarkLog())
-	if errors.Is(err, ErrExited) {
+	// After a reboot, and often in a restarted container, the PID can belong to a thread, which pidfd_open rejects.
+	isThread := errors.Is(err, syscall.EINVAL) || errors.Is(err, syscall.ENOENT)
+	if errors.Is(err, ErrExited) || (isThread && !p.Owns(pid)) {
 		return nil, nil // The PID file is stale.
 	}
 	if err != nil {
