@@ -152,6 +152,7 @@ func (p *components) makeConfiguration(o Options) {
 	})
 	p.tools = &tools{binDir: p.binaries.dir, paths: p.paths, owner: p.owner, userSettings: p.userSettings}
 	p.members = &memberList{self: o.Node, userSettings: p.userSettings}
+	p.publisher.isOnlyMember = func() bool { return len(p.userSettings.Members()) == 1 }
 	p.dialer = &dialer{sockets: p.paths.run, port: o.self().PGPort, password: o.Secrets.Admin, tls: o.TLS, findMember: p.members.member, version: p.binaries.version}
 	p.conf = &configuration{
 		dialer: p.dialer, publisher: p.publisher, postmaster: p.postmaster, userSettings: p.userSettings, certs: o.TLS,

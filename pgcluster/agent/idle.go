@@ -17,6 +17,20 @@ const (
 	recentContact = 750 * time.Millisecond
 )
 
+// Frequent health checks exist for a fast failover, which the only member of a cluster cannot have.
+const (
+	aloneFactor        = 15                     // how many times less often that member runs the checks
+	aloneProbeInterval = 500 * time.Millisecond // replaces idleProbeInterval; the controller expects a response every 750 ms
+)
+
+// checkInterval returns the interval of a health check that runs every usual in a cluster with several members.
+func (p *publisher) checkInterval(usual time.Duration) time.Duration {
+	if p.isOnlyMember() {
+		return aloneFactor * usual
+	}
+	return usual
+}
+
 // isIdle reports whether the server may be probed less often. The caller must hold p.mu.
 func (p *publisher) isIdle() bool {
 	r := &p.report
@@ -26,10 +40,14 @@ func (p *publisher) isIdle() bool {
 
 // nextProbe returns a channel that fires when the next probe is due: after interval, or later if the server is idle.
 func (p *publisher) nextProbe(interval time.Duration) <-chan time.Time {
+	idleInterval := idleProbeInterval
+	if p.isOnlyMember() {
+		idleInterval = aloneProbeInterval
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.isIdle() {
-		return poll.Tick(idleProbeInterval)
+		return poll.Tick(idleInterval)
 	}
 	return time.After(interval)
 }

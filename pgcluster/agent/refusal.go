@@ -71,7 +71,7 @@ func (f *refusalTracker) current() *pgcluster.Refusal {
 func (m *monitor) checkWrites(ctx context.Context) {
 	var conn *pgx.Conn
 	var connServer *postmaster.Server
-	var opened time.Time
+	var opened, tested time.Time
 	disconnect := func() {
 		if conn != nil {
 			closeConn(ctx, conn)
@@ -91,7 +91,7 @@ func (m *monitor) checkWrites(ctx context.Context) {
 		if !writable || s != connServer || time.Since(opened) > testWriteSessionAge {
 			disconnect()
 		}
-		if !writable {
+		if !writable || (conn != nil && time.Since(tested) < m.publisher.checkInterval(testWriteInterval)-testWriteInterval) {
 			continue
 		}
 		var err error
@@ -106,6 +106,7 @@ func (m *monitor) checkWrites(ctx context.Context) {
 		if err != nil {
 			disconnect()
 		}
+		tested = time.Now()
 	}
 }
 

@@ -27,6 +27,7 @@ type publisher struct {
 	health        health
 	metrics       *metrics
 	probeRequests chan struct{} // requests an immediate probe
+	isOnlyMember  func() bool   // whether the cluster has no other member; do not call with mu held
 
 	mu           sync.Mutex // acquired before the postmaster's mutex
 	report       pgcluster.Report
@@ -39,7 +40,8 @@ type publisher struct {
 func newPublisher(node pgcluster.NodeID, m *metrics) *publisher {
 	return &publisher{
 		metrics: m, probeRequests: make(chan struct{}, 1), changed: make(chan struct{}), lastResponse: time.Now(),
-		report: pgcluster.Report{Node: node, Process: pgcluster.ProcessStarting, Role: pgcluster.RoleNone},
+		report:       pgcluster.Report{Node: node, Process: pgcluster.ProcessStarting, Role: pgcluster.RoleNone},
+		isOnlyMember: func() bool { return false },
 	}
 }
 

@@ -94,7 +94,7 @@ func (m *monitor) checkConnects(ctx context.Context) {
 			continue
 		}
 		responsive := !connectedAt.IsZero() && s.Responsive()
-		ok := responsive && time.Since(connectedAt) < connectInterval-connectPollInterval
+		ok := responsive && time.Since(connectedAt) < m.publisher.checkInterval(connectInterval)-connectPollInterval
 		if !ok {
 			connectedAt = m.timeConnect(ctx, responsive)
 			ok = !connectedAt.IsZero()

@@ -48,6 +48,7 @@ func (w *replayUnblocker) run(ctx context.Context) {
 		pause = unblockInterval
 		o, awaitsReplay := w.orderAwaitingReplay()
 		if !awaitsReplay {
+			pause = w.publisher.checkInterval(unblockInterval)
 			w.work.disconnect(ctx)
 			ended, polls, wasBlocking = pgcluster.Ended{}, 0, false
 			continue
