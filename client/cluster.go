@@ -33,6 +33,8 @@ type Cluster struct {
 	// PostgresTLS reports that PostgreSQL requires TLS for TCP connections. The existing rules of an adopted server may
 	// still allow unencrypted connections for roles other than xpd's.
 	PostgresTLS bool `json:"postgres_tls"`
+
+	Voters int `json:"voters,omitempty"` // The number of Raft voters, which can include a node that was just removed.
 }
 
 // ClusterMember describes a node's addresses and its role in the cluster.
@@ -90,6 +92,12 @@ func (c *Client) ChangeMember(ctx context.Context, id pgcluster.NodeID, tags []s
 // as a member.
 func (c *Client) RemoveMember(ctx context.Context, id pgcluster.NodeID, reason string) (ClusterMember, error) {
 	return c.changeMember(ctx, "remove a node", http.MethodDelete, memberPath(id), wire.ReasonRequest{Reason: reason})
+}
+
+// ShrinkToSingleNode is like RemoveMember, but also puts the remaining one or two nodes into single-node mode, which has
+// no synchronous replication and no automatic failover.
+func (c *Client) ShrinkToSingleNode(ctx context.Context, id pgcluster.NodeID, reason string) (ClusterMember, error) {
+	return c.changeMember(ctx, "remove a node", http.MethodDelete, memberPath(id), wire.RemoveMemberRequest{Reason: reason, SingleNode: true})
 }
 
 func memberPath(id pgcluster.NodeID) string {

@@ -143,6 +143,9 @@ func clusterSummary(c client.Cluster) string {
 	if c.Primary != "" {
 		text += fmt.Sprintf(" The primary is %s.", c.Primary)
 	}
+	if c.SingleNode != "" {
+		text += " Single-node mode: " + c.SingleNode + "."
+	}
 	if unsafe := slices.DeleteFunc(slices.Clone(c.IfDies), func(l failover.Loss) bool { return l.Safe }); len(c.IfDies) > 0 && len(unsafe) == 0 {
 		text += " The cluster tolerates the loss of any single node."
 	}

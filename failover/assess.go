@@ -283,6 +283,8 @@ func (d *assessment) outcomeOfLosing(id pgcluster.NodeID) explain.Outcome {
 	}
 	slices.Sort(candidates)
 	switch needed := durable.Quorum() - len(alive); {
+	case d.s.SingleNode:
+		return *d.singleNodeFacts()
 	case d.s.Paused != nil:
 		return explain.StayPaused{Until: d.s.Paused.Until}
 	case durable.K == 0:

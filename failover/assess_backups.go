@@ -20,7 +20,7 @@ func backupFacts(s State, v View, p Policy) *explain.Backups {
 		out.NoRoom = true
 		for _, m := range s.dataMembers() {
 			r, seen := v.Reports[m.ID]
-			out.NoRoom = out.NoRoom && (m.ID == primary.Node || m.Delay > 0 || (seen && !hasRoomForCopy(r.Report, primary)))
+			out.NoRoom = out.NoRoom && ((m.ID == primary.Node && !s.hasOnlyPrimary()) || m.Delay > 0 || (seen && !hasRoomForCopy(r.Report, primary)))
 		}
 	}
 	summarizeJobs := func(repository int, kinds ...pgcluster.JobKind) explain.Record {

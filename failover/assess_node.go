@@ -13,7 +13,7 @@ func (d *assessment) nodeStatus(id pgcluster.NodeID) NodeStatus {
 	o, seen := d.v.Reports[id]
 	m, _ := d.s.Member(id)
 	n := NodeStatus{ID: id, Role: pgcluster.RoleNone, Gap: -1, Lag: -1, Age: -1, Sync: SyncAsync, State: StateSilent}
-	if d.s.Sync.target().Has(id) {
+	if sync := d.s.Sync.target(); sync.Has(id) && (sync.K > 0 || !d.s.SingleNode) {
 		n.Sync = SyncMember
 	}
 	if a, absent := d.s.Absent[id]; absent {

@@ -408,7 +408,7 @@ func (x *scheduler) eligibleNodes(kind pgcluster.JobKind, repository pgcluster.R
 		case !primary && !x.d.isCaughtUp(up, m.ID):
 		case kind.BacksUp() && r.Backups.Tool != up.Backups.Tool: // Different pgBackRest versions cannot talk to each other.
 		case !kind.BacksUp() && !hasRoomForCopy(r, up):
-		case kind == pgcluster.JobTest && primary:
+		case kind == pgcluster.JobTest && primary && !x.d.s.hasOnlyPrimary():
 		case kind == pgcluster.JobRestore && m.NoFailover:
 		default:
 			out = append(out, m.ID)
@@ -421,6 +421,9 @@ func (x *scheduler) eligibleNodes(kind pgcluster.JobKind, repository pgcluster.R
 func (x *scheduler) explainNoNode(kind pgcluster.JobKind) string {
 	switch kind {
 	case pgcluster.JobTest:
+		if x.d.s.hasOnlyPrimary() {
+			return "the node cannot reach the repository, or has too little disk space for a copy of the data"
+		}
 		return "no streaming standby with access to the repository has enough disk space for a copy of the data"
 	case pgcluster.JobRestore:
 		return "no node with access to the repository has enough disk space for a second copy of the data: see xpd restore"

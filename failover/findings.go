@@ -94,7 +94,7 @@ func clusterFacts(d *assessment, g Group) explain.Cluster {
 	c := explain.Cluster{
 		Primary: s.Primary.Node, Open: s.Primary.Access == AccessOpen, Obstacle: d.writeBlocker(), Held: d.blockedFailover(), Pause: s.Paused.fact(),
 		Group: d.groupFacts(g), Bounds: explain.Bounds{Gap: p.MaxGap, Hung: p.Hung, Refused: p.Refused}, Now: d.v.Wall,
-		Backups: backupFacts(s, d.v, p), K: s.Sync.target().K,
+		Backups: backupFacts(s, d.v, p), K: s.Sync.target().K, SingleNode: d.singleNodeFacts(),
 	}
 	if c.Obstacle != nil {
 		c.Rescue, c.Planned = d.rescueOptions(), d.plannedPause()
@@ -119,7 +119,9 @@ func (d *assessment) groupFacts(g Group) explain.Group {
 	hasUnreachableMember := false
 	for _, srv := range g.Servers {
 		if !srv.Voter {
-			out.Joining = append(out.Joining, srv.ID)
+			if d.s.shouldVote(srv.ID) {
+				out.Joining = append(out.Joining, srv.ID)
+			}
 			continue
 		}
 		out.Voters++

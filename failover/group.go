@@ -21,9 +21,10 @@ type GroupStep string
 const (
 	GroupAdd     GroupStep = "add"     // Add the server as a non-voter, which only replicates the log.
 	GroupPromote GroupStep = "promote" // Make the server a voter.
+	GroupDemote  GroupStep = "demote"  // Make the server a non-voter.
 	GroupMove    GroupStep = "move"    // Change the server's address.
 	GroupRemove  GroupStep = "remove"  // Remove the server.
-	GroupLeave   GroupStep = "leave"   // Transfer leadership, because this node leads but is no longer a member.
+	GroupLeave   GroupStep = "leave"   // Transfer leadership, because this node leads but is no longer a member or should not vote.
 )
 
 // GroupChange is one step applied to one server.
@@ -70,6 +71,30 @@ func NextGroupChange(
 		}
 	}
 	return GroupChange{}, false
+}
+
+// NextGroupChange is like the function of the same name for the members of s, but also applies single-node mode, in which
+// only the primary votes. The other voters are demoted once the primary votes and is reachable, and the leader goes last.
+func (s State) NextGroupChange(servers []Server, self pgcluster.NodeID, stable, notified, reachable func(pgcluster.NodeID) bool) (GroupChange, bool) {
+	mayPromote := func(id pgcluster.NodeID) bool { return s.shouldVote(id) && stable(id) }
+	if c, found := NextGroupChange(servers, s.Members, self, mayPromote, notified, reachable); found || !s.SingleNode {
+		return c, found
+	}
+	primaryVotes := slices.ContainsFunc(servers, func(srv Server) bool { return srv.ID == s.Primary.Node && srv.Voter })
+	if s.Op != nil || !primaryVotes || !reachable(s.Primary.Node) {
+		return GroupChange{}, false
+	}
+	var leave GroupChange
+	for _, srv := range servers {
+		switch {
+		case !srv.Voter || s.shouldVote(srv.ID):
+		case srv.ID == self:
+			leave = GroupChange{Step: GroupLeave, Server: srv}
+		case hasMajorityWithout(servers, srv.ID, reachable):
+			return GroupChange{Step: GroupDemote, Server: Server{ID: srv.ID, Addr: srv.Addr}}, true
+		}
+	}
+	return leave, leave.Step != ""
 }
 
 // nextMove returns the step that updates a server's address to its member's address, or false if no such step is needed

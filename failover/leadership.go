@@ -21,7 +21,7 @@ func MoveLeadership(s State, v View, p Policy, self pgcluster.NodeID) (to []pgcl
 	d := newDecision(s, v, p)
 	primary := s.Primary.Node
 	switch sinceReport := v.timeSinceReport(primary); {
-	case s.Op != nil || primary == "":
+	case s.Op != nil || primary == "" || s.SingleNode: // In single-node mode, only the primary votes.
 		return nil, ""
 	case primary == self && v.Now-v.PhaseSince >= p.Settled:
 		reason = fmt.Sprintf("the Raft leader %s is on the primary's host", self)

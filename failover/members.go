@@ -11,9 +11,12 @@ func canBeSync(m pgcluster.Member) bool { return m.Data() && !m.NoSync && !m.Lea
 
 // K returns the desired number of standbys that must confirm a commit. It is the configured value or, by default, half
 // of the nodes that can be synchronous, rounded down, so that each commit is on a majority of them. The result leaves
-// one node for the primary, and is 0 only in ModeAvailable. State.Sync holds the current k, which syncset.go moves
-// toward this value.
+// one node for the primary, and is 0 only in ModeAvailable and in single-node mode. State.Sync holds the current k,
+// which syncset.go moves toward this value.
 func (s State) K() int {
+	if s.SingleNode {
+		return 0
+	}
 	n := 0
 	for _, m := range s.Members {
 		if canBeSync(m) {
@@ -27,9 +30,10 @@ func (s State) K() int {
 	return max(min(k, n-1), s.minK())
 }
 
-// minK returns the lowest number of confirming standbys that the cluster's mode allows: 0 in ModeAvailable, otherwise 1.
+// minK returns the lowest number of confirming standbys that the cluster allows: 0 in ModeAvailable and in single-node
+// mode, otherwise 1.
 func (s State) minK() int {
-	if s.Settings.Mode == ModeAvailable {
+	if s.Settings.Mode == ModeAvailable || s.SingleNode {
 		return 0
 	}
 	return 1
@@ -73,7 +77,9 @@ func (d *draft) dropLeavingMember() {
 	for _, m := range d.s.Members {
 		sync := d.s.Sync
 		waited := sync.Durable.Has(m.ID) || (sync.Pending != nil && sync.Pending.Has(m.ID)) // Commits may still wait for m.
-		if m.Leaving && !waited && m.ID != d.s.Primary.Node {
+		// Nodes refuse connections from a former member, so the primary must no longer need m's vote when m is dropped.
+		votes := d.s.SingleNode && slices.Contains(d.v.Voters, m.ID)
+		if m.Leaving && !waited && !votes && m.ID != d.s.Primary.Node {
 			d.s = d.s.withMembers(d.v, slices.DeleteFunc(slices.Clone(d.s.Members), func(o pgcluster.Member) bool { return o.ID == m.ID }),
 				"removed", m.ID, "no commit waits for the node any more")
 			return

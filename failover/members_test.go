@@ -106,7 +106,7 @@ func TestChangesOfMembers(t *testing.T) {
 		{name: "remove nobody", state: steadyState(), request: remove("n8"), refused: `refused: the cluster has no node "n8"`},
 		{
 			name: "remove the last standby", state: steadyStateWith(pair), request: remove("n2"),
-			refused: "refused: each commit must be stored on 2 nodes, and only 1 would remain eligible",
+			refused: "refused: each commit must be stored on 2 nodes, and only 1 would remain eligible: add a node first, or give up redundancy with pgctl node remove --single-node",
 		},
 		{
 			name: "remove the last standby, which need not be waited for", state: steadyStateWith(pair, availableMode), request: remove("n2"),

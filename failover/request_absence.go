@@ -84,7 +84,7 @@ func (d *request) refuseMajorityLoss(id pgcluster.NodeID) string {
 			reachable++
 		}
 	}
-	if majority := len(d.s.Members)/2 + 1; reachable < majority {
+	if majority := len(d.s.Members)/2 + 1; reachable < majority && d.s.shouldVote(id) {
 		return fmt.Sprintf("Raft needs %d of %d nodes, and only %d would be reachable and not in maintenance without %s: bring a node back, "+
 			"or add a node or a witness first (pgctl node add)", majority, len(d.s.Members), reachable, id)
 	}

@@ -89,7 +89,7 @@ func (s State) refuseQuorumLoss(v View, p Policy, id pgcluster.NodeID) string {
 	}
 	remaining, unreachable := 0, []pgcluster.NodeID(nil)
 	for _, m := range s.Members {
-		if m.Leaving {
+		if m.Leaving || !s.shouldVote(m.ID) {
 			continue
 		}
 		remaining++
@@ -146,7 +146,11 @@ func (s State) changeMember(v View, p Policy, m pgcluster.Member, kind string) (
 		}
 	}
 	if least := s.minK() + 1; syncCapable < least && m.Data() {
-		return s, &RefusedError{fmt.Sprintf("each commit must be stored on %d nodes, and only %d would remain eligible", least, syncCapable)}
+		refusal := fmt.Sprintf("each commit must be stored on %d nodes, and only %d would remain eligible", least, syncCapable)
+		if m.Leaving && syncCapable == 1 {
+			refusal += ": add a node first, or give up redundancy with pgctl node remove --single-node"
+		}
+		return s, &RefusedError{refusal}
 	}
 	if promotable == 0 && m.Data() {
 		return s, &RefusedError{"no remaining node could be promoted"}

@@ -29,9 +29,11 @@ func Configure(s State, v View, _ Policy, mode Mode, k int, postgres map[string]
 		return s, &RefusedError{fmt.Sprintf("unknown mode %q: use %s or %s", mode, ModeProtect, ModeAvailable)}
 	}
 	switch maxK := s.countSyncCapable() - 1; {
+	case s.SingleNode && k != 0:
+		return s, &RefusedError{"k cannot be set in single-node mode, where commits wait for no standby: first grow the cluster to three nodes"}
 	case k < 0 || (k > 0 && k > maxK):
 		return s, &RefusedError{fmt.Sprintf("k = %d is out of range: use 0 for the default, or 1 to %d standbys that must confirm a commit", k, maxK)}
-	case mode == ModeProtect && s.Settings.Mode == ModeAvailable && maxK < 1:
+	case mode == ModeProtect && s.Settings.Mode == ModeAvailable && maxK < 1 && !s.SingleNode:
 		return s, &RefusedError{"mode protect needs a standby that can confirm commits: first add a node, or remove a node's nosync tag"}
 	}
 	if refusal := cmp.Or(refuseSettings(postgres), refusePrograms(s, v, postgres), refuseChange(s, postgres)); refusal != "" {

@@ -48,6 +48,9 @@ func Switchover(s State, v View, p Policy, to pgcluster.NodeID, reason string) (
 	if m, known := s.Member(to); to != "" && (!known || m.Witness) {
 		return s, &RefusedError{fmt.Sprintf("the cluster has no node %q that runs PostgreSQL", to)}
 	}
+	if s.hasOnlyPrimary() {
+		return s, &RefusedError{"a single node has no standby to switch over to: add a node with pgctl node add, or use pgctl restart"}
+	}
 	best, refusals := d.switchoverTarget(r, to)
 	if best == "" {
 		return s, &RefusedError{formatRefusals(refusals)}

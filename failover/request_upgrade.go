@@ -20,6 +20,7 @@ const (
 
 // BeginUpgrade starts an upgrade to another major version of PostgreSQL. It returns a *RefusedError unless all nodes are
 // healthy, and there are enough nodes for one (Upgrade.Keeper) to keep the old version while the others acknowledge writes.
+// A single node converts its own data instead, and keeps nothing for a rollback.
 // The argument maxPause limits the pause of writes, and 0 selects UsualMaxPause.
 func BeginUpgrade(s State, v View, p Policy, major int, maxPause time.Duration, reason string) (State, error) {
 	d := newRequest(s.clone(), v, p)
@@ -31,6 +32,9 @@ func BeginUpgrade(s State, v View, p Policy, major int, maxPause time.Duration, 
 		return s, &RefusedError{why}
 	}
 	to, refusals := d.switchoverTarget(r, "")
+	if s.SingleNode {
+		to = r.Node
+	}
 	if to == "" {
 		return s, &RefusedError{formatRefusals(refusals)}
 	}
@@ -52,6 +56,10 @@ func BeginUpgrade(s State, v View, p Policy, major int, maxPause time.Duration, 
 	}, PhasePrepare)
 	d.s.Upgrade = &Upgrade{ID: d.s.Op.ID, From: from.Major, To: major, Keeper: r.Node, MaxPause: cmp.Or(maxPause, UsualMaxPause)}
 	u.setStage(StageUpgrading)
+	if s.SingleNode {
+		d.s.Upgrade.Keeper = ""
+		return d.s, nil
+	}
 	if level := s.Settings.Postgres[walLevel]; level != "logical" { // Rollback replication needs the new version to start with wal_level = logical.
 		d.s.Upgrade.Level = &level
 		u.setWALLevel("logical")
@@ -82,7 +90,9 @@ func refuseBusy(d *evaluator) string {
 		return "a settings trial is running: wait until the trial ends"
 	case s.Backups != nil && s.Backups.Job != nil && s.Backups.Job.Kind == pgcluster.JobRestore:
 		return "a restore is running: wait until it ends, or run pgctl backup cancel"
-	case s.Sync.Pending != nil || s.Sync.Durable.K == 0 || countStreaming(r, s.Sync.Durable) < len(s.Sync.Durable.Members):
+	case s.SingleNode && !s.hasOnlyPrimary():
+		return "in single-node mode, only a node without standbys can be upgraded: remove the standby, or add a third node"
+	case s.Sync.Pending != nil || (s.Sync.Durable.K == 0 && !s.SingleNode) || countStreaming(r, s.Sync.Durable) < len(s.Sync.Durable.Members):
 		return "a synchronous standby is not streaming, the sync set is changing, or commits wait for no standby: see pgctl status"
 	case len(r.Unready) > 0:
 		return fmt.Sprintf("%s: %s", r.Node, words.ShortList(r.Unready))

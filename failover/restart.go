@@ -109,11 +109,12 @@ func (d *snapshot) canSpare(r pgcluster.Report, id pgcluster.NodeID) bool {
 }
 
 // restartPrimary starts a switchover to an already restarted standby. It restarts the primary in place (without a
-// switchover) if standbys must restart afterwards, if no standby can take over, or if a switchover would empty unlogged tables.
+// switchover) if standbys must restart afterwards, if no standby can take over, if a switchover would empty unlogged tables,
+// and in single-node mode.
 func (d *decision) restartPrimary(r pgcluster.Report) {
 	op := d.s.Op
 	op.Todo = op.Todo[1:]
-	if len(op.Todo) == 0 && len(r.Lower) == 0 && len(r.Unlogged) == 0 {
+	if len(op.Todo) == 0 && len(r.Lower) == 0 && len(r.Unlogged) == 0 && !d.s.SingleNode {
 		op.To, _ = d.switchoverTarget(r, "")
 	}
 	op.InPlace = op.To == ""

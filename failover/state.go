@@ -33,6 +33,10 @@ type State struct {
 	Audit  []AuditEntry                 `json:"audit,omitempty"` // Operator requests, oldest first.
 	Trial  *Trial                       `json:"trial,omitempty"` // The running trial of settings. A leader from an older release drops it.
 
+	// SingleNode is true in single-node mode, which only an operator can choose; see singlenode.go. A leader from an older
+	// release would drop it, so such a node cannot be a member in this mode.
+	SingleNode bool `json:"single_node,omitempty"`
+
 	LogicalSlots *LogicalSlots `json:"logical_slots,omitempty"` // An immutable value. A leader from an older release drops it.
 
 	Backups *Backups `json:"backups,omitempty"`

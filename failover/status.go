@@ -15,7 +15,7 @@ type Level string
 
 // Levels, from good to bad.
 const (
-	LevelOK       Level = "ok"        // Writes are accepted, and the cluster would survive the loss of any one node.
+	LevelOK       Level = "ok"        // Writes are accepted, and the cluster would survive the loss of any one node or is in single-node mode.
 	LevelDegraded Level = "degraded"  // Writes are accepted, but the cluster has a problem.
 	LevelNoWrites Level = "no_writes" // Writes are blocked.
 )
@@ -35,6 +35,8 @@ type Status struct {
 	Upgrade *UpgradeStatus     `json:"upgrade,omitempty"` // The major upgrade of PostgreSQL, until it needs no further action.
 	IfDies  []Loss             `json:"if_dies"`           // The effect of losing each reachable node.
 	Floor   pgcluster.Position `json:"floor"`             // The lowest WAL position that a standby must have reached to be promoted.
+
+	SingleNode string `json:"single_node,omitempty"` // Present only in single-node mode. It states which protection the cluster lacks.
 }
 
 // NodeState is a node's state in one word.
@@ -129,6 +131,9 @@ func Explain(s State, v View, p Policy) Status {
 	if s.Upgrade.isUnfinished() {
 		out.Upgrade = new(DescribeUpgrade(s, v, p))
 	}
+	if facts := d.singleNodeFacts(); facts != nil {
+		out.SingleNode = facts.Summary()
+	}
 	if held := d.blockedFailover(); held != nil {
 		out.Held = held.String()
 	}
@@ -143,7 +148,7 @@ func Explain(s State, v View, p Policy) Status {
 		return out
 	}
 	for _, loss := range d.lossOutcomes() {
-		healthy = healthy && loss.Outcome.Safe()
+		healthy = healthy && (loss.Outcome.Safe() || s.SingleNode)
 		out.IfDies = append(out.IfDies, newLoss(loss))
 	}
 	if !healthy || finding.Verdict(explain.Findings(clusterFacts(&d, Group{Confirmed: true}))) == string(SeverityCritical) {

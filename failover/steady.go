@@ -22,6 +22,7 @@ func (d *decision) reconcileOpen() {
 		return
 	}
 	d.reconcileSyncSet(r)
+	d.endSingleNode(r)
 	d.dropLeavingMember()
 	d.keepOpen(r)
 	d.reconcileStandbys(r)

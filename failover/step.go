@@ -416,7 +416,7 @@ func (d *draft) setSync(sync pgcluster.SyncSet) {
 // which is true if the primary may start without a standby.
 func (d *decision) syncFromSenders(r pgcluster.Report) (pgcluster.SyncSet, bool) {
 	op := d.s.Op
-	fewer := d.s.Settings.Mode == ModeAvailable || op.Forced != nil // True if the primary may start with fewer than k standbys.
+	fewer := d.s.minK() == 0 || op.Forced != nil // True if the primary may start with fewer than k standbys.
 	op.Alone = op.Alone && fewer
 	if op.Alone || (op.Sync.K > 0 && countStreaming(r, op.Sync) >= op.Sync.K) {
 		return pgcluster.SyncSet{}, false
@@ -427,7 +427,7 @@ func (d *decision) syncFromSenders(r pgcluster.Report) (pgcluster.SyncSet, bool)
 			next = next.With(m.ID)
 		}
 	}
-	if fewer && d.v.Now-d.v.PhaseSince >= d.p.StandbyLost {
+	if d.s.SingleNode || (fewer && d.v.Now-d.v.PhaseSince >= d.p.StandbyLost) {
 		next.K = min(next.K, len(next.Members))
 		op.Alone = next.K == 0
 	}

@@ -172,14 +172,14 @@ func (d *reconciler) advanceSyncChange(r pgcluster.Report) {
 
 // shouldRevertSyncChange reports whether to abandon the pending change. An increase of k is abandoned if too few standbys
 // stream or the higher k is no longer wanted. A removal is abandoned if too few other members stream, and either the leaving
-// member has caught up again or ModeAvailable must lower k.
+// member has caught up again or the mode allows a lower k.
 func (d *reconciler) shouldRevertSyncChange(r pgcluster.Report, pending pgcluster.SyncSet) bool {
 	switch {
 	case d.s.Sync.isRaisingK():
 		return countStreaming(r, d.withoutLeavers(pending)) < pending.K || pending.K > d.s.K()
 	case countStreaming(r, pending) >= pending.K:
 		return false
-	case d.s.Settings.Mode == ModeAvailable && d.countAvailable(r, pending) < pending.K:
+	case d.s.minK() == 0 && d.countAvailable(r, pending) < pending.K:
 		return true // Revert, so that lowerK can run.
 	}
 	return d.isCaughtUp(r, d.s.Sync.leavingMember())

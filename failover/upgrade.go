@@ -20,7 +20,7 @@ type Upgrade struct {
 	Stage    UpgradeStage     `json:"stage"`
 	Since    time.Time        `json:"since"`            // The start of the current stage.
 	Reason   string           `json:"reason,omitempty"` // The reason why the upgrade or the rollback was aborted.
-	Keeper   pgcluster.NodeID `json:"keeper,omitempty"` // The node that keeps the old version.
+	Keeper   pgcluster.NodeID `json:"keeper,omitempty"` // The node that keeps the old version. A single node keeps none.
 	MaxPause time.Duration    `json:"max_pause_ns"`     // The maximum pause of writes before the switch to the new data. A longer pause aborts the operation.
 	Paused   time.Duration    `json:"paused_ns"`        // The duration of the last pause of writes.
 
@@ -184,6 +184,9 @@ func (u upgrader) runStepOnStandbys(step pgcluster.UpgradeStep) (done bool, trou
 
 // syncRuleFor returns the sync rule for a primary whose standbys are ids.
 func (u upgrader) syncRuleFor(ids []pgcluster.NodeID) pgcluster.SyncSet {
+	if u.d.s.SingleNode {
+		return pgcluster.SyncSet{}
+	}
 	sync := pgcluster.SyncSet{K: max(1, u.d.nextK())}
 	for _, id := range ids {
 		if u.d.s.mayJoinSyncSet(id) {
@@ -212,7 +215,7 @@ func (u upgrader) abortReason() string {
 		return ""
 	}
 	for _, id := range append([]pgcluster.NodeID{op.To}, op.Todo...) {
-		if s, _ := r.Sender(id); !s.Streaming {
+		if s, _ := r.Sender(id); !s.Streaming && id != op.From {
 			return fmt.Sprintf("%s is no longer streaming", id)
 		}
 	}
@@ -351,7 +354,7 @@ func (u upgrader) commit(made pgcluster.MadeData) {
 	d, s, op, up := u.d, &u.d.s, u.d.s.Op, u.d.s.Upgrade
 	requireFullBackup(&d.draft, up.Closed)
 	s.Origin = s.Cluster()
-	s.Generation = pgcluster.Generation{ID: op.ID, Major: up.To, Epoch: op.Epoch, Replaces: s.SystemID, Keeper: op.From, Fresh: true}
+	s.Generation = pgcluster.Generation{ID: op.ID, Major: up.To, Epoch: op.Epoch, Replaces: s.SystemID, Keeper: up.Keeper, Fresh: true}
 	if op.Kind == KindUndo {
 		s.Generation.Major, s.Generation.Keeper, s.Generation.Undoes = up.From, "", true
 		u.restoreWALLevel()
@@ -369,6 +372,7 @@ func (u upgrader) commit(made pgcluster.MadeData) {
 	op.From, op.Todo, op.Base = op.To, nil, Base{Epoch: op.Epoch, Timeline: math.MaxUint32}
 	op.Epoch++
 	d.setSync(s.Sync.Durable)
+	op.Alone = op.Sync.K == 0
 	op.enterPhase(PhasePromote, d.v)
 	d.v.PhaseSince = d.v.Now
 	d.promote()
@@ -414,6 +418,8 @@ func (u upgrader) recordReopened() {
 	case !s.Generation.Fresh:
 	case s.Generation.Undoes:
 		u.setStage(StageUndone)
+	case up.Keeper == "":
+		u.setStage(StageFinished)
 	default:
 		u.setStage(StageUpgraded)
 	}

@@ -22,6 +22,8 @@ type View struct {
 	Opened []time.Duration
 	// Moved is when this node last transferred leadership as MoveLeadership advised, or 0 if it never has.
 	Moved time.Duration
+	// Voters lists the voters in this node's Raft configuration. Only Decide needs the list, and only in single-node mode.
+	Voters []pgcluster.NodeID
 }
 
 // Observation is a node's report and its arrival time.

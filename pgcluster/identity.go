@@ -14,7 +14,8 @@ type Identity struct {
 	Folders map[NodeID]string `json:"folders,omitempty"`
 	Roster  bool              `json:"roster,omitempty"` // whether the node's xpd keeps tokens and users in the cluster state
 
-	ManagesHBA bool `json:"manages_hba,omitempty"` // whether the node's xpd applies managed pg_hba.conf rules
+	ManagesHBA      bool `json:"manages_hba,omitempty"`       // whether the node's xpd applies managed pg_hba.conf rules
+	KnowsSingleNode bool `json:"knows_single_node,omitempty"` // whether the node's xpd supports single-node mode
 }
 
 // IdentityToken derives a weaker token from nodeToken, which authorizes commands to nodes. The weaker token only permits

@@ -3,6 +3,7 @@ package pgcluster
 import (
 	"fmt"
 	"net"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -28,6 +29,12 @@ type Member struct {
 
 // Data reports whether the member runs PostgreSQL, that is, whether it is not a witness.
 func (m Member) Data() bool { return !m.Witness }
+
+// IsLoopback reports whether only the member's own host can reach the member's address.
+func (m Member) IsLoopback() bool {
+	ip, err := netip.ParseAddr(m.Host)
+	return m.Host == "localhost" || err == nil && ip.Unmap().IsLoopback()
+}
 
 // Ports that ParseMembers assumes where none is given.
 const (

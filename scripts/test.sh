@@ -24,7 +24,7 @@ readonly replication='pgcluster/(agent|internal/logical|internal/major)'
 # This exhaustive test of the failover package takes about two minutes.
 readonly search=TestSyncSet_exhaustive
 # These packages start whole clusters.
-readonly clusters='simulation(/adoption|/conformance|/declarative|/endpoints|/netns|/quickstart|/smoke)?'
+readonly clusters='simulation(/adoption|/conformance|/declarative|/endpoints|/netns|/quickstart|/singlenode|/smoke)?'
 # These packages need another program's server or another Debian release.
 readonly servers='simulation/(alerts|backups|feeds|generated|hosts|lake|sinks|soak|sso|tastes|versions|warehouse)'
 # Of those, these packages and this test need a chroot of another Debian release, which takes minutes to create.
@@ -90,7 +90,7 @@ run_suite() {
     ;;
   faults) # internal/faults adds one line for each fault of the design.
     XPD_FAULTS=all XPD_FAULT_LOGS=$PWD/$results format=testname timeout=90m \
-      stage faults -p 1 -run "${RUN:-^TestF|^TestSecured|^TestStranger}" ./simulation ./simulation/netns
+      stage faults -p 1 -run "${RUN:-^TestF|^TestSecured|^TestStranger}" ./simulation ./simulation/netns ./simulation/singlenode
     [[ -n ${RUN:-} ]] || go run ./internal/faults <"$results/faults.json" || failed=yes
     ;;
   soak)
@@ -113,7 +113,7 @@ run_suite() {
       bin/versions/test -test.v=test2json -test.timeout 3h -test.run "^TestUpgrade.*${RUN:-}"
     ;;
   simulate)
-    GOGC=1600 format=standard-verbose timeout=0 stage simulate ./failover/failovertest -run "${RUN:-^Test(Histories|RestoresAndUpgrades)\$}" \
+    GOGC=1600 format=standard-verbose timeout=0 stage simulate ./failover/failovertest -run "${RUN:-^Test(Histories|RestoresAndUpgrades|SingleNode)\$}" \
       -seeds="${SEEDS:-100000}" -first="${FIRST:-0}"
     ;;
   *)

@@ -31,6 +31,8 @@ type Report struct {
 	Calls      []Call          `json:"-"`                    // every observed treatment and exposure time, for the linearizability check
 	MayFail    bool            `json:"-"`                    // failed requests are not a violation
 	History    error           `json:"-"`                    // the consistency violations that package history found; nil if none
+
+	SingleNode bool `json:"single_node,omitempty"` // the cluster ended in single-node mode, so only the primary must have the data
 }
 
 // Acknowledged counts the writes that the service has acknowledged.
@@ -73,7 +75,7 @@ func (r Report) Err() error {
 		return fmt.Errorf("the history of client operations is inconsistent (seed %d): %w", r.Seed, r.History)
 	case r.Requests.Failed > 0 && !r.MayFail:
 		return fmt.Errorf("%d of %d requests failed (seed %d)", r.Requests.Failed, r.Requests.Made, r.Seed)
-	case len(r.Audits) < 2:
+	case len(r.Audits) == 0 || (len(r.Audits) == 1 && !r.SingleNode):
 		return fmt.Errorf("no synchronous standby was available for the audit (seed %d)", r.Seed)
 	}
 	return nil
@@ -90,6 +92,7 @@ func (s *Session) buildReport(ctx context.Context) (Report, error) {
 	if err != nil {
 		return Report{}, err
 	}
+	status, _ := s.Cluster.Status(ctx, audits[0].Node) // Without a status, the stricter rule of a cluster applies.
 	j := s.journal
 	r := Report{
 		Seed: s.o.Seed, Rate: s.o.Rate, Seconds: ended.Sub(s.start).Seconds(),
@@ -97,7 +100,7 @@ func (s *Session) buildReport(ctx context.Context) (Report, error) {
 		Acknowledged: j.acknowledged(),
 		Changed:      j.changed, TornUnits: len(j.inconsistentUnits),
 		Complaints: slices.Concat(s.load.failures, j.violations),
-		Calls:      j.calls, MayFail: s.o.MayFail,
+		Calls:      j.calls, MayFail: s.o.MayFail, SingleNode: status.SingleNode != "",
 	}
 	for _, stream := range []struct {
 		name  string

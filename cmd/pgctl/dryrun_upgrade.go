@@ -124,7 +124,9 @@ func upgradePlanText(p explain.UpgradePlan) string {
 		}
 		writeWrapped(&b, "      ", "  what to do: %s", o.Do)
 	}
-	b.WriteString("\nRestrictions from the upgrade until --finish:\n")
+	if len(p.Restrictions) > 0 {
+		b.WriteString("\nRestrictions from the upgrade until --finish:\n")
+	}
 	for _, restriction := range p.Restrictions {
 		writeWrapped(&b, "    ", "  - %s", restriction)
 	}

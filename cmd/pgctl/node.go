@@ -38,6 +38,7 @@ func (c *nodeAddCmd) Run(ctx context.Context, env *env) error {
 	}
 	ctx, cancel := env.withTimeout(ctx, nodeTimeout)
 	defer cancel()
+	before, _ := env.fetchCluster(ctx) // If the cluster is unreachable, AddMember reports that.
 	added, err := env.writer.AddMember(ctx, c.Node, c.Reason)
 	if err != nil {
 		return explainChangeError(err)
@@ -52,11 +53,19 @@ func (c *nodeAddCmd) Run(ctx context.Context, env *env) error {
 			text += "The node is not needed as a synchronous standby. Run pgctl status to see why.\n"
 		}
 	}
+	if !c.NoWait && before.SingleNode != "" {
+		protection, err := awaitGrowth(ctx, env)
+		if err != nil {
+			return err
+		}
+		text += protection
+	}
 	return env.print(added, text)
 }
 
 // awaitNode waits until a node votes in Raft, streams (unless it is a witness) and, if it is eligible, has joined the
-// sync set. notNeededForSync (NodeStatus.Spare) is true if only the node's zone keeps it out of the sync set.
+// sync set. notNeededForSync (NodeStatus.Spare) is true if only the node's zone keeps it out of the sync set. While
+// single-node mode continues, the node only has to stream.
 func awaitNode(ctx context.Context, env *env, id pgcluster.NodeID) (m client.ClusterMember, notNeededForSync bool, err error) {
 	now, err := env.pollCluster(ctx, fmt.Sprintf("%s was ready", id), func(now client.Cluster) (bool, string) {
 		m, known := findMember(now, id)
@@ -70,6 +79,8 @@ func awaitNode(ctx context.Context, env *env, id pgcluster.NodeID) (m client.Clu
 				activity = n.Doing.Step
 			}
 			return false, fmt.Sprintf("%s: %s", id, activity)
+		case now.SingleNode != "":
+			return n.Well() && !isOutgrowingSingleNode(now), fmt.Sprintf("%s is joining the cluster", id)
 		case !m.Witness && !m.NoSync && n.Sync != failover.SyncMember && !n.Spare:
 			return false, fmt.Sprintf("%s is streaming, but is not a synchronous standby yet", id)
 		case !m.Voter:
@@ -85,38 +96,52 @@ type nodeRemoveCmd struct {
 	Node   string `arg:"" help:"Name of the node."`
 	Yes    bool   `short:"y" help:"Skip the confirmation prompt."`
 	NoWait bool   `help:"Do not wait until the node is removed."`
+
+	SingleNode bool `help:"Put the remaining one or two nodes into single-node mode, which has no synchronous replication and no automatic failover."`
 	dryRunFlag
 	reasonFlag
 }
 
 // Run removes a node. It asks for confirmation because the node's name can never be reused.
 func (c *nodeRemoveCmd) Run(ctx context.Context, env *env) error {
+	var andEnter, risk string
+	if c.SingleNode {
+		andEnter = " and enter single-node mode"
+		risk = "\nThere will be no automatic failover, and losing the primary's disk will lose acknowledged writes."
+	}
 	if id := pgcluster.NodeID(c.Node); c.DryRun {
-		return env.dryRun(ctx, "remove "+c.Node+" from the cluster", requireMember(id), requireNotPrimary(id))
+		return env.dryRun(ctx, "remove "+c.Node+" from the cluster"+andEnter, requireMember(id), requireNotPrimary(id))
 	}
 	if !c.Yes {
-		if err := env.confirm(ctx, "Remove %s from the cluster?\nIts PostgreSQL stops, and its name cannot be used again.", c.Node); err != nil {
+		if err := env.confirm(ctx, "Remove %s from the cluster%s?\nIts PostgreSQL stops, and its name cannot be used again.%s", c.Node, andEnter, risk); err != nil {
 			return err
 		}
 	}
 	ctx, cancel := env.withTimeout(ctx, nodeTimeout)
 	defer cancel()
-	return removeNode(ctx, env, pgcluster.NodeID(c.Node), c.Reason, c.NoWait)
+	return c.removeNode(ctx, env)
 }
 
-// removeNode requests the removal of a node and prints the result. Unless noWait is set, it waits until the node is neither a
+// removeNode requests the removal of a node and prints the result. Without --no-wait, it waits until the node is neither a
 // member nor the Raft leader.
-func removeNode(ctx context.Context, env *env, id pgcluster.NodeID, reason string, noWait bool) error {
-	m, err := env.writer.RemoveMember(ctx, id, reason)
+func (c *nodeRemoveCmd) removeNode(ctx context.Context, env *env) error {
+	id, remove := pgcluster.NodeID(c.Node), env.writer.RemoveMember
+	if c.SingleNode {
+		remove = env.writer.ShrinkToSingleNode
+	}
+	m, err := remove(ctx, id, c.Reason)
 	if err != nil {
 		return explainChangeError(err)
 	}
-	if noWait {
+	if c.NoWait {
 		return env.print(m, fmt.Sprintf("%s is being removed\n", id))
 	}
 	_, err = env.pollCluster(ctx, fmt.Sprintf("%s was removed", id), func(now client.Cluster) (bool, string) {
 		if _, known := findMember(now, id); known {
 			return false, fmt.Sprintf("commits may still depend on %s", id)
+		}
+		if now.SingleNode != "" && now.Voters > 1 { // Stopping the node now could cost Raft its majority.
+			return false, fmt.Sprintf("%s was removed; waiting until only the primary votes in Raft", id)
 		}
 		return now.Confirmed && now.Leader != id, fmt.Sprintf("%s was removed; waiting for another node to become the Raft leader", id)
 	})
@@ -173,7 +198,9 @@ func (c *nodeReplaceCmd) Run(ctx context.Context, env *env) error {
 	if _, _, err := awaitNode(ctx, env, m.ID); err != nil {
 		return fmt.Errorf("%w\n%s is still a member. Run the same command again to continue", err, old)
 	}
-	return removeNode(ctx, env, old, c.Reason, false)
+	// The new node may have ended single-node mode by being the third member for a moment.
+	removal := nodeRemoveCmd{Node: c.Old, SingleNode: now.SingleNode != "" && len(now.Members) == 2, reasonFlag: c.reasonFlag}
+	return removal.removeNode(ctx, env)
 }
 
 type nodeSetCmd struct {

@@ -225,7 +225,7 @@ func awaitRestored(ctx context.Context, env *env, run failover.BackupRun) (failo
 	var event failover.Event
 	_, err := env.pollCluster(ctx, "the cluster accepted clients again", func(now client.Cluster) (bool, string) {
 		if op := now.Op; op != nil && op.Kind == failover.KindRestore {
-			if op.Phase == failover.PhaseBarrier {
+			if op.Phase == failover.PhaseBarrier && now.SingleNode == "" {
 				return false, "the other nodes are copying the data from " + string(op.To)
 			}
 			return false, "the cluster is not accepting clients: phase " + string(op.Phase)

@@ -68,6 +68,9 @@ func statusText(c client.Cluster) string {
 	var b strings.Builder
 	printVerdict(&b, c)
 	writeWrapped(&b, "  ", "epoch %d, primary %s, sync %s", c.Epoch, orNone(string(c.Primary)), orNone(c.Sync))
+	if c.SingleNode != "" {
+		writeWrapped(&b, "  ", "single-node mode: %s", c.SingleNode)
+	}
 	if op := c.Op; op != nil {
 		writeWrapped(&b, "  ", "%s to epoch %d is in phase %s: %s", op.Kind, op.Epoch, op.Phase, op.Reason)
 		if len(op.Steps) > 1 {
@@ -87,15 +90,20 @@ func statusText(c client.Cluster) string {
 	printNodes(&b, c)
 	printEndpoints(&b, c)
 	b.WriteByte('\n')
-	for _, loss := range c.IfDies {
-		writeWrapped(&b, "  ", "if %s fails now: %s", loss.Node, loss.Outcome)
-	}
+	printLosses(&b, c)
 	if c.Confirmed {
 		writeWrapped(&b, "  ", "seen by %s; Raft leader %s", c.SeenBy, orNone(string(c.Leader)))
 	} else {
 		writeWrapped(&b, "  ", unconfirmedFormat, c.SeenBy)
 	}
 	return b.String()
+}
+
+// printLosses writes the effect that each node's failure would have.
+func printLosses(b *strings.Builder, c client.Cluster) {
+	for _, loss := range c.IfDies {
+		writeWrapped(b, "  ", "if %s fails now: %s", loss.Node, loss.Outcome)
+	}
 }
 
 // printVerdict writes the cluster's health in one sentence, with the worst problem and its remedy.

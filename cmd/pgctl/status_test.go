@@ -186,7 +186,7 @@ func TestStatus_json(t *testing.T) {
 		t.Fatalf("output is not JSON: %v\n%s", err, got.out)
 	}
 	want := client.Cluster{
-		Status: failover.Explain(n.state, n.view, failover.DefaultPolicy()), Leader: "n2", SeenBy: "n2", Confirmed: true, Findings: n.findings(),
+		Status: failover.Explain(n.state, n.view, failover.DefaultPolicy()), Leader: "n2", SeenBy: "n2", Confirmed: true, Findings: n.findings(), Voters: 3,
 		Members: []client.ClusterMember{
 			{ID: "n1", HTTP: "127.0.0.1:1", Postgres: "127.0.0.1:5432", Raft: "127.0.0.1:2", Voter: true},
 			{ID: "n2", HTTP: "127.0.0.1:3", Postgres: "127.0.0.1:5433", Raft: "127.0.0.1:4", Voter: true},

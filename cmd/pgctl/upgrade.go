@@ -91,6 +91,9 @@ func (c *upgradeCmd) sendRequest(ctx context.Context, u client.Upgrades) (begun 
 		return begun, "", err
 	}
 	begun, err = u.Begin(ctx, c.To, c.MaxPause, c.Reason)
+	if begun.Keeper == "" { // A single node keeps no old version, so nothing is left to finish.
+		return begun, failover.StageFinished, err
+	}
 	return begun, failover.StageUpgraded, err
 }
 
@@ -137,7 +140,7 @@ func upgradeText(u failover.UpgradeStatus) string {
 	writeWrapped(&b, "  ", "%s", u.Text)
 	// u.Paused is the duration of the last write pause. It is not shown after --finish, or if a rollback was aborted or has become
 	// impossible (u.Reason says why), because the pause may then belong to an earlier action than the one that u.Text describes.
-	stale := u.Stage == failover.StageFinished || (u.Stage == failover.StageUpgraded && u.Reason != "")
+	stale := (u.Stage == failover.StageFinished && u.Keeper != "") || (u.Stage == failover.StageUpgraded && u.Reason != "")
 	if u.Paused > 0 && !u.Busy() && !stale {
 		writeWrapped(&b, "  ", "writes paused for %s", formatDuration(u.Paused))
 	}

@@ -214,8 +214,16 @@ func (c *Controller) runStep(ctx context.Context, term uint64, orders *dispatche
 func (c *Controller) decide(prev failover.State, view failover.View) (failover.State, []pgcluster.Order) {
 	if len(prev.Members) == 0 {
 		prev.Members = c.o.Members
+		prev.SingleNode = len(c.o.Members) == 1 // xpd run accepts one initial member only with --single-node.
 		prev.Settings.Version = 1
 		return prev, nil
+	}
+	if prev.SingleNode {
+		for _, srv := range c.o.Group.Servers() {
+			if srv.Voter {
+				view.Voters = append(view.Voters, srv.ID)
+			}
+		}
 	}
 	next, orders := failover.Decide(prev, view, c.o.Policy)
 	return failover.AdvanceBackups(failover.AdvanceTrial(next, view, c.o.Policy), view, c.o.Policy), orders

@@ -63,7 +63,7 @@ func (g *groupReconciler) reconcile(ctx context.Context, s failover.State, index
 	}
 	isReachable := func(id pgcluster.NodeID) bool { up, checked := g.reachable[id]; return up || !checked }
 	knowsOfRemoval := func(id pgcluster.NodeID) bool { return now.Sub(g.removed[id]) >= removalDelay }
-	change, found := failover.NextGroupChange(servers, s.Members, g.o.Self, g.stablePredicate(now, v), knowsOfRemoval, isReachable)
+	change, found := s.NextGroupChange(servers, g.o.Self, g.stablePredicate(now, v), knowsOfRemoval, isReachable)
 	wg.Go(func() {
 		defer g.busy.Store(false)
 		g.pollNonvoters(ctx, servers, index)
@@ -137,7 +137,7 @@ func (g *groupReconciler) recordCatchUp(id pgcluster.NodeID, index, applied uint
 	g.nonvoters[id] = f
 }
 
-// applyChange applies and logs one change. A leader that is no longer a member transfers its leadership instead.
+// applyChange applies and logs one change. A leader that must give up its vote transfers its leadership instead.
 func (g *groupReconciler) applyChange(ctx context.Context, c failover.GroupChange, servers []failover.Server, s failover.State) {
 	var err error
 	if c.Step == failover.GroupLeave {
@@ -155,11 +155,11 @@ func (g *groupReconciler) applyChange(ctx context.Context, c failover.GroupChang
 	g.o.Logger.Log(ctx, level, "Raft group changed", "step", c.Step, "node", c.Server.ID, "error", err)
 }
 
-// handOverLeadership transfers leadership to the first voting member that accepts it.
+// handOverLeadership transfers leadership to the first other voting member that accepts it.
 func (g *groupReconciler) handOverLeadership(ctx context.Context, servers []failover.Server, s failover.State) error {
 	err := failover.ErrNotLeader
 	for _, srv := range servers {
-		if _, member := s.Member(srv.ID); !member || !srv.Voter {
+		if _, member := s.Member(srv.ID); !member || !srv.Voter || srv.ID == g.o.Self {
 			continue
 		}
 		if err = g.o.Leadership.TransferLeadership(ctx, srv.ID); err == nil {

@@ -75,6 +75,9 @@ func (ck *checker) checkBackups() {
 		case r.Error != "":
 			ck.add(CodeRestoreTest, finding.SeverityWarning, "", fmt.Sprintf("the restore test of %s failed on %s: %s", repository, r.Node, r.Error),
 				"do not rely on that backup: run pgctl backup create --full, then pgctl backup test")
+		case b.NoRoom && len(ck.Nodes) == 1:
+			ck.add(CodeRestoreTest, finding.SeverityWarning, "", "restores are not tested: the node has too little disk space for a copy of the data",
+				"enlarge the disk, because pgctl restore needs the same space")
 		case b.NoRoom:
 			ck.add(CodeRestoreTest, finding.SeverityWarning, "", "restores are not tested: no standby has enough disk space for a copy of the data",
 				"give a standby a larger disk; or test with pgctl restore --to on another host, and disable the test with pgctl backup set --test-every 0")

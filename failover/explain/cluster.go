@@ -25,6 +25,8 @@ type Cluster struct {
 	Nodes    []Node
 	Bounds   Bounds
 
+	SingleNode *SingleNode // Nil unless the cluster is in single-node mode.
+
 	LostSlots []LostSlot // The logical replication slots that were recently lost in a change of primary.
 	Backups   *Backups   // Nil if backups are disabled.
 	Upgraded  *Upgraded  // Nil unless a major upgrade still keeps the old version for a rollback.
@@ -86,6 +88,7 @@ func Findings(c Cluster) []finding.Finding {
 	}
 	ck.checkRaftGroup()
 	ck.checkCluster()
+	ck.checkSingleNode()
 	for _, n := range c.Nodes {
 		ck.checkCertificate(n)
 		if ck.checkNode(n); n.Seen() {
@@ -169,13 +172,14 @@ func (ck *checker) checkRaftGroup() {
 	case reachable < majority:
 		ck.add(CodeFewVoters, finding.SeverityCritical, "", fmt.Sprintf("%d of %d Raft voters are reachable, and a majority needs %d", reachable, g.Voters, majority),
 			voterRemedy+"; only if the missing nodes will never return, run xpd recover on a remaining node to create a new Raft group")
+	case ck.SingleNode != nil: // CodeSingleNode covers the bare majority.
 	case reachable == majority && g.Removed:
 		ck.add(CodeFewVoters, finding.SeverityWarning, "", describeBareMajority(reachable, g.Voters),
 			"wait: "+List(g.Silent)+" was removed from the cluster, and leaves the Raft group automatically")
 	case reachable == majority:
 		ck.add(CodeFewVoters, finding.SeverityWarning, "", describeBareMajority(reachable, g.Voters), voterRemedy)
 	}
-	if g.Leader != "" && g.Leader == ck.Primary && g.Voters > 1 {
+	if g.Leader != "" && g.Leader == ck.Primary && g.Voters > 1 && ck.SingleNode == nil {
 		ck.add(CodeLeaderPlace, finding.SeverityWarning, g.Leader, "the node is both the Raft leader and the primary: one host failure would lose both",
 			"wait: xpd moves the Raft leadership automatically; if it does not, no other node is healthy enough: see the findings about the other nodes")
 	}
@@ -196,7 +200,7 @@ func (ck *checker) checkCluster() {
 			"run pgctl resume when the work is done; otherwise the pause ends automatically at that time")
 	}
 	for _, loss := range ck.IfDies {
-		if !loss.Outcome.Safe() && ck.Pause == nil {
+		if !loss.Outcome.Safe() && ck.Pause == nil && ck.SingleNode == nil {
 			remedy := "bring back the missing nodes, or add a node with pgctl node add"
 			if o, ok := loss.Outcome.(TakeOver); ok && len(o.Unready) > 0 {
 				remedy = "see the findings about " + List(o.Candidates)

@@ -122,14 +122,21 @@ func PlanUpgrade(to int, surveys []pgcluster.Survey) UpgradePlan {
 			p.Pause = expectedPause(s)
 		}
 	}
+	alone := len(surveys) == 1 && primary.Primary // Only a single node can be upgraded without standbys.
 	versions := strings.NewReplacer("{from}", fmt.Sprint(p.From), "{to}", fmt.Sprint(to))
 	for _, o := range slices.Concat(blockerTemplates(), warningTemplates()) {
-		if o.Items = problemItems(o.Kind, surveys); len(o.Items) > 0 {
+		if o.Items = problemItems(o.Kind, surveys); len(o.Items) > 0 && (!alone || !needsStandbys(o.Kind)) {
 			o.What, o.Do = versions.Replace(o.What), versions.Replace(o.Do)
 			p.Obstacles, p.Possible = append(p.Obstacles, o), p.Possible && !o.Blocks
 		}
 	}
-	if primary.Primary {
+	if alone {
+		p.Restrictions, p.Steps = []string{}, []string{
+			fmt.Sprintf("While it serves clients, %s prepares PostgreSQL %d next to its current data.", primary.Node, to),
+			fmt.Sprintf("Writes pause: %s stops and runs pg_upgrade --link. If that fails, PostgreSQL %d starts again.", primary.Node, p.From),
+			fmt.Sprintf("PostgreSQL %d accepts writes. A single node cannot roll back with --undo, so run pgctl backup create first.", to),
+		}
+	} else if primary.Primary {
 		p.Steps = []string{
 			fmt.Sprintf("While the cluster serves clients, a standby prepares PostgreSQL %d next to its current data.", to),
 			fmt.Sprintf("Writes pause: %s stops, that standby runs pg_upgrade --link, and the other standbys copy its new catalogs (%s). "+
@@ -142,6 +149,11 @@ func PlanUpgrade(to int, surveys []pgcluster.Survey) UpgradePlan {
 		}
 	}
 	return p
+}
+
+// needsStandbys reports whether a warning applies only to an upgrade that converts a standby and can be rolled back.
+func needsStandbys(kind pgcluster.SnagKind) bool {
+	return kind == pgcluster.SnagKeyless || kind == pgcluster.SnagLargeObjects || kind == pgcluster.SnagUnlogged
 }
 
 // expectedPause estimates how long an upgrade pauses writes. It adds estimates for the unmeasured steps to s.Rehearsal, the

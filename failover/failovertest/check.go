@@ -70,7 +70,7 @@ func (c *cluster) onCommit(prev, next failover.State) {
 		c.fail("I1: operation went back from epoch %d to %d", prev.Op.Epoch, next.Op.Epoch)
 	}
 	becameAsync := len(next.Epochs) > 0 && next.Sync.Durable.K == 0 && prev.Sync.Durable.K > 0
-	asyncAllowed := next.Settings.Mode == failover.ModeAvailable || (prev.Op != nil && prev.Op.Forced != nil)
+	asyncAllowed := next.Settings.Mode == failover.ModeAvailable || next.SingleNode || (prev.Op != nil && prev.Op.Forced != nil)
 	if becameAsync && !asyncAllowed {
 		c.fail("I5: commits became asynchronous (k = 0), although the durability mode does not allow that")
 	}
@@ -85,6 +85,7 @@ func (c *cluster) onCommit(prev, next failover.State) {
 		c.checkDurability("after a change of the sync set", next)
 	}
 	c.countCoverage(prev, next)
+	c.checkResize(prev, next)
 	c.checkRules()
 	c.scheduleTargetedFault(prev, next)
 }
@@ -257,6 +258,8 @@ func (c *cluster) recoveryBlocker() string {
 		return fmt.Sprintf("nodes are out of service: %v", s.Absent)
 	case slices.ContainsFunc(s.Members, func(m pgcluster.Member) bool { return m.Leaving }):
 		return "the removal of a member has not finished"
+	case c.describeWrongVoter(s) != "":
+		return c.describeWrongVoter(s)
 	case describeTrialMismatch(s) != "":
 		return describeTrialMismatch(s)
 	}

@@ -121,6 +121,9 @@ func (c *cluster) checkWALLevel(s failover.State) {
 		}
 	case failover.StageGivenUp, failover.StageUndone, failover.StageFinished:
 	}
+	if s.Upgrade.Keeper == "" { // A single node has no rollback replication.
+		want = ""
+	}
 	if got := s.Settings.Postgres["wal_level"]; got != want {
 		c.fail("I9: wal_level is %q in stage %q, want %q", got, s.Upgrade.Stage, want)
 	}

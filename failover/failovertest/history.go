@@ -18,6 +18,8 @@ type Options struct {
 
 	// ReplaceData adds backups, restores, major upgrades and rollbacks to the history.
 	ReplaceData bool
+	// SingleNode starts the cluster with one of the nodes. An operator then grows and shrinks the cluster.
+	SingleNode bool
 }
 
 // Result counts the events of a history, so that a test can verify that the faults exercised the rules.
@@ -36,8 +38,8 @@ type Result struct {
 	Virtual    time.Duration         // The simulated time.
 	Operations map[failover.Kind]int // Operations that ended with a primary that accepts writes, by kind.
 
-	// Milestones counts the phases and outcomes of restores and upgrades, by name. It is nil
-	// without Options.ReplaceData.
+	// Milestones counts the phases and outcomes of restores, upgrades and changes of size, by name. It is nil
+	// without Options.ReplaceData or Options.SingleNode.
 	Milestones map[string]int
 }
 
@@ -87,6 +89,8 @@ type cluster struct {
 	faultGap  time.Duration // The longest time between two random faults.
 	replacing *replacements // Nil without Options.ReplaceData.
 
+	resizes bool // True with Options.SingleNode.
+
 	policy      failover.Policy
 	nodes       []*node
 	cut         [][]int // If cut[a][b] > 0, no message gets from a to b.
@@ -133,7 +137,11 @@ func newCluster(o Options) *cluster {
 		c.cut = append(c.cut, make([]int, o.Nodes))
 		c.raft.state.Members = append(c.raft.state.Members, n.asMember())
 	}
-	c.randomizeTopology()
+	if o.SingleNode {
+		c.startAsSingleNode()
+	} else {
+		c.randomizeTopology()
+	}
 	if o.ReplaceData {
 		c.enableReplacements()
 	}

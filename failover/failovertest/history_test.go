@@ -28,7 +28,7 @@ var (
 
 func TestHistories(t *testing.T) {
 	t.Parallel()
-	r := playHistories(t, false)
+	r := playHistories(t, newRun(false))
 	if r.played >= 100 && (r.Retries == 0 || r.Shrinks == 0 || r.Operations[failover.KindSwitchover] == 0) {
 		t.Error("no retry, no shrink or no switchover in any history: the injected faults do not exercise the rules")
 	}
@@ -39,7 +39,7 @@ const milestoneSeeds = 200
 
 func TestRestoresAndUpgrades(t *testing.T) {
 	t.Parallel()
-	r := playHistories(t, true)
+	r := playHistories(t, newRun(true))
 	for _, name := range slices.Sorted(maps.Keys(r.Milestones)) {
 		t.Logf("%7d  %s", r.Milestones[name], name)
 	}
@@ -48,6 +48,21 @@ func TestRestoresAndUpgrades(t *testing.T) {
 	}
 	for _, name := range listMilestones(r.played >= 25*milestoneSeeds) {
 		if r.Milestones[name] == 0 {
+			t.Errorf("none of %d histories reached %q", r.played, name)
+		}
+	}
+}
+
+func TestSingleNode(t *testing.T) {
+	t.Parallel()
+	r := newRun(false)
+	r.singleNode, r.limit = true, r.limit/3
+	playHistories(t, r)
+	for _, name := range []string{
+		"single-node mode ended", "single-node mode chosen", "Raft demote", "Raft leave",
+		"single-node failover", "single-node switchover", "single-node restart", "single-node restore", "single-node upgrade",
+	} {
+		if t.Logf("%7d  %s", r.Milestones[name], name); r.played >= milestoneSeeds && r.Milestones[name] == 0 {
 			t.Errorf("none of %d histories reached %q", r.played, name)
 		}
 	}
@@ -81,9 +96,8 @@ func listMilestones(rare bool) []string {
 }
 
 // playHistories plays the histories that the flags choose, and prints the trace of the first failure.
-func playHistories(t *testing.T, replaceData bool) *run {
+func playHistories(t *testing.T, r *run) *run {
 	t.Helper()
-	r := newRun(replaceData)
 	if *seed >= 0 {
 		replayHistory(t, r.options(uint64(*seed)))
 		return r
@@ -101,6 +115,7 @@ func playHistories(t *testing.T, replaceData bool) *run {
 // run stops at the first failure, and a run with -seeds after maxFailures.
 type run struct {
 	replaceData  bool
+	singleNode   bool
 	limit        time.Duration
 	minHistories uint64 // These histories are played even if the time is up.
 	began        time.Time
@@ -134,6 +149,9 @@ func newRun(replaceData bool) *run {
 }
 
 func (r *run) options(seed uint64) failovertest.Options {
+	if r.singleNode {
+		return failovertest.Options{Seed: seed, Nodes: countNodes(seed), SingleNode: true, ReplaceData: seed%3 == 0}
+	}
 	return failovertest.Options{Seed: seed, Nodes: countNodes(seed), ReplaceData: r.replaceData}
 }
 

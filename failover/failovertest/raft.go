@@ -51,6 +51,9 @@ func (c *cluster) checkLeader() {
 // it leads.
 func (c *cluster) electLeader() {
 	n := c.randomNode()
+	for c.resizes && !n.voter {
+		n = c.randomNode()
+	}
 	if !c.canLead(n) {
 		return
 	}
@@ -152,6 +155,9 @@ func (n *node) runController() {
 	next, orders := failover.Decide(n.replica, n.view, n.c.policy)
 	next = failover.AdvanceTrial(next, n.view, n.c.policy)
 	next = failover.AdvanceBackups(next, n.view, n.c.policy)
+	if next.SingleNode && !n.replica.SingleNode {
+		n.c.fail("I5: the cluster entered single-node mode without an operator")
+	}
 	n.c.checkAbsentOrders(next, orders)
 	if unchanged(&n.replica, &next) {
 		n.sendOrders(orders, pgcluster.Stamp{Term: n.leading, Index: n.index})
@@ -164,7 +170,7 @@ func (n *node) runController() {
 // step. Append-only lists are compared by length.
 func unchanged(a, b *failover.State) bool {
 	return len(a.History) == len(b.History) && len(a.Epochs) == len(b.Epochs) && len(a.Audit) == len(b.Audit) &&
-		a.Ops == b.Ops && a.SystemID == b.SystemID && a.Primary == b.Primary && a.Floor == b.Floor &&
+		a.Ops == b.Ops && a.SingleNode == b.SingleNode && a.SystemID == b.SystemID && a.Primary == b.Primary && a.Floor == b.Floor &&
 		slices.Equal(a.Lineage, b.Lineage) && slices.Equal(a.Members, b.Members) && slices.Equal(a.Gone, b.Gone) &&
 		maps.Equal(a.Absent, b.Absent) && maps.Equal(a.Aside, b.Aside) && maps.Equal(a.Folders, b.Folders) && reflect.DeepEqual(a.Paused, b.Paused) &&
 		reflect.DeepEqual(a.Op, b.Op) && reflect.DeepEqual(a.Trial, b.Trial) && reflect.DeepEqual(a.LogicalSlots, b.LogicalSlots) &&
@@ -184,6 +190,12 @@ func sameSettings(a, b *failover.Settings) bool {
 func (n *node) refreshView() {
 	n.view.Now = n.clock()
 	n.view.Wall = time.Unix(0, 0).Add(n.clock() + n.wallOffset)
+	n.view.Voters = n.view.Voters[:0]
+	for _, o := range n.c.nodes {
+		if o.voter {
+			n.view.Voters = append(n.view.Voters, o.id)
+		}
+	}
 	for i := range n.received {
 		if h := &n.received[i]; h.fresh {
 			n.view.Reports[h.report.Node] = failover.Observation{Report: *h.report, At: h.at}

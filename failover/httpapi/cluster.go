@@ -27,6 +27,11 @@ func (s *server) cluster(*http.Request) (wire.ClusterStatus, error) {
 	for _, m := range s.members(st) {
 		body.Members = append(body.Members, describeMember(m, g.Servers))
 	}
+	for _, srv := range g.Servers {
+		if srv.Voter {
+			body.Voters++
+		}
+	}
 	return body, nil
 }
 

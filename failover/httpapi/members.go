@@ -59,6 +59,10 @@ func (s *server) checkNewMember(ctx context.Context, m pgcluster.Member, rules r
 	if slices.ContainsFunc(s.Servers(), func(v failover.Server) bool { return v.ID == m.ID }) {
 		return &failover.RefusedError{Reason: fmt.Sprintf("a node named %s is already in the Raft group: choose another name", m.ID)}
 	}
+	if self, _ := st.Member(s.Self); st.SingleNode && self.IsLoopback() && !m.IsLoopback() {
+		return &failover.RefusedError{Reason: fmt.Sprintf("%s could not reach %s at the loopback address %s: "+
+			"first restart xpd on %[2]s with the host's network address in --cluster", m.ID, self.ID, self.Host)}
+	}
 	identity, err := s.Identify(ctx, m)
 	if err != nil {
 		return &failover.RefusedError{Reason: fmt.Sprintf("no xpd with this cluster's secret responds at %s: "+
@@ -68,7 +72,7 @@ func (s *server) checkNewMember(ctx context.Context, m pgcluster.Member, rules r
 }
 
 // checkJoinIdentity refuses a node that has the wrong name, belongs to another cluster, or is too old for the token
-// registry or the managed pg_hba.conf rules.
+// registry, the managed pg_hba.conf rules or single-node mode.
 func checkJoinIdentity(st failover.State, m pgcluster.Member, identity pgcluster.Identity) error {
 	switch {
 	case identity.Node != m.ID:
@@ -83,6 +87,8 @@ func checkJoinIdentity(st failover.State, m pgcluster.Member, identity pgcluster
 		return &failover.RefusedError{Reason: fmt.Sprintf("xpd on %s is too old to store this cluster's tokens and console users: upgrade that xpd first", m.ID)}
 	case st.HBA != nil && !identity.ManagesHBA:
 		return &failover.RefusedError{Reason: fmt.Sprintf("xpd on %s is too old to apply this cluster's pg_hba.conf rules: upgrade that xpd first", m.ID)}
+	case st.SingleNode && !identity.KnowsSingleNode:
+		return refuseOldRelease(m.ID)
 	}
 	return nil
 }
@@ -108,19 +114,53 @@ func (s *server) changeMember(a changeRequest[wire.ChangeMemberRequest]) (wire.M
 	return s.memberStatus(st, id, err)
 }
 
-func (s *server) removeMember(a changeRequest[wire.ReasonRequest]) (wire.MemberAnswer, error) {
+func (s *server) removeMember(a changeRequest[wire.RemoveMemberRequest]) (wire.MemberAnswer, error) {
 	if err := checkReason(a.in.Reason); err != nil {
 		return wire.MemberAnswer{}, err
 	}
 	id := memberID(a.Request)
-	entry := a.auditEntry(fmt.Sprintf("remove %s", id), a.in.Reason)
+	action, remove := fmt.Sprintf("remove %s", id), failover.RemoveMember
+	var unsupported error
+	if a.in.SingleNode {
+		action, remove = action+" and enter single-node mode", failover.ShrinkToSingleNode
+		unsupported = s.checkSingleNodeSupport(a.Context(), id)
+	}
+	entry := a.auditEntry(action, a.in.Reason)
 	st, err := s.commitChange(a.Context(), entry, withEventReason(a.replaceReason(a.in.Reason), func(st failover.State, v failover.View) (failover.State, error) {
-		if m, known := st.Member(id); known && m.Leaving {
+		if m, known := st.Member(id); known && m.Leaving && (st.SingleNode || !a.in.SingleNode) {
 			return st, nil // The removal was already requested.
 		}
-		return failover.RemoveMember(st, v, s.Policy, id)
+		if unsupported != nil {
+			return st, unsupported
+		}
+		return remove(st, v, s.Policy, id)
 	}))
 	return s.memberStatus(st, id, err)
+}
+
+// checkSingleNodeSupport refuses single-node mode unless every member's xpd is known to support the mode. Only the member
+// that is being removed may be unreachable.
+func (s *server) checkSingleNodeSupport(ctx context.Context, removed pgcluster.NodeID) error {
+	st, _ := s.State()
+	if s.Leader() != s.Self {
+		return failover.ErrNotLeader
+	}
+	for _, m := range st.Members {
+		bounded, cancel := context.WithTimeout(ctx, s.Policy.Silence)
+		identity, err := s.Identify(bounded, m)
+		cancel()
+		switch {
+		case err == nil && !identity.KnowsSingleNode:
+			return refuseOldRelease(m.ID)
+		case err != nil && m.ID != removed:
+			return &failover.RefusedError{Reason: fmt.Sprintf("%s is unreachable: bring that node back, or remove it first", m.ID)}
+		}
+	}
+	return nil
+}
+
+func refuseOldRelease(id pgcluster.NodeID) error {
+	return &failover.RefusedError{Reason: fmt.Sprintf("xpd on %s is too old for single-node mode: upgrade that xpd first", id)}
 }
 
 func memberID(r *http.Request) pgcluster.NodeID { return pgcluster.NodeID(chi.URLParam(r, "id")) }

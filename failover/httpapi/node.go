@@ -47,7 +47,7 @@ func (s *server) identity(r *route.Request) (pgcluster.Identity, error) {
 		Folders: st.Folders, // The IDs of the members' node directories (--dir).
 		Roster:  true,       // This release supports the token registry.
 
-		ManagesHBA: true,
+		ManagesHBA: true, KnowsSingleNode: true,
 	}
 	if s.Folder != nil {
 		identity.Folder = s.Folder()

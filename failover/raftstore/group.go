@@ -26,7 +26,7 @@ func (s *Store) Servers() []failover.Server {
 	return out
 }
 
-// ChangeGroup adds, promotes, moves or removes one server, and is idempotent. It returns failover.ErrNotLeader on a
+// ChangeGroup adds, promotes, demotes, moves or removes one server, and is idempotent. It returns failover.ErrNotLeader on a
 // follower, and failover.ErrUncertain if leadership or ctx ended first.
 func (s *Store) ChangeGroup(ctx context.Context, c failover.GroupChange) error {
 	id, addr := raft.ServerID(c.Server.ID), raft.ServerAddress(c.Server.Addr)
@@ -36,6 +36,8 @@ func (s *Store) ChangeGroup(ctx context.Context, c failover.GroupChange) error {
 		f = s.raft.AddNonvoter(id, addr, 0, enqueueTimeout)
 	case failover.GroupPromote:
 		f = s.raft.AddVoter(id, addr, 0, enqueueTimeout)
+	case failover.GroupDemote:
+		f = s.raft.DemoteVoter(id, 0, enqueueTimeout)
 	case failover.GroupRemove:
 		f = s.raft.RemoveServer(id, 0, enqueueTimeout)
 	case failover.GroupLeave:
@@ -49,7 +51,7 @@ func (s *Store) ChangeGroup(ctx context.Context, c failover.GroupChange) error {
 	if c.Step == failover.GroupRemove {
 		s.gates.forget(id)
 	}
-	if c.Step == failover.GroupRemove || c.Step == failover.GroupMove {
+	if c.Step == failover.GroupRemove || c.Step == failover.GroupMove || c.Step == failover.GroupDemote {
 		// A configuration change does not advance the FSM's index, and Raft refuses a snapshot that is older than the
 		// configuration. A barrier advances the index.
 		_ = awaitFuture(ctx, s.raft.Barrier(enqueueTimeout))

@@ -18,6 +18,15 @@ type ReasonRequest struct {
 	Reason string `json:"reason" jsonschema:"maxLength=200"` // The reason is recorded in the audit log.
 }
 
+// RemoveMemberRequest removes a node from the cluster.
+//
+//openapi:closed
+type RemoveMemberRequest struct {
+	Reason string `json:"reason" jsonschema:"maxLength=200"` // The reason is recorded in the audit log.
+	// If true, the remaining one or two nodes enter single-node mode, which has no synchronous replication and no automatic failover.
+	SingleNode bool `json:"single_node,omitempty"`
+}
+
 // SwitchoverRequest starts a planned change of the primary.
 //
 //openapi:closed

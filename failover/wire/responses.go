@@ -19,6 +19,8 @@ type ClusterStatus struct {
 
 	// True if PostgreSQL requires TLS for TCP connections. In an adopted cluster, existing pg_hba.conf rules can exempt roles other than xpd's.
 	PostgresTLS bool `json:"postgres_tls"`
+
+	Voters int `json:"voters,omitempty"` // The number of Raft voters, which can include a node that was just removed.
 }
 
 // ClusterMember holds the addresses and tags of a node.

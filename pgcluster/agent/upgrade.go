@@ -313,12 +313,15 @@ func (l *leader) prepareGeneration(orderCtx context.Context, o pgcluster.Order) 
 		l.publisher.setStep("dropping the subscriptions of rollback replication")
 		err = stream.Unsubscribe(ctx)
 	} else {
-		l.publisher.setStep("creating the publications for rollback replication")
-		err = errors.Join(l.updateStatStatements(ctx), publishForRollback(ctx, stream))
-		// From the first write on, the rollback server must receive only WAL that a standby has. Recording the failover slots
-		// now makes the configuration include synchronized_standby_slots before clients are admitted.
-		_, saveErr := l.state.save(func(s *savedState) { s.Feeds = &pgconf.LogicalSlotState{Failover: true} })
-		err = errors.Join(err, saveErr)
+		err = l.updateStatStatements(ctx)
+		if g.Keeper != "" { // a single node keeps no old version
+			l.publisher.setStep("creating the publications for rollback replication")
+			err = errors.Join(err, publishForRollback(ctx, stream))
+			// From the first write on, the rollback server must receive only WAL that a standby has. Recording the failover slots
+			// now makes the configuration include synchronized_standby_slots before clients are admitted.
+			_, saveErr := l.state.save(func(s *savedState) { s.Feeds = &pgconf.LogicalSlotState{Failover: true} })
+			err = errors.Join(err, saveErr)
+		}
 		if !l.dialer.version().KeepsStatistics {
 			l.publisher.setStep("collecting planner statistics")
 			err = errors.Join(err, major.Analyze(ctx, l.dialer.withDatabase, Database, true))

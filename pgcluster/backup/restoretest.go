@@ -23,13 +23,21 @@ type tableSummary struct {
 }
 
 // testRestore runs a restore test. It summarizes the tables on this standby at a known WAL position, restores a backup
-// to that position, and compares the tables.
+// to that position, and compares the tables. A single node has no standby, and a snapshot on a primary corresponds to no
+// exact WAL position. The test then checks only the restored copy itself.
 func (r *Runner) testRestore(ctx context.Context, s source, g Goal) (result pgcluster.JobResult, err error) {
 	since := time.Now().Add(-24 * time.Hour)
 	var at pgcluster.LSN
 	var want []tableSummary
 	s.progress("counting rows on " + string(r.Node))
 	err = r.withNode(ctx, r.Node, func(conn *pgx.Conn) (err error) {
+		if r.Node == g.Primary {
+			var flushed string
+			if err = conn.QueryRow(ctx, "SELECT pg_current_wal_flush_lsn()::text").Scan(&flushed); err == nil {
+				at, err = pgcluster.ParseLSN(flushed)
+			}
+			return err
+		}
 		if at, err = beginSnapshot(ctx, conn); err == nil {
 			want, err = summarizeTables(ctx, conn, r.Tables, since)
 		}
@@ -121,7 +129,7 @@ func summarizeTables(ctx context.Context, conn *pgx.Conn, tables []Table, since 
 }
 
 // compareCopy summarizes the tables in the restored copy and compares them with want. It returns a description of the
-// matching data, or an error that describes a difference.
+// matching data, or an error that describes a difference. If want is nil, nothing is compared.
 func compareCopy(ctx context.Context, srv server, tables []Table, since time.Time, want []tableSummary) (string, error) {
 	srv.progress("counting rows in the restored copy")
 	conn, err := srv.connect(ctx, pgconf.Database)
@@ -139,7 +147,7 @@ func compareCopy(ctx context.Context, srv server, tables []Table, since time.Tim
 func compareSummaries(tables []Table, got, want []tableSummary) (string, error) {
 	var found []string
 	for i, t := range tables {
-		if got[i] != want[i] {
+		if want != nil && got[i] != want[i] {
 			return "", fmt.Errorf("the last 24 hours of table %s differ: the restored copy has %d rows with checksum %s, but the standby had %d rows with checksum %s",
 				t.Name, got[i].rows, got[i].sum, want[i].rows, want[i].sum)
 		}

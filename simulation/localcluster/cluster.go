@@ -33,6 +33,8 @@ type Options struct {
 
 	Witnesses int                           // how many of the last nodes are witnesses, which vote in Raft but run no PostgreSQL
 	Flags     map[pgcluster.NodeID][]string // extra flags of xpd run, by node
+	// SingleNode starts the only initial node in single-node mode.
+	SingleNode bool
 	// Secure enables TLS and token authentication; see Client.
 	Secure bool
 	// KeepPostgres leaves PostgreSQL running when its xpd stops, as in production. Stop still ends PostgreSQL.

@@ -112,6 +112,8 @@ func (c *Cluster) buildCommand(n *node) *exec.Cmd {
 	}
 	if n.joins {
 		args = append(args, "--join")
+	} else if c.o.SingleNode {
+		args = append(args, "--single-node")
 	}
 	args = append(args, c.endpointFlags(n.member.ID)...)
 	args = append(args, c.o.Flags[n.member.ID]...)
@@ -119,7 +121,7 @@ func (c *Cluster) buildCommand(n *node) *exec.Cmd {
 	switch {
 	case c.creds != nil:
 		args = append(args, c.creds.flags(n.member.ID)...)
-	case len(c.o.Hosts) > 0:
+	case len(c.o.Hosts) > 0 || c.o.SingleNode:
 		args = append(args, "--unprotected") // the network is private
 	}
 	for _, s := range c.o.Settings {

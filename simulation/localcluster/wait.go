@@ -83,7 +83,7 @@ func (c *Cluster) describeMembershipGap(s client.Cluster) string {
 		return fmt.Sprintf("the cluster has %d nodes instead of %d", len(s.Members), len(members))
 	}
 	for _, m := range s.Members {
-		if !m.Voter {
+		if !m.Voter && (s.SingleNode == "" || m.ID == s.Primary) {
 			return fmt.Sprintf("%s is not a Raft voter yet", m.ID)
 		}
 	}

@@ -58,7 +58,7 @@ func startCluster(t *testing.T, major string, o localcluster.Options) *localclus
 	if o.Dir, err = faulttest.MakeDir(""); err != nil {
 		t.Fatal(err)
 	}
-	o.Nodes, o.PGUser, o.Settings = 3, "postgres", append(o.Settings, faulttest.Buffers)
+	o.Nodes, o.PGUser, o.Settings = cmp.Or(o.Nodes, 3), "postgres", append(o.Settings, faulttest.Buffers)
 	c, err := localcluster.Open(o)
 	if err != nil {
 		t.Fatal(err)

@@ -128,11 +128,11 @@ func (d Dir) EndsAt(start pgcluster.LSN, end pgcluster.Position) bool {
 	return known && last == end.LSN && d.endsCleanly(end, segments[0].Size)
 }
 
-// StoppedAt reports whether a standby was shut down right after replaying the checkpoint that ends at end. If that was
-// the primary's shutdown checkpoint, both servers have the same data in their files.
+// StoppedAt reports whether a server was shut down right after writing or replaying the checkpoint that ends at end. If that was
+// the primary's shutdown checkpoint, a standby has the same data in its files as the primary.
 func (d Dir) StoppedAt(c Control, end pgcluster.Position) bool {
 	at, err := d.endOfRecord(c.Timeline, c.Checkpoint)
-	return err == nil && c.State == shutDownInRecovery && end == pgcluster.Position{Timeline: c.Timeline, LSN: at}
+	return err == nil && (c.State == shutDownInRecovery || c.State == shutDown) && end == pgcluster.Position{Timeline: c.Timeline, LSN: at}
 }
 
 // SegmentsSinceCheckpoint returns the names of the segments that contain the WAL from the latest checkpoint up to end.

@@ -15,5 +15,5 @@ func (d *daemon) standbyReports() (reports []pgcluster.Report, optional bool) {
 			reports = append(reports, o.Report)
 		}
 	}
-	return reports, state.Settings.Mode == failover.ModeAvailable
+	return reports, state.Settings.Mode == failover.ModeAvailable || state.SingleNode
 }

@@ -40,7 +40,11 @@ func (d *daemon) runFence(ctx context.Context) error {
 // heartbeat returns the current state for the fence helper. It calls the agent on purpose, so that the heartbeats stop
 // if the agent hangs.
 func (d *daemon) heartbeat() fence.Beat {
-	return newHeartbeat(d.agent.Report(), d.Fence, fence.Beat{Until: d.lease.Until(), Data: d.pgData})
+	mode := d.Fence
+	if s := d.membership.state.Load(); mode == FenceAuto && s != nil && s.SingleNode && len(s.Members) == 1 {
+		mode = FenceOff // No other node exists that could become primary.
+	}
+	return newHeartbeat(d.agent.Report(), mode, fence.Beat{Until: d.lease.Until(), Data: d.pgData})
 }
 
 // newHeartbeat completes b. It sets b.Fenced if the helper must stop PostgreSQL when the lease expires.

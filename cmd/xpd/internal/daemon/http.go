@@ -66,12 +66,16 @@ func (ls listeners) close() error {
 
 // listen binds the listeners. They accept no connections until the stages from serverStages run.
 func (d *daemon) listen(ctx context.Context) (listeners, error) {
+	addr := d.self.HTTPAddr()
+	if d.ListenAll {
+		addr = fmt.Sprint(":", d.self.HTTPPort)
+	}
 	wanted := []struct {
 		listener
 
 		addr string
 	}{
-		{listener{name: "http", tls: d.serverTLS(), watchCert: d.revocationWatch(), maxConns: maxClients, handler: d.rootHandler}, d.self.HTTPAddr()},
+		{listener{name: "http", tls: d.serverTLS(), watchCert: d.revocationWatch(), maxConns: maxClients, handler: d.rootHandler}, addr},
 		{listener{name: "health", maxConns: maxProbes, public: true, handler: d.healthHandler}, d.HealthListen},
 	}
 	var opened listeners

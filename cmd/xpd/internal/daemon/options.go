@@ -31,6 +31,9 @@ type Options struct {
 	// Restored is a known lower bound of failover.State.Restored; see [RestoredError].
 	Restored uint64
 
+	SingleNode bool // a new cluster starts in single-node mode; Members lists only this node
+	ListenAll  bool // serve HTTP on all addresses of the host
+
 	PGBin        string            // directory of PostgreSQL's binaries; empty to search for them
 	PGMajor      int               // PostgreSQL version to use while the node has no data; 0 means the newest
 	PGUntried    bool              // also allow a PostgreSQL version that is newer than all versions that xpd knows
@@ -86,7 +89,7 @@ type Options struct {
 	Registry *prometheus.Registry
 }
 
-// Limits of a cluster's size. A single data node would have no standby to make commits durable.
+// Limits of a cluster's size, except in single-node mode. A single data node would have no standby to make commits durable.
 const (
 	minDataNodes = 2
 	maxDataNodes = 7
@@ -96,7 +99,7 @@ const (
 // checkSize rejects a new cluster whose size could not provide the guarantees. Package failover enforces the limits for
 // an existing cluster.
 func (o Options) checkSize() error {
-	if o.Join {
+	if o.Join || (o.SingleNode && len(o.Members) == 1 && o.Members[0].Data()) {
 		return nil
 	}
 	data := 0
@@ -106,7 +109,8 @@ func (o Options) checkSize() error {
 		}
 	}
 	if data < minDataNodes || data > maxDataNodes || len(o.Members) > maxMembers {
-		return fmt.Errorf("the cluster has %d node(s), %d of them with PostgreSQL: a cluster needs %d to %d nodes with PostgreSQL, and at most %d nodes in total",
+		return fmt.Errorf("the cluster has %d node(s), %d of them with PostgreSQL: a cluster needs %d to %d nodes with PostgreSQL, and at most %d nodes in total; "+
+			"to run one node without redundancy, specify --single-node",
 			len(o.Members), data, minDataNodes, maxDataNodes, maxMembers)
 	}
 	return nil

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/netip"
 	"slices"
 	"strings"
 
@@ -37,17 +36,18 @@ func (o Options) missingProtection() []string {
 // checkExposed rejects a non-loopback address without TLS and tokens, unless Unprotected is set.
 func (o Options) checkExposed(self pgcluster.Member) error {
 	missing := o.missingProtection()
-	if o.Unprotected || len(missing) == 0 || isLoopback(self.Host) {
+	if o.Unprotected || len(missing) == 0 || !o.isExposed(self) {
 		return nil
+	}
+	if o.ListenAll {
+		self.Host = "all addresses"
 	}
 	return fmt.Errorf("node %s would serve on %s without protection: specify %s, use a loopback address, or specify --unprotected on a trusted network",
 		o.Node, self.Host, strings.Join(missing, " and "))
 }
 
-func isLoopback(host string) bool {
-	ip, err := netip.ParseAddr(host)
-	return host == "localhost" || err == nil && ip.Unmap().IsLoopback()
-}
+// isExposed reports whether other hosts can reach this node.
+func (o Options) isExposed(self pgcluster.Member) bool { return o.ListenAll || !self.IsLoopback() }
 
 // protection holds the node's TLS and authentication state.
 type protection struct {
@@ -76,7 +76,7 @@ func (d *daemon) initProtection(ctx context.Context) (err error) {
 	if err := d.checkOIDC(); err != nil {
 		return err
 	}
-	if missing := d.missingProtection(); len(missing) > 0 && !isLoopback(d.self.Host) {
+	if missing := d.missingProtection(); len(missing) > 0 && d.isExposed(d.self) {
 		d.Logger.WarnContext(ctx, "this node is unprotected: anyone who can reach the node can change experiments and the cluster",
 			"address", d.self.Host, "missing", strings.Join(missing, ", "))
 	}

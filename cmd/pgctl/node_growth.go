@@ -1,0 +1,44 @@
+package main
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/failover/explain"
+)
+
+// isOutgrowingSingleNode reports whether enough nodes are healthy for single-node mode to end.
+func isOutgrowingSingleNode(c client.Cluster) bool {
+	standbys, witnesses := 0, 0
+	for _, m := range c.Members {
+		switch n := findNode(c, m.ID); {
+		case m.Leaving || n.Absent != nil:
+		case n.State == failover.StateWitness:
+			witnesses++
+		case n.State == failover.StateStreaming && !m.NoSync:
+			standbys++
+		}
+	}
+	return standbys > 0 && standbys+witnesses > 1
+}
+
+// awaitGrowth describes the protection of a cluster that was in single-node mode before a node was added. If the mode has
+// ended, awaitGrowth first waits until a failover is possible.
+func awaitGrowth(ctx context.Context, env *env) (string, error) {
+	now, err := env.pollCluster(ctx, "a failover was possible", func(now client.Cluster) (bool, string) {
+		isAsync := func(l failover.Loss) bool { return l.Outcome == explain.AwaitPrimary{Alone: true}.String() }
+		protected := now.Voters > 2 && len(now.IfDies) > 0 && !slices.ContainsFunc(now.IfDies, isAsync)
+		return now.SingleNode != "" || protected, "the nodes are becoming Raft voters and synchronous standbys"
+	})
+	var b strings.Builder
+	if now.SingleNode != "" {
+		writeWrapped(&b, "  ", "single-node mode continues: %s", now.SingleNode)
+	} else {
+		writeWrapped(&b, "  ", "single-node mode has ended: replication is synchronous, and failover is automatic")
+	}
+	printLosses(&b, now)
+	return b.String(), err
+}
