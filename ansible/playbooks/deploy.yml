@@ -40,6 +40,19 @@
         name: xpd
         tasks_from: join
 
+- name: Restart the first node of a cluster that started with one host
+  hosts: xpd_present
+  become: true
+  gather_facts: false
+  any_errors_fatal: true
+  tasks:
+    - name: Restart xpd
+      ansible.builtin.include_role:
+        name: xpd
+        tasks_from: restart
+      vars:
+        xpd_after_join: true
+
 - name: Set up backups
   hosts: xpd_present
   become: true

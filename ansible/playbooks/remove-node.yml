@@ -1,7 +1,7 @@
 ---
 # ansible-playbook remove-node.yml -e node=n3
 # Removes a node from the cluster. Afterwards, delete the host from the inventory, and run deploy.yml to update the firewalls of the
-# remaining hosts.
+# remaining hosts. With -e single_node=true, the remaining one or two nodes enter single-node mode.
 - name: Check the arguments
   hosts: localhost
   connection: local

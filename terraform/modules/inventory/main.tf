@@ -8,10 +8,12 @@ locals {
     var.hosts[name].disk == null ? {} : { disks_format = var.hosts[name].disk, disks_data = "LABEL=xpd-data" },
   ) }
 
+  single_node = length(var.nodes) == 1 ? { cluster_single_node = true } : {}
+
   inventory = merge(
     {
       xpd = {
-        vars  = merge({ ansible_user = var.user, cluster_name = var.cluster_name }, var.vars)
+        vars  = merge({ ansible_user = var.user, cluster_name = var.cluster_name }, local.single_node, var.vars)
         hosts = local.hosts
       }
     },

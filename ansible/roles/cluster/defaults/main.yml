@@ -1,6 +1,9 @@
 ---
 cluster_name: xpd
 
+# Allows a new cluster of one host, which has no redundancy.
+cluster_single_node: false
+
 # Settings per host.
 cluster_node: "{{ inventory_hostname_short }}"
 cluster_address: "{{ ansible_host | default(inventory_hostname) }}"

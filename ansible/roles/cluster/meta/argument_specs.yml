@@ -7,6 +7,10 @@ argument_specs:
         description: Name of the cluster. The name appears in the certificates, and you must type it to destroy the cluster.
         type: str
         default: xpd
+      cluster_single_node:
+        description: Allows a new cluster of one host, which has no redundancy and no failover. Ignored if the inventory has several hosts.
+        type: bool
+        default: false
       cluster_node:
         description: Name of this node. The name of a removed node cannot be reused. The default is the inventory host name, up to the first dot.
         type: str

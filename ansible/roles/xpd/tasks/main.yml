@@ -1,4 +1,10 @@
 ---
+- name: Check that a single node is intended
+  ansible.builtin.assert:
+    that: cluster_single_node | bool or xpd_has_grown or not xpd_founded_alone
+    fail_msg: The inventory has one host, which gives no redundancy and no failover. Add two hosts, or set cluster_single_node to true.
+    quiet: true
+
 - name: Find the package and the installed version
   ansible.builtin.include_tasks: package.yml
 

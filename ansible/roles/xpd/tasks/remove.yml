@@ -25,7 +25,7 @@
 
 - name: Remove the node
   ansible.builtin.command:
-    argv: [pgctl, node, remove, "{{ xpd_leaver }}", --yes, --reason, Ansible]
+    argv: "{{ ['pgctl', 'node', 'remove', xpd_leaver, '--yes', '--reason', 'Ansible'] + (['--single-node'] if single_node | default(false) | bool else []) }}"
   environment: "{{ xpd_pgctl }}"
   changed_when: true
   when: xpd_successor == '' and xpd_leaver in (xpd_status.stdout | from_json).members | map(attribute='id')

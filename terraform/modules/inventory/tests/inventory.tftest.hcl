@@ -51,3 +51,16 @@ run "prometheus" {
     error_message = "Want the Prometheus host in the monitoring group."
   }
 }
+
+run "one_host_is_a_single_node" {
+  command = plan
+
+  variables {
+    nodes = { n1 = { zone = "", witness = false, tags = [] } }
+  }
+
+  assert {
+    condition     = yamldecode(output.yaml).xpd.vars.cluster_single_node == true
+    error_message = "Want cluster_single_node for one host."
+  }
+}

@@ -125,3 +125,17 @@ run "rejects_duplicate_name" {
 
   expect_failures = [output.nodes]
 }
+
+run "single_node_is_unchanged_by_growth" {
+  command = plan
+
+  variables {
+    zones      = ["a", "b", "c"]
+    data_nodes = ["n1"]
+  }
+
+  assert {
+    condition     = output.nodes["n1"] == run.three_nodes_in_three_zones.nodes["n1"]
+    error_message = "Want n1 to be the same alone and as one of three nodes."
+  }
+}
