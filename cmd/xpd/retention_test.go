@@ -75,14 +75,20 @@ func TestArchive_isNamedInExports(t *testing.T) {
 	s := newArchiveFixture(t)
 	s.importEvents(t, ago(3), 3)
 	s.expectOutput(t, "", "archive --yes --before "+months.Name(ago(1))+" "+s.archiveDir, "were removed")
-	for path, want := range map[string]bool{"units/user/ann/data": true, "export/events": true, "export/events?from=" + ago(1).Format(time.RFC3339): false} {
+	for path, want := range map[string]bool{
+		"units/user/ann/data": true, "export/events": true, "export/events?from=" + ago(1).Format(time.RFC3339): false,
+		"series?format=csv&from=" + ago(3).Format(time.DateOnly): true,
+	} {
 		resp, err := http.Get(s.url + "/v1/" + path)
 		if err != nil {
 			t.Fatal(err)
 		}
 		body, err := io.ReadAll(resp.Body)
 		resp.Body.Close()
-		got := resp.Header.Get("Xpd-Missing-Months") + string(body)
+		got := resp.Header.Get("Xpd-Missing-Months") + resp.Header.Get("Xpd-Warning")
+		if strings.HasPrefix(path, "units") {
+			got = string(body)
+		}
 		if err != nil || resp.StatusCode != http.StatusOK || strings.Contains(got, months.Name(ago(3))) != want {
 			t.Errorf("%s returned %s, %q, %v; want the archived month: %t", path, resp.Status, got, err, want)
 		}

@@ -26,7 +26,15 @@ func serveSeries(a analyzer, w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	addWarnings(w, series.Problems)
 	return write(w, series)
+}
+
+// addWarnings repeats a result's warnings as headers, because CSV and NDJSON have no place for them.
+func addWarnings(w http.ResponseWriter, warnings []string) {
+	for _, text := range warnings {
+		w.Header().Add("Xpd-Warning", text)
+	}
 }
 
 type seriesWriter func(http.ResponseWriter, content.Series) error
