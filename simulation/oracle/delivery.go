@@ -8,9 +8,11 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
-	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/simulation/world"
 )
+
+// clockTolerance is the documented difference that xpd allows between the clocks of a client and a node.
+const clockTolerance = 2 * time.Second
 
 // Names of the checks that accepted data is stored. They are JSON keys in the output of xpd simulate, and must not change.
 const (
@@ -33,7 +35,7 @@ func (j *Judge) Saw(p world.Person, seen []client.Treatment, at time.Time) {
 // that a later visit cannot hide a loss. An exposure may count for a new run that started at about the same time.
 func (j *Judge) checkExposuresStored(u *unit) {
 	for _, s := range u.bufferedExposures {
-		replaced := slices.ContainsFunc(j.histories[s.t.Experiment].versionsAt(s.began.Add(experiment.ScheduleMargin)), func(e *version) bool {
+		replaced := slices.ContainsFunc(j.histories[s.t.Experiment].versionsAt(s.began.Add(clockTolerance)), func(e *version) bool {
 			return e.Run == nil || e.Run.No != s.t.Run
 		})
 		stored := slices.ContainsFunc(u.rows, func(r *row) bool {
