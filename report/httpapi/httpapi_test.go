@@ -77,6 +77,7 @@ func (r stubReporter) History(_ context.Context, _ string, q content.HistoryQuer
 	effect := stats.Effect{Estimate: stats.Number{Value: 0.5, Defined: true}, Interval: stats.Interval{High: 2, Defined: true}}
 	results := []content.HistoryResult{{Treatment: "-blue", Units: 9, Value: effect.Estimate, Difference: &effect, Lift: &effect, P: effect.Estimate}}
 	return content.History{
+		Warnings:   []string{"w"},
 		Experiment: "button", Run: 1, StoppedAt: new(time.Unix(3, 0)), AsOf: new(time.Unix(1, 0)), TimeZone: "UTC", EveryDays: 1, PlannedUnits: 100, SplitBroke: "2026-02-01",
 		Days: []content.HistoryDay{{Date: "2026-02-01", Mismatch: true, Treatments: []content.HistoryUnits{{Treatment: "-blue", New: 9, Exposed: 9}}}},
 		Metrics: []content.MetricHistory{
@@ -140,6 +141,9 @@ func send(t *testing.T, req *http.Request, accept ...string) *httptest.ResponseR
 		}}}},
 	}}
 	full.Metrics[0].HeadToHead, full.BeatControl, full.Breakdown = []content.HeadToHead{{}}, []string{"blue"}, &content.Breakdown{}
+	missing := content.MissingMonths{Months: []string{"2026-01"}, OnlyErased: true}
+	full.Breakdown.Missing, full.LeftOut.Erased = &missing, 1
+	full.Missing = &content.MissingEvents{MissingMonths: missing, Metrics: []string{"m"}, OnlyBaseline: true, SplitOrders: &content.SplitOrders{Months: missing.Months}}
 	full.Analyses = []content.Analysis{{Look: 1, Waiting: true, Metrics: full.Metrics}}
 	full.Method.Plan = &content.Plan{At: new(time.Unix(2, 0)), Next: 50, Shown: content.AnalysisInterim, Analyzed: 25, Overrun: true, Pending: &full.Analyses[0]}
 	full.Place, full.Source = &pipeline.Place{Generation: 1, Position: 2}, &content.Source{From: content.FromClickHouse, Except: []string{"m"}, Why: "both"}
