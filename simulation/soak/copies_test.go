@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/jackc/pgx/v5"
@@ -47,8 +48,9 @@ func (c *cluster) verifySink(t *testing.T) {
 			continue
 		}
 		assignments[user] = fmt.Sprint(r.Value("treatment"))
-		if _, isExposed := tables["exposures"][key]; isExposed {
-			exposures[user] = assignments[user]
+		if exposure, isExposed := tables["exposures"][key]; isExposed {
+			at, _ := exposure.Value("exposed_at").(time.Time)
+			exposures[user] = fmt.Sprint(at.UnixMicro())
 		}
 	}
 	expectSameRows(t, "the sink's events", c.queryPrimary(t.Context(), t, "xpd", eventsSQL), events)
