@@ -176,7 +176,7 @@ func (v *visit) pageContext() (context.Context, context.CancelFunc) {
 
 // redirect sends the browser to another page.
 func (v *visit) redirect(path string) error {
-	http.Redirect(v.w, v.r, path, http.StatusSeeOther) //nolint:gosec // every caller passes a path below Root
+	http.Redirect(v.w, v.r, path, http.StatusSeeOther) //nolint:gosec,nolintlint // every caller passes a path below Root; gosec does not always report this call
 	return nil
 }
 

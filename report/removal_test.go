@@ -322,7 +322,7 @@ func TestRetention_keepsARequestThatArrivesDuringAPass(t *testing.T) {
 	s.must(err)
 	expirer.Sinks = func(ctx context.Context) (_ pipeline.Sinks, err error) {
 		if calls++; calls == 3 { // The pass is about to delete the events that it has found.
-			s.recordPurchases(dayOf2025(time.January, 10), "bob")
+			s.recordPurchases(dayOf2025(time.January, 10), "bob") //nolint:contextcheck // The story uses the test's context.
 			_, err = expirer.Archive.SetRetention(ctx, 1)
 		}
 		return pipeline.Sinks{}, err

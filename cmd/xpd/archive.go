@@ -85,9 +85,6 @@ func (c *archiveCmd) moveEvents(ctx context.Context, s streams, mover *archiver,
 			result.FreedBytes = mover.reclaim(ctx)
 			return c.printSummary(s.out, result)
 		}
-		if err := mover.describeBlockers(); err != nil { // The scan can find further experiments.
-			return err
-		}
 		result.Months = append(result.Months, saved...)
 		if round > 0 {
 			fmt.Fprintln(mover.stderr, "more events arrived or changed during archiving:")

@@ -134,6 +134,9 @@ func (a *archiver) save(ctx context.Context) (saved []savedMonth, err error) {
 			saved = append(saved, savedMonth{Month: month})
 		}
 	}
+	if err == nil && len(saved) > 0 {
+		err = a.describeBlockers() // The scan can find further experiments.
+	}
 	if err != nil || a.sink == "" {
 		return saved, err
 	}

@@ -49,7 +49,7 @@ func (b bed) must(err error) {
 // pgctl runs a command, and checks its success or failure and that the output contains want.
 func (b bed) pgctl(ctx context.Context, succeeds bool, args, want string) {
 	b.t.Helper()
-	cmd := exec.CommandContext(ctx, clustertest.Program(b.t, "pgctl"), strings.Fields(args)...) //nolint:contextcheck // the build is shared between tests
+	cmd := exec.CommandContext(ctx, clustertest.Program(b.t, "pgctl"), strings.Fields(args)...)
 	cmd.Env = append(os.Environ(), b.Cluster.Env()...)
 	out, err := cmd.CombinedOutput()
 	b.t.Logf("$ pgctl %s\n%s", args, out)

@@ -14,7 +14,7 @@ import (
 
 // If a process cannot be watched, Find returns an error. Reporting the process as exited would make the agent kill a
 // running server.
-func TestPostmaster_doesNotMistakeErrorForExit(t *testing.T) { //nolint:paralleltest // the test changes the working directory
+func TestPostmaster_doesNotMistakeErrorForExit(t *testing.T) {
 	p := New(Options{Data: t.TempDir()}, slog.New(slog.DiscardHandler))
 	writePIDFile := func(pid int) {
 		if err := os.WriteFile(p.pidFile(), []byte(strconv.Itoa(pid)+"\n"), 0o600); err != nil {

@@ -49,7 +49,7 @@ func seal(content []byte, passphrase string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return aead.Seal(append([]byte(header), salt...), nil, packed.Bytes(), nil), nil
+	return aead.Seal(append([]byte(header), salt...), nil, packed.Bytes(), nil), nil //nolint:gosec // NewGCMWithRandomNonce generates the nonce.
 }
 
 // unseal reverses seal.

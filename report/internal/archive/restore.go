@@ -108,7 +108,7 @@ func restoreRows(ctx context.Context, tx pgx.Tx, rows []months.Row) (out months.
 	var i int
 	var wasStored, isErased, isChanged bool
 	back := map[string]months.Month{}
-	outcomes, _ := tx.Query(ctx, restoreSQL, string(text)) // ForEachRow also returns the error of Query.
+	outcomes, _ := tx.Query(ctx, restoreSQL, string(text)) //nolint:rowserrcheck // ForEachRow returns the errors of Query and of the rows.
 	_, err = pgx.ForEachRow(outcomes, []any{&i, &wasStored, &isErased, &isChanged}, func() error {
 		switch {
 		case wasStored:

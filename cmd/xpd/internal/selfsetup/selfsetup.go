@@ -122,10 +122,11 @@ func (s Setup) EnsureTokens(ctx context.Context) (string, error) {
 // because a service's output usually ends up in a log.
 func (s Setup) WriteSignIn(w io.Writer, secretFile, tlsDir string) error {
 	url, ca := "https://"+s.Self.HTTPAddr(), filepath.Join(tlsDir, certs.CAFile)
-	env := formatExport("XPD_SECRET_FILE", secretFile)
+	lines := []string{formatExport("XPD_SECRET_FILE", secretFile)}
 	for _, prefix := range []string{"XPD_", "PGCTL_"} {
-		env += formatExport(prefix+"SERVER", url) + formatExport(prefix+"CA", ca) + formatExport(prefix+"TOKEN_FILE", s.path(adminTokenFile))
+		lines = append(lines, formatExport(prefix+"SERVER", url), formatExport(prefix+"CA", ca), formatExport(prefix+"TOKEN_FILE", s.path(adminTokenFile)))
 	}
+	env := strings.Join(lines, "")
 	// An unchanged file is not written again, so that the node can start on a full disk.
 	if old, _ := os.ReadFile(s.path("env")); string(old) != env {
 		if err := atomicfile.Replace(s.path("env"), []byte(env), 0o600); err != nil {

@@ -79,7 +79,7 @@ WHERE at > erased_at(key)
 GROUP BY coalesce(own.person, key)`
 
 	addErasuresSQL = `INSERT INTO erasure (unit_hash, erased_at) SELECT * FROM unnest($1::bytea[], $2::timestamptz[])` + keepLatestSQL
-	addSecretSQL   = `UPDATE erasure_state SET other_secrets = other_secrets || $1::bytea WHERE one AND $1 <> ALL (other_secrets || secret)` //nolint:gosec // a query
+	addSecretSQL   = `UPDATE erasure_state SET other_secrets = other_secrets || $1::bytea WHERE one AND $1 <> ALL (other_secrets || secret)`
 )
 
 // Apply implements erasure.Database. The search for the erased IDs takes no locks.
@@ -119,7 +119,7 @@ func (d Ledger) findKeys(ctx context.Context, secrets []erasure.Secret, hashes [
 	err = d.DB.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		// The database's own secrets are tried too, because a damaged file may have lost its secret.
 		all := erasure.Ledger{Secrets: slices.Clone(secrets)}
-		rows, _ := c.Query(ctx, secretsSQL) // Reading the rows returns any error.
+		rows, _ := c.Query(ctx, secretsSQL) //nolint:rowserrcheck // scanSecrets returns any error.
 		if err := scanSecrets(&all)(rows); err != nil {
 			return err
 		}

@@ -50,7 +50,7 @@ func describeReusedIDs(ctx context.Context, tx pgx.Tx, rows []eventRow) ([]strin
 	var c eventContent
 	var first *eventRow
 	skipped := 0
-	stored, _ := tx.Query(ctx, readEventContentSQL, idsOfEvents(rows)) // ForEachRow also returns the error of Query.
+	stored, _ := tx.Query(ctx, readEventContentSQL, idsOfEvents(rows)) //nolint:rowserrcheck // ForEachRow returns the errors of Query and of the rows.
 	_, err := pgx.ForEachRow(stored, []any{&id, &c.unit, &c.eventType, &c.order, &c.currency, &c.itemsTotal, &c.discounts, &c.value}, func() error {
 		if r := byID[id]; !c.matchesRow(*r) {
 			if skipped++; first == nil || r.row < first.row {
