@@ -110,6 +110,7 @@ func (f importFlags) unitTypeWarning(ctx context.Context, c *client.Client, isEv
 	}
 	slices.Sort(known)
 	switch known = slices.Compact(known); {
+	case len(known) == 0: // Events may be imported before any experiment exists.
 	case !slices.Contains(known, f.unitType()):
 		return fmt.Sprintf("no layer has the unit type %q, so no experiment counts these units: set --unit-type to one of %s",
 			f.unitType(), strings.Join(known, ", "))
