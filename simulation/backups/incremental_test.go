@@ -27,7 +27,7 @@ func TestIncrementalBackup_comparesTheContent(t *testing.T) {
 	dir := filepath.Join(b.baseDir, "copy")
 	b.pgctl("restore", "--latest", "--to", dir)
 	defer b.removeRestoredCopy(dir)
-	if got := b.readFile(dir, "marker"); got != "new" {
+	if got := b.readFile(dir, "data", "marker"); got != "new" {
 		t.Errorf("the restored file contains %q, want the new content", got)
 	}
 }
