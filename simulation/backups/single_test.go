@@ -1,20 +1,18 @@
 package backups_test
 
 import (
-	"os"
 	"testing"
 	"time"
 
 	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/simulation/faulttest"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
 // A single node takes its own backup, tests the backup, and returns to an earlier time.
 func TestSingleNode(t *testing.T) {
 	t.Parallel()
-	if os.Getenv("XPD_FAULTS") != "all" {
-		t.Skip("make backups runs this test")
-	}
+	faulttest.Slow(t)
 	b, began := newBed(t, localcluster.Options{Nodes: 1, SingleNode: true}).start(), time.Now()
 	b.awaitFinding("XPD-D101", true)
 	b.pgctl("backup", "set", "--yes", "--repository", b.makeRepositoryDir())

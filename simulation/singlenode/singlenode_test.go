@@ -32,13 +32,6 @@ func runUnderLoad(t *testing.T, mayFail bool, script func(context.Context, bed))
 	})
 }
 
-func skipUnlessAllFaults(t *testing.T) {
-	t.Helper()
-	if os.Getenv("XPD_FAULTS") != "all" {
-		t.Skip("make faults runs this test")
-	}
-}
-
 func (b bed) must(err error) {
 	b.t.Helper()
 	if err != nil {
@@ -107,7 +100,7 @@ func TestFaults_singleNodeRestartsByItself(t *testing.T) { //nolint:paralleltest
 }
 
 func TestFaults_growAndShrink(t *testing.T) { //nolint:paralleltest // see above
-	skipUnlessAllFaults(t)
+	faulttest.Slow(t)
 	runUnderLoad(t, false, func(ctx context.Context, b bed) {
 		b.pgctl(ctx, true, "settings set --yes max_locks_per_transaction=300", "")
 		b.step(ctx, "restart", func() { b.pgctl(ctx, true, "restart --all --yes", "") })
@@ -129,7 +122,7 @@ func TestFaults_growAndShrink(t *testing.T) { //nolint:paralleltest // see above
 
 // The only vote follows the primary through a switchover, and a witness ends single-node mode.
 func TestFaults_moveAndWitness(t *testing.T) { //nolint:paralleltest // see above
-	skipUnlessAllFaults(t)
+	faulttest.Slow(t)
 	runUnderLoad(t, true, func(ctx context.Context, b bed) {
 		b.addNode(ctx, "single-node mode continues")
 		b.step(ctx, "switchover", func() { b.pgctl(ctx, true, "switchover --yes", "") })
@@ -145,7 +138,7 @@ func TestFaults_moveAndWitness(t *testing.T) { //nolint:paralleltest // see abov
 
 // The second node takes over from a lost primary only when an operator accepts the loss of data.
 func TestFaults_secondNodeTakesOver(t *testing.T) { //nolint:paralleltest // see above
-	skipUnlessAllFaults(t)
+	faulttest.Slow(t)
 	c := clustertest.Start(t, localcluster.Options{Nodes: 1, SingleNode: true}, "")
 	ctx, cancel := context.WithTimeout(t.Context(), faulttest.Patience)
 	defer cancel()
