@@ -26,18 +26,6 @@ for program in xpd pgctl; do
   done
 done
 
-# build_engine builds the report engine, and exports the version of the C library that the engine needs as LIBC. The engine is
-# linked dynamically, because DuckDB is too large for a static link with the C library on arm64.
-build_engine() {
-  local prefix=""
-  local -A cross=([amd64]=x86_64-linux-gnu- [arm64]=aarch64-linux-gnu-)
-  [[ $ARCH == "$(go env GOHOSTARCH)" ]] || prefix=${cross[$ARCH]:?DuckDB has no library for $ARCH}
-  CGO_ENABLED=1 CC=${prefix}gcc CXX=${prefix}g++ GOOS=linux GOARCH=$ARCH go build -trimpath -o "$BIN/$ARCH/" \
-    -ldflags '-s -w -extldflags "-Wl,--wrap=fmod,--wrap=fmodf packaging/deb/fmod.c -lm"' ./cmd/xpd-engine
-  LIBC=$("${prefix}readelf" --version-info "$BIN/$ARCH/xpd-engine" | grep -oP 'GLIBC_\K[0-9.]+' | sort -V | tail -n 1)
-  export LIBC
-}
-
 # write_package NAME CONFIG writes one package.
 write_package() {
   sed "s/compression: xz/compression: ${COMPRESSION:-xz}/" "$2" |
@@ -46,10 +34,10 @@ write_package() {
 
 for ARCH in ${ARCHS:-amd64 arm64}; do
   export ARCH
-  mkdir -p "$BIN/$ARCH"
-  # -s -w omits the symbol table and debug data. Stack traces and --version do not need them.
-  CGO_ENABLED=0 GOOS=linux GOARCH=$ARCH go build -trimpath -ldflags '-s -w' -o "$BIN/$ARCH/" ./cmd/...
-  build_engine
+  scripts/release-binaries.sh "$BIN/$ARCH" "$ARCH"
+  # LIBC is the version of the C library that the engine needs.
+  LIBC=$(readelf --version-info "$BIN/$ARCH/xpd-engine" | grep -oP 'GLIBC_\K[0-9.]+' | sort -V | tail -n 1)
+  export LIBC
   write_package xpd packaging/nfpm.yaml
   write_package xpd-edge packaging/edge/nfpm.yaml
 done
