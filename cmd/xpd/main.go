@@ -63,6 +63,7 @@ type cli struct {
 
 	Run     runCmd     `cmd:"" group:"Nodes and disaster recovery" help:"Run a cluster node."`
 	Edge    edgeCmd    `cmd:"" group:"Nodes and disaster recovery" help:"Run a sidecar that evaluates treatments locally." detail:"An edge runs next to an application and serves treatments, exposures, events, aliases and OFREP, without a database. Its token needs the roles assign and ingest."`
+	Health  healthCmd  `cmd:"" group:"Nodes and disaster recovery" help:"Check whether a node or an edge can serve requests." detail:"The exit code is 0 if the node or edge is ready, and 1 otherwise. The container images use this command as their health check."`
 	Local   localCmd   `cmd:"" group:"Nodes and disaster recovery" help:"Run a three-node cluster on this machine."`
 	Recover recoverCmd `cmd:"" group:"Nodes and disaster recovery" help:"Recover a cluster that lost its quorum or its addresses." detail:"Run this command on every surviving node after most nodes are permanently lost, or after the nodes' addresses have changed."`
 	Restore restoreCmd `cmd:"" group:"Nodes and disaster recovery" help:"Restore a backup into a new cluster." detail:"Use this command when all hosts are lost. To restore a running cluster, use pgctl restore."`

@@ -34,10 +34,12 @@ type runCmd struct {
 	Node         string            `env:"XPD_NODE" placeholder:"NAME" help:"Name of this node in --cluster. Required without --single-node."`
 	Cluster      string            `env:"XPD_CLUSTER" placeholder:"MEMBERS" help:"All nodes at the first start, identical on every node: NAME=HOST[:HTTP[:RAFT[:POSTGRES]]][/TAG]…,…. The tags are witness, zone=NAME, priority=NUMBER, delay=DURATION, nofailover and nosync. Later starts use only this node's entry. Required without --single-node."`
 	Join         bool              `env:"XPD_JOIN" help:"Join an existing cluster. List only this node in --cluster, and then run pgctl node add."`
-	SingleNode   bool              `env:"XPD_SINGLE_NODE" help:"Create a cluster of one node, without redundancy or failover. --cluster defaults to n1=127.0.0.1:8300:8400:5433. Unless you specify them, xpd creates the secret, certificates and an admin token in the directory credentials in --dir. With --unprotected, it creates only the secret."`
+	SingleNode   bool              `env:"XPD_SINGLE_NODE" help:"Create a cluster of one node, without redundancy or failover. --cluster defaults to n1=127.0.0.1:8300:8400:5433. Implies --generate-credentials."`
+	Generate     bool              `name:"generate-credentials" env:"XPD_GENERATE_CREDENTIALS" help:"Create the secret, certificates and an admin token in the directory credentials in --dir, unless you specify them. With --unprotected, create only the secret. All nodes must share that directory, as containers on one host can."`
+	Container    bool              `env:"XPD_CONTAINER" help:"Fit PostgreSQL's default settings to the container's limits at every start, and print sign-in instructions for Docker. The container image sets this flag."`
 	Dir          string            `required:"" env:"XPD_DIR" type:"path" placeholder:"DIR" help:"Data directory of this node."`
 	Replaced     string            `env:"XPD_REPLACED" placeholder:"ID" help:"Start with an empty data directory in place of a permanently lost one. The error of the refused start shows the value to pass. Ignored on later starts."`
-	SecretFile   string            `env:"XPD_SECRET_FILE" type:"path" placeholder:"FILE" help:"File with the cluster secret: at least 32 random characters, identical on every node. Credentials for other systems are in the file named keys in the same directory. Required without --single-node."`
+	SecretFile   string            `env:"XPD_SECRET_FILE" type:"path" placeholder:"FILE" help:"File with the cluster secret: at least 32 random characters, identical on every node. Credentials for other systems are in the file named keys in the same directory. Required without --single-node or --generate-credentials."`
 	PGBin        string            `name:"pg-bin" env:"XPD_PG_BIN" placeholder:"DIR" help:"Directory of the PostgreSQL binaries (default: the version of the existing data, or else the cluster's version, or else the newest version)."`
 	PGUntried    bool              `name:"pg-untried" env:"XPD_PG_UNTRIED" help:"Allow a PostgreSQL version that is newer than the tested versions."`
 	PGUser       string            `name:"pg-user" default:"postgres" env:"XPD_PG_USER" placeholder:"USER" help:"Run PostgreSQL as this user when xpd runs as root."`
@@ -53,7 +55,7 @@ type runCmd struct {
 	Watchdog     string            `env:"XPD_WATCHDOG" type:"path" placeholder:"DEVICE" help:"Watchdog device that resets the host if a primary cannot be fenced, such as /dev/watchdog."`
 	TLSDir       string            `name:"tls-dir" env:"XPD_TLS_DIR" type:"path" placeholder:"DIR" help:"Directory with this node's ca.crt, node.crt and node.key from xpd certs. Replaced files are reloaded without a restart."`
 	Tokens       string            `env:"XPD_TOKENS" type:"path" placeholder:"FILE" help:"Token file written by xpd token create. Changes take effect within a second."`
-	ListenAll    bool              `env:"XPD_LISTEN_ALL" help:"Serve the API and the console on all addresses of the host, and not only on the address in --cluster. Use this flag if the host's address can change, as in a container."`
+	ListenAll    bool              `env:"XPD_LISTEN_ALL" help:"Serve the API, the console and the endpoints on all addresses of the host, and not only on the address in --cluster. Use this flag if the host's address can change, as in a container."`
 	HealthListen string            `env:"XPD_HEALTH_LISTEN" placeholder:"ADDR" help:"Additional address for load balancers and Prometheus, such as 10.0.0.1:8301. Serves /live, /ready, /primary, /replica, /sync and /metrics over plain HTTP without authentication. Omits Prometheus metrics that name databases or experiments."`
 	Unprotected  bool              `env:"XPD_UNPROTECTED" help:"Allow listening on non-loopback addresses without --tls-dir or --tokens. Warning: anyone who can reach these addresses controls the cluster."`
 	HostName     []string          `env:"XPD_HOST_NAME" placeholder:"NAME" help:"Additional host name to accept in requests, such as a load balancer's name. Without --tokens, a node accepts only IP addresses, localhost, the members' hosts and the names in its certificate. Repeatable."`
@@ -78,11 +80,11 @@ type runCmd struct {
 // BeforeResolve is a kong hook that reads the configuration file.
 func (c *runCmd) BeforeResolve(ctx *kong.Context) error { return flagfile.Read(ctx, "config") }
 
-// Validate is a kong hook that requires the flags for which only --single-node has defaults.
+// Validate is a kong hook that requires the flags for which only --single-node and --generate-credentials have defaults.
 func (c *runCmd) Validate() error {
 	var missing []string
 	for flag, value := range map[string]string{"--cluster=MEMBERS": c.Cluster, "--dir=DIR": c.Dir, "--node=NAME": c.Node, "--secret-file=FILE": c.SecretFile} {
-		if value == "" {
+		if value == "" && (!c.Generate || flag != "--secret-file=FILE") {
 			missing = append(missing, flag)
 		}
 	}
@@ -97,19 +99,22 @@ func (c *runCmd) Validate() error {
 func (c *runCmd) Run(ctx context.Context, s streams) error {
 	logger := newDaemonLogger(s.err, c.LogLevel)
 	if c.SingleNode {
-		return c.runSingleNode(ctx, s, logger)
+		self, err := c.parseSingleMember()
+		if err != nil {
+			return err
+		}
+		c.Node, c.Cluster, c.Generate = string(self.ID), self.String(), true
+	}
+	if c.Generate {
+		return c.runWithGeneratedCredentials(ctx, s, logger)
 	}
 	return c.runNode(ctx, logger)
 }
 
 func (c *runCmd) runNode(ctx context.Context, logger *slog.Logger) error {
-	members, err := pgcluster.ParseMembers(c.Cluster)
+	node, members, err := c.parseMembers()
 	if err != nil {
-		return fmt.Errorf("--cluster: %w", err)
-	}
-	node, err := pgcluster.ParseNodeID(c.Node)
-	if err != nil {
-		return fmt.Errorf("--node: %w", err)
+		return err
 	}
 	if c.PageRate < 1 || c.PageRate > 1_000_000 {
 		return fmt.Errorf("--page-rate must be between 1 and 1000000 events per second, got %d", c.PageRate)
@@ -159,8 +164,8 @@ func (c *runCmd) runNode(ctx context.Context, logger *slog.Logger) error {
 	}
 	return runDaemon(ctx, daemon.Options{
 		Fence: c.Fence, FenceCommand: command, Endpoints: c.Endpoints, ReportEngine: c.ReportEngine, SingleNode: c.SingleNode, ListenAll: c.ListenAll,
-		OrphanGuardCommand: []string{"/proc/self/exe", "orphan-guard"},
-		Node:               node, Members: members, Join: c.Join, Dir: dir, Replaced: c.Replaced, Secret: secret, Keys: credentials.PathNextTo(c.SecretFile),
+		OrphanGuardCommand: []string{"/proc/self/exe", "orphan-guard"}, Container: c.Container,
+		Node: node, Members: members, Join: c.Join, Dir: dir, Replaced: c.Replaced, Secret: secret, Keys: credentials.PathNextTo(c.SecretFile),
 		PGBin: c.PGBin, PGUntried: c.PGUntried, PGUser: c.PGUser, PGSettings: c.PGSetting, HostShare: c.HostShare,
 		PGData: cmp.Or(c.Adopt, c.PGData), Adopt: c.Adopt != "", AdoptFrom: c.AdoptFrom, StopPostgres: c.StopPostgres,
 		// ForbidPrograms omits PostgreSQL settings that run programs. With --program-settings=auto it is nil, and the choice
@@ -171,6 +176,19 @@ func (c *runCmd) runNode(ctx context.Context, logger *slog.Logger) error {
 		Drain: c.Drain, Timeout: c.Timeout, CacheUnits: c.CacheUnits, PageProxy: pageProxy, PageRate: c.PageRate,
 		Notify: c.Notify.list, NotifyAs: strings.Join(strings.Fields(c.NotifyAs), " "), Logger: logger,
 	})
+}
+
+// parseMembers returns the values of --node and --cluster.
+func (c *runCmd) parseMembers() (pgcluster.NodeID, []pgcluster.Member, error) {
+	members, err := pgcluster.ParseMembers(c.Cluster)
+	if err != nil {
+		return "", nil, fmt.Errorf("--cluster: %w", err)
+	}
+	node, err := pgcluster.ParseNodeID(c.Node)
+	if err != nil {
+		return "", nil, fmt.Errorf("--node: %w", err)
+	}
+	return node, members, nil
 }
 
 // runDaemon runs the daemon. It restarts the daemon in this process after a restore, or if a node without data learns

@@ -2,54 +2,15 @@ package main
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
-	"log/slog"
-	"slices"
-	"sync"
 
-	"github.com/xpd-platform/xpd/cmd/xpd/internal/selfsetup"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
 // singleNodeAddresses is the default of --single-node. A loopback address stays valid when the host's address changes,
 // and Debian's own PostgreSQL has port 5432.
 const singleNodeAddresses = "127.0.0.1:8300:8400:5433"
-
-// runSingleNode supplies the defaults and the credentials of --single-node, and then runs the node like any other.
-func (c *runCmd) runSingleNode(ctx context.Context, s streams, logger *slog.Logger) error {
-	self, err := c.parseSingleMember()
-	if err != nil {
-		return err
-	}
-	c.Node, c.Cluster = string(self.ID), self.String()
-	setup := selfsetup.Setup{NodeDir: c.Dir, Self: self, Hosts: slices.Concat(localHosts, c.HostName), Logger: logger}
-	if c.SecretFile == "" {
-		if c.SecretFile, err = setup.EnsureSecret(); err != nil {
-			return err
-		}
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	var renewal sync.WaitGroup
-	defer renewal.Wait()
-	defer cancel()
-	if c.TLSDir == "" && !c.Unprotected {
-		if c.TLSDir, err = setup.EnsureCertificate(ctx); err != nil {
-			return err
-		}
-		renewal.Go(func() { setup.RenewCertificate(ctx) })
-	}
-	if c.Tokens == "" && !c.Unprotected {
-		if c.Tokens, err = setup.EnsureTokens(ctx); err != nil {
-			return err
-		}
-		if err := setup.WriteSignIn(s.out, c.SecretFile, c.TLSDir); err != nil {
-			return err
-		}
-	}
-	return c.runNode(ctx, logger)
-}
 
 // parseSingleMember returns the only member of a cluster that --single-node creates.
 func (c *runCmd) parseSingleMember() (pgcluster.Member, error) {

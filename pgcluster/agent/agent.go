@@ -189,6 +189,7 @@ func (a *Agent) startUp(ctx context.Context) error {
 	if err := a.userSettings.Validate(ctx); err != nil {
 		a.log.WarnContext(ctx, "cannot validate the PostgreSQL settings, will retry", "error", err)
 	}
+	a.conf.retuneInitialSettings(ctx, a.paths.data)
 	a.hosts.resolveAll(ctx, startupLookupTimeout)
 	a.storage.reportDiverged()
 	found, err := a.server.findServer(ctx)

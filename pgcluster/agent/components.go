@@ -157,7 +157,7 @@ func (p *components) makeConfiguration(o Options) {
 	p.conf = &configuration{
 		dialer: p.dialer, publisher: p.publisher, postmaster: p.postmaster, userSettings: p.userSettings, certs: o.TLS,
 		files: pgconf.NewFiles(n.Dir, p.owner, o.Logger), disks: p.storage.disks,
-		state: p.state, initial: o.Initial, invalidateProof: func() { p.rules.setProof(ruleProof{}) }, log: o.Logger, rewrite: make(chan struct{}, 1),
+		state: p.state, initial: o.Initial, retune: o.Retune, invalidateProof: func() { p.rules.setProof(ruleProof{}) }, log: o.Logger, rewrite: make(chan struct{}, 1),
 	}
 	if o.Backups != nil {
 		p.conf.archiveCommand = o.Backups.ArchiveCommand(p.paths.pg)

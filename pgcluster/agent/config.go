@@ -31,6 +31,7 @@ type configuration struct {
 	disks           func() []pgcluster.Disk
 	state           *stateFile
 	initial         func(data string, chosen map[string]string) (map[string]string, error) // Options.Initial
+	retune          bool                                                                   // Options.Retune
 	invalidateProof func()                                                                 // called when synchronous_standby_names changes
 	log             *slog.Logger
 

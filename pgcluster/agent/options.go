@@ -54,6 +54,8 @@ type Options struct {
 	// Initial returns default settings that suit this host, given the operator's chosen settings, which take
 	// precedence. It is called once, when the node's first data directory is created.
 	Initial func(data string, chosen map[string]string) (map[string]string, error)
+	// Retune calls Initial again at every start, for a host whose size can change, such as a container.
+	Retune bool
 
 	// ForbidPrograms, if true, omits the cluster-wide settings for which [pgcluster.RunsCode] is true. If it is nil,
 	// BeginForbidding of the node that created the cluster decides.

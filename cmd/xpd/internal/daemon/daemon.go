@@ -171,7 +171,8 @@ func (d *daemon) initAgent() error {
 		},
 		AdoptFrom: d.adoptionSource(), AdoptPassword: d.readAdoptionPassword,
 		ForbidPrograms: d.ForbidPrograms, BeginForbidding: d.BeginForbidding,
-		Settings: d.PGSettings, Initial: d.initialSettings, DataDir: d.PGData, Adopt: d.Adopt, StopOnExit: d.StopPostgres, Backups: &d.backups,
+		Settings: d.PGSettings, Initial: d.initialSettings, Retune: d.Container,
+		DataDir: d.PGData, Adopt: d.Adopt, StopOnExit: d.StopPostgres, Backups: &d.backups,
 		Peer: func(ctx context.Context, node pgcluster.NodeID, stream string, in io.Reader, out io.Writer) error {
 			return d.nodes.UpgradePeer(ctx, node, stream, in, out)
 		},

@@ -26,7 +26,7 @@ func (d *daemon) initEndpoints() error {
 	}
 	d.endpoints, err = endpoints.New(endpoints.Options{
 		// Socket paths have a length limit, so the directory's name is no longer than PostgreSQL's pg/run.
-		Config: d.Endpoints, Self: d.self, Dir: filepath.Join(d.Dir, "pooler"), User: user, Certs: d.certs,
+		Config: d.Endpoints, Self: d.self, ListenAll: d.ListenAll, Dir: filepath.Join(d.Dir, "pooler"), User: user, Certs: d.certs,
 		Observe: d.observeCluster, Connect: d.connectForEndpoints, ConnectDatabase: d.connectToDatabase,
 		Logger: d.Logger, Registry: d.Registry,
 	})

@@ -58,6 +58,10 @@ func (o Options) initialSettings(data string, chosen map[string]string) (map[str
 		// PostgreSQL on another host may be built without lz4, and could then not read this node's WAL.
 		delete(settings, "wal_compression")
 	}
+	if o.Container {
+		// Docker's /dev/shm has only 64 MB, which a parallel query can exceed. System V shared memory has no such limit.
+		settings["dynamic_shared_memory_type"] = "sysv"
+	}
 	return settings, nil
 }
 

@@ -33,6 +33,8 @@ type Options struct {
 	User  *syscall.Credential // the OS user that runs PgBouncer; nil for the current user
 	Certs *certs.Store        // nil disables TLS
 
+	ListenAll bool // listen on all addresses of the host, and not only on Self.Host
+
 	// Observe returns the node's knowledge of the cluster, and a channel that is closed when the Raft state changes.
 	Observe func() (Observation, <-chan struct{})
 	// Connect opens a superuser session on a member's PostgreSQL.
@@ -42,6 +44,14 @@ type Options struct {
 
 	Logger   *slog.Logger
 	Registry *prometheus.Registry
+}
+
+// listenHost returns the host on which the endpoints listen, or "" for all addresses.
+func (o Options) listenHost() string {
+	if o.ListenAll {
+		return ""
+	}
+	return o.Self.Host
 }
 
 // Observation is a node's current knowledge of the cluster.
@@ -70,7 +80,7 @@ type Manager struct {
 
 // New validates the options. A missing PgBouncer is a finding and not an error, because the cluster still needs the node.
 func New(o Options) (*Manager, error) {
-	networks, err := o.parseNetworks(o.Self.Host)
+	networks, err := o.parseNetworks(o.listenHost())
 	if err := errors.Join(err, o.check(o.Self)); err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package endpoints
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -78,7 +79,7 @@ func (b *pgbouncer) usersFile() string { return b.fileName(fmt.Sprintf("users%d"
 func (b *pgbouncer) renderINI(s settings) string {
 	o := b.options
 	ignored := strings.Join(slices.Concat([]string{"extra_float_digits"}, o.IgnoredParameters), ",")
-	ini := fmt.Sprintf(commonINI, s.host, s.port, o.Self.Host, b.port, b.fileName("hba"), b.usersFile(), consoleUser,
+	ini := fmt.Sprintf(commonINI, s.host, s.port, cmp.Or(o.listenHost(), "*"), b.port, b.fileName("hba"), b.usersFile(), consoleUser,
 		s.limits.totalClients+1, s.limits.largestPool, s.limits.roleServers, ignored, waitSeconds)
 	if b.kind == pgcluster.EndpointPooled {
 		ini += "pool_mode = transaction\n"

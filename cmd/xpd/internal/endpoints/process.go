@@ -85,7 +85,7 @@ func (b *pgbouncer) start(ctx context.Context, s settings) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, consoleTimeout)
 	defer cancel()
 	// PgBouncer's last message would not name the cause of a failure to listen.
-	if err := tcpport.Probe(ctx, net.JoinHostPort(b.options.Self.Host, strconv.Itoa(b.port))); err != nil {
+	if err := tcpport.Probe(ctx, net.JoinHostPort(b.options.listenHost(), strconv.Itoa(b.port))); err != nil {
 		return err
 	}
 	b.password, b.loaded, b.exited = rand.Text(), s, make(chan struct{})

@@ -1,6 +1,7 @@
-// Package selfsetup creates the credentials of a single node inside the node's directory: the cluster secret, a CA with
-// the node's certificate, and the first token. The files have the same formats as those that an operator creates for a
-// cluster. Every step keeps existing files, so an interrupted first start can be repeated.
+// Package selfsetup creates a node's credentials inside the node's directory: the cluster secret, a CA with the node's
+// certificate, and the first token. The files have the same formats as those that an operator creates for a cluster.
+// Every step keeps existing files and holds a lock. An interrupted first start can therefore be repeated, and the nodes
+// of one host can share the credentials.
 package selfsetup
 
 import (
@@ -15,6 +16,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/xpd-platform/xpd/internal/access"
@@ -32,17 +34,34 @@ const (
 type Setup struct {
 	NodeDir string
 	Self    pgcluster.Member
-	Hosts   []string // the names and addresses for the certificate, in addition to Self.Host
+	Members []pgcluster.Member // the nodes that the command-line tools should try
+	Joins   bool               // the node joins an existing cluster, whose secret it needs
+	Hosts   []string           // the names and addresses for the certificate, in addition to Self.Host
 	Logger  *slog.Logger
+
+	Container string // the name of the node's container, or "" outside a container
 }
 
 func (s Setup) path(name string) string { return filepath.Join(s.NodeDir, "credentials", name) }
 
-func (s Setup) makeDir() error {
-	if err := os.MkdirAll(s.NodeDir, 0o755); err != nil { //nolint:gosec // PostgreSQL's OS user must be able to traverse the directory
-		return fmt.Errorf("--dir: %w", err)
+// lock creates the directory of the credentials, and waits until no other node changes them. Closing the result
+// releases the lock.
+func (s Setup) lock() (io.Closer, error) {
+	err := os.MkdirAll(s.NodeDir, 0o755) //nolint:gosec // PostgreSQL's OS user must be able to traverse the directory
+	if err == nil {
+		err = os.MkdirAll(s.path(""), 0o700)
 	}
-	return os.MkdirAll(s.path(""), 0o700)
+	if err != nil {
+		return nil, fmt.Errorf("--dir: %w", err)
+	}
+	file, err := os.OpenFile(s.path("lock"), os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
+		return nil, fmt.Errorf("--dir: %w", err)
+	}
+	if err := syscall.Flock(int(file.Fd()), syscall.LOCK_EX); err != nil {
+		return nil, errors.Join(fmt.Errorf("lock %s: %w", file.Name(), err), file.Close())
+	}
+	return file, nil
 }
 
 func isMissing(path string) bool {
@@ -53,6 +72,11 @@ func isMissing(path string) bool {
 // EnsureSecret returns the path of the cluster secret. It creates a secret only for a node that has never run, because
 // passwords and signatures are derived from the secret.
 func (s Setup) EnsureSecret() (string, error) {
+	lock, err := s.lock()
+	if err != nil {
+		return "", err
+	}
+	defer lock.Close()
 	path := s.path("secret")
 	if !isMissing(path) {
 		return path, nil
@@ -60,8 +84,8 @@ func (s Setup) EnsureSecret() (string, error) {
 	if !isMissing(filepath.Join(s.NodeDir, "raft")) {
 		return "", fmt.Errorf("the node in %s has run before, but %s is missing: restore that file, or specify --secret-file", s.NodeDir, path)
 	}
-	if err := s.makeDir(); err != nil {
-		return "", err
+	if s.Joins {
+		return "", fmt.Errorf("a joining node needs its cluster's secret, but %s is missing: share the cluster's credentials directory, or specify --secret-file", path)
 	}
 	return path, atomicfile.Replace(path, []byte(rand.Text()+rand.Text()+"\n"), 0o600)
 }
@@ -69,11 +93,13 @@ func (s Setup) EnsureSecret() (string, error) {
 // EnsureCertificate returns the node's TLS directory. It issues a certificate if the current one is missing, expires soon
 // or lacks a host. A failed renewal is only logged, because the current certificate may still work.
 func (s Setup) EnsureCertificate(ctx context.Context) (string, error) {
-	if err := s.makeDir(); err != nil {
+	lock, err := s.lock()
+	if err != nil {
 		return "", err
 	}
+	defer lock.Close()
 	dir := filepath.Join(s.path("certs"), string(s.Self.ID))
-	_, err := certs.Make(certs.Spec{
+	_, err = certs.Make(certs.Spec{
 		Dir: s.path("certs"), Cluster: "xpd", CALife: 3650 * day, NodeLife: 365 * day,
 		Nodes: []certs.Request{{Node: s.Self.ID, Hosts: append([]string{s.Self.Host}, s.Hosts...)}},
 	})
@@ -103,12 +129,17 @@ func (s Setup) RenewCertificate(ctx context.Context) {
 
 // EnsureTokens returns the path of the token file. Only a new file gets an admin token, so a revoked token stays revoked.
 func (s Setup) EnsureTokens(ctx context.Context) (string, error) {
+	lock, err := s.lock()
+	if err != nil {
+		return "", err
+	}
+	defer lock.Close()
 	path := s.path("tokens")
 	if !isMissing(path) {
 		return path, nil
 	}
 	token, hash, err := access.NewToken()
-	if err := errors.Join(err, s.makeDir()); err != nil {
+	if err != nil {
 		return "", err
 	}
 	if err := atomicfile.Replace(s.path(adminTokenFile), []byte(token+"\n"), 0o600); err != nil {
@@ -121,20 +152,32 @@ func (s Setup) EnsureTokens(ctx context.Context) (string, error) {
 // WriteSignIn writes a shell file that configures xpd and pgctl, and prints how to sign in. It never prints the token,
 // because a service's output usually ends up in a log.
 func (s Setup) WriteSignIn(w io.Writer, secretFile, tlsDir string) error {
-	url, ca := "https://"+s.Self.HTTPAddr(), filepath.Join(tlsDir, certs.CAFile)
+	var urls []string
+	for _, m := range s.Members {
+		urls = append(urls, "https://"+m.HTTPAddr())
+	}
+	servers, ca := strings.Join(urls, ","), filepath.Join(s.path("certs"), certs.CAFile)
+	if filepath.Dir(tlsDir) != s.path("certs") { // The operator supplies the certificate.
+		ca = filepath.Join(tlsDir, certs.CAFile)
+	}
 	lines := []string{formatExport("XPD_SECRET_FILE", secretFile)}
 	for _, prefix := range []string{"XPD_", "PGCTL_"} {
-		lines = append(lines, formatExport(prefix+"SERVER", url), formatExport(prefix+"CA", ca), formatExport(prefix+"TOKEN_FILE", s.path(adminTokenFile)))
+		lines = append(lines, formatExport(prefix+"SERVER", servers), formatExport(prefix+"CA", ca), formatExport(prefix+"TOKEN_FILE", s.path(adminTokenFile)))
 	}
 	env := strings.Join(lines, "")
 	// An unchanged file is not written again, so that the node can start on a full disk.
-	if old, _ := os.ReadFile(s.path("env")); string(old) != env {
+	if old, _ := os.ReadFile(s.path("env")); string(old) != env && !s.Joins {
 		if err := atomicfile.Replace(s.path("env"), []byte(env), 0o600); err != nil {
 			return err
 		}
 	}
-	fmt.Fprintf(w, "Console and API:  %s\nCA certificate:   %s\nSign-in token:    %s\nCommand line:     . %s && pgctl status\n",
-		url, ca, s.path(adminTokenFile), s.path("env"))
+	url, token, status := "https://"+s.Self.HTTPAddr(), s.path(adminTokenFile), ". "+s.path("env")+" && pgctl status"
+	if s.Container != "" {
+		exec := "docker exec " + s.Container
+		url = fmt.Sprintf("https://localhost:%d, or the port that you published instead", s.Self.HTTPPort)
+		ca, token, status = exec+" cat "+ca, exec+" cat "+token, exec+" pgctl status"
+	}
+	fmt.Fprintf(w, "Console and API:  %s\nCA certificate:   %s\nSign-in token:    %s\nCommand line:     %s\n", url, ca, token, status)
 	return nil
 }
 

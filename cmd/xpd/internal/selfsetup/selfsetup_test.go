@@ -5,7 +5,9 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/xpd-platform/xpd/cmd/xpd/internal/selfsetup"
@@ -48,5 +50,36 @@ func TestSetup_laterStarts(t *testing.T) {
 	must("", errors.Join(os.Remove(must(s.EnsureSecret())), os.Mkdir(filepath.Join(s.NodeDir, "raft"), 0o700)))
 	if _, err := s.EnsureSecret(); err == nil {
 		t.Error("a node that has run before got a new secret")
+	}
+}
+
+func TestSetup_nodesShareOneDirectory(t *testing.T) {
+	t.Parallel()
+	dir, nodes := t.TempDir(), []pgcluster.NodeID{"n1", "n2", "n3", "n4", "n5"}
+	logger := slog.New(slog.DiscardHandler)
+	if _, err := (selfsetup.Setup{NodeDir: dir, Joins: true}).EnsureSecret(); err == nil {
+		t.Fatal("a joining node got a secret of its own")
+	}
+	seen := make([]string, len(nodes))
+	var starts sync.WaitGroup
+	for i, id := range nodes {
+		starts.Go(func() {
+			s := selfsetup.Setup{NodeDir: dir, Self: pgcluster.Member{ID: id, Host: string(id)}, Logger: logger}
+			secret, secretErr := s.EnsureSecret()
+			secretText, _ := os.ReadFile(secret)
+			tlsDir, certErr := s.EnsureCertificate(t.Context())
+			caText, _ := os.ReadFile(filepath.Join(tlsDir, certs.CAFile))
+			tokens, tokenErr := s.EnsureTokens(t.Context())
+			tokenText, _ := os.ReadFile(tokens)
+			_, openErr := certs.Open(tlsDir, logger)
+			if err := errors.Join(secretErr, certErr, tokenErr, openErr); err != nil {
+				t.Error(err)
+			}
+			seen[i] = string(secretText) + string(caText) + string(tokenText)
+		})
+	}
+	starts.Wait()
+	if len(slices.Compact(seen)) != 1 {
+		t.Error("the nodes started with different secrets, CAs or tokens")
 	}
 }
