@@ -83,6 +83,11 @@ package: ## build bin/xpd_VERSION_ARCH.deb and bin/xpd-edge_VERSION_ARCH.deb for
 	@scripts/install-tool.sh '$(TOOLS)' github.com/goreleaser/nfpm/v2/cmd/nfpm $(NFPM)
 	@NFPM='$(TOOLS)/nfpm' scripts/package.sh '$(VERSION)'
 
+.PHONY: image
+image: ## with Docker: build the container images xpd and xpd-edge; options: TAG=latest BASE=debian:13-slim PACKAGES="postgresql-15 postgresql-17"
+	@scripts/install-deps.sh engine
+	@scripts/image.sh
+
 .PHONY: run
 run: deps build ## run a three-node cluster on loopback, with data in .local/ or LOCAL_DIR=directory; Ctrl-C stops it
 	@$(REACHABLE) exec bin/xpd local --dir '$(LOCAL_DIR)'
@@ -187,6 +192,11 @@ hosts: deps build gotestsum s3-server ## as root, with Docker: test deployment, 
 	@scripts/install-deps.sh hosts
 	@scripts/install-tool.sh '$(TOOLS)' github.com/goreleaser/nfpm/v2/cmd/nfpm $(NFPM)
 	@scripts/test.sh hosts
+
+.PHONY: containers
+containers: deps gotestsum ## as root, with Docker: build the container images, and kill, restart, replace and fail over containers; options: RUN=compose
+	@scripts/install-deps.sh containers
+	@scripts/test.sh containers
 
 .PHONY: backups
 backups: deps build gotestsum s3-server ## run all backup and restore tests; PG=17 uses the pgBackRest of Debian 13, PG=18 that of Debian testing; options: RUN=pattern

@@ -21,6 +21,7 @@
 #   sso         sqlite3 and the OpenID Connect provider Glewlwyd, without a service
 #   servers     ClickHouse, Glewlwyd, OpenSSH's server, pgBackRest, and what root needs to make Docker hosts
 #   hosts       what root needs to make Docker hosts, and Ansible
+#   containers  debootstrap for the base image, curl and Docker Compose
 #   roots       debootstrap, which creates a chroot of another Debian release
 set -euo pipefail
 umask 022 # a private umask would make what is installed unreadable to user postgres
@@ -201,7 +202,11 @@ missing_packages() {
   if is_for backups extensions; then
     missing_extensions
   fi
-  if is_for servers hosts roots && ((EUID == 0)); then
+  if is_for containers; then
+    need curl
+    docker compose version &>/dev/null || need docker-compose
+  fi
+  if is_for servers hosts containers roots && ((EUID == 0)); then
     need debootstrap
   fi
   if lacks_postgres_15; then

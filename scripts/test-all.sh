@@ -27,6 +27,7 @@ backups-debian-13 backups PG=17
 backups-debian-testing backups PG=18
 upgrades upgrades TO=17
 upgrades-18 upgrades TO=18
+containers containers
 hosts hosts'
 
 arguments_of() { sed -n "s/^$1 //p" <<<"$all_suites"; }

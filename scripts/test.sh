@@ -106,6 +106,9 @@ run_suite() {
     pgbackrest version
     XPD_FAULTS=all format=testname timeout=60m stage backups -parallel 2 -run "${RUN:-.}" ./simulation/backups
     ;;
+  containers)
+    XPD_CONTAINERS=yes format=standard-verbose timeout=40m stage containers -run "^TestContainer.*${RUN:-}" ./simulation/hosts
+    ;;
   upgrades) # The test binary runs in a chroot that has both PostgreSQL versions.
     go test -c -o bin/versions/test ./simulation/versions
     XPD_WITH_15=yes format=standard-verbose record upgrades go tool test2json -t -p $module/simulation/versions \

@@ -5,18 +5,11 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
 
 readonly suite=${XPD_DEBIAN:-bookworm}
-readonly debian=xpd-debian:$suite
 name=xpd-host:$suite-$(cat Dockerfile entrypoint.sh sources.list | sha256sum | cut -c 1-12)
 if docker image inspect "$name" >/dev/null 2>&1; then
   echo "$name"
   exit 0
 fi
-if ! docker image inspect "$debian" >/dev/null 2>&1; then
-  echo "host-image: fetching Debian's packages (about two minutes)" >&2
-  root=$(mktemp -d)
-  trap 'rm -rf "$root"' EXIT
-  debootstrap --variant=minbase "$suite" "$root/debian" >&2
-  tar --directory "$root/debian" --create . | docker import - "$debian" >&2
-fi
+./base.sh >/dev/null
 docker build --build-arg "SUITE=$suite" --tag "$name" . >&2
 echo "$name"
