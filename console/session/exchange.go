@@ -13,6 +13,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/certs"
 	"github.com/xpd-platform/xpd/internal/panics"
+	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/internal/problem"
 	"github.com/xpd-platform/xpd/internal/route"
 	"github.com/xpd-platform/xpd/pgcluster"
@@ -47,13 +48,11 @@ func (s *Store) Run(ctx context.Context) error {
 	exchange := func() { panics.Contain(ctx, exchangeWorker, func() { s.exchange(ctx) }) }
 	exchange()
 	close(s.caughtUp)
-	tick := time.NewTicker(exchangeEvery)
-	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-tick.C:
+		case <-poll.Tick(exchangeEvery):
 			exchange()
 		}
 	}

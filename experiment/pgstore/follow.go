@@ -188,7 +188,7 @@ func (s *Store) followDefinitions(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-notified:
-		case <-poll.Tick(pollInterval):
+		case <-poll.PaceOf(ctx).Tick(pollInterval):
 		}
 	}
 }

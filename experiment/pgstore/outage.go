@@ -112,7 +112,7 @@ func (s *Store) maintainOutageCache(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 		case <-s.reloaded:
-		case <-poll.Tick(pollInterval):
+		case <-poll.PaceOf(ctx).Tick(pollInterval):
 		}
 	}
 }

@@ -20,6 +20,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -115,13 +116,11 @@ func (t *Tokens) Roles(token string, now time.Time) []Role { return t.Lookup(tok
 // Run reloads the file when it changes, until ctx ends. If the file becomes empty or Open would reject it, the previous
 // tokens stay valid.
 func (t *Tokens) Run(ctx context.Context) error {
-	tick := time.NewTicker(reloadEvery)
-	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-tick.C:
+		case <-poll.Tick(reloadEvery):
 			t.reload(ctx)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -147,8 +148,6 @@ func (s *Store) apply(c content) error {
 // Run reloads the files when they change, closes tracked connections whose peer certificate is no longer valid, and
 // warns before the certificate expires. It returns when ctx ends.
 func (s *Store) Run(ctx context.Context) error {
-	tick := time.NewTicker(pollInterval)
-	defer tick.Stop()
 	var state watchState
 	for {
 		s.pollFiles(ctx, &state)
@@ -157,7 +156,7 @@ func (s *Store) Run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-tick.C:
+		case <-poll.Tick(pollInterval):
 		}
 	}
 }

@@ -122,7 +122,7 @@ type syncPoint struct {
 func (s *Syncer) followDatabase(ctx context.Context) {
 	var synced syncPoint
 	var next time.Time
-	poll.Every(ctx, checkInterval, 0, func(ctx context.Context) {
+	poll.PaceOf(ctx).Every(ctx, checkInterval, 0, func(ctx context.Context) {
 		s.Record(Ledger{}) // Retry a failed write.
 		version, err := s.o.Version(ctx)
 		point, started := syncPoint{version, s.file.version.Load()}, time.Now()
@@ -165,7 +165,7 @@ func (s *Syncer) followRepository(ctx context.Context, i int) {
 	repository, state := s.o.Repositories[i], &s.repositoryStatus[i]
 	var synced syncPoint
 	var last time.Time
-	poll.Every(ctx, checkInterval, 0, func(ctx context.Context) {
+	poll.PaceOf(ctx).Every(ctx, checkInterval, 0, func(ctx context.Context) {
 		point := syncPoint{repository.Name(), s.file.version.Load()}
 		if point.other == "" {
 			synced = syncPoint{}

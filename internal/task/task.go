@@ -30,7 +30,8 @@ const maxBackoff = 5 * time.Second
 type Task struct {
 	// Name identifies the task in logs, metrics and findings, so it never changes.
 	Name string
-	// Interval is the pause between two steps. The default is one second.
+	// Interval is the pause between two steps. The default is one second. On an idle single node, the pause lasts until
+	// the next write to PostgreSQL, but at most poll.RestInterval.
 	Interval time.Duration
 	// PauseFactor extends the pause to this multiple of the last step's duration, which limits
 	// the task's share of a CPU.
@@ -79,6 +80,7 @@ type scheduledTask struct {
 
 	streak    atomic.Pointer[failureStreak] // The streak is nil unless the last step failed.
 	remaining time.Duration                 // The backoff time that must still pass before the next step.
+	lastCall  time.Time                     // The end of the last call of stepIfDue.
 }
 
 // failureStreak describes the consecutive failures of a task.
@@ -123,7 +125,7 @@ func (r *Runner) Run(ctx context.Context) error {
 		wg.Go(func() {
 			defer t.stop()
 			ctx := context.WithValue(panics.NewContext(ctx, r.o.Panics), workerNameKey{}, t.workerName())
-			poll.Every(ctx, t.Interval, t.PauseFactor, func(ctx context.Context) { r.stepIfDue(ctx, t) })
+			poll.PaceOf(ctx).Every(ctx, t.Interval, t.PauseFactor, func(ctx context.Context) { r.stepIfDue(ctx, t) })
 		})
 	}
 	wg.Wait()
@@ -133,7 +135,8 @@ func (r *Runner) Run(ctx context.Context) error {
 // stepIfDue is the only place that decides whether a task runs. It is called at every interval,
 // even during a backoff, so that a task stops promptly when the primary moves.
 func (r *Runner) stepIfDue(ctx context.Context, t *scheduledTask) {
-	t.remaining = max(0, t.remaining-t.Interval)
+	t.remaining = max(0, t.remaining-max(t.Interval, time.Since(t.lastCall))) // The pause is longer while the node rests.
+	defer func() { t.lastCall = time.Now() }()
 	switch {
 	case !r.o.IsPrimary():
 		t.stop()

@@ -354,7 +354,7 @@ func (a *Agent) reconcile(ctx context.Context) {
 	for {
 		next := time.After(pause)
 		if pause == reviewInterval {
-			next = poll.Tick(pause)
+			next = poll.PaceOf(ctx).Tick(pause)
 		}
 		select {
 		case <-ctx.Done():

@@ -55,7 +55,7 @@ func (m *environmentMover) run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-poll.Tick(reviewInterval):
+		case <-poll.PaceOf(ctx).Tick(reviewInterval):
 		}
 		ad := m.userSettings.EnvironmentInData()
 		if ad == nil || !m.allUpgraded(ctx) || !m.publisher.Report().Running() {

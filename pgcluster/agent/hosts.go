@@ -38,7 +38,7 @@ func (h *hostResolver) run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-poll.Tick(lookupInterval):
+		case <-poll.PaceOf(ctx).Tick(lookupInterval):
 		}
 	}
 }

@@ -19,7 +19,7 @@ const (
 
 // Frequent health checks exist for a fast failover, which the only member of a cluster cannot have.
 const (
-	aloneFactor        = 15                     // how many times less often that member runs the checks
+	aloneFactor        = 30                     // how many times less often that member runs the checks
 	aloneProbeInterval = 500 * time.Millisecond // replaces idleProbeInterval; the controller expects a response every 750 ms
 )
 
@@ -36,6 +36,20 @@ func (p *publisher) isIdle() bool {
 	r := &p.report
 	inContact := r.Role == pgcluster.RolePrimary || r.Receiver.Streaming && r.Receiver.HeardAgo < recentContact
 	return inContact && r.Running() && r.Order.Done && time.Since(p.lastActivity) > idleAfter
+}
+
+// adjustPace lets the node's periodic work rest while the only member of a cluster is idle. All data and all work to do
+// are in PostgreSQL, so new WAL is the sign that there may be work. adjustPace wakes the loops if the WAL position differs
+// from previous, and returns the current position.
+func (p *publisher) adjustPace(pace *poll.Pace, previous pgcluster.LSN) pgcluster.LSN {
+	isAlone := p.isOnlyMember()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	pace.SetResting(isAlone && p.isIdle())
+	if p.report.Position.LSN != previous {
+		pace.Wake()
+	}
+	return p.report.Position.LSN
 }
 
 // nextProbe returns a channel that fires when the next probe is due: after interval, or later if the server is idle.

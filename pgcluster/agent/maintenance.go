@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/archive"
 	"github.com/xpd-platform/xpd/pgcluster/internal/datadir"
@@ -52,7 +53,7 @@ func (mt *maintainer) run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(maintenanceInterval):
+		case <-poll.PaceOf(ctx).Tick(maintenanceInterval):
 		}
 		mt.guard.Changes.Prune(time.Now())
 		mt.conf.revertEdits()

@@ -38,7 +38,7 @@ func (m *monitor) heartbeat(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-poll.Tick(heartbeatInterval):
+		case <-poll.PaceOf(ctx).Tick(heartbeatInterval):
 		}
 		s := m.postmaster.Server()
 		if conn != nil && (s != connServer || conn.IsClosed()) {
@@ -46,7 +46,7 @@ func (m *monitor) heartbeat(ctx context.Context) {
 			conn = nil
 		}
 		r := m.publisher.Report()
-		if s == nil || !r.Running() || s.Stopping() {
+		if s == nil || !r.Running() || s.Stopping() || m.publisher.isOnlyMember() { // The only member has no standby to inform.
 			m.publisher.health.heartbeats.stopTracking()
 			continue
 		}

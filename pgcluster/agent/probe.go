@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/postmaster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
@@ -53,8 +54,9 @@ type observer struct {
 // probe keeps the report up to date until ctx ends.
 func (ob *observer) probe(ctx context.Context) {
 	defer ob.prober.disconnect(ctx)
-	interval := probeInterval
+	interval, position := probeInterval, pgcluster.LSN(0)
 	for {
+		position = ob.publisher.adjustPace(poll.PaceOf(ctx), position)
 		select {
 		case <-ctx.Done():
 			return

@@ -44,7 +44,7 @@ func (r *diskReads) watch(ctx context.Context, owner userfs.Owner, data string) 
 			pending = false
 			r.stalled.Store(0)
 			continue
-		case <-poll.Tick(readInterval):
+		case <-poll.PaceOf(ctx).Tick(readInterval):
 		}
 		now, hasCounters := completedRequests(disk)
 		switch {

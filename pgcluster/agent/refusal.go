@@ -83,7 +83,7 @@ func (m *monitor) checkWrites(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-poll.Tick(testWriteInterval):
+		case <-poll.PaceOf(ctx).Tick(testWriteInterval):
 		}
 		s, r := m.postmaster.Server(), m.publisher.Report()
 		running := s != nil && !s.Stopping() && r.Running()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/pgconf"
 	"github.com/xpd-platform/xpd/pgcluster/internal/slots"
@@ -67,7 +68,7 @@ func (k *slotManager) run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(retainInterval):
+		case <-poll.PaceOf(ctx).Tick(retainInterval):
 		}
 		err := k.syncSlots(ctx)
 		text := ""

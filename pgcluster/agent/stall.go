@@ -83,7 +83,7 @@ func (m *monitor) checkConnects(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-poll.Tick(connectPollInterval):
+		case <-poll.PaceOf(ctx).Tick(connectPollInterval):
 		}
 		s := m.postmaster.Server()
 		if s != lastServer {

@@ -230,7 +230,7 @@ func (n *node) maintain(ctx context.Context) {
 		}
 		next := time.After(wait)
 		if err == nil && n.size() >= n.min {
-			next = poll.Tick(maintainInterval)
+			next = poll.PaceOf(ctx).Tick(maintainInterval)
 		}
 		select {
 		case <-ctx.Done():

@@ -89,7 +89,7 @@ func (s *Server) followModels(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-poll.Tick(s.o.Tick):
+		case <-poll.PaceOf(ctx).Tick(s.o.Tick):
 		}
 		version := s.o.Definitions.Version()
 		s.interactions.evictExpired()

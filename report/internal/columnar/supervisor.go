@@ -201,7 +201,7 @@ func (f *follower) watch(ctx context.Context) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-f.process.Exited():
-		case <-poll.Tick(f.Interval):
+		case <-poll.PaceOf(ctx).Tick(f.Interval):
 		}
 		if _, err := f.checkSpace(); err != nil {
 			return err
@@ -248,7 +248,7 @@ func (f *follower) follow(ctx context.Context) error {
 		if err != nil || done.isExact {
 			select {
 			case <-ctx.Done():
-			case <-poll.Tick(f.Interval):
+			case <-poll.PaceOf(ctx).Tick(f.Interval):
 			}
 		}
 	}

@@ -30,6 +30,7 @@ import (
 	"github.com/xpd-platform/xpd/feed/loader"
 	"github.com/xpd-platform/xpd/internal/erasure"
 	"github.com/xpd-platform/xpd/internal/panics"
+	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/internal/route"
 	"github.com/xpd-platform/xpd/internal/task"
 	"github.com/xpd-platform/xpd/internal/throttle"
@@ -83,6 +84,7 @@ func Run(ctx context.Context, o Options) error {
 	}
 	d := &daemon{Options: o, self: self, policy: failover.DefaultPolicy(), throttle: throttle.New(o.Registry), panics: panics.NewRecorder(o.Logger)}
 	ctx = panics.NewContext(ctx, d.panics)
+	ctx = poll.NewContext(ctx, &poll.Pace{})   // The agent lets an idle single node rest.
 	ctx = throttle.NewContext(ctx, d.throttle) // The contexts of all stages and requests derive from ctx.
 	if err := d.openNodeDir(); err != nil {
 		return err

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/internal/problem"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/pool"
@@ -127,7 +128,7 @@ func (d *daemon) followState(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-changed:
-		case <-time.After(removalCheckInterval):
+		case <-poll.Tick(removalCheckInterval):
 			if d.mayBeRemoved(state) && d.wasRemoved(ctx, state, index, changed) {
 				return d.leaveCluster(ctx, state)
 			}

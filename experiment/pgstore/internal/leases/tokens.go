@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/poll"
 )
 
 // An SDK whose token was revoked can neither renew its lease nor release it, so the lease would
@@ -51,13 +52,11 @@ func (m *Manager) WatchToken(id [16]byte, r experiment.Renewal, tokenValid func(
 
 // watchTokens ends the leases of revoked tokens until ctx ends.
 func (m *Manager) watchTokens(ctx context.Context) error {
-	tick := time.NewTicker(checkTokensEvery)
-	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case now := <-tick.C:
+		case now := <-poll.Tick(checkTokensEvery):
 			if err := m.endRevoked(ctx, now); err != nil && ctx.Err() == nil {
 				m.log.WarnContext(ctx, "cannot end the SDK lease of a revoked token; retrying", "error", err)
 			}
