@@ -14,7 +14,7 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-func feedRows(tab context.Context, t *testing.T, cluster *localcluster.Cluster, root string) {
+func checkFeedPages(tab context.Context, t *testing.T, cluster *localcluster.Cluster, root string) {
 	t.Helper()
 	api, err := cluster.Client()
 	if err != nil {

@@ -12,32 +12,32 @@ import (
 	"github.com/xpd-platform/xpd/internal/poll"
 )
 
-// These do what people do with the keyboard alone. That Tab leads to each control, accessible checks.
+// The helpers in this file operate the console with only the keyboard. The function accessible checks that Tab reaches each control.
 
-// until waits for a script to return true, also across pages.
+// until waits for a script to return true, even if the browser loads another page in the meantime.
 func until(ctx context.Context, tab *chromedp.Target, what, script string) error {
 	waiting, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	err := poll.Until(waiting, 30*time.Millisecond, func(ctx context.Context) (bool, error) {
 		done, err := chromedp.Evaluate[bool](script)(ctx, tab)
-		return done && err == nil, nil // else another page is on its way
+		return done && err == nil, nil // An error means that the browser is loading another page.
 	})
 	if err != nil {
-		page, _ := chromedp.Evaluate[string]("location.href + '\\n' + document.body.innerText")(ctx, tab) // it only explains
-		return fmt.Errorf("waited in vain for %s at %s", what, page)
+		page, _ := chromedp.Evaluate[string]("location.href + '\\n' + document.body.innerText")(ctx, tab) // The text only adds detail to the error.
+		return fmt.Errorf("timed out waiting for %s at %s", what, page)
 	}
 	return nil
 }
 
-// settled is true for a page that has all its parts, and is not being left.
+// settled is a script that returns true if the page has loaded all of its parts and the browser is not leaving the page.
 const settled = `document.readyState === "complete" && !window.leaving && !document.querySelector("[data-load], [aria-busy], [data-again]")`
 
 func loaded(ctx context.Context, tab *chromedp.Target) error {
 	return until(ctx, tab, "the whole page", settled)
 }
 
-// focus gives it to the first control that Tab can reach and that has a name: of a field, one
-// that begins so will do if none is just that.
+// focus moves the focus to the first control with the given name that Tab can reach. If no name matches exactly, focus chooses a field
+// whose name starts with the given name.
 func focus(ctx context.Context, tab *chromedp.Target, controls, name string) error {
 	return until(ctx, tab, fmt.Sprintf("a control %q", name), settled+fmt.Sprintf(` && ((name) => {
 		const words = (text) => (text ?? "").replace(/\s+/g, " ").trim();
@@ -50,7 +50,7 @@ func focus(ctx context.Context, tab *chromedp.Target, controls, name string) err
 	})(%q)`, controls, name))
 }
 
-// press uses a link, a button or a summary by Enter. What follows waits for the page that it leads to.
+// press activates a link, a button or a summary with Enter. The next action waits for the page that the control leads to.
 func press(name string) act {
 	return chromedp.Func(func(ctx context.Context, tab *chromedp.Target) error {
 		if err := focus(ctx, tab, "a, button, summary", name); err != nil {
@@ -66,7 +66,7 @@ func press(name string) act {
 	})
 }
 
-// fill types over what the field with a label has; in a list, it goes down to what begins so.
+// fill replaces the text of the field with the given label. In a drop-down list, fill selects the first option that starts with text.
 func fill(label, text string) act {
 	return chromedp.Func(func(ctx context.Context, tab *chromedp.Target) error {
 		if err := focus(ctx, tab, "input, textarea, select", label); err != nil {
@@ -100,7 +100,7 @@ func choose(ctx context.Context, tab *chromedp.Target, text string) error {
 	return err
 }
 
-// typeTime takes 2026-01-31 or 2026-01-31T09:30, and types its parts in the order of an English browser.
+// typeTime types a value such as 2026-01-31 or 2026-01-31T09:30 in the field order of an English browser.
 func typeTime(ctx context.Context, tab *chromedp.Target, text string) error {
 	at, err := time.Parse(time.DateOnly, text)
 	keys := at.Format("01022006")
@@ -122,7 +122,7 @@ func typeTime(ctx context.Context, tab *chromedp.Target, text string) error {
 	return until(ctx, tab, "the field to have "+text, fmt.Sprintf("document.activeElement.value === %q", text))
 }
 
-// tick changes a box, or chooses a radio button, by the space bar.
+// tick toggles a checkbox or selects a radio button with the space bar.
 func tick(label string) act {
 	return chromedp.Func(func(ctx context.Context, tab *chromedp.Target) error {
 		if err := focus(ctx, tab, "input[type=checkbox], input[type=radio]", label); err != nil {
@@ -138,7 +138,7 @@ func tick(label string) act {
 	})
 }
 
-// fromMenu chooses an entry of the menu of actions.
+// fromMenu selects an entry of the menu "More actions".
 func fromMenu(name string) act {
 	return chromedp.Func(func(ctx context.Context, _ *chromedp.Target) error {
 		return chromedp.Do(ctx, press("More actions"), press(name))

@@ -36,21 +36,21 @@ func TestLayout(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	tab := browse(t)
 	dir := t.TempDir() // It is created first, so that it is removed after the sink has stopped.
 	cluster := dedicated(t, &bed{tune: func(o *localcluster.Options) { o.Secure, o.Nodes = true, 2 }}).use(t)
-	c := &layoutCrawler{colleagues: colleagues{t, tab, cluster, cluster.URLs()[0] + "/console/"}}
+	c := &layoutCrawler{rolesScenario: rolesScenario{t, tab, cluster, cluster.URLs()[0] + "/console/"}}
 	c.do(chromedp.Func(func(ctx context.Context, tab *chromedp.Target) error { // The cluster has its own CA.
 		_, err := cdp.Call(ctx, tab, security.SetIgnoreCertificateErrors, security.SetIgnoreCertificateErrorsParams{Ignore: true})
 		return err
-	}), colours("light"), follow(c.root+"sign-in"), see("Times are in Europe/Berlin."))
+	}), setColorScheme("light"), follow(c.root+"sign-in"), see("Times are in Europe/Berlin."))
 	acceptDialogs(tab)
 	c.checkPage("sign-in")
 	c.do(fill("Token", cluster.Token()), press("Sign in"), see("Sign out"))
 
 	t.Run("empty", func(t *testing.T) { //nolint:paralleltest // The subtests share a browser tab.
-		crawler := layoutCrawler{colleagues: colleagues{t, tab, cluster, c.root}, prefix: "empty-"}
+		crawler := layoutCrawler{rolesScenario: rolesScenario{t, tab, cluster, c.root}, prefix: "empty-"}
 		crawler.crawl("experiments")
 	})
 	t.Run("data", func(t *testing.T) { //nolint:paralleltest // See above.
-		crawler := layoutCrawler{colleagues: colleagues{t, tab, cluster, c.root}}
+		crawler := layoutCrawler{rolesScenario: rolesScenario{t, tab, cluster, c.root}}
 		sharePath := installLayoutData(tab, t, cluster, dir)
 		crawler.checkLinkedPages()
 		crawler.checkReviewedDraft()
@@ -97,7 +97,7 @@ func (c *layoutCrawler) checkUnlinkedPages(sharePath string) {
 	c.checkAfter("share-link-created", "experiments/"+runningKey+"/links", press("Create link"), see("Link created"))
 	c.checkAfter("preview-link-created", "experiments/"+runningKey+"/testers", fill("Page URL", "shop.example/"+longName), press("Create link"), see("Link created"))
 	c.checkAfter("edit-preview", "experiments/"+draftKey+"/edit", press("Preview changes"))
-	c.checkAfter("upload-mapping", "upload", pick(c.t, longName+".csv", "CustomerID,InvoiceDate,Total,"+longWord+"\n"+longUserID+",2026-01-31,19.99,"+longWord+"\n"),
+	c.checkAfter("upload-mapping", "upload", selectFile(c.t, longName+".csv", "CustomerID,InvoiceDate,Total,"+longWord+"\n"+longUserID+",2026-01-31,19.99,"+longWord+"\n"),
 		press("Preview import"), see("Column mapping"))
 	c.do(fill("Currency of all amounts", "EUR"), press("Preview import"), see("Nothing has been stored yet"))
 	c.checkPage("upload-preview")
@@ -108,7 +108,7 @@ func (c *layoutCrawler) checkUnlinkedPages(sharePath string) {
 
 // layoutCrawler checks the layout of the pages that it reaches by links.
 type layoutCrawler struct {
-	colleagues
+	rolesScenario
 
 	prefix string          // the start of the screenshots' file names
 	seen   map[string]bool // the features of the visited pages; see pageFeatures

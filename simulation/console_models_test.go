@@ -11,9 +11,9 @@ import (
 	"github.com/xpd-platform/xpd/simulation/tastes"
 )
 
-func modelRows(tab context.Context, t *testing.T, cluster *localcluster.Cluster, root string) {
+func checkModelPages(tab context.Context, t *testing.T, cluster *localcluster.Cluster, root string) {
 	t.Helper()
-	api, err := cluster.NodeClient(cluster.Members()[0].ID) // that of the console
+	api, err := cluster.NodeClient(cluster.Members()[0].ID) // the node that serves the console
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,7 +30,7 @@ func modelRows(tab context.Context, t *testing.T, cluster *localcluster.Cluster,
 		_, err := tastes.Train(ctx, api, client.ModelBoughtTogether, client.ModelSettings{})
 		return err
 	})
-	remembered := chromedp.Func(func(ctx context.Context, _ *chromedp.Target) error { // the page does not wait long for them
+	remembered := chromedp.Func(func(ctx context.Context, _ *chromedp.Target) error { // This caches the user's items, for which the page waits only briefly.
 		_, err := tastes.Fresh(ctx, api, client.RecommendQuery{Unit: client.Unit{Type: "user", ID: "novice"}, Model: client.ModelBoughtTogether})
 		return err
 	})

@@ -22,12 +22,12 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// resultRows are what people do with results in their first month.
-func resultRows(tab context.Context, t *testing.T, cluster *localcluster.Cluster, root string) {
+// checkResults checks the common tasks with results: reading, annotating, downloading, breaking down and planning.
+func checkResults(tab context.Context, t *testing.T, cluster *localcluster.Cluster, root string) {
 	t.Helper()
 	c, err := cluster.Client()
 	if err == nil {
-		err = furnishResults(tab, c)
+		err = createSampleResults(tab, c)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -37,7 +37,7 @@ func resultRows(tab context.Context, t *testing.T, cluster *localcluster.Cluster
 		name string
 		acts []act
 	}{
-		{"how many of how many, and when there will be an answer", []act{
+		{"counts and the expected time to a result", []act{
 			chromedp.Navigate(page + "delivery"), see("No winner yet on Buyers"), see("140 of 700"), see("with imported users from"),
 			see("the test reaches 80 % power at about"), see("new users a day"), see("at 80 % power"),
 		}},
@@ -57,7 +57,7 @@ func resultRows(tab context.Context, t *testing.T, cluster *localcluster.Cluster
 			fill("Event property", "planet"), press("Show breakdown"), see(`has the property "planet"`),
 			press("first 7 days"), see("Day 7"), press("Sales"), see("0.00 EUR"), see("Day 7"),
 		}},
-		{"which colour is better", []act{chromedp.Navigate(page + "look"), see("Factor effects"), see("green vs. blue"), see("+15 points"), accessible(t)}},
+		{"factor effects", []act{chromedp.Navigate(page + "look"), see("Factor effects"), see("green vs. blue"), see("+15 points"), accessible(t)}},
 		{"another baseline", []act{press("green_small"), see("Chance to beat baseline"), holds(`/blue_small\s+24\s%/.test(document.querySelector(".scorecard").innerText)`)}},
 		{"five metrics and two treatments beside the control fit on one screen", []act{
 			chromedp.EmulateViewport(1400, 900), chromedp.Navigate(page + "ranking"), see("Secondary metrics"),
@@ -73,7 +73,7 @@ func resultRows(tab context.Context, t *testing.T, cluster *localcluster.Cluster
 			press("Last year"), see("had a significant result"), see("Bigger pictures"), see("Buyers: +"), accessible(t),
 		}},
 		{"a holdout's result", []act{press("Holdout of outlet"), see("“With experiments” beats “Holdout”"), accessible(t)}},
-		{"the answer after an edit", []act{
+		{"the verdict after a biasing edit", []act{
 			chromedp.Navigate(page + "narrowed"), see("Unreliable result"), see("The targeting rule changed"), holds(`!/The result is valid|eligible/.test(document.body.innerText)`),
 		}},
 		{"after the end date", []act{chromedp.Navigate(page + "over"), holds(`/ended/.test(document.querySelector("h1").innerText)`)}},
@@ -88,7 +88,7 @@ func resultRows(tab context.Context, t *testing.T, cluster *localcluster.Cluster
 	}
 }
 
-// holds waits until something is true of the whole page.
+// holds waits until the page has loaded and the script returns true.
 func holds(script string) act {
 	return chromedp.Func(func(ctx context.Context, tab *chromedp.Target) error {
 		return until(ctx, tab, script, settled+" && "+script)
@@ -102,28 +102,28 @@ func saveTo(dir string) act {
 	})
 }
 
-// saved waits for a file that has a text.
+// saved waits until a downloaded file contains the text.
 func saved(dir, name, text string) act {
 	return chromedp.Func(func(ctx context.Context, _ *chromedp.Target) error {
 		ctx, cancel := context.WithTimeout(ctx, time.Minute)
 		defer cancel()
 		var has []byte
 		if poll.Until(ctx, 30*time.Millisecond, func(context.Context) (bool, error) {
-			has, _ = os.ReadFile(filepath.Join(dir, name)) // it is not there yet
+			has, _ = os.ReadFile(filepath.Join(dir, name)) // The file may not exist yet.
 			return strings.Contains(string(has), text), nil
 		}) != nil {
-			return fmt.Errorf("%s has no %q, but %q", name, text, has)
+			return fmt.Errorf("%s does not contain %q: %q", name, text, has)
 		}
 		return nil
 	})
 }
 
-// trial is an experiment whose users came in the last two weeks, every other one by phone.
+// trial is an experiment with imported users from the last two weeks. Half of the users have the device "mobile".
 type trial struct {
 	client.Definition
 
-	each   int      // users in a treatment
-	buyers [][2]int // of each treatment: among a hundred by phone, and among a hundred others
+	each   int      // the number of users in each treatment
+	buyers [][2]int // for each treatment, the percentage of buyers among mobile users and among desktop users
 }
 
 func newTrial(key, name string, each int, buyers ...[2]int) trial {
@@ -145,31 +145,31 @@ func (e trial) run(ctx context.Context, c *client.Client) error {
 	if err := simulation.Install(ctx, c, []client.Definition{e.Definition}); err != nil || e.each == 0 {
 		return err
 	}
-	in, did := client.AssignmentImport{Experiment: e.Key, UnitType: "user", Exposed: true}, client.EventImport{UnitType: "user"}
+	in, events := client.AssignmentImport{Experiment: e.Key, UnitType: "user", Exposed: true}, client.EventImport{UnitType: "user"}
 	for j, treatment := range e.Treatments {
 		for i := range e.each {
-			who, at := fmt.Sprint(e.Key, "-", j, "-", i), time.Now().Add(-time.Hour-time.Duration(i*37%e.each)*14*24*time.Hour/time.Duration(e.each))
-			in.Rows = append(in.Rows, client.ImportedAssignment{Unit: who, Treatment: treatment.Key, AssignedAt: at})
+			unit, at := fmt.Sprint(e.Key, "-", j, "-", i), time.Now().Add(-time.Hour-time.Duration(i*37%e.each)*14*24*time.Hour/time.Duration(e.each))
+			in.Rows = append(in.Rows, client.ImportedAssignment{Unit: unit, Treatment: treatment.Key, AssignedAt: at})
 			with := map[string]experiment.Value{
 				"device": experiment.StringValue([]string{"mobile", "desktop"}[i%2]), "country": experiment.StringValue([]string{"DE", "FR", "PL"}[i%3]),
 			}
-			did.Rows = append(did.Rows, client.ImportedEvent{ID: uuid.NewString(), Unit: who, Type: "session", OccurredAt: at, Properties: with})
+			events.Rows = append(events.Rows, client.ImportedEvent{ID: uuid.NewString(), Unit: unit, Type: "session", OccurredAt: at, Properties: with})
 			if i/2%50*2 < e.buyers[j][i%2] {
-				did.Rows = append(did.Rows, purchaseOf(who, at.Add(time.Minute), 1500+i*13%3000))
+				events.Rows = append(events.Rows, purchaseOf(unit, at.Add(time.Minute), 1500+i*13%3000))
 			}
 		}
 	}
 	_, err := c.ImportAssignments(ctx, in)
-	_, errEvents := c.ImportEvents(ctx, did)
+	_, errEvents := c.ImportEvents(ctx, events)
 	return errors.Join(err, errEvents)
 }
 
-func purchaseOf(who string, at time.Time, cents int) client.ImportedEvent {
-	return client.ImportedEvent{ID: uuid.NewString(), Unit: who, Type: "purchase", OccurredAt: at, ItemsTotal: new(int64(cents)), Currency: "EUR"}
+func purchaseOf(unit string, at time.Time, cents int) client.ImportedEvent {
+	return client.ImportedEvent{ID: uuid.NewString(), Unit: unit, Type: "purchase", OccurredAt: at, ItemsTotal: new(int64(cents)), Currency: "EUR"}
 }
 
-// furnishResults makes an experiment in each state that results can be in, and a holdout.
-func furnishResults(ctx context.Context, c *client.Client) error {
+// createSampleResults creates an experiment for each state that a result can have, and a holdout.
+func createSampleResults(ctx context.Context, c *client.Client) error {
 	delivery := newTrial("delivery", "Promise of delivery", 700, [2]int{14, 26}, [2]int{32, 14})
 	narrowed, won := newTrial("narrowed", "Free returns", 200, [2]int{10, 10}, [2]int{40, 40}), newTrial("pictures", "Bigger pictures", 200, [2]int{10, 10}, [2]int{40, 40})
 	over, rival := newTrial("over", "Autumn banner", 0), newTrial("rival", "Delivery by the hour", 0)
@@ -194,7 +194,7 @@ func furnishResults(ctx context.Context, c *client.Client) error {
 	_, errEdit := c.ReviseExperiment(experiment.WithNote(ctx, experiment.Note{AcceptBias: true}), narrowed.Definition, 2)
 	_, errStop := c.StopExperiment(ctx, won.Key, experiment.Outcome{Ship: "new"}, 0)
 	_, errArchive := c.MoveExperiment(ctx, won.Key, client.Archive, 0)
-	return errors.Join(errEdit, errStop, errArchive, holdOut(ctx, c))
+	return errors.Join(errEdit, errStop, errArchive, createHoldout(ctx, c))
 }
 
 // fiveMetrics returns an experiment with goals, a guardrail and secondary metrics, and two treatments beside the control.
@@ -210,8 +210,8 @@ func fiveMetrics() trial {
 	return e
 }
 
-// holdOut has a domain hold out half of its users. Those who get its experiment buy more often.
-func holdOut(ctx context.Context, c *client.Client) error {
+// createHoldout creates a domain that holds out half of its users. The users in the domain's experiment buy more often.
+func createHoldout(ctx context.Context, c *client.Client) error {
 	targets, e := c.Targets(), newTrial("outlet", "Outlet prices", 0)
 	e.Owner, e.Eligible = "", ""
 	_, errDomain := targets.PutDomain(experiment.WithNote(ctx, experiment.Note{AcceptBias: true}), experiment.Domain{
@@ -223,7 +223,7 @@ func holdOut(ctx context.Context, c *client.Client) error {
 	if err := errors.Join(errDomain, errLayer, errCreate, errStart); err != nil {
 		return err
 	}
-	did := client.EventImport{UnitType: "user"}
+	events := client.EventImport{UnitType: "user"}
 	for batch := range 6 {
 		var questions []client.Question
 		for i := range 400 {
@@ -234,12 +234,12 @@ func holdOut(ctx context.Context, c *client.Client) error {
 			return err
 		}
 		for i, a := range answers {
-			who := questions[i].Unit.ID
-			if did.Rows = append(did.Rows, client.ImportedEvent{ID: uuid.NewString(), Unit: who, Type: "session", OccurredAt: time.Now()}); i%5 == 0 || a.Treatment(e.Key).Treatment != "" && i%4 != 0 {
-				did.Rows = append(did.Rows, purchaseOf(who, time.Now(), 2000+i))
+			unit := questions[i].Unit.ID
+			if events.Rows = append(events.Rows, client.ImportedEvent{ID: uuid.NewString(), Unit: unit, Type: "session", OccurredAt: time.Now()}); i%5 == 0 || a.Treatment(e.Key).Treatment != "" && i%4 != 0 {
+				events.Rows = append(events.Rows, purchaseOf(unit, time.Now(), 2000+i))
 			}
 		}
 	}
-	_, err := c.ImportEvents(ctx, did)
+	_, err := c.ImportEvents(ctx, events)
 	return err
 }

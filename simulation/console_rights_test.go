@@ -19,23 +19,23 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// colleagues use a cluster that asks for tokens, one after the other in one tab.
-type colleagues struct {
+// rolesScenario signs in users with different roles, one after the other in one tab, on a cluster that requires tokens.
+type rolesScenario struct {
 	t       *testing.T
 	tab     context.Context //nolint:containedctx // it is the browser
 	cluster *localcluster.Cluster
 	root    string
 }
 
-func (c colleagues) do(acts ...act) {
+func (c rolesScenario) do(acts ...act) {
 	c.t.Helper()
 	if err := chromedp.Do(c.tab, acts...); err != nil {
 		c.t.Fatal(err)
 	}
 }
 
-// check looks for barriers and, where XPD_PICTURES names a folder, leaves pictures of the page there.
-func (c colleagues) check(name string) act {
+// check checks the page's accessibility, and saves screenshots if XPD_PICTURES names a directory.
+func (c rolesScenario) check(name string) act {
 	return chromedp.Func(func(ctx context.Context, tab *chromedp.Target) error {
 		for _, width := range []int64{400, 1400} {
 			if dir := os.Getenv("XPD_PICTURES"); dir != "" {
@@ -55,13 +55,13 @@ func forgetCookies(ctx context.Context, tab *chromedp.Target) error {
 	return err
 }
 
-// signIn leads to a page, which shows a text.
-func (c colleagues) signIn(token, page, text string) {
+// signIn opens a page, signs in with the token, and waits until the page shows the text.
+func (c rolesScenario) signIn(token, page, text string) {
 	c.t.Helper()
 	c.do(chromedp.Func(forgetCookies), chromedp.Navigate(c.root+page), see("Times are in Europe/Berlin."), fill("Token", token), press("Sign in"), see(text))
 }
 
-func (c colleagues) read(script string) string {
+func (c rolesScenario) read(script string) string {
 	c.t.Helper()
 	var text string
 	c.do(chromedp.Func(loaded), chromedp.Func(func(ctx context.Context, tab *chromedp.Target) (err error) {
@@ -71,34 +71,34 @@ func (c colleagues) read(script string) string {
 	return text
 }
 
-// offers checks the names of all links and buttons of the page.
-func (c colleagues) offers(wanted bool, names ...string) {
+// expectControls checks that the page has links or buttons with all of the names, or with none of the names if wanted is false.
+func (c rolesScenario) expectControls(wanted bool, names ...string) {
 	c.t.Helper()
 	all := c.read(`"|" + [...document.querySelectorAll(":is(a, button):not(thead *)")].map((e) => e.textContent.trim()).join("|") + "|"`)
 	for _, name := range names {
 		if strings.Contains(all, "|"+name+"|") != wanted {
-			c.t.Errorf("%q is offered: %t, among %s", name, !wanted, all)
+			c.t.Errorf("the page has the control %q: %t, want the opposite; its controls are %s", name, !wanted, all)
 		}
 	}
 }
 
-func (c colleagues) makeToken(name string, choose act) string {
+func (c rolesScenario) makeToken(name string, choose act) string {
 	c.t.Helper()
 	c.do(press("New token"), fill("Name", name), choose, press("Create token"), see("Token created for "+name))
 	defer c.do(press("Back to tokens"))
 	return c.read(`document.activeElement.value`)
 }
 
-func rightsRows(tab context.Context, t *testing.T, _ *localcluster.Cluster, _ string) {
+func checkPermissions(tab context.Context, t *testing.T, _ *localcluster.Cluster, _ string) {
 	t.Helper()
 	cluster := dedicated(t, &bed{tune: func(o *localcluster.Options) { o.Secure, o.Nodes = true, 2 }}).use(t) //nolint:contextcheck // it is stopped after the test
-	c := colleagues{t, tab, cluster, cluster.URLs()[0] + "/console/"}
-	c.do(chromedp.Func(func(ctx context.Context, tab *chromedp.Target) error { // the browser does not have the cluster's own CA
+	c := rolesScenario{t, tab, cluster, cluster.URLs()[0] + "/console/"}
+	c.do(chromedp.Func(func(ctx context.Context, tab *chromedp.Target) error { // The browser does not trust the cluster's CA.
 		_, err := cdp.Call(ctx, tab, security.SetIgnoreCertificateErrors, security.SetIgnoreCertificateErrorsParams{Ignore: true})
 		return err
 	}))
-	defer c.do(chromedp.Navigate("about:blank"), chromedp.Func(forgetCookies)) // they know no ports
-	c.draftPrices()
+	defer c.do(chromedp.Navigate("about:blank"), chromedp.Func(forgetCookies)) // Cookies ignore the port, so they would reach the next cluster.
+	c.createDraftsForApproval()
 
 	c.signIn(cluster.Token(), "access", "New token")
 	viewer := c.makeToken("vic", tick("View all results"))
@@ -112,13 +112,13 @@ func rightsRows(tab context.Context, t *testing.T, _ *localcluster.Cluster, _ st
 		c.check("second-person"), fill("Review comment", "the price is right"), press("Approve version 1"), see("olga approved version 1"),
 		chromedp.Navigate(c.root+"experiments/dearer/steps/start"), see("requires another user's approval"),
 		chromedp.Navigate(c.root+"experiments/banner"), see("Owner: Marketing"))
-	c.offers(false, "Start experiment", "Edit experiment")
+	c.expectControls(false, "Start experiment", "Edit experiment")
 
 	c.signIn(experimenter, "experiments/dearer", "the price is right")
 	c.do(press("Start experiment"), see("Start this experiment?"), press("Start experiment"), see("The experiment has started."))
-	c.offers(true, "Users", "Ship or stop", "Edit experiment")
-	c.offers(false, "Cluster")
-	buyer, err := shopFor(tab, cluster, "dearer")
+	c.expectControls(true, "Users", "Ship or stop", "Edit experiment")
+	c.expectControls(false, "Cluster")
+	buyer, err := simulateShoppers(tab, cluster, "dearer")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -128,18 +128,18 @@ func rightsRows(tab context.Context, t *testing.T, _ *localcluster.Cluster, _ st
 	c.do(c.check("links"))
 
 	c.signIn(viewer, "experiments/dearer", "new beats old on buyers")
-	c.offers(false, "Ship or stop", "Pause experiment", "Switch off", "Edit experiment", "Copy experiment", "Share results", "Cluster")
+	c.expectControls(false, "Ship or stop", "Pause experiment", "Switch off", "Edit experiment", "Copy experiment", "Share results", "Cluster")
 	c.do(chromedp.Navigate(c.root+"experiments/dearer/steps/stop"), see("Permission denied"),
 		chromedp.Func(forgetCookies), chromedp.Navigate(link), see("new beats old on buyers"), see("Times are in Europe/Berlin."), c.check("shared"))
-	c.offers(false, "Experiments", "Time series", "Ship or stop")
+	c.expectControls(false, "Experiments", "Time series", "Ship or stop")
 
 	c.signIn(cluster.Token(), "experiments/dearer/links", "the board")
 	c.do(press("Revoke link: the board"), see("The link was revoked."), chromedp.Navigate(link), see("This link is no longer valid"))
-	c.withoutPostgres()
+	c.checkTokensWithoutPostgres()
 }
 
-// draftPrices makes a draft in a domain that wants a second person, and one of another owner.
-func (c colleagues) draftPrices() {
+// createDraftsForApproval creates two drafts with different owners in a domain that requires approval.
+func (c rolesScenario) createDraftsForApproval() {
 	c.t.Helper()
 	api, err := c.cluster.Client(access.RoleExperimenter)
 	if err != nil {
@@ -161,8 +161,8 @@ func (c colleagues) draftPrices() {
 	}
 }
 
-// withoutPostgres makes and revokes a DBA's token while the primary is stopped, and nobody takes over.
-func (c colleagues) withoutPostgres() {
+// checkTokensWithoutPostgres creates and revokes a DBA's token while the primary is fenced and no standby can be promoted.
+func (c rolesScenario) checkTokensWithoutPostgres() {
 	c.t.Helper()
 	primary, err := c.cluster.Primary(c.tab)
 	if err == nil {
@@ -176,11 +176,11 @@ func (c colleagues) withoutPostgres() {
 	}
 	c.do(chromedp.Navigate(c.root + "access"))
 	env := []string{"PGCTL_SERVER=" + c.cluster.URLs()[0], "PGCTL_CA=" + c.cluster.CAFile(), "PGCTL_TOKEN=" + c.makeToken("dan", tick("View and manage the cluster"))}
-	if said, err := pgctl(c.tab, env, "audit"); err != nil || !strings.Contains(said, "make the token dan") {
-		c.t.Errorf("pgctl audit with the new token: %v\n%s", err, said)
+	if out, err := pgctl(c.tab, env, "audit"); err != nil || !strings.Contains(out, "make the token dan") {
+		c.t.Errorf("pgctl audit with the new token: %v\n%s", err, out)
 	}
 	c.do(press("Revoke dan"), see("Revoke the token dan?"), c.check("revoke"), press("Revoke token"), see("The token was revoked."))
-	if said, err := pgctl(c.tab, env, "audit"); err == nil || !strings.Contains(said, "revoked") {
-		c.t.Errorf("pgctl audit with the revoked token: %v\n%s", err, said)
+	if out, err := pgctl(c.tab, env, "audit"); err == nil || !strings.Contains(out, "revoked") {
+		c.t.Errorf("pgctl audit with the revoked token: %v\n%s", err, out)
 	}
 }

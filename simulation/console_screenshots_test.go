@@ -15,7 +15,7 @@ import (
 	"github.com/xpd-platform/xpd/simulation"
 )
 
-// TestScreenshots takes those of the documentation, as make screenshots asks.
+// TestScreenshots takes the screenshots for the manual. Run it with make screenshots.
 func TestScreenshots(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	dir := os.Getenv("XPD_SCREENSHOTS")
 	if dir == "" {
@@ -32,7 +32,7 @@ func TestScreenshots(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	samples[0].Metrics = append(samples[0].Metrics, client.Metric{
 		Key: "way_to_buy", Kind: experiment.MetricFunnel, Event: experiment.EventPurchase, Steps: &experiment.Steps{"session", "view"}, Observed: true,
 	})
-	err = errors.Join(furnishResults(tab, c), simulation.Install(tab, c, samples), simulation.Furnish(tab, c, time.Now()))
+	err = errors.Join(createSampleResults(tab, c), simulation.Install(tab, c, samples), simulation.Furnish(tab, c, time.Now()))
 	_, errNote := c.Notes().Put(tab, samples[0].Key, content.Note{ID: "sale", Text: "Winter sale: 20 % off everything", FirstDay: day(12), LastDay: day(10)})
 	if err := errors.Join(err, errNote); err != nil {
 		t.Fatal(err)
@@ -56,7 +56,7 @@ func TestScreenshots(t *testing.T) { //nolint:paralleltest // see faults_test.go
 		{"cluster", "cluster", "Healthy.", 560, "dark"},
 	} {
 		err := chromedp.Do(tab, chromedp.Navigate(root+page.path), see(page.text), chromedp.Func(loaded), chromedp.Func(picture),
-			colours(page.scheme), chromedp.EmulateViewport(1400, page.height))
+			setColorScheme(page.scheme), chromedp.EmulateViewport(1400, page.height))
 		if err != nil {
 			t.Fatal(err)
 		}

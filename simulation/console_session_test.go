@@ -11,8 +11,7 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// A session of the console holds on all nodes and so does its end, also while there is neither a
-// PostgreSQL nor a Raft leader.
+// Signing in and signing out take effect on all nodes, even while the cluster has no PostgreSQL primary and no Raft leader.
 func TestSecured_sessions(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	slow(t)
 	c := dedicated(t, &bed{tune: func(o *localcluster.Options) { o.Secure, o.Nodes = true, 2 }}).use(t)
@@ -26,7 +25,7 @@ func TestSecured_sessions(t *testing.T) { //nolint:paralleltest // see faults_te
 			t.Fatal(err)
 		}
 	}
-	// visit waits for the node to answer, and returns the session that it gives out, if any.
+	// visit retries a request until the node responds. It returns the status, and the session cookie if the node set one.
 	visit := func(node int, method, page, session string) (status int, given string) {
 		t.Helper()
 		must(soonish(ctx, "an answer", func() bool {

@@ -24,20 +24,20 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// browserPatience is for all that somebody does on the console.
-const browserPatience = 20 * time.Minute
+// browserTimeout limits a whole browser test.
+const browserTimeout = 20 * time.Minute
 
-// barriers lists what keeps people from reading or using the page that is shown.
+// barriers is a script that returns the accessibility problems of the current page.
 //
 //go:embed testdata/barriers.js
 var barriers string
 
-// keyboard lists what keeps them from it who use the keyboard alone.
+// keyboard is a script that records the problems of navigating the page with only a keyboard.
 //
 //go:embed testdata/keyboard.js
 var keyboard string
 
-// browse returns a tab of a real browser, which Debian has in its package chromium.
+// browse starts headless Chromium and returns a tab. It skips the test if Chromium is not installed.
 func browse(t *testing.T) context.Context {
 	t.Helper()
 	path, err := exec.LookPath("chromium")
@@ -46,7 +46,7 @@ func browse(t *testing.T) context.Context {
 	}
 	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(path), chromedp.NoSandbox, chromedp.WindowSize(1200, 900),
 		chromedp.Env("TZ=Europe/Berlin"), chromedp.Flag("lang", "en"))
-	ctx, cancel := context.WithTimeout(t.Context(), browserPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), browserTimeout)
 	t.Cleanup(cancel)
 	ctx, cancel = chromedp.NewExecAllocator(ctx, options...)
 	t.Cleanup(cancel)
@@ -62,16 +62,16 @@ func see(text string) act {
 	return chromedp.Func(func(ctx context.Context, tab *chromedp.Target) error {
 		ctx, cancel := context.WithTimeout(ctx, time.Minute)
 		defer cancel()
-		look := time.NewTicker(50 * time.Millisecond)
-		defer look.Stop()
+		ticker := time.NewTicker(50 * time.Millisecond)
+		defer ticker.Stop()
 		page := ""
 		for !strings.Contains(page, text) {
 			select {
 			case <-ctx.Done():
-				return fmt.Errorf("the page does not show %q, but\n%s", text, page)
-			case <-look.C:
+				return fmt.Errorf("the page does not show %q:\n%s", text, page)
+			case <-ticker.C:
 			}
-			if now, err := chromedp.Evaluate[string](`window.leaving ? "" : document.body.innerText`)(ctx, tab); err == nil { // else another page is on its way
+			if now, err := chromedp.Evaluate[string](`window.leaving ? "" : document.body.innerText`)(ctx, tab); err == nil { // An error means that the browser is loading another page.
 				page = strings.ReplaceAll(now, "\u00a0", " ")
 			}
 		}
@@ -79,7 +79,7 @@ func see(text string) act {
 	})
 }
 
-// follow goes to an address as by a link on the page, which is another site to that address.
+// follow navigates from the current page, as a link does. For an address on another host, the request is cross-site.
 func follow(address string) act {
 	return chromedp.Func(func(ctx context.Context, tab *chromedp.Target) error {
 		_, err := chromedp.Evaluate[string](fmt.Sprintf("location.href = %q", address))(ctx, tab)
@@ -87,8 +87,8 @@ func follow(address string) act {
 	})
 }
 
-// accessible checks the page in light and dark, on a phone and at a zoom of 200 %, and with the
-// keyboard alone.
+// accessible checks the page's accessibility in the light and the dark theme, at the widths of a phone, of a zoom of 200 % and of a
+// desktop, and with only the keyboard.
 func accessible(t *testing.T) act {
 	t.Helper()
 	return func(ctx context.Context, tab *chromedp.Target) (chromedp.Void, error) {
@@ -103,8 +103,8 @@ func accessible(t *testing.T) act {
 			return chromedp.Void{}, err
 		}
 		for _, scheme := range []string{"dark", "light"} {
-			for _, width := range []int64{320, 640, 1200} { // the last ones stay
-				if err := chromedp.Do(ctx, colours(scheme), chromedp.EmulateViewport(width, 900)); err != nil {
+			for _, width := range []int64{320, 640, 1200} { // The last theme and width stay in effect.
+				if err := chromedp.Do(ctx, setColorScheme(scheme), chromedp.EmulateViewport(width, 900)); err != nil {
 					return chromedp.Void{}, err
 				}
 				found, err := chromedp.Evaluate[[]string](barriers)(ctx, tab)
@@ -115,7 +115,7 @@ func accessible(t *testing.T) act {
 					t.Errorf("%s, %s, %d pixels wide: %s", at, scheme, width, barrier)
 				}
 			}
-			found, err := byAxe(ctx, tab)
+			found, err := findAxeViolations(ctx, tab)
 			if err != nil {
 				return chromedp.Void{}, err
 			}
@@ -123,7 +123,7 @@ func accessible(t *testing.T) act {
 				t.Errorf("%s, %s, by axe-core: %s", at, scheme, barrier)
 			}
 		}
-		found, err := byKeyboard(ctx, tab)
+		found, err := findKeyboardProblems(ctx, tab)
 		for _, barrier := range found {
 			t.Errorf("%s, by keyboard: %s", at, barrier)
 		}
@@ -131,7 +131,7 @@ func accessible(t *testing.T) act {
 	}
 }
 
-// picture leaves the whole page as on a phone and on a desk in the folder that XPD_PICTURES names.
+// picture saves screenshots of the whole page at phone and desktop width, if XPD_PICTURES names a directory.
 func picture(ctx context.Context, tab *chromedp.Target) error {
 	dir := os.Getenv("XPD_PICTURES")
 	if dir == "" {
@@ -144,7 +144,7 @@ func picture(ctx context.Context, tab *chromedp.Target) error {
 	_, name, _ := strings.Cut(address, "/console/")
 	name = time.Now().Format("150405-") + regexp.MustCompile(`\W+`).ReplaceAllString(name[:min(len(name), 60)], "-")
 	for _, width := range []int64{400, 1400} {
-		err := chromedp.Do(ctx, colours("light"), chromedp.EmulateViewport(width, 700))
+		err := chromedp.Do(ctx, setColorScheme("light"), chromedp.EmulateViewport(width, 700))
 		image, errImage := chromedp.FullScreenshot(100)(ctx, tab)
 		if err := errors.Join(err, errImage, os.WriteFile(filepath.Join(dir, fmt.Sprintf("%s-%d.png", name, width)), image, 0o600)); err != nil {
 			return err
@@ -153,8 +153,8 @@ func picture(ctx context.Context, tab *chromedp.Target) error {
 	return nil
 }
 
-// byKeyboard presses Tab until every control has had the focus.
-func byKeyboard(ctx context.Context, tab *chromedp.Target) ([]string, error) {
+// findKeyboardProblems presses Tab until every control has had the focus, and returns the problems that it found.
+func findKeyboardProblems(ctx context.Context, tab *chromedp.Target) ([]string, error) {
 	most, err := chromedp.Evaluate[int](keyboard)(ctx, tab)
 	if err != nil {
 		return nil, err
@@ -167,7 +167,7 @@ func byKeyboard(ctx context.Context, tab *chromedp.Target) ([]string, error) {
 	return chromedp.Evaluate[[]string]("endOfKeyboard()")(ctx, tab)
 }
 
-// key presses a key. It takes one message, where chromedp.KeyEvent takes three.
+// key presses a key with one DevTools message. chromedp.KeyEvent needs three messages.
 func key(name, text string, code int64) func(context.Context, *chromedp.Target) error {
 	return func(ctx context.Context, tab *chromedp.Target) error {
 		_, err := cdp.Call(ctx, tab, input.DispatchKeyEvent, input.DispatchKeyEventParams{
@@ -177,8 +177,8 @@ func key(name, text string, code int64) func(context.Context, *chromedp.Target) 
 	}
 }
 
-// skips uses the link that leads past the navigation.
-func skips(ctx context.Context, tab *chromedp.Target) error {
+// useSkipLink activates the skip link, and waits until the main content has the focus.
+func useSkipLink(ctx context.Context, tab *chromedp.Target) error {
 	if _, err := chromedp.Evaluate[bool](`document.querySelector(".skip").focus(), true`)(ctx, tab); err != nil {
 		return err
 	}
@@ -189,12 +189,12 @@ func skips(ctx context.Context, tab *chromedp.Target) error {
 	return err
 }
 
-// axeFindings are what axe-core knows of WCAG 2.2 AA, and its advice.
+// axeFindings is a script that returns axe-core's violations of WCAG 2.2 AA and of its best practices.
 const axeFindings = `axe.run(document, {resultTypes: ["violations"]}).then((r) =>
 	r.violations.flatMap((v) => v.nodes.map((n) => v.id + " (" + v.impact + "): " + v.help + ": " + n.html.slice(0, 200))))`
 
-// byAxe asks axe-core, if XPD_AXE names its script.
-func byAxe(ctx context.Context, tab *chromedp.Target) ([]string, error) {
+// findAxeViolations returns the violations that axe-core finds, if XPD_AXE has the path of its script.
+func findAxeViolations(ctx context.Context, tab *chromedp.Target) ([]string, error) {
 	path := os.Getenv("XPD_AXE")
 	if path == "" {
 		return nil, nil
@@ -209,8 +209,8 @@ func byAxe(ctx context.Context, tab *chromedp.Target) ([]string, error) {
 	return chromedp.Evaluate[[]string](axeFindings, chromedp.EvalAwaitPromise)(ctx, tab)
 }
 
-// colours has pages shown light or dark.
-func colours(scheme string) act {
+// setColorScheme makes the browser prefer the light or the dark theme.
+func setColorScheme(scheme string) act {
 	return chromedp.Func(func(ctx context.Context, tab *chromedp.Target) error {
 		_, err := cdp.Call(ctx, tab, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{
 			Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: scheme}, {Name: "prefers-reduced-motion", Value: "reduce"}},
@@ -219,32 +219,31 @@ func colours(scheme string) act {
 	})
 }
 
-// Somebody who has never seen the API makes an experiment on the console, sees its result,
-// looks a customer up and moves the primary.
+// A user who has only the console creates an experiment, reads its result, looks up a user and starts a switchover.
 func TestConsole(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	tab := browse(t)
 	cluster := dedicated(t, new(bed)).use(t)
 	root := cluster.URLs()[0] + "/console/"
 	for _, part := range []struct { //nolint:paralleltest // in one browser
-		name string
-		rows func(context.Context, *testing.T, *localcluster.Cluster, string)
+		name  string
+		check func(context.Context, *testing.T, *localcluster.Cluster, string)
 	}{
-		{"first", firstRows}, {"making", makingRows}, {"results", resultRows}, {"rights", rightsRows}, {"feeds", feedRows}, {"models", modelRows}, {"cluster", clusterRows},
+		{"first", checkFirstExperiment}, {"making", checkEditing}, {"results", checkResults}, {"rights", checkPermissions}, {"feeds", checkFeedPages}, {"models", checkModelPages}, {"cluster", checkClusterPages},
 	} {
 		t.Run(part.name, func(t *testing.T) {
-			// Without the cookie of the zone a page loads itself again, which Navigate takes for a failure.
+			// A page reloads itself if the time zone cookie is missing, and Navigate reports that reload as an error.
 			if err := chromedp.Do(tab, follow(root+"power"), see("Calculate sample size"), see("Times are in Europe/Berlin."), chromedp.Func(loaded)); err != nil {
 				t.Fatal(err)
 			}
-			part.rows(tab, t, cluster, root)
+			part.check(tab, t, cluster, root)
 		})
 	}
 }
 
-func firstRows(tab context.Context, t *testing.T, cluster *localcluster.Cluster, root string) {
+func checkFirstExperiment(tab context.Context, t *testing.T, cluster *localcluster.Cluster, root string) {
 	t.Helper()
 	err := chromedp.Do(tab,
-		chromedp.Navigate(root), see("Create experiment"), accessible(t), chromedp.Func(skips),
+		chromedp.Navigate(root), see("Create experiment"), accessible(t), chromedp.Func(useSkipLink),
 		press("Create experiment"), see("Add treatment"), accessible(t),
 		press("Preview changes"), see("Correct the following field"), accessible(t),
 		fill("Name", "big_button"), press("Preview changes"), see("After the start, 100 % of all users are enrolled."), accessible(t),
@@ -254,7 +253,7 @@ func firstRows(tab context.Context, t *testing.T, cluster *localcluster.Cluster,
 	if err != nil {
 		t.Fatal(err)
 	}
-	buyer, err := shopFor(tab, cluster, "big_button")
+	buyer, err := simulateShoppers(tab, cluster, "big_button")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -271,7 +270,7 @@ func firstRows(tab context.Context, t *testing.T, cluster *localcluster.Cluster,
 	}
 }
 
-func clusterRows(tab context.Context, t *testing.T, _ *localcluster.Cluster, root string) {
+func checkClusterPages(tab context.Context, t *testing.T, _ *localcluster.Cluster, root string) {
 	t.Helper()
 	err := chromedp.Do(tab,
 		chromedp.Navigate(root+"top"), see("connections are in use"), accessible(t),
@@ -284,8 +283,8 @@ func clusterRows(tab context.Context, t *testing.T, _ *localcluster.Cluster, roo
 	}
 }
 
-// shopFor has people come of whom more buy who get the treatment new, and returns one of these.
-func shopFor(ctx context.Context, cluster *localcluster.Cluster, key string) (string, error) {
+// simulateShoppers simulates 400 users, who buy more often with the treatment "new". It returns the ID of a buyer with that treatment.
+func simulateShoppers(ctx context.Context, cluster *localcluster.Cluster, key string) (string, error) {
 	c, err := cluster.Client(access.RoleAssign, access.RoleIngest)
 	if err != nil {
 		return "", err
@@ -315,7 +314,7 @@ func shopFor(ctx context.Context, cluster *localcluster.Cluster, key string) (st
 		}
 	}
 	if buyer == "" {
-		return "", errors.New("nobody who got the treatment new has bought")
+		return "", errors.New("no user with the treatment new made a purchase")
 	}
 	_, err = c.Record(ctx, events)
 	return buyer, err

@@ -14,7 +14,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/access"
 )
 
-// BenchmarkRequire measures what a guard adds to a request.
+// BenchmarkRequire measures the overhead of the access check for each request.
 func BenchmarkRequire(b *testing.B) {
 	for _, n := range []int{10, 100, 1000, access.MaxTokens} {
 		b.Run(fmt.Sprintf("%d tokens", n), func(b *testing.B) {

@@ -60,11 +60,11 @@ func TestEdit(t *testing.T) {
 	if err := os.Chmod(path, 0o640); err != nil {
 		t.Fatal(err)
 	}
-	write(t, path, "# people\neva dba "+hashA+" # boss") // by hand, and wrongly
+	write(t, path, "# people\neva dba "+hashA+" # boss") // a manual edit with an invalid trailing comment
 	if err := access.Add(ctx, path, entry("ada", hashB)); err == nil || !strings.Contains(err.Error(), "line 2") {
-		t.Errorf("Add() to a broken file = %v, want its line", err)
+		t.Errorf("Add() to a broken file = %v, want an error with the line number", err)
 	}
-	write(t, path, "# people\neva dba "+hashA) // without an end of line
+	write(t, path, "# people\neva dba "+hashA) // no final newline
 	e := entry("ada", hashB)
 	e.Expires = time.Date(2027, 1, 31, 12, 0, 0, 0, time.UTC)
 	if err := access.Add(ctx, path, e); err != nil {
@@ -87,7 +87,7 @@ func TestEdit(t *testing.T) {
 	expect(t, path, want)
 
 	if _, err := access.Revoke(ctx, path, "nobody"); !errors.Is(err, access.ErrUnknown) {
-		t.Errorf("Revoke() of nobody = %v, want ErrUnknown", err)
+		t.Errorf("Revoke() of an unknown name = %v, want ErrUnknown", err)
 	}
 	if gone, err := access.Revoke(ctx, path, "eva"); err != nil || gone.String() != "eva dba "+hashA {
 		t.Fatalf("Revoke() = %v, %v", gone, err)
@@ -98,7 +98,7 @@ func TestEdit(t *testing.T) {
 	}
 	left, err := filepath.Glob(filepath.Join(filepath.Dir(path), ".*"))
 	if err != nil || len(left) > 0 {
-		t.Errorf("%v, %v are left behind", left, err)
+		t.Errorf("temporary files remain: %v, %v", left, err)
 	}
 }
 
@@ -115,11 +115,11 @@ func TestEdit_preservesSymlinks(t *testing.T) {
 	}
 	expect(t, target, "eva dba "+hashA+"\n")
 	if info, err := os.Lstat(link); err != nil || info.Mode()&os.ModeSymlink == 0 {
-		t.Errorf("the link became %v, %v", info.Mode(), err)
+		t.Errorf("the symbolic link was replaced by a file with the mode %v, %v", info.Mode(), err)
 	}
 }
 
-// TestAdd_concurrently has several add at once: none may undo what another did.
+// Concurrent calls of Add must not overwrite each other's tokens.
 func TestAdd_concurrently(t *testing.T) {
 	t.Parallel()
 	const n = 20
@@ -149,12 +149,12 @@ func TestOpen_refuses(t *testing.T) {
 		want   string
 	}{
 		{"no file", os.Remove, "no such file"},
-		{"a folder", func(path string) error { return errors.Join(os.Remove(path), os.Mkdir(path, 0o700)) }, "not a regular file"},
+		{"a directory", func(path string) error { return errors.Join(os.Remove(path), os.Mkdir(path, 0o700)) }, "not a regular file"},
 		{"a named pipe", replaceByPipe, "not a regular file"},
-		{"one that its group can write to", func(path string) error { return os.Chmod(path, 0o660) }, "(mode 0660) and grant themselves any role: run chmod go-w"},
-		{"one that all can write to", func(path string) error { return os.Chmod(path, 0o602) }, "run chmod go-w"},
-		{"one of another user", func(path string) error { return os.Chown(path, 12345, -1) }, "the file is owned by user 12345"},
-		{"a broken one", func(path string) error { return os.WriteFile(path, []byte("\nx"), 0o600) }, "line 2: expected NAME"},
+		{"a group-writable file", func(path string) error { return os.Chmod(path, 0o660) }, "(mode 0660) and grant themselves any role: run chmod go-w"},
+		{"a world-writable file", func(path string) error { return os.Chmod(path, 0o602) }, "run chmod go-w"},
+		{"another user's file", func(path string) error { return os.Chown(path, 12345, -1) }, "the file is owned by user 12345"},
+		{"an invalid line", func(path string) error { return os.WriteFile(path, []byte("\nx"), 0o600) }, "line 2: expected NAME"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -172,7 +172,7 @@ func TestOpen_refuses(t *testing.T) {
 				t.Errorf("Open() = %v, want %q and the path", err, tt.want)
 			}
 			if err := access.Add(t.Context(), path, entry("ada", hashB)); err == nil && tt.name != "no file" {
-				t.Errorf("Add() = nil, want what Open() says")
+				t.Errorf("Add() = nil, want the same error as from Open()")
 			}
 		})
 	}

@@ -28,11 +28,11 @@ func TestNewToken(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !shape.MatchString(token) || seen[token] {
-			t.Fatalf("NewToken() = %q, want a new one like %s", token, shape)
+			t.Fatalf("NewToken() = %q, want a unique token that matches %s", token, shape)
 		}
 		seen[token] = true
 		if want := fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(token))); hash != want {
-			t.Errorf("hash of %s = %s, want what sha256sum says: %s", token, hash, want)
+			t.Errorf("hash of %s = %s, want the SHA-256 hash %s", token, hash, want)
 		}
 	}
 }
@@ -102,7 +102,7 @@ func TestParse_refuses(t *testing.T) {
 	}
 }
 
-// FuzzParse looks for text that says another thing when it is written down again.
+// Formatting parsed entries and parsing the result again must give the same entries.
 func FuzzParse(f *testing.F) {
 	f.Add([]byte("# x\nshop assign,ingest " + hashA + "\neva dba " + hashB + " expires=2027-01-31T13:00:00+01:00\n"))
 	f.Add([]byte("shop\u00a0dba " + hashA + "\x0bexpires=9999-12-31T23:59:59.9Z"))
@@ -118,10 +118,10 @@ func FuzzParse(f *testing.F) {
 		}
 		second, err := access.Parse([]byte(again.String()))
 		if err != nil {
-			t.Fatalf("Parse() of what Parse() understood = %v:\n%s", err, again.String())
+			t.Fatalf("Parse() of the formatted entries = %v:\n%s", err, again.String())
 		}
 		if diff := cmp.Diff(first, second); diff != "" {
-			t.Errorf("written down again (-first +second):\n%s", diff)
+			t.Errorf("entries after a round trip (-first +second):\n%s", diff)
 		}
 	})
 }

@@ -9,10 +9,10 @@ import (
 	"github.com/xpd-platform/xpd/internal/access"
 )
 
-// TestForward sends a request of 192.0.2.1 over n1, which is at 192.0.2.11, to n2.
+// The node n1, at 192.0.2.11, forwards a request from 192.0.2.1 to n2. Only a node can vouch for the client's address.
 func TestForward(t *testing.T) {
 	t.Parallel()
-	n1, n2 := newDoor(t, access.Options{}), newDoor(t, access.Options{})
+	n1, n2 := newGuardFixture(t, access.Options{}), newGuardFixture(t, access.Options{})
 	auth := "Bearer " + n2.eva.text
 	tests := []struct {
 		name   string
@@ -20,29 +20,29 @@ func TestForward(t *testing.T) {
 		change func(*http.Request)
 		want   string
 	}{
-		{name: "passed on", want: "eva [dba] 192.0.2.1 true"},
+		{name: "a forwarded request", want: "eva [dba] 192.0.2.1 true"},
 		{
-			name:  "a client that says where it comes from",
+			name:  "a client that forges its address",
 			forge: http.Header{"X-Xpd-Forwarded-For": {"198.51.100.1"}, "X-Forwarded-For": {"198.51.100.2"}},
 			want:  "eva [dba] 192.0.2.1 true",
 		},
 		{
-			name:  "and that it is a node",
+			name:  "a client that also forges the node token",
 			forge: http.Header{"X-Xpd-Forwarded-For": {"198.51.100.1"}, "X-Xpd-Node-Token": {"guess"}},
 			want:  "eva [dba] 192.0.2.1 true",
 		},
 		{
-			name:   "a client that sends that to n2 itself",
+			name:   "an invalid node token at n2",
 			change: func(r *http.Request) { r.Header.Set("X-Xpd-Node-Token", "guess") },
 			want:   "eva [dba] 192.0.2.11 true",
 		},
 		{
-			name:   "a node that says nonsense",
+			name:   "an invalid forwarded address",
 			change: func(r *http.Request) { r.Header.Set("X-Xpd-Forwarded-For", "nobody") },
 			want:   "eva [dba] 192.0.2.11 true",
 		},
 		{
-			name:   "a network's zone",
+			name:   "an IPv6 address with a zone",
 			change: func(r *http.Request) { r.Header.Set("X-Xpd-Forwarded-For", "fe80::1%eth0") },
 			want:   "eva [dba] fe80::1 true",
 		},
@@ -69,10 +69,10 @@ func TestForward(t *testing.T) {
 	}
 }
 
-// A node that passes on what a stranger sends is not slowed down in the stranger's place.
+// Invalid tokens count towards the rate limit of the client, not of the node that forwards them.
 func TestForward_countsTheClient(t *testing.T) {
 	t.Parallel()
-	d := newDoor(t, access.Options{})
+	d := newGuardFixture(t, access.Options{})
 	send := func(client, auth string) int {
 		in := httptest.NewRequest(http.MethodPost, "/cluster", nil)
 		in.RemoteAddr = client
@@ -81,7 +81,7 @@ func TestForward_countsTheClient(t *testing.T) {
 		out.RemoteAddr = "192.0.2.11:80"
 		d.guard.Forward(out, in)
 		if !d.guard.Forwarded(out) || d.guard.Forwarded(in) {
-			t.Fatal("Forwarded() does not tell a request from one that is passed on")
+			t.Fatal("Forwarded() must be true only for the forwarded request")
 		}
 		w := httptest.NewRecorder()
 		d.handler.ServeHTTP(w, out)
@@ -99,11 +99,11 @@ func TestForward_countsTheClient(t *testing.T) {
 	}
 }
 
-// TestForward_withoutSourceAddress copies all headers of a request that has no address and two
-// tokens: nothing of it may look as if a node had vouched for it.
+// The request has no source address and two tokens, and the caller has copied all of its headers. Forward must remove these headers,
+// so that the node does not appear to vouch for them.
 func TestForward_withoutSourceAddress(t *testing.T) {
 	t.Parallel()
-	d := newDoor(t, access.Options{})
+	d := newGuardFixture(t, access.Options{})
 	in := httptest.NewRequest(http.MethodPost, "/cluster", nil)
 	in.RemoteAddr = "@"
 	in.Header = http.Header{"Authorization": {"Bearer a", "Bearer b"}, "X-Xpd-Node-Token": {"guess"}, "X-Xpd-Forwarded-For": {"198.51.100.1"}}
@@ -111,29 +111,28 @@ func TestForward_withoutSourceAddress(t *testing.T) {
 	out.Header = in.Header.Clone()
 	d.guard.Forward(out, in)
 	if len(out.Header) > 0 {
-		t.Errorf("passed on with %v, want nothing of it", out.Header)
+		t.Errorf("the forwarded request has the headers %v, want none", out.Header)
 	}
 }
 
-// A node that passes on the request of somebody without a token, whom a proxy has named, is
-// believed who that is; whoever else says so is not.
+// A node can vouch for a user whom an authenticating proxy has signed in. A caller without the node token cannot.
 func TestForward_vouched(t *testing.T) {
 	t.Parallel()
-	d := newDoor(t, access.Options{})
+	d := newGuardFixture(t, access.Options{})
 	in := httptest.NewRequest(http.MethodPost, "/cluster", nil)
 	in = in.WithContext(access.WithPreauthenticated(in.Context(), access.Principal{Name: "Ann & Co", Roles: []access.Role{access.RoleDBA}}))
 	out := httptest.NewRequest(http.MethodPost, "/cluster", nil)
 	d.guard.Forward(out, in)
-	ask := func(r *http.Request) (int, string) {
+	send := func(r *http.Request) (int, string) {
 		w := httptest.NewRecorder()
 		d.handler.ServeHTTP(w, r)
 		return w.Code, w.Body.String()
 	}
-	if code, body := ask(out); code != http.StatusOK || !strings.Contains(body, "Ann & Co") {
-		t.Errorf("passed on by a node: %d %s", code, body)
+	if code, body := send(out); code != http.StatusOK || !strings.Contains(body, "Ann & Co") {
+		t.Errorf("forwarded by a node: %d %s, want 200 and the user's name", code, body)
 	}
 	out.Header.Set("X-Xpd-Node-Token", "a guess")
-	if code, body := ask(out); code != http.StatusUnauthorized {
-		t.Errorf("by somebody else: %d %s", code, body)
+	if code, body := send(out); code != http.StatusUnauthorized {
+		t.Errorf("with an invalid node token: %d %s, want 401", code, body)
 	}
 }

@@ -26,41 +26,41 @@ const nodeToken = "the nodes' own"
 
 var epoch = time.Date(2026, 11, 22, 3, 0, 0, 0, time.UTC)
 
-// door is a guard with routes behind it that tell who came in.
-type door struct {
+// guardFixture is a guard in front of routes that respond with the caller's principal. The fixture is also the writer of the guard's log.
+type guardFixture struct {
 	guard    *access.Guard
 	handler  http.Handler
 	registry *prometheus.Registry
-	path     string // of the token file
+	path     string // the token file
 
-	shop, eva, old token // roles assign and ingest; dba; dba once
+	shop, eva, old token // shop has the roles assign and ingest, eva has dba, and old has dba but has expired
 
 	mu  sync.Mutex
 	log strings.Builder
 	now time.Time
 }
 
-func (d *door) Write(p []byte) (int, error) {
+func (d *guardFixture) Write(p []byte) (int, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.log.Write(p)
 }
 
-func (d *door) logged() string {
+func (d *guardFixture) logged() string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.log.String()
 }
 
-func (d *door) advance(by time.Duration) {
+func (d *guardFixture) advance(by time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.now = d.now.Add(by)
 }
 
-func newDoor(t *testing.T, o access.Options) *door {
+func newGuardFixture(t *testing.T, o access.Options) *guardFixture {
 	t.Helper()
-	d := &door{
+	d := &guardFixture{
 		registry: prometheus.NewRegistry(), path: filepath.Join(t.TempDir(), "tokens"), now: epoch,
 		shop: newToken(t), eva: newToken(t), old: newToken(t),
 	}
@@ -74,30 +74,30 @@ func newDoor(t *testing.T, o access.Options) *door {
 	return d.open(o)
 }
 
-func (d *door) open(o access.Options) *door {
+func (d *guardFixture) open(o access.Options) *guardFixture {
 	o.Registry, o.Logger = d.registry, slog.New(slog.NewTextHandler(d, nil))
 	o.Now = func() time.Time { d.mu.Lock(); defer d.mu.Unlock(); return d.now }
 	d.guard = access.New(o)
-	who := func(w http.ResponseWriter, r *http.Request) {
+	echoPrincipal := func(w http.ResponseWriter, r *http.Request) {
 		p, ok := access.PrincipalOf(r.Context())
 		fmt.Fprintf(w, "%s %v %v %v", p.Name, p.Roles, p.From, ok)
 	}
 	r := chi.NewRouter()
-	r.With(d.guard.Require(access.RoleAssign)).Handle("/units/{id}", http.HandlerFunc(who))
-	r.With(d.guard.Require(access.RoleDBA)).Handle("/cluster", http.HandlerFunc(who))
-	r.With(d.guard.Require(access.RoleDBA, access.RoleNode)).Handle("/view", http.HandlerFunc(who))
-	r.With(d.guard.Nodes).Handle("/orders", http.HandlerFunc(who))
-	r.With(d.guard.Identity).Handle("/identity", http.HandlerFunc(who))
+	r.With(d.guard.Require(access.RoleAssign)).Handle("/units/{id}", http.HandlerFunc(echoPrincipal))
+	r.With(d.guard.Require(access.RoleDBA)).Handle("/cluster", http.HandlerFunc(echoPrincipal))
+	r.With(d.guard.Require(access.RoleDBA, access.RoleNode)).Handle("/view", http.HandlerFunc(echoPrincipal))
+	r.With(d.guard.Nodes).Handle("/orders", http.HandlerFunc(echoPrincipal))
+	r.With(d.guard.Identity).Handle("/identity", http.HandlerFunc(echoPrincipal))
 	d.handler = r
 	return d
 }
 
-// ask sends a request with what is to stand in its Authorization headers.
-func ask(h http.Handler, authorization ...string) *httptest.ResponseRecorder {
-	return askFor(h, "/", "192.0.2.1:1234", authorization...)
+// get sends a GET request with the given Authorization headers.
+func get(h http.Handler, authorization ...string) *httptest.ResponseRecorder {
+	return getFrom(h, "/", "192.0.2.1:1234", authorization...)
 }
 
-func askFor(h http.Handler, path, from string, authorization ...string) *httptest.ResponseRecorder {
+func getFrom(h http.Handler, path, from string, authorization ...string) *httptest.ResponseRecorder {
 	r := httptest.NewRequest(http.MethodGet, path, nil)
 	r.RemoteAddr = from
 	r.Header["Authorization"] = authorization
@@ -108,12 +108,12 @@ func askFor(h http.Handler, path, from string, authorization ...string) *httptes
 
 func TestGuard(t *testing.T) {
 	t.Parallel()
-	d := newDoor(t, access.Options{})
-	stranger, identity := newToken(t), pgcluster.IdentityToken(nodeToken)
+	d := newGuardFixture(t, access.Options{})
+	unknown, identity := newToken(t), pgcluster.IdentityToken(nodeToken)
 	tests := []struct {
 		name, path string
 		auth       []string
-		want       string // who came in, or the kind of the problem
+		want       string // the authenticated principal, or the type of the problem
 		detail     string
 		result     string
 	}{
@@ -121,9 +121,9 @@ func TestGuard(t *testing.T) {
 		{name: "another case of the scheme", path: "/units/1", auth: []string{"bearer " + d.shop.text}, want: "shop [assign ingest] 192.0.2.1 true"},
 		{name: "before it expires", path: "/cluster", auth: []string{"Bearer " + d.eva.text}, want: "eva [dba] 192.0.2.1 true"},
 		{name: "one of two roles", path: "/view", auth: []string{"Bearer " + d.eva.text}, want: "eva [dba] 192.0.2.1 true"},
-		{name: "a node, among others", path: "/view", auth: []string{"Bearer " + nodeToken}, want: "node [node] 192.0.2.1 true"},
+		{name: "a node on a route that also allows DBAs", path: "/view", auth: []string{"Bearer " + nodeToken}, want: "node [node] 192.0.2.1 true"},
 		{name: "a node", path: "/orders", auth: []string{"Bearer " + nodeToken}, want: "node [node] 192.0.2.1 true"},
-		{name: "who asks for a name", path: "/identity", auth: []string{"Bearer " + identity}, want: "node [node] 192.0.2.1 true"},
+		{name: "the identity token", path: "/identity", auth: []string{"Bearer " + identity}, want: "node [node] 192.0.2.1 true"},
 
 		{name: "no token", path: "/units/1", want: "unauthorized", detail: "send the header", result: "missing"},
 		{name: "no token, for nodes", path: "/orders", want: "unauthorized", detail: "send the header", result: "missing"},
@@ -131,23 +131,23 @@ func TestGuard(t *testing.T) {
 		{name: "no scheme", path: "/units/1", auth: []string{d.shop.text}, want: "unauthorized", detail: "invalid Authorization header", result: "missing"},
 		{name: "nothing after the scheme", path: "/units/1", auth: []string{"Bearer "}, want: "unauthorized", detail: "invalid Authorization header", result: "missing"},
 		{name: "two headers", path: "/units/1", auth: []string{"Bearer " + d.shop.text, "Bearer " + d.shop.text}, want: "unauthorized", detail: "one header", result: "missing"},
-		{name: "an unknown token", path: "/units/1", auth: []string{"Bearer " + stranger.text}, want: "unauthorized", detail: "unknown token", result: "unknown"},
+		{name: "an unknown token", path: "/units/1", auth: []string{"Bearer " + unknown.text}, want: "unauthorized", detail: "unknown token", result: "unknown"},
 		{name: "a hash in place of its token", path: "/units/1", auth: []string{"Bearer " + d.shop.hash}, want: "unauthorized", detail: "unknown token", result: "unknown"},
 		{name: "half of a token", path: "/units/1", auth: []string{"Bearer " + d.shop.text[:30]}, want: "unauthorized", detail: "unknown token", result: "unknown"},
-		{name: "a token and more", path: "/units/1", auth: []string{"Bearer " + d.shop.text + " "}, want: "unauthorized", detail: "unknown token", result: "unknown"},
+		{name: "a token with a trailing space", path: "/units/1", auth: []string{"Bearer " + d.shop.text + " "}, want: "unauthorized", detail: "unknown token", result: "unknown"},
 		{name: "an expired token", path: "/cluster", auth: []string{"Bearer " + d.old.text}, want: "unauthorized", detail: "the token old expired at 2026-11-22T03:00:00Z: ask an admin for a new token", result: "expired"},
 		{name: "the wrong role", path: "/cluster", auth: []string{"Bearer " + d.shop.text}, want: "forbidden", detail: "the token shop has the roles assign, ingest; this request requires one of these roles: dba", result: "forbidden"},
-		{name: "the wrong role for two", path: "/view", auth: []string{"Bearer " + d.shop.text}, want: "forbidden", detail: "this request requires one of these roles: dba, node", result: "forbidden"},
-		{name: "a node where it has no business", path: "/cluster", auth: []string{"Bearer " + nodeToken}, want: "forbidden", detail: "node", result: "forbidden"},
-		{name: "a DBA among nodes", path: "/orders", auth: []string{"Bearer " + d.eva.text}, want: "unauthorized", detail: "only for cluster nodes", result: "unknown"},
-		{name: "what asks for a name gives no orders", path: "/orders", auth: []string{"Bearer " + identity}, want: "unauthorized", detail: "only for cluster nodes", result: "unknown"},
-		{name: "what gives orders is not sent to ask for a name", path: "/identity", auth: []string{"Bearer " + nodeToken}, want: "unauthorized", detail: "only for cluster nodes", result: "unknown"},
-		{name: "what asks for a name sees nothing else", path: "/view", auth: []string{"Bearer " + identity}, want: "unauthorized", detail: "unknown token", result: "unknown"},
+		{name: "neither of two roles", path: "/view", auth: []string{"Bearer " + d.shop.text}, want: "forbidden", detail: "this request requires one of these roles: dba, node", result: "forbidden"},
+		{name: "a node on a route for DBAs", path: "/cluster", auth: []string{"Bearer " + nodeToken}, want: "forbidden", detail: "node", result: "forbidden"},
+		{name: "a DBA on a route for nodes", path: "/orders", auth: []string{"Bearer " + d.eva.text}, want: "unauthorized", detail: "only for cluster nodes", result: "unknown"},
+		{name: "the identity token on a route for nodes", path: "/orders", auth: []string{"Bearer " + identity}, want: "unauthorized", detail: "only for cluster nodes", result: "unknown"},
+		{name: "the node token on the identity route", path: "/identity", auth: []string{"Bearer " + nodeToken}, want: "unauthorized", detail: "only for cluster nodes", result: "unknown"},
+		{name: "the identity token on a shared route", path: "/view", auth: []string{"Bearer " + identity}, want: "unauthorized", detail: "unknown token", result: "unknown"},
 	}
 	for i, tt := range tests {
-		got := askFor(d.handler, tt.path, "192.0.2.1:1234", tt.auth...)
+		got := getFrom(d.handler, tt.path, "192.0.2.1:1234", tt.auth...)
 		if i%5 == 0 {
-			d.advance(10 * time.Second) // the wrong tokens here are for other things than their number
+			d.advance(10 * time.Second) // This keeps the invalid tokens below the rate limit.
 		}
 		if tt.result == "" {
 			if got.Code != http.StatusOK || got.Body.String() != tt.want {
@@ -169,16 +169,16 @@ func TestGuard(t *testing.T) {
 			t.Errorf("%s: status %d with WWW-Authenticate %q, want %d", tt.name, got.Code, got.Header().Get("WWW-Authenticate"), status)
 		}
 		if line := lastLine(d.logged()); !strings.Contains(line, "result="+tt.result) || !strings.Contains(line, "source=192.0.2.1") {
-			t.Errorf("%s: logged %q, want the result %s and where from", tt.name, line, tt.result)
+			t.Errorf("%s: logged %q, want the result %s and the source address", tt.name, line, tt.result)
 		}
 	}
-	for _, secret := range []string{d.shop.text, d.old.text, d.eva.text, stranger.text, nodeToken, identity, d.shop.hash, d.shop.text[:30]} {
+	for _, secret := range []string{d.shop.text, d.old.text, d.eva.text, unknown.text, nodeToken, identity, d.shop.hash, d.shop.text[:30]} {
 		if strings.Contains(d.logged(), secret) {
 			t.Errorf("the log shows the secret %q", secret)
 		}
 	}
 	if !strings.Contains(d.logged(), "route=/units/{id}") || strings.Contains(d.logged(), "/units/1") {
-		t.Errorf("the log is to name routes, not units:\n%s", d.logged())
+		t.Errorf("the log must name the route without the unit's ID:\n%s", d.logged())
 	}
 	want := `# HELP xpd_access_total Requests by the result of the access check and by the first role that their route accepts.
 # TYPE xpd_access_total counter
@@ -200,13 +200,13 @@ xpd_access_total{result="unknown",role="node"} 3
 
 func TestGuard_expiryIsSeenWhileATokenIsUsed(t *testing.T) {
 	t.Parallel()
-	d := newDoor(t, access.Options{})
+	d := newGuardFixture(t, access.Options{})
 	for _, step := range []struct {
 		by   time.Duration
 		want int
 	}{{0, 200}, {time.Hour - time.Nanosecond, 200}, {time.Nanosecond, 401}} {
 		d.advance(step.by)
-		if got := askFor(d.handler, "/cluster", "192.0.2.1:1", "Bearer "+d.eva.text); got.Code != step.want {
+		if got := getFrom(d.handler, "/cluster", "192.0.2.1:1", "Bearer "+d.eva.text); got.Code != step.want {
 			t.Errorf("at %v: status %d, want %d", d.now, got.Code, step.want)
 		}
 	}
@@ -214,11 +214,11 @@ func TestGuard_expiryIsSeenWhileATokenIsUsed(t *testing.T) {
 
 func TestGuard_rateLimitsInvalidTokens(t *testing.T) {
 	t.Parallel()
-	d := newDoor(t, access.Options{})
+	d := newGuardFixture(t, access.Options{})
 	const nat = "192.0.2.1:1234"
 	var codes []int
 	for range 15 {
-		codes = append(codes, askFor(d.handler, "/units/1", nat, "Bearer "+newToken(t).text).Code)
+		codes = append(codes, getFrom(d.handler, "/units/1", nat, "Bearer "+newToken(t).text).Code)
 	}
 	want := []int{401, 401, 401, 401, 401, 401, 401, 401, 401, 401, 429, 429, 429, 429, 429}
 	if diff := cmp.Diff(want, codes); diff != "" {
@@ -229,24 +229,24 @@ func TestGuard_rateLimitsInvalidTokens(t *testing.T) {
 		want                   int
 		retry                  string
 	}{
-		{"a right token that was never used from there", "/cluster", nat, d.eva.text, 200, ""},
-		{"a right token without the role", "/cluster", nat, d.shop.text, 403, ""},
-		{"a wrong one from elsewhere", "/cluster", "192.0.2.2:1", "guess", 401, ""},
+		{"a valid token from the limited address", "/cluster", nat, d.eva.text, 200, ""},
+		{"a valid token without the role", "/cluster", nat, d.shop.text, 403, ""},
+		{"an invalid token from another address", "/cluster", "192.0.2.2:1", "guess", 401, ""},
 		{"a node behind the same address", "/orders", nat, nodeToken, 200, ""},
-		{"a node on a route of others", "/view", nat, nodeToken, 200, ""},
+		{"a node on a shared route", "/view", nat, nodeToken, 200, ""},
 		{"a guess at the nodes' token", "/orders", nat, "guess", 429, "1"},
 	} {
-		got := askFor(d.handler, tt.path, tt.from, "Bearer "+tt.auth)
+		got := getFrom(d.handler, tt.path, tt.from, "Bearer "+tt.auth)
 		if got.Code != tt.want || got.Header().Get("Retry-After") != tt.retry {
 			t.Errorf("%s: status %d, Retry-After %q, want %d and %q", tt.name, got.Code, got.Header().Get("Retry-After"), tt.want, tt.retry)
 		}
 	}
 	d.advance(time.Second)
-	if got := askFor(d.handler, "/cluster", nat, "Bearer guess"); got.Code != 401 {
+	if got := getFrom(d.handler, "/cluster", nat, "Bearer guess"); got.Code != 401 {
 		t.Errorf("status %d after a second, want 401", got.Code)
 	}
-	for range 50 { // no guesses
-		if got := askFor(d.handler, "/cluster", "192.0.2.3:1"); got.Code != 401 {
+	for range 50 { // A request without a token does not count towards the rate limit.
+		if got := getFrom(d.handler, "/cluster", "192.0.2.3:1"); got.Code != 401 {
 			t.Fatalf("status %d without a token, want 401 each time", got.Code)
 		}
 	}
@@ -254,35 +254,35 @@ func TestGuard_rateLimitsInvalidTokens(t *testing.T) {
 
 func TestGuard_rateLimitsItsLog(t *testing.T) {
 	t.Parallel()
-	d := newDoor(t, access.Options{})
+	d := newGuardFixture(t, access.Options{})
 	for range 1000 {
-		askFor(d.handler, "/cluster", "192.0.2.1:1", "Bearer x")
+		getFrom(d.handler, "/cluster", "192.0.2.1:1", "Bearer x")
 	}
 	if got := strings.Count(d.logged(), "\n"); got != 20 {
-		t.Errorf("%d lines of a thousand refusals, want 20", got)
+		t.Errorf("%d log lines for 1,000 rejected requests, want 20", got)
 	}
 	d.advance(time.Second)
-	askFor(d.handler, "/cluster", "192.0.2.1:1", "Bearer x")
+	getFrom(d.handler, "/cluster", "192.0.2.1:1", "Bearer x")
 	if line := lastLine(d.logged()); !strings.Contains(line, "not_logged=980") {
-		t.Errorf("logged %q, want the number of those that are not", line)
+		t.Errorf("logged %q, want the number of suppressed lines", line)
 	}
 }
 
-// TestGuard_withoutTokens is a daemon on loopback, where nobody is asked for anything.
+// A daemon on the loopback interface needs no tokens, but still rejects cross-site requests and callers that pose as nodes.
 func TestGuard_withoutTokens(t *testing.T) {
 	t.Parallel()
-	d := (&door{registry: prometheus.NewRegistry(), now: epoch}).open(access.Options{NodeToken: nodeToken})
+	d := (&guardFixture{registry: prometheus.NewRegistry(), now: epoch}).open(access.Options{NodeToken: nodeToken})
 	for _, tt := range []struct {
 		name, method, path string
 		header             http.Header
 		want               int
 		body               string
 	}{
-		{"anybody", "POST", "/cluster", nil, 200, " [] 127.0.0.1 true"},
-		{"anybody with a token", "POST", "/cluster", http.Header{"Authorization": {"Bearer x"}}, 200, " [] 127.0.0.1 true"},
+		{"no token", "POST", "/cluster", nil, 200, " [] 127.0.0.1 true"},
+		{"an arbitrary token", "POST", "/cluster", http.Header{"Authorization": {"Bearer x"}}, 200, " [] 127.0.0.1 true"},
 		{"a page of another site", "POST", "/cluster", http.Header{"Sec-Fetch-Site": {"cross-site"}}, 403, ""},
 		{"a page of another site, in an old browser", "POST", "/cluster", http.Header{"Origin": {"https://evil.example"}}, 403, ""},
-		{"a stranger among nodes", "POST", "/orders", http.Header{"Authorization": {"Bearer x"}}, 401, ""},
+		{"an invalid node token", "POST", "/orders", http.Header{"Authorization": {"Bearer x"}}, 401, ""},
 		{"a node", "POST", "/orders", http.Header{"Authorization": {"Bearer " + nodeToken}}, 200, "node [node] 127.0.0.1 true"},
 	} {
 		r := httptest.NewRequest(tt.method, tt.path, nil)
@@ -298,10 +298,10 @@ func TestGuard_withoutTokens(t *testing.T) {
 	}
 }
 
-// TestGuard_rejectsDNSRebinding has a page in a browser ask by a name that its owner has lead here.
+// An attacker's page can point its own host name at the daemon. Without tokens, the guard must reject such a Host header.
 func TestGuard_rejectsDNSRebinding(t *testing.T) {
 	t.Parallel()
-	d := (&door{registry: prometheus.NewRegistry(), now: epoch}).open(access.Options{NodeToken: nodeToken, IsOwnHostName: func(name string) bool { return strings.EqualFold(name, "db1.example") }})
+	d := (&guardFixture{registry: prometheus.NewRegistry(), now: epoch}).open(access.Options{NodeToken: nodeToken, IsOwnHostName: func(name string) bool { return strings.EqualFold(name, "db1.example") }})
 	for host, want := range map[string]int{
 		"127.0.0.1:8300": 200, "127.0.0.1": 200, "[::1]:8300": 200, "[::1]": 200, "192.0.2.1": 200,
 		"localhost:8300": 200, "LOCALHOST.": 200, "db1.example:8300": 200, "DB1.example": 200,
@@ -312,48 +312,48 @@ func TestGuard_rejectsDNSRebinding(t *testing.T) {
 		w := httptest.NewRecorder()
 		d.handler.ServeHTTP(w, r)
 		if w.Code != want || want == 403 && (!strings.Contains(w.Body.String(), "--tokens") || !strings.Contains(w.Body.String(), "--host-name")) {
-			t.Errorf("Host %q: status %d %s, want %d and what to do", host, w.Code, w.Body, want)
+			t.Errorf("Host %q: status %d %s, want %d, and a 403 must name the flags that help", host, w.Code, w.Body, want)
 		}
 	}
-	secured := newDoor(t, access.Options{IsOwnHostName: func(string) bool { return false }})
+	secured := newGuardFixture(t, access.Options{IsOwnHostName: func(string) bool { return false }})
 	r := httptest.NewRequest(http.MethodGet, "/cluster", nil)
 	r.Host = "lb.example"
 	r.Header.Set("Authorization", "Bearer "+secured.eva.text)
 	w := httptest.NewRecorder()
 	secured.handler.ServeHTTP(w, r)
 	if w.Code != 200 {
-		t.Errorf("with a token, by the name of a balancer: status %d %s, want 200", w.Code, w.Body)
+		t.Errorf("with a token and a load balancer's host name: status %d %s, want 200", w.Code, w.Body)
 	}
 }
 
-// The connection limit admits no caller in this test.
+// The connection limit rejects the token "shop". Only callers that have passed the role check reach the limit.
 func TestGuard_rejectsAtTheConnectionLimit(t *testing.T) {
 	t.Parallel()
-	var told []string
-	d := newDoor(t, access.Options{Admit: func(_ context.Context, p access.Principal) bool {
-		told = append(told, p.Name)
+	var admitted []string
+	d := newGuardFixture(t, access.Options{Admit: func(_ context.Context, p access.Principal) bool {
+		admitted = append(admitted, p.Name)
 		return p.Name != "shop"
 	}})
-	got := askFor(d.handler, "/units/1", "192.0.2.1:1", "Bearer "+d.shop.text)
+	got := getFrom(d.handler, "/units/1", "192.0.2.1:1", "Bearer "+d.shop.text)
 	if got.Code != 503 || got.Header().Get("Connection") != "close" || !strings.Contains(got.Body.String(), "too-many-connections") {
 		t.Errorf("status %d %s, want 503", got.Code, got.Body)
 	}
 	for auth, want := range map[string]int{d.eva.text: 200, d.shop.text: 403, "guess": 401} {
-		if got := askFor(d.handler, "/cluster", "192.0.2.1:1", "Bearer "+auth); got.Code != want {
+		if got := getFrom(d.handler, "/cluster", "192.0.2.1:1", "Bearer "+auth); got.Code != want {
 			t.Errorf("status %d %s, want %d", got.Code, got.Body, want)
 		}
 	}
-	if diff := cmp.Diff([]string{"shop", "eva"}, told); diff != "" {
-		t.Errorf("told of (-want +got):\n%s", diff)
+	if diff := cmp.Diff([]string{"shop", "eva"}, admitted); diff != "" {
+		t.Errorf("callers that reached the connection limit (-want +got):\n%s", diff)
 	}
 }
 
 func TestGuard_withoutNodeToken(t *testing.T) {
 	t.Parallel()
-	d := (&door{registry: prometheus.NewRegistry(), now: epoch}).open(access.Options{})
+	d := (&guardFixture{registry: prometheus.NewRegistry(), now: epoch}).open(access.Options{})
 	for _, auth := range []string{"Bearer ", "Bearer x", "Bearer " + pgcluster.IdentityToken("")} {
 		for _, path := range []string{"/orders", "/identity"} {
-			if got := askFor(d.handler, path, "127.0.0.1:5", auth); got.Code != 401 {
+			if got := getFrom(d.handler, path, "127.0.0.1:5", auth); got.Code != 401 {
 				t.Errorf("%s with %q: status %d, want 401", path, auth, got.Code)
 			}
 		}

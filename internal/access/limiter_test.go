@@ -13,11 +13,11 @@ import (
 
 var epoch = time.Date(2026, 11, 22, 3, 0, 0, 0, time.UTC)
 
-// TestLimiter counts how many wrong tokens of one source are called wrong.
+// The test counts how many invalid tokens from one source pass the limiter. The limiter delays all others.
 func TestLimiter(t *testing.T) {
 	t.Parallel()
 	l := newLimiter()
-	stranger, other := netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")
+	attacker, other := netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")
 	count := func(from netip.Addr, at time.Duration, tries int) (n int) {
 		for range tries {
 			if l.recordFailure(from, epoch.Add(at)) == 0 {
@@ -32,20 +32,20 @@ func TestLimiter(t *testing.T) {
 		tries int
 		want  int
 	}{
-		{stranger, 0, 100, failBurst},
+		{attacker, 0, 100, failBurst},
 		{other, 0, 3, 3},
-		{stranger, 900 * time.Millisecond, 10, 0},
-		{stranger, failPeriod, 10, 1},
-		{stranger, 5 * failPeriod, 10, 4},
+		{attacker, 900 * time.Millisecond, 10, 0},
+		{attacker, failPeriod, 10, 1},
+		{attacker, 5 * failPeriod, 10, 4},
 		{other, 5 * failPeriod, 100, failBurst},
-		{stranger, time.Hour, 100, failBurst}, // no more than that is saved up
-		{stranger, time.Hour - time.Minute, 100, 0},
+		{attacker, time.Hour, 100, failBurst}, // An idle source saves up at most one burst.
+		{attacker, time.Hour - time.Minute, 100, 0},
 	} {
 		if got := count(step.from, step.at, step.tries); got != step.want {
-			t.Errorf("%d guesses from %s after %v: %d were told so, want %d", step.tries, step.from, step.at, got, step.want)
+			t.Errorf("%d guesses from %s after %v: %d passed the limiter, want %d", step.tries, step.from, step.at, got, step.want)
 		}
 	}
-	if got := l.recordFailure(stranger, epoch.Add(time.Hour)); got != failPeriod {
+	if got := l.recordFailure(attacker, epoch.Add(time.Hour)); got != failPeriod {
 		t.Errorf("wait = %v, want %v", got, failPeriod)
 	}
 }
@@ -60,14 +60,14 @@ func TestLimiter_countsNetworksOfIPv6(t *testing.T) {
 		}
 	}
 	if n != failBurst {
-		t.Errorf("%d guesses from a hundred addresses of one host, want %d", n, failBurst)
+		t.Errorf("%d guesses from 100 addresses of one /64 network passed the limiter, want %d", n, failBurst)
 	}
 	if wait := l.recordFailure(netip.MustParseAddr("2001:db8:0:1::1"), epoch); wait > 0 {
-		t.Errorf("the neighbour's network waits %v, want 0", wait)
+		t.Errorf("another /64 network waits %v, want 0", wait)
 	}
 }
 
-// TestLimiter_isBounded has a stranger of many addresses try to fill the memory.
+// An attacker with many addresses cannot make the limiter's memory grow without bound.
 func TestLimiter_isBounded(t *testing.T) {
 	t.Parallel()
 	l := newLimiter()
@@ -88,7 +88,7 @@ func TestSourceOf(t *testing.T) {
 	}
 }
 
-// TestConstantTimeEq changes single bits, in digests of all sorts of words.
+// A digest equals itself, and differs from every digest in which one bit is flipped.
 func TestConstantTimeEq(t *testing.T) {
 	t.Parallel()
 	const ones = ^uint64(0)
@@ -97,21 +97,20 @@ func TestConstantTimeEq(t *testing.T) {
 	for i := range n * n * n * n {
 		d := digest{words[i%n], words[i/n%n], words[i/n/n%n], words[i/n/n/n]}
 		if o := d; d.constantTimeEq(&o) != 1 {
-			t.Fatalf("%x is not the same as itself", d)
+			t.Fatalf("%x does not equal itself", d)
 		}
 		for bit := range 256 {
 			o := d
 			o[bit/64] ^= 1 << (bit % 64)
 			if d.constantTimeEq(&o) != 0 || o.constantTimeEq(&d) != 0 {
-				t.Fatalf("%x is the same as %x", d, o)
+				t.Fatalf("%x equals %x, although one bit differs", d, o)
 			}
 		}
 	}
 }
 
-// TestFind_comparesWithAll measures that the time to find a token does not depend on
-// where it is. Its limit is far from what noise can do to a minimum of many tries, and
-// far below the thousandfold difference of a search that stops when it has found.
+// The time to find a token must not reveal the token's position. The test compares the fastest of many attempts and allows a factor of
+// 10. That is well above the noise, and well below the factor of 1,000 of a search that returns early.
 func TestFind_comparesWithAll(t *testing.T) { //nolint:paralleltest // it measures time
 	s := &tokenSet{entries: make([]Entry, MaxTokens), digests: make([]digest, MaxTokens)}
 	for i := range s.entries {
@@ -120,13 +119,13 @@ func TestFind_comparesWithAll(t *testing.T) { //nolint:paralleltest // it measur
 	}
 	last := fmt.Sprint(MaxTokens - 1)
 	took := []time.Duration{time.Hour, time.Hour, time.Hour}
-	for range 300 { // in turn, so that what else the machine does falls on each of them
+	for range 300 { // The cases alternate, so that other load affects them equally.
 		for i, token := range []string{"0", last, "stranger"} {
 			d := digestOf(token)
 			start := time.Now()
 			e, ok := s.find(d)
 			took[i] = min(took[i], time.Since(start))
-			if there := i < 2; ok != there || there && e.Name != token {
+			if exists := i < 2; ok != exists || exists && e.Name != token {
 				t.Fatalf("find(%q) = %q, %v", token, e.Name, ok)
 			}
 		}
@@ -139,7 +138,7 @@ func TestFind_comparesWithAll(t *testing.T) { //nolint:paralleltest // it measur
 	}
 }
 
-// TestLoad_coarseClock changes the file so that its time and size stay the same.
+// On a file system with coarse timestamps, an edit can leave the file's modification time and size unchanged.
 func TestLoad_coarseClock(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "tokens")
@@ -163,7 +162,7 @@ func TestLoad_coarseClock(t *testing.T) {
 		now   time.Time
 		want  string
 	}{
-		{"ada", at.Add(time.Hour), "eva"}, // read long after it was written: not looked into
+		{"ada", at.Add(time.Hour), "eva"}, // The last read was long after the modification time, so load skips the file.
 		{"", at, "eva"},
 	} {
 		if step.write != "" {
@@ -173,14 +172,14 @@ func TestLoad_coarseClock(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := tokens.cur.Load().entries[0].Name; got != step.want {
-			t.Errorf("the token of %s counts, want that of %s", got, step.want)
+			t.Errorf("the loaded token is %s, want %s", got, step.want)
 		}
 	}
-	tokens.readAt = at // read in the moment that it was written
+	tokens.readAt = at // The last read was in the same tick as the modification.
 	if _, err := tokens.load(at.Add(time.Second)); err != nil {
 		t.Fatal(err)
 	}
 	if got := tokens.cur.Load().entries[0].Name; got != "ada" {
-		t.Errorf("the token of %s counts, want ada's: her file may be newer than what was read", got)
+		t.Errorf("the loaded token is %s, want ada, because the file may have changed after the last read", got)
 	}
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// authority is a CA that makes TLS folders.
+// authority is a certificate authority that creates the TLS directories of nodes.
 type authority struct {
 	ca   *certs.CA
 	cert []byte
@@ -55,11 +55,11 @@ func (a authority) store(t *testing.T, id pgcluster.NodeID) *certs.Store {
 	return s
 }
 
-// TestNodes_certificates talks TLS to a node that wants certificates of nodes.
+// With RequireNodeCert, a node must present both the node token and a certificate from the cluster's CA.
 func TestNodes_certificates(t *testing.T) {
 	t.Parallel()
 	ours, theirs := newAuthority(t), newAuthority(t)
-	d := newDoor(t, access.Options{RequireNodeCert: true, IsRemoved: func(id pgcluster.NodeID) bool { return id == "n3" }})
+	d := newGuardFixture(t, access.Options{RequireNodeCert: true, IsRemoved: func(id pgcluster.NodeID) bool { return id == "n3" }})
 	srv := httptest.NewUnstartedServer(d.handler)
 	srv.TLS = ours.store(t, "n1").ServerConfig()
 	srv.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelInfo)
@@ -68,29 +68,29 @@ func TestNodes_certificates(t *testing.T) {
 
 	n2 := ours.store(t, "n2")
 	foreign := theirs.store(t, "n2").NodeClientConfig()
-	foreign.RootCAs, foreign.VerifyConnection = n2.ClientConfig().RootCAs, nil // it trusts us; we do not trust it
+	foreign.RootCAs, foreign.VerifyConnection = n2.ClientConfig().RootCAs, nil // The client trusts the server, but the server does not trust the client's CA.
 	shown := foreign.Certificates[0]
-	// Shown whatever the server says that it takes.
+	// Present the certificate even though the server does not list its CA as acceptable.
 	foreign.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &shown, nil }
 	tests := []struct {
 		name       string
 		config     *tls.Config
 		path, auth string
-		want       int // 0: no connection
+		want       int // 0 means that the handshake fails
 		body       string
 	}{
 		{"a node", n2.NodeClientConfig(), "/orders", nodeToken, 200, "n2 [node]"},
-		{"a node that asks for a name", n2.NodeClientConfig(), "/identity", pgcluster.IdentityToken(nodeToken), 200, "n2 [node]"},
-		{"a node on a route of others", n2.NodeClientConfig(), "/view", nodeToken, 200, "n2 [node]"},
+		{"a node on the identity route", n2.NodeClientConfig(), "/identity", pgcluster.IdentityToken(nodeToken), 200, "n2 [node]"},
+		{"a node on a shared route", n2.NodeClientConfig(), "/view", nodeToken, 200, "n2 [node]"},
 		{"a certificate without the token", n2.NodeClientConfig(), "/orders", "x", 401, "the node token is invalid"},
-		{"a certificate without the token, elsewhere", n2.NodeClientConfig(), "/view", "x", 401, "unknown token"},
+		{"a certificate without the token, on a shared route", n2.NodeClientConfig(), "/view", "x", 401, "unknown token"},
 		{"the token without a certificate", n2.ClientConfig(), "/orders", nodeToken, 401, "a node must present a certificate"},
-		{"the token without a certificate, for a name", n2.ClientConfig(), "/identity", pgcluster.IdentityToken(nodeToken), 401, "a node must present a certificate"},
-		{"the token without a certificate, elsewhere", n2.ClientConfig(), "/view", nodeToken, 401, "a node must present a certificate"},
+		{"the token without a certificate, on the identity route", n2.ClientConfig(), "/identity", pgcluster.IdentityToken(nodeToken), 401, "a node must present a certificate"},
+		{"the token without a certificate, on a shared route", n2.ClientConfig(), "/view", nodeToken, 401, "a node must present a certificate"},
 		{"a node that was removed", ours.store(t, "n3").NodeClientConfig(), "/orders", nodeToken, 403, "n3 is no longer a member of the cluster"},
-		{"it asks whether it was", ours.store(t, "n3").NodeClientConfig(), "/identity", pgcluster.IdentityToken(nodeToken), 200, "n3 [node]"},
-		{"a node that was removed, on a route of others", ours.store(t, "n3").NodeClientConfig(), "/view", nodeToken, 403, "n3 is no longer a member of the cluster"},
-		{"a person without a certificate", n2.ClientConfig(), "/cluster", d.eva.text, 200, "eva [dba]"},
+		{"a node that was removed, on the identity route", ours.store(t, "n3").NodeClientConfig(), "/identity", pgcluster.IdentityToken(nodeToken), 200, "n3 [node]"},
+		{"a node that was removed, on a shared route", ours.store(t, "n3").NodeClientConfig(), "/view", nodeToken, 403, "n3 is no longer a member of the cluster"},
+		{"a user without a certificate", n2.ClientConfig(), "/cluster", d.eva.text, 200, "eva [dba]"},
 		{"a certificate of another CA", foreign, "/orders", nodeToken, 0, ""},
 	}
 	for _, tt := range tests {
@@ -119,11 +119,10 @@ func TestNodes_certificates(t *testing.T) {
 	}
 }
 
-// TestForwarded_needsACertificate sends the nodes' token with an address to believe,
-// without the certificate of a node.
+// A forwarded address is ignored if the caller has the node token but no node certificate.
 func TestForwarded_needsACertificate(t *testing.T) {
 	t.Parallel()
-	d := newDoor(t, access.Options{RequireNodeCert: true})
+	d := newGuardFixture(t, access.Options{RequireNodeCert: true})
 	r := httptest.NewRequest(http.MethodPost, "/cluster", nil)
 	r.Header = http.Header{
 		"Authorization": {"Bearer " + d.eva.text}, "X-Xpd-Node-Token": {nodeToken}, "X-Xpd-Forwarded-For": {"198.51.100.1"},

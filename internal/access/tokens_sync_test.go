@@ -17,7 +17,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/access"
 )
 
-// TestRun follows a token file that is changed, broken, and taken away.
+// Run reloads the token file after each change. While the file is invalid or missing, the previous tokens stay in effect.
 func TestRun(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -25,13 +25,13 @@ func TestRun(t *testing.T) {
 		path := filepath.Join(dir, "tokens")
 		token := newToken(t)
 		write(t, path, "shop assign "+token.hash+"\n")
-		var log door // for its log alone
+		var log guardFixture // The test uses the fixture only as a log writer.
 		tokens, err := access.Open(path, slog.New(slog.NewTextHandler(&log, nil)))
 		if err != nil {
 			t.Fatal(err)
 		}
 		reg := prometheus.NewRegistry()
-		h := access.New(access.Options{Tokens: tokens, Logger: slog.New(slog.DiscardHandler), Registry: reg}).Require(access.RoleAssign)(welcome())
+		h := access.New(access.Options{Tokens: tokens, Logger: slog.New(slog.DiscardHandler), Registry: reg}).Require(access.RoleAssign)(newOKHandler())
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
 		go func() { done <- tokens.Run(ctx) }()
@@ -44,18 +44,18 @@ func TestRun(t *testing.T) {
 			stale  float64
 			logged string
 		}{
-			{"as it was", func() error { return nil }, 200, 0, ""},
+			{"unchanged", func() error { return nil }, 200, 0, ""},
 			{"revoked", func() error { _, err := access.Revoke(ctx, path, "shop"); return err }, 401, 0, "reloaded"},
-			{"back", func() error { return os.WriteFile(path, []byte(valid), 0o600) }, 200, 0, "reloaded"},
+			{"restored", func() error { return os.WriteFile(path, []byte(valid), 0o600) }, 200, 0, "reloaded"},
 			{"empty", func() error { return os.WriteFile(path, nil, 0o600) }, 200, 1, "is empty"},
-			{"none", func() error { return os.WriteFile(path, []byte("#"), 0o600) }, 401, 0, "reloaded"},
-			{"back", func() error { return os.WriteFile(path, []byte(valid), 0o600) }, 200, 0, "reloaded"},
+			{"only a comment", func() error { return os.WriteFile(path, []byte("#"), 0o600) }, 401, 0, "reloaded"},
+			{"restored", func() error { return os.WriteFile(path, []byte(valid), 0o600) }, 200, 0, "reloaded"},
 			{"broken", func() error { return os.WriteFile(path, []byte("shop"), 0o600) }, 200, 1, "line 1"},
-			{"broken as before", func() error { return nil }, 200, 1, ""},
-			{"gone", func() error { return os.Remove(path) }, 200, 1, "no such file"},
+			{"still broken", func() error { return nil }, 200, 1, ""},
+			{"deleted", func() error { return os.Remove(path) }, 200, 1, "no such file"},
 			{"another file", func() error { return os.WriteFile(path, []byte("eva dba "+hashA), 0o600) }, 401, 0, "reloaded"},
-			{"for everybody to write", func() error { return os.Chmod(path, 0o666) }, 401, 1, "chmod go-w"},
-			{"in order as it was", func() error { return os.Chmod(path, 0o644) }, 401, 0, "reloaded"},
+			{"world-writable", func() error { return os.Chmod(path, 0o666) }, 401, 1, "chmod go-w"},
+			{"permissions repaired", func() error { return os.Chmod(path, 0o644) }, 401, 0, "reloaded"},
 			{"replaced", func() error { return replaceFile(path, valid) }, 200, 0, "reloaded"},
 			{"a named pipe", func() error { return replaceByPipe(path) }, 200, 1, "not a regular file"},
 		} {
@@ -63,9 +63,9 @@ func TestRun(t *testing.T) {
 			if err := step.change(); err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(1100 * time.Millisecond) // of the bubble
+			time.Sleep(1100 * time.Millisecond) // This is synctest's fake clock.
 			synctest.Wait()
-			if got := ask(h, "Bearer "+token.text); got.Code != step.want {
+			if got := get(h, "Bearer "+token.text); got.Code != step.want {
 				t.Errorf("%s: status %d, want %d", step.name, got.Code, step.want)
 			}
 			if got := log.logged()[before:]; (step.logged == "") != (got == "") || !strings.Contains(got, step.logged) || strings.Count(got, "\n") > 1 {
@@ -84,6 +84,6 @@ func TestRun(t *testing.T) {
 	})
 }
 
-func welcome() http.Handler {
+func newOKHandler() http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusOK) })
 }
