@@ -37,8 +37,8 @@ func navSections() []navSection {
 	)
 	return []navSection{
 		{"Experiments", []navPage{
-			{"experiments", "All experiments", readers, consoleManual, []string{"new-experiment", "overview"}},
-			{"overview/lessons", "Last year", readers, consoleManual, nil},
+			{"experiments", "All experiments", readers, "experiments/console-experiments.md", []string{"new-experiment", "overview"}},
+			{"overview/lessons", "Last year", readers, "experiments/console-experiments.md#finding-an-experiment", nil},
 			{"power", "Sample size calculator", readers, "experiments/sample-size.md", nil},
 		}},
 		{"Flags", []navPage{

@@ -30,11 +30,14 @@ func TestFlagCommands(t *testing.T) {
 		}
 		return s.xpd("apply --yes -f " + file)
 	}
-	page, err := os.ReadFile("../../docs/experiments/flags.md")
-	if err != nil {
-		t.Fatal(err)
+	var files [][]string
+	for _, name := range []string{"flags.md", "flag-experiments.md"} {
+		page, err := os.ReadFile("../../docs/experiments/" + name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		files = append(files, regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(string(page), -1)...)
 	}
-	files := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(string(page), -1)
 
 	s.xpd("flag create new_search", "version 1, active")
 	s.xpd("flag rollout new_search 10%", "true for 10 %")

@@ -15,10 +15,11 @@ import (
 	"github.com/xpd-platform/xpd/simulation/s3test"
 )
 
-// guideCommands returns the code blocks under a heading of the backup guide.
+// guideCommands returns the code blocks under a heading of the pages on backups and on restoring.
 func (b *bed) guideCommands(heading string) []string {
 	b.t.Helper()
-	_, section, _ := strings.Cut(b.readFile("../../docs/operations/backups.md"), "# "+heading+"\n")
+	pages := b.readFile("../../docs/operations/backups.md") + b.readFile("../../docs/operations/restoring.md")
+	_, section, _ := strings.Cut(pages, "# "+heading+"\n")
 	section, _, _ = strings.Cut(section, "\n#")
 	blocks := regexp.MustCompile(`(?m)(^    .*\n)+`).FindAllString(section, -1)
 	if len(blocks) == 0 {
