@@ -53,13 +53,21 @@ func TestSite_inChromium(t *testing.T) {
 	}
 	for query, want := range map[string]string{
 		"XPD-D021":                            "reference/doctor-codes.html#xpd-d021",
-		"point-in-time recovery":              "operations/backups.html",
+		"point-in-time recovery":              "operations/pitr.html",
 		"How do I delete a user's data? GDPR": "data/privacy.html",
 		"sample ratio mismatch":               "experiments/data-quality.html",
-		"split brain":                         "operations/high-availability.html",
+		"split brain":                         "operations/failover.html",
 		"pgbounc":                             "operations/endpoints.html",
 		"mutually exclusive experiments":      "experiments/layers.html",
 		"rotating certificates":               "operations/tls.html",
+		"remove a variation":                  "experiments/rollouts.html#removing-a-treatment",
+		"priority of the master node":         "operations/nodes.html",
+		"nodejs":                              "sdks/node.html",
+		"semver":                              "unsupported.html#semantic",
+		"virtual IP":                          "unsupported.html#virtual-ip",
+		"encryption at rest":                  "unsupported.html#encryption",
+		"Azure backups":                       "unsupported.html#backups",
+		"separate WAL disk":                   "unsupported.html#separate-wal-disk",
 	} {
 		results := strings.Fields(evaluate(fmt.Sprintf(`{
 			const box = document.querySelector("input");

@@ -47,10 +47,10 @@ func (s *Site) renderSearchIndex() ([]byte, error) {
 	return []byte("const manualSections = " + string(text) + ";\n"), err
 }
 
-// searchWeight lets the guides rank above the reference pages, and both rank above the pages for contributors.
+// searchWeight lets the guides rank above the reference pages, and both rank above the pages for contributors and about earlier releases.
 func searchWeight(page string) float64 {
 	switch {
-	case strings.HasPrefix(page, "internals/"):
+	case strings.HasPrefix(page, "internals/"), page == "reference/changed-behaviour.md", page == "reference/mixed-versions.md":
 		return 0.6
 	case strings.HasPrefix(page, "reference/"):
 		return 0.85

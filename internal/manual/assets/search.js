@@ -7,8 +7,15 @@
   const maxResultsPerPage = 3;
   const snippetLength = 220;
   const wordPattern = /[\p{L}\p{N}]+/gu;
-  const stopWords = new Set(`a an and are as at be by can could do does for from how i if in is it my of on one or our should that the there this
-    to we what when where which why will with you your`.split(/\s+/));
+  const stopWords = new Set(`a ability able about an and any are as at be between by can could do does for from has have how i if in into is it me
+    my of on one or our please possible should some specific that the their them there they this to want way we what when where which why will
+    with would you your`.split(/\s+/));
+
+  // Each group has the manual's term and the words that other tools use for the same thing. A word of a group also finds the others.
+  const synonyms = `treatment variant variation arm, flag toggle, primary master, standby replica slave, token apikey,
+    reclone reinit reinitialize, remove delete, export download, console ui, postgresql postgres, kubernetes k8s, directory folder,
+    configuration config, certificate cert, tls ssl, superuser super, ship launch, dependency dependent depend`;
+  const synonymWeight = 0.8;
 
   // stem removes common English endings, so that "restores", "restored" and "restoring" match "restore".
   const stem = (word) => {
@@ -18,7 +25,8 @@
   };
   const stems = new Map();
   const termOf = (word) => stems.get(word) ?? stems.set(word, stem(word.toLowerCase())).get(word);
-  const termsOf = (text) => (text.match(wordPattern) ?? []).filter((word) => !stopWords.has(word.toLowerCase())).map(termOf);
+  const wordsOf = (text) => text.replace(/node\.js/gi, "node nodejs").match(wordPattern) ?? [];
+  const termsOf = (text) => wordsOf(text).filter((word) => !stopWords.has(word.toLowerCase())).map(termOf);
 
   // postings maps each term to its weighted count in each section.
   const postings = new Map();
@@ -33,15 +41,35 @@
     }
   }
 
-  // expand treats a term that the manual lacks as an unfinished word.
-  const expand = (term) => postings.has(term) || term.length < 3 ? [term] : [...postings.keys()].filter((t) => t.startsWith(term)).slice(0, 10);
+  // expand returns the weight of each term that can stand for a word of the query. A word that the manual lacks may be unfinished.
+  const synonymGroups = synonyms.split(",").map(termsOf);
+  const expand = (term) => {
+    const group = synonymGroups.find((g) => g.includes(term));
+    if (group) return new Map(group.map((t) => [t, t === term ? 1 : synonymWeight]));
+    const terms = postings.has(term) || term.length < 3 ? [term] : [...postings.keys()].filter((t) => t.startsWith(term)).slice(0, 10);
+    return new Map(terms.map((t) => [t, 1]));
+  };
 
-  const rank = (query, terms) => {
+  // rank takes the result of expand for each word of the query. The terms of one word count as a single term.
+  const rank = (query, words) => {
     const scores = new Map();
-    for (const term of terms) {
-      const counts = postings.get(term) ?? new Map();
+    const matchedWords = new Map();
+    for (const word of words) {
+      const counts = new Map();
+      for (const [term, weight] of word) {
+        for (const [section, count] of postings.get(term) ?? []) counts.set(section, (counts.get(section) ?? 0) + weight * count);
+      }
       const rarity = Math.log(1 + (manualSections.length - counts.size + 0.5) / (counts.size + 0.5));
-      for (const [section, count] of counts) scores.set(section, (scores.get(section) ?? 0) + rarity * count / (count + 1.2));
+      for (const [section, count] of counts) {
+        scores.set(section, (scores.get(section) ?? 0) + rarity * count / (count + 1.2));
+        matchedWords.set(section, (matchedWords.get(section) ?? 0) + 1);
+      }
+    }
+    // A section that has most words of a question ranks above a section that has only the rarest word. Several words in a title are the best sign.
+    for (const [section, count] of matchedWords) {
+      const title = termsOf(section.title);
+      const inTitle = words.filter((word) => title.some((term) => word.has(term))).length;
+      scores.set(section, scores.get(section) * Math.sqrt(count * Math.max(1, inTitle)));
     }
     // A section that has the exact text, such as a flag or an error message, ranks higher.
     const phrase = query.toLowerCase();
@@ -78,8 +106,9 @@
   const box = document.querySelector("input[type=search]");
   const show = () => {
     const query = box.value.trim().slice(0, box.maxLength);
-    const terms = new Set(termsOf(query).flatMap(expand));
-    const results = rank(query, terms);
+    const words = [...new Set(termsOf(query))].map(expand);
+    const terms = new Set(words.flatMap((word) => [...word.keys()]));
+    const results = rank(query, words);
     document.getElementById("search-results").replaceChildren(...results.map((s) => {
       const link = element("a", s.title === s.page ? s.page : `${s.page} › ${s.title}`);
       link.href = s.address;
