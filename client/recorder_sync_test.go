@@ -63,7 +63,7 @@ func TestRecorder_reportsLosses(t *testing.T) {
 				lost = append(lost, e.Type)
 			}
 			if why == nil {
-				t.Error("no reason was given")
+				t.Error("the recorder reported no error")
 			}
 		}})
 		add := func(kind string) error {

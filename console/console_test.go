@@ -82,7 +82,7 @@ func TestPages(t *testing.T) {
 			}
 			checkPageShows(t, body, want...)
 			if found := inline.FindString(body); found != "" {
-				t.Errorf("the page has %q", found)
+				t.Errorf("the page must not contain %q", found)
 			}
 			if policy := w.Header().Get("Content-Security-Policy"); !strings.HasPrefix(policy, "default-src 'none'") || strings.Contains(policy, "unsafe") {
 				t.Errorf("policy %q", policy)

@@ -78,7 +78,7 @@ func TestCreate_problems(t *testing.T) {
 				t.Errorf("no %q at %s in:\n%s", tt.text, tt.field, body)
 			}
 			if found := inline.FindString(body); found != "" {
-				t.Errorf("the page has %q", found)
+				t.Errorf("the page must not contain %q", found)
 			}
 		})
 	}

@@ -53,7 +53,7 @@ func checkSaved(t *testing.T, w *httptest.ResponseRecorder) {
 }
 
 // The subtests share a database, because creating it takes longer than running them.
-func TestLibrary(t *testing.T) { //nolint:tparallel // and so they take turns
+func TestLibrary(t *testing.T) { //nolint:tparallel // the subtests share a database
 	t.Parallel()
 	s := newShop(t)
 	s.get("/console/new-experiment")
@@ -146,7 +146,7 @@ func editDomains(t *testing.T, s shop) {
 	checkPageShows(t, s.resubmitForm(everyone, before, url.Values{"do": {"save"}, "holdout": {"9"}}).Body.String(), "Another user has made a change in the meantime")
 	checkContains(t, s.readPageText(everyone), "The holdout has 2.5 % of these units", "Starting an experiment requires approval.", "holdout : 0 % → 2.5 %")
 	if found := inline.FindString(s.get(everyone).Body.String()); found != "" {
-		t.Errorf("the page has %q", found)
+		t.Errorf("the page must not contain %q", found)
 	}
 	checkPageShows(t, s.resubmitForm(everyone, s.get(everyone), url.Values{"holdout": {"9"}}).Body.String(), "biases the results")
 	form := readFormValues(t, s.get(everyone).Body.String())

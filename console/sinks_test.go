@@ -71,7 +71,7 @@ func TestSinks(t *testing.T) {
 		}
 		checkPageShows(t, w.Body.String(), step.want)
 		if found := inline.FindString(w.Body.String()); found != "" {
-			t.Errorf("the page has %q", found)
+			t.Errorf("the page must not contain %q", found)
 		}
 	}
 }

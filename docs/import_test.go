@@ -41,7 +41,7 @@ func TestImport_example(t *testing.T) {
 	}
 	for _, want := range []string{"old", "new", "signed_up"} {
 		if !strings.Contains(said, want) {
-			t.Errorf("the last command does not tell of %s:\n%s", want, said)
+			t.Errorf("the output of the last command lacks %s:\n%s", want, said)
 		}
 	}
 }

@@ -141,7 +141,7 @@ func (h *history) checkFresh(u experiment.Unit, fresh []experiment.Assignment) {
 			h.t.Errorf("seed %d: P4: unit %v got the closed treatment %q", h.seed, u, e.Treatments[i].Key)
 		}
 		if e.State != experiment.StateRunning || e.Start != nil && h.now.Before(*e.Start) || e.End != nil && !h.now.Before(*e.End) {
-			h.t.Errorf("seed %d: unit %v was enrolled by %q outside of its time", h.seed, u, e.Key)
+			h.t.Errorf("seed %d: unit %v was enrolled by %q outside its schedule", h.seed, u, e.Key)
 		}
 	}
 }

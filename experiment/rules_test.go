@@ -318,7 +318,7 @@ func TestDecide_ramp(t *testing.T) {
 				enrolled++
 				was[i] = was[i] || hour < 5
 			} else if hour == 5 && was[i] {
-				t.Fatalf("unit %d was enrolled with less traffic and is not now", i)
+				t.Fatalf("unit %d was enrolled at a lower traffic share, but not at the higher share", i)
 			}
 		}
 		if got := float64(enrolled) / n; got < want-0.01 || got > want+0.01 {

@@ -147,7 +147,7 @@ func TestStep_forcedOpensAlone(t *testing.T) {
 	}
 	e := s.History[len(s.History)-1]
 	if e.Lost == nil || *e.Lost != loss || !strings.Contains(e.Reason, "at least 30 bytes of WAL are lost, from 1:0/64 to 1:0/82") {
-		t.Errorf("event %+v, want it to say what was lost", e)
+		t.Errorf("event %+v, want it to describe the lost data", e)
 	}
 }
 
@@ -162,7 +162,7 @@ func TestStep_forcedLoss(t *testing.T) {
 
 	back, _ := failover.Decide(s, withPhaseAge(newView(primary(stopped, pledged(3))), time.Second), policy)
 	if back.Op.To != "n1" || back.Op.Forced != nil {
-		t.Errorf("%q is promoted with %+v, want n1, which has everything", back.Op.To, back.Op.Forced)
+		t.Errorf("%q is promoted with %+v, want n1, which has all commits", back.Op.To, back.Op.Forced)
 	}
 
 	v := withPhaseAge(newView(standby("n3", pledged(3), atLSN(40))), time.Second)

@@ -171,7 +171,7 @@ func TestPlans_withNodesThatCannotServe(t *testing.T) {
 	// The old primary had every commit, but its data directory is partly rewound.
 	v := withPhaseAge(newView(primary(partlyRewound), standby("n2", pledged(2))), time.Second)
 	if plan := failover.PlanFailover(failoverState(failover.PhaseRecruit), v, policy, ""); plan.To != "" || !strings.Contains(plan.Refused, "n3") {
-		t.Errorf("the plan is to promote %q; refused: %q, want that it needs n3", plan.To, plan.Refused)
+		t.Errorf("the plan promotes %q, with the refusal %q; want a refusal that requires n3", plan.To, plan.Refused)
 	}
 	v = newView(primary(), standby("n2"), standby("n3", partlyRewound))
 	plan := failover.PlanFailover(steadyState(), v, policy, "")
@@ -240,7 +240,7 @@ func TestLogicalSlotLost(t *testing.T) {
 		s.Primary.Epoch = epoch
 		s, _ = failover.Decide(s, v, policy)
 		if got := formatFindings(s, v); strings.Contains(got, "XPD-D041 warning : logical slot cdc") != lost || strings.Contains(got, "slot dropped") {
-			t.Errorf("%s: lost should be %t, and found is\n%s", when, lost, got)
+			t.Errorf("%s: want lost = %t, got the findings\n%s", when, lost, got)
 		}
 	}
 	step(1, viewWithSlots(1, "cdc", "dropped", "kept"), false, "at first")

@@ -47,7 +47,7 @@ func TestConfigure(t *testing.T) {
 		alone.Members[i].Leaving = alone.Members[i].ID != "n1"
 	}
 	if _, err := failover.Configure(alone, v, policy, failover.ModeProtect, 0, nil); !isRefused(err) {
-		t.Errorf("Configure() that protects without a standby = %v, want it refused", err)
+		t.Errorf("Configure() of the mode protect without a standby = %v, want a refusal", err)
 	}
 	under := failoverState(failover.PhaseBarrier, withCandidate("n2", "n3"))
 	if _, err := failover.Configure(under, v, policy, "", 2, nil); !isRefused(err) {
@@ -86,11 +86,11 @@ func TestConfigure_recordsChanges(t *testing.T) {
 	}
 	same, err := failover.Configure(s, v, policy, failover.ModeAvailable, 2, map[string]string{"work_mem": "8MB", "max_connections": "300"})
 	if err != nil || same.Settings.Version != 1 || len(same.History) != 1 {
-		t.Errorf("the same again: version %d, %d events, %v", same.Settings.Version, len(same.History), err)
+		t.Errorf("repeating the change: version %d, %d events, %v", same.Settings.Version, len(same.History), err)
 	}
 	k, err := failover.Configure(s, v, policy, failover.ModeAvailable, 1, s.Settings.Postgres)
 	if err != nil || k.Settings.Version != 1 {
-		t.Errorf("another k: version %d, %v; want 1, since no node has to know", k.Settings.Version, err)
+		t.Errorf("another k: version %d, %v; want 1, because k is not sent to the nodes", k.Settings.Version, err)
 	}
 }
 

@@ -115,7 +115,7 @@ func TestTrial_toItsConfirmation(t *testing.T) {
 	s = stepAndRoundTrip(t, completeOperation(s), newTrialView(3*time.Second, 1, nil, did, nil))
 	s = stepAndRoundTrip(t, s, newTrialView(12*time.Second, 1, nil, did, nil))
 	if s.Trial.Phase != failover.TrialCanary || !s.Trial.InForce {
-		t.Fatalf("9 s after it is in force: %+v, want the canary watched", s.Trial)
+		t.Fatalf("9 s after the settings took effect: %+v, want the canary to be observed", s.Trial)
 	}
 	s = stepAndRoundTrip(t, s, newTrialView(13*time.Second, 1, nil, did, nil))
 	if s.Trial.Phase != failover.TrialAll || !cmp.Equal(s.Settings.Postgres, trialRequest.Set) || s.Settings.Version != 2 {
@@ -126,7 +126,7 @@ func TestTrial_toItsConfirmation(t *testing.T) {
 		t.Fatalf("operation %+v, want n3 restarted, and n1 last", s.Op)
 	}
 	if _, err := failover.ConfirmTrial(s, newTrialView(15*time.Second, 2, nil, nil, nil), policy, ""); !isRefused(err) {
-		t.Errorf("ConfirmTrial() before all have it = %v, want it refused", err)
+		t.Errorf("ConfirmTrial() before all nodes have the settings = %v, want a refusal", err)
 	}
 	s = stepAndRoundTrip(t, completeOperation(s), newTrialView(20*time.Second, 2, nil, nil, nil))
 	if s.Trial.Phase != failover.TrialConfirm || !s.Trial.Until.Equal(noon.Add(80*time.Second)) {
@@ -276,7 +276,7 @@ func TestUndoTrial(t *testing.T) {
 	t.Parallel()
 	view := newTrialView(time.Hour, 1, nil, nil, nil)
 	if _, err := failover.UndoTrial(steadyState(), view, policy, ""); !isRefused(err) {
-		t.Errorf("UndoTrial() of nothing = %v, want it refused", err)
+		t.Errorf("UndoTrial() without a trial = %v, want a refusal", err)
 	}
 	s := beginTrial(t)
 	back, err := failover.UndoTrial(s, view, policy, "no")

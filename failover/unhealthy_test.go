@@ -22,7 +22,7 @@ func TestStep_recordsUnhealthyDuration(t *testing.T) {
 	} {
 		next, _ := failover.Decide(steadyState(), tt.view, policy)
 		if next.Op == nil || next.Op.Unwell != tt.want {
-			t.Errorf("%s: %+v, want a failover from a primary unwell for %s", name, next.Op, tt.want)
+			t.Errorf("%s: %+v, want a failover from a primary that was unhealthy for %s", name, next.Op, tt.want)
 		}
 	}
 }

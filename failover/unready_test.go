@@ -15,7 +15,7 @@ func TestSwitchover_unready(t *testing.T) {
 	t.Parallel()
 	_, err := failover.Switchover(steadyState(), newView(primary(loginsFail), standby("n2"), standby("n3")), policy, "", "")
 	if !isRefused(err) || !strings.Contains(err.Error(), "n1: nobody can log in") {
-		t.Errorf("Switchover() from a primary that nobody could follow = %v, want it refused", err)
+		t.Errorf("Switchover() from a primary that no standby could follow = %v, want a refusal", err)
 	}
 	v := newView(primary(), standby("n2", loginsFail), standby("n3"))
 	s, err := failover.Switchover(steadyState(), v, policy, "", "")

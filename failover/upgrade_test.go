@@ -109,7 +109,7 @@ func (c *upgradeCluster) decide() {
 	c.collectReports()
 	for _, n := range c.nodes {
 		if n.Running() && n.Open == c.s.Primary.Epoch && n.SystemID != c.s.SystemID {
-			c.t.Fatalf("%s is open with data %s, and those of the cluster are %s", n.Node, n.SystemID, c.s.SystemID)
+			c.t.Fatalf("%s is open with the data %s, but the cluster's data is %s", n.Node, n.SystemID, c.s.SystemID)
 		}
 	}
 }

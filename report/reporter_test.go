@@ -286,7 +286,7 @@ func TestReport_problems(t *testing.T) {
 
 	_, err := f.Report(t.Context(), "button")
 	if invalid, ok := errors.AsType[*experiment.InvalidError](err); !ok || !strings.Contains(invalid.Reason, "start the experiment") {
-		t.Errorf("report on a draft = %v, want an InvalidError that says what to do", err)
+		t.Errorf("report on a draft = %v, want an InvalidError with a remedy", err)
 	}
 	if _, err := f.Report(t.Context(), "nothing"); !errors.Is(err, experiment.ErrNotFound) {
 		t.Errorf("report on an unknown experiment = %v, want ErrNotFound", err)

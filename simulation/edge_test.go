@@ -186,6 +186,6 @@ func TestWorld_edges(t *testing.T) { //nolint:paralleltest // see faults_test.go
 		t.Error(err)
 	}
 	if r.Visits != 300 || r.Local.ToEdges == 0 || r.Local.Answered == 0 || r.Exposures == 0 || len(r.Faults) == 0 {
-		t.Errorf("%d visits, %+v, faults %v: too little happened", r.Visits, r.Local, r.Faults)
+		t.Errorf("too little activity: %d visits, %+v, faults %v", r.Visits, r.Local, r.Faults)
 	}
 }

@@ -171,7 +171,7 @@ func killPrimaryWhilePaused(ctx context.Context, s *simulation.Session, pause ti
 			return err
 		}
 		if st.Paused.Reason != "maintenance of F38" || !st.Paused.Until.Equal(p.Until) {
-			return fmt.Errorf("the status does not tell of the pause until %s: %+v", p.Until, st.Paused)
+			return fmt.Errorf("the status does not show the pause until %s: %+v", p.Until, st.Paused)
 		}
 		s.Say("paused: writes %s", st.Writes)
 		if err := s.Hold(ctx, watched); err != nil {
@@ -179,7 +179,7 @@ func killPrimaryWhilePaused(ctx context.Context, s *simulation.Session, pause ti
 		}
 		now, err := awaitStatus(ctx, s, primary)
 		if err != nil || now.Epoch != st.Epoch || now.Op != nil {
-			return errors.Join(fmt.Errorf("something began during the pause: epoch %d, operation %+v", now.Epoch, now.Op), err)
+			return errors.Join(fmt.Errorf("an operation began during the pause: epoch %d, operation %+v", now.Epoch, now.Op), err)
 		}
 		s.Repaired()
 		if !resume {

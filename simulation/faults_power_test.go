@@ -300,7 +300,7 @@ func checkStaleStandbyNotPromoted(ctx context.Context, s *simulation.Session, id
 		}
 		defer conn.Close(ctx)
 		if err := conn.QueryRow(ctx, `SELECT pg_is_in_recovery()`).Scan(&recovering); err == nil && !recovering {
-			return fmt.Errorf("%s was promoted although it lacks what was acknowledged", id)
+			return fmt.Errorf("%s was promoted although it lacks acknowledged commits", id)
 		}
 		return nil
 	}

@@ -162,7 +162,7 @@ func checkDeposedLeaderIdle(ctx context.Context, s *simulation.Session, before u
 		return err
 	}
 	if now > before+2 { // a promotion that the pause interrupted may take a second epoch
-		return fmt.Errorf("epoch %d became %d: the deposed leader went on", before, now)
+		return fmt.Errorf("epoch %d became %d: the deposed leader kept acting", before, now)
 	}
 	return checkSameEpoch(ctx, s, func() error { return s.Hold(ctx, 2*time.Second) })
 }
@@ -320,7 +320,7 @@ func exhaustConnections(ctx context.Context, s *simulation.Session, m pgcluster.
 		}
 		hogs = append(hogs, conn)
 	}
-	return hogs, fmt.Errorf("%s takes more than %d connections", m.ID, bound)
+	return hogs, fmt.Errorf("%s accepts more than %d connections", m.ID, bound)
 }
 
 func TestF44_CPUStarved(t *testing.T) { //nolint:paralleltest // the tests share a cluster

@@ -324,7 +324,7 @@ func TestF26_OneTimelineTwice(t *testing.T) { //nolint:paralleltest // the tests
 				}
 				after, err := readDataDirInode(s, first)
 				if err == nil && twice && after == before {
-					err = fmt.Errorf("%s kept its data although its timeline is another one of the same number", first)
+					err = fmt.Errorf("%s kept its data, although it is on a different timeline with the same number", first)
 				}
 				return err
 			})

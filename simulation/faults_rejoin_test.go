@@ -31,7 +31,7 @@ func TestF27_RewindInterrupted(t *testing.T) { //nolint:paralleltest // the test
 			}
 			marker := filepath.Join(s.Cluster.Dir(), string(primary), "pg", "rewind.in-progress")
 			if _, err := os.Stat(marker); err != nil {
-				return fmt.Errorf("nothing tells of the interrupted rewind: %w", err)
+				return fmt.Errorf("no marker of the interrupted rewind exists: %w", err)
 			}
 			s.Repaired()
 			return s.Cluster.StartNode(primary)

@@ -233,7 +233,7 @@ func TestF37_SwitchoverWithALongTransaction(t *testing.T) { //nolint:paralleltes
 			return err
 		}
 		if now, err := s.Cluster.Primary(ctx); err != nil || now != standbys[0] {
-			return errors.Join(fmt.Errorf("the primary is %s, asked for %s", now, standbys[0]), err)
+			return errors.Join(fmt.Errorf("the primary is %s, want %s", now, standbys[0]), err)
 		}
 		if _, err := conn.Exec(ctx, `COMMIT`); err == nil {
 			return errors.New("a transaction of the old primary was committed after the switchover")
@@ -241,7 +241,7 @@ func TestF37_SwitchoverWithALongTransaction(t *testing.T) { //nolint:paralleltes
 		return nil
 	})
 	if pause := time.Duration(r.Disturbances[0].Pause); pause > 15*time.Second {
-		t.Errorf("writes paused %s: a long transaction holds a switchover up", pause)
+		t.Errorf("writes paused %s: a long transaction blocked the switchover", pause)
 	}
 }
 

@@ -54,7 +54,7 @@ func TestFolder_mustBeTheNodes(t *testing.T) {
 	move(".empty", ".right")
 	name := regexp.MustCompile(`--replaced ([0-9a-f]+)`).FindStringSubmatch(refusal)
 	if name == nil {
-		t.Fatalf("the refusal does not say what to type: %s", refusal)
+		t.Fatalf("the refusal does not show the option to pass: %s", refusal)
 	}
 	t.Setenv("XPD_REPLACED", name[1])
 	must(c.StartNode(id))

@@ -84,7 +84,7 @@ func TestJournal_longestPause(t *testing.T) {
 		})
 	}
 	if !j.enrolledSince(at(4999)) || j.enrolledSince(at(5000)) {
-		t.Error("enrolledSince() does not tell the last acknowledgement from later ones")
+		t.Error("enrolledSince() does not distinguish the last acknowledgement from later ones")
 	}
 }
 

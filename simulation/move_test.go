@@ -72,7 +72,7 @@ func TestF47_HostsGetNewAddresses(t *testing.T) { //nolint:paralleltest // see f
 	}
 	must(c.WaitReady(ctx))
 	if onPrimary("SELECT encode(lo_get(4711), 'escape')", &after); after != "kept" {
-		t.Errorf("what was written before reads %q", after)
+		t.Errorf("the data from before the move is %q", after)
 	}
 }
 

@@ -49,7 +49,7 @@ func TestOpenFeature_failover(t *testing.T) { //nolint:paralleltest // see fault
 			case got.Variant == "" || got.Value != got.Variant:
 				return fmt.Errorf("%s: %+v, want a treatment", who, got)
 			case known && got.Variant != was:
-				return fmt.Errorf("%s had %s and has %s", who, was, got.Variant)
+				return fmt.Errorf("the treatment of %s changed from %s to %s", who, was, got.Variant)
 			}
 			had[who] = got.Variant
 		}
@@ -74,7 +74,7 @@ func TestOpenFeature_failover(t *testing.T) { //nolint:paralleltest // see fault
 	if err := errors.Join(err, visit()); err != nil {
 		t.Fatal(err)
 	}
-	t.Logf("%d people came in the failover", len(had)-before)
+	t.Logf("%d users arrived during the failover", len(had)-before)
 }
 
 // newOpenFeatureClient returns an OpenFeature client for any node except the given node.

@@ -112,7 +112,7 @@ func (d *pgctlRunner) checkDSN(ctx context.Context, t *testing.T, standby bool, 
 	out, err := cmd.CombinedOutput()
 	want := map[bool]string{false: "f\n", true: "t\n"}[standby]
 	if err != nil || string(out) != want {
-		t.Errorf("psql with the string of pgctl %v: %v: it says %q, want %q", args, err, out, want)
+		t.Errorf("psql with the connection string of pgctl %v: %v: it prints %q, want %q", args, err, out, want)
 	}
 }
 

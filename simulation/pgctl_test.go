@@ -138,7 +138,7 @@ func (d *pgctlRunner) runOnce(ctx context.Context, t *testing.T, s step) {
 	}
 	t.Logf("pgctl %v: %d ms", s.args, time.Since(began).Milliseconds())
 	if got.code != s.code || got.out+got.err == "" {
-		t.Fatalf("pgctl %v: exit code %d, want %d, and some words:\n%s%s", s.args, got.code, s.code, got.out, got.err)
+		t.Fatalf("pgctl %v: exit code %d, want %d and some output:\n%s%s", s.args, got.code, s.code, got.out, got.err)
 	}
 }
 
@@ -166,7 +166,7 @@ func (d *pgctlRunner) runUntilExpected(ctx context.Context, t *testing.T, s step
 // check verifies the exit code and the JSON output, which do not depend on wording.
 func (d *pgctlRunner) check(ctx context.Context, s step, got pgctlResult) error {
 	if got.code != s.code || got.out+got.err == "" {
-		return fmt.Errorf("exit code %d, want %d, and some words:\n%s%s", got.code, s.code, got.out, got.err)
+		return fmt.Errorf("exit code %d, want %d and some output:\n%s%s", got.code, s.code, got.out, got.err)
 	}
 	if s.checkJSON == nil {
 		return nil

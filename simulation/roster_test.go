@@ -63,7 +63,7 @@ func TestSecured_roster(t *testing.T) { //nolint:paralleltest // see faults_test
 		}
 	}
 	if people := xpd(0, "person", "list"); !strings.Contains(people, "ann@shop.example") {
-		t.Errorf("the people are\n%s", people)
+		t.Errorf("unexpected list of console users:\n%s", people)
 	}
 }
 
@@ -99,7 +99,7 @@ func TestCompat_roster(t *testing.T) { //nolint:paralleltest // see faults_test.
 			return refusal == nil || !strings.Contains(refusal.Error(), "admin")
 		}))
 		if refusal == nil || !strings.Contains(refusal.Error(), "upgrade all nodes first") {
-			t.Fatalf("a token beside an old node: %v", refusal)
+			t.Fatalf("creating a token while an old node runs: %v", refusal)
 		}
 	}
 	upgrade := func() {
@@ -120,7 +120,7 @@ func TestCompat_roster(t *testing.T) { //nolint:paralleltest // see faults_test.
 	for _, url := range c.URLs() {
 		for token, valid := range map[string]bool{made.Token: true, gone.Token: !revoked} {
 			if _, err := pgctl(ctx, []string{"PGCTL_SERVER=" + url, "PGCTL_CA=" + c.CAFile(), "PGCTL_TOKEN=" + token}, "audit"); (err == nil) != valid {
-				t.Errorf("pgctl at %s, with a token that is valid: %t: %v", url, valid, err)
+				t.Errorf("pgctl at %s, token valid: %t, error: %v", url, valid, err)
 			}
 		}
 	}

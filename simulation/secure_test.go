@@ -228,13 +228,13 @@ func testRefusals(t *testing.T, b *bed) {
 			}
 			// Join the lines, because pgctl wraps its output.
 			if words := strings.Join(strings.Fields(said), " "); code != tt.code || !strings.Contains(words, tt.says) {
-				t.Errorf("exit code %d, want %d and %q; it said\n%s", code, tt.code, tt.says, said)
+				t.Errorf("exit code %d, want %d and %q; the output is\n%s", code, tt.code, tt.says, said)
 			}
 			if took := time.Since(began); took > 2*hung {
-				t.Errorf("it took %s to say so", took)
+				t.Errorf("the error took %s", took)
 			}
 			if strings.Contains(said, "xpd_") {
-				t.Errorf("it shows a token:\n%s", said)
+				t.Errorf("the output shows a token:\n%s", said)
 			}
 		})
 	}

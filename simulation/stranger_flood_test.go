@@ -196,7 +196,7 @@ func sendSlowly(ctx context.Context, t *testing.T, cluster *localcluster.Cluster
 			return
 		}
 	}
-	t.Logf("%d slow clients were gone after %v; the slowest request of another took %v", len(conns), time.Since(began).Round(time.Millisecond), worst)
+	t.Logf("%d slow clients were disconnected after %v; the slowest request of another client took %v", len(conns), time.Since(began).Round(time.Millisecond), worst)
 }
 
 // unreadProbes exceeds the connection limit of the port for load balancers and Prometheus.
@@ -301,10 +301,10 @@ func fillRaftPorts(ctx context.Context, t *testing.T, cluster *localcluster.Clus
 		err = cluster.WaitReady(ctx)
 	}
 	if err != nil {
-		t.Fatalf("%s, restarted in a crowd of %d strangers: %v", standby, pushed.Load(), err)
+		t.Fatalf("%s, restarted under %d unauthenticated connections: %v", standby, pushed.Load(), err)
 	}
 	if after, err := cluster.Primary(ctx); err != nil || after != before {
 		t.Errorf("%s is primary, %v, want still %s", after, err, before)
 	}
-	t.Logf("%s came back among %d connections of strangers", standby, pushed.Load())
+	t.Logf("%s restarted under %d unauthenticated connections", standby, pushed.Load())
 }

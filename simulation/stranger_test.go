@@ -220,7 +220,7 @@ func allowedRoles(t *testing.T, o operation) []access.Role {
 		at("/v1/node-activity"), at("/v1/node-survey"), at("/v1/archive"), at("/v1/retention"), at("/v1/notify"), at("/v1/sinks"), at("/v1/feeds"):
 		return []access.Role{access.RoleDBA}
 	}
-	t.Errorf("%s %s: nobody has decided who may do this", o.method, o.path)
+	t.Errorf("%s %s: the test's table has no roles for this route", o.method, o.path)
 	return []access.Role{access.RoleNode}
 }
 
@@ -234,7 +234,7 @@ func walkRoutes(ctx context.Context, t *testing.T, cluster *localcluster.Cluster
 		got := v.mustSend(ctx, o.method, o.path, "", nil, strings.NewReader("{}"))
 		if len(roles) == 0 {
 			if open++; got.status != http.StatusOK && got.status != http.StatusServiceUnavailable {
-				t.Errorf("%s %s is open, but answers %d to who has no token", o.method, o.path, got.status)
+				t.Errorf("%s %s is public, but returns %d without a token", o.method, o.path, got.status)
 			}
 			continue
 		}
@@ -382,10 +382,10 @@ func guessTokens(ctx context.Context, t *testing.T, cluster *localcluster.Cluste
 		case got.status == http.StatusTooManyRequests && got.problemType() == "too-many-failures" && got.header.Get("Retry-After") != "":
 			refused++
 		default:
-			t.Fatalf("a guess: status %d %s", got.status, got.body)
+			t.Fatalf("an invalid token: status %d %s", got.status, got.body)
 		}
 		if got := ask(v, used); got.status != http.StatusOK {
-			t.Fatalf("who was here before the guesses: status %d %s", got.status, got.body)
+			t.Fatalf("a token that was used before the guesses: status %d %s", got.status, got.body)
 		}
 	}
 	// The rate limit allows a burst of ten, and one more each second.
@@ -393,7 +393,7 @@ func guessTokens(ctx context.Context, t *testing.T, cluster *localcluster.Cluste
 		t.Errorf("%d guesses were compared and %d refused in %v, want ten, and one more each second", compared, refused, took)
 	}
 	if got := ask(v, other); got.status != http.StatusOK {
-		t.Errorf("a right token that was never used from there: status %d %s", got.status, got.body)
+		t.Errorf("a valid token that is new for this address: status %d %s", got.status, got.body)
 	}
 	// The log must record the refusals and contain no token.
 	log, err := os.ReadFile(filepath.Join(cluster.Dir(), string(m.ID), "xpd.log"))
@@ -401,7 +401,7 @@ func guessTokens(ctx context.Context, t *testing.T, cluster *localcluster.Cluste
 		t.Fatal(err)
 	}
 	if text := string(log); !strings.Contains(text, addrGuesser) || !strings.Contains(text, `"request refused"`) {
-		t.Errorf("the log of %s says nothing of %s", m.ID, addrGuesser)
+		t.Errorf("the log of %s does not mention %s", m.ID, addrGuesser)
 	}
 	for _, secret := range []string{"xpd_", readNodeToken(t, cluster)} {
 		if strings.Contains(string(log), secret) {
@@ -479,7 +479,7 @@ func forgeHeaders(ctx context.Context, t *testing.T, cluster *localcluster.Clust
 	}
 	for _, e := range trail.Entries {
 		if strings.Contains(e.Reason, "asked of ") && (e.From != addrForger || !strings.Contains(e.Name, "dba") || e.Operator != "ceo") {
-			t.Errorf("the audit says %+v, want it from %s with the name of the token", e, addrForger)
+			t.Errorf("the audit log has %+v, want the address %s and the token's name", e, addrForger)
 		}
 	}
 }

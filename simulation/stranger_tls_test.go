@@ -163,7 +163,7 @@ func presentCertificates(ctx context.Context, t *testing.T, cluster *localcluste
 			}
 		}
 		if err := probeRaftPort(ctx, m, tt.conf, tt.raft); (err == nil) != tt.raft {
-			t.Errorf("%s, to Raft: %v, want it let in: %v", tt.name, err, tt.raft)
+			t.Errorf("%s, to Raft: %v, want admitted = %v", tt.name, err, tt.raft)
 		}
 	}
 }
@@ -192,7 +192,7 @@ func probeRaftPort(ctx context.Context, m pgcluster.Member, conf *tls.Config, sh
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return nil
 	case err == nil:
-		return fmt.Errorf("it says %d byte without being asked", n)
+		return fmt.Errorf("the server sent %d byte without a request", n)
 	}
 	return err
 }
@@ -216,7 +216,7 @@ func sendPlaintext(ctx context.Context, t *testing.T, cluster *localcluster.Clus
 				_, _ = io.WriteString(c, text) // The node may close the connection before the write ends.
 				got, err := io.ReadAll(c)
 				if errors.Is(err, os.ErrDeadlineExceeded) {
-					t.Errorf("plain %.20q to %s of %s: it still waits", text, name, m.ID)
+					t.Errorf("plaintext %.20q to %s of %s: the connection is still open", text, name, m.ID)
 				}
 				if bytes.Contains(got, []byte("200 OK")) || bytes.Contains(got, []byte("epoch")) {
 					t.Errorf("plain %.20q to %s of %s: %q", text, name, m.ID, got)
@@ -303,7 +303,7 @@ func tryPostgresLogins(ctx context.Context, t *testing.T, cluster *localcluster.
 					refused, ok := errors.AsType[*pgconn.PgError](err)
 					switch {
 					case err == nil:
-						t.Errorf("%s is let in at %s with sslmode=%s%s", role, m.ID, mode, how)
+						t.Errorf("%s is admitted at %s with sslmode=%s%s", role, m.ID, mode, how)
 						_ = conn.Close(ctx)
 					case ok && refused.Code[:2] != "28" && refused.Code != "57P03": // neither an authentication failure nor cannot_connect_now
 						t.Errorf("%s at %s with sslmode=%s%s: %v", role, m.ID, mode, how, err)
@@ -348,7 +348,7 @@ func TestStranger_wasAMember(t *testing.T) { //nolint:paralleltest // one cluste
 			t.Errorf("%s at %s, removed: status %d %s, want 403", id, m.ID, got.status, got.body)
 		}
 		if err := probeRaftPort(ctx, m, conf, false); err == nil {
-			t.Errorf("%s is let in at the Raft port of %s though it was removed", id, m.ID)
+			t.Errorf("%s is admitted at the Raft port of %s, although it was removed", id, m.ID)
 		}
 		add := fmt.Sprintf(`{"member":"%s"}`, gone)
 		if got := v.askAsRemovedNode(ctx, http.MethodPost, "/v1/cluster/members", cluster.Token(access.RoleDBA), add); got.status != http.StatusConflict {

@@ -62,7 +62,7 @@ func runPgctlTune(ctx context.Context, s *simulation.Session, code int, args ...
 func applyAndConfirm(ctx context.Context, s *simulation.Session) error {
 	e, err := runPgctlTune(ctx, s, 0, "apply", "-y", "--watch=1s", "shared_buffers=130MB", "work_mem=5MB")
 	if err != nil || e.Kind != failover.EventConfirmed {
-		return errors.Join(err, fmt.Errorf("it ended as %s: %s", e.Kind, e.Reason))
+		return errors.Join(err, fmt.Errorf("the trial ended as %s: %s", e.Kind, e.Reason))
 	}
 	return checkMemorySettings(ctx, s, "130MB", "5MB")
 }
@@ -71,7 +71,7 @@ func applyUnstartableSettings(ctx context.Context, s *simulation.Session) error 
 	return checkSameEpoch(ctx, s, func() error {
 		e, err := runPgctlTune(ctx, s, 4, "apply", "-y", "--watch=1s", "shared_preload_libraries=no_such_library", "work_mem=6MB")
 		if err != nil || e.Kind != failover.EventTakenBack {
-			return errors.Join(err, fmt.Errorf("it ended as %s: %s", e.Kind, e.Reason))
+			return errors.Join(err, fmt.Errorf("the trial ended as %s: %s", e.Kind, e.Reason))
 		}
 		s.Say("taken back: %s", e.Reason)
 		return checkMemorySettings(ctx, s, "130MB", "5MB")
@@ -103,7 +103,7 @@ func applyWithoutConfirming(ctx context.Context, s *simulation.Session) error {
 func undoSettings(ctx context.Context, s *simulation.Session, began [2]string) error {
 	e, err := runPgctlTune(ctx, s, 0, "undo", "-y")
 	if err != nil || e.Kind != failover.EventTakenBack {
-		return errors.Join(err, fmt.Errorf("it ended as %s: %s", e.Kind, e.Reason))
+		return errors.Join(err, fmt.Errorf("the trial ended as %s: %s", e.Kind, e.Reason))
 	}
 	return checkMemorySettings(ctx, s, began[0], began[1])
 }

@@ -45,7 +45,7 @@ func TestWorkload_keepsItsShares(t *testing.T) {
 			t.Fatalf("new unit %d, want %d: units count up", a.unit, counts[kindNew])
 		}
 		if a.kind != kindNew && a.unit >= counts[kindNew] {
-			t.Fatalf("%s of unit %d, which nobody has seen", a.kind, a.unit)
+			t.Fatalf("%s of unit %d, which has not arrived yet", a.kind, a.unit)
 		}
 		if a.kind == kindPurchase {
 			if _, err := experiment.ParseEventID(a.event.String()); err != nil || events[a.event] || a.discounts > a.itemsTotal {

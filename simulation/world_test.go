@@ -31,7 +31,7 @@ func TestWorld(t *testing.T) { //nolint:paralleltest // see faults_test.go
 		t.Error(err)
 	}
 	if r.Visits != 1000 || r.Edits["made"] < 10 || len(r.Faults) != 1 || r.Assignments < 500 {
-		t.Errorf("%d visits, edits %v, faults %v, %d assignments: too little happened", r.Visits, r.Edits, r.Faults, r.Assignments)
+		t.Errorf("too little activity: %d visits, edits %v, faults %v, %d assignments", r.Visits, r.Edits, r.Faults, r.Assignments)
 	}
 }
 
@@ -55,6 +55,6 @@ func TestWorld_shopsWithLeases(t *testing.T) { //nolint:paralleltest // see faul
 		t.Error(err)
 	}
 	if r.Visits != 300 || r.Local.Answered == 0 || len(r.Faults) == 0 {
-		t.Errorf("%d visits, %+v, faults %v: too little happened", r.Visits, r.Local, r.Faults)
+		t.Errorf("too little activity: %d visits, %+v, faults %v", r.Visits, r.Local, r.Faults)
 	}
 }

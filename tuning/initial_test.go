@@ -38,7 +38,7 @@ func TestInitial_omittedSettings(t *testing.T) {
 		initial := tuning.Initial(node.Host, chosen)
 		for name := range initial {
 			if s := pgcluster.SettingNamed(name); s.StandbyNeeds != "" || s.Guarded || s.Bounded || pgcluster.OwnedSetting(name) || name == "huge_pages" {
-				t.Fatalf("%s is not for one node to decide", name)
+				t.Fatalf("Initial sets %s, which one node cannot choose alone", name)
 			}
 		}
 		all := maps.Clone(chosen)
@@ -94,7 +94,7 @@ func TestRecommend_differentHostsWithInitialSettings(t *testing.T) {
 func TestInitial_doesNotRetainMoreWAL(t *testing.T) {
 	t.Parallel()
 	if got, there := tuning.Initial(newFlashHost(16*tuning.GiB, 4), nil)["wal_keep_size"]; there {
-		t.Errorf("wal_keep_size = %s, whatever the disk", got)
+		t.Errorf("wal_keep_size = %s, regardless of the disk size", got)
 	}
 }
 

@@ -28,7 +28,7 @@ func previewImport(t *testing.T, o csvimport.Options, e csvimport.Events) string
 	m := newMemoryService()
 	_, err := csvimport.ImportEvents(t.Context(), m, o, e)
 	if m.calls > 0 {
-		t.Error("a dry run has sent something")
+		t.Error("the dry run sent rows to the service")
 	}
 	if err != nil {
 		return err.Error()
@@ -140,7 +140,7 @@ func TestImport_reimportsRejectsFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	if older := readFile(t, strings.TrimSuffix(o.Rejects, ".csv")+".1.csv"); older != rejects {
-		t.Errorf("the rejects of the first import became %q", older)
+		t.Errorf("the rejects file of the first import changed to %q", older)
 	}
 	fixed := writeInput(t, strings.Replace(rejects, "EUR,,2026", "EUR,b,2026", 1))
 	got, err = csvimport.ImportEvents(t.Context(), m, fixed, orderEvents())

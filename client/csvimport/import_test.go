@@ -175,7 +175,7 @@ func TestImport_wrongColumns(t *testing.T) {
 				t.Errorf("import = %v, want …%s…", err, tt.want)
 			}
 			if m.calls > 0 {
-				t.Error("something was sent")
+				t.Error("the import sent rows to the service")
 			}
 		})
 	}
@@ -296,7 +296,7 @@ func TestImport_rejectsOverInput(t *testing.T) {
 			t.Errorf("import with rejects in %s = %v after %d calls, want an error", o.Rejects, err, m.calls)
 		}
 		if got := readFile(t, o.File); got != text {
-			t.Fatalf("the input is now %q", got)
+			t.Fatalf("the import overwrote its input with %q", got)
 		}
 	}
 }
@@ -325,7 +325,7 @@ func TestImport_batches(t *testing.T) {
 	got, err := csvimport.ImportAssignments(t.Context(), m, o, gateAssignments())
 	wantResult(t, got, err, csvimport.Result{Lines: 12_000, Inserted: 12_000})
 	if m.largest*len(long) > client.MaxImportBytes {
-		t.Errorf("a batch of %d rows does not fit a body", m.largest)
+		t.Errorf("a batch of %d rows exceeds the size limit of a request", m.largest)
 	}
 	o.BatchRows = client.MaxImportRows + 1
 	if _, err := csvimport.ImportAssignments(t.Context(), m, o, gateAssignments()); err == nil {
@@ -432,6 +432,6 @@ func TestImportEvents_ids(t *testing.T) {
 	}
 	const id = "0195a0f4-6c3e-7b1a-9f55-0123456789ab"
 	if got := ids("u,n,id\n1,5,"+id+"\n", withID); got[0] != id {
-		t.Errorf("a UUID of the source became %s", got[0])
+		t.Errorf("the source's UUID was changed to %s", got[0])
 	}
 }

@@ -149,7 +149,7 @@ func TestEditsUnderLoad(t *testing.T) {
 				for _, u := range []client.Unit{user(i), user(i * (p + 1) / 5)} {
 					got, err := processes[p%2].Treatment(context.WithoutCancel(ctx), u, "button")
 					if first, _ := had.LoadOrStore(u, got.Treatment); err != nil || first != got.Treatment {
-						t.Errorf("%s had %s, and has %+v, %v", u.ID, first, got, err)
+						t.Errorf("%s had the treatment %s, and now has %+v, %v", u.ID, first, got, err)
 						return
 					}
 				}

@@ -139,7 +139,7 @@ func TestEdits(t *testing.T) {
 			wantSameAnswers(b, "the old process", want, again)
 			for i, a := range before {
 				if was, is := treatmentOrReason(a.Treatment("button")), treatmentOrReason(got[i].Treatment("button")); was != is {
-					t.Errorf("%s had %s, and has %s", user(i).ID, was, is)
+					t.Errorf("the treatment of %s changed from %s to %s", user(i).ID, was, is)
 				}
 			}
 			if st := fresh.Status(); st.Asked == 0 || st.Asked > userCount {
@@ -318,6 +318,6 @@ func TestErasedUnitIsStoredAgain(t *testing.T) {
 		t.Errorf("UnitHistory() = %+v, want an assignment and its exposure", h)
 	}
 	if leases := must(b.c.Leases().List(t.Context()))(t); len(leases) != 0 {
-		t.Errorf("after Close there are the leases %+v", leases)
+		t.Errorf("leases remain after Close: %+v", leases)
 	}
 }

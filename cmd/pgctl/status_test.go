@@ -216,7 +216,7 @@ func TestStatus_prefersConfirmedNode(t *testing.T) {
 	}
 	got := pgctl(t.Context(), serveNode(t, alone), nil, "status")
 	if got.code != exitOK || !strings.Contains(got.out, "seen by n2; Raft leader n2\n") {
-		t.Errorf("status = %d\n%s, want what n2 sees", got.code, got.out)
+		t.Errorf("status = %d\n%s, want the view of n2", got.code, got.out)
 	}
 }
 

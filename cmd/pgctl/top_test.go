@@ -92,7 +92,7 @@ func TestTop(t *testing.T) {
 func TestTop_noNodeResponds(t *testing.T) {
 	t.Parallel()
 	if got := pgctl(t.Context(), serveCluster(t, nil, "n2"), nil, "top", "--timeout=300ms"); got.code != exitUnknown || got.out != "" || got.err == "" {
-		t.Errorf("got %+v, want exit code 3 and why", got)
+		t.Errorf("got %+v, want exit code 3 and the cause", got)
 	}
 }
 

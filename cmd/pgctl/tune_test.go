@@ -63,6 +63,6 @@ func TestTune_factsFromFile(t *testing.T) {
 	}
 	const unreachable = "http://127.0.0.1:1"
 	if now, then := pgctl(t.Context(), url, nil, "tune"), pgctl(t.Context(), unreachable, nil, "tune", "--facts", file); now != then {
-		t.Errorf("asked: %s\nfrom the file: %s", now.out, then.transcript())
+		t.Errorf("output from the cluster: %s\nfrom the file: %s", now.out, then.transcript())
 	}
 }

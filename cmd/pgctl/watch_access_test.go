@@ -18,6 +18,6 @@ func TestWatch_accessDenied(t *testing.T) {
 	t.Cleanup(srv.Close)
 	got := pgctl(t.Context(), srv.URL, nil, "status", "-w", "--every", "100ms", "--timeout", "20s")
 	if got.code != exitUnknown || got.out != "" || !strings.Contains(got.err, "--server to the node's IP address") {
-		t.Errorf("pgctl status -w = %+v, want exit code %d and which flag helps", got, exitUnknown)
+		t.Errorf("pgctl status -w = %+v, want exit code %d and the name of the flag to set", got, exitUnknown)
 	}
 }

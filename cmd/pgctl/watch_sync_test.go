@@ -68,7 +68,7 @@ func TestWatch_screen(t *testing.T) {
 		got := recordFrames(t, 1500*time.Millisecond, 80, 40, scriptPolls(respondWith(ok, sampleHistory()[4]), nil))
 		checkGolden(t, "watch_screen.txt", got[len(got)-1]+"\n")
 		if !strings.Contains(got[0], "ok: writes are open") {
-			t.Errorf("the first answer was not drawn at once:\n%s", got[0])
+			t.Errorf("the first response was not drawn immediately:\n%s", got[0])
 		}
 	})
 }
@@ -101,7 +101,7 @@ func TestWatch_fitsTheTerminal(t *testing.T) {
 		for _, frame := range recordFrames(t, time.Second, 30, 7, scriptPolls(respondWith(statusOf(newHealthyNode(t)), sampleHistory()...))) {
 			all := strings.Split(frame, "\n")
 			if len(all) != 7 || !strings.HasPrefix(all[6], "… ") {
-				t.Errorf("%d lines, the last %q; want 7 and how many are missing", len(all), all[len(all)-1])
+				t.Errorf("%d lines, the last %q; want 7 lines and the number of omitted lines", len(all), all[len(all)-1])
 			}
 			for _, l := range all {
 				if n := len([]rune(l)); n > 30 {

@@ -65,7 +65,7 @@ func TestApply(t *testing.T) {
 		t.Fatalf("a dry run = %v\n%s", err, out)
 	}
 	if out, err := say("no\n", "apply", "-f", path); err == nil || !strings.Contains(out, "Apply these changes?") {
-		t.Errorf("an apply that nobody agrees to = %v\n%s", err, out)
+		t.Errorf("apply without confirmation = %v\n%s", err, out)
 	}
 	if out, err := say("y\n", "apply", "-f", path); err != nil || !strings.Contains(out, "done: start experiment button") {
 		t.Fatalf("apply = %v\n%s", err, out)
@@ -108,7 +108,7 @@ version 1, `) {
 		t.Errorf("--tested-audience without --ship = %v\n%s", err, out)
 	}
 	if out, err := say("", "experiment", "stop", "button", "--ship", "gren"); err == nil || !strings.Contains(err.Error(), "gren") {
-		t.Errorf("shipping what is not there = %v\n%s", err, out)
+		t.Errorf("shipping an unknown treatment = %v\n%s", err, out)
 	}
 }
 
@@ -162,17 +162,17 @@ func TestApply_dryRunIsRefused(t *testing.T) {
 		t.Errorf("a dry run with a value that another experiment sets: %s", got)
 	}
 	if got := say("b.yaml", strings.ReplaceAll(clashing, "other", "second"), "apply", "--json", "-f"); !strings.Contains(got, "warning: create experiment second: treatments: experiment button also sets ratio") {
-		t.Errorf("the service does not warn of it: %s", got)
+		t.Errorf("the service returns no warning: %s", got)
 	}
 
 	say("c.yaml", "layers: [{key: till, unit_type: cust}]", "apply", "--yes", "-f")
 	events := []string{"import", "events", "--unit-column", "id", "--type", "view", "--occurred-at-column", "at"}
 	const file, warning = "id,at\n7,2026-01-01T00:00:00Z\n", "set --unit-type to one of cust, user"
 	if got := say("e.csv", file, events...); !strings.Contains(got, warning) {
-		t.Errorf("events without a type of unit: %s", got)
+		t.Errorf("importing events without a unit type: %s", got)
 	}
 	if got := say("e.csv", file, append(events, "--unit-type", "cust")...); strings.Contains(got, "warning") {
-		t.Errorf("events with a type of unit: %s", got)
+		t.Errorf("importing events with a unit type: %s", got)
 	}
 	applied := say("d.yaml", "domains: [{key: everyone, holdout: 5000}]\nexperiments:\n"+other("till", ""), "apply", "--yes", "--accept-bias", "-f")
 	say("e.csv", file+"8,2026-01-01T00:00:00Z\n", append(events, "--unit-type", "cust")...)

@@ -249,7 +249,7 @@ func TestArchive(t *testing.T) {
 		ended := ctx.Err() != nil
 		cancel()
 		if runs++; err == nil {
-			t.Logf("%d runs; the last one said\n%s", runs, out)
+			t.Logf("%d runs; the last run printed\n%s", runs, out)
 			break
 		}
 		if !ended {
@@ -258,7 +258,7 @@ func TestArchive(t *testing.T) {
 	}
 	s.before, s.after = nil, nil
 	if runs < 15 {
-		t.Errorf("it was interrupted %d times only", runs-1)
+		t.Errorf("the command was interrupted only %d times", runs-1)
 	}
 	if n := s.count(t, old, ago(1)); n != 0 {
 		t.Errorf("%d events are still in the database", n)
@@ -323,7 +323,7 @@ func (s *archiveFixture) restoreArchive(t *testing.T) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(s.archiveDir, "*.csv.gz"))
 	if err != nil || len(files) < 3 {
-		t.Fatalf("there are the files %v, %v", files, err)
+		t.Fatalf("unexpected files: %v, %v", files, err)
 	}
 	for range 2 {
 		if out, err := s.run(t.Context(), "", append([]string{"import", "archived"}, files...)...); err != nil {
@@ -336,7 +336,7 @@ func (s *archiveFixture) restoreArchive(t *testing.T) {
 		}
 	}
 	if got := s.readSeriesProblems(t); strings.Contains(got, "were archived") {
-		t.Errorf("all are back, and a series has the problems %q", got)
+		t.Errorf("a series has the problems %q after all events were restored", got)
 	}
 }
 
@@ -368,18 +368,18 @@ func TestArchive_asksForConfirmation(t *testing.T) {
 	s.moveExperiment(t, "button", experiment.StateStopped)
 	expect("", month+"   240 events\n\nAffected experiments:\n  button is stopped: its report stays available", args("--dry-run")...)
 	if _, err := os.Stat(s.archiveDir); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("a dry run made the folder: %v", err)
+		t.Errorf("the dry run created the directory: %v", err)
 	}
 	before := s.readReport(t, false)
 	expect("n\n", month+"   240 events   "+file+"   verified, ", args()...)
 	expect("", `"removed": 0`, args("--json")...)
 	if n := s.count(t, `SELECT count(*) FROM event`); n != 240 {
-		t.Fatalf("%d events are left without a yes", n)
+		t.Fatalf("%d events remain after the command was not confirmed", n)
 	}
 	s.importLateEvent(t)
 	expect("y\n", "Remove these events from the database? [y/N] 241 events were removed from the database", args()...)
 	if files, _ := filepath.Glob(filepath.Join(s.archiveDir, "*")); len(files) != 1 {
-		t.Errorf("there are the files %v, want one with all events", files)
+		t.Errorf("got the files %v, want one file with all events", files)
 	}
 	got := s.readReport(t, true)
 	if diff := cmp.Diff(before, got, cmp.Comparer(sameTime)); diff != "" {

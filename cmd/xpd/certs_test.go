@@ -95,7 +95,7 @@ func TestCerts(t *testing.T) { //nolint:tparallel // the steps build on each oth
 		expect(t, kept, "--cluster", certsCluster)
 		expect(t, kept)
 		if b.read("ca.crt")+b.read("n1/node.crt") != before {
-			t.Error("it changed files")
+			t.Error("the command changed existing files")
 		}
 	})
 	t.Run("a node is added", func(t *testing.T) { //nolint:paralleltest // the steps build on each other
@@ -220,10 +220,10 @@ func TestCerts_rotation(t *testing.T) {
 		}
 		out, err := b.run()
 		if err != nil || !strings.Contains(out, step.says) {
-			t.Errorf("after %v it says %v:\n%s\nwant %q", step.args, err, out, step.says)
+			t.Errorf("after %v the command returns %v and prints:\n%s\nwant %q", step.args, err, out, step.says)
 		}
 	}
 	if b.read("ca.crt") == first {
-		t.Error("the CA is the same as before")
+		t.Error("the CA was not replaced")
 	}
 }

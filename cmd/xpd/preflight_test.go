@@ -31,9 +31,9 @@ func TestRun_refusesATakenPort(t *testing.T) {
 		t.Errorf("run = %v, want it refused because of the port", err)
 	}
 	if !strings.Contains(errOut.String(), "--secret-file is world-readable") {
-		t.Errorf("logged %q, want a word about the secret", errOut.String())
+		t.Errorf("logged %q, want a message about the secret", errOut.String())
 	}
 	if _, err := os.Stat(filepath.Join(dir, "n1")); err == nil {
-		t.Error("a folder was made")
+		t.Error("the refused run created a directory")
 	}
 }

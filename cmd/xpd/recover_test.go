@@ -98,7 +98,7 @@ func TestRecover(t *testing.T) {
 		}
 	}
 	if _, err := command("", "--node", "n1", "--members", n1); err == nil || errors.Is(err, context.Canceled) {
-		t.Errorf("without an answer: %v, want it refused", err)
+		t.Errorf("without confirmation: %v, want a refusal", err)
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 	"github.com/xpd-platform/xpd/api/apitest"
 )
 
-// TestReport_workedCases gives the commands of small cases that were worked out by hand.
+// The commands report the expected figures for small cases that were calculated independently of xpd.
 func TestReport_workedCases(t *testing.T) {
 	t.Parallel()
 	const dir = "testdata/results/"

@@ -31,7 +31,7 @@ func newBuyers(t *testing.T, units int, metrics string, configure ...func(*api.O
 	return s
 }
 
-// store writes a purchase for each of the first units, past all checks. Values may use the unit's number n.
+// store inserts a purchase for each of the first units directly, without validation. Values may use the unit's number n.
 func (s realShop) store(units int, columns, values string) {
 	s.t.Helper()
 	s.sql(fmt.Sprintf(`INSERT INTO event (id, unit_key, occurred_at, received_at, type, %s)
@@ -63,10 +63,10 @@ func TestReport_numbersOutOfRange(t *testing.T) {
 	s.xpd("outliers --void --yes", "voided 4 events")
 	s.xpd("outliers", "no events exceed")
 	if got := s.xpd("report button --afresh", "blue 10 3", "green 10 3"); strings.Contains(got, "excludes") {
-		t.Errorf("the events still count as left out: %s", got)
+		t.Errorf("the report still counts the events as excluded: %s", got)
 	}
 
-	// What is within the limits may still be too much for this shop.
+	// An amount within the limits can still be an outlier for this application.
 	s.store(1, "items_total, currency, sender", "500000, 'EUR', 3")
 	s.store(1, "items_total, currency", "500000, 'JPY'")
 	s.xpd("outliers --amount 4999.99 --currency eur --void --yes", "unsigned_page", "5,000.00 EUR", "voided 1 event")
@@ -78,7 +78,7 @@ func TestReport_unsignedPages(t *testing.T) {
 	t.Parallel()
 	s := newBuyers(t, 20, `, {"key": "orders", "kind": "count", "event": "purchase"}, {"key": "steps", "kind": "funnel", "steps": ["view"], "event": "purchase"}`, apitest.WithEngine(t))
 	if got := s.xpd("report button"); strings.Contains(got, "unsigned") {
-		t.Errorf("no page sent anything: %s", got)
+		t.Errorf("the report mentions browser events, although no browser sent any: %s", got)
 	}
 	s.store(20, "sender", "3")
 	s.sql(`UPDATE event SET type = 'view' WHERE sender = 3`)
@@ -142,7 +142,7 @@ func TestImport_preservesBrowserSender(t *testing.T) {
 		copies[i].Sender = experiment.SenderServer
 	}
 	if got, err := s.Store.ImportEvents(t.Context(), copies); err != nil || got.Present != 3 {
-		t.Errorf("import = %+v, %v, want 3 that were there", got, err)
+		t.Errorf("import = %+v, %v, want 3 duplicates", got, err)
 	}
 	s.xpd("report button", "50 % of sales")
 }

@@ -48,7 +48,7 @@ func TestSeries(t *testing.T) {
 		t.Errorf("CSV = %s, %v", out, err)
 	}
 	if s.lastSeriesQuery.Settings.Tolerance != nil {
-		t.Errorf("asked for %+v without an experiment", s.lastSeriesQuery)
+		t.Errorf("the command queried %+v, although it names no experiment", s.lastSeriesQuery)
 	}
 	for want, args := range map[string][]string{"applies only to the units of an experiment": {"--tolerance", "1m"}, "no such time zone": {"--tz", "Mars"}} {
 		if _, err := runAt(t, &s, "", append([]string{"series"}, args...)...); err == nil || !strings.Contains(err.Error(), want) {

@@ -99,7 +99,7 @@ func TestSink(t *testing.T) {
 			out = err.Error()
 		}
 		if (err != nil) != fails || !strings.Contains(strings.Join(strings.Fields(out), " "), want) || strings.Contains(out, "horse") {
-			t.Fatalf("xpd %s says %q, want %q", command, out, want)
+			t.Fatalf("xpd %s prints %q, want %q", command, out, want)
 		}
 	}
 	archive := "archive --yes --sink lake --allow-unverified --timeout 1m --before " + months.Name(ago(1))
@@ -125,7 +125,7 @@ func TestSink(t *testing.T) {
 	says("sink wait lake", false, "lake: the sink may be missing older rows")
 	says(archive, true, "xpd sink replay lake")
 	if n := l.events(); n != 0 {
-		t.Errorf("the sink has %d events from before it was to begin", n)
+		t.Errorf("the sink has %d events from before its start time", n)
 	}
 
 	says("sink replay lake", false, "lake")

@@ -31,7 +31,7 @@ func TestToken(t *testing.T) {
 		t.Errorf("stdout is %q, want the token alone", token)
 	}
 	if strings.Contains(said, strings.TrimSpace(token)) || !strings.Contains(said, "token shop (roles: assign,ingest; valid indefinitely).") {
-		t.Errorf("stderr is %q, want what it may do without the token", said)
+		t.Errorf("stderr is %q, want the token's permissions but not the token", said)
 	}
 	text, err := os.ReadFile(file)
 	line := fmt.Sprintf("shop assign,ingest sha256:%x\n", sha256.Sum256([]byte(strings.TrimSpace(token))))
@@ -120,7 +120,7 @@ func TestToken_refuses(t *testing.T) {
 		}
 	}
 	if after, err := os.ReadFile(file); err != nil || !bytes.Equal(before, after) {
-		t.Errorf("the file became %q, %v", after, err)
+		t.Errorf("the failed command changed the file to %q, %v", after, err)
 	}
 }
 
@@ -134,7 +134,7 @@ func TestToken_couldNotBeShown(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "tokens")
 	err := run(t.Context(), []string{"token", "new", "eva", "--roles=dba", "--file", file}, streams{strings.NewReader(""), brokenPipe{}, &bytes.Buffer{}})
 	if err == nil || !strings.Contains(err.Error(), "revoke it and create a new token") {
-		t.Errorf("new without a stdout = %v, want what to do", err)
+		t.Errorf("creating a token without stdout = %v, want an error with a remedy", err)
 	}
 }
 

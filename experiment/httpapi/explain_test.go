@@ -77,7 +77,7 @@ func TestTreatmentsBatch(t *testing.T) {
 	}
 	mixed := a.mustSend(t, 200, "POST", "/v1/treatments/batch", `{"requests":[{"unit":{"type":"user","id":"u1"}},{"unti":1},7]}`)
 	if strings.Count(mixed.body, `"problem"`) != 2 || !strings.Contains(mixed.body, "/problems/unknown-field") {
-		t.Errorf("broken requests among others: %s", mixed.body)
+		t.Errorf("a batch with invalid requests: %s", mixed.body)
 	}
 	a.mustSend(t, 422, "POST", "/v1/treatments/batch", `{"requests":[]}`)
 	a.mustSend(t, 422, "POST", "/v1/treatments/batch", `{"requests":[`+strings.Repeat("0,", 1000)+`0]}`)

@@ -189,6 +189,6 @@ func TestImport_refused(t *testing.T) {
 		})
 	}
 	if len(m.assignments) > 0 {
-		t.Error("something was stored")
+		t.Error("the rejected import stored rows")
 	}
 }

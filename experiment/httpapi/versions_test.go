@@ -84,6 +84,6 @@ func TestDryRun(t *testing.T) {
 	a.mustSend(t, 422, "POST", "/v1/experiments/button/stop?dry_run=perhaps", "")
 	a.mustSend(t, 400, "GET", "/v1/experiments/button?dry_run=1", "")
 	if diff := cmp.Diff(before, a.dumpState(t)); diff != "" {
-		t.Errorf("a dry run changed something (-before +after):\n%s", diff)
+		t.Errorf("the dry run changed the stored data (-before +after):\n%s", diff)
 	}
 }

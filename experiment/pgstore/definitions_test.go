@@ -160,11 +160,11 @@ func TestExperiments_refused(t *testing.T) {
 
 	_, err := s.CreateExperiment(ctx, storetest.EvenSplit("b", "page", 4000, 5500))
 	if taken, ok := errors.AsType[*experiment.SlotsError](err); !ok || taken.Owner != "a" || taken.Slots != (experiment.SlotRange{From: 4000, To: 5000}) {
-		t.Errorf("CreateExperiment() on taken slots = %v", err)
+		t.Errorf("CreateExperiment() on slots that are in use = %v", err)
 	}
 	_, err = s.ReviseExperiment(ctx, storetest.EvenSplit("draft", "page", 4999, 6000), 0)
 	if _, ok := errors.AsType[*experiment.SlotsError](err); !ok {
-		t.Errorf("ReviseExperiment() onto taken slots = %v", err)
+		t.Errorf("ReviseExperiment() to slots that are in use = %v", err)
 	}
 	_, err = s.CreateExperiment(ctx, storetest.EvenSplit("b", "nowhere", 0, 1))
 	if invalid, ok := errors.AsType[*experiment.InvalidError](err); !ok || invalid.Field != "layer" {
@@ -183,7 +183,7 @@ func TestExperiments_refused(t *testing.T) {
 		}
 	}
 	if after := storetest.Count(t, pool, "SELECT version FROM definitions"); after != before {
-		t.Errorf("definitions went from version %d to %d by changes that were refused", before, after)
+		t.Errorf("refused changes raised the version of the definitions from %d to %d", before, after)
 	}
 	if got := storetest.Count(t, pool, "SELECT count(*) FROM experiment"); got != 2 {
 		t.Errorf("%d experiments, want 2", got)

@@ -224,10 +224,10 @@ func TestTargets_olderNodes(t *testing.T) {
 	d.Eligible = "staff"
 	_, err = s.CreateExperiment(ctx, d)
 	if invalidField(err) != "eligible" || !strings.Contains(err.Error(), "upgrade every node first") {
-		t.Errorf("a rule that one node does not know = %v", err)
+		t.Errorf("a rule that one node does not support = %v", err)
 	}
 	if _, err := s.PutDomain(ctx, experiment.Domain{Key: "everyone", Holdout: 100}, 0); err == nil {
-		t.Error("a holdout that one node does not know is accepted")
+		t.Error("a holdout that one node does not support is accepted")
 	}
 	if err := older.Close(ctx); err != nil {
 		t.Fatal(err)
@@ -262,11 +262,11 @@ func TestDomains(t *testing.T) {
 	app := web
 	app.Key = "app"
 	if _, err := put(app, 0); invalidField(err) != "slots" {
-		t.Errorf("slots of a neighbour = %v", err)
+		t.Errorf("a domain on a sibling's slots = %v", err)
 	}
 	web.Parent = "web"
 	if _, err := put(web, 0); invalidField(err) != "parent" {
-		t.Errorf("a domain in itself = %v", err)
+		t.Errorf("a domain that is its own parent = %v", err)
 	}
 	web.Parent, web.Holdout = experiment.EveryoneDomain, 300
 	if _, err := put(web, created.Version+1); !errors.Is(err, experiment.ErrConflict) {

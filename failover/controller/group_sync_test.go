@@ -38,7 +38,7 @@ func TestController_groupFollowsTheMembers(t *testing.T) {
 		l.changeState(func(s *failover.State) { s.Members = append(members(), pgcluster.Member{ID: "n4"}) })
 		advanceClock(10 * time.Second)
 		if diff := cmp.Diff([]string{"add n4"}, l.groupChanges()); diff != "" {
-			t.Errorf("before n4 is there (-want +got):\n%s", diff)
+			t.Errorf("before n4 responds (-want +got):\n%s", diff)
 		}
 		n.changeReport("n4", func(r *pgcluster.Report) { r.Node, r.Role = "n4", pgcluster.RoleNone })
 		advanceClock(1500 * time.Millisecond)

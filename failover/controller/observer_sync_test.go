@@ -82,7 +82,7 @@ func TestObserver_streamedComesFromCurrentPrimary(t *testing.T) {
 		o.storeReport("n2", pgcluster.Report{Node: "n2", Role: pgcluster.RolePrimary, Senders: senders})
 		v := o.view()
 		if at, ok := v.Streamed["n2"]; !ok || at != 0 {
-			t.Errorf("Streamed[n2] = %v, %v, want what n1 said at 0", at, ok)
+			t.Errorf("Streamed[n2] = %v, %v, want the report of n1 at time 0", at, ok)
 		}
 		if at, ok := v.Streamed["n3"]; ok {
 			t.Errorf("Streamed[n3] = %v, want nothing", at)

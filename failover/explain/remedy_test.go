@@ -20,7 +20,7 @@ func TestRemedy(t *testing.T) {
 	} {
 		r := pgcluster.Report{Node: "n2", Role: pgcluster.RoleStandby, Order: pgcluster.OrderStatus{Error: text}}
 		if got := explain.Remedy(r); got != "" {
-			t.Errorf("Remedy(%s) = %q before it is stuck", text, got)
+			t.Errorf("Remedy(%s) = %q, want no remedy before the operation is stuck", text, got)
 		}
 		r.Order.Stuck = true
 		if got := explain.Remedy(r); !strings.HasPrefix(got, "on n2: ") || !strings.Contains(got, want) {

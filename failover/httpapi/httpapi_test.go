@@ -275,7 +275,7 @@ func TestSwitchover_isForwardedToLeader(t *testing.T) {
 		}
 	}
 	if !slices.Equal(c.changeCalls, []pgcluster.NodeID{"n2", "n2", "n2"}) {
-		t.Errorf("asked %v, want only the leader", c.changeCalls)
+		t.Errorf("the request reached %v, want only the leader", c.changeCalls)
 	}
 
 	_, err := c.client(t, "n3").Switchover(t.Context(), "n1", "")
@@ -308,7 +308,7 @@ func TestSwitchover_isForwardedOnce(t *testing.T) {
 		t.Errorf("status %d, Retry-After %q, want 503 and a time", resp.StatusCode, resp.Header.Get("Retry-After"))
 	}
 	if !slices.Equal(c.changeCalls, []pgcluster.NodeID{"n2"}) {
-		t.Errorf("asked %v, want n2 once", c.changeCalls)
+		t.Errorf("the request reached %v, want n2 once", c.changeCalls)
 	}
 }
 

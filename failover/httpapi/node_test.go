@@ -28,7 +28,7 @@ func TestNodes_longPoll(t *testing.T) {
 		t.Fatalf("Report() = %+v, %v", r, err)
 	}
 	if r, err = n.Report(t.Context(), "n1", 1, 10*time.Millisecond); err != nil || r.Seq != 1 {
-		t.Errorf("Report() without news = %+v, %v, want the old one after a while", r, err)
+		t.Errorf("Report() without a change = %+v, %v, want the previous report after the wait", r, err)
 	}
 	go c.agents["n1"].publishReport()
 	for r.Seq == 1 { // On a slow machine, the poll can time out before the new report exists.
@@ -101,6 +101,6 @@ func TestNodes_needTheToken(t *testing.T) {
 		t.Errorf("no token is configured: status %d, want 401", got)
 	}
 	if len(c.agents["n1"].orders) != 0 {
-		t.Error("an order got through")
+		t.Error("an order without a valid token reached the agent")
 	}
 }

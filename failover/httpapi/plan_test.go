@@ -33,7 +33,7 @@ func TestPlan(t *testing.T) {
 		t.Errorf("a switchover without a target: %+v, %v; want a candidate", plan, err)
 	}
 	if len(c.changeCalls) > 0 || c.state.Op != nil {
-		t.Errorf("asked to change: %v; operation %v", c.changeCalls, c.state.Op)
+		t.Errorf("planning requested a change: %v; operation %v", c.changeCalls, c.state.Op)
 	}
 }
 

@@ -180,7 +180,7 @@ func (w *cluster) expectLease(t *testing.T, id pgcluster.NodeID, want bool) {
 		time.Sleep(100 * time.Millisecond)
 		synctest.Wait()
 		if left := w.keepers[id].Left(); (left > 0) != want {
-			t.Fatalf("%s has %v left of its lease, want that it holds one: %t", id, left, want)
+			t.Fatalf("the lease of %s has %v left, want a valid lease: %t", id, left, want)
 		}
 	}
 }
@@ -291,7 +291,7 @@ func TestKeeper_countsFromRequestTime(t *testing.T) {
 					synctest.Wait()
 					for _, id := range []pgcluster.NodeID{"n1", "n3"} {
 						if left := w.keepers[id].Left(); left <= 0 || left > lease.Length-slow {
-							t.Fatalf("%s has %v left of its lease, want some, and %v at most", id, left, lease.Length-slow)
+							t.Fatalf("the lease of %s has %v left, want more than 0 and at most %v", id, left, lease.Length-slow)
 						}
 					}
 				}
@@ -341,7 +341,7 @@ func TestKeeper_newEpoch(t *testing.T) {
 		w.setState("n3", func(s *failover.State) { s.Primary.Node, s.Primary.Epoch = "n2", 5 })
 		synctest.Wait()
 		if w.keepers["n3"].Left() == 0 {
-			t.Error("no lease of the present epoch")
+			t.Error("the node has no lease for the current epoch")
 		}
 	})
 }

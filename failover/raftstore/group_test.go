@@ -117,12 +117,12 @@ func TestRecover_refuses(t *testing.T) {
 	g := startGroup(t)
 	discard := slog.New(slog.DiscardHandler)
 	if err := raftstore.Recover("n1", g.dirs["n1"], g.members[:1], discard); err == nil {
-		t.Error("Recover() of a node that runs = nil")
+		t.Error("Recover() of a running node = nil, want an error")
 	}
 	if err := raftstore.Recover("n1", g.dirs["n1"], g.members[1:], discard); err == nil {
-		t.Error("Recover() without the node itself = nil")
+		t.Error("Recover() with a member list that lacks the node = nil, want an error")
 	}
 	if err := raftstore.Recover("n1", t.TempDir(), g.members[:1], discard); err == nil {
-		t.Error("Recover() of an empty folder = nil")
+		t.Error("Recover() of an empty directory = nil, want an error")
 	}
 }

@@ -98,10 +98,10 @@ func TestGatedTransport_skipsElectionsWhileDiskIsFull(t *testing.T) {
 		}
 		time.Sleep(time.Millisecond)
 		if d.recentlyFailed() {
-			t.Error("the node never tries again, though nobody else may be able to lead")
+			t.Error("the node never retries, although it may be the only node that can lead")
 		}
 		if err := log.StoreLogs(nil); err == nil {
-			t.Fatal("stored on a full disk")
+			t.Fatal("a write to a full disk succeeded")
 		}
 		full.err = nil
 		if err := log.StoreLogs(nil); err != nil {

@@ -133,7 +133,7 @@ func eventually(t *testing.T, what string, ok func() bool) {
 	for !ok() {
 		select {
 		case <-ctx.Done():
-			t.Fatalf("no %s in time", what)
+			t.Fatalf("timed out waiting for %s", what)
 		case <-tick.C:
 		}
 	}
@@ -393,7 +393,7 @@ func TestStore_leaderWithoutMajority(t *testing.T) {
 			t.Errorf("Save() after the lease = %v, want ErrNotLeader", second)
 		}
 		if got, _ := l.State(); !cmp.Equal(got, newState(1)) {
-			t.Errorf("State() = %+v, want the one before", got)
+			t.Errorf("State() = %+v, want the previous state", got)
 		}
 		if first == nil {
 			t.Error("Save() without a majority = nil")
@@ -411,7 +411,7 @@ func TestOpen_refusesDirectoryInUse(t *testing.T) {
 		Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(),
 	})
 	if err == nil {
-		t.Error("Open() of a folder in use = nil, want an error")
+		t.Error("Open() of a directory in use = nil, want an error")
 	}
 }
 

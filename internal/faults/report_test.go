@@ -100,6 +100,6 @@ func TestReport_tooManySkipped(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := r.write(io.Discard); err == nil || !strings.Contains(err.Error(), "skipped") {
-		t.Errorf("write() = %v, want that too many were skipped", err)
+		t.Errorf("write() = %v, want an error about too many skipped tests", err)
 	}
 }

@@ -124,7 +124,7 @@ func TestNothingOutlivesAKilledTestProcess(t *testing.T) {
 		t.Error("the child ended by itself")
 	}
 	if got, want := len(folders), 2; got != want {
-		t.Fatalf("the child named %d folders, want %d", got, want)
+		t.Fatalf("the child process named %d directories, want %d", got, want)
 	}
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
@@ -136,7 +136,7 @@ func TestNothingOutlivesAKilledTestProcess(t *testing.T) {
 			}
 			select {
 			case <-ctx.Done():
-				t.Fatalf("%s is still there", folder)
+				t.Fatalf("%s was not removed", folder)
 			case <-tick.C:
 			}
 		}

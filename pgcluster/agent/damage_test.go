@@ -73,6 +73,6 @@ func TestAgent_formerPrimaryWithoutItsControlFile(t *testing.T) {
 	}
 	r := n1.runOrder(pgcluster.Order{Kind: pgcluster.OrderFollow, Stamp: stamp(2, 50), Upstream: "n2", Lineage: lineage, Clone: 1, Discard: true})
 	if len(r.SetAside) != 1 || r.SetAside[0].Bytes == 0 {
-		t.Errorf("set aside: %+v, want its WAL", r.SetAside)
+		t.Errorf("diverged WAL: %+v, want the node's WAL", r.SetAside)
 	}
 }

@@ -30,7 +30,7 @@ func TestAgent_reportsAKilledPrimaryAndStaysDown(t *testing.T) { //nolint:tparal
 		t.Errorf("crashed primary reports %+v", r)
 	}
 	if exe, err := os.Readlink(filepath.Join("/proc", itoa(backend), "exe")); err == nil {
-		t.Errorf("orphaned backend %d (%s) lives on", backend, exe)
+		t.Errorf("the orphaned backend %d (%s) is still running", backend, exe)
 	}
 
 	t.Run("leading again in the epoch is refused", func(t *testing.T) { //nolint:paralleltest // a step
@@ -204,7 +204,7 @@ func TestAgent_failoverAndRejoin(t *testing.T) { //nolint:tparallel // the steps
 	promoted := n2.awaitReport("promotion", func(r pgcluster.Report) bool { return r.Role == pgcluster.RolePrimary && r.Position.Timeline == 2 })
 	t.Logf("promoted after %v", time.Since(began))
 	if promoted.Barrier != 0 || promoted.Lineage.Current() != 2 {
-		t.Errorf("before a standby is there: barrier %d, lineage %v", promoted.Barrier, promoted.Lineage)
+		t.Errorf("before a standby has connected: barrier %d, lineage %v", promoted.Barrier, promoted.Lineage)
 	}
 
 	t.Run("a barrier that somebody cancels does not count", func(t *testing.T) { //nolint:paralleltest // a step
@@ -242,7 +242,7 @@ func TestAgent_failoverAndRejoin(t *testing.T) { //nolint:tparallel // the steps
 			t.Errorf("sum of t on the old primary = %d, want 2: the row that nobody acknowledged is gone", got)
 		}
 		if after, err := os.Stat(filepath.Join(n1.opts.Dir, "pg", "data")); err != nil || !os.SameFile(before, after) {
-			t.Errorf("it was cloned instead: %v", err)
+			t.Errorf("the old primary was cloned instead of rewound: %v", err)
 		}
 		saved, err := filepath.Glob(filepath.Join(n1.opts.Dir, "pg", "diverged", "1-*", "00000001*"))
 		if err != nil || len(saved) == 0 {
@@ -269,7 +269,7 @@ func TestAgent_recruitDistrustsAPromotion(t *testing.T) {
 	}
 	asked := strings.ReplaceAll(string(state), `"promoting":false`, `"promoting":true`)
 	if asked == string(state) {
-		t.Fatalf("no promotion to pretend in %s", state)
+		t.Fatalf("cannot simulate a promotion in %s", state)
 	}
 	if err := os.WriteFile(path, []byte(asked), 0o600); err != nil {
 		t.Fatal(err)
@@ -277,7 +277,7 @@ func TestAgent_recruitDistrustsAPromotion(t *testing.T) {
 	n2.startAgent()
 	r := n2.runOrder(pgcluster.Order{Kind: pgcluster.OrderRecruit, Stamp: stamp(2, 20)})
 	if after, _ := n2.postmasterPID(); after == pid {
-		t.Error("the server that may promote itself still runs")
+		t.Error("the server is still running, although it could promote itself")
 	}
 	if r.Role != pgcluster.RoleStandby || r.Recruited != 2 || !r.PositionKnown {
 		t.Errorf("recruit reports %+v", r)

@@ -43,7 +43,7 @@ func TestAgent_usesHostSpecificInitialSettings(t *testing.T) {
 	}
 	check(nodes[0], "24MB", "5MB")
 	if got := query[string](t, nodes[0].connectAdmin(), "SHOW wal_keep_size"); got == "1GB" { // Earlier versions of xpd saved this setting, which must be ignored.
-		t.Errorf("n1 keeps %s of WAL, whatever its disk", got)
+		t.Errorf("n1 keeps %s of WAL, regardless of its disk size", got)
 	}
 	check(nodes[1], "128MB", "4MB")
 	check(nodes[2], "20MB", "5MB")

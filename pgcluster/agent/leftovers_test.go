@@ -27,7 +27,7 @@ func TestAgent_partlyRewoundData(t *testing.T) {
 	n1.startAgent()
 	r := n1.awaitReport("a look at the data", func(r pgcluster.Report) bool { return r.Process != pgcluster.ProcessStarting })
 	if r.Role != pgcluster.RoleNone || r.PositionKnown {
-		t.Errorf("half a rewind is reported as role %q, position known: %v", r.Role, r.PositionKnown)
+		t.Errorf("a partly rewound node is reported as role %q, position known: %v", r.Role, r.PositionKnown)
 	}
 	for i, o := range []pgcluster.Order{
 		{Kind: pgcluster.OrderRecruit, Stamp: stamp(3, 30)},
@@ -38,7 +38,7 @@ func TestAgent_partlyRewoundData(t *testing.T) {
 			return r.Order.Stamp == o.Stamp && (r.Order.Error != "" || r.Order.Done)
 		})
 		if r.Order.Done || r.Recruited == 3 || r.Running() {
-			t.Errorf("order %d: %s was carried out on half a rewind: %+v", i, o.Kind, r)
+			t.Errorf("order %d: %s was carried out on a partly rewound node: %+v", i, o.Kind, r)
 		}
 	}
 }
@@ -115,11 +115,11 @@ func TestAgent_confirmsARuleByANewSession(t *testing.T) {
 		return r.SyncNames == "ANY 2 (n2)"
 	})
 	if r.Order.SyncSeq != 0 {
-		t.Errorf("rule %d is confirmed by a session that was there before", r.Order.SyncSeq)
+		t.Errorf("rule %d is confirmed by a session that predates the rule", r.Order.SyncSeq)
 	}
 	r = n1.awaitReport("a stall", func(r pgcluster.Report) bool { return r.ConnectStalled >= 2*time.Second })
 	if r.Order.SyncSeq != 0 {
-		t.Errorf("rule %d is confirmed while the postmaster knows nothing of it", r.Order.SyncSeq)
+		t.Errorf("rule %d is confirmed before the postmaster has loaded it", r.Order.SyncSeq)
 	}
 	if err := syscall.Kill(postmaster, syscall.SIGCONT); err != nil {
 		t.Fatal(err)

@@ -51,7 +51,7 @@ func TestAgent_asRootFollowsNoLinkToRootOwnedFiles(t *testing.T) {
 		t.Errorf("PostgreSQL's user got a copy of %q", copied)
 	}
 	if files, err := os.ReadDir(rootOwnedDir); err != nil || len(files) != 1 {
-		t.Errorf("root's folder holds %v (%v), want its one file", files, err)
+		t.Errorf("root's directory contains %v (%v), want only its own file", files, err)
 	}
 	if !strings.Contains(r.Order.Error, "permission denied") {
 		t.Errorf("the order failed with %q, want permission denied", r.Order.Error)

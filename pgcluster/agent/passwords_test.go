@@ -23,7 +23,7 @@ func TestAgent_anotherSecret(t *testing.T) {
 		n.startAgent()
 	}
 	if _, err := n1.tryConnectService(); err == nil {
-		t.Fatal("the new password works before anybody has set it: this tests nothing")
+		t.Fatal("invalid test setup: the new password works before it is set")
 	}
 	n1.runOrder(pgcluster.Order{Kind: pgcluster.OrderLead, Stamp: stamp(1, 11), Sync: anyOf(1, "n2"), Barrier: true, Open: true})
 	if now, _ := n1.postmasterPID(); now != pid {

@@ -50,7 +50,7 @@ func TestAgent_reportsManualChanges(t *testing.T) {
 
 	exec(t, admin, "CREATE ROLE shop LOGIN PASSWORD 'swordfish'")
 	if _, err := pgx.Connect(t.Context(), n.dsn("shop", "swordfish", agent.Database)); err == nil || !strings.Contains(err.Error(), "permission denied") {
-		t.Errorf("an application gets into xpd's database: %v", err)
+		t.Errorf("an application can connect to xpd's database: %v", err)
 	}
 	n.awaitReport("the crowd", func(r pgcluster.Report) bool {
 		for { // Refill on every poll, because the agent may have held a connection slot briefly.
@@ -71,6 +71,6 @@ func TestAgent_reportsManualChanges(t *testing.T) {
 	runAsPostgres(t, "pg_ctl", "-D", filepath.Join(n.opts.Dir, "pg", "data"), "-w", "-m", "fast", "stop")
 	r := n.awaitReport("the end", func(r pgcluster.Report) bool { return r.Down() })
 	if !r.ByOthers || !strings.Contains(r.LastError, "shut down outside xpd") {
-		t.Errorf("a stop by hand is reported as %s, by others %v: %s", r.Process, r.ByOthers, r.LastError)
+		t.Errorf("a manual stop is reported as %s, stopped by others %v: %s", r.Process, r.ByOthers, r.LastError)
 	}
 }

@@ -43,7 +43,7 @@ func TestAgent_F21_staleStandbyFirstUp(t *testing.T) {
 	n1.runOrder(lead)
 	n3.awaitReport("replay", caughtUp(n1))
 	if got := query[int](t, n3.connectService(), "SELECT count(*)::int FROM t"); got != 1 || !os.SameFile(before, statDataDir(t, n3)) {
-		t.Errorf("%d rows; or it was cloned", got)
+		t.Errorf("the node has %d rows, or was cloned", got)
 	}
 }
 
@@ -162,7 +162,7 @@ func TestAgent_rewindOutlastsItsUpstream(t *testing.T) {
 	n1.awaitReport("end of the order", func(r pgcluster.Report) bool { return r.Order.Stamp == follow.Stamp && r.Order.Done })
 	checkRejoined(t, n1, n2)
 	if !os.SameFile(before, statDataDir(t, n1)) {
-		t.Error("a complete rewind was thrown away")
+		t.Error("a completed rewind was discarded")
 	}
 }
 
@@ -179,7 +179,7 @@ func TestAgent_F28_WALMissingForARewind(t *testing.T) {
 	n1.runOrder(pgcluster.Order{Kind: pgcluster.OrderFollow, Stamp: stamp(2, 24), Upstream: "n2", Lineage: lineage})
 	checkRejoined(t, n1, n2)
 	if os.SameFile(before, statDataDir(t, n1)) {
-		t.Error("it was rewound without the WAL for it")
+		t.Error("the node was rewound without the required WAL")
 	}
 }
 
@@ -207,7 +207,7 @@ func TestAgent_findsEndOfWALAfterCrash(t *testing.T) {
 	checkRejoined(t, n1, n2)
 	const meanwhile = 64 << 10 // an allowance for heartbeats and other WAL before the kill
 	if kept := n1.Report().SetAside; len(kept) != 1 || kept[0].To < end || kept[0].To > end+meanwhile {
-		t.Errorf("set aside: %+v, want WAL to %v or a little more", kept, end)
+		t.Errorf("diverged WAL: %+v, want WAL up to %v or slightly beyond", kept, end)
 	}
 }
 
@@ -236,7 +236,7 @@ func checkRejoined(t *testing.T, n1, n2 *node) {
 		t.Errorf("sum of t = %d, want 7", got)
 	}
 	if len(r.SetAside) != 1 {
-		t.Fatalf("set aside: %+v, want one", r.SetAside)
+		t.Fatalf("diverged WAL: %+v, want one copy", r.SetAside)
 	}
 	kept := r.SetAside[0]
 	files, err := filepath.Glob(filepath.Join(kept.Path, "0000*"))
@@ -246,7 +246,7 @@ func checkRejoined(t *testing.T, n1, n2 *node) {
 	fork := n2.Report().Lineage[0]
 	if kept.From != (pgcluster.Position{Timeline: fork.Parent, LSN: fork.At}) || kept.To <= kept.From.LSN ||
 		kept.Bytes != int64(len(files))<<22 || kept.At.IsZero() {
-		t.Errorf("set aside: %+v, of %d files; they parted at %v", kept, len(files), fork)
+		t.Errorf("diverged WAL: %+v, with %d files; the timelines diverged at %v", kept, len(files), fork)
 	}
 	if left, _ := filepath.Glob(filepath.Join(n1.opts.Dir, "pg", "*[.-]*")); len(left) != 0 {
 		t.Errorf("left over: %v", left)
@@ -301,7 +301,7 @@ func TestAgent_F29_diskFull(t *testing.T) {
 	n1.awaitReport("end of the order", func(r pgcluster.Report) bool { return r.Order.Done })
 	checkRejoined(t, n1, n2)
 	if !os.SameFile(before, statDataDir(t, n1)) {
-		t.Error("it was cloned instead of rewound")
+		t.Error("the node was cloned instead of rewound")
 	}
 }
 

@@ -39,7 +39,7 @@ func TestAgent_switchover(t *testing.T) { //nolint:tparallel // the steps build 
 	n2.awaitReport("opening", func(r pgcluster.Report) bool { return r.Open == 2 })
 	exec(t, n2.connectService(), "INSERT INTO t VALUES (8)")
 	if diverged, _ := filepath.Glob(filepath.Join(n1.opts.Dir, "pg", "diverged", "*")); len(diverged) != 0 {
-		t.Errorf("a clean switchover set WAL aside: %v", diverged)
+		t.Errorf("a clean switchover saved diverged WAL: %v", diverged)
 	}
 
 	t.Run("a former primary drops the logical slots that it cannot serve", func(t *testing.T) { //nolint:paralleltest // a step
@@ -92,7 +92,7 @@ func TestAgent_clonesOnlyWhatItMay(t *testing.T) { //nolint:tparallel // the ste
 	n2.runOrder(follow)
 	for _, half := range halves {
 		if _, err := os.Stat(half); !errors.Is(err, os.ErrNotExist) {
-			t.Errorf("%s is still there: %v", half, err)
+			t.Errorf("%s was not removed: %v", half, err)
 		}
 	}
 
@@ -140,7 +140,7 @@ func TestAgent_clonesOnlyWhatItMay(t *testing.T) { //nolint:tparallel // the ste
 		n2.runOrder(follow)
 		for _, f := range []string{marker, trace} {
 			if _, err := os.Stat(f); !errors.Is(err, os.ErrNotExist) {
-				t.Errorf("%s is still there: %v", f, err)
+				t.Errorf("%s was not removed: %v", f, err)
 			}
 		}
 		n2.awaitReport("replay", caughtUp(n1))
@@ -176,7 +176,7 @@ func TestAgent_F26_sameTimelineTwice(t *testing.T) {
 		t.Errorf("sum of t = %d, want 1", got)
 	}
 	if saved, _ := filepath.Glob(filepath.Join(n2.opts.Dir, "pg", "diverged", "2-*", "00000002*")); len(saved) == 0 {
-		t.Error("the loser's WAL was not kept")
+		t.Error("the old primary's diverged WAL was not saved")
 	}
 }
 
@@ -209,7 +209,7 @@ func TestAgent_rewindsOnlyWithinTheEpoch(t *testing.T) {
 		return strings.Contains(r.Order.Error, "in epoch 2: the node is no longer the primary") || strings.Contains(r.Order.Error, `slot "xpd_2_n3" does not exist`)
 	})
 	if refused.Followed >= 2 {
-		t.Errorf("it says that it has followed epoch %d", refused.Followed)
+		t.Errorf("the node reports that it has followed epoch %d", refused.Followed)
 	}
 	n3.runOrder(pgcluster.Order{Kind: pgcluster.OrderFollow, Stamp: stamp(3, 24), Upstream: "n2", Lineage: r.Lineage})
 	n3.awaitReport("replay", caughtUp(n2))
@@ -229,10 +229,10 @@ func TestAgent_rejoinsTheHardWay(t *testing.T) {
 		t.Errorf("sum of t on the standby that was ahead = %d, want 1", got)
 	}
 	if saved, _ := filepath.Glob(filepath.Join(n3.opts.Dir, "pg", "diverged", "1-*", "00000001*")); len(saved) == 0 {
-		t.Error("what the standby had was not kept")
+		t.Error("the standby's diverged WAL was not saved")
 	}
 	if kept := n3.Report().SetAside; len(kept) != 1 || kept[0].To != end.LSN {
-		t.Errorf("set aside: %+v, want WAL to %v", kept, end.LSN)
+		t.Errorf("diverged WAL: %+v, want WAL up to %v", kept, end.LSN)
 	}
 
 	n3.runOrder(pgcluster.Order{Kind: pgcluster.OrderStop, Stamp: stamp(2, 24)})
@@ -264,7 +264,7 @@ func TestAgent_stopsOnExitIfAsked(t *testing.T) {
 	n1.runOrder(pgcluster.Order{Kind: pgcluster.OrderInit, Stamp: stamp(1, 1)})
 	n1.stopAgent(false)
 	if pid, ok := n1.postmasterPID(); ok {
-		t.Errorf("postmaster %d is still there", pid)
+		t.Errorf("postmaster %d is still running", pid)
 	}
 	n1.startAgent()
 	r := n1.awaitReport("the state of what was stopped", func(r pgcluster.Report) bool { return r.Process == pgcluster.ProcessStopped })

@@ -42,7 +42,7 @@ func TestAgent_runningSettings(t *testing.T) {
 		}
 	}
 	if s := found["max_connections"]; s.Written != "60" || s.Value == "60" || !s.Pending {
-		t.Errorf("%+v: want 60 written, something else in force, and that it waits for a restart", s)
+		t.Errorf("%+v: want 60 configured, another value in effect, and a pending restart", s)
 	}
 	if _, listed := found["enable_seqscan"]; listed {
 		t.Error("a setting with its default value is listed")

@@ -74,11 +74,11 @@ func TestAgent_hostileSettings(t *testing.T) {
 	exec(t, admin, "ALTER DATABASE postgres SET default_transaction_read_only = on")
 	for _, n := range nodes {
 		if r := n.applyConfig(2, n.opts.Members, hostileSettings()); len(r.Refused) != 0 {
-			t.Errorf("%s refuses %s: this tests less than it should", n.member.ID, strings.Join(r.Refused, "; "))
+			t.Errorf("invalid test setup: %s refuses %s", n.member.ID, strings.Join(r.Refused, "; "))
 		}
 	}
 	if _, err := n1.tryConnectService(); err == nil {
-		t.Fatal("sessions take no notice of the settings: this tests nothing")
+		t.Fatal("invalid test setup: the settings do not affect sessions")
 	}
 
 	n1.kill9()

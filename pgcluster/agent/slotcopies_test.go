@@ -180,7 +180,7 @@ func checkNoChangeMissed(t *testing.T, n *node, want []string) {
 	t.Helper()
 	got := readSlotChanges(t, n, false)
 	if len(got) < len(want) || !slices.Equal(got[len(got)-len(want):], want) {
-		t.Fatalf("%s: the slot's reader gets\n%s\nand should at the end get\n%s", n.member.ID, strings.Join(got, "\n"), strings.Join(want, "\n"))
+		t.Fatalf("%s: the slot's consumer receives\n%s\nwhich should end with\n%s", n.member.ID, strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
 	if len(want) == 0 {
 		t.Fatal("nothing was left to read")

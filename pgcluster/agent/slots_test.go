@@ -173,7 +173,7 @@ func TestAgent_F41_aStandbyAwayThroughAFailover(t *testing.T) {
 			n3.runOrder(pgcluster.Order{Kind: pgcluster.OrderFollow, Stamp: stamp(epoch, 32), Upstream: "n2", Lineage: r.Lineage})
 			n3.awaitReport("replay", caughtUp(n2))
 			if !os.SameFile(before, statDataDir(t, n3)) {
-				t.Error("it was cloned")
+				t.Error("the standby was cloned")
 			}
 		})
 	}
@@ -211,7 +211,7 @@ func TestAgent_F41_aStandbyAwayForTooLong(t *testing.T) {
 	n2.runOrder(pgcluster.Order{Kind: pgcluster.OrderFollow, Stamp: stamp(1, 21), Upstream: "n1"})
 	n2.awaitReport("replay", caughtUp(n1))
 	if os.SameFile(before, statDataDir(t, n2)) {
-		t.Error("it follows, although the WAL that it lacks must be gone")
+		t.Error("the standby is streaming, although the WAL that it needs should be gone")
 	}
 	if !query[bool](t, n1.connectAdmin(), "SELECT active AND wal_status <> 'lost' FROM pg_replication_slots WHERE slot_name = 'xpd_1_n2'") {
 		t.Error("the slot is not in use")

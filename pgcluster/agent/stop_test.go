@@ -56,7 +56,7 @@ func TestAgent_pledgesBeforeItsProcessesHaveEnded(t *testing.T) {
 	n1.submitOrder(pgcluster.Order{Kind: pgcluster.OrderStop, Stamp: stamp(2, 20), Upstream: "n2"}) // The suspended n2 cannot receive all WAL.
 	r := n1.awaitReport("pledge", func(r pgcluster.Report) bool { return r.Shut() })
 	if pid, ok := n1.postmasterPID(); !ok || pid != postmaster || !r.Ending || r.Down() {
-		t.Errorf("the report says that nothing is left of a server that has not ended: %+v", r)
+		t.Errorf("the report shows no processes, although the server has not exited: %+v", r)
 	}
 	if r.Recruited != 2 || !r.PositionKnown || r.Role != pgcluster.RolePrimary {
 		t.Errorf("stopped primary reports %+v", r)

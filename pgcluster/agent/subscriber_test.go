@@ -90,6 +90,6 @@ func TestAgent_subscriptionContinues(t *testing.T) {
 	const wrong = `SELECT coalesce(array_agg(i), '{}') FROM generate_series(2, $1::int) i LEFT JOIN t ON id = i
 WHERE id IS NULL OR w IS DISTINCT FROM CASE i % 2 WHEN 0 THEN i END`
 	if got := query[[]int](t, conn, wrong, last+1); len(got) != 0 {
-		t.Errorf("of rows 2 to %d the subscriber lacks, or got wrongly, %v", last+1, got)
+		t.Errorf("among rows 2 to %d, these are missing or wrong on the subscriber: %v", last+1, got)
 	}
 }

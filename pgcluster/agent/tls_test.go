@@ -200,7 +200,7 @@ func TestAgent_TLS(t *testing.T) { //nolint:tparallel // the steps build on each
 		n2.awaitReport("opening", func(r pgcluster.Report) bool { return r.Open == 2 })
 		checkStreamEncrypted(t, n2, "n1")
 		if saved, _ := filepath.Glob(filepath.Join(n1.opts.Dir, "pg", "diverged", "1-*", "00000001*")); len(saved) == 0 {
-			t.Error("it was not rewound: no WAL was set aside")
+			t.Error("the node was not rewound: no diverged WAL was saved")
 		}
 		if got := query[int](t, n1.connectSocket(agent.Database), "SELECT count(*)::int FROM t"); got != 0 {
 			t.Errorf("%d rows of the lost commit are back", got)

@@ -54,7 +54,7 @@ func TestAgent_failoverWaitsForNoQuery(t *testing.T) {
 		ended := nd.awaitReport("word of the ended session", func(r pgcluster.Report) bool { return r.Ended != nil }).Ended
 		want := "session " + itoa(int(reader.PgConn().PID())) + ` of "` + reader.Config().User + `" in "postgres" (nightly)`
 		if len(ended.Sessions) != 1 || !strings.HasPrefix(ended.Sessions[0], want) {
-			t.Errorf("%s says that it ended %q, want %s alone", nd.member.ID, ended.Sessions, want)
+			t.Errorf("%s reports that it terminated %q, want only %s", nd.member.ID, ended.Sessions, want)
 		}
 	}
 }

@@ -140,7 +140,7 @@ func eventually(t *testing.T, what string, ok func() bool) {
 	for !ok() {
 		select {
 		case <-ctx.Done():
-			t.Fatalf("%s: not in time", what)
+			t.Fatalf("%s: timed out", what)
 		case <-tick.C:
 		}
 	}
@@ -196,7 +196,7 @@ func TestRun_closesPostgresAfterTheLease(t *testing.T) {
 	}
 	text, err := os.ReadFile(watchdog)
 	if err != nil || len(text) < 2 || strings.Trim(string(text), "\x00") != "V" || text[len(text)-1] != 'V' {
-		t.Errorf("the watchdog got %q, %v: want that it was petted, and disarmed once there was nothing to guard", text, err)
+		t.Errorf("the watchdog got %q, %v: want keepalives, and to be disarmed once there is no primary to guard", text, err)
 	}
 	c.Start(0)
 }

@@ -67,7 +67,7 @@ func TestPools_waitForTheLease(t *testing.T) {
 	<-lease.waiting
 	stop()
 	if err := <-done; !errors.Is(err, context.Canceled) || errors.Is(err, pool.ErrUnknown) {
-		t.Errorf("Read() without a lease = %v, want that it waited", err)
+		t.Errorf("Read() without a lease = %v, want it to wait", err)
 	}
 
 	select { // Discard a signal from an earlier caller.

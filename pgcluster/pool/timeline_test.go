@@ -82,7 +82,7 @@ func TestDo_asksAPromotedServerForItsTimeline(t *testing.T) {
 			case tt.runs && (err != nil || !slices.Contains(warm, pid)):
 				t.Errorf("Do() = %v on backend %d, want nil on one of %v, which were opened on the standby", err, pid, warm)
 			case !tt.runs && (!errors.Is(err, context.Canceled) || pid != 0):
-				t.Errorf("Do() = %v on backend %d, want that it waits", err, pid)
+				t.Errorf("Do() = %v on backend %d, want it to wait", err, pid)
 			}
 		})
 	}

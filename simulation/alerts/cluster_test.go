@@ -177,7 +177,7 @@ func (b *bed) checkOpenPortHidesNames(ctx context.Context, t *testing.T) {
 		must(t, err)
 		for _, name := range []string{"checkout_button", "search_columns", "template1", `"held"`, "xpd_admin", "datname=", "experiment="} {
 			if strings.Contains(string(text), name) {
-				t.Fatalf("the open port tells %s", name)
+				t.Fatalf("the unauthenticated port reveals %s", name)
 			}
 		}
 		for _, line := range []string{"pg_up 1", "pg_settings_max_connections{", "xpd_rule_failures_total ", "xpd_raft_term "} {
@@ -256,7 +256,7 @@ func (b *bed) checkExpressions(ctx context.Context, t *testing.T) {
 		{expr: `up / xpd_node_info`, panel: true},
 	} {
 		if len(b.findMissing(wrong)) == 0 {
-			t.Errorf("nothing is found wrong with %+v", wrong)
+			t.Errorf("no problem is reported for %+v", wrong)
 		}
 	}
 }

@@ -42,7 +42,7 @@ var sessionSpecificSeries = regexp.MustCompile(`^pg_(stat_activity_|locks_|stat_
 // column.
 var pidAsSlot = regexp.MustCompile(`slot_name="\d+",state=`)
 
-// TestExporter_inOtherDebians runs TestExporter with the versions that this machine lacks.
+// The test runs TestExporter in other Debian releases, for the PostgreSQL versions that this machine lacks.
 func TestExporter_inOtherDebians(t *testing.T) { //nolint:tparallel // one at a time
 	t.Parallel()
 	program := requireProgram(t, exporter)
@@ -99,7 +99,7 @@ func TestExporter(t *testing.T) {
 			return complaints
 		})
 		if t.Logf("%s: %d series and types agree", c.Name(i), len(agreed)); len(agreed) < 500 {
-			t.Error("that is too few")
+			t.Error("too few series were compared")
 		}
 	}
 }

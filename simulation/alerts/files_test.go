@@ -117,7 +117,7 @@ func listExpressions(t *testing.T, instance string) []expression {
 		}
 		for _, p := range board.Panels {
 			if len(p.Targets) == 0 {
-				t.Errorf("%s%s asks for nothing; panels in rows are not looked into", name, p.Title)
+				t.Errorf("%s%s has no query; this test does not check panels inside rows", name, p.Title)
 			}
 			for _, target := range p.Targets {
 				all = append(all, expression{name + p.Title, fill(target.Expr), target.LegendFormat, true})

@@ -189,7 +189,7 @@ func (s *story) restoreWholeCluster() {
 	}
 	before := count()
 	if s.requestTreatments("after"); count() != before+1 {
-		s.t.Error("every node has answered from what it remembered of the time after the target")
+		s.t.Error("every node responded from its cache of the time after the target")
 	}
 
 	s.must(s.StartNode(s.dead)) // The node has data from before the restore, and WAL to archive.
@@ -201,7 +201,7 @@ func (s *story) restoreWholeCluster() {
 	}
 	s.awaitRun(pgcluster.JobFull, began)
 	if got := s.restoreAndReadOrders("--at", s.afterDelete); got != "e" {
-		s.t.Errorf("at %s, which the restore has given up, there were the orders %q", s.afterDelete, got)
+		s.t.Errorf("at %s, on the abandoned timeline, the orders are %q", s.afterDelete, got)
 	}
 }
 
@@ -211,7 +211,7 @@ func (s *story) addNodeFromBackup() {
 	s.must(err)
 	s.ready()
 	if log := s.Log(id); !strings.Contains(log, "restored the data from a backup") || queryNode[string](s.bed, id, ordersSQL) != "a b c d f g" {
-		s.t.Errorf("%s has not come from the backup:\n%s", id, log)
+		s.t.Errorf("%s was not restored from the backup:\n%s", id, log)
 	}
 	s.pgctl("switchover", "-y")
 	s.ready()

@@ -70,13 +70,13 @@ func TestGuard_reportsUnexpectedExit(t *testing.T) {
 	<-guarded.Done()
 	death, ok := errors.AsType[*DeathError](context.Cause(guarded))
 	if !ok || death.Node != "n1" || death.Log != "out of luck\n" || !strings.Contains(death.Error(), "exit status 3") {
-		t.Errorf("cause = %v, want the death of n1 with what it logged and how it ended", context.Cause(guarded))
+		t.Errorf("cause = %v, want the exit of n1 with its log and exit status", context.Cause(guarded))
 	}
 	if death != nil && !strings.Contains(death.Command, " run --node n1 --cluster n1=127.0.0.1:") {
-		t.Errorf("it was started by %q, want what starts it again", death.Command)
+		t.Errorf("the node was started by %q, want the command that restarts it", death.Command)
 	}
 	if err := c.Stop(ctx); err != nil {
-		t.Errorf("Stop() = %v, though the death was told", err)
+		t.Errorf("Stop() = %v, although the exit was already reported", err)
 	}
 }
 
@@ -99,7 +99,7 @@ func TestStop_isNoDeath(t *testing.T) {
 	}
 	awaitLog(ctx, t, c, "up\nbye\n")
 	if err := context.Cause(guarded); err != nil {
-		t.Errorf("an ordered stop counts as %v", err)
+		t.Errorf("a requested stop is reported as %v", err)
 	}
 }
 
@@ -128,7 +128,7 @@ func TestStop_killsProcessThatIgnoresSIGTERM(t *testing.T) {
 	hurry, cancelHurry := context.WithTimeout(ctx, 50*time.Millisecond)
 	defer cancelHurry()
 	if err := c.Stop(hurry); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("Stop() = %v, want that it ran out of time", err)
+		t.Errorf("Stop() = %v, want a timeout", err)
 	}
 	if c.nodes["n1"].xpd.running() {
 		t.Error("xpd of n1 still runs")
@@ -237,7 +237,7 @@ func TestOpen_reusesExistingDirectory(t *testing.T) {
 	}
 	o.BasePort, o.Nodes = 0, 5
 	if _, err := Open(o); err == nil || !strings.Contains(err.Error(), "another process") {
-		t.Errorf("Open() of a folder that is open = %v, want that another process holds it", err)
+		t.Errorf("Open() of a directory in use = %v, want an error that another process holds it", err)
 	}
 	stopCluster(t, first)
 	again, err := Open(o)
@@ -245,7 +245,7 @@ func TestOpen_reusesExistingDirectory(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := pgcluster.FormatMembers(again.Members()); got != want {
-		t.Errorf("a used folder has members %s, want still %s", got, want)
+		t.Errorf("a reopened directory has the members %s, want %s", got, want)
 	}
 	if now, err := os.ReadFile(filepath.Join(again.Dir(), secretFile)); err != nil || string(now) != string(secret) {
 		t.Errorf("the secret changed (%v)", err)
@@ -253,7 +253,7 @@ func TestOpen_reusesExistingDirectory(t *testing.T) {
 	stopCluster(t, again)
 	o.BasePort = 9401
 	if _, err := Open(o); err == nil || !strings.Contains(err.Error(), "--base-port 9301") {
-		t.Errorf("Open() with other ports = %v, want an error that says which it has", err)
+		t.Errorf("Open() with other ports = %v, want an error that names the existing ports", err)
 	}
 }
 
@@ -277,7 +277,7 @@ func TestOpen_onHosts(t *testing.T) {
 		t.Errorf("members %s, want %s", got, want)
 	}
 	if err := c.checkPorts(); err != nil {
-		t.Errorf("ports of hosts of their own: %v", err)
+		t.Errorf("ports on separate hosts: %v", err)
 	}
 	args := c.buildCommand(c.nodes["n2"]).Args
 	if !slices.Equal(args[:6], []string{"on", "second", "env", "XPD_HOST_SHARE=2", program, "run"}) || !slices.Contains(args, "--unprotected") {
@@ -355,7 +355,7 @@ func TestPrepareDir_belowAPrivateFolder(t *testing.T) {
 	dir := filepath.Join(private, ".local")
 	got, err := prepareDir(dir, "postgres", elsewhere)
 	if err != nil || filepath.Dir(got) != elsewhere {
-		t.Fatalf("prepareDir() = %q, %v; want a folder in %s", got, err, elsewhere)
+		t.Fatalf("prepareDir() = %q, %v; want a directory in %s", got, err, elsewhere)
 	}
 	if again, err := prepareDir(dir, "postgres", elsewhere); err != nil || again != got {
 		t.Errorf("prepareDir() again = %q, %v; want %q", again, err, got)
@@ -365,11 +365,11 @@ func TestPrepareDir_belowAPrivateFolder(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := prepareDir(solid, "postgres", elsewhere); err == nil || !strings.Contains(err.Error(), "cannot enter "+private) {
-		t.Errorf("prepareDir() of a real folder there = %v, want an error that names %s", err, private)
+		t.Errorf("prepareDir() of an existing directory = %v, want an error that names %s", err, private)
 	}
 	plain := filepath.Join(root, "plain")
 	if got, err := prepareDir(plain, "postgres", elsewhere); err != nil || got != plain {
-		t.Errorf("prepareDir() of a reachable folder = %q, %v; want itself", got, err)
+		t.Errorf("prepareDir() of an accessible directory = %q, %v; want the same directory", got, err)
 	}
 }
 

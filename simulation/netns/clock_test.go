@@ -173,7 +173,7 @@ func (b *bed) stepClock(ctx context.Context, r faultRun, host pgcluster.NodeID, 
 		return err
 	}
 	if off := time.Until(now) - offset; off.Abs() > time.Minute {
-		return fmt.Errorf("the clock of %s is %s off the %s that it should be off", host, time.Until(now), offset)
+		return fmt.Errorf("the clock of %s has an offset of %s, want %s", host, time.Until(now), offset)
 	}
 	r.Say("the clock of %s differs by %s", host, offset)
 	if err := r.Hold(ctx, observationPeriod); err != nil {

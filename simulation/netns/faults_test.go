@@ -282,7 +282,7 @@ func TestF16_hostOfAStandbyLost(t *testing.T) { //nolint:paralleltest // see abo
 			took := time.Since(at)
 			r.Say("the sync set shrinks after %.1f s", took.Seconds())
 			if took > shrinkBound {
-				return fmt.Errorf("the sync set counts on the lost host for %.1f s, want at most %s", took.Seconds(), shrinkBound)
+				return fmt.Errorf("the sync set includes the lost host for %.1f s, want at most %s", took.Seconds(), shrinkBound)
 			}
 			return r.repair(ctx, func() error { return r.Cluster.StartNode(lost) })
 		})
@@ -373,7 +373,7 @@ func (r faultRun) checkStaleOrderRefused(ctx context.Context, primary pgcluster.
 		Node: primary, Kind: pgcluster.OrderStop, Stamp: pgcluster.Stamp{Epoch: epoch, Term: math.MaxUint32},
 	})
 	if !errors.Is(err, pgcluster.ErrStaleOrder) {
-		return fmt.Errorf("%s took an order of epoch %d: %w", primary, epoch, cmp.Or(err, errors.New("accepted")))
+		return fmt.Errorf("%s accepted an order of epoch %d: %w", primary, epoch, cmp.Or(err, errors.New("accepted")))
 	}
 	r.Say("%s refuses an order of epoch %d: %v", primary, epoch, err)
 	return nil

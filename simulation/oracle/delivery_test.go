@@ -39,6 +39,6 @@ func TestJudge_Losses_leaveOutWhatNobodyWasTold(t *testing.T) {
 		{Experiment: "button", UnitType: stranger.User.Type, Unit: stranger.User.ID},
 	})
 	if _, lost := j.Losses(); lost != 0 || len(j.Found) != 1 {
-		t.Errorf("%d are lost, and found is %v; want none, and the row of the one who never asked", lost, j.Found)
+		t.Errorf("%d are lost, with the findings %v; want no loss, and a finding for the unit that made no request", lost, j.Found)
 	}
 }

@@ -28,7 +28,7 @@ func simulateWorld(t *testing.T, seed uint64, f fault) *oracle.Judge {
 		s.now = s.now.Add(10 * time.Millisecond)
 		got, err := s.edit(e)
 		if (err != nil) != (e.Refused != "") {
-			t.Fatalf("seed %d: somebody %s: %v, to be refused by %q", seed, e.Text, err, e.Refused)
+			t.Fatalf("seed %d: the edit %s returned %v; the expected refusal is %q", seed, e.Text, err, e.Refused)
 		}
 		if err != nil {
 			return

@@ -40,6 +40,6 @@ func TestRun(t *testing.T) {
 		t.Error(err)
 	}
 	if r.Visits != 2**people || r.Assignments < *people || len(r.Checked) < 14 {
-		t.Errorf("%d visits, %d assignments, checked %v: too little happened", r.Visits, r.Assignments, r.Checked)
+		t.Errorf("too little activity: %d visits, %d assignments, checked %v", r.Visits, r.Assignments, r.Checked)
 	}
 }

@@ -141,7 +141,7 @@ func (d *demo) compareSinks(ctx context.Context) {
 	for _, s := range d.servers {
 		c := s.read()
 		if c.Through != end || !c.Whole || end.Generation != d.followed.Generation {
-			d.t.Fatalf("%s is at %v (whole: %v), xpd at %v, and was at %v", s.name, c.Through, c.Whole, end, d.followed)
+			d.t.Fatalf("%s is at the offset %v (backfill complete: %v), xpd at %v, and the previous offset was %v", s.name, c.Through, c.Whole, end, d.followed)
 		}
 		rows := pipeline.Current(c.Records, end)
 		if diff := cmp.Diff(want, computeSums(rows)); diff != "" {

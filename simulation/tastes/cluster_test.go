@@ -60,7 +60,7 @@ func (b *bed) xpd(code int, command, says string) {
 	cmd.Stdin = strings.NewReader("\ufefftea/1\r\n\r\nGröße 42, blau\r\n")
 	out, _ := cmd.CombinedOutput()
 	if cmd.ProcessState.ExitCode() != code || !strings.Contains(string(out), says) {
-		b.t.Fatalf("xpd %s ends with %d, want %d and %q:\n%s", command, cmd.ProcessState.ExitCode(), code, says, out)
+		b.t.Fatalf("xpd %s exits with %d, want %d and %q:\n%s", command, cmd.ProcessState.ExitCode(), code, says, out)
 	}
 }
 
@@ -97,7 +97,7 @@ func TestCluster(t *testing.T) { //nolint:paralleltest // the steps build on eac
 	var text strings.Builder
 	must(t, shown.Report.WriteText(&text))
 	if shown.Report.Gist().Outcome != content.OutcomeWon || !strings.Contains(shown.Report.Answer, "on sales") {
-		t.Errorf("the report finds no model ahead:\n%s", &text)
+		t.Errorf("the report names no winning model:\n%s", &text)
 	}
 
 	testModelCommands(b)

@@ -207,7 +207,7 @@ func (b *bed) checkVersionAndData(major string) {
 			b.t.Fatalf("%s runs %s, want %s", m.ID, got, major)
 		}
 		if got := b.queryNode(m.ID, rowsSQL); got != b.rows {
-			b.t.Errorf("the rows on %s come to %s, want %s", m.ID, got, b.rows)
+			b.t.Errorf("the checksum of the rows on %s is %s, want %s", m.ID, got, b.rows)
 		}
 	}
 	if diff := cmp.Diff(b.report, b.readReport(), cmpopts.EquateApprox(1e-9, 0)); diff != "" {

@@ -136,7 +136,7 @@ func TestUpgrade_toTheEnd(t *testing.T) { //nolint:paralleltest // see above
 	b.expectRestoredOrders(b.targetMajor, "first second third fourth fifth")
 	b.xpd("sink", "wait", "lake")
 	if got := b.sql("SELECT generation FROM stream"); got != generation {
-		t.Errorf("the sink has got all rows again: generation %s after %s", got, generation)
+		t.Errorf("the sink was backfilled again: generation %s after %s", got, generation)
 	}
 	b.expect(false, "upgrade -y --undo", "no old version is available for a rollback")
 	b.await("the cleanup of rollback replication", func() bool {
@@ -318,7 +318,7 @@ func (k killCase) killInPhase(b *bed, s *simulation.Session) {
 		return k.phase == "copy" || slices.ContainsFunc(now.Op.Steps, func(p failover.PhaseTime) bool { return p.Phase == k.phase }), nil
 	}))
 	if now.Op == nil && k.phase != "copy" && b.readUpgradeStatus().Reason != "" {
-		b.t.Errorf("it was given up before that phase: %s", b.readUpgradeStatus().Reason)
+		b.t.Errorf("the operation was abandoned before that phase: %s", b.readUpgradeStatus().Reason)
 	}
 	victim, phase := now.Primary, failover.Phase("none")
 	if now.Op != nil {

@@ -107,14 +107,14 @@ func TestSink_keepsEveryValueThroughAKill(t *testing.T) {
 	must(t, w.Write(t.Context(), b))
 	s.Kill()
 	if err := w.Write(t.Context(), b); err == nil {
-		t.Error("a server that is gone has taken a batch")
+		t.Error("a write to a stopped server succeeded")
 	}
 	s.Resume()
 	if diff := cmp.Diff(want, s.Records("xpd")); diff != "" {
 		t.Errorf("(-sent +read):\n%s", diff)
 	}
 	if at, whole := s.Place("xpd"); at != b.Through || !whole {
-		t.Errorf("it is at %v, whole: %v", at, whole)
+		t.Errorf("the sink is at the offset %v, backfill complete: %v", at, whole)
 	}
 	expect(t, s, `SELECT n, v, is FROM xpd.events ARRAY JOIN property_names AS n, property_values AS v, property_is_text AS is`, "a\t\"ü\\\n\t1\nb\t1.50\t0\nc\ttrue\t0")
 	expect(t, s, `SELECT changed_at FROM xpd.units WHERE unit_id = `+clickhouse.Quote(specialCharacters), "2023-11-14 22:13:20")

@@ -38,13 +38,13 @@ func TestWorld_isThatOfItsSeed(t *testing.T) {
 	t.Parallel()
 	private := cmp.AllowUnexported(world.Person{})
 	if diff := cmp.Diff(listVisits(newSmallWorld(1)), listVisits(newSmallWorld(1)), private); diff != "" {
-		t.Errorf("other visits of the same seed:\n%s", diff)
+		t.Errorf("the same seed gives different visits:\n%s", diff)
 	}
 	if diff := cmp.Diff(listEdits(newSmallWorld(1), 200), listEdits(newSmallWorld(1), 200)); diff != "" {
-		t.Errorf("other edits of the same seed:\n%s", diff)
+		t.Errorf("the same seed gives different edits:\n%s", diff)
 	}
 	if cmp.Equal(listVisits(newSmallWorld(1)), listVisits(newSmallWorld(2)), private) || cmp.Equal(listEdits(newSmallWorld(1), 20), listEdits(newSmallWorld(2), 20)) {
-		t.Error("two seeds have the same people or edits")
+		t.Error("two seeds give the same users or edits")
 	}
 }
 
@@ -96,7 +96,7 @@ func TestExperimenter(t *testing.T) {
 		client.ProblemSlotsTaken, client.ProblemInvalid, client.ProblemStaleETag, client.ProblemBadTransition,
 	} {
 		if !kinds[want] {
-			t.Errorf("nobody ever makes an edit %s", want)
+			t.Errorf("no generated edit is of the kind %s", want)
 		}
 	}
 }

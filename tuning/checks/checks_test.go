@@ -194,6 +194,6 @@ func TestAll_areInTheManual(t *testing.T) {
 	slices.Sort(documented)
 	slices.Sort(codes)
 	if !slices.Equal(documented, codes) {
-		t.Errorf("the manual has\n%q, there are\n%q", documented, codes)
+		t.Errorf("the manual lists\n%q, but the checks are\n%q", documented, codes)
 	}
 }

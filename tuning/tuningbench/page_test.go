@@ -81,14 +81,14 @@ func TestPage_showsWhatIsRecorded(t *testing.T) {
 	before, rest, ok := strings.Cut(string(text), begin)
 	_, after, ended := strings.Cut(rest, end)
 	if !ok || !ended {
-		t.Fatalf("%s has no place for what is recorded", page)
+		t.Fatalf("%s has no markers for the recorded results", page)
 	}
 	want := before + begin + recorded.Markdown() + "\n" + describeUnmeasuredSettings(t) + end + after
 	if want == string(text) {
 		return
 	}
 	if !*update {
-		t.Fatalf("%s shows something else than tuning/measured.json: run go test ./tuning/tuningbench -run Page -update", page)
+		t.Fatalf("%s differs from tuning/measured.json: run go test ./tuning/tuningbench -run Page -update", page)
 	}
 	if err := os.WriteFile(page, []byte(want), 0o644); err != nil {
 		t.Fatal(err)

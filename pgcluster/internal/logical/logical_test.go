@@ -191,7 +191,7 @@ func TestStream_replicatesAllChanges(t *testing.T) {
 	}
 	left := append(from.mustQuery("shop", "SELECT slot_name FROM pg_replication_slots"), to.mustQuery("shop", "SELECT subname FROM pg_subscription")...)
 	if len(left) > 0 || strings.Contains(strings.Join(want, "\n"), logical.SlotPrefix) {
-		t.Errorf("something of the stream is left: %v", left)
+		t.Errorf("objects of the stream remain: %v", left)
 	}
 }
 

@@ -105,7 +105,7 @@ host all xpd_admin fd00::2/128 scram-sha-256
 		t.Errorf("with TLS (-want +got):\n%s", diff)
 	}
 	if got := (Node{Members: []pgcluster.Member{{Host: "all"}}}).HBAConf(Ordered{}, none); !strings.Contains(got, "host all xpd_admin \"all\" scram") {
-		t.Errorf("a host that is called all lets everybody in:\n%s", got)
+		t.Errorf("a host with the name all admits every address:\n%s", got)
 	}
 	loopback := Node{Members: []pgcluster.Member{{Host: "127.0.0.2"}, {Host: "127.0.0.3"}, {Host: "localhost"}, {Host: "::1"}}}.memberAddresses()
 	if diff := cmp.Diff([]string{"127.0.0.0/8", "::1/128"}, loopback); diff != "" {

@@ -81,7 +81,7 @@ func TestHandler_roles(t *testing.T) {
 	for pattern, methods := range doc.Paths {
 		for method, op := range methods {
 			if op.Security == nil {
-				t.Errorf("%s %s: the document does not say who may ask", method, pattern)
+				t.Errorf("%s %s: the OpenAPI document lists no roles", method, pattern)
 				continue
 			}
 			for role, token := range tokens {
@@ -113,7 +113,7 @@ func checkRole(t *testing.T, h http.Handler, r *http.Request, role access.Role, 
 	switch {
 	case takes:
 		if w.Code == http.StatusUnauthorized || w.Code == http.StatusForbidden {
-			t.Errorf("%s %s with role %q = %d, want that it is let in", r.Method, r.URL, role, w.Code)
+			t.Errorf("%s %s with role %q = %d, want access to be granted", r.Method, r.URL, role, w.Code)
 		}
 		return
 	case role == "", strings.HasPrefix(r.URL.Path, "/v1/node/"): // These routes accept only the node token.
@@ -315,7 +315,7 @@ func TestListener_full(t *testing.T) {
 		t.Errorf("status %d, want 401", got)
 	}
 	if n, err := silent[0].Read(make([]byte, 1)); err == nil {
-		t.Errorf("the connection that was silent longest: Read() = %d bytes, want that it was closed", n)
+		t.Errorf("the longest-idle connection: Read() = %d bytes, want a closed connection", n)
 	}
 }
 
@@ -341,10 +341,10 @@ func TestListener_neverReads(t *testing.T) {
 	select {
 	case err := <-unread:
 		if !errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Errorf("the answer ended with %v, want that it took too long", err)
+			t.Errorf("the response ended with %v, want a timeout", err)
 		}
 	case <-time.After(writeTimeout / 2):
-		t.Error("an answer that nobody reads is still being written")
+		t.Error("the server is still writing a response that the client does not read")
 	}
 
 	addr := startListener(t, served, nil)

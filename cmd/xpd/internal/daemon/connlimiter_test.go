@@ -74,7 +74,7 @@ func (c limiterFixture) startAuthorizedRequest(name string, as rank, gone string
 	got, ok := c.promote(c.conns[name], as)
 	c.expectEvicted(name+" is authorised", got, gone)
 	if ok != room {
-		c.t.Fatalf("%s is authorised: room %v, want %v", name, ok, room)
+		c.t.Fatalf("authorizing %s: admitted %v, want %v", name, ok, room)
 	}
 }
 
@@ -111,7 +111,7 @@ func TestConnLimiter_unauthenticatedGoFirst(t *testing.T) {
 	c.openConn("more2", "192.0.2.7:1", "six")
 	c.openConn("more3", "192.0.2.8:1", "node") // Every source now has one unauthenticated connection.
 	if _, ok := c.promote(c.conns["node"], rankOperator); ok {
-		t.Error("a connection that had to go was let in")
+		t.Error("an evicted connection was admitted")
 	}
 	if len(c.byConn) != 8 || c.unauthenticated.Len() != 7 || c.idle.Len() != 1 || len(c.sources) != 7 {
 		t.Errorf("%d connections, %d unauthenticated from %d sources, %d idle: want 8, 7, 7 and 1", len(c.byConn), c.unauthenticated.Len(), len(c.sources), c.idle.Len())
@@ -120,7 +120,7 @@ func TestConnLimiter_unauthenticatedGoFirst(t *testing.T) {
 		c.recordState(conn, http.StateClosed)
 	}
 	if len(c.byConn)+len(c.sources)+c.unauthenticated.Len()+c.idle.Len()+c.services != 0 {
-		t.Errorf("left of an empty limiter: %+v", c.connLimiter)
+		t.Errorf("the limiter keeps state without any connection: %+v", c.connLimiter)
 	}
 }
 
@@ -183,7 +183,7 @@ func TestConnLimiter_revoked(t *testing.T) {
 		c.recordState(conn, http.StateClosed)
 	}
 	if len(c.byConn)+len(c.sources)+c.unauthenticated.Len()+c.idle.Len()+c.services != 0 {
-		t.Errorf("left of an empty limiter: %+v", c.connLimiter)
+		t.Errorf("the limiter keeps state without any connection: %+v", c.connLimiter)
 	}
 }
 
@@ -212,7 +212,7 @@ func TestConnLimiter_public(t *testing.T) {
 func TestAdmit(t *testing.T) {
 	t.Parallel()
 	if !admit(t.Context(), access.Principal{}) {
-		t.Error("a request that came in by no listener is refused")
+		t.Error("a request without a limited listener is refused")
 	}
 	c := newLimiterFixture(t, 8)
 	for name, role := range map[string]access.Role{"shop": access.RoleAssign, "node": access.RoleNode, "eva": access.RoleDBA} {

@@ -20,7 +20,7 @@ func TestDatabase_waitsForItsSchema(t *testing.T) {
 			return nil
 		})
 		if !errors.Is(err, context.Canceled) {
-			t.Errorf("%s() = %v, want that it waited until the end", name, err)
+			t.Errorf("%s() = %v, want it to wait until the context ends", name, err)
 		}
 	}
 }

@@ -55,7 +55,7 @@ func TestDaemon_stopPostgresWithRetry(t *testing.T) {
 					t.Errorf("%d orders in %s, want %d in %s", len(a.orders), time.Since(began), tt.want, tt.took)
 				}
 				if o := a.orders[0]; o.Kind != pgcluster.OrderStop || o.Stamp != (pgcluster.Stamp{Epoch: 3, Index: 10}) || o.SystemID != "7" {
-					t.Errorf("order %+v, want one to stop that is newer than what was promised", o)
+					t.Errorf("order %+v, want a stop order that is newer than the pledge", o)
 				}
 			})
 		})

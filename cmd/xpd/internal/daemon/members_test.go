@@ -41,14 +41,14 @@ func TestDaemon_wasRemoved(t *testing.T) {
 		close(changed)
 	}()
 	if d.queryPeersForRemoval(t.Context(), s, 9, changed) {
-		t.Error("removed, though nobody says so")
+		t.Error("the node counts as removed, although no peer reports its removal")
 	}
 	if d.wasRemoved(t.Context(), s, 9, nil) { // The call must return although no peer responds.
-		t.Error("removed, though nobody answers")
+		t.Error("the node counts as removed, although no peer responds")
 	}
 	s.Members = append(s.Members, startPeer(t, "n5", knows))
 	if !d.queryPeersForRemoval(t.Context(), s, 9, nil) {
-		t.Error("not removed, though a node says so")
+		t.Error("the node does not count as removed, although a peer reports its removal")
 	}
 }
 

@@ -50,7 +50,7 @@ func TestHandler_openAPINamesNothingTwice(t *testing.T) {
 			name.WriteString(strings.ToUpper(w[:1]) + w[1:])
 		}
 		if kind, taken := types[name.String()]; taken {
-			t.Errorf("%q of an enum has the name of %s in %s: call that otherwise", value, name.String(), kind)
+			t.Errorf("the enum value %q has the same name as %s in %s: rename one of them", value, name.String(), kind)
 		}
 	}
 }

@@ -45,7 +45,7 @@ func TestOptions_hostNames(t *testing.T) {
 	for _, name := range []string{"", "lb.example:8300", "http://lb.example", "lb.example."} {
 		o.HostNames = []string{"lb.example", name}
 		if err := o.checkHostNames(); err == nil || !strings.Contains(err.Error(), "--host-name") {
-			t.Errorf("%q is let pass: %v", name, err)
+			t.Errorf("%q is accepted: %v", name, err)
 		}
 	}
 }

@@ -15,7 +15,7 @@ func TestRequestStats(t *testing.T) {
 	var q requestStats
 	start := time.Date(2026, 11, 21, 12, 0, 0, 0, time.UTC)
 	if got := q.recent(start); got != nil {
-		t.Errorf("before any: %+v, want nothing", got)
+		t.Errorf("before the first request: %+v, want no data", got)
 	}
 	q.observe("/v1/treatments", 200, start, 2*time.Millisecond) // Open the bucket first, because samples that race with a second's first sample may be lost.
 	var all sync.WaitGroup
@@ -42,7 +42,7 @@ func TestRequestStats(t *testing.T) {
 		t.Errorf("recent() (-want +got):\n%s", diff)
 	}
 	if got := q.recent(start.Add(11 * time.Second)); got == nil || got.Count != 1 || got.P95 > 3*time.Millisecond {
-		t.Errorf("after 11 s: %+v, want the one of the last ten", got)
+		t.Errorf("after 11 s: %+v, want only the request of the last 10 s", got)
 	}
 	q.observe("/v1/events", 200, start.Add(11*time.Second), time.Millisecond) // reuses the bucket of the first second
 	if got := q.recent(start.Add(11 * time.Second)); got == nil || got.Count != 2 || got.Failed != 0 {

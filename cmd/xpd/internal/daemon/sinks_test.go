@@ -37,6 +37,6 @@ func TestSinkOpener_rejectsNodeDirectory(t *testing.T) {
 	own := t.TempDir()
 	o := sinkOpener{credentialsFile: filepath.Join(own, "keys"), nodeDirs: []string{own, ""}}
 	if _, err := o.open(t.Context(), pipeline.Sink{To: own + "/../" + filepath.Base(own) + "/lake"}); err == nil || !strings.Contains(err.Error(), "own directory") {
-		t.Errorf("a sink in the node's folder: %v", err)
+		t.Errorf("a sink in the node directory: %v", err)
 	}
 }

@@ -67,10 +67,10 @@ setting:
 	}
 	t.Setenv("FLAGFILE_TEST_NODE", "n2")
 	if got, err := read(t, file, "--units", "6"); err != nil || got.Node != "n2" || got.Units != 6 || got.Drain != 2*time.Second {
-		t.Errorf("with a variable and a flag: %+v, %v, want those to win", got, err)
+		t.Errorf("with a variable and a flag: %+v, %v, want both to override the file", got, err)
 	}
 	if got, err := read(t, "# nothing yet\n"); err != nil || got.Drain != 5*time.Second {
-		t.Errorf("without a line: %+v, %v, want the defaults", got, err)
+		t.Errorf("with an empty file: %+v, %v, want the defaults", got, err)
 	}
 }
 
