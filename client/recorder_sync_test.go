@@ -63,7 +63,7 @@ func TestRecorder_reportsLosses(t *testing.T) {
 				lost = append(lost, e.Type)
 			}
 			if why == nil {
-				t.Error("the recorder reported no error")
+				t.Error("Lost was called without an error")
 			}
 		}})
 		add := func(kind string) error {

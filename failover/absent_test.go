@@ -48,14 +48,14 @@ func TestStep_maintenance(t *testing.T) {
 	}
 	runSteps(t, []stepCase{
 		{
-			name: "the node leaves the sync set first, and is told nothing yet", state: steadyStateWith(n3InMaintenance()),
+			name: "the node leaves the sync set before it gets any order", state: steadyStateWith(n3InMaintenance()),
 			view: atNoon(newView(primary(), standby("n2"), standby("n3"))),
 			want: `
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A pending ANY 1 (n2) mark 0/0
 				> n1 lead e1 ANY 1 (n2) barrier true open true`,
 		},
 		{
-			name: "should its PostgreSQL die before it has left, it is started", state: changeState(steadyStateWith(n3InMaintenance()), func(s *failover.State) {
+			name: "a node that crashes before it has left the sync set is restarted", state: changeState(steadyStateWith(n3InMaintenance()), func(s *failover.State) {
 				s.Sync.Pending, s.Sync.Seq = &pgcluster.SyncSet{Members: []pgcluster.NodeID{"n2"}, K: 1}, 1
 			}),
 			view: atNoon(withPhaseAge(newView(primary(func(r *pgcluster.Report) { r.SyncNames = "ANY 1 (n2)" }), standby("n2"), standby("n3", crashed)), policy.Settled)),
@@ -64,16 +64,16 @@ func TestStep_maintenance(t *testing.T) {
 				> n3 follow e1 n1`,
 		},
 		{
-			name: "then it is left alone", state: n3OutOfSyncSet, view: atNoon(newView(primarySyncedToN2(), standby("n2"), standby("n3"))),
+			name: "a node outside the sync set gets the rest order", state: n3OutOfSyncSet, view: atNoon(newView(primarySyncedToN2(), standby("n2"), standby("n3"))),
 			want: openWithoutN3 + `
 				> n3 rest e1`,
 		},
 		{
-			name: "its PostgreSQL is stopped by hand: it stays down", state: n3OutOfSyncSet,
+			name: "a manually stopped PostgreSQL stays down", state: n3OutOfSyncSet,
 			view: atNoon(withPhaseAge(newView(primarySyncedToN2(), standby("n2"), standby("n3", restOrderDone, crashed)), policy.Settled)), want: openWithoutN3,
 		},
 		{
-			name: "it streams: no commit waits for it", state: n3OutOfSyncSet,
+			name: "a streaming node in maintenance stays outside the sync set", state: n3OutOfSyncSet,
 			view: atNoon(newView(primarySyncedToN2(func(r *pgcluster.Report) {
 				r.Senders = append(r.Senders, pgcluster.Sender{Node: "n3", Streaming: true, Flushed: 100})
 			}),
@@ -90,7 +90,7 @@ func TestStep_maintenance(t *testing.T) {
 				> n3 follow e1 n1`,
 		},
 		{
-			name: "the primary is lost: it is not recruited", state: afterPrimaryLoss(n3OutOfSyncSet),
+			name: "a failover does not recruit the node", state: afterPrimaryLoss(n3OutOfSyncSet),
 			view: atNoon(newView(standby("n2"), standby("n3", restOrderDone))),
 			want: `
 				n1 closed e1 ANY 1 (n2) floor 1:0/A
@@ -98,7 +98,7 @@ func TestStep_maintenance(t *testing.T) {
 				> n2 recruit e2`,
 		},
 		{
-			name: "the primary is lost before it has left: it is, for commits may rest on it", state: afterPrimaryLoss(steadyStateWith(n3InMaintenance())),
+			name: "a failover recruits the node while it is still in the sync set", state: afterPrimaryLoss(steadyStateWith(n3InMaintenance())),
 			view: atNoon(newView(standby("n2"), standby("n3"))),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
@@ -107,7 +107,7 @@ func TestStep_maintenance(t *testing.T) {
 				> n3 recruit e2`,
 		},
 		{
-			name: "it has most WAL, and is not chosen", state: afterPrimaryLoss(steadyStateWith(n3InMaintenance())),
+			name: "the node is not promoted, even with the most WAL", state: afterPrimaryLoss(steadyStateWith(n3InMaintenance())),
 			view: atNoon(withPhaseAge(newView(standby("n2", pledged(2)), standby("n3", pledged(2), atLSN(101))), time.Minute)),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
@@ -125,7 +125,7 @@ func TestStep_reclone(t *testing.T) {
 	cloneDone := func(r *pgcluster.Report) { r.Order.Clone, r.Cloned = 3, 3 }
 	runSteps(t, []stepCase{
 		{
-			name: "not while commits rest on it", state: steadyStateWith(recloning), view: newView(primary(), standby("n2"), standby("n3")),
+			name: "the node leaves the sync set before the reclone", state: steadyStateWith(recloning), view: newView(primary(), standby("n2"), standby("n3")),
 			want: `
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A pending ANY 1 (n2) mark 0/0
 				> n1 lead e1 ANY 1 (n2) barrier true open true`,
@@ -136,15 +136,15 @@ func TestStep_reclone(t *testing.T) {
 				> n3 follow e1 n1`,
 		},
 		{
-			name: "it was told", state: steadyStateWith(withSyncSet(1, "n2"), recloning), view: newView(primarySyncedToN2(n3Streams), standby("n2"), standby("n3", cloneOrdered)),
+			name: "the order is not repeated", state: steadyStateWith(withSyncSet(1, "n2"), recloning), view: newView(primarySyncedToN2(n3Streams), standby("n2"), standby("n3", cloneOrdered)),
 			want: openWithoutN3,
 		},
 		{
-			name: "the copy is made and streams: it is a node like any other", state: steadyStateWith(withSyncSet(1, "n2"), recloning),
+			name: "the clone is complete and streams: no further order", state: steadyStateWith(withSyncSet(1, "n2"), recloning),
 			view: newView(primarySyncedToN2(n3Streams), standby("n2"), standby("n3", cloneDone)), want: openWithoutN3,
 		},
 		{
-			name: "cancelled: not in the sync set until it says so, whatever it streams", state: steadyStateWith(withSyncSet(1, "n2"), recloneCanceled),
+			name: "a canceled reclone stays outside the sync set until the node confirms", state: steadyStateWith(withSyncSet(1, "n2"), recloneCanceled),
 			view: newView(primarySyncedToN2(n3Streams), standby("n2"), standby("n3", cloneOrdered)),
 			want: openWithoutN3 + `
 				> n3 follow e1 n1`,
@@ -177,11 +177,11 @@ func TestStep_fence(t *testing.T) {
 				> n3 stop e1`,
 		},
 		{
-			name: "it is stopped", state: steadyStateWith(withSyncSet(1, "n2"), fence("n3")),
+			name: "a stopped standby gets no further order", state: steadyStateWith(withSyncSet(1, "n2"), fence("n3")),
 			view: newView(primarySyncedToN2(), standby("n2"), standby("n3", stopped, stopOrderDone)), want: openWithoutN3,
 		},
 		{
-			name: "it came back after a reboot", state: steadyStateWith(withSyncSet(1, "n2"), fence("n3")),
+			name: "a standby that runs again after a reboot is stopped", state: steadyStateWith(withSyncSet(1, "n2"), fence("n3")),
 			view: newView(primarySyncedToN2(), standby("n2"), standby("n3", func(r *pgcluster.Report) { r.Order = pgcluster.OrderStatus{} })),
 			want: openWithoutN3 + `
 				> n3 stop e1`,
@@ -193,7 +193,7 @@ func TestStep_fence(t *testing.T) {
 				> n1 stop e1`,
 		},
 		{
-			name: "the primary is down: nobody takes over", state: steadyStateWith(fence("n1")),
+			name: "the fenced primary is down: no failover starts", state: steadyStateWith(fence("n1")),
 			view: newView(primary(stopped, stopOrderDone), standby("n2", notHearingPrimary), standby("n3", notHearingPrimary)), want: primaryUnchanged,
 		},
 		{
@@ -206,7 +206,7 @@ func TestStep_fence(t *testing.T) {
 				> n3 recruit e2`,
 		},
 		{
-			name: "what only the fenced primary has is not waited for", state: changeState(failoverState(failover.PhaseRecruit), fence("n1")),
+			name: "a failover does not wait for WAL that only the fenced primary has", state: changeState(failoverState(failover.PhaseRecruit), fence("n1")),
 			view: newView(primary(stopped, pledged(2), atLSN(200)), standby("n2", pledged(2)), standby("n3", pledged(2))),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/64
@@ -214,7 +214,7 @@ func TestStep_fence(t *testing.T) {
 				> n2 lead e2 ANY 1 (n3) barrier true open false`,
 		},
 		{
-			name: "nor once somebody was tried in vain", state: changeState(failoverState(failover.PhaseRecruit, func(op *failover.Operation) {
+			name: "the second candidate does not wait for that WAL either", state: changeState(failoverState(failover.PhaseRecruit, func(op *failover.Operation) {
 				op.Epoch, op.Tried = 3, []pgcluster.NodeID{"n2"}
 			}), fence("n1")),
 			view: newView(primary(stopped, pledged(3), atLSN(200)), standby("n3", pledged(3))),
@@ -224,7 +224,7 @@ func TestStep_fence(t *testing.T) {
 				> n3 lead e3 ANY 1 (n2) barrier true open false`,
 		},
 		{
-			name: "too few pledged, and one of them has all that the fenced primary has", state: changeState(failoverState(failover.PhaseRecruit), fence("n1")),
+			name: "too few pledges, but a standby has all WAL of the fenced primary", state: changeState(failoverState(failover.PhaseRecruit), fence("n1")),
 			view: newView(primary(stopped, pledged(2)), standby("n2", pledged(2))),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/64
@@ -232,7 +232,7 @@ func TestStep_fence(t *testing.T) {
 				> n2 lead e2 ANY 1 (n3) barrier true open false`,
 		},
 		{
-			name: "too few pledged, and they lack what the fenced primary has", state: changeState(failoverState(failover.PhaseRecruit), fence("n1")),
+			name: "too few pledges, and the standby lacks WAL of the fenced primary", state: changeState(failoverState(failover.PhaseRecruit), fence("n1")),
 			view: newView(primary(stopped, pledged(2), atLSN(200)), standby("n2", pledged(2))),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
@@ -334,9 +334,9 @@ func TestAbsences(t *testing.T) {
 		{name: "maintenance ends", state: steadyStateWith(n3InMaintenance()), request: endMaintenance},
 		{name: "maintenance ends twice", state: steadyState(), request: endMaintenance, refused: "n3 is not in maintenance"},
 		{name: "maintenance of the primary", state: steadyState(), request: beginMaintenance("n1", hour), refused: "n1 is the primary: run pgctl switchover first"},
-		{name: "maintenance of nobody", state: steadyState(), request: beginMaintenance("n9", hour), refused: `the cluster has no node "n9"`},
-		{name: "maintenance that is over", state: steadyState(), request: beginMaintenance("n3", noon), refused: "the maintenance would end at 2026-11-21T12:00:00Z, which is in the past"},
-		{name: "maintenance for ever", state: steadyState(), request: beginMaintenance("n3", hour.AddDate(0, 1, 0)), refused: "the maintenance can last at most 168h0m0s"},
+		{name: "maintenance of an unknown node", state: steadyState(), request: beginMaintenance("n9", hour), refused: `the cluster has no node "n9"`},
+		{name: "maintenance that ends in the past", state: steadyState(), request: beginMaintenance("n3", noon), refused: "the maintenance would end at 2026-11-21T12:00:00Z, which is in the past"},
+		{name: "maintenance for too long", state: steadyState(), request: beginMaintenance("n3", hour.AddDate(0, 1, 0)), refused: "the maintenance can last at most 168h0m0s"},
 		{
 			name: "maintenance while paused", state: pausedUntil(hour, steadyState()), request: beginMaintenance("n3", hour),
 			refused: "the cluster is paused, so no node can leave the sync set: run pgctl resume first",
@@ -346,17 +346,17 @@ func TestAbsences(t *testing.T) {
 			refused: "a failover is in progress (phase recruit)",
 		},
 		{
-			name: "maintenance of whom commits need", state: steadyState(), request: beginMaintenance("n3", hour),
+			name: "maintenance of a standby that commits need", state: steadyState(), request: beginMaintenance("n3", hour),
 			view:    newView(primary(func(r *pgcluster.Report) { r.Senders = r.Senders[1:] }), standby("n2"), standby("n3")),
 			refused: "commits wait for n3, and too few other standbys (n2) are streaming (0 of 1 required): first bring a standby back or add a standby",
 		},
 		{
-			name: "maintenance of whom Raft needs", state: steadyStateWith(withSyncSet(1, "n2")), request: beginMaintenance("n3", hour),
+			name: "maintenance of a node that the Raft majority needs", state: steadyStateWith(withSyncSet(1, "n2")), request: beginMaintenance("n3", hour),
 			view:    withStaleReport(newView(primarySyncedToN2(), standby("n3")), standby("n2"), time.Minute),
 			refused: "Raft needs 2 of 3 nodes, and only 1 would be reachable and not in maintenance without n3: bring a node back, or add a node or a witness first (pgctl node add)",
 		},
 		{
-			name: "maintenance of a third of five", state: changeState(five, func(s *failover.State) {
+			name: "maintenance of a third node out of five", state: changeState(five, func(s *failover.State) {
 				s.Absent = map[pgcluster.NodeID]failover.Absence{"n4": {Kind: failover.AbsenceMaintenance}, "n5": {Kind: failover.AbsenceMaintenance}}
 				s.Sync.Durable = anyOneOf("n2")
 			}), request: beginMaintenance("n3", hour), view: newView(primary(), standby("n2"), standby("n3"), standby("n4"), standby("n5")),
@@ -376,14 +376,14 @@ func TestAbsences(t *testing.T) {
 			name: "reclone of a silent node", state: steadyStateWith(withSyncSet(1, "n2")), request: reclone("n3", false), view: newView(primarySyncedToN2(), standby("n2")),
 			refused: "xpd on n3 is unreachable: start xpd on that node first",
 		},
-		{name: "reclone with room for both", state: steadyState(), request: reclone("n3", false), view: cloning(1064), want: failover.AbsenceReclone},
+		{name: "reclone with disk space for both copies", state: steadyState(), request: reclone("n3", false), view: cloning(1064), want: failover.AbsenceReclone},
 		{
-			name: "reclone without room for both", state: steadyState(), request: reclone("n3", false), view: cloning(1063),
+			name: "reclone without disk space for both copies", state: steadyState(), request: reclone("n3", false), view: cloning(1063),
 			refused: "a copy of n1 needs 1064 MB on n3, and only 1063 MB are free beside the existing data: free disk space, or use --discard to delete the existing data first",
 		},
-		{name: "reclone in place of what is there", state: steadyState(), request: reclone("n3", true), view: cloning(664), want: failover.AbsenceReclone},
+		{name: "reclone that discards the existing data", state: steadyState(), request: reclone("n3", true), view: cloning(664), want: failover.AbsenceReclone},
 		{
-			name: "reclone without room at all", state: steadyState(), request: reclone("n3", true), view: cloning(663),
+			name: "reclone without disk space for one copy", state: steadyState(), request: reclone("n3", true), view: cloning(663),
 			refused: "a copy of n1 needs 1064 MB on n3, and only 1063 MB would be free even without the existing data: free disk space",
 		},
 		{name: "fence a standby", state: steadyState(), request: fence("n3"), want: failover.AbsenceFence},

@@ -56,7 +56,7 @@ func TestStep_evidence(t *testing.T) {
 			view: newView(primary(dataDiskStalled), standby("n2", dataDiskStalled), standby("n3", dataDiskStalled)), want: primaryUnchanged,
 		},
 		{
-			name:  "F8 the only standby that commits wait for is on its way out: better than no primary",
+			name:  "F8 a failover starts although the only synchronous standby is being removed",
 			state: steadyStateWith(withSyncSet(1, "n2"), withTags(map[int]pgcluster.Member{2: {Leaving: true}})),
 			view:  withStaleReport(newView(standby("n2", notHearingPrimary)), primary(), 2*time.Second),
 			want: `
@@ -65,12 +65,12 @@ func TestStep_evidence(t *testing.T) {
 				> n2 recruit e2`,
 		},
 		{
-			name: "F3 it hangs, and its xpd was restarted: it has not answered that one yet", state: steadyState(),
+			name: "F3 the primary hangs, and has never responded to its restarted xpd", state: steadyState(),
 			view: newView(primary(unresponsive, noSenders, func(r *pgcluster.Report) { r.Process = pgcluster.ProcessStarting }), standby("n2", notHearingPrimary), standby("n3", notHearingPrimary)),
 			want: failoverStarted,
 		},
 		{
-			name: "F3 for a little less: wait", state: steadyState(),
+			name: "F3 connections have stalled for less than the timeout: wait", state: steadyState(),
 			view: newView(primary(func(r *pgcluster.Report) { r.ConnectStalled = 1900 * time.Millisecond }), standby("n2"), standby("n3")),
 			want: primaryUnchanged,
 		},
@@ -83,7 +83,7 @@ func TestStep_evidence(t *testing.T) {
 			view: newView(primary(connectStalled), standby("n2"), standby("n3", unresponsive)), want: primaryUnchanged,
 		},
 		{
-			name: "F19 nobody can connect, and one standby is gone: a failover could not end", state: steadyState(),
+			name: "F19 connections stall, but a failover could not finish without the lost standby", state: steadyState(),
 			view: newView(primary(connectStalled), standby("n2")), want: primaryUnchanged,
 		},
 		{
@@ -91,27 +91,27 @@ func TestStep_evidence(t *testing.T) {
 			view: newView(primary(walDiskStalled), standby("n2"), standby("n3")), want: failoverStarted,
 		},
 		{
-			name: "F31 the disks of all take no WAL: they share it", state: steadyState(),
+			name: "F31 no node's disk accepts WAL, as with shared storage", state: steadyState(),
 			view: newView(primary(walDiskStalled), standby("n2", walDiskStalled), standby("n3", walDiskStalled)), want: primaryUnchanged,
 		},
 		{
-			name: "F31 a standby has more WAL than the primary is said to have: its agent is late", state: steadyState(),
+			name: "F31 a standby has more WAL than the primary reports, so the report is stale", state: steadyState(),
 			view: newView(primary(walDiskStalled), standby("n2", atLSN(101)), standby("n3")), want: primaryUnchanged,
 		},
 		{
-			name: "F12 cut off from its standbys: it acknowledges nothing, so they go on without it", state: steadyState(),
+			name: "F12 the primary is cut off from both standbys", state: steadyState(),
 			view: lastStreamed(3*time.Second, newView(primary(noSenders), standby("n2", notStreaming), standby("n3", notStreaming))), want: failoverStarted,
 		},
 		{
-			name: "F12 one way: standbys are connected and hear nothing", state: steadyState(),
+			name: "F12 one-way partition: the standbys are connected but receive nothing", state: steadyState(),
 			view: lastStreamed(3*time.Second, newView(primary(noSenders), standby("n2", notHearingPrimary), standby("n3", notHearingPrimary))), want: failoverStarted,
 		},
 		{
-			name: "F12 for a little less: wait", state: steadyState(),
+			name: "F12 cut off for less than the timeout: wait", state: steadyState(),
 			view: lastStreamed(2900*time.Millisecond, newView(primary(noSenders), standby("n2", notStreaming), standby("n3", notStreaming))), want: primaryUnchanged,
 		},
 		{
-			name: "F12 this node slept meanwhile: wait", state: steadyState(),
+			name: "F12 the leader was suspended in the meantime: wait", state: steadyState(),
 			view: func() failover.View {
 				v := lastStreamed(time.Minute, newView(primary(noSenders), standby("n2", notStreaming), standby("n3", notStreaming)))
 				v.Since = v.Now - time.Second
@@ -120,11 +120,11 @@ func TestStep_evidence(t *testing.T) {
 			want: primaryUnchanged,
 		},
 		{
-			name: "F12 a standby still hears it: it is about to stream again", state: steadyState(),
+			name: "F12 a standby still receives messages from the primary: wait", state: steadyState(),
 			view: lastStreamed(time.Minute, newView(primary(noSenders), standby("n2", notStreaming), standby("n3"))), want: primaryUnchanged,
 		},
 		{
-			name: "F15 cut off from one standby: it goes on with the other", state: steadyState(),
+			name: "F15 the primary is cut off from one standby, and continues with the other", state: steadyState(),
 			view: lastStreamed(3*time.Second, newView(primary(func(r *pgcluster.Report) { r.Senders = r.Senders[:1] }), standby("n2", notHearingPrimary), standby("n3", notStreaming))),
 			want: `
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A pending ANY 1 (n2) mark 0/0
@@ -137,20 +137,20 @@ func TestStep_evidence(t *testing.T) {
 				> n2 follow e1 n1`,
 		},
 		{
-			name: "both standbys are told anew whom to follow: they will be back", state: steadyState(),
+			name: "a standby is being repointed, and will stream again", state: steadyState(),
 			view: lastStreamed(time.Minute, newView(primary(noSenders), standby("n2", notStreaming),
 				standby("n3", notStreaming, func(r *pgcluster.Report) { r.Order.Kind = pgcluster.OrderRecruit }))),
 			want: primaryUnchanged + `
 				> n3 follow e1 n1`,
 		},
 		{
-			name: "those who could replace it are never to be promoted", state: changeState(steadyState(), func(s *failover.State) {
+			name: "all standbys have the tag nofailover", state: changeState(steadyState(), func(s *failover.State) {
 				s.Members[1].NoFailover, s.Members[2].NoFailover = true, true
 			}),
 			view: newView(primary(connectStalled), standby("n2"), standby("n3")), want: primaryUnchanged,
 		},
 		{
-			name: "k = 0: nobody else may be promoted, so silence proves nothing", state: changeState(steadyState(), func(s *failover.State) {
+			name: "k = 0: no standby may be promoted, so an unreachable primary causes no failover", state: changeState(steadyState(), func(s *failover.State) {
 				s.Sync.Durable.K = 0
 			}),
 			view: withStaleReport(newView(standby("n2", notHearingPrimary), standby("n3", notHearingPrimary)), primary(), time.Minute),

@@ -70,23 +70,23 @@ func TestChangesOfMembers(t *testing.T) {
 			request: add(pgcluster.Member{ID: "n4", Host: "n2", HTTPPort: 3, RaftPort: 4, PGPort: 5}),
 		},
 		{
-			name: "add what is no name", state: steadyState(), request: add(pgcluster.Member{ID: "N 4"}),
+			name: "add an invalid name", state: steadyState(), request: add(pgcluster.Member{ID: "N 4"}),
 			refused: `refused: invalid node name "N 4": expected a letter, followed by up to 30 letters, digits, hyphens or underscores`,
 		},
 		{
-			name: "add a name that PostgreSQL cannot tell from another", state: steadyState(), request: add(pgcluster.Member{ID: "N2", Host: "x"}),
+			name: "add a name that differs only in case", state: steadyState(), request: add(pgcluster.Member{ID: "N2", Host: "x"}),
 			view: newView(upgraded), refused: "refused: the cluster already has a node n2",
 		},
 		{
-			name: "add a hyphen", state: steadyState(), view: newView(upgraded), request: add(hyphen),
+			name: "add a name with a hyphen", state: steadyState(), view: newView(upgraded), request: add(hyphen),
 			want: []pgcluster.Member{{ID: "n2"}, {ID: "n3"}, {ID: "o-4"}},
 		},
 		{
-			name: "add a hyphen during an upgrade", state: steadyState(), view: newView(upgraded, standby("n2")), request: add(hyphen),
+			name: "add a name with a hyphen during an upgrade", state: steadyState(), view: newView(upgraded, standby("n2")), request: add(hyphen),
 			refused: "refused: xpd on n2 does not support node names with capitals or hyphens: upgrade xpd first, or choose another name",
 		},
 		{
-			name: "add an eighth", request: add(pgcluster.Member{ID: "n9", Host: "n9"}),
+			name: "add an eighth data node", request: add(pgcluster.Member{ID: "n9", Host: "n9"}),
 			state: steadyStateWith(func(s *failover.State) {
 				for _, id := range []pgcluster.NodeID{"n4", "n5", "n6", "n7"} {
 					s.Members = append(s.Members, pgcluster.Member{ID: id})
@@ -103,46 +103,46 @@ func TestChangesOfMembers(t *testing.T) {
 			name: "remove the primary", state: steadyState(), request: remove("n1"),
 			refused: "refused: n1 is the primary: switch over to another node first",
 		},
-		{name: "remove nobody", state: steadyState(), request: remove("n8"), refused: `refused: the cluster has no node "n8"`},
+		{name: "remove an unknown node", state: steadyState(), request: remove("n8"), refused: `refused: the cluster has no node "n8"`},
 		{
 			name: "remove the last standby", state: steadyStateWith(pair), request: remove("n2"),
 			refused: "refused: each commit must be stored on 2 nodes, and only 1 would remain eligible: add a node first, or give up redundancy with pgctl node remove --single-node",
 		},
 		{
-			name: "remove the last standby, which need not be waited for", state: steadyStateWith(pair, availableMode), request: remove("n2"),
+			name: "remove the last standby in mode available", state: steadyStateWith(pair, availableMode), request: remove("n2"),
 			want: []pgcluster.Member{{ID: "n2", Leaving: true}},
 		},
 		{
-			name: "remove whom commits wait for, while nobody else streams", state: steadyStateWith(withSyncSet(1, "n2")), request: remove("n2"),
+			name: "remove the synchronous standby while no other standby streams", state: steadyStateWith(withSyncSet(1, "n2")), request: remove("n2"),
 			view:    newView(primary(func(r *pgcluster.Report) { r.Senders = r.Senders[:1] }), standby("n2")),
 			refused: "refused: commits wait for n2, and too few other standbys (n3) are streaming (0 of 1 required): first bring a standby back or add a standby",
 		},
 		{
-			name: "let no commit wait for it: the same", state: steadyStateWith(withSyncSet(1, "n2")),
+			name: "tag the synchronous standby nosync while no other standby streams", state: steadyStateWith(withSyncSet(1, "n2")),
 			view:    newView(primary(func(r *pgcluster.Report) { r.Senders = r.Senders[:1] }), standby("n2")),
 			request: change("n2", func(m *pgcluster.Member) { m.NoSync = true }),
 			refused: "refused: commits wait for n2, and too few other standbys (n3) are streaming (0 of 1 required): first bring a standby back or add a standby",
 		},
 		{
-			name: "remove it while the primary is silent", state: steadyStateWith(withSyncSet(1, "n2")), request: remove("n2"),
+			name: "remove the synchronous standby while the primary is unreachable", state: steadyStateWith(withSyncSet(1, "n2")), request: remove("n2"),
 			view:    withStaleReport(newView(standby("n2")), primary(), 2*time.Second),
 			refused: "refused: commits wait for n2, and the primary n1 is unreachable, so it is unknown which other standbys are streaming",
 		},
 		{
-			name: "remove who is lost and not waited for", state: steadyStateWith(withSyncSet(1, "n2")), request: remove("n3"),
+			name: "remove a lost standby outside the sync set", state: steadyStateWith(withSyncSet(1, "n2")), request: remove("n3"),
 			view: newView(primary(func(r *pgcluster.Report) { r.Senders = r.Senders[:1] }), standby("n2")),
 			want: []pgcluster.Member{{ID: "n2"}, {ID: "n3", Leaving: true}},
 		},
 		{
-			name: "a paused cluster: nobody would let it go", state: paused, request: remove("n3"),
+			name: "remove a node from a paused cluster", state: paused, request: remove("n3"),
 			refused: "refused: the cluster is paused, so no node can be added or removed: run pgctl resume first",
 		},
 		{
-			name: "a paused cluster: nobody would take it in", state: paused, request: add(n4),
+			name: "add a node to a paused cluster", state: paused, request: add(n4),
 			refused: "refused: the cluster is paused, so no node can be added or removed: run pgctl resume first",
 		},
 		{
-			name: "remove a witness that the majority rests on", state: witnessed, view: newView(primary(), witness), request: remove("n3"),
+			name: "remove a witness that the Raft majority needs", state: witnessed, view: newView(primary(), witness), request: remove("n3"),
 			refused: "refused: Raft would need 2 of the 2 nodes that remain without n3, and only 1 would respond (unreachable: n2): " +
 				"bring an unreachable node back or remove it first, or add a node or a witness (pgctl node add)",
 		},
@@ -151,21 +151,21 @@ func TestChangesOfMembers(t *testing.T) {
 			want: []pgcluster.Member{{ID: "n2"}, {ID: "n3", Witness: true, Leaving: true}},
 		},
 		{
-			name: "remove one of three that answer, of five", state: five, request: remove("n3"),
+			name: "remove a reachable node while two of five nodes are down", state: five, request: remove("n3"),
 			refused: "refused: Raft would need 3 of the 4 nodes that remain without n3, and only 2 would respond (unreachable: n4, n5): " +
 				"bring an unreachable node back or remove it first, or add a node or a witness (pgctl node add)",
 		},
 		{
-			name: "remove one of two that are dead, of five", state: five, request: remove("n4"),
+			name: "remove a dead node while two of five nodes are down", state: five, request: remove("n4"),
 			want: []pgcluster.Member{{ID: "n2"}, {ID: "n3"}, {ID: "n4", Leaving: true}, {ID: "n5"}},
 		},
 		{
-			name: "remove who is lost after a recovery: two of four answer", state: five, request: remove("n4"),
+			name: "remove a lost node after a recovery, with only two reachable nodes", state: five, request: remove("n4"),
 			view: newView(primary(), standby("n2")),
 			want: []pgcluster.Member{{ID: "n2"}, {ID: "n3"}, {ID: "n4", Leaving: true}, {ID: "n5"}},
 		},
 		{
-			name: "remove one that answers, once the dead are on their way", request: remove("n3"),
+			name: "remove a reachable node after the removal of the dead nodes has begun", request: remove("n3"),
 			state: steadyStateWith(func(s *failover.State) {
 				s.Members = append(s.Members, pgcluster.Member{ID: "n4", Leaving: true}, pgcluster.Member{ID: "n5", Leaving: true})
 			}),
@@ -184,12 +184,12 @@ func TestChangesOfMembers(t *testing.T) {
 			request: change("n2", func(m *pgcluster.Member) { m.Host = "elsewhere" }),
 		},
 		{
-			name: "let no commit wait for the last", state: steadyStateWith(pair),
+			name: "tag the last standby nosync", state: steadyStateWith(pair),
 			request: change("n2", func(m *pgcluster.Member) { m.NoSync = true }),
 			refused: "refused: each commit must be stored on 2 nodes, and only 1 would remain eligible",
 		},
 		{
-			name: "let nobody be promoted", state: steadyStateWith(withTags(map[int]pgcluster.Member{1: {NoFailover: true}, 3: {NoFailover: true}})),
+			name: "tag the last candidate nofailover", state: steadyStateWith(withTags(map[int]pgcluster.Member{1: {NoFailover: true}, 3: {NoFailover: true}})),
 			request: change("n2", func(m *pgcluster.Member) { m.NoFailover = true }),
 			refused: "refused: no remaining node could be promoted",
 		},

@@ -29,14 +29,14 @@ func TestStep_switchover(t *testing.T) {
 				> n2 follow e1 n1, ready for ANY 1 (n3)`,
 		},
 		{
-			name: "F37 the checkpoint is done, the candidate gets ready: clients need not wait for that", state: switchoverState(failover.PhaseCheckpoint),
+			name: "F37 clients keep writing while the candidate prepares", state: switchoverState(failover.PhaseCheckpoint),
 			view: newView(primary(checkpointed), standby("n2", func(r *pgcluster.Report) { ready(r); r.Order.Done = false }), standby("n3")),
 			want: `
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A
 				switchover e2 checkpoint n2 with none`,
 		},
 		{
-			name: "F37 the candidate does not get ready: it is promoted all the same", state: switchoverState(failover.PhaseCheckpoint),
+			name: "F37 the candidate does not prepare in time: the switchover continues", state: switchoverState(failover.PhaseCheckpoint),
 			view: withPhaseAge(newView(primary(checkpointed), standby("n2"), standby("n3")), time.Second),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
@@ -44,7 +44,7 @@ func TestStep_switchover(t *testing.T) {
 				> n1 stop e2`,
 		},
 		{
-			name: "F37 both are done: the other standby streams from the candidate before anybody waits", state: switchoverState(failover.PhaseCheckpoint),
+			name: "F37 the other standby follows the candidate before writes pause", state: switchoverState(failover.PhaseCheckpoint),
 			view: withPhaseAge(newView(primary(checkpointed), standby("n2", ready), standby("n3")), 5*time.Second),
 			want: `
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A
@@ -69,7 +69,7 @@ func TestStep_switchover(t *testing.T) {
 				switchover e2 repoint n2 with none`,
 		},
 		{
-			name: "F37 it is: closed, then stopped", state: switchoverState(failover.PhaseRepoint),
+			name: "F37 the other standby follows the candidate: the primary is closed and stopped", state: switchoverState(failover.PhaseRepoint),
 			view: newView(primary(checkpointed, withoutSenders("n3")), standby("n2", ready), standby("n3", repointed, done)),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
@@ -77,7 +77,7 @@ func TestStep_switchover(t *testing.T) {
 				> n1 stop e2`,
 		},
 		{
-			name: "F37 it does not get there: stopped all the same", state: switchoverState(failover.PhaseRepoint),
+			name: "F37 the other standby does not follow in time: the primary is stopped anyway", state: switchoverState(failover.PhaseRepoint),
 			view: withPhaseAge(newView(primary(checkpointed, withoutSenders("n3")), standby("n2", ready), standby("n3", repointed)), time.Second),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
@@ -85,7 +85,7 @@ func TestStep_switchover(t *testing.T) {
 				> n1 stop e2`,
 		},
 		{
-			name: "F37 the candidate dies after others were told to follow it: the old primary starts in place", state: switchoverState(failover.PhaseRepoint),
+			name: "F37 the candidate dies after the other standby was repointed: the old primary starts in place", state: switchoverState(failover.PhaseRepoint),
 			view: withStaleReport(newView(primary(checkpointed, withoutSenders("n2", "n3")), standby("n3", repointed)), standby("n2", ready), 10*time.Second),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
@@ -93,12 +93,12 @@ func TestStep_switchover(t *testing.T) {
 				> n1 recruit e2`,
 		},
 		{
-			name: "F37 the candidate goes away in time: forgotten, nothing was closed", state: switchoverState(failover.PhaseCheckpoint),
+			name: "F37 the candidate disconnects during the checkpoint: canceled without a pause", state: switchoverState(failover.PhaseCheckpoint),
 			view: newView(primary(checkpointed, func(r *pgcluster.Report) { r.Senders = r.Senders[1:] }), standby("n2"), standby("n3")),
 			want: `n1 open e1 ANY 1 (n2, n3) floor 1:0/A`,
 		},
 		{
-			name: "F37 the candidate's replay was paused meanwhile: forgotten, nothing was closed", state: switchoverState(failover.PhaseCheckpoint),
+			name: "F37 the candidate's replay falls behind during the checkpoint: canceled without a pause", state: switchoverState(failover.PhaseCheckpoint),
 			view: newView(primary(checkpointed, func(r *pgcluster.Report) {
 				r.Position.LSN = 101 + policy.MaxGap
 				r.Senders[0].Flushed, r.Senders[1].Flushed = r.Position.LSN, r.Position.LSN
@@ -106,26 +106,26 @@ func TestStep_switchover(t *testing.T) {
 			want: `n1 open e1 ANY 1 (n2, n3) floor 1:0/A`,
 		},
 		{
-			name: "F37 the checkpoint takes too long: forgotten", state: switchoverState(failover.PhaseCheckpoint),
+			name: "F37 the checkpoint takes too long: canceled", state: switchoverState(failover.PhaseCheckpoint),
 			view: withPhaseAge(newView(primary(), standby("n2"), standby("n3")), 10*time.Second),
 			want: `n1 open e1 ANY 1 (n2, n3) floor 1:0/A`,
 		},
 		{
-			name: "a switchover that was forgotten: who got ready to lead does so no more", state: steadyState(),
+			name: "after a canceled switchover, the candidate becomes an ordinary standby again", state: steadyState(),
 			view: newView(primary(), standby("n2", ready), standby("n3")),
 			want: `
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A
 				> n2 follow e1 n1`,
 		},
 		{
-			name: "F37 stopped, the candidate lacks the end: wait", state: switchoverState(failover.PhaseStop),
+			name: "F37 the primary has stopped, but the candidate lacks the last WAL: wait", state: switchoverState(failover.PhaseStop),
 			view: newView(primary(down), standby("n2", atLSN(99)), standby("n3")),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				switchover e2 stop n2 with none`,
 		},
 		{
-			name: "F37 stopped, but it has not pledged: ordered again", state: switchoverState(failover.PhaseStop),
+			name: "F37 the primary has stopped without a pledge: the order is repeated", state: switchoverState(failover.PhaseStop),
 			view: newView(primary(stopped), standby("n2"), standby("n3")),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
@@ -133,7 +133,7 @@ func TestStep_switchover(t *testing.T) {
 				> n1 stop e2`,
 		},
 		{
-			name: "F37 the candidate has it all: promoted", state: switchoverState(failover.PhaseStop),
+			name: "F37 the candidate has all WAL: promoted", state: switchoverState(failover.PhaseStop),
 			view: newView(primary(down), standby("n2"), standby("n3")),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/64
@@ -141,7 +141,7 @@ func TestStep_switchover(t *testing.T) {
 				> n2 lead e2 ANY 1 (n3) barrier true open false`,
 		},
 		{
-			name: "F37 the candidate has it all, before the last processes have ended: promoted", state: switchoverState(failover.PhaseStop),
+			name: "F37 the candidate has all WAL before the primary's last processes exit: promoted", state: switchoverState(failover.PhaseStop),
 			view: newView(primary(down, shuttingDown), standby("n2"), standby("n3")),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/64
@@ -149,7 +149,7 @@ func TestStep_switchover(t *testing.T) {
 				> n2 lead e2 ANY 1 (n3) barrier true open false`,
 		},
 		{
-			name: "F37 it crashes while it stops: its last commits may still come", state: switchoverState(failover.PhaseStop),
+			name: "F37 the primary crashes while it stops: its backends may still commit", state: switchoverState(failover.PhaseStop),
 			view: newView(primary(down, crashedWithBackends), standby("n2"), standby("n3")),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
@@ -196,11 +196,11 @@ func TestStep_bootstrap(t *testing.T) {
 	})
 	runSteps(t, []stepCase{
 		{
-			name: "one node is not there: wait", state: fresh, view: newView(blank("n1"), blank("n2")),
+			name: "one node is unreachable: wait", state: fresh, view: newView(blank("n1"), blank("n2")),
 			want: `e0 none floor 0:0/0`,
 		},
 		{
-			name: "one node has data: nothing is made from nothing", state: fresh, view: newView(blank("n1"), blank("n2"), standby("n3")),
+			name: "one node has data: no initdb", state: fresh, view: newView(blank("n1"), blank("n2"), standby("n3")),
 			want: `e0 none floor 0:0/0`,
 		},
 		{
@@ -210,7 +210,7 @@ func TestStep_bootstrap(t *testing.T) {
 				bootstrap e1 init n1 with none`,
 		},
 		{
-			name: "made: the others clone", state: initing, view: newView(made, blank("n2"), blank("n3")),
+			name: "after initdb, the other nodes clone the first", state: initing, view: newView(made, blank("n2"), blank("n3")),
 			want: `
 				closed e0 none floor 0:0/0
 				bootstrap e1 barrier n1 with none
@@ -219,7 +219,7 @@ func TestStep_bootstrap(t *testing.T) {
 				> n3 follow e1 n1`,
 		},
 		{
-			name: "F25 it dies before a standby is there: the same node, in the next epoch", state: closed,
+			name: "F25 the first node crashes before it has a standby: it restarts in the next epoch", state: closed,
 			view: newView(primary(crashed), blank("n2"), blank("n3")),
 			want: `
 				closed e0 none floor 0:0/0
@@ -244,11 +244,11 @@ func TestSwitchover(t *testing.T) {
 	}{
 		{name: "to a named standby", state: steadyState(), view: all, to: "n3", want: "n3"},
 		{
-			name: "to the one that is furthest", state: steadyState(), want: "n3",
+			name: "to the standby with the most WAL", state: steadyState(), want: "n3",
 			view: newView(primary(func(r *pgcluster.Report) { r.Senders[0].Flushed = 99 }), standby("n2"), standby("n3")),
 		},
 		{
-			name: "to one in another zone, though it is not the furthest", want: "n2",
+			name: "to a standby in another zone, although it has less WAL", want: "n2",
 			state: changeState(steadyState(), func(s *failover.State) { s.Members[0].Zone, s.Members[1].Zone, s.Members[2].Zone = "a", "b", "a" }),
 			view:  newView(primary(func(r *pgcluster.Report) { r.Senders[0].Flushed = 99 }), standby("n2"), standby("n3")),
 		},
@@ -257,7 +257,7 @@ func TestSwitchover(t *testing.T) {
 			refused: "refused: n1 is already the primary",
 		},
 		{
-			name: "to nobody known", state: steadyState(), view: all, to: "n9",
+			name: "to an unknown node", state: steadyState(), view: all, to: "n9",
 			refused: `refused: the cluster has no node "n9" that runs PostgreSQL`,
 		},
 		{
@@ -265,7 +265,7 @@ func TestSwitchover(t *testing.T) {
 			refused: "refused: a failover is in progress (phase recruit)",
 		},
 		{
-			name: "with nobody open", view: all, refused: "refused: the cluster has no primary that accepts writes",
+			name: "without an open primary", view: all, refused: "refused: the cluster has no primary that accepts writes",
 			state: changeState(steadyState(), func(s *failover.State) { s.Primary.Access = failover.AccessClosed }),
 		},
 		{
@@ -273,12 +273,12 @@ func TestSwitchover(t *testing.T) {
 			refused: "refused: the primary n1 is unreachable or not running",
 		},
 		{
-			name: "to one that is too far behind", state: steadyState(), to: "n2",
+			name: "to a standby that is too far behind", state: steadyState(), to: "n2",
 			view:    newView(primary(func(r *pgcluster.Report) { r.Position.LSN = 101 + policy.MaxGap }), standby("n2"), standby("n3")),
 			refused: "refused: n2 does not stream from n1, or is too far behind",
 		},
 		{
-			name: "to one with much to replay", state: steadyState(), to: "n2",
+			name: "to a standby with much WAL to replay", state: steadyState(), to: "n2",
 			view: newView(primary(func(r *pgcluster.Report) {
 				r.Position.LSN = 101 + policy.MaxGap
 				r.Senders[0].Flushed, r.Senders[0].Replayed = r.Position.LSN, 100
@@ -286,35 +286,35 @@ func TestSwitchover(t *testing.T) {
 			refused: "refused: n2 has 16 MiB of WAL to replay before it could accept writes",
 		},
 		{
-			name: "to one that says it has replayed it since", state: steadyState(), to: "n2", want: "n2",
+			name: "to a standby whose own report shows that it has caught up", state: steadyState(), to: "n2", want: "n2",
 			view: newView(primary(func(r *pgcluster.Report) {
 				r.Position.LSN = 101 + policy.MaxGap
 				r.Senders[0].Flushed, r.Senders[0].Replayed = r.Position.LSN, 100
 			}), standby("n2", atLSN(101+policy.MaxGap)), standby("n3")),
 		},
 		{
-			name: "to one that applies little, and late", state: steadyState(), to: "n2",
+			name: "to a standby with a long replay lag", state: steadyState(), to: "n2",
 			view: newView(primary(func(r *pgcluster.Report) {
 				r.Senders[0].ReplayLag = 5*time.Second + time.Millisecond
 			}), standby("n2", func(r *pgcluster.Report) { r.Replayed = 99 }), standby("n3")),
 			refused: "refused: n2 has a replay lag of 5s, which would delay writes",
 		},
 		{
-			name: "an idle primary: the lag is an old one", state: steadyState(), to: "n2", want: "n2",
+			name: "an idle primary's outdated replay lag is ignored", state: steadyState(), to: "n2", want: "n2",
 			view: newView(primary(func(r *pgcluster.Report) { r.Senders[0].ReplayLag = time.Minute }), standby("n2"), standby("n3")),
 		},
 		{
-			name: "as far as each other: to the one with less to replay", state: steadyState(), want: "n3",
+			name: "among equal standbys, to the standby with less WAL to replay", state: steadyState(), want: "n3",
 			view: newView(primary(), standby("n2", func(r *pgcluster.Report) { r.Replayed = 90 }), standby("n3")),
 		},
 		{
-			name: "not to the better one while it has much to replay", want: "n3",
+			name: "not to the preferred standby while its replay lags", want: "n3",
 			state: steadyStateWith(withTags(map[int]pgcluster.Member{2: {Priority: 9}})),
 			view: newView(primary(func(r *pgcluster.Report) { r.Senders[0].ReplayLag = time.Hour }),
 				standby("n2", func(r *pgcluster.Report) { r.Replayed = 99 }), standby("n3")),
 		},
 		{
-			name: "to one that no commit waits for", view: all, to: "n3", refused: "refused: n3 is not in the sync set",
+			name: "to a standby outside the sync set", view: all, to: "n3", refused: "refused: n3 is not in the sync set",
 			state: changeState(steadyState(), func(s *failover.State) { s.Sync.Durable = anyOneOf("n2") }),
 		},
 	}

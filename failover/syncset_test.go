@@ -58,91 +58,91 @@ func TestStep_k(t *testing.T) {
 	}
 	runSteps(t, []stepCase{
 		{
-			name: "more is asked for: PostgreSQL first", state: steadyStateWith(withDesiredK(2)),
+			name: "a higher k goes to PostgreSQL before Raft records it", state: steadyStateWith(withDesiredK(2)),
 			view: newView(primary(), standby("n2"), standby("n3")),
 			want: `
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A pending ANY 2 (n2, n3) mark 0/0
 				> n1 lead e1 ANY 2 (n2, n3) barrier true open true`,
 		},
 		{
-			name: "more is asked for than stream: not yet", state: steadyStateWith(withDesiredK(2)),
+			name: "k is not raised above the number of streaming standbys", state: steadyStateWith(withDesiredK(2)),
 			view: newView(primaryWithRule("ANY 1 (n2, n3)", newSender("n2", 100)), standby("n2"), standby("n3")),
 			want: `
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A`,
 		},
 		{
-			name: "the postmaster has it: walsenders must come round past what is flushed now", state: raising(0, 0),
+			name: "PostgreSQL has loaded the higher k: the WAL senders must pass the current position", state: raising(0, 0),
 			view: newView(raised, standby("n2"), standby("n3")),
 			want: `
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A pending ANY 2 (n2, n3) mark 0/0 past 0/64`,
 		},
 		{
-			name: "one has not come round: wait", state: raising(100, 0),
+			name: "one WAL sender has not passed that position: wait", state: raising(100, 0),
 			view: newView(primaryWithRule("ANY 2 (n2, n3)", newSender("n2", 101), newSender("n3", 100)), standby("n2"), standby("n3")),
 			want: `
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A pending ANY 2 (n2, n3) mark 0/0 past 0/64`,
 		},
 		{
-			name: "all have: what is flushed by then is the mark", state: raising(99, 0),
+			name: "all WAL senders have passed that position: the flushed position becomes the mark", state: raising(99, 0),
 			view: newView(raised, standby("n2"), standby("n3")),
 			want: `
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A pending ANY 2 (n2, n3) mark 0/64 past 0/63`,
 		},
 		{
-			name: "only one has what one alone may have acknowledged: wait", state: raising(90, 101),
+			name: "only one standby has reached the mark: wait", state: raising(90, 101),
 			view: newView(primaryWithRule("ANY 2 (n2, n3)", newSender("n2", 101), newSender("n3", 100)), standby("n2"), standby("n3")),
 			want: `
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A pending ANY 2 (n2, n3) mark 0/65 past 0/5A`,
 		},
 		{
-			name: "both have: recorded", state: raising(90, 100),
+			name: "both standbys have reached the mark: Raft records the higher k", state: raising(90, 100),
 			view: newView(raised, standby("n2"), standby("n3")),
 			want: `
 				n1 open e1 ANY 2 (n2, n3) floor 1:0/A`,
 		},
 		{
-			name: "one is lost meanwhile: taken back", state: raising(90, 0),
+			name: "a standby is lost while k is raised: the raise is reverted", state: raising(90, 0),
 			view: newView(primaryWithRule("ANY 2 (n2, n3)", newSender("n2", 100)), standby("n2"), standby("n3")),
 			want: `
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A
 				> n1 lead e1 ANY 1 (n2, n3) barrier true open true`,
 		},
 		{
-			name: "nobody asks for it any more: taken back", state: changeState(raising(90, 0), withDesiredK(1)),
+			name: "the higher k is no longer wanted: the raise is reverted", state: changeState(raising(90, 0), withDesiredK(1)),
 			view: newView(raised, standby("n2"), standby("n3")),
 			want: `
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A
 				> n1 lead e1 ANY 1 (n2, n3) barrier true open true`,
 		},
 		{
-			name: "fewer are asked for: Raft first", state: steadyStateWith(withDesiredK(1), withSyncSet(2, "n2", "n3")),
+			name: "Raft records a lower k before PostgreSQL gets it", state: steadyStateWith(withDesiredK(1), withSyncSet(2, "n2", "n3")),
 			view: newView(raised, standby("n2"), standby("n3")),
 			want: `
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A
 				> n1 lead e1 ANY 1 (n2, n3) barrier true open true`,
 		},
 		{
-			name: "available, all are lost: Raft first", state: steadyStateWith(availableMode),
+			name: "mode available, all standbys are lost: Raft records k = 0 first", state: steadyStateWith(availableMode),
 			view: lose(newView(primaryWithRule("ANY 1 (n2, n3)")), "n2", "n3"),
 			want: `
 				n1 open e1 none floor 1:0/A
 				> n1 lead e1 none barrier true open true`,
 		},
 		{
-			name: "available, all gone for a moment: wait", state: steadyStateWith(availableMode),
+			name: "mode available, all standbys are briefly disconnected: wait", state: steadyStateWith(availableMode),
 			view: newView(primaryWithRule("ANY 1 (n2, n3)")),
 			want: `
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A`,
 		},
 		{
-			name: "available, one is back", state: steadyStateWith(availableMode, withSyncSet(0, "n2", "n3")),
+			name: "mode available, a standby returns: k is raised", state: steadyStateWith(availableMode, withSyncSet(0, "n2", "n3")),
 			view: newView(primaryWithRule("", newSender("n2", 100)), standby("n2")),
 			want: `
 				n1 open e1 none floor 1:0/A pending ANY 1 (n2, n3) mark 0/0
 				> n1 lead e1 ANY 1 (n2, n3) barrier true open true`,
 		},
 		{
-			name: "available, the rest is lost within a shrink: taken back, to be lowered", state: steadyStateWith(availableMode, func(s *failover.State) {
+			name: "mode available, the last standby is lost during a shrink: the shrink is reverted first", state: steadyStateWith(availableMode, func(s *failover.State) {
 				s.Sync.Pending = &pgcluster.SyncSet{Members: []pgcluster.NodeID{"n2"}, K: 1}
 			}),
 			view: lose(newView(primaryWithRule("ANY 1 (n2)")), "n2", "n3"),
@@ -160,20 +160,20 @@ func TestStep_zones(t *testing.T) {
 	}
 	runSteps(t, []stepCase{
 		{
-			name: "who fails together with the primary leaves the set", state: steadyStateWith(zones("a", "a", "b")),
+			name: "a standby in the primary's zone leaves the sync set", state: steadyStateWith(zones("a", "a", "b")),
 			view: newView(primary(), standby("n2"), standby("n3")),
 			want: `
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A pending ANY 1 (n3) mark 0/0
 				> n1 lead e1 ANY 1 (n3) barrier true open true`,
 		},
 		{
-			name: "and does not join again", state: steadyStateWith(zones("a", "a", "b"), withSyncSet(1, "n3")),
+			name: "a standby in the primary's zone does not rejoin the sync set", state: steadyStateWith(zones("a", "a", "b"), withSyncSet(1, "n3")),
 			view: newView(primaryWithRule("ANY 1 (n3)", newSender("n2", 100), newSender("n3", 100)), standby("n2"), standby("n3")),
 			want: `
 				n1 open e1 ANY 1 (n3) floor 1:0/A`,
 		},
 		{
-			name: "unless nobody else is there", state: steadyStateWith(zones("a", "a", "b"), withSyncSet(1, "n3")),
+			name: "a standby in the primary's zone rejoins if no other standby streams", state: steadyStateWith(zones("a", "a", "b"), withSyncSet(1, "n3")),
 			view: func() failover.View {
 				v := newView(primaryWithRule("ANY 1 (n3)", newSender("n2", 100)), standby("n2"))
 				v.Streamed["n3"] = v.Now - 2*time.Second
@@ -184,13 +184,13 @@ func TestStep_zones(t *testing.T) {
 				> n1 lead e1 ANY 1 (n2, n3) barrier true open true`,
 		},
 		{
-			name: "one zone for all is none", state: steadyStateWith(zones("a", "a", "a")),
+			name: "zones have no effect if all nodes share one zone", state: steadyStateWith(zones("a", "a", "a")),
 			view: newView(primary(), standby("n2"), standby("n3")),
 			want: `
 				n1 open e1 ANY 1 (n2, n3) floor 1:0/A`,
 		},
 		{
-			name: "of equals, the one elsewhere is promoted", state: changeState(failoverState(failover.PhaseRecruit), zones("a", "a", "b")),
+			name: "among equal candidates, the standby in another zone is promoted", state: changeState(failoverState(failover.PhaseRecruit), zones("a", "a", "b")),
 			view: newView(standby("n2", pledged(2)), standby("n3", pledged(2))),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/64
@@ -198,7 +198,7 @@ func TestStep_zones(t *testing.T) {
 				> n3 lead e2 ANY 1 (n2) barrier true open false`,
 		},
 		{
-			name: "more WAL goes before zones", state: changeState(failoverState(failover.PhaseRecruit), zones("a", "a", "b")),
+			name: "more WAL takes precedence over the zone", state: changeState(failoverState(failover.PhaseRecruit), zones("a", "a", "b")),
 			view: newView(standby("n2", pledged(2), atLSN(101)), standby("n3", pledged(2))),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/65
@@ -216,7 +216,7 @@ func TestStep_roles(t *testing.T) {
 	noFailover, noSync := pgcluster.Member{NoFailover: true}, pgcluster.Member{NoSync: true}
 	runSteps(t, []stepCase{
 		{
-			name: "of equals, the higher priority is promoted", state: tags(pgcluster.Member{}, pgcluster.Member{Priority: 1}),
+			name: "among equal candidates, the higher priority is promoted", state: tags(pgcluster.Member{}, pgcluster.Member{Priority: 1}),
 			view: newView(standby("n2", pledged(2)), standby("n3", pledged(2))),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/64
@@ -224,7 +224,7 @@ func TestStep_roles(t *testing.T) {
 				> n3 lead e2 ANY 1 (n2) barrier true open false`,
 		},
 		{
-			name: "who must not be promoted counts, and is not chosen", state: tags(noFailover, pgcluster.Member{}),
+			name: "a nofailover standby counts towards the quorum, but is not promoted", state: tags(noFailover, pgcluster.Member{}),
 			view: newView(standby("n2", pledged(2)), standby("n3", pledged(2))),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/64
@@ -232,14 +232,14 @@ func TestStep_roles(t *testing.T) {
 				> n3 lead e2 ANY 1 (n2) barrier true open false`,
 		},
 		{
-			name: "who must not be promoted has what the other lacks: blocked", state: tags(noFailover, pgcluster.Member{}),
+			name: "only the nofailover standby has the latest WAL: the failover is blocked", state: tags(noFailover, pgcluster.Member{}),
 			view: withPhaseAge(newView(standby("n2", pledged(2), atLSN(101)), standby("n3", pledged(2))), time.Hour),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				failover e2 recruit`,
 		},
 		{
-			name:  "more than a quorum pledged: what only one of them has was never acknowledged",
+			name:  "with k = 2, WAL that only one standby has was never acknowledged",
 			state: changeState(tags(noFailover, pgcluster.Member{}), withSyncSet(2, "n2", "n3")),
 			view:  newView(standby("n2", pledged(2), atLSN(101)), standby("n3", pledged(2))),
 			want: `
@@ -248,7 +248,7 @@ func TestStep_roles(t *testing.T) {
 				> n3 lead e2 ANY 1 (n2) barrier true open false`,
 		},
 		{
-			name:  "more than a quorum pledged: whoever has most is promoted, which leaves the fewest to rewind, and the others could be",
+			name:  "with k = 2, the standby with the most WAL is promoted, so that no standby needs a rewind",
 			state: changeState(tags(pgcluster.Member{}, pgcluster.Member{}), withSyncSet(2, "n2", "n3")),
 			view:  newView(standby("n2", pledged(2)), standby("n3", pledged(2), atLSN(101))),
 			want: `
@@ -257,14 +257,14 @@ func TestStep_roles(t *testing.T) {
 				> n3 lead e2 ANY 1 (n2) barrier true open false`,
 		},
 		{
-			name: "who is not meant to be promoted is not, at first", state: tags(noSync, noFailover),
+			name: "a nosync standby is not promoted immediately", state: tags(noSync, noFailover),
 			view: newView(standby("n2", pledged(2)), standby("n3", pledged(2))),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				failover e2 recruit`,
 		},
 		{
-			name: "then it is, because nobody else can be", state: tags(noSync, noFailover),
+			name: "a nosync standby is promoted as a last resort", state: tags(noSync, noFailover),
 			view: withPhaseAge(newView(standby("n2", pledged(2)), standby("n3", pledged(2))), time.Second),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/64
@@ -272,14 +272,14 @@ func TestStep_roles(t *testing.T) {
 				> n2 lead e2 ANY 1 (n3) barrier true open false`,
 		},
 		{
-			name: "k = 0: only the primary itself", state: changeState(failoverState(failover.PhaseRecruit), withSyncSet(0, "n2", "n3")),
+			name: "k = 0: no standby is promoted", state: changeState(failoverState(failover.PhaseRecruit), withSyncSet(0, "n2", "n3")),
 			view: withPhaseAge(newView(standby("n2", pledged(2)), standby("n3", pledged(2))), time.Hour),
 			want: `
 				n1 closed e1 none floor 1:0/A
 				failover e2 recruit`,
 		},
 		{
-			name:  "k = 0: the primary itself, in place, and alone again",
+			name:  "k = 0: the primary restarts in place, without standbys",
 			state: changeState(changeState(failoverState(failover.PhaseRecruit), withSyncSet(0, "n2", "n3")), availableMode),
 			view:  withPhaseAge(newView(primary(crashed, pledged(2), func(r *pgcluster.Report) { r.Process = pgcluster.ProcessCrashed })), time.Second),
 			want: `
@@ -307,7 +307,7 @@ func TestStep_roles(t *testing.T) {
 				> n2 lead e2 ANY 1 (n3) barrier true open false`,
 		},
 		{
-			name:  "no commit is to wait for a member any more: it leaves the set",
+			name:  "a standby that gets the tag nosync leaves the sync set",
 			state: steadyStateWith(withTags(map[int]pgcluster.Member{3: noSync}), withDesiredK(1)),
 			view:  newView(primary(), standby("n2"), standby("n3")),
 			want: `
@@ -335,21 +335,21 @@ func TestStep_opensAlone(t *testing.T) {
 	}), availableMode)
 	runSteps(t, []stepCase{
 		{
-			name: "protect waits", state: state, view: withPhaseAge(newView(closed), 2*time.Second),
+			name: "mode protect keeps waiting for a standby", state: state, view: withPhaseAge(newView(closed), 2*time.Second),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				failover e2 barrier n2 with ANY 1 (n3)
 				> n2 lead e2 ANY 1 (n3) barrier true open false`,
 		},
 		{
-			name: "available waits for a while", state: changeState(state, availableMode), view: withPhaseAge(newView(closed), 1900*time.Millisecond),
+			name: "mode available waits 2 s for a standby", state: changeState(state, availableMode), view: withPhaseAge(newView(closed), 1900*time.Millisecond),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
 				failover e2 barrier n2 with ANY 1 (n3)
 				> n2 lead e2 ANY 1 (n3) barrier true open false`,
 		},
 		{
-			name: "then it says so first", state: changeState(failoverState(failover.PhaseBarrier, withCandidate("n2", "n3")), availableMode),
+			name: "mode available then records that the primary will open alone", state: changeState(failoverState(failover.PhaseBarrier, withCandidate("n2", "n3")), availableMode),
 			view: withPhaseAge(newView(closed), 2*time.Second),
 			want: `
 				n1 closed e1 ANY 1 (n2, n3) floor 1:0/A
@@ -357,14 +357,14 @@ func TestStep_opensAlone(t *testing.T) {
 				> n2 lead e2 none barrier true open false`,
 		},
 		{
-			name: "and opens by its own barrier", state: alone,
+			name: "the primary opens alone after its own barrier commit", state: alone,
 			view: newView(promotedPrimary(func(r *pgcluster.Report) { r.Senders, r.SyncNames = nil, "" })),
 			want: `
 				n2 open e2 none floor 2:0/6E
 				> n2 lead e2 none barrier true open true`,
 		},
 		{
-			name:  "unless somebody wants protect by then",
+			name:  "the primary stays closed if the mode has changed to protect",
 			state: changeState(alone, func(s *failover.State) { s.Settings.Mode = failover.ModeProtect }),
 			view:  newView(promotedPrimary(func(r *pgcluster.Report) { r.Senders, r.SyncNames = nil, "" })),
 			want: `

@@ -120,7 +120,7 @@ func TestReport_err(t *testing.T) {
 		{"nothing is wrong", Report{Audits: clean}, ""},
 		{"an acknowledged row is missing", Report{Audits: []NodeAudit{{}, {MissingExposures: 1}}}, "acknowledged data is missing"},
 		{"an answer changed", Report{Audits: clean, Changed: 1}, "contradict"},
-		{"a unit was told two treatments", Report{Audits: clean, TornUnits: 1}, "contradict"},
+		{"a unit received two treatments", Report{Audits: clean, TornUnits: 1}, "contradict"},
 		{"a request failed", Report{Audits: clean, Requests: Requests{Made: 9, Failed: 1}}, "1 of 9 requests failed"},
 		{"no standby was checked", Report{Audits: clean[:1]}, "no synchronous standby"},
 	}

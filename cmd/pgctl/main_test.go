@@ -325,10 +325,10 @@ func TestExitCode(t *testing.T) {
 		code   int
 		stderr string
 	}{
-		{"nothing went wrong", nil, 0, ""},
-		{"the table has said it", exitError{code: exitNoWrites}, 2, ""},
-		{"nobody answered", exitError{exitUnknown, errors.New("no xpd answered")}, 3, "pgctl: no xpd answered\n"},
-		{"anything else", io.ErrUnexpectedEOF, 4, "pgctl: unexpected EOF\n"},
+		{"no error", nil, 0, ""},
+		{"an exit code without a message", exitError{code: exitNoWrites}, 2, ""},
+		{"an exit code with a message", exitError{exitUnknown, errors.New("no xpd answered")}, 3, "pgctl: no xpd answered\n"},
+		{"any other error", io.ErrUnexpectedEOF, 4, "pgctl: unexpected EOF\n"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

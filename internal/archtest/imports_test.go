@@ -293,7 +293,7 @@ func TestCheckPackage(t *testing.T) {
 			want: []string{"internal/access imports " + m + "experiment: nobody imports upward"},
 		},
 		{
-			name: "the oracle asks the product",
+			name: "the oracle imports the product",
 			pkg:  listedPackage{ImportPath: m + "simulation/oracle", Imports: []string{m + "client", m + "experiment"}},
 			want: []string{"simulation/oracle imports " + m + "experiment: the oracle must not know how the product decides"},
 		},

@@ -46,7 +46,7 @@ func TestHandle(t *testing.T) {
 		{name: "an end without the client's doing", err: context.Canceled, status: 503, logged: "DEBUG"},
 		{name: "a client that left", ctx: gone, err: context.Canceled, status: 503},
 		{
-			name: "an error that nobody foresaw", err: errors.New("secret"), status: 500, logged: "ERROR",
+			name: "an unexpected error", err: errors.New("secret"), status: 500, logged: "ERROR",
 			body: `{"type":"/problems/internal","title":"Internal server error","status":500}`,
 		},
 	}

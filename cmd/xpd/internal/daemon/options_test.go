@@ -20,7 +20,7 @@ func TestOptions_self(t *testing.T) {
 		{name: "and localhost", node: "n1", cluster: "n1=localhost"},
 		{name: "a wider address is refused", node: "n1", cluster: "n1=192.0.2.1", wantErr: "--unprotected"},
 		{name: "unless both are there: certificates and tokens", node: "n1", cluster: "n1=192.0.2.1", tls: "tls", tokens: "tokens"},
-		{name: "certificates alone let everybody ask", node: "n1", cluster: "n1=192.0.2.1", tls: "tls", wantErr: "specify --tokens"},
+		{name: "certificates without tokens leave the API open", node: "n1", cluster: "n1=192.0.2.1", tls: "tls", wantErr: "specify --tokens"},
 		{name: "tokens alone can be read on the way", node: "n1", cluster: "n1=192.0.2.1", tokens: "tokens", wantErr: "specify --tls-dir"},
 		{name: "any address is refused", node: "n1", cluster: "n1=0.0.0.0", wantErr: "--unprotected"},
 		{name: "a name may resolve to anything", node: "n1", cluster: "n1=db1.example", wantErr: "--unprotected"},
