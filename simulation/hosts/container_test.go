@@ -11,12 +11,14 @@ import (
 	"github.com/xpd-platform/xpd/client"
 )
 
+// awaitBackup is a shell command that waits until the first backup is complete.
+const awaitBackup = `until pgctl backup list --json | grep -q stored_bytes; do sleep 1; done`
+
 // TestContainer_guide runs the commands of the container guide as they are printed, from docker run to a report, a
 // backup and a restore.
 func TestContainer_guide(t *testing.T) { //nolint:paralleltest // the test needs the whole machine
 	d := openDocker(t)
 	name, port := d.prefix+"guide", pickPort(t)
-	t.Cleanup(func() { d.removeByPrefix(name) })
 	page := filepath.Join(d.root, "docs", "operations", "containers.md")
 	names := strings.NewReplacer("xpd1", name, "xpd:latest", d.image, ":8300:8300", ":"+port+":8300", "localhost:8300", "localhost:"+port)
 	start := readDocCommands(t, page, "Starting a single node")
@@ -26,7 +28,7 @@ func TestContainer_guide(t *testing.T) { //nolint:paralleltest // the test needs
 	script := start + readDocCommands(t, page, "Getting a first result") +
 		"until docker exec xpd1 xpd report button --json | grep 'engine.*duckdb'; do sleep 1; done\n" +
 		startWithBackups("xpd1-data") + readDocCommands(t, page, "Backups") +
-		"until docker exec xpd1 pgctl backup list | grep -w full; do sleep 1; done\n" +
+		"docker exec xpd1 sh -c '" + awaitBackup + "'\n" +
 		"echo $token > admin.token; docker stop xpd1\n" + readDocCommands(t, page, "Restoring a lost volume") +
 		startWithBackups("xpd1-restored") + "echo restored; docker exec xpd1 xpd report button --json\n"
 	out := mustRun(t, t.TempDir(), []string{"no_proxy=localhost"}, "timeout", "600", "bash", "-euc", names.Replace(script))
@@ -162,8 +164,8 @@ func checkEdge(t *testing.T, d *dockerHost, node *container, load *shoppers) {
 
 // TestContainer_hostDirectory runs the image as another user, on a directory of the host.
 func TestContainer_hostDirectory(t *testing.T) { //nolint:paralleltest // see above
+	dir := t.TempDir() // Created first, so that it is removed after the containers.
 	d := openDocker(t)
-	dir := t.TempDir()
 	mustRun(t, "", nil, "chown", "1234:1234", dir)
 	options := containerOptions{name: "default-user", image: d.image, volume: dir + ":/var/lib/xpd"}
 	if code, log := d.create(options).awaitExit(); code == 0 || !strings.Contains(log, "--user 1234:1234") {
@@ -173,7 +175,7 @@ func TestContainer_hostDirectory(t *testing.T) { //nolint:paralleltest // see ab
 	node := d.start(options)
 	node.exec("sh", "-c", "umask 077; echo backup-passphrase = 0123456789abcdef0123456789abcdef > /var/lib/xpd/credentials/keys; mkdir /tmp/backups")
 	node.exec("pgctl", "backup", "set", "--yes", "--repository", "/tmp/backups")
-	awaitEvent(t, "the first backup", func() bool { return strings.Contains(node.exec("pgctl", "backup", "list"), "full") })
+	node.exec("timeout", "180", "sh", "-c", awaitBackup)
 }
 
 // TestContainer_majorUpgrade moves a volume from Debian 12 with PostgreSQL 15 to Debian 13 with PostgreSQL 17.

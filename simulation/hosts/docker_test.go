@@ -147,25 +147,26 @@ type containerOptions struct {
 // create starts a container without capabilities, on a read-only root file system.
 func (d *dockerHost) create(o containerOptions) *container {
 	d.t.Helper()
-	run := &dockertest.RunOptions{Name: d.prefix + o.name, User: o.user, Cmd: o.command, Env: o.env, NetworkID: d.network.Network.ID}
-	run.Repository, run.Tag, _ = strings.Cut(o.image, ":")
+	config := &docker.Config{Image: o.image, User: o.user, Cmd: o.command, Env: o.env} // Pool.Run would replace the stop signal.
+	host := &docker.HostConfig{
+		CapDrop: []string{"ALL"}, SecurityOpt: []string{"no-new-privileges"}, ReadonlyRootfs: true, Tmpfs: map[string]string{"/tmp": ""},
+		Memory: o.memory, NetworkMode: d.network.Network.Name,
+	}
 	if o.volume != "" {
-		run.Mounts = append(run.Mounts, o.volume)
+		host.Binds = append(host.Binds, o.volume)
 	}
 	if o.config != "" {
-		run.Mounts = append(run.Mounts, o.config+":/config:ro")
+		host.Binds = append(host.Binds, o.config+":/config:ro")
 	}
 	if o.port != "" {
-		run.PortBindings = map[docker.Port][]docker.PortBinding{
+		host.PortBindings = map[docker.Port][]docker.PortBinding{
 			docker.Port(cmp.Or(o.containerPort, "8300") + "/tcp"): {{HostIP: "127.0.0.1", HostPort: o.port}},
 		}
 	}
-	resource, err := d.pool.RunWithOptions(run, func(h *docker.HostConfig) {
-		h.CapDrop, h.SecurityOpt, h.PublishAllPorts = []string{"ALL"}, []string{"no-new-privileges"}, false
-		h.ReadonlyRootfs, h.Tmpfs, h.Memory, h.NetworkMode = true, map[string]string{"/tmp": ""}, o.memory, d.network.Network.Name
-	})
+	created, err := d.pool.Client.CreateContainer(docker.CreateContainerOptions{Name: d.prefix + o.name, Config: config, HostConfig: host})
 	d.must(err)
-	return d.find(resource.Container.ID)
+	d.must(d.pool.Client.StartContainer(created.ID, nil))
+	return d.find(created.ID)
 }
 
 // start creates a container and waits until it is ready.
