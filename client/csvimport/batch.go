@@ -244,18 +244,14 @@ func (im *importer[R]) awaitOldest() error {
 		}
 	}
 	if err := im.rejects.add(rejects); err != nil {
-		return fmt.Errorf("write the rejects file: %w", err)
+		return fmt.Errorf("write the rejects file, which needs a writable path: %w", err)
 	}
 	next.Lines += b.lines
 	next.Rejected += int64(len(rejects))
 	next.Line = b.last
 	next.RejectsBytes = im.rejects.size
 	im.state = next
-	if im.canCheckpoint() {
-		if err := next.save(im.o.File + stateSuffix); err != nil {
-			return fmt.Errorf("save the import checkpoint: %w", err)
-		}
-	}
+	im.saveCheckpoint()
 	im.o.Progress(Progress{Bytes: b.bytesRead, Size: im.src.id.Size, Result: next.Result})
 	clear(b.records) // releases the lines' memory
 	clear(b.rejects)

@@ -139,6 +139,8 @@ type importer[R any] struct {
 	remarks []string   // the importer's own notes for Options.Remark
 	state   checkpoint // the progress up to the last stored batch
 
+	cannotSave bool // saving a checkpoint has failed
+
 	numericColumns []int // the indexes of the columns that are parsed as numbers
 	totals         cells.Totals
 
@@ -314,7 +316,21 @@ func (im *importer[R]) resume() error {
 }
 
 // canCheckpoint reports whether the input can be recognized again later, which is not the case for a stream.
-func (im *importer[R]) canCheckpoint() bool { return im.src.id != inputID{} }
+// It also returns false once saving a checkpoint has failed.
+func (im *importer[R]) canCheckpoint() bool { return im.src.id != inputID{} && !im.cannotSave }
+
+// saveCheckpoint records the progress. A failure, as in a read-only directory, does not stop the import, because a
+// repeated import skips the stored rows.
+func (im *importer[R]) saveCheckpoint() {
+	if !im.canCheckpoint() {
+		return
+	}
+	if err := im.state.save(im.o.File + stateSuffix); err != nil {
+		im.cannotSave = true
+		_ = removeCheckpoint(im.o.File + stateSuffix) // An earlier checkpoint is still valid if it remains.
+		im.remarks = append(im.remarks, "the import ran without checkpoints, so a repeated import reads the whole file: "+err.Error())
+	}
+}
 
 func (im *importer[R]) removeCheckpoint() error {
 	if !im.canCheckpoint() {

@@ -195,6 +195,23 @@ func numberedCSV(n int) string {
 	return b.String()
 }
 
+func TestImport_continuesWithoutCheckpoints(t *testing.T) {
+	t.Parallel()
+	o := writeInput(t, numberedCSV(100))
+	var remarks string
+	o.BatchRows, o.Remark = 7, func(text string) { remarks += text }
+	// Unlike a read-only directory, a directory in the place of the temporary file also blocks root.
+	blocker := filepath.Join(filepath.Dir(o.File), "."+filepath.Base(o.File)+".xpd-import.new", "file")
+	if err := os.MkdirAll(blocker, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	got, err := csvimport.ImportAssignments(t.Context(), newMemoryService(), o, gateAssignments())
+	wantResult(t, got, err, csvimport.Result{Lines: 100, Rejected: 10, Inserted: 90})
+	if strings.Count(remarks, "without checkpoints") != 1 {
+		t.Errorf("the remarks are %q, want one about checkpoints", remarks)
+	}
+}
+
 // TestImport_resumes interrupts an import at each of its batches.
 func TestImport_resumes(t *testing.T) {
 	t.Parallel()
