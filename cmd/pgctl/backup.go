@@ -186,7 +186,7 @@ func jobName(k pgcluster.JobKind) string {
 func jobResultText(r failover.BackupRun) string {
 	took := words.Elapsed(r.Ended.Sub(r.Began))
 	if r.Kind == pgcluster.JobTest {
-		return fmt.Sprintf("restore test passed at %s: %s restored %s in %s; the last day's %s match the standby, and amcheck found no corruption",
+		return fmt.Sprintf("restore test passed at %s: %s restored %s in %s; the copy has the last day's %s, and amcheck found no corruption",
 			r.Ended.Format(timeLayout), r.Node, formatBytes(r.Bytes), took, r.Found)
 	}
 	return fmt.Sprintf("%s created backup %s (%s) in %s", r.Node, r.Backup, formatBytes(r.Bytes), took)

@@ -35,6 +35,7 @@ type route struct {
 	target    target // set for actionServe
 	nextEpoch uint64 // set for actionDrain
 	reason    string // set for actionClose
+	isUnused  bool   // the port is closed because the cluster has no use for it
 
 	// usable lists the standbys on which existing sessions may continue. It is set for the standby port.
 	usable []pgcluster.NodeID
@@ -137,6 +138,8 @@ func (r *router) routeToStandby(o Observation) route {
 		r.returnAt = o.View.Now + rebalanceAfter
 	}
 	switch {
+	case len(o.State.Members) == 1:
+		return route{reason: "a single node has no standby", isUnused: true}
 	case len(best) == 0:
 		return route{reason: "no reachable standby lags by less than " + r.maxLag.String()}
 	case hasLocal && (!hasCurrent || o.View.Now >= r.returnAt):

@@ -117,3 +117,14 @@ func TestRouter_closesAfterARelease(t *testing.T) {
 		t.Errorf("got %+v, want a closed port", got)
 	}
 }
+
+func TestRouter_singleNodeNeedsNoStandbyEndpoint(t *testing.T) {
+	t.Parallel()
+	o := observeHealthy(time.Minute)
+	o.State.Members = o.State.Members[:1]
+	r := newRouter(pgcluster.EndpointStandby, o.State.Members[0].ID, 10*time.Second).chooseRoute(o)
+	status := portStatus{reason: r.reason, isUnused: r.isUnused}
+	if findings := status.diagnose(time.Now()); r.action != actionClose || len(findings) > 0 {
+		t.Errorf("the route is %+v, with the findings %v; want a closed port and no finding", r, findings)
+	}
+}

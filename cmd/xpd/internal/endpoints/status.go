@@ -37,6 +37,7 @@ type portStatus struct {
 	pgcluster.Endpoint
 	since     time.Time // the last change of State
 	reason    string    // why the router closes the port
+	isUnused  bool      // see route.isUnused
 	failure   error     // why PgBouncer does not run
 	program   Program   // the zero value before the first start
 	refusal   string    // PostgreSQL's message for the last login that its rules rejected
@@ -59,7 +60,7 @@ func (p *port) readStatus() portStatus {
 func (p *port) publishStatus(ctx context.Context, r route, failure error) {
 	p.mu.Lock()
 	before, s := p.status.Endpoint, &p.status
-	s.State, s.Target, s.reason = pgcluster.EndpointClosed, "", r.reason
+	s.State, s.Target, s.reason, s.isUnused = pgcluster.EndpointClosed, "", r.reason, r.isUnused
 	if failure != nil {
 		s.failure = failure
 	}
@@ -133,6 +134,7 @@ func (s portStatus) diagnose(now time.Time) (findings []finding.Finding) {
 		findings = append(findings, finding.Finding{Code: code, Severity: severity, Problem: fmt.Sprintf("the %s endpoint %s", s.Kind, problem), Do: remedy})
 	}
 	switch {
+	case s.isUnused:
 	case s.failure != nil:
 		add(codeUnavailable, finding.SeverityWarning, "is unavailable: "+s.failure.Error(), "fix the cause; xpd retries every few seconds")
 	case s.State != pgcluster.EndpointOpen && now.Sub(s.since) >= unavailableAfter:
