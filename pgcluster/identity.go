@@ -13,6 +13,8 @@ type Identity struct {
 	Folder  string            `json:"folder,omitempty"`
 	Folders map[NodeID]string `json:"folders,omitempty"`
 	Roster  bool              `json:"roster,omitempty"` // whether the node's xpd keeps tokens and users in the cluster state
+	// Addresses are those in the node's own --cluster flag. Older releases omit them.
+	Addresses string `json:"addresses,omitempty"`
 
 	ManagesHBA      bool `json:"manages_hba,omitempty"`       // whether the node's xpd applies managed pg_hba.conf rules
 	KnowsSingleNode bool `json:"knows_single_node,omitempty"` // whether the node's xpd supports single-node mode

@@ -39,7 +39,8 @@ func (s *server) updateAddresses(r *route.Request, in wire.AddressRequest) (rout
 }
 
 // identifyMovedMember returns the identity of the node at a member's new address. It refuses if the member still
-// responds at the old address, so that a copy of the member's disk cannot take its place.
+// responds at the old address, so that a copy of the member's disk cannot take its place. A moved member that listens on all
+// addresses of its host responds there too, but reports its new addresses.
 func identifyMovedMember(ctx context.Context, s *server, to pgcluster.Member) (pgcluster.Identity, error) {
 	identify := func(m pgcluster.Member) (pgcluster.Identity, error) {
 		ctx, cancel := context.WithTimeout(ctx, identifyTimeout)
@@ -52,7 +53,7 @@ func identifyMovedMember(ctx context.Context, s *server, to pgcluster.Member) (p
 		return pgcluster.Identity{}, nil // failover.MoveMember needs no identity in these cases.
 	}
 	if old.HTTPAddr() != to.HTTPAddr() {
-		if identity, err := identify(old); err == nil && identity.Node == to.ID {
+		if identity, err := identify(old); err == nil && identity.Node == to.ID && identity.Addresses != to.Addresses() {
 			return identity, &failover.RefusedError{Reason: fmt.Sprintf("%s still responds at its old address %s", to.ID, old.HTTPAddr())}
 		}
 	}

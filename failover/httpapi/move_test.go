@@ -32,6 +32,13 @@ func TestTellAddresses(t *testing.T) {
 	if refused, ok := errors.AsType[*failover.RefusedError](err); !ok || !strings.Contains(refused.Reason, "n3 still responds at its old address") {
 		t.Errorf("TellAddresses() from a copy of n3: %v", err)
 	}
+	c.mu.Lock()
+	c.newcomer.Addresses = elsewhere.Addresses() // The moved n3 listens on all addresses of its host.
+	c.mu.Unlock()
+	if err := nodes.TellAddresses(t.Context(), leader, elsewhere); err != nil || c.state.Members[2] != elsewhere {
+		t.Errorf("from a node that also listens on its old address: %v, members %v", err, c.state.Members)
+	}
+	n3 = elsewhere
 	n3.PGPort++
 	if err := nodes.TellAddresses(t.Context(), leader, n3); err != nil || c.state.Members[2] != n3 {
 		t.Errorf("with another port: %v, members %v", err, c.state.Members)

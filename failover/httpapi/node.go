@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/internal/route"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
@@ -51,6 +52,9 @@ func (s *server) identity(r *route.Request) (pgcluster.Identity, error) {
 	}
 	if s.Folder != nil {
 		identity.Folder = s.Folder()
+	}
+	if self, listed := (failover.State{Members: s.Members}).Member(s.Self); listed {
+		identity.Addresses = self.Addresses()
 	}
 	for _, m := range st.Members {
 		identity.Members = append(identity.Members, m.ID)

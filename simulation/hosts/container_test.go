@@ -162,6 +162,40 @@ func checkEdge(t *testing.T, d *dockerHost, node *container, load *shoppers) {
 	})
 }
 
+// TestContainer_growth follows the guide from one container on its loopback address to three containers, under load.
+func TestContainer_growth(t *testing.T) { //nolint:paralleltest // see above
+	d := openDocker(t)
+	member := func(name string) string { return name + "=" + d.prefix + name + ":8300:8400:5433" }
+	options := containerOptions{name: "n1", image: d.image, port: pickPort(t), volume: d.createVolume("n1") + ":/var/lib/xpd"}
+	first := d.start(options)
+	first.stop()
+	first.remove()
+	options.command = []string{"--cluster", member("n1")}
+	first = d.start(options)
+	load := first.startLoad(options.port)
+	first.exec("xpd", "certs", "--dir", "/var/lib/xpd/credentials/certs", "--cluster", member("n2")+","+member("n3"))
+	nodes := map[string]*container{}
+	for _, name := range []string{"n2", "n3"} {
+		volume := d.createVolume(name) + ":/var/lib/xpd"
+		mustRun(t, "", nil, "bash", "-eo", "pipefail", "-c", "docker exec "+first.id+" tar -c -C /var/lib/xpd/credentials --exclude ca.key --exclude env . | "+
+			"docker run --rm -i -v "+volume+" "+d.image+" tar -x -C /var/lib/xpd/credentials")
+		command := []string{"xpd", "run", "--join", "--generate-credentials", "--node", name, "--cluster", member(name)}
+		nodes[name] = d.create(containerOptions{name: name, image: d.image, volume: volume, command: command})
+		awaitEvent(t, name+" is added", func() bool { _, err := first.tryExec("pgctl", "node", "add", member(name)); return err == nil })
+	}
+	awaitEvent(t, "a healthy cluster", func() bool { _, err := first.tryExec("pgctl", "status"); return err == nil })
+	if failures := load.takeFailures(); len(failures) > 0 {
+		t.Errorf("%d requests failed during the growth: %v", len(failures), failures[0])
+	}
+	first.kill()
+	awaitEvent(t, "a failover", func() bool { return nodes[string(nodes["n2"].readStatus().Primary)] != nil })
+	first.restart()
+	awaitPurchases(t, load)
+	if err := load.checkNothingLost(t.Context()); err != nil {
+		t.Error(err)
+	}
+}
+
 // TestContainer_hostDirectory runs the image as another user, on a directory of the host.
 func TestContainer_hostDirectory(t *testing.T) { //nolint:paralleltest // see above
 	dir := t.TempDir() // Created first, so that it is removed after the containers.

@@ -3,15 +3,18 @@ package daemon
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net/netip"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/failover/folder"
 	"github.com/xpd-platform/xpd/failover/raftstore"
+	"github.com/xpd-platform/xpd/internal/finding"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -31,6 +34,17 @@ type addressAnnouncer struct {
 	nodeDir *folder.Keeper // verifies that the node runs on the right directory
 	nodes   *client.NodeClient
 	log     *slog.Logger
+	refusal *atomic.Pointer[finding.Finding] // receives the finding about a refused change
+}
+
+const codeMoveRefused finding.Code = "XPD-D102"
+
+// warnAboutAddresses returns a finding if the cluster has refused this node's new addresses.
+func (d *daemon) warnAboutAddresses() []finding.Finding {
+	if f := d.refusedMove.Load(); f != nil {
+		return []finding.Finding{*f}
+	}
+	return nil
 }
 
 // run announces the addresses if necessary, and returns when ctx ends.
@@ -78,6 +92,11 @@ func (a addressAnnouncer) announce(ctx context.Context, known []pgcluster.Member
 		if refused, ok := errors.AsType[*failover.RefusedError](err); ok && dirKnown {
 			// Do not retry: a copy of a node would otherwise take over when the original reboots.
 			log.WarnContext(ctx, "the cluster refused this node's new addresses and keeps the old addresses; restart xpd to try again", "reason", refused.Reason)
+			a.refusal.Store(&finding.Finding{
+				Code: codeMoveRefused, Severity: finding.SeverityCritical,
+				Problem: fmt.Sprintf("the node listens on %s, but the cluster still uses %s: %s", a.self.Addresses(), stored.Addresses(), refused.Reason),
+				Do:      "fix the cause or restore the old addresses in --cluster, and restart xpd on this node",
+			})
 			return
 		}
 		if err == nil {

@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/xpd-platform/xpd/api"
@@ -29,6 +30,7 @@ import (
 	feedapi "github.com/xpd-platform/xpd/feed/httpapi"
 	"github.com/xpd-platform/xpd/feed/loader"
 	"github.com/xpd-platform/xpd/internal/erasure"
+	"github.com/xpd-platform/xpd/internal/finding"
 	"github.com/xpd-platform/xpd/internal/panics"
 	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/internal/route"
@@ -73,6 +75,7 @@ type daemon struct {
 	throttle     *throttle.Throttle // paces the background jobs
 	panics       *panics.Recorder   // reports the panics of workers outside cluster control
 	endpoints    *endpoints.Manager // nil if the endpoints are disabled
+	refusedMove  atomic.Pointer[finding.Finding]
 	protection
 }
 
@@ -136,7 +139,7 @@ func Run(ctx context.Context, o Options) error {
 	}, d.serverStages(listeners), []stage{
 		{"controller", d.controller.Run},
 		{"notify", d.dispatcher.Run}, // Stops early so that it does not report this node's own shutdown.
-		{"addresses", addressAnnouncer{self: self, listed: o.Members, raft: d.raft, nodeDir: d.nodeDir, nodes: d.nodes, log: o.Logger}.run},
+		{"addresses", addressAnnouncer{self: self, listed: o.Members, raft: d.raft, nodeDir: d.nodeDir, nodes: d.nodes, log: o.Logger, refusal: &d.refusedMove}.run},
 	}, d.endpointStages()))
 }
 
