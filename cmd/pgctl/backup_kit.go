@@ -20,7 +20,7 @@ import (
 // secretFlag locates the cluster secret and the credentials file next to it. Both must be read from disk, because the
 // API never returns them.
 type secretFlag struct {
-	SecretFile string `default:"/etc/xpd/secret" env:"XPD_SECRET_FILE" type:"path" placeholder:"FILE" help:"File with the cluster secret on this host. The credentials file, keys, is in the same directory."`
+	SecretFile string `default:"/etc/xpd/secret" env:"XPD_SECRET_FILE,PGCTL_SECRET_FILE" type:"path" placeholder:"FILE" help:"File with the cluster secret on this host. The credentials file, keys, is in the same directory."`
 }
 
 type backupKitCmd struct {

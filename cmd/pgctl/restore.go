@@ -147,7 +147,7 @@ func previewText(p pgcluster.RestorePreview, replacesCluster bool) string {
 		writeWrapped(&b, "  ", "Events that xpd import archived has restored since that point are lost too, but are not counted here. Import their files again afterward.")
 	}
 	writeWrapped(&b, "  ", "The cluster keeps serving requests while one node restores the backup. "+
-		"The cluster is then unavailable until a second node has a copy. Logical replication slots are lost. "+
+		"The cluster is then unavailable until the restored copy has started and any synchronous standby has cloned it. Logical replication slots are lost. "+
 		"Subscriptions do not receive the lost rows again, so copy their tables again afterward.")
 	return b.String()
 }
@@ -217,7 +217,7 @@ func (c *restoreCmd) restoreCluster(ctx context.Context, env *env, p pgcluster.R
 		fmt.Fprintf(env.err, "WARNING: %s.\n", run.Warning)
 	}
 	env.awaitEndpoints(ctx)
-	return env.print(event, eventText(event)+"The cluster accepts writes again.\nThe other nodes copy the data automatically, and a full backup follows.\n")
+	return env.print(event, eventText(event)+"The cluster accepts writes again.\nAny other nodes copy the data automatically, and a full backup follows.\n")
 }
 
 // awaitRestored waits until the cluster accepts clients again after a restore job, and returns the corresponding event.

@@ -34,7 +34,8 @@ RUN if ldd /usr/bin/xpd-engine 2>&1 | grep 'not found'; then \
 ENV XPD_DIR=/var/lib/xpd XPD_CONTAINER=true XPD_LISTEN_ALL=true XPD_HEALTH_LISTEN=127.0.0.1:8301 \
     XPD_STOP_POSTGRES=true XPD_DRAIN=3s XPD_INIT_PROGRAM_SETTINGS=forbid LANG=C.UTF-8 \
     XPD_CA=/var/lib/xpd/credentials/certs/ca.crt XPD_TOKEN_FILE=/var/lib/xpd/credentials/admin.token \
-    PGCTL_CA=/var/lib/xpd/credentials/certs/ca.crt PGCTL_TOKEN_FILE=/var/lib/xpd/credentials/admin.token
+    PGCTL_CA=/var/lib/xpd/credentials/certs/ca.crt PGCTL_TOKEN_FILE=/var/lib/xpd/credentials/admin.token \
+    PGCTL_SECRET_FILE=/var/lib/xpd/credentials/secret
 USER 999:999
 VOLUME /var/lib/xpd
 EXPOSE 8300

@@ -158,7 +158,7 @@ func (e *edge) checkConnection(ctx context.Context) error {
 		_, err = e.cluster.Record(check, []client.Event{{}})
 	}
 	if err != nil && ctx.Err() == nil {
-		e.Logger.ErrorContext(ctx, "the cluster does not serve this edge; the edge keeps trying", "error", e.Cluster.Explain(err))
+		e.Logger.ErrorContext(ctx, "the cluster does not serve this edge", "error", e.Cluster.Explain(err))
 	}
 	return nil
 }
