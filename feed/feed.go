@@ -38,10 +38,11 @@ type From struct {
 	Body    string    `yaml:"body"`
 	Next    string    `yaml:"next"`    // path of the next page's cursor or URL in a response
 	Expect  Pairs     `yaml:"expect"`  // values that every page must have, by path
-	Start   time.Time `yaml:"start"`   // the value of {{since}} in the first run
-	Overlap Span      `yaml:"overlap"` // subtracted from {{since}}, to catch records that appear late
+	Start   time.Time `yaml:"start"`   // the value of {{since}}, or of a query's cursor, in the first run
+	Overlap Span      `yaml:"overlap"` // subtracted from {{since}} or from the cursor, to catch records that appear late
 
 	Pagination `yaml:",inline"`
+	SQLQuery   `yaml:",inline"`
 }
 
 // Kind is the type of a feed's source.
@@ -53,11 +54,15 @@ const (
 	SFTP   Kind = "sftp"
 	S3     Kind = "s3"
 	HTTP   Kind = "http"
+
+	PostgreSQL Kind = "postgresql"
 )
 
 // Kind returns the type of the source, or "" if the address is not recognized.
 func (f From) Kind() Kind {
-	for start, kind := range map[string]Kind{"/": Folder, "sftp://": SFTP, "s3://": S3, "http://": HTTP, "https://": HTTP} {
+	for start, kind := range map[string]Kind{
+		"/": Folder, "sftp://": SFTP, "s3://": S3, "http://": HTTP, "https://": HTTP, "postgres://": PostgreSQL, "postgresql://": PostgreSQL,
+	} {
 		if strings.HasPrefix(f.Address, start) {
 			return kind
 		}
@@ -173,6 +178,7 @@ type Table struct {
 // Test specifies sample files and the results that loading them must produce.
 type Test struct {
 	Files      []string `yaml:"files"`
+	Source     string   `yaml:"source"`     // SQL that creates and fills the tables of the feed's query
 	Treatments []string `yaml:"treatments"` // treatments of the test's experiment, for a feed of assignments
 	Before     string   `yaml:"before"`     // SQL to run before the load
 	Rows       *int64   `yaml:"rows"`       // expected number of loaded rows

@@ -161,6 +161,9 @@ func (c *showFeedCmd) Run(ctx context.Context, s streams) error {
 			return err
 		}
 		fmt.Fprintf(s.out, "Source: %s, %s\n", output.OneLine(e.From), e.Schedule)
+		if e.Cursor != "" {
+			fmt.Fprintln(s.out, "Cursor:", output.OneLine(e.Cursor))
+		}
 		printFiles(s.out, e.Files)
 		return feedTable(e).Write(s.out)
 	})

@@ -92,7 +92,10 @@ func (c *testFeedCmd) Run(ctx context.Context, s streams) error {
 	if len(c.File) > 0 {
 		f.Test = feed.Test{Files: c.File, Treatments: f.Test.Treatments, Before: f.Test.Before}
 	}
-	if len(f.Test.Files) == 0 {
+	if len(f.Test.Files) == 0 && f.Test.Source == "" {
+		if f.From.Kind() == feed.PostgreSQL {
+			return fmt.Errorf("%s: %w", c.Feed, f.Wrong("test.source", "is missing: give SQL that creates and fills the query's tables, or pass a sample of the result with --file"))
+		}
 		return fmt.Errorf("%s: %w", c.Feed, f.Wrong("test.files", "is missing: list the sample files in this field, or pass a file with --file"))
 	}
 	r, err := trial.Run(ctx, f, c.Rows)

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,6 +12,35 @@ import (
 	"github.com/xpd-platform/xpd/feed/trial"
 	"github.com/xpd-platform/xpd/internal/pgtest"
 )
+
+func TestFeedTest_runsTheQuery(t *testing.T) {
+	t.Parallel()
+	pgtest.BinDir(t)
+	page, err := os.ReadFile("../../docs/data/feed-postgresql.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var example string
+	for _, block := range strings.Split(string(page), "```yaml\n")[1:] {
+		text, _, _ := strings.Cut(block, "```")
+		example += text
+	}
+	for _, tt := range []struct{ old, changed, want string }{
+		{want: "The test has passed"},
+		{"FROM orders", "FROM sales", `FAILED: from.query: line 3 of the SQL: ERROR: relation "sales" does not exist`},
+		{"CREATE TABLE", "CREATE TABEL", "test.source: line 1 of the SQL: syntax error"},
+	} {
+		path := filepath.Join(t.TempDir(), "orders.yaml")
+		if err := os.WriteFile(path, []byte(strings.Replace(example, tt.old, tt.changed, 1)), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		var out bytes.Buffer
+		err = run(t.Context(), []string{"feed", "test", path}, streams{out: &out, err: &out})
+		if (err != nil) != (tt.old != "") || !strings.Contains(fmt.Sprint(&out, err), tt.want) {
+			t.Errorf("%v; want %s in:\n%s", err, tt.want, &out)
+		}
+	}
+}
 
 func TestFeedTest_examplesPassAndCanFail(t *testing.T) {
 	t.Parallel()

@@ -60,6 +60,18 @@ func Lines(lines []Line) Input {
 	}
 }
 
+// DescribeQuery returns the shape of the rows of a SQL query with the given columns. It fails if the query lacks a column that
+// the feed reads.
+func (c *Converter) DescribeQuery(names []string) (*Shape, error) {
+	header := tabular.Table{Header: names}
+	for _, name := range c.listRequired() {
+		if _, err := header.Column(name); err != nil {
+			return nil, err
+		}
+	}
+	return &Shape{Names: names, typed: true}, nil
+}
+
 // File returns an Input that reads pages as one file, with continuous line numbers. Only an HTTP response has several pages.
 func (c *Converter) File(name string, modified time.Time, pages []*io.SectionReader) Input {
 	var sparse []string // see Shape.sparse; determined only once a page lacks a required column

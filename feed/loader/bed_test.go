@@ -34,7 +34,8 @@ type fixture struct {
 	pool  *pgxpool.Pool
 	node  apitest.Server
 	dir   string
-	ahead atomic.Int64 // how far the fixture's clock is ahead of the real time
+	shop  *pgxpool.Pool // replaces the database of a PostgreSQL source
+	ahead atomic.Int64  // how far the fixture's clock is ahead of the real time
 }
 
 // retryingDB runs every write twice, as a cluster does when the response to a commit is lost.
@@ -68,6 +69,9 @@ func (b *fixture) startRunner() (*loader.Runner, func()) {
 		Store: loader.Store{DB: retryingDB{pgtest.DB{Pool: b.pool}}, Now: b.Now},
 		Rows:  b.node.Store.Feeding(), Here: func() bool { return true }, Tick: 10 * time.Millisecond, PartLines: 2,
 		Open: func(o source.Options) (loader.Source, error) {
+			if o.Feed.From.Kind() == feed.PostgreSQL {
+				return trustedDatabase{pool: b.shop}, nil
+			}
 			o.Dir, o.Patience, o.Keys = b.dir, time.Minute, func(string) string { return "" }
 			return source.Open(o)
 		},

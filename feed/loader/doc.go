@@ -3,6 +3,8 @@
 //	feed                each feed's definition and state
 //	feed_file           each file that a feed has found, and the number of its stored parts
 //	feed_reject         rejected lines
+//	feed_cursor         how far a feed has read its SQL query
+//	feed_seen_row       the hashes of the rows in a query's overlap, which the next run reads again and skips
 //	feeds._after        the last load for which a feed's post-load SQL has run
 //	feeds._snapshot_ID  the staging table of a snapshot feed, whose files hold the full content of a table
 //

@@ -221,21 +221,26 @@ WHERE feed_file.load IN ($6, $12)`
 // of the file's rejected lines if the new version replaces all rows of the file (replacesFileRows).
 func (r *run) registerFile(ctx context.Context, f, previous file, sample []convert.Reject) error {
 	return r.writeState(ctx, func(ctx context.Context, tx pgx.Tx, st *state) error {
-		tag, err := tx.Exec(ctx, registerFileSQL, r.id, f.Name, f.Stamp, f.Modified, f.Sum, f.Load, f.Reading, f.Began, f.State, f.Counts, sanitizeAll(f.Remarks), previous.Load)
-		if err != nil {
-			return fmt.Errorf("cannot record the file in feed_file: %w", err)
-		} else if tag.RowsAffected() == 0 || st.Running == nil {
-			return errSuperseded
-		}
-		st.Running.File = f.Name
-		const deleteOldRejects = `DELETE FROM feed_reject WHERE feed = $1 AND file = $2 AND (sum = '' OR $3 = 'loading' AND (sum = $4 OR $5))`
-		if _, err := tx.Exec(ctx, deleteOldRejects, r.id, f.Name, f.State, f.Sum, r.replacesFileRows()); err != nil {
-			return err
-		}
-		unloaded := f // An empty checksum marks the rejected lines of a refused file, which cannot be retried.
-		unloaded.Sum = ""
-		return storeRejects(ctx, tx, r.id, unloaded, sample)
+		return r.writeFileRecord(ctx, tx, st, f, previous, sample)
 	})
+}
+
+// writeFileRecord implements registerFile in the transaction tx.
+func (r *run) writeFileRecord(ctx context.Context, tx pgx.Tx, st *state, f, previous file, sample []convert.Reject) error {
+	tag, err := tx.Exec(ctx, registerFileSQL, r.id, f.Name, f.Stamp, f.Modified, f.Sum, f.Load, f.Reading, f.Began, f.State, f.Counts, sanitizeAll(f.Remarks), previous.Load)
+	if err != nil {
+		return fmt.Errorf("cannot record the file in feed_file: %w", err)
+	} else if tag.RowsAffected() == 0 || st.Running == nil {
+		return errSuperseded
+	}
+	st.Running.File = f.Name
+	const deleteOldRejects = `DELETE FROM feed_reject WHERE feed = $1 AND file = $2 AND (sum = '' OR $3 = 'loading' AND (sum = $4 OR $5))`
+	if _, err := tx.Exec(ctx, deleteOldRejects, r.id, f.Name, f.State, f.Sum, r.replacesFileRows()); err != nil {
+		return err
+	}
+	unloaded := f // An empty checksum marks the rejected lines of a refused file, which cannot be retried.
+	unloaded.Sum = ""
+	return storeRejects(ctx, tx, r.id, unloaded, sample)
 }
 
 // storeParts stores the remaining parts of a file. It converts each part while the previous part is being stored.
@@ -250,7 +255,7 @@ func (r *run) storeParts(ctx context.Context, f file, plan *convert.Plan, reload
 		}
 		go func() {
 			stored <- panics.Catch(ctx, "feed "+r.Name, func() error {
-				return r.storePart(ctx, part, reload, partRecorder{r, f, plan, no, part, last}.storeOnce)
+				return r.storePart(ctx, part, reload, partRecorder{run: r, file: f, plan: plan, no: no, part: part, last: last}.storeOnce)
 			})
 		}()
 		return nil
@@ -269,6 +274,8 @@ type partRecorder struct {
 	no   int // the part's number within the file, from 0
 	part *convert.Part
 	last bool // the part is the file's last
+
+	ignoresMaxRejects bool // a user has accepted the rejected lines
 }
 
 // storeOnce is a storeHook that stores the part and its rejected lines, and updates the file's record and st, unless the part is
@@ -293,7 +300,7 @@ func (rec partRecorder) storeOnce(ctx context.Context, tx pgx.Tx, st *state, sto
 	}
 	counts, rejects := countOutcomes(rec.part, result)
 	// The database can reject further lines, such as conflicting assignments, and so exceed max_rejects in the middle of a file.
-	if before := f.Counts.Rejected; !r.exceedsMaxRejects(before, rec.plan) && r.exceedsMaxRejects(before+counts.Rejected, rec.plan) {
+	if before := f.Counts.Rejected; !rec.ignoresMaxRejects && !r.exceedsMaxRejects(before, rec.plan) && r.exceedsMaxRejects(before+counts.Rejected, rec.plan) {
 		stop := r.newStopError(before+counts.Rejected, rec.plan, rejects[len(rejects)-1:], "and the earlier lines are already loaded")
 		st.Stopped = sanitize(f.Name + ": " + stop.Error())
 	}

@@ -116,7 +116,7 @@ func (r *run) recordOutcome(ctx context.Context, tx pgx.Tx, st *state, failure e
 	}
 	var b pgx.Batch
 	b.Queue(`DELETE FROM feed_reject WHERE feed = $1 AND at < $2`, r.id, now.Add(-retention))
-	if r.From.Uses("since") { // Old time windows are never fetched again.
+	if r.From.IsIncremental() { // Old time windows and batches are never fetched again.
 		b.Queue(`DELETE FROM feed_file WHERE feed = $1 AND began < $2`, r.id, now.Add(-retention))
 	}
 	return tx.SendBatch(ctx, &b).Close()
@@ -140,6 +140,32 @@ func (r *run) loadFeed(ctx context.Context) (err error) {
 	if err := r.retryRejects(ctx); err != nil {
 		return err
 	}
+	if r.From.Kind() == feed.PostgreSQL {
+		err = r.loadDatabase(ctx)
+	} else {
+		err = r.loadWindows(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	return r.runAfterSQL(ctx)
+}
+
+// loadDatabase loads the rows of a PostgreSQL source, or the sample files that replace the source in a test.
+func (r *run) loadDatabase(ctx context.Context) error {
+	from, err := r.o.Open(source.Options{Feed: r.Feed})
+	if err != nil {
+		return err
+	}
+	defer from.Close()
+	if db, ok := from.(database); ok {
+		return r.loadQuery(ctx, db)
+	}
+	return r.loadWindows(ctx)
+}
+
+// loadWindows reloads the requested time range of an HTTP source, and then loads the new files of any source.
+func (r *run) loadWindows(ctx context.Context) error {
 	if !r.initial.Again.From.IsZero() {
 		if err := r.loadAll(ctx, r.initial.Again.From, cmp.Or(r.initial.Again.To, r.until), fmt.Sprint(" again, by request ", r.initial.Asked)); err != nil {
 			return err
@@ -149,10 +175,7 @@ func (r *run) loadFeed(ctx context.Context) (err error) {
 	if !r.initial.Through.IsZero() {
 		since = r.initial.Through.Add(-time.Duration(r.From.Overlap))
 	}
-	if err := r.loadAll(ctx, since, r.until, ""); err != nil {
-		return err
-	}
-	return r.runAfterSQL(ctx)
+	return r.loadAll(ctx, since, r.until, "")
 }
 
 // loadAll loads the new and changed files in name order, and stops at the first failure. since and until are the time

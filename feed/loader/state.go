@@ -18,7 +18,7 @@ type state struct {
 	Next     time.Time       `json:"next,omitzero"`  // time of the next scheduled run or retry
 	Asked    int64           `json:"asked"`          // number of requested runs
 	Answered int64           `json:"answered"`       // number of requested runs that have finished
-	Again    wire.FeedRange  `json:"again,omitzero"` // range of an HTTP source to reload
+	Again    wire.FeedRange  `json:"again,omitzero"` // range of an HTTP or PostgreSQL source to reload
 	Running  *wire.FeedRun   `json:"running,omitempty"`
 	Last     *wire.FeedRun   `json:"last,omitempty"`
 	LastLoad *wire.FeedRun   `json:"last_load,omitempty"` // last run that read any lines

@@ -11,6 +11,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/feed"
+	"github.com/xpd-platform/xpd/feed/internal/pgsource"
 	"github.com/xpd-platform/xpd/feed/source"
 	"github.com/xpd-platform/xpd/feed/wire"
 	"github.com/xpd-platform/xpd/internal/pgtx"
@@ -80,11 +81,17 @@ func queryRows[T any](ctx context.Context, db pgstore.DB, sql string, args ...an
 func (s Store) List(ctx context.Context, name string) ([]wire.Feed, error) {
 	rows, err := queryRows[struct {
 		feedRow
-		Rejects int64
-	}](ctx, s.DB, `SELECT id, name, text, state, (SELECT count(*) FROM feed_reject WHERE feed = f.id) FROM feed f WHERE $1 IN ('', name) ORDER BY name`, name)
+		Rejects    int64
+		CursorType pgsource.CursorType
+		Position   *int64
+	}](ctx, s.DB, `SELECT id, name, text, state, (SELECT count(*) FROM feed_reject WHERE feed = f.id), coalesce(c.type, ''), c.position
+		FROM feed f LEFT JOIN feed_cursor c ON c.feed = f.id AND NOT c.is_reload WHERE $1 IN ('', name) ORDER BY name`, name)
 	feeds := make([]wire.Feed, len(rows))
 	for i, r := range rows {
-		feeds[i] = entry{r.ID, parseDefinition(r.Name, r.Text, s.Now()), r.State}.status(s.Now())
+		e := entry{r.ID, parseDefinition(r.Name, r.Text, s.Now()), r.State}
+		if feeds[i] = e.status(s.Now()); r.Position != nil && e.From.Kind() == feed.PostgreSQL {
+			feeds[i].Cursor = r.CursorType.Format(*r.Position)
+		}
 		if feeds[i].Rejects = r.Rejects; name != "" {
 			feeds[i].Text = r.Text
 		}
@@ -189,7 +196,9 @@ func (s Store) Resume(ctx context.Context, name string, request wire.FeedResumpt
 			if st.Again == (wire.FeedRange{}) {
 				st.Through = st.Last.Began.Truncate(time.Second)
 			}
-			st.Again = wire.FeedRange{}
+			if parseDefinition(r.Name, r.Text, s.Now()).From.Kind() != feed.PostgreSQL { // A query's reload continues with the skipped batch.
+				st.Again = wire.FeedRange{}
+			}
 		}
 		if st.Paused {
 			st.Begun = s.Now()
@@ -224,6 +233,9 @@ func (s Store) Run(ctx context.Context, name string, reload wire.FeedRange) erro
 		case f.From.Uses("since"):
 			r.State.Again = reload
 			return nil
+		case f.From.Kind() == feed.PostgreSQL:
+			r.State.Again = reload
+			return resetReload(ctx, tx, r.ID, f.From)
 		}
 		const markForReload = `
 			UPDATE feed_file SET stamp = '', sum = '', reading = CASE WHEN state = 'loaded' AND sum <> '' THEN '` + reloadMark + `' || sum ELSE reading END

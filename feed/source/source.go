@@ -77,6 +77,8 @@ func Open(o Options) (s *Source, err error) {
 		return key
 	}
 	switch o.Feed.From.Kind() {
+	case feed.PostgreSQL:
+		s.o = o // Connect reads the password.
 	case feed.Folder:
 		s.backend = newTree(localFS{o.Forbidden}, o.Feed.From.Address, o.Feed.From.Marker)
 	case feed.SFTP:
@@ -154,7 +156,11 @@ func (s *Source) Fetch(ctx context.Context, f File) (*Copy, error) {
 }
 
 // Close closes the source's connections.
-func (s *Source) Close() { s.backend.close() }
+func (s *Source) Close() {
+	if s.backend != nil {
+		s.backend.close()
+	}
+}
 
 // MaxBytes limits the size of a file before decompression, and the total size of the pages of an HTTP response.
 const MaxBytes = 4 << 30

@@ -39,7 +39,7 @@ type Result struct {
 	Failures []string          `json:"failures"` // the unmet expectations; empty if the test passed
 }
 
-// Run loads the files of f.Test in order and checks the test's expectations. The result includes at most the given
+// Run loads the files of f.Test in order, or runs the feed's query on the tables of f.Test.Source, and checks the test's expectations. The result includes at most the given
 // number of rows.
 func Run(ctx context.Context, f feed.Feed, rows int) (r Result, err error) {
 	db, err := pgtest.Open(ctx, pgtest.Schema{})
@@ -50,7 +50,16 @@ func Run(ctx context.Context, f feed.Feed, rows int) (r Result, err error) {
 	if err := migrations.Apply(ctx, db.Pool.Config().ConnConfig); err != nil {
 		return r, err
 	}
-	store, o, err := newStoreAndOptions(db.Pool, samples(f.Test.Files))
+	var from loader.Source = samples(f.Test.Files)
+	sourceDB := &sourceDatabase{}
+	if f.Test.Source != "" {
+		from = sourceDB
+		defer func() { err = errors.Join(err, sourceDB.drop()) }()
+		if err := sourceDB.create(ctx, f); err != nil {
+			return r, err
+		}
+	}
+	store, o, err := newStoreAndOptions(db.Pool, from)
 	if err != nil {
 		return r, err
 	}
@@ -73,8 +82,8 @@ func Run(ctx context.Context, f feed.Feed, rows int) (r Result, err error) {
 	return r, err
 }
 
-// newStoreAndOptions returns the experiment store, and the options of a loader that reads the sample files and acts as the primary.
-func newStoreAndOptions(pool *pgxpool.Pool, from samples) (*pgstore.Store, loader.Options, error) {
+// newStoreAndOptions returns the experiment store, and the options of a loader that reads the source from and acts as the primary.
+func newStoreAndOptions(pool *pgxpool.Pool, from loader.Source) (*pgstore.Store, loader.Options, error) {
 	o := loader.Options{
 		Store: loader.Store{DB: database{pool}, Now: time.Now}, Here: func() bool { return true }, Tick: 20 * time.Millisecond,
 		Open: func(source.Options) (loader.Source, error) { return from, nil },

@@ -4,6 +4,7 @@ package wire
 
 import (
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -24,6 +25,8 @@ type Feed struct {
 	LastLoad *FeedRun  `json:"last_load,omitempty"` // The last run that read any lines.
 	Rejects  int64     `json:"rejects"`             // The number of rejected lines that xpd keeps.
 
+	Cursor string `json:"cursor,omitempty"` // The highest cursor value that a PostgreSQL source has returned. Absent for other sources.
+
 	Asked    int64 `json:"asked"`    // The number of runs that users have requested.
 	Answered int64 `json:"answered"` // The number of requested runs that have finished.
 
@@ -36,6 +39,9 @@ func (f Feed) Remarks() []string {
 	var remarks []string
 	last := f.LastRun
 	switch {
+	case f.State == "stopped" && strings.HasPrefix(f.From, "postgres"):
+		remarks = append(remarks, f.Trouble, "xpd feed rejects "+f.Name+" lists the rejected rows. Fix the feed definition and apply it, "+
+			"or fix the rows in the database and run xpd feed resume "+f.Name+"; add --skip to load the batch without its rejected rows")
 	case f.State == "stopped":
 		remarks = append(remarks, f.Trouble, "xpd feed rejects "+f.Name+" lists the rejected rows. Fix the feed definition and apply it, "+
 			"or fix the source file and run xpd feed resume "+f.Name+"; add --skip to skip that file")

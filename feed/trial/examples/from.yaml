@@ -10,6 +10,9 @@ from:
   # address: https://HOST/PATH?page={{page}}
   # headers:
   #   Authorization: Bearer {{key.token}}
+  # address: postgresql://USER@HOST:5432/DATABASE
+  # query: SELECT * FROM orders
+  # cursor: updated_at # the column that grows with each new or changed row
 
 # Parsing options for ambiguous data. xpd detects the format (CSV, JSON, XML, Parquet or Excel) and the compression.
 read:
