@@ -54,7 +54,7 @@ func Run(ctx context.Context, f feed.Feed, rows int) (r Result, err error) {
 	sourceDB := &sourceDatabase{}
 	if f.Test.Source != "" {
 		from = sourceDB
-		defer func() { err = errors.Join(err, sourceDB.drop()) }()
+		defer func() { err = errors.Join(err, sourceDB.drop()) }() //nolint:contextcheck // must also run after ctx has ended
 		if err := sourceDB.create(ctx, f); err != nil {
 			return r, err
 		}

@@ -55,26 +55,26 @@ func ParseAddress(text string) (a Address, err error) {
 		}
 		a.hosts = append(a.hosts, pgconn.FallbackConfig{Host: parts[1] + parts[2], Port: uint16(port)})
 	}
-	err = a.parseOptions(m[4])
-	return a, err
+	return a.withOptions(m[4])
 }
 
-func (a *Address) parseOptions(query string) error {
+// withOptions returns the address with the options of the URL's query.
+func (a Address) withOptions(query string) (Address, error) {
 	options, err := remote.Options(query, "sslmode", "target_session_attrs", "connect_timeout")
 	if err != nil {
-		return err
+		return a, err
 	}
 	a.sslMode, a.sessionAttrs = cmp.Or(options.Get("sslmode"), "verify-full"), cmp.Or(options.Get("target_session_attrs"), "any")
 	a.connectSeconds, err = strconv.ParseUint(cmp.Or(options.Get("connect_timeout"), "10"), 10, 8)
 	switch {
 	case !slices.Contains([]string{"verify-full", "require", "disable"}, a.sslMode):
-		return errors.New("sslmode must be verify-full, require or disable")
+		return a, errors.New("sslmode must be verify-full, require or disable")
 	case !slices.Contains([]string{"any", "read-write", "read-only", "primary", "standby", "prefer-standby"}, a.sessionAttrs):
-		return errors.New("target_session_attrs must be any, read-write, read-only, primary, standby or prefer-standby")
+		return a, errors.New("target_session_attrs must be any, read-write, read-only, primary, standby or prefer-standby")
 	case err != nil || a.connectSeconds == 0 || a.connectSeconds > 120:
-		return errors.New("connect_timeout must be from 1 to 120 seconds")
+		return a, errors.New("connect_timeout must be from 1 to 120 seconds")
 	}
-	return nil
+	return a, nil
 }
 
 // VerifiesServer reports whether a connection checks the server's certificate.

@@ -52,8 +52,12 @@ func (t CursorType) Format(value int64) string {
 		return strconv.FormatInt(value, 10)
 	case value == Lowest:
 		return "-infinity"
+	case t == Date:
+		return decodeTime(value).Format(time.DateOnly)
+	case t == Timestamp:
+		return decodeTime(value).Format("2006-01-02 15:04:05.999999")
 	}
-	return decodeTime(value).Format(map[CursorType]string{Date: time.DateOnly, Timestamp: "2006-01-02 15:04:05.999999", Timestamptz: time.RFC3339Nano}[t])
+	return decodeTime(value).Format(time.RFC3339Nano)
 }
 
 func decodeTime(value int64) time.Time { return time.UnixMicro(value + epochMicros).UTC() }
