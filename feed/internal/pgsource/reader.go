@@ -220,7 +220,7 @@ func (r *Reader) ReadBatches(ctx context.Context, first, last int64, size int, d
 // readPage reads the next page of the rows up to last. operator compares their cursor values with first. The caller must close the
 // page's rows, even after an error.
 func (r *Reader) readPage(ctx context.Context, operator string, first, last int64) (*page, error) {
-	p := &page{last: last}
+	p := &page{last: last, limit: maxPageBytes}
 	p.rows.Dir = r.o.TempDir
 	cursor := r.column + "::" + r.Cursor.Type.sqlType()
 	rows := fmt.Sprintf("%[1]s WHERE %[2]s %[3]s $1 AND %[2]s <= $2", r.from, r.column, operator)

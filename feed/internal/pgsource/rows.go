@@ -13,11 +13,15 @@ import (
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
-// These limits bound the memory. The sort holds one row for every 8 MiB of a page.
+// These limits bound the memory.
 const (
 	maxRowBytes   = 256 << 10
+	maxBatchBytes = 2 << 20
 	maxPageBytes  = 2 << 30
-	maxBatchBytes = 4 << 20
+
+	// The sort holds one row in memory for every 8 MiB of a page, so a page with a wide row has a lower limit.
+	wideRowBytes     = 64 << 10
+	maxWidePageBytes = 512 << 20
 )
 
 const moneyOID = 790
@@ -95,6 +99,7 @@ type page struct {
 	last   int64          // the highest cursor value that the page covers
 	rows   extsort.Sorter // the key and the text of each row
 	bytes  int64
+	limit  int64  // for bytes
 	record []byte // a buffer
 }
 
@@ -102,8 +107,11 @@ func (p *page) addRow(cursor int64, text []byte) error {
 	hash := sha256.Sum256(text)
 	key := newKey(cursor, hash[:])
 	p.record = append(append(p.record[:0], key[:]...), text[:min(len(text), maxRowBytes+1)]...)
-	if p.bytes += int64(len(p.record)); p.bytes > maxPageBytes {
-		return fmt.Errorf("one page of rows exceeds %s: select fewer columns, or use a cursor column that has fewer equal values", words.Size(maxPageBytes))
+	if len(text) > wideRowBytes {
+		p.limit = maxWidePageBytes
+	}
+	if p.bytes += int64(len(p.record)); p.bytes > p.limit {
+		return fmt.Errorf("one page of rows exceeds %s: select fewer or shorter columns, or use a cursor column that has fewer equal values", words.Size(p.limit))
 	}
 	return p.rows.Add(p.record)
 }
