@@ -98,6 +98,15 @@ func TestInitial_doesNotRetainMoreWAL(t *testing.T) {
 	}
 }
 
+func TestInitial_leavesRoomOnASmallHost(t *testing.T) {
+	t.Parallel()
+	host := newFlashHost(1280*tuning.MiB, 1)
+	host.ReportEngineMemory = 384 * tuning.MiB
+	if got := tuning.Initial(host, nil)["shared_buffers"]; got != "160MB" {
+		t.Errorf("shared_buffers = %s, want an eighth of the memory", got)
+	}
+}
+
 func TestInitial_countsTheReportEngine(t *testing.T) {
 	t.Parallel()
 	for engine, want := range map[int64]string{0: "2GB 6GB 29MB", 1536 * tuning.MiB: "2GB 4608MB 16MB", 12 * tuning.GiB: "2GB 2GB 4MB"} {

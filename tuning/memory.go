@@ -32,11 +32,19 @@ const (
 	hashMemMultiplier = 2 // hash_mem_multiplier
 
 	minWorkMem = 4 * MiB
+
+	// Below smallHostMemory, the minimum sizes of xpd and the report engine take a large part of the memory.
+	smallHostMemory = 1536 * MiB
 )
 
 func memoryRules(s ruleInput) []proposal {
 	total, engine := float64(s.Memory), float64(s.ReportEngineMemory)
 	shared := total * sharedBuffersShare
+	sharedReason := fmt.Sprintf("a quarter of the host's %s of memory, so that frequently read pages stay cached", words.Size(s.Memory))
+	if engine > 0 && s.Memory < smallHostMemory {
+		shared /= 2
+		sharedReason = fmt.Sprintf("an eighth of the host's %s of memory, which leaves room for xpd and the report engine", words.Size(s.Memory))
+	}
 	maintenance := min(total*maintenanceShare, float64(2*GiB))
 	vacuum := min(total*autovacuumShare/autovacuumWorkers, float64(GiB))
 	remaining := max(0, total*usableShare-engine-shared-maintenanceJobs*maintenance-autovacuumWorkers*vacuum)
@@ -56,8 +64,7 @@ func memoryRules(s ruleInput) []proposal {
 	return []proposal{
 		{
 			"shared_buffers", size(roundDownSize(shared)), "p95",
-			fmt.Sprintf("a quarter of the host's %s of memory, so that frequently read pages stay cached", words.Size(s.Memory)),
-			"PostgreSQL's manual, 20.4", Documented,
+			sharedReason, "PostgreSQL's manual, 20.4", Documented,
 		},
 		{
 			"effective_cache_size", size(roundDownSize(max(shared, total*3/4-engine))), "p95",

@@ -85,6 +85,7 @@ func Run(ctx context.Context, o Options) error {
 	if err := errors.Join(err, o.checkSize(), o.ReportEngine.check()); err != nil {
 		return err
 	}
+	o.limitHeap()
 	d := &daemon{Options: o, self: self, policy: failover.DefaultPolicy(), throttle: throttle.New(o.Registry), panics: panics.NewRecorder(o.Logger)}
 	ctx = panics.NewContext(ctx, d.panics)
 	ctx = poll.NewContext(ctx, &poll.Pace{})   // The agent lets an idle single node rest.
