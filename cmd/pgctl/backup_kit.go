@@ -57,6 +57,10 @@ func (c *backupKitCmd) Run(ctx context.Context, env *env) error {
 	names := slices.Sorted(maps.Keys(files))
 	var b strings.Builder
 	writeWrapped(&b, "", "Wrote the recovery bundle %s. It contains the repository locations and these files: %s.", c.File, strings.Join(names, ", "))
+	if files["tokens"] != nil {
+		writeWrapped(&b, "", "Tokens that are stored in the cluster are in neither the bundle nor the backups. To keep a token through the loss "+
+			"of all hosts, create it with xpd token create --file before you write the bundle.")
+	}
 	writeWrapped(&b, "", "Store the bundle where it survives the loss of all hosts and of the bucket's account, such as in a password manager. "+
 		"Then delete it from this host.")
 	return env.print(map[string]any{"file": c.File, "holds": names}, b.String())

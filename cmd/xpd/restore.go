@@ -57,6 +57,7 @@ func (c *restoreCmd) Run(ctx context.Context, s streams) error {
 	}
 	fmt.Fprintf(s.out, "The old cluster had these members:\n  %s\n", result.Heritage.Members)
 	fmt.Fprintf(s.out, "Now start xpd on every host, as for a new cluster. The node names and addresses can differ from the old ones.\n"+
-		"The other hosts copy the data from this host, and the new cluster uses the old cluster's settings.\n")
+		"The other hosts copy the data from this host, and the new cluster uses the old cluster's settings.\n"+
+		"The new cluster accepts only the tokens in its token file. Create the other tokens and the roles of console users again.\n")
 	return nil
 }

@@ -29,8 +29,9 @@ func TestContainer_guide(t *testing.T) { //nolint:paralleltest // the test needs
 		"until docker exec xpd1 xpd report button --json | grep 'engine.*duckdb'; do sleep 1; done\n" +
 		startWithBackups("xpd1-data") + readDocCommands(t, page, "Backups") +
 		"docker exec xpd1 sh -c '" + awaitBackup + "'\n" +
-		"echo $token > admin.token; docker stop xpd1\n" + readDocCommands(t, page, "Restoring a lost volume") +
-		startWithBackups("xpd1-restored") + "echo restored; docker exec xpd1 xpd report button --json\n"
+		"echo $token > admin.token; mv ca.crt first-ca.crt; docker stop xpd1\n" + readDocCommands(t, page, "Restoring a lost volume") +
+		startWithBackups("xpd1-restored") + "cmp ca.crt first-ca.crt; docker exec xpd1 xpd token list | grep -w shop\n" +
+		"echo restored; docker exec xpd1 xpd report button --json\n"
 	out := mustRun(t, t.TempDir(), []string{"no_proxy=localhost"}, "timeout", "600", "bash", "-euc", names.Replace(script))
 	before, restored, _ := strings.Cut(out, "\nrestored\n")
 	for _, want := range []string{"Sign-in token:    docker exec ", "no redundancy", "buyers"} {
@@ -107,8 +108,8 @@ func TestContainer_singleNode(t *testing.T) { //nolint:paralleltest // see above
 	options.command = []string{"--endpoints", "--endpoint-allow", "0.0.0.0/0", "--host-name", d.prefix + "node"}
 	node = d.start(options)
 	checkData()
-	if got := node.query("SHOW shared_buffers"); got != "256MB" || node.address == oldAddress {
-		t.Errorf("shared_buffers is %s with a limit of 1 GB, want 256MB; the address changed from %s to %s", got, oldAddress, node.address)
+	if got := node.query("SHOW shared_buffers"); got != "128MB" || node.address == oldAddress {
+		t.Errorf("shared_buffers is %s with a limit of 1 GB, want 128MB; the address changed from %s to %s", got, oldAddress, node.address)
 	}
 	node.query("CREATE ROLE shop LOGIN PASSWORD 'secret'")
 	awaitEvent(t, "another container connects to the pooled endpoint", func() bool {
