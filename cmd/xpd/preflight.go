@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,4 +38,22 @@ func (c *runCmd) checkPort(ctx context.Context, node pgcluster.NodeID, members [
 	}
 	return fmt.Errorf("--cluster: the address %s for the PostgreSQL of node %s is already in use: stop the process that listens there, "+
 		"adopt its data with --adopt, or choose another port with %s=HOST:HTTP:RAFT:POSTGRES", members[i].PGAddr(), node, node)
+}
+
+// checkUnfinishedRestore keeps a node from creating an empty cluster in a directory that was meant for a restored cluster.
+// The signs are the temporary data of an interrupted xpd restore, and a recovery bundle among a single node's credentials.
+func (c *runCmd) checkUnfinishedRestore() error {
+	exists := func(path string) bool { _, err := os.Lstat(path); return err == nil }
+	data := cmp.Or(c.Adopt, c.PGData, filepath.Join(c.Dir, "pg", "data"))
+	if exists(filepath.Join(c.Dir, "raft")) || exists(filepath.Join(data, "PG_VERSION")) {
+		return nil
+	}
+	signs := []string{data + ".rescue"}
+	if c.SingleNode {
+		signs = append(signs, filepath.Join(c.Dir, "credentials", "backups.json"))
+	}
+	if i := slices.IndexFunc(signs, exists); i >= 0 {
+		return fmt.Errorf("the restore into %s has not finished: run xpd restore again, or delete %s to start without the restored data", c.Dir, signs[i])
+	}
+	return nil
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"io"
 	"net"
 	"os"
 	"path/filepath"
@@ -35,5 +36,25 @@ func TestRun_refusesATakenPort(t *testing.T) {
 	}
 	if _, err := os.Stat(filepath.Join(dir, "n1")); err == nil {
 		t.Error("the refused run created a directory")
+	}
+}
+
+func TestRun_refusesAnUnfinishedRestore(t *testing.T) {
+	t.Parallel()
+	for _, sign := range []string{"pg/data.rescue", "credentials/backups.json"} {
+		c := runCmd{Dir: t.TempDir(), SingleNode: true}
+		create := func(path string) {
+			if err := os.MkdirAll(filepath.Join(c.Dir, path), 0o700); err != nil {
+				t.Fatal(err)
+			}
+		}
+		create(sign)
+		if err := c.Run(t.Context(), streams{nil, io.Discard, io.Discard}); err == nil || !strings.Contains(err.Error(), "run xpd restore again") {
+			t.Errorf("with %s, the error is %v", sign, err)
+		}
+		create("pg/data/PG_VERSION")
+		if err := c.checkUnfinishedRestore(); err != nil {
+			t.Errorf("with %s and restored data, the error is %v", sign, err)
+		}
 	}
 }

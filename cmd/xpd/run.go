@@ -98,6 +98,9 @@ func (c *runCmd) Validate() error {
 // Run serves until ctx ends.
 func (c *runCmd) Run(ctx context.Context, s streams) error {
 	logger := newDaemonLogger(s.err, c.LogLevel)
+	if err := c.checkUnfinishedRestore(); err != nil {
+		return err
+	}
 	if c.SingleNode {
 		self, err := c.parseSingleMember()
 		if err != nil {

@@ -37,6 +37,7 @@ ENV XPD_DIR=/var/lib/xpd XPD_CONTAINER=true XPD_LISTEN_ALL=true XPD_HEALTH_LISTE
     PGCTL_CA=/var/lib/xpd/credentials/certs/ca.crt PGCTL_TOKEN_FILE=/var/lib/xpd/credentials/admin.token \
     PGCTL_SECRET_FILE=/var/lib/xpd/credentials/secret
 USER 999:999
+WORKDIR /tmp
 VOLUME /var/lib/xpd
 EXPOSE 8300
 HEALTHCHECK --interval=10s --timeout=5s --start-period=5m CMD ["xpd", "health"]
