@@ -1,8 +1,10 @@
+# The load balancer also covers zones without a node, so that it keeps its DNS name when a cluster grows or shrinks. The provider
+# replaces a network load balancer that loses a subnet.
 resource "aws_lb" "api" {
   name               = var.name
   load_balancer_type = "network"
   internal           = true
-  subnets            = [for zone in distinct([for node in local.data : node.zone]) : var.subnet_ids[zone]]
+  subnets            = values(var.subnet_ids)
 
   enable_cross_zone_load_balancing = true
 }
