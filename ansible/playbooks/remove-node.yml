@@ -13,6 +13,12 @@
         fail_msg: Set node to the inventory host that you want to remove, for example -e node=n3
         quiet: true
 
+    - name: Check that another node remains
+      ansible.builtin.assert:
+        that: groups['xpd'] | length > 1
+        fail_msg: Cannot remove {{ node }}, because it is the only host of the inventory. To delete the cluster, run destroy.yml.
+        quiet: true
+
 - name: Find the reachable hosts
   ansible.builtin.import_playbook: reach.yml
   vars:

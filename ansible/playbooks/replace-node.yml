@@ -12,6 +12,14 @@
         fail_msg: Set old and new to two different hosts of the inventory, for example -e old=n3 -e new=n5
         quiet: true
 
+    - name: Check that the old node is not a single node
+      ansible.builtin.assert:
+        that: groups['xpd'] | length > 2
+        fail_msg: >-
+          Cannot replace {{ old }}, because no other node has the data. If {{ old }} is running, run deploy.yml to add {{ new }}, and then
+          remove-node.yml -e node={{ old }}. If {{ old }} is lost, delete it from the inventory and run restore.yml.
+        quiet: true
+
 - name: Prepare the hosts
   ansible.builtin.import_playbook: hosts.yml
   vars:
