@@ -8,7 +8,7 @@ argument_specs:
         type: str
         default: xpd
       cluster_single_node:
-        description: Allows a new cluster of one host, which has no redundancy and no failover. Ignored if the inventory has several hosts.
+        description: Allows a new cluster of one host, which has no redundancy and no failover. Ignored once the cluster exists.
         type: bool
         default: false
       cluster_node:

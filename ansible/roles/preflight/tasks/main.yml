@@ -1,13 +1,4 @@
 ---
-- name: Check the number of voters
-  ansible.builtin.assert:
-    that: preflight_even | bool or groups['xpd'] | length is odd
-    fail_msg: >-
-      The cluster has an even number of voters: {{ groups['xpd'] | length }} voters tolerate no more failures than
-      {{ groups['xpd'] | length - 1 }}. Add a node, which can be a small host with cluster_tags [witness], or set preflight_even to true.
-    quiet: true
-  run_once: true
-
 - name: Wait until a newly created host accepts connections
   ansible.builtin.wait_for_connection:
     timeout: 180
@@ -48,6 +39,9 @@
   ansible.builtin.stat:
     path: /var/lib/xpd/pg
   register: preflight_there
+
+- name: Check the size of the inventory
+  ansible.builtin.import_tasks: size.yml
 
 # A private network interface may come up a few seconds after SSH does.
 - name: Wait until an interface of the host has cluster_address # noqa: risky-shell-pipe
