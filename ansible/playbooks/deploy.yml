@@ -40,18 +40,23 @@
         name: xpd
         tasks_from: join
 
-- name: Restart the first node of a cluster that started with one host
+- name: Prevent a new single node from creating a second cluster
   hosts: xpd_present
   become: true
   gather_facts: false
   any_errors_fatal: true
   tasks:
+    - name: Replace the option single-node with join
+      ansible.builtin.include_role:
+        name: xpd
+        tasks_from: configure
+      when: groups['xpd'] | length == 1
+
     - name: Restart xpd
       ansible.builtin.include_role:
         name: xpd
         tasks_from: restart
-      vars:
-        xpd_after_join: true
+      when: groups['xpd'] | length == 1
 
 - name: Set up backups
   hosts: xpd_present

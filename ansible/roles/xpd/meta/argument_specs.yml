@@ -53,6 +53,9 @@ argument_specs:
   keys:
     short_description: Writes xpd_keys to the host's credentials file
     options: {}
+  configure:
+    short_description: Writes xpd.yaml
+    options: {}
   restart:
     short_description: Restarts xpd if its configuration changed after it started, and waits until the cluster is healthy
     options: {}

@@ -1,10 +1,4 @@
 ---
-- name: Check that a single node is intended
-  ansible.builtin.assert:
-    that: cluster_single_node | bool or xpd_has_grown or not xpd_founded_alone
-    fail_msg: The inventory has one host, which gives no redundancy and no failover. Add two hosts, or set cluster_single_node to true.
-    quiet: true
-
 - name: Find the package and the installed version
   ansible.builtin.include_tasks: package.yml
 
@@ -45,13 +39,8 @@
   ansible.builtin.include_tasks: endpoints.yml
   when: cluster_endpoint_networks | length > 0
 
-- name: Write the configuration
-  ansible.builtin.template:
-    src: xpd.yaml.j2
-    dest: /etc/xpd/xpd.yaml
-    owner: root
-    group: postgres
-    mode: "0640"
+- name: Configure xpd
+  ansible.builtin.import_tasks: configure.yml
 
 - name: Write the pgctl configuration
   ansible.builtin.template:

@@ -10,9 +10,7 @@
   register: xpd_since
 
 - name: Apply the changed configuration
-  when:
-    - xpd_configured.stat.exists and xpd_since.stat.exists and xpd_configured.stat.mtime > xpd_since.stat.mtime
-    - xpd_has_grown | bool == xpd_after_join | default(false) # a former single node restarts only when other nodes can serve requests
+  when: xpd_configured.stat.exists and xpd_since.stat.exists and xpd_configured.stat.mtime > xpd_since.stat.mtime
   block:
     - name: Skip the restart while a host is unreachable, to keep the Raft majority
       ansible.builtin.debug:

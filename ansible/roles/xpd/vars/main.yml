@@ -7,9 +7,9 @@ xpd_is_founder: "{{ cluster_node in xpd_founders | split(',') | map('regex_repla
 xpd_founded_at: "{{ xpd_founders | split(',') | select('match', cluster_node ~ '=') | first | default('') | split('/') | first }}"
 xpd_first_members: "{{ xpd_founders | replace(xpd_founded_at, cluster_entry | split('/') | first) if xpd_is_founder else cluster_entry }}"
 
-# Once a single node has grown, its configuration changes from single-node to join. The host would otherwise create a second, empty
-# cluster if it lost its disk.
+# The option single-node creates an empty cluster whenever the data directory is empty, for example because a disk was not mounted.
+# The option join therefore replaces it as soon as the cluster exists. The cluster's state keeps the single-node mode.
 xpd_founded_alone: "{{ xpd_is_founder and ',' not in xpd_founders }}"
-xpd_has_grown: "{{ xpd_founded_alone and groups['xpd'] | length > 1 }}"
+xpd_creates_single_node: "{{ xpd_founded_alone and groups['xpd'] | length == 1 and xpd_identity.rc != 0 }}"
 
 xpd_keys_file: {path: /etc/xpd/keys, owner: postgres, group: postgres}
