@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"context"
 	"net/http"
 	"net/url"
 	"strings"
@@ -58,7 +59,12 @@ func (s *server) recordExposures(w http.ResponseWriter, r *http.Request) error {
 	if err := checkSigned(r.Context(), unit); err != nil {
 		return err
 	}
-	exposures, err := req.toRequests(r, s.Now())
+	now := s.Now()
+	offset, err := clockOffset(r, req.SentAt, now)
+	if err != nil {
+		return err
+	}
+	exposures, err := req.toRequests(r.Context(), now, offset)
 	if err != nil {
 		return err
 	}
@@ -83,17 +89,14 @@ func (s *server) recordExposures(w http.ResponseWriter, r *http.Request) error {
 	return problem.WriteJSON(w, http.StatusOK, resp)
 }
 
-// toRequests returns one request for each distinct experiment.
-func (req exposuresInput) toRequests(r *http.Request, now time.Time) ([]experiment.ExposureRequest, error) {
+// toRequests returns one request for each distinct experiment. The offset corrects the client's clock.
+func (req exposuresInput) toRequests(ctx context.Context, now time.Time, offset time.Duration) ([]experiment.ExposureRequest, error) {
 	if n := len(req.Experiments); n == 0 || n > maxKeys {
 		return nil, invalid("experiments", "must have 1 to %d entries, but has %d", maxKeys, n)
 	}
-	offset, err := clockOffset(r, req.SentAt, now)
-	if err != nil {
-		return nil, err
-	}
 	at := now
 	if req.ExposedAt != nil {
+		var err error
 		if at, err = experiment.ParseTime("exposed_at", *req.ExposedAt); err != nil {
 			return nil, err
 		}
@@ -101,7 +104,7 @@ func (req exposuresInput) toRequests(r *http.Request, now time.Time) ([]experime
 			return nil, invalid("exposed_at", "is more than %s in the future", maxClockSkew)
 		}
 	}
-	untrusted := req.ExposedAt == nil || senderOf(r.Context()) != experiment.SenderServer
+	untrusted := req.ExposedAt == nil || senderOf(ctx) != experiment.SenderServer
 	out := make([]experiment.ExposureRequest, 0, len(req.Experiments))
 	seen := make(map[string]bool, len(req.Experiments))
 	for _, key := range req.Experiments {
