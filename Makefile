@@ -301,6 +301,10 @@ bench-console: deps engine ## measure the response time and size of each console
 bench-feed: deps engine ## compare the speed of a feed with xpd import of the same file; options: LINES=500000
 	@$(REACHABLE) XPD_BENCH=feed LINES=$(LINES) go test -count=1 -v -timeout 1h -run '^TestSpeed$$' ./simulation/feeds
 
+.PHONY: bench-tracking
+bench-tracking: deps build ## measure the cost of xpd.track with pgbench, and the throughput of draining
+	@$(REACHABLE) XPD_BENCH=tracking go test -count=1 -v -run '^TestTrackingSpeed$$' ./simulation/declarative
+
 .PHONY: bench-recommend
 bench-recommend: deps build ## measure model training and recommendation requests on a cluster; options: UNITS=100000 ITEMS=20000; BASKETS=file.csv.gz measures the models' hit rate on those baskets instead
 	@$(REACHABLE) XPD_BENCH=recommend UNITS=$(UNITS) ITEMS=$(ITEMS) BASKETS='$(abspath $(BASKETS))' go test -count=1 -v -timeout 1h \

@@ -111,6 +111,7 @@ func (c *console) routes() map[string]handler {
 		"GET figures":                         c.serveSeries,
 		"GET figures/series.csv":              c.serveSeriesCSV,
 		"GET sinks":                           c.sinks,
+		"GET tracking":                        c.trackingPage,
 		"POST sinks":                          c.changeSink,
 		"GET cluster":                         c.cluster,
 		"GET cluster/now":                     c.clusterNow,

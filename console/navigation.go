@@ -58,6 +58,7 @@ func navSections() []navSection {
 			{"setup", "SDK set-up", readers, "sdks/setup.md", nil},
 			{"upload", "Upload data", []access.Role{access.RoleIngest, access.RoleExperimenter}, "data/import.md", nil},
 			{"feeds", "Feeds", operators, "data/feeds.md", nil},
+			{"tracking", "SQL tracking", operators, "sdks/sql.md", nil},
 			{"sinks", "Sinks", operators, "data/sinks.md", nil},
 			{"models", "Recommendation models", readers, "experiments/recommendations.md", nil},
 			{"leases", "SDK leases", readers, "sdks/local-evaluation.md", nil},

@@ -90,7 +90,7 @@ run_suite() {
     ;;
   faults) # internal/faults adds one line for each fault of the design.
     XPD_FAULTS=all XPD_FAULT_LOGS=$PWD/$results format=testname timeout=90m \
-      stage faults -p 1 -run "${RUN:-^TestF|^TestSecured|^TestStranger}" ./simulation ./simulation/netns ./simulation/singlenode
+      stage faults -p 1 -run "${RUN:-^TestF|^TestSecured|^TestStranger|^TestTracking_}" ./simulation ./simulation/netns ./simulation/singlenode ./simulation/declarative
     [[ -n ${RUN:-} ]] || go run ./internal/faults <"$results/faults.json" || failed=yes
     ;;
   soak)

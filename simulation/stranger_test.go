@@ -210,7 +210,7 @@ func allowedRoles(t *testing.T, o operation) []access.Role {
 		return viewerAndAdminRoles(o)
 	case at("/v1/experiments"), at("/v1/layers"), at("/v1/domains"), at("/v1/segments"), at("/v1/units"), at("/v1/export"), at("/v1/series"), at("/v1/outliers"), at("/v1/power"):
 		return []access.Role{access.RoleExperimenter}
-	case o.path == "/v1/sinks", at("/v1/feeds") && o.method == http.MethodGet:
+	case o.path == "/v1/sinks", at("/v1/tracking"), at("/v1/feeds") && o.method == http.MethodGet:
 		return []access.Role{access.RoleDBA, access.RoleExperimenter}
 	case at("/v1/node"):
 		return []access.Role{access.RoleNode}

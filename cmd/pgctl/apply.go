@@ -151,7 +151,7 @@ func (a *applier) apply(ctx context.Context, want clusterfile.Content) error {
 	case a.DryRun:
 		return exitError{exitDegraded, env.print(result, "Dry run: would make "+count+". Nothing was changed.\n")}
 	case a.plan.HasDrops() && !a.allowDrop:
-		return errors.New("the file drops a database, a role or an extension: add --allow-drop to delete these objects permanently\nNothing was changed")
+		return errors.New("the file drops a database, a role, an extension or tracking: add --allow-drop to delete these objects permanently\nNothing was changed")
 	case !a.Yes:
 		if err := a.env.confirm(ctx, "Make %s?", count); err != nil {
 			return err

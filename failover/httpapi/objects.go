@@ -93,7 +93,7 @@ func (d *declarative) applyObjects(ctx context.Context, a changeRequest[wire.Obj
 	case a.in.Digest != "" && a.in.Digest != result.Digest:
 		return result, &failover.RefusedError{Reason: "the roles or databases have changed since the diff was shown: run the command again"}
 	case plan.HasDrops() && !a.in.AllowDrop:
-		return result, &failover.RefusedError{Reason: "the request drops a database, a role or an extension, which requires allow_drop"}
+		return result, &failover.RefusedError{Reason: "the request drops a database, a role, an extension or tracking, which requires allow_drop"}
 	}
 	leader := d.s.Leader()
 	if leader == "" {

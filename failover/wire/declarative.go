@@ -32,7 +32,7 @@ type ConfigResult struct {
 type ObjectsRequest struct {
 	Objects   spec.Objects `json:"objects"`
 	DryRun    bool         `json:"dry_run,omitempty"`
-	AllowDrop bool         `json:"allow_drop,omitempty"` // Required to drop a database, a role or an extension.
+	AllowDrop bool         `json:"allow_drop,omitempty"` // Required to drop a database, a role, an extension or tracking.
 	Digest    string       `json:"digest,omitempty"`     // The digest of a dry run. The request is refused if the changes differ by now.
 	Reason    string       `json:"reason,omitempty"`
 

@@ -65,6 +65,15 @@ type Database struct {
 	Grants          Grants               `json:"grants,omitempty"`           // The privileges on the database, by role.
 	Extensions      map[string]Extension `json:"extensions,omitempty"`
 	Schemas         map[string]Schema    `json:"schemas,omitempty"`
+	Tracking        *Tracking            `json:"tracking,omitempty"`
+}
+
+// Tracking lets applications record events and exposures in a database, with the SQL functions xpd.track and xpd.expose.
+//
+//openapi:name DeclaredTracking
+type Tracking struct {
+	State string   `json:"state,omitempty"` // Either present or absent.
+	Roles []string `json:"roles,omitzero"`  // All roles that may call the functions. The field is required unless the state is absent.
 }
 
 // Extension is an extension in a database.
@@ -163,7 +172,7 @@ type Plan struct {
 	Warnings []Problem `json:"warnings,omitempty"`
 }
 
-// HasDrops reports whether the plan drops a database, a role or an extension.
+// HasDrops reports whether the plan drops a database, a role, an extension or the objects of tracking.
 func (p Plan) HasDrops() bool {
 	return slices.ContainsFunc(p.Changes, func(c Change) bool { return c.Action == Drop })
 }

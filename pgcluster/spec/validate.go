@@ -51,7 +51,7 @@ func Sorted[T any](m map[string]T) iter.Seq2[string, T] {
 
 // IsReservedRole reports whether a role belongs to xpd or PostgreSQL.
 func IsReservedRole(name string) bool {
-	return pgcluster.IsOwnRole(name) || strings.HasPrefix(name, "pg_") || strings.EqualFold(name, Public)
+	return pgcluster.IsOwnRole(name) || name == "xpd_tracking" || strings.HasPrefix(name, "pg_") || strings.EqualFold(name, Public)
 }
 
 // IsReservedDatabase reports whether a database belongs to xpd or PostgreSQL.
@@ -182,6 +182,9 @@ func (v *validator) checkDatabase(name string, db Database) {
 	v.require(name != "postgres" || len(db.Settings) == 0, at.Child("settings"), "xpd connects to the database postgres, so the database cannot have settings: move them to a role")
 	v.checkSettings(at, "database", db.Settings)
 	v.checkLocale(at, db)
+	if db.Tracking != nil {
+		v.checkTracking(at.Child("tracking"), *db.Tracking)
+	}
 	v.checkAccess(at, KindDatabase, db.Owner, db.Grants)
 	for name, extension := range Sorted(db.Extensions) {
 		v.checkObject(at.Child("extensions", name), extension.State, nil)
@@ -200,6 +203,18 @@ func (v *validator) checkDatabase(name string, db Database) {
 		for sequence, grants := range Sorted(schema.Sequences) {
 			v.checkGrants(at.Child("sequences", sequence), KindSequence, grants)
 		}
+	}
+}
+
+func (v *validator) checkTracking(at Path, t Tracking) {
+	v.checkObject(at, t.State, nil)
+	if t.State == Absent {
+		return
+	}
+	v.require(t.Roles != nil, at, "name the roles that may call xpd.track, as in tracking: {roles: [shop]}")
+	for _, role := range t.Roles {
+		v.checkReference(at.Child("roles"), role)
+		v.require(!IsReservedRole(role), at.Child("roles"), "the role %s belongs to xpd or PostgreSQL: name the application's roles", role)
 	}
 }
 

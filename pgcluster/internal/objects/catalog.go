@@ -51,7 +51,7 @@ func readRoles(ctx context.Context, conn *pgx.Conn) (map[string]role, error) {
 	return queryByName[role](ctx, conn, `
 WITH RECURSIVE privileged AS (
 	SELECT oid FROM pg_authid WHERE rolsuper OR rolcreaterole OR rolreplication
-		OR rolname IN ('xpd', 'pg_execute_server_program', 'pg_read_server_files', 'pg_write_server_files')
+		OR rolname IN ('xpd', 'xpd_tracking', 'pg_execute_server_program', 'pg_read_server_files', 'pg_write_server_files')
 	UNION SELECT m.member FROM pg_auth_members m JOIN privileged p ON p.oid = m.roleid
 )
 SELECT rolname AS name, rolcanlogin AS login, rolcreatedb AS createdb, rolinherit AS inherit, rolsuper AS superuser,

@@ -37,7 +37,9 @@ func (r *reconciler) reconcileDatabase(ctx context.Context, name string, want sp
 	}
 	return r.inTransaction(ctx, connectTo, func(s *session) error {
 		d.session = s
-		for _, part := range []func(context.Context) error{reconcileProperties, d.reconcileSchemas, d.reconcileExtensions, d.reconcileSchemaGrants} {
+		for _, part := range []func(context.Context) error{
+			reconcileProperties, d.reconcileTracking, d.reconcileSchemas, d.reconcileExtensions, d.reconcileSchemaGrants,
+		} {
 			if err := part(ctx); err != nil {
 				return err
 			}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/xpd-platform/xpd/internal/tracking"
 	"github.com/xpd-platform/xpd/pgcluster/spec"
 )
 
@@ -45,10 +46,16 @@ func (s *session) checkRolesUnused(ctx context.Context, isChecked func(database 
 // dropAbsent drops the absent databases, and then the absent roles.
 func (r *reconciler) dropAbsent(ctx context.Context) error {
 	for name, want := range spec.Sorted(r.Objects.Databases) {
-		if _, exists := r.databases[name]; exists && want.State == spec.Absent {
+		if want.State != spec.Absent {
+			continue
+		}
+		if _, exists := r.databases[name]; exists {
 			if err := r.inSession(ctx, "", func(s *session) error { return s.dropDatabase(ctx, name) }); err != nil {
 				return err
 			}
+		}
+		if err := r.inTransaction(ctx, "", func(s *session) error { return s.unregister(ctx, name) }); err != nil {
+			return err
 		}
 	}
 	for name, want := range spec.Sorted(r.Objects.Roles) {
@@ -63,9 +70,10 @@ func (r *reconciler) dropAbsent(ctx context.Context) error {
 
 func (s *session) dropDatabase(ctx context.Context, name string) error {
 	var users int
-	err := s.conn.QueryRow(ctx, `SELECT (SELECT count(*) FROM pg_stat_activity WHERE datid = d.oid AND usename <> current_user)
+	err := s.conn.QueryRow(ctx, `SELECT (SELECT count(*) FROM pg_stat_activity WHERE datid = d.oid AND usename <> current_user
+			AND (usename, application_name) <> ('xpd', $2)) -- This session ends when DROP DATABASE waits for it.
 		+ (SELECT count(*) FROM pg_prepared_xacts WHERE database = d.datname) + (SELECT count(*) FROM pg_subscription WHERE subdbid = d.oid)
-		FROM pg_database d WHERE datname = $1`, name).Scan(&users)
+		FROM pg_database d WHERE datname = $1`, name, tracking.ApplicationName).Scan(&users)
 	switch at := (spec.Path{"databases", name, "state"}); {
 	case err != nil:
 		return fmt.Errorf("check whether the database %s is in use: %w", name, err)

@@ -92,6 +92,9 @@ func exportDatabase(ctx context.Context, conn *pgx.Conn, name string, db databas
 		}
 		out.Schemas[name] = exported
 	}
+	if err := exportTracking(ctx, conn, name, &out); err != nil {
+		return out, err
+	}
 	graph, err := readTableGraph(ctx, conn)
 	addEntriesBeyondLimits(graph, out.Schemas)
 	return out, err

@@ -45,7 +45,7 @@ func (d *decoder) decode(n *yaml.Node, v reflect.Value, at spec.Path) {
 		d.reject(at, "the value is missing: write a value, or remove the line")
 	case kind == reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
-		d.decodeScalar(n, v.Elem(), at)
+		d.decode(n, v.Elem(), at)
 	default:
 		d.decodeScalar(n, v, at)
 	}

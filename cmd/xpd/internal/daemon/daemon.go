@@ -18,6 +18,7 @@ import (
 
 	"github.com/xpd-platform/xpd/api"
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/drain"
 	"github.com/xpd-platform/xpd/cmd/xpd/internal/endpoints"
 	"github.com/xpd-platform/xpd/console/session"
 	"github.com/xpd-platform/xpd/experiment/pgstore"
@@ -36,6 +37,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/route"
 	"github.com/xpd-platform/xpd/internal/task"
 	"github.com/xpd-platform/xpd/internal/throttle"
+	"github.com/xpd-platform/xpd/internal/tracking"
 	"github.com/xpd-platform/xpd/notify/courier"
 	notifyapi "github.com/xpd-platform/xpd/notify/httpapi"
 	"github.com/xpd-platform/xpd/pgcluster"
@@ -70,6 +72,7 @@ type daemon struct {
 	pgMetrics    postgresMetrics
 	sinks        *outbox.Runner
 	feeds        *loader.Runner
+	drainer      *drain.Drainer // stores the rows of xpd.track
 	models       *modelstore.Server
 	tasks        *task.Runner
 	throttle     *throttle.Throttle // paces the background jobs
@@ -212,6 +215,7 @@ func (d *daemon) initExperiments() (err error) {
 	})
 	if err == nil {
 		d.feeds, d.models = newFeeds(d), newModels(d)
+		d.drainer = drain.New(drain.Options{Primary: d.trackingPrimary(), Store: d.service.Store, Logger: d.Logger, Registry: d.Registry})
 		d.tasks = d.newTaskRunner()
 	}
 	return err
@@ -280,7 +284,9 @@ func clusterRoutes(d *daemon) route.Table {
 	o.Surveyor, _ = d.agent.(clusterapi.Surveyor)
 	o.Impact, _ = d.agent.(clusterapi.ImpactSource)
 	o.Declarative = clusterapi.Declarative{Peers: d.nodes, CredentialsFile: d.Keys}
-	o.Declarative.Postgres, _ = d.agent.(clusterapi.LocalPostgres)
+	if local, ok := d.agent.(clusterapi.LocalPostgres); ok {
+		o.Declarative.Postgres = refreshingPostgres{local, d.drainer}
+	}
 	o.Pools = d.poolOptions()
 	return clusterapi.Table(o)
 }
@@ -295,6 +301,7 @@ func (d *daemon) handler() http.Handler {
 			notifyapi.Table(d.dispatcher, d.guard, d.Logger),
 			modelRoutes(d),
 			feedapi.Table(feedStore(d), d.guard, d.Logger),
+			tracking.Table(d.trackingPrimary(), d.guard, d.Logger),
 			tuningapi.Table(tuningapi.Options{
 				Facts: d.readFacts, Statistics: d.readStatistics, Queries: d.analyzeQueries, Activity: newActivitySampler(d), Guard: d.guard, Logger: d.Logger,
 			}),

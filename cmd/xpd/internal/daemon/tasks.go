@@ -38,6 +38,7 @@ func (d *daemon) newTaskRunner() *task.Runner {
 		modelstore.Trainer{Server: d.models, Here: d.isPrimary}.Task(),
 		d.sinks.Task(),
 		d.feeds.Task(),
+		d.drainer.Task(),
 		exportcheck.NewTask(d.database),
 	)
 	return task.NewRunner(task.Options{

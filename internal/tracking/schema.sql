@@ -1,0 +1,146 @@
+-- The objects of the schema xpd in an application's database. pgctl apply runs this file as the role xpd_tracking, and
+-- again whenever the file has changed.
+
+-- Each key starts with the caller's transaction ID, so a caller never waits for another transaction. Vacuum must not
+-- truncate the tables, because that takes an exclusive lock.
+CREATE SEQUENCE IF NOT EXISTS xpd.queue_seq;
+CREATE TABLE IF NOT EXISTS xpd.queue (
+	xact bigint NOT NULL,
+	seq bigint NOT NULL,
+	queued_at timestamptz NOT NULL,
+	queued_in text NOT NULL, -- the database's name at the time of the call
+	kind text NOT NULL,
+	data json NOT NULL,
+	PRIMARY KEY (xact, seq)
+) WITH (vacuum_truncate = false, autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 10000);
+
+CREATE TABLE IF NOT EXISTS xpd.rejected (
+	rejected_at timestamptz NOT NULL,
+	seq bigint NOT NULL,
+	kind text NOT NULL,
+	reason text NOT NULL,
+	data jsonb NOT NULL,
+	PRIMARY KEY (rejected_at, seq)
+) WITH (vacuum_truncate = false);
+
+-- enqueue is the only function with the owner's rights. Its arguments must stay of built-in types, because converting a
+-- value of another type can run a cast that the caller has written.
+CREATE OR REPLACE FUNCTION xpd.enqueue(kind text, data jsonb, problem text DEFAULT NULL) RETURNS void
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	IF problem IS NULL THEN
+		INSERT INTO xpd.queue
+		VALUES (pg_current_xact_id()::text::bigint, nextval('xpd.queue_seq'), clock_timestamp(), current_database(), kind, data::json);
+	ELSE
+		INSERT INTO xpd.rejected VALUES (clock_timestamp(), nextval('xpd.queue_seq'), kind, problem, data);
+	END IF;
+END $$;
+
+-- minor_units never rounds. An amount with a fraction of a minor unit keeps the fraction, and track then refuses it.
+CREATE OR REPLACE FUNCTION xpd.minor_units(amount numeric, currency text) RETURNS numeric
+LANGUAGE sql IMMUTABLE PARALLEL SAFE AS $$
+SELECT pg_catalog.trim_scale(amount * CASE
+	WHEN currency IN ('BIF', 'CLP', 'DJF', 'GNF', 'ISK', 'JPY', 'KMF', 'KRW', 'PYG', 'RWF', 'UGX', 'VND', 'VUV', 'XAF', 'XOF', 'XPF') THEN 1
+	WHEN currency IN ('BHD', 'IQD', 'JOD', 'KWD', 'LYD', 'OMR', 'TND') THEN 1000
+	ELSE 100 END)
+$$;
+
+-- The checks use the collation C, because the arguments can come from columns with any collation. An amount such as
+-- 20.00 is refused although it is a whole number, because it is probably in major units.
+CREATE OR REPLACE FUNCTION xpd.track(
+	type text DEFAULT NULL, unit_type text DEFAULT NULL, unit_id anycompatible DEFAULT NULL::text,
+	order_id text DEFAULT NULL, items_total numeric DEFAULT NULL, currency text DEFAULT NULL, discounts numeric DEFAULT NULL,
+	value double precision DEFAULT NULL, properties jsonb DEFAULT NULL, occurred_at timestamptz DEFAULT NULL,
+	created_at timestamptz DEFAULT NULL, id uuid DEFAULT NULL, on_invalid text DEFAULT 'error'
+) RETURNS uuid LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	unit text COLLATE "C" := unit_id::text;
+	called_at timestamptz := clock_timestamp();
+	problem text COLLATE "C" := CASE
+		WHEN (type COLLATE "C" ~ '^[a-z0-9_-]+$' AND length(type) <= 64) IS NOT TRUE THEN 'type: must be 1 to 64 characters from a-z, 0-9, _ and -'
+		WHEN (unit_type COLLATE "C" ~ '^[a-z0-9_-]+$') IS NOT TRUE THEN 'unit_type: must be a name such as user, from a-z, 0-9, _ and -'
+		WHEN unit IS NULL OR unit = '' THEN 'unit_id: is required, but is null or empty'
+		WHEN octet_length(unit) > 256 THEN 'unit_id: must be at most 256 bytes long'
+		WHEN jsonb_typeof(properties) NOT IN ('object', 'null') THEN 'properties: must be a JSON object'
+		WHEN occurred_at > called_at + interval '5 minutes' THEN 'occurred_at: is more than 5 minutes in the future'
+	END;
+BEGIN
+	IF problem IS NULL AND type COLLATE "C" = 'purchase' THEN
+		problem := CASE
+			WHEN items_total IS NULL THEN 'items_total: is required in a purchase'
+			WHEN (currency COLLATE "C" ~ '^[A-Z][A-Z][A-Z]$') IS NOT TRUE THEN 'currency: must be an ISO 4217 currency code, such as EUR'
+			WHEN scale(items_total) IS DISTINCT FROM 0 THEN
+				'items_total: must be in minor units, such as cents, without decimal places: convert the amount with xpd.minor_units(amount, currency)'
+			WHEN discounts IS NOT NULL AND scale(discounts) IS DISTINCT FROM 0 THEN
+				'discounts: must be in minor units, such as cents, without decimal places: convert the amount with xpd.minor_units(amount, currency)'
+		END;
+	ELSIF problem IS NULL AND num_nonnulls(order_id, items_total, currency, discounts) > 0 THEN
+		problem := 'type: must be purchase in an event with order_id, items_total, currency or discounts';
+	END IF;
+	IF on_invalid COLLATE "C" IS DISTINCT FROM 'reject' THEN
+		IF on_invalid COLLATE "C" IS DISTINCT FROM 'error' THEN
+			RAISE invalid_parameter_value USING MESSAGE = 'xpd.track: on_invalid: must be error or reject';
+		ELSIF problem IS NOT NULL THEN
+			RAISE invalid_parameter_value USING MESSAGE = 'xpd.track: ' || problem,
+				DETAIL = format('The call has type %L, items_total %L and currency %L.', type, items_total, currency),
+				HINT = 'With on_invalid => ''reject'', an invalid event goes to xpd.rejected and the transaction continues.';
+		END IF;
+	END IF;
+	IF id IS NULL THEN -- A UUID of version 7: the time in milliseconds, the version, and random bits.
+		id := lpad(to_hex((date_part('epoch', called_at) * 1000)::bigint), 12, '0') || '7' || substr(gen_random_uuid()::text, 16);
+	END IF;
+	PERFORM xpd.enqueue('event', jsonb_strip_nulls(jsonb_build_object(
+		'id', id, 'type', type, 'unit', jsonb_build_object('type', unit_type, 'id', unit), 'order_id', order_id,
+		'items_total', items_total, 'currency', currency, 'discounts', discounts, 'value', value, 'properties', properties,
+		'occurred_at', occurred_at, 'created_at', coalesce(created_at, called_at))), problem);
+	RETURN CASE WHEN problem IS NULL THEN id END;
+END $$;
+
+-- This overload takes an order_id of any type. A single function cannot, because anyelement refuses a string literal.
+-- PostgreSQL prefers text to bpchar, and so chooses the function above whenever both functions match.
+CREATE OR REPLACE FUNCTION xpd.track(
+	type bpchar DEFAULT NULL, unit_type bpchar DEFAULT NULL, unit_id anycompatible DEFAULT NULL::text,
+	order_id anyelement DEFAULT NULL::text, items_total numeric DEFAULT NULL, currency text DEFAULT NULL, discounts numeric DEFAULT NULL,
+	value double precision DEFAULT NULL, properties jsonb DEFAULT NULL, occurred_at timestamptz DEFAULT NULL,
+	created_at timestamptz DEFAULT NULL, id uuid DEFAULT NULL, on_invalid text DEFAULT 'error'
+) RETURNS uuid LANGUAGE sql AS $$
+SELECT xpd.track(type::pg_catalog.text, unit_type::pg_catalog.text, unit_id, order_id::pg_catalog.text,
+	items_total, currency, discounts, value, properties, occurred_at, created_at, id, on_invalid)
+$$;
+
+CREATE OR REPLACE FUNCTION xpd.expose(
+	experiment text DEFAULT NULL, unit_type text DEFAULT NULL, unit_id anycompatible DEFAULT NULL::text,
+	experiments text[] DEFAULT NULL, runs jsonb DEFAULT NULL, exposed_at timestamptz DEFAULT NULL, on_invalid text DEFAULT 'error'
+) RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	unit text COLLATE "C" := unit_id::text;
+	keys text[] COLLATE "C" := CASE WHEN experiment IS NULL THEN experiments ELSE ARRAY[experiment] END;
+	problem text COLLATE "C" := CASE
+		WHEN num_nonnulls(experiment, experiments) <> 1 THEN 'experiment: give either experiment or experiments'
+		WHEN array_to_string(keys, ',', '?') !~ '^[a-z0-9_-]+(,[a-z0-9_-]+)*$' THEN 'experiment: must be a key from a-z, 0-9, _ and -'
+		WHEN (unit_type COLLATE "C" ~ '^[a-z0-9_-]+$') IS NOT TRUE THEN 'unit_type: must be a name such as user, from a-z, 0-9, _ and -'
+		WHEN unit IS NULL OR unit = '' THEN 'unit_id: is required, but is null or empty'
+		WHEN octet_length(unit) > 256 THEN 'unit_id: must be at most 256 bytes long'
+		WHEN exposed_at > clock_timestamp() + interval '5 minutes' THEN 'exposed_at: is more than 5 minutes in the future'
+	END;
+BEGIN
+	IF on_invalid COLLATE "C" IS DISTINCT FROM 'reject' THEN
+		IF on_invalid COLLATE "C" IS DISTINCT FROM 'error' THEN
+			RAISE invalid_parameter_value USING MESSAGE = 'xpd.expose: on_invalid: must be error or reject';
+		ELSIF problem IS NOT NULL THEN
+			RAISE invalid_parameter_value USING MESSAGE = 'xpd.expose: ' || problem,
+				HINT = 'With on_invalid => ''reject'', an invalid exposure goes to xpd.rejected and the transaction continues.';
+		END IF;
+	END IF;
+	PERFORM xpd.enqueue('exposure', jsonb_strip_nulls(jsonb_build_object(
+		'experiments', keys, 'unit', jsonb_build_object('type', unit_type, 'id', unit), 'runs', runs,
+		'exposed_at', coalesce(exposed_at, clock_timestamp()))), problem);
+END $$;
+
+REVOKE ALL ON ALL FUNCTIONS IN SCHEMA xpd FROM PUBLIC;
+GRANT USAGE ON SCHEMA xpd TO xpd, pg_database_owner;
+GRANT SELECT, DELETE ON xpd.queue, xpd.rejected TO xpd;
+GRANT INSERT ON xpd.rejected TO xpd;
+-- The database's owner must be able to run pg_dump.
+GRANT SELECT ON xpd.queue, xpd.queue_seq, xpd.rejected TO pg_database_owner;
+GRANT DELETE ON xpd.rejected TO pg_database_owner;

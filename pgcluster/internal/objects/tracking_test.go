@@ -1,0 +1,143 @@
+package objects_test
+
+import (
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/tracking"
+)
+
+const trackedShop = `{roles: {shop: {login: true}, web: {}}, databases: {shop: {owner: shop, grants: {public: []}, tracking: {roles: [shop, web]}}}}`
+
+func startTrackedShop(t *testing.T) fixture {
+	t.Helper()
+	f := startServer(t)
+	f.exec("", "CREATE ROLE xpd LOGIN")
+	f.apply(trackedShop)
+	return f
+}
+
+func (f fixture) expectSQLError(role, sql, want string) {
+	f.t.Helper()
+	err := f.WithConn(f.t.Context(), "shop", func(conn *pgx.Conn) error {
+		_, err := conn.Exec(f.t.Context(), "SET SESSION AUTHORIZATION "+role+";"+sql)
+		return err
+	})
+	if err == nil || !strings.Contains(err.Error(), want) {
+		f.t.Errorf("%s as %s: %v, want the error %q", sql, role, err, want)
+	}
+}
+
+func (f fixture) expectPlan(text, want string) {
+	f.t.Helper()
+	if plan := fmt.Sprint(f.reconcile(text, false)); !strings.Contains(plan, want) {
+		f.t.Errorf("%s has the plan %s, want %q", text, plan, want)
+	}
+}
+
+// reloadShop dumps the database as its owner, and restores the dump under the same name.
+func (f fixture) reloadShop(restoreFlags ...string) {
+	f.t.Helper()
+	var server []string
+	f.must(f.WithConn(f.t.Context(), "", func(conn *pgx.Conn) error {
+		server = []string{"-h", conn.Config().Host, "-p", fmt.Sprint(conn.Config().Port), "-d", "shop"}
+		return nil
+	}))
+	run := func(program string, args ...string) {
+		if out, err := exec.Command(filepath.Join(pgtest.BinDir(f.t), program), append(server, args...)...).CombinedOutput(); err != nil {
+			f.t.Fatalf("%s: %v\n%s", program, err, out)
+		}
+	}
+	dump := filepath.Join(f.t.TempDir(), "dump")
+	run("pg_dump", "-U", "shop", "-Fc", "-f", dump)
+	f.exec("", "DROP DATABASE shop")
+	f.exec("", "CREATE DATABASE shop OWNER shop")
+	run("pg_restore", append(restoreFlags, dump)...)
+}
+
+func TestTracking_givesNoOtherPrivilege(t *testing.T) {
+	t.Parallel()
+	f := startTrackedShop(t)
+	f.exec("shop", "CREATE ROLE other; SET ROLE web; SELECT xpd.track('view', 'user', 1), xpd.expose('banner', 'user', 1)")
+	f.expectSQLError("other", "SELECT xpd.track('view', 'user', 1)", "permission denied")
+	f.expectSQLError("web", "TABLE xpd.queue", "permission denied")
+	for _, sql := range []string{
+		"DELETE FROM xpd.queue", "LOCK xpd.queue", "CREATE TABLE xpd.mine ()", "SET ROLE xpd_tracking",
+		"CREATE TRIGGER t BEFORE UPDATE ON xpd.queue FOR EACH ROW EXECUTE FUNCTION suppress_redundant_updates_trigger()",
+	} {
+		f.expectSQLError("shop", sql, "permission denied")
+	}
+	f.expectSQLError("shop", "DROP SCHEMA xpd CASCADE", "must be owner")
+	f.exec("shop", `SET ROLE shop; CREATE TYPE public.label AS ENUM ('a');
+		CREATE FUNCTION public.name_user(public.label) RETURNS text LANGUAGE sql AS 'SELECT current_user::text';
+		CREATE CAST (public.label AS text) WITH FUNCTION public.name_user;
+		SELECT xpd.track('purchase', 'user', 'a'::public.label, order_id => 'a'::public.label, items_total => 1, currency => 'EUR')`)
+	f.assert("shop", `EXISTS (SELECT FROM xpd.queue WHERE data #>> '{unit,id}' = 'shop' AND data ->> 'order_id' = 'shop')`)
+
+	f.expectPlan(`{roles: {web: {member_of: [xpd_tracking]}}}`, "administrative privileges")
+	f.expectPlan(`{databases: {shop: {schemas: {xpd: {owner: shop}}}}}`, "belongs to tracking")
+	f.expectPlan(`{databases: {shop: {tracking: {roles: [public]}}}}`, "name the application's roles")
+	f.expectPlan(`{databases: {shop: {tracking: {}}}}`, "name the roles")
+	f.exec("", "CREATE SCHEMA xpd")
+	f.expectPlan(`{databases: {postgres: {tracking: {roles: [web]}}}}`, "another schema of that name")
+}
+
+func TestTracking_survivesDumps(t *testing.T) {
+	t.Parallel()
+	f := startTrackedShop(t)
+	const call = "SET ROLE web; SELECT xpd.track('view', 'user', 1), xpd.track('view', on_invalid => 'reject')"
+	f.exec("shop", call)
+	f.reloadShop("-U", "postgres")
+	f.exec("shop", call)
+	f.assert("shop", tracking.IsReadableSQL)
+
+	f.reloadShop("-U", "postgres", "--no-acl")
+	f.apply(trackedShop)
+	f.exec("shop", call)
+
+	f.reloadShop("-U", "shop", "--no-owner", "--no-acl")
+	f.assert("shop", "NOT "+tracking.IsTrustedSQL)
+	f.exec("shop", `SET ROLE shop;
+		CREATE FUNCTION public.require_shop() RETURNS bigint IMMUTABLE LANGUAGE plpgsql AS $$ BEGIN ASSERT current_user = 'shop'; RETURN 1; END $$;
+		CREATE INDEX ON xpd.queue ((seq + public.require_shop()))`)
+	f.apply(trackedShop)
+	f.exec("shop", call)
+	f.assert("shop", tracking.IsTrustedSQL, "(SELECT count(DISTINCT seq) FROM xpd.queue) = 4", "(SELECT count(*) FROM xpd.rejected) = 4")
+
+	f.exec("", "CREATE DATABASE copy TEMPLATE shop")
+	if n := strings.Count(f.export(), `"tracking"`); n != 1 {
+		t.Errorf("the export has tracking %d times, want it only for the original", n)
+	}
+	f.expectPlan(`{databases: {copy: {tracking: {roles: [shop]}}}}`, "xpd will record the 4 rows")
+}
+
+func TestTracking_warnsBeforeRemoval(t *testing.T) {
+	t.Parallel()
+	f := startTrackedShop(t)
+	const withoutWeb, absent = `{databases: {shop: {tracking: {roles: [shop]}}}}`, `{databases: {shop: {tracking: {state: absent}}}}`
+	f.expectPlan(withoutWeb, "by web will fail")
+	f.apply(withoutWeb)
+	f.expectSQLError("web", "SELECT xpd.track('view', 'user', 1)", "permission denied")
+
+	f.exec("shop", `CREATE FUNCTION public.visit() RETURNS uuid LANGUAGE sql AS $$ SELECT xpd.track('view', 'user', 1) $$; SELECT public.visit()`)
+	f.expectPlan(absent, "would fail: public.visit")
+	f.exec("shop", "DROP FUNCTION public.visit")
+	f.expectPlan(absent, "has 1 row that xpd has not recorded")
+	f.exec("shop", "TRUNCATE xpd.queue")
+	f.expectPlan(absent, "every later call")
+	if !f.reconcile(absent, false).HasDrops() {
+		t.Error("the removal does not require --allow-drop")
+	}
+	const noneListed = "(SELECT rolconfig = '{xpd.databases=}' FROM pg_roles WHERE rolname = 'xpd_tracking')"
+	f.apply(absent)
+	f.assert("shop", "to_regnamespace('xpd') IS NULL", noneListed)
+	f.apply(trackedShop)
+	f.apply(`{databases: {shop: {state: absent}}}`)
+	f.assert("", noneListed)
+}
