@@ -145,7 +145,8 @@ func (s trackedShop) startOrders() (stop func()) {
 	ctx, cancel := context.WithCancel(s.t.Context())
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		poll.Every(ctx, 100*time.Millisecond, 0, func(context.Context) { //nolint:contextcheck // the last run must finish its transactions
+		poll.Every(ctx, 100*time.Millisecond, 0, func(context.Context) {
+			//nolint:contextcheck // the last run must finish its transactions
 			if out, err := s.newPgbench("--file=shop.sql", "--client=4", "--rate=300", "--time=2", dsn).CombinedOutput(); err != nil {
 				s.t.Logf("%.200s", out)
 			}
