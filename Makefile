@@ -117,6 +117,11 @@ test-cluster: deps build gotestsum apidiff ## run the race detector, and the clu
 	@scripts/install-deps.sh cluster
 	@scripts/test.sh cluster
 
+.PHONY: test-race
+test-race: deps build gotestsum ## run the race detector on the packages with long tests, which test-cluster omits
+	@scripts/install-deps.sh cluster
+	@scripts/test.sh race
+
 .PHONY: test-sdks
 test-sdks: deps build gotestsum ## the part of test and test-cluster that tests the Python and Node.js SDKs, and the conformance of all server SDKs
 	@scripts/install-deps.sh sdks

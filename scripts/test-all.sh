@@ -13,6 +13,7 @@ readonly all_suites='test test
 cluster test-cluster
 servers test-servers
 lint lint
+race test-race
 debians test-debians
 simulate simulate
 mutants mutants

@@ -15,6 +15,8 @@ export CGO_ENABLED=0 # as make build does, so that both share the compiled packa
 
 # These packages start no goroutine (internal/archtest checks that), so the race detector would only slow them down.
 readonly pure='experiment(/flags|/internal/.*)?|failover(/explain|/failovertest)?|notify|pgcluster|pipeline|recommend|stats(/.*)?|tuning(/activity|/checks|/queries)?|report/(content|internal/analysis|internal/power)|simulation/(oracle|world)|internal/(words|sheet)'
+# These packages have long tests that mostly send one request at a time. CI has no time to repeat them with the race detector.
+readonly long='api|cmd/(xpd|pgctl(/.*)?)|client/(csvimport|manifest)|console|docs|feed/.*|internal/manual|recommend/.*|report(/.*)?|tabular(/.*)?|tuning/.*'
 # These packages check the repository with other programs, and have nothing for the race detector either.
 readonly checks='internal/(archtest|mutants|testreport)|terraform|packaging|sdk'
 # These packages need Ansible or the released versions.
@@ -35,6 +37,9 @@ readonly browser=inChromium
 all_packages() { go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...; }
 only() { grep -xE "$module/($1)"; }
 except() { grep -vxE "$module/($1)"; }
+
+# with_browser_tests keeps the packages that have a test which needs a browser.
+with_browser_tests() { while read -r path; do ! grep -qs "^func Test.*$browser" "${path#"$module"/}"/*_test.go || echo "$path"; done; }
 
 # slowest_first starts the slowest package first, so that the other packages run beside it.
 slowest_first() { sed -E "s,.*/pgcluster/agent\$,0 &,; t; s,^,1 ," | sort -s -k1,1 | cut -d' ' -f2; }
@@ -57,12 +62,16 @@ run_suite() {
     stage failover ./simulation/smoke
     ;;
   cluster)
-    CGO_ENABLED=1 stage race -race -p 2 $(all_packages | except "$pure|$checks|$tools|$clusters|$servers" | slowest_first)
+    CGO_ENABLED=1 stage race -race -p 2 $(all_packages | except "$pure|$long|$checks|$tools|$clusters|$servers" | slowest_first)
     CGO_ENABLED=1 stage race-failover -race ./simulation/smoke
+    stage browser -p 1 -run $browser $(all_packages | only "$long" | with_browser_tests)
     stage tools $(all_packages | only "$tools|failover") # failover is included for its exhaustive test
     # One package at a time: a cluster that competes for the CPU misses its deadlines, and Chromium
     # aborts requests with ERR_NETWORK_CHANGED when simulation/netns adds a network interface.
     stage clusters -p 1 $(all_packages | only "$clusters" | except simulation/smoke)
+    ;;
+  race)
+    CGO_ENABLED=1 timeout=40m stage race -race -p 2 $(all_packages | only "$long" | except "$pure")
     ;;
   sdks)
     stage sdks -p 1 ./sdk ./simulation/conformance
