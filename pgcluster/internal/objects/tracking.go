@@ -163,7 +163,7 @@ func (t *trackingSession) keepRows(ctx context.Context, replace step) error {
 	}
 	files := map[string]*os.File{}
 	for _, table := range []string{queueColumns, rejectedColumns} {
-		file, err := os.CreateTemp("", "xpd-tracking-")
+		file, err := os.CreateTemp("", "xpd-tracking-") // as root: the file is new, and outside PostgreSQL's directories
 		if err != nil {
 			return err
 		}
@@ -171,7 +171,7 @@ func (t *trackingSession) keepRows(ctx context.Context, replace step) error {
 		files[table] = file
 		_, copyErr := t.conn.PgConn().CopyTo(ctx, file, "COPY "+table+" TO STDOUT")
 		_, seekErr := file.Seek(0, io.SeekStart)
-		if err := errors.Join(copyErr, seekErr, os.Remove(file.Name())); err != nil {
+		if err := errors.Join(copyErr, seekErr, os.Remove(file.Name())); err != nil { // as root: see above
 			return locateError(t.at, t.object, err)
 		}
 	}
