@@ -106,6 +106,14 @@ type Event struct {
 	Properties map[string]Value
 }
 
+// OrderVersion is the state of one row in a table of orders, as a purchase with an order ID. OccurredAt is the order's creation
+// time, and CreatedAt is the time of the change, if known. A total of 0 means that the order does not count. The ID is not used.
+type OrderVersion struct {
+	Event
+
+	PreviousUnit Unit // the buyer before the change, if known
+}
+
 // Validate returns an *InvalidError for the first invalid field. Unit must come from ParseUnit.
 func (e Event) Validate(now time.Time) error {
 	if e.ID == (EventID{}) {

@@ -55,6 +55,12 @@ func (s *Store) LoadEvents(ctx context.Context, part experiment.ImportPart, even
 	})
 }
 
+// RecordOrders stores valid versions of orders, which must have creation stamps. Reports then show the total and the buyer of each
+// order's latest version, even if versions arrive repeatedly or out of order.
+func (s *Store) RecordOrders(ctx context.Context, versions []experiment.OrderVersion) error {
+	return s.imports.RecordOrders(ctx, versions)
+}
+
 // runImport runs store as a background job, which yields to requests.
 func runImport(ctx context.Context, store func(context.Context) (experiment.ImportResult, error)) (result experiment.ImportResult, err error) {
 	err = throttle.Run(ctx, "import", func(ctx context.Context) (err error) {

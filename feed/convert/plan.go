@@ -21,6 +21,8 @@ type Part struct {
 	Rejects        []Reject
 	Corrected      int64 // unused: the store counts corrections
 
+	ReadAt time.Time // for the rows of a query: a time before the rows were read, which the loader sets
+
 	Events      []experiment.Event
 	Assignments []experiment.ImportedAssignment
 	Attributes  []experiment.UnitAttributes

@@ -34,6 +34,7 @@ type scan struct {
 	shape   *convert.Shape // the query's columns
 	cursor  cursor         // as stored
 	overlap int64          // in IDs or microseconds; 0 for a reload
+	began   time.Time      // before the first row was read
 }
 
 // loadQuery reloads a requested time range, and then loads the new and changed rows of the feed's query.
@@ -145,6 +146,7 @@ func (s *scan) adviseReload() string {
 
 // loadThrough loads the unseen rows from the cursor's overlap up to the value last.
 func (s *scan) loadThrough(ctx context.Context, last int64) (pgsource.Extent, error) {
+	s.began = s.run.o.Store.Now()
 	extent, err := s.reader.Measure(ctx, s.cursor.RereadFrom, last)
 	if err != nil || !extent.HasRows {
 		return extent, err
@@ -209,6 +211,10 @@ func (s *scan) describeBatch(rows []pgsource.Row) (file, []convert.Line) {
 	}
 	first, last := rows[0].Key.Cursor(), rows[len(rows)-1].Key.Cursor()
 	f.Remarks = []string{fmt.Sprintf("%s from %s to %s", s.run.From.Cursor, c.Type.Format(first), c.Type.Format(last))}
+	if e := s.run.To.Events; e != nil && e.Order != "" && c.Batches == 0 && !c.IsReload {
+		f.Remarks = append(f.Remarks, "the feed cannot see deleted rows, so a deleted order keeps counting: "+
+			"keep the row and return a total of 0, or add a trigger that calls xpd.track_order")
+	}
 	shape, lines := *s.shape, make([]convert.Line, len(rows))
 	shape.File, shape.Modified = f.Name, now
 	for i, row := range rows {
@@ -247,6 +253,7 @@ func (s *scan) storeRows(ctx context.Context, rows []pgsource.Row, advance func(
 		if !last {
 			return fmt.Errorf("internal error: %s does not fit into one transaction", f.Name)
 		}
+		part.ReadAt = s.began
 		return r.storePart(ctx, part, s.cursor.IsReload, func(ctx context.Context, tx pgx.Tx, st *state, store func() (experiment.ImportResult, error)) error {
 			if isNew, err := advance(ctx, tx); err != nil || !isNew {
 				return err

@@ -39,7 +39,7 @@ func (r *run) writePart(ctx context.Context, part *convert.Part, reload bool, ho
 	}
 	switch to := r.To; {
 	case len(part.Events) > 0:
-		file := pgstore.EventFile{IDs: experiment.IDsFromContent, Reload: reload}
+		file := pgstore.EventFile{IDs: experiment.IDsFromContent, Reload: reload, IsQuery: r.From.Kind() == feed.PostgreSQL, ReadAt: part.ReadAt}
 		if to.Events.ID != "" {
 			file.IDs = experiment.IDsFromColumn
 		}

@@ -9,6 +9,7 @@ const (
 	Changes     = "7300128433" // taken before the exclusive lock on Definitions, and by each part of a bulk import of assignments
 	Definitions = "7300128431" // shared lock for assignments, exclusive lock for changes of definitions and migrations
 	Aliases     = "7300128434" // serializes identity merges
+	Orders      = "7300128440" // serializes the transactions that store the versions of orders from triggers and queries
 	Erasures    = "7300128438" // shared lock for writes of events and exposures, exclusive lock for the erasure of a unit
 	Early       = "7300128439" // exclusive lock for keeping exposures without an assignment, shared lock for applying them
 	Aggregates  = "7300128435" // serializes the conversion of incremental aggregates with their updates by earlier releases

@@ -37,12 +37,14 @@ BEGIN
 END $$;
 
 -- minor_units never rounds. An amount with a fraction of a minor unit keeps the fraction, and track then refuses it.
+-- Without a currency the result is null, because any factor would be a guess.
 CREATE OR REPLACE FUNCTION xpd.minor_units(amount numeric, currency text) RETURNS numeric
 LANGUAGE sql IMMUTABLE PARALLEL SAFE AS $$
 SELECT pg_catalog.trim_scale(amount * CASE
-	WHEN currency IN ('BIF', 'CLP', 'DJF', 'GNF', 'ISK', 'JPY', 'KMF', 'KRW', 'PYG', 'RWF', 'UGX', 'VND', 'VUV', 'XAF', 'XOF', 'XPF') THEN 1
-	WHEN currency IN ('BHD', 'IQD', 'JOD', 'KWD', 'LYD', 'OMR', 'TND') THEN 1000
-	ELSE 100 END)
+	WHEN pg_catalog.upper(currency COLLATE pg_catalog."C")
+		IN ('BIF', 'CLP', 'DJF', 'GNF', 'ISK', 'JPY', 'KMF', 'KRW', 'PYG', 'RWF', 'UGX', 'VND', 'VUV', 'XAF', 'XOF', 'XPF') THEN 1
+	WHEN pg_catalog.upper(currency COLLATE pg_catalog."C") IN ('BHD', 'IQD', 'JOD', 'KWD', 'LYD', 'OMR', 'TND') THEN 1000
+	WHEN currency IS NOT NULL THEN 100 END)
 $$;
 
 -- The checks use the collation C, because the arguments can come from columns with any collation. An amount such as
@@ -67,8 +69,8 @@ DECLARE
 BEGIN
 	IF problem IS NULL AND type COLLATE "C" = 'purchase' THEN
 		problem := CASE
-			WHEN items_total IS NULL THEN 'items_total: is required in a purchase'
 			WHEN (currency COLLATE "C" ~ '^[A-Z][A-Z][A-Z]$') IS NOT TRUE THEN 'currency: must be an ISO 4217 currency code, such as EUR'
+			WHEN items_total IS NULL THEN 'items_total: is required in a purchase'
 			WHEN scale(items_total) IS DISTINCT FROM 0 THEN
 				'items_total: must be in minor units, such as cents, without decimal places: convert the amount with xpd.minor_units(amount, currency)'
 			WHEN discounts IS NOT NULL AND scale(discounts) IS DISTINCT FROM 0 THEN
@@ -107,6 +109,53 @@ CREATE OR REPLACE FUNCTION xpd.track(
 SELECT xpd.track(type::pg_catalog.text, unit_type::pg_catalog.text, unit_id, order_id::pg_catalog.text,
 	items_total, currency, discounts, value, properties, occurred_at, created_at, id, on_invalid)
 $$;
+
+-- order_version describes a row of a table of orders for track_order. The planner inlines this function. A cancelled order
+-- has the total 0, so changes of its amounts are not changes of the version.
+CREATE OR REPLACE FUNCTION xpd.order_version(
+	order_id anyelement, unit_id anycompatible, created_at timestamptz, items_total numeric, currency text,
+	is_cancelled boolean DEFAULT false, discounts numeric DEFAULT NULL, properties jsonb DEFAULT NULL
+) RETURNS jsonb LANGUAGE sql STABLE AS $$
+SELECT pg_catalog.jsonb_build_object(
+	'order_id', order_id::pg_catalog.text, 'unit_id', unit_id::pg_catalog.text, 'occurred_at', created_at,
+	'items_total', CASE WHEN is_cancelled THEN 0 ELSE items_total END, 'discounts', CASE WHEN is_cancelled THEN NULL ELSE discounts END,
+	'currency', pg_catalog.upper(currency COLLATE pg_catalog."C"), 'properties', properties)
+$$;
+
+-- track_order queues the new version of an order if reports would differ. In a trigger, all fields of OLD are null for an
+-- INSERT, and all fields of NEW are null for a DELETE. Invalid input never fails the caller's statement.
+CREATE OR REPLACE FUNCTION xpd.track_order(unit_type text, old_version jsonb, new_version jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	-- Without a currency, minor_units returns null for any amount.
+	had_total boolean := coalesce(old_version ->> 'items_total' <> '0', old_version ->> 'currency' IS NULL AND old_version ->> 'occurred_at' IS NOT NULL);
+	has_total boolean := coalesce(new_version ->> 'items_total' <> '0', new_version ->> 'currency' IS NULL AND new_version ->> 'occurred_at' IS NOT NULL);
+	old_unit text := old_version ->> 'unit_id';
+	unit text := coalesce(new_version ->> 'unit_id', old_unit); -- An order whose buyer is deleted stays with that buyer.
+BEGIN
+	IF had_total THEN
+		IF old_version -> 'order_id' IS DISTINCT FROM new_version -> 'order_id' AND has_total THEN
+			PERFORM xpd.track_order(unit_type, old_version, NULL);
+			PERFORM xpd.track_order(unit_type, NULL, new_version);
+			RETURN;
+		ELSIF NOT has_total THEN
+			new_version := old_version - 'discounts' || '{"items_total": 0}';
+		ELSIF unit IS NOT DISTINCT FROM old_unit AND old_version - '{unit_id,properties}'::text[] = new_version - '{unit_id,properties}'::text[] THEN
+			RETURN;
+		END IF;
+	ELSIF NOT has_total THEN
+		RETURN;
+	END IF;
+	PERFORM xpd.enqueue('order', jsonb_strip_nulls(new_version - 'unit_id' || jsonb_build_object(
+		'id', gen_random_uuid(), 'type', 'purchase', 'unit', jsonb_build_object('type', unit_type, 'id', unit),
+		'previous_unit_id', nullif(old_unit, unit), 'created_at', clock_timestamp())), CASE
+		WHEN unit IS NULL OR unit = '' THEN 'unit_id: is required, but is null or empty'
+		WHEN new_version ->> 'occurred_at' IS NULL THEN 'created_at: is required in an order, but is null'
+		WHEN new_version ->> 'currency' IS NULL THEN 'currency: is required, but is null'
+		WHEN strpos(new_version ->> 'items_total', '.') > 0 OR strpos(new_version ->> 'discounts', '.') > 0 THEN
+			'items_total, discounts: must be in minor units, such as cents, without decimal places: convert amounts with xpd.minor_units(amount, currency)'
+	END);
+END $$;
 
 CREATE OR REPLACE FUNCTION xpd.expose(
 	experiment text DEFAULT NULL, unit_type text DEFAULT NULL, unit_id anycompatible DEFAULT NULL::text,

@@ -35,7 +35,7 @@ const trackingStateSQL = `
 WITH space AS (
 	SELECT * FROM pg_namespace WHERE nspname = 'xpd'
 ), routine AS (
-	SELECT p.* FROM pg_proc p JOIN space ON space.oid = pronamespace WHERE proname IN ('track', 'expose', 'enqueue', 'minor_units')
+	SELECT p.* FROM pg_proc p JOIN space ON space.oid = pronamespace WHERE proname IN ('track', 'track_order', 'order_version', 'expose', 'enqueue', 'minor_units')
 ), granted AS (
 	SELECT grantee, count(*) = (SELECT count(*) FROM routine) AS on_all
 	FROM routine, aclexplode(coalesce(proacl, acldefault('f', proowner))) WHERE grantee <> proowner GROUP BY 1
@@ -48,7 +48,7 @@ SELECT EXISTS (SELECT FROM space), EXISTS (SELECT FROM routine WHERE proname = '
 	ARRAY(SELECT pg_get_userbyid(grantee)::text FROM granted WHERE grantee <> 0 ORDER BY 1),
 	ARRAY(SELECT pg_get_userbyid(grantee)::text FROM granted, space WHERE grantee <> 0 AND on_all AND has_schema_privilege(grantee, space.oid, 'USAGE')),
 	ARRAY(SELECT oid::regproc::text FROM pg_proc WHERE oid >= 16384 AND pronamespace NOT IN (SELECT oid FROM space)
-		AND prosrc ~* '\mxpd"?\."?(track|expose|enqueue|minor_units)\M' ORDER BY 1)`
+		AND prosrc ~* '\mxpd"?\."?(track|track_order|order_version|expose|enqueue|minor_units)\M' ORDER BY 1)`
 
 // describeTrackingSchema returns the comment of the schema, which identifies the version of the objects.
 func describeTrackingSchema() string {

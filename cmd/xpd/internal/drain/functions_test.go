@@ -88,7 +88,7 @@ func TestDrain_rejectsRowsWithoutBlockingOthers(t *testing.T) {
 		xpd.enqueue('other', '1'), xpd.expose('typo', 'user', 1), xpd.track('valid', 'user', 1)`)
 	f.drain()
 	f.expect("shop", "SELECT left(reason, 21) FROM xpd.rejected",
-		`currency: must be an  | experiment: no experi | kind: must be event o | the body is not valid | the row has more than | unit.id: "undefined" `)
+		`currency: must be an  | experiment: no experi | kind: must be event,  | the body is not valid | the row has more than | unit.id: "undefined" `)
 	f.exec("shop", `WITH fixed AS (DELETE FROM xpd.rejected WHERE reason LIKE 'currency:%' RETURNING *)
 		SELECT xpd.enqueue(kind, data || '{"currency": "EUR"}') FROM fixed`)
 	f.drain()

@@ -1,7 +1,9 @@
 package drain
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strconv"
@@ -23,6 +25,7 @@ const parallelExposures = 250
 // storeRows stores the valid rows durably, and marks the other rows as rejected.
 func (w *worker) storeRows(ctx context.Context, batch []row) error {
 	var events []experiment.Event
+	var orders []experiment.OrderVersion
 	var g errgroup.Group
 	g.SetLimit(parallelExposures)
 	now, ignored := time.Now(), 0
@@ -42,16 +45,49 @@ func (w *worker) storeRows(ctx context.Context, batch []row) error {
 			} else {
 				events, ignored = append(events, e), ignored+len(warnings)
 			}
+		case r.Kind == "order":
+			if v, warnings, err := parseOrder(ctx, r.Data, now); err != nil {
+				r.reject(err)
+			} else {
+				orders, ignored = append(orders, v), ignored+len(warnings)
+			}
 		default:
-			r.reject(errors.New("kind: must be event or exposure"))
+			r.reject(errors.New("kind: must be event, order or exposure"))
 		}
 	}
 	_, err := w.drainer.Store.Record(ctx, events)
-	if err := errors.Join(err, g.Wait()); err != nil {
+	if err := errors.Join(err, w.drainer.Store.RecordOrders(ctx, orders), g.Wait()); err != nil {
 		return err
 	}
 	w.drainer.metrics.ignored.WithLabelValues(w.queue.database).Add(float64(ignored))
 	return nil
+}
+
+// parseOrder validates a row from xpd.track_order, which is an event with the optional field previous_unit_id.
+func parseOrder(ctx context.Context, data []byte, now time.Time) (v experiment.OrderVersion, warnings []string, err error) {
+	const previousField = "previous_unit_id"
+	var previousID string
+	var fields map[string]json.RawMessage
+	if bytes.Contains(data, []byte(previousField)) && json.Unmarshal(data, &fields) == nil && json.Unmarshal(fields[previousField], &previousID) == nil {
+		delete(fields, previousField)
+		if data, err = json.Marshal(fields); err != nil {
+			return v, nil, err
+		}
+	}
+	switch v.Event, warnings, err = httpapi.ParseEvent(ctx, data, now); {
+	case err != nil:
+		return v, nil, err
+	case v.Order == "":
+		return v, nil, errors.New("order_id: is required, but is empty or a placeholder")
+	case *v.ItemsTotal < 0:
+		return v, nil, errors.New("items_total: must not be negative in an order: record a refund with xpd.track")
+	case v.CreatedAt.IsZero():
+		return v, nil, errors.New("created_at: is required")
+	}
+	if previous, err := experiment.ParseUnit(v.Unit.Type, previousID); err == nil { // An invalid ID has no orders.
+		v.PreviousUnit = previous
+	}
+	return v, warnings, nil
 }
 
 // storeExposures also rejects a row whose exposure can never count, because the caller gets no other response.

@@ -3,6 +3,7 @@ package imports
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/jackc/pgx/v5"
 
@@ -42,6 +43,11 @@ func (f Feeds) Events(ctx context.Context, events []experiment.Event, around Aro
 // StoreFileEvents corrects that order.
 func (f Feeds) StoreFileEvents(ctx context.Context, file EventFile, events []experiment.Event, around Around) error {
 	f.imp.names.MarkEvents(events)
+	if file.IsQuery && file.IDs == experiment.IDsFromContent && slices.ContainsFunc(events, func(e experiment.Event) bool { return tables.IsOrderTotal(&e) }) {
+		return f.transact(ctx, around, func(ctx context.Context, tx pgx.Tx) (experiment.ImportResult, error) {
+			return storeQueryRows(ctx, tx, file, events, f.imp.now())
+		})
+	}
 	rows, units := sortEvents(events)
 	return f.transact(ctx, around, func(ctx context.Context, tx pgx.Tx) (experiment.ImportResult, error) {
 		if _, err := tx.Exec(ctx, tables.InsertUnitsSQL, units.Keys, units.Types, units.IDs); err != nil {

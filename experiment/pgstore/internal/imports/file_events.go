@@ -20,6 +20,10 @@ type EventFile struct {
 	// Reload is set if an old file is loaded again on request. Rows that are already stored then
 	// correct no order, and archived events stay archived.
 	Reload bool
+	// IsQuery is set if the rows come from a query, so that each purchase with an order ID is an experiment.OrderVersion.
+	IsQuery bool
+	// ReadAt is a time before the query began. The rows do not overrule the versions that triggers have reported since then.
+	ReadAt time.Time
 }
 
 // eventBatch is a batch of an import or a feed. A transaction may be retried, so store changes no field.

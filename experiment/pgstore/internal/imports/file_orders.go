@@ -22,6 +22,11 @@ import (
 //   - A row with a corrected buyer starts a second order, because order IDs are scoped by unit. xpd
 //     voids the totals of the earlier buyer, by setting their event type to movedType. Reports ignore voided events.
 
+const (
+	ambiguousBuyerWarning = "another unit has the same order ID, and reports include both orders; if the buyer was corrected, void the earlier purchase"
+	refundedTotalWarning  = "the total changed, and the order's earlier refunds are still subtracted; if the new total already includes a refund, void that refund"
+)
+
 // orderTotal is a purchase that states the total of an order.
 type orderTotal struct {
 	experiment.OrderTotal
@@ -225,7 +230,7 @@ func correctOrders(
 		describeOrders(unrestorable, "reports ignore the row, because an earlier load moved the order to another buyer, and xpd cannot identify that buyer; "+
 			"to restore the order, void the other buyer's purchase and give the row a later timestamp"),
 		describeOrders(duplicateIDs, "the file has the order ID under several units, so each unit has its own order, and xpd corrected no buyers in this batch"),
-		describeOrders(ambiguous, "another unit has the same order ID, and reports include both orders; if the buyer was corrected, void the earlier purchase"),
+		describeOrders(ambiguous, ambiguousBuyerWarning),
 		describeOrders(cancelled, "a cancellation with the same timestamp still applies; to undo the cancellation, give the row a later timestamp"),
 		describeOrders(leftBehind, "the earlier buyer keeps refunds or purchases that were sent through the API; send the refunds again with the new buyer"),
 	)
@@ -244,8 +249,7 @@ func describeRefunds(ctx context.Context, tx pgx.Tx, events []experiment.Event, 
 		return nil, fmt.Errorf("cannot compare refunds with the stored refunds: %w", err)
 	}
 	return slices.Concat(
-		describeOrders(refunded, "the total changed, and the order's earlier refunds are still subtracted; "+
-			"if the new total already includes a refund, void that refund"),
+		describeOrders(refunded, refundedTotalWarning),
 		describeOrders(repeated, "another refund with the same timestamp is stored, and both refunds are subtracted; "+
 			"if the new refund includes or corrects the earlier refund, void the earlier refund"),
 	), nil

@@ -7,7 +7,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
-	"github.com/jackc/pgx/v5/pgtype/zeronull"
 
 	"github.com/xpd-platform/xpd/experiment"
 )
@@ -173,11 +172,7 @@ func queryTotals(ctx context.Context, tx pgx.Tx, add func(order string, t orderT
 	}
 	var order string
 	var t orderTotal
-	columns := []any{
-		&order, (*[16]byte)(&t.id), (*[16]byte)(&t.unit), &t.eventType, &t.currency, &t.ItemsTotal, &t.Discounts, &t.OccurredAt, &t.ReceivedAt,
-		(*zeronull.Timestamptz)(&t.CreatedAt),
-	}
-	_, err = pgx.ForEachRow(rows, columns, func() error {
+	_, err = pgx.ForEachRow(rows, append([]any{&order}, listScanTargets(&t)...), func() error {
 		add(order, t)
 		return nil
 	})

@@ -93,7 +93,7 @@ type Events struct {
 }
 
 // UnitArgs returns the arguments of InsertEventUnitsSQL.
-func (c Events) UnitArgs() []any {
+func (c *Events) UnitArgs() []any {
 	u := c.distinctUnits
 	latest := make([]time.Time, len(u.Keys))
 	for i, key := range u.Keys {
@@ -103,12 +103,12 @@ func (c Events) UnitArgs() []any {
 }
 
 // Args returns the arguments of InsertEventsSQL, ReplaceEventsSQL and KeepEarliestEventsSQL.
-func (c Events) Args() []any {
+func (c *Events) Args() []any {
 	return []any{c.IDs, c.units, c.types, c.occurred, c.Received, c.values, c.items, c.discounts, c.currencies, c.orders, c.properties, c.senders, c.created}
 }
 
 // Sender returns the sender of the event with the given ID, which must be in c.
-func (c Events) Sender(id [16]byte) experiment.Sender {
+func (c *Events) Sender(id [16]byte) experiment.Sender {
 	i, _ := slices.BinarySearchFunc(c.IDs, id, func(a, b [16]byte) int { return bytes.Compare(a[:], b[:]) })
 	return experiment.Sender(c.senders[i])
 }
@@ -139,22 +139,27 @@ func NewEvents(batches []EventBatch) Events {
 		if at := slices.MinFunc([]time.Time{e.CreatedAt, e.OccurredAt}, compareStamps); at.After(c.latest[key]) {
 			c.latest[key] = at
 		}
-		c.senders = append(c.senders, int16(SenderOf(&e.Event)))
-		c.IDs = append(c.IDs, e.ID)
-		c.units = append(c.units, key)
-		c.types = append(c.types, e.Type)
-		c.occurred = append(c.occurred, e.OccurredAt)
-		c.Received = append(c.Received, e.at)
-		c.created = append(c.created, zeronull.Timestamptz(e.CreatedAt))
-		c.values = append(c.values, e.Value)
-		c.items = append(c.items, e.ItemsTotal)
-		c.discounts = append(c.discounts, e.Discounts)
-		c.currencies = append(c.currencies, textOrNull(e.Currency))
-		c.orders = append(c.orders, textOrNull(e.Order))
-		c.properties = append(c.properties, textOrNull(EncodeProperties(e.Properties)))
+		c.Append(&e.Event, key, e.at)
 	}
 	c.distinctUnits = NewUnits(units)
 	return c
+}
+
+// Append adds an event of the unit with the given key to the columns of Args. It neither sorts the events nor adds the unit.
+func (c *Events) Append(e *experiment.Event, key experiment.UnitKey, receivedAt time.Time) {
+	c.senders = append(c.senders, int16(SenderOf(e)))
+	c.IDs = append(c.IDs, e.ID)
+	c.units = append(c.units, key)
+	c.types = append(c.types, e.Type)
+	c.occurred = append(c.occurred, e.OccurredAt)
+	c.Received = append(c.Received, receivedAt)
+	c.created = append(c.created, zeronull.Timestamptz(e.CreatedAt))
+	c.values = append(c.values, e.Value)
+	c.items = append(c.items, e.ItemsTotal)
+	c.discounts = append(c.discounts, e.Discounts)
+	c.currencies = append(c.currencies, textOrNull(e.Currency))
+	c.orders = append(c.orders, textOrNull(e.Order))
+	c.properties = append(c.properties, textOrNull(EncodeProperties(e.Properties)))
 }
 
 // compareStamps orders the creation stamps of events that arrive together. An event without a stamp counts as created on arrival, and so is last.
