@@ -13,6 +13,7 @@ func TestTrimStatement(t *testing.T) {
 	for _, query := range []string{
 		`SELECT 1`, `SELECT ';--'`, `SELECT 'it''s; $1'`, `SELECT E'\'; ('`, `SELECT '\'`, `SELECT 1 AS "a;""b"`, `SELECT $$;'$$`, `SELECT $a$ $$; $a$`,
 		"SELECT -- it's; )\n1", `SELECT /* a /* ; */ ' */ 1`, `SELECT a$1, b$ FROM t`, `SELECT '{{1}}'::int[]`, `SELECT date'\'`,
+		`SELECT t.limit, (SELECT 1 LIMIT 1) AS offset FROM t`,
 	} {
 		for _, end := range []string{"", ";", " ; ;\n", " -- done", "; -- it's done;\n/* ; */"} {
 			if got, err := pgsource.TrimStatement(query + end); got != query || err != nil {
@@ -22,6 +23,7 @@ func TestTrimStatement(t *testing.T) {
 	}
 	for query, want := range map[string]string{
 		"-- nothing": "is missing", "SELECT 1; SELECT 2": "single statement", "SELECT $1": "parameters", "SELECT {{since}}": "placeholders",
+		"SELECT * FROM t limit 2": "must not have LIMIT", "TABLE t FETCH FIRST ROW ONLY": "must not have FETCH",
 		"SELECT 'a": "not closed", "SELECT $a$ b": "not closed", "SELECT /* /* */ 1": "not closed", "SELECT (1": "not closed", "SELECT 1) a, (SELECT 2": "not open",
 	} {
 		if _, err := pgsource.TrimStatement(query); err == nil || !strings.Contains(err.Error(), want) {

@@ -2,12 +2,15 @@ package pgsource
 
 import (
 	"errors"
+	"fmt"
 	"regexp"
 	"strings"
 )
 
 // token matches the next token of SQL. For a block comment and a dollar-quoted string, it matches only the opening delimiter.
 var token = regexp.MustCompile(`(?s)^(?:\s+|--[^\r\n]*|/\*|[eE]'(?:[^'\\]|\\.|'')*'|'[^']*'|"[^"]*"|\$\d+|\$[\pL\d_]*\$|[\pL_][\pL\d_$]*|.)`)
+
+var limitKeyword, columnNamePrefix = regexp.MustCompile(`(?i)^(?:limit|offset|fetch)$`), regexp.MustCompile(`(?i)(?:\.|\bas)$`)
 
 var errUnclosed = errors.New("has a quote, comment or parenthesis that is not closed")
 
@@ -30,6 +33,8 @@ func TrimStatement(query string) (string, error) {
 			return "", errors.New("must be a single statement: remove the text after the semicolon")
 		case text[0] == '$' && !strings.HasSuffix(text, "$"), strings.HasPrefix(query[at-len(text):], "{{"):
 			return "", errors.New("must not have parameters or placeholders: xpd adds the condition on from.cursor itself")
+		case depth == 0 && isRowLimit(query[:end], text):
+			return "", fmt.Errorf("must not have %s, because the feed would never see the other rows: use from.start or from.start_id instead", strings.ToUpper(text))
 		case text == "(":
 			depth++
 		case text == ")" && depth == 0:
@@ -46,6 +51,12 @@ func TrimStatement(query string) (string, error) {
 		return "", errUnclosed
 	}
 	return query[:end], nil
+}
+
+// isRowLimit reports whether the token text, which follows the SQL before, is a keyword that limits the rows. The same words can
+// name a column after a dot or after AS.
+func isRowLimit(before, text string) bool {
+	return limitKeyword.MatchString(text) && !columnNamePrefix.MatchString(before)
 }
 
 // readToken returns the token at the start of sql, which is not empty.
