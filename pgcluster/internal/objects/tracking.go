@@ -48,7 +48,8 @@ SELECT EXISTS (SELECT FROM space), EXISTS (SELECT FROM routine WHERE proname = '
 	ARRAY(SELECT pg_get_userbyid(grantee)::text FROM granted WHERE grantee <> 0 ORDER BY 1),
 	ARRAY(SELECT pg_get_userbyid(grantee)::text FROM granted, space WHERE grantee <> 0 AND on_all AND has_schema_privilege(grantee, space.oid, 'USAGE')),
 	ARRAY(SELECT oid::regproc::text FROM pg_proc WHERE oid >= 16384 AND pronamespace NOT IN (SELECT oid FROM space)
-		AND prosrc ~* '\mxpd"?\."?(track|track_order|order_version|expose|enqueue|minor_units)\M' ORDER BY 1)`
+		AND prosrc ~* (CASE WHEN proconfig::text ~ 'search_path=[^=]*\mxpd\M' THEN '\m' ELSE '\mxpd"?\."?' END
+			|| '(track|track_order|order_version|expose|enqueue|minor_units)"?\s*\(') ORDER BY 1)`
 
 // describeTrackingSchema returns the comment of the schema, which identifies the version of the objects.
 func describeTrackingSchema() string {
@@ -68,6 +69,21 @@ func readTracking(ctx context.Context, conn *pgx.Conn) (s trackingState, err err
 // dropSQL drops only xpd's objects, and fails if the schema has other objects or if other objects depend on xpd's objects.
 func (s trackingState) dropSQL() string {
 	return "DROP FUNCTION " + strings.Join(s.Functions, ", ") + "; DROP TABLE xpd.queue, xpd.rejected; DROP SEQUENCE xpd.queue_seq; DROP SCHEMA xpd"
+}
+
+const createSchemaSQL = "CREATE SCHEMA xpd AUTHORIZATION " + tracking.Owner + ";"
+
+// recreateSchemaSQL replaces the schema with a schema of xpd's owner. Only xpd.minor_units stays, because views and generated
+// columns can depend on that function. tracking.SchemaSQL then replaces the function's definition.
+func (s trackingState) recreateSchemaSQL() string {
+	const kept = "minor_units(numeric,text)"
+	others := subtract(s.Functions, []string{"xpd." + kept})
+	if len(others) == len(s.Functions) {
+		return s.dropSQL() + ";" + createSchemaSQL
+	}
+	s.Functions = others
+	return fmt.Sprintf(`CREATE SCHEMA xpd_repair; ALTER FUNCTION xpd.%[1]s SET SCHEMA xpd_repair; %[2]s; %[3]s
+		ALTER FUNCTION xpd_repair.%[1]s SET SCHEMA xpd; ALTER FUNCTION xpd.%[1]s OWNER TO %[4]s; DROP SCHEMA xpd_repair;`, kept, s.dropSQL(), createSchemaSQL, tracking.Owner)
 }
 
 // trackingSession reconciles the tracking of one database.
@@ -126,7 +142,6 @@ func (t *trackingSession) createOwner(ctx context.Context) error {
 }
 
 func (t *trackingSession) installObjects(ctx context.Context) (err error) {
-	const createSchemaSQL = "CREATE SCHEMA xpd AUTHORIZATION " + tracking.Owner + ";"
 	// In the dry run of a new database, the session is in template1.
 	sql := "GRANT CONNECT ON DATABASE " + quoteName(t.conn.Config().Database) + " TO xpd; SET LOCAL ROLE " + tracking.Owner + ";" +
 		tracking.SchemaSQL + "COMMENT ON SCHEMA xpd IS " + quoteText(describeTrackingSchema()) + "; RESET ROLE"
@@ -136,7 +151,7 @@ func (t *trackingSession) installObjects(ctx context.Context) (err error) {
 	case t.have.IsTrusted:
 		err = t.execute(ctx, step{t.at, spec.Alter, t.object, "tracking, update the functions and their privileges", sql})
 	case t.have.HasObjects:
-		sql = t.have.dropSQL() + ";" + createSchemaSQL + sql
+		sql = t.have.recreateSchemaSQL() + sql
 		err = t.keepRows(ctx, step{t.at, spec.Alter, t.object, "tracking, create the schema xpd again for the owner " + tracking.Owner + ", and keep its rows", sql})
 	case t.have.HasSchema:
 		return errorAt(t.at, "tracking needs the schema xpd, but the database has another schema of that name: rename or drop that schema")
@@ -245,7 +260,8 @@ func (t *trackingSession) remove(ctx context.Context) error {
 		return err
 	}
 	if queued > 0 && slices.Contains(t.have.registered, t.name) {
-		return errorAt(t.at, "xpd.queue has %s that xpd has not recorded yet: remove the calls from the application, and try again", words.CountNoun(queued, "row"))
+		return errorAt(t.at, "xpd.queue has %s that xpd has not recorded yet: remove the calls from the application, and try again; "+
+			"to discard the rows, run TRUNCATE xpd.queue with pgctl psql", words.CountNoun(queued, "row"))
 	}
 	t.warn(t.at, "every later call of xpd.track or xpd.expose in %s will fail and abort its transaction: remove the calls from the application first", t.name)
 	if err := t.execute(ctx, step{t.at, spec.Drop, "tracking", "in " + t.object + ", with the schema xpd and its rows", t.have.dropSQL()}); err != nil {

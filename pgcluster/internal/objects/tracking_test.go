@@ -41,24 +41,27 @@ func (f fixture) expectPlan(text, want string) {
 	}
 }
 
-// reloadShop dumps the database as its owner, and restores the dump under the same name.
-func (f fixture) reloadShop(restoreFlags ...string) {
+// runOnShop runs a client program of PostgreSQL on the database shop.
+func (f fixture) runOnShop(program string, args ...string) {
 	f.t.Helper()
 	var server []string
 	f.must(f.WithConn(f.t.Context(), "", func(conn *pgx.Conn) error {
 		server = []string{"-h", conn.Config().Host, "-p", fmt.Sprint(conn.Config().Port), "-d", "shop"}
 		return nil
 	}))
-	run := func(program string, args ...string) {
-		if out, err := exec.Command(filepath.Join(pgtest.BinDir(f.t), program), append(server, args...)...).CombinedOutput(); err != nil {
-			f.t.Fatalf("%s: %v\n%s", program, err, out)
-		}
+	if out, err := exec.Command(filepath.Join(pgtest.BinDir(f.t), program), append(server, args...)...).CombinedOutput(); err != nil {
+		f.t.Fatalf("%s: %v\n%s", program, err, out)
 	}
+}
+
+// reloadShop dumps the database as its owner, and restores the dump under the same name.
+func (f fixture) reloadShop(restoreFlags ...string) {
+	f.t.Helper()
 	dump := filepath.Join(f.t.TempDir(), "dump")
-	run("pg_dump", "-U", "shop", "-Fc", "-f", dump)
+	f.runOnShop("pg_dump", "-U", "shop", "-Fc", "-f", dump)
 	f.exec("", "DROP DATABASE shop")
 	f.exec("", "CREATE DATABASE shop OWNER shop")
-	run("pg_restore", append(restoreFlags, dump)...)
+	f.runOnShop("pg_restore", append(restoreFlags, dump)...)
 }
 
 func TestTracking_givesNoOtherPrivilege(t *testing.T) {
@@ -93,6 +96,10 @@ func TestTracking_survivesDumps(t *testing.T) {
 	f := startTrackedShop(t)
 	const call = "SET ROLE web; SELECT xpd.track('view', 'user', 1), xpd.track('view', on_invalid => 'reject')"
 	f.exec("shop", call)
+	f.exec("shop", "SET ROLE shop; CREATE VIEW public.cents AS SELECT xpd.minor_units(1, 'EUR') AS n")
+	dump := filepath.Join(t.TempDir(), "dump")
+	f.runOnShop("pg_dump", "-U", "shop", "-Fc", "--exclude-schema", "xpd", "-f", dump)
+	f.runOnShop("pg_restore", "-U", "shop", "--clean", "--if-exists", "--no-owner", "--single-transaction", dump)
 	f.reloadShop("-U", "postgres")
 	f.exec("shop", call)
 	f.assert("shop", tracking.IsReadableSQL)
@@ -105,10 +112,12 @@ func TestTracking_survivesDumps(t *testing.T) {
 	f.assert("shop", "NOT "+tracking.IsTrustedSQL)
 	f.exec("shop", `SET ROLE shop;
 		CREATE FUNCTION public.require_shop() RETURNS bigint IMMUTABLE LANGUAGE plpgsql AS $$ BEGIN ASSERT current_user = 'shop'; RETURN 1; END $$;
+		CREATE OR REPLACE FUNCTION xpd.minor_units(amount numeric, currency text) RETURNS numeric SECURITY DEFINER LANGUAGE sql AS 'SELECT 0';
 		CREATE INDEX ON xpd.queue ((seq + public.require_shop()))`)
 	f.apply(trackedShop)
 	f.exec("shop", call)
 	f.assert("shop", tracking.IsTrustedSQL, "(SELECT count(DISTINCT seq) FROM xpd.queue) = 4", "(SELECT count(*) FROM xpd.rejected) = 4")
+	f.assert("shop", "(TABLE public.cents) = 100", "(SELECT NOT prosecdef AND proowner = 'xpd_tracking'::regrole FROM pg_proc WHERE proname = 'minor_units')")
 
 	f.exec("", "CREATE DATABASE copy TEMPLATE shop")
 	if n := strings.Count(f.export(), `"tracking"`); n != 1 {
@@ -126,6 +135,8 @@ func TestTracking_warnsBeforeRemoval(t *testing.T) {
 	f.expectSQLError("web", "SELECT xpd.track('view', 'user', 1)", "permission denied")
 
 	f.exec("shop", `CREATE FUNCTION public.visit() RETURNS uuid LANGUAGE sql AS $$ SELECT xpd.track('view', 'user', 1) $$; SELECT public.visit()`)
+	f.expectPlan(absent, "would fail: public.visit")
+	f.exec("shop", `CREATE OR REPLACE FUNCTION public.visit() RETURNS uuid LANGUAGE sql SET search_path = public, xpd AS $$ SELECT track('view', 'user', 1) $$`)
 	f.expectPlan(absent, "would fail: public.visit")
 	f.exec("shop", "DROP FUNCTION public.visit")
 	f.expectPlan(absent, "has 1 row that xpd has not recorded")
