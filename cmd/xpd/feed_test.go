@@ -26,7 +26,7 @@ func TestFeedTest_runsTheQuery(t *testing.T) {
 		example += text
 	}
 	for _, tt := range []struct{ old, changed, want string }{
-		{want: "The test has passed"},
+		{want: "1 purchase, total net of refunds: 19.99 EUR"},
 		{"FROM orders", "FROM sales", `FAILED: from.query: line 3 of the SQL: ERROR: relation "sales" does not exist`},
 		{"CREATE TABLE", "CREATE TABEL", "test.source: line 1 of the SQL: syntax error"},
 	} {

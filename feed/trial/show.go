@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/xpd-platform/xpd/feed"
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
@@ -41,7 +42,11 @@ func (t trial) previewRows(ctx context.Context, n int) (rows [][]string, totals 
 			}
 		}
 	}
-	sums, err := t.query(ctx, `SELECT currency, count(*), sum(items_total - coalesce(discounts, 0)) FROM event WHERE currency IS NOT NULL GROUP BY 1 ORDER BY 1`)
+	isCounted := `currency IS NOT NULL`
+	if e := t.feed.To.Events; e != nil && e.ID == "" && t.feed.From.Kind() == feed.PostgreSQL {
+		isCounted += ` AND (items_total <> 0 OR order_id IS NULL)` // A query's order does not count while its total is 0.
+	}
+	sums, err := t.query(ctx, `SELECT currency, count(*), sum(items_total - coalesce(discounts, 0)) FROM event WHERE `+isCounted+` GROUP BY 1 ORDER BY 1`)
 	if err != nil {
 		return nil, nil, err
 	}
