@@ -54,7 +54,7 @@ CREATE OR REPLACE FUNCTION xpd.track(
 	order_id text DEFAULT NULL, items_total numeric DEFAULT NULL, currency text DEFAULT NULL, discounts numeric DEFAULT NULL,
 	value double precision DEFAULT NULL, properties jsonb DEFAULT NULL, occurred_at timestamptz DEFAULT NULL,
 	created_at timestamptz DEFAULT NULL, id uuid DEFAULT NULL, on_invalid text DEFAULT 'error'
-) RETURNS uuid LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+) RETURNS uuid LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET extra_float_digits = 1 AS $$
 DECLARE
 	unit text COLLATE "C" := unit_id::text;
 	called_at timestamptz := clock_timestamp();

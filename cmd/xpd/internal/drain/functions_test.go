@@ -17,7 +17,7 @@ func TestTrack_takesOrdinaryTypes(t *testing.T) {
 	t.Parallel()
 	f := startFixture(t, "")
 	const id = "0b9f6c1e-52d4-4c0a-9f3b-6a1d2e7c8f90"
-	f.exec("shop", `SET timezone = 'Asia/Kolkata'; SET datestyle = 'German';
+	f.exec("shop", `SET timezone = 'Asia/Kolkata'; SET datestyle = 'German'; SET extra_float_digits = -14;
 		CREATE TABLE orders AS SELECT 7::bigint AS id, 'a'::varchar(9) COLLATE "POSIX" AS user_id, 19.99::numeric(10, 2) AS total, 'EUR'::char(3) COLLATE "C" AS currency;
 		SELECT xpd.track('purchase', 'user', user_id, order_id => id, items_total => xpd.minor_units(total, currency), currency => currency) FROM orders;
 		SELECT xpd.track('purchase', 'user', 2, order_id => 'A-1', items_total => 500, discounts => 20::bigint, currency => 'JPY');
@@ -37,6 +37,7 @@ func TestTrack_takesOrdinaryTypes(t *testing.T) {
 	f.expect("postgres", "SELECT occurred_at = '2024-01-02 03:04:05Z' FROM event WHERE id = '"+id+"'", "true")
 	f.expect("postgres", "SELECT DISTINCT occurred_at = created_at AND substr(id::text, 15, 1) = '7' FROM event WHERE type = 'view'", "true")
 
+	f.expect("shop", "SELECT concat_ws(' ', xpd.minor_units(1500, 'jpy'), xpd.minor_units(1, NULL))", "1500")
 	rows, _ := f.connect("shop").Query(t.Context(), `SELECT code, xpd.minor_units(1, code)::float8
 		FROM generate_series(65, 90) a, generate_series(65, 90) b, generate_series(65, 90) c, concat(chr(a), chr(b), chr(c)) code`)
 	var code string
@@ -99,6 +100,15 @@ func TestDrain_rejectsRowsWithoutBlockingOthers(t *testing.T) {
 	f.must(err)
 	f.must(f.worker.queue.expireRejected(t.Context()))
 	f.expect("shop", "SELECT kind FROM xpd.rejected", "exposure")
+}
+
+func TestDrain_rejectsTextThatHasNoUnicodeEquivalent(t *testing.T) {
+	t.Parallel()
+	f := startFixture(t, "ENCODING 'WIN1252' LOCALE 'C'")
+	f.exec("shop", `SELECT xpd.track('view', 'user', chr(129)), xpd.enqueue(chr(129), '1'), xpd.track('view', 'user', chr(128))`)
+	f.drain()
+	f.expect("shop", "SELECT left(reason, 23) FROM xpd.rejected", "kind: must be event, or | the row has a character")
+	f.expect("postgres", "SELECT id FROM unit", "€")
 }
 
 func TestDrain_storesExposuresAndRespectsErasures(t *testing.T) {

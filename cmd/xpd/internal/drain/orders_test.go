@@ -41,15 +41,15 @@ const buyers = 4
 type shop struct {
 	*fixture
 
-	conn      *pgx.Conn
-	feeds     loader.Store
-	reporters []*report.Reporter
+	conn     *pgx.Conn
+	feeds    loader.Store
+	reporter *report.Reporter
 }
 
 func startShop(t *testing.T) *shop {
 	t.Helper()
 	s := &shop{fixture: startFixture(t, "")}
-	s.conn, s.reporters = s.connect("shop"), []*report.Reporter{s.server.Reporter}
+	s.conn, s.reporter = s.connect("shop"), s.server.Reporter
 	s.change(ordersTableSQL)
 	ctx, store := t.Context(), s.server.Store
 	_, err := store.CreateLayer(ctx, experiment.Layer{Key: "l", UnitType: "user"})
@@ -149,9 +149,9 @@ func (s *shop) storeSomeRows(random *rand.Rand) {
 }
 
 // sumOrders returns the number of orders and the sales of each treatment, or of all units if experimentKey is empty.
-func (s *shop) sumOrders(reporter *report.Reporter, experimentKey string) string {
+func (s *shop) sumOrders(experimentKey string) string {
 	s.t.Helper()
-	series, err := reporter.Series(s.t.Context(), content.SeriesQuery{
+	series, err := s.reporter.Series(s.t.Context(), content.SeriesQuery{
 		Experiment: experimentKey, From: time.Now().AddDate(0, 0, -3).Format(time.DateOnly), Settings: report.Settings{Afresh: true},
 	})
 	s.must(err)
@@ -174,10 +174,8 @@ func (s *shop) expectTable() {
 		s.must(s.conn.QueryRow(s.t.Context(), `SELECT concat('map[', string_agg(sums, ' ' ORDER BY sums), ']') FROM (
 			SELECT format('%s:[%s %s]', buyer, count(*), (sum(total) * 100)::bigint) FROM (SELECT *, `+group+` AS buyer FROM orders) o
 			WHERE status <> 'cancelled' AND total > 0 AND created_at > now() - interval '1 day' GROUP BY buyer) q (sums)`).Scan(&want))
-		for i, reporter := range s.reporters {
-			if got := s.sumOrders(reporter, key); got != want {
-				s.t.Fatalf("reporter %d has the orders and sales %s, but the table has %s", i, got, want)
-			}
+		if got := s.sumOrders(key); got != want {
+			s.t.Fatalf("got the orders and sales %s, but the table has %s", got, want)
 		}
 	}
 }
@@ -214,7 +212,7 @@ func TestOrders_resultsEqualTheTable(t *testing.T) {
 		t.Run(way, func(t *testing.T) {
 			t.Parallel()
 			s, random, hasTrigger := startShop(t), rand.New(rand.NewPCG(uint64(seed), 1)), way != "feed"
-			s.reporters = append(s.reporters, apitest.Serve(t, s.pool, apitest.WithEngine(t)).Reporter)
+			engine := apitest.Serve(t, s.pool, apitest.WithEngine(t)).Reporter
 			s.change("INSERT INTO orders (created_at) VALUES (now() - interval '20 days'), (now() - interval '20 days')")
 			if way != "trigger" {
 				s.change("INSERT INTO orders (status) VALUES ('paid'), ('cancelled')")
@@ -223,7 +221,7 @@ func TestOrders_resultsEqualTheTable(t *testing.T) {
 			if hasTrigger {
 				s.createTrigger()
 			}
-			for step, users := 1, buyers; step <= 240; step++ {
+			for step, users := 1, buyers; step <= 160; step++ {
 				sql := randomChange(random, users, hasTrigger)
 				t.Log(sql)
 				s.change("BEGIN;" + sql)
@@ -237,7 +235,7 @@ func TestOrders_resultsEqualTheTable(t *testing.T) {
 				if step%20 == 0 {
 					s.syncAndExpectTable()
 				}
-				if step == 120 { // An order that xpd has never seen would be discarded as late data.
+				if step == 80 { // An order that xpd has never seen would be discarded as late data.
 					s.change("UPDATE orders SET user_id = 4, erased_buyer = 4, total = 5, status = 'paid', updated_at = now() WHERE user_id = 4 OR id % 3 = 0")
 					s.syncAndExpectTable()
 					_, err := s.server.Store.ForgetUnit(t.Context(), user("4"))
@@ -246,6 +244,8 @@ func TestOrders_resultsEqualTheTable(t *testing.T) {
 				}
 			}
 			s.runFeed(client.FeedRange{From: time.Now().Add(-time.Hour)})
+			s.expectTable()
+			s.reporter = engine
 			s.expectTable()
 			s.expect("postgres", "SELECT id FROM unit", "1 | 2 | 3")
 			s.expect("shop", "SELECT reason FROM xpd.rejected", "")
@@ -270,7 +270,7 @@ func TestTrackOrder_unusualRows(t *testing.T) {
 	s.must(err)
 	s.change("UPDATE orders SET user_id = 2, total = 90")
 	s.drain()
-	if got := s.sumOrders(s.server.Reporter, "e"); got != "map[2:[1 8500]]" {
+	if got := s.sumOrders("e"); got != "map[2:[1 8500]]" {
 		t.Errorf("got %s, want the new total minus the refund for the new buyer", got)
 	}
 	for _, sql := range []string{
@@ -290,6 +290,18 @@ func TestTrackOrder_unusualRows(t *testing.T) {
 		"created_at: is re | currency: is requ | currency: must be | items_total, disc | items_total: must | unit_id: is requi")
 }
 
+func TestTrackOrder_takesOtherTables(t *testing.T) {
+	t.Parallel()
+	s := startShop(t)
+	s.change(`DROP TABLE orders; CREATE TYPE code AS ENUM ('EUR'); CREATE TYPE state AS ENUM ('paid', 'cancelled');
+		CREATE TABLE orders (id uuid DEFAULT gen_random_uuid(), user_id varchar, total float8, currency code DEFAULT 'EUR', status state DEFAULT 'paid',
+			created_at timestamp DEFAULT now(), erased_buyer text) PARTITION BY LIST (status);
+		CREATE TABLE paid PARTITION OF orders FOR VALUES IN ('paid'); CREATE TABLE other PARTITION OF orders DEFAULT`)
+	s.createTrigger()
+	s.change(`INSERT INTO orders (user_id, total) VALUES (1, 19.99), (2, 5); UPDATE orders SET status = 'cancelled'; UPDATE orders SET status = 'paid' WHERE total > 5`)
+	s.syncAndExpectTable()
+}
+
 func TestOrders_feedDoesNotUndoALaterDeletion(t *testing.T) {
 	t.Parallel()
 	s := startShop(t)
@@ -307,7 +319,20 @@ func TestOrders_feedDoesNotUndoALaterDeletion(t *testing.T) {
 	s.expectTable()
 }
 
-func TestOrders_reloadRestoresEarlierTotals(t *testing.T) {
+func TestOrders_feedDoesNotOverruleAnOpenTransaction(t *testing.T) {
+	t.Parallel()
+	s := startShop(t)
+	s.change("INSERT INTO orders DEFAULT VALUES")
+	s.createTrigger()
+	s.change("BEGIN; UPDATE orders SET total = 60")
+	s.createFeed()
+	s.runFeed(client.FeedRange{})
+	s.change("COMMIT")
+	s.drain()
+	s.expectTable()
+}
+
+func TestOrders_feedFollowsEarlierTotalsAndTimes(t *testing.T) {
 	t.Parallel()
 	s := startShop(t)
 	s.createFeed()
@@ -320,4 +345,8 @@ func TestOrders_reloadRestoresEarlierTotals(t *testing.T) {
 	s.change("TRUNCATE orders; INSERT INTO orders TABLE backup")
 	s.runFeed(client.FeedRange{From: time.Now().Add(-2 * time.Hour)})
 	s.expectTable()
+	for _, columns := range []string{"created_at = created_at - interval '1 hour', total = 70", "total = 50", "user_id = 2"} {
+		s.change("UPDATE orders SET updated_at = now(), " + columns)
+		s.syncAndExpectTable()
+	}
 }

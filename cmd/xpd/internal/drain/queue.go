@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/xpd-platform/xpd/internal/tracking"
@@ -82,7 +84,7 @@ func (q *queue) close(ctx context.Context) {
 // readSQL returns up to $5 rows after the key ($2, $3), from the transactions in $1 and from all transactions since $4. Each
 // index scan starts exactly at its first row.
 const (
-	rowColumnsSQL = `SELECT ctid, xact, seq, queued_in <> current_database(), left(kind, 20),
+	rowColumnsSQL = `SELECT ctid, xact, seq, queued_in <> current_database(), CASE WHEN kind IN ('event', 'order', 'exposure') THEN kind ELSE '' END,
 		CASE WHEN octet_length(data::text) <= $6 THEN data END FROM xpd.queue`
 	readSQL = `
 SELECT q.* FROM unnest($1::bigint[]) late, LATERAL (` + rowColumnsSQL + `
@@ -95,12 +97,37 @@ ORDER BY xact, seq LIMIT $5`
 // read returns the next rows after the given row, from the transactions that had not ended in drained. It does not visit
 // the rows of other transactions, which vacuum cannot remove while any old transaction is open.
 func (q *queue) read(ctx context.Context, drained snapshot, after row) ([]row, error) {
-	rows, _ := q.conn.Query(ctx, readSQL, drained.running, after.Xact, after.Seq, drained.next, batchRows, maxRowBytes) // CollectRows returns the error.
-	batch, err := pgx.CollectRows(rows, pgx.RowToStructByPos[row])
+	readRows := func(maxBytes int) ([]row, error) {
+		rows, _ := q.conn.Query(ctx, readSQL, drained.running, after.Xact, after.Seq, drained.next, batchRows, maxBytes) // CollectRows returns the error.
+		return pgx.CollectRows(rows, pgx.RowToStructByPos[row])
+	}
+	batch, err := readRows(maxRowBytes)
+	if isUntranslatable(err) { // One row has failed the query, so read the data of each row separately.
+		batch, err = readRows(0)
+		for i := 0; i < len(batch) && err == nil; i++ {
+			err = q.readData(ctx, &batch[i])
+		}
+	}
 	if err != nil {
 		return nil, fmt.Errorf("read xpd.queue: %w", err)
 	}
 	return batch, nil
+}
+
+// readData reads the data of one row, and rejects the row if the server cannot convert the data to UTF-8.
+func (q *queue) readData(ctx context.Context, r *row) error {
+	const sql = `SELECT CASE WHEN octet_length(data::text) <= $3 THEN data END FROM xpd.queue WHERE xact = $1 AND seq = $2`
+	err := q.conn.QueryRow(ctx, sql, r.Xact, r.Seq, maxRowBytes).Scan(&r.Data)
+	if isUntranslatable(err) {
+		r.reject(errors.New("the row has a character that has no equivalent in UTF-8"))
+		return nil
+	}
+	return err
+}
+
+func isUntranslatable(err error) bool {
+	e, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && e.Code == pgerrcode.UntranslatableCharacter
 }
 
 // confirmReplication returns nil if the standbys have all commits that the session has read. A commit is visible earlier with

@@ -31,6 +31,7 @@ func (w *worker) storeRows(ctx context.Context, batch []row) error {
 	now, ignored := time.Now(), 0
 	for i := range batch {
 		switch r := &batch[i]; {
+		case r.rejectedReason != "":
 		case r.IsFromCopy:
 			r.reject(errors.New("the row was queued while the database had another name, so it may be test data"))
 		case r.Data == nil:
