@@ -160,6 +160,9 @@ func (s *scan) warnOfUnreadRows(e pgsource.Extent) {
 	if e.HasNull {
 		r.warnings = append(r.warnings, fmt.Sprintf("rows whose %s is NULL are not loaded. Give these rows a value with coalesce, or exclude them in the query", r.From.Cursor))
 	}
+	if e.HasNow {
+		r.warnings = append(r.warnings, fmt.Sprintf("rows whose %s is now() are never loaded. Use a stored time instead, such as coalesce(updated_at, created_at)", r.From.Cursor))
+	}
 	if e.HasFuture {
 		r.warnings = append(r.warnings, fmt.Sprintf("some rows have %s in the future, and are not loaded before that time. Check these rows and read.time_zone", r.From.Cursor))
 	}

@@ -121,6 +121,15 @@ func TestQuery_overlapCatchesLateCommits(t *testing.T) {
 	b.expectQuery(`SELECT count(*) FROM feed_seen_row WHERE NOT is_reload`, "1")
 }
 
+func TestQuery_warnsOfACursorThatFollowsTheClock(t *testing.T) {
+	t.Parallel()
+	b := newShop(t)
+	b.startRunner()
+	b.changeShop(`INSERT INTO orders (id, updated) VALUES (1, DEFAULT), (2, NULL)`)
+	b.applyQuery("SELECT id, coalesce(updated, now()) AS changed FROM orders", "cursor: changed", toIDs)
+	b.expectContains(b.expectRun(1).LastRun.Warning, "rows whose changed is now() are never loaded")
+}
+
 func TestQuery_updatesCorrectOrders(t *testing.T) {
 	t.Parallel()
 	for name, touch := range map[string]string{"with a later cursor": "updated + interval '1s'", "with the same cursor": "updated"} {

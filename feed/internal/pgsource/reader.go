@@ -168,6 +168,7 @@ type Extent struct {
 	HasRows   bool  // Highest is valid
 	HasNull   bool  // some rows have no cursor value
 	HasFuture bool  // some rows have a time more than futureMargin after the database's clock
+	HasNow    bool  // some rows have the transaction's own time, and so are ahead of every later read
 }
 
 // futureMargin keeps small differences between clocks from causing a warning.
@@ -177,11 +178,12 @@ const futureMargin = 5 * time.Minute
 // a time in the future, or a row that is written during a long run, would otherwise move the cursor past uncommitted rows.
 func (r *Reader) Measure(ctx context.Context, first, last int64) (e Extent, err error) {
 	err = r.transact(ctx, func(ctx context.Context) error {
-		future := int64(math.MaxInt64)
+		future, current := int64(math.MaxInt64), int64(0)
 		if r.Cursor.Type != Integer {
 			err := r.execute(ctx, "SELECT pg_catalog.now()", nil, func(row [][]byte) error {
 				now := decodeTime(decodeValue(row[0]))
-				last, future = min(last, r.Cursor.ValueAt(now)), r.Cursor.ValueAt(now.Add(futureMargin))
+				current = r.Cursor.ValueAt(now)
+				last, future = min(last, current), r.Cursor.ValueAt(now.Add(futureMargin))
 				return nil
 			})
 			if err != nil {
@@ -194,6 +196,7 @@ func (r *Reader) Measure(ctx context.Context, first, last int64) (e Extent, err 
 		return r.execute(ctx, sql, []int64{first, last, future}, func(row [][]byte) error {
 			if e = (Extent{HasRows: row[0] != nil, HasNull: row[1][0] == 1, HasFuture: row[2][0] == 1}); e.HasRows {
 				e.Highest = decodeValue(row[0])
+				e.HasNow = e.Highest == current && (r.Cursor.Type == Timestamptz || r.Cursor.Type == Timestamp)
 			}
 			return nil
 		})
