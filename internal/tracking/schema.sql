@@ -123,7 +123,8 @@ SELECT pg_catalog.jsonb_build_object(
 $$;
 
 -- track_order queues the new version of an order if reports would differ. In a trigger, all fields of OLD are null for an
--- INSERT, and all fields of NEW are null for a DELETE. Invalid input never fails the caller's statement.
+-- INSERT, and all fields of NEW are null for a DELETE. An old_version that is itself null is unknown, so the new version
+-- is always queued. Invalid input never fails the caller's statement.
 CREATE OR REPLACE FUNCTION xpd.track_order(unit_type text, old_version jsonb, new_version jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -144,7 +145,10 @@ BEGIN
 			RETURN;
 		END IF;
 	ELSIF NOT has_total THEN
-		RETURN;
+		IF old_version IS NOT NULL OR new_version IS NULL THEN
+			RETURN;
+		END IF;
+		new_version := new_version || '{"items_total": 0}';
 	END IF;
 	PERFORM xpd.enqueue('order', jsonb_strip_nulls(new_version - 'unit_id' || jsonb_build_object(
 		'id', gen_random_uuid(), 'type', 'purchase', 'unit', jsonb_build_object('type', unit_type, 'id', unit),

@@ -290,6 +290,18 @@ func TestTrackOrder_unusualRows(t *testing.T) {
 		"created_at: is re | currency: is requ | currency: must be | items_total, disc | items_total: must | unit_id: is requi")
 }
 
+func TestTrackOrder_sendsOrdersAgain(t *testing.T) {
+	t.Parallel()
+	s := startShop(t)
+	s.createTrigger()
+	s.change("INSERT INTO orders (total) VALUES (1), (2), (3), (0)")
+	s.syncAndExpectTable()
+	s.change(`ALTER TABLE orders DISABLE TRIGGER track_order; UPDATE orders SET total = ('{60, NULL, 3, 4}'::numeric[])[id];
+		UPDATE orders SET status = 'cancelled' WHERE id = 3`)
+	s.change("SELECT count(xpd.track_order('user', NULL, version_of_order(orders))) FROM orders")
+	s.syncAndExpectTable()
+}
+
 func TestTrackOrder_takesOtherTables(t *testing.T) {
 	t.Parallel()
 	s := startShop(t)
