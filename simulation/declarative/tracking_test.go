@@ -27,7 +27,8 @@ const (
 	shoppers = 200
 
 	ordersSQL = `CREATE TABLE orders (
-		id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, user_id bigint, total numeric(10, 2) NOT NULL, currency char(3) NOT NULL DEFAULT 'EUR');`
+		id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, user_id bigint, total numeric(10, 2) NOT NULL, currency char(3) NOT NULL DEFAULT 'EUR',
+		status text NOT NULL DEFAULT 'paid', created_at timestamptz NOT NULL DEFAULT now());`
 
 	// shopScript rolls back a tenth of the orders and corrects a tenth. Half of the commits do not wait for a standby, so a
 	// failover can undo orders that were already visible.
