@@ -50,6 +50,7 @@ func TestAgent_F43_full(t *testing.T) {
 	t.Parallel()
 	nodes := newNodesWith(t, 1, func(o *agent.Options) {
 		o.Settings["max_connections"], o.Settings["superuser_reserved_connections"] = "20", "5"
+		o.Members = append(o.Members, pgcluster.Member{ID: "witness", Host: "127.0.0.1", Witness: true}) // The only member rarely tests connections.
 	})
 	initCluster(nodes, false)
 	n := nodes[0]
