@@ -81,7 +81,9 @@ func (s State) NextGroupChange(servers []Server, self pgcluster.NodeID, stable, 
 		return c, found
 	}
 	primaryVotes := slices.ContainsFunc(servers, func(srv Server) bool { return srv.ID == s.Primary.Node && srv.Voter })
-	if s.Op != nil || !primaryVotes || !reachable(s.Primary.Node) {
+	// A former member can be switched off unnoticed, so its vote must not be needed after a demotion.
+	formerMemberVotes := slices.ContainsFunc(servers, func(srv Server) bool { _, isMember := s.Member(srv.ID); return srv.Voter && !isMember })
+	if s.Op != nil || !primaryVotes || formerMemberVotes || !reachable(s.Primary.Node) {
 		return GroupChange{}, false
 	}
 	var leave GroupChange
