@@ -1,5 +1,5 @@
-// Command shop does one thing with a cluster through the Go client of a release,
-// with whose source it is compiled.
+// Command shop checks one operation of a released Go client against a cluster.
+// The upgrade test compiles the command in the source tree of that release.
 package main
 
 import (
@@ -19,7 +19,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-const running = "search_columns" // every user is in it
+const running = "search_columns" // the key of a running experiment that enrolls every user
 
 func main() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
@@ -45,8 +45,8 @@ func status(ctx context.Context, c *client.Client) error {
 	return err
 }
 
-// standby is another node than the primary.
-func standby(ctx context.Context, c *client.Client) (pgcluster.NodeID, error) {
+// findStandby returns a member that is not the primary.
+func findStandby(ctx context.Context, c *client.Client) (pgcluster.NodeID, error) {
 	s, err := c.Cluster(ctx)
 	for _, m := range s.Members {
 		if err == nil && m.ID != s.Primary {
@@ -57,7 +57,7 @@ func standby(ctx context.Context, c *client.Client) (pgcluster.NodeID, error) {
 }
 
 func plan(ctx context.Context, c *client.Client) error {
-	to, err := standby(ctx, c)
+	to, err := findStandby(ctx, c)
 	if err != nil {
 		return err
 	}
@@ -69,7 +69,7 @@ func plan(ctx context.Context, c *client.Client) error {
 }
 
 func switchover(ctx context.Context, c *client.Client) error {
-	to, err := standby(ctx, c)
+	to, err := findStandby(ctx, c)
 	if err != nil {
 		return err
 	}
@@ -89,13 +89,13 @@ func switchover(ctx context.Context, c *client.Client) error {
 	}
 }
 
-// visitor is another one each time.
-func visitor() client.Unit {
+// newVisitor returns a unit with an ID that no earlier call has returned.
+func newVisitor() client.Unit {
 	return client.Unit{Type: "user", ID: fmt.Sprintf("old-client-%d", time.Now().UnixNano())}
 }
 
 func treatments(ctx context.Context, c *client.Client) error {
-	u := visitor()
+	u := newVisitor()
 	first, err := c.Treatments(ctx, u, running)
 	if err != nil {
 		return err
@@ -108,7 +108,7 @@ func treatments(ctx context.Context, c *client.Client) error {
 }
 
 func exposures(ctx context.Context, c *client.Client) error {
-	u := visitor()
+	u := newVisitor()
 	if _, err := c.Treatments(ctx, u, running); err != nil {
 		return err
 	}
@@ -121,7 +121,7 @@ func exposures(ctx context.Context, c *client.Client) error {
 
 func events(ctx context.Context, c *client.Client) error {
 	total, discounts := int64(1999), int64(100)
-	u := visitor()
+	u := newVisitor()
 	batch := []client.Event{
 		{ID: uuid.NewString(), Unit: u, Type: "purchase", OccurredAt: time.Now(), ItemsTotal: &total, Discounts: &discounts, Currency: "EUR"},
 		{ID: uuid.NewString(), Unit: u, Type: "page_view", OccurredAt: time.Now()},
