@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/url"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -45,6 +46,14 @@ func TestSite_inChromium(t *testing.T) {
 		check(t, err)
 		return result
 	}
+	search := func(query string) []string {
+		return strings.Fields(evaluate(fmt.Sprintf(`{
+			const box = document.querySelector("input");
+			box.value = %q;
+			box.dispatchEvent(new Event("input"));
+			[...document.querySelectorAll("#search-results a")].slice(0, 5).map((a) => a.getAttribute("href")).join(" ")
+		}`, query)))
+	}
 
 	const markup = `<img src=x> & "zzzz"`
 	check(t, chromedp.Do(tab, chromedp.EmulateViewport(400, 800), chromedp.Navigate(root+"search.html?q="+url.QueryEscape(markup))))
@@ -62,6 +71,9 @@ func TestSite_inChromium(t *testing.T) {
 		"rotating certificates":               "operations/tls.html",
 		"remove a variation":                  "experiments/rollouts.html#removing-a-treatment",
 		"priority of the master node":         "operations/nodes.html",
+		"swithcover":                          "operations/maintenance.html#switchover",
+		"white list":                          "experiments/targeting.html#audience-segments",
+		"winsorisation":                       "experiments/metrics.html#capping",
 		"nodejs":                              "sdks/node.html",
 		"semver":                              "unsupported.html#semantic",
 		"virtual IP":                          "unsupported.html#virtual-ip",
@@ -69,21 +81,47 @@ func TestSite_inChromium(t *testing.T) {
 		"Azure backups":                       "unsupported.html#backups",
 		"separate WAL disk":                   "unsupported.html#separate-wal-disk",
 	} {
-		results := strings.Fields(evaluate(fmt.Sprintf(`{
-			const box = document.querySelector("input");
-			box.value = %q;
-			box.dispatchEvent(new Event("input"));
-			[...document.querySelectorAll("#search-results a")].slice(0, 5).map((a) => a.getAttribute("href")).join(" ")
-		}`, query)))
+		results := search(query)
 		if !slices.ContainsFunc(results, func(address string) bool { return strings.HasPrefix(address, want) }) {
 			t.Errorf("the first results for %q are %q, which lack %s", query, results, want)
 		}
 	}
+	for _, query := range []string{"", "the", `(*\`, "zzzzzzzz"} {
+		if results := search(query); len(results) > 0 {
+			t.Errorf("the query %q has the results %q, want none", query, results)
+		}
+	}
+	checkQuestions(t, search)
 
 	for _, page := range []string{"index.html", "quickstart.html", "experiments/console.html", "reference/pgctl-cli.html", "reference/benchmarks.html"} {
 		check(t, chromedp.Do(tab, chromedp.Navigate(root+page)))
 		if got := evaluate(`[document.documentElement.scrollWidth <= 400, document.querySelector("details").open].join()`); got != "true,false" {
 			t.Errorf("%s on a phone: the page fits and the contents are open: %s, want true,false", page, got)
 		}
+	}
+}
+
+// checkQuestions requires answers to most questions of the development set, but not to all, because every new page shifts the ranking.
+func checkQuestions(t *testing.T, search func(query string) []string) {
+	t.Helper()
+	const wantPercent = 85
+	text, err := os.ReadFile("testdata/questions.txt")
+	check(t, err)
+	var asked, answered int
+	for line := range strings.Lines(string(text)) {
+		question, answers, isQuestion := strings.Cut(line, " | ")
+		if !isQuestion {
+			continue
+		}
+		asked++
+		results := strings.Join(search(question), " ")
+		if slices.ContainsFunc(strings.Fields(answers), func(answer string) bool { return strings.Contains(results, answer) }) {
+			answered++
+		} else {
+			t.Logf("no answer to %q in %s", question, results)
+		}
+	}
+	if asked == 0 || 100*answered < wantPercent*asked {
+		t.Errorf("the first five results answer %d of %d questions, want %d %%", answered, asked, wantPercent)
 	}
 }

@@ -48,7 +48,7 @@ func New(source fs.FS) *Site {
 	s.contents = sync.OnceValues(s.readContents)
 	s.files[searchFile] = sync.OnceValues(s.renderSearchPage)
 	s.files[indexFile] = sync.OnceValues(s.renderSearchIndex)
-	for _, name := range []string{"manual.css", "manual.js", "search.js"} {
+	for _, name := range []string{"manual.css", "manual.js", "language.js", "synonyms.js", "ranking.js", "search.js"} {
 		s.files[name] = func() ([]byte, error) { return assets.ReadFile("assets/" + name) }
 	}
 	err := fs.WalkDir(source, ".", func(name string, entry fs.DirEntry, err error) error {

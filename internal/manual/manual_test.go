@@ -107,3 +107,24 @@ func TestSite_rendersMarkdown(t *testing.T) {
 		}
 	}
 }
+
+func TestSite_indexesPassagesLinksAndKeywords(t *testing.T) {
+	t.Parallel()
+	site := manual.New(fstest.MapFS{
+		"README.md":      {Data: []byte("# Manual\n")},
+		"ops/backups.md": {Data: []byte("# Backups\n\nSee [Expiry](#retention).\n\n## Retention\n\n<!-- keywords: prune -->\n\n- Days\n- Size\n")},
+		"sdks/go.md":     {Data: []byte("# Go\n\nKeep [copies](../ops/backups.md) for [a month](../ops/backups.md#retention).\n")},
+	})
+	index := get(site, "/search-index.js").Body.String()
+	for _, want := range []string{
+		`"title":"Backups","passages":["See Expiry."],"links":["copies"]`,
+		`"title":"Retention","passages":["Days","Size"],"links":["a month","expiry"],"summary":"","keywords":"prune"`,
+	} {
+		if !strings.Contains(index, want) {
+			t.Errorf("the index lacks %s:\n%s", want, index)
+		}
+	}
+	if strings.Contains(get(site, "/ops/backups.html").Body.String(), "prune") {
+		t.Error("the page shows its keywords")
+	}
+}

@@ -3,20 +3,24 @@ package manual
 import (
 	"encoding/json"
 	"path"
+	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/yuin/goldmark/ast"
 	tableast "github.com/yuin/goldmark/extension/ast"
 )
 
-// section is the part of a page from one anchor to the next. assets/search.js ranks the sections.
+// section is the part of a page from one anchor to the next. assets/ranking.js ranks the sections.
 type section struct {
-	Address string  `json:"address"`
-	Page    string  `json:"page"`
-	Title   string  `json:"title"`
-	Text    string  `json:"text"`
-	Summary string  `json:"summary"` // the page's description in the table of contents; only a page's first section has it
-	Weight  float64 `json:"weight"`
+	Address  string   `json:"address"`
+	Page     string   `json:"page"`
+	Title    string   `json:"title"`
+	Passages []string `json:"passages"`           // the text of each paragraph, list item, table row and code block
+	Links    []string `json:"links,omitempty"`    // the texts of the links to the section, which often describe the section in other words
+	Summary  string   `json:"summary"`            // the page's description in the table of contents; only a page's first section has it
+	Keywords string   `json:"keywords,omitempty"` // see keywordComment
+	Weight   float64  `json:"weight"`
 }
 
 // renderSearchIndex returns a script rather than JSON, because browsers let a local file load scripts but no data.
@@ -32,6 +36,7 @@ func (s *Site) renderSearchIndex() ([]byte, error) {
 		}
 	}
 	var all []section
+	linkTexts := map[string][]string{}
 	for _, page := range s.pages {
 		summary, isListed := summaries[address(page)]
 		if !isListed && path.Dir(page) == "." { // The other pages in that directory only lead to listed pages.
@@ -42,9 +47,29 @@ func (s *Site) renderSearchIndex() ([]byte, error) {
 			return nil, err
 		}
 		all = append(all, d.splitSections(summary)...)
+		for _, link := range findAll[*ast.Link](d.root) {
+			target := d.resolveLink(link)
+			linkTexts[target] = append(linkTexts[target], strings.ToLower(d.textOf(link)))
+		}
+	}
+	for i := range all {
+		file, _, _ := strings.Cut(all[i].Address, "#")
+		texts := slices.Concat(linkTexts[all[i].Address], linkTexts[file])
+		delete(linkTexts, file) // A link without an anchor describes only the page's first section.
+		slices.Sort(texts)
+		all[i].Links = slices.Compact(texts)
 	}
 	text, err := json.Marshal(all)
 	return []byte("const manualSections = " + string(text) + ";\n"), err
+}
+
+// resolveLink returns the target of a link as an address from the site's root.
+func (d document) resolveLink(link *ast.Link) string {
+	target := string(link.Destination)
+	if strings.HasPrefix(target, "#") {
+		return address(d.path) + target
+	}
+	return path.Join(path.Dir(d.path), target)
 }
 
 // searchWeight lets the guides rank above the reference pages, and both rank above the pages for contributors and about earlier releases.
@@ -58,25 +83,36 @@ func searchWeight(page string) float64 {
 	return 1
 }
 
+// keywordComment matches a one-line comment with a section's index terms: the tasks and symptoms for which readers need the section,
+// in words that its text lacks. A word that has the same meaning on every page belongs in assets/synonyms.js instead.
+var keywordComment = regexp.MustCompile(`^<!-- keywords: (.+) -->`)
+
 func (d document) splitSections(summary string) (sections []section) {
-	var texts []*strings.Builder
-	_ = ast.Walk(d.root, func(n ast.Node, isEntering bool) (ast.WalkStatus, error) { // The function returns no error.
-		if anchor := anchorOf(n); isEntering && anchor != "" {
-			title, next := n, ast.WalkSkipChildren
+	for _, n := range findAll[ast.Node](d.root) {
+		if anchor := anchorOf(n); anchor != "" {
+			title := n
 			if n.Kind() == tableast.KindTableRow {
-				title, next = n.FirstChild(), ast.WalkContinue
+				title = n.FirstChild()
 			}
-			sections = append(sections, section{Address: address(d.path) + "#" + anchor, Title: d.textOf(title), Weight: searchWeight(d.path)})
-			texts = append(texts, new(strings.Builder))
-			return next, nil
+			sections = append(sections, section{
+				Address: address(d.path) + "#" + anchor, Title: d.textOf(title), Passages: []string{}, Weight: searchWeight(d.path),
+			})
 		}
-		if isEntering && len(texts) > 0 {
-			_, _ = texts[len(texts)-1].WriteString(d.ownText(n))
+		if len(sections) == 0 {
+			continue
 		}
-		return ast.WalkContinue, nil
-	})
+		last := &sections[len(sections)-1]
+		switch n.(type) {
+		case *ast.Paragraph, *ast.TextBlock, *ast.CodeBlock, *ast.FencedCodeBlock, *tableast.TableHeader, *tableast.TableRow:
+			last.Passages = append(last.Passages, d.textOf(n))
+		case *ast.HTMLBlock:
+			if match := keywordComment.FindSubmatch(n.Lines().Value(d.source)); match != nil {
+				last.Keywords = string(match[1])
+			}
+		}
+	}
 	for i := range sections {
-		sections[i].Page, sections[i].Text = sections[0].Title, collapseSpaces(texts[i].String())
+		sections[i].Page = sections[0].Title
 		sections[0].Summary = summary
 	}
 	return sections
