@@ -1,4 +1,4 @@
-// Command oapi is a shop with the client that oapi-codegen makes. Its arguments are a node and a user.
+// Command oapi calls xpd through the client that oapi-codegen generates. Its arguments are a node's URL and a user ID.
 package main
 
 import (

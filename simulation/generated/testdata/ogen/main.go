@@ -1,4 +1,4 @@
-// Command ogen is a shop with the client that ogen makes. Its arguments are a node and a user.
+// Command ogen calls xpd through the client that ogen generates. Its arguments are a node's URL and a user ID.
 package main
 
 import (
@@ -20,7 +20,7 @@ func (t token) Token(context.Context, xpd.OperationName) (xpd.Token, error) {
 
 func (token) Node(context.Context, xpd.OperationName) (xpd.Node, error) { return xpd.Node{}, nil }
 
-// as returns an answer of the expected kind.
+// as returns a response as the expected type.
 func as[T any](answer any, err error) T {
 	got, ok := answer.(T)
 	if err != nil || !ok {
@@ -41,7 +41,7 @@ func main() {
 		Properties: xpd.NewOptEventProperties(xpd.EventProperties{"device": xpd.NewStringValue("mobile")}),
 	}}}, xpd.RecordEventsParams{}))
 
-	// This client refuses every answer that is not as described.
+	// This client rejects every response that differs from the OpenAPI document.
 	as[*xpd.History](c.GetUnit(ctx, xpd.GetUnitParams{Type: unit.Type, ID: unit.ID}))
 	as[*xpd.Experiments](c.ListExperiments(ctx, xpd.ListExperimentsParams{}))
 	as[*xpd.Report](c.GetReport(ctx, xpd.GetReportParams{Key: "checkout_button"}))
