@@ -16,6 +16,10 @@ func newAssessment(s State, v View, p Policy) assessment { return assessment{new
 // writeBlocker returns the reason why writes are blocked, or nil.
 func (d *assessment) writeBlocker() explain.Fact {
 	switch {
+	case d.s.IsStandbySite() && d.s.Site.Source.Open:
+		return nil
+	case d.s.IsStandbySite():
+		return explain.NoActiveSite{Site: *DescribeSite(d.s, d.v, d.p)}
 	case d.s.Op != nil && d.s.Primary.Access != AccessOpen:
 		return d.operationBlocker()
 	case d.s.Op == nil && d.s.SystemID == "":
@@ -168,6 +172,9 @@ func (d *assessment) failoverNeeds() explain.Needs {
 // attempts.
 func (d *assessment) operationBlocker() explain.Fact {
 	op := d.s.Op
+	if d.s.isTakingOver() && op.To == "" {
+		return explain.TakingOver{From: d.s.Site.Peer.Name, Floor: d.s.Floor, Forced: d.s.isForcingTakeover()}
+	}
 	switch op.Phase {
 	case PhaseRecruit:
 		out := explain.Recruiting{Kind: string(op.Kind), Epoch: op.Epoch, Lacks: d.recruitBlocker()}
@@ -181,7 +188,7 @@ func (d *assessment) operationBlocker() explain.Fact {
 	case PhaseBarrier:
 		return explain.AwaitsBarrier{Kind: string(op.Kind), To: op.To, K: max(op.Sync.K, d.nextK()), Silent: d.unreachableNodes()}
 	case PhaseInit, PhaseAdopt, PhaseCheckpoint, PhaseRepoint, PhaseStop, PhasePromote, PhaseRestart, PhaseClose, PhaseRestore,
-		PhasePrepare, PhaseConvert, PhaseLink, PhaseSeal, PhaseDrain:
+		PhasePrepare, PhaseConvert, PhaseLink, PhaseSeal, PhaseDrain, PhaseFence:
 	}
 	return explain.InPhase{Kind: string(op.Kind), To: op.To, Phase: string(op.Phase)}
 }

@@ -42,8 +42,8 @@ func (d *assessment) nodeStatus(id pgcluster.NodeID) NodeStatus {
 		n.Version = r.Version
 	}
 	n.LeaseLeft = max(0, r.LeaseLeft-n.Age)
-	primary := d.v.Reports[d.s.Primary.Node].Report
-	if id == d.s.Primary.Node {
+	primary := d.v.Reports[d.s.Upstream()].Report
+	if id == d.s.Upstream() {
 		n.Sync, n.Gap, n.Lag = SyncNone, 0, 0
 	} else if r.PositionKnown && primary.PositionKnown {
 		gap := max(primary.Position.LSN, r.Position.LSN) - r.Position.LSN
@@ -90,8 +90,8 @@ func (d *assessment) nodeState(r, primary pgcluster.Report) NodeState {
 	if s, ok := primary.Sender(r.Node); ok && s.Streaming && r.Receiver.Streaming {
 		return StateStreaming
 	}
-	if _, ok := d.v.report(d.s.Primary.Node, d.p); !ok && r.Receiver.Streaming {
-		return StateStreaming // The primary is unreachable, so trust the standby's own report.
+	if _, ok := d.v.report(d.s.Upstream(), d.p); (!ok || r.Node == primary.Node) && r.Receiver.Streaming {
+		return StateStreaming // The primary is unreachable or in the other site, so trust the standby's own report.
 	}
 	if r.Delaying {
 		return explain.StateDelayed

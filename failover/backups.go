@@ -141,7 +141,7 @@ type scheduler struct {
 // job that is due. It sends no orders, because nodes read their jobs from the state. The schedule uses the leader's
 // wall clock, and no safety property depends on that clock.
 func AdvanceBackups(s State, v View, p Policy) State {
-	if s.Backups == nil || s.SystemID == "" {
+	if s.Backups == nil || s.SystemID == "" || s.IsStandbySite() {
 		return s
 	}
 	x := scheduler{d: draft{evaluator: newEvaluator(s.clone(), v, p)}, b: backupsOf(s)}
@@ -314,7 +314,7 @@ func (x *scheduler) jobBlocker() string {
 	case s.Op != nil:
 		return s.Op.busyReason()
 	case !ok || s.Primary.Access != AccessOpen:
-		return noOpenPrimary
+		return s.explainNoPrimary()
 	case r.Open != s.Primary.Epoch || r.Config < s.Settings.Version:
 		return NotYet
 	case s.Generation.ID != 0 && (r.Backups == nil || r.Backups.System != s.SystemID && r.Backups.Problem == ""):

@@ -20,6 +20,9 @@ import (
 func (d *evaluator) chooseCandidate() (pgcluster.NodeID, bool) {
 	op := d.s.Op
 	pledged := d.pledgedReports()
+	if d.s.isForcingTakeover() {
+		return d.chooseForcedTakeover(pledged)
+	}
 	from, fromPledged := pledged[op.From]
 	fromPledged = fromPledged && from.Down()
 	if op.InPlace {
@@ -43,7 +46,7 @@ func (d *evaluator) safePosition(pledged map[pgcluster.NodeID]pgcluster.Report) 
 	if shutDownCleanly && !d.s.isFenced(from.Node) {
 		return maxPosition(floor, from.Position), true
 	}
-	if len(d.s.Op.Tried) > 0 {
+	if len(d.s.Op.Tried) > 0 || d.s.isTakingOver() { // In a takeover, the floor is the end of the other site's WAL.
 		return floor, true
 	}
 	var held []pgcluster.Position

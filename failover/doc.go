@@ -31,6 +31,7 @@
 //	rejoin.go      how the other nodes follow the primary
 //	trial*.go      AdvanceTrial: trials of settings, which run outside Decide
 //	backups.go     AdvanceBackups: the backup schedule; restore.go installs restored data
+//	site*.go       the standby site, the site switchover and the forced promotion of a site
 //	request_*.go   operator requests and their validation
 //	assess*.go     the facts for the status and the findings
 //	plan*.go       dry runs of a failover or a switchover
@@ -65,6 +66,8 @@
 //	I10 A restore discards exactly the commits after its target, or changes nothing.
 //	I11 The old primary accepts no writes once a restore, upgrade or rollback is committed.
 //	I12 Once the faults stop, every restore, upgrade and rollback ends.
+//	I13 Without a forced promotion, two sites never both accept writes, and I8 holds across sites.
+//	I14 Two primaries that accepted clients, in either site, never give one timeline number to different WAL.
 //
 // # Phases of the operations
 //

@@ -23,6 +23,7 @@ func (d *decision) drainAndStop() {
 	op.Draining = false
 	d.s.Primary.Access = AccessClosed
 	op.enterPhase(PhaseStop, d.v)
+	d.v.PhaseSince = d.v.Now // The timeout of the stop begins now.
 	d.stopPrimary()
 }
 

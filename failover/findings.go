@@ -94,7 +94,10 @@ func clusterFacts(d *assessment, g Group) explain.Cluster {
 	c := explain.Cluster{
 		Primary: s.Primary.Node, Open: s.Primary.Access == AccessOpen, Obstacle: d.writeBlocker(), Held: d.blockedFailover(), Pause: s.Paused.fact(),
 		Group: d.groupFacts(g), Bounds: explain.Bounds{Gap: p.MaxGap, Hung: p.Hung, Refused: p.Refused}, Now: d.v.Wall,
-		Backups: backupFacts(s, d.v, p), K: s.Sync.target().K, SingleNode: d.singleNodeFacts(),
+		Backups: backupFacts(s, d.v, p), K: s.Sync.target().K, SingleNode: d.singleNodeFacts(), Site: DescribeSite(s, d.v, p),
+	}
+	if s.IsStandbySite() {
+		c.Backups = nil // The active site runs the backups, and reports their problems.
 	}
 	if c.Obstacle != nil {
 		c.Rescue, c.Planned = d.rescueOptions(), d.plannedPause()

@@ -80,10 +80,10 @@ func (s State) NextGroupChange(servers []Server, self pgcluster.NodeID, stable, 
 	if c, found := NextGroupChange(servers, s.Members, self, mayPromote, notified, reachable); found || !s.SingleNode {
 		return c, found
 	}
-	primaryVotes := slices.ContainsFunc(servers, func(srv Server) bool { return srv.ID == s.Primary.Node && srv.Voter })
+	primaryVotes := slices.ContainsFunc(servers, func(srv Server) bool { return srv.ID == s.Upstream() && srv.Voter })
 	// A former member can be switched off unnoticed, so its vote must not be needed after a demotion.
 	formerMemberVotes := slices.ContainsFunc(servers, func(srv Server) bool { _, isMember := s.Member(srv.ID); return srv.Voter && !isMember })
-	if s.Op != nil || !primaryVotes || formerMemberVotes || !reachable(s.Primary.Node) {
+	if s.Op != nil || !primaryVotes || formerMemberVotes || !reachable(s.Upstream()) {
 		return GroupChange{}, false
 	}
 	var leave GroupChange

@@ -95,6 +95,8 @@ func PlanFailover(s State, v View, p Policy, to pgcluster.NodeID) Plan {
 	d := newPlanner(s.clone(), v, p)
 	out := Plan{Kind: KindFailover, Asked: to, From: s.Primary.Node, SetAside: -1}
 	switch {
+	case s.IsStandbySite() || s.isTakingOver():
+		out.Refused = noPrimaryToReplace
 	case len(s.Epochs) == 0:
 		out.Refused = explain.NotStarted{}.String()
 	case s.Op != nil && s.Op.Phase != PhaseRecruit:

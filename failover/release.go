@@ -39,6 +39,9 @@ func Release(s State, v View, p Policy, id pgcluster.NodeID, reason string) (Sta
 }
 
 func findReleaseBlocker(s State, v View, p Policy, id pgcluster.NodeID) string {
+	if refusal := s.refuseWithSecondSite("a release"); refusal != "" {
+		return refusal
+	}
 	m, known := s.Member(id)
 	r, reachable := v.report(id, p)
 	switch {

@@ -36,7 +36,7 @@ func ProposeBackups(s State, v View, p Policy, plan pgcluster.BackupPlan, reason
 			return err.Error()
 		}
 		if s.Primary.Access != AccessOpen {
-			return noOpenPrimary
+			return s.explainNoPrimary()
 		}
 		if refusal := refuseOlderRelease(s, v); refusal != "" {
 			return refusal
@@ -107,6 +107,9 @@ func BeginBackupJob(s State, v View, p Policy, job pgcluster.BackupJob) (State, 
 
 // refuseRestore returns the reason why writes might not resume after a restore, or "".
 func refuseRestore(x *scheduler) string {
+	if refusal := x.d.s.refuseWithSecondSite("a restore of the cluster"); refusal != "" {
+		return refusal
+	}
 	s, v := x.d.s, x.d.v
 	up, withSpace := v.Reports[s.Primary.Node].Report, 0
 	for _, m := range s.dataMembers() {

@@ -45,6 +45,8 @@ func (d *request) refuseForce(to pgcluster.NodeID) string {
 	switch op := d.s.Op; {
 	case to != "" && (!known || !m.Data()):
 		return fmt.Sprintf("the cluster has no node %q that runs PostgreSQL", to)
+	case d.s.IsStandbySite() || d.s.isTakingOver():
+		return noPrimaryToReplace
 	case len(d.s.Epochs) == 0:
 		return "the cluster has not started yet"
 	case op != nil && op.Phase != PhaseRecruit:

@@ -65,6 +65,8 @@ func RemoveMember(s State, v View, p Policy, id pgcluster.NodeID) (State, error)
 		return s, &RefusedError{fmt.Sprintf("the cluster has no node %q", id)}
 	case m.Leaving:
 		return s, &RefusedError{fmt.Sprintf("%s is already being removed", id)}
+	case s.SingleNode && s.IsStandbySite() && id == s.Site.Relay:
+		return s, &RefusedError{fmt.Sprintf("%s is the relay, which must remain in single-node mode: remove the other node instead", id)}
 	case id == s.Primary.Node:
 		return s, &RefusedError{fmt.Sprintf("%s is the primary: switch over to another node first", id)}
 	}
@@ -192,12 +194,12 @@ func (s State) refuseSyncRemoval(v View, p Policy, id pgcluster.NodeID) string {
 // noOpenPrimary is the refusal for requests that need a primary that accepts clients.
 const noOpenPrimary = "the cluster has no primary that accepts writes"
 
-// requireStable returns a *RefusedError during an operation or while no primary accepts clients.
+// requireStable returns a *RefusedError during an operation or while no primary accepts clients. A standby site needs no primary.
 func (s State) requireStable() error {
 	if s.Op != nil {
 		return &RefusedError{s.Op.busyReason()}
 	}
-	if s.Primary.Access != AccessOpen {
+	if s.Primary.Access != AccessOpen && !s.IsStandbySite() {
 		return &RefusedError{noOpenPrimary}
 	}
 	return nil

@@ -48,8 +48,10 @@ func (d *request) refuseReclone(id pgcluster.NodeID, discard bool) error {
 		return err
 	}
 	m, _ := d.s.Member(id)
-	up, primaryReachable := d.v.report(d.s.Primary.Node, d.p)
+	up, primaryReachable := d.v.report(d.s.Upstream(), d.p)
 	switch {
+	case id == d.s.Upstream() && d.s.SingleNode:
+		return &RefusedError{fmt.Sprintf("%s is the only relay of this site: remove the site and add it again with an empty directory", id)}
 	case m.Witness:
 		return &RefusedError{fmt.Sprintf("%s is a witness and has no data to reclone", id)}
 	case !ok:
@@ -57,7 +59,7 @@ func (d *request) refuseReclone(id pgcluster.NodeID, discard bool) error {
 	case r.Role == pgcluster.RoleNone && !failing:
 		return &RefusedError{fmt.Sprintf("%s has no data and is cloned automatically", id)}
 	case !primaryReachable || !up.Running():
-		return &RefusedError{fmt.Sprintf("the primary %s is unreachable or not running, so its data cannot be copied", d.s.Primary.Node)}
+		return &RefusedError{fmt.Sprintf("the primary %s is unreachable or not running, so its data cannot be copied", d.s.Upstream())}
 	}
 	return d.refuseDiskSpace(r, up, discard)
 }
@@ -106,13 +108,13 @@ type ReclonePlan struct {
 // PlanReclone predicts the effect of Reclone without changing anything.
 func PlanReclone(s State, v View, p Policy, id pgcluster.NodeID, discard bool) ReclonePlan {
 	d := newRequest(s, v, p)
-	out := ReclonePlan{Node: id, From: s.Primary.Node, Discard: discard, Aside: []pgcluster.SetAside{}, IfDies: []Loss{}}
+	out := ReclonePlan{Node: id, From: s.Upstream(), Discard: discard, Aside: []pgcluster.SetAside{}, IfDies: []Loss{}}
 	if o, seen := v.Reports[id]; seen {
 		out.Old = o.Report.DataBytes
 		out.Free, _ = freeForData(o.Report)
 		out.Aside = append(out.Aside, o.Report.SetAside...)
 	}
-	out.Bytes = v.Reports[s.Primary.Node].Report.DataBytes
+	out.Bytes = v.Reports[s.Upstream()].Report.DataBytes
 	rule := s.Sync.target()
 	if refused, ok := errors.AsType[*RefusedError](d.refuseReclone(id, discard)); ok {
 		out.Refused = refused.Reason

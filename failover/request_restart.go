@@ -23,7 +23,7 @@ func Restart(s State, v View, p Policy, id pgcluster.NodeID, reason string) (Sta
 	if reason == "" {
 		reason = defaultReason
 	}
-	op := Operation{Kind: KindRestart, From: s.Primary.Node, Todo: []pgcluster.NodeID{id}, Reason: reason}
+	op := Operation{Kind: KindRestart, From: s.Upstream(), Todo: []pgcluster.NodeID{id}, Reason: reason}
 	if id == "" {
 		op.Todo, op.All = d.restartOrder(), true
 	}
@@ -34,7 +34,7 @@ func Restart(s State, v View, p Policy, id pgcluster.NodeID, reason string) (Sta
 // refuseRestart returns the reason why node id, or all nodes if id is empty, cannot be restarted now, or "". Among the pending
 // settings that must not be lower on a standby than on the primary, Report.Lower lists the decreases and Report.Higher the increases.
 func (d *request) refuseRestart(id pgcluster.NodeID) string {
-	primary := d.s.Primary.Node
+	primary := d.s.Upstream()
 	r, ok := d.v.report(primary, d.p)
 	m, known := d.s.Member(id)
 	switch {
@@ -42,7 +42,7 @@ func (d *request) refuseRestart(id pgcluster.NodeID) string {
 		return d.s.Op.busyReason()
 	case d.s.isFenced(primary):
 		return fmt.Sprintf("the primary %s is fenced: run %s first", primary, d.s.Absent[primary].Ends(primary))
-	case d.s.Primary.Access != AccessOpen:
+	case d.s.Primary.Access != AccessOpen && !d.s.IsStandbySite():
 		return noOpenPrimary
 	case !ok || !r.Running():
 		return fmt.Sprintf("the primary %s is unreachable or not running", primary)
@@ -87,7 +87,7 @@ func SettingsPending(s State, v View, p Policy) bool {
 
 // restartOrder returns the running nodes in the order of a rolling restart.
 func (d *request) restartOrder() []pgcluster.NodeID {
-	primary := d.s.Primary.Node
+	primary := d.s.Upstream()
 	var async, sync []pgcluster.NodeID
 	for _, m := range d.s.Members {
 		switch _, ok := d.v.standby(m.ID, d.p); {

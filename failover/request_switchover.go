@@ -27,7 +27,7 @@ func Switchover(s State, v View, p Policy, to pgcluster.NodeID, reason string) (
 		return s, &RefusedError{s.Op.busyReason()}
 	}
 	if s.Primary.Access != AccessOpen {
-		return s, &RefusedError{noOpenPrimary}
+		return s, &RefusedError{s.explainNoPrimary()}
 	}
 	if s.isFenced(s.Primary.Node) {
 		if err := d.replaceFenced(to, cmp.Or(reason, defaultReason)); err != nil {

@@ -99,6 +99,8 @@ func (d trialRunner) baselineLatency() time.Duration {
 func (d trialRunner) chooseCanary() (pgcluster.NodeID, string) {
 	primary := d.s.Primary.Node
 	switch {
+	case d.s.IsStandbySite():
+		return "", d.s.explainNoPrimary()
 	case d.s.Trial != nil:
 		return "", "a settings trial is already running: run pgctl tune confirm or pgctl tune undo first"
 	case d.s.Paused != nil:

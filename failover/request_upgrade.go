@@ -106,6 +106,9 @@ func refuseBusy(d *evaluator) string {
 // refuseUpgrade returns the reason why an upgrade between two major versions cannot start, or "". The argument from is
 // 0 if the running version is unknown.
 func refuseUpgrade(d *evaluator, from, to int) string {
+	if refusal := d.s.refuseWithSecondSite("a major upgrade"); refusal != "" {
+		return refusal
+	}
 	s := d.s
 	if s.Upgrade.isUnfinished() && s.Op == nil {
 		return fmt.Sprintf("the upgrade to PostgreSQL %d is not finished: see pgctl upgrade", s.Upgrade.To)

@@ -85,6 +85,12 @@ func (d *decision) nextRestart(r pgcluster.Report, timedOut bool) {
 		}
 		op.Todo, last = op.Todo[1:], next
 	}
+	d.finishRestart(last)
+}
+
+// finishRestart ends a restart operation whose last node was last.
+func (d *decision) finishRestart(last pgcluster.NodeID) {
+	op := d.s.Op
 	if op.All {
 		last = op.From // The event for a restart of all nodes names the primary.
 	}

@@ -16,7 +16,7 @@ const minRedundantMembers = 3
 
 // shouldVote reports whether member id should be a Raft voter.
 func (s State) shouldVote(id pgcluster.NodeID) bool {
-	return !s.SingleNode || s.Primary.Node == "" || id == s.Primary.Node
+	return !s.SingleNode || s.Upstream() == "" || id == s.Upstream()
 }
 
 // hasOnlyPrimary reports whether the cluster is in single-node mode and has no standby.

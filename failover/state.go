@@ -37,6 +37,8 @@ type State struct {
 	// release would drop it, so such a node cannot be a member in this mode.
 	SingleNode bool `json:"single_node,omitempty"`
 
+	Site *Site `json:"site,omitempty"` // Nil unless the cluster has or had a second site. All members must support sites.
+
 	LogicalSlots *LogicalSlots `json:"logical_slots,omitempty"` // An immutable value. A leader from an older release drops it.
 
 	Backups *Backups `json:"backups,omitempty"`
@@ -90,7 +92,9 @@ type Pause struct {
 
 // Config returns the configuration that every node applies without an order.
 func (s State) Config() pgcluster.Config {
-	return pgcluster.Config{Version: s.Settings.Version, Members: s.Members, Settings: s.Settings.Postgres, Archive: archivingMode(s), HBA: s.HBA}
+	return pgcluster.Config{
+		Version: s.Settings.Version, Members: s.Members, Settings: s.Settings.Postgres, Archive: archivingMode(s), HBA: s.HBA, Remote: s.PeerMembers(),
+	}
 }
 
 // Access says whether ordinary clients may write to the primary.
@@ -178,6 +182,9 @@ const (
 	KindRestore    Kind = "restore" // Replaces all data from a backup.
 	KindUpgrade    Kind = "upgrade" // Upgrades to a newer major version of PostgreSQL.
 	KindUndo       Kind = "undo"    // Rolls back an upgrade.
+
+	KindSiteSwitchover Kind = "site-switchover" // Hands the active role to the standby site.
+	KindTakeover       Kind = "takeover"        // Promotes the first primary of a site that has become active.
 )
 
 // Phase is the step an operation is in.
@@ -201,6 +208,7 @@ const (
 	PhaseLink       Phase = "link"       // Other standbys get the same converted data.
 	PhaseSeal       Phase = "seal"       // The primary keeps running but accepts no clients.
 	PhaseDrain      Phase = "drain"      // The old version applies the last writes.
+	PhaseFence      Phase = "fence"      // The other site, if it is reachable, stops its primary.
 )
 
 // PhaseOpen is the last entry in Operation.Steps once the new primary accepts clients. Operation.Phase never has this value.
@@ -211,7 +219,7 @@ const PhaseOpen = "open"
 //openapi:name ClusterOperation
 type Operation struct {
 	ID    uint64           `json:"id"`
-	Kind  Kind             `json:"kind" jsonschema:"enum=bootstrap,enum=failover,enum=switchover,enum=restart,enum=adopt,enum=restore,enum=upgrade,enum=undo"`
+	Kind  Kind             `json:"kind" jsonschema:"enum=bootstrap,enum=failover,enum=switchover,enum=restart,enum=adopt,enum=restore,enum=upgrade,enum=undo,enum=site-switchover,enum=takeover"`
 	Epoch uint64           `json:"epoch"` // The epoch of the primary that the operation will start.
 	Phase Phase            `json:"phase"`
 	From  pgcluster.NodeID `json:"from,omitempty"` // The last primary that accepted clients.
@@ -282,7 +290,7 @@ const (
 	maxEpochs  = 200
 )
 
-// clone returns a copy that the rules may modify. It copies Sync.Pending, Op, Trial and Upgrade, and clips the slices
+// clone returns a copy that the rules may modify. It copies Sync.Pending, Op, Trial, Site and Upgrade, and clips the slices
 // that rules append to. Existing slice elements stay shared and must not be modified.
 func (s State) clone() State {
 	s.Epochs = slices.Clip(s.Epochs)
@@ -300,6 +308,9 @@ func (s State) clone() State {
 	if s.Trial != nil {
 		t := *s.Trial
 		s.Trial = &t
+	}
+	if s.Site != nil {
+		s.Site = new(*s.Site)
 	}
 	if s.Upgrade != nil {
 		s.Upgrade = new(*s.Upgrade)

@@ -36,7 +36,8 @@ type Status struct {
 	IfDies  []Loss             `json:"if_dies"`           // The effect of losing each reachable node.
 	Floor   pgcluster.Position `json:"floor"`             // The lowest WAL position that a standby must have reached to be promoted.
 
-	SingleNode string `json:"single_node,omitempty"` // Present only in single-node mode. It states which protection the cluster lacks.
+	SingleNode string      `json:"single_node,omitempty"` // Present only in single-node mode. It states which protection the cluster lacks.
+	Site       *SiteStatus `json:"site,omitempty"`        // Present if the cluster has a second site.
 }
 
 // NodeState is a node's state in one word.
@@ -126,7 +127,7 @@ func Explain(s State, v View, p Policy) Status {
 	blocker := d.writeBlocker()
 	out := Status{
 		Level: LevelOK, Writes: explain.Writes(blocker), Epoch: s.Primary.Epoch, Primary: s.Primary.Node,
-		Sync: s.Sync.target().String(), Op: s.Op, Floor: s.Floor, Paused: s.Paused, Trial: s.Trial,
+		Sync: s.Sync.target().String(), Op: s.Op, Floor: s.Floor, Paused: s.Paused, Trial: s.Trial, Site: DescribeSite(s, v, p),
 	}
 	if s.Upgrade.isUnfinished() {
 		out.Upgrade = new(DescribeUpgrade(s, v, p))

@@ -22,12 +22,13 @@ func Decide(s State, v View, p Policy) (State, []pgcluster.Order) {
 	recordLogicalSlots(&d.draft)
 	d.raiseSettingsVersion()
 	switch {
-	case s.Op == nil && s.SystemID == "":
+	case d.reconcileSites():
+	case d.s.Op == nil && s.SystemID == "":
 		d.beginBootstrap()
-	case s.Op == nil && d.holdFencedPrimary():
-	case s.Op == nil && d.s.Paused != nil:
+	case d.s.Op == nil && d.holdFencedPrimary():
+	case d.s.Op == nil && d.s.Paused != nil:
 		d.reconcilePaused()
-	case s.Op == nil:
+	case d.s.Op == nil:
 		d.reconcileOpen()
 		upgrader{&d}.reconcile()
 	default:
@@ -57,6 +58,8 @@ func (d *decision) advanceOperation() {
 		d.repoint()
 	case PhaseStop:
 		d.stopPrimary()
+	case PhaseFence:
+		d.awaitFence()
 	case PhaseRecruit:
 		d.recruit()
 	case PhasePromote:
@@ -80,7 +83,7 @@ func (d *decision) advanceOperation() {
 func (d *draft) order(o pgcluster.Order) {
 	o.Stamp.Epoch = d.epoch()
 	o.SystemID, o.Generation = d.s.SystemID, d.s.generationFor(o.Node)
-	d.orders = append(d.orders, o)
+	d.orders = append(d.orders, d.completeSiteOrder(o))
 }
 
 // beginOperation makes op the running operation, in phase ph. It gives op a new ID, its start time and the next epoch.
@@ -131,42 +134,6 @@ func (d *draft) raiseSettingsVersion() {
 	d.s.Settings.Version = version + 1
 }
 
-// beginBootstrap runs at the cluster's first start. It adopts existing data, or chooses the node that runs initdb. It waits for
-// every data node to report, so that existing data is found before new data is created.
-func (d *decision) beginBootstrap() {
-	if inheritSettings(&d.draft) || d.beginAdopt() {
-		return
-	}
-	members := d.s.dataMembers()
-	for _, m := range members {
-		r, ok := d.v.report(m.ID, d.p)
-		if !ok || r.Role != pgcluster.RoleNone {
-			return
-		}
-	}
-	if len(members) == 0 {
-		return
-	}
-	to := slices.MinFunc(members, comparePreference)
-	d.beginOperation(Operation{Kind: KindBootstrap, To: to.ID, Reason: "first start of the cluster"}, PhaseInit)
-	d.s.Primary.Access = AccessClosed
-}
-
-// initPrimary runs the init phase: it orders the chosen node to run initdb, and records the system ID once that node runs as
-// primary.
-func (d *decision) initPrimary() {
-	op := d.s.Op
-	r, ok := d.v.report(op.To, d.p)
-	initialized := ok && r.SystemID != "" && r.Order.Done
-	if initialized && r.Running() && r.Role == pgcluster.RolePrimary {
-		d.s.SystemID = r.SystemID
-		op.enterPhase(PhaseBarrier, d.v)
-		d.barrier()
-		return
-	}
-	d.order(pgcluster.Order{Node: op.To, Kind: pgcluster.OrderInit})
-}
-
 // recruit collects pledges (durable promises to reject older epochs) until a candidate is certain to have every
 // acknowledged commit and no older epoch can acknowledge another commit.
 func (d *decision) recruit() {
@@ -209,7 +176,7 @@ func (d *snapshot) needsRecruitOrder(r pgcluster.Report) bool {
 		accepted := r.Order.Kind == pgcluster.OrderRecruit && r.Order.Stamp.Epoch == epoch
 		return d.s.mayInstallNewData(r) && !accepted
 	}
-	return r.Recruited != epoch || (r.Role == pgcluster.RoleStandby && r.Down())
+	return r.Recruited != epoch || (r.Role == pgcluster.RoleStandby && r.Down()) || d.needsDemotion(r)
 }
 
 // promoteTo records the chosen candidate and its sync rule, and enters the promote phase. It raises the floor (the lowest
@@ -444,9 +411,9 @@ func (d *decision) openPrimary(r pgcluster.Report) {
 	d.s.Sync = Sync{Durable: op.Sync, Seq: d.s.Sync.Seq}
 	d.s.Lineage = r.Lineage
 	d.s.Floor = pgcluster.Position{Timeline: r.Lineage.Current(), LSN: r.BarrierAt}
-	d.s.Epochs = append(d.s.Epochs, Epoch{Epoch: op.Epoch, Node: op.To, Timeline: r.Lineage.Current()})
-	if over := len(d.s.Epochs) - maxEpochs; over > 0 {
-		d.s.Epochs = d.s.Epochs[over:]
+	d.recordEpoch(op.To)
+	if site := d.s.Site; site != nil {
+		site.Relay, site.MinTimeline = "", 0
 	}
 	d.reinstate(op.To)
 	op.Steps = append(op.Steps, PhaseTime{Phase: PhaseOpen, Epoch: op.Epoch, At: d.v.Wall})
@@ -473,4 +440,10 @@ func (d *draft) record(e Event) {
 	if over := len(d.s.History) - maxHistory; over > 0 {
 		d.s.History = slices.Delete(d.s.History, 0, over)
 	}
+}
+
+// recordEpoch records that the current epoch has opened with node id as the upstream of the other nodes.
+func (d *draft) recordEpoch(id pgcluster.NodeID) {
+	d.s.Epochs = append(d.s.Epochs, Epoch{Epoch: d.s.Primary.Epoch, Node: id, Timeline: d.s.Lineage.Current()})
+	d.s.Epochs = d.s.Epochs[max(0, len(d.s.Epochs)-maxEpochs):]
 }

@@ -123,6 +123,8 @@ func (d *decision) checkpoint() {
 		}
 	case d.v.Now-d.v.PhaseSince >= d.p.StopWait:
 		d.abort(fmt.Sprintf("the checkpoint did not finish within %s", d.p.StopWait))
+	case op.Kind == KindSiteSwitchover && d.siteSwitchoverBlocker() != "":
+		d.abort(d.siteSwitchoverBlocker())
 	case !op.InPlace && !d.isCaughtUp(r, op.To):
 		d.abort(fmt.Sprintf("%s is no longer streaming", op.To))
 	case !op.InPlace && d.replayBacklog(r, op.To) != "":
@@ -215,6 +217,10 @@ func (d *decision) abort(reason string) {
 // the old primary.
 func (d *decision) stopPrimary() {
 	op := d.s.Op
+	if op.Kind == KindSiteSwitchover {
+		d.handOverSite()
+		return
+	}
 	if op.InPlace {
 		d.stopInPlace()
 		return

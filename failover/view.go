@@ -24,6 +24,10 @@ type View struct {
 	Moved time.Duration
 	// Voters lists the voters in this node's Raft configuration. Only Decide needs the list, and only in single-node mode.
 	Voters []pgcluster.NodeID
+
+	// Site is the observation of the other site. In a standby site, Streamed also holds when the relay last received WAL or had no
+	// primary to receive it from.
+	Site SiteView
 }
 
 // Observation is a node's report and its arrival time.

@@ -14,7 +14,8 @@ type Config struct {
 	Members  []Member          `json:"members,omitempty"`
 	Settings map[string]string `json:"settings,omitempty"` // PostgreSQL settings for all nodes
 	Archive  Archiving         `json:"archive,omitempty"`
-	HBA      *HBA              `json:"hba,omitempty"` // nil until an operator first changes the rules
+	HBA      *HBA              `json:"hba,omitempty"`    // nil until an operator first changes the rules
+	Remote   []Member          `json:"remote,omitempty"` // the nodes of the other site
 }
 
 // Archiving is the state of WAL archiving to the backup repositories. It is empty if archiving was never enabled.
@@ -28,7 +29,8 @@ const (
 
 // Equal reports whether c and o are equal, ignoring Version.
 func (c Config) Equal(o Config) bool {
-	return slices.Equal(c.Members, o.Members) && maps.Equal(c.Settings, o.Settings) && c.Archive == o.Archive && c.HBA.Equal(o.HBA)
+	return slices.Equal(c.Members, o.Members) && maps.Equal(c.Settings, o.Settings) && c.Archive == o.Archive && c.HBA.Equal(o.HBA) &&
+		slices.Equal(c.Remote, o.Remote)
 }
 
 const slotPrefix = "xpd_"

@@ -18,6 +18,11 @@ type Identity struct {
 
 	ManagesHBA      bool `json:"manages_hba,omitempty"`       // whether the node's xpd applies managed pg_hba.conf rules
 	KnowsSingleNode bool `json:"knows_single_node,omitempty"` // whether the node's xpd supports single-node mode
+	KnowsSites      bool `json:"knows_sites,omitempty"`       // whether the node's xpd supports a second site
+
+	// NewSite is the name of a standby site that has not been added yet, and SiteMembers lists its nodes in the syntax of --cluster.
+	NewSite     string `json:"new_site,omitempty"`
+	SiteMembers string `json:"site_members,omitempty"`
 }
 
 // IdentityToken derives a weaker token from nodeToken, which authorizes commands to nodes. The weaker token only permits

@@ -71,4 +71,5 @@ type Order struct {
 
 	Upgrade    UpgradeOrder `json:"upgrade,omitzero"`
 	Generation Generation   `json:"generation,omitzero"` // all: which major upgrade or rollback created the current data; zero if none
+	Site       SiteOrder    `json:"site,omitzero"`
 }

@@ -242,6 +242,8 @@ type Report struct {
 
 	LatestErasure int64 `json:"latest_erasure_us,omitempty"` // The latest time in the node's erasure ledger, in microseconds since 1970.
 
+	Site NodeSite `json:"site,omitzero"`
+
 	Order     OrderStatus `json:"order"`
 	LastError string      `json:"last_error,omitempty"` // The last error from PostgreSQL's log or from a failed probe.
 }

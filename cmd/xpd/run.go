@@ -35,6 +35,7 @@ type runCmd struct {
 	Cluster      string            `env:"XPD_CLUSTER" placeholder:"MEMBERS" help:"All nodes at the first start, identical on every node: NAME=HOST[:HTTP[:RAFT[:POSTGRES]]][/TAG]…,…. The tags are witness, zone=NAME, priority=NUMBER, delay=DURATION, nofailover and nosync. Later starts use only this node's entry. Required without --single-node."`
 	Join         bool              `env:"XPD_JOIN" help:"Join an existing cluster. List only this node in --cluster, and then run pgctl node add."`
 	SingleNode   bool              `env:"XPD_SINGLE_NODE" help:"Create a cluster of one node, without redundancy or failover. --cluster defaults to n1=127.0.0.1:8300:8400:5433. Implies --generate-credentials."`
+	StandbySite  string            `env:"XPD_STANDBY_SITE" placeholder:"NAME" help:"Create the cluster as a standby site with this name, which waits for pgctl site add in the active site. The flag has no effect after the first start."`
 	Generate     bool              `name:"generate-credentials" env:"XPD_GENERATE_CREDENTIALS" help:"Create the secret, certificates and an admin token in the directory credentials in --dir, unless you specify them. With --unprotected, create only the secret. All nodes must share that directory, as containers on one host can."`
 	Container    bool              `env:"XPD_CONTAINER" help:"Fit PostgreSQL's default settings to the container's limits at every start, and print sign-in instructions for Docker. The container image sets this flag."`
 	Dir          string            `required:"" env:"XPD_DIR" type:"path" placeholder:"DIR" help:"Data directory of this node."`
@@ -82,6 +83,9 @@ func (c *runCmd) BeforeResolve(ctx *kong.Context) error { return flagfile.Read(c
 
 // Validate is a kong hook that requires the flags for which only --single-node and --generate-credentials have defaults.
 func (c *runCmd) Validate() error {
+	if err := pgcluster.CheckSiteName(c.StandbySite); err != nil && c.StandbySite != "" {
+		return fmt.Errorf("--standby-site: %w", err)
+	}
 	var missing []string
 	for flag, value := range map[string]string{"--cluster=MEMBERS": c.Cluster, "--dir=DIR": c.Dir, "--node=NAME": c.Node, "--secret-file=FILE": c.SecretFile} {
 		if value == "" && (!c.Generate || flag != "--secret-file=FILE") {
@@ -168,7 +172,7 @@ func (c *runCmd) runNode(ctx context.Context, logger *slog.Logger) error {
 	return runDaemon(ctx, daemon.Options{
 		Fence: c.Fence, FenceCommand: command, Endpoints: c.Endpoints, ReportEngine: c.ReportEngine, SingleNode: c.SingleNode, ListenAll: c.ListenAll,
 		OrphanGuardCommand: []string{"/proc/self/exe", "orphan-guard"}, Container: c.Container,
-		Node: node, Members: members, Join: c.Join, Dir: dir, Replaced: c.Replaced, Secret: secret, Keys: credentials.PathNextTo(c.SecretFile),
+		Node: node, Members: members, Join: c.Join, StandbySite: c.StandbySite, Dir: dir, Replaced: c.Replaced, Secret: secret, Keys: credentials.PathNextTo(c.SecretFile),
 		PGBin: c.PGBin, PGUntried: c.PGUntried, PGUser: c.PGUser, PGSettings: c.PGSetting, HostShare: c.HostShare,
 		PGData: cmp.Or(c.Adopt, c.PGData), Adopt: c.Adopt != "", AdoptFrom: c.AdoptFrom, StopPostgres: c.StopPostgres,
 		// ForbidPrograms omits PostgreSQL settings that run programs. With --program-settings=auto it is nil, and the choice

@@ -23,7 +23,7 @@ func (c *runCmd) runWithGeneratedCredentials(ctx context.Context, s streams, log
 		return fmt.Errorf("node %s is not in --cluster", node)
 	}
 	setup := selfsetup.Setup{
-		NodeDir: c.Dir, Self: members[i], Members: members, Joins: c.Join, Hosts: slices.Concat(localHosts, c.HostName), Logger: logger,
+		NodeDir: c.Dir, Self: members[i], Members: members, Joins: c.Join || c.StandbySite != "", Hosts: slices.Concat(localHosts, c.HostName), Logger: logger,
 	}
 	if c.Container {
 		setup.Container, _ = os.Hostname() // Docker uses the container's ID, unless the user chooses a host name.

@@ -34,3 +34,12 @@ func (b Beside) Giving(v experiment.Value) map[string][]string {
 func (b Beside) Change(ctx context.Context, fn func(context.Context, pgx.Tx) error) error {
 	return b.Store.change(ctx, func(ctx context.Context, tx pgx.Tx) (bool, error) { return false, fn(ctx, tx) })
 }
+
+// InvalidateAllCaches makes every node and edge forget which assignments and exposures are stored. The caches assume that
+// these rows are permanent, which is untrue after a loss of commits.
+func InvalidateAllCaches(ctx context.Context, s *Store) error {
+	return s.change(ctx, func(ctx context.Context, tx pgx.Tx) (bool, error) {
+		_, err := tx.Exec(ctx, `UPDATE erasure_state SET epoch = (epoch + floor(random() * 1e9)::int) % 1000000001 + 1 WHERE one`)
+		return false, err
+	})
+}

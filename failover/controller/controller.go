@@ -47,7 +47,7 @@ type Group interface {
 	ChangeGroup(ctx context.Context, c failover.GroupChange) error
 }
 
-// Options configures a Controller. All fields are required.
+// Options configures a Controller. All fields except Site are required.
 type Options struct {
 	Self       pgcluster.NodeID
 	Members    []pgcluster.Member // The initial members, which are saved at the first start and observed until then.
@@ -58,6 +58,9 @@ type Options struct {
 	Nodes      Nodes
 	Logger     *slog.Logger
 	Registry   prometheus.Registerer
+
+	// Site returns the observation of the other site, with times that count from origin.
+	Site func(origin time.Time) failover.SiteView
 }
 
 const (
@@ -87,7 +90,16 @@ func New(o Options) *Controller {
 }
 
 // View returns this node's current observations of all members.
-func (c *Controller) View() failover.View { return c.observer.view() }
+func (c *Controller) View() failover.View {
+	v := c.observer.view()
+	if c.o.Site != nil {
+		v.Site = c.o.Site(c.observer.start)
+	}
+	return v
+}
+
+// Wake makes the Raft leader decide now, because the observation of the other site has changed.
+func (c *Controller) Wake() { c.observer.wakeUp() }
 
 // Run observes the nodes and follows leadership changes until ctx ends. It sends orders (commands to the agents that manage the
 // nodes' PostgreSQL) only while this node is the leader, and waits for orders in flight before it returns.

@@ -173,11 +173,15 @@ func (o *observer) pollNode(ctx context.Context, id pgcluster.NodeID) {
 		reachable, seq = true, r.Seq
 		o.storeReport(id, r)
 		if important {
-			select {
-			case o.wake <- struct{}{}:
-			default:
-			}
+			o.wakeUp()
 		}
+	}
+}
+
+func (o *observer) wakeUp() {
+	select {
+	case o.wake <- struct{}{}:
+	default:
 	}
 }
 
@@ -189,6 +193,9 @@ func (o *observer) storeReport(id pgcluster.NodeID, r pgcluster.Report) {
 	now := o.advanceTimers(s)
 	if !o.members[id] {
 		return // The node was removed during the request.
+	}
+	if s.IsStandbySite() && (!s.Site.Source.Open || !r.Running() && !r.Order.Stuck || r.Position != o.reports[id].Report.Position) {
+		o.streamed[id] = now
 	}
 	o.reports[id] = failover.Observation{Report: r, At: now}
 	if id != s.Primary.Node || r.Role != pgcluster.RolePrimary {

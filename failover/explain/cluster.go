@@ -26,6 +26,7 @@ type Cluster struct {
 	Bounds   Bounds
 
 	SingleNode *SingleNode // Nil unless the cluster is in single-node mode.
+	Site       *SiteStatus // Nil unless the cluster has a second site.
 
 	LostSlots []LostSlot // The logical replication slots that were recently lost in a change of primary.
 	Backups   *Backups   // Nil if backups are disabled.
@@ -89,6 +90,7 @@ func Findings(c Cluster) []finding.Finding {
 	ck.checkRaftGroup()
 	ck.checkCluster()
 	ck.checkSingleNode()
+	ck.checkSites()
 	for _, n := range c.Nodes {
 		ck.checkCertificate(n)
 		if ck.checkNode(n); n.Seen() {
@@ -241,6 +243,9 @@ func (ck *checker) blockedWritesRemedy() string {
 		if len(ck.Nodes) == 0 && !ck.Group.Confirmed {
 			return "start xpd on the other nodes; after a full stop, a node loads the cluster's state once a Raft leader is elected"
 		}
+	case NoActiveSite:
+		_, remedy := o.describe()
+		return remedy
 	case Locked:
 		return o.remedy()
 	case RefusesWrites:

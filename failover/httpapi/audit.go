@@ -22,6 +22,9 @@ func (s *server) commitChange(ctx context.Context, e failover.AuditEntry, f rule
 			return st, err
 		}
 		next, err := f(st, v)
+		if err == nil {
+			err = failover.CheckSiteChange(st, next)
+		}
 		if err != nil {
 			return next, err
 		}

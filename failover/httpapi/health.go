@@ -93,7 +93,7 @@ func (s *server) healthSnapshot() (healthSnapshot, error) {
 	switch {
 	case s.Lease.Left() <= 0:
 		return c, checkFailed("%s has no lease, so its cluster state may be out of date", s.Self)
-	case st.Primary.Access != failover.AccessOpen:
+	case st.Primary.Access != failover.AccessOpen && !st.IsStandbySite():
 		return c, checkFailed("no primary accepts clients")
 	case !c.own.Running():
 		return c, checkFailed("PostgreSQL on %s is %s", s.Self, c.own.Process)
@@ -109,6 +109,9 @@ func (s *server) isPrimary(*http.Request) (string, error) {
 		return "", err
 	}
 	p := c.state.Primary
+	if c.state.IsStandbySite() {
+		return "", checkFailed("%s is in the standby site", s.Self)
+	}
 	if p.Node != s.Self {
 		return "", checkFailed("the primary is %s, not %s", p.Node, s.Self)
 	}
@@ -170,6 +173,10 @@ func (s *server) replicationStatus(c healthSnapshot) (sender pgcluster.Sender, g
 	if p.Node == s.Self || c.own.Role != pgcluster.RoleStandby {
 		return sender, 0, 0, checkFailed("%s is not a standby", s.Self)
 	}
+	if c.state.IsStandbySite() {
+		gap, lag, err = s.measureLagInStandbySite(c)
+		return sender, gap, lag, err
+	}
 	primary, ok := c.view.Reports[p.Node]
 	age := c.view.Now - primary.At
 	if !ok || age >= s.Policy.Silence {
@@ -183,6 +190,18 @@ func (s *server) replicationStatus(c healthSnapshot) (sender pgcluster.Sender, g
 		gap = int64(primaryLSN - c.own.Replayed) //nolint:gosec // The difference is the size of existing WAL.
 	}
 	return sender, gap, age + sender.ReplayLag, nil
+}
+
+// measureLagInStandbySite returns how far the local PostgreSQL is behind the primary of the other site.
+func (s *server) measureLagInStandbySite(c healthSnapshot) (gap int64, lag time.Duration, err error) {
+	site := failover.DescribeSite(c.state, c.view, s.Policy)
+	if !site.Streaming || site.LagBytes < 0 || !c.own.Receiver.Streaming || c.own.Followed != c.state.Primary.Epoch {
+		return 0, 0, checkFailed("%s does not receive WAL from the active site", s.Self)
+	}
+	relay := c.view.Reports[site.Relay].Report
+	cascade, _ := relay.Sender(s.Self)
+	behind := max(relay.Position.LSN, c.own.Replayed) - c.own.Replayed
+	return site.LagBytes + int64(behind), site.Silent + site.Lag + cascade.ReplayLag, nil //nolint:gosec // The difference is the size of existing WAL.
 }
 
 // lagBound is the maximum lag of a replica. A negative field means no limit.

@@ -71,6 +71,7 @@ type Options struct {
 	Surveyor     Surveyor     // Runs the preflight check of a major upgrade. Nil on a witness.
 	Impact       ImpactSource // Nil on a witness.
 	Upgrades     UpgradeSource
+	SiteLink     SiteLink // Nil disables the exchange with a second site.
 	Declarative  Declarative
 	Pools        Pools
 }

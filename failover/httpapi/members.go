@@ -87,6 +87,8 @@ func checkJoinIdentity(st failover.State, m pgcluster.Member, identity pgcluster
 		return &failover.RefusedError{Reason: fmt.Sprintf("xpd on %s is too old to store this cluster's tokens and console users: upgrade that xpd first", m.ID)}
 	case st.HBA != nil && !identity.ManagesHBA:
 		return &failover.RefusedError{Reason: fmt.Sprintf("xpd on %s is too old to apply this cluster's pg_hba.conf rules: upgrade that xpd first", m.ID)}
+	case st.Site != nil && !identity.KnowsSites:
+		return &failover.RefusedError{Reason: fmt.Sprintf("xpd on %s is too old for a cluster with a second site: upgrade that xpd first", m.ID)}
 	case st.SingleNode && !identity.KnowsSingleNode:
 		return refuseOldRelease(m.ID)
 	}

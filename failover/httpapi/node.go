@@ -48,7 +48,10 @@ func (s *server) identity(r *route.Request) (pgcluster.Identity, error) {
 		Folders: st.Folders, // The IDs of the members' node directories (--dir).
 		Roster:  true,       // This release supports the token registry.
 
-		ManagesHBA: true, KnowsSingleNode: true,
+		ManagesHBA: true, KnowsSingleNode: true, KnowsSites: true,
+	}
+	if st.IsStandbySite() && st.Site.Term == 0 {
+		identity.NewSite, identity.SiteMembers = st.Site.Name, pgcluster.FormatMembers(st.Members)
 	}
 	if s.Folder != nil {
 		identity.Folder = s.Folder()

@@ -18,6 +18,8 @@ import (
 // requireIdlePrimary returns a refusal unless this node is the open primary and no operation is running.
 func (d *declarative) requireIdlePrimary() error {
 	switch st, _ := d.s.State(); {
+	case st.IsStandbySite():
+		return failover.RefuseInStandbySite(st)
 	case st.Op != nil:
 		return &failover.RefusedError{Reason: fmt.Sprintf("an operation is running (%s): try again when the operation has finished", st.Op.Kind)}
 	case st.Primary.Access != failover.AccessOpen:

@@ -163,7 +163,7 @@ func (h delayedWriter) WriteHeader(status int) {
 func DropReplaced(ctx context.Context, o Options) error {
 	poll.Every(ctx, time.Second, 1, func(ctx context.Context) {
 		st, _ := o.State()
-		if _, names := o.Guard.Tokens.WithoutReplaced(registryOf(st)); len(names) == 0 || o.Leader() != o.Self {
+		if _, names := o.Guard.Tokens.WithoutReplaced(registryOf(st)); len(names) == 0 || o.Leader() != o.Self || st.IsStandbySite() {
 			return
 		}
 		_, err := o.Change(ctx, func(st failover.State, v failover.View) (failover.State, error) {

@@ -19,7 +19,7 @@ const (
 func (s *server) listCoreRoutes() []route.Route {
 	return limitRoutes(slices.Concat(
 		s.listHealthRoutes(), s.listStatusRoutes(), s.listOperationRoutes(), s.listSettingsRoutes(), s.listMemberRoutes(),
-		registry{s}.listRoutes(), s.listNodeRoutes(), s.listReleaseRoutes(),
+		registry{s}.listRoutes(), s.listNodeRoutes(), s.listReleaseRoutes(), s.listSiteRoutes(),
 	))
 }
 

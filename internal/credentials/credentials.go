@@ -9,9 +9,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -78,4 +80,9 @@ func (f File) Get(names ...string) (map[string]string, error) {
 		return nil, fmt.Errorf("the credentials file %s does not define %s: add a line NAME = KEY for each name", f.Path, strings.Join(missing, ", "))
 	}
 	return values, nil
+}
+
+// Names returns the sorted names of the credentials that have a value.
+func (f File) Names() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(f.values)), func(name string) bool { return f.values[name] == "" })
 }

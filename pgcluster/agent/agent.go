@@ -418,7 +418,7 @@ func (a *Agent) reviewOrder(ctx context.Context, o pgcluster.Order) {
 		if stopped, err = a.server.stopIfSettingsTooLow(ctx); stopped {
 			a.orders.wakeUp() // the next attempt restarts the server
 		} else if err == nil {
-			err = a.server.warmUp(ctx)
+			err = errors.Join(a.joiner.serveCascade(ctx), a.server.warmUp(ctx))
 		}
 	case pgcluster.OrderInit, pgcluster.OrderRecruit, pgcluster.OrderCheckpoint, pgcluster.OrderStop, pgcluster.OrderRest, pgcluster.OrderRestore,
 		pgcluster.OrderUpgrade:
@@ -469,7 +469,7 @@ func isSatisfied(o pgcluster.Order, r pgcluster.Report) bool {
 	case pgcluster.OrderLead:
 		return r.Running() && r.Role == pgcluster.RolePrimary && r.SyncNames == o.Sync.Names()
 	case pgcluster.OrderFollow:
-		return r.Running() && r.Role == pgcluster.RoleStandby && (r.Receiver.Streaming || r.Delaying)
+		return r.Running() && r.Role == pgcluster.RoleStandby && (r.Receiver.Streaming || r.Delaying) && (!o.IsForRelay() || r.Site.Relays != 0)
 	case pgcluster.OrderRecruit:
 		return !r.Running() || r.Role != pgcluster.RolePrimary // a running primary means that the node was promoted manually
 	case pgcluster.OrderInit, pgcluster.OrderCheckpoint, pgcluster.OrderStop, pgcluster.OrderRestart, pgcluster.OrderRest, pgcluster.OrderRestore,

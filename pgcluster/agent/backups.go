@@ -77,7 +77,7 @@ func archiveSettings(chosen map[string]string, a pgcluster.Archiving, command st
 // cloneFromBackup restores a new node's first data directory from a backup into temp, which spares the primary, and reports
 // whether it succeeded. It tries only once: a restored copy that cannot catch up is replaced by a clone of the primary.
 func (j *joiner) cloneFromBackup(ctx context.Context, o pgcluster.Order, temp string) bool {
-	if j.backups == nil || j.triedBackup || j.data.Exists() || o.Clone != 0 {
+	if j.backups == nil || j.triedBackup || j.data.Exists() || o.Clone != 0 || cascades(o) {
 		return false
 	}
 	err := j.backups.Clone(ctx, temp, o.Lineage, j.publisher.setStep)

@@ -81,7 +81,7 @@ func (j *joiner) baseBackup(ctx context.Context, o pgcluster.Order, temp string,
 	source := pgconf.Conninfo(j.userSettings.Node().ToolSource(m, "xpd-clone", ReplicationRole))
 	args := []string{
 		"-D", temp, "-d", source,
-		"-X", "stream", "--slot=" + pgcluster.SlotName(o.Stamp.Epoch, j.self), "--checkpoint=fast", "--no-password",
+		"-X", "stream", "--slot=" + o.UpstreamSlot(), "--checkpoint=fast", "--no-password",
 	}
 	for _, t := range spaces {
 		args = append(args, t.Mapping())

@@ -152,7 +152,7 @@ func (p *components) makeConfiguration(o Options) {
 	})
 	p.tools = &tools{binDir: p.binaries.dir, paths: p.paths, owner: p.owner, userSettings: p.userSettings}
 	p.members = &memberList{self: o.Node, userSettings: p.userSettings}
-	p.publisher.isOnlyMember = func() bool { return len(p.userSettings.Members()) == 1 }
+	p.publisher.isOnlyMember = func() bool { return len(p.userSettings.MembersOfAllSites()) == 1 }
 	p.dialer = &dialer{sockets: p.paths.run, port: o.self().PGPort, password: o.Secrets.Admin, tls: o.TLS, findMember: p.members.member, version: p.binaries.version}
 	p.conf = &configuration{
 		dialer: p.dialer, publisher: p.publisher, postmaster: p.postmaster, userSettings: p.userSettings, certs: o.TLS,
@@ -183,7 +183,7 @@ func (p *components) makeServer(o Options) {
 	p.work = &workSession{open: p.dialer.connect, server: p.postmaster.Server, reloadRequested: &p.conf.reloadRequested}
 	p.rules = &ruleSessions{dialer: p.dialer, postmaster: p.postmaster, revertCount: p.guard.RevertCount}
 	p.slots = &slots.Slots{
-		Node: o.Node, Peers: p.members.peers, Standby: p.orders.isOrderedStandby, WithConn: p.dialer.withDatabase,
+		Node: o.Node, Peers: p.members.slotConsumers, Standby: p.orders.isOrderedStandby, WithConn: p.dialer.withDatabase,
 		Data: p.paths.data, Version: p.binaries.version, Owner: p.owner, Log: o.Logger,
 	}
 	p.slotManager = &slotManager{

@@ -89,7 +89,7 @@ func (c *cronCheck) inspectJobs(ctx context.Context, conn *pgx.Conn) ([]finding.
 		return nil, err
 	}
 	var hosts []string
-	for _, m := range c.userSettings.Members() {
+	for _, m := range c.userSettings.MembersOfAllSites() {
 		hosts = append(hosts, m.Host)
 	}
 	rows, _ := conn.Query(ctx, remoteJobsSQL, hosts) // CollectRows returns the error

@@ -187,7 +187,7 @@ func (j *joiner) rewindOrClone(ctx context.Context, o pgcluster.Order, method wa
 	return j.clone(ctx, o)
 }
 
-// checkUpstream returns an error unless the upstream is a primary of this cluster.
+// checkUpstream returns an error unless the upstream is a primary or a relay of this cluster.
 func (j *joiner) checkUpstream(ctx context.Context, o pgcluster.Order) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*connectTimeout)
 	defer cancel()
@@ -206,7 +206,7 @@ func (j *joiner) checkUpstream(ctx context.Context, o pgcluster.Order) error {
 	if o.SystemID != "" && system != o.SystemID {
 		return fmt.Errorf("%w: %s has system identifier %s, but the cluster has %s", pgcluster.ErrWrongSystem, o.Upstream, system, o.SystemID)
 	}
-	if recovering {
+	if recovering && !cascades(o) {
 		return fmt.Errorf("upstream %s has not been promoted to primary yet", o.Upstream)
 	}
 	return nil
@@ -222,6 +222,10 @@ func (j *joiner) attach(o pgcluster.Order) error {
 	}
 	next := pgconf.Detached()
 	next.Upstream, next.Stream = o.Upstream, o.Stamp.Epoch
+	next.Source, next.SourceEpoch = o.Site.Source, o.Site.SourceEpoch
+	if now := j.state.get().Settings; now.IsRelay() && now.Stream == next.Stream {
+		next.Serving = now.Serving // a relay that has lost its upstream keeps serving the other nodes
+	}
 	if o.Sync.K > 0 {
 		next.Sync, next.Serving = o.Sync.Names(), true
 	}
@@ -286,19 +290,22 @@ func (j *joiner) followFromRunning(ctx context.Context, o pgcluster.Order) error
 	if method != wal.Follow {
 		return j.rewindOrClone(ctx, o, method)
 	}
-	mark := j.postmaster.MarkLog()
+	repair := streamRepair{log: j.postmaster.MarkLog()}
 	if err := j.attach(o); err != nil {
 		return err
 	}
 	j.publisher.setStep("waiting to stream from " + string(o.Upstream))
 	for {
+		if err := j.serveCascade(ctx); err != nil {
+			return err
+		}
 		bounded, cancel := context.WithTimeout(ctx, diagnoseAfter)
-		err := j.awaitStreaming(bounded, o.Upstream, o.Stamp.Epoch)
+		err := j.awaitStreaming(bounded, o.Upstream, o.UpstreamSlot())
 		cancel()
 		if err == nil || !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
 			return err
 		}
-		if slices.ContainsFunc(j.dialer.version().WALGone, mark.Contains) {
+		if j.repairStream(ctx, o, &repair) {
 			return j.rewindOrClone(ctx, o, wal.Clone)
 		}
 		if method, err = j.chooseRejoinMethod(ctx, o); err != nil {
@@ -337,14 +344,14 @@ func isAhead(ordered, local pgcluster.Lineage) bool {
 	return len(local) > len(ordered) && slices.Equal(ordered, local[:len(ordered)])
 }
 
-// awaitStreaming waits for a walreceiver that streams from this upstream in this epoch (the upstream's current term as
-// primary), because the receiver of the previous upstream may survive briefly. The receiver must also have received a
+// awaitStreaming waits for a walreceiver that streams from this upstream through this
+// slot, because the receiver of the previous upstream may survive briefly. The receiver must also have received a
 // message, because an upstream that lacks the WAL accepts the request and only then fails. Until the first message,
 // both message timestamps equal the receiver's start time.
 //
 // A standby with a replay delay is not waited for, because PostgreSQL starts a receiver only when nothing is left to
 // replay.
-func (j *joiner) awaitStreaming(ctx context.Context, upstream pgcluster.NodeID, epoch uint64) error {
+func (j *joiner) awaitStreaming(ctx context.Context, upstream pgcluster.NodeID, slot string) error {
 	m, ok := j.members.member(upstream)
 	if !ok {
 		return fmt.Errorf("cannot stream from %q: the node is not a member of the cluster", upstream)
@@ -352,7 +359,7 @@ func (j *joiner) awaitStreaming(ctx context.Context, upstream pgcluster.NodeID, 
 	sql := fmt.Sprintf(`
 SELECT count(*) = 1 FROM pg_stat_wal_receiver
 WHERE status = 'streaming' AND last_msg_send_time <> last_msg_receipt_time AND sender_host = %s AND sender_port = %d AND slot_name = %s`,
-		quoteLiteral(m.Host), m.PGPort, quoteLiteral(pgcluster.SlotName(epoch, j.self)))
+		quoteLiteral(m.Host), m.PGPort, quoteLiteral(slot))
 	err := pollUntil(ctx, 5*time.Millisecond, func(ctx context.Context) (bool, error) {
 		var streams bool
 		err := j.work.queryRow(ctx, sql, &streams)

@@ -48,7 +48,7 @@ func (h *hostResolver) run(ctx context.Context) {
 func (h *hostResolver) resolveAll(ctx context.Context, timeout time.Duration) bool {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	names := pgconf.HostNames(h.userSettings.Members())
+	names := pgconf.HostNames(h.userSettings.MembersOfAllSites())
 	found := make([][]netip.Addr, len(names))
 	var lookups sync.WaitGroup
 	for i, name := range names {

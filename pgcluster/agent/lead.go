@@ -183,6 +183,9 @@ func (l *leader) promote(ctx context.Context, o pgcluster.Order) error {
 	if err := l.dropInvalidCopies(ctx); err != nil {
 		return err
 	}
+	if err := l.storage.wal.ReserveTimelines(max(1, l.publisher.Report().Position.Timeline), o.Site.MinTimeline); err != nil {
+		return err
+	}
 	ready := l.isPrepared(names)
 	if !ready {
 		l.publisher.setStep("presetting synchronous_standby_names")
@@ -201,7 +204,7 @@ func (l *leader) promote(ctx context.Context, o pgcluster.Order) error {
 	}
 	_, err := l.state.save(func(s *savedState) {
 		s.Led, s.Recruited, s.Barrier, s.Open, s.Promoting = o.Stamp.Epoch, 0, 0, 0, true
-		s.Settings.Upstream = ""
+		s.Settings.Upstream, s.Settings.Source = "", ""
 	})
 	if err != nil {
 		return err

@@ -13,9 +13,9 @@ type memberList struct {
 	userSettings *pgconf.UserSettings
 }
 
-// member returns the member called id, and whether that member exists.
+// member returns the member of either site that is called id, and whether that member exists.
 func (ml *memberList) member(id pgcluster.NodeID) (pgcluster.Member, bool) {
-	members := ml.userSettings.Members()
+	members := ml.userSettings.MembersOfAllSites()
 	i := slices.IndexFunc(members, func(m pgcluster.Member) bool { return m.ID == id })
 	if i < 0 {
 		return pgcluster.Member{}, false
@@ -32,4 +32,12 @@ func (ml *memberList) peers() []pgcluster.NodeID {
 		}
 	}
 	return ids
+}
+
+// slotConsumers returns the peers and, if there is one, the other site. Each has a replication slot on this node.
+func (ml *memberList) slotConsumers() []pgcluster.NodeID {
+	if len(ml.userSettings.ClusterConfig().Remote) == 0 {
+		return ml.peers()
+	}
+	return append(ml.peers(), pgcluster.OtherSite)
 }

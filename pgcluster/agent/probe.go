@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -33,6 +34,7 @@ type observation struct {
 	delaying  bool   // a configured replay delay is holding back replay
 
 	written, flushed pgcluster.LSN // the walreceiver's positions
+	lastCommit       *time.Time    // the time of the last replayed commit, or nil
 }
 
 // observer probes the server for its role and WAL positions.
@@ -160,6 +162,7 @@ func (ob *observer) publishObservation(o observation, generation uint64) {
 		r.Lineage = o.lineage
 		r.Receiver.Streaming, r.Receiver.HeardAgo = o.receiver.Streaming, o.receiver.HeardAgo
 		r.Senders = o.senders
+		describeSite(r, o.lastCommit)
 		r.SyncNames = o.syncNames
 		if ob.state.get().Settings.Arming {
 			r.SyncNames = "" // the rule is not yet in effect for every backend
@@ -179,7 +182,8 @@ func (ob *observer) publishObservation(o observation, generation uint64) {
 
 // observeSQL returns, in this order: whether the server is in recovery; a primary's flush LSN and hexadecimal timeline; a
 // standby's receive and replay LSNs; synchronous_standby_names; whether a walreceiver streams; the seconds since its last
-// message; its written LSN; and whether a replay delay is holding back replay. The last column is checked only if $1 is true.
+// message; its written LSN; the time of the last replayed commit;
+// and whether a replay delay is holding back replay. The last column is checked only if $1 is true.
 const observeSQL = `
 SELECT pg_is_in_recovery(),
        CASE WHEN NOT pg_is_in_recovery() THEN pg_current_wal_flush_lsn()::text ELSE '0/0' END,
@@ -191,6 +195,7 @@ SELECT pg_is_in_recovery(),
        coalesce((SELECT extract(epoch FROM clock_timestamp() - last_msg_receipt_time)
                  FROM pg_stat_wal_receiver), 0)::float8,
        coalesce((SELECT written_lsn::text FROM pg_stat_wal_receiver), '0/0'),
+       pg_last_xact_replay_timestamp(),
        CASE WHEN $1 THEN EXISTS (SELECT FROM pg_stat_activity WHERE wait_event = 'RecoveryApplyDelay') ELSE false END`
 
 // observe queries the server for all fields of an observation.
@@ -213,7 +218,7 @@ func (ob *observer) observe(ctx context.Context, conn *pgx.Conn) (observation, e
 	self, _ := ob.members.member(ob.members.self)
 	b.Queue(observeSQL, self.Delay > 0).QueryRow(func(row pgx.Row) error {
 		return row.Scan(&recovering, &flushed, &timeline, &received, &replay,
-			&o.syncNames, &o.receiver.Streaming, &secondsSinceMessage, &written, &o.delaying)
+			&o.syncNames, &o.receiver.Streaming, &secondsSinceMessage, &written, &o.lastCommit, &o.delaying)
 	})
 	err := conn.SendBatch(ctx, &b).Close()
 	if err != nil {
@@ -311,6 +316,9 @@ func (ob *observer) scanSenders(rows pgx.Rows) ([]pgcluster.Sender, error) {
 		return nil, fmt.Errorf("read pg_stat_replication: %w", err)
 	}
 	led := ob.state.get().Led
+	if s := ob.state.get().Settings; s.IsRelay() {
+		led = s.Stream
+	}
 	var senders []pgcluster.Sender
 	for _, row := range found {
 		s := pgcluster.Sender{
@@ -320,7 +328,9 @@ func (ob *observer) scanSenders(rows pgx.Rows) ([]pgcluster.Sender, error) {
 			ReplayLag:    time.Duration(row.Lag * float64(time.Second)),
 		}
 		m, ok := ob.members.member(s.Node)
-		if !ok {
+		if strings.HasPrefix(row.Name, pgcluster.RelayPrefix) && row.Slot == pgcluster.SlotName(led, pgcluster.OtherSite) {
+			s.Node = pgcluster.OtherSite
+		} else if !ok {
 			continue
 		}
 		s.ReplayLag = max(0, s.ReplayLag-m.Delay) // an intentional delay is not lag

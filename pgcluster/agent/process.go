@@ -151,7 +151,7 @@ func (sv *server) launch(ctx context.Context) error {
 	if d, ok := dataDisk(sv.storage.disks()); ok && d.Scarce() {
 		sv.storage.freeReserve(ctx) // recovery needs disk space, and may then free some
 	}
-	if err := sv.postmaster.RemoveLocks(); err != nil {
+	if err := errors.Join(sv.postmaster.RemoveLocks(), sv.storage.wal.DropUnusedPlaceholders()); err != nil {
 		return err
 	}
 	if err := sv.prepareSettings(ctx); err != nil {
@@ -273,7 +273,7 @@ func (sv *server) refreshStopped(ctx context.Context, crashed bool, lastError st
 		}
 		r.Replayed, r.Delaying = 0, false
 		r.Receiver.Streaming, r.Receiver.HeardAgo = false, 0
-		r.Senders = nil
+		r.Senders, r.Site.Sender = nil, nil
 		r.SyncNames, r.Crowd, r.Locks = "", nil, nil
 		pgconf.Pending{}.Report(r)
 		r.LastError = lastError

@@ -53,7 +53,7 @@ func (rc *recruiter) recruit(ctx context.Context, o pgcluster.Order) error {
 		return err
 	}
 	if rc.postmaster.Server() == nil {
-		started, err := rc.recruitStopped(ctx, o.Stamp.Epoch)
+		started, err := rc.recruitStopped(ctx, o)
 		if !started {
 			return err
 		}
@@ -137,7 +137,7 @@ func (sv *server) mayBePrimary(ctx context.Context) (bool, error) {
 
 // recruitStopped recruits a stopped node. A former primary is recruited without a start. A standby is started detached
 // (without an upstream), so that it finds the end of its WAL. The result reports whether a standby was started.
-func (rc *recruiter) recruitStopped(ctx context.Context, epoch uint64) (bool, error) {
+func (rc *recruiter) recruitStopped(ctx context.Context, o pgcluster.Order) (bool, error) {
 	if err := rc.postmaster.KillOrphans(ctx); err != nil {
 		return false, err
 	}
@@ -145,9 +145,15 @@ func (rc *recruiter) recruitStopped(ctx context.Context, epoch uint64) (bool, er
 	if err != nil {
 		return false, err
 	}
+	if o.Site.Demote && d.role == pgcluster.RolePrimary {
+		d.role = pgcluster.RoleStandby
+		if _, err := rc.state.save(func(s *savedState) { s.Recruited = 0 }); err != nil { // until the end of the WAL is known
+			return false, err
+		}
+	}
 	switch d.role {
 	case pgcluster.RolePrimary:
-		_, err = rc.state.save(func(s *savedState) { s.Recruited = epoch })
+		_, err = rc.state.save(func(s *savedState) { s.Recruited = o.Stamp.Epoch })
 		return false, err
 	case pgcluster.RoleStandby:
 		rc.publisher.setStep("starting as a standby without an upstream")

@@ -147,6 +147,7 @@ func withoutVolatile(r pgcluster.Report) pgcluster.Report {
 	r.Position.LSN = 0
 	r.Replayed = 0
 	r.Receiver.HeardAgo = 0
+	r.Site.LastCommit, r.Site.Sender = time.Time{}, nil
 	r.Disks, r.Slots, r.Archive, r.Locks, r.DataBytes = scarceDisks(r.Disks), nil, nil, nil, 0
 	r.Senders = slices.Clone(r.Senders)
 	for i := range r.Senders {
@@ -187,6 +188,9 @@ func (s savedState) fillReport(r *pgcluster.Report) {
 	r.Restarted, r.Cloned = s.Restarted, s.Cloned
 	r.Upgrade.Last = max(s.Generation.ID, s.Prepared)
 	r.Receiver.Upstream = s.Settings.Upstream
+	if r.Site.Relays = 0; s.Settings.IsRelay() && s.Settings.Serving {
+		r.Site.Relays = s.Settings.Stream
+	}
 	r.CopiedSlots = slices.Concat(s.validCopies(), s.logicalSlotState().Synced)
 	r.FailoverSlots, r.OwnSlots = s.logicalSlotState().Failover, s.logicalSlotState().Own
 	if s.Settings.Upstream == "" {

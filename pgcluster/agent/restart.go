@@ -37,7 +37,7 @@ func (j *joiner) restart(ctx context.Context, o pgcluster.Order) error {
 	j.publisher.setStep("waiting to stream from " + string(s.Settings.Upstream))
 	bounded, cancel := context.WithTimeout(ctx, slots.Timeout)
 	defer cancel()
-	return j.awaitStreaming(bounded, s.Settings.Upstream, s.Settings.Stream)
+	return j.awaitStreaming(bounded, s.Settings.Upstream, s.Settings.UpstreamSlot(j.self))
 }
 
 // isOrMayBePrimary reports whether the node is a primary, is being promoted, or would start as a primary.

@@ -25,8 +25,7 @@ func (j *joiner) rewind(ctx context.Context, o pgcluster.Order) error {
 		return fmt.Errorf("prepare for pg_rewind: %w", err)
 	}
 	standby := exists(j.paths.standbySignal())
-	// pg_rewind reads the upstream's control file, which shows the new timeline only after a checkpoint.
-	if err := j.checkpointOn(ctx, o.Upstream); err != nil {
+	if err := j.prepareRewindSource(ctx, o); err != nil {
 		return err
 	}
 	if err := j.storage.saveDiverged(ctx, o); err != nil {
@@ -107,11 +106,11 @@ func (j *joiner) checkEpoch(ctx context.Context, o pgcluster.Order) error {
 	defer closeConn(ctx, conn)
 	var hasSlot, recovering bool
 	err = conn.QueryRow(ctx, "SELECT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = $1), pg_is_in_recovery()",
-		pgcluster.SlotName(o.Stamp.Epoch, j.self)).Scan(&hasSlot, &recovering)
+		o.UpstreamSlot()).Scan(&hasSlot, &recovering)
 	if err != nil {
 		return fmt.Errorf("query the replication slots of %s: %w", o.Upstream, err)
 	}
-	if !hasSlot || recovering {
+	if !hasSlot || recovering != cascades(o) {
 		return fmt.Errorf("cannot rewind from %s in epoch %d: %w", o.Upstream, o.Stamp.Epoch, errEpochEnded)
 	}
 	return nil

@@ -45,7 +45,7 @@ const copyTimeout = 30 * time.Second
 // syncCopies advances a standby's logical slot copies to the positions of the primary's slots, and saves which copies
 // are safe to keep after a promotion.
 func (k *slotManager) syncCopies(ctx context.Context) error {
-	if !k.userSettings.Node().CopiesSlots() {
+	if !k.copiesSlots() {
 		return k.forgetCopies()
 	}
 	ctx, cancel := context.WithTimeout(ctx, copyTimeout)
@@ -95,7 +95,7 @@ func (k *slotManager) fetchCopies(ctx context.Context) {
 	var err error
 	switch n := k.userSettings.Node(); {
 	case n.Version.DecodesOnStandby && n.Decodes(): // the slots belong to PostgreSQL's slot synchronization or to a client
-	case !n.CopiesSlots():
+	case !k.copiesSlots():
 		err = k.slots.RemoveCopies(ctx)
 	case st.Settings.Upstream != "": // a standby without an upstream may be promoted, and promote drops the invalid copies
 		previous := slots.Copies{Good: st.validCopies(), Epoch: st.Settings.Stream}

@@ -107,8 +107,12 @@ func (k *slotManager) retainWAL(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*slots.Timeout)
 	defer cancel()
 	s := k.state.get().Settings
+	epoch, upstreamEpoch := s.Stream+1, s.Stream
+	if s.IsRelay() { // the other members stream through a relay's slots
+		epoch, upstreamEpoch = s.Stream, s.SourceEpoch
+	}
 	err := k.local.run(ctx, k.dialer, "", func(ctx context.Context, conn *pgx.Conn) error {
-		if err := k.slots.Retain(ctx, conn, s.Stream+1); err != nil || k.userSettings.Node().CopiesSlots() {
+		if err := k.slots.Retain(ctx, conn, epoch); err != nil || k.copiesSlots() {
 			return err
 		}
 		return k.slots.DropCopies(ctx, conn)
@@ -118,14 +122,17 @@ func (k *slotManager) retainWAL(ctx context.Context) error {
 	}
 	var progress slots.Progress
 	err = k.upstream.run(ctx, k.dialer, s.Upstream, func(ctx context.Context, primary *pgx.Conn) (err error) {
-		progress, err = slots.ReadProgress(ctx, primary, s.Stream)
+		progress, err = slots.ReadProgress(ctx, primary, upstreamEpoch)
 		return err
 	})
 	if err != nil {
 		return err
 	}
+	if s.IsRelay() {
+		progress.Hold(k.userSettings.Members())
+	}
 	return k.local.run(ctx, k.dialer, "", func(ctx context.Context, conn *pgx.Conn) error {
-		return k.slots.Release(ctx, conn, s.Stream+1, progress, k.publisher.Report().Replayed)
+		return k.slots.Release(ctx, conn, epoch, progress, k.publisher.Report().Replayed)
 	})
 }
 

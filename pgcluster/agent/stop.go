@@ -43,6 +43,11 @@ func (rc *recruiter) stopGracefully(ctx context.Context, o pgcluster.Order) erro
 			return err
 		}
 	}
+	if isPrimary && !o.Site.HandOver {
+		if err := rc.disconnectOtherSite(ctx); err != nil {
+			return err
+		}
+	}
 	rc.publisher.setStep("stopping PostgreSQL")
 	deadline := time.Now().Add(stopOrderTimeout)
 	if isPrimary {

@@ -123,6 +123,10 @@ func (s server) command(ctx context.Context) (*exec.Cmd, *os.File, error) {
 // recoverAndRun runs recovery, calls do once the server is a primary, and shuts the server down cleanly. If do is nil,
 // it waits for a server that shuts down by itself at its target.
 func (s server) recoverAndRun(ctx context.Context, do func(context.Context) error) error {
+	// The promotion of a site leaves unused timeline numbers, and the restored data must not take one of them.
+	if err := wal.In(s.data, s.owner).ReserveTimelines(s.plan.target.Timeline, s.plan.newestTimeline()); err != nil {
+		return err
+	}
 	cmd, log, err := s.command(ctx)
 	if err != nil {
 		return err

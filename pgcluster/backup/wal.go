@@ -63,7 +63,9 @@ func (r *Runner) backfillWAL(ctx context.Context, s source, l pgcluster.Lineage)
 	}
 	var names []string
 	for t := pgcluster.Timeline(2); t <= l.Current(); t++ {
-		names = append(names, historyFile(t))
+		if !dir.IsPlaceholder(historyFile(t)) { // The other site may archive a real timeline with this number.
+			names = append(names, historyFile(t))
+		}
 	}
 	if b, err := c.current().backups.For(pgcluster.RestoreTarget{}, l, nil); err == nil { // without a backup, no segments are needed
 		var unarchived []string

@@ -169,7 +169,7 @@ func (n *node) connect(ctx context.Context) (*session, error) {
 // warmUp prepares the statements and queries the timeline, so that later work need not wait for either. It returns an
 // error only if the session has become unusable.
 func (n *node) warmUp(ctx context.Context, s *session) error {
-	ctx, cancel := context.WithTimeout(ctx, prepareTimeout)
+	ctx, cancel := context.WithTimeout(ctx, 2*n.config.ConnectTimeout)
 	defer cancel()
 	err := s.loadTimeline(ctx)
 	if err == nil && n.prepare != nil {

@@ -47,6 +47,9 @@ type Options struct {
 
 	Lease Lease // nil disables the lease check
 
+	// IsRemote reports whether a member is in another site, and therefore needs longer timeouts. IsRemote may be nil.
+	IsRemote func(pgcluster.NodeID) bool
+
 	// Standbys returns the standbys that stream from the target's primary, in order of preference for reads. If
 	// Standbys is nil, all reads run on the primary.
 	Standbys func(context.Context, Target) []pgcluster.NodeID

@@ -20,10 +20,10 @@ import (
 )
 
 const (
-	connectTimeout  = time.Second
-	prepareTimeout  = 2 * time.Second
-	closeTimeout    = 500 * time.Millisecond
-	deadPeerTimeout = 3 * time.Second // a connection is closed if data or keepalives go unacknowledged for this long
+	connectTimeout       = time.Second
+	remoteConnectTimeout = 4 * time.Second
+	closeTimeout         = 500 * time.Millisecond
+	deadPeerTimeout      = 3 * time.Second // a connection is closed if data or keepalives go unacknowledged for this long
 )
 
 var errNoCancel = errors.New("refusing to dial this connection again, because the pool never sends cancel requests")
@@ -44,6 +44,11 @@ func connConfig(m pgcluster.Member, o Options) (*pgx.ConnConfig, error) {
 	config.ConnectTimeout = connectTimeout
 	config.RuntimeParams = pgcluster.SessionSettings("xpd-pool") // replaces any parameters from the environment
 	config.AfterConnect = PinSettings
+	if o.IsRemote != nil && o.IsRemote(m.ID) {
+		config.ConnectTimeout = remoteConnectTimeout
+		// Keepalives do not detect a lost link while the server has unacknowledged data, and the session may hold locks.
+		config.RuntimeParams["tcp_user_timeout"] = "15s"
+	}
 	return config, nil
 }
 

@@ -45,7 +45,7 @@ func (c *UserSettings) Budget(changes spec.Settings) connbudget.Budget {
 		}
 	}
 	// A changed value counts even if ALTER SYSTEM hides the value, because ALTER SYSTEM RESET would reveal it unchecked.
-	return computeBudget(len(c.Members()), defaultBudgetSettings(), c.applyAlterSystem(settings), changed)
+	return computeBudget(len(c.MembersOfAllSites()), defaultBudgetSettings(), c.applyAlterSystem(settings), changed)
 }
 
 // checkBudget rejects proposed settings that leave no connection for applications. It accepts any improvement.
@@ -78,7 +78,7 @@ func (c *UserSettings) PlanAdoptionBudget(f Foreign) AdoptionBudget {
 	maps.Copy(files, commandLine)
 	maps.DeleteFunc(files, func(name, value string) bool { return !isAdoptableSetting(name, value) })
 	delete(system, connbudget.Max) // see ResetSystemMaxConnections
-	nodes, wanted := len(c.Members()), c.Wanted()
+	nodes, wanted := len(c.MembersOfAllSites()), c.Wanted()
 	overhead := computeBudget(nodes, defaultBudgetSettings(), files, wanted, system).Overhead()
 	plan.Adopted = max(plan.Before.ForApplications()+overhead, computeBudget(nodes, defaultBudgetSettings()).Max)
 	files[connbudget.Max] = strconv.Itoa(plan.Adopted)

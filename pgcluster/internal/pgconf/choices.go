@@ -124,6 +124,11 @@ func (c *UserSettings) ClusterConfig() pgcluster.Config {
 	return c.clusterConfig
 }
 
+// MembersOfAllSites returns the members and the nodes of the other site, all of which connect to this node's server.
+func (c *UserSettings) MembersOfAllSites() []pgcluster.Member {
+	return slices.Concat(c.Members(), c.ClusterConfig().Remote)
+}
+
 // Members returns the members that are known now.
 func (c *UserSettings) Members() []pgcluster.Member {
 	if members := c.ClusterConfig().Members; len(members) > 0 {
@@ -160,7 +165,7 @@ func (c *UserSettings) AdoptedWithValidRules() *Adopted {
 // Node returns the node's configuration for the next start.
 func (c *UserSettings) Node() Node {
 	n, chosen := c.opts.Node, c.nextStartSettings()
-	n.Members, n.HBA = c.Members(), c.usableRules()
+	n.Members, n.Remote, n.HBA = c.Members(), c.ClusterConfig().Remote, c.usableRules()
 	if self, known := c.opts.Node.Member(n.ID); known {
 		n.Listen = self
 	}

@@ -18,10 +18,10 @@ func (n Node) senderTimeout() string {
 	return cmp.Or(n.Settings[name], pgcluster.ReceiverSessionSettings()[name])
 }
 
-// primaryConninfo returns primary_conninfo for upstream. It contains no password. libpq reads the passfile on every
+// primaryConninfo returns primary_conninfo for the upstream of s. It contains no password. libpq reads the passfile on every
 // attempt, so removing that file keeps the node from reconnecting.
-func (n Node) primaryConninfo(upstream pgcluster.NodeID) string {
-	m, ok := n.Member(upstream)
+func (n Node) primaryConninfo(s Ordered) string {
+	m, ok := n.Member(s.Upstream)
 	if !ok {
 		return ""
 	}
@@ -41,6 +41,9 @@ func (n Node) primaryConninfo(upstream pgcluster.NodeID) string {
 		"port":                strconv.Itoa(m.PGPort),
 		"tcp_user_timeout":    "3000",
 		"user":                ReplicationRole,
+	}
+	if s.IsRelay() {
+		params["application_name"] = pgcluster.RelayName(s.Stream, n.ID)
 	}
 	if n.Version.SyncsSlots { // Set dbname even without failover slots, because a later change would interrupt streaming.
 		params["dbname"] = syncDatabase

@@ -89,7 +89,7 @@ func HostNames(members []pgcluster.Member) []string {
 // because PostgreSQL matches a name only if the reverse lookup of the client's address returns exactly that name.
 func (n Node) memberAddresses() []string {
 	var addrs []string
-	for _, m := range n.Members {
+	for _, m := range slices.Concat(n.Members, n.Remote) {
 		ip, err := netip.ParseAddr(m.Host)
 		switch {
 		case m.Host == "localhost":

@@ -30,8 +30,11 @@ func (n Node) CopiesSlots() bool {
 // logicalSlotSettings returns the settings that logical slots need. s holds the upstream and the sync set that the
 // failover controller has chosen.
 func (n Node) logicalSlotSettings(s Ordered) map[string]string {
+	if s.IsRelay() { // A lost standby site must not keep the primary from removing dead rows.
+		return map[string]string{"hot_standby_feedback": "off"}
+	}
 	settings := map[string]string{}
-	syncs := n.Version.SyncsSlots && n.Decodes() && n.LogicalSlots.Failover
+	syncs := n.Version.SyncsSlots && n.Decodes() && n.LogicalSlots.Failover && s.Source == ""
 	if syncs || n.LogicalSlots.Own || n.CopiesSlots() {
 		settings["hot_standby_feedback"] = "on" // The primary must retain the catalog rows that the slots need.
 	}

@@ -30,6 +30,23 @@ type Ordered struct {
 	Writable bool             `json:"writable"` // sessions are read-write by default
 	Locked   bool             `json:"locked"`   // neither the service role nor applications can log in over TCP
 	Arming   bool             `json:"arming"`   // synchronous replication was just enabled, and some sessions may not wait yet
+
+	Source      pgcluster.NodeID `json:"source,omitempty"`       // in a standby site, the primary of the active site
+	SourceEpoch uint64           `json:"source_epoch,omitempty"` // the active site's epoch of that primary
+}
+
+// IsRelay reports whether the node streams from the other site. Stream is then the epoch of the slots that the node serves.
+func (s Ordered) IsRelay() bool { return s.Upstream != "" && s.Upstream == s.Source }
+
+// UpstreamSlot returns the replication slot through which node streams, or "" if the node is detached.
+func (s Ordered) UpstreamSlot(node pgcluster.NodeID) string {
+	switch {
+	case s.Upstream == "":
+		return ""
+	case s.IsRelay():
+		return pgcluster.SlotName(s.SourceEpoch, pgcluster.OtherSite)
+	}
+	return pgcluster.SlotName(s.Stream, node)
 }
 
 // Detached returns the configuration of a standby without an upstream.
@@ -40,6 +57,7 @@ type Node struct {
 	ID               pgcluster.NodeID
 	Version          pgcluster.Version
 	Members          []pgcluster.Member
+	Remote           []pgcluster.Member      // the nodes of the other site
 	Listen           pgcluster.Member        // this node's address at startup, which Members may not have yet; if zero, Members applies
 	Hosts            map[string][]netip.Addr // resolved addresses of the members' host names
 	Settings         map[string]string       // user-chosen settings
@@ -52,13 +70,14 @@ type Node struct {
 	SocketDir        string                  // directory of the Unix socket
 }
 
-// Member returns the member called id.
+// Member returns the member called id, in either site.
 func (n Node) Member(id pgcluster.NodeID) (pgcluster.Member, bool) {
-	i := slices.IndexFunc(n.Members, func(m pgcluster.Member) bool { return m.ID == id })
+	members := slices.Concat(n.Members, n.Remote)
+	i := slices.IndexFunc(members, func(m pgcluster.Member) bool { return m.ID == id })
 	if i < 0 {
 		return pgcluster.Member{}, false
 	}
-	return n.Members[i], true
+	return members[i], true
 }
 
 // maxConninfo is the maximum length of primary_conninfo. The walreceiver silently truncates a longer value and connects
@@ -72,7 +91,7 @@ func (n Node) Check() error {
 		return fmt.Errorf("the directory path %s contains a comma, which PostgreSQL would read as a list separator: choose another --dir", n.Dir)
 	}
 	for _, m := range n.Members {
-		if over := len(n.primaryConninfo(m.ID)) - maxConninfo; over > 0 {
+		if over := len(n.primaryConninfo(Ordered{Upstream: m.ID})) - maxConninfo; over > 0 {
 			return fmt.Errorf("the directory path %s makes PostgreSQL's primary_conninfo too long by %d characters, "+
 				"because the path appears there several times: choose a shorter --dir", n.Dir, over)
 		}

@@ -27,8 +27,8 @@ func (n Node) PostgreSQLConf(s Ordered) string {
 		"default_transaction_read_only": onOff(!s.Writable),
 		"listen_addresses":              self.Host,
 		"port":                          strconv.Itoa(self.PGPort),
-		"primary_conninfo":              n.primaryConninfo(s.Upstream),
-		"primary_slot_name":             n.primarySlot(s),
+		"primary_conninfo":              n.primaryConninfo(s),
+		"primary_slot_name":             s.UpstreamSlot(n.ID),
 		"restore_command":               "",
 		"synchronous_standby_names":     s.Sync,
 		"unix_socket_directories":       n.SocketDir,
@@ -99,14 +99,6 @@ func (n Node) Guarded() []string {
 		}
 	}
 	return names
-}
-
-// primarySlot returns the name of this node's slot on the upstream.
-func (n Node) primarySlot(s Ordered) string {
-	if s.Upstream == "" {
-		return ""
-	}
-	return pgcluster.SlotName(s.Stream, n.ID)
 }
 
 func quoteSetting(v string) string {

@@ -41,6 +41,13 @@ func ReadProgress(ctx context.Context, primary *pgx.Conn, epoch uint64) (Progres
 	return progress, err
 }
 
+// Hold makes Release leave the slots of the given members alone, because those members stream through them.
+func (p Progress) Hold(members []pgcluster.Member) {
+	for _, m := range members {
+		p.needed[m.ID] = 0
+	}
+}
+
 // LatestCheckpoint returns the location and the redo location of a server's latest checkpoint.
 func LatestCheckpoint(ctx context.Context, conn *pgx.Conn) (at, redo pgcluster.LSN, err error) {
 	var texts [2]string

@@ -99,3 +99,8 @@ func (b *backups) Keep(ctx context.Context, path string) error { return b.runner
 func (b *backups) Clone(ctx context.Context, data string, l pgcluster.Lineage, progress func(string)) error {
 	return b.runner.Clone(ctx, data, l, progress)
 }
+
+// FetchWAL lets a node of a standby site catch up from the backup repositories.
+func (b *backups) FetchWAL(ctx context.Context, l pgcluster.Lineage, from pgcluster.LSN) (int, error) {
+	return b.runner.FetchWAL(ctx, l, from)
+}

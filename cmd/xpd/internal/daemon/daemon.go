@@ -79,6 +79,7 @@ type daemon struct {
 	panics       *panics.Recorder   // reports the panics of workers outside cluster control
 	endpoints    *endpoints.Manager // nil if the endpoints are disabled
 	refusedMove  atomic.Pointer[finding.Finding]
+	sites        sites
 	protection
 }
 
@@ -122,6 +123,7 @@ func Run(ctx context.Context, o Options) error {
 	}
 	known, _ := d.raft.State()
 	d.membership.state.Store(&known)
+	d.initSiteLink()
 	d.initController()
 	o.Registry.MustRegister(clusterapi.Findings(d.clusterOptions()), clusterapi.BackupMetrics(d.raft.State))
 	o.Logger.InfoContext(ctx, "started", "http", self.HTTPAddr(), "raft", self.RaftAddr(), "postgres", self.PGAddr(), "health", o.HealthListen)
@@ -140,7 +142,7 @@ func Run(ctx context.Context, o Options) error {
 		{"throttle", d.runThrottle},
 		{"tasks", d.tasks.Run},
 		{"backups", d.backups.run},
-	}, d.serverStages(listeners), []stage{
+	}, d.siteStages(), d.serverStages(listeners), []stage{
 		{"controller", d.controller.Run},
 		{"notify", d.dispatcher.Run}, // Stops early so that it does not report this node's own shutdown.
 		{"addresses", addressAnnouncer{self: self, listed: o.Members, raft: d.raft, nodeDir: d.nodeDir, nodes: d.nodes, log: o.Logger, refusal: &d.refusedMove}.run},
@@ -159,7 +161,7 @@ func (d *daemon) initCluster() (err error) {
 		Members: d.Members, Database: agent.Database, User: agent.ServiceRole, Password: d.Secret.Password(pgcluster.PasswordService),
 		TLS:     d.clientTLS(),
 		Prepare: pgstore.Prepare, MinConns: minConns, MaxConns: maxConns, MaxWaiting: maxWaiting,
-		Lease: d.lease, Standbys: newStandbyLister(d),
+		Lease: d.lease, Standbys: newStandbyLister(d), IsRemote: d.isInOtherSite,
 		Logger: d.Logger, Registry: d.Registry,
 	})
 	d.database = database{pools: d.pools, member: d.member, password: d.Secret.Password(pgcluster.PasswordService), tls: d.clientTLS(), prepared: make(chan struct{})}
@@ -197,10 +199,10 @@ func (d *daemon) initAgent() error {
 	return nil
 }
 
-// member looks up a member in the Raft state.
+// member looks up a node of either site in the Raft state.
 func (d *daemon) member(id pgcluster.NodeID) (pgcluster.Member, bool) {
 	s, _ := d.raft.State()
-	return s.Member(id)
+	return s.MemberOfAnySite(id)
 }
 
 // initExperiments creates the experiment service, sinks, feeds, models and background tasks.
@@ -224,7 +226,7 @@ func (d *daemon) initExperiments() (err error) {
 // initController creates the failover controller. The Raft store must be open.
 func (d *daemon) initController() {
 	d.controller = controller.New(controller.Options{
-		Self: d.Node, Members: d.Members, Policy: d.policy, Log: d.raft, Leadership: d.raft, Group: d.raft,
+		Self: d.Node, Members: d.Members, Policy: d.policy, Log: d.raft, Leadership: d.raft, Group: d.raft, Site: d.sites.link.View,
 		// ShortCut calls this node's agent directly, and reaches the other nodes over the network.
 		Nodes:  controller.ShortCut(d.Node, d.newReportingAgent(), mixedReleaseNodes{d.nodes}),
 		Logger: d.Logger, Registry: d.Registry,
@@ -272,7 +274,7 @@ func (d *daemon) clusterOptions() clusterapi.Options {
 		Transport: client.NodeTransport(d.clientTLS()), Secure: d.certs != nil,
 		Logger: d.Logger, State: d.raft.State, View: d.controller.View, Leader: d.raft.Leader,
 		Servers: d.raft.Servers, Change: d.controller.Change, Identify: d.nodes.IdentityAt, Lost: d.pools.Lost, Lease: d.lease, Ready: d.checkHealth,
-		RunningSettings: d.agent.RunningSettings, Folder: d.knownDirID,
+		RunningSettings: d.agent.RunningSettings, Folder: d.knownDirID, SiteLink: d.sites.link,
 	}
 }
 

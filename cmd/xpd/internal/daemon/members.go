@@ -104,13 +104,14 @@ func (d *daemon) followState(ctx context.Context) error {
 			return &RestoredError{state.Restored}
 		}
 		restored = max(restored, state.Restored)
-		open := state.Primary.Access == failover.AccessOpen && state.Restored == restored
+		writer, open := state.Writer()
+		open = open && state.Restored == restored
 		served = served || open
 		d.membership.state.Store(&state)
 		if len(state.Members) > 0 {
 			d.membership.compare.Do(func() { d.compareMembers(ctx, state) })
 			d.nodes.SetMembers(state.Members)
-			d.pools.SetMembers(state.Members)
+			d.pools.SetMembers(slices.Concat(state.Members, state.PeerMembers()))
 			d.agent.Configure(state.ConfigOf(d.Node))
 			d.agent.Upgrading(state.UpgradeGoal())
 		}
@@ -121,7 +122,7 @@ func (d *daemon) followState(ctx context.Context) error {
 			break
 		}
 		d.pools.Retarget(pool.Target{
-			Node: state.Primary.Node, Epoch: state.Primary.Epoch, Open: open,
+			Node: writer, Epoch: state.Primary.Epoch, Open: open,
 			Timeline: state.Lineage.Current(),
 		})
 		select {

@@ -31,9 +31,10 @@ type Options struct {
 	// Restored is a known lower bound of failover.State.Restored; see [RestoredError].
 	Restored uint64
 
-	SingleNode bool // a new cluster starts in single-node mode; Members lists only this node
-	ListenAll  bool // serve HTTP and the endpoints on all addresses of the host
-	Container  bool // fit PostgreSQL's default settings to a container, at every start
+	StandbySite string // a new cluster starts as the standby site with this name
+	SingleNode  bool   // a new cluster starts in single-node mode; Members lists only this node
+	ListenAll   bool   // serve HTTP and the endpoints on all addresses of the host
+	Container   bool   // fit PostgreSQL's default settings to a container, at every start
 
 	PGBin        string            // directory of PostgreSQL's binaries; empty to search for them
 	PGMajor      int               // PostgreSQL version to use while the node has no data; 0 means the newest

@@ -114,7 +114,7 @@ func (d *daemon) isKnownHostName(name string) bool {
 	hasHost := func(m pgcluster.Member) bool { return isName(m.Host) }
 	state := d.membership.state.Load()
 	return slices.ContainsFunc(d.HostNames, isName) || slices.ContainsFunc(d.Members, hasHost) ||
-		state != nil && slices.ContainsFunc(state.Members, hasHost) ||
+		state != nil && (slices.ContainsFunc(state.Members, hasHost) || slices.ContainsFunc(state.PeerMembers(), hasHost)) ||
 		d.certs != nil && d.certs.IsValidFor(name)
 }
 

@@ -37,6 +37,7 @@ func (a reportingAgent) Changed(ctx context.Context, after uint64) pgcluster.Rep
 	// trials of PostgreSQL settings (Tries), and major upgrades.
 	r.AnyName, r.Roster, r.Tries, r.Upgrades = true, true, true, true
 	r.Releases, r.StoresResults = true, true
+	d.describeSite(&r.Site)
 	latencies := d.requestStats.lastSecond(time.Now())
 	r.Latencies, r.Jobs = latencies.Trim(), d.throttle.Status().Jobs
 	r.Backups, r.LatestErasure = d.backups.status(), d.erasures.Latest()

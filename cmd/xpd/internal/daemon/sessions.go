@@ -22,7 +22,7 @@ func openSessions(ctx context.Context, d *daemon) (*session.Store, error) {
 			}
 			members := d.Members
 			if state, _ := d.raft.State(); len(state.Members) > 0 {
-				members = state.Members
+				members = slices.Concat(state.Members, state.PeerMembers())
 			}
 			return slices.DeleteFunc(slices.Clone(members), func(m pgcluster.Member) bool { return m.ID == d.Node })
 		},

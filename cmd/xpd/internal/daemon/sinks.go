@@ -50,6 +50,9 @@ func sinkRoutes(d *daemon) route.Table {
 func classifyTerm(s failover.State, t outbox.Term) outbox.Past {
 	ours := slices.ContainsFunc(s.Epochs, func(e failover.Epoch) bool { return e.Epoch == t.Epoch && e.Timeline == pgcluster.Timeline(t.Timeline) })
 	lost := slices.ContainsFunc(s.History, func(e failover.Event) bool { return e.Lost != nil && e.Epoch > t.Epoch })
+	if timeline := pgcluster.Timeline(t.Timeline); s.Site != nil { // The term may be one of the other site.
+		ours, lost = ours || s.Lineage.Has(timeline), lost || timeline < s.Site.LossBefore
+	}
 	switch {
 	case !ours:
 		return outbox.Foreign

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/failover/controller"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/pool"
@@ -19,6 +20,9 @@ const maxBacklog = 16 << 20
 // the primary that the pool.Target names. Delayed standbys are excluded.
 func newStandbyLister(d *daemon) func(context.Context, pool.Target) []pgcluster.NodeID {
 	return func(ctx context.Context, t pool.Target) []pgcluster.NodeID {
+		if s, _ := d.raft.State(); s.IsStandbySite() {
+			return readableInStandbySite(d.Node, s, d.controller.View())
+		}
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
 		r, err := controller.ShortCut(d.Node, d.newReportingAgent(), d.nodes).Report(ctx, t.Node, 0, 0)
@@ -43,4 +47,13 @@ func readableStandbys(primary pgcluster.Report) []pgcluster.NodeID {
 		out[i] = s.Node
 	}
 	return out
+}
+
+// readableInStandbySite returns this node and the relay, if they stream, so that long reads do not cross the link between sites.
+func readableInStandbySite(self pgcluster.NodeID, s failover.State, v failover.View) []pgcluster.NodeID {
+	return slices.DeleteFunc(slices.Compact([]pgcluster.NodeID{self, s.Site.Relay}), func(id pgcluster.NodeID) bool {
+		r := v.Reports[id].Report
+		m, _ := s.Member(id)
+		return m.Delay > 0 || !r.Receiver.Streaming || r.Followed != s.Primary.Epoch || r.Position.Timeline != s.Lineage.Current()
+	})
 }

@@ -78,7 +78,7 @@ func newRouter(kind pgcluster.EndpointKind, self pgcluster.NodeID, maxLag time.D
 
 func (r *router) chooseRoute(o Observation) route {
 	r.trustUntil = max(r.trustUntil, o.View.Now+o.LeaseLeft)
-	if o.HasLeader && o.State.Primary.Access != failover.AccessOpen {
+	if _, open := o.State.Writer(); o.HasLeader && !open {
 		r.trustUntil = max(r.trustUntil, o.View.Now+leaseGrace)
 	}
 	switch {
@@ -95,6 +95,9 @@ func (r *router) chooseRoute(o Observation) route {
 }
 
 func routeToPrimary(o Observation) route {
+	if o.State.IsStandbySite() {
+		return routeToOtherSite(o)
+	}
 	primary, op := o.State.Primary, o.State.Op
 	member, known := o.State.Member(primary.Node)
 	open := known && primary.Access == failover.AccessOpen
@@ -108,6 +111,19 @@ func routeToPrimary(o Observation) route {
 		return route{action: actionHold}
 	}
 	return route{action: actionServe, target: target{member, primary.Epoch}}
+}
+
+// routeToOtherSite connects the clients of a standby site to the primary of the active site.
+func routeToOtherSite(o Observation) route {
+	source := o.State.Site.Source
+	member, known := o.State.MemberOfAnySite(source.Node)
+	switch {
+	case known && source.Open:
+		return route{action: actionServe, target: target{member, source.Epoch}}
+	case o.State.Site.Removed || o.View.Now-o.View.Site.At >= failover.SiteSilence:
+		return route{reason: "this standby site has no contact with an active site"}
+	}
+	return route{action: actionHold}
 }
 
 func longestDrain(v failover.View) (longest time.Duration) {
@@ -138,7 +154,7 @@ func (r *router) routeToStandby(o Observation) route {
 		r.returnAt = o.View.Now + rebalanceAfter
 	}
 	switch {
-	case len(o.State.Members) == 1:
+	case len(o.State.Members) == 1 && !o.State.IsStandbySite():
 		return route{reason: "a single node has no standby", isUnused: true}
 	case len(best) == 0:
 		return route{reason: "no reachable standby lags by less than " + r.maxLag.String()}
@@ -170,7 +186,10 @@ func (r *router) measureLag(o Observation) {
 	seen := o.View.Reports[primary.Node]
 	sample := walSample{seen.At - seen.Report.AnsweredAgo, seen.Report.Position.LSN}
 	isValid := seen.Report.Running() && seen.Report.Open == primary.Epoch
-	if o.View.Now-seen.At > time.Second {
+	if peer := o.View.Site.Report; o.State.IsStandbySite() && peer != nil {
+		furthest, known := peer.Furthest()
+		sample, isValid = walSample{o.View.Site.At, furthest.Position.LSN}, known && peer.Source == o.State.Site.Source
+	} else if o.View.Now-seen.At > time.Second {
 		sample, isValid = sampleSyncSet(o)
 	}
 	if isValid && (len(r.samples) == 0 || sample.at > r.samples[len(r.samples)-1].at) {

@@ -1,0 +1,130 @@
+package daemon
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/sitelink"
+	"github.com/xpd-platform/xpd/experiment/pgstore"
+	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/internal/credentials"
+	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/pgcluster"
+)
+
+// hostConfigInterval is the time between two reads of the files that another site must match.
+const hostConfigInterval = 2 * time.Second
+
+// sites holds a node's components for a second site.
+type sites struct {
+	link       *sitelink.Link
+	hostConfig atomic.Pointer[[]string] // see listHostConfig
+}
+
+// initSiteLink creates the link to the other site. The Raft store must be open.
+func (d *daemon) initSiteLink() {
+	d.sites.hostConfig.Store(new(d.listHostConfig()))
+	d.sites.link = sitelink.New(sitelink.Options{Log: d.raft, Poll: d.nodes.PollSite, Logger: d.Logger, OnReport: func(ctx context.Context) {
+		d.stopDeposedPrimary(ctx)
+		d.controller.Wake()
+	}})
+}
+
+func (d *daemon) siteStages() []stage {
+	return []stage{{"site link", d.sites.link.Run}, {"host configuration", d.watchHostConfig}, {"site losses", d.invalidateAfterSiteLoss}}
+}
+
+// stopDeposedPrimary stops the local primary if the other site was promoted. It does not wait for Raft, because a primary can
+// accept writes without a Raft majority.
+func (d *daemon) stopDeposedPrimary(ctx context.Context) {
+	s, _ := d.raft.State()
+	r := d.agent.Report()
+	if !s.IsDeposed(d.sites.link.Term()) || r.Role != pgcluster.RolePrimary || r.Down() || r.Order.Kind == pgcluster.OrderStop {
+		return
+	}
+	order := pgcluster.Order{Node: d.Node, Kind: pgcluster.OrderStop, Stamp: r.Pledged, SystemID: s.SystemID, Site: pgcluster.SiteOrder{HandOver: true}}
+	order.Stamp.Index++
+	d.Logger.WarnContext(ctx, "stopping the primary, because the other site was promoted", "error", d.agent.Submit(ctx, order))
+}
+
+// invalidateAfterSiteLoss makes all nodes and edges drop their cached assignments and exposures after the forced promotion of a
+// site, because the database may no longer have those rows. It runs until ctx ends.
+func (d *daemon) invalidateAfterSiteLoss(ctx context.Context) error {
+	for handled := pgcluster.Timeline(0); ctx.Err() == nil; {
+		s, index := d.raft.State()
+		var retry <-chan time.Time
+		if s.Site != nil && s.Site.LossBefore != handled && s.Primary.Node == d.Node {
+			if err := pgstore.InvalidateAllCaches(ctx, d.service.Store); err == nil {
+				handled = s.Site.LossBefore
+			} else if ctx.Err() == nil {
+				d.Logger.WarnContext(ctx, "cannot invalidate the caches after the promotion of a site, will retry", "error", err)
+				retry = time.After(time.Second)
+			}
+		}
+		select {
+		case <-ctx.Done():
+		case <-d.raft.Changed(index):
+		case <-retry:
+		}
+	}
+	return nil
+}
+
+// describeSite adds this node's knowledge about sites to its report.
+func (d *daemon) describeSite(site *pgcluster.NodeSite) {
+	site.Supported, site.Standby, site.Connected, site.Term = true, d.StandbySite, d.sites.link.IsConnected(), d.sites.link.Term()
+	if s, _ := d.raft.State(); s.Site != nil {
+		site.Provides = *d.sites.hostConfig.Load()
+	}
+}
+
+func (d *daemon) watchHostConfig(ctx context.Context) error {
+	poll.Every(ctx, hostConfigInterval, 0, func(context.Context) {
+		if s, _ := d.raft.State(); s.Site != nil {
+			d.sites.hostConfig.Store(new(d.listHostConfig()))
+		}
+	})
+	return nil
+}
+
+// listHostConfig names the configuration that this host has, and that xpd cannot copy to another site. It reveals no secret.
+func (o Options) listHostConfig() []string {
+	var items []string
+	keys, _ := credentials.Read(o.Keys) // An unreadable file provides nothing.
+	for _, name := range keys.Names() {
+		items = append(items, "credential "+name)
+	}
+	tokens, _ := access.ReadFile(o.TokenFile)
+	for _, t := range tokens {
+		items = append(items, fmt.Sprintf("token file's line for %s (checksum %.6s)", t.Name, o.Secret.Password("token "+t.String())))
+	}
+	for _, r := range o.Notify {
+		items = append(items, "notification receiver "+r.Name)
+	}
+	for _, origin := range o.Origins {
+		items = append(items, "flag --allow-origin "+origin)
+	}
+	for flag, isSet := range map[string]bool{"--endpoints": o.Endpoints.Enabled, "--oidc-issuer": o.OIDC.Client != nil, "--sign-in-proxy": o.Proxy != nil} {
+		if isSet {
+			items = append(items, "flag "+flag)
+		}
+	}
+	slices.Sort(items)
+	return items
+}
+
+// isInOtherSite reports whether id is a node of the other site.
+func (d *daemon) isInOtherSite(id pgcluster.NodeID) bool {
+	s := d.membership.state.Load()
+	return s != nil && slices.ContainsFunc(s.PeerMembers(), func(m pgcluster.Member) bool { return m.ID == id })
+}
+
+// forwardToActiveSite is middleware with which a standby site sends changes to the active site.
+func (d *daemon) forwardToActiveSite(next http.Handler) http.Handler {
+	return sitelink.Forwarder{Link: d.sites.link, Local: next, Guard: d.guard, Transport: client.NodeTransport(d.clientTLS()), Secure: d.certs != nil}
+}

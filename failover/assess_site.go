@@ -1,0 +1,121 @@
+package failover
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/xpd-platform/xpd/failover/explain"
+	"github.com/xpd-platform/xpd/internal/words"
+	"github.com/xpd-platform/xpd/pgcluster"
+)
+
+// SiteStatus is the state of the replication between two sites, as seen from one of them.
+type SiteStatus = explain.SiteStatus
+
+// DescribeSite returns the status of the two sites, or nil if the cluster has no second site.
+func DescribeSite(s State, v View, p Policy) *SiteStatus {
+	if !s.IsStandbySite() && len(s.PeerMembers()) == 0 {
+		return nil
+	}
+	d := newAssessment(s, v, p)
+	site, own := s.Site, d.describeOwnSite()
+	peer, reachable := d.peerReport()
+	out := &SiteStatus{
+		Name: site.Name, Role: string(site.Role), Term: site.Term, Peer: site.Peer.Name, Reachable: reachable, Silent: v.Now - max(v.Site.At, v.Since),
+		Primary: own.Source.Node, Open: own.Source.Open, HandedOver: site.Handover != nil, Removed: site.Removed, Unfenced: site.Unfenced,
+	}
+	for _, m := range site.Peer.Members {
+		out.PeerNodes = append(out.PeerNodes, explain.SiteAddress{ID: m.ID, HTTP: m.HTTPAddr()})
+	}
+	if last := v.Site.Report; !reachable {
+		out.Error, peer = v.Site.Error, SiteReport{}
+		if last != nil && last.Pairing == site.Peer.Pairing {
+			peer.Nodes = last.Nodes
+		}
+	}
+	active, standby := &own, &peer
+	if s.IsStandbySite() {
+		active, standby = standby, active
+	}
+	out.Relay, out.Blockers, out.Missing = standby.Relay, standby.Blockers, standby.Missing
+	d.measureSiteLag(out, active, standby)
+	return out
+}
+
+// measureSiteLag sets the lag in out. Without a stream, the lag is the age of the last replayed commit. That age is also
+// meaningful in an idle cluster, because the primary's agent commits test writes.
+func (d *assessment) measureSiteLag(out *SiteStatus, active, standby *SiteReport) {
+	out.Lag, out.LagBytes = -1, -1
+	end, knowsEnd := active.Furthest()
+	has, knowsStandby := standby.Furthest()
+	out.Streaming = active.Sender != nil && active.Sender.Streaming
+	switch {
+	case out.Streaming:
+		out.Lag, has.Position.LSN, knowsStandby = active.Sender.ReplayLag, max(has.Position.LSN, active.Sender.Flushed), true
+	case !has.LastCommit.IsZero():
+		out.Lag = max(0, d.v.Wall.Sub(has.LastCommit))
+	}
+	if knowsEnd && knowsStandby && (out.Reachable || !d.s.IsStandbySite()) {
+		out.LagBytes = bytesBetween(has.Position.LSN, end.Position.LSN)
+	}
+}
+
+// takeoverBlockers returns the reasons why this standby site would not accept writes promptly after a takeover.
+func (d *assessment) takeoverBlockers() []string {
+	var out []string
+	if d.s.Op != nil {
+		out = append(out, d.s.Op.busyReason())
+	}
+	if d.s.Paused != nil {
+		out = append(out, "automatic failover is paused there: run pgctl resume in site "+d.s.Site.Name)
+	}
+	own := SiteReport{Nodes: d.listSiteNodes(), Copies: d.s.K() + 1}
+	if !own.hasQuorum(func(n SiteNode) bool { return len(d.v.Reports[n.ID].Report.Unready) == 0 }) {
+		out = append(out, fmt.Sprintf("writes need %s with the current data, and too few are ready", words.CountNoun(own.Copies, "node")))
+	}
+	return out
+}
+
+// missingForTakeover returns what the hosts of this standby site lack, compared with the host of the primary.
+func (d *assessment) missingForTakeover() []string {
+	var active SiteReport
+	if d.v.Site.Report != nil {
+		active = *d.v.Site.Report
+	}
+	nodesByProblem := map[string][]pgcluster.NodeID{}
+	for _, m := range d.s.dataMembers() {
+		if r, ok := d.v.report(m.ID, d.p); ok {
+			for _, problem := range d.missingOnHost(r, active) {
+				nodesByProblem[problem] = append(nodesByProblem[problem], m.ID)
+			}
+		}
+	}
+	var out []string
+	for _, problem := range slices.Sorted(maps.Keys(nodesByProblem)) {
+		out = append(out, fmt.Sprintf("on %s, %s", explain.List(nodesByProblem[problem]), problem))
+	}
+	return out
+}
+
+func (d *assessment) missingOnHost(r pgcluster.Report, active SiteReport) []string {
+	var out []string
+	for _, item := range slices.Concat(without(active.Provides, r.Site.Provides), without(r.Lacks, active.Lacks)) {
+		out = append(out, "the "+item+" is missing")
+	}
+	if len(r.Pending) > 0 {
+		out = append(out, "these settings wait for pgctl restart: "+words.ShortList(r.Pending))
+	}
+	if plan := backupsOf(d.s).Plan; plan != nil && r.Backups != nil {
+		for _, repository := range plan.Repositories {
+			if !r.Backups.CanUse(repository) {
+				out = append(out, fmt.Sprintf("the backup repository %s is unusable", repository))
+			}
+		}
+	}
+	return out
+}
+
+func without(items, excluded []string) []string {
+	return slices.DeleteFunc(slices.Clone(items), func(item string) bool { return slices.Contains(excluded, item) })
+}

@@ -1,0 +1,157 @@
+package explain
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/xpd-platform/xpd/internal/finding"
+	"github.com/xpd-platform/xpd/pgcluster"
+)
+
+// The codes of the findings about a second site.
+const (
+	CodeSiteUnreachable finding.Code = "XPD-D112" // The other site is unreachable.
+	CodeSiteLag         finding.Code = "XPD-D113" // The standby site does not stream, or lags.
+	CodeSiteUnready     finding.Code = "XPD-D114" // A takeover would be blocked, or would lack something.
+	CodeSiteUnfenced    finding.Code = "XPD-D115" // The former active site may still accept writes.
+)
+
+const maxSiteLag = 30 * time.Second
+
+// SiteStatus is the state of the replication between two sites, as seen from one of them.
+type SiteStatus struct {
+	Name string `json:"name"`
+	Role string `json:"role" jsonschema:"enum=active,enum=standby"`
+	Term uint64 `json:"term"` // Increases whenever the active role moves. It is 0 until a new standby site is added.
+
+	Peer      string        `json:"peer,omitempty"` // The name of the other site.
+	PeerNodes []SiteAddress `json:"peer_nodes,omitempty"`
+	Reachable bool          `json:"reachable"`       // True if the responding node reaches the other site.
+	Silent    time.Duration `json:"silent_ns"`       // The time since the last contact with the other site.
+	Error     string        `json:"error,omitempty"` // The reason why the other site is unreachable.
+
+	Primary   pgcluster.NodeID `json:"primary,omitempty"` // The primary, which is in the active site.
+	Open      bool             `json:"open"`              // True if the primary accepts this site's writes.
+	Relay     pgcluster.NodeID `json:"relay,omitempty"`   // The node of the standby site that streams from the primary.
+	Streaming bool             `json:"streaming"`
+	Lag       time.Duration    `json:"lag_ns"`    // The replay lag of the standby site, or -1 if unknown.
+	LagBytes  int64            `json:"lag_bytes"` // The WAL that the standby site has not received, or -1 if unknown.
+
+	Blockers   []string `json:"blockers,omitempty"`    // The reasons why the standby site cannot take over in a switchover.
+	Missing    []string `json:"missing,omitempty"`     // What the standby site would lack after a takeover.
+	HandedOver bool     `json:"handed_over,omitempty"` // True if this site has given up the active role, and waits for the other site.
+	Removed    bool     `json:"removed,omitempty"`     // True if the active site has removed this site.
+	Unfenced   bool     `json:"unfenced,omitempty"`    // True if the other site may still accept writes after a forced promotion.
+}
+
+// SiteAddress is a node of the other site.
+//
+//openapi:inline
+type SiteAddress struct {
+	ID   pgcluster.NodeID `json:"id"`
+	HTTP string           `json:"http"`
+}
+
+// IsStandby reports whether the status comes from the standby site. The receiver may be nil.
+func (s *SiteStatus) IsStandby() bool { return s != nil && s.Role == "standby" }
+
+// NoActiveSite means that a standby site has no primary to which it can forward writes.
+type NoActiveSite struct{ Site SiteStatus }
+
+func (f NoActiveSite) String() string {
+	problem, _ := f.describe()
+	return problem
+}
+
+func (f NoActiveSite) describe() (problem, remedy string) {
+	switch s := f.Site; {
+	case s.Term == 0:
+		return fmt.Sprintf("the standby site %s has not been added to an active site", s.Name), "run pgctl site add in the active site"
+	case s.Removed:
+		return fmt.Sprintf("the active site %s has removed this site", s.Peer), "stop xpd in this site; to add the site again, start its nodes with empty directories"
+	case !s.Reachable && s.HandedOver:
+		return fmt.Sprintf("this site has handed the active role to site %s, which is unreachable", s.Peer),
+			fmt.Sprintf("restore the link, and the switchover finishes automatically; only if site %s is lost, run pgctl site promote here", s.Peer)
+	case !s.Reachable:
+		return fmt.Sprintf("the active site %s is unreachable", s.Peer),
+			fmt.Sprintf("restore the link; only if site %s is lost, run pgctl site promote here", s.Peer)
+	default:
+		return fmt.Sprintf("site %s has no primary that accepts writes", s.Peer), "run pgctl why in site " + s.Peer
+	}
+}
+
+// TakingOver means that a site has become active and has not chosen its primary yet.
+type TakingOver struct {
+	From   string
+	Floor  pgcluster.Position // The end of the other site's WAL, unless Forced is true.
+	Forced bool
+}
+
+func (f TakingOver) String() string {
+	if f.Forced {
+		return fmt.Sprintf("this site is taking over from site %s, and is looking for the node with the most WAL", f.From)
+	}
+	return fmt.Sprintf("this site is taking over from site %s, and needs a node with the WAL up to %s; if all such nodes are lost, run pgctl site promote in site %[1]s", f.From, f.Floor)
+}
+
+// checkSites reports problems with the second site.
+func (ck *checker) checkSites() {
+	s := ck.Site
+	if s == nil || s.Term == 0 || s.Removed {
+		return
+	}
+	standby := s.Peer
+	if s.IsStandby() {
+		standby = s.Name
+	}
+	if s.Unfenced {
+		ck.add(CodeSiteUnfenced, finding.SeverityCritical, "", fmt.Sprintf("site %s has not confirmed the promotion of this site, and may still accept writes, which will be lost", s.Peer),
+			fmt.Sprintf("keep clients away from site %s, or restore the link; if that site will never return, run pgctl site remove", s.Peer))
+	}
+	switch {
+	case !s.Reachable:
+		problem := fmt.Sprintf("site %s has been unreachable for %s", s.Peer, Lasted(s.Silent))
+		if s.Error != "" {
+			problem += ": " + s.Error
+		}
+		ck.add(CodeSiteUnreachable, finding.SeverityWarning, "", problem,
+			"check the link between the sites, and that both sites have the same secret and certificate authority")
+	case !s.Streaming && s.Open:
+		ck.add(CodeSiteLag, finding.SeverityWarning, "", fmt.Sprintf("the standby site %s is not streaming from the primary", standby),
+			fmt.Sprintf("run pgctl status in site %s to see whether its relay is cloning or catching up; the relay must reach PostgreSQL on %s", standby, s.Primary))
+	case s.Streaming && s.Lag > maxSiteLag:
+		ck.add(CodeSiteLag, finding.SeverityWarning, "", fmt.Sprintf("the standby site %s lags by %s", standby, Lasted(s.Lag)),
+			"check the bandwidth between the sites, and the disks and long queries of the relay")
+	}
+	for _, problem := range slices.Concat(s.Blockers, s.Missing) {
+		ck.add(CodeSiteUnready, finding.SeverityWarning, "", fmt.Sprintf("site %s is not ready to take over: %s", standby, problem),
+			fmt.Sprintf("fix this in site %s; xpd does not copy the files, flags and packages of hosts", standby))
+	}
+}
+
+// SiteLoss describes what the forced promotion of a standby site may lose.
+type SiteLoss struct {
+	Site       string // The active site.
+	Reachable  bool
+	Has        pgcluster.Position // The end of the standby site's WAL.
+	LastCommit time.Time          // Zero if unknown.
+	Now        time.Time
+	Bytes      int64 // The WAL that is known to be missing.
+}
+
+// Warnings returns one line about the lost writes and one line about the fencing.
+func (l SiteLoss) Warnings() []string {
+	since := "WAL position " + l.Has.String()
+	if !l.LastCommit.IsZero() {
+		since = fmt.Sprintf("%s (%s ago, %s)", Time(l.LastCommit), Lasted(max(0, l.Now.Sub(l.LastCommit))), since)
+	}
+	loss := fmt.Sprintf("writes that site %s acknowledged after %s may be lost", l.Site, since)
+	if l.Bytes > 0 {
+		loss += fmt.Sprintf("; at least %d bytes of WAL have not arrived", l.Bytes)
+	}
+	if l.Reachable {
+		return []string{loss, fmt.Sprintf("site %s is reachable, so xpd first stops its primary; pgctl site switchover would guarantee that no write is lost", l.Site)}
+	}
+	return []string{loss, fmt.Sprintf("site %s is unreachable and cannot be fenced: it may still accept writes until its first contact with this site, and those writes are lost too", l.Site)}
+}
