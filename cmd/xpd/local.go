@@ -47,6 +47,7 @@ type localCmd struct {
 	Dir       string `default:".local" type:"path" env:"XPD_LOCAL_DIR" placeholder:"DIR" help:"Directory of the cluster. An existing cluster in this directory is resumed."`
 	BasePort  int    `default:"8301" env:"XPD_LOCAL_BASE_PORT" placeholder:"PORT" help:"HTTP port of the first node. The other nodes use the next ports. Raft ports are 100 higher, and PostgreSQL ports are 2800 lower."`
 	Endpoints bool   `help:"Also serve the primary, standby and pooled endpoints for PostgreSQL clients. Their ports start 1800 below --base-port. Requires PgBouncer."`
+	TwoSites  bool   `help:"Also start a standby site of three nodes, to practise pgctl site switchover and pgctl site promote."`
 	pgFlags
 	secureFlag
 }
@@ -80,16 +81,20 @@ func (c *localCmd) open() (*localcluster.Cluster, error) {
 	if err != nil {
 		return nil, fmt.Errorf("find the xpd executable: %w", err)
 	}
+	secondSite := 0
+	if c.TwoSites {
+		secondSite = localNodes
+	}
 	return localcluster.Open(localcluster.Options{
-		Dir: c.Dir, Binary: self, Nodes: localNodes, BasePort: c.BasePort, PGBin: c.PGBin, Untried: c.PGUntried, PGUser: c.PGUser, Secure: c.Secure,
-		Endpoints: c.Endpoints,
+		Dir: c.Dir, Binary: self, Nodes: localNodes + secondSite, BasePort: c.BasePort, PGBin: c.PGBin, Untried: c.PGUntried, PGUser: c.PGUser, Secure: c.Secure,
+		Endpoints: c.Endpoints, SecondSiteNodes: secondSite,
 	})
 }
 
 // serve starts the cluster, prints usage instructions, and reports nodes that exit. It returns nil when ctx ends.
 func (c *localCmd) serve(ctx context.Context, cluster *localcluster.Cluster, s streams) error {
 	began := time.Now()
-	fmt.Fprintf(s.out, "Starting %d nodes, each with xpd and PostgreSQL …\n", localNodes)
+	fmt.Fprintf(s.out, "Starting %d nodes, each with xpd and PostgreSQL …\n", len(cluster.Members()))
 	err := startWithSamples(ctx, cluster)
 	if err == nil && c.Endpoints {
 		waitCtx, cancel := context.WithTimeout(ctx, statusTimeout)
@@ -105,6 +110,7 @@ func (c *localCmd) serve(ctx context.Context, cluster *localcluster.Cluster, s s
 	fmt.Fprintf(s.out, "Ready after %.1f s.\n", time.Since(began).Seconds())
 	writeWelcome(s.out, cluster)
 	showStatus(ctx, cluster, s)
+	writeSites(s.out, cluster)
 	fmt.Fprintln(s.out, "\nPress Ctrl-C to stop the cluster. The next start resumes with the same data.")
 	for {
 		select {
@@ -219,6 +225,17 @@ func writeWelcome(w io.Writer, cluster *localcluster.Cluster) {
 		fmt.Fprintf(w, "\nTokens with other roles are in %s.\n", filepath.Dir(cluster.TokenFile()))
 	}
 	fmt.Fprintln(w)
+}
+
+// writeSites prints how to address each site of a cluster with two sites.
+func writeSites(w io.Writer, cluster *localcluster.Cluster) {
+	if len(cluster.SiteMembers(localcluster.SecondSite)) == 0 {
+		return
+	}
+	fmt.Fprintln(w, "\nThe cluster has two sites. Try pgctl site status and pgctl site switchover. To address one site:")
+	for _, site := range []string{localcluster.FirstSite, localcluster.SecondSite} {
+		fmt.Fprintf(w, "  export PGCTL_SERVER=%s  # %s\n", strings.Join(cluster.SiteURLs(site), ","), site)
+	}
 }
 
 // showStatus runs pgctl status, using the pgctl binary next to this executable.

@@ -262,7 +262,7 @@ func (c *Cluster) NodeClient(id pgcluster.NodeID, roles ...access.Role) (*client
 
 // Env returns the environment variables that configure pgctl for this cluster with the DBA role, as NAME=VALUE.
 func (c *Cluster) Env() []string {
-	env := []string{"PGCTL_SERVER=" + strings.Join(c.URLs(), ",")}
+	env := []string{"PGCTL_SERVER=" + strings.Join(c.SiteURLs(FirstSite), ",")}
 	if c.creds == nil {
 		return env
 	}

@@ -35,6 +35,8 @@ type Options struct {
 	Flags     map[pgcluster.NodeID][]string // extra flags of xpd run, by node
 	// SingleNode starts the only initial node in single-node mode.
 	SingleNode bool
+	// SecondSiteNodes is how many of the last nodes form a standby site, which WaitReady adds to the other nodes' site.
+	SecondSiteNodes int
 	// Secure enables TLS and token authentication; see Client.
 	Secure bool
 	// KeepPostgres leaves PostgreSQL running when its xpd stops, as in production. Stop still ends PostgreSQL.
@@ -88,6 +90,9 @@ func Open(o Options) (*Cluster, error) {
 		return nil, err
 	}
 	members, err := chooseMembers(dir, o)
+	if err == nil {
+		o.SecondSiteNodes, err = chooseSecondSite(dir, o.SecondSiteNodes)
+	}
 	if err != nil {
 		return nil, errors.Join(err, unlock(dirLock))
 	}

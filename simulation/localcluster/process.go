@@ -95,7 +95,9 @@ func (c *Cluster) StartNode(id pgcluster.NodeID) error {
 }
 
 func (c *Cluster) buildCommand(n *node) *exec.Cmd {
-	cluster := pgcluster.FormatMembers(c.initialMembers)
+	site := c.SiteOf(n.member.ID)
+	founders := c.filterSite(c.initialMembers, site)
+	cluster := pgcluster.FormatMembers(founders)
 	if n.joins {
 		cluster = n.member.String()
 	}
@@ -110,9 +112,13 @@ func (c *Cluster) buildCommand(n *node) *exec.Cmd {
 	if c.o.Untried {
 		args = append(args, "--pg-untried")
 	}
+	if site == SecondSite {
+		args = append(args, "--standby-site", site)
+	}
+	single := c.o.SingleNode || (c.o.SecondSiteNodes > 0 && len(founders) == 1)
 	if n.joins {
 		args = append(args, "--join")
-	} else if c.o.SingleNode {
+	} else if single {
 		args = append(args, "--single-node")
 	}
 	args = append(args, c.endpointFlags(n.member.ID)...)
@@ -121,7 +127,7 @@ func (c *Cluster) buildCommand(n *node) *exec.Cmd {
 	switch {
 	case c.creds != nil:
 		args = append(args, c.creds.flags(n.member.ID)...)
-	case len(c.o.Hosts) > 0 || c.o.SingleNode:
+	case len(c.o.Hosts) > 0 || single:
 		args = append(args, "--unprotected") // the network is private
 	}
 	for _, s := range c.o.Settings {

@@ -30,7 +30,10 @@ func (c *Cluster) WaitReady(ctx context.Context) error {
 }
 
 func (c *Cluster) checkReady(ctx context.Context) error {
-	epoch := uint64(0)
+	if err := c.pairSites(ctx); err != nil {
+		return err
+	}
+	epochs := map[string]uint64{} // by site
 	for _, m := range c.currentMembers() {
 		if err := c.getJSON(ctx, m, "/readyz", nil); err != nil {
 			return err
@@ -45,10 +48,13 @@ func (c *Cluster) checkReady(ctx context.Context) error {
 		if s.Level != failover.LevelOK && !c.isHealthyPair(s.Status) && !isOnlyLowOnDisk(s) {
 			return fmt.Errorf("%s reports the status %s: %s", m.ID, s.Level, describeStatus(s.Status))
 		}
-		if epoch != 0 && s.Epoch != epoch {
+		if site := s.Site; site != nil && (!site.Streaming || len(site.Blockers) > 0) {
+			return fmt.Errorf("%s reports that the standby site is not ready: %+v", m.ID, *site)
+		}
+		if epoch := epochs[c.SiteOf(m.ID)]; epoch != 0 && s.Epoch != epoch {
 			return fmt.Errorf("%s is in epoch %d, but another node is in epoch %d", m.ID, s.Epoch, epoch)
 		}
-		epoch = s.Epoch
+		epochs[c.SiteOf(m.ID)] = s.Epoch
 	}
 	return nil
 }
@@ -78,7 +84,7 @@ func (c *Cluster) isHealthyPair(s failover.Status) bool {
 
 // describeMembershipGap describes how the reported members differ from the expected voters, or returns "".
 func (c *Cluster) describeMembershipGap(s client.Cluster) string {
-	members := c.currentMembers()
+	members := c.SiteMembers(c.SiteOf(s.SeenBy))
 	if len(s.Members) != len(members) {
 		return fmt.Sprintf("the cluster has %d nodes instead of %d", len(s.Members), len(members))
 	}
@@ -135,12 +141,15 @@ func (c *Cluster) WaitStatus(ctx context.Context, description string, ok func(fa
 	return found, nil
 }
 
-// latestStatuses returns the statuses of the nodes that know the latest epoch. It fails if no node responds.
+// latestStatuses returns the statuses of the active site's nodes that know the latest epoch. It fails if no node responds.
 func (c *Cluster) latestStatuses(ctx context.Context) ([]failover.Status, error) {
 	var statuses []failover.Status
 	var errs []error
 	for _, m := range c.currentMembers() {
 		s, err := c.Status(ctx, m.ID)
+		if s.Site.IsStandby() {
+			err = fmt.Errorf("%s is in the standby site", m.ID)
+		}
 		if err != nil {
 			errs = append(errs, err)
 			continue
