@@ -34,7 +34,7 @@ func (e *env) dryRun(ctx context.Context, action string, preconditions ...precon
 	}
 	for _, check := range preconditions {
 		if reason := check(now); reason != "" {
-			return explainChangeError(&client.Problem{Type: "/problems/refused", Detail: reason})
+			return explainRefusal(reason)
 		}
 	}
 	return output.DryRun(e.out, e.json, action)

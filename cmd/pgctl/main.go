@@ -61,6 +61,7 @@ type cli struct {
 	Pause      pauseCmd      `cmd:"" group:"Switchover and failover" help:"Pause automatic failover."`
 	Resume     resumeCmd     `cmd:"" group:"Switchover and failover" help:"Resume automatic failover."`
 	Failover   failoverCmd   `cmd:"" group:"Switchover and failover" help:"Force a failover that may lose acknowledged writes." detail:"Use this command only as a last resort. Run pgctl why first."`
+	Site       siteCmd       `cmd:"" group:"Switchover and failover" help:"Manage a standby site in another data center."`
 
 	Backup  backupCmd  `cmd:"" group:"Backup and restore" help:"Configure, create, list and test backups."`
 	Restore restoreCmd `cmd:"" group:"Backup and restore" help:"Restore data to a point in time." detail:"Restore one database or its tables with --database, restore into a local directory with --to, or replace the whole cluster's data with --cluster."`

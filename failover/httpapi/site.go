@@ -92,14 +92,14 @@ func (s *server) identifySite(ctx context.Context, m pgcluster.Member) (failover
 	var refusal string
 	switch self, _ := st.Member(s.Self); {
 	case err != nil:
-		refusal = fmt.Sprintf("no xpd with this cluster's secret and certificate authority responds as %s at %s: "+
-			"start the nodes of the new site with --standby-site first (%v)", m.ID, m.HTTPAddr(), rootCause(err))
+		refusal = fmt.Sprintf("no xpd with this cluster's secret and certificate authority responds as %s at %s: %s (%v)",
+			m.ID, m.HTTPAddr(), wire.StartSiteAdvice, rootCause(err))
 	case identity.Node != m.ID:
 		refusal = fmt.Sprintf("the node at %s is %s, not %s", m.HTTPAddr(), identity.Node, m.ID)
 	case identity.Cluster != "":
 		refusal = fmt.Sprintf("%s already belongs to a cluster: start the nodes of the new site with --standby-site and empty directories", m.ID)
 	case len(members) == 0:
-		refusal = fmt.Sprintf("%s has not formed a standby site yet: start all nodes of the new site with --standby-site, and try again", m.ID)
+		refusal = fmt.Sprintf("%s has not formed a standby site yet: %s", m.ID, wire.StartSiteAdvice)
 	case self.IsLoopback() != members[0].IsLoopback():
 		refusal = "only one of the sites has loopback addresses, which the other site cannot reach: put the hosts' network addresses in --cluster"
 	default:

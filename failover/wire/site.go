@@ -5,6 +5,9 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
+// StartSiteAdvice is part of each refusal of an AddSiteRequest that may succeed once the new site has started.
+const StartSiteAdvice = "start all nodes of the new site with --standby-site, and try again"
+
 // AddSiteRequest adds a standby site.
 type AddSiteRequest struct {
 	Member string `json:"member" jsonschema:"required"` // Any node of the standby site, as NAME=HOST[:HTTP].

@@ -1,0 +1,145 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/failover"
+)
+
+var errNoSecondSite = errors.New("the cluster has no second site: add a standby site with pgctl site add")
+
+// site is an env whose clients know all nodes of one site, and no other node. A retry therefore survives the loss of a node,
+// and never reaches the other site, where a repeated switchover would swap the roles back.
+type site struct {
+	*env
+
+	status client.Cluster // the status when the site was found
+}
+
+// withServers returns a copy of e that sends its requests to urls.
+func (e *env) withServers(urls []string) (*env, error) {
+	out, conn := *e, *e.conn
+	conn.Servers, out.conn = urls, &conn
+	var err error
+	if out.reader, err = conn.Client(urls, &http.Client{Transport: e.direct.Transport, Timeout: requestTimeout}); err != nil {
+		return nil, err
+	}
+	if out.writer, err = conn.Client(urls, e.direct); err != nil {
+		return nil, err
+	}
+	out.writer.Operator(e.operator)
+	return &out, nil
+}
+
+// withPeerSite returns a copy of e that sends its requests to the other site of s.
+func (e *env) withPeerSite(s *failover.SiteStatus) (*env, error) {
+	var urls []string
+	for _, n := range s.PeerNodes {
+		urls = append(urls, e.conn.URL(n.HTTP))
+	}
+	return e.withServers(urls)
+}
+
+// serverStatus is the response of one --server node.
+type serverStatus struct {
+	url    string
+	status client.Cluster
+	err    error
+}
+
+// chooseServer queries all --server nodes. It returns the first confirmed status that is wanted, or else the closest match.
+func (e *env) chooseServer(ctx context.Context, isWanted func(*failover.SiteStatus) bool) serverStatus {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	responses := make(chan serverStatus, len(e.conn.Servers))
+	for _, url := range e.conn.Servers {
+		go func() {
+			attempt, stop := context.WithCancel(ctx)
+			defer stop()
+			c, err := e.conn.Client([]string{url}, &http.Client{Transport: noRetryTransport{e.direct.Transport, stop}})
+			r := serverStatus{url: url, err: err}
+			if err == nil {
+				r.status, r.err = c.Cluster(attempt)
+			}
+			responses <- r
+		}()
+	}
+	best := serverStatus{err: errNoResponse}
+	for range e.conn.Servers {
+		switch r := <-responses; {
+		case r.err != nil:
+		case isWanted(r.status.Site) && r.status.Confirmed:
+			return r
+		case best.err != nil || isWanted(r.status.Site):
+			best = r
+		}
+	}
+	return best
+}
+
+// findSite returns the site of the --server nodes. If these nodes belong to both sites, isWanted chooses the site.
+func (e *env) findSite(ctx context.Context, isWanted func(*failover.SiteStatus) bool) (site, error) {
+	ctx, cancel := e.withTimeout(ctx, readTimeout)
+	defer cancel()
+	found := e.chooseServer(ctx, isWanted)
+	for found.err != nil {
+		if _, err := e.fetchCluster(ctx); err != nil { // This call waits for any node, and explains a failure.
+			return site{}, err
+		}
+		found = e.chooseServer(ctx, isWanted)
+	}
+	urls := []string{found.url}
+	for _, m := range found.status.Members {
+		if url := e.conn.URL(m.HTTP); m.ID != found.status.SeenBy && !slices.Contains(urls, url) {
+			urls = append(urls, url)
+		}
+	}
+	scoped, err := e.withServers(urls)
+	if err == nil && !found.status.Confirmed {
+		found.status, err = scoped.fetchCluster(ctx)
+	}
+	return site{scoped, found.status}, err
+}
+
+// isActiveSite is also true for a cluster without a second site.
+func isActiveSite(s *failover.SiteStatus) bool { return !s.IsStandby() }
+
+// findActiveSite returns the active site of two, even if --server lists only nodes of the standby site.
+func (e *env) findActiveSite(ctx context.Context) (site, error) {
+	found, err := e.findSite(ctx, isActiveSite)
+	s := found.status.Site
+	switch {
+	case err != nil:
+		return found, err
+	case s == nil:
+		return found, errNoSecondSite
+	case !s.IsStandby():
+		return found, nil
+	case !s.Reachable || s.Removed:
+		return found, explainRefusal(describeMissingActiveSite(s))
+	}
+	peer, err := e.withPeerSite(s)
+	if err != nil {
+		return found, err
+	}
+	if found, err = peer.findSite(ctx, isActiveSite); err == nil && found.status.Site == nil {
+		err = errNoSecondSite
+	}
+	return found, err
+}
+
+// pollSite fetches the status, but soon gives up on a site that is down, so that the caller can check the other site.
+func (e *env) pollSite(ctx context.Context) (client.Cluster, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	return e.fetchCluster(ctx)
+}
+
+// explainRefusal returns the error for a change that the cluster would refuse.
+func explainRefusal(reason string) error {
+	return explainChangeError(&client.Problem{Type: "/problems/refused", Detail: reason})
+}

@@ -1,0 +1,85 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/failover"
+)
+
+type sitePromoteCmd struct {
+	Yes    bool `short:"y" help:"Skip the confirmation prompt."`
+	DryRun bool `help:"Show what may be lost without changing anything. Exit codes: 0 possible, 3 unknown, 4 refused."`
+	reasonFlag
+}
+
+// Run promotes the standby site. The user must confirm by typing a name, because acknowledged writes may be lost.
+func (c *sitePromoteCmd) Run(ctx context.Context, env *env) error {
+	// In an interrupted switchover, both sites are standby sites. The promotion then continues in the same direction.
+	standby, err := env.findSite(ctx, func(s *failover.SiteStatus) bool { return s.IsStandby() && !s.HandedOver })
+	if err != nil {
+		return err
+	}
+	plan, err := standby.fetchSitePlan(ctx, standby.reader.PlanSitePromotion)
+	switch {
+	case err != nil:
+		return err
+	case c.DryRun:
+		return standby.showSitePlan("forced promotion", plan)
+	case plan.Refused != "":
+		return explainRefusal(plan.Refused)
+	}
+	fmt.Fprint(env.err, formatWarnings(plan.Warnings))
+	if !c.Yes && plan.From != env.prompt(ctx, "Acknowledged writes that have not reached site %s will be LOST.\n"+
+		"To continue, type the name of the site that you are abandoning, %s.\nName of the site: ", plan.To, plan.From) {
+		return errAborted
+	}
+	ctx, cancel := env.withTimeout(ctx, switchoverTimeout)
+	defer cancel()
+	now, err := c.promote(ctx, standby.env, plan.To)
+	if err != nil {
+		return err
+	}
+	return env.print(siteResult{now.Site, true}, promotionText(now))
+}
+
+// promote requests the promotion of the named site, and waits until that site accepts writes.
+func (c *sitePromoteCmd) promote(ctx context.Context, env *env, name string) (client.Cluster, error) {
+	requestCtx, cancel := context.WithTimeout(ctx, changeTimeout)
+	defer cancel()
+	_, err := env.writer.PromoteSite(requestCtx, name, c.Reason)
+	if err := env.tolerateLostResponse(err); err != nil {
+		return client.Cluster{}, err
+	}
+	fmt.Fprintf(env.err, "promoting site %s\n", name)
+	requested := time.Now()
+	return awaitSiteOutcome(ctx, env, "site "+name+" accepted writes", func(ctx context.Context) (siteOutcome, error) {
+		switch now, err := env.pollSite(ctx); {
+		case err != nil:
+			return siteOutcome{}, err
+		case now.Site != nil && !now.Site.IsStandby():
+			return checkTakeover(now), nil
+		case now.Confirmed && time.Since(requested) >= changeTimeout:
+			return siteOutcome{err: errors.New("the promotion did not take place\nCheck pgctl site status before you try again")}, nil
+		}
+		return siteOutcome{pending: "waiting for site " + name + " to begin"}, nil
+	})
+}
+
+func promotionText(now client.Cluster) string {
+	var b strings.Builder
+	s := now.Site
+	writeWrapped(&b, "  ", "site %s is active and accepts writes; the primary is %s", s.Name, now.Primary)
+	if s.Unfenced {
+		writeWrapped(&b, "  ", "WARNING: site %s was NOT fenced, and may still accept writes, which will be lost. Keep clients away from that site. "+
+			"It stops at its first contact with site %s.", s.Peer, s.Name)
+	} else {
+		writeWrapped(&b, "  ", "site %s was fenced: it accepts no writes, and rejoins as the standby site", s.Peer)
+	}
+	b.WriteString("Run pgctl doctor to check the backups and the rest of this site.\n")
+	return b.String()
+}
