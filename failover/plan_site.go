@@ -97,7 +97,7 @@ func PlanSitePromotion(s State, v View, p Policy) SitePlan {
 	case len(candidates) == 0:
 		out.Refused = "no reachable node of this site has data and may be promoted"
 	default:
-		d.estimateSiteLoss(&out, slices.MaxFunc(candidates, func(a, b pgcluster.Report) int { return compareProgress(a.Position, b.Position) }))
+		d.estimateSiteLoss(&out, slices.MaxFunc(candidates, d.compareForTakeover))
 		out.Warnings = slices.Concat(out.Warnings, d.takeoverBlockers(), d.missingForTakeover())
 	}
 	return out

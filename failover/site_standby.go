@@ -34,7 +34,7 @@ func (d *decision) joinActiveSite() {
 // followSource records the primary of the active site, whose report is peer.
 func (d *decision) followSource(peer SiteReport) {
 	site := d.s.Site
-	site.Term, site.LossBefore, site.Handover = peer.Term, peer.LossBefore, nil
+	site.Term, site.LossBefore, site.Handover = peer.Term, max(site.LossBefore, peer.LossBefore), nil
 	switch source := peer.Source; {
 	case source.Node == "" || source.Epoch < site.Source.Epoch:
 		site.Source.Open = false
@@ -56,6 +56,9 @@ func (d *decision) beginStandbyEpoch() {
 	}
 	d.s.Primary = Primary{Epoch: epoch + 1, Access: AccessClosed}
 	d.recordEpoch(d.s.Site.Relay)
+	if op := d.s.Op; op != nil { // A rolling restart continues.
+		op.Epoch = d.s.Primary.Epoch + 1
+	}
 }
 
 // reconcileStandbySite makes the relay stream from the active site, and the other nodes from the relay.
@@ -109,6 +112,9 @@ func (d *decision) orderInStandbySite(r pgcluster.Report, relayServes bool) {
 	case relayServes:
 		d.follow(r, pgcluster.Report{Node: site.Relay, Lineage: d.s.Lineage})
 	case d.orderAbsent(r) || r.Role != pgcluster.RoleStandby:
+	case r.Receiver.Streaming && r.Receiver.Upstream == site.Source.Node:
+		// A former relay frees the site's slot. After a rewind, the new relay cannot start to serve without that slot.
+		d.order(pgcluster.Order{Node: r.Node, Kind: pgcluster.OrderRecruit})
 	case max(r.Recruited, r.Followed) < site.Since, r.Down() && (r.Order.Kind == "" || r.Process == pgcluster.ProcessCrashed):
 		// The node detaches from the site's former primary, or starts so that it can serve reads and become the relay.
 		d.order(pgcluster.Order{Node: r.Node, Kind: pgcluster.OrderRecruit})

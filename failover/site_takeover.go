@@ -54,7 +54,9 @@ func (d *decision) beginTakeover(term uint64, phase Phase, reason string) {
 	// No commit has relied on this rule. It provides k and the candidates for the first sync set.
 	rule := pgcluster.SyncSet{K: d.s.K()}
 	for _, m := range d.s.dataMembers() {
-		rule = rule.With(m.ID)
+		if !d.s.isAbsent(m.ID) { // Recruiting would start a member of the rule, even if it is fenced.
+			rule = rule.With(m.ID)
+		}
 	}
 	d.s.Sync = Sync{Durable: rule, Seq: d.s.Sync.Seq + 1}
 	d.beginOperation(Operation{Kind: KindTakeover, Reason: reason}, phase)
@@ -71,6 +73,7 @@ func (d *decision) awaitFence() {
 	peer, reachable := d.peerReport()
 	if reachable {
 		d.s.Site.MinTimeline = max(d.s.Site.MinTimeline, peer.Lineage.Current()+timelineGap+1)
+		d.s.Site.LossBefore = d.s.Site.MinTimeline
 	}
 	if !reachable || !d.s.Site.Unfenced || d.v.Now-d.v.PhaseSince >= fenceWait {
 		d.s.Op.enterPhase(PhaseRecruit, d.v)
@@ -97,14 +100,43 @@ func (d *evaluator) chooseForcedTakeover(pledged map[pgcluster.NodeID]pgcluster.
 		return d.restartCandidate(pledged)
 	}
 	return slices.MinFunc(candidates, func(a, b pgcluster.Report) int {
-		return cmp.Or(compareProgress(endOfCompleteRecords(b), endOfCompleteRecords(a)), d.comparePromotable(a, b))
+		return cmp.Or(d.compareForTakeover(b, a), d.comparePromotable(a, b))
 	}).Node, true
 }
 
-// mayLeadTakeover reports whether r's node may be promoted, and has WAL that a primary with clients has written.
+// mayLeadTakeover reports whether r's node has usable data and may be promoted.
 func (d *snapshot) mayLeadTakeover(r pgcluster.Report) bool {
 	hasData := r.Role != pgcluster.RoleNone && !hasUnusableData(r) && r.SystemID == d.s.SystemID && !predatesRestore(d.s, r)
-	return hasData && !d.s.notPromotable(r.Node) && (lastEpoch(r) > d.s.Primary.Epoch || !d.hasUnopenedWAL(r))
+	return hasData && !d.s.notPromotable(r.Node) && (lastEpoch(r) > d.s.Primary.Epoch || !d.hasAmbiguousTimeline(r))
+}
+
+// hasAmbiguousTimeline reports whether r shows WAL of a failed promotion, whose timeline number a later primary has used again.
+// Other WAL of an unopened epoch does no harm, and all nodes have such WAL if the site was deposed during a failover.
+func (d *snapshot) hasAmbiguousTimeline(r pgcluster.Report) bool {
+	before := d.s.timelineBefore(lastEpoch(r))
+	isReused := func(t pgcluster.Timeline) bool { return before < t && t <= r.Position.Timeline }
+	return d.hasUnopenedWAL(r) && (slices.ContainsFunc(d.s.Epochs, func(e Epoch) bool { return isReused(e.Timeline) }) ||
+		slices.ContainsFunc(d.s.Lineage, func(s pgcluster.Switch) bool { return isReused(s.Child) }))
+}
+
+// compareForTakeover is positive if a has more of the last known primary's WAL than b. A later timeline alone does not show
+// that, because a node that has yet to rewind can be on a timeline that the other site never had.
+func (d *snapshot) compareForTakeover(a, b pgcluster.Report) int {
+	return cmp.Or(cmp.Compare(d.endOnLineage(a), d.endOnLineage(b)), compareProgress(endOfCompleteRecords(a), endOfCompleteRecords(b)))
+}
+
+// endOnLineage returns the LSN at which r's WAL ends or leaves the cluster's lineage.
+func (d *snapshot) endOnLineage(r pgcluster.Report) pgcluster.LSN {
+	end := endOfCompleteRecords(r)
+	for _, s := range slices.Backward(r.Lineage) {
+		if s.Child == end.Timeline && !d.s.Lineage.Has(s.Child) {
+			end = pgcluster.Position{Timeline: s.Parent, LSN: s.At}
+		}
+	}
+	if at, left := d.s.Lineage.Left(end.Timeline); left {
+		return min(end.LSN, at)
+	}
+	return end.LSN
 }
 
 // needsDemotion reports whether r's node was a primary before the site became a standby site, and has not run since. Only a
