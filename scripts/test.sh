@@ -26,7 +26,7 @@ readonly replication='pgcluster/(agent|internal/logical|internal/major)'
 # This exhaustive test of the failover package takes about two minutes.
 readonly search=TestSyncSet_exhaustive
 # These packages start whole clusters.
-readonly clusters='simulation(/adoption|/conformance|/declarative|/endpoints|/netns|/quickstart|/singlenode|/smoke)?'
+readonly clusters='simulation(/adoption|/conformance|/declarative|/endpoints|/netns|/quickstart|/singlenode|/sites|/smoke)?'
 # These packages need another program's server or another Debian release.
 readonly servers='simulation/(alerts|backups|feeds|generated|hosts|lake|sinks|soak|sso|tastes|versions|warehouse)'
 # Of those, these packages and this test need a chroot of another Debian release, which takes minutes to create.
@@ -102,6 +102,9 @@ run_suite() {
       stage faults -p 1 -run "${RUN:-^TestF|^TestSecured|^TestStranger|^TestTracking_}" ./simulation ./simulation/netns ./simulation/singlenode ./simulation/declarative
     [[ -n ${RUN:-} ]] || go run ./internal/faults <"$results/faults.json" || failed=yes
     ;;
+  sites)
+    XPD_FAULTS=all XPD_FAULT_LOGS=$PWD/$results format=standard-verbose timeout=60m stage sites -run "${RUN:-.}" ./simulation/sites
+    ;;
   soak)
     XPD_SOAK=yes XPD_FAULT_LOGS=$PWD/$results format=standard-verbose timeout=0 stage soak ./simulation/soak
     ;;
@@ -125,7 +128,7 @@ run_suite() {
       bin/versions/test -test.v=test2json -test.timeout 3h -test.run "^TestUpgrade.*${RUN:-}"
     ;;
   simulate)
-    GOGC=1600 format=standard-verbose timeout=0 stage simulate ./failover/failovertest -run "${RUN:-^Test(Histories|RestoresAndUpgrades|SingleNode)\$}" \
+    GOGC=1600 format=standard-verbose timeout=0 stage simulate ./failover/failovertest -run "${RUN:-^Test(Histories|RestoresAndUpgrades|SingleNode|TwoSites)\$}" \
       -seeds="${SEEDS:-100000}" -first="${FIRST:-0}"
     ;;
   *)

@@ -83,6 +83,7 @@ func (c *cluster) checkAbsentOrders(s failover.State, orders []pgcluster.Order) 
 		inOperation := s.Op != nil && (s.Op.From == o.Node || s.Op.To == o.Node)
 		switch {
 		case !absent || inSyncSet || inOperation:
+		case s.IsStandbySite() && o.Kind == pgcluster.OrderRecruit && !c.nodeOf(o.Node).pg.standby: // A standby site stops every primary.
 		case a.Kind == failover.AbsenceMaintenance && o.Kind != pgcluster.OrderRest,
 			a.Kind == failover.AbsenceFence && o.Kind != pgcluster.OrderStop:
 			c.fail("operator: %s gets a %s order, although the node is out of service: %s", o.Node, o.Kind, a)

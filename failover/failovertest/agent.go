@@ -39,7 +39,7 @@ func equalOrders(a, b pgcluster.Order) bool {
 	return a.Kind == b.Kind && a.Stamp == b.Stamp && a.SystemID == b.SystemID && a.Upstream == b.Upstream &&
 		slices.Equal(a.Lineage, b.Lineage) && a.Reclone == b.Reclone && a.Sync.Equal(b.Sync) && a.SyncSeq == b.SyncSeq &&
 		a.Barrier == b.Barrier && a.Open == b.Open && a.Restart == b.Restart && a.Clone == b.Clone && a.Discard == b.Discard && a.Void == b.Void &&
-		a.Upgrade == b.Upgrade && a.Generation == b.Generation && a.Superseded == b.Superseded
+		a.Upgrade == b.Upgrade && a.Generation == b.Generation && a.Superseded == b.Superseded && a.Site == b.Site
 }
 
 // advanceOrder takes the agent's next step toward its current order.
@@ -136,6 +136,8 @@ func (n *node) initdb() {
 func (n *node) recruit() {
 	p := &n.pg
 	switch {
+	case n.order.Site.Demote && p.systemID != "" && !p.standby && !p.alive():
+		p.standby, n.recruited = true, 0
 	case p.systemID == "" || n.recruited == n.order.Stamp.Epoch && p.alive() == p.standby:
 	case p.mayBePrimary():
 		n.fence()
@@ -186,6 +188,7 @@ func (n *node) stopPrimary() {
 		p.open = 0
 		n.startTask(0, 300*time.Millisecond, func() {
 			if p.running() && p.stopping == 0 {
+				n.disconnectOtherSite()
 				p.stopping, p.waiting = n.c.now, nil // All sessions end.
 				n.appendRecord(0)                    // Write the shutdown checkpoint.
 			}
@@ -206,9 +209,9 @@ func (n *node) shutDown() {
 			}
 		})
 	case n.standbysHaveAllWAL():
-		// An upgrade is abandoned unless the first report after the stop has the position, as the real
+		// An upgrade or a site switchover is abandoned unless the first report after the stop has the position, as the real
 		// agent's report does. The other histories also exercise a report without the position.
-		p.clean = n.c.replacing != nil
+		p.clean = n.c.replacing != nil || n.order.Site.HandOver
 		n.terminate(pgcluster.ProcessStopped)
 		p.clean = true
 	case n.c.now-p.stopping > 1500*time.Millisecond:
@@ -265,6 +268,7 @@ func (n *node) presetAndPromote(o pgcluster.Order) {
 		n.startTask(time.Millisecond, 30*time.Millisecond, func() {
 			if p.standby && p.running() {
 				n.led, n.recruited = o.Stamp.Epoch, 0
+				p.minTimeline = o.Site.MinTimeline
 				n.promote()
 			}
 		})
@@ -293,9 +297,9 @@ func (n *node) endStaleWalsenders() {
 	}
 }
 
-// knowsMember reports whether o is a data member in n's copy of the cluster state.
+// knowsMember reports whether o is a data member of either site in n's copy of the cluster state.
 func (n *node) knowsMember(o *node) bool {
-	m, ok := n.replica.Member(o.id)
+	m, ok := n.replica.MemberOfAnySite(o.id)
 	return ok && m.Data()
 }
 

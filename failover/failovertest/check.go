@@ -13,7 +13,7 @@ import (
 // later primary lacks it. The invariants I1 to I12 that this file names are defined in the doc comment of package
 // failover.
 func (c *cluster) recordAck(n *node, epoch uint64, r *record) {
-	if epoch < c.forcedEpoch || c.isReplaced(n, epoch, r) {
+	if epoch < c.forcedEpoch || c.isFromEarlierTerm(n, epoch, r) || c.isReplaced(n, epoch, r) {
 		return
 	}
 	if other, ok := c.byLSN[r.lsn]; ok && other != r {
@@ -68,6 +68,10 @@ func (c *cluster) onCommit(prev, next failover.State) {
 	}
 	if prev.Op != nil && next.Op != nil && prev.Op.ID == next.Op.ID && next.Op.Epoch < prev.Op.Epoch {
 		c.fail("I1: operation went back from epoch %d to %d", prev.Op.Epoch, next.Op.Epoch)
+	}
+	if next.IsStandbySite() {
+		c.scheduleTargetedFault(prev, next)
+		return
 	}
 	becameAsync := len(next.Epochs) > 0 && next.Sync.Durable.K == 0 && prev.Sync.Durable.K > 0
 	asyncAllowed := next.Settings.Mode == failover.ModeAvailable || next.SingleNode || (prev.Op != nil && prev.Op.Forced != nil)
@@ -216,7 +220,7 @@ func (c *cluster) checkRule(n *node, location string, applied pgcluster.SyncSet)
 
 // checkPledge checks I4: a node that has pledged to an epoch receives no WAL from the primary of an earlier epoch.
 func (c *cluster) checkPledge(l *link, b batch) {
-	if !b.cascaded && b.epoch < l.down.detached {
+	if !b.cascaded && !l.crossesSites() && b.epoch < l.down.detached {
 		c.fail("I4: %s streams from %s of epoch %d, although it has pledged to epoch %d", l.down.id, l.up.id, b.epoch, l.down.detached)
 	}
 }
@@ -224,7 +228,8 @@ func (c *cluster) checkPledge(l *link, b batch) {
 // checkPrefix checks that a standby's WAL is a true prefix of its primary's WAL. PostgreSQL cannot detect different
 // records at the same timeline and LSN.
 func (c *cluster) checkPrefix(l *link) {
-	if l.up.pg.standby || l.down.followed != l.up.led {
+	isOrdered := l.crossesSites() || l.up.isRelay() || !l.up.pg.standby && l.down.followed == l.up.led
+	if !isOrdered {
 		return // The standby is not following its order, and the controller will repeat the order.
 	}
 	for i, r := range l.down.pg.wal[:min(len(l.down.pg.wal), len(l.up.pg.wal))] {
@@ -266,14 +271,14 @@ func (c *cluster) recoveryBlocker() string {
 	return describeUnfinished(s)
 }
 
-// findDisconnected returns a member that should stream from the primary but does not, or "".
+// findDisconnected returns a member that should stream from the primary or the relay but does not, or "".
 func (c *cluster) findDisconnected(s failover.State) pgcluster.NodeID {
 	for _, m := range s.Members {
 		n := c.nodeOf(m.ID)
-		if m.ID == s.Primary.Node || !m.Data() || m.Leaving || !n.alive() {
+		if m.ID == s.Upstream() || !m.Data() || m.Leaving || !n.alive() {
 			continue
 		}
-		if l := n.pg.receiver; l == nil || l.senderGone || l.up.id != s.Primary.Node || n.followed != s.Primary.Epoch {
+		if l := n.pg.receiver; l == nil || l.senderGone || l.up.id != s.Upstream() || n.followed != s.Primary.Epoch {
 			return m.ID
 		}
 	}
@@ -309,6 +314,9 @@ func (c *cluster) isSyncSetComplete(s failover.State) bool {
 func describeState(s failover.State) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s e%d %s sync=%s floor=%s", s.Primary.Node, s.Primary.Epoch, s.Primary.Access, s.Sync.Durable, s.Floor)
+	if site := s.Site; site != nil {
+		fmt.Fprintf(&b, " [%s term=%d relay=%s source=%v handover=%v min=%d unfenced=%t]", site.Role, site.Term, site.Relay, site.Source, site.Handover, site.MinTimeline, site.Unfenced)
+	}
 	if s.Sync.Pending != nil {
 		fmt.Fprintf(&b, " pending=%s mark=%s", s.Sync.Pending, s.Sync.Mark)
 	}

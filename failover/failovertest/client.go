@@ -30,10 +30,11 @@ func (s *session) onCurrentTimeline(st failover.State, p *postgres) bool {
 func (c *cluster) runClient() {
 	from := c.randomNode()
 	st := from.replica
-	if !from.alive() || !from.isAwake() || st.Primary.Access != failover.AccessOpen {
+	writer, open := st.Writer()
+	if !from.alive() || !from.isAwake() || !open {
 		return
 	}
-	n := c.nodeOf(st.Primary.Node)
+	n := c.nodeOf(writer)
 	if n != from && !c.canConnect(from, n) {
 		return
 	}
@@ -60,10 +61,10 @@ func (c *cluster) runClient() {
 		for _, r := range seen {
 			if !r.acked {
 				c.result.Shown++
-				c.recordAck(n, epoch, r)
+				n.c.recordAck(n, epoch, r)
 			}
 		}
-		c.recordAck(n, epoch, p.wal[lsn-1])
+		n.c.recordAck(n, epoch, p.wal[lsn-1])
 	})
 }
 
@@ -83,11 +84,15 @@ func (p *postgres) visibleUnacked() []*record {
 // sessionTo returns the open session of n's pool to node to. It opens a session if necessary, and returns nil if it cannot
 // connect.
 func (n *node) sessionTo(to *node) *session {
-	s := n.sessions[to.i]
+	i := to.i
+	if to.c != n.c {
+		i += len(n.c.nodes)
+	}
+	s := n.sessions[i]
 	if s != nil && s.incarnation == to.pg.incarnation {
 		return s
 	}
-	n.sessions[to.i] = nil
+	n.sessions[i] = nil
 	p := &to.pg
 	reachable := n == to || n.c.canConnect(n, to)
 	acceptsLogins := !to.refusesConnections() && p.running() && p.stopping == 0 && !p.locked
@@ -95,7 +100,7 @@ func (n *node) sessionTo(to *node) *session {
 		return nil
 	}
 	s = &session{incarnation: p.incarnation}
-	n.sessions[to.i] = s
+	n.sessions[i] = s
 	return s
 }
 

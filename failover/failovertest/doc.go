@@ -28,7 +28,11 @@
 // its logical subscription. The work that needs no order follows each node's own copy of the cluster state, which may
 // be stale.
 //
+// With Options.StandbyNodes, two such clusters form an active site and a standby site. The model then includes the relay
+// and its cascade, site reports that are late, stale or lost, partitions between the sites, the loss of a site, site
+// switchovers and forced promotions. WAL is never recycled, so a relay never needs the backup repository.
+//
 // The model tracks every acknowledged commit by identity. A failed check names the invariant of package failover (I1 to
-// I12), or starts with "lost" (an acknowledged commit is missing), "diverged" (two nodes have conflicting WAL),
+// I14), or starts with "lost" (an acknowledged commit is missing), "diverged" (two nodes have conflicting WAL),
 // "operator" (an operator's restriction was ignored) or "stuck" (the cluster did not recover).
 package failovertest

@@ -44,7 +44,7 @@ func (c *cluster) injectFault(n *node) {
 	case 13:
 		c.powerCycle()
 	case 14, 15:
-		if p := c.nodeOf(c.raft.state.Primary.Node); p != nil {
+		if p := c.nodeOf(c.raft.state.Upstream()); p != nil {
 			c.injectSevereFault(p)
 		}
 	case 16, 17, 18:
@@ -55,7 +55,7 @@ func (c *cluster) injectFault(n *node) {
 		c.logf("%s receives no Raft entries until %s", n.id, n.raftLagUntil.Round(time.Millisecond))
 	case 21, 22, 23:
 		if c.chance(2) {
-			if p := c.nodeOf(c.raft.state.Primary.Node); p != nil {
+			if p := c.nodeOf(c.raft.state.Upstream()); p != nil {
 				n = p
 			}
 		}
@@ -106,12 +106,12 @@ func (c *cluster) scheduleTargetedFault(prev, next failover.State) {
 			return
 		}
 	case next.Primary.Epoch > prev.Primary.Epoch && c.chance(5):
-		victim = c.nodeOf(next.Primary.Node)
+		victim = c.nodeOf(next.Upstream())
 	default:
 		return
 	}
 	c.after(c.randomDuration(0, 400*time.Millisecond), func() {
-		if !c.faultsEnded {
+		if !c.faultsEnded && victim != nil {
 			c.injectSevereFault(victim)
 		}
 	})

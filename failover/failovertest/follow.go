@@ -27,18 +27,20 @@ func (n *node) followUpstream() {
 		n.fence()
 	case !p.standby:
 		p.standby, p.hasPassword, p.upstream, p.rollbackSlot = true, false, "", 0
-	case !canFollow(o.Lineage, p.position()) && p.alive():
+	case !n.canFollow(o.Lineage) && p.alive():
 		n.startTask(10*time.Millisecond, 200*time.Millisecond, func() {
 			if p.alive() { // If the server has crashed in the meantime, keep that state.
 				n.terminate(pgcluster.ProcessStopped)
 			}
 		})
-	case !canFollow(o.Lineage, p.position()):
+	case !n.canFollow(o.Lineage):
 		n.rewind(n.c.nodeOf(o.Upstream))
-	case p.upstream != o.Upstream || !p.hasPassword || n.followed != o.Stamp.Epoch || p.slot != o.Stamp.Epoch:
+	case p.upstream != o.Upstream || !p.hasPassword || n.followed != o.Stamp.Epoch || p.slot != upstreamEpoch(o):
 		n.startTask(time.Millisecond, 30*time.Millisecond, n.pointToUpstream)
 	case !p.alive():
 		n.startPostgres()
+	case o.IsForRelay():
+		n.serveCascade()
 	case p.receiver == nil || p.receiver.up.id != o.Upstream:
 	case o.Sync.K == 0:
 		p.serving = false
@@ -69,10 +71,14 @@ func (n *node) mustClone() bool {
 		(o.Clone > n.cloned || (o.Reclone && n.followed != o.Stamp.Epoch) || lineagesConflict(n.pg.lineage, o.Lineage))
 }
 
-// canFollow reports whether WAL that ends at pos needs no rewind to follow the timeline history l. A timeline that is
+// canFollow reports whether n's WAL needs no rewind to follow the timeline history l. A timeline that is
 // newer than the order's must come from a promotion of the upstream after the order, because a node on any other
-// timeline is recloned.
-func canFollow(l pgcluster.Lineage, pos pgcluster.Position) bool {
+// timeline is recloned. With two sites, a newer timeline can also come from a deposed site.
+func (n *node) canFollow(l pgcluster.Lineage) bool {
+	pos, own := n.pg.position(), n.pg.lineage
+	if n.c.site != nil {
+		return l.Holds(pos) || len(own) > len(l) && slices.Equal(l, own[:len(l)])
+	}
 	return l.Holds(pos) || pos.Timeline > l.Current()
 }
 
@@ -90,8 +96,8 @@ func lineagesConflict(a, b pgcluster.Lineage) bool {
 func (n *node) pointToUpstream() {
 	p, o := &n.pg, &n.order
 	n.followed, n.recruited = o.Stamp.Epoch, 0
-	p.upstream, p.hasPassword, p.slot, p.serving = o.Upstream, true, o.Stamp.Epoch, false
-	if p.receiver != nil && (p.receiver.up.id != o.Upstream || p.receiver.slot != p.slot) {
+	p.upstream, p.hasPassword, p.slot, p.serving = o.Upstream, true, upstreamEpoch(o), false
+	if p.receiver != nil && (p.receiver.up.id != o.Upstream || p.receiver.slot != p.slot || o.IsForRelay()) {
 		p.receiver.loseReceiver()
 	}
 }
@@ -113,7 +119,7 @@ func (n *node) clone(up *node) {
 
 // rewind removes the WAL that the upstream never had. An interrupted rewind leaves the data directory unusable.
 func (n *node) rewind(up *node) {
-	if !n.canCopy(up) {
+	if !n.canCopy(up) || up.pg.standby && up.pg.position().Timeline < n.order.Lineage.Current() {
 		return
 	}
 	incarnation := up.pg.incarnation
@@ -137,8 +143,9 @@ func (n *node) canCopy(up *node) bool {
 	}
 	connects := n.c.canConnect(n, up) && !up.refusesConnections()
 	canWrite := !n.isWALStalled() && !n.isDiskFull()
-	upIsPrimary := up.pg.running() && !up.pg.standby && up.pg.stopping == 0
-	return connects && canWrite && upIsPrimary && up.pg.slots == n.order.Stamp.Epoch && up.knowsMember(n)
+	cascades := n.order.Site.Source != "" && !n.order.IsForRelay()
+	isSource := up.pg.running() && (!up.pg.standby || cascades) && up.pg.stopping == 0
+	return connects && canWrite && isSource && up.pg.slots == upstreamEpoch(&n.order) && up.knowsMember(n)
 }
 
 // copyFrom makes n a standby with up's data. For a clone, ownWAL is nil. After a rewind, ownWAL is n's own WAL up to the

@@ -20,6 +20,8 @@ type Options struct {
 	ReplaceData bool
 	// SingleNode starts the cluster with one of the nodes. An operator then grows and shrinks the cluster.
 	SingleNode bool
+	// StandbyNodes, if not 0, adds a standby site of this size. ReplaceData and SingleNode are then ignored.
+	StandbyNodes int
 }
 
 // Result counts the events of a history, so that a test can verify that the faults exercised the rules.
@@ -38,8 +40,8 @@ type Result struct {
 	Virtual    time.Duration         // The simulated time.
 	Operations map[failover.Kind]int // Operations that ended with a primary that accepts writes, by kind.
 
-	// Milestones counts the phases and outcomes of restores, upgrades and changes of size, by name. It is nil
-	// without Options.ReplaceData or Options.SingleNode.
+	// Milestones counts the phases and outcomes of restores, upgrades, changes of size and site operations, by name. It is nil
+	// without Options.ReplaceData, Options.SingleNode or Options.StandbyNodes.
 	Milestones map[string]int
 }
 
@@ -57,7 +59,10 @@ const maxDrift = 1e-3
 
 // Run simulates one history and returns the first failed check as an error.
 func Run(o Options) (Result, error) {
-	c := newCluster(o)
+	if o.StandbyNodes > 0 {
+		return runTwoSites(o)
+	}
+	c := newCluster(newWorld(o), "n", o)
 	c.bootstrap()
 	c.every(30*time.Millisecond, 90*time.Millisecond, c.runClient)
 	c.after(3*time.Second, c.injectNextFault)
@@ -74,8 +79,8 @@ func Run(o Options) (Result, error) {
 	return c.result, c.err
 }
 
-// cluster is the state of one running simulation.
-type cluster struct {
+// world is the part of a running simulation that all sites share.
+type world struct {
 	rng    *rand.Rand
 	now    time.Duration
 	queue  queue
@@ -83,6 +88,20 @@ type cluster struct {
 	trace  io.Writer
 	err    error
 	result Result
+
+	commits uint64 // The ID of the last client commit.
+	inits   int    // How often initdb has run.
+}
+
+func newWorld(o Options) *world {
+	return &world{rng: rand.New(rand.NewPCG(o.Seed, 0)), trace: o.Trace, result: Result{Operations: make(map[failover.Kind]int)}}
+}
+
+// cluster is one simulated Raft group with its hosts.
+type cluster struct {
+	*world
+	prefix string // The start of the node names.
+	site   *site  // Nil without Options.StandbyNodes.
 
 	faultTime time.Duration // The duration of fault injection.
 	healTime  time.Duration // The time that the cluster has to recover afterwards.
@@ -98,12 +117,10 @@ type cluster struct {
 	faultsEnded bool          // True once fault injection has ended.
 	lossyUntil  time.Duration // The network drops messages until this time.
 
-	commits     uint64                    // The ID of the last client commit.
 	acked       []*record                 // The acknowledged commits, which must never be lost.
 	byLSN       map[pgcluster.LSN]*record // Acknowledged commits by LSN, to detect divergence.
 	epochStarts map[uint64]*epochStart    // The start of each epoch.
 	ackedAtHeal int                       // The length of acked when the faults ended.
-	inits       int                       // How often initdb has run.
 	forcedEpoch uint64                    // Commits of earlier epochs may be lost, because an operator accepted data loss.
 
 	// Whether a setting was raised or lowered, and when. Servers that started before that time need a restart.
@@ -118,14 +135,13 @@ type epochStart struct {
 	closed bool // True if the epoch only records the point of no return of an upgrade or a rollback, and accepts no clients.
 }
 
-func newCluster(o Options) *cluster {
+func newCluster(w *world, prefix string, o Options) *cluster {
 	c := &cluster{
-		rng:         rand.New(rand.NewPCG(o.Seed, 0)),
-		trace:       o.Trace,
+		world:       w,
+		prefix:      prefix,
 		policy:      failover.DefaultPolicy(),
 		byLSN:       map[pgcluster.LSN]*record{},
 		epochStarts: map[uint64]*epochStart{},
-		result:      Result{Operations: make(map[failover.Kind]int)},
 	}
 	c.policy.MaxGap = 40 // In the model, an LSN counts records and not bytes.
 	c.faultTime, c.healTime, c.faultGap = faultTime, healTime, 5*time.Second
@@ -137,9 +153,12 @@ func newCluster(o Options) *cluster {
 		c.cut = append(c.cut, make([]int, o.Nodes))
 		c.raft.state.Members = append(c.raft.state.Members, n.asMember())
 	}
-	if o.SingleNode {
+	switch {
+	case o.SingleNode:
 		c.startAsSingleNode()
-	} else {
+	case o.Nodes == 1:
+		c.raft.state.SingleNode = true
+	default:
 		c.randomizeTopology()
 	}
 	if o.ReplaceData {
@@ -149,7 +168,7 @@ func newCluster(o Options) *cluster {
 }
 
 func (c *cluster) newNode(i int) *node {
-	n := &node{c: c, i: i, id: pgcluster.NodeID(fmt.Sprintf("n%d", i+1)), up: true, xpd: true}
+	n := &node{c: c, i: i, id: pgcluster.NodeID(fmt.Sprintf("%s%d", c.prefix, i+1)), up: true, xpd: true}
 	n.view = failover.View{
 		Reports:  map[pgcluster.NodeID]failover.Observation{},
 		Streamed: map[pgcluster.NodeID]time.Duration{},
@@ -180,7 +199,11 @@ func (c *cluster) bootstrap() {
 }
 
 func (c *cluster) nodeOf(id pgcluster.NodeID) *node {
-	for _, n := range c.nodes {
+	nodes := c.nodes
+	if c.site != nil {
+		nodes = c.site.allNodes
+	}
+	for _, n := range nodes {
 		if n.id == id {
 			return n
 		}
@@ -189,7 +212,12 @@ func (c *cluster) nodeOf(id pgcluster.NodeID) *node {
 }
 
 // canSend reports whether a message from a would reach b now.
-func (c *cluster) canSend(a, b *node) bool { return a.up && b.up && c.cut[a.i][b.i] == 0 }
+func (c *cluster) canSend(a, b *node) bool {
+	if a.c != b.c {
+		return a.up && b.up && c.now >= a.site.cutUntil[b.i]
+	}
+	return a.up && b.up && a.c.cut[a.i][b.i] == 0
+}
 
 // canConnect reports whether messages pass in both directions between a and b.
 func (c *cluster) canConnect(a, b *node) bool { return c.canSend(a, b) && c.canSend(b, a) }

@@ -68,6 +68,24 @@ func TestSingleNode(t *testing.T) {
 	}
 }
 
+func TestTwoSites(t *testing.T) {
+	t.Parallel()
+	r := newRun(false)
+	r.twoSites = true
+	playHistories(t, r)
+	for _, name := range slices.Sorted(maps.Keys(r.Milestones)) {
+		t.Logf("%7d  %s", r.Milestones[name], name)
+	}
+	for _, name := range []string{
+		"site handed over", "site switchover abandoned in phase checkpoint", "site switchover abandoned in phase stop", "planned takeover opened",
+		"forced takeover opened", "takeover retried", "site deposed", "site fenced", "relay replaced",
+	} {
+		if r.played >= milestoneSeeds && r.Milestones[name] == 0 {
+			t.Errorf("none of %d histories reached %q", r.played, name)
+		}
+	}
+}
+
 // listMilestones returns what a run must reach. Only a long run must reach the rare milestones.
 func listMilestones(rare bool) []string {
 	names := []string{
@@ -116,6 +134,7 @@ func playHistories(t *testing.T, r *run) *run {
 type run struct {
 	replaceData  bool
 	singleNode   bool
+	twoSites     bool
 	limit        time.Duration
 	minHistories uint64 // These histories are played even if the time is up.
 	began        time.Time
@@ -149,6 +168,10 @@ func newRun(replaceData bool) *run {
 }
 
 func (r *run) options(seed uint64) failovertest.Options {
+	if r.twoSites {
+		sizes := []int{3, 1, 3, 5}
+		return failovertest.Options{Seed: seed, Nodes: sizes[seed%4], StandbyNodes: sizes[seed/4%4]}
+	}
 	if r.singleNode {
 		return failovertest.Options{Seed: seed, Nodes: countNodes(seed), SingleNode: true, ReplaceData: seed%3 == 0}
 	}
@@ -205,7 +228,7 @@ func (r *run) recordResult(s uint64, h failovertest.Result, err error) {
 		}
 		fmt.Fprintf(os.Stderr, "seed %d failed: %v\n", s, err)
 		if r.failed == nil || s < r.failed.seed {
-			r.failed = &failure{s, fmt.Errorf("seed %d, %d nodes: %w", s, countNodes(s), err)}
+			r.failed = &failure{s, fmt.Errorf("seed %d, %d nodes: %w", s, r.options(s).Nodes, err)}
 		}
 	}
 	r.Acked += h.Acked

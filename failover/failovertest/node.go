@@ -19,6 +19,7 @@ type node struct {
 	wallOffset time.Duration // The error of the node's wall clock.
 	drift      float64       // The relative drift of the node's clock.
 	gray       grayFailures
+	site       siteLink
 
 	pg           postgres
 	slowUntil    time.Duration // Configuration reloads are slow until this time.
@@ -73,7 +74,7 @@ type node struct {
 	leading  uint64         // The term in which this node believes that it leads, or 0.
 	saving   bool           // True while the node waits for Raft to commit a state.
 
-	// The pool's sessions, indexed by the number of the target node.
+	// The pool's sessions, indexed by the number of the target node. The nodes of the other site come last.
 	sessions []*session
 }
 
@@ -134,6 +135,7 @@ func (n *node) startXpd() {
 	n.forgetReports()
 	n.view.Streamed = map[pgcluster.NodeID]time.Duration{}
 	n.view.Opened = nil
+	n.resetSiteLink()
 	n.phase = phaseKey{}
 }
 
@@ -221,6 +223,7 @@ func (n *node) buildReport() *pgcluster.Report {
 	n.reportPendingSettings(r)
 	reportConfig(n, r)
 	n.reportReplacements(r)
+	n.reportSite(r)
 	if n.refused {
 		r.Order.Error = "the node has already been primary in this epoch"
 	}
@@ -262,6 +265,10 @@ func (n *node) reportReplication(r *pgcluster.Report) {
 	}
 	for _, l := range p.senders {
 		s := pgcluster.Sender{Node: l.down.id, Streaming: l.streaming, Flushed: l.flushed, Replayed: l.flushed}
+		if l.crossesSites() {
+			r.Site.Sender = new(s)
+			continue
+		}
 		if l.rule.Has(l.down.id) && l.rule.K > 0 {
 			s.SyncPriority = 1
 		}
@@ -319,6 +326,7 @@ func (n *node) receiveReport(from *node, r *pgcluster.Report) {
 	if last := n.received[from.i].report; last != nil && last.Seq > r.Seq {
 		return
 	}
+	n.trackRelayProgress(n.received[from.i].report, r)
 	n.received[from.i] = receivedReport{report: r, at: n.clock(), fresh: true}
 	if r.Node == n.replica.Primary.Node {
 		for _, s := range r.Senders {

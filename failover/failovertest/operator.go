@@ -52,6 +52,9 @@ func (c *cluster) submitRequest(description string, change func(failover.State, 
 		}
 		n.refreshView()
 		next, err := change(n.replica, n.view)
+		if err == nil {
+			err = failover.CheckSiteChange(n.replica, next)
+		}
 		if err != nil {
 			c.logf("%s refuses the request for %s: %v", n.id, description, err)
 			continue

@@ -37,7 +37,7 @@ func TestHistory_promotionFailsAfterPartialRecord(t *testing.T) {
 
 // startWithoutFaults returns a healthy cluster of equal nodes with a client, and without random faults.
 func startWithoutFaults(o Options) *cluster {
-	c := newCluster(o)
+	c := newCluster(newWorld(o), "n", o)
 	c.faultsEnded, c.raft.state = true, failover.State{}
 	for _, n := range c.nodes[:o.Nodes] {
 		c.raft.state.Members = append(c.raft.state.Members, n.asMember())

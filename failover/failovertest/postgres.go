@@ -38,8 +38,9 @@ type postgres struct {
 	buffers          string        // The shared_buffers value in effect.
 	requestedBuffers string        // The shared_buffers value in the files at the last start.
 	promoting        bool
-	dying            bool          // True while backends outlive the dead postmaster.
-	stopping         time.Duration // When a fast shutdown began, or 0.
+	minTimeline      pgcluster.Timeline // The lowest timeline that the requested promotion may create.
+	dying            bool               // True while backends outlive the dead postmaster.
+	stopping         time.Duration      // When a fast shutdown began, or 0.
 
 	names        pgcluster.SyncSet // The sync rule (synchronous_standby_names) in the configuration file.
 	loaded       pgcluster.SyncSet // The rule that the postmaster has loaded and new processes inherit.
@@ -308,7 +309,7 @@ func (n *node) promote() {
 		}
 		n.dropPartialRecord()
 		p.hasPassword, p.upstream, p.promoting, p.standby = false, "", false, false
-		p.newest = max(p.newest, p.position().Timeline) + 1
+		p.newest = max(p.newest+1, p.position().Timeline+1, p.minTimeline)
 		p.lineage = append(slices.Clone(p.lineage), pgcluster.Switch{Parent: p.position().Timeline, At: p.end(), Child: p.newest})
 		n.c.logf("%s is promoted to timeline %d at %s", n.id, p.newest, p.end())
 		for _, l := range p.senders {

@@ -163,6 +163,7 @@ func (n *node) runController() {
 		n.sendOrders(orders, pgcluster.Stamp{Term: n.leading, Index: n.index})
 		return
 	}
+	n.c.checkForcedChoice(n, next)
 	n.saveState(next, orders)
 }
 
@@ -175,7 +176,8 @@ func unchanged(a, b *failover.State) bool {
 		maps.Equal(a.Absent, b.Absent) && maps.Equal(a.Aside, b.Aside) && maps.Equal(a.Folders, b.Folders) && reflect.DeepEqual(a.Paused, b.Paused) &&
 		reflect.DeepEqual(a.Op, b.Op) && reflect.DeepEqual(a.Trial, b.Trial) && reflect.DeepEqual(a.LogicalSlots, b.LogicalSlots) &&
 		sameSync(&a.Sync, &b.Sync) && sameSettings(&a.Settings, &b.Settings) && a.Restored == b.Restored && reflect.DeepEqual(a.Backups, b.Backups) &&
-		a.Roster == b.Roster && a.HBA == b.HBA && a.Generation == b.Generation && a.Origin == b.Origin && reflect.DeepEqual(a.Upgrade, b.Upgrade)
+		a.Roster == b.Roster && a.HBA == b.HBA && a.Generation == b.Generation && a.Origin == b.Origin && reflect.DeepEqual(a.Upgrade, b.Upgrade) &&
+		reflect.DeepEqual(a.Site, b.Site)
 }
 
 func sameSync(a, b *failover.Sync) bool {
@@ -202,7 +204,10 @@ func (n *node) refreshView() {
 			h.fresh = false
 		}
 	}
-	if n.c.replacing != nil {
+	if n.c.site != nil {
+		n.view.Site = n.viewOtherSite()
+	}
+	if n.c.replacing != nil || n.c.site != nil {
 		n.forgetFormerMembers()
 	}
 }
@@ -265,6 +270,9 @@ func (c *cluster) commitState(by *node, next failover.State) {
 	c.raft.state = next
 	if c.trace != nil {
 		c.logf("%s saves %d: %s", by.id, c.raft.index, describeState(next))
+	}
+	if c.site != nil {
+		c.checkSiteCommit(prev, next)
 	}
 	c.onCommit(prev, next)
 	leader := c.nodes[c.raft.leader]

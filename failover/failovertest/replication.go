@@ -13,6 +13,7 @@ type link struct {
 	c        *cluster
 	up, down *node
 	slot     uint64            // The epoch in the name of the walsender's slot.
+	followed uint64            // The epoch of the standby, which a relay has in its application_name.
 	rule     pgcluster.SyncSet // The sync rule (synchronous_standby_names) that the walsender has loaded.
 
 	streaming bool          // True once the standby has caught up.
@@ -82,7 +83,7 @@ func (n *node) connect() {
 		return
 	}
 	l := &link{
-		c: n.c, up: up, down: n, slot: p.slot, rule: up.pg.loaded, reloads: up.pg.reloads,
+		c: n.c, up: up, down: n, slot: p.slot, followed: n.followed, rule: up.pg.loaded, reloads: up.pg.reloads,
 		heard: n.c.now, timeout: n.c.randomDuration(2*time.Second, 6*time.Second),
 	}
 	p.receiver = l
@@ -96,7 +97,7 @@ func (n *node) connect() {
 // hasWalsenderFor reports whether a walsender on n holds the slot of other, even if its connection is already dead.
 // Without slots, PostgreSQL would count both the old and the new walsender, and one standby would count twice toward K.
 func (n *node) hasWalsenderFor(other *node) bool {
-	return slices.ContainsFunc(n.pg.senders, func(l *link) bool { return l.down == other })
+	return slices.ContainsFunc(n.pg.senders, func(l *link) bool { return l.down == other || l.crossesSites() && other.c != n.c })
 }
 
 // streamsFrom reports whether n receives its WAL from other, directly or through cascading.
@@ -122,6 +123,9 @@ func (l *link) sendWAL() {
 
 // delay returns a random latency for one message on the link.
 func (l *link) delay() time.Duration {
+	if l.crossesSites() {
+		return l.c.siteDelay() + l.down.extraDelay()
+	}
 	return l.c.randomDuration(500*time.Microsecond, 12*time.Millisecond) + l.down.extraDelay()
 }
 

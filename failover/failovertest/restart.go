@@ -39,7 +39,7 @@ func (n *node) restart() {
 	p, o := &n.pg, n.order
 	isStandby := p.systemID != "" && !p.broken && p.standby
 	switch {
-	case !isStandby || n.followed != o.Stamp.Epoch || p.upstream != o.Upstream:
+	case !isStandby || !n.replica.IsStandbySite() && (n.followed != o.Stamp.Epoch || p.upstream != o.Upstream):
 		// The node is not a standby of this upstream, and will get a different order.
 	case n.restarted < o.Restart && p.alive():
 		n.startTask(10*time.Millisecond, 300*time.Millisecond, func() {

@@ -72,6 +72,9 @@ func describeTrialMismatch(s failover.State) string {
 	if s.Trial != nil {
 		return fmt.Sprintf("a trial of settings is still running: %v", s.Trial)
 	}
+	if s.Site != nil {
+		return "" // The value may come from a trial in the other site.
+	}
 	confirmed := ""
 	for _, e := range s.History {
 		switch {
