@@ -26,6 +26,7 @@ type clusterPage struct {
 
 	Verdict label // the cluster's overall health
 	Summary string
+	Sites   *siteRow
 	Rows    []nodeRow
 	Phases  string             // the phases of the running operation so far
 	Wrong   []failover.Finding // the problems that need attention
@@ -81,7 +82,7 @@ func (v *visit) loadClusterPage() (clusterPage, error) {
 	if err != nil {
 		return clusterPage{}, err
 	}
-	page := clusterPage{Cluster: cluster, Verdict: clusterHealth(cluster), Summary: clusterSummary(cluster)}
+	page := clusterPage{Cluster: cluster, Verdict: clusterHealth(cluster), Summary: clusterSummary(cluster), Sites: newSiteRow(cluster.Site)}
 	for _, n := range cluster.Nodes {
 		page.Rows = append(page.Rows, newNodeRow(cluster, n))
 	}
@@ -140,6 +141,9 @@ func clusterSummary(c client.Cluster) string {
 		return fmt.Sprintf("%s cannot reach a Raft leader. According to this node's own view, writes are %s.", c.SeenBy, c.Writes)
 	}
 	text := "Writes are " + c.Writes + "."
+	if c.Site.IsStandby() {
+		text = "This is a standby site. " + text
+	}
 	if c.Primary != "" {
 		text += fmt.Sprintf(" The primary is %s.", c.Primary)
 	}
@@ -159,6 +163,8 @@ func newNodeRow(c client.Cluster, n failover.NodeStatus) nodeRow {
 		row.Role = "witness"
 	case n.Role == pgcluster.RolePrimary && n.ID != c.Primary && (c.Op == nil || n.ID != c.Op.To):
 		row.Role = "former primary"
+	case c.Site.IsStandby() && n.ID == c.Site.Relay:
+		row.Role = "relay"
 	}
 	if !n.Well() {
 		row.Health = label{"critical", "⚠", n.State}

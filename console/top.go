@@ -67,7 +67,7 @@ func (c *console) loadTopPage(v *visit) (topPage, error) {
 		return topPage{}, err
 	}
 	nodes, unanswered := c.sampleActivity(ctx, v, cluster)
-	picture := activity.Judge(cluster.Primary, cluster.Findings, nodes, unanswered)
+	picture := activity.JudgeSite(cluster.Site, cluster.Primary, cluster.Findings, nodes, unanswered)
 	picture.Findings = groupFindings(picture.Findings)
 	return newTopPage(picture), nil
 }

@@ -85,7 +85,7 @@ func (e *env) findPrimary(ctx context.Context) (primaryNode, error) {
 	}
 	member, found := findMember(cluster, cluster.Primary)
 	if !found {
-		return primaryNode{}, errNoPrimary
+		return primaryNode{}, explainNoPrimary(cluster)
 	}
 	p := primaryNode{tls: cluster.PostgresTLS}
 	if p.client, err = e.nodeClient(member, e.direct); err != nil {
@@ -99,7 +99,13 @@ func (e *env) findPrimary(ctx context.Context) (primaryNode, error) {
 	return p, nil
 }
 
-var errNoPrimary = errors.New("the cluster has no primary: run pgctl why")
+// explainNoPrimary returns the error for a command that needs a primary in this site.
+func explainNoPrimary(c client.Cluster) error {
+	if c.Site.IsStandby() {
+		return errors.New(requireActiveSite(c))
+	}
+	return errors.New("the cluster has no primary: run pgctl why")
+}
 
 // explainOldNode replaces the response of a node that does not have the requested route or field.
 func explainOldNode(err error) error {

@@ -25,6 +25,8 @@ type diagnosis struct {
 	Findings   []failover.Finding `json:"findings"`   // worst first
 	Views      []nodeConnectivity `json:"views"`      // one per node that responded
 	Unanswered []pgcluster.NodeID `json:"unanswered"` // nodes that did not respond
+
+	Site *failover.SiteStatus `json:"site,omitempty"` // set if the cluster has two sites
 }
 
 // nodeConnectivity describes which peers a node can reach.
@@ -86,7 +88,7 @@ func (e *env) fetchNodeViews(ctx context.Context, members []client.ClusterMember
 // diagnose combines the findings of one node (see pickReportingView) with the findings that result from comparing all
 // views.
 func diagnose(c client.Cluster, views []failover.NodeView) diagnosis {
-	d := diagnosis{SeenBy: c.SeenBy, Findings: []failover.Finding{}, Views: []nodeConnectivity{}, Unanswered: []pgcluster.NodeID{}}
+	d := diagnosis{SeenBy: c.SeenBy, Site: c.Site, Findings: []failover.Finding{}, Views: []nodeConnectivity{}, Unanswered: []pgcluster.NodeID{}}
 	var ids []pgcluster.NodeID
 	for _, m := range c.Members {
 		ids = append(ids, m.ID)
@@ -143,6 +145,7 @@ func diagnosisText(d diagnosis, manualURL string) string {
 		seen += ", UNCONFIRMED: this node has no contact with a Raft leader"
 	}
 	writeWrapped(&b, "  ", "%s: %s; %s", d.Verdict, formatSeverityCounts(d.Findings), seen)
+	printSite(&b, d.Site)
 	for _, f := range d.Findings {
 		b.WriteByte('\n')
 		printFinding(&b, f)

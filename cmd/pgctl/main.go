@@ -179,10 +179,14 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 	}
 	writer.Operator(c.Operator)
 	cmd.BindTo(ctx, (*context.Context)(nil))
-	return withHint(conn, cmd.Run(&env{
+	e := &env{
 		conn: conn, direct: direct, reader: reader, writer: writer, timeout: c.Timeout, in: in, out: escapingWriter{out}, err: escapingWriter{errOut}, json: c.JSON,
 		operator: c.Operator, caFile: c.CA,
-	}))
+	}
+	if err := e.checkSiteRestriction(ctx, cmd.Selected().Target.Addr().Interface()); err != nil {
+		return err
+	}
+	return withHint(conn, cmd.Run(e))
 }
 
 // explainParseError adds advice to an error in the command line.

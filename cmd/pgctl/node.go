@@ -65,7 +65,7 @@ func (c *nodeAddCmd) Run(ctx context.Context, env *env) error {
 
 // awaitNode waits until a node votes in Raft, streams (unless it is a witness) and, if it is eligible, has joined the
 // sync set. notNeededForSync (NodeStatus.Spare) is true if only the node's zone keeps it out of the sync set. While
-// single-node mode continues, the node only has to stream.
+// single-node mode continues, the node only has to stream. A standby site has no sync set.
 func awaitNode(ctx context.Context, env *env, id pgcluster.NodeID) (m client.ClusterMember, notNeededForSync bool, err error) {
 	now, err := env.pollCluster(ctx, fmt.Sprintf("%s was ready", id), func(now client.Cluster) (bool, string) {
 		m, known := findMember(now, id)
@@ -81,7 +81,7 @@ func awaitNode(ctx context.Context, env *env, id pgcluster.NodeID) (m client.Clu
 			return false, fmt.Sprintf("%s: %s", id, activity)
 		case now.SingleNode != "":
 			return n.Well() && !isOutgrowingSingleNode(now), fmt.Sprintf("%s is joining the cluster", id)
-		case !m.Witness && !m.NoSync && n.Sync != failover.SyncMember && !n.Spare:
+		case !m.Witness && !m.NoSync && n.Sync != failover.SyncMember && !n.Spare && !now.Site.IsStandby():
 			return false, fmt.Sprintf("%s is streaming, but is not a synchronous standby yet", id)
 		case !m.Voter:
 			return false, fmt.Sprintf("%s does not vote in Raft yet", id)

@@ -16,6 +16,7 @@ func isOutgrowingSingleNode(c client.Cluster) bool {
 	for _, m := range c.Members {
 		switch n := findNode(c, m.ID); {
 		case m.Leaving || n.Absent != nil:
+		case c.Site.IsStandby() && m.ID == c.Site.Relay: // The relay takes the place of the primary.
 		case n.State == failover.StateWitness:
 			witnesses++
 		case n.State == failover.StateStreaming && !m.NoSync:
@@ -30,13 +31,16 @@ func isOutgrowingSingleNode(c client.Cluster) bool {
 func awaitGrowth(ctx context.Context, env *env) (string, error) {
 	now, err := env.pollCluster(ctx, "a failover was possible", func(now client.Cluster) (bool, string) {
 		isAsync := func(l failover.Loss) bool { return l.Outcome == explain.AwaitPrimary{Alone: true}.String() }
-		protected := now.Voters > 2 && len(now.IfDies) > 0 && !slices.ContainsFunc(now.IfDies, isAsync)
+		protected := now.Voters > 2 && (now.Site.IsStandby() || len(now.IfDies) > 0 && !slices.ContainsFunc(now.IfDies, isAsync))
 		return now.SingleNode != "" || protected, "the nodes are becoming Raft voters and synchronous standbys"
 	})
 	var b strings.Builder
-	if now.SingleNode != "" {
+	switch {
+	case now.SingleNode != "":
 		writeWrapped(&b, "  ", "single-node mode continues: %s", now.SingleNode)
-	} else {
+	case now.Site.IsStandby():
+		writeWrapped(&b, "  ", "single-node mode has ended: a failed relay is replaced automatically")
+	default:
 		writeWrapped(&b, "  ", "single-node mode has ended: replication is synchronous, and failover is automatic")
 	}
 	printLosses(&b, now)

@@ -57,7 +57,7 @@ func (c *psqlCmd) buildParams(ctx context.Context, env *env) (map[string]string,
 	}
 	primary, found := findMember(cluster, cluster.Primary)
 	if !found {
-		return nil, errNoPrimary
+		return nil, explainNoPrimary(cluster)
 	}
 	host, port, err := net.SplitHostPort(primary.Postgres)
 	if err != nil {

@@ -124,6 +124,8 @@ func describeWritePause(e failover.Event) string {
 	}
 	text := "writes paused for " + formatElapsed(e.At.Sub(e.Steps[i].At))
 	switch {
+	case e.Kind == string(failover.KindSiteSwitchover):
+		text += ", and then for the takeover in the other site"
 	case e.Unwell > 0: // The old primary was already unhealthy for this long before xpd decided to fail over.
 		text += fmt.Sprintf(" after the decision, and for up to %s before the decision", formatElapsed(e.Unwell))
 	case e.Steps[i].Phase == failover.PhaseRecruit:

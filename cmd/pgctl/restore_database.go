@@ -122,7 +122,7 @@ func locatePrimary(ctx context.Context, env *env) (recovery.Conninfo, string, er
 	}
 	primary, found := findMember(cluster, cluster.Primary)
 	if !found {
-		return "", "", errNoPrimary
+		return "", "", explainNoPrimary(cluster)
 	}
 	host, port, err := net.SplitHostPort(primary.Postgres)
 	if err != nil {

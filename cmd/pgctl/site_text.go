@@ -88,18 +88,6 @@ func describeMissingActiveSite(s *failover.SiteStatus) string {
 	return explain.NoActiveSite{Site: *s}.String() + ": run pgctl site status to see what to do"
 }
 
-// requireActiveSite refuses in a standby site, and names the nodes to use instead.
-func requireActiveSite(now client.Cluster) string {
-	switch s := now.Site; {
-	case !s.IsStandby():
-		return ""
-	case s.Term == 0 || s.Removed:
-		return describeMissingActiveSite(s)
-	default:
-		return fmt.Sprintf("%s is a standby site: run this command in the active site %s, whose nodes are %s", s.Name, s.Peer, joinPeerAddresses(s))
-	}
-}
-
 func formatWarnings(warnings []string) string {
 	var b strings.Builder
 	for _, w := range warnings {

@@ -67,7 +67,12 @@ func statusCode(c client.Cluster) int {
 func statusText(c client.Cluster) string {
 	var b strings.Builder
 	printVerdict(&b, c)
-	writeWrapped(&b, "  ", "epoch %d, primary %s, sync %s", c.Epoch, orNone(string(c.Primary)), orNone(c.Sync))
+	if c.Site.IsStandby() {
+		writeWrapped(&b, "  ", "epoch %d", c.Epoch)
+	} else {
+		writeWrapped(&b, "  ", "epoch %d, primary %s, sync %s", c.Epoch, orNone(string(c.Primary)), orNone(c.Sync))
+	}
+	printSite(&b, c.Site)
 	if c.SingleNode != "" {
 		writeWrapped(&b, "  ", "single-node mode: %s", c.SingleNode)
 	}
@@ -164,6 +169,9 @@ func printNodes(b *strings.Builder, c client.Cluster) {
 func displayRole(c client.Cluster, n failover.NodeStatus) string {
 	if n.Role == pgcluster.RolePrimary && n.State != string(pgcluster.ProcessForeign) && n.ID != c.Primary && (c.Op == nil || n.ID != c.Op.To) {
 		return "ex-primary"
+	}
+	if c.Site.IsStandby() && n.ID == c.Site.Relay {
+		return "relay"
 	}
 	return string(n.Role)
 }

@@ -80,8 +80,8 @@ func (e *env) activitySource() source {
 		if ctx.Err() != nil {
 			return a, exitError{exitUnknown, fmt.Errorf("the nodes need %s to sample their activity, but the command ended earlier: %w", activity.Window, ctx.Err())}
 		}
-		// Judge combines the nodes' samples and identifies the bottleneck.
-		a.top = activity.Judge(a.cluster.Primary, a.cluster.Findings, nodes, unanswered)
+		// JudgeSite combines the nodes' samples and identifies the bottleneck.
+		a.top = activity.JudgeSite(a.cluster.Site, a.cluster.Primary, a.cluster.Findings, nodes, unanswered)
 		return a, nil
 	}
 }

@@ -98,6 +98,9 @@ func fetchStatistics(ctx context.Context, env *env) (clusterStatistics, error) {
 	if err != nil {
 		return out, err
 	}
+	if cluster.Site.IsStandby() {
+		fmt.Fprint(env.err, formatWarnings([]string{"most checks need the primary, and " + requireActiveSite(cluster)}))
+	}
 	members := slices.DeleteFunc(slices.Clone(cluster.Members), func(m client.ClusterMember) bool { return m.Witness })
 	for i, a := range queryNodes(ctx, env, checksTimeout, members, readNodeStatistics) {
 		id := members[i].ID

@@ -141,6 +141,9 @@ func (v *blocksView) describeChanges(c client.Cluster) string {
 func statusKey(c client.Cluster) string {
 	var b strings.Builder
 	fmt.Fprintln(&b, c.Level, c.Confirmed, c.Leader, c.Epoch, c.Primary, c.Sync, c.Held != "", c.Paused != nil)
+	if s := c.Site; s != nil {
+		fmt.Fprintln(&b, s.Role, s.Term, s.Peer, s.Primary, s.Relay, s.Reachable, s.Streaming, s.HandedOver)
+	}
 	if c.Op != nil {
 		fmt.Fprintln(&b, c.Op.ID, c.Op.Epoch, c.Op.Phase)
 	}

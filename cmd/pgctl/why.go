@@ -34,6 +34,8 @@ type whyReport struct {
 	Confirmed bool               `json:"confirmed"`         // whether SeenBy is in contact with a Raft leader
 	Asked     []selfReport       `json:"asked,omitempty"`   // each node's own view, if no node reaches a Raft leader
 
+	Site *failover.SiteStatus `json:"site,omitempty"` // set if the cluster has two sites
+
 	findings []failover.Finding // source of Amiss and Do
 }
 
@@ -61,7 +63,7 @@ func (c *whyCmd) Run(ctx context.Context, env *env) error {
 	}
 	w := whyReport{
 		Level: now.Level, Writes: now.Writes, Failover: describeFailover(now, plan.Plan), Amiss: []string{}, Missing: unreachableNodes(now), Do: []string{},
-		SeenBy: now.SeenBy, Leader: now.Leader, Confirmed: now.Confirmed,
+		SeenBy: now.SeenBy, Leader: now.Leader, Confirmed: now.Confirmed, Site: now.Site,
 	}
 	if now.Upgrade != nil {
 		w.Upgrade = now.Upgrade.Text
@@ -104,6 +106,7 @@ func (w whyReport) text() string {
 	w.printRemedyFor(&b, failover.CodeNoWrites)
 	writeWrapped(&b, "  ", "failover: %s", w.Failover)
 	w.printRemedyFor(&b, failover.CodeHeld) // CodeHeld means that a failover is needed but is not starting.
+	printSite(&b, w.Site)
 	if w.Upgrade != "" {
 		writeWrapped(&b, "  ", "%s", w.Upgrade)
 	}
@@ -136,7 +139,9 @@ func describeFailover(now client.Cluster, plan failover.Plan) string {
 	op := now.Op
 	primaryDown := findNode(now, now.Primary).State != failover.StateOpen
 	switch {
-	case op != nil && op.Phase == failover.PhaseRecruit && plan.Refused != "":
+	case now.Site.IsStandby():
+		return "none: a standby site is never promoted automatically"
+	case op != nil && op.Kind != failover.KindTakeover && op.Phase == failover.PhaseRecruit && plan.Refused != "":
 		return fmt.Sprintf("in progress to epoch %d, but cannot continue: %s", op.Epoch, plan.Refused)
 	case op != nil:
 		return fmt.Sprintf("%s to epoch %d is in progress (phase %s)", explain.A(string(op.Kind)), op.Epoch, op.Phase)

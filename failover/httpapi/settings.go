@@ -20,6 +20,9 @@ func (s *server) settingsOf(st failover.State) wire.ClusterSettings {
 		Mode: st.Settings.Mode, K: st.Settings.K, Postgres: st.Settings.Postgres, Version: st.Settings.Version,
 		KInForce: st.Sync.Durable.K, KWanted: st.K(), Nodes: []wire.NodeApplied{},
 	}
+	if st.IsStandbySite() { // No sync set has to change, because a takeover starts with the wanted k.
+		out.KInForce = out.KWanted
+	}
 	v := s.View()
 	for _, m := range st.Members {
 		if !m.Data() {
