@@ -1,6 +1,7 @@
 ---
 # Prometheus alert rules for xpd. docs/operations/alerts.md has a runbook for each alert. The scrape job must be named xpd. If one
-# Prometheus monitors several clusters, give the targets of each cluster a "cluster" label.
+# Prometheus monitors several clusters, give the targets of each cluster a "cluster" label. The two sites of a cluster need
+# different values.
 groups:
   - name: xpd
     rules:
@@ -68,7 +69,7 @@ groups:
       - alert: XpdNotOnePrimary
         expr: |
           sum by (cluster) (xpd_postgres_primary unless on (cluster, instance) instance:xpd_maintenance:on) != 1
-          unless on (cluster) (xpd_planned_pause == 1 unless on (cluster) xpd_postgres_primary == 1)
+          unless on (cluster) ((xpd_planned_pause == 1 or xpd_site_standby == 1) unless on (cluster) xpd_postgres_primary == 1)
         for: 10s
         labels: {severity: critical}
         annotations:
@@ -95,6 +96,29 @@ groups:
         annotations:
           summary: "Three or more failovers happened within an hour. Run pgctl history."
           runbook_url: https://github.com/xpd-platform/xpd/blob/main/docs/operations/alerts.md#xpdfailsoveroften
+
+      # The standby site. These rules use the best view of any node, so that one isolated node does not raise them.
+      - alert: XpdSiteUnreachable
+        expr: max by (cluster) (xpd_site_peer_reachable) == 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "No node reaches the other site. Run pgctl site status."
+          runbook_url: https://github.com/xpd-platform/xpd/blob/main/docs/operations/alerts.md#xpdsiteunreachable
+      - alert: XpdSiteNotStreaming
+        expr: max by (cluster) (xpd_site_streaming) == 0 and on (cluster) xpd_site_peer_reachable == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The standby site is not streaming from the primary. Run pgctl site status."
+          runbook_url: https://github.com/xpd-platform/xpd/blob/main/docs/operations/alerts.md#xpdsitenotstreaming
+      - alert: XpdSiteBehind
+        expr: min by (cluster) (xpd_site_lag_seconds) > 30 and on (cluster) xpd_site_streaming == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The standby site lags by more than 30 s. Run pgctl site status."
+          runbook_url: https://github.com/xpd-platform/xpd/blob/main/docs/operations/alerts.md#xpdsitebehind
 
       # PostgreSQL.
       - alert: XpdPostgresDown
@@ -161,7 +185,9 @@ groups:
           summary: "The standby {{ $labels.node }} has high replication lag. Run pgctl status."
           runbook_url: https://github.com/xpd-platform/xpd/blob/main/docs/operations/alerts.md#xpdstandbybehind
       - alert: XpdStandbysSlow
-        expr: min by (cluster) (xpd_postgres_standby_lag_seconds{stage="flush"} unless on (cluster, node) xpd_member_maintenance == 1) > 0.05
+        expr: |
+          min by (cluster) (xpd_postgres_standby_lag_seconds{stage="flush"} unless on (cluster, node) xpd_member_maintenance == 1) > 0.05
+          unless on (cluster) xpd_site_standby == 1
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -301,7 +327,8 @@ groups:
           runbook_url: https://github.com/xpd-platform/xpd/blob/main/docs/operations/alerts.md#xpdcertificateends
 
   # The latency service level objective (SLO): 99.9 % of assignment requests complete within 10 ms. For a different objective,
-  # change the "le" label (the latency limit) and 0.001 (the error budget).
+  # change the "le" label (the latency limit) and 0.001 (the error budget). A standby site is exempt, because its requests cross
+  # the link between the sites.
   - name: xpd-objective
     interval: 30s
     rules:
@@ -309,12 +336,14 @@ groups:
         expr: |
           sum by (cluster) (
             rate(xpd_http_request_duration_seconds_count{route="/v1/treatments"}[5m])
+            unless on (cluster, instance) max_over_time(xpd_site_standby[5m]) == 1
             unless on (cluster, instance) instance:xpd_maintenance:on
           )
       - record: cluster:xpd_treatments_in_time:rate5m
         expr: |
           sum by (cluster) (
             rate(xpd_http_request_duration_seconds_bucket{route="/v1/treatments", le="0.01"}[5m])
+            unless on (cluster, instance) max_over_time(xpd_site_standby[5m]) == 1
             unless on (cluster, instance) instance:xpd_maintenance:on
           )
       # Multiwindow burn-rate alerts: the long window shows that the problem is significant, and the short window shows that it is

@@ -132,7 +132,7 @@ func newCluster(t *testing.T) *cluster {
 
 func (c *cluster) routes(self pgcluster.NodeID) func(chi.Router) {
 	return httpapi.Table(httpapi.Options{
-		Self: self, Members: c.members, Policy: failover.DefaultPolicy(), Agent: c.agents[self],
+		Self: self, Members: c.members, Policy: failover.DefaultPolicy(), Agent: c.agents[self], SiteLink: quietLink{},
 		Guard: newGuard(access.Options{NodeToken: nodeToken}), Logger: slog.New(slog.DiscardHandler),
 		State:  func() (failover.State, uint64) { return c.state, 9 },
 		View:   c.view,
@@ -192,6 +192,10 @@ func (c *cluster) healthyView() failover.View {
 		}}
 	}
 	v.Reports["n1"] = failover.Observation{At: v.Now, Report: primary}
+	for id, o := range v.Reports {
+		o.Report.SystemID, o.Report.Site.Supported = "sys", true
+		v.Reports[id] = o
+	}
 	return v
 }
 

@@ -236,6 +236,10 @@ func (b *bed) checkExpressions(ctx context.Context, t *testing.T) {
 		unstaged = append(unstaged, "pg_stat_checkpointer_")
 	}
 	left := listExpressions(t, b.primary.HTTPAddr())
+	// This cluster has one site. TestSiteMetrics in failover/httpapi checks the metrics that need two.
+	left = slices.DeleteFunc(left, func(u expression) bool {
+		return strings.HasPrefix(u.where, "XpdSite") || strings.Contains(u.expr, "xpd_site_lag_")
+	})
 	t.Logf("%d expressions", len(left))
 	awaitNoProblems(ctx, t, func() (complaints []string) {
 		left = slices.DeleteFunc(left, func(u expression) bool {

@@ -72,6 +72,10 @@ func listAlertCases() map[string]alertCase {
 		"XpdFailedOver":      markClusterWide(newAlertCase(failovers, gaugeStep(0, 1), 1)),
 		"XpdFailsOverOften":  markClusterWide(newAlertCase(failovers, "0+0x20 1+0x19 2+0x19 3+0x9", 1)),
 
+		"XpdSiteUnreachable":  markClusterWide(newAlertCase("xpd_site_peer_reachable", gaugeStep(1, 0), 2)),
+		"XpdSiteNotStreaming": markClusterWide(withSeries(newAlertCase("xpd_site_streaming", gaugeStep(1, 0), 3), "xpd_site_peer_reachable", always(1))),
+		"XpdSiteBehind":       markClusterWide(withSeries(newAlertCase("xpd_site_lag_seconds", gaugeStep(2, 40), 3), "xpd_site_streaming", always(1))),
+
 		"XpdPostgresDown":         newAlertCase("xpd_postgres_up", gaugeStep(1, 0), 2),
 		"XpdPrimaryRefusesWrites": newAlertCase("xpd_postgres_refuses_writes", gaugeStep(0, 1), 2),
 		"XpdArchiveWaits":         newAlertCase("xpd_postgres_archive_waiting_files", gaugeStep(3, 11), 11),
@@ -188,6 +192,21 @@ func (p alertCase) plannedPauseTests(alert string) []any {
 	return []any{during(p, 1)}
 }
 
+// standbySiteTest checks that an alert is silent in a standby site only if its cause is normal there.
+func (p alertCase) standbySiteTest(alert string) any {
+	want := 1
+	switch alert {
+	case "XpdNotOnePrimary":
+		p, want = newAlertCase("xpd_postgres_primary", gaugeStep(0, 0), 2), 0
+	case "XpdStandbysSlow", "XpdLatencyBurns", "XpdLatencyBurnsFast":
+		want = 0
+	}
+	p.series = maps.Clone(p.series)
+	test := withSeries(p, "xpd_site_standby", gaugeStep(1, 1)).buildPromtoolTest(alert, "")
+	test["promql_expr_test"] = []any{countAlerts(alert, "firing", "in a standby site", hour+p.firesAfter, want)}
+	return test
+}
+
 // Each alert is silent without its cause and fires with it, even while another node is in maintenance.
 func TestRules_fire(t *testing.T) {
 	t.Parallel()
@@ -203,7 +222,7 @@ func TestRules_fire(t *testing.T) {
 		args = append(args, filepath.Join(dir, alert))
 		writeJSON(t, filepath.Join(dir, alert), map[string]any{
 			"rule_files": []string{alert + ".rules"}, "evaluation_interval": "1m",
-			"tests": append([]any{p.buildPromtoolTest(alert, ""), p.buildPromtoolTest(alert, "n2"), p.buildPromtoolTest(alert, "n3")}, p.plannedPauseTests(alert)...),
+			"tests": append(p.plannedPauseTests(alert), p.buildPromtoolTest(alert, ""), p.buildPromtoolTest(alert, "n2"), p.buildPromtoolTest(alert, "n3"), p.standbySiteTest(alert)),
 		})
 	}
 	if out, err := exec.CommandContext(t.Context(), promtool, args...).CombinedOutput(); err != nil {

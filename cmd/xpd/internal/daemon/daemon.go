@@ -125,7 +125,7 @@ func Run(ctx context.Context, o Options) error {
 	d.membership.state.Store(&known)
 	d.initSiteLink()
 	d.initController()
-	o.Registry.MustRegister(clusterapi.Findings(d.clusterOptions()), clusterapi.BackupMetrics(d.raft.State))
+	o.Registry.MustRegister(clusterapi.Findings(d.clusterOptions()), clusterapi.BackupMetrics(d.raft.State), clusterapi.SiteMetrics(d.clusterOptions()))
 	o.Logger.InfoContext(ctx, "started", "http", self.HTTPAddr(), "raft", self.RaftAddr(), "postgres", self.PGAddr(), "health", o.HealthListen)
 	return runStages(ctx, slices.Concat(d.reloadStages(o), []stage{
 		{"fence", d.runFence}, // Listed before the agent so that it stops after the agent.
