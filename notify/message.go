@@ -25,6 +25,7 @@ type Kind string
 // Kinds of messages.
 const (
 	KindFailover      Kind = "failover"
+	KindSite          Kind = "site"
 	KindWritesBlocked Kind = "writes_blocked"
 	KindFinding       Kind = "finding"
 	KindSplit         Kind = "experiment_split"        // an experiment has a sample ratio mismatch (SRM)

@@ -52,7 +52,7 @@ func (w *Watch) See(s Sight, l Ledger, now time.Time) []Message {
 	if w.began.IsZero() {
 		w.began, w.last = now, map[string]time.Time{}
 	}
-	due := failoverMessages(s.History, l.Since, now)
+	due := append(failoverMessages(s.History, l.Since, now), siteMessages(s.History, l.Since, now)...)
 	since := map[string]time.Time{}
 	for _, f := range s.Findings {
 		subject, asWarning := subjectOf(f), f
@@ -136,7 +136,7 @@ func resolvedMessage(m Message, now time.Time) Message {
 func failoverMessages(history []failover.Event, since, now time.Time) []Message {
 	var messages []Message
 	for _, e := range history {
-		if e.Kind != string(failover.KindFailover) || e.At.Before(since) || now.Sub(e.At) >= Stale {
+		if e.Kind != string(failover.KindFailover) || isRetriedSitePromotion(e) || e.At.Before(since) || now.Sub(e.At) >= Stale {
 			continue
 		}
 		m := Message{
