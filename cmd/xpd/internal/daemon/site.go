@@ -11,6 +11,7 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/cmd/xpd/internal/sitelink"
 	"github.com/xpd-platform/xpd/experiment/pgstore"
+	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/credentials"
 	"github.com/xpd-platform/xpd/internal/poll"
@@ -58,7 +59,7 @@ func (d *daemon) invalidateAfterSiteLoss(ctx context.Context) error {
 	for handled := pgcluster.Timeline(0); ctx.Err() == nil; {
 		s, index := d.raft.State()
 		var retry <-chan time.Time
-		if s.Site != nil && s.Site.LossBefore != handled && s.Primary.Node == d.Node {
+		if s.Primary.Node == d.Node && followsSiteLoss(s) && s.Site.LossBefore != handled {
 			if err := pgstore.InvalidateAllCaches(ctx, d.service.Store); err == nil {
 				handled = s.Site.LossBefore
 			} else if ctx.Err() == nil {
@@ -73,6 +74,13 @@ func (d *daemon) invalidateAfterSiteLoss(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// followsSiteLoss reports whether the current primary is one of the first three since the forced promotion of a site. The
+// first primary can fail before it has invalidated the caches.
+func followsSiteLoss(s failover.State) bool {
+	const primaries = 3
+	return s.Site != nil && (len(s.Epochs) <= primaries || s.Epochs[len(s.Epochs)-primaries-1].Timeline < s.Site.LossBefore)
 }
 
 // describeSite adds this node's knowledge about sites to its report.
