@@ -178,6 +178,11 @@ simulate: gotestsum ## run the deterministic simulation of the cluster's control
 faults: deps build gotestsum ## inject faults into real processes and, as root, hosts under load; prints one line per fault; logs in bin/tests/faults/; options: RUN=pattern
 	@scripts/test.sh faults
 
+.PHONY: sites
+sites: deps build gotestsum ## as root: switch over, partition, lose and promote two sites under load, and print the pauses; options: RUN=pattern
+	@scripts/install-deps.sh servers
+	@scripts/test.sh sites
+
 .PHONY: soak
 soak: deps build gotestsum ## as root: run all features on one cluster with random faults, and check for lost writes and leaks; options: DURATION=30m EVERY=1m SEED=1
 	@scripts/install-deps.sh soak

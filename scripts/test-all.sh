@@ -20,6 +20,7 @@ mutants mutants
 compat compat
 compat-debian-13 compat PG=17
 faults faults
+sites sites
 soak soak
 postgres-17 test PG=17
 postgres-18 test PG=18

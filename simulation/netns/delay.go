@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -35,6 +36,29 @@ type delayLink struct {
 // Delay delays all packets that a host sends by d, until Heal is called. Every round trip to or from the host thus
 // takes d longer.
 func (n *Network) Delay(ctx context.Context, a pgcluster.NodeID, d time.Duration) error {
+	return n.delayFrames(ctx, a, func([]byte) time.Duration { return d })
+}
+
+// DelayTo is like Delay, but affects only the packets that a sends to the hosts in to.
+func (n *Network) DelayTo(ctx context.Context, a pgcluster.NodeID, d time.Duration, to ...pgcluster.NodeID) error {
+	const destination = 10 + 14 + 16 // the offset of the IPv4 destination address in a frame
+	delays := map[[4]byte]time.Duration{}
+	for _, id := range to {
+		h, err := n.host(id)
+		if err != nil {
+			return err
+		}
+		delays[netip.MustParseAddr(h.Address).As4()] = d
+	}
+	return n.delayFrames(ctx, a, func(frame []byte) time.Duration {
+		if len(frame) < destination+4 {
+			return 0
+		}
+		return delays[[4]byte(frame[destination:])]
+	})
+}
+
+func (n *Network) delayFrames(ctx context.Context, a pgcluster.NodeID, delayOf func(frame []byte) time.Duration) error {
 	h, err := n.host(a)
 	if err != nil {
 		return err
@@ -59,8 +83,8 @@ func (n *Network) Delay(ctx context.Context, a pgcluster.NodeID, d time.Duration
 			return errors.Join(err, n.removeDelayLink(ctx, t))
 		}
 	}
-	t.forwarders.Go(func() { forwardFrames(t.sockets[0], t.sockets[1], d) })
-	t.forwarders.Go(func() { forwardFrames(t.sockets[1], t.sockets[0], 0) })
+	t.forwarders.Go(func() { forwardFrames(t.sockets[0], t.sockets[1], delayOf) })
+	t.forwarders.Go(func() { forwardFrames(t.sockets[1], t.sockets[0], func([]byte) time.Duration { return 0 }) })
 	n.delayLinks[a] = t
 	return awaitForwarding(ctx, h.port+"o")
 }
@@ -135,6 +159,7 @@ func openDevice(name string) (*os.File, error) {
 		return nil, fmt.Errorf("open %s: %w", name, err)
 	}
 	err = errors.Join(
+		unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, 16<<20), // the default drops most of a burst
 		unix.SetsockoptInt(fd, unix.SOL_PACKET, unix.PACKET_VNET_HDR, 1),
 		unix.SetsockoptInt(fd, unix.SOL_PACKET, unix.PACKET_IGNORE_OUTGOING, 1),
 		unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: allProtocols, Ifindex: device.Index}),
@@ -145,8 +170,8 @@ func openDevice(name string) (*os.File, error) {
 	return os.NewFile(uintptr(fd), name), nil
 }
 
-// forwardFrames copies frames from one socket to the other with the delay d, until from is closed.
-func forwardFrames(from, to *os.File, d time.Duration) {
+// forwardFrames copies frames from one socket to the other with their delays, until from is closed.
+func forwardFrames(from, to *os.File, delayOf func(frame []byte) time.Duration) {
 	type frame struct {
 		due   time.Time
 		bytes []byte
@@ -167,6 +192,11 @@ func forwardFrames(from, to *os.File, d time.Duration) {
 			continue
 		case err != nil:
 			return
+		}
+		d := delayOf(buf[:size])
+		if d == 0 {
+			_, _ = to.Write(buf[:size]) // as above
+			continue
 		}
 		select {
 		case queue <- frame{time.Now().Add(d), append([]byte(nil), buf[:size]...)}:

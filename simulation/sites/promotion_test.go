@@ -1,0 +1,115 @@
+package sites
+
+import (
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/simulation"
+	"github.com/xpd-platform/xpd/simulation/clustertest"
+	"github.com/xpd-platform/xpd/simulation/localcluster"
+)
+
+// assign requests a user's treatments from one node.
+func (b bed) assign(id pgcluster.NodeID, user string) error {
+	c, err := b.NodeClient(id)
+	b.must(err)
+	_, err = c.Treatments(b.t.Context(), client.Unit{Type: "user", ID: user})
+	return err
+}
+
+// promote promotes a site, and logs the time until an API write succeeds there.
+func (b bed) promote(site string) {
+	b.t.Helper()
+	began := time.Now()
+	b.pgctl(site, "site promote --yes")
+	b.await("an API write succeeds", func() bool { return b.assign(b.nodesOf(site)[0], "promoted-"+began.Format(time.TimeOnly)) == nil })
+	b.t.Logf("site %s acknowledged a write %s after the command", site, time.Since(began).Round(time.Millisecond))
+}
+
+// The load's checks allow no lost write, so the site is lost in two steps: its commits stop, and its hosts die once the standby
+// site has those commits. TestPromotion_withSplitBrain covers lost writes.
+func TestPromotion_afterLossOfSite(t *testing.T) { //nolint:paralleltest // a cluster needs the whole machine
+	b := startOnHosts(t)
+	defer b.forbidClones()()
+	b.runUnderLoad(true, func(step step) {
+		for range 4 {
+			step("site lost, other site promoted", func() {
+				active, standby := b.roles()
+				primary := b.statusOf(active).Primary
+				for _, id := range b.nodesOf(active, primary) {
+					b.must(b.KillNode(t.Context(), id))
+				}
+				b.awaitQuery(b.nodesOf(standby), "SELECT pg_last_wal_receive_lsn() >= '"+b.query(primary, "SELECT pg_current_wal_flush_lsn()")+"'", "t")
+				b.cutLink()
+				b.must(b.KillNode(t.Context(), primary))
+				b.promote(standby)
+				b.restoreLinks()
+				for _, id := range b.nodesOf(active) {
+					b.must(b.StartNode(id))
+				}
+			})
+		}
+		step("promotion that fences a reachable site", func() { b.promote(west) })
+	})
+}
+
+// The old site keeps running, fails over, and archives its new timeline in the repository that both sites use.
+func TestPromotion_withSplitBrain(t *testing.T) { //nolint:paralleltest // see above
+	b := startOnHosts(t)
+	b.must(simulation.Install(t.Context(), b.clientOf(west), simulation.Samples()))
+	b.enableBackups()
+	defer b.forbidClones()()
+	const stored = "SELECT count(*) FROM unit WHERE id = 'lost'"
+	b.cutLink()
+	b.must(b.assign("n1", "lost"))
+	b.pgctl(east, "switchover --yes")
+	b.promote(west)
+	b.awaitOutput(west, "doctor", "XPD-D115")
+	oldPrimary, primary := b.statusOf(east).Primary, b.statusOf(west).Primary
+	b.query(oldPrimary, "SELECT pg_switch_wal()")
+	b.expectQuery(oldPrimary, stored, "1")
+
+	b.restoreLinks()
+	b.awaitQuery(slices.Concat(b.nodesOf(east), b.nodesOf(west)), stored, "0")
+	b.awaitHealthy()
+	if saved, _ := filepath.Glob(filepath.Join(b.Dir(), string(oldPrimary), "pg", "diverged", "*", "0*")); len(saved) == 0 {
+		t.Error("the old primary did not keep its unreplicated WAL")
+	}
+	b.await("n1 forgets the lost assignment, and stores it again", func() bool { return b.assign("n1", "lost") == nil && b.query(primary, stored) == "1" })
+	b.pgctl(west, "backup test")
+	b.pgctl(west, "site switchover --yes")
+	b.awaitHealthy()
+	b.pgctl(east, "backup now")
+	b.pgctl(east, "backup test")
+}
+
+// This is the only test of the package that runs in CI.
+func TestSingleNodeSites(t *testing.T) { //nolint:paralleltest // see above
+	b := bed{t: t, Cluster: clustertest.Start(t, localcluster.Options{Nodes: 2, SecondSiteNodes: 1, Secure: true}, "")}
+	defer b.forbidClones()()
+	b.must(simulation.Install(t.Context(), b.clientOf(west), simulation.Samples()))
+	b.must(b.assign("n2", "forwarded"))
+	b.pgctl(east, "settings set --yes work_mem=9MB")
+	b.awaitQuery(b.nodesOf(west), "SHOW work_mem", "9MB")
+	if out := b.tryPgctl(west, "settings set --yes work_mem=10MB"); !strings.Contains(out, "standby site") {
+		t.Errorf("a change of the settings in the standby site: %s", out)
+	}
+
+	b.pgctl(west, "site switchover --yes")
+	b.awaitHealthy()
+	b.must(b.KillNode(t.Context(), "n2"))
+	b.promote(east)
+	b.must(b.StartNode("n2"))
+	b.awaitHealthy()
+	b.awaitQuery(b.nodesOf(west), "SELECT count(*) FROM unit WHERE id = 'forwarded' OR id LIKE 'promoted%'", "2")
+
+	b.pgctl(east, "site remove --yes")
+	b.await("the standby site stops forwarding", func() bool { return b.statusOf(west).Level == failover.LevelNoWrites })
+	b.awaitQuery(b.nodesOf(east), "SELECT count(*) FROM pg_replication_slots", "0")
+}
