@@ -114,7 +114,7 @@ func (d *snapshot) mayLeadTakeover(r pgcluster.Report) bool {
 // Other WAL of an unopened epoch does no harm, and all nodes have such WAL if the site was deposed during a failover.
 func (d *snapshot) hasAmbiguousTimeline(r pgcluster.Report) bool {
 	before := d.s.timelineBefore(lastEpoch(r))
-	isReused := func(t pgcluster.Timeline) bool { return before < t && t <= r.Position.Timeline }
+	isReused := func(t pgcluster.Timeline) bool { return t > before && (t == r.Position.Timeline || r.Lineage.Has(t)) }
 	return d.hasUnopenedWAL(r) && (slices.ContainsFunc(d.s.Epochs, func(e Epoch) bool { return isReused(e.Timeline) }) ||
 		slices.ContainsFunc(d.s.Lineage, func(s pgcluster.Switch) bool { return isReused(s.Child) }))
 }
