@@ -33,6 +33,7 @@ func pureSuites() []suite {
 			run: "^TestStep_|^TestSwitchover$|^TestRestart|^TestRestore|^TestChangesOfMembers$|^TestRemoveMember|^TestForceFailover|^TestAbsences$",
 		},
 		{name: "histories", pkg: "./failover/failovertest", run: "^TestHistories$", args: []string{"-seeds=1500"}, timeout: 3 * time.Minute},
+		{name: "sites", pkg: "./failover/failovertest", run: "^TestTwoSites$", args: []string{"-seeds=500"}, timeout: 5 * time.Minute},
 		{name: "search", pkg: "./failover", run: "^TestSyncSet_exhaustive$", timeout: 5 * time.Minute},
 		{name: "replacements", pkg: "./failover/failovertest", run: "^TestRestoresAndUpgrades$", args: []string{"-seeds=3000"}, timeout: 5 * time.Minute},
 	}
