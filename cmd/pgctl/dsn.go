@@ -44,11 +44,7 @@ func (c *dsnCmd) Run(ctx context.Context, env *env) error {
 	if err != nil {
 		return env.explainReadError(err)
 	}
-	if cluster.Site.IsStandby() && !c.ReadOnly && c.Format != "pgpass" {
-		fmt.Fprint(env.err, formatWarnings([]string{
-			"this connection string finds no primary while " + cluster.Site.Name + " is a standby site: use --read-only or --endpoint, or run pgctl dsn in the active site",
-		}))
-	}
+	c.warnInStandbySite(env, cluster)
 	released := isReleased(ctx, env, cluster)
 	if released && slices.Contains(ownRoles(), c.User) {
 		return fmt.Errorf("%s was released to plain PostgreSQL, which removes xpd's roles: name your application's role and database with --user and --database", cluster.Primary)
@@ -83,6 +79,14 @@ func (c *dsnCmd) Run(ctx context.Context, env *env) error {
 		dsn = c.formatJDBC(hosts) + c.tlsParams(cluster)
 	}
 	return env.print(map[string]string{"dsn": dsn}, dsn+"\n")
+}
+
+func (c *dsnCmd) warnInStandbySite(env *env, cluster client.Cluster) {
+	if cluster.Site.IsStandby() && !c.ReadOnly && c.Format != "pgpass" {
+		fmt.Fprint(env.err, formatWarnings([]string{
+			"this connection string finds no primary while " + cluster.Site.Name + " is a standby site: use --read-only or --endpoint, or run pgctl dsn in the active site",
+		}))
+	}
 }
 
 func ownRoles() []string { return []string{serviceRole, "xpd_admin", "xpd_replication"} }

@@ -103,7 +103,7 @@ type siteCase struct {
 }
 
 func (c siteCase) check(t *testing.T) {
-	t.Parallel()
+	t.Helper()
 	f := newFakeSites(t)
 	if c.prepare != nil {
 		c.prepare(f)
@@ -159,7 +159,10 @@ func TestSite_changes(t *testing.T) {
 		"remove":                           {servers: "w1 e1", command: "site remove -y", want: "west was removed", changes: "east"},
 		"no wait for the sync set":         {servers: "w1", command: "unfence w2", prepare: func(f *fakeSites) { f.onChange = func(string) string { return "" } }, want: "back in service", changes: "west"},
 	} {
-		t.Run(name, c.check)
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c.check(t)
+		})
 	}
 }
 
@@ -167,7 +170,10 @@ func TestSite_lagIsShownInBothSites(t *testing.T) {
 	t.Parallel()
 	for _, node := range []string{"e1", "w1"} {
 		for _, command := range []string{"site status", "status", "why"} {
-			t.Run(node+" "+command, siteCase{servers: node, command: command, want: "streaming, relay w1, lag 0.2s (6 kB)"}.check)
+			t.Run(node+" "+command, func(t *testing.T) {
+				t.Parallel()
+				siteCase{servers: node, command: command, want: "streaming, relay w1, lag 0.2s (6 kB)"}.check(t)
+			})
 		}
 	}
 }
@@ -177,9 +183,15 @@ func TestSite_restrictions(t *testing.T) {
 	for _, command := range []string{
 		"switchover", "failover --accept-data-loss", "backup create --dry-run", "tune apply", "settings set work_mem=8MB", "export", "hba list", "site remove", "upgrade --to 18",
 	} {
-		t.Run(command, siteCase{servers: "w1", command: command, code: exitFailed, want: "west is a standby site: run this command in the active site east"}.check)
+		t.Run(command, func(t *testing.T) {
+			t.Parallel()
+			siteCase{servers: "w1", command: command, code: exitFailed, want: "west is a standby site: run this command in the active site east"}.check(t)
+		})
 	}
 	for _, command := range []string{"upgrade --to 18 --dry-run", "restore --cluster --dry-run"} {
-		t.Run(command, siteCase{servers: "e1", command: command, code: exitFailed, want: "run pgctl site remove first"}.check)
+		t.Run(command, func(t *testing.T) {
+			t.Parallel()
+			siteCase{servers: "e1", command: command, code: exitFailed, want: "run pgctl site remove first"}.check(t)
+		})
 	}
 }
