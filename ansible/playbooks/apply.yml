@@ -4,7 +4,10 @@
 - name: Find the reachable hosts
   ansible.builtin.import_playbook: reach.yml
 
-- name: Apply the cluster's configuration file
+- name: Find the active site
+  ansible.builtin.import_playbook: sites.yml
+
+- name: Write the credentials
   hosts: xpd_present
   become: true
   gather_facts: false
@@ -15,6 +18,12 @@
         name: xpd
         tasks_from: keys
 
+- name: Apply the cluster's configuration file
+  hosts: xpd_active_site
+  become: true
+  gather_facts: false
+  any_errors_fatal: true
+  tasks:
     - name: Run pgctl apply
       ansible.builtin.include_role:
         name: xpd

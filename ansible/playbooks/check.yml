@@ -19,7 +19,6 @@
       ansible.builtin.include_role:
         name: xpd
         tasks_from: report
-      run_once: true
 
     - name: Report unreachable hosts
       ansible.builtin.fail:

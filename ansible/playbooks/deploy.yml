@@ -16,8 +16,11 @@
         name: xpd
         tasks_from: restart
 
+- name: Find the active site
+  ansible.builtin.import_playbook: sites.yml
+
 - name: Wait for the cluster
-  hosts: xpd_present
+  hosts: xpd_active_site
   become: true
   gather_facts: false
   any_errors_fatal: true
@@ -27,6 +30,19 @@
         name: xpd
         tasks_from: cluster
       run_once: true
+
+- name: Add the standby site
+  hosts: xpd_present:!xpd_active_site
+  become: true
+  gather_facts: false
+  any_errors_fatal: true
+  tasks:
+    - name: Add the site to the active site
+      ansible.builtin.include_role:
+        name: xpd
+        tasks_from: pair
+      run_once: true
+      when: not ansible_check_mode
 
 - name: Add new nodes
   hosts: xpd_present
@@ -39,6 +55,7 @@
       ansible.builtin.include_role:
         name: xpd
         tasks_from: join
+      when: not (ansible_check_mode and 'xpd_standby_site' in group_names and xpd_site_status.term == 0)
 
 - name: Prevent a new single node from creating a second cluster
   hosts: xpd_present
@@ -49,17 +66,10 @@
     - name: Replace the option single-node with join
       ansible.builtin.include_role:
         name: xpd
-        tasks_from: configure
-      when: groups['xpd'] | length == 1
-
-    - name: Restart xpd
-      ansible.builtin.include_role:
-        name: xpd
-        tasks_from: restart
-      when: groups['xpd'] | length == 1
+        tasks_from: single
 
 - name: Set up backups
-  hosts: xpd_present
+  hosts: xpd_active_site
   become: true
   gather_facts: false
   any_errors_fatal: true
@@ -83,7 +93,6 @@
       ansible.builtin.include_role:
         name: xpd
         tasks_from: show
-      run_once: true
 
     - name: Report unreachable hosts
       ansible.builtin.fail:

@@ -19,6 +19,16 @@
         fail_msg: Cannot remove {{ node }}, because it is the only host of the inventory. To delete the cluster, run destroy.yml.
         quiet: true
 
+    - name: Check that another node remains in the node's site
+      ansible.builtin.assert:
+        that: >-
+          groups['xpd'] | map('extract', hostvars) | map(attribute='cluster_site', default='')
+          | select('eq', hostvars[node].cluster_site | default('')) | list | length > 1
+        fail_msg: >-
+          Cannot remove {{ node }}, because it is the only host of its site. To remove the site, make the other site active, run
+          pgctl site remove there, and run destroy.yml with --limit {{ node }}.
+        quiet: true
+
 - name: Find the reachable hosts
   ansible.builtin.import_playbook: reach.yml
   vars:
@@ -29,7 +39,18 @@
   become: true
   gather_facts: false
   any_errors_fatal: true
+  vars:
+    hosts_of_site: >-
+      {{ ansible_play_hosts | zip(ansible_play_hosts | map('extract', hostvars) | map(attribute='cluster_site', default=''))
+      | selectattr(1, 'eq', hostvars[node].cluster_site | default('')) | map('first') | list }}
   tasks:
+    - name: Check that the node's site is reachable
+      ansible.builtin.assert:
+        that: hosts_of_site | length > 0
+        fail_msg: Cannot reach any other host in the site of {{ node }}. If the whole site is lost, run pgctl site remove in the active site.
+        quiet: true
+      run_once: true
+
     - name: Remove the node
       ansible.builtin.include_role:
         name: xpd
@@ -37,7 +58,7 @@
       vars:
         xpd_leaver: "{{ hostvars[node].cluster_node | default(node.split('.')[0]) }}"
         xpd_successor: ""
-      run_once: true
+      when: inventory_hostname == hosts_of_site | first
 
 - name: Stop xpd on the removed host
   ansible.builtin.import_playbook: stop-removed.yml

@@ -12,12 +12,21 @@
         fail_msg: Set old and new to two different hosts of the inventory, for example -e old=n3 -e new=n5
         quiet: true
 
+    - name: Check that both nodes are in the same site
+      ansible.builtin.assert:
+        that: hostvars[old].cluster_site | default('') == hostvars[new].cluster_site | default('')
+        fail_msg: Cannot replace {{ old }} with a node of another site. Give {{ new }} the same cluster_site as {{ old }}.
+        quiet: true
+
     - name: Check that the old node is not a single node
       ansible.builtin.assert:
-        that: groups['xpd'] | length > 2
+        that: >-
+          groups['xpd'] | map('extract', hostvars) | map(attribute='cluster_site', default='')
+          | select('eq', hostvars[old].cluster_site | default('')) | list | length > 2
         fail_msg: >-
           Cannot replace {{ old }}, because no other node has the data. If {{ old }} is running, run deploy.yml to add {{ new }}, and then
           remove-node.yml -e node={{ old }}. If {{ old }} is lost, delete it from the inventory and run restore.yml.
+          {{ 'If another site has the data, do not restore: see "Standby site" in ansible/README.md.' if 'cluster_site' in hostvars[old] else '' }}
         quiet: true
 
 - name: Prepare the hosts

@@ -14,5 +14,14 @@
         quiet: true
       run_once: true
 
+    - name: Check that the inventory has one site
+      ansible.builtin.assert:
+        that: groups['xpd'] | map('extract', hostvars) | map(attribute='cluster_site', default='') | unique | length == 1
+        fail_msg: >-
+          Cannot restore into two sites. If one site still has the data, run pgctl site promote there instead. Otherwise, restore with only
+          one site in the inventory, and then create the other site with standby-site.yml.
+        quiet: true
+      run_once: true
+
 - name: Deploy
   ansible.builtin.import_playbook: deploy.yml

@@ -5,8 +5,11 @@
 - name: Find the reachable hosts
   ansible.builtin.import_playbook: reach.yml
 
+- name: Find the active site
+  ansible.builtin.import_playbook: sites.yml
+
 - name: Tune the cluster
-  hosts: xpd_present
+  hosts: xpd_active_site
   become: true
   gather_facts: false
   any_errors_fatal: true

@@ -39,6 +39,15 @@
     certificates_named: "{{ (certificates_begun.stdout | from_json).node | default(cluster_node) }}"
   when: certificates_begun.rc == 0
 
+- name: Refuse to create two sites at once
+  ansible.builtin.assert:
+    that: groups['xpd'] is not subset(certificates_empty_hosts)
+    fail_msg: >-
+      Neither site has a database yet. Run deploy.yml with only the hosts of the active site in the inventory. Then add the hosts of the
+      other site, and run standby-site.yml.
+    quiet: true
+  when: cluster_has_two_sites
+
 - name: Create missing certificates, secret and tokens
   ansible.builtin.include_tasks: make.yml
 

@@ -41,19 +41,10 @@
 
     - name: Issue certificates that are missing or expire soon
       ansible.builtin.command:
-        argv: "{{ [certificates_program, 'certs', '--json', '--dir', cluster_folder ~ '/tls', '--cluster', cluster_members, '--name', cluster_name, '--days',
-          certificates_days | string] + (certificates_names | map('regex_replace', '^', '--san=')) }}"
+        argv: "{{ [certificates_program, 'certs', '--json', '--dir', cluster_folder ~ '/tls', '--cluster', cluster_all_members, '--name', cluster_name,
+          '--days', certificates_days | string] + (certificates_names | map('regex_replace', '^', '--san=')) }}"
       register: certificates_made
       changed_when: (certificates_made.stdout | from_json).nodes | rejectattr('did', 'equalto', 'kept') | length > 0
-
-    # The previous task made xpd validate the member list. The saved list is overwritten from the inventory only as long as every
-    # host is known to have no database.
-    - name: Save the list of initial members
-      ansible.builtin.copy:
-        content: "{{ cluster_members }}\n"
-        dest: "{{ cluster_folder }}/founders"
-        mode: "0600"
-        force: "{{ groups['xpd'] | map('extract', hostvars) | map(attribute='certificates_begun.rc', default=0) | select('eq', 0) | list | length == 0 }}"
 
     - name: Create the tokens
       ansible.builtin.shell: umask 077 && "$PROGRAM" token new "$NAME" --roles "$ROLES" --file tokens > unfinished && mv unfinished "$NAME.token"
@@ -67,3 +58,16 @@
       loop: "{{ [{'name': 'operator', 'roles': ['dba', 'experimenter']}] + certificates_tokens }}"
       loop_control:
         label: "{{ item.name }}"
+
+# xpd certs has validated the member list. The saved list is overwritten from the inventory only as long as every host of the site is
+# known to have no database.
+- name: Save the list of initial members
+  ansible.builtin.copy:
+    content: "{{ cluster_members }}\n"
+    dest: "{{ cluster_standby_founders_file if cluster_has_two_sites and certificates_site_is_new else cluster_founders_file }}"
+    mode: "0600"
+    force: "{{ certificates_site_is_new }}"
+  delegate_to: localhost
+  become: false
+  check_mode: false
+  when: cluster_is_first_of_site

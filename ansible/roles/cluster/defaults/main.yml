@@ -8,6 +8,7 @@ cluster_single_node: false
 cluster_node: "{{ inventory_hostname_short }}"
 cluster_address: "{{ ansible_host | default(inventory_hostname) }}"
 cluster_tags: []
+cluster_site: ""
 
 cluster_http_port: 8300
 cluster_raft_port: 8400

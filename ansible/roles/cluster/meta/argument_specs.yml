@@ -22,6 +22,10 @@ argument_specs:
         type: list
         elements: str
         default: []
+      cluster_site:
+        description: Name of this node's site. For a cluster with a standby site, set it in the inventory for every host of both sites.
+        type: str
+        default: ""
       cluster_http_port:
         description: Port of the API.
         type: int

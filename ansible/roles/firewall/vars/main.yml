@@ -6,6 +6,7 @@ firewall_monitoring: >-
 # The sources that may reach each port. All other traffic to these ports is dropped.
 firewall_rules:
   - {ports: "{{ [cluster_http_port, cluster_raft_port, cluster_postgres_port] }}", from: "{{ cluster_addresses | split }}"}
+  - {ports: "{{ [cluster_http_port, cluster_postgres_port] }}", from: "{{ cluster_peer_addresses | default([]) }}"}
   - {ports: "{{ [cluster_http_port] }}", from: "{{ firewall_api + firewall_monitoring | split }}"}
   - {ports: "{{ [cluster_postgres_port] }}", from: "{{ firewall_postgres }}"}
   - {ports: "{{ [xpd_health_port | default(8301), 9100] }}", from: "{{ firewall_health + firewall_monitoring | split }}"}

@@ -68,6 +68,15 @@ argument_specs:
   cluster:
     short_description: Waits for the cluster, and applies xpd_settings
     options: {}
+  single:
+    short_description: Replaces the option single-node with join, if the host is the only node of its site
+    options: {}
+  sites:
+    short_description: Sorts the hosts into the groups xpd_active_site and xpd_standby_site
+    options: {}
+  pair:
+    short_description: Adds the host's site to the active site as its standby site. Requires sites, and cluster in the active site
+    options: {}
   leave:
     short_description: Removes xpd, its data and its firewall rules from a host
     options: {}
@@ -83,7 +92,7 @@ argument_specs:
         type: str
         required: true
   primary:
-    short_description: Sets xpd_is_primary to whether this node is the primary
+    short_description: Sets xpd_is_primary to whether this node is the primary, and xpd_in_standby_site to whether its site is a standby site
     options: {}
   well:
     short_description: Waits until the cluster is healthy

@@ -5,7 +5,7 @@
   changed_when: false
   failed_when: false
   check_mode: false
-  when: groups['xpd'] | length == 1
+  when: cluster_hosts | length == 1
 
 - name: Write the configuration
   ansible.builtin.template:

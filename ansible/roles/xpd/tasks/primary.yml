@@ -9,4 +9,5 @@
 
 - name: Record whether this node is the primary
   ansible.builtin.set_fact:
-    xpd_is_primary: "{{ (xpd_status.stdout | from_json).primary == cluster_node }}"
+    xpd_is_primary: "{{ (xpd_status.stdout | from_json).primary | default('') == cluster_node }}"
+    xpd_in_standby_site: "{{ (xpd_status.stdout | from_json).site.role | default('') == 'standby' }}"

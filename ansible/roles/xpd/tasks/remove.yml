@@ -14,7 +14,7 @@
   ansible.builtin.command: pgctl switchover --yes --reason Ansible
   environment: "{{ xpd_pgctl }}"
   changed_when: true
-  when: (xpd_status.stdout | from_json).primary == xpd_leaver
+  when: (xpd_status.stdout | from_json).primary | default('') == xpd_leaver
 
 - name: Replace the node
   ansible.builtin.command:

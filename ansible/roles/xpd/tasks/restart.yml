@@ -23,6 +23,9 @@
         state: restarted
       when: "'xpd_absent' not in groups"
 
+    # A new standby site cannot be healthy until it is added.
     - name: Wait for the restarted node
       ansible.builtin.include_tasks: well.yml
-      when: "'xpd_absent' not in groups"
+      when:
+        - "'xpd_absent' not in groups"
+        - not xpd_founded_as_standby or certificates_begun.rc | default(0) == 0 or xpd_site_status is defined
