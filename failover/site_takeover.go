@@ -58,6 +58,12 @@ func (d *decision) beginTakeover(term uint64, phase Phase, reason string) {
 			rule = rule.With(m.ID)
 		}
 	}
+	for _, id := range d.s.absentNodes() {
+		if a := d.s.Absent[id]; a.Kind == AbsenceReclone && len(rule.Members) <= rule.K { // A reclone cannot finish while commits need the node.
+			a.Cancelled = true
+			d.s = d.s.setAbsence(id, a)
+		}
+	}
 	d.s.Sync = Sync{Durable: rule, Seq: d.s.Sync.Seq + 1}
 	d.beginOperation(Operation{Kind: KindTakeover, Reason: reason}, phase)
 	if peer := d.v.Site.Report; peer != nil { // Sinks store epochs in the database, and compare them across sites.
@@ -99,9 +105,16 @@ func (d *evaluator) chooseForcedTakeover(pledged map[pgcluster.NodeID]pgcluster.
 	if len(candidates) == 0 {
 		return d.restartCandidate(pledged)
 	}
-	return slices.MinFunc(candidates, func(a, b pgcluster.Report) int {
+	best := slices.MinFunc(candidates, func(a, b pgcluster.Report) int {
 		return cmp.Or(d.compareForTakeover(b, a), d.comparePromotable(a, b))
-	}).Node, true
+	})
+	for _, id := range d.s.Op.Tried { // An earlier choice with more of the other site's WAL is restarted instead.
+		r, ok := d.v.report(id, d.p)
+		if ok && r.Role == pgcluster.RolePrimary && d.endOnLineage(r) > d.endOnLineage(best) && d.v.Now-d.v.PhaseSince < d.p.PromoteWait {
+			return d.restartCandidate(pledged)
+		}
+	}
+	return best.Node, true
 }
 
 // mayLeadTakeover reports whether r's node has usable data and may be promoted.

@@ -145,6 +145,10 @@ func TestStep_sites(t *testing.T) {
 		{"forced: most WAL", forcedSite().with(func(f *siteFixture) { f.change("n3", atLSN(101)) }), "> n3 lead"},
 		{"forced: a later timeline that has diverged", forcedSite().with(func(f *siteFixture) { f.change("n1", forkedAt(50), atLSN(200)) }), "> n2 lead"},
 		{"forced: deposed during a failover", forcedSite().with(func(f *siteFixture) { f.changeAll(forkedAt(90), followedEpoch2) }), "> n1 lead"},
+		{"forced: an earlier choice has more WAL", forcedSite().with(func(f *siteFixture) {
+			f.s.Op.Phase, f.s.Op.Tried, f.v.PhaseSince = failover.PhaseRecruit, []pgcluster.NodeID{"n3"}, now-policy.RecruitWait
+			f.change("n3", forkedAt(150), atLSN(160), stopped, func(r *pgcluster.Report) { r.Role, r.Led = pgcluster.RolePrimary, 4 })
+		}), "> n3 lead"},
 		{"forced: a reused timeline number", forcedSite().with(func(f *siteFixture) {
 			f.s.Lineage = pgcluster.Lineage{{Parent: 1, At: 100, Child: 2}}
 			f.change("n1", forkedAt(100), atLSN(200), followedEpoch2)
@@ -158,6 +162,15 @@ func TestStep_sites(t *testing.T) {
 				t.Errorf("%s: Decide() = %q, want %q", tt.name, lines, item)
 			}
 		}
+	}
+}
+
+func TestStep_takeoverCancelsTheRecloneOfANeededNode(t *testing.T) {
+	t.Parallel()
+	f := standbySite().with(receiveHandover)
+	f.s.Members[2].Witness, f.s.Absent = true, map[pgcluster.NodeID]failover.Absence{"n2": {Kind: failover.AbsenceReclone, ID: 5}}
+	if s, _ := failover.Decide(f.s, f.v, policy); !s.Absent["n2"].Cancelled {
+		t.Errorf("absence = %v, want a cancelled reclone", s.Absent["n2"])
 	}
 }
 

@@ -297,7 +297,8 @@ func (n *node) publishReport() {
 // response.
 func (n *node) lastReport() *pgcluster.Report {
 	r := n.buildReport()
-	isUnresponsive := n.isFrozen() && n.pg.running() && !n.pg.dying
+	// The position of a server that is ending comes from the shutdown checkpoint on disk.
+	isUnresponsive := n.isFrozen() && n.pg.running() && !r.Ending
 	if isUnresponsive && n.lastResponsiveReport != nil && n.lastResponsiveReport.Process == pgcluster.ProcessRunning {
 		last := *n.lastResponsiveReport
 		last.Seq, last.Pledged, last.Led, last.Followed, last.Order = r.Seq, r.Pledged, r.Led, r.Followed, r.Order
