@@ -109,6 +109,9 @@ type ReclonePlan struct {
 func PlanReclone(s State, v View, p Policy, id pgcluster.NodeID, discard bool) ReclonePlan {
 	d := newRequest(s, v, p)
 	out := ReclonePlan{Node: id, From: s.Upstream(), Discard: discard, Aside: []pgcluster.SetAside{}, IfDies: []Loss{}}
+	if s.IsStandbySite() && id == s.Site.Relay { // Another node becomes the relay first.
+		out.From, _ = d.bestOtherRelay(true)
+	}
 	if o, seen := v.Reports[id]; seen {
 		out.Old = o.Report.DataBytes
 		out.Free, _ = freeForData(o.Report)

@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"cmp"
 	"maps"
 	"reflect"
 
@@ -34,7 +35,7 @@ func sharedBackups(s State) *Backups {
 }
 
 func (c SharedConfig) equal(o SharedConfig) bool {
-	return c.Mode == o.Mode && maps.Equal(c.Postgres, o.Postgres) && c.HBA.Equal(o.HBA) &&
+	return cmp.Or(c.Mode, ModeProtect) == cmp.Or(o.Mode, ModeProtect) && maps.Equal(c.Postgres, o.Postgres) && c.HBA.Equal(o.HBA) &&
 		reflect.DeepEqual(c.Roster, o.Roster) && reflect.DeepEqual(c.Backups, o.Backups)
 }
 

@@ -128,18 +128,27 @@ func (d *decision) chooseRelay() {
 	if failure == "" || (d.s.Paused != nil && current != "") {
 		return
 	}
+	next, found := d.bestOtherRelay(isGone)
+	if !found {
+		return
+	}
+	d.s.Site.Relay = next
+	d.beginStandbyEpoch()
+	d.recordSiteEvent(fmt.Sprintf("%s is now the relay, because %s", d.s.Site.Relay, failure))
+}
+
+// bestOtherRelay returns the best successor of the relay. It considers nodes that are not usable standbys only if anyNode is true.
+func (d *snapshot) bestOtherRelay(anyNode bool) (id pgcluster.NodeID, found bool) {
 	var candidates []pgcluster.Report
 	for _, m := range d.s.dataMembers() {
-		if r, ok := d.v.report(m.ID, d.p); ok && m.ID != current && d.mayRelay(m) && (isGone || d.isUsableStandby(r)) {
+		if r, ok := d.v.report(m.ID, d.p); ok && m.ID != d.s.Site.Relay && d.mayRelay(m) && (anyNode || d.isUsableStandby(r)) {
 			candidates = append(candidates, r)
 		}
 	}
 	if len(candidates) == 0 {
-		return
+		return "", false
 	}
-	d.s.Site.Relay = slices.MaxFunc(candidates, d.compareRelays).Node
-	d.beginStandbyEpoch()
-	d.recordSiteEvent(fmt.Sprintf("%s is now the relay, because %s", d.s.Site.Relay, failure))
+	return slices.MaxFunc(candidates, d.compareRelays).Node, true
 }
 
 func (d *snapshot) mayRelay(m pgcluster.Member) bool {

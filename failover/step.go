@@ -301,9 +301,10 @@ func (d *decision) retryPromotion(reason string) {
 	}
 	op.Failed = op.To
 	op.To, op.InPlace, op.Alone = "", false, false
-	op.Kind = KindFailover
+	if op.Kind != KindTakeover { // The history must still show why the site became active.
+		op.Kind, op.Reason = KindFailover, reason
+	}
 	op.Epoch++
-	op.Reason = reason
 	op.enterPhase(PhaseRecruit, d.v)
 	d.recruit()
 }

@@ -7,7 +7,7 @@ import (
 
 // OtherSite stands for the other site in the names of replication slots and among a primary's walsenders. No node can have
 // this name.
-const OtherSite NodeID = "_site"
+const OtherSite = "_site"
 
 // CheckSiteName returns an error unless name is valid for a site. The rule is the same as for the name of a node.
 func CheckSiteName(name string) error {

@@ -2,7 +2,6 @@ package explain
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/xpd-platform/xpd/internal/finding"
@@ -124,7 +123,11 @@ func (ck *checker) checkSites() {
 		ck.add(CodeSiteLag, finding.SeverityWarning, "", fmt.Sprintf("the standby site %s lags by %s", standby, Lasted(s.Lag)),
 			"check the bandwidth between the sites, and the disks and long queries of the relay")
 	}
-	for _, problem := range slices.Concat(s.Blockers, s.Missing) {
+	for _, problem := range s.Blockers {
+		ck.add(CodeSiteUnready, finding.SeverityWarning, "", fmt.Sprintf("site %s is not ready to take over: %s", standby, problem),
+			fmt.Sprintf("run pgctl status in site %s to see the state of its nodes", standby))
+	}
+	for _, problem := range s.Missing {
 		ck.add(CodeSiteUnready, finding.SeverityWarning, "", fmt.Sprintf("site %s is not ready to take over: %s", standby, problem),
 			fmt.Sprintf("fix this in site %s; xpd does not copy the files, flags and packages of hosts", standby))
 	}

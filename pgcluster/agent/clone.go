@@ -78,6 +78,7 @@ func (j *joiner) startClone(ctx context.Context, o pgcluster.Order, temp string)
 func (j *joiner) baseBackup(ctx context.Context, o pgcluster.Order, temp string, spaces []datadir.Tablespace) error {
 	m, _ := j.members.member(o.Upstream) // checkOrder has verified the member
 	j.publisher.setStep("cloning " + string(o.Upstream))
+	j.evictFormerRelay(ctx, o)
 	source := pgconf.Conninfo(j.userSettings.Node().ToolSource(m, "xpd-clone", ReplicationRole))
 	args := []string{
 		"-D", temp, "-d", source,

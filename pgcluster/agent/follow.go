@@ -263,6 +263,8 @@ func (j *joiner) startAttached(ctx context.Context, o pgcluster.Order) error {
 			return err
 		case slices.ContainsFunc(j.dialer.version().WALGone, mark.Contains):
 			return j.rewindOrClone(ctx, o, wal.Clone)
+		case mark.Contains(slotInUse):
+			j.evictFormerRelay(ctx, o)
 		}
 	}
 }

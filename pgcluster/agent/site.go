@@ -64,7 +64,7 @@ func (j *joiner) repairStream(ctx context.Context, o pgcluster.Order, repair *st
 	switch {
 	case walIsGone:
 		j.fetchArchivedWAL(ctx, o, position)
-	case o.IsForRelay() && repair.log.Contains("is active for PID"):
+	case repair.log.Contains(slotInUse):
 		j.evictFormerRelay(ctx, o)
 	}
 	repair.log, repair.position = j.postmaster.MarkLog(), position
@@ -85,8 +85,14 @@ func (j *joiner) fetchArchivedWAL(ctx context.Context, o pgcluster.Order, from p
 	}
 }
 
+// slotInUse is part of the error with which an upstream refuses a second session on a replication slot.
+const slotInUse = "is active for PID"
+
 // evictFormerRelay ends the session of an earlier epoch's relay, whose PostgreSQL can outlive its xpd and keep the slot.
 func (j *joiner) evictFormerRelay(ctx context.Context, o pgcluster.Order) {
+	if !o.IsForRelay() {
+		return
+	}
 	err := j.dialer.withMember(ctx, o.Upstream, func(ctx context.Context, conn *pgx.Conn) error {
 		_, err := conn.Exec(ctx, `
 SELECT pg_terminate_backend(pid) FROM pg_stat_replication JOIN pg_replication_slots ON active_pid = pid

@@ -97,6 +97,7 @@ func TestSingleNodeSites(t *testing.T) { //nolint:paralleltest // see above
 	b.must(b.assign("n2", "forwarded"))
 	b.pgctl(east, "settings set --yes work_mem=9MB")
 	b.awaitQuery(b.nodesOf(west), "SHOW work_mem", "9MB")
+	b.pgctl(west, "settings set --yes --k 0")
 	if out := b.tryPgctl(west, "settings set --yes work_mem=10MB"); !strings.Contains(out, "standby site") {
 		t.Errorf("a change of the settings in the standby site: %s", out)
 	}

@@ -48,8 +48,8 @@ func (d *daemon) stopDeposedPrimary(ctx context.Context) {
 	if !s.IsDeposed(d.sites.link.Term()) || r.Role != pgcluster.RolePrimary || r.Down() || r.Order.Kind == pgcluster.OrderStop {
 		return
 	}
+	// The order reuses the last stamp. With a higher one, the agent could reject the leader's next order.
 	order := pgcluster.Order{Node: d.Node, Kind: pgcluster.OrderStop, Stamp: r.Pledged, SystemID: s.SystemID, Site: pgcluster.SiteOrder{HandOver: true}}
-	order.Stamp.Index++
 	d.Logger.WarnContext(ctx, "stopping the primary, because the other site was promoted", "error", d.agent.Submit(ctx, order))
 }
 
