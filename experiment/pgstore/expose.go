@@ -48,12 +48,13 @@ type exposureCall struct {
 func (c exposureCall) run(ctx context.Context, snap *experiment.Snapshot) ([]experiment.ExposureResult, error) {
 	results := make([]experiment.ExposureResult, len(c.requests))
 	var written []exposureRow
+	var writtenVersion int64 // The database had this version at the last write. A refresh can return an older one.
 	for skipCache := false; ; {
 		rows, isCurrent, err := c.buildRows(ctx, snap, skipCache)
 		if err != nil {
 			return nil, err
 		}
-		if isCurrent && slices.EqualFunc(rows, written, exposureRow.hasSameKey) {
+		if isCurrent && snap.Version() == writtenVersion && slices.EqualFunc(rows, written, exposureRow.hasSameKey) {
 			return results, nil
 		}
 		if isCurrent {
@@ -62,7 +63,7 @@ func (c exposureCall) run(ctx context.Context, snap *experiment.Snapshot) ([]exp
 				return nil, err
 			}
 			c.copyResults(results, snap, found.results)
-			written, isCurrent = rows, found.version == snap.Version()
+			written, writtenVersion, isCurrent = rows, found.version, found.version == snap.Version()
 			// Another node may have just merged the unit with an ID that has an assignment.
 			skipCache = snap.Aliased() && slices.ContainsFunc(results, isNotAssigned)
 			if isCurrent && !skipCache {

@@ -140,3 +140,24 @@ func TestPreviewTreatment_createdElsewhere(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// A load of the definitions is slow across a link between sites, so its result can already be outdated when it ends.
+func TestExpose_afterOutdatedReload(t *testing.T) {
+	t.Parallel()
+	s := storetest.Start(t, storetest.Options(storetest.NewDB(t)))
+	var outdated []*experiment.Snapshot
+	for _, layer := range []string{"other", "new"} {
+		storetest.MustLayer(t, s, layer)
+		snap, err := s.Definitions(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		outdated = append(outdated, snap)
+	}
+	storetest.MustRun(t, s, storetest.EvenSplit("new", "new", 0, experiment.SlotCount))
+	storetest.MustDecide(t, s, storetest.User(1), "new")
+	got, err := s.ExposeDuringReload(t.Context(), outdated[0], outdated[1], storetest.User(1), "new")
+	if err != nil || got[0].Outcome != experiment.ExposureConfirmed {
+		t.Errorf("got %+v, %v; want a confirmed exposure", got, err)
+	}
+}
