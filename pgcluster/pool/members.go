@@ -69,12 +69,16 @@ func (p *Pools) buildNodes(members []pgcluster.Member, old map[pgcluster.NodeID]
 			failed = fmt.Errorf("cannot configure the connection pool for node %s: %w", m.ID, err)
 			continue
 		}
+		prepare := p.o.Prepare
+		if p.o.isRemote(m.ID) { // Prepare needs a round trip for each statement, whereas a batch prepares all of its statements at once.
+			prepare = nil
+		}
 		nodes[m.ID] = &node{
 			id:      m.ID,
 			addr:    m.PGAddr(),
 			config:  config,
 			tls:     p.o.TLS,
-			prepare: p.o.Prepare,
+			prepare: prepare,
 			min:     int(p.o.MinConns),
 			slots:   make(chan struct{}, p.o.MaxConns),
 			opening: make(chan struct{}, maxOpening),

@@ -47,7 +47,7 @@ type Options struct {
 
 	Lease Lease // nil disables the lease check
 
-	// IsRemote reports whether a member is in another site, and therefore needs longer timeouts. IsRemote may be nil.
+	// IsRemote reports whether a member is in another site. Its connections get longer timeouts, and skip Prepare. IsRemote may be nil.
 	IsRemote func(pgcluster.NodeID) bool
 
 	// Standbys returns the standbys that stream from the target's primary, in order of preference for reads. If
@@ -64,6 +64,8 @@ type Lease interface {
 	// is closed when the caller should check again. The argument writes is true for work that may write.
 	Awaits(epoch uint64, writes bool) <-chan struct{}
 }
+
+func (o Options) isRemote(id pgcluster.NodeID) bool { return o.IsRemote != nil && o.IsRemote(id) }
 
 func (o Options) validate() error {
 	switch {

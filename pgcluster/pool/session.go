@@ -44,7 +44,7 @@ func connConfig(m pgcluster.Member, o Options) (*pgx.ConnConfig, error) {
 	config.ConnectTimeout = connectTimeout
 	config.RuntimeParams = pgcluster.SessionSettings("xpd-pool") // replaces any parameters from the environment
 	config.AfterConnect = PinSettings
-	if o.IsRemote != nil && o.IsRemote(m.ID) {
+	if o.isRemote(m.ID) {
 		config.ConnectTimeout = remoteConnectTimeout
 		// Keepalives do not detect a lost link while the server has unacknowledged data, and the session may hold locks.
 		config.RuntimeParams["tcp_user_timeout"] = "15s"

@@ -23,7 +23,10 @@ func TestSwitchover_underLoad(t *testing.T) { //nolint:paralleltest // a cluster
 		}
 	})
 	faulttest.ExpectMove(t, report, true)
-	t.Logf("%+v", report.Pauses())
+	t.Logf("pauses: %+v", report.Pauses())
+	for _, l := range report.Latency {
+		t.Logf("latency of %s: %+v", l.Stream, l.During)
+	}
 }
 
 // startSwitchover starts a site switchover, and returns once either site has reached the given phase or a later one.
