@@ -257,6 +257,9 @@ func (p *Pause) fact() *explain.Pause {
 
 // lossOutcomes predicts, for each reachable node, what would happen if that node failed.
 func (d *assessment) lossOutcomes() []explain.Loss {
+	if d.s.IsStandbySite() { // No write depends on the nodes of a standby site.
+		return nil
+	}
 	var out []explain.Loss
 	for _, m := range d.s.Members {
 		if _, ok := d.v.report(m.ID, d.p); ok {

@@ -83,8 +83,11 @@ func (d *assessment) singleNodeFacts() *explain.SingleNode {
 		return nil
 	}
 	out := explain.SingleNode{HasBackups: s.Backups != nil && s.Backups.Plan != nil}
+	if s.Site != nil {
+		out.OtherSite = s.Site.Peer.Name
+	}
 	for _, m := range s.dataMembers() {
-		if _, running := d.v.standby(m.ID, d.p); running {
+		if _, running := d.v.standby(m.ID, d.p); running && m.ID != s.Upstream() {
 			out.Standbys = append(out.Standbys, m.ID)
 		}
 	}

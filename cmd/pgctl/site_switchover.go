@@ -144,6 +144,9 @@ func checkTakeover(now client.Cluster) siteOutcome {
 }
 
 func describeSitePhase(now client.Cluster) string {
+	if now.Op == nil && now.Primary != "" && !now.Site.Open {
+		return fmt.Sprintf("site %s: opening %s to clients", now.Site.Name, now.Primary)
+	}
 	if now.Op == nil {
 		return fmt.Sprintf("site %s: writes are %s", now.Site.Name, now.Writes)
 	}

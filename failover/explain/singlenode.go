@@ -15,6 +15,7 @@ const (
 type SingleNode struct {
 	Standbys   []pgcluster.NodeID // The running standbys, which are all asynchronous.
 	HasBackups bool
+	OtherSite  string // The name of the second site, if there is one.
 }
 
 // Safe is false.
@@ -28,6 +29,8 @@ func (s SingleNode) describeLoss() string {
 	switch {
 	case len(s.Standbys) > 0:
 		return "the writes that have not reached " + List(s.Standbys)
+	case s.OtherSite != "":
+		return "the writes that have not reached site " + s.OtherSite
 	case s.HasBackups:
 		return "the writes that have not reached the backup repository"
 	}
@@ -38,6 +41,9 @@ func (s SingleNode) describeLoss() string {
 func (s SingleNode) Summary() string {
 	if len(s.Standbys) > 0 {
 		return "there is no automatic failover, and replication to " + List(s.Standbys) + " is asynchronous"
+	}
+	if s.OtherSite != "" {
+		return "there is no failover within this site"
 	}
 	return "there is no redundancy and no failover"
 }
@@ -50,7 +56,7 @@ func (ck *checker) checkSingleNode() {
 	}
 	ck.add(CodeSingleNode, finding.SeverityNotice, "", "single-node mode: "+s.Summary(),
 		"for automatic failover, grow the cluster to three nodes with pgctl node add: see docs/operations/single-node.md")
-	if !s.HasBackups {
+	if !s.HasBackups && !ck.Site.IsStandby() {
 		ck.add(CodeNoBackups, finding.SeverityWarning, "", "no backup repository is configured, and losing the primary's disk loses "+s.describeLoss(),
 			"run pgctl backup set with a repository outside this host")
 	}
