@@ -112,7 +112,7 @@ run_suite() {
     XPD_FAULTS=all format=testname stage compat -p 1 -run '^TestCompat' ./internal/released ./simulation
     ;;
   hosts)
-    XPD_HOSTS=all format=standard-verbose timeout=2h stage hosts -run "^Test(${RUN:-Journey|Deploy|SingleHost|ApplicationHost|Debian13|AllHostsLost})\$" ./simulation/hosts
+    XPD_HOSTS=all format=standard-verbose timeout=2h stage hosts -run "^Test(${RUN:-Journey|Deploy|SingleHost|StandbySite|ApplicationHost|Debian13|AllHostsLost})\$" ./simulation/hosts
     ;;
   backups) # Each Debian release has another version of pgBackRest.
     pgbackrest version
