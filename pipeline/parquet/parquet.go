@@ -10,6 +10,7 @@ package parquet
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"strings"
 	"time"
 
@@ -71,6 +72,9 @@ func (w *writer) Write(ctx context.Context, b pipeline.Batch) error {
 		}
 	}
 	w.wroteSchemas = true
+	if err := w.checkGeneration(ctx, b.Through.Generation); err != nil {
+		return err
+	}
 	marker, err := json.Marshal(struct {
 		pipeline.Place
 
@@ -81,6 +85,18 @@ func (w *writer) Write(ctx context.Context, b pipeline.Batch) error {
 		return err
 	}
 	return w.store.put(ctx, markerFile, append(marker, '\n'))
+}
+
+// checkGeneration returns an error if the marker file has a later generation. Readers select rows by the marker, so a site that
+// another site has replaced must not move the marker back to its own history.
+func (w *writer) checkGeneration(ctx context.Context, generation int64) error {
+	text, err := w.store.get(ctx, markerFile)
+	var marker pipeline.Place
+	if err == nil && json.Unmarshal(text, &marker) == nil && marker.Generation > generation {
+		return fmt.Errorf("%s has generation %d, which is later than this cluster's generation %d: another site or cluster has written to this destination; "+
+			"if that writer is gone, delete the file", markerFile, marker.Generation, generation)
+	}
+	return err
 }
 
 // Has reports whether the marker file exists and has the same generation (numbering of the export stream) as the offset at.

@@ -284,3 +284,19 @@ func BenchmarkWrite(b *testing.B) {
 		b.ReportMetric(float64(info.Size())/50_000, "B/row")
 	}
 }
+
+// A former active site that could not be fenced keeps exporting its abandoned history.
+func TestWrite_neverReturnsToEarlierGeneration(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	abandoned, current := readback.Batch(readback.Events(1, 2)...), readback.Batch(readback.Events(5, 2)...)
+	current.Through.Generation++
+	w := openWriter(t, dir)
+	writeBatches(t, w, abandoned, current)
+	if err := w.Write(t.Context(), abandoned); err == nil {
+		t.Error("a batch of the earlier generation was accepted")
+	}
+	if marker, _ := os.ReadFile(filepath.Join(dir, "_place.json")); !strings.Contains(string(marker), fmt.Sprintf(`"generation":%d,`, current.Through.Generation)) {
+		t.Errorf("the marker is %s", marker)
+	}
+}
