@@ -16,6 +16,8 @@ func (d *reconciler) finishReclones(up pgcluster.Report) {
 		case !ok || a.Kind != AbsenceReclone || r.Cloned < a.ID:
 		case a.Cancelled:
 			d.endAbsence(id, "cancelled: "+a.Reason)
+		case id == up.Node && r.Receiver.Streaming: // The node is the relay of a standby site.
+			d.endAbsence(id, fmt.Sprintf("recloned from %s: %s", r.Receiver.Upstream, a.Reason))
 		case d.isCaughtUpInEpoch(up, id, d.epoch()):
 			d.endAbsence(id, fmt.Sprintf("recloned from %s: %s", up.Node, a.Reason))
 		}

@@ -50,15 +50,13 @@ func (d *request) refuseReclone(id pgcluster.NodeID, discard bool) error {
 	m, _ := d.s.Member(id)
 	up, primaryReachable := d.v.report(d.s.Upstream(), d.p)
 	switch {
-	case id == d.s.Upstream() && d.s.SingleNode:
-		return &RefusedError{fmt.Sprintf("%s is the only relay of this site: remove the site and add it again with an empty directory", id)}
 	case m.Witness:
 		return &RefusedError{fmt.Sprintf("%s is a witness and has no data to reclone", id)}
 	case !ok:
 		return &RefusedError{fmt.Sprintf("xpd on %s is unreachable: start xpd on that node first", id)}
 	case r.Role == pgcluster.RoleNone && !failing:
 		return &RefusedError{fmt.Sprintf("%s has no data and is cloned automatically", id)}
-	case !primaryReachable || !up.Running():
+	case id != d.s.Upstream() && (!primaryReachable || !up.Running()):
 		return &RefusedError{fmt.Sprintf("the primary %s is unreachable or not running, so its data cannot be copied", d.s.Upstream())}
 	}
 	return d.refuseDiskSpace(r, up, discard)
@@ -109,8 +107,9 @@ type ReclonePlan struct {
 func PlanReclone(s State, v View, p Policy, id pgcluster.NodeID, discard bool) ReclonePlan {
 	d := newRequest(s, v, p)
 	out := ReclonePlan{Node: id, From: s.Upstream(), Discard: discard, Aside: []pgcluster.SetAside{}, IfDies: []Loss{}}
-	if s.IsStandbySite() && id == s.Site.Relay { // Another node becomes the relay first.
-		out.From, _ = d.bestOtherRelay(true)
+	if s.IsStandbySite() && id == s.Site.Relay { // Another node becomes the relay first, if there is one.
+		next, _ := d.bestOtherRelay(true)
+		out.From = cmp.Or(next, s.Site.Source.Node)
 	}
 	if o, seen := v.Reports[id]; seen {
 		out.Old = o.Report.DataBytes

@@ -12,17 +12,30 @@ import (
 )
 
 type sitePromoteCmd struct {
-	Yes    bool `short:"y" help:"Skip the confirmation prompt."`
-	DryRun bool `help:"Show what may be lost without changing anything. Exit codes: 0 possible, 3 unknown, 4 refused."`
+	To     string `placeholder:"SITE" complete:"" help:"Site to promote. If that site is already active, nothing changes, so a script can safely repeat the command."`
+	Yes    bool   `short:"y" help:"Skip the confirmation prompt."`
+	DryRun bool   `help:"Show what may be lost without changing anything. Exit codes: 0 possible, 3 unknown, 4 refused."`
 	reasonFlag
 }
 
 // Run promotes the standby site. The user must confirm by typing a name, because acknowledged writes may be lost.
 func (c *sitePromoteCmd) Run(ctx context.Context, env *env) error {
 	// In an interrupted switchover, both sites are standby sites. The promotion then continues in the same direction.
-	standby, err := env.findSite(ctx, func(s *failover.SiteStatus) bool { return s.IsStandby() && !s.HandedOver })
+	standby, err := env.findSite(ctx, func(s *failover.SiteStatus) bool {
+		if c.To != "" {
+			return s != nil && s.Name == c.To
+		}
+		return s.IsStandby() && !s.HandedOver
+	})
 	if err != nil {
 		return err
+	}
+	switch s := standby.status.Site; {
+	case c.To == "" || s == nil:
+	case s.Name != c.To:
+		return explainRefusal(fmt.Sprintf("no node of site %q responded: name that site's nodes with --server", c.To))
+	case !s.IsStandby() && standby.status.Confirmed && standby.status.Primary != "":
+		return env.print(siteResult{SiteStatus: s}, fmt.Sprintf("site %s is already active; nothing was changed\n", s.Name))
 	}
 	plan, err := standby.fetchSitePlan(ctx, standby.reader.PlanSitePromotion)
 	switch {

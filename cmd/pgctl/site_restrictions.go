@@ -13,7 +13,7 @@ func findSiteRestriction(command any) precondition {
 	switch c := command.(type) {
 	case *switchoverCmd, *failoverCmd:
 		return requireOwnPrimary
-	case *backupSetCmd, *backupCreateCmd, *backupTestCmd, *backupCancelCmd, *backupDisableCmd, *tuneApplyCmd, *tuneConfirmCmd, *tuneUndoCmd:
+	case *backupSetCmd, *backupCreateCmd, *backupTestCmd, *backupKitCmd, *backupCancelCmd, *backupDisableCmd, *tuneApplyCmd, *tuneConfirmCmd, *tuneUndoCmd:
 		return requireActiveSite
 	case *settingsSetCmd:
 		if c.Mode != "" || len(c.Settings) > 0 { // Each site has its own k.

@@ -153,6 +153,8 @@ func TestSite_changes(t *testing.T) {
 		"promote with a lost response":     {servers: "w1", command: "site promote -y", prepare: dieAfterCommit, want: switched, changes: "west"},
 		"promote needs the name":           {servers: "w1", command: "site promote", input: "y\n", code: exitFailed, want: "not confirmed"},
 		"promote dry run":                  {servers: "w1", command: "site promote --dry-run -y", want: "would take over"},
+		"promote the active site":          {servers: "e1 w1", command: "site promote --to east -y", want: "already active"},
+		"promote a named site":             {servers: "e1 w1", command: "site promote --to west -y", want: switched, changes: "west"},
 		"add a site that is starting":      {servers: "e1", command: "site add w1=127.0.0.1", prepare: refuseOnce(wire.StartSiteAdvice), want: "west was added", changes: "east east"},
 		"add refused":                      {servers: "e1", command: "site add w1=127.0.0.1", prepare: refuseOnce("no"), code: exitFailed, want: "refused: no", changes: "east"},
 		"add again":                        {servers: "e1", command: "site add w2=127.0.0.1", want: "already part of the cluster"},

@@ -115,7 +115,8 @@ func (ck *checker) checkSites() {
 			problem += ": " + s.Error
 		}
 		ck.add(CodeSiteUnreachable, finding.SeverityWarning, "", problem,
-			"check the link between the sites, and that both sites have the same secret and certificate authority")
+			"check the link between the sites, and that both sites have the same secret and certificate authority; "+
+				"meanwhile, kill switches and revocations of tokens do not reach the standby site")
 	case !s.Streaming && s.Open:
 		ck.add(CodeSiteLag, finding.SeverityWarning, "", fmt.Sprintf("the standby site %s is not streaming from the primary", standby),
 			fmt.Sprintf("run pgctl status in site %s to see whether its relay is cloning or catching up; the relay must reach PostgreSQL on %s", standby, s.Primary))

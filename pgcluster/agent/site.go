@@ -128,9 +128,10 @@ func (j *joiner) prepareRewindSource(ctx context.Context, o pgcluster.Order) err
 	})
 }
 
-// disconnectOtherSite ends the walsender of the standby site, so that a shutdown does not wait for the link.
-func (rc *recruiter) disconnectOtherSite(ctx context.Context) error {
-	if rc.publisher.Report().Site.Sender == nil {
+// disconnectOtherSite ends the walsender of the standby site, so that a shutdown does not wait for the link. It does
+// nothing if the stop order o hands over to that site.
+func (rc *recruiter) disconnectOtherSite(ctx context.Context, o pgcluster.Order) error {
+	if o.Site.HandOver || rc.publisher.Report().Site.Sender == nil {
 		return nil
 	}
 	var ended int

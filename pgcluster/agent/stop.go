@@ -39,12 +39,7 @@ func (rc *recruiter) stopGracefully(ctx context.Context, o pgcluster.Order) erro
 		return err
 	}
 	if isPrimary { // terminate the consumers as late as possible, so that few of them reconnect before the shutdown
-		if err := rc.server.terminateLogicalConsumers(ctx); err != nil {
-			return err
-		}
-	}
-	if isPrimary && !o.Site.HandOver {
-		if err := rc.disconnectOtherSite(ctx); err != nil {
+		if err := errors.Join(rc.server.terminateLogicalConsumers(ctx), rc.disconnectOtherSite(ctx, o)); err != nil {
 			return err
 		}
 	}

@@ -92,6 +92,8 @@ func TestPromotion_withSplitBrain(t *testing.T) { //nolint:paralleltest // see a
 // This is the only test of the package that runs in CI.
 func TestSingleNodeSites(t *testing.T) { //nolint:paralleltest // see above
 	b := bed{t: t, Cluster: clustertest.Start(t, localcluster.Options{Nodes: 2, SecondSiteNodes: 1, Secure: true}, "")}
+	b.pgctl(west, "reclone --yes n2")
+	b.awaitHealthy()
 	defer b.forbidClones()()
 	b.must(simulation.Install(t.Context(), b.clientOf(west), simulation.Samples()))
 	b.must(b.assign("n2", "forwarded"))

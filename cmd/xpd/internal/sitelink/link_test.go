@@ -75,7 +75,7 @@ func TestForwarder(t *testing.T) {
 			if r.URL.Path == "/v1/crash" {
 				panic(http.ErrAbortHandler)
 			}
-			io.WriteString(w, name+" "+string(body)+" "+r.Header.Get("Authorization")+r.Header.Get("X-Xpd-Forwarded-As")+".")
+			_, _ = io.WriteString(w, name+" "+string(body)+" "+r.Header.Get("Authorization")+r.Header.Get("X-Xpd-Forwarded-As")+".")
 		}
 	}
 	active := httptest.NewServer(echo("active"))
