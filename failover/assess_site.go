@@ -40,6 +40,7 @@ func DescribeSite(s State, v View, p Policy) *SiteStatus {
 	}
 	out.Relay, out.Blockers, out.Missing = standby.Relay, standby.Blockers, standby.Missing
 	d.measureSiteLag(out, active, standby)
+	out.Streaming = out.Streaming || (!reachable && d.relayReachesPrimary())
 	return out
 }
 
@@ -118,4 +119,22 @@ func (d *assessment) missingOnHost(r pgcluster.Report, active SiteReport) []stri
 
 func without(items, excluded []string) []string {
 	return slices.DeleteFunc(slices.Clone(items), func(item string) bool { return slices.Contains(excluded, item) })
+}
+
+// newestArchivedTimeline returns the highest timeline that any node has found in a backup repository, or 0.
+func newestArchivedTimeline(s State, v View) (newest pgcluster.Timeline) {
+	for _, o := range v.Reports {
+		if b := o.Report.Backups; b != nil && b.System == s.SystemID {
+			for _, repository := range b.Repositories {
+				newest = max(newest, repository.Timeline)
+			}
+		}
+	}
+	return newest
+}
+
+// relayReachesPrimary reports whether the relay of this standby site has recently received a message from the primary.
+func (d *snapshot) relayReachesPrimary() bool {
+	r, ok := d.v.standby(d.s.Site.Relay, d.p)
+	return ok && d.s.IsStandbySite() && r.Receiver.Streaming && r.Receiver.HeardAgo < d.p.Heard
 }

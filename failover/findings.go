@@ -96,6 +96,9 @@ func clusterFacts(d *assessment, g Group) explain.Cluster {
 		Group: d.groupFacts(g), Bounds: explain.Bounds{Gap: p.MaxGap, Hung: p.Hung, Refused: p.Refused}, Now: d.v.Wall,
 		Backups: backupFacts(s, d.v, p), K: s.Sync.target().K, SingleNode: d.singleNodeFacts(), Site: DescribeSite(s, d.v, p),
 	}
+	if t := newestArchivedTimeline(s, d.v); s.Site != nil && c.Open && t > s.Lineage.Current() {
+		c.ForeignTimeline = t
+	}
 	if s.IsStandbySite() {
 		c.Backups = nil // The active site runs the backups, and reports their problems.
 	}

@@ -114,6 +114,9 @@ func (d *assessment) estimateSiteLoss(plan *SitePlan, best pgcluster.Report) {
 	plan.Warnings = explain.SiteLoss{
 		Site: plan.From, Reachable: plan.Reachable, Has: best.Position, LastCommit: plan.LastCommit, Now: d.v.Wall, Bytes: plan.LostBytes,
 	}.Warnings()
+	if !plan.Reachable && d.relayReachesPrimary() {
+		plan.Warnings = append(plan.Warnings, fmt.Sprintf("site %s is not lost: its primary still sends WAL to this site", plan.From))
+	}
 }
 
 // bytesBetween returns the amount of WAL from one position to a later position, or 0.

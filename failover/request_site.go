@@ -127,7 +127,7 @@ func PromoteSite(s State, v View, p Policy, reason string) (State, error) {
 // firstUnusedTimeline returns the timeline for a forced promotion, which must be above all timelines of the other site. The
 // lineage lacks the timeline of a forced promotion that this site has not followed, but LossBefore has that timeline.
 func firstUnusedTimeline(s State, v View) pgcluster.Timeline {
-	highest := max(s.Lineage.Current(), s.Site.LossBefore)
+	highest := max(s.Lineage.Current(), s.Site.LossBefore, newestArchivedTimeline(s, v))
 	for _, o := range v.Reports {
 		highest = max(highest, o.Report.Position.Timeline)
 	}

@@ -89,6 +89,8 @@ type RepositoryReport struct {
 	Check  ArchiveCheck `json:"check,omitzero"`   // This node's last archive check.
 
 	Damaged string `json:"damaged_wal,omitempty"` // The last damaged WAL file that this node found.
+
+	Timeline Timeline `json:"timeline,omitempty"` // The newest timeline with archived WAL.
 }
 
 // CanUse reports whether the node can use a repository, even if it has a problem with the other one.

@@ -25,8 +25,9 @@ type Cluster struct {
 	Nodes    []Node
 	Bounds   Bounds
 
-	SingleNode *SingleNode // Nil unless the cluster is in single-node mode.
-	Site       *SiteStatus // Nil unless the cluster has a second site.
+	SingleNode      *SingleNode        // Nil unless the cluster is in single-node mode.
+	ForeignTimeline pgcluster.Timeline // An archived timeline that is later than the primary's, or 0.
+	Site            *SiteStatus        // Nil unless the cluster has a second site.
 
 	LostSlots []LostSlot // The logical replication slots that were recently lost in a change of primary.
 	Backups   *Backups   // Nil if backups are disabled.

@@ -315,8 +315,12 @@ func (ck *checker) checkDivergedWAL(r pgcluster.Report) {
 		size += a.Bytes
 	}
 	last := r.SetAside[len(r.SetAside)-1]
+	origin := "that was never acknowledged"
+	if ck.Site != nil {
+		origin = "that can hold acknowledged writes if a site was promoted"
+	}
 	ck.add(CodeSetAside, finding.SeverityNotice, r.Node,
-		fmt.Sprintf("the node has saved %d MB of diverged WAL that was never acknowledged, most recently at %s", (size+1<<20-1)>>20, Time(last.At)),
+		fmt.Sprintf("the node has saved %d MB of diverged WAL %s, most recently at %s", (size+1<<20-1)>>20, origin, Time(last.At)),
 		"if somebody reports missing data, inspect the WAL with pg_waldump; then delete "+last.Path)
 }
 

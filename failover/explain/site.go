@@ -14,6 +14,7 @@ const (
 	CodeSiteLag         finding.Code = "XPD-D113" // The standby site does not stream, or lags.
 	CodeSiteUnready     finding.Code = "XPD-D114" // A takeover would be blocked, or would lack something.
 	CodeSiteUnfenced    finding.Code = "XPD-D115" // The former active site may still accept writes.
+	CodeForeignTimeline finding.Code = "XPD-D116" // Another site has archived a later timeline.
 )
 
 const maxSiteLag = 30 * time.Second
@@ -69,6 +70,9 @@ func (f NoActiveSite) describe() (problem, remedy string) {
 		return fmt.Sprintf("the standby site %s has not been added to an active site", s.Name), "run pgctl site add in the active site"
 	case s.Removed:
 		return fmt.Sprintf("the active site %s has removed this site", s.Peer), "stop xpd in this site; to add the site again, start its nodes with empty directories"
+	case !s.Reachable && s.Streaming:
+		return fmt.Sprintf("xpd in the active site %s is unreachable, but its primary is running and still sends WAL", s.Peer),
+			"check that xpd runs in that site, that its HTTP port is reachable, and that both sites have the same secret"
 	case !s.Reachable && s.HandedOver:
 		return fmt.Sprintf("this site has handed the active role to site %s, which is unreachable", s.Peer),
 			fmt.Sprintf("restore the link, and the switchover finishes automatically; only if site %s is lost, run pgctl site promote here", s.Peer)
@@ -96,6 +100,11 @@ func (f TakingOver) String() string {
 
 // checkSites reports problems with the second site.
 func (ck *checker) checkSites() {
+	if t := ck.ForeignTimeline; t != 0 {
+		ck.add(CodeForeignTimeline, finding.SeverityCritical, "",
+			fmt.Sprintf("another site was promoted and has archived timeline %d, which a restore from the recovery bundle would follow", t),
+			"if that site is in use, restore the link so that this site stops; if that site was discarded, choose a new repository with pgctl backup set")
+	}
 	s := ck.Site
 	if s == nil || s.Term == 0 || s.Removed {
 		return
@@ -119,10 +128,11 @@ func (ck *checker) checkSites() {
 				"meanwhile, kill switches and revocations of tokens do not reach the standby site")
 	case !s.Streaming && s.Open:
 		ck.add(CodeSiteLag, finding.SeverityWarning, "", fmt.Sprintf("the standby site %s is not streaming from the primary", standby),
-			fmt.Sprintf("run pgctl status in site %s to see whether its relay is cloning or catching up; the relay must reach PostgreSQL on %s", standby, s.Primary))
+			fmt.Sprintf("run pgctl status in site %s to see whether its relay is cloning or catching up; "+
+				"otherwise, pg/log/postgres.log on the relay shows why it cannot connect to %s", standby, s.Primary))
 	case s.Streaming && s.Lag > maxSiteLag:
 		ck.add(CodeSiteLag, finding.SeverityWarning, "", fmt.Sprintf("the standby site %s lags by %s", standby, Lasted(s.Lag)),
-			"check the bandwidth between the sites, and the disks and long queries of the relay")
+			"check the bandwidth between the sites; on the relay, check the disks, long queries and pg_is_wal_replay_paused()")
 	}
 	for _, problem := range s.Blockers {
 		ck.add(CodeSiteUnready, finding.SeverityWarning, "", fmt.Sprintf("site %s is not ready to take over: %s", standby, problem),

@@ -90,8 +90,9 @@ func (sg *storage) saveDiverged(ctx context.Context, o pgcluster.Order) error {
 	if err != nil {
 		return err
 	}
-	// A standby that already follows the current primary received all of its WAL from there.
-	if st := sg.state.get(); d.role == pgcluster.RoleStandby && !o.Reclone && st.Followed == o.Stamp.Epoch && slices.Equal(d.lineage, o.Lineage) {
+	// A standby that already follows the current primary received all of its WAL from there. In a standby site, the
+	// epoch also changes with the relay, so the lineage alone decides.
+	if st := sg.state.get(); d.role == pgcluster.RoleStandby && !o.Reclone && (st.Followed == o.Stamp.Epoch || o.Site.Source != "") && slices.Equal(d.lineage, o.Lineage) {
 		return nil
 	}
 	if err := sg.diverged.Save(ctx, sg.wal, d.control, o.Lineage); err != nil {

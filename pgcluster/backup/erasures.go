@@ -38,7 +38,7 @@ func (r *Runner) MergeErasures(ctx context.Context, repository int, known erasur
 		return stored, nil
 	}
 	// The check proves that the repository is mounted, belongs to this cluster, and has this host's passphrase.
-	if err := checkRepository(ctx, b, repository, g, false); err != nil && !errors.Is(err, errNotUpgraded) {
+	if _, err := checkRepository(ctx, b, repository, g, false); err != nil && !errors.Is(err, errNotUpgraded) {
 		return erasure.Ledger{}, err
 	}
 	if missing.IsEmpty() {

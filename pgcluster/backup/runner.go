@@ -152,6 +152,7 @@ func (r *Runner) source(b *backrest, repository int, scratchName string, p progr
 	}
 	s := source{tool: b, repository: repository, repo: b.plan.Repositories[repository-1], owner: r.owner, scratch: filepath.Join(r.dir, scratchName), progress: p}
 	r.trackDamage(&s)
+	s.live = r.Goal()
 	return s, r.owner.Mkdir(s.scratch)
 }
 
@@ -223,7 +224,7 @@ var errNotUpgraded = errors.New("the primary has not yet switched the repository
 // mayBeEmpty, it accepts a repository that no cluster has initialized yet.
 func checkRepositories(ctx context.Context, b *backrest, g Goal, isPrimary, mayBeEmpty bool) error {
 	for i := range b.plan.Repositories {
-		if err := checkRepository(ctx, b, i+1, g, isPrimary); err != nil && (!mayBeEmpty || !errors.Is(err, errEmpty)) {
+		if _, err := checkRepository(ctx, b, i+1, g, isPrimary); err != nil && (!mayBeEmpty || !errors.Is(err, errEmpty)) {
 			return err
 		}
 	}
@@ -231,8 +232,8 @@ func checkRepositories(ctx context.Context, b *backrest, g Goal, isPrimary, mayB
 }
 
 // checkRepository returns an error if a repository is unreadable or belongs to another cluster. On the primary, it also
-// switches a repository from the data before an upgrade to the current data.
-func checkRepository(ctx context.Context, b *backrest, repository int, g Goal, isPrimary bool) error {
+// switches a repository from the data before an upgrade to the current data. It returns the newest archived timeline.
+func checkRepository(ctx context.Context, b *backrest, repository int, g Goal, isPrimary bool) (newest pgcluster.Timeline, err error) {
 	c, err := b.List(ctx, repository)
 	if err == nil && c.system != g.System && slices.Contains(g.Former, c.system) {
 		if err = errNotUpgraded; isPrimary {
@@ -243,13 +244,13 @@ func checkRepository(ctx context.Context, b *backrest, repository int, g Goal, i
 	}
 	switch repo := b.plan.Repositories[repository-1]; {
 	case errors.Is(err, errEmpty) && repo.Bucket == "":
-		return fmt.Errorf("%s: %w; all hosts must share that directory, for example over NFS", repo, err)
+		return 0, fmt.Errorf("%s: %w; all hosts must share that directory, for example over NFS", repo, err)
 	case err != nil:
-		return fmt.Errorf("%s: %w", repo, err)
+		return 0, fmt.Errorf("%s: %w", repo, err)
 	case c.system != g.System:
-		return fmt.Errorf("%s contains the backups of another cluster: choose another directory or prefix", repo)
+		return 0, fmt.Errorf("%s contains the backups of another cluster: choose another directory or prefix", repo)
 	}
-	return nil
+	return c.current().newestTimeline(), nil
 }
 
 // walDisk returns the disk that holds the WAL.

@@ -18,6 +18,7 @@ import (
 
 // source is a handle for restoring from one repository.
 type source struct {
+	live       Goal // the state of the running cluster, if there is one
 	tool       tool
 	repository int // the number of the repository in the backup plan, starting at 1
 	repo       pgcluster.Repository
@@ -58,11 +59,20 @@ func (s source) hasWAL(ctx context.Context, name string) (bool, error) {
 
 func historyFile(t pgcluster.Timeline) string { return fmt.Sprintf("%08X.history", t) }
 
-// newestTimeline returns the timeline of the last archived segment. That is the cluster's timeline, because only a
+// newestTimeline returns the timeline of the last archived segment. That is normally the cluster's timeline, because only a
 // primary that accepts clients archives WAL.
 func (c *series) newestTimeline() pgcluster.Timeline {
 	t, _ := wal.ParseTimeline(c.lastWAL[:min(8, len(c.lastWAL))], 16) // there may be no WAL
 	return max(t, 1)
+}
+
+// latestTimeline is newestTimeline, but ignores timelines beyond the running cluster's. Those belong to a site that was
+// promoted without this cluster's knowledge.
+func (s source) latestTimeline(c contents, backupSeries *series) pgcluster.Timeline {
+	if s.live.System == "" || s.live.System != c.system || backupSeries != c.current() {
+		return backupSeries.newestTimeline()
+	}
+	return min(backupSeries.newestTimeline(), s.live.Lineage.Current())
 }
 
 // planRestore returns the plan for restoring to a target. A target without a timeline uses the newest timeline. gaps lists the
@@ -82,7 +92,7 @@ func (s source) planRestore(ctx context.Context, t pgcluster.RestoreTarget, gaps
 		return restorePlan{}, versionErr
 	}
 	if t.Timeline == 0 {
-		t.Timeline = backupSeries.newestTimeline()
+		t.Timeline = s.latestTimeline(c, backupSeries)
 	}
 	plan := restorePlan{series: backupSeries, versionErr: versionErr, target: t}
 	if plan.lineage, err = s.readLineage(ctx, backupSeries, t.Timeline); err != nil {

@@ -20,7 +20,7 @@ func (s source) verifyArchive(ctx context.Context, c contents, abandoned []pgclu
 			// The backup has to lead to the end of the timeline that the cluster followed afterward.
 			timeline := pgcluster.RestoreTarget{At: b.Ended}.On(abandoned).Timeline
 			if timeline == 0 {
-				timeline = max(backupSeries.newestTimeline(), b.End.Timeline)
+				timeline = max(s.latestTimeline(c, backupSeries), b.End.Timeline)
 			}
 			missing, err := s.verifyBackup(ctx, verifiers, backupSeries, b, timeline)
 			if err != nil {

@@ -123,7 +123,7 @@ func (w *watcher) step(ctx context.Context, g Goal) {
 	if !w.isDue(g, bundleDigest(b.plan, b.creds, r.Secret), repo) {
 		return
 	}
-	err := checkRepository(ctx, b, w.repository, g, primary && r.Report().SystemID == g.System)
+	newest, err := checkRepository(ctx, b, w.repository, g, primary && r.Report().SystemID == g.System)
 	if err == nil && primary {
 		if err = w.backfillWAL(ctx, b, g.Lineage); err == nil {
 			err = w.checkArchiveOverrides(ctx)
@@ -141,7 +141,7 @@ func (w *watcher) step(ctx context.Context, g Goal) {
 	}
 	r.updateRepository(repo, func(s *repositoryState) {
 		if s.Usable = err == nil; s.Usable {
-			s.system = g.System
+			s.system, s.Timeline = g.System, newest
 		}
 		if !errors.Is(err, errNotUpgraded) {
 			s.problem = errorText(err)

@@ -1,6 +1,7 @@
 package sites
 
 import (
+	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -87,6 +88,28 @@ func TestPromotion_withSplitBrain(t *testing.T) { //nolint:paralleltest // see a
 	b.awaitHealthy()
 	b.pgctl(east, "backup now")
 	b.pgctl(east, "backup test")
+}
+
+// The original site's restores must not follow the timeline of a site that was promoted and then discarded.
+func TestPromotion_ofDiscardedSite(t *testing.T) { //nolint:paralleltest // see above
+	b := startOnHosts(t)
+	b.enableBackups()
+	b.cutLink()
+	b.promote(west)
+	b.pgctl(west, "restore --latest --to /nonexistent --dry-run") // The preview archives the site's WAL.
+	for _, id := range b.nodesOf(west) {
+		b.must(b.KillNode(t.Context(), id))
+	}
+	b.pgctl(east, "site remove --yes")
+	b.awaitOutput(east, "restore --latest --cluster --dry-run", fmt.Sprintf("WAL of timeline %d.", b.timelineOf("n1")))
+	b.pgctl(east, "backup now")
+	b.awaitOutput(east, "doctor", "XPD-D116")
+}
+
+func (b bed) timelineOf(id pgcluster.NodeID) pgcluster.Timeline {
+	s, err := b.Status(b.t.Context(), id)
+	b.must(err)
+	return s.Floor.Timeline
 }
 
 // This is the only test of the package that runs in CI.

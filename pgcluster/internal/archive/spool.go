@@ -58,6 +58,9 @@ func (a *Archive) SpoolUnarchived(ctx context.Context, lineage pgcluster.Lineage
 		if ok && !lineage.Holds(pgcluster.Position{Timeline: s.Timeline, LSN: s.End()}) {
 			continue // The cluster's history diverged before the end of this segment.
 		}
+		if t, err := wal.ParseTimeline(strings.TrimSuffix(name, ".history"), 16); err == nil && strings.HasSuffix(name, ".history") && t > lineage.Current() {
+			continue // A later promotion will use this number, and must be able to archive its own history file.
+		}
 		err := a.saveFile(name)
 		if err == nil { // Mark the file as done, so that this node does not archive it again after a later promotion.
 			mark := filepath.Join(a.statusDir(), name)
