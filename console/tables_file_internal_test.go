@@ -12,7 +12,7 @@ import (
 // releasedHeaders lists the header row of each table's download, by template file. Users' scripts and spreadsheets
 // depend on these names. If you reword a heading, keep its old text in a data-header attribute.
 var releasedHeaders = map[string][]string{
-	"cluster.html":    {"Node,State,Behind,Commits wait for it,Heard,If it dies now"},
+	"cluster.html":    {"Node,State,Behind,Commits wait for it,Heard,If it dies now", "Standby site,Active site,State,Relay,Replication lag"},
 	"customer.html":   {"Experiment,Treatment,Why,First seen", "Flag,Value,Reason", "Order,When,Paid,Discount,State"},
 	"domains.html":    {"Domain,Share,Held out,A start needs,Experiments"},
 	"excluded.html":   {"Id,Of a,Why,Since"},

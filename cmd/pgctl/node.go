@@ -137,6 +137,9 @@ func (c *nodeRemoveCmd) removeNode(ctx context.Context, env *env) error {
 		return env.print(m, fmt.Sprintf("%s is being removed\n", id))
 	}
 	_, err = env.pollCluster(ctx, fmt.Sprintf("%s was removed", id), func(now client.Cluster) (bool, string) {
+		if now.SeenBy == id && len(env.conn.Servers) == 1 { // This node is about to stop responding.
+			env.readFromOtherMembers(now)
+		}
 		if _, known := findMember(now, id); known {
 			return false, fmt.Sprintf("commits may still depend on %s", id)
 		}
@@ -149,6 +152,19 @@ func (c *nodeRemoveCmd) removeNode(ctx context.Context, env *env) error {
 		return err
 	}
 	return env.print(m, fmt.Sprintf("%s was removed from the cluster; stop xpd on its host\n", id))
+}
+
+// readFromOtherMembers makes e read from the members other than the node that reported now.
+func (e *env) readFromOtherMembers(now client.Cluster) {
+	var urls []string
+	for _, m := range now.Members {
+		if m.ID != now.SeenBy {
+			urls = append(urls, e.conn.URL(m.HTTP))
+		}
+	}
+	if others, err := e.withServers(append(urls, e.conn.Servers...)); err == nil {
+		*e = *others
+	}
 }
 
 type nodeReplaceCmd struct {

@@ -123,7 +123,6 @@ func Run(ctx context.Context, o Options) error {
 	}
 	known, _ := d.raft.State()
 	d.membership.state.Store(&known)
-	d.initSiteLink()
 	d.initController()
 	o.Registry.MustRegister(clusterapi.Findings(d.clusterOptions()), clusterapi.BackupMetrics(d.raft.State), clusterapi.SiteMetrics(d.clusterOptions()))
 	o.Logger.InfoContext(ctx, "started", "http", self.HTTPAddr(), "raft", self.RaftAddr(), "postgres", self.PGAddr(), "health", o.HealthListen)
@@ -223,8 +222,9 @@ func (d *daemon) initExperiments() (err error) {
 	return err
 }
 
-// initController creates the failover controller. The Raft store must be open.
+// initController creates the failover controller and its link to the other site. The Raft store must be open.
 func (d *daemon) initController() {
+	d.initSiteLink()
 	d.controller = controller.New(controller.Options{
 		Self: d.Node, Members: d.Members, Policy: d.policy, Log: d.raft, Leadership: d.raft, Group: d.raft, Site: d.sites.link.View,
 		// ShortCut calls this node's agent directly, and reaches the other nodes over the network.

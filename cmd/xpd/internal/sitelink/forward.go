@@ -43,16 +43,30 @@ func isForwardable(r *http.Request) bool {
 	return !slices.ContainsFunc(local, func(prefix string) bool { return strings.HasPrefix(path, prefix) })
 }
 
+// servesApplications reports whether path belongs to the API of applications, and not to the control of the cluster.
+func servesApplications(path string) bool {
+	isControl := strings.HasPrefix(path, "/v1/cluster") || strings.HasPrefix(path, "/v1/node")
+	return !isControl && (strings.HasPrefix(path, "/v1/") || strings.HasPrefix(path, "/ofrep/"))
+}
+
 func (f Forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if isForwardable(r) {
-		s, _ := f.Link.State()
-		id, open := s.Writer()
-		if m, known := s.MemberOfAnySite(id); s.IsStandbySite() && open && known && !f.Guard.Forwarded(r) {
-			f.forward(w, r, m)
-			return
-		}
+	s, _ := f.Link.State()
+	if !s.IsStandbySite() {
+		f.Local.ServeHTTP(w, r)
+		return
 	}
-	f.Local.ServeHTTP(w, r)
+	switch m, known := s.MemberOfAnySite(s.Site.Source.Node); {
+	case s.Site.Removed && servesApplications(r.URL.Path): // The flags would stay outdated forever, so clients must try another node.
+		p := problem.Problem{
+			Kind:   problem.Kind{Slug: "removed", Title: "The site was removed from the cluster", Status: http.StatusServiceUnavailable},
+			Detail: "this site no longer receives changes: send requests to site " + s.Site.Peer.Name,
+		}
+		_ = p.Write(w) // A write error means that the client has disconnected.
+	case s.Site.Source.Open && known && isForwardable(r) && !f.Guard.Forwarded(r):
+		f.forward(w, r, m)
+	default:
+		f.Local.ServeHTTP(w, r)
+	}
 }
 
 func (f Forwarder) forward(w http.ResponseWriter, r *http.Request, to pgcluster.Member) {

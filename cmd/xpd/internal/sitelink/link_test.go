@@ -100,4 +100,8 @@ func TestForwarder(t *testing.T) {
 	expect("POST", "/v1/crash", "may or may not have taken effect")
 	active.Close()
 	expect("PUT", "/v1/flags/a", "local body")
+	state, _ := l.State()
+	state.Site.Removed = true
+	expect("POST", "/ofrep/v1/evaluate/flags", "The site was removed")
+	expect("GET", "/v1/cluster", "local")
 }
