@@ -30,6 +30,7 @@ func DescribeSite(s State, v View, p Policy) *SiteStatus {
 	}
 	if last := v.Site.Report; !reachable {
 		out.Error, peer = v.Site.Error, SiteReport{}
+		out.Removed = out.Removed || (site.Unfenced && last.ActiveTerm(s) > 0 && out.Silent < SiteSilence)
 		if last != nil && last.Pairing == site.Peer.Pairing {
 			peer.Nodes = last.Nodes
 		}

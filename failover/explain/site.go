@@ -41,7 +41,7 @@ type SiteStatus struct {
 	Blockers   []string `json:"blockers,omitempty"`    // The reasons why the standby site cannot take over in a switchover.
 	Missing    []string `json:"missing,omitempty"`     // What the standby site would lack after a takeover.
 	HandedOver bool     `json:"handed_over,omitempty"` // True if this site has given up the active role, and waits for the other site.
-	Removed    bool     `json:"removed,omitempty"`     // True if the active site has removed this site.
+	Removed    bool     `json:"removed,omitempty"`     // True if the other site has removed this site.
 	Unfenced   bool     `json:"unfenced,omitempty"`    // True if the other site may still accept writes after a forced promotion.
 }
 
@@ -98,6 +98,15 @@ func (f TakingOver) String() string {
 	return fmt.Sprintf("this site is taking over from site %s, and needs a node with the WAL up to %s; if all such nodes are lost, run pgctl site promote in site %[1]s", f.From, f.Floor)
 }
 
+// WarnAboutRivalSite returns the finding for two active sites, one of which removed the other before it learned of its promotion.
+func WarnAboutRivalSite(name string) finding.Finding {
+	return finding.Finding{
+		Code: CodeSiteUnfenced, Severity: finding.SeverityCritical,
+		Problem: fmt.Sprintf("site %s accepts writes too, because a site was both removed and promoted; neither site stops by itself", name),
+		Do:      "choose the site whose data to keep, and stop xpd and PostgreSQL on the other site's hosts",
+	}
+}
+
 // checkSites reports problems with the second site.
 func (ck *checker) checkSites() {
 	if t := ck.ForeignTimeline; t != 0 {
@@ -106,6 +115,9 @@ func (ck *checker) checkSites() {
 			"if that site is in use, restore the link so that this site stops; if that site was discarded, choose a new repository with pgctl backup set")
 	}
 	s := ck.Site
+	if s != nil && s.Removed && !s.IsStandby() {
+		ck.findings = append(ck.findings, WarnAboutRivalSite(s.Peer))
+	}
 	if s == nil || s.Term == 0 || s.Removed {
 		return
 	}

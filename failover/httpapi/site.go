@@ -17,6 +17,8 @@ import (
 type SiteLink interface {
 	// Introduce passes on the nodes of an active site that polls a new standby site.
 	Introduce(members []pgcluster.Member)
+	// ReportRival passes on the name of a site that this site has removed, and that accepts writes too.
+	ReportRival(name string)
 	// Changed returns a channel that is closed once this node has a state with an index above after.
 	Changed(after uint64) <-chan struct{}
 }
@@ -134,6 +136,9 @@ func (s *server) reportSite(r *route.Request, in wire.SitePoll) (failover.SiteRe
 	st, _ := s.State()
 	if st.Site == nil || s.SiteLink == nil {
 		return failover.SiteReport{}, kindUnavailable.problem("this node has no cluster state with a second site")
+	}
+	if in.Unfenced != "" && in.Unfenced != st.Site.Peer.Name {
+		s.SiteLink.ReportRival(in.Unfenced)
 	}
 	if st.Site.Term == 0 && in.To == st.Site.Name {
 		s.SiteLink.Introduce(in.Members)

@@ -145,3 +145,5 @@ func TestSiteMetrics(t *testing.T) {
 		}
 	}
 }
+
+func (quietLink) ReportRival(string) {}

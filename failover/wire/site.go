@@ -33,4 +33,6 @@ type SitePoll struct {
 	Members []pgcluster.Member `json:"members,omitempty"` // The nodes of the caller's site, which a new standby site does not know yet.
 	After   uint64             `json:"after,omitempty"`   // The index of the last report from this node.
 	WaitMS  int                `json:"wait_ms,omitempty"` // How long to wait for a state with a higher index, at most 1000.
+
+	Unfenced string `json:"unfenced,omitempty"` // The name of the caller's site, if that site was promoted and the polled site has not stopped.
 }

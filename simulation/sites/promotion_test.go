@@ -97,10 +97,13 @@ func TestPromotion_ofDiscardedSite(t *testing.T) { //nolint:paralleltest // see 
 	b.cutLink()
 	b.promote(west)
 	b.pgctl(west, "restore --latest --to /nonexistent --dry-run") // The preview archives the site's WAL.
+	b.pgctl(east, "site remove --yes")
+	b.restoreLinks()
+	b.awaitOutput(east, "doctor", "site west accepts writes too")
+	b.awaitOutput(west, "doctor", "site east accepts writes too")
 	for _, id := range b.nodesOf(west) {
 		b.must(b.KillNode(t.Context(), id))
 	}
-	b.pgctl(east, "site remove --yes")
 	b.awaitOutput(east, "restore --latest --cluster --dry-run", fmt.Sprintf("WAL of timeline %d.", b.timelineOf("n1")))
 	b.pgctl(east, "backup now")
 	b.awaitOutput(east, "doctor", "XPD-D116")

@@ -1,6 +1,7 @@
 package sites
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/xpd-platform/xpd/pgcluster"
@@ -55,8 +56,10 @@ func TestStandbySite_catchesUpFromBackupRepository(t *testing.T) { //nolint:para
 	defer b.forbidClones()()
 	primary := b.statusOf(east).Primary
 	b.cutLink()
-	b.awaitOutput(east, "doctor", "XPD-D112")
 	segment := b.query(primary, "CREATE TABLE filler (n int); SELECT pg_walfile_name(pg_current_wal_lsn())")
+	// The slot passes its limit while the walsender still writes to the dead link. The checkpoint must not wait for the link.
+	b.expectQuery(primary, strings.Repeat("INSERT INTO filler VALUES (1); SELECT pg_switch_wal();", 12)+"CHECKPOINT", "")
+	b.awaitOutput(east, "doctor", "XPD-D112")
 	b.await("the primary has removed WAL that the standby site needs", func() bool {
 		b.expectQuery(primary, "INSERT INTO filler VALUES (1); SELECT pg_switch_wal(); CHECKPOINT", "")
 		return b.query(primary, "SELECT count(*) FROM pg_ls_waldir() WHERE name = '"+segment+"'") == "0"

@@ -27,6 +27,10 @@ func (n Node) primaryConninfo(s Ordered) string {
 	}
 	session := pgcluster.ReceiverSessionSettings()
 	session["wal_sender_timeout"] = n.senderTimeout()
+	if s.IsRelay() {
+		// A terminated walsender blocks while it sends its last message to a full socket, and a checkpoint can wait for that walsender.
+		session["tcp_user_timeout"] = "5s"
+	}
 	maps.Copy(session, n.Version.SessionSettings(false))
 	params := map[string]string{
 		"application_name":    string(n.ID),

@@ -42,7 +42,8 @@ func (a reportingAgent) Changed(ctx context.Context, after uint64) pgcluster.Rep
 	r.Latencies, r.Jobs = latencies.Trim(), d.throttle.Status().Jobs
 	r.Backups, r.LatestErasure = d.backups.status(), d.erasures.Latest()
 	finding.AddToReport(&r, slices.Concat(
-		d.dispatcher.Findings(), d.tasks.Findings(), d.panics.Findings(), d.erasures.Findings(), d.warnAboutWrites(), d.warnAboutAddresses()))
+		d.dispatcher.Findings(), d.tasks.Findings(), d.panics.Findings(), d.erasures.Findings(), d.warnAboutWrites(), d.warnAboutAddresses(),
+		d.sites.link.Findings()))
 	// The older release e40197a4 ignores findings (diagnosed problems), and reads only these lists of failing notification
 	// receivers (Untold), sinks and feeds.
 	r.Untold, r.Sinks, r.Feeds = d.dispatcher.Failing(), d.sinks.Troubles(), d.feeds.Troubles()

@@ -11,7 +11,9 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/failover/explain"
 	"github.com/xpd-platform/xpd/failover/wire"
+	"github.com/xpd-platform/xpd/internal/finding"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -49,6 +51,8 @@ type Link struct {
 	checked   bool                             // one node has responded, or an attempt has failed for every node
 	term      uint64
 	lastError string
+	rival     string // see ReportRival
+	rivalAt   time.Time
 }
 
 type observation struct {
@@ -67,6 +71,23 @@ func (l *Link) Introduce(members []pgcluster.Member) {
 	case l.introduced <- members:
 	default: // The active site repeats the introduction with each poll.
 	}
+}
+
+// ReportRival records that a removed site was promoted. Such a site cannot stop this site, so an operator must choose.
+func (l *Link) ReportRival(name string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.rival, l.rivalAt = name, time.Now()
+}
+
+// Findings returns a critical finding while a rival site keeps polling this node.
+func (l *Link) Findings() []finding.Finding {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if time.Since(l.rivalAt) >= failover.SiteSilence {
+		return nil
+	}
+	return []finding.Finding{explain.WarnAboutRivalSite(l.rival)}
 }
 
 // Run polls every node of the other site until ctx ends.
@@ -114,12 +135,8 @@ func (l *Link) pollNode(ctx context.Context, m pgcluster.Member, count int) {
 		if !last.Source.Open && time.Since(changedAt) < urgentFor {
 			wait = shortPoll
 		}
-		in := wire.SitePoll{After: last.Index, WaitMS: int(wait.Milliseconds())}
-		if last.Term == 0 && s.Site != nil {
-			in.To, in.Members = s.Site.Peer.Name, s.Members
-		}
 		bounded, cancel := context.WithTimeout(ctx, wait+pollGrace)
-		r, err := l.Poll(bounded, m, in)
+		r, err := l.Poll(bounded, m, newPoll(s, last, wait))
 		cancel()
 		if ctx.Err() != nil {
 			return
@@ -145,6 +162,18 @@ func (l *Link) pollNode(ctx context.Context, m pgcluster.Member, count int) {
 		l.recordReport(m.ID, &r, s)
 		l.OnReport(ctx)
 	}
+}
+
+// newPoll returns the request that follows the report last, from a node with the state s.
+func newPoll(s failover.State, last failover.SiteReport, wait time.Duration) wire.SitePoll {
+	in := wire.SitePoll{After: last.Index, WaitMS: int(wait.Milliseconds())}
+	if s.Site != nil && last.Term == 0 {
+		in.To, in.Members = s.Site.Peer.Name, s.Members
+	}
+	if s.Site != nil && s.Site.Unfenced {
+		in.Unfenced = s.Site.Name
+	}
+	return in
 }
 
 func (l *Link) recordFailure(id pgcluster.NodeID, count int, err error) {
