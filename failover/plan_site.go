@@ -107,7 +107,7 @@ func PlanSitePromotion(s State, v View, p Policy) SitePlan {
 func (d *assessment) estimateSiteLoss(plan *SitePlan, best pgcluster.Report) {
 	_, plan.Reachable = d.peerReport()
 	plan.LastCommit = best.Site.LastCommit
-	if peer := d.v.Site.Report; peer != nil {
+	if peer := d.v.Site.Report; peer != nil && best.Position.LSN != 0 {
 		furthest, _ := peer.Furthest()
 		plan.LostBytes = bytesBetween(best.Position.LSN, furthest.Position.LSN)
 	}

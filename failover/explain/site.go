@@ -169,6 +169,9 @@ type SiteLoss struct {
 // Warnings returns one line about the lost writes and one line about the fencing.
 func (l SiteLoss) Warnings() []string {
 	since := "WAL position " + l.Has.String()
+	if l.Has.LSN == 0 {
+		since = "a WAL position that is unknown while this site's PostgreSQL is stopped"
+	}
 	if !l.LastCommit.IsZero() {
 		since = fmt.Sprintf("%s (%s ago, %s)", Time(l.LastCommit), Lasted(max(0, l.Now.Sub(l.LastCommit))), since)
 	}
