@@ -1,6 +1,7 @@
 package failovertest
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -177,7 +178,8 @@ func (c *cluster) siteRecoveryBlocker() string {
 		return "the standby site does not count as fenced"
 	case len(standby.Absent) > 0:
 		return fmt.Sprintf("nodes of the standby site are out of service: %v", standby.Absent)
-	case standby.Settings.Mode != active.Settings.Mode || !maps.Equal(standby.Settings.Postgres, active.Settings.Postgres):
+	case cmp.Or(standby.Settings.Mode, failover.ModeProtect) != cmp.Or(active.Settings.Mode, failover.ModeProtect),
+		!maps.Equal(standby.Settings.Postgres, active.Settings.Postgres):
 		return "the sites have different settings"
 	case peer.findDisconnected(standby) != "":
 		return string(peer.findDisconnected(standby)) + " receives nothing from the relay"
