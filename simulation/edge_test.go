@@ -22,6 +22,8 @@ import (
 
 // edgeShopper makes purchases through an edge, and remembers what the edge has acknowledged.
 type edgeShopper struct {
+	experiment, unitType string
+
 	mu         sync.Mutex
 	treatments map[client.Unit]string
 	exposed    []client.Unit
@@ -29,9 +31,12 @@ type edgeShopper struct {
 	progress   chan struct{} // receives after each complete visit, if a receiver is waiting
 }
 
+func newEdgeShopper(experiment, unitType string) *edgeShopper {
+	return &edgeShopper{experiment: experiment, unitType: unitType, treatments: map[client.Unit]string{}, progress: make(chan struct{})}
+}
+
 func (s *edgeShopper) visit(ctx context.Context, c *client.Client) error {
-	const key = "checkout_button"
-	user := client.Unit{Type: "user", ID: uuid.NewString()}
+	user := client.Unit{Type: s.unitType, ID: uuid.NewString()}
 	remember := func(err error, note func()) error {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -40,14 +45,14 @@ func (s *edgeShopper) visit(ctx context.Context, c *client.Client) error {
 		}
 		return err
 	}
-	treatment, err := c.Treatment(ctx, user, key)
+	treatment, err := c.Treatment(ctx, user, s.experiment)
 	if err == nil && treatment.Treatment == "" {
 		err = fmt.Errorf("no treatment: %+v", treatment)
 	}
 	if err := remember(err, func() { s.treatments[user] = treatment.Treatment }); err != nil {
 		return err
 	}
-	_, err = c.Expose(ctx, user, time.Time{}, key)
+	_, err = c.Expose(ctx, user, time.Time{}, s.experiment)
 	if err := remember(err, func() { s.exposed = append(s.exposed, user) }); err != nil {
 		return err
 	}
@@ -111,7 +116,7 @@ func TestEdge_killedWithThePrimary(t *testing.T) { //nolint:paralleltest // see 
 	admin, err := c.Client()
 	require(err)
 	require(simulation.Install(ctx, admin, simulation.Samples()))
-	began, dir := time.Now(), t.TempDir()
+	dir := t.TempDir()
 	start := func() *edgeproc.Process {
 		t.Helper()
 		edge, err := edgeproc.Start(ctx, edgeproc.Options{
@@ -124,33 +129,42 @@ func TestEdge_killedWithThePrimary(t *testing.T) { //nolint:paralleltest // see 
 		require(err)
 		return edge
 	}
-	shopper := &edgeShopper{treatments: map[client.Unit]string{}, progress: make(chan struct{})}
+	shopper := newEdgeShopper("checkout_button", "user")
 	require(shopper.shopUntilKilled(ctx, start(), func() error { return nil }))
 	primary, err := c.Primary(ctx)
 	require(err)
 	require(shopper.shopUntilKilled(ctx, start(), func() error { return c.KillNode(ctx, primary) }))
 	require(start().Stop(ctx))
 	require(restartAfterFailover(ctx, c, primary))
+	shopper.expectStored(ctx, t, admin)
+}
 
-	rows, err := admin.Exports().Assignments(ctx, "checkout_button")
-	require(err)
+// expectStored checks that the cluster has every assignment, exposure and event that the edge has acknowledged.
+func (s *edgeShopper) expectStored(ctx context.Context, t *testing.T, admin *client.Client) {
+	t.Helper()
+	rows, err := admin.Exports().Assignments(ctx, s.experiment)
+	if err != nil {
+		t.Fatal(err)
+	}
 	treatments, exposed := map[string]string{}, map[string]bool{}
 	for _, row := range rows {
 		treatments[row.Unit], exposed[row.Unit] = row.Treatment, row.ExposedAt != nil
 	}
-	for user, want := range shopper.treatments {
+	for user, want := range s.treatments {
 		if treatments[user.ID] != want {
 			t.Errorf("user %s got %s from the edge, but the stored treatment is %q", user.ID, want, treatments[user.ID])
 		}
 	}
-	for _, user := range shopper.exposed {
+	for _, user := range s.exposed {
 		if !exposed[user.ID] {
 			t.Errorf("the acknowledged exposure of user %s is not stored", user.ID)
 		}
 	}
-	stored, err := admin.Exports().EventIDs(ctx, began.Add(-time.Hour))
-	require(err)
-	for _, id := range shopper.events {
+	stored, err := admin.Exports().EventIDs(ctx, time.Now().Add(-time.Hour))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, id := range s.events {
 		if !stored[id] {
 			t.Errorf("the acknowledged event %s is not stored", id)
 		}
