@@ -17,10 +17,10 @@ import (
 )
 
 const (
-	startPatience = 2 * time.Minute
-	faultPatience = faulttest.Patience
-	stopPatience  = time.Minute
-	hung          = faulttest.Hung
+	startTimeout = 2 * time.Minute
+	faultTimeout = faulttest.Patience
+	stopTimeout  = time.Minute
+	hung         = faulttest.Hung
 )
 
 // bed is a test bed, which manages a cluster for fault tests. Tests take turns on the shared test bed.
@@ -91,7 +91,7 @@ func (b *bed) use(t *testing.T) *localcluster.Cluster {
 			t.Fatal(err)
 		}
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), startPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
 	defer cancel()
 	if err := b.cluster.WaitReady(ctx); err != nil {
 		t.Fatal(err)
@@ -134,7 +134,7 @@ func (b *bed) close() error {
 	if b.cluster == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), stopPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
 	defer cancel()
 	err := errors.Join(b.cluster.Stop(ctx), faulttest.KeepLogs(b.cluster), faulttest.CheckNoPanics(b.cluster))
 	if b.cleanUp != nil {

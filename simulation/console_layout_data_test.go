@@ -38,7 +38,7 @@ const (
 // the sink use dir.
 func installLayoutData(ctx context.Context, t *testing.T, cluster *localcluster.Cluster, dir string) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(ctx, startPatience)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	api, err := cluster.NodeClient(cluster.Members()[0].ID) // the node that serves the pages
 	if err != nil {

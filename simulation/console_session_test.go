@@ -15,7 +15,7 @@ import (
 func TestSecured_sessions(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	slow(t)
 	c := dedicated(t, &bed{tune: func(o *localcluster.Options) { o.Secure, o.Nodes = true, 2 }}).use(t)
-	ctx, cancel := context.WithTimeout(t.Context(), startPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
 	defer cancel()
 	const n1, n2, form = 0, 1, "what-forms-of-this-browser-carry"
 	transport := &http.Transport{TLSClientConfig: c.Trust(), DisableKeepAlives: true}

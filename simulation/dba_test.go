@@ -35,7 +35,7 @@ func awaitOutput(ctx context.Context, t *testing.T, c *localcluster.Cluster, com
 // pgctl reports a blocking lock, a lost logical slot and a missing pg_control file, and the suggested fixes work.
 func TestDBA(t *testing.T) { //nolint:paralleltest // one cluster at a time
 	c := dedicated(t, &bed{postgresSettings: []string{"wal_level=logical"}}).use(t)
-	ctx, cancel := context.WithTimeout(t.Context(), faultPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), faultTimeout)
 	defer cancel()
 	must := func(err error) {
 		t.Helper()

@@ -27,7 +27,7 @@ func TestF30_AllDisksFull(t *testing.T) { //nolint:paralleltest // one cluster a
 	slow(t)
 	b := dedicated(t, &bed{prepare: mountTmpfs("pg", "900M"), cleanUp: unmountAll})
 	const insert = `INSERT INTO bulk SELECT repeat('x', 1000) FROM (SELECT generate_series(1, %d)) AS g`
-	r := b.runUnderLoad(t, faulttest.Rules{MayFail: true, Rate: 20, Patience: 2 * faultPatience}, func(ctx context.Context, s *simulation.Session) error {
+	r := b.runUnderLoad(t, faulttest.Rules{MayFail: true, Rate: 20, Patience: 2 * faultTimeout}, func(ctx context.Context, s *simulation.Session) error {
 		primary, err := s.Cluster.Primary(ctx)
 		if err != nil {
 			return err

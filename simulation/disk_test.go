@@ -147,7 +147,7 @@ func freezeDisk(s *simulation.Session, id pgcluster.NodeID, folder string) (thaw
 func TestF29_CloneMeetsAFullDisk(t *testing.T) { //nolint:paralleltest // one cluster at a time
 	slow(t)
 	b := newBedWithDisks(t, mountTmpfs("pg", "512M"))
-	r := b.runUnderLoad(t, faulttest.Rules{Patience: 3 * faultPatience}, func(ctx context.Context, s *simulation.Session) error {
+	r := b.runUnderLoad(t, faulttest.Rules{Patience: 3 * faultTimeout}, func(ctx context.Context, s *simulation.Session) error {
 		return s.Disturb(ctx, "F29 disk full while cloning", func(ctx context.Context) error {
 			return checkSameEpoch(ctx, s, func() error {
 				_, standbys, err := s.Roles(ctx)
@@ -190,7 +190,7 @@ func TestF29_CloneMeetsAFullDisk(t *testing.T) { //nolint:paralleltest // one cl
 func TestF30_WALDiskFull(t *testing.T) { //nolint:paralleltest // one cluster at a time
 	slow(t)
 	b := newBedWithDisks(t, mountTmpfs("pg", "512M"))
-	r := b.runUnderLoad(t, faulttest.Rules{Patience: 2 * faultPatience}, func(ctx context.Context, s *simulation.Session) error {
+	r := b.runUnderLoad(t, faulttest.Rules{Patience: 2 * faultTimeout}, func(ctx context.Context, s *simulation.Session) error {
 		err := fillPrimaryDisk(ctx, s, "F30 disk full", func(pgcluster.NodeID) error { return nil })
 		if err != nil {
 			return err
@@ -261,7 +261,7 @@ func exhaustWAL(ctx context.Context, s *simulation.Session, primary pgcluster.No
 func TestF30_RaftDiskFull(t *testing.T) { //nolint:paralleltest // one cluster at a time
 	slow(t)
 	b := newBedWithDisks(t, mountTmpfs("raft", "16M"))
-	b.runUnderLoad(t, faulttest.Rules{Patience: 2 * faultPatience}, func(ctx context.Context, s *simulation.Session) error {
+	b.runUnderLoad(t, faulttest.Rules{Patience: 2 * faultTimeout}, func(ctx context.Context, s *simulation.Session) error {
 		return s.Disturb(ctx, "F30 disk full on the leader's Raft disk", func(ctx context.Context) error {
 			l, primary, err := awaitLeaderAndPrimary(ctx, s)
 			if err != nil {
@@ -282,7 +282,7 @@ func TestF30_RaftDiskFull(t *testing.T) { //nolint:paralleltest // one cluster a
 func TestF31_DiskStalls(t *testing.T) { //nolint:paralleltest // one cluster at a time
 	slow(t)
 	b := newBedWithDisks(t, mountLoopDevice("pg", "1G"))
-	r := b.runUnderLoad(t, faulttest.Rules{Patience: 2 * faultPatience, Hung: 25 * time.Second}, func(ctx context.Context, s *simulation.Session) error {
+	r := b.runUnderLoad(t, faulttest.Rules{Patience: 2 * faultTimeout, Hung: 25 * time.Second}, func(ctx context.Context, s *simulation.Session) error {
 		err := s.Disturb(ctx, "F31 on a standby", func(ctx context.Context) error {
 			_, standbys, err := s.Roles(ctx)
 			if err != nil {
@@ -324,7 +324,7 @@ func TestF31_DiskStalls(t *testing.T) { //nolint:paralleltest // one cluster at 
 func TestF31_RaftDiskOfTheLeaderStalls(t *testing.T) { //nolint:paralleltest // one cluster at a time
 	slow(t)
 	b := newBedWithDisks(t, mountLoopDevice("raft", "64M"))
-	b.runUnderLoad(t, faulttest.Rules{Patience: faultPatience, Hung: 25 * time.Second}, func(ctx context.Context, s *simulation.Session) error {
+	b.runUnderLoad(t, faulttest.Rules{Patience: faultTimeout, Hung: 25 * time.Second}, func(ctx context.Context, s *simulation.Session) error {
 		return s.Disturb(ctx, "F31 on the leader's Raft disk", func(ctx context.Context) error {
 			l, primary, err := awaitLeaderAndPrimary(ctx, s)
 			if err != nil {

@@ -105,7 +105,7 @@ func (s *edgeShopper) shopUntilKilled(ctx context.Context, edge *edgeproc.Proces
 // Everything that the edge acknowledged is stored in the end.
 func TestEdge_killedWithThePrimary(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	c := dedicated(t, new(bed)).use(t)
-	ctx, cancel := context.WithTimeout(t.Context(), faultPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), faultTimeout)
 	defer cancel()
 	require := func(err error) {
 		t.Helper()
@@ -185,7 +185,7 @@ func restartAfterFailover(ctx context.Context, c *localcluster.Cluster, killed p
 // The leases outlast the test, so that no edit overtakes an assignment however slow the machine is.
 func TestWorld_edges(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	c := dedicated(t, new(bed)).use(t)
-	ctx, cancel := context.WithTimeout(t.Context(), faultPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), faultTimeout)
 	defer cancel()
 	ctx, release := c.Guard(ctx)
 	defer release()

@@ -19,7 +19,7 @@ import (
 
 func TestF34_CommitsThatDoNotWait(t *testing.T) { //nolint:paralleltest // the tests share a cluster
 	slow(t)
-	runUnderLoadWithRules(t, faulttest.Rules{Patience: 2 * faultPatience}, func(ctx context.Context, s *simulation.Session) error {
+	runUnderLoadWithRules(t, faulttest.Rules{Patience: 2 * faultTimeout}, func(ctx context.Context, s *simulation.Session) error {
 		return s.Disturb(ctx, "F34", func(ctx context.Context) error {
 			err := checkSameEpoch(ctx, s, func() error {
 				return errors.Join(disableSyncCommitForOtherRole(ctx, s), disableSyncCommitForXPD(ctx, s))
@@ -191,7 +191,7 @@ func killPrimaryWhilePaused(ctx context.Context, s *simulation.Session, pause ti
 
 func TestF42_MaxConnectionsUpAndDown(t *testing.T) { //nolint:paralleltest // the tests share a cluster
 	slow(t)
-	by := faulttest.Rules{Patience: 3 * faultPatience, Hung: 25 * time.Second}
+	by := faulttest.Rules{Patience: 3 * faultTimeout, Hung: 25 * time.Second}
 	runUnderLoadWithRules(t, by, func(ctx context.Context, s *simulation.Session) error {
 		for _, step := range []struct {
 			name, value string

@@ -89,7 +89,7 @@ func awaitUnmetMark(ctx context.Context, s *simulation.Session, lost pgcluster.N
 
 func TestF17_StandbyThenPrimaryLost(t *testing.T) { //nolint:paralleltest // the tests share a cluster
 	slow(t)
-	runUnderLoadWithRules(t, faulttest.Rules{Patience: 3 * faultPatience}, func(ctx context.Context, s *simulation.Session) error {
+	runUnderLoadWithRules(t, faulttest.Rules{Patience: 3 * faultTimeout}, func(ctx context.Context, s *simulation.Session) error {
 		for i, step := range shrinkSteps {
 			err := s.Disturb(ctx, "F17 "+step.name, func(ctx context.Context) error {
 				primary, standbys, err := s.Roles(ctx)
@@ -195,7 +195,7 @@ func awaitReturn(ctx context.Context, s *simulation.Session, id pgcluster.NodeID
 
 func TestF20_PowerCycle(t *testing.T) { //nolint:paralleltest // the tests share a cluster
 	slow(t)
-	runUnderLoadWithRules(t, faulttest.Rules{Patience: 3 * faultPatience, Hung: 30 * time.Second}, func(ctx context.Context, s *simulation.Session) error {
+	runUnderLoadWithRules(t, faulttest.Rules{Patience: 3 * faultTimeout, Hung: 30 * time.Second}, func(ctx context.Context, s *simulation.Session) error {
 		for _, order := range [][3]int{{0, 1, 2}, {1, 2, 0}, {2, 0, 1}} {
 			primary, standbys, err := s.Roles(ctx)
 			if err != nil {
@@ -243,7 +243,7 @@ func killAllNodes(ctx context.Context, s *simulation.Session) error {
 
 func TestF21_StaleStandbyFirst(t *testing.T) { //nolint:paralleltest // the tests share a cluster
 	slow(t)
-	runUnderLoadWithRules(t, faulttest.Rules{Patience: 2 * faultPatience, Hung: 30 * time.Second}, func(ctx context.Context, s *simulation.Session) error {
+	runUnderLoadWithRules(t, faulttest.Rules{Patience: 2 * faultTimeout, Hung: 30 * time.Second}, func(ctx context.Context, s *simulation.Session) error {
 		return s.Disturb(ctx, "F21", func(ctx context.Context) error {
 			primary, standbys, err := s.Roles(ctx)
 			if err != nil {
@@ -329,7 +329,7 @@ func checkStaleStandbyNotPromoted(ctx context.Context, s *simulation.Session, id
 
 func TestF47_Reboot(t *testing.T) { //nolint:paralleltest // the tests share a cluster
 	slow(t)
-	runUnderLoadWithRules(t, faulttest.Rules{Patience: 2 * faultPatience, Hung: 30 * time.Second}, func(ctx context.Context, s *simulation.Session) error {
+	runUnderLoadWithRules(t, faulttest.Rules{Patience: 2 * faultTimeout, Hung: 30 * time.Second}, func(ctx context.Context, s *simulation.Session) error {
 		err := s.Disturb(ctx, "F47 of the primary's host, quickly", func(ctx context.Context) error {
 			primary, err := s.Cluster.Primary(ctx)
 			if err != nil {

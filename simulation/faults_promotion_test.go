@@ -39,7 +39,7 @@ func epochOpened(kind failover.Kind) phaseLogEntry {
 
 func TestF22_LeaderKilledAfterEachPhase(t *testing.T) { //nolint:paralleltest // the tests share a cluster
 	slow(t)
-	runUnderLoadWithRules(t, faulttest.Rules{Patience: 4 * faultPatience, Hung: 30 * time.Second}, func(ctx context.Context, s *simulation.Session) error {
+	runUnderLoadWithRules(t, faulttest.Rules{Patience: 4 * faultTimeout, Hung: 30 * time.Second}, func(ctx context.Context, s *simulation.Session) error {
 		for _, m := range []phaseLogEntry{
 			phaseEntered(failover.PhaseRecruit), phaseEntered(failover.PhasePromote), phaseEntered(failover.PhaseBarrier), epochOpened(failover.KindFailover),
 		} {
@@ -151,7 +151,7 @@ func awaitOperationEnd(ctx context.Context, s *simulation.Session) (st failover.
 
 func TestF24_PromotionHangs(t *testing.T) { //nolint:paralleltest // the tests share a cluster
 	slow(t)
-	by := faulttest.Rules{Patience: 3 * faultPatience, Hung: 30 * time.Second}
+	by := faulttest.Rules{Patience: 3 * faultTimeout, Hung: 30 * time.Second}
 	runUnderLoadWithRules(t, by, func(ctx context.Context, s *simulation.Session) error {
 		err := s.Disturb(ctx, "F24 of a failover", func(ctx context.Context) error {
 			primary, standbys, err := s.Roles(ctx)
@@ -228,7 +228,7 @@ const maxAttempts = 3
 
 func TestF25_NewPrimaryDiesBeforeItsBarrier(t *testing.T) { //nolint:paralleltest // the tests share a cluster
 	slow(t)
-	runUnderLoadWithRules(t, faulttest.Rules{Patience: 2 * faultPatience, Hung: 30 * time.Second}, func(ctx context.Context, s *simulation.Session) error {
+	runUnderLoadWithRules(t, faulttest.Rules{Patience: 2 * faultTimeout, Hung: 30 * time.Second}, func(ctx context.Context, s *simulation.Session) error {
 		for range maxAttempts {
 			var first pgcluster.NodeID
 			err := s.Disturb(ctx, "F25", func(ctx context.Context) (err error) {
@@ -303,7 +303,7 @@ func promoteTwice(ctx context.Context, s *simulation.Session, kill func(pgcluste
 
 func TestF26_OneTimelineTwice(t *testing.T) { //nolint:paralleltest // the tests share a cluster
 	slow(t)
-	runUnderLoadWithRules(t, faulttest.Rules{Patience: 2 * faultPatience, Hung: 30 * time.Second}, func(ctx context.Context, s *simulation.Session) error {
+	runUnderLoadWithRules(t, faulttest.Rules{Patience: 2 * faultTimeout, Hung: 30 * time.Second}, func(ctx context.Context, s *simulation.Session) error {
 		for range maxAttempts {
 			twice := false
 			err := s.Disturb(ctx, "F26", func(ctx context.Context) error {

@@ -163,7 +163,7 @@ func TestF41_SlotRetention(t *testing.T) { //nolint:paralleltest // one cluster 
 	b := dedicated(t, &bed{postgresSettings: []string{
 		"max_slot_wal_keep_size=64MB", "wal_keep_size=0", "max_wal_size=64MB", "min_wal_size=32MB",
 	}})
-	r := b.runUnderLoad(t, faulttest.Rules{Patience: 2 * faultPatience}, func(ctx context.Context, s *simulation.Session) error {
+	r := b.runUnderLoad(t, faulttest.Rules{Patience: 2 * faultTimeout}, func(ctx context.Context, s *simulation.Session) error {
 		primary, standbys, err := s.Roles(ctx)
 		if err != nil {
 			return err

@@ -17,7 +17,7 @@ import (
 // directory is refused.
 func TestFolder_mustBeTheNodes(t *testing.T) {
 	c := shared.use(t)
-	ctx, cancel := context.WithTimeout(t.Context(), startPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
 	defer cancel()
 	const id = pgcluster.NodeID("n3")
 	folder := filepath.Join(c.Dir(), string(id))

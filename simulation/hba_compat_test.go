@@ -15,7 +15,7 @@ import (
 func TestCompat_hba(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	slow(t)
 	u := newUpgrade(t, released.All()[2], func(o *localcluster.Options) { o.KeepPostgres = true })
-	ctx, cancel := context.WithTimeout(t.Context(), faultPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), faultTimeout)
 	defer cancel()
 	must := func(errs ...error) {
 		t.Helper()

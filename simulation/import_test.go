@@ -26,7 +26,7 @@ const (
 	cookieCats      = "../../shared/data/cookie_cats.csv.gz"
 	cookieCatsKey   = "cookie-cats"
 	cookieCatsLines = 90_189
-	importPatience  = 6 * time.Minute
+	importTimeout   = 6 * time.Minute
 )
 
 // TestImport_whileThePrimaryIsKilled imports a real experiment. It kills the primary during the import of assignments,
@@ -37,7 +37,7 @@ func TestImport_whileThePrimaryIsKilled(t *testing.T) { //nolint:paralleltest //
 		t.Skipf("this test needs a public data set: %v", err)
 	}
 	cluster := shared.use(t)
-	ctx, cancel := context.WithTimeout(t.Context(), importPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), importTimeout)
 	defer cancel()
 	ctx, release := cluster.Guard(ctx)
 	defer release()

@@ -21,7 +21,7 @@ import (
 func TestF47_HostsGetNewAddresses(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	slow(t)
 	c := dedicated(t, &bed{tune: func(o *localcluster.Options) { o.Secure = true }}).use(t)
-	ctx, cancel := context.WithTimeout(t.Context(), startPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
 	defer cancel()
 	ctx, unguard := c.Guard(ctx)
 	defer unguard()

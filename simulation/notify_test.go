@@ -56,7 +56,7 @@ func TestNotify(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	c := dedicated(t, &bed{tune: func(o *localcluster.Options) {
 		o.Secure, o.Flags = true, map[pgcluster.NodeID][]string{"n1": flags, "n2": flags, "n3": flags}
 	}}).use(t)
-	ctx, cancel := context.WithTimeout(t.Context(), faultPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), faultTimeout)
 	defer cancel()
 	d := &pgctlRunner{cluster: c}
 	says := func(text string) func([]byte) error {

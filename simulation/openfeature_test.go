@@ -21,7 +21,7 @@ import (
 // keep their treatments.
 func TestOpenFeature_failover(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	cluster := dedicated(t, new(bed)).use(t) // On a new cluster, every user is in the experiment.
-	ctx, cancel := context.WithTimeout(t.Context(), faultPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), faultTimeout)
 	defer cancel()
 	ctx, release := cluster.Guard(ctx)
 	defer release()

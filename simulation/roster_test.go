@@ -22,7 +22,7 @@ import (
 func TestSecured_roster(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	slow(t)
 	c := dedicated(t, &bed{tune: func(o *localcluster.Options) { o.Secure = true }}).use(t)
-	ctx, cancel := context.WithTimeout(t.Context(), startPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
 	defer cancel()
 	must := func(errs ...error) {
 		t.Helper()
@@ -72,7 +72,7 @@ func TestSecured_roster(t *testing.T) { //nolint:paralleltest // see faults_test
 func TestCompat_roster(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	slow(t)
 	u := newUpgrade(t, released.All()[1], func(o *localcluster.Options) { o.Secure, o.KeepPostgres = true, true })
-	ctx, cancel := context.WithTimeout(t.Context(), faultPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), faultTimeout)
 	defer cancel()
 	must := func(errs ...error) {
 		t.Helper()

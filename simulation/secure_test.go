@@ -138,7 +138,7 @@ func pgctl(ctx context.Context, env []string, args ...string) (string, error) {
 func testRoles(t *testing.T, b *bed) {
 	t.Helper()
 	cluster := b.use(t)
-	ctx, cancel := context.WithTimeout(t.Context(), faultPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), faultTimeout)
 	defer cancel()
 	setUp, err := cluster.Client(access.RoleExperimenter)
 	if err != nil {
@@ -193,7 +193,7 @@ func testRoles(t *testing.T, b *bed) {
 func testRefusals(t *testing.T, b *bed) {
 	t.Helper()
 	cluster := b.use(t)
-	ctx, cancel := context.WithTimeout(t.Context(), faultPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), faultTimeout)
 	defer cancel()
 	server := "PGCTL_SERVER=" + strings.Join(cluster.URLs(), ",")
 	ca := "PGCTL_CA=" + cluster.CAFile()

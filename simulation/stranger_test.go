@@ -67,7 +67,7 @@ func TestStranger(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			cluster := b.use(t)
-			ctx, cancel := context.WithTimeout(t.Context(), faultPatience)
+			ctx, cancel := context.WithTimeout(t.Context(), faultTimeout)
 			defer cancel()
 			ctx, release := cluster.Guard(ctx)
 			defer release()

@@ -321,7 +321,7 @@ func TestStranger_wasAMember(t *testing.T) { //nolint:paralleltest // one cluste
 	slow(t)
 	b := dedicated(t, &bed{tune: func(o *localcluster.Options) { o.Secure = true }})
 	cluster := b.use(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 2*faultPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*faultTimeout)
 	defer cancel()
 	ctx, release := cluster.Guard(ctx)
 	defer release()

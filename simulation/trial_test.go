@@ -16,7 +16,7 @@ import (
 
 // Settings are applied on trial under load. Confirmed settings stay, and all other settings are reverted.
 func TestTuneApply(t *testing.T) { //nolint:paralleltest // the tests share a cluster
-	by := faulttest.Rules{Patience: 2 * faultPatience}
+	by := faulttest.Rules{Patience: 2 * faultTimeout}
 	runUnderLoadWithRules(t, by, func(ctx context.Context, s *simulation.Session) error {
 		began, err := readMemorySettings(ctx, s, s.Cluster.Members()[0].ID)
 		if err != nil {

@@ -35,7 +35,7 @@ func upgradeResults(t *testing.T, r released.Release) {
 	t.Helper()
 	u := newUpgrade(t, r, func(o *localcluster.Options) { o.KeepPostgres = true })
 	c := u.use(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 3*faultPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*faultTimeout)
 	defer cancel()
 	s := &storedResults{format2: format2{t, c, "n1"}, now: time.Now().UTC()}
 	session := &simulation.Session{Cluster: c}

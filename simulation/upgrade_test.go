@@ -336,7 +336,7 @@ func checkStoredFormats(t *testing.T, r released.Release) {
 	files := pgtest.Dir(t)                                                                        // made first, so that it is removed after the cluster has stopped
 	u := newUpgrade(t, r, func(o *localcluster.Options) { o.Nodes, o.Secure = 2, r.Format >= 3 }) // only a secured cluster stores tokens
 	c := u.use(t)
-	ctx, cancel := context.WithTimeout(t.Context(), faultPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), faultTimeout)
 	defer cancel()
 	cl, err := c.Client()
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 // response.
 func TestWorld(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	c := dedicated(t, new(bed)).use(t) // A new cluster has no other experiments that set values.
-	ctx, cancel := context.WithTimeout(t.Context(), faultPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), faultTimeout)
 	defer cancel()
 	ctx, release := c.Guard(ctx)
 	defer release()
@@ -39,7 +39,7 @@ func TestWorld(t *testing.T) { //nolint:paralleltest // see faults_test.go
 // outlast the test, so that no edit overtakes a decision however slow the machine is.
 func TestWorld_shopsWithLeases(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	c := dedicated(t, new(bed)).use(t)
-	ctx, cancel := context.WithTimeout(t.Context(), faultPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), faultTimeout)
 	defer cancel()
 	ctx, release := c.Guard(ctx)
 	defer release()

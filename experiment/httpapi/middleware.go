@@ -52,8 +52,8 @@ func (m *metrics) observe(next http.Handler) http.Handler {
 const (
 	// statusClientClosed is recorded for a request that its client no longer needed. nginx uses the same number.
 	statusClientClosed = 499
-	// clientPatience is just under the SDKs' default timeout. A client that gives up later has probably timed out.
-	clientPatience = 900 * time.Millisecond
+	// clientTimeout is just under the SDKs' default timeout. A client that gives up later has probably timed out.
+	clientTimeout = 900 * time.Millisecond
 )
 
 // findRecordedStatus returns the status under which a response is counted. A client cancels the slower of two hedged requests, which
@@ -62,7 +62,7 @@ func findRecordedStatus(r *http.Request, written int, elapsed time.Duration) int
 	switch {
 	case written == 0:
 		return http.StatusOK
-	case written == http.StatusServiceUnavailable && errors.Is(r.Context().Err(), context.Canceled) && elapsed < clientPatience:
+	case written == http.StatusServiceUnavailable && errors.Is(r.Context().Err(), context.Canceled) && elapsed < clientTimeout:
 		return statusClientClosed
 	default:
 		return written
