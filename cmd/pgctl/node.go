@@ -136,7 +136,8 @@ func (c *nodeRemoveCmd) removeNode(ctx context.Context, env *env) error {
 	if c.NoWait {
 		return env.print(m, fmt.Sprintf("%s is being removed\n", id))
 	}
-	_, err = env.pollCluster(ctx, fmt.Sprintf("%s was removed", id), func(now client.Cluster) (bool, string) {
+	fetch := func(ctx context.Context) (client.Cluster, error) { return env.reader.Cluster(ctx) } // The reader can change.
+	_, err = pollUntil(ctx, env, fmt.Sprintf("%s was removed", id), fetch, func(now client.Cluster) (bool, string) {
 		if now.SeenBy == id && len(env.conn.Servers) == 1 { // This node is about to stop responding.
 			env.readFromOtherMembers(now)
 		}
