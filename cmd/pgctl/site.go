@@ -87,7 +87,7 @@ func (c *siteAddCmd) Run(ctx context.Context, env *env) error {
 	case c.DryRun && !result.Changed:
 		return own.dryRun(ctx, "wait for site "+result.Peer+", which is already added")
 	case c.DryRun:
-		return own.dryRun(ctx, "add the standby site of "+string(m.ID), requireActiveSite, requireNewName(m.ID), func(now client.Cluster) string {
+		return own.dryRun(ctx, "contact "+string(m.ID)+" and add its standby site", requireActiveSite, requireNewName(m.ID), func(now client.Cluster) string {
 			return refusalIf(now.Site != nil, "the cluster already has a standby site, and supports only one: run pgctl site remove first")
 		})
 	}

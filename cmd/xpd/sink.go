@@ -26,7 +26,7 @@ type sinkCmd struct {
 	Pause  pauseSinkCmd  `cmd:"" help:"Pause a sink. xpd retains its pending changes."`
 	Resume resumeSinkCmd `cmd:"" help:"Resume a sink from its last offset."`
 	Replay replaySinkCmd `cmd:"" help:"Send the current rows to a sink again."`
-	Wait   waitSinkCmd   `cmd:"" help:"Wait until a sink has received all data stored so far."`
+	Wait   waitSinkCmd   `cmd:"" help:"Wait until a sink has received all data stored so far." detail:"The command waits for as long as the sink works. --timeout limits each request, and the time for which the sink may keep failing."`
 	Remove deleteSinkCmd `cmd:"" name:"delete" aliases:"remove" help:"Delete a sink. Exported data stays at the destination."`
 }
 

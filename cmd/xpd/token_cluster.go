@@ -118,7 +118,7 @@ func (c *tokenRevokeCmd) runOnCluster(ctx context.Context, s streams) error {
 	if c.JSON {
 		return output.JSON(s.out, describeHolder(revoked))
 	}
-	fmt.Fprintf(s.err, "Revoked token %s permanently on all nodes.\n", revoked.Name)
+	fmt.Fprintf(s.err, "Revoked token %s permanently. A disconnected node or standby site rejects the token once it reconnects.\n", revoked.Name)
 	if revoked.OnHost {
 		fmt.Fprintln(s.err, "Also remove the token's line from the token file. Otherwise, a new cluster that uses this file would accept the token.")
 	}
