@@ -17,6 +17,7 @@ import (
 
 	"github.com/xpd-platform/xpd/cmd/xpd/internal/endpoints"
 	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/internal/certs"
 	"github.com/xpd-platform/xpd/simulation"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
@@ -202,8 +203,9 @@ func writeWelcome(w io.Writer, cluster *localcluster.Cluster) {
 	fmt.Fprintf(w, "\nConsole: %s/console/\n", urls[0])
 	if token := cluster.Token(); token != "" {
 		fmt.Fprintf(w, "  Sign-in token: %s\n  The token has all roles and is valid until the next start. It is also in %s.\n", token, cluster.TokenFile())
-		fmt.Fprintf(w, "  Your browser warns about the certificate unless you import the cluster's CA, %s.\n", cluster.CAFile())
+		fmt.Fprintf(w, "  Your browser warns about the certificate unless you import %s.\n", filepath.Join(filepath.Dir(cluster.CAFile()), certs.BrowserCAFile))
 	}
+	fmt.Fprintf(w, "Manual: %s/docs/\n", urls[0])
 	fmt.Fprintf(w, "API (use any node):\n  %s\n\nExample requests:\n", strings.Join(urls, "\n  "))
 	authFlags := ""
 	variables := append(cluster.Env(), "XPD_SERVER="+strings.Join(urls, ","))

@@ -19,6 +19,12 @@ import (
 // require a new CA on all hosts.
 const BrowserCAFile = "browser-ca.crt"
 
+// WriteLoopbackBrowserCA writes BrowserCAFile into dir, for a cluster whose nodes listen on localhost.
+func (c *CA) WriteLoopbackBrowserCA(dir string) error {
+	_, err := Spec{Dir: dir}.updateBrowserCA(c, nil)
+	return err
+}
+
 // updateBrowserCA updates BrowserCAFile. It returns the file's path if the file has changed, and otherwise "".
 func (o Spec) updateBrowserCA(ca *CA, nodes []NodeResult) (string, error) {
 	path, want := o.path(BrowserCAFile), ca.constrainedTemplate(nodes)

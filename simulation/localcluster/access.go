@@ -97,7 +97,7 @@ func (cr *credentials) openCA() error {
 		return fmt.Errorf("load or create the cluster's CA: %w", err)
 	}
 	cr.trust, err = certs.LoadCA(cr.caFile())
-	return err
+	return errors.Join(err, cr.ca.WriteLoopbackBrowserCA(filepath.Dir(key)))
 }
 
 // issueCertificate issues a certificate for m and writes the node's TLS directory.

@@ -36,6 +36,10 @@ func TestFirstStart_secure(t *testing.T) {
 	}
 	trust, err := certs.LoadCA(filepath.Join(dir, ".local/tls", certs.CAFile))
 	must(err)
+	browserCA := filepath.Join(".local/tls", certs.BrowserCAFile)
+	if _, err := certs.LoadCA(filepath.Join(dir, browserCA)); err != nil || !strings.Contains(output, browserCA) {
+		t.Errorf("the output does not recommend a usable %s: %v\n%s", browserCA, err, output)
+	}
 	jar, err := cookiejar.New(nil)
 	must(err)
 	browser, address := &http.Client{Jar: jar, Transport: &http.Transport{TLSClientConfig: trust}}, "https://127.0.0.1:"+ports[0]

@@ -178,6 +178,7 @@ func (s Setup) WriteSignIn(w io.Writer, secretFile, tlsDir string) error {
 		ca, token, status = exec+" cat "+ca, exec+" cat "+token, exec+" pgctl status"
 	}
 	fmt.Fprintf(w, "Console and API:  %s\nCA certificate:   %s\nSign-in token:    %s\nCommand line:     %s\n", url, ca, token, status)
+	fmt.Fprintf(w, "For browsers, import %s instead of %s. The manual is at /docs/.\n", certs.BrowserCAFile, certs.CAFile)
 	return nil
 }
 
