@@ -131,6 +131,11 @@ func (d Definitions) FlagWarnings(f FlagDefinition) (warnings []string) {
 		}
 	}
 	warnings = append(warnings, d.warnAboutPositions(f)...)
+	for i, r := range f.Rules {
+		if len(r.Schedule) > 0 && r.Schedule[0].Percent == 0 && r.initialPercent() == 0 {
+			warnings = append(warnings, fmt.Sprintf("rules: rule %d is already off before its scheduled step to 0 %%: set percent to 100 to keep the rule on until then", i+1))
+		}
+	}
 	for i, r := range f.Rules[:max(len(f.Rules)-1, 0)] {
 		if !r.IsExperiment() && r.When == "" && r.Domain == "" && len(r.Schedule) == 0 && r.initialPercent() == 100 {
 			return append(warnings, fmt.Sprintf("rules: rule %d matches every unit, so the rules after it have no effect", i+1))

@@ -40,7 +40,7 @@ func (s *server) listFlagRoutes() []route.Route {
 		Pattern: "GET /v1/flags/{key}", ID: "getFlag", Summary: "Get a feature flag",
 		Access: route.Experiments(), Handler: route.NoBody(withFlagETag(s.getFlag)), Responses: describeETag(),
 	}, {
-		Pattern: "PUT /v1/flags/{key}", ID: "putFlag", Summary: "Create or change a feature flag",
+		Pattern: "PUT /v1/flags/{key}", ID: "putFlag", Summary: "Create a feature flag, or replace its whole definition",
 		Description: "A change that needs approval is stored as a proposal, and the response has a warning. The kill switch stays unchanged.",
 		Access:      route.Experiments(), Handler: route.Decoding[experiment.FlagDefinition](withFlagETag(s.putFlag)),
 		Params: changeParams(ifMatchParam()), Responses: describeETag(),

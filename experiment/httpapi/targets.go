@@ -45,7 +45,7 @@ func listTargetRoutes(targets Targets, logger *slog.Logger) []route.Route {
 		Pattern: "GET /v1/domains/{key}", ID: "getDomain", Summary: "Get a domain",
 		Access: route.Experiments(), Handler: route.NoBody(s.getDomain), Responses: describeETag(),
 	}, {
-		Pattern: "PUT /v1/domains/{key}", ID: "putDomain", Summary: "Create or change a domain",
+		Pattern: "PUT /v1/domains/{key}", ID: "putDomain", Summary: "Create a domain, or replace its whole definition",
 		Access: route.Experiments(), Handler: route.Decoding[domainJSON](s.putDomain), Params: changeParams(ifMatchParam()), Responses: describeETag(),
 	}, {
 		Pattern: "GET /v1/segments", ID: "listSegments", Summary: "List audience segments",
@@ -54,7 +54,7 @@ func listTargetRoutes(targets Targets, logger *slog.Logger) []route.Route {
 		Pattern: "GET /v1/segments/{key}", ID: "getSegment", Summary: "Get an audience segment",
 		Access: route.Experiments(), Handler: route.NoBody(s.getSegment), Responses: describeETag(),
 	}, {
-		Pattern: "PUT /v1/segments/{key}", ID: "putSegment", Summary: "Create or change an audience segment",
+		Pattern: "PUT /v1/segments/{key}", ID: "putSegment", Summary: "Create an audience segment, or replace its rule and description",
 		Access: route.Experiments(), Handler: route.Decoding[segmentJSON](s.putSegment), Params: changeParams(ifMatchParam()), Responses: describeETag(),
 	}, {
 		Pattern: "DELETE /v1/segments/{key}", ID: "deleteSegment", Summary: "Delete an audience segment that no rule uses",
@@ -133,6 +133,10 @@ func (s *targetServer) putDomain(r *route.Request) (domainJSON, error) {
 	if d.Parent == "" && d.Key != experiment.EveryoneDomain {
 		d.Parent = experiment.EveryoneDomain
 	}
+	before, err := s.domainsWithRoot(r.Context())
+	if err != nil {
+		return domainJSON{}, err
+	}
 	stored, err := s.targets.PutDomain(r.Context(), d.Domain, version)
 	if err != nil {
 		return domainJSON{}, err
@@ -143,7 +147,30 @@ func (s *targetServer) putDomain(r *route.Request) (domainJSON, error) {
 		return domainJSON{}, err
 	}
 	setStoredETag(r, stored.Version)
-	return domainJSON{stored, changes, warnAboutImpact(r.Context(), true), impactOf(r.Context())}, nil
+	all := append(warnAboutImpact(r.Context(), true), warnAboutRemovedSettings(before, d.Domain)...)
+	return domainJSON{stored, changes, all, impactOf(r.Context())}, nil
+}
+
+// warnAboutRemovedSettings names the settings that next lacks, because a caller may expect a PUT to keep the omitted fields.
+func warnAboutRemovedSettings(domains []experiment.Domain, next experiment.Domain) (out warnings) {
+	i := slices.IndexFunc(domains, func(d experiment.Domain) bool { return d.Key == next.Key })
+	if i < 0 {
+		return nil
+	}
+	old := domains[i]
+	if old.SecondPerson && !next.SecondPerson {
+		out.add("second_person: this change turns off the domain's approval requirement")
+	}
+	if old.Holdout > 0 && next.Holdout == 0 {
+		out.add("holdout: this change removes the domain's holdout")
+	}
+	if old.Withhold && !next.Withhold {
+		out.add("withhold_shipped: the domain no longer withholds shipped treatments")
+	}
+	if len(old.Values) > 0 && len(next.Values) == 0 {
+		out.add("values: this change removes all of the domain's values")
+	}
+	return out
 }
 
 func (s *targetServer) listSegments(r *route.Request) (wire.Segments, error) {

@@ -127,6 +127,9 @@ func (n *resolver) checkOperands(e ast.Expr, left, right *types.Type) error {
 		case types.BytesKind: // Versions are represented as bytes.
 			return n.fail(e, "the attribute "+name+" must be converted to a version", fmt.Sprintf("write version(%s)", name))
 		case types.TimestampKind:
+			if name == "now" || name == "today" {
+				return n.fail(e, "rules do not know the current time", fmt.Sprintf("use a schedule, or send the attribute %s and write timestamp(%[1]s)", name))
+			}
 			return n.fail(e, "the attribute "+name+" must be converted to a timestamp", fmt.Sprintf("write timestamp(%s)", name))
 		default:
 		}

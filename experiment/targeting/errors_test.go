@@ -67,6 +67,7 @@ func TestCompile_errors(t *testing.T) {
 		{`age >= "18"`, `line 1, column 8: strings are compared character by character, so "10" sorts before "9": write 18 without quotes`},
 		{`app >= version("2.10")`, `line 1, column 5: the attribute app must be converted to a version: write version(app)`},
 		{`version(app) >= "2.10"`, `line 1, column 14: >= cannot be applied to a version and a string: write version( ) on both sides, as in version(app) >= version("2.10")`},
+		{`now > timestamp("2026-01-31")`, `line 1, column 5: rules do not know the current time: use a schedule, or send the attribute now and write timestamp(now)`},
 		{`signup > timestamp("2026-01-31")`, `line 1, column 8: the attribute signup must be converted to a timestamp: write timestamp(signup)`},
 		{`version(app) > version("latest")`, `line 1, column 24: invalid version "latest": expected a value such as 2.10 or 2.10.3-beta`},
 		{`timestamp(signup) > timestamp("31.1.2026")`, `line 1, column 31: invalid timestamp "31.1.2026": expected a value such as 2026-01-31 or 2026-01-31T08:00:00Z`},

@@ -230,7 +230,7 @@ func checkFile(info fs.FileInfo) error {
 	case info.Mode().Perm()&0o022 != 0:
 		return fmt.Errorf("users other than the owner can write to the file (mode %04o) and grant themselves any role: run chmod go-w on the file", info.Mode().Perm())
 	case ok && owner.Uid != 0 && int(owner.Uid) != os.Geteuid():
-		return fmt.Errorf("the file is owned by user %d, who could modify the tokens: change the owner to root or to the user that runs xpd", owner.Uid)
+		return fmt.Errorf("the file is owned by user %d, who could modify the tokens: run this command as that user, or change the owner to root", owner.Uid)
 	}
 	return nil
 }
