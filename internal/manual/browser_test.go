@@ -75,6 +75,9 @@ func TestSite_inChromium(t *testing.T) {
 		"white list":                          "experiments/targeting.html#audience-segments",
 		"winsorisation":                       "experiments/metrics.html#capping",
 		"nodejs":                              "sdks/node.html",
+		"--as-of":                             "reference/xpd-cli.html",
+		"XPD_SINGLE_NODE":                     "reference/configuration.html",
+		"release notes":                       "operations/upgrade-notes.html",
 		"semver":                              "unsupported.html#semantic",
 		"virtual IP":                          "unsupported.html#virtual-ip",
 		"encryption at rest":                  "unsupported.html#encryption",
@@ -86,7 +89,7 @@ func TestSite_inChromium(t *testing.T) {
 			t.Errorf("the first results for %q are %q, which lack %s", query, results, want)
 		}
 	}
-	for _, query := range []string{"", "the", `(*\`, "zzzzzzzz"} {
+	for _, query := range []string{"", "the", `(*\`, "zzzzzzzz", "XPD-D999"} {
 		if results := search(query); len(results) > 0 {
 			t.Errorf("the query %q has the results %q, want none", query, results)
 		}
@@ -97,6 +100,9 @@ func TestSite_inChromium(t *testing.T) {
 		check(t, chromedp.Do(tab, chromedp.Navigate(root+page)))
 		if got := evaluate(`[document.documentElement.scrollWidth <= 400, document.querySelector("details").open].join()`); got != "true,false" {
 			t.Errorf("%s on a phone: the page fits and the contents are open: %s, want true,false", page, got)
+		}
+		if got := evaluate(`String([...document.querySelectorAll("table")].filter((t) => t.scrollWidth > t.clientWidth).length)`); got != "0" {
+			t.Errorf("%s on a phone: %s tables hide columns", page, got)
 		}
 	}
 }

@@ -38,7 +38,8 @@ type Site struct {
 	files  map[string]func() ([]byte, error)
 	pages  []string // the paths of the Markdown files in source
 
-	contents func() ([]chapter, error)
+	contents        func() ([]chapter, error)
+	compressedIndex func() ([]byte, error)
 }
 
 // New returns the site for a directory of Markdown pages and images. The page README.md must list the pages in tables. The
@@ -48,6 +49,7 @@ func New(source fs.FS) *Site {
 	s.contents = sync.OnceValues(s.readContents)
 	s.files[searchFile] = sync.OnceValues(s.renderSearchPage)
 	s.files[indexFile] = sync.OnceValues(s.renderSearchIndex)
+	s.compressedIndex = sync.OnceValues(s.compressSearchIndex)
 	for _, name := range []string{"manual.css", "manual.js", "language.js", "synonyms.js", "ranking.js", "search.js"} {
 		s.files[name] = func() ([]byte, error) { return assets.ReadFile("assets/" + name) }
 	}
@@ -95,25 +97,50 @@ func (s *Site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	render, exists := s.files[name]
 	if !exists {
-		http.Error(w, "The manual of this release has no such page. Go back, and use the manual's search box.", http.StatusNotFound)
+		s.serveNotFound(w, name)
 		return
+	}
+	isCompressed := name == indexFile && strings.Contains(r.Header.Get("Accept-Encoding")+",", "gzip,")
+	if isCompressed {
+		render = s.compressedIndex
 	}
 	content, err := render()
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
 	}
+	if w.Header().Add("Vary", "Accept-Encoding"); isCompressed {
+		w.Header().Set("Content-Encoding", "gzip")
+	}
 	w.Header().Set("Cache-Control", "no-cache") // An upgrade changes the files, so browsers must check the ETag.
 	w.Header().Set("ETag", fmt.Sprintf(`"%x"`, sha256.Sum256(content)))
 	http.ServeContent(w, r, name, time.Time{}, bytes.NewReader(content))
 }
 
-// findRedirect returns the relative address for the names that messages use: a Markdown file, or the code of a finding.
+// serveNotFound responds with a page that has the table of contents and the search box.
+func (s *Site) serveNotFound(w http.ResponseWriter, name string) {
+	const maxDepth = 8 // Each level of the address lengthens every relative link of the page.
+	page, err := s.renderFrame(frame{
+		Address: strings.Repeat("/", min(strings.Count(name, "/"), maxDepth)), Title: "Page not found",
+		Body: "<h1>Page not found</h1><p>The manual of this release has no such page. Use the search box or the table of contents.</p>",
+	})
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+		return
+	}
+	w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	w.WriteHeader(http.StatusNotFound)
+	_, _ = w.Write(page) // A write error means that the client has disconnected.
+}
+
+// findRedirect returns the relative address for a Markdown file, a page name without an extension, or the code of a finding.
 func (s *Site) findRedirect(name string) string {
 	switch {
 	case slices.Contains(s.pages, name):
 		return path.Base(address(name))
-	case findingCode.MatchString(name):
+	case slices.Contains(s.pages, name+".md"):
+		return path.Base(address(name + ".md"))
+	case findingCode.MatchString(strings.ToUpper(name)):
 		return address(findingsPage) + "#" + strings.ToLower(name)
 	}
 	return ""

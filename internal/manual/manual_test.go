@@ -2,6 +2,7 @@ package manual_test
 
 import (
 	"html"
+	"io"
 	"io/fs"
 	"net/http"
 	"net/http/httptest"
@@ -98,10 +99,15 @@ func TestSite_rendersMarkdown(t *testing.T) {
 			t.Errorf("the page lacks %s:\n%s", want, page)
 		}
 	}
+	if missing := get(site, "/ops/").Body.String(); !strings.Contains(missing, `action="../search.html"`) {
+		t.Errorf("a missing page has no search box:\n%s", missing)
+	}
 	if strings.Contains(page, "alert(1)") {
 		t.Error("the page has the raw HTML of its source")
 	}
-	for address, want := range map[string]int{"/": http.StatusOK, "/ops/": http.StatusNotFound, "/page.html": http.StatusNotFound} {
+	for address, want := range map[string]int{
+		"/": http.StatusOK, "/ops/": http.StatusNotFound, "/page.html": http.StatusNotFound, "/ops/backups": http.StatusFound, "/xpd-d021": http.StatusFound,
+	} {
 		if got := get(site, address).Code; got != want {
 			t.Errorf("%s has status %d, want %d", address, got, want)
 		}
@@ -112,13 +118,13 @@ func TestSite_indexesPassagesLinksAndKeywords(t *testing.T) {
 	t.Parallel()
 	site := manual.New(fstest.MapFS{
 		"README.md":      {Data: []byte("# Manual\n")},
-		"ops/backups.md": {Data: []byte("# Backups\n\nSee [Expiry](#retention).\n\n## Retention\n\n<!-- keywords: prune -->\n\n- Days\n- Size\n")},
+		"ops/backups.md": {Data: []byte("# Backups\n\nSee [Expiry](#retention).\n\n## Retention\n\n<!-- keywords: prune -->\n\n- Days\n- <http://localhost/>\n")},
 		"sdks/go.md":     {Data: []byte("# Go\n\nKeep [copies](../ops/backups.md) for [a month](../ops/backups.md#retention).\n")},
 	})
 	index := get(site, "/search-index.js").Body.String()
 	for _, want := range []string{
 		`"title":"Backups","passages":["See Expiry."],"links":["copies"]`,
-		`"title":"Retention","passages":["Days","Size"],"links":["a month","expiry"],"summary":"","keywords":"prune"`,
+		`"title":"Retention","passages":["Days","http://localhost/"],"links":["a month","expiry"],"summary":"","keywords":"prune"`,
 	} {
 		if !strings.Contains(index, want) {
 			t.Errorf("the index lacks %s:\n%s", want, index)
@@ -126,5 +132,20 @@ func TestSite_indexesPassagesLinksAndKeywords(t *testing.T) {
 	}
 	if strings.Contains(get(site, "/ops/backups.html").Body.String(), "prune") {
 		t.Error("the page shows its keywords")
+	}
+}
+
+func TestSite_compressesTheSearchIndex(t *testing.T) {
+	t.Parallel()
+	site := manual.New(fstest.MapFS{"README.md": {Data: []byte("# Manual\n")}})
+	server := httptest.NewServer(site)
+	defer server.Close()
+	resp, err := server.Client().Get(server.URL + "/search-index.js")
+	check(t, err)
+	defer resp.Body.Close()
+	index, err := io.ReadAll(resp.Body)
+	check(t, err)
+	if want := get(site, "/search-index.js").Body.String(); !resp.Uncompressed || string(index) != want {
+		t.Errorf("got %q (compressed: %t), want the compressed form of %q", index, resp.Uncompressed, want)
 	}
 }

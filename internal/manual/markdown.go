@@ -134,6 +134,8 @@ func (d document) ownText(n ast.Node) string {
 			return string(n.Value(d.source)) + " "
 		}
 		return string(n.Value(d.source))
+	case *ast.AutoLink:
+		return string(n.Label(d.source))
 	case *ast.String:
 		return string(n.Value)
 	case *ast.CodeBlock, *ast.FencedCodeBlock:

@@ -1,7 +1,10 @@
 package manual
 
 import (
+	"bytes"
+	"compress/gzip"
 	"encoding/json"
+	"errors"
 	"path"
 	"regexp"
 	"slices"
@@ -61,6 +64,19 @@ func (s *Site) renderSearchIndex() ([]byte, error) {
 	}
 	text, err := json.Marshal(all)
 	return []byte("const manualSections = " + string(text) + ";\n"), err
+}
+
+// compressSearchIndex returns the index in the gzip format. The index is the site's only large text file.
+func (s *Site) compressSearchIndex() ([]byte, error) {
+	index, err := s.files[indexFile]()
+	if err != nil {
+		return nil, err
+	}
+	var b bytes.Buffer
+	w := gzip.NewWriter(&b)
+	_, err = w.Write(index)
+	err = errors.Join(err, w.Close())
+	return b.Bytes(), err
 }
 
 // resolveLink returns the target of a link as an address from the site's root.

@@ -1,4 +1,4 @@
-// Folds the table of contents on a narrow screen, and lets the key "/" focus the search box.
+// Folds the table of contents on a narrow screen, labels table cells for that layout, and lets the key "/" focus the search box.
 "use strict";
 
 {
@@ -10,6 +10,8 @@
 
   const current = contents.querySelector("[aria-current]");
   if (current) contents.parentElement.scrollTop = current.offsetTop - innerHeight / 2;
+
+  for (const cell of document.querySelectorAll("td")) cell.dataset.label = cell.closest("table").rows[0].cells[cell.cellIndex].textContent;
 
   const box = document.querySelector("input[type=search]");
   addEventListener("keydown", (event) => {

@@ -132,8 +132,32 @@ const searchManual = (() => {
     return [section.title, ...section.passages].some((passage) => passage.toLowerCase().includes(text)) ? 1.5 : 1;
   };
 
+  // An option, an environment variable or the code of a finding is a name, whose single words mean nothing.
+  const namePattern = /^(--[a-z][a-z\d-]*|(XPD|PGCTL)_[A-Z\d_]+|[Xx][Pp][Dd]-[Dd]\d{3})$/;
+
+  // searchName returns the sections that have exactly that name. A passage that begins with the name probably defines the name.
+  const searchName = (name) => {
+    const pattern = new RegExp(`(^|[^\\w-])${name}(?![\\w-])`, "i");
+    return manualSections.flatMap((section) => {
+      const offsets = section.passages.map((text) => text.search(pattern));
+      const count = offsets.filter((offset) => offset >= 0).length;
+      const passage = offsets.includes(0) ? offsets.indexOf(0) : offsets.findIndex((offset) => offset >= 0);
+      const score = section.weight * (count + (offsets.includes(0) ? 2 : 0) + (pattern.test(section.title) ? 10 : 0));
+      return count > 0 ? [{ section, passage, score }] : [];
+    });
+  };
+
+  // selectBest returns the results with the highest scores, and only a few from each page.
+  const selectBest = (scored) => {
+    const shown = new Map();
+    return scored.sort((a, b) => b.score - a.score)
+      .filter(({ section: { page } }) => shown.set(page, (shown.get(page) ?? 0) + 1).get(page) <= maxResultsPerPage).slice(0, maxResults);
+  };
+
   // The search returns the best sections, and the terms to mark in them.
   return (query) => {
+    const named = namePattern.test(query) ? searchName(query) : [];
+    if (named.length > 0 || /^xpd-d\d{3}$/i.test(query)) return { results: selectBest(named), terms: new Set(termsOf(query)) };
     const concepts = parseQuery(query);
     const matchesBySection = new Map();
     const topicScores = new Map();
@@ -143,9 +167,6 @@ const searchManual = (() => {
     }
     const scored = [...matchesBySection].map(([section, matches]) => scoreSection(section, matches, topicScores.get(section.page)));
     for (const result of scored) result.score *= exactBonus(result.section, query.toLowerCase());
-    const shown = new Map();
-    const results = scored.sort((a, b) => b.score - a.score)
-      .filter(({ section: { page } }) => shown.set(page, (shown.get(page) ?? 0) + 1).get(page) <= maxResultsPerPage);
-    return { results: results.slice(0, maxResults), terms: new Set(concepts.flatMap((concept) => [...concept.phrases.keys()])) };
+    return { results: selectBest(scored), terms: new Set(concepts.flatMap((concept) => [...concept.phrases.keys()])) };
   };
 })();
