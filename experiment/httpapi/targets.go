@@ -141,23 +141,19 @@ func (s *targetServer) putDomain(r *route.Request) (domainJSON, error) {
 	if err != nil {
 		return domainJSON{}, err
 	}
-	changes, err := dryRunChanges(r.Request, s.domainsWithRoot, func(old experiment.Domain) bool { return old.Key == d.Key },
-		func(old experiment.Domain) []experiment.Change { return experiment.DomainChanges(old, d.Domain) })
-	if err != nil {
-		return domainJSON{}, err
+	out := domainJSON{Domain: stored, Warnings: warnAboutImpact(r.Context(), true), Impact: impactOf(r.Context())}
+	if i := slices.IndexFunc(before, func(old experiment.Domain) bool { return old.Key == d.Key }); i >= 0 {
+		out.Warnings = append(out.Warnings, warnAboutRemovedSettings(before[i], d.Domain)...)
+		if experiment.NoteOf(r.Context()).DryRun {
+			out.Changes = experiment.DomainChanges(before[i], d.Domain)
+		}
 	}
 	setStoredETag(r, stored.Version)
-	all := append(warnAboutImpact(r.Context(), true), warnAboutRemovedSettings(before, d.Domain)...)
-	return domainJSON{stored, changes, all, impactOf(r.Context())}, nil
+	return out, nil
 }
 
 // warnAboutRemovedSettings names the settings that next lacks, because a caller may expect a PUT to keep the omitted fields.
-func warnAboutRemovedSettings(domains []experiment.Domain, next experiment.Domain) (out warnings) {
-	i := slices.IndexFunc(domains, func(d experiment.Domain) bool { return d.Key == next.Key })
-	if i < 0 {
-		return nil
-	}
-	old := domains[i]
+func warnAboutRemovedSettings(old, next experiment.Domain) (out warnings) {
 	if old.SecondPerson && !next.SecondPerson {
 		out.add("second_person: this change turns off the domain's approval requirement")
 	}
