@@ -262,7 +262,7 @@ bench: deps build ## benchmark a whole cluster (docs/reference/benchmarks.md), t
 		xargs -r dirname | sort -u | xargs -r go test -run '^$$' -bench . -benchmem
 
 .PHONY: bench-scale
-bench-scale: deps build ## measure latency and WAL on an empty and a large cluster, with background jobs; keeps the large cluster in DIR; options: ASSIGNMENTS=20000000 EACH=60s DIR=/var/tmp/xpd-bench-scale ONLY=import|fill XPD=other-binary
+bench-scale: deps build ## measure latency and WAL on an empty and a large cluster, with background jobs; keeps the large cluster in DIR; options: ASSIGNMENTS=20000000 EACH=60s ROUNDS=3 DIR=/var/tmp/xpd-bench-scale ONLY=import|fill XPD=other-binary
 	@$(REACHABLE) XPD_BENCH=scale go test -count=1 -v -timeout 3h -run '^TestScale$$' ./simulation/speed
 
 .PHONY: bench-outage

@@ -6,30 +6,21 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"log/slog"
 	"net/http"
-	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"runtime"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
-	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
 
-	"github.com/xpd-platform/xpd/api"
-	"github.com/xpd-platform/xpd/api/apitest"
 	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/internal/words"
-	"github.com/xpd-platform/xpd/report"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/simulation/clustertest"
 	"github.com/xpd-platform/xpd/simulation/internal/enginetest"
@@ -51,8 +42,8 @@ type reportBench struct {
 	began    time.Time
 
 	dir     string
-	program string                // the engine
-	cluster *localcluster.Cluster // nil on a single server
+	program string // the engine
+	cluster *localcluster.Cluster
 	nodes   []reportNode
 	pool    *pgxpool.Pool // superuser connections to the primary
 
@@ -65,19 +56,19 @@ type reportNode struct{ url, metricsURL, copyDir string }
 
 // open starts the servers, and fills the database unless an earlier run has done so.
 func (b *reportBench) open(isSingle bool) (isNew bool) {
-	root, kind, start := os.Getenv("DIR"), "cluster", b.startCluster
+	root, kind, nodes := os.Getenv("DIR"), "cluster", 3
 	if root == "" {
 		root = pgtest.Dir(b.t)
 	}
 	if isSingle {
-		kind, start = "server", b.startServer
+		kind, nodes = "node", 1
 	}
 	root, err := filepath.Abs(root)
 	must(b.t, err)
 	b.dir, b.program = filepath.Join(root, fmt.Sprint(kind, "-", b.units)), enginetest.Program(b.t)
 	marker := filepath.Join(b.dir, "filled")
 	isNew = resetUnlessMarked(b.t, marker)
-	start()
+	b.startCluster(nodes)
 	b.pinResults()
 	b.awaitEngines()
 	if isNew {
@@ -109,12 +100,14 @@ func resetUnlessMarked(t *testing.T, marker string) (isEmpty bool) {
 	return true
 }
 
-func (b *reportBench) startCluster() {
+func (b *reportBench) startCluster(nodes int) {
 	t, ctx := b.t, b.t.Context()
 	t.Setenv("XPD_REPORT_ENGINE", b.program)
 	t.Setenv("XPD_REPORT_ENGINE_MEMORY_MB", strconv.Itoa(engineMemory>>20))
+	t.Setenv("XPD_REPORT_ENGINE_DISK_MB", strconv.Itoa(engineDisk>>20))
 	c, err := localcluster.Open(localcluster.Options{
-		Dir: filepath.Join(b.dir, "c"), Binary: clustertest.Program(t, "xpd"), Nodes: 3, PGBin: pgtest.BinDir(t), PGUser: "postgres", KeepPostgres: true,
+		Dir: filepath.Join(b.dir, "c"), Binary: clustertest.Program(t, "xpd"), Nodes: nodes, SingleNode: nodes == 1,
+		PGBin: pgtest.BinDir(t), PGUser: "postgres", KeepPostgres: true,
 	})
 	must(t, err)
 	t.Cleanup(func() { must(t, c.Stop(context.WithoutCancel(ctx))) })
@@ -129,42 +122,6 @@ func (b *reportBench) startCluster() {
 	for i, m := range c.Members() {
 		b.nodes = append(b.nodes, reportNode{c.URLs()[i], c.URLs()[i] + "/metrics", enginetest.Dir(c, m.ID)})
 	}
-}
-
-// startServer starts one PostgreSQL server, and xpd's service in this process. No part measures the writes of that server.
-func (b *reportBench) startServer() {
-	t, data := b.t, filepath.Join(b.dir, "pg")
-	owner, err := pgtest.Credential()
-	must(t, err)
-	command := func(name string, args ...string) *exec.Cmd {
-		cmd := exec.Command(filepath.Join(pgtest.BinDir(t), name), append(args, "-D", data)...)
-		cmd.Dir, cmd.Stderr, cmd.SysProcAttr = data, os.Stderr, &syscall.SysProcAttr{Credential: owner, Pdeathsig: syscall.SIGINT}
-		return cmd
-	}
-	if os.Mkdir(data, 0o700) == nil {
-		if owner != nil {
-			must(t, os.Chown(data, int(owner.Uid), int(owner.Gid)))
-		}
-		must(t, command("initdb", "--username=xpd", "--auth=trust", "--encoding=UTF8", "--locale=C", "--no-sync").Run())
-	}
-	server := command("postgres", "-k", data, "--listen_addresses=", "--port=5432", "--shared_buffers=1GB", "--fsync=off", "--jit=off",
-		"--full_page_writes=off", "--wal_level=minimal", "--max_wal_senders=0", "--log_min_messages=fatal")
-	must(t, server.Start())
-	t.Cleanup(func() {
-		must(t, server.Process.Signal(syscall.SIGINT))
-		must(t, server.Wait())
-	})
-	b.pool = b.connect("user=xpd dbname=postgres port=5432 host='" + data + "'")
-	b.await("PostgreSQL has started", func() bool { return b.pool.Ping(t.Context()) == nil })
-
-	registry, copyDir := prometheus.NewRegistry(), filepath.Join(b.dir, "columnar")
-	service := apitest.Serve(t, b.pool, func(o *api.Options) {
-		o.Registry, o.Logger = registry, slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
-		o.ReportEngine = report.EngineOptions{Program: b.program, Dir: copyDir, Node: "n1", MemoryBytes: engineMemory, DiskBytes: engineDisk}
-	})
-	metrics := httptest.NewServer(promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
-	t.Cleanup(metrics.Close)
-	b.nodes = []reportNode{{service.URL, metrics.URL, copyDir}}
 }
 
 func (b *reportBench) connect(dsn string) *pgxpool.Pool {
@@ -197,10 +154,6 @@ func (b *reportBench) await(description string, ok func() bool) {
 
 // checkpoint waits until every server has replayed and written all changes.
 func (b *reportBench) checkpoint() {
-	if b.cluster == nil {
-		b.exec(`CHECKPOINT`)
-		return
-	}
 	must(b.t, b.pool.AcquireFunc(b.t.Context(), func(conn *pgxpool.Conn) error {
 		return (&Bench{Cluster: b.cluster, admin: conn.Conn()}).checkpoint(b.t.Context(), func(*pgx.Conn) error { return nil })
 	}))
@@ -219,9 +172,6 @@ WHERE claimed_until < now() + interval '1 hour'`)
 // suspendRefresh waits until the cluster computes no more reports by itself. Deleting the results would not do, because the
 // task for result alerts requests every report.
 func (b *reportBench) suspendRefresh() {
-	if b.cluster == nil {
-		return // The single server has no background tasks.
-	}
 	b.requestAllReports()
 	lastChange := time.Now()
 	b.await("no report is being computed", func() bool {

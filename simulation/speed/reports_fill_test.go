@@ -69,7 +69,7 @@ FROM (SELECT *, random() AS r FROM (SELECT *, generate_series(0, 9) AS k FROM ` 
 }
 
 // bulkLoadSQL fills a table without triggers, and builds the indexes afterwards. An index on random keys gets as much free
-// space as single inserts would leave. After TRUNCATE, a server without standbys writes no WAL for the rows.
+// space as single inserts would leave.
 const bulkLoadSQL = `
 SET LOCAL session_replication_role = replica; SET LOCAL work_mem = '256MB'; SET LOCAL maintenance_work_mem = '1GB';
 DO $$

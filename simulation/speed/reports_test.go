@@ -28,9 +28,9 @@ func TestReports(t *testing.T) { //nolint:paralleltest // it needs the whole mac
 	each, err := time.ParseDuration(cmp.Or(os.Getenv("EACH"), "10m"))
 	must(t, err)
 	isSingle := units > 1_000_000 || os.Getenv("NODES") == "1"
-	parts := []string{"rebuild", "size", "reports", "first"}
+	parts := []string{"rebuild", "size", "reports", "first", "pages"}
 	if !isSingle {
-		parts = append(parts, "pages", "history", "live-rebuild", "live", "import", "cost")
+		parts = append(parts, "history", "live-rebuild", "live", "import", "cost")
 	}
 	selected := strings.Split(cmp.Or(os.Getenv("ONLY"), strings.Join(parts, ",")), ",")
 	for _, name := range selected {

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -43,6 +44,8 @@ func TestScale(t *testing.T) { //nolint:paralleltest // the test needs the whole
 	must(t, err)
 	each, err := time.ParseDuration(cmp.Or(os.Getenv("EACH"), "60s"))
 	must(t, err)
+	rounds, err := strconv.Atoi(cmp.Or(os.Getenv("ROUNDS"), "3"))
+	must(t, err)
 	program := os.Getenv("XPD")
 	if program == "" {
 		program = clustertest.Program(t, "xpd")
@@ -64,7 +67,7 @@ func TestScale(t *testing.T) { //nolint:paralleltest // the test needs the whole
 			}
 			t.Log(c.Machine())
 			c.logStorage()
-			for _, phase := range selectPhases(os.Getenv("ONLY")) {
+			for _, phase := range selectPhases(os.Getenv("ONLY"), rounds) {
 				row := fmt.Sprintf("%s\t%s\t%s", words.Count(size), phase.name, c.measurePhase(phase, each))
 				t.Log(row)
 				fmt.Fprintln(w, row)
@@ -75,21 +78,17 @@ func TestScale(t *testing.T) { //nolint:paralleltest // the test needs the whole
 	t.Log("\n" + table.String())
 }
 
-// selectPhases returns the baseline phase, and the other phases whose names contain only.
-func selectPhases(only string) []scalePhase {
-	phases := []scalePhase{{"none", scaleCluster.startNoJob}}
-	for _, p := range []scalePhase{
-		{"none, with random event IDs", func(c scaleCluster) func() float64 {
-			c.xpd.population.hasRandomEventIDs = true
-			return c.startNoJob()
-		}},
-		{"import", scaleCluster.startImport},
-	} {
-		if strings.Contains(p.name, only) {
-			phases = append(phases, p)
-		}
-	}
-	return phases
+// selectPhases returns the baseline phase, and the other phases whose names contain only. The phases without a job
+// alternate for several rounds, because one stall of the disk can decide a round's p99. The import runs once and last, because it leaves
+// work for vacuum and the checkpointer.
+func selectPhases(only string, rounds int) []scalePhase {
+	baseline := scalePhase{"none", scaleCluster.startNoJob}
+	randomIDs := scalePhase{"none, with random event IDs", func(c scaleCluster) func() float64 {
+		c.xpd.population.hasRandomEventIDs = true
+		return c.startNoJob()
+	}}
+	phases := append(slices.Repeat([]scalePhase{baseline, randomIDs}, rounds), scalePhase{"import", scaleCluster.startImport})
+	return slices.DeleteFunc(phases, func(p scalePhase) bool { return p.name != baseline.name && !strings.Contains(p.name, only) })
 }
 
 // measurePhase sends the load for the duration each, and returns the results as tab-separated text.
@@ -106,7 +105,14 @@ func (c scaleCluster) measurePhase(phase scalePhase, each time.Duration) string 
 	_, err := c.xpd.runOpenLoop(c.t.Context(), load{mix: mix, rate: scaleRate, time: scaleWarmUp})
 	must(c.t, err)
 	walBefore, sessionsBefore := c.queryNumber(walSQL), c.xpd.population.next
-	samples, err := c.xpd.runOpenLoop(c.t.Context(), load{mix: mix, rate: scaleRate, time: each})
+	var samples []sample
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		samples, err = c.xpd.runOpenLoop(c.t.Context(), load{mix: mix, rate: scaleRate, time: each})
+	}()
+	profile, profileErr := recordProfile(c.t.Context(), c.admin, ended)
+	<-ended
 	jobTime := time.Since(began)
 	wal := c.queryNumber(walSQL) - walBefore
 	var memory int64
@@ -114,7 +120,8 @@ func (c scaleCluster) measurePhase(phase scalePhase, each time.Duration) string 
 		memory = max(memory, c.readUsage(m.ID).memory)
 	}
 	rows := stop()
-	must(c.t, err)
+	must(c.t, cmp.Or(err, profileErr))
+	c.t.Log(describeProfile(profile, samples))
 	l := summarise(samples)
 	ms := func(d time.Duration) float64 { return d.Seconds() * 1000 }
 	return fmt.Sprintf("%.1f ms\t%.1f ms\t%.0f ms\t%.1f kB\t%.0f\t%s",
