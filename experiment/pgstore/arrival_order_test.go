@@ -363,3 +363,20 @@ INSERT INTO early_exposure SELECT gen_random_uuid(), now(), now(), now() - inter
 	a.assign(1, 10)
 	a.want(1, "10/11")
 }
+
+// A restore or a site promotion can lose a run whose assignments are still in an edge's spool. A later run then gets the same number.
+func TestArrivalOrder_assignmentOfLostRun(t *testing.T) {
+	t.Parallel()
+	a := newArrivals(t)
+	for user, run := range []string{"current", "earlier"} {
+		if written := a.assign(user, -2); written.Stored != 0 || len(written.Rejected) != 1 {
+			t.Errorf("an assignment from before the start of the %s run: %+v", run, written)
+		}
+		a.expose(user, -2)
+		a.want(user)
+		if written := a.assign(10+user, -1); written.Stored != 1 {
+			t.Errorf("an assignment in the %s run from a clock that is a minute behind: %+v", run, written)
+		}
+		a.must(a.StepExperiment(t.Context(), "button", experiment.Step{NewRun: true}, 0))
+	}
+}

@@ -52,7 +52,7 @@ func (s *Store) tryWriteDecisions(ctx context.Context, snap *experiment.Snapshot
 		return &decisionWriter{
 			db: db, snap: snap, now: s.timestamp(), exclusive: exclusive, enrollBatch: newEnrollBatch(nil, snap.Version()),
 			known: map[experiment.UnitKey]experiment.Known{}, conflictRows: map[rowKey]experiment.Assignment{}, strays: map[string][]byte{},
-			runs: map[experiment.RunOf]int32{}, overridden: map[rowKey]*time.Time{},
+			runs: map[experiment.RunOf]experiment.Run{}, overridden: map[rowKey]*time.Time{},
 		}
 	}
 	if !exclusive {
@@ -87,7 +87,7 @@ type decisionWriter struct {
 	strays           map[string][]byte                       // by layer, the concatenated fingerprints (key prefixes) of the strays
 	mergedIdentities [][16]byte                              // the merged identities that get new rows
 	needsNewVersion  bool                                    // a node would not make one of the assignments now, so the unit caches are stale
-	runs             map[experiment.RunOf]int32              // caches the results of lookUpEarlierRun
+	runs             map[experiment.RunOf]experiment.Run     // caches the results of findRun
 	overridden       map[rowKey]*time.Time                   // the results of overriddenSince for the pending rows
 
 	inserted []experiment.Assignment
@@ -139,16 +139,25 @@ func (w *decisionWriter) timeOf(d experiment.Decided) time.Time {
 	return slices.MinFunc([]time.Time{d.At.UTC().Truncate(time.Microsecond), w.now}, time.Time.Compare)
 }
 
-// lookUpEarlierRun returns the ID of a run that is not in the snapshot, because a later run has replaced it.
-func (w *decisionWriter) lookUpEarlierRun(ctx context.Context, run experiment.RunOf) (id int32, err error) {
-	if id, ok := w.runs[run]; ok {
-		return id, nil
+// maxRunClockSkew is how long before the start of its run an assignment may be dated. SDKs date assignments by the nodes' clock, so an
+// earlier assignment belongs to another run with the same number, which a restore or a site promotion has lost.
+const maxRunClockSkew = time.Minute
+
+// findRun returns the ID and the start of a run. Only a run that is no longer running needs a query.
+func (w *decisionWriter) findRun(ctx context.Context, ref experiment.RunOf) (run experiment.Run, err error) {
+	if len(w.runs) == 0 {
+		for _, e := range w.snap.Running() {
+			w.runs[experiment.RunOf{Experiment: e.ID, No: e.Run.No}] = *e.Run
+		}
+	}
+	if run, ok := w.runs[ref]; ok {
+		return run, nil
 	}
 	err = w.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
-		return c.QueryRow(ctx, `SELECT id FROM run WHERE experiment_id = $1 AND no = $2`, run.Experiment, run.No).Scan(&id)
+		return c.QueryRow(ctx, `SELECT id, started_at FROM run WHERE experiment_id = $1 AND no = $2`, ref.Experiment, ref.No).Scan(&run.ID, &run.StartedAt)
 	})
-	w.runs[run] = id
-	return id, err
+	w.runs[ref] = run
+	return run, err
 }
 
 // plan classifies each treatment of one unit as present, conflicting, rejected, deferred, earlier than the stored row, or new. It adds
@@ -166,14 +175,17 @@ func (w *decisionWriter) plan(ctx context.Context, d experiment.Decided, state u
 			w.Rejected = append(w.Rejected, err.Error())
 			continue
 		}
-		if row.RunID == 0 {
-			if row.RunID, err = w.lookUpEarlierRun(ctx, runRef); err != nil {
-				return err
-			}
+		run, err := w.findRun(ctx, runRef)
+		if err != nil {
+			return err
+		}
+		if row.RunID = run.ID; run.StartedAt.Sub(d.At) > maxRunClockSkew {
+			w.Rejected = append(w.Rejected, fmt.Sprintf("run %d of experiment %s started after the assignment was made", g.Run, g.Experiment))
+			continue
 		}
 		fit := w.snap.Fit(d.Unit, runRef.Experiment, row, known, w.now)
-		for _, run := range fit.Spoils { // the runs whose reports must exclude the unit
-			w.conflictRows[rowKey{key, run}] = row
+		for _, spoiled := range fit.Spoils { // the runs whose reports must exclude the unit
+			w.conflictRows[rowKey{key, spoiled}] = row
 		}
 		switch {
 		case fit.Present && !fit.Earlier:
