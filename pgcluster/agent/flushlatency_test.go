@@ -33,6 +33,31 @@ func TestFlushLatency(t *testing.T) {
 	}
 }
 
+// PostgreSQL keeps reporting the last lag while a WAL sender or a WAL receiver hangs.
+func TestFlushLatency_lagGrowsDuringStall(t *testing.T) {
+	t.Parallel()
+	const reported = time.Millisecond
+	var c flushLatency
+	for _, step := range []struct {
+		second           int64
+		primary, standby pgcluster.LSN
+		want             time.Duration
+	}{
+		{0, 10, 10, reported},
+		{60, 10, 10, reported}, // The primary is idle.
+		{61, 20, 10, reported},
+		{62, 30, 10, time.Second},
+		{121, 40, 10, time.Minute},
+		{122, 50, 40, reported},
+		{123, 60, 50, reported},
+	} {
+		senders := []pgcluster.Sender{{Node: pgcluster.OtherSite, Streaming: true, Flushed: step.standby, ReplayLag: reported}}
+		if c.record(time.Unix(step.second, 0), step.primary, senders); senders[0].ReplayLag != step.want {
+			t.Errorf("at second %d, the lag is %s, want %s", step.second, senders[0].ReplayLag, step.want)
+		}
+	}
+}
+
 func TestDiskBurst(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
