@@ -152,6 +152,9 @@ func (r *Restorer) planDatabase(ctx context.Context, from *source, admin *pgx.Co
 	if len(p.Generated) > 0 {
 		result.Warnings = append(result.Warnings, generatedWarning+words.ShortList(p.Generated))
 	}
+	if p.HasTracking && live.Exists {
+		result.Warnings = append(result.Warnings, trackingWarning)
+	}
 	return p, result, errors.Join(err, checkRequirements(ctx, from, admin), r.checkDiskSpace(p.Bytes))
 }
 
@@ -160,6 +163,9 @@ func newCreatedMeanwhileError(name string) error {
 }
 
 const unloggedWarning = "backups and standbys do not have the rows of unlogged tables, so these tables are restored empty: "
+
+const trackingWarning = "this database uses SQL tracking, and a restore does not change the recorded events: if tracked orders change, " +
+	"reports are wrong until you correct them as docs/sdks/sql.md describes under \"Copies and restores\""
 
 const generatedWarning = "generated columns are computed again, so these columns change if their functions were replaced after the rows were written: "
 

@@ -29,6 +29,7 @@ CREATE TABLE logs (id int GENERATED ALWAYS AS IDENTITY, year int, PRIMARY KEY (i
 CREATE TABLE logs_2025 PARTITION OF logs FOR VALUES IN (2025); CREATE TABLE other_logs PARTITION OF logs DEFAULT; INSERT INTO logs (year) VALUES (1), (1);
 CREATE TABLE visits (id int PRIMARY KEY, at timestamptz, day date);
 INSERT INTO visits VALUES (1, '2026-06-01 23:30Z', '2026-03-04'), (2, '2026-06-01 12:00Z', '2026-04-03'), (3, '2026-06-01 12:00Z', '2026-03-04');
+CREATE SCHEMA xpd; CREATE TABLE xpd.queue ();
 CREATE TABLE owners (id serial); CREATE POLICY own ON owners USING (id > 0);
 CREATE TABLE shares (id int DEFAULT nextval('owners_id_seq')); CREATE POLICY known ON shares AS RESTRICTIVE USING (id IN (TABLE owners));
 CREATE FUNCTION list_owners() RETURNS SETOF owners LANGUAGE sql AS 'TABLE owners'; CREATE VIEW all_owners AS TABLE owners`)
@@ -62,12 +63,12 @@ ALTER TABLE logs DETACH PARTITION logs_2025; TRUNCATE logs RESTART IDENTITY; DEL
 		"INSERT INTO pg_subscription_rel SELECT oid, 'visits'::regclass, 'r' FROM pg_subscription", "INSERT INTO visits VALUES (4)")
 	tables, err = s.restore(t.Context(), wholeTables("visits"))
 	must(t, err)
-	expectWarning(t, tables.Warnings, "public.visits (subscription feed)")
+	expectWarning(t, tables.Warnings, "public.visits (subscription feed)", "SQL tracking")
 
 	database, err := s.restorer.RestoreDatabase(t.Context(), source, recovery.DatabaseRequest{Name: "shop", Replace: true})
 	must(t, err)
 	expectValue(t, live, "SELECT nextval('renamed_id_seq')", "5001")
-	expectWarning(t, database.Warnings, ": public.dropped, public.widened_id_seq", "DROP SUBSCRIPTION there: feed")
+	expectWarning(t, database.Warnings, ": public.dropped, public.widened_id_seq", "DROP SUBSCRIPTION there: feed", "SQL tracking")
 }
 
 // Each of these objects makes a plain pg_restore fail, or gets other values.

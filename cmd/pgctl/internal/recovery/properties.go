@@ -17,6 +17,9 @@ import (
 
 const currentDatabaseSQL = `(SELECT oid FROM pg_database WHERE datname = current_database())`
 
+// hasTrackingSQL is true in a database that has xpd.track.
+const hasTrackingSQL = `EXISTS (SELECT FROM pg_tables WHERE (schemaname, tablename) = ('xpd', 'queue'))`
+
 // properties describes the source database.
 type properties struct {
 	CreateOptions string // the options of CREATE DATABASE
@@ -27,6 +30,7 @@ type properties struct {
 	Subscriptions []string
 	Extensions    []string // the extensions whose default version is not the installed version
 	Generated     []string // the generated columns that call user-defined functions
+	HasTracking   bool
 
 	sequences []namedObject
 }
@@ -46,7 +50,8 @@ SELECT concat_ws(' ',
 	ARRAY(SELECT quote_ident(subname) FROM pg_subscription WHERE subdbid = d.oid ORDER BY 1),
 	ARRAY(SELECT format('%I %s instead of %s', name, default_version, installed_version) FROM pg_available_extensions
 		WHERE installed_version <> default_version ORDER BY 1),
-	ARRAY(SELECT format('%s.%I', attrelid::regclass, attname) FROM pg_attribute WHERE ` + callsUserCodeSQL + ` ORDER BY 1)
+	ARRAY(SELECT format('%s.%I', attrelid::regclass, attname) FROM pg_attribute WHERE ` + callsUserCodeSQL + ` ORDER BY 1),
+	` + hasTrackingSQL + `
 FROM pg_database d, to_jsonb(d) j, quote_literal(coalesce(j ->> 'datlocale', j ->> 'daticulocale')) locale
 WHERE datname = current_database()`
 

@@ -154,6 +154,13 @@ func (x *tableRestore) plan(ctx context.Context, r *Restorer) error {
 	if x.published, err = queryValue[bool](ctx, x.live, "SELECT EXISTS (SELECT FROM pg_publication WHERE puballtables)"); err != nil {
 		return err
 	}
+	hasTracking, err := queryValue[bool](ctx, x.live, "SELECT "+hasTrackingSQL)
+	if err != nil {
+		return err
+	}
+	if hasTracking {
+		x.result.Warnings = append(x.result.Warnings, trackingWarning)
+	}
 	if x.Where != "" {
 		if err := r.useLiveTimeSettings(ctx, x.from, x.Database); err != nil {
 			return err
