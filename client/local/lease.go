@@ -147,6 +147,12 @@ func (k *lease) renew(ctx context.Context) (recalled bool, err error) {
 	}
 	v.expiresAt, v.written = sent.Add(k.o.Lease), written
 	k.install(v, g.Whole, identities)
+	if old.snap != nil && old.snap != v.snap {
+		if undone := listUndone(old.snap.Portable(), v.snap.Portable()); len(undone) > 0 {
+			k.o.Logger.WarnContext(ctx, "xpd: the cluster has lost changes, as after a restore or a site promotion; repeat the changes that you need",
+				"undone", undone)
+		}
+	}
 	if k.file != nil {
 		k.file.confirm(g, v.lists)
 	}

@@ -1,6 +1,7 @@
 package local
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -35,5 +36,22 @@ func TestApplyGrant_keepsOnlyCompleteLists(t *testing.T) {
 		if list, known := v.lists["staff"]; string(list) != step.want || known != (step.want != "") || v.lacksLists != step.lacksLists {
 			t.Errorf("after grant %d, the lists are %q, and lacksLists is %t", i, v.lists, v.lacksLists)
 		}
+	}
+}
+
+func TestListUndone(t *testing.T) {
+	t.Parallel()
+	define := func(version int64, switchedOff bool) *experiment.Portable {
+		return &experiment.Portable{
+			Flags:       []experiment.FeatureFlag{{FlagDefinition: experiment.FlagDefinition{Key: "search"}, Version: version, SwitchedOff: switchedOff}},
+			Experiments: []experiment.PortableExperiment{{Key: "button", Version: version}, {Key: "unchanged", Version: 7}},
+		}
+	}
+	want := []string{"experiment button went from version 3 back to 2", "flag search went from version 3 back to 2 and lost its kill switch"}
+	if got := listUndone(define(3, true), define(2, false)); !slices.Equal(got, want) {
+		t.Errorf("after a restore: %q, want %q", got, want)
+	}
+	if got := listUndone(define(3, true), define(4, false)); len(got) > 0 {
+		t.Errorf("after an ordinary change: %q", got)
 	}
 }
