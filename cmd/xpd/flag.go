@@ -25,7 +25,7 @@ type flagCmd struct {
 	Proposals closedProposalsCmd `cmd:"" name:"closed-proposals" help:"List a flag's rejected, withdrawn, replaced and discarded proposals, with their comments."`
 
 	Create    createFlagCmd  `cmd:"" help:"Create a flag without rules." detail:"Add rules with xpd flag rollout, xpd apply or the console."`
-	Rollout   rolloutFlagCmd `cmd:"" help:"Set the percentage of a rule, or roll the rule back with 0." detail:"The command replaces the rule's schedule. It adds a rule if the flag has no rules, or no rule with the condition of --when. Without --rule and --when, the command changes the flag's only rule, even if that rule has a condition. To add a rule for all units, pass --when ''."`
+	Rollout   rolloutFlagCmd `cmd:"" help:"Set the percentage of a rule, or roll the rule back with 0." detail:"The command replaces the rule's schedule. It adds a rule if the flag has no rules, or no rule with the condition of --when. Without --rule and --when, the command changes the flag's only rule, even if that rule has a condition. To add a rule for all units, pass --when with an empty value."`
 	SwitchOff switchFlagCmd  `cmd:"" help:"Give every unit the default value immediately (kill switch)."`
 	SwitchOn  switchFlagCmd  `cmd:"" help:"Apply the flag's rules and experiments again after switch-off."`
 	Restore   restoreFlagCmd `cmd:"" help:"Restore the definition of an earlier version." detail:"The change needs approval like any other change. The kill switch stays unchanged."`

@@ -98,7 +98,8 @@ func (w *resultWait) explainEnd(err error, timedOut, sawProgress bool) error {
 	case failed:
 		return fmt.Errorf("%s: %s. Check --server, and run pgctl status", reason, lastError)
 	}
-	return fmt.Errorf("%s. If the computation has started, it %s", reason, resume)
+	return fmt.Errorf("%s. If the computation has started, it %s. "+
+		"If no progress appears, run pgctl status to check that the nodes reach the primary", reason, resume)
 }
 
 // resultProgress shows the progress of a computation: on one line of a terminal, and otherwise as occasional lines.
