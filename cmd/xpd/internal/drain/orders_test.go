@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -298,7 +299,35 @@ func TestTrackOrder_sendsOrdersAgain(t *testing.T) {
 	s.syncAndExpectTable()
 	s.change(`ALTER TABLE orders DISABLE TRIGGER track_order; UPDATE orders SET total = ('{60, NULL, 3, 4}'::numeric[])[id];
 		UPDATE orders SET status = 'cancelled' WHERE id = 3`)
-	s.change("SELECT count(xpd.track_order('user', NULL, version_of_order(orders))) FROM orders")
+	s.change(s.readResendStatement())
+	s.syncAndExpectTable()
+}
+
+// readResendStatement returns the manual's statement that sends all orders again.
+func (s *shop) readResendStatement() string {
+	text, err := os.ReadFile("../../../../docs/sdks/sql.md")
+	s.must(err)
+	return regexp.MustCompile(`SELECT count\(xpd.track_order\('user', NULL,[^;]+`).FindString(string(text))
+}
+
+func TestTrackOrder_sendingAgainKeepsConcurrentChanges(t *testing.T) {
+	t.Parallel()
+	s := startShop(t)
+	s.createTrigger()
+	s.change("INSERT INTO orders (total) VALUES (1), (2), (4), (8)")
+	s.change("BEGIN; UPDATE orders SET total = 16 WHERE id = 1; UPDATE orders SET status = 'cancelled' WHERE id = 2; DELETE FROM orders WHERE id = 3")
+	sender, statement, done := s.connect("shop"), s.readResendStatement(), make(chan error, 1)
+	pid := sender.PgConn().PID()
+	go func() {
+		_, err := sender.Exec(t.Context(), statement)
+		done <- err
+	}()
+	s.must(poll.Until(t.Context(), 10*time.Millisecond, func(ctx context.Context) (isWaiting bool, err error) {
+		err = s.conn.QueryRow(ctx, "SELECT pg_blocking_pids($1) <> '{}'", pid).Scan(&isWaiting)
+		return isWaiting || len(done) > 0, err
+	}))
+	s.change("COMMIT")
+	s.must(<-done)
 	s.syncAndExpectTable()
 }
 
