@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
@@ -43,6 +44,7 @@ type ImportStep struct {
 	Name     string  `json:"name"`
 	Took     Millis  `json:"took_ms"`
 	NewUnits Latency `json:"new_units"`
+	Floor    Latency `json:"floor"` // empty requests, which measure the machine's noise
 
 	window window // when the step ran
 }
@@ -55,12 +57,13 @@ func BenchImport(ctx context.Context, c *localcluster.Cluster, o ImportOptions) 
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	speed = &ImportSpeed{Rows: 2 * o.Lines}
-	var latency *recorder
+	var latency, floor *recorder
 	report, err := Drive(ctx, c, o.Options, func(ctx context.Context, s *Session) error {
-		latency = &s.load.latency
+		latency, floor = &s.load.latency, &s.floor.latency
 		if err := errors.Join(Install(ctx, s.Client, []client.Definition{importedExperiment()}), writeCopies(dir, o.Lines), writeImport(dir, o.Lines)); err != nil {
 			return err
 		}
+		syscall.Sync() // The kernel would otherwise write the input files and the new cluster during the baseline.
 		if err := s.Hold(ctx, warmUp); err != nil {
 			return err
 		}
@@ -88,6 +91,7 @@ func BenchImport(ctx context.Context, c *localcluster.Cluster, o ImportOptions) 
 	for i := range speed.Steps {
 		step := &speed.Steps[i]
 		_, step.NewUnits = latency.split(step.window.to, []window{step.window}, kindNew)
+		_, step.Floor = floor.split(step.window.to, []window{step.window}, kindPing)
 	}
 	return speed, report.Err()
 }
@@ -228,13 +232,14 @@ func (r Report) WriteImport(w io.Writer) error {
 	if r.Import == nil {
 		return nil
 	}
-	rows := []string{"\ttime\trows/s\tnew units: p50\tp99"}
+	rows := []string{"\ttime\trows/s\tnew units: p50\tp99\tempty requests: p99"}
 	for i, s := range r.Import.Steps {
 		speed := "-"
 		if i > 0 {
 			speed = fmt.Sprintf("%.0f", float64(r.Import.Rows)/time.Duration(s.Took).Seconds())
 		}
-		rows = append(rows, fmt.Sprintf("%s\t%.1f s\t%s\t%s ms\t%s ms", s.Name, time.Duration(s.Took).Seconds(), speed, s.NewUnits.P50, s.NewUnits.P99))
+		rows = append(rows, fmt.Sprintf("%s\t%.1f s\t%s\t%s ms\t%s ms\t%s ms",
+			s.Name, time.Duration(s.Took).Seconds(), speed, s.NewUnits.P50, s.NewUnits.P99, s.Floor.P99))
 	}
 	var b strings.Builder
 	writeTable(&b, fmt.Sprintf("Import of %d assignments and purchases", r.Import.Rows), rows...)
