@@ -23,6 +23,8 @@ import (
 	"net/http"
 	"sync/atomic"
 	"time"
+
+	"github.com/xpd-platform/xpd/internal/siteterm"
 )
 
 // Client calls a group of xpd nodes. It is safe for concurrent use.
@@ -33,6 +35,7 @@ type Client struct {
 
 	auth  atomic.Pointer[authenticator]
 	clock clockCheck
+	site  siteterm.Tracker
 
 	nodes        nodeHealth
 	hedgeAfter   time.Duration // negative if hedging is disabled
@@ -185,11 +188,13 @@ func (c *Client) send(ctx context.Context, base string, q call, body []byte) ([]
 	}
 	auth, sent := c.auth.Load(), time.Now()
 	auth.authorize(req.Header)
+	c.site.Stamp(req.Header)
 	resp, err := auth.http.Do(req)
 	if err != nil {
 		return nil, wrapTLSError(base, err)
 	}
 	defer resp.Body.Close()
+	c.site.Observe(resp.Header)
 	respBody, err := io.ReadAll(resp.Body)
 	if err != nil {
 		return nil, fmt.Errorf("read response from %s: %w", base, err)

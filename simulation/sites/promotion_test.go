@@ -1,9 +1,11 @@
 package sites
 
 import (
+	"context"
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -109,13 +111,41 @@ func TestPromotion_ofDiscardedSite(t *testing.T) { //nolint:paralleltest // see 
 	b.awaitOutput(east, "doctor", "XPD-D116")
 }
 
+// A client that has reached the promoted site must not fail over to the old site, unless the promoted site is discarded.
+func TestPromotion_clientAvoidsUnfencedSite(t *testing.T) { //nolint:paralleltest // see above
+	b := bed{t: t, Cluster: clustertest.Start(t, localcluster.Options{Nodes: 2, SecondSiteNodes: 1}, "")}
+	b.must(simulation.Install(t.Context(), b.clientOf(east), simulation.Samples()))
+	b.awaitQuery(b.nodesOf(west), "SELECT count(*) FROM run", strconv.Itoa(len(simulation.Samples())))
+	both, err := b.Client()
+	b.must(err)
+	assign := func(ctx context.Context, user string) error {
+		_, err := both.Treatments(ctx, client.Unit{Type: "user", ID: user})
+		return err
+	}
+	b.must(b.KillNode(t.Context(), "n1"))
+	b.promote(west)
+	b.must(assign(t.Context(), "in-west"))
+	b.must(b.KillNode(t.Context(), "n2"))
+	b.must(b.StartNode("n1"))
+	b.await("the old site accepts the writes of other clients", func() bool { return b.assign("n1", "unaware") == nil })
+
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	done, retries := make(chan error, 1), both.Stats().Retries
+	go func() { done <- assign(ctx, "waiting") }()
+	b.await("the client has tried both sites", func() bool { return len(done) > 0 || both.Stats().Retries > retries+4 })
+	b.expectQuery("n1", "SELECT count(*) FROM unit WHERE id = 'waiting'", "0")
+	b.pgctl(east, "site remove --yes")
+	b.must(<-done)
+}
+
 func (b bed) timelineOf(id pgcluster.NodeID) pgcluster.Timeline {
 	s, err := b.Status(b.t.Context(), id)
 	b.must(err)
 	return s.Floor.Timeline
 }
 
-// This is the only test of the package that runs in CI.
+// Only the tests with single-node sites run in CI.
 func TestSingleNodeSites(t *testing.T) { //nolint:paralleltest // see above
 	b := bed{t: t, Cluster: clustertest.Start(t, localcluster.Options{Nodes: 2, SecondSiteNodes: 1, Secure: true}, "")}
 	b.pgctl(west, "reclone --yes n2")

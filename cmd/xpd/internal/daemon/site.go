@@ -132,7 +132,9 @@ func (d *daemon) isInOtherSite(id pgcluster.NodeID) bool {
 	return s != nil && slices.ContainsFunc(s.PeerMembers(), func(m pgcluster.Member) bool { return m.ID == id })
 }
 
-// forwardToActiveSite is middleware with which a standby site sends changes to the active site.
+// forwardToActiveSite is middleware with which a standby site sends changes to the active site, and with which a replaced
+// site refuses the clients of the promoted site.
 func (d *daemon) forwardToActiveSite(next http.Handler) http.Handler {
-	return sitelink.Forwarder{Link: d.sites.link, Local: next, Guard: d.guard, Transport: client.NodeTransport(d.clientTLS()), Secure: d.certs != nil}
+	forwarder := sitelink.Forwarder{Link: d.sites.link, Local: next, Guard: d.guard, Transport: client.NodeTransport(d.clientTLS()), Secure: d.certs != nil}
+	return sitelink.RejectIfSuperseded(d.membership.state.Load, forwarder)
 }

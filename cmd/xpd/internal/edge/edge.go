@@ -22,6 +22,7 @@ import (
 	"github.com/xpd-platform/xpd/client/local"
 	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
 	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/internal/siteterm"
 )
 
 const (
@@ -110,7 +111,7 @@ func Run(ctx context.Context, o Options) error {
 
 func newEdge(o Options) (_ *edge, err error) {
 	e := &edge{Options: o}
-	transport := o.Cluster.Transport()
+	transport := &siteterm.Transport{Transport: o.Cluster.Transport()} // Forwarded requests must also avoid a replaced site.
 	clientOptions := client.Options{HTTP: &http.Client{Transport: transport}, Exposures: cachedExposures}
 	if e.cluster, err = o.Cluster.ClientWith(o.Cluster.Servers, clientOptions); err != nil {
 		return nil, o.Cluster.Explain(err)
