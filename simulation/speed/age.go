@@ -55,8 +55,8 @@ func (b *Bench) checkpoint(ctx context.Context, inspect func(*pgx.Conn) error) e
 		return err
 	}
 	err := poll.Until(ctx, 50*time.Millisecond, func(ctx context.Context) (replayed bool, err error) {
-		const sql = `SELECT coalesce(bool_and(replay_lsn > checkpoint_lsn), false) FROM pg_stat_replication, pg_control_checkpoint()`
-		err = b.admin.QueryRow(ctx, sql).Scan(&replayed)
+		const sql = `SELECT coalesce(bool_and(replay_lsn > checkpoint_lsn), $1) FROM pg_stat_replication, pg_control_checkpoint()`
+		err = b.admin.QueryRow(ctx, sql, len(b.Cluster.Members()) == 1).Scan(&replayed)
 		return replayed, err
 	})
 	if err != nil {
