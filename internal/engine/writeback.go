@@ -27,7 +27,7 @@ func PaceWriteback(database string) {
 			}
 			delay = writebackInterval
 		}
-		time.Sleep(delay)
+		time.Sleep(delay) //nolint:forbidigo // The loop ends with the engine's process, which has no context.
 	}
 }
 
