@@ -24,6 +24,7 @@ type arrivals struct {
 	t       *testing.T
 	pool    *pgxpool.Pool
 	minutes atomic.Int64 // the store's clock
+	rewound atomic.Bool
 }
 
 func minute(n int) time.Time { return storetest.Noon.Add(time.Duration(n) * time.Minute) }
@@ -48,6 +49,7 @@ func newArrivals(t *testing.T) *arrivals {
 func (a *arrivals) startNode() *pgstore.Store {
 	o := storetest.Options(a.pool)
 	o.Now = func() time.Time { return minute(int(a.minutes.Load())) }
+	o.WasRewound = a.rewound.Load
 	return storetest.Start(a.t, o)
 }
 
@@ -368,6 +370,9 @@ INSERT INTO early_exposure SELECT gen_random_uuid(), now(), now(), now() - inter
 func TestArrivalOrder_assignmentOfLostRun(t *testing.T) {
 	t.Parallel()
 	a := newArrivals(t)
+	a.assign(20, -2) // No run can be lost yet, so the time comes from a wrong clock.
+	a.want(20, "-2/-")
+	a.rewound.Store(true)
 	for user, run := range []string{"current", "earlier"} {
 		if written := a.assign(user, -2); written.Stored != 0 || len(written.Rejected) != 1 {
 			t.Errorf("an assignment from before the start of the %s run: %+v", run, written)

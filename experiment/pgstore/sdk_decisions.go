@@ -52,7 +52,7 @@ func (s *Store) tryWriteDecisions(ctx context.Context, snap *experiment.Snapshot
 		return &decisionWriter{
 			db: db, snap: snap, now: s.timestamp(), exclusive: exclusive, enrollBatch: newEnrollBatch(nil, snap.Version()),
 			known: map[experiment.UnitKey]experiment.Known{}, conflictRows: map[rowKey]experiment.Assignment{}, strays: map[string][]byte{},
-			runs: map[experiment.RunOf]experiment.Run{}, overridden: map[rowKey]*time.Time{},
+			runs: map[experiment.RunOf]experiment.Run{}, overridden: map[rowKey]*time.Time{}, wasRewound: s.wasRewound != nil && s.wasRewound(),
 		}
 	}
 	if !exclusive {
@@ -77,10 +77,11 @@ type decisionWriter struct {
 	experiment.Written // the counts of the result
 	enrollBatch
 
-	db        DB
-	snap      *experiment.Snapshot
-	now       time.Time
-	exclusive bool // the transaction holds the exclusive definitions lock
+	db         DB
+	snap       *experiment.Snapshot
+	now        time.Time
+	exclusive  bool // the transaction holds the exclusive definitions lock
+	wasRewound bool // a run may have the number of a lost run
 
 	known            map[experiment.UnitKey]experiment.Known // by canonical ID, including the planned rows
 	conflictRows     map[rowKey]experiment.Assignment        // the conflicts to record; only the keys are used
@@ -139,8 +140,8 @@ func (w *decisionWriter) timeOf(d experiment.Decided) time.Time {
 	return slices.MinFunc([]time.Time{d.At.UTC().Truncate(time.Microsecond), w.now}, time.Time.Compare)
 }
 
-// maxRunClockSkew is how long before the start of its run an assignment may be dated. SDKs date assignments by the nodes' clock, so an
-// earlier assignment belongs to another run with the same number, which a restore or a site promotion has lost.
+// maxRunClockSkew is how long before the start of its run an assignment may be dated after a restore or a forced site promotion.
+// SDKs date assignments by the nodes' clock, so an earlier assignment belongs to a lost run with the same number.
 const maxRunClockSkew = time.Minute
 
 // findRun returns the ID and the start of a run. Only a run that is no longer running needs a query.
@@ -179,7 +180,7 @@ func (w *decisionWriter) plan(ctx context.Context, d experiment.Decided, state u
 		if err != nil {
 			return err
 		}
-		if row.RunID = run.ID; run.StartedAt.Sub(d.At) > maxRunClockSkew {
+		if row.RunID = run.ID; w.wasRewound && run.StartedAt.Sub(d.At) > maxRunClockSkew {
 			w.Rejected = append(w.Rejected, fmt.Sprintf("run %d of experiment %s started after the assignment was made", g.Run, g.Experiment))
 			continue
 		}

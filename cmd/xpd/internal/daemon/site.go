@@ -126,6 +126,12 @@ func (o Options) listHostConfig() []string {
 	return items
 }
 
+// wasRewound reports whether a restore or the forced promotion of a site has ever discarded commits.
+func (d *daemon) wasRewound() bool {
+	s := d.membership.state.Load()
+	return s != nil && (s.Restored > 0 || s.Site != nil && s.Site.LossBefore > 0)
+}
+
 // isInOtherSite reports whether id is a node of the other site.
 func (d *daemon) isInOtherSite(id pgcluster.NodeID) bool {
 	s := d.membership.state.Load()
