@@ -69,12 +69,15 @@ build: engine ## build the static binaries bin/xpd and bin/pgctl and, with a C++
 	$(REACHABLE) CGO_ENABLED=0 go build -o bin/ ./cmd/...
 
 # The engine has no version stamp, so Go does not link DuckDB again after every commit. XPD_PG is set in a chroot.
+# The recipe itself searches for the compiler, because deps may install the compiler after make has read this file.
 .PHONY: engine
 engine:
-ifeq ($(shell command -v $(firstword $(CXX)))$(XPD_PG),)
-	@echo 'Skipping bin/xpd-engine, because $(CXX) is missing. Without the engine, PostgreSQL computes reports, which is slower. Run make deps build to add the engine.' >&2
-else ifndef XPD_PG
-	$(REACHABLE) CGO_ENABLED=1 go build -buildvcs=false -o bin/ ./cmd/xpd-engine
+ifndef XPD_PG
+	@if command -v $(firstword $(CXX)) >/dev/null; then \
+		$(REACHABLE) set -x; CGO_ENABLED=1 go build -buildvcs=false -o bin/ ./cmd/xpd-engine; \
+	else \
+		echo 'Skipping bin/xpd-engine, because $(CXX) is missing. Without the engine, PostgreSQL computes reports, which is slower. Run make deps build to add the engine.' >&2; \
+	fi
 endif
 
 .PHONY: package
