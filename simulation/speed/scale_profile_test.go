@@ -14,7 +14,7 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// profileInterval is long enough that sampling takes about 1 % of a core.
+// profileInterval is the time between samples. Sampling takes CPU time from the nodes.
 const profileInterval = 25 * time.Millisecond
 
 // profileSample describes the primary's sessions at one moment, and the machine's CPUs since the previous sample.
