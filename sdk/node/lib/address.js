@@ -17,12 +17,14 @@ class Address {
   /**
    * @param {string} url
    * @param {Buffer | undefined} ca
+   * @param {import("./site-term").SiteTerm} siteTerm Shared with the other addresses.
    */
-  constructor(url, ca) {
+  constructor(url, ca, siteTerm) {
     const { protocol, hostname, port, pathname } = parseURL(url);
     const usesTLS = protocol === "https:";
     const host = hostname.replace(/^\[|\]$/g, "") || "localhost";
     this.url = url;
+    this.siteTerm = siteTerm;
     this.protectsToken = usesTLS || host === "localhost" || host === "::1" || (isIPv4(host) && host.startsWith("127."));
     this.avoidUntil = 0; // until this time, other addresses are tried first
     this.prefix = protocol === "unix:" ? "" : pathname.replace(/\/+$/, "");
@@ -41,7 +43,7 @@ class Address {
    * @returns {() => void} A function that cancels the request.
    */
   post(path, extraHeaders, buildBody, done) {
-    const headers = { "Content-Type": "application/json", "User-Agent": "xpd-node", ...extraHeaders };
+    const headers = { "Content-Type": "application/json", "User-Agent": "xpd-node", ...this.siteTerm.toHeaders(), ...extraHeaders };
     const request = this.protocol.request({ ...this.target, agent: this.agent, method: "POST", path: this.prefix + path, headers });
     let finished = false;
     /** @type {() => unknown} */
@@ -63,7 +65,10 @@ class Address {
       const timer = setTimeout(() => request.destroy(new Error("the connection timed out")), CONNECT_TIMEOUT).unref();
       socket.once("connect", () => clearTimeout(timer)).once("close", () => clearTimeout(timer));
     });
-    request.on("response", (response) => readResponse(response, finish));
+    request.on("response", (response) => {
+      this.siteTerm.observe(response.headers);
+      readResponse(response, finish);
+    });
     // An AggregateError, for a host name with several IP addresses, has only a code.
     request.on("error", (/** @type {NodeJS.ErrnoException} */ error) => finish(new Error(error.message || error.code)));
     request.end(buildBody());

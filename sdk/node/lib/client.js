@@ -7,6 +7,7 @@ const { FLUSH_TIMEOUT } = require("./dispatcher");
 const { buildEvent, convertAttribute, convertFields } = require("./encoding");
 const { RejectedError, ThrottledLog, toError } = require("./errors");
 const { Session } = require("./session");
+const { SiteTerm } = require("./site-term");
 const { buildTreatments, convertValue } = require("./treatments");
 const { describe, parseUnit } = require("./units");
 
@@ -30,7 +31,9 @@ class Client {
       throw new RangeError(`timeout (in milliseconds) and queueSize must be at least 1, but are ${describe(timeout)} and ${queueSize}`);
     }
     const ca = caFile ? readFileSync(caFile) : undefined;
-    this._session = new Session(urls.map((url) => new Address(url.trim(), ca)), { timeout, queueSize, log: new ThrottledLog(logger) });
+    const siteTerm = new SiteTerm();
+    const targets = urls.map((url) => new Address(url.trim(), ca, siteTerm));
+    this._session = new Session(targets, { timeout, queueSize, log: new ThrottledLog(logger) });
     this.setToken(token);
   }
 

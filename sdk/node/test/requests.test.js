@@ -227,3 +227,24 @@ test("an offline edge is the last resort", async (f) => {
   assert.equal((await f.connect([offline, offline, await f.serve()]).treatment("ann", "button")).key, "green");
   assert.equal((await f.connect([offline, failing]).treatment("ann", "button")).reason, "lease_ended");
 });
+
+test("the newest site term is repeated", async (f) => {
+  const server = await f.serve();
+  const client = f.connect([server]);
+  for (const [term, want] of [["", ""], ["a/9", "a/9"], ["a/10", "a/10"], ["a/9", "a/10"], ["a/x", "a/10"], ["b/1", "b/1"]]) {
+    server.siteTerm = term;
+    await client.treatment("ann", "button");
+    await client.treatment("ann", "button");
+    assert.equal(server.receivedSiteTerm, want);
+  }
+});
+
+test("a replaced site receives the term of the promoted site", async (f) => {
+  const [promoted, replaced] = [await f.serve(), await f.serve(() => problem(503, "unavailable"))];
+  [promoted.siteTerm, replaced.siteTerm] = ["a/2", "a/1"];
+  const client = f.connect([promoted, replaced]);
+  await client.treatment("ann", "button");
+  [promoted.script, replaced.script] = [replaced.script, promoted.script];
+  await client.treatment("ann", "button");
+  assert.equal(replaced.receivedSiteTerm, "a/2");
+});

@@ -40,6 +40,8 @@ class Server {
     this.requests = [];
     /** @type {(import("../testing").RecordedEvent & { created_at?: string })[]} The events that got the normal response. */
     this.events = [];
+    this.siteTerm = ""; // the header Xpd-Site-Term of responses
+    this.receivedSiteTerm = ""; // of the latest request
     this.connections = 0;
     this.http = http.createServer((request, response) => {
       let text = "";
@@ -52,6 +54,8 @@ class Server {
   /** @type {(request: http.IncomingMessage, body: any, response: http.ServerResponse) => Promise<unknown>} */
   async respond({ url: path = "", headers, socket }, body, response) {
     this.requests.push({ path, body, authorization: headers.authorization, delay: headers["xpd-delay"] });
+    this.receivedSiteTerm = String(headers["xpd-site-term"] || "");
+    if (this.siteTerm) response.setHeader("Xpd-Site-Term", this.siteTerm);
     const reply = await this.script(path, body);
     if (typeof reply === "string") return socket.end(reply);
     if (!reply) this.events.push(...(body.events || []));

@@ -49,6 +49,8 @@ class Server(socketserver.ThreadingTCPServer):
         self.events: list[JSON] = []  # those that got the normal response
         self.authorization: Optional[str] = None  # of the latest request
         self.delays: list[str] = []  # the header Xpd-Delay of each request
+        self.site_term = ""  # the header Xpd-Site-Term of responses
+        self.received_site_term = ""  # of the latest request
         self.connections = 0
 
     def handle_error(self, request: object, client_address: object) -> None:
@@ -68,6 +70,7 @@ class Handler(BaseHTTPRequestHandler):
         body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
         self.server.authorization = self.headers["Authorization"]
         self.server.delays.append(self.headers.get("Xpd-Delay", ""))
+        self.server.received_site_term = self.headers.get("Xpd-Site-Term", "")
         self.server.requests.append((self.path, body))
         reply = self.server.script(self.path, body) if self.server.script else None
         if isinstance(reply, list):
@@ -79,7 +82,8 @@ class Handler(BaseHTTPRequestHandler):
             self.server.events += body.get("events", [])
         status, response = reply or (200, respond_normally(self.path, body))
         text = json.dumps(response).encode()
-        self.wfile.write(b"HTTP/1.1 %d X\r\nContent-Length: %d\r\n\r\n%s" % (status, len(text), text))
+        term = self.server.site_term and f"Xpd-Site-Term: {self.server.site_term}\r\n"
+        self.wfile.write(b"HTTP/1.1 %d X\r\n%sContent-Length: %d\r\n\r\n%s" % (status, term.encode(), len(text), text))
 
 
 class TestCase(unittest.TestCase):

@@ -115,6 +115,21 @@ class FailoverTest(TestCase):
             run(session.post(Request("/v1/treatments", lambda: b"{}", LONG_TIMEOUT, hedge_delay=LONG_TIMEOUT)))
         self.assertEqual(len(broken.requests), 1)
 
+    def test_newest_site_term_is_repeated(self) -> None:
+        server = self.serve()
+        client = self.connect(server.url)
+        for server.site_term, want in (("", ""), ("a/9", "a/9"), ("a/10", "a/10"), ("a/9", "a/10"), ("a/x", "a/10"), ("b/1", "b/1")):
+            for _ in range(2):
+                client.treatment("ann", "button")
+            self.assertEqual(server.received_site_term, want)
+
+    def test_replaced_site_receives_the_term_of_the_promoted_site(self) -> None:
+        promoted, replaced = self.serve(lambda path, body: problem(503, "unavailable")), self.serve()
+        promoted.site_term, replaced.site_term = "a/2", "a/1"
+        session = self.connect(promoted.url, replaced.url)._get_session()
+        run(session.post(Request("/v1/treatments", lambda: b"{}", LONG_TIMEOUT, hedge_delay=LONG_TIMEOUT)))
+        self.assertEqual(replaced.received_site_term, "a/2")
+
     def test_hung_address_is_hedged(self) -> None:
         for hung in (self.serve(self.hang).url, "https://" + self.bind_port(listen=True)):  # The second hangs in the TLS handshake.
             self.assertEqual(self.connect(hung, self.serve().url).treatment("ann", "button").key, "green")

@@ -23,6 +23,7 @@ from urllib.parse import quote, urlsplit
 
 from . import _uwsgi as uwsgi
 from ._operation import Wait
+from ._site_term import SITE_TERM_HEADER, SiteTerm
 
 T = TypeVar("T")
 Steps = Generator[Wait, None, T]
@@ -37,6 +38,7 @@ class Response(NamedTuple):
     body: bytes
     has_retry_after: bool
     keep_alive: bool
+    site_term: str
 
 
 class Address:
@@ -91,22 +93,26 @@ class TLSContext:
 class Pool:
     """The idle connections to one address. The pool needs no lock, because the operations of a deque are atomic."""
 
-    def __init__(self, address: Address, tls: Optional[TLSContext]) -> None:
+    def __init__(self, address: Address, tls: Optional[TLSContext], site_term: SiteTerm) -> None:
         self.address = address
         self.avoid_until = 0.0  # until this time, other addresses are tried first
         self._tls = tls if address.uses_tls else None
+        self._site_term = site_term  # shared with the other pools
         self._idle: deque[tuple[socket.socket, float]] = deque()
 
     def post(self, path: str, headers: Mapping[str, str], build_body: Callable[[], bytes]) -> Steps[Response]:
         """Send a request and return the response. Closing the generator cancels the request."""
+        def format_request() -> bytes:
+            return self.address.format_request(path, {**headers, SITE_TERM_HEADER: self._site_term.header}, build_body())
+
         sock = self._take_idle()
         if sock:
             try:
-                return (yield from self._exchange(sock, self.address.format_request(path, headers, build_body())))
+                return (yield from self._exchange(sock, format_request()))
             except (OSError, http.client.HTTPException):
                 self.close_idle()  # The server closed the idle connection. Every request is idempotent, so send it again.
         sock = yield from self._connect()
-        return (yield from self._exchange(sock, self.address.format_request(path, headers, build_body())))
+        return (yield from self._exchange(sock, format_request()))
 
     def close_idle(self) -> None:
         while sock := self._take_idle():
@@ -170,6 +176,7 @@ class Pool:
                 response = _parse_response(received, at_end=not chunk)
                 if response is None and (not chunk or len(received) > MAX_RESPONSE_BYTES):
                     raise ConnectionError("the response is too large" if chunk else "the server closed the connection")
+            self._site_term.observe(response.site_term)
             return response
         finally:
             if response and response.keep_alive and len(self._idle) < MAX_IDLE_CONNECTIONS:
@@ -234,7 +241,8 @@ def _parse_response(received: bytes, at_end: bool) -> Optional[Response]:
     response.begin()
     if response.length is None and not (received.endswith(b"\r\n\r\n") if response.chunked else at_end):
         return None
+    site_term = response.headers.get(SITE_TERM_HEADER, "")
     try:
-        return Response(response.status, response.read(), "Retry-After" in response.headers, not response.will_close)
+        return Response(response.status, response.read(), "Retry-After" in response.headers, not response.will_close, site_term)
     except http.client.IncompleteRead:
         return None

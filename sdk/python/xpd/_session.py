@@ -19,6 +19,7 @@ from ._errors import RejectedError, ThrottledLog, logger
 from ._exposure_cache import ExposureCache
 from ._operation import Operation, run
 from ._queue import Queue
+from ._site_term import SiteTerm
 from ._transport import JSON, LATER_HEDGE_DELAY, Request, send_request
 from ._treatments import Treatment
 from ._units import Unit
@@ -47,7 +48,8 @@ class Session:
         self._is_uwsgi_master = uwsgi.is_master()
         self._settings = settings
         self._process = identify_process()
-        self._pools = [Pool(address, settings.tls) for address in settings.addresses]
+        site_term = SiteTerm()
+        self._pools = [Pool(address, settings.tls, site_term) for address in settings.addresses]
         self._lock = threading.RLock()
         self._last_stamp = 0  # in microseconds
         self._exposed = ExposureCache()
