@@ -31,7 +31,7 @@ func newFormTab(t *testing.T, h http.Handler) (run func(script, condition string
 	}
 }
 
-func TestForms_keepInputInChromium(t *testing.T) {
+func TestForms_keepInput_inChromium(t *testing.T) {
 	t.Parallel()
 	b := newBrowser(t, newService(t, withTokens(t)))
 	var isExpired atomic.Bool
