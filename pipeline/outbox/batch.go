@@ -26,6 +26,10 @@ type batchPlan struct {
 	At      time.Time `json:"at"`
 	Through int64     `json:"through"`        // the last position in the batch
 	Full    bool      `json:"full,omitempty"` // the batch reached its size limit, and more changes were waiting
+
+	// Resumed means that the sink was resumed after the batch was planned. The batch's check for an emptied destination may
+	// precede the resume, so another batch must follow.
+	Resumed bool `json:"resumed,omitempty"`
 }
 
 // errNotReady means that nothing can be sent yet: for example, the sink is paused, or the Runner has not yet validated
@@ -112,7 +116,7 @@ func readChanges(ctx context.Context, tx pgx.Tx, s sink, through pipeline.Place)
 // meantime. If no backfill (State.Copy) is in progress, it also records that the sink knows its offset (State.Told).
 func (s *sink) markSent(id string) {
 	if p := s.State.Planned; p != nil && p.ID == id {
-		s.Position, s.State.Planned, s.State.Told = p.Through, nil, s.State.Copy == nil
+		s.Position, s.State.Planned, s.State.Told = p.Through, nil, s.State.Copy == nil && !p.Resumed
 		s.markAccepted()
 	}
 }

@@ -32,6 +32,8 @@ type memorySink struct {
 	acksToLose   atomic.Int64 // The number of further batches that are stored, but whose acknowledgment is lost.
 	refuses      atomic.Int64 // The number of further batches that fail without being stored.
 	losesNextAck atomic.Bool  // The acknowledgment of the next batch with records is lost.
+	wasEmptied   atomic.Bool  // Has reports the loss even if a batch that was in flight has arrived since.
+	beforeAck    atomic.Pointer[func()]
 	warning      string
 	mu           sync.Mutex
 	batches      []pipeline.Batch
@@ -43,8 +45,11 @@ func (m *memorySink) Write(_ context.Context, b pipeline.Batch) error {
 		return errors.New("it is down")
 	}
 	m.mu.Lock()
-	defer m.mu.Unlock()
 	m.batches, m.received = append(m.batches, b), append(m.received, b.Records...)
+	m.mu.Unlock()
+	if hook := m.beforeAck.Swap(nil); hook != nil {
+		(*hook)()
+	}
 	if m.acksToLose.Add(-1) >= 0 || len(b.Records) > 0 && m.losesNextAck.Swap(false) {
 		return errors.New("no answer")
 	}
@@ -53,7 +58,14 @@ func (m *memorySink) Write(_ context.Context, b pipeline.Batch) error {
 
 func (m *memorySink) Has(context.Context, pipeline.Place) (bool, error) {
 	batches, _ := m.copyContents()
-	return len(batches) > 0, nil
+	return !m.wasEmptied.Swap(false) && len(batches) > 0, nil
+}
+
+func (m *memorySink) deleteContents() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.batches, m.received = nil, nil
+	m.wasEmptied.Store(true)
 }
 
 func (m *memorySink) Warning() string { return m.warning }
@@ -77,6 +89,8 @@ type fixture struct {
 	sinks  sync.Map
 	epoch  atomic.Uint64
 	past   atomic.Int64
+
+	stopRunner func() // also waits for the senders
 }
 
 func newFixture(tb testing.TB) *fixture {
@@ -103,7 +117,10 @@ func newFixture(tb testing.TB) *fixture {
 	})
 	var wg sync.WaitGroup
 	wg.Go(func() { _ = b.shop.Run(tb.Context()) })
-	wg.Go(func() { _ = b.runner.Run(tb.Context()) })
+	runnerCtx, cancel := context.WithCancel(tb.Context())
+	stopped := make(chan struct{})
+	wg.Go(func() { _ = b.runner.Run(runnerCtx); close(stopped) })
+	b.stopRunner = func() { cancel(); <-stopped }
 	tb.Cleanup(wg.Wait)
 	_, err = b.shop.CreateLayer(tb.Context(), experiment.Layer{Key: "shop", UnitType: "user"})
 	b.must(err)

@@ -283,15 +283,31 @@ func TestRunner_aSinkThatWasEmptied(t *testing.T) {
 	m := b.addSink("lake")
 	for _, notice := range []func(){func() { b.insertEvents(1) }, func() { b.must(b.Pause(t.Context(), "lake", false)) }} {
 		b.expectSinkMatches("lake")
-		m.mu.Lock()
-		m.batches, m.received = nil, nil
-		m.mu.Unlock()
+		m.deleteContents()
 		notice()
 	}
 	b.expectSinkMatches("lake")
 	b.addSink("lake", func(s *pipeline.Sink) { s.Tables = []string{"events"} })
 	if err := b.Add(t.Context(), pipeline.Sink{Name: "lake", To: "https://sink.example/lake"}, nil, true); !errors.Is(err, pipeline.ErrStale) {
 		t.Errorf("adding back tables whose deletions the sink has missed = %v, want ErrStale", err)
+	}
+}
+
+// A resume makes xpd check the destination. A batch that was in flight during the resume must not count as that check.
+func TestSender_resumeDuringABatch(t *testing.T) {
+	t.Parallel()
+	b, ctx := newFixture(t), t.Context()
+	b.addSink("lake")
+	def := b.awaitStatus("lake", isCaughtUp).Sink
+	b.stopRunner()
+	f := &sender{r: b.runner, def: def}
+	b.sink("lake").beforeAck.Store(new(func() { b.must(b.Pause(ctx, "lake", false)) }))
+	for _, want := range []bool{false, true} {
+		_, err := f.step(ctx)
+		b.must(err)
+		if s := b.awaitStatus("lake", func(pipeline.Status) bool { return true }); s.Whole != want {
+			t.Errorf("the sink is complete: %t, want %t", s.Whole, want)
+		}
 	}
 }
 

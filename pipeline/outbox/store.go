@@ -205,6 +205,9 @@ func (st Store) Remove(ctx context.Context, name string) error {
 func (st Store) Pause(ctx context.Context, name string, paused bool) error {
 	return st.updateSink(ctx, name, func(_ context.Context, _ pgx.Tx, s *sink) error {
 		s.State.Paused, s.State.Error, s.State.FailingSince, s.State.Told = paused, "", nil, s.State.Told && paused
+		if s.State.Planned != nil && !paused {
+			s.State.Planned.Resumed = true
+		}
 		return nil
 	})
 }
