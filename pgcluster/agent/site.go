@@ -143,6 +143,10 @@ func (rc *recruiter) disconnectOtherSite(ctx context.Context, o pgcluster.Order)
 func describeSite(r *pgcluster.Report, lastCommit *time.Time) {
 	r.Site.Sender, r.Site.LastCommit = nil, time.Time{}
 	if s, ok := r.Sender(pgcluster.OtherSite); ok {
+		// A walsender also has the state streaming at the end of an earlier timeline, and then returns to the state catchup.
+		if n := len(r.Lineage); n > 0 && s.Flushed <= r.Lineage[n-1].At {
+			s.Streaming = false
+		}
 		r.Site.Sender = &s
 		r.Senders = slices.DeleteFunc(slices.Clone(r.Senders), func(s pgcluster.Sender) bool { return s.Node == pgcluster.OtherSite })
 	}
