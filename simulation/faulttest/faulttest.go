@@ -139,7 +139,8 @@ func MakeDir(parent string) (string, error) {
 	return dir, os.Chmod(dir, 0o755) //nolint:gosec // PostgreSQL's OS user needs access
 }
 
-// KeepLogs copies the nodes' logs to the directory in XPD_FAULT_LOGS, if that variable is set.
+// KeepLogs copies the nodes' logs to the directory in XPD_FAULT_LOGS, if that variable is set. The names include the parent of
+// the cluster's directory, because many clusters' directories have the same name.
 func KeepLogs(c *localcluster.Cluster) error {
 	to := os.Getenv("XPD_FAULT_LOGS")
 	if to == "" {
@@ -154,7 +155,7 @@ func KeepLogs(c *localcluster.Cluster) error {
 			case err != nil:
 				return err
 			}
-			name := fmt.Sprintf("%s-%s-%s", filepath.Base(c.Dir()), m.ID, filepath.Base(log))
+			name := fmt.Sprintf("%s-%s-%s-%s", filepath.Base(filepath.Dir(c.Dir())), filepath.Base(c.Dir()), m.ID, filepath.Base(log))
 			if err := os.WriteFile(filepath.Join(to, name), text, 0o644); err != nil { //nolint:gosec // read by the user who ran the tests
 				return err
 			}
