@@ -72,6 +72,10 @@ func TestPromotion_withSplitBrain(t *testing.T) { //nolint:paralleltest // see a
 	b.cutLink()
 	b.must(b.assign("n1", "lost"))
 	b.pgctl(east, "switchover --yes")
+	// pg_rewind 15 cannot rewind a standby whose last checkpoint precedes its timeline, so xpd would clone that standby.
+	const checkpointSQL = "CHECKPOINT; SELECT timeline_id FROM pg_control_checkpoint()"
+	timeline := b.query(b.statusOf(east).Primary, checkpointSQL)
+	b.awaitQuery(b.nodesOf(east), checkpointSQL, timeline)
 	b.promote(west)
 	b.awaitOutput(west, "doctor", "XPD-D115")
 	oldPrimary, primary := b.statusOf(east).Primary, b.statusOf(west).Primary
