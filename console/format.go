@@ -34,6 +34,7 @@ func templateFuncs(files staticAssets) template.FuncMap {
 
 		"isLong":    func(v experiment.Value) bool { return v.Abbreviate() != v.Literal() },
 		"fullValue": formatFlagInput,
+		"wrappable": withOrdinarySpaces,
 	}
 }
 
@@ -165,6 +166,9 @@ func formatMoney(minor float64, currency string) string {
 func withNoBreakSpaces(text string) string {
 	return strings.NewReplacer(" %", nbsp+"%", "p = ", "p"+nbsp+"="+nbsp, "p < ", "p"+nbsp+"<"+nbsp, "(p ", "(p"+nbsp).Replace(text)
 }
+
+// withOrdinarySpaces lets a unit move to the next line. A column of fixed width would otherwise break the unit itself.
+func withOrdinarySpaces(text string) string { return strings.ReplaceAll(text, nbsp, " ") }
 
 // label is a status text with a CSS class and a symbol, so that it can be recognized without color.
 type label struct{ Class, Sign, Text string }

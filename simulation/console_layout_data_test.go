@@ -102,7 +102,7 @@ func newLayoutTrial(key, name string, usersPerTreatment int) trial {
 func installExperiments(ctx context.Context, api *client.Client) error {
 	running, stopped := newLayoutTrial(runningKey, "Delivery promise: "+longWord, 400), newLayoutTrial(stoppedKey, "", 200)
 	draft := newLayoutTrial(draftKey, "Free shipping from 20 EUR for marketplace sellers in Germany, Austria and Switzerland", 0)
-	if err := errors.Join(running.run(ctx, api), stopped.run(ctx, api)); err != nil {
+	if err := errors.Join(running.run(ctx, api), installLargePurchases(ctx, api), stopped.run(ctx, api)); err != nil {
 		return err
 	}
 	running.Treatments[1].Weight = 3
@@ -114,6 +114,21 @@ func installExperiments(ctx context.Context, api *client.Client) error {
 	_, errLayer := api.Targets().CreateLayer(ctx, experiment.Layer{Key: draft.Layer, UnitType: "user", Domain: longName})
 	_, errDraft := api.CreateExperiment(ctx, draft.Definition)
 	return errors.Join(errWeights, errNote, errStop, errConclusion, errLayer, errDraft)
+}
+
+// installLargePurchases gives the running experiment's treatments amounts of 5,000, 50,000 and 500,000 HUF per user. The larger
+// amounts do not fit into a column of the results together with their currency.
+func installLargePurchases(ctx context.Context, api *client.Client) error {
+	events := client.EventImport{UnitType: "user"}
+	for treatment, cents := range []int{2e6, 2e7, 2e8} {
+		for user := range 100 {
+			event := purchaseOf(fmt.Sprint(runningKey, "-", treatment, "-", user), time.Now().Add(-time.Minute), cents)
+			event.Currency = "HUF"
+			events.Rows = append(events.Rows, event)
+		}
+	}
+	_, err := api.ImportEvents(ctx, events)
+	return err
 }
 
 // installModel trains two versions of a model, and adds a rule that excludes items.
