@@ -87,7 +87,7 @@ func (l *leader) createRoles(ctx context.Context) error {
 		return err
 	}
 	defer closeConn(ctx, conn)
-	if err := l.roles.write(ctx, conn); err != nil {
+	if err := l.roles.write(ctx, conn, l.roles.managed); err != nil {
 		return err
 	}
 	dbExists, err := queryBool(ctx, conn, "SELECT EXISTS (SELECT FROM pg_database WHERE datname = $1)", Database)

@@ -79,7 +79,9 @@ func (r *roles) repair(ctx context.Context, conn *pgx.Conn) error {
 	if err != nil || len(changed) == 0 {
 		return err
 	}
-	if err := r.write(ctx, conn); err != nil {
+	// The other roles stay untouched, so that the next check reports a change that was made after this check.
+	broken := slices.DeleteFunc(slices.Clone(r.managed), func(role ownRole) bool { return !slices.Contains(changed, role.name) })
+	if err := r.write(ctx, conn, broken); err != nil {
 		return &roleRepairError{changed, err}
 	}
 	cause := "the roles were changed manually"
@@ -135,8 +137,8 @@ func (r *roles) findBroken(ctx context.Context, conn *pgx.Conn) ([]string, error
 	return slices.Sorted(maps.Keys(broken)), nil
 }
 
-// write creates the roles, or resets their passwords and attributes.
-func (r *roles) write(ctx context.Context, conn *pgx.Conn) error {
+// write creates the given roles, or resets their passwords and attributes.
+func (r *roles) write(ctx context.Context, conn *pgx.Conn, selected []ownRole) error {
 	// Keep the passwords out of the log, whatever logging an adopted server has configured.
 	statements := []string{
 		"SET log_min_error_statement = panic", "SET log_statement = none", "SET log_duration = off",
@@ -144,7 +146,7 @@ func (r *roles) write(ctx context.Context, conn *pgx.Conn) error {
 		"SET pg_stat_statements.track = none", "SET auto_explain.log_min_duration = -1",
 		"SET lock_timeout = '2s'", "SET password_encryption = 'scram-sha-256'",
 	}
-	for _, role := range r.managed {
+	for _, role := range selected {
 		roleExists, err := queryBool(ctx, conn, "SELECT EXISTS (SELECT FROM pg_roles WHERE rolname = $1)", role.name)
 		if err != nil {
 			return fmt.Errorf("create roles: %w", err)

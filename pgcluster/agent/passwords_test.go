@@ -105,7 +105,13 @@ func TestAgent_rolesChangedByHand(t *testing.T) {
 func TestAgent_connectionLimitIsSetBack(t *testing.T) {
 	t.Parallel()
 	n1 := startCluster(t, 2, true)[0]
-	exec(t, n1.connectAdmin(), "ALTER ROLE xpd CONNECTION LIMIT 0")
+	admin := n1.connectAdmin()
+	const otherRoleVersion = "SELECT xmin::text FROM pg_authid WHERE rolname = 'xpd_replication'"
+	before := query[string](t, admin, otherRoleVersion)
+	exec(t, admin, "ALTER ROLE xpd CONNECTION LIMIT 0")
 	n1.awaitReport("a role without a limit", func(r pgcluster.Report) bool { return containsPrefix(r.Overrides, "role xpd: ") })
 	exec(t, n1.connectService(), "SELECT 1")
+	if query[string](t, admin, otherRoleVersion) != before {
+		t.Error("the agent also rewrote an intact role, which would undo a concurrent change without reporting the change")
+	}
 }
