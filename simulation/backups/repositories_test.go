@@ -160,12 +160,15 @@ func TestRepository_refusesOneFile(t *testing.T) {
 	faulttest.Slow(t)
 	b, repositories := startWithBackups(t, 1)
 	archived := b.awaitArchived(repositories[0], b.switchWAL())
-	// The file has the name of the current segment. A later name would leave a hole, which xpd would start to repair.
+	// An archive check can find the file and start a backup at once. That backup would wait three minutes for discarded WAL.
+	b.pgctl("pause", "-y")
 	refused := queryNode[string](b, b.primary(), "SELECT pg_walfile_name(pg_current_wal_insert_lsn() + 1)")
 	b.must(os.WriteFile(filepath.Join(filepath.Dir(archived), refused+"-"+strings.Repeat("0", 40)+".zst"), nil, 0o644))
 	began := time.Now()
 	b.switchWAL()
+	b.expect(1, []string{"backup", "list"}, refused)
 	b.overflowQueue()
+	b.pgctl("resume")
 	b.awaitRun(pgcluster.JobIncremental, began)
 	b.expectRestored(b.writeApp(), "--latest")
 }
