@@ -117,11 +117,12 @@ func (w *replayUnblocker) blocksWrites(ctx context.Context, o pgcluster.Order) (
 }
 
 // terminateBlockersSQL terminates every transaction except the agent's own, because PostgreSQL does not show which
-// transaction blocks replay. The sessions are listed before the first one is terminated.
+// transaction blocks replay. The sessions are listed before the first one is terminated. PostgreSQL 18 also shows a
+// transaction for a client that is still logging in. That client has no database yet, and may be an agent.
 const terminateBlockersSQL = `
 WITH found AS MATERIALIZED (
 	SELECT pid, usename, datname, application_name, xact_start FROM pg_stat_activity
-	WHERE backend_type = 'client backend' AND xact_start IS NOT NULL
+	WHERE backend_type = 'client backend' AND xact_start IS NOT NULL AND datid IS NOT NULL
 	  AND (usename, application_name) IS DISTINCT FROM ($1, 'xpd_agent') AND ` + replayBlockedSQL + `)
 SELECT pid, coalesce(usename, ''), coalesce(datname, ''), application_name, extract(epoch FROM now() - xact_start)::int
 FROM found WHERE pg_terminate_backend(pid) ORDER BY xact_start`

@@ -1,10 +1,12 @@
 package agent_test
 
 import (
+	"net"
 	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/agent"
@@ -41,6 +43,7 @@ func TestAgent_failoverWaitsForNoQuery(t *testing.T) {
 	for nd, reader := range readers {
 		nd.runOrder(pgcluster.Order{Kind: pgcluster.OrderRecruit, Stamp: stamp(2, 1)})
 		exec(t, reader, "SELECT 1") // The recruit order alone does not terminate the session.
+		beginLogin(t, reader.PgConn().Conn().RemoteAddr())
 	}
 	lead := pgcluster.Order{Kind: pgcluster.OrderLead, Stamp: stamp(2, 2), Sync: anyOf(1, n3.member.ID)}
 	promoted := n2.runOrder(lead)
@@ -56,5 +59,24 @@ func TestAgent_failoverWaitsForNoQuery(t *testing.T) {
 		if len(ended.Sessions) != 1 || !strings.HasPrefix(ended.Sessions[0], want) {
 			t.Errorf("%s reports that it terminated %q, want only %s", nd.member.ID, ended.Sessions, want)
 		}
+	}
+}
+
+// beginLogin opens a connection that stops at the server's request for a password. Such a connection cannot block replay.
+func beginLogin(t *testing.T, server net.Addr) {
+	t.Helper()
+	conn, err := new(net.Dialer).DialContext(t.Context(), server.Network(), server.String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = conn.Close() })
+	frontend := pgproto3.NewFrontend(conn, conn)
+	frontend.Send(&pgproto3.StartupMessage{ProtocolVersion: pgproto3.ProtocolVersionNumber, Parameters: map[string]string{"user": agent.ServiceRole}})
+	if err := frontend.Flush(); err != nil {
+		t.Fatal(err)
+	}
+	response, err := frontend.Receive()
+	if _, ok := response.(*pgproto3.AuthenticationSASL); !ok {
+		t.Fatalf("the server responds with %#v (%v), want a request for a password", response, err)
 	}
 }
