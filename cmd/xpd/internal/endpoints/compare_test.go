@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -121,9 +122,13 @@ func TestDjango(t *testing.T) {
 	s.Exec(0, "CREATE ROLE shop LOGIN CREATEDB PASSWORD 'p'")
 	s.Exec(0, "CREATE DATABASE shop OWNER shop")
 	n := startNode(t, s, func(*Options) {})
+	ctx, cancel := context.WithTimeout(t.Context(), 4*waitTimeout)
+	defer cancel()
 	for command, want := range map[string]string{"migrate": "Applying shop.0002_note... OK", "test --noinput --parallel 2": "Ran 2 tests"} {
-		cmd := exec.CommandContext(t.Context(), "/usr/bin/python3", append([]string{"-B", "-m", "django"}, strings.Fields(command)...)...)
+		cmd := exec.CommandContext(ctx, "/usr/bin/python3", append([]string{"-B", "-m", "django"}, strings.Fields(command)...)...)
 		cmd.Dir, cmd.Env = "testdata/django", append(os.Environ(), "DJANGO_SETTINGS_MODULE=settings", fmt.Sprint("PGPORT=", n.portNumber(primary)))
+		cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Django's workers would keep the output open after a timeout.
+		cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 		if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), want) {
 			t.Fatalf("django %s: %v\n%s", command, err, out)
 		}

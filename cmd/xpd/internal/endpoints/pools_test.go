@@ -62,12 +62,13 @@ func TestPools(t *testing.T) {
 		}
 	})
 	t.Run("reconnect", func(t *testing.T) {
-		client, session := n.open(t, pooled, "bob", "ann", "SET search_path = leaked"), n.open(t, primary, "bob", "ann", "SET search_path = own")
-		other := n.open(t, pooled, "bob", "postgres", "SET search_path = other")
+		// No version of PgBouncer restores lock_timeout for a client, so the value shows whether the server session is new.
+		client, session := n.open(t, pooled, "bob", "ann", "SET lock_timeout = '1h'"), n.open(t, primary, "bob", "ann", "SET lock_timeout = '2h'")
+		other := n.open(t, pooled, "bob", "postgres", "SET lock_timeout = '3h'")
 		n.changePools(t, wire.PoolReconnect, "ann")
-		for conn, want := range map[*pgx.Conn]string{client: `"$user", public`, session: "own", other: "other"} {
-			if got := queryText(t, conn, "SHOW search_path"); got != want {
-				t.Errorf("search_path is %s, want %s", got, want)
+		for conn, want := range map[*pgx.Conn]string{client: "0", session: "2h", other: "3h"} {
+			if got := queryText(t, conn, "SHOW lock_timeout"); got != want {
+				t.Errorf("lock_timeout is %s, want %s", got, want)
 			}
 		}
 	})
