@@ -94,7 +94,7 @@ run_suite() {
     scripts/install-deps.sh endpoints
     # shellcheck disable=SC2086 # PACKAGES is a list
     stage packages -skip $browser ${PACKAGES:-$(all_packages | except "$pure|$checks|$tools|$clusters|$servers" | slowest_first)}
-    [[ -n ${PACKAGES:-} ]] || stage clusters -p 1 -skip '^TestConsole$|^TestSecured_sessions$|^TestCompat|^TestPatroni$|^TestApply$/^ansible$' \
+    [[ -n ${PACKAGES:-} ]] || stage clusters -p 1 -skip '^TestConsole$|^TestConsoleScript_|^TestLayout(_|$)|^TestSecured_sessions$|^TestCompat|^TestPatroni$|^TestApply$/^ansible$' \
       $(all_packages | only "$clusters" | except simulation/conformance)
     ;;
   faults) # internal/faults adds one line for each fault of the design.
