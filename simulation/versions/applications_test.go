@@ -147,8 +147,12 @@ func TestUpgrade_applications(t *testing.T) { //nolint:paralleltest // the test 
 	b.queryAsOwner(primary, "archive", "CREATE TABLE notes AS SELECT 'kept' AS note", "DROP DATABASE restored", "DROP DATABASE copied")
 	b.changeApp("TRUNCATE carts CASCADE", "ALTER TYPE order_status ADD VALUE 'returned'", "UPDATE orders SET status = 'returned' WHERE id % 7 = 0")
 	b.checkApp()
+	b.sql("DO $$ BEGIN SET LOCAL ROLE xpd; PERFORM start_event_partition('event_after_upgrade'); END $$")
 
 	b.expectPlannedPause(rollbackArgs)
+	if got := b.sql("SELECT rel::text FROM event_partition WHERE is_current"); got != "event_after_upgrade" {
+		t.Errorf("after the rollback, the current partition of the events is %q", got)
+	}
 	b.checkApp()
 	got := b.queryAsOwner(b.primary(), "archive", "SELECT note FROM notes", "SELECT datname FROM pg_database WHERE datdba = current_user::regrole ORDER BY 1",
 		"SELECT current_setting('server_version_num')::int / 10000")

@@ -23,6 +23,10 @@ type object struct {
 	Definition string
 	Creates    bool   // Definition is a statement that creates the object
 	Drop       string // the statement that drops the object; empty if there is none
+
+	// For a view, Columns is a select list of nulls with the view's column names and types. For a table, Columns defines the columns
+	// that the table both inherits and declares itself.
+	Columns string
 }
 
 // A stage is an object's position in the creation order, as numbered in schema.sql. These stages need special handling.
@@ -34,6 +38,7 @@ const (
 	columnsStage   = 31
 	orderStage     = 32 // the order of a table's columns
 	rowsStage      = 50 // tables are copied at this point; no object has this stage
+	viewsStage     = 70
 )
 
 // replacesInPlace reports whether Definition also updates an existing object. Such an object is not dropped first,
@@ -131,14 +136,32 @@ func (p pair) diffSchema(ctx context.Context, from schema) (changes, error) {
 			d.planCreate(o)
 		}
 	}
+	d.after = append(d.after, d.replacedViews...)
+	slices.SortStableFunc(d.after, func(a, b step) int { return a.Stage - b.Stage })
 	return d.changes, nil
 }
 
 type schemaDiff struct {
 	changes
 
-	database string
-	from, to schema
+	database      string
+	from, to      schema
+	replacedViews []step // run after the new views are created, because a replaced view may read a newer view
+}
+
+// canReplaceView reports whether an object is a view on both servers, and has at most gained columns at the end.
+// Other changed views are dropped with their dependents, as they were on From, and prepareSchema plans the dependents again.
+func (d *schemaDiff) canReplaceView(name string) bool {
+	want, have := d.from.current[name], d.to.current[name]
+	return have.Stage == viewsStage && have.Columns != "" && strings.HasPrefix(want.Columns+",", have.Columns+",")
+}
+
+// planViewReplacement keeps the view, because other objects may depend on it. Until the final definition is installed, the view has a
+// placeholder query that depends on no table or view.
+func (d *schemaDiff) planViewReplacement(o object) {
+	placeholder := fmt.Sprintf("CREATE OR REPLACE VIEW %s AS SELECT %s WHERE false", strings.TrimPrefix(o.Name, "view "), o.Columns)
+	d.before = slices.Insert(d.before, 0, step{o, placeholder})
+	d.replacedViews = append(d.replacedViews, step{o, "CREATE OR REPLACE" + strings.TrimPrefix(o.Definition, "CREATE")})
 }
 
 // differs reports whether an object differs between the servers. It returns false if neither server has changed the
@@ -164,7 +187,7 @@ func (d *schemaDiff) planDrop(o object) {
 	_, tableStays := d.from.current["table "+o.Table]
 	inDroppedTable := o.Table != "" && !tableStays && o.Stage != tablesStage
 	switch {
-	case wanted && (o.replacesInPlace() || o.Stage == tablesStage):
+	case wanted && (o.replacesInPlace() || o.Stage == tablesStage || d.canReplaceView(o.Name)):
 	case inDroppedTable && (o.Stage < rowsStage || o.Drop == ""): // The object is dropped with its table.
 	case o.Drop == "":
 		d.addGap(o, "was dropped")
@@ -199,6 +222,10 @@ func (d *schemaDiff) planCreate(o object) {
 		d.addGap(o, "is new")
 	case o.Stage == rolesStage:
 		d.roles = append(d.roles, step{o, o.Definition})
+	case d.canReplaceView(o.Name):
+		d.planViewReplacement(o)
+	case o.Stage == tablesStage: // ADD COLUMN cannot declare a column that the table has inherited.
+		d.before = append(d.before, step{o, strings.Replace(o.Definition, o.Table+" ()", o.Table+" ("+o.Columns+")", 1)})
 	case o.Stage < rowsStage:
 		d.before = append(d.before, step{o, o.Definition})
 	default:

@@ -1,7 +1,8 @@
 -- Lists the user-defined objects of a database in creation order. The columns are: the stage (position
 -- in that order), a display name, the owning table, the definition, whether the definition is a statement
--- that creates the object, and the statement that drops it. Stage 0 is shared by all databases. Tables are
--- copied at stage 50. Display names are also stored as keys in the table baseline, so they must not change.
+-- that creates the object, the statement that drops it, and a list of columns (see object.Columns).
+-- Stage 0 is shared by all databases. Tables are copied at stage 50.
+-- Display names are also stored as keys in the table baseline, so they must not change.
 WITH member AS (
 	SELECT classid, objid FROM pg_depend WHERE deptype = 'e'
 ), space AS (
@@ -74,7 +75,10 @@ WITH member AS (
 	FROM rel, LATERAL (SELECT string_agg(inhparent::regclass::text, ', ' ORDER BY inhseqno) AS parents FROM pg_inherits WHERE inhrelid = rel.oid) p WHERE tab <> ''
 	UNION ALL
 	SELECT 31, attnum::int::oid, 'column ' || name, tab, format('ALTER TABLE %s ADD IF NOT EXISTS %I %s', tab, attname, type) ||
-		CASE WHEN attgenerated <> '' THEN format(' GENERATED ALWAYS AS (%s) STORED', expression) ELSE format('; %sTYPE %s USING NULL', change, type) END,
+		CASE WHEN attgenerated <> '' THEN format(' GENERATED ALWAYS AS (%s) STORED', expression)
+			WHEN attinhcount > 0 THEN '' -- The parent's statement changes the type.
+			-- The table is empty when this runs, but a child table that already had the column must keep its values.
+			ELSE format('; %1$sTYPE %2$s USING %3$I::text::%2$s', change, type, attname) END,
 		true, format('ALTER TABLE %s DROP %I', tab, attname)
 	FROM col WHERE attislocal
 	UNION ALL
@@ -98,7 +102,7 @@ WITH member AS (
 		AND NOT EXISTS (SELECT FROM pg_constraint WHERE conindid = indexrelid AND contype IN ('p', 'u', 'x'))
 	UNION ALL
 	SELECT 70, oid, 'view ' || name, '', format('CREATE VIEW %s %s AS %s', name, 'WITH (' || array_to_string(reloptions, ', ') || ')', pg_get_viewdef(oid)), relkind = 'v',
-		CASE relkind WHEN 'v' THEN 'DROP VIEW ' ELSE 'DROP MATERIALIZED VIEW ' END || name
+		format(CASE relkind WHEN 'v' THEN 'DROP VIEW IF EXISTS %s CASCADE' ELSE 'DROP MATERIALIZED VIEW IF EXISTS %s' END, name)
 	FROM rel WHERE relkind IN ('v', 'm')
 	UNION ALL
 	SELECT 70, oid, 'foreign table ' || name, '', '', false, '' FROM rel WHERE relkind = 'f'
@@ -130,5 +134,10 @@ WITH member AS (
 		format('GRANT %s ON %s %s TO %s%s', what, kind, name, whom, CASE WHEN bool_or(is_grantable) THEN ' WITH GRANT OPTION' END), true,
 		format('REVOKE %s ON %s %s FROM %s CASCADE', what, kind, name, whom)
 	FROM granted GROUP BY kind, name, tab, whom, what
+), column_lists (stage, oid, list) AS (
+	SELECT 30, attrelid, string_agg(format('%I %s', attname, type), ', ' ORDER BY attnum) FROM col WHERE attislocal AND attinhcount > 0 GROUP BY attrelid
+	UNION ALL
+	SELECT 70, attrelid, string_agg(format('NULL::%s%s AS %I', format_type(atttypid, atttypmod), ' COLLATE ' || nullif(attcollation, 0)::regcollation, attname), ', ' ORDER BY attnum)
+	FROM pg_attribute JOIN rel ON rel.oid = attrelid WHERE relkind = 'v' AND attnum > 0 GROUP BY attrelid
 )
-SELECT stage, name, tab, definition, makes, drop FROM objects ORDER BY stage, oid, name
+SELECT stage, name, tab, definition, makes, drop, coalesce(list, '') FROM objects LEFT JOIN column_lists USING (stage, oid) ORDER BY stage, oid, name
