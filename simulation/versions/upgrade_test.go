@@ -271,23 +271,27 @@ type killCase struct {
 // may cause.
 func (k killCase) run(b *bed) (stranded bool) {
 	b.t.Helper()
+	var u failover.UpgradeStatus
 	b.runUnderLoad(lightLoadRules(b.t), func(s *simulation.Session) {
 		if b.ensureUpgraded(s, k.kind == failover.KindUndo); k.kind == failover.KindUndo {
 			b.awaitRollbackReplication()
 		}
 		b.disturb(s, b.t.Name(), func() {
+			var begun failover.UpgradeStatus
 			var err error
 			if upgrades := s.Client.Upgrades(); k.kind == failover.KindUndo {
-				_, err = upgrades.Undo(b.timeoutContext(), longPause, "")
+				begun, err = upgrades.Undo(b.timeoutContext(), longPause, "")
 			} else {
-				_, err = upgrades.Begin(b.timeoutContext(), int(readNumberEnv(b.t, "XPD_PG", 0)), longPause, "")
+				begun, err = upgrades.Begin(b.timeoutContext(), int(readNumberEnv(b.t, "XPD_PG", 0)), longPause, "")
 			}
 			b.must(err)
 			k.killInPhase(b, s)
-			b.await("its end", func() bool { return !b.readUpgradeStatus().Busy() })
+			b.await("its end", func() bool { // The responding node may not know of the request yet.
+				u = b.readUpgradeStatus()
+				return u.ID == begun.ID && u.Undo >= begun.Undo && !u.Busy()
+			})
 		})
 	})
-	u := b.readUpgradeStatus()
 	b.t.Log(u.Text)
 	if u.Stage != failover.StageUpgraded {
 		b.checkVersionAndData("15")
