@@ -129,7 +129,7 @@ func (r *roles) findBroken(ctx context.Context, conn *pgx.Conn) ([]string, error
 	}
 	for _, f := range found {
 		role := broken[f.Name]
-		if f.Usable && (r.verified[role] == f.Verifier || scram.Matches(f.Verifier, role.secret)) {
+		if f.Usable && f.Verifier != "" && (r.verified[role] == f.Verifier || scram.Matches(f.Verifier, role.secret)) {
 			r.verified[role] = f.Verifier
 			delete(broken, f.Name)
 		}

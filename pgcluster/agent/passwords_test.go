@@ -115,3 +115,13 @@ func TestAgent_connectionLimitIsSetBack(t *testing.T) {
 		t.Error("the agent also rewrote an intact role, which would undo a concurrent change without reporting the change")
 	}
 }
+
+func TestAgent_restoresPasswordRemovedWhileStopped(t *testing.T) {
+	t.Parallel()
+	n1 := startCluster(t, 2, true)[0]
+	n1.stopAgent(false)
+	exec(t, n1.connectAdmin(), "ALTER ROLE xpd PASSWORD NULL")
+	n1.startAgent()
+	n1.runOrder(pgcluster.Order{Kind: pgcluster.OrderLead, Stamp: stamp(1, 11), Sync: anyOf(1, "n2"), Barrier: true, Open: true})
+	exec(t, n1.connectService(), "SELECT 1")
+}
