@@ -45,6 +45,21 @@ func TestStream_replacesViewsWithDependents(t *testing.T) {
 		`DROP VIEW narrowed CASCADE; CREATE VIEW narrowed AS SELECT n FROM rewritten`, overNarrowed)
 }
 
+// PostgreSQL changes a column's type only while no view or trigger uses the column. A migration therefore drops these objects
+// and creates them again, with the same text.
+func TestStream_changesTypeOfUsedColumn(t *testing.T) {
+	t.Parallel()
+	const users = `CREATE VIEW selecting AS SELECT n, m FROM rewritten; CREATE VIEW over_selecting AS SELECT m FROM selecting;
+		GRANT SELECT ON selecting, over_selecting TO clerk;
+		CREATE VIEW filtering AS SELECT n FROM rewritten WHERE m > 0; CREATE VIEW of_child AS SELECT m FROM child;
+		CREATE TRIGGER watching BEFORE UPDATE OF m ON rewritten FOR EACH ROW EXECUTE FUNCTION suppress_redundant_updates_trigger()`
+	expectReplicated(t, func(s server) {
+		s.mustQuery("shop", `CREATE TABLE child (PRIMARY KEY (n)) INHERITS (rewritten); INSERT INTO child VALUES (3, 3)`, users)
+	},
+		`DROP VIEW selecting, filtering, of_child CASCADE; DROP TRIGGER watching ON rewritten`, `ALTER TABLE rewritten ALTER m TYPE bigint`, users,
+		`INSERT INTO rewritten VALUES (2, 5000000000)`)
+}
+
 func TestStream_keepsColumnThatBecomesInherited(t *testing.T) {
 	t.Parallel()
 	expectReplicated(t, func(s server) {

@@ -27,6 +27,9 @@ type object struct {
 	// For a view, Columns is a select list of nulls with the view's column names and types. For a table, Columns defines the columns
 	// that the table both inherits and declares itself.
 	Columns string
+
+	// For a view or a trigger, UsedTypes has the type of each table column that the object uses.
+	UsedTypes map[string]string
 }
 
 // A stage is an object's position in the creation order, as numbered in schema.sql. These stages need special handling.
@@ -45,6 +48,17 @@ const (
 // because other objects may depend on it.
 func (o object) replacesInPlace() bool {
 	return o.Stage == functionsStage || o.Stage == sequencesStage || o.Stage == columnsStage || o.Drop == ""
+}
+
+// blocksTypeChange reports whether the object uses a column that has another type in want. PostgreSQL does not change the type of a
+// column that is in use, so the object must be replaced even if its definition is the same.
+func (o object) blocksTypeChange(want object) bool {
+	for column, have := range o.UsedTypes {
+		if wanted, used := want.UsedTypes[column]; used && wanted != have {
+			return true
+		}
+	}
+	return false
 }
 
 func (o object) hash() []byte {
@@ -164,11 +178,14 @@ func (d *schemaDiff) planViewReplacement(o object) {
 	d.replacedViews = append(d.replacedViews, step{o, "CREATE OR REPLACE" + strings.TrimPrefix(o.Definition, "CREATE")})
 }
 
-// differs reports whether an object differs between the servers. It returns false if neither server has changed the
-// object since the baseline.
+// differs reports whether an object differs between the servers. Different definitions do not count if neither server
+// has changed the object since the baseline.
 func (d *schemaDiff) differs(o object) bool {
 	want, wanted := d.from.current[o.Name]
 	have, exists := d.to.current[o.Name]
+	if have.blocksTypeChange(want) {
+		return true
+	}
 	return (wanted != exists || want.Definition != have.Definition) && (!d.from.isUnchanged(o.Name) || !d.to.isUnchanged(o.Name))
 }
 

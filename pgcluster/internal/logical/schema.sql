@@ -1,6 +1,6 @@
 -- Lists the user-defined objects of a database in creation order. The columns are: the stage (position
 -- in that order), a display name, the owning table, the definition, whether the definition is a statement
--- that creates the object, the statement that drops it, and a list of columns (see object.Columns).
+-- that creates the object, the statement that drops it, and two lists of columns (see object).
 -- Stage 0 is shared by all databases. Tables are copied at stage 50.
 -- Display names are also stored as keys in the table baseline, so they must not change.
 WITH member AS (
@@ -139,5 +139,14 @@ WITH member AS (
 	UNION ALL
 	SELECT 70, attrelid, string_agg(format('NULL::%s%s AS %I', format_type(atttypid, atttypmod), ' COLLATE ' || nullif(attcollation, 0)::regcollation, attname), ', ' ORDER BY attnum)
 	FROM pg_attribute JOIN rel ON rel.oid = attrelid WHERE relkind = 'v' AND attnum > 0 GROUP BY attrelid
+), column_users (stage, oid, classid, objid) AS (
+	SELECT 70, ev_class, r.tableoid, r.oid FROM pg_rewrite r JOIN rel ON rel.oid = ev_class WHERE relkind = 'v'
+	UNION ALL
+	SELECT 71, oid, tableoid, oid FROM pg_trigger WHERE NOT tgisinternal
+), used_types AS MATERIALIZED (
+	SELECT stage, oid, jsonb_object_agg(name, type) AS types
+	FROM column_users JOIN pg_depend USING (classid, objid) JOIN col ON (attrelid, attnum) = (refobjid, refobjsubid)
+	WHERE refclassid = 'pg_class'::regclass GROUP BY stage, oid
 )
-SELECT stage, name, tab, definition, makes, drop, coalesce(list, '') FROM objects LEFT JOIN column_lists USING (stage, oid) ORDER BY stage, oid, name
+SELECT stage, name, tab, definition, makes, drop, coalesce(list, ''), types
+FROM objects LEFT JOIN column_lists USING (stage, oid) LEFT JOIN used_types USING (stage, oid) ORDER BY stage, oid, name
