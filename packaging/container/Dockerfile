@@ -6,6 +6,8 @@ ARG BASE=debian:13-slim
 FROM $BASE AS postgresql
 # PACKAGES lists the PostgreSQL versions and extensions to install. The default is the version of the Debian release.
 ARG PACKAGES=postgresql
+# A new BUILD_TIME invalidates the cached layer, which would lack Debian's later security updates and PostgreSQL's minor releases.
+ARG BUILD_TIME
 COPY debian-12-packages.sh /tmp/
 # The user's ID is fixed, so that every image can read the volumes of every other image. PostgreSQL's programs need a
 # name for the current user, which libnss-unknown supplies after docker run --user.
@@ -13,6 +15,7 @@ RUN set -eu; export DEBIAN_FRONTEND=noninteractive; \
     groupadd --gid 999 postgres; \
     useradd --uid 999 --gid 999 --home-dir /var/lib/postgresql --shell /bin/bash postgres; \
     apt-get update -q; \
+    apt-get upgrade -qy; \
     apt-get install -qy --no-install-recommends postgresql-common; \
     pg_conftool /etc/postgresql-common/createcluster.conf set create_main_cluster off; \
     if grep -q '^13' /etc/debian_version && echo "$PACKAGES" | grep -qw postgresql-15; then /tmp/debian-12-packages.sh; fi; \

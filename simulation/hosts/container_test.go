@@ -213,6 +213,20 @@ func TestContainer_hostDirectory(t *testing.T) { //nolint:paralleltest // see ab
 	node.exec("timeout", "180", "sh", "-c", awaitBackup)
 }
 
+// TestContainer_rebuild checks that a second build installs the current packages, instead of reusing the builder's cache.
+func TestContainer_rebuild(t *testing.T) { //nolint:paralleltest // see above
+	d := openDocker(t)
+	lastInstallation := func() string {
+		return mustRun(t, "", nil, "docker", "run", "--rm", "--entrypoint", "tail", d.image, "-n", "1", "/var/log/dpkg.log")
+	}
+	first := lastInstallation()
+	clear(builtImages)
+	buildImages(t, d.root, "bookworm", "")
+	if lastInstallation() == first {
+		t.Errorf("the second build installed no packages; the last installation is still: %s", first)
+	}
+}
+
 // TestContainer_majorUpgrade moves a volume from Debian 12 with PostgreSQL 15 to Debian 13 with PostgreSQL 17.
 func TestContainer_majorUpgrade(t *testing.T) { //nolint:paralleltest // see above
 	d := openDocker(t)
