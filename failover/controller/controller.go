@@ -212,6 +212,11 @@ func (c *Controller) runStep(ctx context.Context, term uint64, orders *dispatche
 		}
 		changed = true
 	}
+	// If the term has ended during this step, the state may stem from a later term. An agent would then prefer that term's
+	// delayed orders to these newer ones.
+	if c.o.Leadership.Term() != term {
+		return index, changed, failover.ErrNotLeader
+	}
 	for _, o := range toSend {
 		o.Stamp.Term, o.Stamp.Index = term, index
 		orders.send(o)

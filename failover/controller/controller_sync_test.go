@@ -76,6 +76,33 @@ func TestController_newTermGetsNewStamps(t *testing.T) {
 	})
 }
 
+// A delayed order of a later term outranks every order of an earlier term, even one that stems from a newer state.
+func TestController_neverStampsAStateWithAnEarlierTerm(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := newFakeLog(steadyState())
+		l.termDelay = time.Millisecond
+		n := newFakeNodes(l, steadyReports()...)
+		startController(t, "n2", l, n)
+		l.setLeader(true)
+		advanceClock(time.Second)
+		l.mu.Lock()
+		l.termOfNextSave = 10
+		l.mu.Unlock()
+		n.changeReport("n1", func(r *pgcluster.Report) { r.Process = pgcluster.ProcessCrashed })
+		advanceClock(time.Second)
+		orders := n.ordersSentTo("")
+		if len(orders) == 0 {
+			t.Error("no order was sent")
+		}
+		for _, o := range orders {
+			if o.Stamp.Term != 10 {
+				t.Errorf("stamp = %+v, want term 10", o.Stamp)
+			}
+		}
+	})
+}
+
 func TestController_actsOnACrashAtOnce(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -20,7 +20,8 @@ import (
 
 // fakeLog is an in-memory Raft log that also simulates leadership and the Raft group.
 type fakeLog struct {
-	leader chan bool
+	leader    chan bool
+	termDelay time.Duration // The duration of a call of Term, in which queued orders get sent.
 
 	mu               sync.Mutex
 	term             uint64
@@ -30,6 +31,7 @@ type fakeLog struct {
 	saved            map[uint64]failover.State
 	changed          chan struct{}
 	concurrentChange func(*failover.State) // Applied as another writer's change before the next Save.
+	termOfNextSave   uint64                // If higher than term, the node loses and regains leadership before the next Save.
 	transfers        []pgcluster.NodeID
 	servers          []failover.Server
 	changes          []failover.GroupChange
@@ -56,6 +58,7 @@ func (l *fakeLog) State() (failover.State, uint64) {
 func (l *fakeLog) Save(_ context.Context, base uint64, s failover.State) (uint64, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.term = max(l.term, l.termOfNextSave)
 	if f := l.concurrentChange; f != nil {
 		l.concurrentChange = nil
 		other := l.state
@@ -103,6 +106,7 @@ func (l *fakeLog) Barrier(context.Context) (uint64, error) {
 }
 
 func (l *fakeLog) Term() uint64 {
+	time.Sleep(l.termDelay)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.term

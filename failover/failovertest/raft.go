@@ -85,8 +85,12 @@ func (n *node) passRaftBarrier(term uint64, incarnation int) {
 	}
 }
 
-// applyCommitted updates n's replica to the committed state.
+// applyCommitted updates n's replica to the committed state. A former leader that applies an entry of a later term has seen
+// that term, and sends no more orders.
 func (n *node) applyCommitted() {
+	if n.index < n.c.raft.index && n.leading < n.c.raft.barrierTerm {
+		n.leading = 0
+	}
 	old := n.replica.Primary
 	n.replica, n.index = n.c.raft.state, n.c.raft.index
 	n.retargetPool(old, n.replica.Primary)
