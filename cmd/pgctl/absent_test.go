@@ -110,15 +110,8 @@ func TestAbsences(t *testing.T) {
 		"reclone_dry_run_discard": {args: []string{"reclone", "n3", "--dry-run", "--discard"}, change: addDiskUsage},
 		"reclone_dry_run_refused": {args: []string{"reclone", "n1", "--dry-run"}, code: exitFailed},
 		"reclone_dry_run_alone":   {args: []string{"reclone", "n3", "--dry-run"}, change: func(n *node) { n.leader = "" }, code: exitUnknown},
-		"reclone": {args: []string{"reclone", "n3"}, in: "y\n", change: func(n *node) {
-			addDiskUsage(n)
-			n.onRead = func(s *failover.State) { // The clone completes as soon as it is requested.
-				if s.Absent["n3"].Kind == failover.AbsenceReclone {
-					s.Absent = nil
-					s.History = append(s.History, failover.Event{At: wallTime.Add(time.Minute), Epoch: 4, Kind: "reclone ended", Node: "n3"})
-				}
-			}
-		}},
+		"reclone":                 {args: []string{"reclone", "n3"}, in: "y\n", change: endRecloneAtOnce("recloned from n1: requested")},
+		"reclone_interrupted":     {args: []string{"reclone", "n3", "-y"}, change: endRecloneAtOnce("cancelled: wrong node"), code: exitFailed},
 		"reclone_no_room": {args: []string{"reclone", "n3", "-y"}, code: exitFailed, change: func(n *node) {
 			addDiskUsage(n)
 			n.editReport("n3", func(r *pgcluster.Report) { r.Disks[0].Free = 5 << 30 })
@@ -171,5 +164,18 @@ func TestAudit(t *testing.T) {
 	got := pgctl(t.Context(), url, nil, "audit", "-n", "2", "--json")
 	if err := json.Unmarshal([]byte(got.out), &entries); err != nil || len(entries) != 2 || entries[1].Refused == "" {
 		t.Errorf("%v: %s", err, got.out)
+	}
+}
+
+// endRecloneAtOnce makes the reclone of n3 end for the given reason as soon as the reclone is requested.
+func endRecloneAtOnce(reason string) func(*node) {
+	return func(n *node) {
+		addDiskUsage(n)
+		n.onRead = func(s *failover.State) {
+			if s.Absent["n3"].Kind == failover.AbsenceReclone {
+				s.Absent = nil
+				s.History = append(s.History, failover.Event{At: wallTime.Add(time.Minute), Epoch: 4, Kind: "reclone ended", Node: "n3", Reason: reason})
+			}
+		}
 	}
 }

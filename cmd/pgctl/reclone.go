@@ -51,12 +51,19 @@ func (c *recloneCmd) Run(ctx context.Context, env *env) error {
 	if c.NoWait {
 		return env.print(a, fmt.Sprintf("%s is being recloned; run pgctl status to see the progress\n", id))
 	}
-	_, err = env.pollCluster(ctx, fmt.Sprintf("%s was streaming", id), func(now client.Cluster) (bool, string) {
+	return awaitReclone(ctx, env, id, a)
+}
+
+// awaitReclone waits until the reclone a has ended and the node is back in service. A cancellation is an error.
+func awaitReclone(ctx context.Context, env *env, id pgcluster.NodeID, a failover.Absence) error {
+	var end failover.Event
+	_, err := env.pollCluster(ctx, fmt.Sprintf("%s was streaming", id), func(now client.Cluster) (bool, string) {
 		n := findNode(now, id)
 		switch {
 		case n.Absent == nil:
 			// Either the reclone is over, or the responding node has not learned of it yet.
-			return hasEnded(ctx, env, id, a), fmt.Sprintf("%s has not received the change yet", now.SeenBy)
+			end = findAbsenceEnd(ctx, env, id, a)
+			return end.Kind != "", fmt.Sprintf("%s has not received the change yet", now.SeenBy)
 		case n.Sync == failover.SyncMember:
 			return false, fmt.Sprintf("commits may still depend on %s", id)
 		case n.Doing != nil && n.Doing.Error != "":
@@ -69,16 +76,23 @@ func (c *recloneCmd) Run(ctx context.Context, env *env) error {
 	if err != nil {
 		return err
 	}
+	if reason, cancelled := strings.CutPrefix(end.Reason, "cancelled: "); cancelled {
+		return fmt.Errorf("the reclone of %s was cancelled, so the node may still have its old data: %s", id, reason)
+	}
 	return awaitReturn(ctx, env, id, false)
 }
 
-// hasEnded reports whether the history records the end of the period a, in which the node is out of service. It returns
-// false if the history cannot be read.
-func hasEnded(ctx context.Context, env *env, id pgcluster.NodeID, a failover.Absence) bool {
+// findAbsenceEnd returns the event that records the end of the period a, in which the node is out of service. It returns
+// the zero Event if the history has no such event or cannot be read.
+func findAbsenceEnd(ctx context.Context, env *env, id pgcluster.NodeID, a failover.Absence) failover.Event {
 	events, err := env.reader.ClusterHistory(ctx, recentEvents)
-	return err == nil && slices.ContainsFunc(events, func(e failover.Event) bool {
+	i := slices.IndexFunc(events, func(e failover.Event) bool {
 		return e.Node == id && e.Kind == a.Kind.Ended() && !e.At.Before(a.Since)
 	})
+	if err != nil || i < 0 {
+		return failover.Event{}
+	}
+	return events[i]
 }
 
 // cancel cancels the node's reclone and, unless --no-wait is set, waits until the node is back in service.
