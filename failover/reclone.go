@@ -6,6 +6,9 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
+// neededForCommits is the reason why the controller cancels a reclone.
+const neededForCommits = "commits need the node, because too few other standbys can be synchronous"
+
 // finishReclones ends each reclone whose new copy streams from the primary, or whose cancellation the node has confirmed.
 // Report.Cloned is the ID of the last reclone that a node has completed or cancelled. The argument up is the primary's report.
 func (d *reconciler) finishReclones(up pgcluster.Report) {
@@ -13,7 +16,11 @@ func (d *reconciler) finishReclones(up pgcluster.Report) {
 		a := d.s.Absent[id]
 		r, ok := d.v.report(id, d.p)
 		switch {
-		case !ok || a.Kind != AbsenceReclone || r.Cloned < a.ID:
+		case !ok || a.Kind != AbsenceReclone:
+		case r.Cloned < a.ID:
+			if !a.Cancelled && d.isIrreplaceable(id) { // The reclone would wait forever, and the node could never be promoted.
+				d.cancelReclone(id, neededForCommits)
+			}
 		case a.Cancelled:
 			d.endAbsence(id, "cancelled: "+a.Reason)
 		case id == up.Node && r.Receiver.Streaming: // The node is the relay of a standby site.
@@ -22,6 +29,25 @@ func (d *reconciler) finishReclones(up pgcluster.Report) {
 			d.endAbsence(id, fmt.Sprintf("recloned from %s: %s", up.Node, a.Reason))
 		}
 	}
+}
+
+// isIrreplaceable reports whether the absent node id is in the open primary's sync set, and too few other nodes may take its place.
+func (d *snapshot) isIrreplaceable(id pgcluster.NodeID) bool {
+	others := 0
+	for _, m := range d.s.Members {
+		if m.ID != d.s.Primary.Node && d.s.mayJoinSyncSet(m.ID) {
+			others++
+		}
+	}
+	return d.s.Op == nil && d.s.Sync.Durable.Has(id) && others < min(d.s.Sync.Durable.K, d.s.K())
+}
+
+// cancelReclone cancels the reclone of node id and records the event. The absence lasts until the node confirms.
+func (d *draft) cancelReclone(id pgcluster.NodeID, reason string) {
+	a := d.s.Absent[id]
+	a.Cancelled, a.Reason = true, reason
+	d.s = d.s.setAbsence(id, a)
+	d.record(Event{At: d.v.Wall, Epoch: d.s.Primary.Epoch, Kind: "reclone cancelled", Node: id, Reason: reason})
 }
 
 // endReclonesForRestore ends all reclones when a restore is committed. The restore clones those nodes anyway, and its

@@ -42,3 +42,15 @@ func TestReclone_endsWhenARestoreIsCommitted(t *testing.T) {
 		t.Errorf("want a committed restore without absences, got the restore's epoch %d and absences %v", s.Restored, s.Absent)
 	}
 }
+
+// A new primary can take a node into its sync set although the node's reclone has not finished.
+func TestReclone_isCancelledIfTheNodeCannotLeaveTheSyncSet(t *testing.T) {
+	t.Parallel()
+	for _, isOnlyStandby := range []bool{false, true} {
+		s := steadyStateWith(withSyncSet(1, "n2"), withAbsence("n2", failover.Absence{Kind: failover.AbsenceReclone}))
+		s.Members[2].Witness = isOnlyStandby
+		if s, _ = failover.Decide(s, newView(primarySyncedToN2(), standby("n2")), policy); s.Absent["n2"].Cancelled != isOnlyStandby {
+			t.Errorf("only standby %t: absence = %v", isOnlyStandby, s.Absent["n2"])
+		}
+	}
+}

@@ -31,9 +31,8 @@ func CancelReclone(s State, v View, _ Policy, id pgcluster.NodeID, reason string
 	case a.Cancelled:
 		return s, nil
 	}
-	a.Cancelled, a.Reason = true, cmp.Or(reason, defaultReason)
-	d := newDraft(s.clone().setAbsence(id, a), v)
-	d.record(Event{At: v.Wall, Epoch: s.Primary.Epoch, Kind: "reclone cancelled", Node: id, Reason: a.Reason})
+	d := newDraft(s.clone(), v)
+	d.cancelReclone(id, cmp.Or(reason, defaultReason))
 	return d.s, nil
 }
 
@@ -56,6 +55,10 @@ func (d *request) refuseReclone(id pgcluster.NodeID, discard bool) error {
 		return &RefusedError{fmt.Sprintf("xpd on %s is unreachable: start xpd on that node first", id)}
 	case r.Role == pgcluster.RoleNone && !failing:
 		return &RefusedError{fmt.Sprintf("%s has no data and is cloned automatically", id)}
+	case d.s.IsStandbySite() && !d.s.Site.Source.Open && r.Role != pgcluster.RoleNone:
+		// A site switchover commits only after this site has recorded the closed primary, and relies on the copies that exist then.
+		return &RefusedError{fmt.Sprintf("site %s is unreachable or accepts no writes, so this site may need the data of %s to take over: "+
+			"try again when one of the sites accepts writes (pgctl site status)", d.s.Site.Peer.Name, id)}
 	case id != d.s.Upstream() && (!primaryReachable || !up.Running()):
 		return &RefusedError{fmt.Sprintf("the primary %s is unreachable or not running, so its data cannot be copied", d.s.Upstream())}
 	}

@@ -59,9 +59,8 @@ func (d *decision) beginTakeover(term uint64, phase Phase, reason string) {
 		}
 	}
 	for _, id := range d.s.absentNodes() {
-		if a := d.s.Absent[id]; a.Kind == AbsenceReclone && len(rule.Members) <= rule.K { // A reclone cannot finish while commits need the node.
-			a.Cancelled = true
-			d.s = d.s.setAbsence(id, a)
+		if a := d.s.Absent[id]; a.Kind == AbsenceReclone && !a.Cancelled && len(rule.Members) <= rule.K {
+			d.cancelReclone(id, neededForCommits)
 		}
 	}
 	d.s.Sync = Sync{Durable: rule, Seq: d.s.Sync.Seq + 1}
