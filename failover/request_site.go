@@ -113,37 +113,30 @@ func PromoteSite(s State, v View, p Policy, reason string) (State, error) {
 		return s, &RefusedError{plan.Refused}
 	}
 	d := newRequest(s.clone(), v, p)
+	timeline := d.firstUnusedTimeline()
 	reason = fmt.Sprintf("forced promotion of site %s: %s", s.Site.Name, cmp.Or(reason, defaultReason))
 	if s.IsStandbySite() {
 		d.beginTakeover(s.Site.Term+1, PhaseFence, reason)
 		d.s.Site.Unfenced = true
 	}
-	d.s.Site.MinTimeline = firstUnusedTimeline(s, v)
-	d.s.Site.LossBefore = d.s.Site.MinTimeline
+	d.s.Site.MinTimeline, d.s.Site.LossBefore = timeline, timeline
 	d.record(Event{At: v.Wall, Epoch: d.s.Op.Epoch, Kind: "data loss accepted", Reason: reason, Evidence: plan.Warnings})
 	return d.s, nil
 }
 
 // firstUnusedTimeline returns the timeline for a forced promotion, which must be above all timelines of the other site. The
 // lineage lacks the timeline of a forced promotion that this site has not followed, but LossBefore has that timeline.
-func firstUnusedTimeline(s State, v View) pgcluster.Timeline {
-	highest := max(s.Lineage.Current(), s.Site.LossBefore, newestArchivedTimeline(s, v))
-	for _, o := range v.Reports {
+func (d *snapshot) firstUnusedTimeline() pgcluster.Timeline {
+	_, reserved := d.latestPeerTerm()
+	highest := max(d.s.Lineage.Current(), d.s.Site.LossBefore, reserved, newestArchivedTimeline(d.s, d.v))
+	for _, o := range d.v.Reports {
 		highest = max(highest, o.Report.Position.Timeline)
 	}
-	knowsTerm := v.Site.Report.ActiveTerm(s) >= max(s.Site.Term, 1)
-	if knowsTerm {
-		highest = max(highest, v.Site.Report.LossBefore)
-	}
 	const step = timelineGap + 1
-	switch {
-	case !s.IsStandbySite() || s.Site.Source.Node != "":
-		return highest + step
-	case knowsTerm || s.Site.Handover != nil: // The other site may have forced its takeover since.
+	if d.s.IsStandbySite() && d.s.Site.Source.Node == "" { // The other site's takeover may have taken one step unnoticed.
 		return highest + 2*step
-	default: // Only another member has seen the promotion of the other site, which may have taken two steps.
-		return highest + 3*step
 	}
+	return highest + step
 }
 
 // RefuseInStandbySite returns a *RefusedError in a standby site, for a request that only the active site can serve.

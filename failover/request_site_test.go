@@ -40,6 +40,8 @@ func (f *siteFixture) request(name string) (failover.State, error) {
 		return failover.ForceFailover(s, v, policy, "", "")
 	case "restart":
 		return failover.Restart(s, v, policy, "", "")
+	case "reclone":
+		return failover.Reclone(s, v, policy, "n1", true, "")
 	default:
 		id := pgcluster.NodeID(strings.TrimPrefix(name, "add node "))
 		return failover.AddMember(s, v, policy, pgcluster.Member{ID: id, Host: "new", HTTPPort: 1, RaftPort: 2, PGPort: 3})
@@ -99,6 +101,8 @@ func TestSiteRequests(t *testing.T) {
 		{"local switchover", standbySite(), redirect},
 		{"forced failover", standbySite(), "no primary to replace"},
 		{"restart", standbySite(), ""},
+		{"reclone", standbySite(), ""},
+		{"reclone", standbySite().with(func(f *siteFixture) { f.s.Site.Source.Open = false }), "may need the data of n1"},
 		{"add node n4", standbySite(), ""},
 		{"add node w1", activeSite(), "unique across sites"},
 	} {
@@ -123,12 +127,24 @@ func TestPromoteSite_skipsTheTimelinesOfTheOtherSite(t *testing.T) {
 		{"following", standbySite(), 102},
 		{"after a forced promotion that is not in the lineage", standbySite().with(func(f *siteFixture) { f.s.Site.LossBefore = 203 }), 304},
 		{"the other site is being promoted", standbySite().with(deposed).with(func(f *siteFixture) { f.peer.LossBefore = 203 }), 405},
-		{"deposed without a report", standbySite().with(deposed).with(func(f *siteFixture) { f.v.Site.Report = nil }), 304},
 	} {
 		s, err := tt.site.request("promote")
 		if site := s.Site; err != nil || site.MinTimeline != tt.want || site.LossBefore != tt.want || site.Term != 2 || !site.Unfenced {
 			t.Errorf("%s: PromoteSite() = %+v, %v, want timeline %d in term 2, unfenced", tt.name, site, err, tt.want)
 		}
+	}
+}
+
+// The site is promoted again before it has followed the other site, and after its nodes have forgotten the other site's reports.
+func TestPromoteSite_skipsTheTimelineOfThePromotionThatDeposedTheSite(t *testing.T) {
+	t.Parallel()
+	f := activeSite()
+	f.v.Site = failover.SiteView{}
+	f.change("n3", func(r *pgcluster.Report) { r.Site.Term, r.Site.LossBefore = 2, 304 })
+	f.s, _ = failover.Decide(f.s, f.v, policy)
+	f.change("n3", func(r *pgcluster.Report) { r.Site = pgcluster.NodeSite{} })
+	if s, err := f.request("promote"); err != nil || s.Site.MinTimeline <= 404 {
+		t.Errorf("PromoteSite() = %+v, %v, want a timeline above 404", s.Site, err)
 	}
 }
 

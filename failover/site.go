@@ -81,7 +81,10 @@ func (s State) PeerMembers() []pgcluster.Member {
 
 // MemberOfAnySite is like Member, but also finds the nodes of the other site.
 func (s State) MemberOfAnySite(id pgcluster.NodeID) (pgcluster.Member, bool) {
-	return State{Members: slices.Concat(s.Members, s.PeerMembers())}.Member(id)
+	if m, ok := s.Member(id); ok {
+		return m, true
+	}
+	return State{Members: s.PeerMembers()}.Member(id)
 }
 
 // Writer returns the primary to which this site sends writes, and whether that primary accepts them. For a standby site,
@@ -138,8 +141,9 @@ func (d *decision) reconcileSites() bool {
 		return false
 	}
 	d.joinActiveSite()
-	if term := d.highestPeerTerm(); d.s.IsDeposed(term) {
+	if term, lossBefore := d.latestPeerTerm(); d.s.IsDeposed(term) {
 		d.becomeStandbySite(term)
+		d.s.Site.LossBefore = max(d.s.Site.LossBefore, lossBefore)
 		d.recordSiteEvent("site " + d.s.Site.Peer.Name + " was promoted, so this site stops accepting writes and becomes the standby site")
 	}
 	if peer, ok := d.peerReport(); ok {
@@ -152,13 +156,15 @@ func (d *decision) reconcileSites() bool {
 	return d.v.Site.Unchecked && len(d.s.PeerMembers()) > 0
 }
 
-// highestPeerTerm returns the highest term in which any member has seen the other site active.
-func (d *snapshot) highestPeerTerm() uint64 {
-	term := d.v.Site.Report.ActiveTerm(d.s)
-	for _, o := range d.v.Reports {
-		term = max(term, o.Report.Site.Term)
+// latestPeerTerm returns the highest term in which any member has seen the other site active, and that site's LossBefore.
+func (d *snapshot) latestPeerTerm() (term uint64, lossBefore pgcluster.Timeline) {
+	if term = d.v.Site.Report.ActiveTerm(d.s); term > 0 {
+		lossBefore = d.v.Site.Report.LossBefore
 	}
-	return term
+	for _, o := range d.v.Reports {
+		term, lossBefore = max(term, o.Report.Site.Term), max(lossBefore, o.Report.Site.LossBefore)
+	}
+	return term, lossBefore
 }
 
 // learnFromPeer applies a report of the other site. A report can come from a node with an outdated state.

@@ -60,6 +60,9 @@ type NodeSite struct {
 	Relays    uint64  `json:"relays,omitempty"`    // The epoch in which the other nodes can stream from this relay.
 	Sender    *Sender `json:"sender,omitempty"`    // On a primary, the walsender that serves the standby site.
 
+	// The highest timeline that the node has seen the other site reserve for a forced promotion.
+	LossBefore Timeline `json:"loss_before,omitempty"`
+
 	LastCommit time.Time `json:"last_commit,omitzero"` // The time of the last commit that a standby has replayed, by the primary's clock.
 	// The host's configuration that xpd cannot copy to another site, such as the names of its credentials.
 	Provides []string `json:"provides,omitempty"`

@@ -21,9 +21,10 @@ type siteLink struct {
 	cutUntil    []time.Duration // No message gets to the node until this time.
 
 	// The following fields are lost when xpd dies.
-	reports []receivedSiteReport
-	started time.Duration
-	term    uint64 // The highest term in which the node has seen the other site active.
+	reports    []receivedSiteReport
+	started    time.Duration
+	term       uint64             // The highest term in which the node has seen the other site active.
+	lossBefore pgcluster.Timeline // The highest value in the reports of those terms.
 }
 
 type receivedSiteReport struct {
@@ -34,7 +35,7 @@ type receivedSiteReport struct {
 
 func (n *node) resetSiteLink() {
 	clear(n.site.reports)
-	n.site.started, n.site.term = n.c.now, 0
+	n.site.started, n.site.term, n.site.lossBefore = n.c.now, 0, 0
 }
 
 // siteDelay returns a random latency for one message between the sites.
@@ -68,7 +69,10 @@ func (n *node) receiveSiteReport(from *node, r receivedSiteReport) {
 		return
 	}
 	r.at = n.clock()
-	n.site.reports[from.i], n.site.term = r, max(n.site.term, r.report.ActiveTerm(n.replica))
+	n.site.reports[from.i] = r
+	if term := r.report.ActiveTerm(n.replica); term > 0 {
+		n.site.term, n.site.lossBefore = max(n.site.term, term), max(n.site.lossBefore, r.report.LossBefore)
+	}
 	n.stopDeposedPrimary()
 }
 
@@ -104,7 +108,8 @@ func (n *node) reportSite(r *pgcluster.Report) {
 		return
 	}
 	at := n.lastSiteContact()
-	r.Site = pgcluster.NodeSite{Supported: true, Standby: n.site.standbyFlag, Term: n.site.term, Connected: at > 0 && n.clock()-at < failover.SiteSilence}
+	r.Site = pgcluster.NodeSite{Supported: true, Standby: n.site.standbyFlag, Term: n.site.term, LossBefore: n.site.lossBefore}
+	r.Site.Connected = at > 0 && n.clock()-at < failover.SiteSilence
 	if n.isRelay() && n.pg.serving {
 		r.Site.Relays = n.pg.slots
 	}

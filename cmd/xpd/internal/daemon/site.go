@@ -85,7 +85,8 @@ func followsSiteLoss(s failover.State) bool {
 
 // describeSite adds this node's knowledge about sites to its report.
 func (d *daemon) describeSite(site *pgcluster.NodeSite) {
-	site.Supported, site.Standby, site.Connected, site.Term = true, d.StandbySite, d.sites.link.IsConnected(), d.sites.link.Term()
+	site.Supported, site.Standby = true, d.StandbySite
+	d.sites.link.Describe(site)
 	if s, _ := d.raft.State(); s.Site != nil {
 		site.Provides = *d.sites.hostConfig.Load()
 	}

@@ -46,13 +46,14 @@ type Link struct {
 	Options
 	introduced chan []pgcluster.Member
 
-	mu        sync.Mutex
-	reports   map[pgcluster.NodeID]observation // a nil report means that all attempts have failed
-	checked   bool                             // one node has responded, or an attempt has failed for every node
-	term      uint64
-	lastError string
-	rival     string // see ReportRival
-	rivalAt   time.Time
+	mu         sync.Mutex
+	reports    map[pgcluster.NodeID]observation // a nil report means that all attempts have failed
+	checked    bool                             // one node has responded, or an attempt has failed for every node
+	term       uint64
+	lossBefore pgcluster.Timeline
+	lastError  string
+	rival      string // see ReportRival
+	rivalAt    time.Time
 }
 
 type observation struct {
@@ -189,7 +190,10 @@ func (l *Link) recordReport(id pgcluster.NodeID, r *failover.SiteReport, s failo
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.reports[id] = observation{r, time.Now()}
-	l.checked, l.lastError, l.term = true, "", max(l.term, r.ActiveTerm(s))
+	l.checked, l.lastError = true, ""
+	if term := r.ActiveTerm(s); term > 0 {
+		l.term, l.lossBefore = max(l.term, term), max(l.lossBefore, r.LossBefore)
+	}
 }
 
 // Term returns the highest term in which this node has seen the other site active.
@@ -197,6 +201,14 @@ func (l *Link) Term() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.term
+}
+
+// Describe adds this node's knowledge about the other site to the node's report.
+func (l *Link) Describe(site *pgcluster.NodeSite) {
+	site.Connected = l.IsConnected()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	site.Term, site.LossBefore = l.term, l.lossBefore
 }
 
 // View returns the observation of the other site, with times that count from origin.

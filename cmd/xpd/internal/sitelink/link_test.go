@@ -45,7 +45,7 @@ func TestLink_keepsTheNewestStateThroughAnOutage(t *testing.T) {
 			}
 			r := failover.SiteReport{SystemID: "1", Role: failover.SiteActive, Term: 1, Index: 5}
 			if m.ID == "current" {
-				r.Term, r.Index = 3, 9
+				r.Term, r.Index, r.LossBefore = 3, 9, 102
 			}
 			if in.After != r.Index {
 				r.Shared = &failover.SharedConfig{}
@@ -63,6 +63,10 @@ func TestLink_keepsTheNewestStateThroughAnOutage(t *testing.T) {
 		}
 		if v := l.View(time.Now()); v.Unchecked || v.Report.Index != 9 || v.Report.Shared == nil || v.Error != "no route" || l.Term() != 3 || l.IsConnected() {
 			t.Errorf("view %+v with report %+v and term %d", v, v.Report, l.Term())
+		}
+		var site pgcluster.NodeSite
+		if l.Describe(&site); site.Term != 3 || site.LossBefore != 102 {
+			t.Errorf("Describe() = %+v, want term 3 with timeline 102", site)
 		}
 	})
 }
