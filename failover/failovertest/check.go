@@ -304,7 +304,7 @@ func (c *cluster) isSyncSetComplete(s failover.State) bool {
 	case k == 0:
 		return otherZones <= size && size <= sameZone+otherZones
 	case otherZones < k:
-		return size == sameZone+otherZones
+		return size == max(sameZone+otherZones, k) // A former primary with the tag nosync stays if commits need it.
 	default:
 		return size == otherZones+min(sameZone, k-1)
 	}

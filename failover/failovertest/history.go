@@ -68,7 +68,7 @@ func Run(o Options) (Result, error) {
 	c.after(3*time.Second, c.injectNextFault)
 	c.runUntil(c.faultTime, func() bool { return false })
 	c.endFaults()
-	c.runUntil(c.faultTime+c.healTime, c.isRecovered)
+	c.awaitRecovery(c.isRecovered)
 	if c.err == nil && !c.isRecovered() {
 		c.fail("stuck: the cluster has not recovered %s after the last fault: %s", c.healTime, c.recoveryBlocker())
 	}
@@ -77,6 +77,16 @@ func Run(o Options) (Result, error) {
 	c.result.Epochs = c.raft.state.Primary.Epoch
 	c.result.Virtual = c.now
 	return c.result, c.err
+}
+
+// awaitRecovery runs until done returns true, or the time for the recovery is up. A trial of settings gets more time, because a
+// step of the leader's wall clock can delay the trial's timeouts.
+func (c *cluster) awaitRecovery(done func() bool) {
+	start := c.now
+	c.runUntil(start+c.healTime, done)
+	if c.activeSite().raft.state.Trial != nil {
+		c.runUntil(start+replacementHealTime, done)
+	}
 }
 
 // world is the part of a running simulation that all sites share.

@@ -125,11 +125,7 @@ func (c *cluster) requestSettingsChange() {
 		k = 1 + c.rng.IntN(3)
 	}
 	c.submitRequest("settings", func(s failover.State, v failover.View) (failover.State, error) {
-		var postgres map[string]string
-		if c.replacing != nil {
-			postgres = s.Settings.Postgres // Keep the wal_level that an upgrade needs.
-		}
-		return failover.Configure(s, v, c.policy, mode, k, postgres)
+		return failover.Configure(s, v, c.policy, mode, k, s.Settings.Postgres)
 	})
 }
 

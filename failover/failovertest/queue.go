@@ -12,7 +12,7 @@ type event struct {
 // cannot hold every time.
 const (
 	numberBits = 24
-	_          = uint(1<<(64-numberBits) - 1 - (max(faultTime+healTime, replacementFaultTime+replacementHealTime) + time.Minute))
+	_          = uint(1<<(64-numberBits) - 1 - (max(faultTime, replacementFaultTime, siteFaultTime) + replacementHealTime + time.Minute))
 )
 
 func (e *event) at() time.Duration { return time.Duration(e.key >> numberBits) }

@@ -55,7 +55,7 @@ func runTwoSites(o Options) (Result, error) {
 	a.runUntil(siteFaultTime, func() bool { return false })
 	a.endFaults()
 	b.endFaults()
-	a.runUntil(siteFaultTime+healTime, func() bool { return a.activeSite().siteRecoveryBlocker() == "" })
+	a.awaitRecovery(func() bool { return a.activeSite().siteRecoveryBlocker() == "" })
 	c := a.activeSite()
 	if blocker := c.siteRecoveryBlocker(); blocker != "" {
 		c.fail("stuck: the sites have not recovered %s after the last fault: %s", healTime, blocker)
@@ -127,12 +127,20 @@ func (c *cluster) rescueTakeover() {
 	s := c.raft.state
 	hasCandidate := slices.ContainsFunc(s.Members, func(m pgcluster.Member) bool {
 		p := &c.nodeOf(m.ID).pg
-		return !m.NoFailover && p.systemID != "" && len(p.wal) >= p.consistent
+		return !m.NoFailover && p.systemID != "" && len(p.wal) >= p.consistent && !c.site.hasReusedTimeline(p)
 	})
 	if isForcingTakeover(s) && !hasCandidate {
 		c.reachMilestone("forced takeover without data")
 		c.site.peer.requestSitePromotion()
 	}
+}
+
+// hasReusedTimeline reports whether p has WAL of a failed promotion, whose timeline number a later primary has used again.
+func (s *sitePair) hasReusedTimeline(p *postgres) bool {
+	return slices.ContainsFunc(p.wal, func(r *record) bool {
+		first := s.timelines[r.timeline]
+		return first != nil && !p.has(first)
+	})
 }
 
 // injectSiteFault injects a fault of the whole site c, or of the link between the sites.
