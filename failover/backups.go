@@ -297,7 +297,8 @@ func (x *scheduler) startDueJob() {
 	}
 	for i := range x.b.Plan.Repositories {
 		job := pgcluster.BackupJob{Kind: x.dueJob(i + 1), Repository: i + 1}
-		if !job.Kind.BacksUp() && x.needsRepair(i+1) {
+		suffices := job.Kind == pgcluster.JobFull || (job.Kind == pgcluster.JobIncremental && x.b.hasGapSinceBackup(i+1))
+		if !suffices && x.needsRepair(i+1) {
 			job.Kind, job.Reason = pgcluster.JobFull, repairReason
 		}
 		if job.Kind != "" && x.startJob(job) == "" {

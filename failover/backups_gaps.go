@@ -90,9 +90,7 @@ func (x *scheduler) recordChecks() {
 			continue
 		}
 		checks = append(checks, check)
-		_, good := x.b.Last(i+1, pgcluster.JobFull, pgcluster.JobIncremental)
-		gapRecorded := x.b.LastGap(i + 1).To.After(good.Began)
-		if check.Broken() && check.Missing.File != previous.Missing.File && !gapRecorded {
+		if check.Broken() && check.Missing.File != previous.Missing.File && !x.b.hasGapSinceBackup(i+1) {
 			x.recordEvent("WAL gap", node, fmt.Sprintf("%s: %s", location, explain.DescribeMissing(check.Missing)))
 		}
 	}
@@ -107,6 +105,12 @@ func (b Backups) lastCheck(repository int) pgcluster.ArchiveCheck {
 		}
 	}
 	return pgcluster.ArchiveCheck{}
+}
+
+// hasGapSinceBackup reports whether a gap that the nodes have reported explains missing WAL after a repository's last backup.
+func (b Backups) hasGapSinceBackup(repository int) bool {
+	_, good := b.Last(repository, pgcluster.JobFull, pgcluster.JobIncremental)
+	return b.LastGap(repository).To.After(good.Began)
 }
 
 // isBroken reports whether missing files prevent every backup in a repository from being recovered up to the present,

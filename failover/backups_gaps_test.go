@@ -9,7 +9,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// newBackedUpNight returns a cluster that has a backup in each of the repositories and no job due.
+// newBackedUpCluster returns a cluster that has a backup in each of the repositories and no job due.
 func newBackedUpCluster(t *testing.T, paths ...string) *backupCluster {
 	t.Helper()
 	n := newBackupCluster(t)
@@ -63,6 +63,21 @@ func TestAdvanceBackups_repairsMissingWAL(t *testing.T) {
 	n.advanceAndExpectJob(time.Second, "")
 	n.expectFindings("XPD-D055")
 	n.advanceAndExpectJob(time.Hour, "full n2")
+}
+
+// An incremental backup would end the warning, although the files on which that backup relies may be missing too.
+func TestAdvanceBackups_repairReplacesADueIncrementalBackup(t *testing.T) {
+	t.Parallel()
+	for wasDiscarded, want := range map[bool]string{false: "full n2", true: "incremental n2"} {
+		n := newBackedUpCluster(t, "/a")
+		n.nodes["n1"].Backups.Repositories[0].Check = pgcluster.ArchiveCheck{
+			Place: n.s.Backups.Plan.Repositories[0].Place(), At: n.wall, Missing: pgcluster.MissingWAL{File: "000000010000000000000007"},
+		}
+		if wasDiscarded {
+			n.nodes["n1"].Backups.Gap = pgcluster.Gap{From: n.wall, To: n.wall.Add(time.Second)}
+		}
+		n.advanceAndExpectJob(6*time.Hour, want)
+	}
 }
 
 func TestAdvanceBackups_repositoriesAreIndependent(t *testing.T) {

@@ -61,7 +61,7 @@ func TestRepository_returningMountIsRepaired(t *testing.T) {
 	b.must(os.Rename(mount, away))
 	emptied := time.Now()
 	b.pgctl("backup", "set", "-y", "--repository", mount)
-	b.awaitRun(pgcluster.JobIncremental, emptied)
+	b.awaitAnyBackup(emptied)
 	b.pgctl("pause", "-y")
 	b.awaitArchived(mount, b.switchWAL())
 	b.must(errors.Join(os.Rename(mount, mount+".hidden"), os.Rename(away, mount)))
@@ -154,6 +154,18 @@ func TestRepository_hangs(t *testing.T) {
 	b.pgctl("backup", "off", "-y")
 }
 
+// awaitAnyBackup waits for a successful backup to the first repository that began after the given time. The backup is a full
+// backup if an archive check has found missing WAL before a node has reported a gap, and otherwise incremental.
+func (b *bed) awaitAnyBackup(after time.Time) {
+	b.t.Helper()
+	backups := b.client().Backups()
+	b.await("backup", func() bool {
+		s, _ := backups.Status(b.timeoutContext())
+		_, good := s.Last(1, pgcluster.JobFull, pgcluster.JobIncremental)
+		return good.Began.After(after)
+	})
+}
+
 // The repository refuses one file permanently, because it has another file of that name.
 func TestRepository_refusesOneFile(t *testing.T) {
 	t.Parallel()
@@ -169,7 +181,7 @@ func TestRepository_refusesOneFile(t *testing.T) {
 	b.expect(1, []string{"backup", "list"}, refused)
 	b.overflowQueue()
 	b.pgctl("resume")
-	b.awaitRun(pgcluster.JobIncremental, began)
+	b.awaitAnyBackup(began)
 	b.expectRestored(b.writeApp(), "--latest")
 }
 
