@@ -50,6 +50,22 @@ func (d *draft) cancelReclone(id pgcluster.NodeID, reason string) {
 	d.record(Event{At: d.v.Wall, Epoch: d.s.Primary.Epoch, Kind: "reclone cancelled", Node: id, Reason: reason})
 }
 
+// recruitAfterCancelledReclones returns nodes whose reclone was cancelled to a takeover that has no other candidate. Such a node
+// normally confirms the cancellation through a follow order, which needs an upstream. A pledge also rules out a delayed reclone order.
+func (d *draft) recruitAfterCancelledReclones() {
+	for _, id := range d.s.absentNodes() {
+		a := d.s.Absent[id]
+		r, ok := d.v.report(id, d.p)
+		switch {
+		case !ok || !a.Cancelled:
+		case r.Recruited == d.s.Op.Epoch:
+			d.endAbsence(id, "cancelled: "+a.Reason)
+		case d.needsRecruitOrder(r):
+			d.order(pgcluster.Order{Node: id, Kind: pgcluster.OrderRecruit})
+		}
+	}
+}
+
 // endReclonesForRestore ends all reclones when a restore is committed. The restore clones those nodes anyway, and its
 // primary may need them as synchronous standbys.
 func (d *draft) endReclonesForRestore() {

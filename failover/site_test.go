@@ -174,6 +174,23 @@ func TestStep_takeoverCancelsTheRecloneOfANeededNode(t *testing.T) {
 	}
 }
 
+func TestStep_takeoverUsesANodeWithACancelledRecloneAsALastResort(t *testing.T) {
+	t.Parallel()
+	for _, cancelled := range []bool{false, true} {
+		f := forcedSite()
+		f.s.Op.Phase, f.v.PhaseSince = failover.PhaseRecruit, now-policy.PromoteWait
+		f.s.Absent = map[pgcluster.NodeID]failover.Absence{"n3": {Kind: failover.AbsenceReclone, ID: 5, Cancelled: cancelled}}
+		f.change("n1", withoutData)
+		f.change("n2", withoutData)
+		for range 2 {
+			f.s, _ = failover.Decide(f.s, f.v, policy)
+		}
+		if (f.s.Op.To == "n3") != cancelled {
+			t.Errorf("cancelled %t: operation = %+v", cancelled, f.s.Op)
+		}
+	}
+}
+
 func TestStep_standbySiteCopiesOnlyNewerSettings(t *testing.T) {
 	t.Parallel()
 	f := standbySite()

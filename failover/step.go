@@ -146,6 +146,9 @@ func (d *decision) recruit() {
 		d.promote()
 		return
 	}
+	if d.s.isTakingOver() && d.v.Now-d.v.PhaseSince >= d.p.PromoteWait {
+		d.recruitAfterCancelledReclones()
+	}
 	for _, m := range d.s.dataMembers() {
 		if !d.takesPartInRecruiting(m.ID) {
 			continue

@@ -93,7 +93,8 @@ type TakingOver struct {
 
 func (f TakingOver) String() string {
 	if f.Forced {
-		return fmt.Sprintf("this site is taking over from site %s, and is looking for the node with the most WAL", f.From)
+		return fmt.Sprintf("this site is taking over from site %s, and is looking for the node with the most WAL; "+
+			"if no node in service has usable data, return a node to service or run pgctl site promote in site %[1]s", f.From)
 	}
 	return fmt.Sprintf("this site is taking over from site %s, and needs a node with the WAL up to %s; if all such nodes are lost, run pgctl site promote in site %[1]s", f.From, f.Floor)
 }
