@@ -106,7 +106,7 @@ func (l *fakeLog) Barrier(context.Context) (uint64, error) {
 }
 
 func (l *fakeLog) Term() uint64 {
-	time.Sleep(l.termDelay)
+	<-time.After(l.termDelay)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.term
