@@ -179,6 +179,7 @@ simulate: gotestsum ## run the deterministic simulation of the cluster's control
 
 .PHONY: faults
 faults: deps build gotestsum ## inject faults into real processes and, as root, hosts under load; prints one line per fault; logs in bin/tests/faults/; options: RUN=pattern
+	@scripts/install-deps.sh faults
 	@scripts/test.sh faults
 
 .PHONY: sites

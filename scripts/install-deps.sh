@@ -14,7 +14,8 @@
 #   backups     pgBackRest, the AWS CLI and the packages of extensions
 #   extensions  pg_cron, PostGIS and, if this Debian release has it, pgvector
 #   soak        pgBackRest and PgBouncer
-#   compat      pgBackRest, and PostgreSQL 15, which all releases support
+#   faults      PgBouncer
+#   compat      pgBackRest, PgBouncer, and PostgreSQL 15, which all releases support
 #   cluster     the packages of test, sdks, endpoints, compat and patroni, Chromium, Ansible and ansible-lint
 #   clickhouse  the ClickHouse server, without a service, if this Debian release has one
 #   patroni     Patroni and etcd, without services
@@ -169,7 +170,7 @@ missing_packages() {
     command -v javac >/dev/null || echo default-jdk-headless
     [[ -f /usr/share/java/gson.jar ]] || echo libgoogle-gson-java
   fi
-  if is_for test endpoints cluster soak; then
+  if is_for faults compat test endpoints cluster soak; then
     [[ -x /usr/sbin/pgbouncer ]] || echo pgbouncer
   fi
   if is_for test endpoints cluster; then
