@@ -10,6 +10,7 @@ import (
 const neededForCommits = "commits need the node, because too few other standbys can be synchronous"
 
 // finishReclones ends each reclone whose new copy streams from the primary, or whose cancellation the node has confirmed.
+// It cancels a reclone whose node cannot leave the sync set.
 // Report.Cloned is the ID of the last reclone that a node has completed or cancelled. The argument up is the primary's report.
 func (d *reconciler) finishReclones(up pgcluster.Report) {
 	for _, id := range d.s.absentNodes() {

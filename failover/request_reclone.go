@@ -12,7 +12,7 @@ import (
 // Reclone replaces the data of standby id with a copy of the primary's data. The node gets the order once it has left
 // the sync set, and returns to normal operation when it streams again. The old data is deleted once the copy streams
 // or, with discard, before the copy starts. It returns a *RefusedError for the primary, if too few other nodes stream,
-// and if the copy would not fit.
+// if the copy would not fit, and in a standby site while the active site accepts no writes.
 func Reclone(s State, v View, p Policy, id pgcluster.NodeID, discard bool, reason string) (State, error) {
 	d := newRequest(s, v, p)
 	if err := d.refuseReclone(id, discard); err != nil {
