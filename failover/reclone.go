@@ -9,6 +9,9 @@ import (
 // neededForCommits is the reason why the controller cancels a reclone.
 const neededForCommits = "commits need the node, because too few other standbys can be synchronous"
 
+// cancelledPrefix starts the reason of the event that ends a cancelled reclone. pgctl looks for this text, so it must not change.
+const cancelledPrefix = "cancelled: "
+
 // finishReclones ends each reclone whose new copy streams from the primary, or whose cancellation the node has confirmed.
 // It cancels a reclone whose node cannot leave the sync set.
 // Report.Cloned is the ID of the last reclone that a node has completed or cancelled. The argument up is the primary's report.
@@ -23,7 +26,7 @@ func (d *reconciler) finishReclones(up pgcluster.Report) {
 				d.cancelReclone(id, neededForCommits)
 			}
 		case a.Cancelled:
-			d.endAbsence(id, "cancelled: "+a.Reason)
+			d.endAbsence(id, cancelledPrefix+a.Reason)
 		case id == up.Node && r.Receiver.Streaming: // The node is the relay of a standby site.
 			d.endAbsence(id, fmt.Sprintf("recloned from %s: %s", r.Receiver.Upstream, a.Reason))
 		case d.isCaughtUpInEpoch(up, id, d.epoch()):
@@ -60,7 +63,7 @@ func (d *draft) recruitAfterCancelledReclones() {
 		switch {
 		case !ok || !a.Cancelled:
 		case r.Recruited == d.s.Op.Epoch:
-			d.endAbsence(id, "cancelled: "+a.Reason)
+			d.endAbsence(id, cancelledPrefix+a.Reason)
 		case d.needsRecruitOrder(r):
 			d.order(pgcluster.Order{Node: id, Kind: pgcluster.OrderRecruit})
 		}
