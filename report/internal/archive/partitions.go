@@ -51,6 +51,12 @@ SELECT coalesce(
 		WHERE tgrelid = 'event'::regclass AND tgfoid::regproc::text NOT IN ('touch', 'log_change', 'send_out', 'redirect_event')),
 	'')`
 
+func canAlterPartitions(ctx context.Context, tx pgx.Tx) (bool, error) {
+	var obstacle string
+	err := tx.QueryRow(ctx, obstacleSQL).Scan(&obstacle)
+	return err == nil && obstacle == "", err
+}
+
 // alterPartitions runs change in a transaction, unless obstacleSQL finds an obstacle or a lock is not available. It reports
 // whether the change was committed.
 func alterPartitions(ctx context.Context, db pgtx.Writer, change pgtx.Func) (done bool, err error) {
@@ -58,13 +64,15 @@ func alterPartitions(ctx context.Context, db pgtx.Writer, change pgtx.Func) (don
 	// PUBLICATION, and the timeout exceeds deadlock_timeout, after which PostgreSQL cancels an autovacuum that is in the way.
 	const lockSQL = `SET LOCAL lock_timeout = '20s'; SELECT pg_advisory_xact_lock(` + dblock.Imports + `);
 SET LOCAL lock_timeout = '3s'; LOCK TABLE ONLY event IN SHARE UPDATE EXCLUSIVE MODE`
-	err = pgtx.Write(ctx, db, func(ctx context.Context, tx pgx.Tx) error {
+	err = pgtx.Write(ctx, db, func(ctx context.Context, tx pgx.Tx) (err error) {
+		// An obstacle can last for months. Without this first check, every attempt would cancel autovacuum, which would never finish.
+		if done, err = canAlterPartitions(ctx, tx); !done {
+			return err
+		}
 		if _, err := tx.Exec(ctx, lockSQL); err != nil {
 			return err
 		}
-		var obstacle string
-		err := tx.QueryRow(ctx, obstacleSQL).Scan(&obstacle)
-		if done = err == nil && obstacle == ""; !done {
+		if done, err = canAlterPartitions(ctx, tx); !done {
 			return err
 		}
 		return change(ctx, tx)
@@ -124,13 +132,18 @@ func findEmptyPartitions(ctx context.Context, tx pgx.Tx) (empty []months.Partiti
 }
 
 // dropPartition drops a partition, whose name is quoted. It truncates the table event, from which the other partitions inherit.
-// Requests queue behind the wait for the lock, so the timeout is short.
+// The first lock blocks no request, and cancels the autovacuum that follows the removal of the events. Requests queue behind
+// the wait for the second lock, so that timeout is short.
 func dropPartition(ctx context.Context, tx pgx.Tx, name string) error {
-	sql := `DROP TABLE IF EXISTS ` + name
+	var exists bool // Another node may have dropped the partition.
+	if err := tx.QueryRow(ctx, `SELECT to_regclass($1) IS NOT NULL`, name).Scan(&exists); err != nil || !exists {
+		return err
+	}
+	sql := `DROP TABLE ` + name
 	if name == "event" {
 		sql = `TRUNCATE ONLY event`
 	}
-	_, err := tx.Exec(ctx, `SET LOCAL lock_timeout = '100ms'; `+sql)
+	_, err := tx.Exec(ctx, `LOCK TABLE ONLY `+name+` IN SHARE UPDATE EXCLUSIVE MODE; SET LOCAL lock_timeout = '100ms'; `+sql)
 	return err
 }
 

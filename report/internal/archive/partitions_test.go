@@ -6,10 +6,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgxpool"
+
 	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/migrations"
 	"github.com/xpd-platform/xpd/report/months"
 )
+
+const insertEventsSQL = `INSERT INTO event_intake (id, unit_key, type, occurred_at, received_at)
+SELECT gen_random_uuid(), gen_random_uuid(), 'view', now(), now() FROM generate_series(1, 3000)`
 
 func TestNextPartition(t *testing.T) {
 	t.Parallel()
@@ -61,9 +66,7 @@ func TestPartitioner(t *testing.T) {
 		}
 		return r
 	}
-	const insert = `INSERT INTO event_intake (id, unit_key, type, occurred_at, received_at)
-SELECT gen_random_uuid(), gen_random_uuid(), 'view', now(), now() FROM generate_series(1, 3000)`
-	step(insert, "event")
+	step(insertEventsSQL, "event")
 	older = nil
 	if r := step(`CREATE PUBLICATION upgrade FOR TABLE ONLY event`, "event"); r.PartitioningPaused != "the table event is part of the publication upgrade" {
 		t.Errorf("the reason is %q", r.PartitioningPaused)
@@ -71,7 +74,7 @@ SELECT gen_random_uuid(), gen_random_uuid(), 'view', now(), now() FROM generate_
 	step(`DROP PUBLICATION upgrade; CREATE TABLE own_label (id uuid REFERENCES event)`, "event")
 	step(`DROP TABLE own_label; CREATE VIEW own AS SELECT * FROM event`, "event event_2026_12")
 	now = now.AddDate(0, 1, 0)
-	step(insert, "event event_2026_12 event_2027_01")
+	step(insertEventsSQL, "event event_2026_12 event_2027_01")
 	var viaView, statistics int
 	err := pool.QueryRow(ctx, `SELECT (SELECT count(*) FROM own), (SELECT count(*) FROM pg_stats WHERE tablename = 'event' AND inherited)`).Scan(&viaView, &statistics)
 	if err != nil || viaView != 6000 || statistics == 0 {
@@ -94,5 +97,63 @@ SELECT gen_random_uuid(), gen_random_uuid(), 'view', now(), now() FROM generate_
 	}
 	if r := step(``, "event event_2027_01"); r.Partitions[0].Bytes > 100_000 {
 		t.Errorf("the empty table event still has %d bytes", r.Partitions[0].Bytes)
+	}
+}
+
+// vacuumsSQL selects the autovacuum workers that hold a lock on the table $1.
+const vacuumsSQL = ` FROM pg_stat_progress_vacuum WHERE relid = $1::text::regclass`
+
+// startSlowAutovacuum starts a server, runs setup, and returns once autovacuum works on table, which must be the current
+// partition. The table has only dead rows, and the vacuum takes minutes unless PostgreSQL cancels the worker.
+func startSlowAutovacuum(t *testing.T, setup, table string) (*pgtest.Cluster, pgtest.DB) {
+	t.Helper()
+	server := pgtest.NewCluster(t, 1)
+	pool, err := pgxpool.New(t.Context(), server.DSN(0))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(pool.Close)
+	if err := migrations.Apply(t.Context(), pool.Config().ConnConfig); err != nil {
+		t.Fatal(err)
+	}
+	server.Exec(0, setup)
+	server.Exec(0, `ALTER TABLE `+table+` SET (fillfactor = 10, autovacuum_vacuum_cost_delay = 100, autovacuum_vacuum_cost_limit = 1);
+`+insertEventsSQL+`; DELETE FROM event`)
+	server.Exec(0, `ALTER SYSTEM SET autovacuum_naptime = 1`)
+	server.Exec(0, `SELECT pg_reload_conf()`)
+	server.WaitUntil(0, `SELECT count(*) = 1`+vacuumsSQL, table)
+	return server, pgtest.DB{Pool: pool}
+}
+
+func TestReclaim_cancelsAutovacuum(t *testing.T) {
+	t.Parallel()
+	server, db := startSlowAutovacuum(t, `SELECT start_event_partition('event_1')`, "event_1")
+	server.Exec(0, `SELECT start_event_partition('event_2')`)
+	if got, err := (Archive{DB: db}).Reclaim(t.Context()); err != nil || got.Bytes == 0 || got.PendingBytes != 0 {
+		t.Errorf("Reclaim() = %+v, %v, want the empty partition dropped", got, err)
+	}
+}
+
+func TestPartitioner_letsAutovacuumFinishWhilePaused(t *testing.T) {
+	t.Parallel()
+	_, db := startSlowAutovacuum(t, `CREATE TABLE own_label (id uuid REFERENCES event)`, "event")
+	worker := func() (pid int) {
+		t.Helper()
+		if err := db.Pool.QueryRow(t.Context(), `SELECT coalesce(min(pid), 0)`+vacuumsSQL, "event").Scan(&pid); err != nil {
+			t.Fatal(err)
+		}
+		return pid
+	}
+	p := &Partitioner{
+		Archive:    Archive{DB: db, Now: time.Now},
+		OlderNodes: func(context.Context) ([]string, error) { return nil, nil },
+		Logger:     slog.New(slog.DiscardHandler), MinBytes: 1,
+	}
+	before := worker()
+	if err := p.Step(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if after := worker(); after != before {
+		t.Errorf("the autovacuum worker is process %d after the step, want %d", after, before)
 	}
 }

@@ -2,9 +2,6 @@ SELECT rel::text, coalesce(pg_total_relation_size(rel), 0), is_current FROM even
 
 SELECT (SELECT coalesce(sum(events), 0) FROM moved_month), pg_stat_get_last_analyze_time('event'::regclass) > now() - interval '1 day' IS TRUE;
 
-SET LOCAL lock_timeout = '20s'; SELECT pg_advisory_xact_lock(7300128432);
-SET LOCAL lock_timeout = '3s'; LOCK TABLE ONLY event IN SHARE UPDATE EXCLUSIVE MODE;
-
 SELECT coalesce(
     (SELECT 'the table event is part of the publication ' || min(pubname) FROM pg_publication_tables
     WHERE schemaname = current_schema() AND tablename IN (SELECT rel::text FROM event_partition)),
@@ -12,6 +9,9 @@ SELECT coalesce(
     FROM pg_trigger LEFT JOIN pg_constraint c ON c.oid = tgconstraint
     WHERE tgrelid = 'event'::regclass AND tgfoid::regproc::text NOT IN ('touch', 'log_change', 'send_out', 'redirect_event')),
     '');
+
+SET LOCAL lock_timeout = '20s'; SELECT pg_advisory_xact_lock(7300128432);
+SET LOCAL lock_timeout = '3s'; LOCK TABLE ONLY event IN SHARE UPDATE EXCLUSIVE MODE;
 
 SELECT start_event_partition($1) WHERE to_regclass($1) IS NULL;
 
@@ -32,6 +32,8 @@ SELECT months, deleted_before, waiting_for, revision FROM event_retention;
 
 SELECT EXISTS (SELECT FROM ONLY event_2026_01);
 
-SET LOCAL lock_timeout = '100ms'; DROP TABLE IF EXISTS event_2026_01;
+SELECT to_regclass($1) IS NOT NULL;
+
+  LOCK TABLE ONLY event_2026_01 IN SHARE UPDATE EXCLUSIVE MODE; SET LOCAL lock_timeout = '100ms'; DROP TABLE event_2026_01;
 
 UPDATE event_retention SET deleted_before = $1 WHERE months = $2 AND revision = $3;
