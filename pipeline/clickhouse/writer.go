@@ -3,6 +3,7 @@ package clickhouse
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -13,8 +14,9 @@ type writer struct {
 	*Client
 
 	sink           pipeline.Sink
-	lastEraseCheck time.Time // when the writer last checked for users to erase
-	createdTables  bool      // a table was missing on open, and nothing has been written since
+	lastEraseCheck time.Time       // when the writer last checked for users to erase
+	createdTables  bool            // a table was missing on open, and nothing has been written since
+	foundOffset    *pipeline.Place // the offset that Has has found since the last batch
 
 	warning string // set if ClickHouse refused to sync inserts to disk
 }
@@ -97,6 +99,9 @@ func (w *writer) Has(ctx context.Context, at pipeline.Place) (bool, error) {
 	const checks, pause = 3, 500 * time.Millisecond
 	for check := 1; ; check++ {
 		if has, err := w.hasOffset(ctx, at); err != nil || has || check == checks {
+			if has {
+				w.foundOffset = &at
+			}
 			return has, err
 		}
 		select {
@@ -137,7 +142,7 @@ func (w *writer) Write(ctx context.Context, b pipeline.Batch) error {
 		rows[r.Table.Name] = appendValue(encoded, now.UnixMicro(), false)
 	}
 	if !b.Whole {
-		if err := w.insertOffset(ctx, b, now); err != nil {
+		if err := w.advanceOffset(ctx, b, now); err != nil {
 			return err
 		}
 	}
@@ -151,6 +156,17 @@ func (w *writer) Write(ctx context.Context, b pipeline.Batch) error {
 	}
 	if !b.Whole {
 		return nil
+	}
+	return w.advanceOffset(ctx, b, now)
+}
+
+// advanceOffset records the offset of b. It fails if the destination was emptied since Has, because a new offset would hide the loss.
+func (w *writer) advanceOffset(ctx context.Context, b pipeline.Batch, now time.Time) error {
+	if w.foundOffset != nil {
+		if has, err := w.Has(ctx, *w.foundOffset); !has {
+			return cmp.Or(err, errors.New("the destination was emptied during a batch, so xpd will send all rows again"))
+		}
+		w.foundOffset = nil
 	}
 	return w.insertOffset(ctx, b, now)
 }

@@ -10,6 +10,7 @@ package parquet
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -37,6 +38,7 @@ type writer struct {
 	sink         pipeline.Sink
 	store        store
 	wroteSchemas bool // every table has its empty schema file
+	foundMarker  bool // Has has found the marker file since the last batch
 }
 
 // Open checks that files can be written at the sink's address, and leaves none there.
@@ -72,7 +74,7 @@ func (w *writer) Write(ctx context.Context, b pipeline.Batch) error {
 		}
 	}
 	w.wroteSchemas = true
-	if err := w.checkGeneration(ctx, b.Through.Generation); err != nil {
+	if err := w.checkMarker(ctx, b.Through.Generation); err != nil {
 		return err
 	}
 	marker, err := json.Marshal(struct {
@@ -87,10 +89,15 @@ func (w *writer) Write(ctx context.Context, b pipeline.Batch) error {
 	return w.store.put(ctx, markerFile, append(marker, '\n'))
 }
 
-// checkGeneration returns an error if the marker file has a later generation. Readers select rows by the marker, so a site that
-// another site has replaced must not move the marker back to its own history.
-func (w *writer) checkGeneration(ctx context.Context, generation int64) error {
+// checkMarker returns an error if the marker file has a later generation. Readers select rows by the marker, so a site that
+// another site has replaced must not move the marker back to its own history. It also returns an error if the marker has
+// disappeared since Has, because a new marker would hide the loss.
+func (w *writer) checkMarker(ctx context.Context, generation int64) error {
 	text, err := w.store.get(ctx, markerFile)
+	if err == nil && text == nil && w.foundMarker {
+		return errors.New("the destination was emptied during a batch, so xpd will send all rows again")
+	}
+	w.foundMarker = false
 	var marker pipeline.Place
 	if err == nil && json.Unmarshal(text, &marker) == nil && marker.Generation > generation {
 		return fmt.Errorf("%s has generation %d, which is later than this cluster's generation %d: another site or cluster has written to this destination; "+
@@ -105,7 +112,8 @@ func (w *writer) checkGeneration(ctx context.Context, generation int64) error {
 func (w *writer) Has(ctx context.Context, at pipeline.Place) (bool, error) {
 	text, err := w.store.get(ctx, markerFile)
 	var marker pipeline.Place
-	return err == nil && json.Unmarshal(text, &marker) == nil && marker.Generation == at.Generation, err
+	w.foundMarker = err == nil && json.Unmarshal(text, &marker) == nil && marker.Generation == at.Generation
+	return w.foundMarker, err
 }
 
 func (w *writer) writeFile(ctx context.Context, t *pipeline.Table, day time.Time, name string, records []pipeline.Record) error {

@@ -97,6 +97,25 @@ func TestHas(t *testing.T) {
 	}
 }
 
+func TestWrite_doesNotHideALossAfterTheCheck(t *testing.T) {
+	t.Parallel()
+	dir, b := t.TempDir(), readback.Batch(readback.Events(0, 1)...)
+	w := openWriter(t, dir)
+	writeBatches(t, w, b)
+	if has, err := pipeline.Has(t.Context(), w, b.Through); err != nil || !has {
+		t.Fatalf("Has() = %t, %v", has, err)
+	}
+	if os.RemoveAll(dir) != nil || os.Mkdir(dir, 0o700) != nil {
+		t.Fatal("cannot empty the directory")
+	}
+	writeErr := w.Write(t.Context(), b)
+	w = openWriter(t, dir)
+	if has, err := pipeline.Has(t.Context(), w, b.Through); writeErr == nil || err != nil || has {
+		t.Errorf("after the loss, Write() = %v, and Has() = %t, %v", writeErr, has, err)
+	}
+	writeBatches(t, w, b)
+}
+
 func TestWrite_layout(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

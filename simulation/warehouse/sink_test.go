@@ -281,6 +281,23 @@ func TestHas(t *testing.T) {
 	}
 }
 
+func TestWrite_doesNotHideALossAfterTheCheck(t *testing.T) {
+	t.Parallel()
+	server, first := clickhousetest.Start(t), batch(7, 5)
+	w := open(t, server.URL("emptied"))
+	must(t, w.Write(t.Context(), first))
+	if has, err := pipeline.Has(t.Context(), w, first.Through); err != nil || !has {
+		t.Fatalf("Has() = %t, %v", has, err)
+	}
+	must(t, server.Client("emptied").Exec(t.Context(), `TRUNCATE TABLE emptied.places`))
+	writeErr := w.Write(t.Context(), batch(7, 6))
+	w = open(t, server.URL("emptied"))
+	if has, err := pipeline.Has(t.Context(), w, first.Through); writeErr == nil || err != nil || has {
+		t.Errorf("after the loss, Write() = %v, and Has() = %t, %v", writeErr, has, err)
+	}
+	must(t, w.Write(t.Context(), batch(7, 6)))
+}
+
 func TestSession_waitsUntilItIsFree(t *testing.T) {
 	t.Parallel()
 	session, end, err := clickhousetest.Start(t).Client("default").Session(t.Context())
