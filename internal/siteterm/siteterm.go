@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"unicode"
 )
 
 // Header is the name of the request and response header.
@@ -23,9 +24,11 @@ type Term struct {
 }
 
 // Read returns the term in h, or the zero value if the header is missing or malformed.
-func Read(h http.Header) Term {
-	pair, text, found := strings.Cut(h.Get(Header), "/")
-	if !found {
+func Read(h http.Header) Term { return parseTerm(h.Get(Header)) }
+
+func parseTerm(value string) Term {
+	pair, text, found := strings.Cut(value, "/")
+	if !found || strings.ContainsFunc(pair, unicode.IsControl) {
 		return Term{}
 	}
 	number, err := strconv.ParseUint(text, 10, 64)
@@ -36,7 +39,9 @@ func Read(h http.Header) Term {
 }
 
 // Write stores t in h.
-func (t Term) Write(h http.Header) { h.Set(Header, t.Pair+"/"+strconv.FormatUint(t.Number, 10)) }
+func (t Term) Write(h http.Header) { h.Set(Header, t.String()) }
+
+func (t Term) String() string { return t.Pair + "/" + strconv.FormatUint(t.Number, 10) }
 
 // Supersedes reports whether t is a later term of the same pair of sites.
 func (t Term) Supersedes(other Term) bool { return t.Pair == other.Pair && t.Number > other.Number }
@@ -59,22 +64,4 @@ func (t *Tracker) Stamp(request http.Header) {
 	if known := t.newest.Load(); known != nil {
 		known.Write(request)
 	}
-}
-
-// Transport shares one Tracker among all users of an http.Transport.
-type Transport struct {
-	*http.Transport
-
-	tracker Tracker
-}
-
-// RoundTrip implements http.RoundTripper.
-func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
-	r = r.Clone(r.Context())
-	t.tracker.Stamp(r.Header)
-	resp, err := t.Transport.RoundTrip(r)
-	if err == nil {
-		t.tracker.Observe(resp.Header)
-	}
-	return resp, err
 }

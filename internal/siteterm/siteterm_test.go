@@ -1,8 +1,11 @@
 package siteterm
 
 import (
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"testing"
 )
 
@@ -13,7 +16,11 @@ func TestTransport_repeatsNewestTerm(t *testing.T) {
 		w.Header().Set("Received", r.Header.Get(Header))
 	}))
 	defer node.Close()
-	c := &http.Client{Transport: &Transport{Transport: &http.Transport{}}}
+	damaged := filepath.Join(t.TempDir(), "site-term")
+	if err := os.WriteFile(damaged, []byte("a\x00/1\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c := &http.Client{Transport: NewTransport(&http.Transport{}, damaged, slog.New(slog.DiscardHandler))}
 	defer c.CloseIdleConnections()
 	for i, step := range []struct{ request, response string }{
 		{"", "a/9"}, {"a/9", "a/10"}, {"a/10", "a/9"}, {"a/10", ""}, {"a/10", "b/x"}, {"a/10", "b/1"}, {"b/1", ""},

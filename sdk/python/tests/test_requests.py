@@ -130,6 +130,16 @@ class FailoverTest(TestCase):
         run(session.post(Request("/v1/treatments", lambda: b"{}", LONG_TIMEOUT, hedge_delay=LONG_TIMEOUT)))
         self.assertEqual(replaced.received_site_term, "a/2")
 
+    def test_forked_process_inherits_the_site_term(self) -> None:
+        server = self.serve()
+        server.site_term = "a/2"
+        client = self.connect(server.url)
+        client.treatment("ann", "button")
+        with mock.patch("xpd._base_client.identify_process"):
+            client.treatment("ann", "button")
+            client.close()
+        self.assertEqual(server.received_site_term, "a/2")
+
     def test_hung_address_is_hedged(self) -> None:
         for hung in (self.serve(self.hang).url, "https://" + self.bind_port(listen=True)):  # The second hangs in the TLS handshake.
             self.assertEqual(self.connect(hung, self.serve().url).treatment("ann", "button").key, "green")

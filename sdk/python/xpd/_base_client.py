@@ -176,7 +176,7 @@ class BaseClient:
             session = self._create_session()
             if self._sessions.setdefault(process, session) is session:
                 for ancestor in list(self._sessions.values()):
-                    session.inherit_queues(ancestor)
+                    session.inherit_state(ancestor)
         return self._sessions[process]
 
     def _create_session(self) -> Session:

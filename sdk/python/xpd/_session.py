@@ -48,8 +48,8 @@ class Session:
         self._is_uwsgi_master = uwsgi.is_master()
         self._settings = settings
         self._process = identify_process()
-        site_term = SiteTerm()
-        self._pools = [Pool(address, settings.tls, site_term) for address in settings.addresses]
+        self._site_term = SiteTerm()
+        self._pools = [Pool(address, settings.tls, self._site_term) for address in settings.addresses]
         self._lock = threading.RLock()
         self._last_stamp = 0  # in microseconds
         self._exposed = ExposureCache()
@@ -59,8 +59,9 @@ class Session:
         if "multiprocessing.util" in sys.modules:  # A multiprocessing child runs these finalizers, but no atexit handlers.
             sys.modules["multiprocessing.util"].Finalize(self, _close_at_exit, args=(weakref.ref(self),), exitpriority=0)
 
-    def inherit_queues(self, ancestor: "Session") -> None:
-        """Take over what uWSGI's master could not send, because the master never tries again. xpd ignores the duplicates."""
+    def inherit_state(self, ancestor: "Session") -> None:
+        """Take over the site term, and what uWSGI's master could not send, because the master never tries again. xpd ignores the duplicates."""
+        self._site_term.observe(ancestor._site_term.header)
         if ancestor is not self and ancestor._is_uwsgi_master:
             self.events.add_all(ancestor.events)
             self.exposures.add_all(ancestor.exposures)

@@ -12,6 +12,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"path/filepath"
 	"sync/atomic"
 	"time"
 
@@ -111,7 +112,8 @@ func Run(ctx context.Context, o Options) error {
 
 func newEdge(o Options) (_ *edge, err error) {
 	e := &edge{Options: o}
-	transport := &siteterm.Transport{Transport: o.Cluster.Transport()} // Forwarded requests must also avoid a replaced site.
+	// The forwarder shares the transport, because forwarded requests must also avoid a replaced site.
+	transport := siteterm.NewTransport(o.Cluster.Transport(), filepath.Join(o.Dir, "site-term"), o.Logger)
 	clientOptions := client.Options{HTTP: &http.Client{Transport: transport}, Exposures: cachedExposures}
 	if e.cluster, err = o.Cluster.ClientWith(o.Cluster.Servers, clientOptions); err != nil {
 		return nil, o.Cluster.Explain(err)
