@@ -97,6 +97,7 @@ func Run(ctx context.Context, o Options) error {
 	if err := d.openNodeDir(); err != nil {
 		return err
 	}
+	d.warnAboutMemory(ctx)
 	if err := d.initProtection(ctx); err != nil {
 		return err
 	}

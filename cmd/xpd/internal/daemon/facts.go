@@ -57,6 +57,16 @@ func (o Options) limitHeap() {
 	}
 }
 
+// warnAboutMemory logs a warning if a data node has far less memory than the manual requires. A host of 1 GB gets no warning, although
+// its kernel reserves part of that memory.
+func (d *daemon) warnAboutMemory(ctx context.Context) {
+	const minMemory = 768 << 20
+	if h, err := d.readHostShare(d.Dir); err == nil && h.Memory < minMemory && !d.self.Witness {
+		d.Logger.WarnContext(ctx, "the kernel may kill PostgreSQL or the report engine for lack of memory: give this node at least 1 GB",
+			"memory_mb", h.Memory>>20)
+	}
+}
+
 // initialSettings returns the PostgreSQL settings that suit this node's share of the host. data is PGDATA, and chosen
 // holds the settings that the operator has specified.
 func (o Options) initialSettings(data string, chosen map[string]string) (map[string]string, error) {
