@@ -62,8 +62,8 @@ type Options struct {
 
 	// OnErasure receives each committed erasure before the erasure is acknowledged. It may be nil.
 	OnErasure func(erasure.Ledger)
-	// WasRewound reports whether a restore or the forced promotion of a site has ever discarded commits. It may be nil.
-	WasRewound func() bool
+	// RewindMark returns a number that starts at 0, and grows with each restore or forced promotion of a site. It may be nil.
+	RewindMark func() int64
 }
 
 // Service is the A/B testing service of one node. It assigns treatments only while Run is running.
@@ -80,7 +80,7 @@ func New(o Options) (*Service, error) {
 	store, err := pgstore.New(pgstore.Options{
 		DB: o.DB, ListenConn: o.ListenConn, Now: o.Now, CacheUnits: o.CacheUnits, Compile: targeting.Rules(), LimitRule: targeting.CheckLimits,
 		MayApprove: o.Guard.MayChange, MaxBlocked: o.MaxBlocked, OnErasure: o.OnErasure, CacheDir: o.CacheDir, Logger: o.Logger, Registry: o.Registry,
-		WasRewound: o.WasRewound,
+		RewindMark: o.RewindMark,
 	})
 	if err != nil {
 		return nil, err

@@ -40,7 +40,7 @@ type teamNode struct {
 
 func tokenHash(name string) string { return fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(name))) }
 
-func newTeamNode(t *testing.T) teamNode {
+func newTeamNode(t *testing.T, changes ...func(*api.Options)) teamNode {
 	t.Helper()
 	var lines strings.Builder
 	for name, roles := range map[string]string{
@@ -66,6 +66,9 @@ func newTeamNode(t *testing.T) teamNode {
 	return teamNode{apitest.Serve(t, pool, func(o *api.Options) {
 		o.Guard = access.New(access.Options{Tokens: tokens, Logger: o.Logger, Registry: o.Registry})
 		o.Now = func() time.Time { return time.Now().Add(time.Duration(clockOffset.Load())) }
+		for _, change := range changes {
+			change(o)
+		}
 	}), t, clockOffset, roster, pool}
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/numbering"
 	"github.com/xpd-platform/xpd/report/content"
 )
 
@@ -41,7 +42,7 @@ func (v *visit) loadVersions(key string, names content.Names) (out []version, er
 func newVersion(v client.Version) version {
 	out := version{Version: v, Changes: newChanges(v.Changes)}
 	switch {
-	case v.Version == 1:
+	case numbering.Follows(v.Version, 0) && len(v.Changes) == 0:
 		out.Title = "Created"
 	case len(v.Changes) == 0:
 		out.Title = "Saved without changes"

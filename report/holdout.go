@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/numbering"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
@@ -129,7 +130,7 @@ func (r *Reporter) holdoutEdits(ctx context.Context, d experiment.Domain, span e
 		}
 	}
 	created := -1 // unknown, if the first versions were not stored
-	if versions[0].Version == 1 {
+	if numbering.Follows(versions[0].Version, 0) {
 		created = slices.IndexFunc(versions, func(v experiment.TargetVersion) bool {
 			domain, _ := v.Definition.(experiment.Domain)
 			return domain.Holdout > 0

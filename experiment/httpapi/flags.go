@@ -10,6 +10,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment/internal/clientinput"
 	"github.com/xpd-platform/xpd/experiment/wire"
 	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/internal/numbering"
 	"github.com/xpd-platform/xpd/internal/route"
 )
 
@@ -223,7 +224,7 @@ func (s *server) shipToFlags(r *route.Request, key string) (wire.Experiment, err
 		return wire.Experiment{}, err
 	}
 	step := experiment.Step{To: experiment.StateStopped, Outcome: experiment.Outcome{Ship: in.Treatment, TestedAudience: true}, Rollout: &rollout}
-	isRetry := version == previous.Version-1 && previous.Outcome == step.Outcome
+	isRetry := numbering.Follows(previous.Version, version) && previous.Outcome == step.Outcome
 	if version != 0 && version != previous.Version && !isRetry {
 		return wire.Experiment{}, experiment.ErrConflict
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/wire"
+	"github.com/xpd-platform/xpd/internal/numbering"
 	"github.com/xpd-platform/xpd/internal/problem"
 	"github.com/xpd-platform/xpd/internal/route"
 )
@@ -113,7 +114,7 @@ func (s *server) revise(r *http.Request, d experiment.Definition, version int64)
 		return e, err
 	}
 	e, err = s.Experiments.Experiment(r.Context(), d.Key)
-	if err == nil && (e.Version != version+1 || !sameDefinition(e.Definition, d.StoredAs(e.Definition, false))) {
+	if err == nil && (!numbering.Follows(e.Version, version) || !sameDefinition(e.Definition, d.StoredAs(e.Definition, false))) {
 		err = experiment.ErrConflict
 	}
 	return e, err

@@ -8,6 +8,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/wire"
+	"github.com/xpd-platform/xpd/internal/numbering"
 	"github.com/xpd-platform/xpd/internal/route"
 )
 
@@ -103,11 +104,11 @@ func (st stepRequest) isApplied(e experiment.Experiment, version int64) bool {
 	inTargetState := e.State == st.To && (!st.hasOutcome || e.Outcome == st.Outcome)
 	switch {
 	case st.NewRun:
-		return e.Run != nil && e.Run.No > 1 && e.Run.StartedAt.Equal(e.UpdatedAt) && version == e.Version-1
+		return e.Run != nil && e.Run.No > 1 && e.Run.StartedAt.Equal(e.UpdatedAt) && numbering.Follows(e.Version, version)
 	case st.SwitchOff, st.SwitchOn:
 		inTargetState = e.SwitchedOff == st.SwitchOff
 	}
-	return inTargetState && (version == 0 || version == e.Version || version == e.Version-1)
+	return inTargetState && (version == 0 || version == e.Version || numbering.Follows(e.Version, version))
 }
 
 // applyStep applies the step to e. After a concurrent change it retries on the new version, unless that change was a

@@ -13,6 +13,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/wire"
 	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/internal/numbering"
 	"github.com/xpd-platform/xpd/internal/problem"
 	"github.com/xpd-platform/xpd/internal/route"
 )
@@ -97,7 +98,7 @@ func (s *server) describeChange(r *route.Request, previous, e experiment.Experim
 // change is biased or alwaysCount is set. The number is 0 if previous has no run, and experiment.AnyUnits if the units
 // were not counted. A failure to count is ignored, because the change has already been made.
 func (s *server) diffVersions(r *http.Request, previous, e experiment.Experiment, alwaysCount bool) ([]experiment.Change, int64) {
-	if previous.Version != e.Version-1 {
+	if !numbering.Follows(e.Version, previous.Version) {
 		return s.retriedChanges(r, e), experiment.AnyUnits
 	}
 	units := previous.Enrolled(nil, e.Version)
@@ -114,7 +115,7 @@ func (s *server) diffVersions(r *http.Request, previous, e experiment.Experiment
 
 // retriedChanges returns the changes that created e, if this request is a retry of the request that made them.
 func (s *server) retriedChanges(r *http.Request, e experiment.Experiment) []experiment.Change {
-	if version, err := parseIfMatch(r); err != nil || version != e.Version-1 || version == 0 || s.Past == nil {
+	if version, err := parseIfMatch(r); err != nil || !numbering.Follows(e.Version, version) || version == 0 || s.Past == nil {
 		return nil
 	}
 	versions, err := s.Past.Versions(r.Context(), e.Key)

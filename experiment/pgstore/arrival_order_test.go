@@ -24,7 +24,7 @@ type arrivals struct {
 	t       *testing.T
 	pool    *pgxpool.Pool
 	minutes atomic.Int64 // the store's clock
-	rewound atomic.Bool
+	rewinds atomic.Int64
 }
 
 func minute(n int) time.Time { return storetest.Noon.Add(time.Duration(n) * time.Minute) }
@@ -49,7 +49,7 @@ func newArrivals(t *testing.T) *arrivals {
 func (a *arrivals) startNode() *pgstore.Store {
 	o := storetest.Options(a.pool)
 	o.Now = func() time.Time { return minute(int(a.minutes.Load())) }
-	o.WasRewound = a.rewound.Load
+	o.RewindMark = a.rewinds.Load
 	return storetest.Start(a.t, o)
 }
 
@@ -372,7 +372,7 @@ func TestArrivalOrder_assignmentOfLostRun(t *testing.T) {
 	a := newArrivals(t)
 	a.assign(20, -2) // No run can be lost yet, so the time comes from a wrong clock.
 	a.want(20, "-2/-")
-	a.rewound.Store(true)
+	a.rewinds.Store(1)
 	for user, run := range []string{"current", "earlier"} {
 		if written := a.assign(user, -2); written.Stored != 0 || len(written.Rejected) != 1 {
 			t.Errorf("an assignment from before the start of the %s run: %+v", run, written)
@@ -383,5 +383,20 @@ func TestArrivalOrder_assignmentOfLostRun(t *testing.T) {
 			t.Errorf("an assignment in the %s run from a clock that is a minute behind: %+v", run, written)
 		}
 		a.must(a.StepExperiment(t.Context(), "button", experiment.Step{NewRun: true}, 0))
+	}
+}
+
+// Reports need the weights of each assignment's version, and a lost version has none.
+func TestArrivalOrder_assignmentOfLostVersion(t *testing.T) {
+	t.Parallel()
+	a := newArrivals(t)
+	a.rewinds.Store(1)
+	a.must(a.StepExperiment(t.Context(), "button", experiment.Step{}, 0))
+	for version, want := range map[int]int{2: 1, 3: 0, 10003: 1} {
+		d := decided(version, 0, "button")
+		d[0].Treatments[0].Version = int64(version)
+		if got, err := a.Leases().Write(t.Context(), d); err != nil || got.Stored != want || len(got.Rejected) != 1-want {
+			t.Errorf("an assignment of version %d: %+v, %v; want %d stored", version, got, err, want)
+		}
 	}
 }

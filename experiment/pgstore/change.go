@@ -60,6 +60,10 @@ func (s *Store) writeChange(ctx context.Context, tx pgx.Tx, ch tables.Change, no
 	if err := lockExclusive(ctx, tx); err != nil {
 		return 0, err
 	}
+	ctx, err := tables.SkipLostNumbers(ctx, tx, s.rewindMark())
+	if err != nil {
+		return 0, err
+	}
 	before, err := s.readLeasedSnapshot(ctx, tx)
 	if err != nil {
 		return 0, err

@@ -212,6 +212,7 @@ func (s *Store) changeExperiment(
 		if err != nil {
 			return false, err
 		}
+		e.Version = tables.NextVersion(ctx, e.Version-1) // The rules of package experiment only add 1.
 		if gate.Approved, err = s.checkRights(ctx, tx, e); err != nil {
 			return false, err
 		}

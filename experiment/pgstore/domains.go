@@ -94,11 +94,11 @@ func (s *Store) Domains(ctx context.Context) ([]experiment.Domain, error) {
 // with the first domain, because all other domains are shares of the root.
 const insertDomainSQL = `
 INSERT INTO domain (key, definition, version, salt, holdout_salt, created_at, updated_at)
-VALUES (@key, @definition, 1, @salt, @holdout_salt, @at, @at)
+VALUES (@key, @definition, @version, @salt, @holdout_salt, @at, @at)
 ON CONFLICT (key) DO NOTHING`
 
 const updateDomainSQL = `
-UPDATE domain SET definition = @definition, version = version + 1, updated_at = @at
+UPDATE domain SET definition = @definition, version = @version, updated_at = @at
 WHERE key = @key`
 
 // PutDomain creates or updates a domain. version must be the current version, or 0 to skip that check. It returns an
@@ -127,7 +127,7 @@ func (s *Store) PutDomain(ctx context.Context, d experiment.Domain, version int6
 		if err := checkDomainChange(ctx, tx, d, domains); err != nil {
 			return false, err
 		}
-		if stored, err = writeDomain(ctx, tx, d, found, salts, s.timestamp()); err != nil {
+		if stored, err = writeDomain(ctx, tx, d, old.Version, salts, s.timestamp()); err != nil {
 			return false, err
 		}
 		if !found && d.Key == experiment.EveryoneDomain { // The root domain existed implicitly.
@@ -160,19 +160,24 @@ func checkDomainChange(ctx context.Context, tx pgx.Tx, d experiment.Domain, doma
 	return requireDomainSupport(ctx, tx, d)
 }
 
-// writeDomain creates d, or updates d if exists is set, and returns the stored domain. salts holds the bucketing salt and
-// the holdout salt for d, followed by the same two salts for the root domain. Only a new row uses its salts.
-func writeDomain(ctx context.Context, tx pgx.Tx, d experiment.Domain, exists bool, salts [4][]byte, at time.Time) (experiment.Domain, error) {
+// writeDomain stores d as the version after previous, which is 0 for a new domain, and returns the stored domain. salts holds the
+// bucketing salt and the holdout salt for d, followed by the same two salts for the root domain. Only a new row uses its salts.
+func writeDomain(ctx context.Context, tx pgx.Tx, d experiment.Domain, previous int64, salts [4][]byte, at time.Time) (experiment.Domain, error) {
 	definition, err := json.Marshal(newDomainRecord(d))
 	if err != nil {
 		return d, fmt.Errorf("encode domain: %w", err)
 	}
+	if d.Key == experiment.EveryoneDomain {
+		previous = max(previous, 1)
+	}
 	var b pgx.Batch
-	args := pgx.NamedArgs{"key": d.Key, "definition": definition, "salt": salts[0], "holdout_salt": salts[1], "at": at}
+	args := pgx.NamedArgs{
+		"key": d.Key, "definition": definition, "version": tables.NextVersion(ctx, previous), "salt": salts[0], "holdout_salt": salts[1], "at": at,
+	}
 	b.Queue(insertDomainSQL, pgx.NamedArgs{
-		"key": experiment.EveryoneDomain, "definition": []byte(`{}`), "salt": salts[2], "holdout_salt": salts[3], "at": at,
+		"key": experiment.EveryoneDomain, "definition": []byte(`{}`), "version": 1, "salt": salts[2], "holdout_salt": salts[3], "at": at,
 	})
-	if b.Queue(insertDomainSQL, args); exists || d.Key == experiment.EveryoneDomain {
+	if b.Queue(insertDomainSQL, args); previous > 0 {
 		b.Queue(updateDomainSQL, args)
 	}
 	if err := tx.SendBatch(ctx, &b).Close(); err != nil {

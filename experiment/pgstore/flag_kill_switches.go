@@ -83,7 +83,7 @@ func (r flagKillSwitchRow) addTo(versions []experiment.Version) {
 			continue
 		}
 		hasFlag := v.State != experiment.StateArchived && slices.ContainsFunc(v.Treatments, setsFlag)
-		if r.Deleted && (!hasFlag || v.Version == 1 && v.UpdatedAt.After(r.At)) { // From here on, the flag may have been deleted.
+		if r.Deleted && (!hasFlag || i == 0 && v.UpdatedAt.After(r.At)) { // From here on, the flag may have been deleted.
 			r.Until = &v.UpdatedAt
 			break
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment/internal/impact"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/impactstore"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
+	"github.com/xpd-platform/xpd/internal/numbering"
 	"github.com/xpd-platform/xpd/internal/pgtx"
 )
 
@@ -53,7 +54,7 @@ func (s *Store) ReviseList(
 		}
 		changes = enrolled.classify(experiment.SegmentChanges(old, old, list))
 		if experiment.NoteOf(ctx).DryRun {
-			old.Listed, old.Version, old.UpdatedAt = int64(len(units)), old.Version+1, s.timestamp()
+			old.Listed, old.Version, old.UpdatedAt = int64(len(units)), numbering.Next(old.Version, s.rewindMark()), s.timestamp()
 			return old, changes, s.previewList(ctx, key, list)
 		}
 		stored, err = s.replaceList(ctx, old, units, listEdit{list, enrolled})
@@ -95,7 +96,7 @@ func (s *Store) compareList(ctx context.Context, key string, units []experiment.
 }
 
 const useListSQL = `
-UPDATE segment SET list = @list, listed = @listed, version = version + 1, updated_at = @at
+UPDATE segment SET list = @list, listed = @listed, version = @version, updated_at = @at
 WHERE key = @key`
 
 // replaceList writes the new list, swaps it in and deletes the old list. d holds the numbers of added and removed units, for
@@ -120,7 +121,8 @@ func (s *Store) replaceList(
 		case g.List != old.List || g.Version != old.Version:
 			return false, errListReplaced
 		}
-		if _, err := tx.Exec(ctx, useListSQL, pgx.NamedArgs{"key": g.Key, "list": list, "listed": len(units), "at": s.timestamp()}); err != nil {
+		args := pgx.NamedArgs{"key": g.Key, "list": list, "listed": len(units), "version": tables.NextVersion(ctx, g.Version), "at": s.timestamp()}
+		if _, err := tx.Exec(ctx, useListSQL, args); err != nil {
 			return false, err
 		}
 		if stored, err = readSegment(ctx, tx, g.Key); err != nil {

@@ -52,7 +52,8 @@ func (s *Store) tryWriteDecisions(ctx context.Context, snap *experiment.Snapshot
 		return &decisionWriter{
 			db: db, snap: snap, now: s.timestamp(), exclusive: exclusive, enrollBatch: newEnrollBatch(nil, snap.Version()),
 			known: map[experiment.UnitKey]experiment.Known{}, conflictRows: map[rowKey]experiment.Assignment{}, strays: map[string][]byte{},
-			runs: map[experiment.RunOf]experiment.Run{}, overridden: map[rowKey]*time.Time{}, wasRewound: s.wasRewound != nil && s.wasRewound(),
+			runs: map[experiment.RunOf]experiment.Run{}, overridden: map[rowKey]*time.Time{}, wasRewound: s.rewindMark() > 0,
+			versions: map[int32][]int64{},
 		}
 	}
 	if !exclusive {
@@ -81,9 +82,10 @@ type decisionWriter struct {
 	snap       *experiment.Snapshot
 	now        time.Time
 	exclusive  bool // the transaction holds the exclusive definitions lock
-	wasRewound bool // a run may have the number of a lost run
+	wasRewound bool // runs and versions may have been lost
 
 	known            map[experiment.UnitKey]experiment.Known // by canonical ID, including the planned rows
+	versions         map[int32][]int64                       // the stored versions, by experiment ID
 	conflictRows     map[rowKey]experiment.Assignment        // the conflicts to record; only the keys are used
 	strays           map[string][]byte                       // by layer, the concatenated fingerprints (key prefixes) of the strays
 	mergedIdentities [][16]byte                              // the merged identities that get new rows
@@ -144,6 +146,32 @@ func (w *decisionWriter) timeOf(d experiment.Decided) time.Time {
 // SDKs date assignments by the nodes' clock, so an earlier assignment belongs to a lost run with the same number.
 const maxRunClockSkew = time.Minute
 
+// rejectIfLost rejects an assignment from the time at, if a restore or a forced site promotion has lost its run or its version.
+func (w *decisionWriter) rejectIfLost(ctx context.Context, g experiment.Given, at time.Time, experimentID int32, run experiment.Run) (lost bool, _ error) {
+	if !w.wasRewound {
+		return false, nil
+	}
+	if w.versions[experimentID] == nil {
+		var versions []int64
+		err := w.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
+			return c.QueryRow(ctx, `SELECT array_agg(version) FROM experiment_version WHERE experiment_id = $1`, experimentID).Scan(&versions)
+		})
+		if err != nil {
+			return false, err
+		}
+		w.versions[experimentID] = versions
+	}
+	switch {
+	case run.StartedAt.Sub(at) > maxRunClockSkew:
+		w.Rejected = append(w.Rejected, fmt.Sprintf("run %d of experiment %s started after the assignment was made", g.Run, g.Experiment))
+	case !slices.Contains(w.versions[experimentID], g.Version):
+		w.Rejected = append(w.Rejected, fmt.Sprintf("experiment %s has no version %d", g.Experiment, g.Version))
+	default:
+		return false, nil
+	}
+	return true, nil
+}
+
 // findRun returns the ID and the start of a run. Only a run that is no longer running needs a query.
 func (w *decisionWriter) findRun(ctx context.Context, ref experiment.RunOf) (run experiment.Run, err error) {
 	if len(w.runs) == 0 {
@@ -180,10 +208,12 @@ func (w *decisionWriter) plan(ctx context.Context, d experiment.Decided, state u
 		if err != nil {
 			return err
 		}
-		if row.RunID = run.ID; w.wasRewound && run.StartedAt.Sub(d.At) > maxRunClockSkew {
-			w.Rejected = append(w.Rejected, fmt.Sprintf("run %d of experiment %s started after the assignment was made", g.Run, g.Experiment))
+		if lost, err := w.rejectIfLost(ctx, g, d.At, runRef.Experiment, run); err != nil {
+			return err
+		} else if lost {
 			continue
 		}
+		row.RunID = run.ID
 		fit := w.snap.Fit(d.Unit, runRef.Experiment, row, known, w.now)
 		for _, spoiled := range fit.Spoils { // the runs whose reports must exclude the unit
 			w.conflictRows[rowKey{key, spoiled}] = row

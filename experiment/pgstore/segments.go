@@ -82,11 +82,22 @@ func (s *Store) Segments(ctx context.Context) ([]experiment.Segment, error) {
 	return segments, nil
 }
 
-// putSegmentSQL continues the version numbers of a deleted segment with the same key.
 const putSegmentSQL = `
 INSERT INTO segment (key, definition, version, list, listed, created_at, updated_at)
-VALUES (@key, @definition, (SELECT coalesce(max(version), 0) + 1 FROM target_version WHERE kind = 'segment' AND key = @key), 0, 0, @at, @at)
-ON CONFLICT (key) DO UPDATE SET definition = excluded.definition, version = segment.version + 1, updated_at = excluded.updated_at`
+VALUES (@key, @definition, @version, 0, 0, @at, @at)
+ON CONFLICT (key) DO UPDATE SET definition = excluded.definition, version = excluded.version, updated_at = excluded.updated_at`
+
+// writeSegment stores the version after current, which is 0 for a new segment, and returns the stored segment.
+func (s *Store) writeSegment(ctx context.Context, tx pgx.Tx, key string, definition []byte, current int64) (experiment.Segment, error) {
+	version, err := tables.NextTargetVersion(ctx, tx, experiment.TargetSegment, key, current)
+	if err != nil {
+		return experiment.Segment{}, err
+	}
+	if _, err := tx.Exec(ctx, putSegmentSQL, pgx.NamedArgs{"key": key, "definition": definition, "version": version, "at": s.timestamp()}); err != nil {
+		return experiment.Segment{}, err
+	}
+	return readSegment(ctx, tx, key)
+}
 
 // PutSegment creates or updates a segment, and leaves its list unchanged. version must be the current version, or 0 to
 // skip that check. It returns an *experiment.InvalidError, experiment.ErrConflict, or an *experiment.AgreementError if the
@@ -123,15 +134,12 @@ func (s *Store) PutSegment(ctx context.Context, g experiment.Segment, version in
 		case version != 0 && (len(old) == 0 || old[0].Version != version):
 			return false, experiment.ErrConflict
 		}
-		if _, err := tx.Exec(ctx, putSegmentSQL, pgx.NamedArgs{"key": g.Key, "definition": definition, "at": s.timestamp()}); err != nil {
-			return false, err
-		}
-		if stored, err = readSegment(ctx, tx, g.Key); err != nil {
-			return false, err
-		}
 		var before targetRow
 		if len(old) == 1 {
 			before = segmentVersion(old[0])
+		}
+		if stored, err = s.writeSegment(ctx, tx, g.Key, definition, before.Version); err != nil {
+			return false, err
 		}
 		return false, saveTargetVersion(ctx, tx, note, before, segmentVersion(stored))
 	})

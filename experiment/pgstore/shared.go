@@ -67,10 +67,18 @@ func (s *Store) SharedMetrics(ctx context.Context) ([]experiment.SharedMetric, e
 	return sharedMetrics, nil
 }
 
-const insertSharedSQL = `
-INSERT INTO shared_metric (key, version, definition, at, author, reason)
-SELECT $1, coalesce(max(version), 0) + 1, $2, $3, $4, $5 FROM shared_metric WHERE key = $1
-RETURNING version`
+const insertSharedSQL = `INSERT INTO shared_metric (key, version, definition, at, author, reason) VALUES ($1, $2, $3, $4, $5, $6)`
+
+// writeSharedMetric stores the next version of a shared metric, and returns its number. A nil definition deletes the metric.
+func writeSharedMetric(ctx context.Context, tx pgx.Tx, key string, definition []byte, at time.Time, note experiment.Note) (int64, error) {
+	var latest int64
+	if err := tx.QueryRow(ctx, `SELECT coalesce(max(version), 0) FROM shared_metric WHERE key = $1`, key).Scan(&latest); err != nil {
+		return 0, err
+	}
+	version := tables.NextVersion(ctx, latest)
+	_, err := tx.Exec(ctx, insertSharedSQL, key, version, definition, at, note.Author, note.Reason)
+	return version, err
+}
 
 // PutSharedMetric creates or updates a shared metric, without changing any experiment. version must be the current
 // version, or 0 to skip that check. It returns an *experiment.InvalidError or experiment.ErrConflict.
@@ -96,7 +104,8 @@ func (s *Store) PutSharedMetric(ctx context.Context, m experiment.SharedMetric, 
 			return false, err
 		}
 		m.UpdatedAt = s.timestamp()
-		return false, tx.QueryRow(ctx, insertSharedSQL, m.Key, text, m.UpdatedAt, note.Author, note.Reason).Scan(&m.Version)
+		m.Version, err = writeSharedMetric(ctx, tx, m.Key, text, m.UpdatedAt, note)
+		return false, err
 	})
 	if err != nil {
 		return experiment.SharedMetric{}, fmt.Errorf("save shared metric %q: %w", m.Key, err)
@@ -116,7 +125,7 @@ func (s *Store) DeleteSharedMetric(ctx context.Context, key string, version int6
 		case version != 0 && old.Version != version:
 			return false, experiment.ErrConflict
 		}
-		_, err = tx.Exec(ctx, insertSharedSQL, key, nil, s.timestamp(), note.Author, note.Reason)
+		_, err = writeSharedMetric(ctx, tx, key, nil, s.timestamp(), note)
 		return false, err
 	})
 	if err != nil {

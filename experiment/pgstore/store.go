@@ -58,8 +58,8 @@ type Options struct {
 	MaxBlocked func() time.Duration
 	// OnErasure receives each committed erasure before the erasure is acknowledged. It may be nil.
 	OnErasure func(erasure.Ledger)
-	// WasRewound reports whether a restore or the forced promotion of a site has ever discarded commits. It may be nil.
-	WasRewound func() bool
+	// RewindMark returns a number that starts at 0, and grows with each restore or forced promotion of a site. It may be nil.
+	RewindMark func() int64
 
 	// CacheDir is a directory in which the store caches the definitions, to serve flags if it starts during an outage. It may be empty.
 	CacheDir string
@@ -99,7 +99,7 @@ type Store struct {
 	maxBlocked func() time.Duration
 	createdAt  time.Time
 	onErasure  func(erasure.Ledger)
-	wasRewound func() bool
+	rewindMark func() int64
 
 	imports  *imports.Importer
 	leases   *leases.Manager
@@ -148,7 +148,10 @@ func New(o Options) (*Store, error) {
 		db: o.DB, listen: o.ListenConn, now: o.Now, log: o.Logger, cache: units, compiler: rules,
 		loading: semaphore.NewWeighted(1), changing: semaphore.NewWeighted(1), aliasFollower: aliasFollower{db: o.DB, cache: units},
 		mayApprove: o.MayApprove, maxBlocked: o.MaxBlocked, onErasure: o.OnErasure, reloaded: make(chan struct{}, 1), createdAt: time.Now(),
-		wasRewound: o.WasRewound,
+		rewindMark: o.RewindMark,
+	}
+	if s.rewindMark == nil {
+		s.rewindMark = func() int64 { return 0 }
 	}
 	if o.CacheDir != "" {
 		s.openOutageCache(o.CacheDir)

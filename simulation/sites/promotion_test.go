@@ -170,6 +170,10 @@ func TestSingleNodeSites(t *testing.T) { //nolint:paralleltest // see above
 	b.promote(east)
 	b.must(b.StartNode("n2"))
 	b.awaitHealthy()
+	paused, err := b.clientOf(west).MoveExperiment(t.Context(), simulation.Samples()[0].Key, client.Pause, 0)
+	if err != nil || paused.Version < 1_000_000 {
+		t.Errorf("the first version after the promotion is %d, %v; want a number that the lost site cannot have used", paused.Version, err)
+	}
 	b.awaitQuery(b.nodesOf(west), "SELECT count(*) FROM unit WHERE id = 'forwarded' OR id LIKE 'promoted%'", "2")
 
 	b.pgctl(east, "site remove --yes")

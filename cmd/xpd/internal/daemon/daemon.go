@@ -213,7 +213,7 @@ func (d *daemon) initExperiments() (err error) {
 		DB: d.database, ListenConn: d.database.connect, Guard: d.guard, Now: time.Now, CacheUnits: d.CacheUnits, Timeout: d.Timeout,
 		Logger: d.Logger, Registry: d.Registry, SinkKeys: sinkOpener{credentialsFile: d.Keys}.loadCredentials, Longer: d.membership.plannedPause,
 		MaxBlocked: d.maxBlocked, CacheDir: d.Dir, ReportEngine: d.engineOptions(), OlderNodes: d.listNodesWithAggregates,
-		OnErasure: d.erasures.Record, WasRewound: d.wasRewound,
+		OnErasure: d.erasures.Record, RewindMark: d.rewindMark,
 	})
 	if err == nil {
 		d.feeds, d.models = newFeeds(d), newModels(d)

@@ -127,10 +127,17 @@ func (o Options) listHostConfig() []string {
 	return items
 }
 
-// wasRewound reports whether a restore or the forced promotion of a site has ever discarded commits.
-func (d *daemon) wasRewound() bool {
+// rewindMark returns a number that starts at 0, and grows with each restore or forced promotion of a site.
+func (d *daemon) rewindMark() int64 {
 	s := d.membership.state.Load()
-	return s != nil && (s.Restored > 0 || s.Site != nil && s.Site.LossBefore > 0)
+	if s == nil {
+		return 0
+	}
+	mark := int64(s.Restored)
+	if s.Site != nil {
+		mark += int64(s.Site.LossBefore)
+	}
+	return mark
 }
 
 // isInOtherSite reports whether id is a node of the other site.

@@ -187,16 +187,13 @@ func (e *edit) save(ctx context.Context, d experiment.FlagDefinition, switchedOf
 	return Save(ctx, e.tx, experiment.FeatureFlag{FlagDefinition: d, SwitchedOff: switchedOff}, e.note, e.now)
 }
 
-// saveSQL stores the next version of a flag. Version numbers continue after a flag is deleted and created again.
 const saveSQL = `
 WITH history AS (
 	INSERT INTO target_version (kind, key, version, definition, at, author, reason)
-	SELECT 'flag', @key, coalesce(max(version), 0) + 1, @definition::jsonb || jsonb_build_object('switched_off', @off::boolean), @at, @author, @reason
-	FROM target_version WHERE kind = 'flag' AND key = @key
-	RETURNING version
+	VALUES ('flag', @key, @version, @definition::jsonb || jsonb_build_object('switched_off', @off::boolean), @at, @author, @reason)
 )
 INSERT INTO feature_flag (key, definition, switched_off, version, updated_at)
-SELECT @key, @definition, @off, version, @at FROM history
+VALUES (@key, @definition, @off, @version, @at)
 ON CONFLICT (key) DO UPDATE
 SET definition = excluded.definition, switched_off = excluded.switched_off, version = excluded.version, updated_at = excluded.updated_at`
 
@@ -211,8 +208,12 @@ func Save(ctx context.Context, tx pgx.Tx, f experiment.FeatureFlag, note experim
 	if len(found) > 0 {
 		r.old = found[0]
 	}
+	version, err := tables.NextTargetVersion(ctx, tx, experiment.TargetFlag, f.Key, r.old.Version)
+	if err != nil {
+		return err
+	}
 	_, err = tx.Exec(ctx, saveSQL, pgx.NamedArgs{
-		"key": f.Key, "definition": f.FlagDefinition, "off": f.SwitchedOff, "at": at, "author": note.Author, "reason": note.Reason,
+		"key": f.Key, "version": version, "definition": f.FlagDefinition, "off": f.SwitchedOff, "at": at, "author": note.Author, "reason": note.Reason,
 	})
 	if err != nil {
 		return err
