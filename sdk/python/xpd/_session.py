@@ -60,7 +60,7 @@ class Session:
             sys.modules["multiprocessing.util"].Finalize(self, _close_at_exit, args=(weakref.ref(self),), exitpriority=0)
 
     def inherit_state(self, ancestor: "Session") -> None:
-        """Take over the site term, and what uWSGI's master could not send, because the master never tries again. xpd ignores the duplicates."""
+        """Take over the site term, and the queues of uWSGI's master, which never retries. xpd ignores the duplicates."""
         self._site_term.observe(ancestor._site_term.header)
         if ancestor is not self and ancestor._is_uwsgi_master:
             self.events.add_all(ancestor.events)
