@@ -89,7 +89,6 @@ func Run(ctx context.Context, o Options) error {
 	if err := errors.Join(err, o.checkSize(), o.ReportEngine.check()); err != nil {
 		return err
 	}
-	o.limitHeap()
 	d := &daemon{Options: o, self: self, policy: failover.DefaultPolicy(), throttle: throttle.New(o.Registry), panics: panics.NewRecorder(o.Logger)}
 	ctx = panics.NewContext(ctx, d.panics)
 	ctx = poll.NewContext(ctx, &poll.Pace{})   // The agent lets an idle single node rest.
@@ -97,6 +96,7 @@ func Run(ctx context.Context, o Options) error {
 	if err := d.openNodeDir(); err != nil {
 		return err
 	}
+	d.limitHeap()
 	d.warnAboutMemory(ctx)
 	if err := d.initProtection(ctx); err != nil {
 		return err

@@ -40,10 +40,10 @@ func (d *daemon) engineOptions() report.EngineOptions {
 	if d.self.Witness {
 		return report.EngineOptions{}
 	}
-	host, _ := d.readHostShare(d.Dir) // If the host's memory is unknown, the engine gets the minimum.
+	memory, _ := d.readMemoryShare() // If the host's memory is unknown, the engine gets the minimum.
 	flags := d.ReportEngine
 	o := report.EngineOptions{
-		Dir: filepath.Join(d.Dir, "columnar"), Node: string(d.Node), MemoryBytes: flags.memoryLimit(host.Memory), DiskBytes: int64(flags.DiskMB) << 20,
+		Dir: filepath.Join(d.Dir, "columnar"), Node: string(d.Node), MemoryBytes: flags.memoryLimit(memory), DiskBytes: int64(flags.DiskMB) << 20,
 	}
 	if flags.Program != "auto" {
 		o.Program = flags.Program

@@ -2,9 +2,7 @@ package daemon
 
 import (
 	"context"
-	"os"
 	"path/filepath"
-	"runtime/debug"
 	"slices"
 
 	"github.com/jackc/pgx/v5"
@@ -46,25 +44,6 @@ func (o Options) readHostShare(data string) (tuning.Host, error) {
 	h.CPUs = max(1, h.CPUs/share)
 	h.ReportEngineMemory = o.ReportEngine.memoryLimit(h.Memory) * 3 / 2 // DuckDB's limit does not cover all of the process.
 	return h, err
-}
-
-// limitHeap makes the garbage collector work harder on a small host, where the heap would otherwise grow to twice its live
-// size. The limit is soft, and the variable GOMEMLIMIT takes precedence.
-func (o Options) limitHeap() {
-	const smallHost, minLimit = 2 << 30, 160 << 20
-	if h, err := o.readHostShare(o.Dir); err == nil && h.Memory <= smallHost && os.Getenv("GOMEMLIMIT") == "" {
-		debug.SetMemoryLimit(max(h.Memory/6, minLimit))
-	}
-}
-
-// warnAboutMemory logs a warning if a data node has far less memory than the manual requires. A host of 1 GB gets no warning, although
-// its kernel reserves part of that memory.
-func (d *daemon) warnAboutMemory(ctx context.Context) {
-	const minMemory = 768 << 20
-	if h, err := d.readHostShare(d.Dir); err == nil && h.Memory < minMemory && !d.self.Witness {
-		d.Logger.WarnContext(ctx, "the kernel may kill PostgreSQL or the report engine for lack of memory: give this node at least 1 GB",
-			"memory_mb", h.Memory>>20)
-	}
 }
 
 // initialSettings returns the PostgreSQL settings that suit this node's share of the host. data is PGDATA, and chosen

@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"log/slog"
+	"runtime/debug"
 	"strings"
 	"testing"
 )
@@ -19,5 +20,24 @@ func TestWarnAboutMemory(t *testing.T) {
 		if strings.Contains(log.String(), "at least 1 GB") != c.want {
 			t.Errorf("%+v: the log is %q", c, &log)
 		}
+	}
+}
+
+func TestEngineOptions_followTheHostsMemory(t *testing.T) {
+	t.Parallel()
+	limit := func(hostShare int) int64 {
+		return (&daemon{Options: Options{Dir: t.TempDir(), HostShare: hostShare}}).engineOptions().MemoryBytes
+	}
+	if small, whole := limit(10_000), limit(1); small != minEngineMemoryMB<<20 || whole <= small {
+		t.Errorf("the engine gets %d MB of a small share, and %d MB of the whole host, which must have more than 2 GB", small>>20, whole>>20)
+	}
+}
+
+func TestLimitHeap_onASmallHost(t *testing.T) {
+	t.Setenv("GOMEMLIMIT", "")
+	before := debug.SetMemoryLimit(-1)
+	Options{Dir: t.TempDir(), HostShare: 10_000}.limitHeap()
+	if got := debug.SetMemoryLimit(before); got != 160<<20 {
+		t.Errorf("the heap limit is %d MB, want 160", got>>20)
 	}
 }
