@@ -130,15 +130,20 @@ func TestPromotion_clientAvoidsUnfencedSite(t *testing.T) { //nolint:paralleltes
 	b.promote(west)
 	b.must(assign(t.Context(), "in-west"))
 	b.must(b.KillNode(t.Context(), "n2"))
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	early := make(chan error, 1)
+	go func() { early <- assign(ctx, "during-start") }()
 	b.must(b.StartNode("n1"))
 	b.await("the old site accepts the writes of other clients", func() bool { return b.assign("n1", "unaware") == nil })
 
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
 	done, retries := make(chan error, 1), both.Stats().Retries
 	go func() { done <- assign(ctx, "waiting") }()
 	b.await("the client has tried both sites", func() bool { return len(done) > 0 || both.Stats().Retries > retries+4 })
 	b.expectQuery("n1", "SELECT count(*) FROM unit WHERE id = 'waiting'", "0")
+	if len(early) > 0 {
+		t.Errorf("a request from during the old site's start has ended with the error %v", <-early)
+	}
 	b.pgctl(east, "site remove --yes")
 	b.must(<-done)
 }
