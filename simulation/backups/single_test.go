@@ -28,4 +28,7 @@ func TestSingleNode(t *testing.T) {
 	if n := queryNode[int](b, "n1", "SELECT count(*) FROM kept"); n != 1 {
 		t.Errorf("the restored table has %d rows, want 1", n)
 	}
+	b.await("new exposure epoch, which makes SDKs send the lost exposures again", func() bool {
+		return queryNode[bool](b, "n1", "SELECT epoch <> 0 FROM erasure_state")
+	})
 }

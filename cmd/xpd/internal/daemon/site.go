@@ -10,8 +10,6 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/cmd/xpd/internal/sitelink"
-	"github.com/xpd-platform/xpd/experiment/pgstore"
-	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/credentials"
 	"github.com/xpd-platform/xpd/internal/poll"
@@ -37,7 +35,7 @@ func (d *daemon) initSiteLink() {
 }
 
 func (d *daemon) siteStages() []stage {
-	return []stage{{"site link", d.sites.link.Run}, {"host configuration", d.watchHostConfig}, {"site losses", d.invalidateAfterSiteLoss}}
+	return []stage{{"site link", d.sites.link.Run}, {"host configuration", d.watchHostConfig}, {"rewinds", d.invalidateAfterRewinds}}
 }
 
 // stopDeposedPrimary stops the local primary if the other site was promoted. It does not wait for Raft, because a primary can
@@ -51,36 +49,6 @@ func (d *daemon) stopDeposedPrimary(ctx context.Context) {
 	// The order reuses the last stamp. With a higher one, the agent could reject the leader's next order.
 	order := pgcluster.Order{Node: d.Node, Kind: pgcluster.OrderStop, Stamp: r.Pledged, SystemID: s.SystemID, Site: pgcluster.SiteOrder{HandOver: true}}
 	d.Logger.WarnContext(ctx, "stopping the primary, because the other site was promoted", "error", d.agent.Submit(ctx, order))
-}
-
-// invalidateAfterSiteLoss makes all nodes and edges drop their cached assignments and exposures after the forced promotion of a
-// site, because the database may no longer have those rows. It runs until ctx ends.
-func (d *daemon) invalidateAfterSiteLoss(ctx context.Context) error {
-	for handled := pgcluster.Timeline(0); ctx.Err() == nil; {
-		s, index := d.raft.State()
-		var retry <-chan time.Time
-		if s.Primary.Node == d.Node && followsSiteLoss(s) && s.Site.LossBefore != handled {
-			if err := pgstore.InvalidateAllCaches(ctx, d.service.Store); err == nil {
-				handled = s.Site.LossBefore
-			} else if ctx.Err() == nil {
-				d.Logger.WarnContext(ctx, "cannot invalidate the caches after the promotion of a site, will retry", "error", err)
-				retry = time.After(time.Second)
-			}
-		}
-		select {
-		case <-ctx.Done():
-		case <-d.raft.Changed(index):
-		case <-retry:
-		}
-	}
-	return nil
-}
-
-// followsSiteLoss reports whether the current primary is one of the first three since the forced promotion of a site. The
-// first primary can fail before it has invalidated the caches.
-func followsSiteLoss(s failover.State) bool {
-	const primaries = 3
-	return s.Site != nil && (len(s.Epochs) <= primaries || s.Epochs[len(s.Epochs)-primaries-1].Timeline < s.Site.LossBefore)
 }
 
 // describeSite adds this node's knowledge about sites to its report.
@@ -125,19 +93,6 @@ func (o Options) listHostConfig() []string {
 	}
 	slices.Sort(items)
 	return items
-}
-
-// rewindMark returns a number that starts at 0, and grows with each restore or forced promotion of a site.
-func (d *daemon) rewindMark() int64 {
-	s := d.membership.state.Load()
-	if s == nil {
-		return 0
-	}
-	mark := int64(s.Restored)
-	if s.Site != nil {
-		mark += int64(s.Site.LossBefore)
-	}
-	return mark
 }
 
 // isInOtherSite reports whether id is a node of the other site.
