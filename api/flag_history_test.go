@@ -106,3 +106,18 @@ func TestFlags_queueNotifications(t *testing.T) {
 	o.want(204, "boss", "DELETE /v1/flags/f", "")
 	wantQueued(true, "proposed: a change of the flag f was proposed by bob", "that bob proposed for the flag f was discarded", "flag f was deleted by boss")
 }
+
+func TestShip_withAnOutdatedVersionChangesNothing(t *testing.T) {
+	t.Parallel()
+	const ship, half = "POST /v1/experiments/e/ship 2", `{"treatment":"new","percent":50}`
+	o := newTeamNode(t)
+	o.want(200, "ann", "PUT /v1/flags/price", `{"default":0}`)
+	o.createDraft("ann", "e", "", "", "")
+	o.want(200, "ann", "POST /v1/experiments/e/start", "")
+	o.want(200, "ann", ship, half, `"version":3`)
+	o.want(412, "bob", ship, `{"treatment":"new","percent":100}`)
+	o.want(200, "ann", ship, half, `"version":3`)
+	o.want(200, "bob", "PUT /v1/flags/price", `{"default":0,"rules":[{"experiment":"e","value":1,"percent":0}]}`)
+	o.want(412, "ann", ship, half)
+	o.wantFlag("price", `"value":0`)
+}

@@ -80,7 +80,7 @@ func TestRewind_retriesSucceedAcrossTheGap(t *testing.T) {
 		{"PUT /v1/experiments/e 1", definitionOf("e", "Team A", ""), `"version":10002`},
 		{"POST /v1/experiments/e/start 10002", "", `"version":20003`},
 		{"POST /v1/experiments/e/new-run 20003", "", `"version":30004`},
-		{"POST /v1/experiments/e/ship 30004", `{"treatment":"new"}`, `"state":"stopped"`},
+		{"POST /v1/experiments/e/ship 30004", `{"treatment":"new"}`, `"version":40005`},
 	} {
 		mark.Store(int64(i + 1))
 		for range 2 {

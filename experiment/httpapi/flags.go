@@ -224,11 +224,12 @@ func (s *server) shipToFlags(r *route.Request, key string) (wire.Experiment, err
 		return wire.Experiment{}, err
 	}
 	step := experiment.Step{To: experiment.StateStopped, Outcome: experiment.Outcome{Ship: in.Treatment, TestedAudience: true}, Rollout: &rollout}
-	isRetry := numbering.Follows(previous.Version, version) && previous.Outcome == step.Outcome
-	if version != 0 && version != previous.Version && !isRetry {
-		return wire.Experiment{}, experiment.ErrConflict
+	e := previous
+	if version == 0 || version == previous.Version {
+		e, err = s.storeStep(r.Context(), previous, step)
+	} else {
+		err = s.checkShipmentApplied(r.Context(), previous, step, version)
 	}
-	e, err := s.storeStep(r.Context(), previous, step)
 	if err != nil {
 		return wire.Experiment{}, err
 	}
@@ -237,6 +238,29 @@ func (s *server) shipToFlags(r *route.Request, key string) (wire.Experiment, err
 		out.Warnings = append(out.Warnings, s.warnAboutKeptRollouts(r.Context(), e, rollout)...)
 	}
 	return out, nil
+}
+
+// checkShipmentApplied recognizes a retry. It returns experiment.ErrConflict unless the only change of e since the given version
+// was this shipment, and the flags still have its rollout.
+func (s *server) checkShipmentApplied(ctx context.Context, e experiment.Experiment, step experiment.Step, version int64) error {
+	if !numbering.Follows(e.Version, version) || e.Outcome != step.Outcome {
+		return experiment.ErrConflict
+	}
+	list, err := s.Flags.List(ctx, experiment.DefaultStaleDays)
+	if err != nil {
+		return err
+	}
+	var live experiment.Definitions
+	for _, f := range list.Flags {
+		if f.Version != 0 {
+			live.Flags = append(live.Flags, f.FeatureFlag)
+		}
+	}
+	changed, err := live.ShipToFlags(e, e, step.Rollout)
+	if len(changed) > 0 {
+		return experiment.ErrConflict
+	}
+	return err
 }
 
 // limitFlagAudience restricts the outcome o to the tested audience if o ships a treatment of e that sets a flag.
