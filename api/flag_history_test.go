@@ -60,7 +60,7 @@ func TestRestore_isAnOrdinaryChange(t *testing.T) {
 	o.wantFlag("f", `"value":true`)
 
 	o.want(200, "ann", "PUT /v1/flags/f", `{"default":false}`)
-	o.want(422, "ann", restore, `{"version":9}`, "its versions are 1 to 2")
+	o.want(422, "ann", restore, `{"version":9}`, "ends with version 2")
 	o.want(403, "olga", restore, `{"version":1}`)
 	o.want(412, "ann", restore+" 1", `{"version":1}`)
 	o.want(200, "ann", "PUT /v1/domains/everyone", `{"second_person":true}`)

@@ -42,7 +42,9 @@ func newLaunchSummary(d experiment.Definition) *launchSummary {
 	for _, m := range d.Metrics {
 		s.Metrics = append(s.Metrics, summarizeMetric(m, len(d.Ramp) > 0))
 	}
-	if !slices.ContainsFunc(d.Metrics, experiment.Metric.IsGoal) {
+	if len(d.Metrics) == 0 {
+		s.Warnings = append(s.Warnings, "There is no goal metric, so the result uses purchase conversion and sales per unit.")
+	} else if !slices.ContainsFunc(d.Metrics, experiment.Metric.IsGoal) {
 		s.Warnings = append(s.Warnings, "There is no goal metric, so the result cannot name a winner.")
 	}
 	for _, w := range d.ValueWarnings() {

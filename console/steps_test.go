@@ -151,7 +151,7 @@ func TestSteps_withApproval(t *testing.T) {
 	_, err = s.store.StepExperiment(t.Context(), "outside", experiment.Step{SwitchOff: true}, 0)
 	check(t, err)
 	s.browser = s.signInAs(t, "experimenter")
-	checkContains(t, s.readPageText(page), "sets the parameter price , which requires approval in the domain money", "There is no goal metric", "Approve version 2")
+	checkContains(t, s.readPageText(page), "sets the parameter price , which requires approval in the domain money", "uses purchase conversion", "Approve version 2")
 
 	// Switching a draft on assigns no treatments, so only the start requires the approval.
 	links := s.get(page).Body.String()

@@ -68,7 +68,7 @@ func readRestoration(r *route.Request, targets Targets, kind experiment.TargetKi
 	}
 	i := slices.IndexFunc(versions, func(v experiment.TargetVersion) bool { return v.Version == in.Version })
 	if i < 0 {
-		return out, invalid("version", "the %s has no version %d: its versions are %d to %d", kind, in.Version, versions[0].Version, versions[len(versions)-1].Version)
+		return out, invalid("version", "the %s has no version %d: choose a version from its history, which ends with version %d", kind, in.Version, versions[len(versions)-1].Version)
 	}
 	out.versions, out.note = versions[i:], experiment.NoteOf(r.Context())
 	out.note.Reason = strings.TrimSuffix(fmt.Sprintf("restored version %d: %s", in.Version, out.note.Reason), ": ")
