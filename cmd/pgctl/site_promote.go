@@ -93,7 +93,7 @@ func promotionText(now client.Cluster) string {
 	} else {
 		writeWrapped(&b, "  ", "site %s was fenced: it accepts no writes, and rejoins as the standby site", s.Peer)
 	}
-	writeWrapped(&b, "  ", "Changes that had not reached this site are undone: repeat any recent kill switch, flag change or token revocation.")
+	writeWrapped(&b, "  ", "Changes that had not reached this site are undone: repeat any recent kill switch, change of a flag or a sink, and revocation of a token or a share link.")
 	b.WriteString("Run pgctl doctor to check the backups and the rest of this site.\n")
 	return b.String()
 }
