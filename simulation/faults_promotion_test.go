@@ -169,7 +169,7 @@ func TestF24_PromotionHangs(t *testing.T) { //nolint:paralleltest // the tests s
 				return err
 			}
 			return hangPromotion(ctx, s, standbys[:1], func() error {
-				_, err := s.Client.Switchover(ctx, standbys[0], "test")
+				_, err := switchOverTo(ctx, s, standbys[0])
 				return err
 			})
 		})

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation"
 )
@@ -225,7 +226,7 @@ func TestF37_SwitchoverWithALongTransaction(t *testing.T) { //nolint:paralleltes
 		}
 		err = s.Disturb(ctx, "F37", func(ctx context.Context) error {
 			return s.Failover(ctx, func() error {
-				_, err := s.Client.Switchover(ctx, standbys[0], "test")
+				_, err := switchOverTo(ctx, s, standbys[0])
 				return err
 			})
 		})
@@ -263,10 +264,32 @@ func TestF37_CandidateDiesMidway(t *testing.T) { //nolint:paralleltest // see ab
 	})
 }
 
+// switchOverTo requests a switchover once every node sees the candidate in the sync set. A healthy cluster does not imply that:
+// a standby that returns during its removal from the set first leaves the set, and then joins again.
+func switchOverTo(ctx context.Context, s *simulation.Session, candidate pgcluster.NodeID) (failover.Operation, error) {
+	err := poll.Until(ctx, 20*time.Millisecond, func(ctx context.Context) (bool, error) {
+		primary, standbys, err := s.Roles(ctx)
+		if err != nil {
+			return false, err
+		}
+		isMember := func(n failover.NodeStatus) bool { return n.ID == candidate && n.Sync == failover.SyncMember }
+		for _, id := range append(standbys, primary) {
+			if status, err := s.Cluster.Status(ctx, id); err != nil || !slices.ContainsFunc(status.Nodes, isMember) {
+				return false, err
+			}
+		}
+		return true, nil
+	})
+	if err != nil {
+		return failover.Operation{}, fmt.Errorf("wait until %s is in the sync set: %w", candidate, err)
+	}
+	return s.Client.Switchover(ctx, candidate, "test")
+}
+
 // killCandidate requests a switchover and kills the candidate in the given phase, or later if the phase is too short to
 // observe.
 func killCandidate(ctx context.Context, s *simulation.Session, candidate pgcluster.NodeID, phase failover.Phase) error {
-	op, err := s.Client.Switchover(ctx, candidate, "test")
+	op, err := switchOverTo(ctx, s, candidate)
 	if err != nil {
 		return err
 	}
