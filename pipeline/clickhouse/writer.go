@@ -16,7 +16,7 @@ type writer struct {
 	sink           pipeline.Sink
 	lastEraseCheck time.Time       // when the writer last checked for users to erase
 	createdTables  bool            // a table was missing on open, and nothing has been written since
-	foundOffset    *pipeline.Place // the offset that Has has found since the last batch
+	foundOffset    *pipeline.Place // the offset that the check before the current batch (Has) found, or nil
 
 	warning string // set if ClickHouse refused to sync inserts to disk
 }

@@ -38,7 +38,7 @@ type writer struct {
 	sink         pipeline.Sink
 	store        store
 	wroteSchemas bool // every table has its empty schema file
-	foundMarker  bool // Has has found the marker file since the last batch
+	foundMarker  bool // the check before the current batch (Has) found the marker file
 }
 
 // Open checks that files can be written at the sink's address, and leaves none there.
