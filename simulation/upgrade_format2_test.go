@@ -17,6 +17,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/google/uuid"
 
+	"github.com/xpd-platform/xpd/internal/released"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
@@ -144,6 +145,9 @@ func (f format2) queryNumber(ctx context.Context, sql string) (n int64) {
 	f.must(conn.QueryRow(ctx, sql).Scan(&n))
 	return n
 }
+
+// hasAggregates reports whether a release keeps incremental aggregates.
+func hasAggregates(r released.Release) bool { return r.Format >= 2 && r.Format <= 4 }
 
 // enableAggregates requests incremental aggregates for the newest run, as a slow report of formats 2 to 4 does. It waits until
 // the node, which must run such a release, answers the request for the run's report from aggregates that include all data.

@@ -140,7 +140,9 @@ func upgradeUnderLoad(t *testing.T, r released.Release) {
 					if r.Format >= 2 {
 						newer, older := format2{t, s.Cluster, id}, format2{t, s.Cluster, primary}
 						newer.store(ctx)
-						older.enableAggregates(ctx, giftReport)
+						if hasAggregates(r) {
+							older.enableAggregates(ctx, giftReport)
+						}
 						newer.expect(ctx, older.read(ctx))
 					}
 				})
@@ -347,7 +349,9 @@ func checkStoredFormats(t *testing.T, r released.Release) {
 	var said map[string]any
 	if r.Format >= 2 {
 		second.store(ctx)
-		second.enableAggregates(ctx, giftReport)
+		if hasAggregates(r) {
+			second.enableAggregates(ctx, giftReport)
+		}
 		said = second.read(ctx)
 	}
 	var fourthResponses map[string]any

@@ -24,6 +24,7 @@ func All() []Release {
 		{Format: 2, Commit: "ea72c75e224ecd3f46c06044203a27a08b2669b5"},
 		{Format: 3, Commit: "e40197a4c5ae7e3e49fb35915e908724e5a863f4"},
 		{Format: 4, Commit: "bb0283439091964b5a263ae42c333fd2b10a9c4a"},
+		{Format: 5, Commit: "e777c34989894539c4914e48e372dd60370ccf0c"},
 	}
 }
 
