@@ -22,6 +22,9 @@ func PropertyKey(name string) string { return "\x00k" + name + "\x00" }
 // PostgreSQL's operator ->>, and ends at the next zero byte.
 func PropertyPrefix(name string) string { return PropertyKey(name) + ":" }
 
+// PropertyNotString returns the text that stored properties contain if the named property is neither a string nor null.
+func PropertyNotString(name string) string { return "\x00=" + name + "\x00:" }
+
 // PropertyMatch returns the text that stored properties contain if the named property equals a JSON value. As in
 // PostgreSQL, 4 equals 4.0 but not "4".
 func PropertyMatch(name string, value json.RawMessage) string {
@@ -33,7 +36,7 @@ func PropertyMatch(name string, value json.RawMessage) string {
 	if number, ok := new(big.Rat).SetString(canonical); ok {
 		canonical = number.RatString()
 	}
-	return "\x00=" + name + "\x00:" + canonical + "\x00e"
+	return PropertyNotString(name) + canonical + "\x00e"
 }
 
 // encodeProperties converts the text of a jsonb value to the stored form. A value that is not an object has no properties.

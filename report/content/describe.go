@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/property"
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
@@ -44,7 +45,7 @@ func conditionsText(where *experiment.Conditions) string {
 	}
 	var parts []string
 	for _, name := range slices.Sorted(maps.Keys(*where)) {
-		parts = append(parts, fmt.Sprintf("%s %v", name, (*where)[name].Any()))
+		parts = append(parts, name+" "+property.Format((*where)[name].Any()))
 	}
 	return " with " + strings.Join(parts, ", ")
 }

@@ -53,7 +53,8 @@ func (s *shop) randomProperties() map[string]experiment.Value {
 		all["device"] = experiment.StringValue(pick(s, "mobile", "mobile", "desk", "it's \"ü\\", "1"))
 	}
 	if s.IntN(2) > 0 {
-		all["size"] = pick(s, experiment.IntValue(1), experiment.FloatValue(1), experiment.StringValue("1"), experiment.FloatValue(1.5), experiment.IntValue(10), experiment.BoolValue(true))
+		all["size"] = pick(s, experiment.IntValue(1), experiment.FloatValue(1), experiment.StringValue("1"), experiment.FloatValue(1.5), experiment.IntValue(10), experiment.BoolValue(true),
+			experiment.FloatValue(10), experiment.StringValue("1.50"), experiment.StringValue("true"))
 	}
 	if s.IntN(2) > 0 {
 		all["town"] = experiment.StringValue(fmt.Sprint("t", s.IntN(30)))

@@ -1,6 +1,7 @@
 package eventsql
 
 import (
+	"encoding/json"
 	"fmt"
 	"maps"
 	"reflect"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/engine"
+	"github.com/xpd-platform/xpd/internal/property"
 	"github.com/xpd-platform/xpd/report/internal/columnar"
 )
 
@@ -134,17 +136,27 @@ func (q *Query) hourSQL(at string) string {
 	return q.choose(`date_bin('1 hour', `+at+`, 'epoch')`, `epoch_us(date_trunc('hour', make_timestamp(`+at+`)))`)
 }
 
-// matchesSQL returns the condition that the event e has all the given properties with the given values.
+// matchesSQL returns the condition that the event e has all the given properties, with values that print like the given values.
 func (q *Query) matchesSQL(where experiment.Conditions) string {
-	if q.duck == nil {
-		return `e.properties @> ` + q.Arg(where, "jsonb")
-	}
 	conditions := []string{`e.properties IS NOT NULL`}
 	for _, name := range slices.Sorted(maps.Keys(where)) {
-		value, _ := where[name].MarshalJSON() // The value comes from a stored definition.
-		conditions = append(conditions, q.containsSQL(engine.PropertyMatch(name, value)))
+		text := property.Format(where[name].Any())
+		quoted, _ := json.Marshal(text) // Encoding a string cannot fail.
+		condition := q.hasJSONValueSQL(name, quoted)
+		if property.IsLiteral(text) {
+			condition = `(` + condition + ` OR ` + q.hasJSONValueSQL(name, json.RawMessage(text)) + `)`
+		}
+		conditions = append(conditions, condition)
 	}
 	return `(` + strings.Join(conditions, ` AND `) + `)`
+}
+
+// hasJSONValueSQL returns the condition that a property of the event e has the given value and the same JSON type.
+func (q *Query) hasJSONValueSQL(name string, value json.RawMessage) string {
+	if q.duck == nil {
+		return `e.properties @> ` + q.Arg(map[string]json.RawMessage{name: value}, "jsonb")
+	}
+	return q.containsSQL(engine.PropertyMatch(name, value))
 }
 
 // hasAnyPropertySQL returns the condition that the event e has at least one of the named properties.
@@ -167,12 +179,14 @@ func (q *Query) hasValueSQL(name string) string {
 	return q.containsSQL(engine.PropertyPrefix(name))
 }
 
-// propertySQL returns the text of a property of the event e, for which hasValueSQL must hold.
+// propertySQL prints a property of the event e as property.Format does. hasValueSQL must hold for the property.
 func (q *Query) propertySQL(name string) string {
-	if q.duck == nil {
-		return `(e.properties ->> ` + q.Arg(name, "text") + `) COLLATE "C"`
+	if q.duck != nil {
+		return propertyOnEngineSQL(q, name)
 	}
-	return `split_part(split_part(e.properties, ` + q.Arg(engine.PropertyPrefix(name), "text") + `, 2), chr(0), 1)`
+	key := q.Arg(name, "text")
+	return `(CASE jsonb_typeof(e.properties -> ` + key + `) WHEN 'number' THEN trim_scale((e.properties -> ` + key + `)::numeric)::text
+				ELSE e.properties ->> ` + key + ` END) COLLATE "C"`
 }
 
 func (q *Query) containsSQL(text string) string {

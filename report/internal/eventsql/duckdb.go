@@ -44,6 +44,13 @@ func resolveOrdersOnEngineSQL(q *Query, purchases, order string) string {
 		FROM ` + purchases + ` ANTI JOIN ` + repeated + ` USING (unit_key, order_id)`
 }
 
+// propertyOnEngineSQL is Query.propertySQL for DuckDB. The stored text of a number has the trailing zeros that PostgreSQL prints.
+func propertyOnEngineSQL(q *Query, name string) string {
+	text := `split_part(split_part(e.properties, ` + q.Arg(engine.PropertyPrefix(name), "text") + `, 2), chr(0), 1)`
+	hasFraction := q.containsSQL(engine.PropertyNotString(name)) + ` AND contains(` + text + `, '.')`
+	return `CASE WHEN ` + hasFraction + ` THEN rtrim(rtrim(` + text + `, '0'), '.') ELSE ` + text + ` END`
+}
+
 // uploadGroups copies the result of domainGroupsSQL to the table domain_unit. Bucketing needs the units' IDs, which only PostgreSQL has.
 func (s Scope) uploadGroups(ctx context.Context, groups string) error {
 	if err := s.duck.Exec(ctx, `CREATE TEMP TABLE domain_unit (key UUID, treatment BIGINT)`); err != nil {

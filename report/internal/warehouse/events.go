@@ -5,12 +5,11 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/property"
 	"github.com/xpd-platform/xpd/pipeline/clickhouse"
 )
 
@@ -97,32 +96,25 @@ func eventTypeSQL(event string, skipUnsigned bool) string {
 	return sql
 }
 
-// propertySQL returns the element for the property name in array, a column that is parallel to property_names.
-func propertySQL(array, name string) string {
-	return array + `[indexOf(property_names, ` + clickhouse.Quote(name) + `)]`
+// propertySQL prints a property as property.Format does. The result is empty for an event without the property.
+func propertySQL(name string) string {
+	index := `[indexOf(property_names, ` + clickhouse.Quote(name) + `)]`
+	text := `property_values` + index
+	hasFraction := `property_is_text` + index + ` = 0 AND position(` + text + `, '.') > 0`
+	return `if(` + hasFraction + `, replaceRegexpOne(` + text + `, '[.]?0+$', ''), ` + text + `)`
 }
 
-// matchesSQL emulates jsonb's @> operator, for which 1.0 equals 1 but "1" does not.
+// hasPropertySQL returns the condition that an event has a value for a property.
+func hasPropertySQL(name string) string { return `has(property_names, ` + clickhouse.Quote(name) + `)` }
+
+// matchesSQL returns the condition that an event has all the given properties, with values that print like the given values.
 func matchesSQL(where experiment.Conditions) string {
-	conditions := []string{`isNotNull(properties)`}
-	if len(where) > 0 {
-		conditions = nil
+	if len(where) == 0 {
+		return `isNotNull(properties)`
 	}
+	var conditions []string
 	for _, name := range slices.Sorted(maps.Keys(where)) {
-		value, isText := propertySQL("property_values", name), propertySQL("property_is_text", name)
-		text := fmt.Sprint(where[name].Any())
-		switch v := where[name].Any().(type) {
-		case string:
-			conditions = append(conditions, isText+` = 1 AND `+value+` = `+clickhouse.Quote(v))
-			continue
-		case float64:
-			text = strconv.FormatFloat(v+0, 'f', -1, 64) // -0 + 0 is 0
-		}
-		zeros := `(\.0+)?`
-		if strings.Contains(text, ".") {
-			zeros = `0*`
-		}
-		conditions = append(conditions, isText+` = 0 AND match(`+value+`, `+clickhouse.Quote(`^`+regexp.QuoteMeta(text)+zeros+`$`)+`)`)
+		conditions = append(conditions, hasPropertySQL(name), propertySQL(name)+` = `+clickhouse.Quote(property.Format(where[name].Any())))
 	}
 	return `(` + strings.Join(conditions, " AND ") + `)`
 }

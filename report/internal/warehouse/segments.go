@@ -29,7 +29,7 @@ SELECT id, person, own, treatment, version, exposed, cell, segment
 FROM (SELECT id, person, own, treatment, version, exposed, cell FROM xpd_exposed) AS x
 ALL LEFT JOIN (
 	SELECT person, substring(min(concat(toString(if(t > exposed, 2000000000000000000 + (t - exposed), 1000000000000000000 + (exposed - t))), told)), 20) AS segment
-	FROM `+r.exposedEventsSQL(`has(property_names, `+clickhouse.Quote(r.By)+`)`, propertySQL("property_values", r.By)+` AS told`)+`
+	FROM `+r.exposedEventsSQL(hasPropertySQL(r.By), propertySQL(r.By)+` AS told`)+`
 	WHERE NOT late
 	GROUP BY person
 ) AS s USING (person)`), `DROP TEMPORARY TABLE xpd_exposed`)

@@ -79,7 +79,7 @@ FROM (
                               SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS overruled,
                                 sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
                               FROM (SELECT *, false AS out_of_range FROM (
-                                  SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value::text::numeric AS digits, 0 AS scale, e.properties ?| $10::text[] AS tells, e.properties @> $11::jsonb AS matches
+                                  SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value::text::numeric AS digits, 0 AS scale, e.properties ?| $10::text[] AS tells, (e.properties IS NOT NULL AND e.properties @> $11::jsonb) AS matches
                                   FROM event e JOIN (
                                     SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                                       greatest(a.exposed_at, a.assigned_at) AS exposed

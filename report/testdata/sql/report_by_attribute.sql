@@ -12,7 +12,8 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
       LEFT JOIN (
         SELECT DISTINCT ON (unit_key) unit_key, value
         FROM (
-          SELECT unit_key, (e.properties ->> $2::text) COLLATE "C" AS value, occurred_at > exposed AS is_after,
+          SELECT unit_key, (CASE jsonb_typeof(e.properties -> $2::text) WHEN 'number' THEN trim_scale((e.properties -> $2::text)::numeric)::text
+              ELSE e.properties ->> $2::text END) COLLATE "C" AS value, occurred_at > exposed AS is_after,
             min(greatest(occurred_at - exposed, exposed - occurred_at)) AS distance
           FROM (
             SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
@@ -33,7 +34,8 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
       ) found USING (unit_key) LEFT JOIN (
         SELECT DISTINCT ON (unit_key) unit_key, value
         FROM (
-          SELECT unit_key, (e.properties ->> $4::text) COLLATE "C" AS value, occurred_at > exposed AS is_after,
+          SELECT unit_key, (CASE jsonb_typeof(e.properties -> $4::text) WHEN 'number' THEN trim_scale((e.properties -> $4::text)::numeric)::text
+              ELSE e.properties ->> $4::text END) COLLATE "C" AS value, occurred_at > exposed AS is_after,
             min(greatest(occurred_at - exposed, exposed - occurred_at)) AS distance
           FROM (
             SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
@@ -65,7 +67,8 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
       LEFT JOIN (
         SELECT DISTINCT ON (unit_key) unit_key, value
         FROM (
-          SELECT unit_key, (e.properties ->> $3::text) COLLATE "C" AS value, occurred_at > exposed AS is_after,
+          SELECT unit_key, (CASE jsonb_typeof(e.properties -> $3::text) WHEN 'number' THEN trim_scale((e.properties -> $3::text)::numeric)::text
+              ELSE e.properties ->> $3::text END) COLLATE "C" AS value, occurred_at > exposed AS is_after,
             min(greatest(occurred_at - exposed, exposed - occurred_at)) AS distance
           FROM (
             SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
@@ -86,7 +89,8 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
       ) found USING (unit_key) LEFT JOIN (
         SELECT DISTINCT ON (unit_key) unit_key, value
         FROM (
-          SELECT unit_key, (e.properties ->> $6::text) COLLATE "C" AS value, occurred_at > exposed AS is_after,
+          SELECT unit_key, (CASE jsonb_typeof(e.properties -> $6::text) WHEN 'number' THEN trim_scale((e.properties -> $6::text)::numeric)::text
+              ELSE e.properties ->> $6::text END) COLLATE "C" AS value, occurred_at > exposed AS is_after,
             min(greatest(occurred_at - exposed, exposed - occurred_at)) AS distance
           FROM (
             SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties

@@ -1,0 +1,96 @@
+package report_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/report"
+)
+
+func parseConditions(t *testing.T, text string) (where *experiment.Conditions) {
+	t.Helper()
+	if err := json.Unmarshal([]byte(text), &where); err != nil {
+		t.Fatal(err)
+	}
+	return where
+}
+
+// storeProperties exposes one unit for each JSON object, and gives the unit a visit and a purchase with these properties. It uses
+// SQL, which keeps the trailing zeros of numbers.
+func (f fixture) storeProperties(t *testing.T, objects ...string) {
+	t.Helper()
+	at := time.Now().Add(-time.Hour)
+	for i, object := range objects {
+		id := fmt.Sprint("u", i)
+		f.importExposures(t, "blue", at, id)
+		_, err := f.pool.Exec(t.Context(), `
+INSERT INTO event (id, unit_key, occurred_at, received_at, type, items_total, currency, properties)
+VALUES (gen_random_uuid(), $1, $2, $2, 'visit', NULL, NULL, $3), (gen_random_uuid(), $1, $2, $2, 'purchase', 100, 'EUR', $3)`,
+			[16]byte(unit(id).Key()), at, object)
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// Filters and breakdowns treat two values as equal if they print the same, in both engines.
+func TestReport_propertyEquality(t *testing.T) {
+	t.Parallel()
+	groups := []struct {
+		printed         string
+		stored, filters []string
+	}{
+		{"10100", []string{`10100`, `"10100"`, `10100.00`}, []string{`10100`, `"10100"`}},
+		{"true", []string{`true`, `"true"`}, []string{`true`, `"true"`}},
+		{"1", []string{`1`, `1.0`, `"1"`, `1.00`}, []string{`1.0`}},
+		{"2.1", []string{`2.1`, `2.10`, `"2.1"`}, []string{`2.1`, `"2.1"`}},
+		{"2.10", []string{`"2.10"`}, []string{`"2.10"`}},
+		{"1.0", []string{`"1.0"`}, []string{`"1.0"`}},
+		{"0", []string{`0.0`, `"0"`}, []string{`-0.0`}},
+		{"1000000000000000000000", []string{`1e21`, `"1000000000000000000000"`}, []string{`1e21`}},
+		{"TRUE", []string{`"TRUE"`}, nil},
+		{"010100", []string{`"010100"`}, nil},
+	}
+	var objects []string
+	var metrics []experiment.Metric
+	wantSegments, wantCounts := map[string]int64{}, map[string]int64{}
+	for _, g := range groups {
+		wantSegments[g.printed] = int64(len(g.stored))
+		for _, value := range g.stored {
+			objects = append(objects, `{"other": 1.50, "v": `+value+`}`)
+		}
+		for _, value := range g.filters {
+			m := experiment.Metric{Key: fmt.Sprint("m", len(metrics)), Kind: experiment.MetricConversion, Where: parseConditions(t, `{"v": `+value+`}`)}
+			m.Event = []string{"visit", "purchase"}[len(metrics)%2]
+			metrics, wantCounts[m.Key] = append(metrics, m), int64(len(g.stored))
+		}
+	}
+	f := newSlowFixture(t)
+	f.createDraft(t, metrics, map[string]int{"blue": 1, "green": 1}, "blue", "green")
+	f.startExperiment(t)
+	f.storeProperties(t, objects...)
+	for _, f := range []fixture{f, f.withEngine(t)} {
+		r, err := f.ReportWith(t.Context(), "button", report.Settings{By: "v", Afresh: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		segments, counts := map[string]int64{}, map[string]int64{}
+		for _, s := range r.Segments {
+			segments[s.Segment] = s.Treatments[0].Exposed
+		}
+		for _, m := range r.Metrics {
+			counts[m.Metric] = int64(m.Results[0].Value.Value*float64(len(objects)) + 0.5)
+		}
+		if diff := cmp.Diff(wantSegments, segments); diff != "" {
+			t.Errorf("units by segment in %s (-want +got):\n%s", r.Engine, diff)
+		}
+		if diff := cmp.Diff(wantCounts, counts); diff != "" {
+			t.Errorf("units by filter in %s (-want +got):\n%s", r.Engine, diff)
+		}
+	}
+}
