@@ -3,6 +3,7 @@ package report_test
 import (
 	"encoding/json"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -91,6 +92,40 @@ func TestReport_propertyEquality(t *testing.T) {
 		}
 		if diff := cmp.Diff(wantCounts, counts); diff != "" {
 			t.Errorf("units by filter in %s (-want +got):\n%s", r.Engine, diff)
+		}
+	}
+}
+
+// Earlier releases guessed the types of imported properties, so importing the same file again now gives other values.
+func TestReimport_recognizesGuessedTypes(t *testing.T) {
+	t.Parallel()
+	const (
+		stored = `{"gift": true, "item": "42", "rate": 2.0, "tiny": 0.12345678901234568, "version": 2.1, "zip": 10115}`
+		same   = `{"gift": "TRUE", "item": "42", "rate": "2.00", "tiny": "0.12345678901234567891", "version": "2.10", "zip": "10115"}`
+	)
+	for _, c := range []struct {
+		before, after string
+		isComplete    bool
+	}{{stored, same, true}, {stored, strings.Replace(same, "2.10", "2.20", 1), false}, {`null`, `{"zip": "10115"}`, false}} {
+		s := newStory(t, nil)
+		s.advanceClock(time.Since(s.now()) - time.Hour) // The database's clock dates the removal.
+		s.importPastRun(dayOf2025(time.February, 10))
+		e := purchase("a99", dayOf2025(time.February, 12), 100, "EUR")
+		s.must(json.Unmarshal([]byte(c.before), &e.Properties))
+		events := []experiment.Event{e}
+		s.importEvents(t, events...)
+		s.moveToState(experiment.StateStopped)
+		file := s.archiveBefore("2025-03")[0]
+		s.advanceClock(day)
+		s.must(json.Unmarshal([]byte(c.after), &events[0].Properties))
+		_, err := s.ImportEvents(t.Context(), events)
+		s.must(err)
+		s.restore(file[:70])
+		s.expectSource(!c.isComplete)
+		var isOriginal bool
+		s.must(s.pool.QueryRow(t.Context(), `SELECT properties = $2::jsonb FROM event WHERE id = $1`, [16]byte(events[0].ID), stored).Scan(&isOriginal))
+		if isOriginal != c.isComplete {
+			t.Errorf("after the import of %s, the event has its original properties: %v, want %v", c.after, isOriginal, c.isComplete)
 		}
 	}
 }

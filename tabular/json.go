@@ -163,7 +163,7 @@ func (f *flattener) fillRow(o *object, text string, parents []parent) error {
 	err := f.addMembers(o, text, "", "")
 	for _, p := range parents {
 		for i := 0; i < len(p.names) && err == nil; i++ {
-			err = f.addColumn(o, p.names[i], p.values[i], p.numeric[i])
+			err = f.addColumn(o, p.names[i], p.values[i], p.types[i])
 		}
 		if p.Bad != "" {
 			o.Bad = p.Bad
@@ -208,14 +208,14 @@ func (f *flattener) addMembers(o *object, text, prefix, omit string) error {
 		if omit != "" && name == omit || value[0] == '{' && !f.isObjectColumn(name) {
 			continue
 		}
-		if err := f.addColumn(o, name, cellOfJSON(value), isJSONNumber(value)); err != nil {
+		if err := f.addColumn(o, name, cellOfJSON(value), TypeOfJSON(value)); err != nil {
 			return err
 		}
 	}
 }
 
-// addColumn appends a column to o. numeric is true if the file stores the value as a JSON number.
-func (f *flattener) addColumn(o *object, name, cell string, numeric bool) error {
+// addColumn appends a column to o.
+func (f *flattener) addColumn(o *object, name, cell string, cellType CellType) error {
 	if _, seen := f.seen[name]; seen {
 		return fmt.Errorf("the name %.100q %w", name, errDuplicateName)
 	}
@@ -223,6 +223,6 @@ func (f *flattener) addColumn(o *object, name, cell string, numeric bool) error 
 		return limit.ColumnsError()
 	}
 	f.seen[name] = struct{}{}
-	o.names, o.values, o.numeric = append(o.names, name), append(o.values, cell), append(o.numeric, numeric)
+	o.names, o.values, o.types = append(o.names, name), append(o.values, cell), append(o.types, cellType)
 	return nil
 }

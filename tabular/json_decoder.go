@@ -179,8 +179,6 @@ func cellOfJSON(value string) string {
 	return text
 }
 
-func isJSONNumber(value string) bool { return value[0] == '-' || value[0] >= '0' && value[0] <= '9' }
-
 // explainSyntax names the usual cause of a syntax error, as a suffix for the error's message.
 func explainSyntax(err error) string {
 	switch text := err.Error(); {

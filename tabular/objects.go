@@ -37,7 +37,7 @@ type object struct {
 	Row
 
 	names, values []string
-	numeric       []bool // for each value, whether the file stores it as a number; nil in XML
+	types         CellTypes // the type of each value; nil in XML
 }
 
 // size estimates the memory that the object occupies, in bytes.
@@ -124,8 +124,8 @@ func (r *objectReader) next() (Row, error) {
 		return o.Row, nil
 	}
 	o.Fields = make([]string, len(r.names))
-	if o.numeric != nil {
-		o.Numeric = make([]bool, len(r.names))
+	if o.types != nil {
+		o.Types = make(CellTypes, len(r.names))
 	}
 	for i, name := range o.names {
 		index, known := r.indexes[name]
@@ -139,8 +139,8 @@ func (r *objectReader) next() (Row, error) {
 			r.missed.countValue(&o, i)
 			continue
 		}
-		if o.Fields[index] = o.values[i]; o.numeric != nil {
-			o.Numeric[index] = o.numeric[i]
+		if o.Fields[index] = o.values[i]; o.types != nil {
+			o.Types[index] = o.types[i]
 		}
 	}
 	o.Omitted = r.findOmitted(o)

@@ -164,7 +164,7 @@ func (r *parquetReader) startGroup() error {
 
 func (r *parquetReader) readRow() error {
 	r.line, r.remaining, r.rowBytes = r.line+1, r.remaining-1, 0
-	r.row = Row{Line: r.line, Last: r.line, Fields: make([]string, r.width), Numeric: make([]bool, r.width)}
+	r.row = Row{Line: r.line, Last: r.line, Fields: make([]string, r.width), Types: make(CellTypes, r.width)}
 	if err := r.readNode(r.root); err != nil {
 		return err
 	}
@@ -190,7 +190,7 @@ func (r *parquetReader) readNode(n *parquetNode) error {
 	r.nested++
 	err := r.readOccurrences(n)
 	if text := string(r.json[start:]); text != "null" {
-		r.row.Fields[n.field] = text
+		r.row.Fields[n.field], r.row.Types[n.field] = text, TypeText
 	}
 	if r.nested--; r.nested == 0 {
 		r.json = r.json[:0]
@@ -293,8 +293,8 @@ func (r *parquetReader) readLeaf(n *parquetNode) error {
 		return n.wrapError(limit.ValueError())
 	}
 	text := n.typ.format(n.column.Value)
-	if n.field >= 0 && !n.repeated {
-		r.row.Fields[n.field], r.row.Numeric[n.field] = text, n.typ.kind == kindNumber && text != ""
+	if n.field >= 0 && !n.repeated && text != "" {
+		r.row.Fields[n.field], r.row.Types[n.field] = text, n.typ.kind
 	}
 	if r.nested > 0 {
 		r.json = n.typ.appendJSON(r.json, text)

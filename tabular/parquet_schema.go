@@ -112,7 +112,7 @@ func (n *parquetNode) initLeaf(e format.SchemaElement, index int) {
 	if n.typ, ok = parquetTypeOf(e, n.leaf); !ok {
 		n.typ, n.unreadable = physicalTypeOf(n.leaf.Type), true
 	}
-	if n.typ.kind == kindNumber {
+	if n.typ.kind == TypeNumber {
 		n.maxBytes = maxDecimalBytes
 	}
 }

@@ -20,19 +20,9 @@ import (
 	"github.com/xpd-platform/xpd/tabular/internal/parquetfile"
 )
 
-// valueKind is the JSON type of a Parquet value.
-type valueKind int
-
-const (
-	kindText valueKind = iota
-	kindNumber
-	kindBoolean
-	kindJSON
-)
-
 // parquetType formats the values of a leaf, which it gets in their PLAIN encoding.
 type parquetType struct {
-	kind   valueKind
+	kind   CellType
 	format func([]byte) string
 }
 
@@ -80,25 +70,25 @@ func parquetTypeOf(e format.SchemaElement, leaf parquetfile.Leaf) (parquetType, 
 	isInteger := leaf.Type == format.Int32 || leaf.Type == format.Int64
 	isBinary := leaf.Type == format.ByteArray || leaf.Type == format.FixedLenByteArray
 	if e.ConvertedType.Valid && e.ConvertedType.V == deprecated.Interval {
-		return parquetType{kindText, formatInterval}, leaf.Width() == 12
+		return parquetType{TypeText, formatInterval}, leaf.Width() == 12
 	}
 	switch l := logicalTypeOf(e).(type) {
 	case *format.StringType, *format.EnumType:
-		return parquetType{kindText, formatString}, isBinary
+		return parquetType{TypeText, formatString}, isBinary
 	case *format.JsonType:
-		return parquetType{kindJSON, formatString}, isBinary
+		return parquetType{TypeJSON, formatString}, isBinary
 	case *format.BsonType, *format.GeometryType, *format.GeographyType:
-		return parquetType{kindText, hex.EncodeToString}, isBinary
+		return parquetType{TypeText, hex.EncodeToString}, isBinary
 	case *format.UUIDType:
-		return parquetType{kindText, func(b []byte) string { return uuid.UUID(b).String() }}, leaf.Width() == 16
+		return parquetType{TypeText, func(b []byte) string { return uuid.UUID(b).String() }}, leaf.Width() == 16
 	case *format.Float16Type:
-		return parquetType{kindNumber, formatFloat16}, leaf.Width() == 2
+		return parquetType{TypeNumber, formatFloat16}, leaf.Width() == 2
 	case *format.DecimalType:
 		text := func(b []byte) string { return formatDecimal(b, isInteger, int(l.Scale)) }
-		return parquetType{kindNumber, text}, (isInteger || isBinary) && l.Scale >= 0 && l.Scale <= maxDecimalBytes
+		return parquetType{TypeNumber, text}, (isInteger || isBinary) && l.Scale >= 0 && l.Scale <= maxDecimalBytes
 	case *format.DateType:
 		text := func(b []byte) string { return time.Unix(readSigned(b)*86400, 0).UTC().Format(time.DateOnly) }
-		return parquetType{kindText, text}, leaf.Type == format.Int32
+		return parquetType{TypeText, text}, leaf.Type == format.Int32
 	case *format.TimeType:
 		return timeType(l.Unit, "15:04:05.999999999"), isInteger && l.Unit.Value != nil
 	case *format.TimestampType:
@@ -109,7 +99,7 @@ func parquetTypeOf(e format.SchemaElement, leaf parquetfile.Leaf) (parquetType, 
 		return timeType(l.Unit, layout), isInteger && l.Unit.Value != nil
 	case *format.IntType:
 		if !l.IsSigned {
-			return parquetType{kindNumber, func(b []byte) string { return strconv.FormatUint(readUnsigned(b), 10) }}, isInteger
+			return parquetType{TypeNumber, func(b []byte) string { return strconv.FormatUint(readUnsigned(b), 10) }}, isInteger
 		}
 	}
 	return physicalTypeOf(leaf.Type), true
@@ -119,22 +109,22 @@ func parquetTypeOf(e format.SchemaElement, leaf parquetfile.Leaf) (parquetType, 
 func physicalTypeOf(t format.Type) parquetType {
 	switch t {
 	case format.Boolean:
-		return parquetType{kindBoolean, func(b []byte) string { return strconv.FormatBool(b[0] != 0) }}
+		return parquetType{TypeBoolean, func(b []byte) string { return strconv.FormatBool(b[0] != 0) }}
 	case format.Int32, format.Int64:
-		return parquetType{kindNumber, func(b []byte) string { return strconv.FormatInt(readSigned(b), 10) }}
+		return parquetType{TypeNumber, func(b []byte) string { return strconv.FormatInt(readSigned(b), 10) }}
 	case format.Int96:
-		return parquetType{kindText, formatInt96}
+		return parquetType{TypeText, formatInt96}
 	case format.Float:
-		return parquetType{kindNumber, func(b []byte) string {
+		return parquetType{TypeNumber, func(b []byte) string {
 			return formatFloat(float64(math.Float32frombits(binary.LittleEndian.Uint32(b))), 32)
 		}}
 	case format.Double:
-		return parquetType{kindNumber, func(b []byte) string { return formatFloat(math.Float64frombits(readUnsigned(b)), 64) }}
+		return parquetType{TypeNumber, func(b []byte) string { return formatFloat(math.Float64frombits(readUnsigned(b)), 64) }}
 	case format.ByteArray:
-		return parquetType{kindText, formatBinary}
+		return parquetType{TypeText, formatBinary}
 	case format.FixedLenByteArray:
 	}
-	return parquetType{kindText, hex.EncodeToString}
+	return parquetType{TypeText, hex.EncodeToString}
 }
 
 // readUnsigned reads an INT32 or an INT64.
@@ -155,7 +145,7 @@ func readSigned(b []byte) int64 {
 
 // timeType returns the type that formats a count of units since midnight or the Unix epoch, with a layout of package time.
 func timeType(unit format.TimeUnit, layout string) parquetType {
-	return parquetType{kindText, func(b []byte) string {
+	return parquetType{TypeText, func(b []byte) string {
 		n, nanos := readSigned(b), int64(unit.Value.Duration())
 		perSecond := int64(time.Second) / nanos
 		return time.Unix(n/perSecond, n%perSecond*nanos).UTC().Format(layout)
@@ -247,9 +237,9 @@ func formatDecimal(b []byte, isInteger bool, scale int) string {
 // appendJSON appends a formatted value as JSON.
 func (t parquetType) appendJSON(to []byte, text string) []byte {
 	switch {
-	case t.kind != kindText && text == "":
+	case t.kind != TypeText && text == "":
 		return append(to, "null"...)
-	case t.kind == kindBoolean, t.kind == kindNumber && !strings.HasSuffix(text, "Inf"), t.kind == kindJSON && json.Valid([]byte(text)):
+	case t.kind == TypeBoolean, t.kind == TypeNumber && !strings.HasSuffix(text, "Inf"), t.kind == TypeJSON && json.Valid([]byte(text)):
 		return append(to, text...)
 	}
 	return appendJSONString(to, text)

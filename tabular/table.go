@@ -53,6 +53,8 @@ type Row struct {
 
 	// Section is the number of headers between the first header and the row. Each further sheet and each repeated header counts.
 	Section int
+	// Types has the type with which the file stores each field. It is nil for a format without types.
+	Types CellTypes
 	// Numeric marks the fields that the file stores as numbers. Such a field has a point as its
 	// decimal mark in every locale. Numeric may be shorter than Fields; use IsNumeric.
 	Numeric []bool
@@ -85,7 +87,7 @@ type Table struct {
 	Header   []string
 	Workbook bool // the file is a workbook, so cells without a date format may hold serial dates
 	Date1904 bool // serial dates count from 1904
-	Typed    bool // the file has a schema with column types; Row.Numeric marks numbers in every format
+	Typed    bool // the file has a schema with column types; Row.Types has the types of cells in every format
 
 	rows      rowReader
 	ahead     []Row // rows that Peek has read ahead
@@ -149,7 +151,7 @@ func (t *Table) readRow() (_ Row, err error) {
 		}
 		t.quoted.inspectRow(r)
 		t.clearNulls(r.Fields)
-		r.Section = t.section
+		r.Section, r.Numeric = t.section, r.Types.markNumbers()
 		return r, nil
 	}
 	return Row{}, limit.EmptyRowsError()

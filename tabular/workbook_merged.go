@@ -43,8 +43,8 @@ type filledColumn struct {
 	ranges []rowRange // the ranges that have not ended yet, in order
 
 	// The first cell of ranges[0], once its row has been read.
-	text    string
-	numeric bool
+	text     string
+	cellType CellType
 }
 
 // findMergedCells prepares the reading of a sheet. If the sheet has columns to fill, it reads the whole sheet to find their ranges.
@@ -96,10 +96,10 @@ func (m mergedCells) fillRow(row *Row) {
 			c.ranges, c.text = c.ranges[1:], ""
 		}
 		if len(c.ranges) > 0 && int64(c.ranges[0].first) == row.Line {
-			c.text, c.numeric = row.Fields[i], row.IsNumeric(i)
+			c.text, c.cellType = row.Fields[i], row.Types.At(i)
 		} else if c.text != "" && row.Fields[i] == "" {
-			row.Numeric = append(row.Numeric, make([]bool, len(row.Fields)-len(row.Numeric))...)
-			row.Fields[i], row.Numeric[i], row.Filled = c.text, c.numeric, append(row.Filled, i)
+			row.Types = append(row.Types, make(CellTypes, len(row.Fields)-len(row.Types))...)
+			row.Fields[i], row.Types[i], row.Filled = c.text, c.cellType, append(row.Filled, i)
 		}
 	}
 }

@@ -91,7 +91,7 @@ func (s *sheetReader) readRow() error {
 		if s.width > 0 && column >= s.width { // Ignore notes to the right of the table.
 			return s.countUnnamedCell()
 		}
-		text, numeric, err := s.readCell(e)
+		text, cellType, err := s.readCell(e)
 		if err != nil || text == "" {
 			return err
 		}
@@ -99,10 +99,10 @@ func (s *sheetReader) readRow() error {
 			return limit.ValueError()
 		}
 		for len(row.Fields) <= column {
-			row.Fields, row.Numeric = append(row.Fields, ""), append(row.Numeric, false)
+			row.Fields, row.Types = append(row.Fields, ""), append(row.Types, Untyped)
 		}
-		row.Fields[column], row.Numeric[column] = text, numeric
-		if numeric && s.book.styleOf(e) == styleMoney && len(row.ShownAsMoney) < len(row.Fields) { // A damaged row can repeat a cell.
+		row.Fields[column], row.Types[column] = text, cellType
+		if cellType == TypeNumber && s.book.styleOf(e) == styleMoney && len(row.ShownAsMoney) < len(row.Fields) { // A damaged row can repeat a cell.
 			row.ShownAsMoney = append(row.ShownAsMoney, column)
 		}
 		return nil
@@ -136,9 +136,9 @@ func (s *sheetReader) countUnnamedCell() error {
 	})
 }
 
-// readCell returns the stored value of a cell, and whether the value is a number. It does not apply the cell's number format,
+// readCell returns the stored value of a cell, and its type. It does not apply the cell's number format,
 // which would cut off digits, except to recognize dates and times.
-func (s *sheetReader) readCell(cell xml.StartElement) (text string, numeric bool, err error) {
+func (s *sheetReader) readCell(cell xml.StartElement) (text string, cellType CellType, err error) {
 	var hasFormula, hasEmptyText bool
 	err = s.eachChild(func(e xml.StartElement) (err error) {
 		switch e.Name.Local {
@@ -157,37 +157,38 @@ func (s *sheetReader) readCell(cell xml.StartElement) (text string, numeric bool
 		if s.width > 0 {
 			s.book.table.uncalculated++
 		}
-		return Uncalculated, false, nil
+		return Uncalculated, TypeText, nil
 	}
 	if err != nil || text == "" {
-		return "", false, err
+		return "", Untyped, err
 	}
+	cellType = TypeText
 	switch attributeOf(cell, "t") {
 	case "", "n":
-		text, numeric = s.formatNumber(strings.TrimSpace(text), s.book.styleOf(cell))
+		text, cellType = s.formatNumber(strings.TrimSpace(text), s.book.styleOf(cell))
 	case "s":
 		text, err = s.book.strings.get(strings.TrimSpace(text))
 	case "b":
 		if value, err := strconv.ParseBool(strings.TrimSpace(text)); err == nil {
-			text = strings.ToUpper(strconv.FormatBool(value))
+			text, cellType = strings.ToUpper(strconv.FormatBool(value)), TypeBoolean
 		}
 	default:
 		text = unescapeCellText(text)
 	}
-	return text, numeric, err
+	return text, cellType, err
 }
 
-// formatNumber formats a stored number according to the cell's style. numeric is false if the style makes it a date or time.
-func (s *sheetReader) formatNumber(stored string, style numberStyle) (text string, numeric bool) {
+// formatNumber formats a stored number according to the cell's style. The result is text if the style makes the number a date or time.
+func (s *sheetReader) formatNumber(stored string, style numberStyle) (string, CellType) {
 	if style == styleDate {
 		if date := formatSerialDate(stored, s.book.table.Date1904); date != "" {
-			return date, false
+			return date, TypeText
 		}
 	}
 	if s.exact {
-		return stored, true
+		return stored, TypeNumber
 	}
-	return roundToDisplayed(stored), true
+	return roundToDisplayed(stored), TypeNumber
 }
 
 // formatCSVLine returns fields as a line of CSV.

@@ -238,9 +238,9 @@ func (s *sheetSequence) arrangeFields(r Row) Row {
 		return r
 	}
 	width := max(len(s.book.table.Header), slices.Max(s.targets)+1)
-	fields, numeric := make([]string, width), make([]bool, width)
+	fields, types := make([]string, width), make(CellTypes, width)
 	for i, target := range s.targets {
-		fields[target], numeric[target] = r.Fields[i], r.IsNumeric(i)
+		fields[target], types[target] = r.Fields[i], r.Types.At(i)
 	}
 	for i, column := range r.ShownAsMoney {
 		r.ShownAsMoney[i] = s.targets[column]
@@ -248,7 +248,7 @@ func (s *sheetSequence) arrangeFields(r Row) Row {
 	for i, column := range r.Filled {
 		r.Filled[i] = s.targets[column]
 	}
-	r.Fields, r.Numeric, r.Omitted = fields, numeric, slices.Clone(s.omitted)
+	r.Fields, r.Types, r.Omitted = fields, types, slices.Clone(s.omitted)
 	return r
 }
 

@@ -84,9 +84,10 @@ func (a Assignments) bind(t *tabular.Table) (parser[client.ImportedAssignment], 
 // one line and reports whether further lines can be skipped. resolveFormat ends that scan. normalize rewrites a time as RFC 3339.
 func (p *assignmentParser) inspect(fields []string) bool { return p.at.inspect(fields) }
 func (p *assignmentParser) resolveFormat(bool) error     { return p.at.resolveFormat() }
-func (p *assignmentParser) normalize(fields []string)    { p.at.normalize(fields) }
+func (p *assignmentParser) normalize(row tabular.Row)    { p.at.normalize(row.Fields) }
 
-func (p *assignmentParser) parse(fields []string) ([]client.ImportedAssignment, error) {
+func (p *assignmentParser) parse(row tabular.Row) ([]client.ImportedAssignment, error) {
+	fields := row.Fields
 	unit, err := p.unitID(fields)
 	if err != nil {
 		return nil, err

@@ -113,7 +113,7 @@ func (im *importer[R]) parseRecord(rec tabular.Row) (rows []R, size int, reason 
 		return nil, 0, fmt.Sprintf("the line has %d fields, but the header has %d", got, want)
 	}
 	im.protectNumbers(rec)
-	rows, err := im.parser.parse(rec.Fields)
+	rows, err := im.parser.parse(rec)
 	if err != nil {
 		return nil, 0, err.Error()
 	}
@@ -240,7 +240,7 @@ func (im *importer[R]) awaitOldest() error {
 	rejects := onePerLine(b.rejects)
 	for _, r := range rejects {
 		if len(r.Fields) == len(im.src.Header) {
-			im.parser.normalize(r.Fields)
+			im.parser.normalize(r.Row)
 		}
 	}
 	if err := im.rejects.add(rejects); err != nil {

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/xpd-platform/xpd/client"
-	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/property"
 )
 
 // maxSeen is the largest number of event IDs that duplicateEvents remembers.
@@ -43,14 +43,10 @@ func (d *duplicateEvents) addEvent(sourceID string, e client.ImportedEvent) {
 }
 
 func (d *duplicateEvents) hashContent(e client.ImportedEvent) uint64 {
-	type property struct {
-		name  string
-		value experiment.Value
-	}
 	sum := maphash.Comparable(d.seed, [...]string{e.Unit, e.Type, e.Currency, e.OrderID, floatText(e.Value), intText(e.ItemsTotal), intText(e.Discounts)})
 	sum += maphash.Comparable(d.seed, e.OccurredAt.UnixMicro())
 	for name, value := range e.Properties {
-		sum += maphash.Comparable(d.seed, property{name, value})
+		sum += maphash.Comparable(d.seed, [...]string{name, property.Format(value.Any())})
 	}
 	return sum
 }

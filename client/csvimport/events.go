@@ -177,10 +177,11 @@ func (p *eventParser) resolveFormat(scannedAll bool) error {
 	return errors.Join(p.at.resolveFormat(), p.money.resolveFormat(scannedAll))
 }
 
-// normalize rewrites a line's time and amounts so that they are unambiguous in the rejects file.
-func (p *eventParser) normalize(fields []string) {
-	p.at.normalize(fields)
-	p.money.normalize(fields)
+// normalize rewrites a line's time, amounts and properties so that they are unambiguous in the rejects file.
+func (p *eventParser) normalize(row tabular.Row) {
+	p.at.normalize(row.Fields)
+	p.money.normalize(row.Fields)
+	p.properties.normalize(row)
 }
 
 // remarks returns notes for the user about the parsed lines. Keep their wording: package feed/convert matches on
@@ -199,7 +200,8 @@ func (p *eventParser) remarks() []string {
 	return append(notes, p.duplicates.listRemarks()...)
 }
 
-func (p *eventParser) parse(fields []string) ([]client.ImportedEvent, error) {
+func (p *eventParser) parse(row tabular.Row) ([]client.ImportedEvent, error) {
+	fields := row.Fields
 	unit, err := p.unitID(fields)
 	if err != nil {
 		return nil, err
@@ -208,7 +210,7 @@ func (p *eventParser) parse(fields []string) ([]client.ImportedEvent, error) {
 	if err != nil {
 		return nil, err
 	}
-	base := client.ImportedEvent{Unit: unit, Properties: p.properties.read(fields, item)}
+	base := client.ImportedEvent{Unit: unit, Properties: p.properties.read(row, item)}
 	if base.OccurredAt, err = p.at.read(fields, p.e.OccurredAt); err != nil {
 		return nil, err
 	}

@@ -116,8 +116,8 @@ func (p plan[R]) needsColumn(name string) bool {
 type parser[R any] interface {
 	formatDetector
 
-	parse(fields []string) ([]R, error) // an error is the reason to reject the line
-	normalize(fields []string)          // rewrites fields so that they are unambiguous in the rejects file
+	parse(row tabular.Row) ([]R, error) // an error is the reason to reject the line
+	normalize(row tabular.Row)          // rewrites the fields so that they are unambiguous in the rejects file
 	describe(row R) string              // formats a row for a dry run
 	remarks() []string                  // notes about the lines parsed so far
 }

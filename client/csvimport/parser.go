@@ -52,7 +52,12 @@ func (p Parser[R]) Look(fields []string) (enough bool) { return p.p.inspect(fiel
 func (p Parser[R]) Settle() error { return p.p.resolveFormat(true) }
 
 // Parse returns the rows of a line, or the reason to reject the line.
-func (p Parser[R]) Parse(fields []string) ([]R, error) { return p.p.parse(fields) }
+func (p Parser[R]) Parse(fields []string) ([]R, error) { return p.ParseTyped(fields, nil) }
+
+// ParseTyped is Parse for a source that has types. Event properties keep these types.
+func (p Parser[R]) ParseTyped(fields []string, types tabular.CellTypes) ([]R, error) {
+	return p.p.parse(tabular.Row{Fields: fields, Types: types})
+}
 
 // Remarks returns notes about anything unusual in the parsed lines.
 func (p Parser[R]) Remarks() []string { return p.p.remarks() }

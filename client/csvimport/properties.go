@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/property"
 	"github.com/xpd-platform/xpd/tabular"
 	"github.com/xpd-platform/xpd/tabular/cells"
 )
@@ -25,10 +25,14 @@ type propertyColumns struct {
 	single []propertyColumn // the columns that hold one property each
 	mapped map[string]bool  // properties that are mapped to another field, such as the unit
 
+	mappedIndexes []int // the columns that are mapped to other fields
+
 	// found holds the names of the properties that were read.
 	found    map[string]bool
 	dropped  int64 // the number of invalid properties that were dropped
 	firstErr error // the reason for the first dropped property
+
+	keptAsText map[string]string // by property, a note on the first untyped cell that resembles a number or a boolean
 }
 
 type propertyColumn struct {
@@ -41,15 +45,14 @@ type propertyColumn struct {
 // newPropertyColumns finds the property columns of t. It skips the columns in mappedColumns, which are mapped to other
 // fields. The columns in requested are properties regardless of their names.
 func newPropertyColumns(t *tabular.Table, mappedColumns, requested []string) (*propertyColumns, error) {
-	p := &propertyColumns{object: -1, mapped: map[string]bool{}, found: map[string]bool{}}
-	var indexes []int
+	p := &propertyColumns{object: -1, mapped: map[string]bool{}, found: map[string]bool{}, keptAsText: map[string]string{}}
 	for _, name := range mappedColumns {
 		if index, err := findOptional(t, name); err == nil {
-			indexes = append(indexes, index)
+			p.mappedIndexes = append(p.mappedIndexes, index)
 		}
 	}
 	p.object = slices.IndexFunc(t.Header, func(name string) bool { return strings.EqualFold(tabular.Trim(name), propertiesColumn) })
-	if slices.Contains(indexes, p.object) {
+	if slices.Contains(p.mappedIndexes, p.object) {
 		p.object = -1
 	}
 	for index, header := range t.Header {
@@ -60,7 +63,7 @@ func newPropertyColumns(t *tabular.Table, mappedColumns, requested []string) (*p
 				continue
 			}
 		}
-		if slices.Contains(indexes, index) {
+		if slices.Contains(p.mappedIndexes, index) {
 			p.mapped[name] = true
 		} else {
 			p.single = append(p.single, propertyColumn{index, name, isObjectMember})
@@ -85,20 +88,20 @@ func cutPrefixFold(s, prefix string) (string, bool) {
 
 // read returns the line's properties, or nil if it has none. A non-empty item is added as the ID of the purchased or
 // viewed item.
-func (p *propertyColumns) read(fields []string, item string) map[string]experiment.Value {
+func (p *propertyColumns) read(row tabular.Row, item string) map[string]experiment.Value {
 	var properties map[string]experiment.Value
 	if item != "" {
 		properties = p.add(properties, client.ItemProperty, experiment.StringValue(item))
 	}
-	members := p.readObject(fields)
+	members := p.readObject(row.Fields)
 	if len(members) > 0 {
 		properties = p.addMembers(properties, members)
 	}
 	for _, c := range p.single {
-		if cell := tabular.Trim(fields[c.index]); cell == tabular.Uncalculated {
+		if cell := tabular.Trim(row.Fields[c.index]); cell == tabular.Uncalculated {
 			p.drop(fmt.Errorf("%s %w", c.name, cells.ErrUncalculated))
 		} else if cell != "" && !c.repeatsMember(cell, members) {
-			properties = p.add(properties, c.name, parseProperty(cell))
+			properties = p.add(properties, c.name, p.parseCell(c.name, cell, row.Types.At(c.index)))
 		}
 	}
 	return properties
@@ -150,7 +153,7 @@ func (p *propertyColumns) addMembers(properties map[string]experiment.Value, mem
 // contradicts an earlier value.
 func (p *propertyColumns) add(properties map[string]experiment.Value, name string, v experiment.Value) map[string]experiment.Value {
 	if earlier, known := properties[name]; known {
-		if fmt.Sprint(earlier.Any()) != fmt.Sprint(v.Any()) {
+		if property.Format(earlier.Any()) != property.Format(v.Any()) {
 			p.drop(fmt.Errorf("%s.%s has two different values in one line", propertiesColumn, name))
 		}
 		return properties
@@ -186,30 +189,51 @@ func (p *propertyColumns) remarks() []string {
 	} else if len(names) > 0 {
 		properties = append(properties, "events have the properties "+strings.Join(names, ", "))
 	}
+	properties = append(properties, slices.Sorted(maps.Values(p.keptAsText))...)
 	if p.dropped > 0 {
 		properties = append(properties, fmt.Sprintf("invalid properties were dropped (%d); first reason: %v", p.dropped, p.firstErr))
 	}
 	return properties
 }
 
-// parseProperty infers a cell's type from that cell alone. Values such as 007, 12e5 and integers that overflow 64 bits
-// are probably codes, and stay strings.
-func parseProperty(cell string) experiment.Value {
-	switch {
-	case strings.EqualFold(cell, "true"):
-		return experiment.BoolValue(true)
-	case strings.EqualFold(cell, "false"):
-		return experiment.BoolValue(false)
-	case strings.Trim(cell, "-.0123456789") != "" || !json.Valid([]byte(cell)):
-		return experiment.StringValue(cell)
-	}
-	if n, err := strconv.ParseInt(cell, 10, 64); err == nil {
-		return experiment.IntValue(n)
-	}
-	if v, err := strconv.ParseFloat(cell, 64); err == nil && strings.Contains(cell, ".") {
+// parseCell returns the value of a property's cell, and notes the first untyped cell that resembles a value of another type.
+func (p *propertyColumns) parseCell(name, cell string, cellType tabular.CellType) experiment.Value {
+	switch v := cells.ParseProperty(cell, cellType).(type) {
+	case bool:
+		return experiment.BoolValue(v)
+	case int64:
+		return experiment.IntValue(v)
+	case float64:
 		return experiment.FloatValue(v)
+	case string:
+		cell = v
+	}
+	if cellType == tabular.Untyped && p.keptAsText[name] == "" {
+		if similar := findSimilarLiteral(cell); similar != cell {
+			p.keptAsText[name] = fmt.Sprintf("values of the property %s such as %.40q stay text, so a filter for %.40s does not match them", name, cell, similar)
+		}
 	}
 	return experiment.StringValue(cell)
+}
+
+// findSimilarLiteral returns true for TRUE, and 2.1 for 2.10. It returns the cell itself if that resembles no boolean or decimal number.
+func findSimilarLiteral(cell string) string {
+	switch {
+	case strings.EqualFold(cell, "true"), strings.EqualFold(cell, "false"):
+		return strings.ToLower(cell)
+	case strings.Trim(cell, "-.0123456789") == "" && json.Valid([]byte(cell)):
+		return cells.SpellProperty(cell, tabular.TypeNumber)
+	}
+	return cell
+}
+
+// normalize rewrites the typed cells that are only properties, so that they keep their values in the rejects file, which has no types.
+func (p *propertyColumns) normalize(row tabular.Row) {
+	for _, c := range p.single {
+		if !slices.Contains(p.mappedIndexes, c.index) {
+			row.Fields[c.index] = cells.SpellProperty(row.Fields[c.index], row.Types.At(c.index))
+		}
+	}
 }
 
 // propertyBytes returns the bytes that the events' properties add to a part of a bulk import.

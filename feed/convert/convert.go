@@ -180,12 +180,14 @@ func (c *cursor) read(l Line) error {
 			reason = fmt.Errorf("where: %v", matches)
 		}
 	}
+	c.cellParser.fieldTypes = c.cellParser.fieldTypes[:0]
 	for i, slot := range c.targetSlots {
 		var err error
 		if c.fields[i], err = formatCell(c.values[slot]); err != nil && reason == nil {
 			reason = fmt.Errorf("%s: %w", c.slots[slot].name, err)
 		}
 		c.restoreNumber(l, i)
+		c.cellParser.fieldTypes = append(c.cellParser.fieldTypes, c.typeOfSlot(l, slot))
 	}
 	return reason
 }

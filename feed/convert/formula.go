@@ -20,6 +20,8 @@ import (
 type formula struct {
 	program    cel.Program
 	resultType *cel.Type
+
+	onlyRenames bool // the formula is only the name of a column or of another formula
 }
 
 // maxCost limits the CEL evaluation cost of a formula that iterates over lists.
@@ -57,7 +59,7 @@ func compileAs(env *cel.Env, text string, slot func(name string) (int, *cel.Type
 		options = append(options, cel.CostLimit(maxCost))
 	}
 	program, err := env.Program(tree, options...)
-	return formula{program, tree.OutputType()}, err
+	return formula{program, tree.OutputType(), tree.NativeRep().Expr().Kind() == ast.IdentKind}, err
 }
 
 func explainCELError(issues *cel.Issues) error {

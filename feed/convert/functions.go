@@ -29,6 +29,8 @@ type cellParser struct {
 	// These fields describe the current line, and are reset for each line.
 	numbers  []string           // cells that the file stores as numbers, and whose text is ambiguous, such as 1.125
 	literals map[float64]string // numbers from json() that have more decimal places than arithmetic keeps
+
+	fieldTypes tabular.CellTypes // the type of each field that the target reads
 }
 
 func (cp *cellParser) newCELEnv() (*cel.Env, error) {

@@ -24,8 +24,9 @@ type Line struct {
 	Cells []string // one per name in Shape.Names
 	Bad   string   // why the line could not be split into cells, or "" for a well-formed line
 
-	Numeric []bool // marks the cells that the file stores as numbers; may be shorter than Cells
-	Omitted []bool // marks the optional columns that a JSON or XML row lacks; may be shorter than Cells
+	Types   tabular.CellTypes // the types with which the source stores the cells; may be shorter than Cells
+	Numeric []bool            // marks cells as numbers, whatever Types says; may be shorter than Cells
+	Omitted []bool            // marks the optional columns that a JSON or XML row lacks; may be shorter than Cells
 }
 
 // Shape describes the file and header that a group of lines share.
@@ -162,7 +163,8 @@ func (c *Converter) readPage(shape *Shape, page *io.SectionReader, lineOffset *i
 			continue
 		}
 		*lineOffset = first + row.Last
-		l := Line{Shape: shape, No: first + row.Line, Raw: row.Raw, Bad: row.Bad, Numeric: row.Numeric, Omitted: clearRequiredMarks(row.Omitted, sparseIndexes)}
+		l := Line{Shape: shape, No: first + row.Line, Raw: row.Raw, Bad: row.Bad, Types: row.Types, Numeric: row.Numeric}
+		l.Omitted = clearRequiredMarks(row.Omitted, sparseIndexes)
 		if l.Bad == "" && len(row.Fields) != len(t.Header) {
 			l.Bad = fmt.Sprintf("the line has %d fields, but the header has %d", len(row.Fields), len(t.Header))
 		} else if l.Bad == "" {

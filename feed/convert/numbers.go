@@ -17,7 +17,7 @@ import (
 
 // isAmbiguousNumber reports whether cell i is stored as a number whose text has two interpretations.
 func (l Line) isAmbiguousNumber(i int) bool {
-	return i >= 0 && i < len(l.Numeric) && l.Numeric[i] && cells.Disambiguate(l.Cells[i]) != l.Cells[i]
+	return l.typeAt(i) == tabular.TypeNumber && cells.Disambiguate(l.Cells[i]) != l.Cells[i]
 }
 
 // recordNumbers records a line's ambiguous numbers in the cellParser. It skips a number that also occurs as text in the
@@ -93,17 +93,18 @@ func (c *cursor) isTextColumn(index int) (text bool) {
 const maxRejectedRaw = 64 << 10
 
 // prepareReject returns a rejected line in the form in which it is stored. Stored cells have no types, so ambiguous
-// numbers are rewritten in a way that a retry reads correctly.
+// numbers and typed properties are rewritten in a way that a retry reads correctly.
 func (c *cursor) prepareReject(l Line) Line {
 	if len(l.Raw) > maxRejectedRaw {
 		l.Raw = strings.Clone(l.Raw[:maxRejectedRaw])
 	}
 	stored := l
-	stored.Cells, stored.Numeric = slices.Clone(l.Cells), nil
+	stored.Cells, stored.Types, stored.Numeric = slices.Clone(l.Cells), nil, nil
 	for index, cell := range l.Cells {
 		if l.isAmbiguousNumber(index) && !c.isTextColumn(index) {
 			stored.Cells[index] = cells.Disambiguate(cell)
 		}
 	}
+	c.spellProperties(l, stored.Cells)
 	return stored
 }

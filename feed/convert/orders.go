@@ -13,6 +13,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/extsort"
 	"github.com/xpd-platform/xpd/internal/ignored"
+	"github.com/xpd-platform/xpd/internal/property"
 )
 
 // orderSums adds up the lines of each order, wherever they are in a file. A purchase event carries the total of its
@@ -122,7 +123,7 @@ func (r *lineReader) readSum(tally *ignored.Tally) orderLine {
 
 func countLostProperties(tally *ignored.Tally, kept, other map[string]experiment.Value) {
 	for _, name := range slices.Sorted(maps.Keys(other)) {
-		if !other[name].Equal(kept[name]) {
+		if value, isKept := kept[name]; !isKept || property.Format(value.Any()) != property.Format(other[name].Any()) {
 			tally.Add("the property "+name, ignored.Reason{Because: "sum_lines keeps only the properties of an order's first line"}, "")
 		}
 	}

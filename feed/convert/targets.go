@@ -99,8 +99,13 @@ func newEventTarget(f feed.Feed, r *cellParser) *eventTarget {
 	if mapping.WholeAmounts = e.Amounts; e.Type+e.TypeColumn == "" {
 		mapping.Type = experiment.EventPurchase // so that a line without a total is rejected
 	}
-	names := []string{e.Unit, e.ID, e.OccurredAt, e.TypeColumn, e.Value, e.ItemsTotal, e.Discounts, e.CurrencyColumn, e.Order, e.Item}
-	return &eventTarget{mapping: mapping, names: uniqueNames(append(names, e.Properties...)...), sumLines: e.SumLines, ownRefunds: e.OwnRefunds, cellParser: r}
+	names := uniqueNames(append(listEventFields(e), e.Properties...)...)
+	return &eventTarget{mapping: mapping, names: names, sumLines: e.SumLines, ownRefunds: e.OwnRefunds, cellParser: r}
+}
+
+// listEventFields returns the columns that e maps to fields other than properties. Unset columns are empty strings.
+func listEventFields(e *feed.Events) []string {
+	return []string{e.Unit, e.ID, e.OccurredAt, e.TypeColumn, e.Value, e.ItemsTotal, e.Discounts, e.CurrencyColumn, e.Order, e.Item}
 }
 
 func (e *eventTarget) columns() []string { return e.names }
@@ -141,7 +146,7 @@ func (e *eventTarget) add(part *Part, _ Line, fields []string, now time.Time) er
 	if err := e.checkMinorUnits(fields); err != nil {
 		return err
 	}
-	parsed, err := e.parser.Parse(fields)
+	parsed, err := e.parser.ParseTyped(fields, e.cellParser.fieldTypes)
 	if err != nil {
 		if strings.HasPrefix(err.Error(), "a purchase needs") && e.mapping.ItemsTotalColumn != "" {
 			return errors.New(e.mapping.ItemsTotalColumn + " is empty")

@@ -223,7 +223,7 @@ func (s *scan) describeBatch(rows []pgsource.Row) (file, []convert.Line) {
 	for i, row := range rows {
 		var err error
 		l := convert.Line{Shape: &shape, No: int64(i + 1), Raw: row.Text}
-		if l.Cells, l.Numeric, err = s.reader.Decode(row); err != nil {
+		if l.Cells, l.Types, err = s.reader.Decode(row); err != nil {
 			l.Bad = err.Error()
 		}
 		lines[i] = l

@@ -11,6 +11,7 @@ import (
 
 	"github.com/xpd-platform/xpd/internal/extsort"
 	"github.com/xpd-platform/xpd/internal/words"
+	"github.com/xpd-platform/xpd/tabular"
 )
 
 // These limits bound the memory.
@@ -70,9 +71,9 @@ func (r *Reader) selectRow() string {
 	return fmt.Sprintf("left(array_to_json(ARRAY[%s])::text, %d)", strings.Join(values, ", "), maxRowBytes+1)
 }
 
-// Decode returns the cells of a row, and marks the cells that are numbers. NULL is an empty cell. An error is the reason to
+// Decode returns the cells of a row and their types. NULL is an empty cell. An error is the reason to
 // reject the row.
-func (r *Reader) Decode(row Row) (cells []string, numeric []bool, err error) {
+func (r *Reader) Decode(row Row) (cells []string, types tabular.CellTypes, err error) {
 	if len(row.Text) > maxRowBytes {
 		return nil, nil, fmt.Errorf("the row is larger than %s: select fewer or shorter columns", words.Size(maxRowBytes))
 	}
@@ -80,18 +81,22 @@ func (r *Reader) Decode(row Row) (cells []string, numeric []bool, err error) {
 	if err := json.Unmarshal([]byte(row.Text), &values); err != nil || len(values) != len(r.types) {
 		return nil, nil, fmt.Errorf("the row cannot be read as %d JSON values: cast deeply nested JSON to text", len(r.types))
 	}
-	cells, numeric = make([]string, len(values)), make([]bool, len(values))
+	cells, types = make([]string, len(values)), make(tabular.CellTypes, len(values))
 	for i, value := range values {
 		isJSON := r.types[i] == pgtype.JSONOID || r.types[i] == pgtype.JSONBOID
 		switch {
 		case value[0] == 'n':
-		case value[0] == '"' && !isJSON:
+		case value[0] == '"' && isJSON:
+			cells[i], types[i] = string(value), tabular.TypeJSON
+		case value[0] == '"':
+			types[i] = tabular.TypeText
 			_ = json.Unmarshal(value, &cells[i]) // The value is a valid JSON string.
 		default:
-			cells[i], numeric[i] = string(value), value[0] == '-' || value[0] >= '0' && value[0] <= '9'
+			cells[i] = string(value)
+			types[i] = tabular.TypeOfJSON(cells[i])
 		}
 	}
-	return cells, numeric, nil
+	return cells, types, nil
 }
 
 // page holds the rows of one transaction.

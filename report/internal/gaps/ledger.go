@@ -9,8 +9,13 @@ import (
 )
 
 // fingerprintSQL is a hash of the values of the event e that results depend on, and that an import can bring back.
-const fingerprintSQL = `('x' || left(md5(ROW(e.unit_key, e.type, extract(epoch FROM e.occurred_at), e.value, e.items_total, nullif(e.discounts, 0),
-	e.currency, e.order_id, nullif(e.properties, '{}'))::text), 8))::bit(32)::integer`
+const (
+	fingerprintSQL = fingerprintStartSQL + `e.properties` + fingerprintEndSQL
+
+	fingerprintStartSQL = `('x' || left(md5(ROW(e.unit_key, e.type, extract(epoch FROM e.occurred_at), e.value, e.items_total, nullif(e.discounts, 0),
+	e.currency, e.order_id, nullif(`
+	fingerprintEndSQL = `, '{}'))::text), 8))::bit(32)::integer`
+)
 
 // LaterTotalsSQL follows a FROM item e with events, and joins each order total with the order's totals of later months. Callers can
 // append further conditions.
@@ -54,10 +59,11 @@ const checkListedSQL = `
 		SELECT *, received_at > r.removed_at AS is_imported, CASE WHEN received_at > r.removed_at THEN erased_at(unit_key) END AS erased_at
 		FROM event WHERE id = u.id LIMIT 1
 	) e ON true
+	LEFT JOIN LATERAL (` + guessedPropertiesSQL + `) guessed ON true
 	CROSS JOIN LATERAL (
 		SELECT e.id IS NOT NULL AND (
 			NOT e.is_imported OR u.hash = ` + fingerprintSQL + ` OR u.void_type IS NOT NULL OR e.type LIKE '(%' OR e.occurred_at <= e.erased_at
-			OR NOT EXISTS (SELECT FROM unit WHERE key = e.unit_key OFFSET 0)
+			OR guessed.properties IS NOT NULL OR NOT EXISTS (SELECT FROM unit WHERE key = e.unit_key OFFSET 0)
 		) OR EXISTS (SELECT FROM erased_event WHERE id = u.id OFFSET 0) AS is_back
 	) state`
 
@@ -73,19 +79,20 @@ LIMIT 1`
 
 const (
 	// pruneSQL takes the events that are back out of one group. It voids these events again if they were void, and gives imported
-	// events their original sender and their place among the events of their order.
+	// events their original sender, their original property types and their place among the events of their order.
 	pruneSQL = `
 WITH listed AS (
-	SELECT u.*, state.is_back, e.is_imported, e.occurred_at, e.erased_at
+	SELECT u.*, state.is_back, e.is_imported, e.occurred_at, e.erased_at, guessed.properties
 	FROM removed_event r
 	CROSS JOIN unnest(r.ids, r.hashes, r.void_types, r.senders, r.sent_at) u (id, hash, void_type, sender, sent_at)` + checkListedSQL + `
 	WHERE r.month = $1 AND r.no = $2
 ), erased AS (
 	INSERT INTO erased_event (id, erased_at, month) SELECT id, erased_at, $1 FROM listed WHERE occurred_at <= erased_at ON CONFLICT DO NOTHING
 ), repaired AS (
-	UPDATE event e SET type = coalesce(u.void_type, e.type), sender = coalesce(u.sender, e.sender), created_at = least(e.created_at, u.sent_at)
+	UPDATE event e SET type = coalesce(u.void_type, e.type), sender = coalesce(u.sender, e.sender), created_at = least(e.created_at, u.sent_at),
+		properties = coalesce(u.properties, e.properties)
 	FROM listed u
-	WHERE e.id = u.id AND u.is_back AND (u.void_type IS NOT NULL OR u.is_imported AND num_nonnulls(u.sender, u.sent_at) > 0)
+	WHERE e.id = u.id AND u.is_back AND (u.void_type IS NOT NULL OR u.is_imported AND num_nonnulls(u.sender, u.sent_at, u.properties) > 0)
 		AND (u.is_imported OR e.type <> u.void_type)
 ), emptied AS (
 	DELETE FROM removed_event WHERE month = $1 AND no = $2 AND (SELECT bool_and(is_back) FROM listed)

@@ -336,11 +336,33 @@ LEFT JOIN LATERAL (
   SELECT *, received_at > r.removed_at AS is_imported, CASE WHEN received_at > r.removed_at THEN erased_at(unit_key) END AS erased_at
   FROM event WHERE id = u.id LIMIT 1
 ) e ON true
+LEFT JOIN LATERAL (
+  SELECT converted.properties
+  FROM (
+    SELECT array_agg(key ORDER BY key) AS names, count(*)::integer AS strings, array_agg(CASE
+        WHEN cell ~* '^[tf]' THEN lower(cell)::jsonb
+        WHEN cell LIKE '%.%' THEN to_jsonb(cell::float8::text::numeric + 0.0)
+        ELSE cell::jsonb END ORDER BY key) AS guesses
+    FROM jsonb_each_text(CASE WHEN e.is_imported AND jsonb_typeof(e.properties) = 'object' AND u.hash <> ('x' || left(md5(ROW(e.unit_key, e.type, extract(epoch FROM e.occurred_at), e.value, e.items_total, nullif(e.discounts, 0),
+                e.currency, e.order_id, nullif(e.properties, '{}'))::text), 8))::bit(32)::integer
+        THEN e.properties END) property (key, cell)
+    WHERE jsonb_typeof(e.properties -> key) = 'string' AND length(cell) <= 256
+      AND (cell ~ '^-?(0|[1-9][0-9]*)([.][0-9]+)?$' OR lower(cell) IN ('true', 'false'))
+  ) candidates
+  CROSS JOIN generate_series(0, (1 << least(strings, 8)) - 1) kept
+  CROSS JOIN LATERAL (
+    SELECT e.properties || jsonb_object_agg(name, guess) AS properties
+    FROM unnest(names, guesses) WITH ORDINALITY candidate (name, guess, no)
+    WHERE no > 8 OR (kept >> (no::integer - 1)) & 1 = 0
+  ) converted
+  WHERE converted.properties IS NOT NULL AND u.hash = ('x' || left(md5(ROW(e.unit_key, e.type, extract(epoch FROM e.occurred_at), e.value, e.items_total, nullif(e.discounts, 0),
+            e.currency, e.order_id, nullif(converted.properties, '{}'))::text), 8))::bit(32)::integer
+    LIMIT 1) guessed ON true
 CROSS JOIN LATERAL (
   SELECT e.id IS NOT NULL AND (
       NOT e.is_imported OR u.hash = ('x' || left(md5(ROW(e.unit_key, e.type, extract(epoch FROM e.occurred_at), e.value, e.items_total, nullif(e.discounts, 0),
               e.currency, e.order_id, nullif(e.properties, '{}'))::text), 8))::bit(32)::integer OR u.void_type IS NOT NULL OR e.type LIKE '(%' OR e.occurred_at <= e.erased_at
-      OR NOT EXISTS (SELECT FROM unit WHERE key = e.unit_key OFFSET 0)
+      OR guessed.properties IS NOT NULL OR NOT EXISTS (SELECT FROM unit WHERE key = e.unit_key OFFSET 0)
   ) OR EXISTS (SELECT FROM erased_event WHERE id = u.id OFFSET 0) AS is_back
 ) state
 WHERE state.is_back
@@ -349,27 +371,50 @@ WHERE state.is_back
 SELECT FROM moved_month WHERE month = $1 FOR UPDATE;
 
 WITH listed AS (
-  SELECT u.*, state.is_back, e.is_imported, e.occurred_at, e.erased_at
+  SELECT u.*, state.is_back, e.is_imported, e.occurred_at, e.erased_at, guessed.properties
   FROM removed_event r
   CROSS JOIN unnest(r.ids, r.hashes, r.void_types, r.senders, r.sent_at) u (id, hash, void_type, sender, sent_at)
   LEFT JOIN LATERAL (
     SELECT *, received_at > r.removed_at AS is_imported, CASE WHEN received_at > r.removed_at THEN erased_at(unit_key) END AS erased_at
     FROM event WHERE id = u.id LIMIT 1
   ) e ON true
+  LEFT JOIN LATERAL (
+    SELECT converted.properties
+    FROM (
+      SELECT array_agg(key ORDER BY key) AS names, count(*)::integer AS strings, array_agg(CASE
+          WHEN cell ~* '^[tf]' THEN lower(cell)::jsonb
+          WHEN cell LIKE '%.%' THEN to_jsonb(cell::float8::text::numeric + 0.0)
+          ELSE cell::jsonb END ORDER BY key) AS guesses
+      FROM jsonb_each_text(CASE WHEN e.is_imported AND jsonb_typeof(e.properties) = 'object' AND u.hash <> ('x' || left(md5(ROW(e.unit_key, e.type, extract(epoch FROM e.occurred_at), e.value, e.items_total, nullif(e.discounts, 0),
+                  e.currency, e.order_id, nullif(e.properties, '{}'))::text), 8))::bit(32)::integer
+          THEN e.properties END) property (key, cell)
+      WHERE jsonb_typeof(e.properties -> key) = 'string' AND length(cell) <= 256
+        AND (cell ~ '^-?(0|[1-9][0-9]*)([.][0-9]+)?$' OR lower(cell) IN ('true', 'false'))
+    ) candidates
+    CROSS JOIN generate_series(0, (1 << least(strings, 8)) - 1) kept
+    CROSS JOIN LATERAL (
+      SELECT e.properties || jsonb_object_agg(name, guess) AS properties
+      FROM unnest(names, guesses) WITH ORDINALITY candidate (name, guess, no)
+      WHERE no > 8 OR (kept >> (no::integer - 1)) & 1 = 0
+    ) converted
+    WHERE converted.properties IS NOT NULL AND u.hash = ('x' || left(md5(ROW(e.unit_key, e.type, extract(epoch FROM e.occurred_at), e.value, e.items_total, nullif(e.discounts, 0),
+              e.currency, e.order_id, nullif(converted.properties, '{}'))::text), 8))::bit(32)::integer
+      LIMIT 1) guessed ON true
   CROSS JOIN LATERAL (
     SELECT e.id IS NOT NULL AND (
         NOT e.is_imported OR u.hash = ('x' || left(md5(ROW(e.unit_key, e.type, extract(epoch FROM e.occurred_at), e.value, e.items_total, nullif(e.discounts, 0),
                 e.currency, e.order_id, nullif(e.properties, '{}'))::text), 8))::bit(32)::integer OR u.void_type IS NOT NULL OR e.type LIKE '(%' OR e.occurred_at <= e.erased_at
-        OR NOT EXISTS (SELECT FROM unit WHERE key = e.unit_key OFFSET 0)
+        OR guessed.properties IS NOT NULL OR NOT EXISTS (SELECT FROM unit WHERE key = e.unit_key OFFSET 0)
     ) OR EXISTS (SELECT FROM erased_event WHERE id = u.id OFFSET 0) AS is_back
   ) state
   WHERE r.month = $1 AND r.no = $2
 ), erased AS (
   INSERT INTO erased_event (id, erased_at, month) SELECT id, erased_at, $1 FROM listed WHERE occurred_at <= erased_at ON CONFLICT DO NOTHING
 ), repaired AS (
-  UPDATE event e SET type = coalesce(u.void_type, e.type), sender = coalesce(u.sender, e.sender), created_at = least(e.created_at, u.sent_at)
+  UPDATE event e SET type = coalesce(u.void_type, e.type), sender = coalesce(u.sender, e.sender), created_at = least(e.created_at, u.sent_at),
+    properties = coalesce(u.properties, e.properties)
   FROM listed u
-  WHERE e.id = u.id AND u.is_back AND (u.void_type IS NOT NULL OR u.is_imported AND num_nonnulls(u.sender, u.sent_at) > 0)
+  WHERE e.id = u.id AND u.is_back AND (u.void_type IS NOT NULL OR u.is_imported AND num_nonnulls(u.sender, u.sent_at, u.properties) > 0)
     AND (u.is_imported OR e.type <> u.void_type)
 ), emptied AS (
   DELETE FROM removed_event WHERE month = $1 AND no = $2 AND (SELECT bool_and(is_back) FROM listed)

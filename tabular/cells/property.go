@@ -1,0 +1,59 @@
+package cells
+
+import (
+	"encoding/json"
+	"math"
+	"strconv"
+	"strings"
+
+	"github.com/xpd-platform/xpd/internal/property"
+	"github.com/xpd-platform/xpd/tabular"
+)
+
+// ParseProperty returns the value of an event property in a trimmed cell: a string, a bool, an int64 or a float64. A typed cell keeps
+// its type. An untyped cell is a number or a boolean only if that value prints as the cell, so 2.10, 007 and TRUE are strings.
+func ParseProperty(cell string, cellType tabular.CellType) any {
+	switch cellType {
+	case tabular.TypeText:
+	case tabular.TypeNumber:
+		return parseTypedNumber(cell)
+	case tabular.TypeBoolean:
+		if value, err := strconv.ParseBool(cell); err == nil {
+			return value
+		}
+	case tabular.TypeJSON:
+		var text string
+		if json.Unmarshal([]byte(cell), &text) == nil && cell != "null" {
+			return text
+		} else if json.Valid([]byte(cell)) {
+			return ParseProperty(cell, tabular.TypeOfJSON(cell))
+		}
+	case tabular.Untyped:
+		if !property.IsLiteral(cell) {
+			break
+		}
+		if value := ParseProperty(cell, tabular.TypeOfJSON(cell)); property.Format(value) == cell {
+			return value
+		}
+	}
+	return cell
+}
+
+// parseTypedNumber returns an int64 or a float64. An infinity stays a string, and so does an integer beyond 64 bits, which is probably an ID.
+func parseTypedNumber(cell string) any {
+	if n, err := strconv.ParseInt(cell, 10, 64); err == nil {
+		return n
+	}
+	if v, err := strconv.ParseFloat(cell, 64); err == nil && !math.IsInf(v, 0) && strings.ContainsAny(cell, ".eE") {
+		return v
+	}
+	return cell
+}
+
+// SpellProperty returns an untyped cell whose property value equals that of the given cell.
+func SpellProperty(cell string, cellType tabular.CellType) string {
+	if cellType == tabular.Untyped || cellType == tabular.TypeText {
+		return cell
+	}
+	return property.Format(ParseProperty(cell, cellType))
+}
