@@ -58,20 +58,21 @@ func (u *usage) addPackage(p *types.Package) {
 		if !o.Exported() {
 			continue
 		}
-		ref, as := u.importAlias(p)+"."+name, types.TypeString(o.Type(), u.importAlias)
+		ref := u.importAlias(p) + "." + name
 		switch o := o.(type) {
 		case *types.Const:
+			as := types.TypeString(o.Type(), u.importAlias)
 			if strings.HasPrefix(as, "untyped ") {
 				as = ""
 			}
 			fmt.Fprintf(&u.body, "const _ %s = %s\n", as, ref)
 		case *types.Var:
-			fmt.Fprintf(&u.body, "var _ *%s = &%s\n", as, ref)
+			fmt.Fprintf(&u.body, "var _ *%s = &%s\n", types.TypeString(o.Type(), u.importAlias), ref)
 		case *types.Func:
 			u.addFunc(ref, o.Signature())
 		case *types.TypeName:
 			ref, t := instantiate(ref, o.Type())
-			u.addType(ref, t)
+			u.addMembers(fmt.Sprintf("func _(x *%s) {", ref), t)
 			// apidiff does not compare a type that has moved to another package.
 			if types.Comparable(t) && !slices.Contains(noLongerComparable, p.Path()+"."+name) {
 				fmt.Fprintf(&u.body, "var _ map[%s]bool\n", ref)
@@ -82,6 +83,10 @@ func (u *usage) addPackage(p *types.Package) {
 
 // addFunc uses a function. A generic function is used inside a function that has the same type parameters.
 func (u *usage) addFunc(ref string, s *types.Signature) {
+	if s.Results().Len() == 1 && hiddenType.MatchString(s.Results().At(0).Type().String()) {
+		u.addHiddenResult(ref, s)
+		return
+	}
 	var names, declarations string
 	for p := range s.TypeParams().TypeParams() {
 		names += p.Obj().Name() + ","
@@ -92,6 +97,15 @@ func (u *usage) addFunc(ref string, s *types.Signature) {
 	}
 	plain := types.NewSignatureType(nil, nil, nil, s.Params(), s.Results(), s.Variadic())
 	fmt.Fprintf(&u.body, "func _%s() { var _ %s = %s%s }\n", declarations, types.TypeString(plain, u.importAlias), ref, names)
+}
+
+// addHiddenResult calls a function whose result type cannot be named, and uses the fields and methods of the result.
+func (u *usage) addHiddenResult(ref string, s *types.Signature) {
+	var arguments string
+	for p := range s.Params().Variables() {
+		arguments += "*new(" + types.TypeString(p.Type(), u.importAlias) + "),"
+	}
+	u.addMembers(fmt.Sprintf("func _() { x := new(%s(%s));", ref, arguments), s.Results().At(0).Type())
 }
 
 // instantiate gives a generic type int for each type parameter, and returns any other type unchanged.
@@ -105,15 +119,15 @@ func instantiate(ref string, t types.Type) (string, types.Type) {
 	return ref + "[" + strings.Repeat("int,", n) + "]", instance
 }
 
-// addType uses the fields and methods of a type.
-func (u *usage) addType(ref string, t types.Type) {
+// addMembers uses the fields and methods of the type t. opening begins a function in which x has the type *t.
+func (u *usage) addMembers(opening string, t types.Type) {
 	use := func(o types.Object) {
 		switch {
 		case !o.Exported():
 		case hiddenType.MatchString(o.Type().String()):
-			fmt.Fprintf(&u.body, "func _(x *%s) { _ = (*x).%s }\n", ref, o.Name())
+			fmt.Fprintf(&u.body, "%s _ = (*x).%s }\n", opening, o.Name())
 		default:
-			fmt.Fprintf(&u.body, "func _(x *%s) { var _ %s = (*x).%s }\n", ref, types.TypeString(o.Type(), u.importAlias), o.Name())
+			fmt.Fprintf(&u.body, "%s var _ %s = (*x).%s }\n", opening, types.TypeString(o.Type(), u.importAlias), o.Name())
 		}
 	}
 	methods := types.NewMethodSet(types.NewPointer(t))
