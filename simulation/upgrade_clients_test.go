@@ -24,11 +24,15 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// A loaded cluster of format 4 with aggregates, frozen results, flags, an edge and endpoints is upgraded one node at a time,
+// A loaded cluster of format 4 or later with frozen results, flags, an edge and endpoints is upgraded one node at a time,
 // and the edge is upgraded last. No API request fails, no acknowledged write is lost, and no result or flag value changes.
 func TestCompat_connectedClients(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	slow(t)
-	release := released.All()[3]
+	forReleases(t, released.All()[3:], upgradeWithClients)
+}
+
+func upgradeWithClients(t *testing.T, release released.Release) {
+	t.Helper()
 	u := newUpgrade(t, release, func(o *localcluster.Options) { o.KeepPostgres, o.Endpoints = true, true })
 	f := format2{t, u.use(t), "n1"}
 	ctx, cancel := context.WithTimeout(t.Context(), 4*faultTimeout)
@@ -37,7 +41,7 @@ func TestCompat_connectedClients(t *testing.T) { //nolint:paralleltest // see fa
 	results := &storedResults{format2: f, now: time.Now().UTC()}
 	results.storeFinishedRuns(ctx, release)
 	f.must(f.archive(ctx, u.xpd, results.monthsAgo(2)))
-	results.storeRecentRuns(ctx)
+	results.storeRecentRuns(ctx, release)
 	results.want = f.readReports(ctx)
 	results.checkCoverage(release)
 	flags := f.storeFlags(ctx)

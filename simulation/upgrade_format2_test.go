@@ -201,8 +201,9 @@ func (f format2) read(ctx context.Context) map[string]any {
 	return answers
 }
 
-// diffResponses returns the differences between two responses. It ignores added fields, the values of timestamps and the
-// wording of "answer". It also accepts a p-value of 1 for a sample that is too small, which older releases did not report.
+// diffResponses returns the differences between two responses. It ignores added fields, the values of timestamps, the
+// wording of "answer" and the engine that computed a report. It also accepts a p-value of 1 for a sample that is too small, which
+// older releases did not report.
 func diffResponses(before, after map[string]any, extra ...cmp.Option) string {
 	return cmp.Diff(before, after, cmp.Options(extra), cmpopts.EquateApprox(1e-9, 1e-9), cmp.FilterPath(func(p cmp.Path) bool {
 		field, ok := p.Last().(cmp.MapIndex)
@@ -214,7 +215,7 @@ func diffResponses(before, after map[string]any, extra ...cmp.Option) string {
 			now, _ := reflect.TypeAssert[map[string]any](holder)
 			return now["withheld"] == "too_few" && is.Interface() == 1.0
 		}
-		if !was.IsValid() {
+		if !was.IsValid() || field.Key().String() == "engine" {
 			return true
 		}
 		sameType := is.IsValid() && reflect.TypeOf(was.Interface()) == reflect.TypeOf(is.Interface())

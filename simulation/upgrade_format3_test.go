@@ -61,7 +61,7 @@ func (f *format3) store(ctx context.Context) {
 	f.send(ctx, `PUT /v1/sinks/lake `+f.toJSON(map[string]any{"to": lake, "tables": []string{"events"}, "every_seconds": 1}))
 	f.writeOrders("first.csv", "b1,tea", "b1,pot", "b2,tea", "b2,cup", ",row without a buyer")
 	f.send(ctx, `PUT /v1/feeds/orders `+f.toJSON(map[string]any{"text": fmt.Sprintf(ordersFeed, f.dir)}))
-	f.runFeed(ctx)
+	f.runFeed(ctx, "{}")
 	f.awaitSink(ctx)
 
 	f.send(ctx, `PUT /v1/item-rules/sold_out {"items": ["cup"]}`)
@@ -97,7 +97,7 @@ func (f *format3) read(ctx context.Context) map[string]any {
 }
 
 // copyFields fails the test if a field is empty, because two empty values would compare as equal.
-func (f *format3) copyFields(to map[string]any, request string, response map[string]any, fields ...string) {
+func (f format2) copyFields(to map[string]any, request string, response map[string]any, fields ...string) {
 	f.t.Helper()
 	for _, field := range fields {
 		if list, isList := response[field].([]any); response[field] == nil || isList && len(list) == 0 {
@@ -124,7 +124,7 @@ func (f *format3) expect(ctx context.Context, released map[string]any) {
 
 	before := f.awaitSink(ctx)["place"]
 	f.writeOrders("second.csv", "b3,spoon")
-	if load, _ := f.runFeed(ctx)["last_load"].(map[string]any); load["lines"] != 1.0 {
+	if load, _ := f.runFeed(ctx, "{}")["last_load"].(map[string]any); load["lines"] != 1.0 {
 		f.t.Errorf("the feed's last load is %v, want only the one line of the new file", load)
 	}
 	f.await(ctx, "GET /v1/sinks", func(list map[string]any) bool { return !reflect.DeepEqual(firstOf(list, "sinks")["place"], before) })
@@ -134,7 +134,7 @@ func (f *format3) expect(ctx context.Context, released map[string]any) {
 }
 
 // await repeats a request until its response satisfies done, and returns that response.
-func (f *format3) await(ctx context.Context, request string, done func(map[string]any) bool) (response map[string]any) {
+func (f format2) await(ctx context.Context, request string, done func(map[string]any) bool) (response map[string]any) {
 	f.t.Helper()
 	if err := soonish(ctx, request, func() bool {
 		response = f.send(ctx, request)
@@ -165,9 +165,10 @@ func firstOf(response map[string]any, field string) (object map[string]any) {
 // hasNoPendingJob reports whether a feed or a model has finished every run that was requested.
 func hasNoPendingJob(status map[string]any) bool { return status["answered"] == status["asked"] }
 
-func (f *format3) runFeed(ctx context.Context) map[string]any {
+// runFeed requests a run of the feed orders with the given request body, and returns the feed's status after the run.
+func (f format2) runFeed(ctx context.Context, body string) map[string]any {
 	f.t.Helper()
-	f.send(ctx, "POST /v1/feeds/orders/run {}")
+	f.send(ctx, "POST /v1/feeds/orders/run "+body)
 	return f.await(ctx, "GET /v1/feeds/orders", hasNoPendingJob)
 }
 

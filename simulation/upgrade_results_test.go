@@ -31,6 +31,48 @@ func TestCompat_storedResults(t *testing.T) { //nolint:paralleltest // see fault
 	forReleases(t, released.All()[1:4], upgradeResults)
 }
 
+// From format 5 on, a final result is the only record of a run whose events are archived. Every node reports the same figures at
+// each step of a rolling upgrade, and an old node reads the final result that a new node has saved.
+func TestCompat_finalResults(t *testing.T) { //nolint:paralleltest // see faults_test.go
+	forReleases(t, released.All()[4:], upgradeFinalResults)
+}
+
+func upgradeFinalResults(t *testing.T, r released.Release) {
+	t.Helper()
+	u := newUpgrade(t, r, func(o *localcluster.Options) { o.KeepPostgres = true })
+	c := u.use(t)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*faultTimeout)
+	defer cancel()
+	s := &storedResults{format2: format2{t, c, "n1"}, now: time.Now().UTC()}
+	session := &simulation.Session{Cluster: c}
+	primary, standbys, err := session.Roles(ctx)
+	s.must(err)
+	all := []pgcluster.NodeID{standbys[0], primary, standbys[1]}
+
+	s.storeFinishedRuns(ctx, r)
+	s.must(s.archive(ctx, filepath.Join(u.old, "xpd"), s.monthsAgo(2)))
+	s.storeRecentRuns(ctx, r)
+	s.want = s.readReports(ctx)
+	s.checkCoverage(r)
+
+	s.must(u.startNew())
+	s.must(upgradeXPD(ctx, session, standbys[0]))
+	s.expectOn(ctx, "with a new standby", all...)
+	s.must(upgradeXPD(ctx, session, primary))
+	s.expectOn(ctx, "with a new primary", all...)
+	s.must(s.on(primary).archive(ctx, clustertest.Program(t, "xpd"), s.monthsAgo(1)))
+	if report := s.on(standbys[1]).send(ctx, "GET /v1/experiments/stopped/report"); report["moved_out"] != true {
+		t.Fatalf("the old node does not report the final result: %v", report)
+	}
+	s.want["live/report?by=device"] = s.on(standbys[1]).send(ctx, "GET /v1/experiments/live/report?by=device") // names the missing months
+	s.expectOn(ctx, "after archiving another month", all...)
+	s.must(upgradeXPD(ctx, session, standbys[1]))
+	for _, id := range all {
+		s.on(id).awaitEngine(ctx, "GET /v1/experiments/live/report")
+	}
+	s.expectOn(ctx, "after the upgrade", all...)
+}
+
 func upgradeResults(t *testing.T, r released.Release) {
 	t.Helper()
 	u := newUpgrade(t, r, func(o *localcluster.Options) { o.KeepPostgres = true })
@@ -51,7 +93,7 @@ func upgradeResults(t *testing.T, r released.Release) {
 			s.must(upgradeXPD(ctx, session, id))
 		}
 	}
-	s.storeRecentRuns(ctx)
+	s.storeRecentRuns(ctx, r)
 	s.want = s.readReports(ctx)
 	s.checkCoverage(r)
 
@@ -113,7 +155,7 @@ func (s *storedResults) monthsAgo(n time.Month) time.Time {
 func (s *storedResults) storeFinishedRuns(ctx context.Context, r released.Release) {
 	s.t.Helper()
 	start := s.monthsAgo(4)
-	plan := map[int]string{2: `"fixed_horizon": true, `, 3: `"planned_units": 1000, `, 4: `"planned_units": 1000, "follow_up_hours": 48, `}[r.Format]
+	plan := map[int]string{2: `"fixed_horizon": true, `, 3: `"planned_units": 1000, `, 4: `"planned_units": 1000, "follow_up_hours": 48, `}[min(r.Format, 4)]
 	s.startRun(ctx, "kinds", start, `"metrics": [`+allMetrics+`]`)
 	s.startRun(ctx, "planned", start, plan+`"metrics": [`+basicMetrics+`]`)
 	s.startRun(ctx, "strata", start, `"metrics": [`+allMetrics+`]`)
@@ -126,13 +168,15 @@ func (s *storedResults) storeFinishedRuns(ctx context.Context, r released.Releas
 	}
 }
 
-// storeRecentRuns stores a stopped run that is not frozen, and a running run with incremental aggregates.
-func (s *storedResults) storeRecentRuns(ctx context.Context) {
+// storeRecentRuns stores a stopped run that is not frozen, and a running run with incremental aggregates if the release has them.
+func (s *storedResults) storeRecentRuns(ctx context.Context, r released.Release) {
 	s.t.Helper()
 	s.startRun(ctx, "stopped", s.monthsAgo(2).AddDate(0, 0, 10), `"metrics": [`+basicMetrics+`]`)
 	s.send(ctx, "POST /v1/experiments/stopped/stop")
 	s.startRun(ctx, "live", s.now.AddDate(0, 0, -10), `"metrics": [`+allMetrics+`]`)
-	s.enableAggregates(ctx, "GET /v1/experiments/live/report")
+	if hasAggregates(r) {
+		s.enableAggregates(ctx, "GET /v1/experiments/live/report")
+	}
 }
 
 // startRun starts an experiment whose definition has the given JSON fields, and imports its units.

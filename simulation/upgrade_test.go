@@ -18,12 +18,14 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/engine"
 	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/internal/released"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation"
 	"github.com/xpd-platform/xpd/simulation/clustertest"
 	"github.com/xpd-platform/xpd/simulation/faulttest"
+	"github.com/xpd-platform/xpd/simulation/internal/enginetest"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
@@ -77,6 +79,11 @@ func newUpgrade(t *testing.T, r released.Release, tune func(*localcluster.Option
 		}
 	})
 	released.Build(t, source, dir, "./cmd/xpd")
+	if r.Format >= 5 { // The released nodes build their columnar copies with the current engine, because a second engine takes long to build.
+		if err := os.Symlink(enginetest.Program(t), filepath.Join(dir, engine.Program)); err != nil {
+			t.Fatal(err)
+		}
+	}
 	u := &upgrade{source: source, old: dir, xpd: filepath.Join(dir, "current")}
 	if err := u.start(filepath.Join(dir, "xpd")); err != nil {
 		t.Fatal(err)
@@ -359,12 +366,17 @@ func checkStoredFormats(t *testing.T, r released.Release) {
 		second.storeFormat4(ctx)
 		fourthResponses = second.readFormat4(ctx)
 	}
+	var fifthResponses map[string]any
+	if r.Format >= 5 {
+		second.storeFormat5(ctx)
+		fifthResponses = second.readFormat5(ctx)
+	}
 	var third *format3
 	var thirdResponses map[string]any
 	if r.Format >= 3 {
 		third = newFormat3(t, c, "n1", files)
 		if r.Format >= 4 {
-			third.protocol = 3 // An older SDK gets no layers once a flag exists.
+			third.protocol = map[int]int{4: 3, 5: 4}[r.Format] // An older SDK gets no layers once a flag exists.
 		}
 		third.store(ctx)
 		thirdResponses = third.read(ctx)
@@ -379,6 +391,11 @@ func checkStoredFormats(t *testing.T, r released.Release) {
 	expectState(ctx, t, cl, before)
 	if r.Format >= 4 {
 		if diff := diffResponses(fourthResponses, second.readFormat4(ctx)); diff != "" {
+			t.Errorf("-released +today:\n%s", diff)
+		}
+	}
+	if r.Format >= 5 {
+		if diff := diffResponses(fifthResponses, second.readFormat5(ctx), ignoreWording()); diff != "" {
 			t.Errorf("-released +today:\n%s", diff)
 		}
 	}
