@@ -10,5 +10,6 @@ func TestQuery_propertiesKeepTheirTypes(t *testing.T) {
 		"to: {events: {unit: buyer, occurred_at: created, type: visit, properties: [a, b, c, d, e, f]}}\n")
 	b.startRunner()
 	b.expectRun(1)
-	b.expectQuery(`SELECT properties::text FROM event`, `{"a": "2.10", "b": "10115", "c": 2.1, "d": true, "e": "true", "f": "2.10"}`)
+	b.expectQuery(`SELECT name, jsonb_typeof(v), v #>> '{}' FROM event, jsonb_each(properties) p (name, v)`,
+		"a,string,2.10 b,string,10115 c,number,2.1 d,boolean,true e,string,true f,string,2.10")
 }
