@@ -213,13 +213,13 @@ func (o *orderTable) sumOrders(ctx context.Context, period string) orderSums {
 	o.t.Helper()
 	conn := o.connect(ctx)
 	defer conn.Close(ctx)
-	rows, err := conn.Query(ctx, `
-SELECT path || '_' || side, sum(cents), count(*), count(DISTINCT buyer) FROM orders WHERE period = $1 AND NOT is_cancelled GROUP BY 1`, period)
-	o.must(err)
+	const sumsSQL = `
+SELECT path || '_' || side, sum(cents), count(*), count(DISTINCT buyer) FROM orders WHERE period = $1 AND NOT is_cancelled GROUP BY 1`
+	rows, _ := conn.Query(ctx, sumsSQL, period) //nolint:rowserrcheck // ForEachRow returns the errors of Query and of the rows.
 	sums := orderSums{}
 	var treatment string
 	var sales, orders, buyers int64
-	_, err = pgx.ForEachRow(rows, []any{&treatment, &sales, &orders, &buyers}, func() error {
+	_, err := pgx.ForEachRow(rows, []any{&treatment, &sales, &orders, &buyers}, func() error {
 		sums[treatment+" sales"], sums[treatment+" orders"], sums[treatment+" buyers"] = sales, orders, buyers
 		return nil
 	})
