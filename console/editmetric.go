@@ -10,7 +10,9 @@ import (
 	"strings"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/property"
 	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/tabular/cells"
 )
 
 // metricDraft holds the raw form input for a metric. Several forms use it.
@@ -139,10 +141,25 @@ func (m metricDraft) toMetric(errs problems, field string) experiment.Metric {
 			errs[field+"cap"] = "Enter the amount in cents (minor units), using only digits: 50000 for 500.00."
 		}
 	}
-	if where := errs.parseValues(field+"where", m.Where); where != nil {
-		out.Where = (*experiment.Conditions)(&where)
-	}
+	out.Where = errs.parseFilter(field+"where", m.Where)
 	return out
+}
+
+// parseFilter parses one condition per line, and returns nil if there are none. It refuses a number that does not print as it is
+// written, such as 2.10, because the filter would silently match the version 2.1.
+func (p problems) parseFilter(field, text string) *experiment.Conditions {
+	where := experiment.Conditions(p.parseValues(field, text))
+	if where == nil {
+		return nil
+	}
+	for line := range strings.Lines(text) {
+		_, written, _ := cutValue(line)
+		v := valueFrom(written)
+		if number, isFloat := v.Any().(float64); isFloat && p[field] == "" && written != property.Format(number) && written != valueText(v) {
+			p[field] = fmt.Sprintf("%s is ambiguous. Enter %q for the text, or %s for the number.", written, written, cells.Disambiguate(property.Format(number)))
+		}
+	}
+	return &where
 }
 
 // describeMetric describes a metric in one line. It mentions everything in which two definitions can differ.

@@ -215,6 +215,9 @@ func (r *reader) parseExperiment(node *yaml.Node) (e Experiment, err error) {
 		e.Definition, err = in.Parse()
 	}
 	if err == nil {
+		err = checkFilters(node)
+	}
+	if err == nil {
 		err = r.validateRule("eligible", e.Eligible)
 	}
 	return e, err

@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -14,7 +15,7 @@ import (
 
 func (r *reader) readMetric(node *yaml.Node) {
 	var m experiment.SharedMetric
-	if err := decode(node, &m, func() error { return m.Validate() }); err != nil {
+	if err := decode(node, &m, func() error { return cmp.Or(m.Validate(), checkFilter(node)) }); err != nil {
 		r.addError(node, err)
 	} else if r.declare("metric", m.Key, node) {
 		r.set.Metrics = append(r.set.Metrics, m)
