@@ -129,3 +129,66 @@ func TestReimport_recognizesGuessedTypes(t *testing.T) {
 		}
 	}
 }
+
+func TestReport_warnsOfAFilterThatMatchesNothing(t *testing.T) {
+	t.Parallel()
+	const version = `The property version is never "2.1"; its values are "2.10", "3.0".`
+	cases := []struct {
+		metric      experiment.Metric
+		where, want string
+	}{
+		{experiment.Metric{Kind: experiment.MetricCount, Event: "visit"}, `{"version": 2.1}`, "The exposed units have 3 visit events, and none matches. " + version},
+		{experiment.Metric{Kind: experiment.MetricSales, Event: "purchase"}, `{"version": 2.1, "device": "mobile"}`, "3 purchase events, and none matches. " + version},
+		{experiment.Metric{Kind: experiment.MetricQuantile, Event: "visit", Quantile: 0.5}, `{"version": 2.1}`, version},
+		{experiment.Metric{Kind: experiment.MetricFunnel, Event: "purchase", Steps: &experiment.Steps{"visit"}}, `{"version": 2.1}`, version},
+		{experiment.Metric{Kind: experiment.MetricCount, Event: "purchase", Per: "visit"}, `{"version": 2.1}`, version},
+		{experiment.Metric{Kind: experiment.MetricCount, Event: "visit"}, `{"verison": "2.10"}`, `The property verison is unknown; these events have "version", "device".`},
+		{experiment.Metric{Kind: experiment.MetricCount, Event: "visit"}, `{"tier": "gold"}`, "tier is an attribute from a feed, and a filter reads only event properties; break the report down by tier instead."},
+		{experiment.Metric{Kind: experiment.MetricCount, Event: "visit"}, `{"version": "3.0", "device": "mobile"}`, "Each value occurs, but no event has all of the values."},
+		{experiment.Metric{Kind: experiment.MetricCount, Event: "visit"}, `{"version": "2.10"}`, ""},
+		{experiment.Metric{Kind: experiment.MetricDiscounts, Event: "purchase"}, `{"version": "2.10"}`, ""}, // The result is 0 although events match.
+		{experiment.Metric{Kind: experiment.MetricCount, Event: "rounds"}, `{"version": 2.1}`, ""},          // No exposed unit has such an event.
+	}
+	var metrics []experiment.Metric
+	for i, c := range cases {
+		c.metric.Key, c.metric.Where = fmt.Sprint("m", i), parseConditions(t, c.where)
+		metrics = append(metrics, c.metric)
+	}
+	f := newSlowFixture(t)
+	f.createDraft(t, metrics, map[string]int{"blue": 1, "green": 1}, "blue", "green")
+	f.startExperiment(t)
+	f.storeProperties(t, `{"version": "2.10", "device": "mobile"}`, `{"version": "3.0", "device": "desktop"}`, `null`)
+	f.importEvents(t, newRoundsEvent("unexposed", time.Now(), 1))
+	if _, err := f.pool.Exec(t.Context(), `INSERT INTO attribute_name VALUES ('tier')`); err != nil {
+		t.Fatal(err)
+	}
+	for _, f := range []fixture{f, f.withEngine(t)} {
+		r, err := f.ReportWith(t.Context(), "button", report.Settings{Afresh: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for i, c := range cases {
+			var got string
+			for _, warning := range r.Warnings {
+				if strings.HasPrefix(warning, fmt.Sprintf("The filter of m%d matches no event. ", i)) {
+					got = warning
+				}
+			}
+			if !strings.HasSuffix(got, c.want) || c.want == "" && got != "" {
+				t.Errorf("in %s, the %s filter %s has the warning %q, want %q", r.Engine, c.metric.Kind, c.where, got, c.want)
+			}
+		}
+	}
+}
+
+func TestRemoval_keepsTheWarningOfAFilter(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, func(d *experiment.Definition) { d.Metrics[0].Where = parseConditions(t, `{"device": "mobile"}`) })
+	s.importPastRun(dayOf2025(time.February, 10))
+	s.moveToState(experiment.StateStopped)
+	s.archiveBefore("2025-03")
+	const want = "The property device is unknown; these events have no properties."
+	if got := strings.Join(s.expectSource(true).Warnings, "\n"); !strings.Contains(got, want) {
+		t.Errorf("the final result has the warnings %q, want %q", got, want)
+	}
+}

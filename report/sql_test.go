@@ -111,6 +111,7 @@ func (s sqlStory) queryEvents() {
 	s.e.Metrics = metricVariants()[:1]
 	s.checkReportSQL("report_by_segment", report.Settings{By: "device"})
 	s.checkReportSQL("report_by_day", report.Settings{Days: 1})
+	s.reportUnmatchedFilter()
 	s.reportLargeBreakdown()
 	s.reportStratified()
 	s.e.PlannedUnits = 100
@@ -125,6 +126,15 @@ func (s sqlStory) queryEvents() {
 	s.log.checkGolden(s.t, "power")
 	s.must(s.reporter.Outliers(ctx, content.OutlierQuery{}))
 	s.log.checkGolden(s.t, "outliers")
+}
+
+// reportUnmatchedFilter reports on a filter with an unknown value and an unknown property.
+func (s sqlStory) reportUnmatchedFilter() {
+	metrics := s.e.Metrics
+	where := &experiment.Conditions{"device": experiment.IntValue(1), "colour": experiment.StringValue("red")}
+	s.e.Metrics = []experiment.Metric{{Key: "unmatched", Kind: experiment.MetricConversion, Event: "purchase", Where: where}}
+	s.checkReportSQL("report_unmatched_filter", report.Settings{})
+	s.e.Metrics = metrics
 }
 
 // reportLargeBreakdown reports on an attribute with so many values and units that the checks take samples.

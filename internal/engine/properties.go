@@ -18,6 +18,9 @@ import (
 //	any other value   0 k NAME 0 : TEXT 0 = NAME 0 : CANONICAL 0 e
 func PropertyKey(name string) string { return "\x00k" + name + "\x00" }
 
+// PropertyNamePattern is a regular expression that matches a PropertyKey, and captures the name.
+const PropertyNamePattern = `\x00k([^\x00]*)\x00`
+
 // PropertyPrefix returns the text that precedes the value of a property, unless the value is null. The value is printed as by
 // PostgreSQL's operator ->>, and ends at the next zero byte.
 func PropertyPrefix(name string) string { return PropertyKey(name) + ":" }

@@ -187,6 +187,8 @@ type Metric struct {
 	LeftOut  LeftOutEvents `json:"left_out"`
 	Unsigned *Unsigned     `json:"unsigned,omitempty"`
 
+	UnmatchedFilter string `json:"unmatched_filter,omitempty"` // Why the metric's filter matches none of the exposed units' events.
+
 	Factors []FactorEffect `json:"factors,omitempty"` // The effects of the factors of a factorial experiment.
 
 	HeadToHead []HeadToHead `json:"head_to_head,omitempty"` // For the first goal, if a treatment beats the control: the leader against each other treatment.

@@ -15,6 +15,9 @@ func Warn(r Report) []string {
 	out := r.Missing.Warnings()
 	var unsigned, outOfRange []string
 	for _, m := range r.Metrics {
+		if m.UnmatchedFilter != "" {
+			out = append(out, "The filter of "+m.Metric+" matches no event. "+m.UnmatchedFilter)
+		}
 		unsigned = append(unsigned, m.unsignedParts()...)
 		if n := m.LeftOut.OutOfRange; n > 0 {
 			outOfRange = append(outOfRange, m.Metric+" excludes "+words.CountNoun(n, "event")+" with out-of-range numbers")

@@ -65,6 +65,14 @@ func newMetric(m experiment.Metric) content.Metric {
 // Measure reads a metric's aggregates and compares the treatments. If the data make a result impossible, Measure sets
 // the metric's Problem and returns no error.
 func (d *Design) Measure(ctx context.Context, s Source, m experiment.Metric, arms []Arm) (content.Metric, error) {
+	out, err := d.measureResults(ctx, s, m, arms)
+	if err == nil {
+		out.UnmatchedFilter, err = explainEmptyResult(ctx, s, m, out)
+	}
+	return out, err
+}
+
+func (d *Design) measureResults(ctx context.Context, s Source, m experiment.Metric, arms []Arm) (content.Metric, error) {
 	out := newMetric(m)
 	metricMethod, ok := methodOf(m)
 	if !ok { // the metric was defined by a later version of xpd

@@ -40,6 +40,9 @@ func withholdVerdicts(r *content.Report) {
 
 func withholdVerdict(r *content.Report, m *content.Metric) {
 	m.Factors, m.HeadToHead = nil, nil
+	if !r.Missing.OnlyBaseline { // The missing events might match the filter.
+		m.UnmatchedFilter = ""
+	}
 	for _, in := range m.Currencies() {
 		for _, c := range in.Comparisons() {
 			c.Decisive, c.Likely, c.Earlier = stats.Number{}, stats.Number{}, nil

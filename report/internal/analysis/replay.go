@@ -18,6 +18,8 @@ type Goal struct {
 	Rows      []SumsRow              `json:"rows,omitempty"`
 	Quantiles map[int16]CellQuantile `json:"quantiles,omitempty"`
 	Problem   string                 `json:"problem,omitempty"`
+
+	UnmatchedFilter string `json:"unmatched_filter,omitempty"` // the result of ExplainFilter
 }
 
 // CellQuantile holds the quantile of a cell, and the number of the cell's units that have a value. A cell is one treatment
@@ -60,6 +62,11 @@ func (n recordingSource) NeverReceived(ctx context.Context, m experiment.Metric)
 	return n.goal.Problem, err
 }
 
+func (n recordingSource) ExplainFilter(ctx context.Context, m experiment.Metric) (_ string, err error) {
+	n.goal.UnmatchedFilter, err = n.Source.ExplainFilter(ctx, m)
+	return n.goal.UnmatchedFilter, err
+}
+
 // replaySource is a Source that returns the results recorded in a Goal.
 type replaySource struct {
 	Source
@@ -87,6 +94,10 @@ func (r replaySource) Quantile(_ context.Context, _ experiment.Metric, cell int1
 
 func (r replaySource) NeverReceived(context.Context, experiment.Metric) (string, error) {
 	return r.goal.Problem, nil
+}
+
+func (r replaySource) ExplainFilter(context.Context, experiment.Metric) (string, error) {
+	return r.goal.UnmatchedFilter, nil
 }
 
 // Recording holds the result of Record. Its JSON form is stored.
@@ -134,6 +145,10 @@ func (s recordedSource) Quantile(_ context.Context, m experiment.Metric, cell in
 
 func (s recordedSource) NeverReceived(_ context.Context, m experiment.Metric) (string, error) {
 	return s.r.Sums[m.Key].Problem, nil
+}
+
+func (s recordedSource) ExplainFilter(_ context.Context, m experiment.Metric) (string, error) {
+	return s.r.Sums[m.Key].UnmatchedFilter, nil
 }
 
 func (recordedSource) Segments(context.Context, string) ([]Segment, error) { return nil, nil }

@@ -54,11 +54,12 @@ func readSegments(ctx context.Context, s Source, property string) ([]Segment, er
 	return out, nil
 }
 
-// subsetSource is a Source for one segment or one day. It never reports an event type as missing, because a subset may
-// well lack the type. The overall metric reports a type that is missing everywhere.
+// subsetSource is a Source for one segment or one day. It never reports an event type or a filter's value as missing, because a
+// subset may well lack these. The overall metric reports what is missing everywhere.
 type subsetSource struct{ Source }
 
 func (subsetSource) NeverReceived(context.Context, experiment.Metric) (string, error) { return "", nil }
+func (subsetSource) ExplainFilter(context.Context, experiment.Metric) (string, error) { return "", nil }
 
 // measureSegments measures all metrics in each segment of a property.
 func (d *Design) measureSegments(ctx context.Context, s Source, property string) ([]content.Segment, error) {

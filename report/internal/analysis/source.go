@@ -52,6 +52,8 @@ type metricSource interface {
 	Quantile(ctx context.Context, m experiment.Metric, cell int16) (stats.QuantilePoints, int64, error)
 	// NeverReceived returns an explanation if no event of m's type was ever received, and otherwise "".
 	NeverReceived(ctx context.Context, m experiment.Metric) (string, error)
+	// ExplainFilter returns an explanation if the units have events for m, but m's filter excludes all of them. Otherwise it returns "".
+	ExplainFilter(ctx context.Context, m experiment.Metric) (string, error)
 }
 
 // MaxSum is the limit at which sums of money are clamped so that they fit an int64.

@@ -189,6 +189,12 @@ func (q *Query) propertySQL(name string) string {
 				ELSE e.properties ->> ` + key + ` END) COLLATE "C"`
 }
 
+// propertyNamesSQL returns an expression that yields one row for the name of each property of the event e.
+func (q *Query) propertyNamesSQL() string {
+	return q.choose(`jsonb_object_keys(CASE jsonb_typeof(e.properties) WHEN 'object' THEN e.properties END)`,
+		`unnest(regexp_extract_all(e.properties, '`+engine.PropertyNamePattern+`', 1))`)
+}
+
 func (q *Query) containsSQL(text string) string {
 	return `contains(e.properties, ` + q.Arg(text, "text") + `)`
 }

@@ -96,6 +96,9 @@ func (s legacySource) NeverReceived(_ context.Context, m experiment.Metric) (str
 	return s.spec.Problems[m.Key], nil
 }
 
+// ExplainFilter has no explanation, because the stored totals have no properties.
+func (legacySource) ExplainFilter(context.Context, experiment.Metric) (string, error) { return "", nil }
+
 func (s legacySource) Counts(ctx context.Context) ([]analysis.Count, error) {
 	return s.countBefore(ctx, nil)
 }

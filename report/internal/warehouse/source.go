@@ -232,6 +232,11 @@ func (s source) Strata() analysis.Strata { return s.r.Events.Strata() }
 // IsMissing implements analysis.Source. No metric is missing, because the source reads raw events.
 func (s source) IsMissing(m experiment.Metric) bool { return s.r.Events.IsMissing(m) }
 
+// ExplainFilter implements analysis.Source.
+func (s source) ExplainFilter(ctx context.Context, m experiment.Metric) (string, error) {
+	return s.r.Events.ExplainFilter(ctx, m)
+}
+
 // NeverReceived implements analysis.Source.
 func (s source) NeverReceived(ctx context.Context, m experiment.Metric) (string, error) {
 	return s.r.Events.NeverReceived(ctx, m)

@@ -101,6 +101,36 @@ FROM (
 ) unit
 GROUP BY period, treatment, currency, is_capped;
 
+-- $4 = purchase, $5 = -1m0s
+SELECT count(*) AS events, count(*) FILTER (WHERE e.properties ?| $2::text[]) AS described,
+  count(*) FILTER (WHERE (e.properties IS NOT NULL AND e.properties @> $3::jsonb)) AS matching FROM (
+  SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
+  FROM event e JOIN (
+    SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+      greatest(a.exposed_at, a.assigned_at) AS exposed
+    FROM (SELECT *, unit_key AS id FROM (
+        SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+        FROM assignment a
+        LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+        WHERE a.run_id = $1) s) a
+    WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+  WHERE true AND e.type = $4::text) e WHERE NOT late AND occurred_at >= exposed + $5::interval;
+
+-- $4 = rounds, $5 = -336h0m0s, $6 = -1m0s
+SELECT count(*) AS events, count(*) FILTER (WHERE e.properties ?| $2::text[]) AS described,
+  count(*) FILTER (WHERE (e.properties IS NOT NULL AND e.properties @> $3::jsonb)) AS matching FROM (
+  SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
+  FROM event e JOIN (
+    SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+      greatest(a.exposed_at, a.assigned_at) AS exposed
+    FROM (SELECT *, unit_key AS id FROM (
+        SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+        FROM assignment a
+        LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+        WHERE a.run_id = $1) s) a
+    WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+  WHERE true AND e.type = $4::text AND e.occurred_at >= a.exposed + $5::interval) e WHERE NOT late AND occurred_at >= exposed + $6::interval;
+
 -- $4 = purchase, $5 = 5m0s, $6 = -336h0m0s, $7 = -1m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,

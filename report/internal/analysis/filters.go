@@ -1,0 +1,18 @@
+package analysis
+
+import (
+	"context"
+	"slices"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/report/content"
+)
+
+// explainEmptyResult returns why m's filter matches no event, or "". It reads events only if no treatment has a value other than 0.
+func explainEmptyResult(ctx context.Context, s Source, m experiment.Metric, measured content.Metric) (string, error) {
+	hasValue := func(r content.Result) bool { return r.Value.Defined && r.Value.Value != 0 }
+	if m.Where == nil || len(*m.Where) == 0 || measured.Problem != "" || slices.ContainsFunc(measured.Results, hasValue) {
+		return "", nil
+	}
+	return s.ExplainFilter(ctx, m)
+}

@@ -1,0 +1,139 @@
+package eventsql
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/property"
+	"github.com/xpd-platform/xpd/internal/words"
+)
+
+// Limits on the names and values with which ExplainFilter helps to correct a filter.
+const (
+	maxSearchedTexts = 1000
+	maxShownTexts    = 5
+)
+
+// ExplainFilter implements analysis.Source.
+func (s Scope) ExplainFilter(ctx context.Context, m experiment.Metric) (string, error) {
+	types := []string{m.Event}
+	if m.Per != "" {
+		types = append(types, m.Per)
+	}
+	if m.Steps != nil {
+		types = append(types, *m.Steps...)
+	}
+	for i, eventType := range types {
+		if slices.Index(types, eventType) < i {
+			continue
+		}
+		c := filterCheck{s, eventFilter{event: eventType, from: -s.tolerance, skipUnsigned: m.SkipUnsigned}, *m.Where}
+		if text, err := c.explain(ctx, eventType != m.Event); text != "" || err != nil {
+			return text, err
+		}
+	}
+	return "", nil
+}
+
+// filterCheck compares a filter with the events of one type that the exposed units had after their exposure.
+type filterCheck struct {
+	scope  Scope
+	events eventFilter // selects the events regardless of their properties
+	where  experiment.Conditions
+}
+
+func (c filterCheck) fromSQL(q *Query) string {
+	return ` FROM (` + exposedEventsSQL(q, c.scope, c.events, `, e.properties`) + `) e WHERE NOT late AND occurred_at >= exposed + ` + q.Arg(c.events.from, "interval")
+}
+
+// matchCounts counts all events, the events that have at least one of a filter's properties, and the events that match the filter.
+type matchCounts struct{ Events, Described, Matching int64 }
+
+func (c filterCheck) countMatches(ctx context.Context, where experiment.Conditions) (matchCounts, error) {
+	q := c.scope.query()
+	return collectOne[matchCounts](ctx, q, "count the events that match the filter", `
+SELECT count(*) AS events, count(*) FILTER (WHERE `+q.hasAnyPropertySQL(slices.Sorted(maps.Keys(where)))+`) AS described,
+	count(*) FILTER (WHERE `+q.matchesSQL(where)+`) AS matching`+c.fromSQL(q))
+}
+
+// explain returns why the filter excludes all of the events, or "" if it does not. If allowsMissing is true, the filter does not exclude
+// events that lack its properties, as in the denominator of a ratio.
+func (c filterCheck) explain(ctx context.Context, allowsMissing bool) (string, error) {
+	all, err := c.countMatches(ctx, c.where)
+	if err != nil || all.Events == 0 || all.Matching > 0 || allowsMissing && all.Described < all.Events {
+		return "", err
+	}
+	var causes []string
+	for _, name := range slices.Sorted(maps.Keys(c.where)) {
+		one := all
+		if len(c.where) > 1 {
+			if one, err = c.countMatches(ctx, experiment.Conditions{name: c.where[name]}); err != nil {
+				return "", err
+			}
+		}
+		if one.Matching == 0 {
+			cause, err := c.explainCondition(ctx, name)
+			if err != nil {
+				return "", err
+			}
+			causes = append(causes, cause)
+		}
+	}
+	if causes == nil {
+		causes = []string{"Each value occurs, but no event has all of the values."}
+	}
+	return fmt.Sprintf("The exposed units have %s, and none matches. %s", words.CountNoun(all.Events, c.events.event+" event"), strings.Join(causes, " ")), nil
+}
+
+// explainCondition returns a sentence on a property whose condition no event meets.
+func (c filterCheck) explainCondition(ctx context.Context, name string) (string, error) {
+	q := c.scope.query()
+	values, err := listCommonTexts(ctx, q, `SELECT `+q.propertySQL(name)+` AS text`+c.fromSQL(q)+` AND `+q.hasValueSQL(name))
+	if err != nil {
+		return "", err
+	}
+	if wanted := property.Format(c.where[name].Any()); len(values) > 0 {
+		return fmt.Sprintf("The property %s is never %q; its values are %s.", name, wanted, quoteSimilar(wanted, values)), nil
+	}
+	if isAttribute, err := IsAttribute(ctx, c.scope.View, name); isAttribute || err != nil {
+		return name + " is an attribute from a feed, and a filter reads only event properties; break the report down by " + name + " instead.", err
+	}
+	q = c.scope.query()
+	names, err := listCommonTexts(ctx, q, `SELECT `+q.propertyNamesSQL()+` AS text`+c.fromSQL(q))
+	if len(names) == 0 {
+		return fmt.Sprintf("The property %s is unknown; these events have no properties.", name), err
+	}
+	return fmt.Sprintf("The property %s is unknown; these events have %s.", name, quoteSimilar(name, names)), err
+}
+
+// listCommonTexts returns the distinct values of a query's column text, most common first.
+func listCommonTexts(ctx context.Context, q *Query, sql string) (texts []string, err error) {
+	rows, err := collect[struct{ Text string }](ctx, q, "list the properties of the events", `
+SELECT text FROM (`+sql+`) listed GROUP BY text ORDER BY count(*) DESC, text COLLATE "C" LIMIT `+strconv.Itoa(maxSearchedTexts))
+	for _, r := range rows {
+		texts = append(texts, r.Text)
+	}
+	return texts, err
+}
+
+// quoteSimilar lists the texts that are most similar to wanted, ignoring case. Equally similar texts keep their order.
+func quoteSimilar(wanted string, texts []string) string {
+	distances := map[string]int{}
+	for _, text := range texts {
+		distances[text] = editDistance(strings.ToLower(wanted), strings.ToLower(text))
+	}
+	slices.SortStableFunc(texts, func(a, b string) int { return distances[a] - distances[b] })
+	var quoted []string
+	for _, text := range texts[:min(len(texts), maxShownTexts)] {
+		quoted = append(quoted, fmt.Sprintf("%.80q", text))
+	}
+	if len(texts) > maxShownTexts {
+		return strings.Join(quoted, ", ") + " and others"
+	}
+	return strings.Join(quoted, ", ")
+}
