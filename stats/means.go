@@ -1,6 +1,10 @@
 package stats
 
-import "math"
+import (
+	"math"
+
+	"github.com/xpd-platform/xpd/internal/student"
+)
 
 // MeanTest compares the means of a metric in two treatments.
 type MeanTest struct {
@@ -50,8 +54,8 @@ func WelchT(control, treatment Summary, alpha float64) (MeanTest, error) {
 		return compareArms(c, t, 0), nil
 	}
 	df := satterthwaite(c.squaredSE, control.N, t.squaredSE, treatment.N)
-	test := compareArms(c, t, studentCritical(alpha, df))
-	test.DF, test.P = number(df), number(studentTwoSided((t.value-c.value)/math.Sqrt(c.squaredSE+t.squaredSE), df))
+	test := compareArms(c, t, student.Critical(alpha, df))
+	test.DF, test.P = number(df), number(student.TwoSided((t.value-c.value)/math.Sqrt(c.squaredSE+t.squaredSE), df))
 	return test, nil
 }
 

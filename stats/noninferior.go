@@ -1,5 +1,7 @@
 package stats
 
+import "github.com/xpd-platform/xpd/internal/student"
+
 // NonInferior returns the one-sided p-value of a non-inferiority test, whose null hypothesis is that the treatment is
 // worse than control by margin or more (Wellek 2010, Testing Statistical Hypotheses of Equivalence and Noninferiority).
 // The estimate is a difference for which higher is better; negate it if lower is better. If df is undefined, the test
@@ -14,7 +16,7 @@ func NonInferior(estimate, se, margin float64, df Number) Number {
 	if !df.Defined {
 		return number(upperTail(distance.Value))
 	}
-	p := studentTwoSided(distance.Value, df.Value) / 2
+	p := student.TwoSided(distance.Value, df.Value) / 2
 	if distance.Value < 0 {
 		p = 1 - p
 	}
