@@ -97,11 +97,23 @@ const unreachableZ = 38
 
 // bound returns the z that is exceeded with probability p at the next analysis, or +Inf if there is no such z.
 func (s scoreDensity) bound(information, p float64) float64 {
-	exceeded := func(z float64) bool { return s.probabilityAbove(z*math.Sqrt(information), information) > p }
-	if exceeded(unreachableZ) || p <= 0 {
+	root := math.Sqrt(information)
+	if p <= 0 || s.probabilityAbove(unreachableZ*root, information) > p {
 		return math.Inf(1)
 	}
-	return bisect(0, unreachableZ, exceeded)
+	// Without earlier analyses the boundary would be z. The logarithm of the tail is concave, so Newton's method descends from there.
+	z, step := normalCritical(2*p), math.Sqrt(information-s.information)
+	for range 100 {
+		tail := s.probabilityAbove(z*root, information)
+		if tail == 0 {
+			return bisect(0, z, func(z float64) bool { return s.probabilityAbove(z*root, information) > p })
+		}
+		change := math.Log(tail/p) * tail / (root * s.density(z*root, step))
+		if z += change; math.Abs(change) < 1e-8 {
+			break
+		}
+	}
+	return z
 }
 
 // advance returns the density at the next analysis, truncated to the scores within that analysis's boundary.
@@ -111,8 +123,9 @@ func (s scoreDensity) advance(information, bound float64) scoreDensity {
 	points := 32 + int(6*edge/step)
 	next := scoreDensity{information: information, nodes: make([]float64, points), mass: make([]float64, points)}
 	quad.Legendre{}.FixedLocations(next.nodes, next.mass, -edge, edge)
-	for i, to := range next.nodes {
+	for i, to := range next.nodes[:(points+1)/2] { // The nodes and the density are symmetric.
 		next.mass[i] *= s.density(to, step)
+		next.mass[points-1-i] = next.mass[i]
 	}
 	return next
 }
