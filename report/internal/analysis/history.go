@@ -173,7 +173,7 @@ func (p History) measure(ctx context.Context, m experiment.Metric, points []poin
 			return out, err
 		}
 	} else if m.CapQuantile != 0 && len(caps) == 0 {
-		out.problem = zeroCapProblem(m)
+		out.problem = zeroCapProblem(m, rows[last])
 	}
 	out.currencies = currencies(m, rows[last])
 	for i, point := range points {

@@ -103,7 +103,7 @@ func (d *Design) measureResults(ctx context.Context, s Source, m experiment.Metr
 			return out, err
 		}
 	} else if m.CapQuantile != 0 && len(caps) == 0 && slices.ContainsFunc(rows, func(r SumsRow) bool { return r.Counted > 0 }) {
-		out.Problem = zeroCapProblem(m)
+		out.Problem = zeroCapProblem(m, rows)
 	}
 	out.LeftOut = excludedEvents(m.Kind.Traits(), rows)
 	out.LeftOut.OpenWindow = immature
@@ -115,8 +115,16 @@ func unknownKindProblem(m experiment.Metric) string {
 	return fmt.Sprintf("this version of xpd does not support metrics of kind %q", m.Kind)
 }
 
-func zeroCapProblem(m experiment.Metric) string {
-	return fmt.Sprintf("less than %g %% of the units have a value above 0, so the cap would be 0; choose a higher cap_quantile", 100*(1-m.CapQuantile))
+// zeroCapProblem explains why m has no quantile cap, given the sums without a cap.
+func zeroCapProblem(m experiment.Metric, rows []SumsRow) string {
+	hasPositiveEvents := slices.ContainsFunc(rows, func(r SumsRow) bool {
+		sum, _ := strconv.ParseFloat(r.Sum, 64) // An empty sum is 0.
+		return sum+r.Volume > 1e-12*r.Volume
+	})
+	if m.Per != "" || !hasPositiveEvents { // The cap of a ratio considers only the units with a value above 0.
+		return "no unit has a value above 0, and cap_quantile limits only such values; remove cap_quantile"
+	}
+	return fmt.Sprintf("less than %.6g %% of the units have a value above 0, so the cap would be 0; choose a higher cap_quantile, or remove it", 100*(1-m.CapQuantile))
 }
 
 // addResults adds the results for each currency to out. The first currency is the main currency, and the remaining ones go
