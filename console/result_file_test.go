@@ -75,8 +75,8 @@ func TestResult_ofALateTreatment(t *testing.T) {
 	r, err := s.api.Report(t.Context(), "late")
 	check(t, err)
 	c := r.Metrics[0].Results[2].Comparison
-	if c.Lift.Interval.Low != -1 || c.Watched.Lift.Low != -1 {
-		t.Errorf("the lift's intervals are %+v and %+v, want both to start at -100 %%", c.Lift.Interval, c.Watched.Lift)
+	if c.Lift.Interval.Low != -1 || c.Watched.Lift.Low < -1 {
+		t.Errorf("the lift's intervals are %+v and %+v, want neither to start below -100 %%", c.Lift.Interval, c.Watched.Lift)
 	}
 	checkContains(t, s.readPageText("/console/experiments/late/steps/stop"), "Ship third to everyone")
 	d.Treatments[2].Weight, d.Treatments[2].Emptied = 0, true

@@ -97,7 +97,9 @@ func TestReport_aaTest(t *testing.T) {
 	at := time.Now().Add(-time.Hour)
 	f.importExposures(t, "a", at, units("a", 100)...)
 	f.importExposures(t, "b", at, units("b", 100)...)
-	f.importEvents(t, purchase("a1", at, 100, "EUR"), purchase("b1", at, 100, "EUR"))
+	for _, id := range append(units("a", 5), units("b", 5)...) {
+		f.importEvents(t, purchase(id, at, 100, "EUR"))
+	}
 	if got := f.readReport(t).Answer; !strings.Contains(got, "The A/A test passes so far") {
 		t.Errorf("answer = %q", got)
 	}

@@ -211,6 +211,9 @@ func diffResponses(before, after map[string]any, extra ...cmp.Option) string {
 			return false
 		}
 		was, is := field.Values()
+		if is.IsValid() && isRecalibrated(p) {
+			return true
+		}
 		if _, holder := p.Index(-2).Values(); field.Key().String() == "p_decisive" && is.IsValid() {
 			now, _ := reflect.TypeAssert[map[string]any](holder)
 			return now["withheld"] == "too_few" && is.Interface() == 1.0
@@ -221,6 +224,33 @@ func diffResponses(before, after map[string]any, extra ...cmp.Option) string {
 		sameType := is.IsValid() && reflect.TypeOf(was.Interface()) == reflect.TypeOf(is.Interface())
 		return sameType && slices.Contains([]string{"generated_at", "watermark", "answer"}, field.Key().String())
 	}, cmp.Ignore()))
+}
+
+// isRecalibrated reports whether p leads to a figure that the robust tests have corrected since format 5. The estimates and the
+// textbook tests, apart from the test of a quantile, must stay the same.
+func isRecalibrated(p cmp.Path) bool {
+	var keys []string
+	isQuantile := false
+	for _, step := range p {
+		if field, ok := step.(cmp.MapIndex); ok {
+			keys = append(keys, field.Key().String())
+		}
+		if _, is := step.Values(); is.IsValid() {
+			object, _ := reflect.TypeAssert[map[string]any](is)
+			isQuantile = isQuantile || object["kind"] == "quantile"
+		}
+	}
+	hasAny := func(names ...string) bool {
+		return slices.ContainsFunc(keys, func(key string) bool { return slices.Contains(names, key) })
+	}
+	last := keys[len(keys)-1]
+	switch {
+	case hasAny("checks", "differing", "head_to_head", "earlier_verdict"):
+		return last == "p" || last == "share" || last == "interval"
+	case isQuantile && hasAny("comparison") && (last == "p" || last == "statistic" || last == "interval"):
+		return true
+	}
+	return slices.Contains([]string{"p_decisive", "intervals_decisive", "watched", "likely_better"}, last)
 }
 
 // ignoreWording compares human-readable fields by presence and type only, because releases may reword them. In a list of

@@ -16,6 +16,8 @@ type AdjustedTest struct {
 	P          Number `json:"p"`
 	Theta      Number `json:"theta"`     // regression slope of x on the covariate y
 	Reduction  Number `json:"reduction"` // fraction by which the variance of the difference is reduced
+
+	Variances [2]float64 `json:"-"` // of the adjusted values per unit, in the control and the treatment; 0 for fewer than two units
 }
 
 // Adjusted compares each treatment with the first arm, the control, using CUPED (Deng, Xu, Kohavi and Walker 2013,
@@ -69,9 +71,11 @@ func adjustedTest(control, treatment Joint, theta *big.Rat, alpha float64) Adjus
 	difference.Sub(difference, control.mean(one(), negTheta))
 	compared := contrast{difference: difference, base: control.mean(one(), new(big.Rat))}
 	var reduction Number
+	var variances [2]float64
 	if control.N > 1 && treatment.N > 1 {
-		squaredT := squaredError(treatment, one(), negTheta)
-		compared.se = math.Sqrt(squaredError(control, one(), negTheta) + squaredT)
+		variances = [2]float64{float(control.variance(one(), negTheta)), float(treatment.variance(one(), negTheta))}
+		squaredT := variances[1] / float64(treatment.N)
+		compared.se = math.Sqrt(variances[0]/float64(control.N) + squaredT)
 		unadjusted := squaredError(control, one(), new(big.Rat)) + squaredError(treatment, one(), new(big.Rat))
 		reduction = number(1 - compared.se*compared.se/unadjusted)
 		if compared.base.Sign() != 0 {
@@ -84,7 +88,7 @@ func adjustedTest(control, treatment Joint, theta *big.Rat, alpha float64) Adjus
 	test := compared.test(alpha)
 	return AdjustedTest{
 		Difference: test.Difference, Lift: test.Lift,
-		SE: test.SE, Z: test.Z, P: test.P, Reduction: reduction,
+		SE: test.SE, Z: test.Z, P: test.P, Reduction: reduction, Variances: variances,
 	}
 }
 

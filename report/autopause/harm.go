@@ -93,9 +93,9 @@ func harmPValue(g experiment.Metric, control, treated content.Result) float64 {
 		return 1
 	}
 	a, b := float64(control.Units), float64(treated.Units)
-	difference, lift, p := c.Difference.Estimate, c.Lift.Estimate, c.P
+	difference, lift, p := c.Difference.Estimate, c.Lift.Estimate, c.NominalP()
 	if c.Adjusted != nil {
-		difference, lift, p = c.Adjusted.Difference.Estimate, c.Adjusted.Lift.Estimate, c.Adjusted.P
+		difference, lift = c.Adjusted.Difference.Estimate, c.Adjusted.Lift.Estimate
 	}
 	smaller := treated
 	if a < b {
@@ -106,11 +106,6 @@ func harmPValue(g experiment.Metric, control, treated content.Result) float64 {
 		return 1
 	}
 	z := -mathext.NormalQuantile(max(p.Value, 1e-300) / 2) // the lower bound keeps z finite if p has underflowed to 0
-	if c.Test == content.TestWelchT && c.Adjusted == nil {
-		// A small group that has had no large order yet underestimates its variance, so also test with the pooled
-		// variance and take the smaller z.
-		z = min(z, math.Abs(difference.Value)/math.Sqrt((a*control.Variance.Value+b*treated.Variance.Value)/(a*b)))
-	}
 	if g.OnHarm != "" && lift.Defined && g.Margin > 0 {
 		z *= max(0, 1-g.Margin/math.Abs(lift.Value)) / (1 + g.Margin) // the margin is relative to the control's value, which has its own error
 	}

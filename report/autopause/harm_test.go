@@ -8,6 +8,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/autopause"
 	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/report/internal/robust"
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
@@ -26,8 +27,12 @@ func newSalesReport(control, treated sales) content.Report {
 	a, b := control.result("blue"), treated.result("green")
 	difference := b.Value.Value - a.Value.Value
 	z := difference / math.Sqrt(a.Variance.Value/control.units+b.Variance.Value/treated.units)
+	meanOf := func(r content.Result) robust.Mean {
+		return robust.Mean{Units: r.Units, Value: r.Value.Value, Variance: r.Variance.Value}
+	}
 	b.Comparison = &content.Comparison{
-		Test: content.TestWelchT, P: figure.Of(math.Erfc(math.Abs(z) / math.Sqrt2)),
+		RobustP: robust.CompareMeans([]robust.Stratum[robust.Mean]{{Weight: 1, Control: meanOf(a), Treatment: meanOf(b)}}, 0.05).P,
+		Test:    content.TestWelchT, P: figure.Of(math.Erfc(math.Abs(z) / math.Sqrt2)),
 		Difference: figure.Effect{Estimate: figure.Of(difference)}, Lift: figure.Effect{Estimate: figure.Of(difference / a.Value.Value)},
 	}
 	return content.Report{Metrics: []content.Metric{{Metric: "sales", Results: []content.Result{a, b}}}}

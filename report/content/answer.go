@@ -144,10 +144,17 @@ func (r Report) rankByFirstGoal() (c ranking, reason string) {
 	case c.mostSignificant != nil:
 		return c, ""
 	case c.others[0].Comparison.Withheld == TooFew:
-		return c, prefix + "too few units to compare the treatments on " + c.metric.Metric + "."
+		reason = prefix + "too few units to compare the treatments on " + c.metric.Metric + "."
+		if why := c.others[0].Comparison.Untestable; why != "" && !r.isYoung() {
+			reason += " Reason: " + why + "."
+		}
+		return c, reason
 	}
 	return c, prefix + "not enough data to compare the treatments on " + c.metric.Metric + "."
 }
+
+// isYoung reports whether the run has so few units that a lack of data needs no explanation.
+func (r Report) isYoung() bool { return r.Exposed() < 100*int64(len(r.Treatments)) }
 
 // firstGoal returns the report's first goal metric, or nil if there is no goal.
 func (r Report) firstGoal() *Metric {

@@ -109,7 +109,25 @@ func (m Metric) Caption(unit string) string {
 
 // Notes returns the notes that a reader needs to interpret the results of m, one line each.
 func (r Report) Notes(m Metric) []string {
-	return slices.Concat(m.comparisonNotes(), m.headToHeadNotes(), r.earlierNotes(m), m.cappedNotes(), m.factorNotes(), r.excludedEventLines(m.LeftOut))
+	return slices.Concat(m.untestableNotes(), m.comparisonNotes(), m.headToHeadNotes(), r.earlierNotes(m), m.cappedNotes(), m.factorNotes(), r.excludedEventLines(m.LeftOut))
+}
+
+// untestableNotes returns a note for each reason why the data allow no test of some treatments.
+func (m Metric) untestableNotes() (notes []string) {
+	var reasons []string
+	treatments := map[string][]string{} // by reason
+	for _, r := range m.Results {
+		if c := r.Comparison; c != nil && c.Untestable != "" && c.Earlier == nil && m.Problem == "" {
+			if treatments[c.Untestable] == nil {
+				reasons = append(reasons, c.Untestable)
+			}
+			treatments[c.Untestable] = append(treatments[c.Untestable], r.Treatment)
+		}
+	}
+	for _, reason := range reasons {
+		notes = append(notes, "no verdict for "+strings.Join(treatments[reason], ", ")+": "+reason)
+	}
+	return notes
 }
 
 // comparisonNotes returns notes for effects that are not the plain difference of the displayed values, because of

@@ -23,6 +23,17 @@ func (c Comparison) Shown(method Method) (difference, lift figure.Effect, p figu
 	return difference, lift, p
 }
 
+// NominalP returns the fixed-horizon p-value on which the verdict is based, before any correction for repeated or multiple tests.
+func (c Comparison) NominalP() figure.Number {
+	switch {
+	case c.RobustP.Defined:
+		return c.RobustP
+	case c.Adjusted != nil:
+		return c.Adjusted.P
+	}
+	return c.P
+}
+
 // Decided reports whether the comparison has a usable p-value for its verdict (Decisive). The p-value need not be significant.
 func (c Comparison) Decided() bool { return c.Decisive.Defined && c.Withheld == "" }
 

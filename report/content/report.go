@@ -299,15 +299,20 @@ type Comparison struct {
 	DF         figure.Number `json:"df"` // The degrees of freedom of a t-test.
 	P          figure.Number `json:"p"`
 
+	// The p-value of a test that also holds for skewed values, uneven splits and small samples. It replaces p, or the adjusted p, as the
+	// basis of p_decisive. Absent for a quantile, whose p is already robust.
+	RobustP figure.Number `json:"p_robust,omitzero"`
+
 	Adjusted   *Adjusted   `json:"adjusted,omitempty"`
 	Watched    *Watched    `json:"watched,omitempty"`
 	Stratified *Stratified `json:"stratified,omitempty"`
 
 	// The p-value on which the verdict is based, by the report's method. For a goal, it is corrected for multiple comparisons.
-	Decisive  figure.Number `json:"p_decisive"`
-	Intervals *Intervals    `json:"intervals_decisive,omitempty"`
-	Likely    figure.Number `json:"likely_better" jsonschema:"optional"`                       // The Bayesian chance to beat the control, without any correction.
-	Withheld  Withheld      `json:"withheld,omitempty" jsonschema:"enum=too_few,enum=not_yet"` // Why there is no verdict: there is too little data, or the method tests later.
+	Decisive   figure.Number `json:"p_decisive"`
+	Intervals  *Intervals    `json:"intervals_decisive,omitempty"`
+	Likely     figure.Number `json:"likely_better" jsonschema:"optional"`                       // The Bayesian chance to beat the control, without any correction.
+	Withheld   Withheld      `json:"withheld,omitempty" jsonschema:"enum=too_few,enum=not_yet"` // Why there is no verdict: there is too little data, or the method tests later.
+	Untestable string        `json:"untestable,omitempty"`                                      // Why the data allow no test, in plain language.
 
 	Earlier *EarlierVerdict `json:"earlier_verdict,omitempty"` // Only for a goal in a group sequential test.
 }

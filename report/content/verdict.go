@@ -128,9 +128,9 @@ func (m Metric) confirmsEarlier(c Comparison, alpha float64) bool {
 	if c.Earlier == nil {
 		return true
 	}
-	difference, p := c.Difference.Estimate, c.P
+	difference, p := c.Difference.Estimate, c.NominalP()
 	if a := c.Adjusted; a != nil {
-		difference, p = a.Difference.Estimate, a.P
+		difference = a.Difference.Estimate
 	}
 	sameDirection := (m.gain(difference) > 0) == c.Earlier.Better
 	return sameDirection && p.Defined && p.Value < alpha

@@ -131,6 +131,7 @@ func send(t *testing.T, req *http.Request, accept ...string) *httptest.ResponseR
 		Difference: effect, Lift: effect, Adjusted: &report.Adjusted{Difference: effect, Lift: effect},
 		Watched:   &report.Watched{Difference: effect.Interval, Lift: effect.Interval},
 		Intervals: &content.Intervals{Difference: effect.Interval, Lift: effect.Interval}, Stratified: &content.Stratified{}, Withheld: content.TooFew,
+		RobustP: effect.Estimate, Untestable: "u",
 		Earlier: &content.EarlierVerdict{Difference: effect, Lift: effect},
 	}}}
 	full.Metrics = []report.Metric{{

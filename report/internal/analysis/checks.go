@@ -89,7 +89,7 @@ func checkPreExposure(d *Design, m content.Metric) content.Check {
 // little data for a check.
 func checkableEffect(d *Design, m content.Metric, r content.Result) (stats.Estimate, int64) {
 	c := r.Comparison
-	if c == nil || !c.Statistic.Defined || d.tests[c].minArmUnits < minUnitsPerArm {
+	if c == nil || !c.Statistic.Defined || d.tests[c].explainShortage() != "" {
 		return stats.Estimate{}, 0
 	}
 	control := m.Results[slices.IndexFunc(m.Results, func(r content.Result) bool { return r.Comparison == nil })]

@@ -6,6 +6,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/report/internal/robust"
 	"github.com/xpd-platform/xpd/stats"
 	"github.com/xpd-platform/xpd/stats/figure"
 )
@@ -15,17 +16,19 @@ type sums struct {
 	converted int64 // the number of units with a matching event
 	capped    int64 // the number of units whose value was capped
 	summary   stats.Summary
-	joint     stats.Joint          // joint sums with the secondary value (a ratio's denominator or the CUPED covariate), if the metric has one
-	known     stats.Known          // the units whose secondary value is not 0
-	steps     []int64              // for a funnel, the number of units that reached each step
-	points    stats.QuantilePoints // for a quantile metric, the quantile and its confidence interval
+	joint     stats.Joint   // joint sums with the secondary value (a ratio's denominator or the CUPED covariate), if the metric has one
+	known     stats.Known   // the units whose secondary value is not 0
+	steps     []int64       // for a funnel, the number of units that reached each step
+	volume    float64       // the sum of the absolute values of the events
+	secondary stats.Summary // the sums of the secondary value alone
+	quantile  CellQuantile  // for a quantile metric
 }
 
 func (s sums) proportion() stats.Proportion {
 	return stats.Proportion{Successes: s.converted, N: s.summary.N}
 }
 
-// merge returns the combined sums of s and o. Quantile points cannot be merged and are dropped.
+// merge returns the combined sums of s and o. Quantiles cannot be merged and are dropped.
 func (s sums) merge(o sums) sums {
 	switch {
 	case s.summary.N == 0:
@@ -36,6 +39,7 @@ func (s sums) merge(o sums) sums {
 	out := sums{
 		converted: s.converted + o.converted, capped: s.capped + o.capped,
 		summary: s.summary.Merge(o.summary), joint: s.joint.Merge(o.joint), known: s.known.Merge(o.known), steps: slices.Clone(s.steps),
+		volume: s.volume + o.volume, secondary: s.secondary.Merge(o.secondary),
 	}
 	for i, n := range o.steps {
 		out.steps[i] += n
@@ -113,11 +117,16 @@ func comparePooled(metricMethod method, m experiment.Metric, arms []Arm, pooled 
 	spec.values[0], _ = metricMethod.value(c)
 	spec.values[1], _ = metricMethod.value(t)
 	spec.information = sumVariance(metricMethod, m, c, t)
+	var cuped []stats.AdjustedTest
 	if m.BaselineDays != 0 {
-		spec.test = withCUPED(spec.test, arms, pooled, treatment)
+		adjust := prepareCUPED(arms, pooled, treatment)
+		adjusted, _ := adjust(experiment.DefaultAlpha) // spec.test returns the same error
+		spec.test, cuped = withCUPED(spec.test, adjust), []stats.AdjustedTest{adjusted}
 	}
-	if m.Per != "" {
-		spec.intervalTest = func(alpha float64) (*content.Comparison, error) { return fiellerRatios(c, t, alpha) }
+	if both := []robust.Stratum[sums]{{Weight: 1, Control: c, Treatment: t}}; m.Kind.Traits().Quantile {
+		spec.useDistributions(both)
+	} else {
+		spec.addRobustTest(metricMethod, m, both, cuped)
 	}
 	if m.Kind.Traits().Share {
 		spec.probHigher = func() (float64, error) {
@@ -138,7 +147,7 @@ type testFunc func(alpha float64) (*content.Comparison, error)
 // p-value and intervals. Those intervals are the test's own intervals at a smaller alpha, so they stay consistent with
 // the p-value.
 func (d *Design) runComparison(spec testSpec) (*content.Comparison, error) {
-	c, err := spec.test(d.e.Alpha())
+	c, err := spec.run(d.e.Alpha())
 	if err != nil {
 		return nil, err
 	}
@@ -146,7 +155,7 @@ func (d *Design) runComparison(spec testSpec) (*content.Comparison, error) {
 		spec.rule = d.defaultRule()
 	}
 	d.tests[c] = spec
-	p := nominalP(*c)
+	p := c.NominalP()
 	if !p.Defined || spec.units == 0 {
 		return c, nil
 	}
@@ -159,32 +168,21 @@ func (d *Design) runComparison(spec testSpec) (*content.Comparison, error) {
 	return c, nil
 }
 
-// nominalP returns the fixed-horizon p-value of a comparison, before any correction for repeated or multiple tests.
-func nominalP(c content.Comparison) stats.Number {
-	if c.Adjusted != nil {
-		return c.Adjusted.P
-	}
-	return c.P
-}
-
-// intervals returns the confidence intervals at significance level alpha.
-func (t testSpec) intervals(alpha float64) (content.Intervals, error) {
-	test := t.test
-	if t.intervalTest != nil {
-		test = t.intervalTest
-	}
-	c, err := test(alpha)
-	if err != nil {
-		return content.Intervals{}, err
-	}
-	if a := c.Adjusted; a != nil {
-		return content.Intervals{Difference: a.Difference.Interval, Lift: a.Lift.Interval}, nil
-	}
-	return content.Intervals{Difference: c.Difference.Interval, Lift: c.Lift.Interval}, nil
-}
-
 // withCUPED wraps the test of a treatment so that the result also has the CUPED-adjusted effect.
-func withCUPED(compare testFunc, arms []Arm, pooled map[int16]sums, treatment Arm) testFunc {
+func withCUPED(compare testFunc, adjust func(alpha float64) (stats.AdjustedTest, error)) testFunc {
+	return func(alpha float64) (*content.Comparison, error) {
+		c, err := compare(alpha)
+		if err != nil {
+			return nil, err
+		}
+		t, err := adjust(alpha)
+		c.Adjusted = &content.Adjusted{Difference: t.Difference, Lift: t.Lift, P: t.P, Reduction: t.Reduction}
+		return c, err
+	}
+}
+
+// prepareCUPED returns the CUPED-adjusted test of a treatment. The slope is estimated over all arms.
+func prepareCUPED(arms []Arm, pooled map[int16]sums, treatment Arm) func(alpha float64) (stats.AdjustedTest, error) {
 	controlFirst, index := make([]sums, 1, len(arms)), 0
 	for _, t := range arms {
 		switch {
@@ -198,18 +196,12 @@ func withCUPED(compare testFunc, arms []Arm, pooled map[int16]sums, treatment Ar
 		}
 	}
 	joints := cupedInputs(controlFirst...)
-	return func(alpha float64) (*content.Comparison, error) {
-		c, err := compare(alpha)
-		if err != nil {
-			return nil, err
-		}
+	return func(alpha float64) (stats.AdjustedTest, error) {
 		tests, err := stats.Adjusted(joints, alpha)
 		if err != nil {
-			return nil, err
+			return stats.AdjustedTest{}, err
 		}
-		t := tests[index]
-		c.Adjusted = &content.Adjusted{Difference: t.Difference, Lift: t.Lift, P: t.P, Reduction: t.Reduction}
-		return c, nil
+		return tests[index], nil
 	}
 }
 
@@ -277,11 +269,4 @@ func compareRatios(control, treatment sums, alpha float64) (*content.Comparison,
 		return nil, err
 	}
 	return &content.Comparison{Test: content.TestDelta, Difference: r.Difference, Lift: r.Lift, Statistic: r.Z, P: r.P}, nil
-}
-
-// fiellerRatios compares ratios with Fieller's interval. Reports display this interval because the delta-method
-// interval is too narrow.
-func fiellerRatios(control, treatment sums, alpha float64) (*content.Comparison, error) {
-	r, err := stats.RatiosFieller(control.joint, treatment.joint, alpha)
-	return &content.Comparison{Difference: r.Difference, Lift: r.Lift}, err
 }

@@ -125,17 +125,11 @@ func countSignificant(ps []stats.Number, alpha float64) (significant, total int)
 	return significant, total
 }
 
-// Limits beyond which a result is withheld as uninformative.
-const (
-	minUnitsPerArm = 10 // per arm; the mean of fewer units is not normally distributed
-	maxWidthRatio  = 4  // relative to the width of the fixed-horizon interval
-)
-
 // uncorrectedP returns a comparison's p-value under its decision rule, before the multiple comparison correction. It
-// sets c.Withheld if there is no result to show. A comparison with too little data gets the p-value 1, so that it still
-// counts in the family.
+// sets c.Withheld if there is no result to show, and c.Untestable to the reason. A comparison with too little data gets the
+// p-value 1, so that it still counts in the family.
 func (d *Design) uncorrectedP(c *content.Comparison) stats.Number {
-	spec, p := d.tests[c], nominalP(*c)
+	spec, p := d.tests[c], c.NominalP()
 	if spec.rule == nil {
 		c.Withheld = content.NotYet
 		return stats.Number{}
@@ -143,22 +137,42 @@ func (d *Design) uncorrectedP(c *content.Comparison) stats.Number {
 	if p.Defined {
 		p.Value = spec.rule.p(p.Value, spec.units)
 	}
-	_, alwaysValid := spec.rule.(sequentialRule)
-	inconclusive := alwaysValid && p.Defined && p.Value >= d.e.Alpha()
-	if spec.minArmUnits < minUnitsPerArm || inconclusive && isUninformative(*c, spec.rule.alpha(d.e.Alpha(), spec.units), d.e.Alpha()) {
+	if c.Untestable = spec.explainShortage(); c.Untestable == "" && p.Defined && p.Value >= d.e.Alpha() {
+		c.Untestable = d.explainUninformative(*c, spec)
+	}
+	switch {
+	case c.Untestable != "" && p.Defined:
 		c.Withheld, p.Value = content.TooFew, 1
-		if !p.Defined {
-			return stats.Number{}
-		}
+	case c.Untestable != "":
+		c.Withheld = content.TooFew
+	case !p.Defined:
+		c.Untestable = "the values do not vary enough for a test"
 	}
 	return p
 }
 
-// isUninformative reports whether an always-valid interval, whose nominal significance level is alpha, is too wide to
-// rule out any plausible effect. runAlpha is the level of the fixed-horizon interval.
-func isUninformative(c content.Comparison, alpha, runAlpha float64) bool {
+// maxWidthRatio is the width of an always-valid interval, relative to the fixed-horizon interval, beyond which it is uninformative.
+const maxWidthRatio = 4
+
+// explainUninformative returns why the interval of a comparison that is not significant rules out no plausible effect, or "".
+func (d *Design) explainUninformative(c content.Comparison, spec testSpec) string {
+	_, isAlwaysValid := spec.rule.(sequentialRule)
+	if spec.isQuantile && (!c.Difference.Interval.Defined || isAlwaysValid && !c.Watched.Difference.Defined) {
+		return "too few units have values beyond the quantile to bound it; collect more units, or choose a quantile nearer to the median"
+	}
+	if spec.isSparse {
+		return "a few units make up most of the metric's total, so a confidence interval would be unreliable; collect more units, or cap large values"
+	}
+	if !isAlwaysValid {
+		return ""
+	}
 	width := func(i stats.Interval) float64 { return i.High - i.Low }
-	return zFromP(alpha) > maxWidthRatio*zFromP(runAlpha) || c.Watched != nil && width(c.Watched.Difference) > maxWidthRatio*width(c.Difference.Interval)
+	fixed, _ := spec.intervals(d.e.Alpha()) // runComparison has returned any error
+	isWide := !spec.isQuantile && width(c.Watched.Difference) > maxWidthRatio*width(fixed.Difference)
+	if isWide || zFromP(spec.rule.alpha(d.e.Alpha(), spec.units)) > maxWidthRatio*zFromP(d.e.Alpha()) {
+		return "with so few units, the always-valid confidence interval is too wide to rule out any effect"
+	}
+	return ""
 }
 
 // finalizeComparison sets a comparison's deciding p-value (Decisive), which determines whether the result is significant,
@@ -184,7 +198,7 @@ func (d *Design) addChanceToBeat(m content.Metric) (err error) {
 				continue
 			}
 			difference, _, _ := c.Shown(content.Method{})
-			higher := math.Erfc(-math.Copysign(zFromP(nominalP(*c).Value), difference.Estimate.Value)/math.Sqrt2) / 2
+			higher := math.Erfc(-math.Copysign(zFromP(c.NominalP().Value), difference.Estimate.Value)/math.Sqrt2) / 2
 			if exact := d.tests[c].probHigher; exact != nil {
 				if higher, err = exact(); err != nil {
 					return err
@@ -215,14 +229,4 @@ func aaTestAnswer(r content.Report) string {
 		return r.Answer
 	}
 	return "The A/A test passes so far: no metric differs significantly between the identical treatments."
-}
-
-// Uncorrected returns the p-values of a metric that d has measured, before the multiple comparison correction. Callers
-// store them before the events are archived, so that later reports can still correct for them.
-func (d *Design) Uncorrected(m content.Metric) []stats.Number {
-	var out []stats.Number
-	for _, c := range m.Comparisons() {
-		out = append(out, d.uncorrectedP(c))
-	}
-	return out
 }

@@ -29,7 +29,7 @@ func (d *Design) headToHead(m content.Metric) ([]content.HeadToHead, error) {
 	}
 	var out []content.HeadToHead
 	for _, pair := range best {
-		if p := nominalP(*pair.comparison); p.Defined && pair.spec.minArmUnits >= minUnitsPerArm {
+		if p := pair.comparison.NominalP(); p.Defined && pair.spec.explainShortage() == "" {
 			pair.P = figure.Of(pair.spec.rule.p(p.Value, pair.spec.units))
 		}
 		out = append(out, pair.HeadToHead)
@@ -96,12 +96,12 @@ func (d *Design) compareHeadToHead(c *content.Comparison, other int) (out matchu
 		if spec.rule, spec.stage = own.rule, own.stage; d.plan != nil {
 			spec.rule = d.ruleAt(spec, earlier)
 		}
-		comparison, err := spec.test(d.e.Alpha())
+		comparison, err := spec.run(d.e.Alpha())
 		if err != nil {
 			return out, false, err
 		}
-		p := nominalP(*comparison)
-		testable := p.Defined && spec.minArmUnits >= minUnitsPerArm
+		p := comparison.NominalP()
+		testable := p.Defined && spec.explainShortage() == ""
 		if testable {
 			earlier = append(earlier, spec)
 		}

@@ -80,7 +80,7 @@ func TestCompareRatios_coverage(t *testing.T) {
 			}
 			x, y, xx, xy, yy = x+paid, y+orders, xx+paid*paid, xy+paid*orders, yy+orders*orders
 		}
-		return sums{joint: stats.ExactJoint(buyers, big.NewRat(x, 1), big.NewRat(y, 1), big.NewRat(xx, 1), big.NewRat(xy, 1), big.NewRat(yy, 1))}
+		return sums{summary: stats.Summary{N: buyers, Sum: float64(x), SumSquares: float64(xx)}, secondary: stats.Summary{Sum: float64(y), SumSquares: float64(yy)}, joint: stats.ExactJoint(buyers, big.NewRat(x, 1), big.NewRat(y, 1), big.NewRat(xx, 1), big.NewRat(xy, 1), big.NewRat(yy, 1))}
 	}
 	m := experiment.Metric{Kind: experiment.MetricSales, Per: "purchase"}
 	by, _ := methodOf(m)

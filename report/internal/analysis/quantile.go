@@ -2,17 +2,44 @@ package analysis
 
 import (
 	"context"
+	"math"
 
 	"gonum.org/v1/gonum/mathext"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/report/internal/robust"
 	"github.com/xpd-platform/xpd/stats"
+	"github.com/xpd-platform/xpd/stats/figure"
 )
 
-// measureQuantile compares the treatments on a quantile of event values. A unit may have many events, and their values
-// are correlated. The ranks that bound the quantile therefore use the effective sample size: the number of independent
-// events that would give the same error (Deng, Knoblich and Lu 2018, KDD, section 4).
+// CellQuantile holds the quantile of a cell, and the number of the cell's units that have a value. A cell is one treatment
+// within one period of constant treatment weights. Its JSON form is stored.
+type CellQuantile struct {
+	Points stats.QuantilePoints `json:"points"` // Earlier releases store and read only this interval, at the level QuantileAlpha.
+	Units  int64                `json:"units"`
+
+	Distribution *robust.Distribution `json:"distribution,omitempty"` // nil if the cell has no values, or if an earlier release stored it
+}
+
+// NewCellQuantile returns the quantile of a cell that has values.
+func NewCellQuantile(d robust.Distribution) CellQuantile {
+	points := stats.QuantilePoints{N: max(1, int64(d.HighSize)), Q: d.Quantile, At: d.At}
+	points.Low, points.High = d.Interval(QuantileAlpha)
+	return CellQuantile{points, d.Units, &d}
+}
+
+// symmetricPoints returns points whose interval is wide enough to derive a standard error from. If the quantile is tied with one
+// end of its interval, the next sample may as well jump by the whole width.
+func (q CellQuantile) symmetricPoints() stats.QuantilePoints {
+	p := q.Points
+	if width := p.High - p.Low; p.At == p.Low || p.At == p.High {
+		p.Low, p.High = p.At-width, p.At+width
+	}
+	return p
+}
+
+// measureQuantile compares the treatments on a quantile of event values.
 func (d *Design) measureQuantile(ctx context.Context, s Source, m experiment.Metric, arms []Arm, out content.Metric) (content.Metric, error) {
 	rows, err := s.Sums(ctx, m, nil)
 	if err != nil {
@@ -27,12 +54,12 @@ func (d *Design) measureQuantile(ctx context.Context, s Source, m experiment.Met
 			if a.unitsByStratum[stratum] == 0 {
 				continue
 			}
-			points, unitsWithValue, err := s.Quantile(ctx, m, cell(stratum, a.No))
+			q, err := s.Quantile(ctx, m, cell(stratum, a.No))
 			if err != nil {
 				return out, err
 			}
-			values += points.N
-			byStratum[stratum][a.No] = sums{summary: stats.Summary{N: points.N}, points: points, converted: unitsWithValue}
+			values += q.Points.N
+			byStratum[stratum][a.No] = sums{summary: stats.Summary{N: q.Points.N}, quantile: q, converted: q.Units}
 		}
 	}
 	if values == 0 {
@@ -51,17 +78,46 @@ func (d *Design) measureQuantile(ctx context.Context, s Source, m experiment.Met
 }
 
 func quantileOf(s sums) (value, variance stats.Number) {
-	if s.points.N == 0 {
+	if s.quantile.Points.N == 0 {
 		return stats.Number{}, stats.Number{}
 	}
-	return stats.Number{Value: s.points.At, Defined: true}, stats.Number{}
+	return stats.Number{Value: s.quantile.Points.At, Defined: true}, stats.Number{}
 }
 
+// useDistributions replaces the p-value and the intervals of a quantile's test with those of robust.QuantileTest. A result that an
+// earlier release has stored lacks the distributions, and keeps the test that is based on standard errors.
+func (t *testSpec) useDistributions(strata []robust.Stratum[sums]) {
+	distributions := make([]robust.Stratum[robust.Distribution], len(strata))
+	for i, s := range strata {
+		control, treatment := s.Control.quantile.Distribution, s.Treatment.quantile.Distribution
+		if control == nil || treatment == nil {
+			return
+		}
+		distributions[i] = robust.Stratum[robust.Distribution]{Weight: s.Weight, Control: *control, Treatment: *treatment}
+	}
+	if len(strata) == 0 {
+		return
+	}
+	estimate, test := t.test, robust.NewQuantileTest(distributions)
+	t.isQuantile = true
+	t.test = func(alpha float64) (*content.Comparison, error) {
+		c, err := estimate(alpha)
+		if err != nil {
+			return nil, err
+		}
+		r := test.Compare(alpha)
+		c.P, c.Difference.Interval, c.Lift.Interval = r.P, r.Difference, r.Lift
+		c.Statistic = figure.Of(math.Copysign(zFromP(r.P.Value), c.Difference.Estimate.Value))
+		return c, nil
+	}
+}
+
+// compareQuantiles derives a standard error from each quantile's interval; see useDistributions.
 func compareQuantiles(control, treatment sums, alpha float64) (*content.Comparison, error) {
-	if control.points.N == 0 || treatment.points.N == 0 {
+	if control.quantile.Points.N == 0 || treatment.quantile.Points.N == 0 {
 		return &content.Comparison{Test: content.TestRanks}, nil
 	}
-	t, err := stats.Quantiles(rescaleInterval(control.points, alpha), rescaleInterval(treatment.points, alpha), alpha)
+	t, err := stats.Quantiles(rescaleInterval(control.quantile.symmetricPoints(), alpha), rescaleInterval(treatment.quantile.symmetricPoints(), alpha), alpha)
 	if err != nil {
 		return nil, err
 	}

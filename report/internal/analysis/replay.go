@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/stats"
 )
 
 // Goal records everything that a Source returned for one goal metric, so that an interim analysis can be recomputed
@@ -20,13 +19,6 @@ type Goal struct {
 	Problem   string                 `json:"problem,omitempty"`
 
 	UnmatchedFilter string `json:"unmatched_filter,omitempty"` // the result of ExplainFilter
-}
-
-// CellQuantile holds the quantile of a cell, and the number of the cell's units that have a value. A cell is one treatment
-// within one period of constant treatment weights.
-type CellQuantile struct {
-	Points stats.QuantilePoints `json:"points"`
-	Units  int64                `json:"units"`
 }
 
 // recordingSource is a Source that records its results for one goal.
@@ -51,10 +43,10 @@ func (n recordingSource) Sums(ctx context.Context, m experiment.Metric, caps Cap
 	return n.goal.Rows, err
 }
 
-func (n recordingSource) Quantile(ctx context.Context, m experiment.Metric, cell int16) (stats.QuantilePoints, int64, error) {
-	points, units, err := n.Source.Quantile(ctx, m, cell)
-	n.goal.Quantiles[cell] = CellQuantile{points, units}
-	return points, units, err
+func (n recordingSource) Quantile(ctx context.Context, m experiment.Metric, cell int16) (CellQuantile, error) {
+	q, err := n.Source.Quantile(ctx, m, cell)
+	n.goal.Quantiles[cell] = q
+	return q, err
 }
 
 func (n recordingSource) NeverReceived(ctx context.Context, m experiment.Metric) (_ string, err error) {
@@ -88,8 +80,8 @@ func (r replaySource) Sums(context.Context, experiment.Metric, Caps) ([]SumsRow,
 	return r.goal.Rows, nil
 }
 
-func (r replaySource) Quantile(_ context.Context, _ experiment.Metric, cell int16) (stats.QuantilePoints, int64, error) {
-	return r.goal.Quantiles[cell].Points, r.goal.Quantiles[cell].Units, nil
+func (r replaySource) Quantile(_ context.Context, _ experiment.Metric, cell int16) (CellQuantile, error) {
+	return r.goal.Quantiles[cell], nil
 }
 
 func (r replaySource) NeverReceived(context.Context, experiment.Metric) (string, error) {
@@ -138,9 +130,8 @@ func (s recordedSource) Sums(_ context.Context, m experiment.Metric, _ Caps) ([]
 	return s.r.Sums[m.Key].Rows, nil
 }
 
-func (s recordedSource) Quantile(_ context.Context, m experiment.Metric, cell int16) (stats.QuantilePoints, int64, error) {
-	q := s.r.Sums[m.Key].Quantiles[cell]
-	return q.Points, q.Units, nil
+func (s recordedSource) Quantile(_ context.Context, m experiment.Metric, cell int16) (CellQuantile, error) {
+	return s.r.Sums[m.Key].Quantiles[cell], nil
 }
 
 func (s recordedSource) NeverReceived(_ context.Context, m experiment.Metric) (string, error) {

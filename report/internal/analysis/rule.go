@@ -8,8 +8,8 @@ import (
 	"github.com/xpd-platform/xpd/stats"
 )
 
-// QuantileAlpha is the significance level at which a Source reads the interval of a quantile. Stored results contain such intervals,
-// so the level is the same for all experiments, and comparisons rescale the interval to their own level.
+// QuantileAlpha is the significance level of the interval in CellQuantile.Points. Stored results contain such intervals, so the
+// level is the same for all experiments.
 const QuantileAlpha = 0.05
 
 // TunedUnits is the sample size for which always-valid intervals are optimized, unless the experiment specifies its

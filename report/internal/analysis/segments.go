@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"math"
 	"slices"
 
 	"github.com/xpd-platform/xpd/experiment"
@@ -119,20 +118,11 @@ func segmentEffects(d *Design, r content.Report, metricIndex, treatmentIndex int
 		if treatmentIndex >= len(results) {
 			continue
 		}
-		if c := results[treatmentIndex].Comparison; c.Withheld != content.NotYet && d.tests[c].minArmUnits >= minUnitsPerArm {
+		if c := results[treatmentIndex].Comparison; c.Withheld != content.NotYet && d.tests[c].explainShortage() == "" {
 			effects, units = append(effects, estimateOf(*c)), units+d.tests[c].units
 		}
 	}
 	return effects, units
-}
-
-// estimateOf returns the difference of a comparison, with the standard error that its test statistic implies.
-func estimateOf(c content.Comparison) stats.Estimate {
-	e := stats.Estimate{Value: c.Difference.Estimate}
-	if c.Statistic.Defined && c.Statistic.Value != 0 {
-		e.SE = stats.Number{Value: math.Abs(e.Value.Value / c.Statistic.Value), Defined: true}
-	}
-	return e
 }
 
 // measureDays measures the metrics separately for each day after exposure, up to the given number of days.

@@ -48,8 +48,8 @@ type metricSource interface {
 	Caps(ctx context.Context, m experiment.Metric, exposed int64) (Caps, error)
 	// Sums adds up a metric by treatment and currency.
 	Sums(ctx context.Context, m experiment.Metric, caps Caps) ([]SumsRow, error)
-	// Quantile returns m's quantile in a cell, and the number of the cell's units that have a value.
-	Quantile(ctx context.Context, m experiment.Metric, cell int16) (stats.QuantilePoints, int64, error)
+	// Quantile returns m's quantile in a cell.
+	Quantile(ctx context.Context, m experiment.Metric, cell int16) (CellQuantile, error)
 	// NeverReceived returns an explanation if no event of m's type was ever received, and otherwise "".
 	NeverReceived(ctx context.Context, m experiment.Metric) (string, error)
 	// ExplainFilter returns an explanation if the units have events for m, but m's filter excludes all of them. Otherwise it returns "".
@@ -123,7 +123,7 @@ func (r SumsRow) parseSums(units int64, secondary SumsRow, isRatio bool) (sums, 
 		pairs = secondary.Others + r.Alone
 	}
 	joint := stats.ExactJoint(pairs, exact[0], exact[2], exact[1], exact[4], exact[3])
-	out := sums{converted: r.Converted, capped: r.Capped, summary: s, joint: joint}
+	out := sums{converted: r.Converted, capped: r.Capped, summary: s, joint: joint, volume: r.Volume, secondary: stats.Exactly(units, exact[2], exact[3])}
 	if r.Paired != "" {
 		out.known = stats.Known{N: r.Others, X: exact[5]}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/report/internal/robust"
 	"github.com/xpd-platform/xpd/stats"
 	"github.com/xpd-platform/xpd/stats/figure"
 )
@@ -130,7 +131,8 @@ func (w *stratifiedSums) stratum(s, arm int) stats.Stratum {
 		value, variance := w.method.value(armSums)
 		switch kind := w.metric.Kind.Traits(); {
 		case kind.Quantile:
-			return stats.Estimate{Value: value, SE: figure.Of((armSums.points.High - armSums.points.Low) / 2 / zFromP(QuantileAlpha))}
+			points := armSums.quantile.symmetricPoints()
+			return stats.Estimate{Value: value, SE: figure.Of((points.High - points.Low) / 2 / zFromP(QuantileAlpha))}
 		case kind.Share:
 			rate := float64(c.converted+t.converted) / float64(c.summary.N+t.summary.N)
 			variance = figure.Of(rate * (1 - rate))
@@ -186,7 +188,30 @@ func (w *stratifiedSums) compareWithControl(arm int) testSpec {
 		}
 		return c, err
 	}
+	w.addRobustTest(&spec, arm)
 	return spec
+}
+
+// addRobustTest sets the test that decides the verdict of a treatment.
+func (w *stratifiedSums) addRobustTest(spec *testSpec, arm int) {
+	var strata []robust.Stratum[sums]
+	var cuped []stats.AdjustedTest
+	for _, s := range w.sharedStrata(arm) {
+		c, t := w.sums(s, w.control), w.sums(s, arm)
+		strata = append(strata, robust.Stratum[sums]{Weight: w.weights[s], Control: c, Treatment: t})
+		if w.metric.BaselineDays != 0 {
+			tests, err := stats.Adjusted(cupedInputs(c, t), experiment.DefaultAlpha)
+			if err != nil {
+				return // spec.test returns the same error
+			}
+			cuped = append(cuped, tests[0])
+		}
+	}
+	if w.metric.Kind.Traits().Quantile {
+		spec.useDistributions(strata)
+	} else {
+		spec.addRobustTest(w.method, w.metric, strata, cuped)
+	}
 }
 
 // adjustWithCUPED returns the stratified effect of a treatment, with CUPED applied within each stratum. unadjustedSE is

@@ -3,11 +3,12 @@ package eventsql
 import (
 	"context"
 	"math"
-	"math/big"
 	"strconv"
+	"strings"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
+	"github.com/xpd-platform/xpd/report/internal/robust"
 	"github.com/xpd-platform/xpd/stats"
 )
 
@@ -26,69 +27,54 @@ func valuesSQL(q *Query, s Scope, m experiment.Metric, treatment int16) string {
 	WHERE treatment % ` + strconv.Itoa(cellsPerSegment) + ` = ` + q.Arg(treatment, "smallint") + inSegmentSQL(q, s)
 }
 
-// rankedValues holds two of a treatment's values, and the number of all its values.
-type rankedValues struct {
-	Low, High float64
-	Total     int64
-}
-
-// readRanks reads the values with two ranks, which are SQL expressions that can use the column total.
-func readRanks(ctx context.Context, q *Query, values, low, high string) (rankedValues, error) {
-	return collectOne[rankedValues](ctx, q, "compute the quantile", `
-SELECT `+valueAtSQL(low)+` AS low, `+valueAtSQL(high)+` AS high, coalesce(max(total), 0) AS total FROM (`+rankedSQL(values)+`) ranked`)
-}
-
-// Quantile implements analysis.Source. The quantile is that of percentile_cont, and its bounds are those of percentile_disc.
-func (s Scope) Quantile(ctx context.Context, m experiment.Metric, treatment int16) (stats.QuantilePoints, int64, error) {
-	points, q := stats.QuantilePoints{Q: m.Quantile}, s.query()
+// Quantile implements analysis.Source. The quantile is that of percentile_cont.
+func (s Scope) Quantile(ctx context.Context, m experiment.Metric, treatment int16) (analysis.CellQuantile, error) {
+	q := s.query()
 	rank := `(` + q.Arg(m.Quantile, "float8") + ` * (total - 1)) + 1`
-	found, err := readRanks(ctx, q, valuesSQL(q, s, m, treatment), `floor`+rank, `ceil`+rank)
+	type neighbors struct {
+		Low, High float64
+		Total     int64
+	}
+	found, err := collectOne[neighbors](ctx, q, "compute the quantile", `
+SELECT `+valueAtSQL(`floor`+rank)+` AS low, `+valueAtSQL(`ceil`+rank)+` AS high, coalesce(max(total), 0) AS total FROM (`+
+		rankedSQL(valuesSQL(q, s, m, treatment))+`) ranked`)
 	if err != nil || found.Total == 0 {
-		return points, 0, err
+		return analysis.CellQuantile{Points: stats.QuantilePoints{Q: m.Quantile}}, err
 	}
 	_, share := math.Modf(m.Quantile * float64(found.Total-1))
-	points.N, points.At = found.Total, found.Low+share*(found.High-found.Low)
-	units, effective, err := s.readEffectiveSize(ctx, m, treatment, points)
+	at := found.Low + share*(found.High-found.Low)
+	counts, err := s.countAround(ctx, m, treatment, at)
 	if err != nil {
-		return points, 0, err
+		return analysis.CellQuantile{}, err
 	}
-	points.N = effective
-	low, high, ok := stats.QuantileRanks(effective, m.Quantile, analysis.QuantileAlpha)
-	if !ok {
-		points.Low, points.High = points.At, points.At
-		return points, units, nil
-	}
-	q = s.query()
-	rankOf := func(share float64) string {
-		return q.Arg(max(1, int64(math.Ceil(share*float64(found.Total)))), "bigint")
-	}
-	bounds, err := readRanks(ctx, q, valuesSQL(q, s, m, treatment), rankOf(low), rankOf(high))
-	points.Low, points.High = min(bounds.Low, points.At), max(bounds.High, points.At)
-	return points, units, err
+	d := robust.NewDistribution(m.Quantile, at, counts)
+	d.Values, err = s.readRankedValues(ctx, m, treatment, d.RankRanges())
+	return analysis.NewCellQuantile(d), err
 }
 
-// readEffectiveSize returns the number of units that have a value, and the effective sample size: the number of
-// independent values that would be as informative as the actual values, which are correlated within units.
-func (s Scope) readEffectiveSize(ctx context.Context, m experiment.Metric, treatment int16, points stats.QuantilePoints) (units, effective int64, err error) {
+// countAround counts each unit's values on both sides of a threshold, and adds up the counts.
+func (s Scope) countAround(ctx context.Context, m experiment.Metric, treatment int16, threshold float64) (robust.EventCounts, error) {
 	q := s.query()
-	type sums struct{ Units, Below, BelowSquared, Products, Events, EventsSquared int64 }
-	r, err := collectOne[sums](ctx, q, "compute the effective sample size of the quantile", `
-SELECT count(*) AS units, sum(below) AS below, sum(below * below) AS below_squared, sum(below * events) AS products,
-	sum(events) AS events, sum(events * events) AS events_squared
+	at := q.Arg(threshold, "float8")
+	return collectOne[robust.EventCounts](ctx, q, "compute the effective sample size of the quantile", `
+SELECT count(*) AS units, sum(events) AS events, sum(events * events) AS events_squared,
+	sum(below) AS below, sum(below * below) AS below_squared, sum(below * events) AS below_products,
+	sum(above) AS above, sum(above * above) AS above_squared, sum(above * events) AS above_products
 FROM (
-	SELECT count(*) AS events, count(*) FILTER (WHERE value <= `+q.Arg(points.At, "float8")+`) AS below
+	SELECT count(*) AS events, count(*) FILTER (WHERE value < `+at+`) AS below, count(*) FILTER (WHERE value > `+at+`) AS above
 	FROM (`+valuesSQL(q, s, m, treatment)+`) v GROUP BY unit_key
 ) unit`)
-	if err != nil {
-		return 0, 0, err
+}
+
+// readRankedValues reads the distinct values that any of the ranges selects, in ascending order.
+func (s Scope) readRankedValues(ctx context.Context, m experiment.Metric, treatment int16, ranges []robust.RankRange) ([]robust.RankedValue, error) {
+	q := s.query()
+	conditions := make([]string, len(ranges))
+	for i, r := range ranges {
+		conditions[i] = `upto >= ` + q.Arg(r.From, "bigint") + ` AND below < ` + q.Arg(r.To, "bigint") + ` AND upto - upto % ` + q.Arg(r.Step, "bigint") + ` > below`
 	}
-	units = r.Units
-	toRat := func(n int64) *big.Rat { return new(big.Rat).SetInt64(n) }
-	joint := stats.ExactJoint(units, toRat(r.Below), toRat(r.Events), toRat(r.BelowSquared), toRat(r.Products), toRat(r.EventsSquared))
-	share, variance := joint.Ratio()
-	if !variance.Defined || variance.Value == 0 {
-		return units, units, nil
-	}
-	bernoulliVariance := share.Value * (1 - share.Value)
-	return units, min(points.N, int64(bernoulliVariance*float64(units)/variance.Value)), nil
+	return collect[robust.RankedValue](ctx, q, "read the values around the quantile", `
+SELECT * FROM (SELECT value, below::bigint AS below, upto::bigint AS upto FROM (`+rankedSQL(valuesSQL(q, s, m, treatment))+`) ranked) ranked
+WHERE `+strings.Join(conditions, "\n\tOR ")+`
+ORDER BY value`)
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/xpd-platform/xpd/pipeline/clickhouse"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
-	"github.com/xpd-platform/xpd/stats"
 )
 
 // errInexact means that ClickHouse cannot compute a metric exactly, so PostgreSQL must compute it.
@@ -244,10 +243,10 @@ func (s source) Sums(ctx context.Context, m experiment.Metric, caps analysis.Cap
 }
 
 // Quantile implements analysis.Source.
-func (s source) Quantile(ctx context.Context, m experiment.Metric, cell int16) (stats.QuantilePoints, int64, error) {
+func (s source) Quantile(ctx context.Context, m experiment.Metric, cell int16) (analysis.CellQuantile, error) {
 	pg, err := s.postgresScope(ctx, m.Key)
 	if err != nil {
-		return stats.QuantilePoints{}, 0, err
+		return analysis.CellQuantile{}, err
 	}
 	return pg.Quantile(ctx, m, cell)
 }

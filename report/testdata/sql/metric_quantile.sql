@@ -72,10 +72,11 @@ SELECT coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BET
   WINDOW ascending AS (PARTITION BY currency ORDER BY value)) ranked;
 
 -- $3 = -1m0s, $4 = rounds, $5 = -336h0m0s
-SELECT count(*) AS units, sum(below) AS below, sum(below * below) AS below_squared, sum(below * events) AS products,
-  sum(events) AS events, sum(events * events) AS events_squared
+SELECT count(*) AS units, sum(events) AS events, sum(events * events) AS events_squared,
+  sum(below) AS below, sum(below * below) AS below_squared, sum(below * events) AS below_products,
+  sum(above) AS above, sum(above * above) AS above_squared, sum(above * events) AS above_products
 FROM (
-  SELECT count(*) AS events, count(*) FILTER (WHERE value <= $2::float8) AS below
+  SELECT count(*) AS events, count(*) FILTER (WHERE value < $2::float8) AS below, count(*) FILTER (WHERE value > $2::float8) AS above
   FROM (
     SELECT unit_key, NULL::text AS currency, value FROM (SELECT unit_key, treatment, value FROM (
         SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $3::interval THEN 'before' ELSE 'counts' END AS timing,
@@ -95,26 +96,33 @@ FROM (
     WHERE treatment % 32768 = $6::smallint) v GROUP BY unit_key
 ) unit;
 
--- $2 = -1m0s, $3 = rounds, $4 = -336h0m0s
-SELECT coalesce(min(value) FILTER (WHERE $6::bigint BETWEEN below + 1 AND upto), 0) AS low, coalesce(min(value) FILTER (WHERE $7::bigint BETWEEN below + 1 AND upto), 0) AS high, coalesce(max(total), 0) AS total FROM (
-  SELECT currency, value, sum(count(*)) OVER ascending - count(*) AS below, sum(count(*)) OVER ascending AS upto,
-    (sum(count(*)) OVER (PARTITION BY currency))::bigint AS total
-  FROM (
-    SELECT unit_key, NULL::text AS currency, value FROM (SELECT unit_key, treatment, value FROM (
-        SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $2::interval THEN 'before' ELSE 'counts' END AS timing,
-          (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
-        FROM (
-          SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
-          FROM event e JOIN (
-            SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
-              greatest(a.exposed_at, a.assigned_at) AS exposed
-            FROM (SELECT *, unit_key AS id FROM (
-                SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-                FROM assignment a
-                LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-                WHERE a.run_id = $1) s) a
-            WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-          WHERE true AND e.type = $3::text AND e.occurred_at >= a.exposed + $4::interval) seen) act WHERE timing = 'counts' AND NOT too_large AND value IS NOT NULL) counted
-    WHERE treatment % 32768 = $5::smallint) unranked
-  GROUP BY currency, value
-  WINDOW ascending AS (PARTITION BY currency ORDER BY value)) ranked;
+-- $20 = -1m0s, $21 = rounds, $22 = -336h0m0s
+SELECT * FROM (SELECT value, below::bigint AS below, upto::bigint AS upto FROM (
+    SELECT currency, value, sum(count(*)) OVER ascending - count(*) AS below, sum(count(*)) OVER ascending AS upto,
+      (sum(count(*)) OVER (PARTITION BY currency))::bigint AS total
+    FROM (
+      SELECT unit_key, NULL::text AS currency, value FROM (SELECT unit_key, treatment, value FROM (
+          SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $20::interval THEN 'before' ELSE 'counts' END AS timing,
+            (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
+          FROM (
+            SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
+            FROM event e JOIN (
+              SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                greatest(a.exposed_at, a.assigned_at) AS exposed
+              FROM (SELECT *, unit_key AS id FROM (
+                  SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                  FROM assignment a
+                  LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                  WHERE a.run_id = $1) s) a
+              WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+            WHERE true AND e.type = $21::text AND e.occurred_at >= a.exposed + $22::interval) seen) act WHERE timing = 'counts' AND NOT too_large AND value IS NOT NULL) counted
+      WHERE treatment % 32768 = $23::smallint) unranked
+    GROUP BY currency, value
+    WINDOW ascending AS (PARTITION BY currency ORDER BY value)) ranked) ranked
+WHERE upto >= $2::bigint AND below < $3::bigint AND upto - upto % $4::bigint > below
+  OR upto >= $5::bigint AND below < $6::bigint AND upto - upto % $7::bigint > below
+  OR upto >= $8::bigint AND below < $9::bigint AND upto - upto % $10::bigint > below
+  OR upto >= $11::bigint AND below < $12::bigint AND upto - upto % $13::bigint > below
+  OR upto >= $14::bigint AND below < $15::bigint AND upto - upto % $16::bigint > below
+  OR upto >= $17::bigint AND below < $18::bigint AND upto - upto % $19::bigint > below
+ORDER BY value;

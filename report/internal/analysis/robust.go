@@ -1,0 +1,138 @@
+package analysis
+
+import (
+	"fmt"
+	"math"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/report/internal/robust"
+	"github.com/xpd-platform/xpd/stats"
+	"github.com/xpd-platform/xpd/stats/figure"
+)
+
+// robustFunc runs the test that decides a verdict, and computes intervals at significance level alpha.
+type robustFunc func(alpha float64) (robust.Result, error)
+
+// addRobustTest sets the test that decides the verdict of a comparison of rates, means or ratios. cuped has the CUPED-adjusted
+// test of each stratum, or is nil.
+func (t *testSpec) addRobustTest(metricMethod method, m experiment.Metric, strata []robust.Stratum[sums], cuped []stats.AdjustedTest) {
+	if m.Kind.Traits().Share && len(strata) == 1 {
+		t.robust = func(alpha float64) (robust.Result, error) {
+			return robust.CompareRates(strata[0].Control.proportion(), strata[0].Treatment.proportion(), alpha)
+		}
+		return
+	}
+	means := make([]robust.Stratum[robust.Mean], len(strata))
+	var effective [2]float64
+	for i, s := range strata {
+		if !hasVariance(metricMethod, s.Control) || !hasVariance(metricMethod, s.Treatment) {
+			return
+		}
+		c, treated := robustMean(metricMethod, m, s.Control), robustMean(metricMethod, m, s.Treatment)
+		if cuped != nil {
+			c.Variance, c.Explained = cuped[i].Variances[0], max(c.Variance-cuped[i].Variances[0], 0)
+			treated.Variance, treated.Value = cuped[i].Variances[1], c.Value+cuped[i].Difference.Estimate.Value
+		}
+		means[i] = robust.Stratum[robust.Mean]{Weight: s.Weight, Control: c, Treatment: treated}
+		effective[0], effective[1] = effective[0]+c.EffectiveUnits, effective[1]+treated.EffectiveUnits
+	}
+	contributors := countContributors(m, strata)
+	t.isSparse = contributors < minContributors
+	t.isConcentrated = m.Per != "" && min(effective[0], effective[1]) < minEffectiveUnits
+	t.robust = func(alpha float64) (robust.Result, error) {
+		r := robust.CompareMeans(means, alpha).WidenForSkew(contributors, alpha)
+		if m.Kind.Traits().Share && r.Lift.Defined {
+			r.Lift.Low = max(r.Lift.Low, -1) // a rate cannot fall below 0, but Fieller's interval can
+		}
+		return r, nil
+	}
+}
+
+// countContributors returns how many units of the smaller arm make up its sum, if the treatment has no effect. Units with large
+// values count for more; see robust.CountEffectiveUnits.
+func countContributors(m experiment.Metric, strata []robust.Stratum[sums]) (contributors float64) {
+	for _, s := range strata {
+		both := s.Control.merge(s.Treatment)
+		units := float64(both.converted)
+		if !m.Kind.Traits().Share {
+			units = min(robust.CountEffectiveUnits(max(both.volume, math.Abs(both.summary.Sum)), both.summary.SumSquares), float64(both.summary.N))
+		}
+		contributors += units * float64(min(s.Control.summary.N, s.Treatment.summary.N)) / float64(both.summary.N)
+	}
+	return contributors
+}
+
+func hasVariance(metricMethod method, s sums) bool {
+	_, variance := metricMethod.value(s)
+	return variance.Defined
+}
+
+func robustMean(metricMethod method, m experiment.Metric, s sums) robust.Mean {
+	value, variance := metricMethod.value(s)
+	out := robust.Mean{Units: metricMethod.units(s), Value: value.Value, Variance: variance.Value}
+	if m.Per != "" {
+		out.EffectiveUnits = robust.CountEffectiveUnits(s.secondary.Sum, s.secondary.SumSquares)
+	}
+	return out
+}
+
+// run returns the textbook test at significance level alpha, with the p-value of the robust test.
+func (t testSpec) run(alpha float64) (*content.Comparison, error) {
+	c, err := t.test(alpha)
+	if err != nil || t.robust == nil {
+		return c, err
+	}
+	r, err := t.robust(alpha)
+	c.RobustP = r.P
+	return c, err
+}
+
+// intervals returns the confidence intervals that match the deciding p-value, at significance level alpha.
+func (t testSpec) intervals(alpha float64) (content.Intervals, error) {
+	if t.robust != nil {
+		r, err := t.robust(alpha)
+		return content.Intervals{Difference: r.Difference, Lift: r.Lift}, err
+	}
+	c, err := t.test(alpha)
+	if err != nil {
+		return content.Intervals{}, err
+	}
+	return content.Intervals{Difference: c.Difference.Interval, Lift: c.Lift.Interval}, nil
+}
+
+// Sample sizes below which no test is reliable.
+const (
+	minUnitsPerArm    = 10 // the mean of fewer units is not normally distributed
+	minContributors   = 3  // for the interval of a mean or a ratio; see countContributors
+	minEffectiveUnits = 5  // for a ratio; see robust.CountEffectiveUnits
+)
+
+// explainShortage returns why the comparison has too few units for any test, or "" if it has enough.
+func (t testSpec) explainShortage() string {
+	switch {
+	case t.minArmUnits < minUnitsPerArm:
+		return fmt.Sprintf("a test needs at least %d units with data in each group", minUnitsPerArm)
+	case t.isConcentrated:
+		return "a few units have most of a group's events, so no test is reliable; exclude these units if they are bots, or use a metric per unit"
+	}
+	return ""
+}
+
+// estimateOf returns the unadjusted difference of a comparison, with the standard error that its tests imply.
+func estimateOf(c content.Comparison) stats.Estimate {
+	e, z := stats.Estimate{Value: c.Difference.Estimate}, math.Abs(c.Statistic.Value)
+	if textbook := textbookP(c); c.RobustP.Value > max(textbook.Value, minP) && textbook.Defined {
+		z *= zFromP(c.RobustP.Value) / zFromP(textbook.Value)
+	}
+	if z > 0 {
+		e.SE = figure.Of(math.Abs(e.Value.Value) / z)
+	}
+	return e
+}
+
+// textbookP returns the p-value of the test that the robust test has replaced.
+func textbookP(c content.Comparison) stats.Number {
+	c.RobustP = stats.Number{}
+	return c.NominalP()
+}
