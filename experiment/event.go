@@ -102,16 +102,23 @@ type Event struct {
 	// arrival time wherever the sequence of events matters. It is zero if the sender gave no stamp.
 	CreatedAt time.Time
 
+	// ChangedAt is when a row in a table of orders got these values, if the source knows that time. A purchase with ChangedAt and an
+	// order ID is an OrderVersion. Only imports and feeds set the field.
+	ChangedAt time.Time
+
 	// Properties are additional facts about the event, such as device.
 	Properties map[string]Value
 }
 
-// OrderVersion is the state of one row in a table of orders, as a purchase with an order ID. OccurredAt is the order's creation
-// time, and CreatedAt is the time of the change, if known. A total of 0 means that the order does not count. The ID is not used.
+// OrderVersion is the state of one row in a table of orders, as a purchase with an order ID. OccurredAt is when the order was
+// placed, and CreatedAt is the time of the change, if known. A total of 0 means that the order does not count. If Properties is nil,
+// the order keeps its properties. The ID is not used.
 type OrderVersion struct {
 	Event
 
-	PreviousUnit Unit // the buyer before the change, if known
+	PreviousUnit Unit   // the buyer before the change, if known
+	Previous     *Event // the version that an update of the row has replaced, if known
+	IsInsert     bool   // the row is known to be new
 }
 
 // Validate returns an *InvalidError for the first invalid field. Unit must come from ParseUnit.

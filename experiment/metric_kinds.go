@@ -30,8 +30,8 @@ type MetricTraits struct {
 	Money       bool // purchases only, in minor units; each currency is summed separately
 	NeedsValue  bool // an event without a value adds nothing and is reported as excluded
 
-	// Adds is the SQL expression for the amount that a matching event adds to its unit's value. It may use the column
-	// value and, if Money is set, the purchase columns.
+	// Adds is the PostgreSQL expression, of the type numeric, for the amount that a matching event adds to its unit's value, or for the
+	// event's value in a quantile. It may use the column value and, if Money is set, the purchase columns.
 	Adds string
 	// AddsOrder replaces Adds for purchases, if set. The column stands is true for the purchase that determines its
 	// order's total.

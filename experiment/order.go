@@ -15,6 +15,7 @@ type OrderTotal struct {
 	ItemsTotal, Discounts  int64
 	OccurredAt, ReceivedAt time.Time
 	CreatedAt              time.Time // the event's creation stamp, or zero
+	ValidFrom              time.Time // when the total took effect, if it is an OrderVersion; otherwise zero
 }
 
 // sequenceTime returns the time that places t in the order of sending: its creation stamp, or else its arrival.
@@ -31,12 +32,24 @@ func bySending(a, b OrderTotal) int {
 	return cmp.Or(a.sequenceTime().Compare(b.sequenceTime()), byOccurrence(a, b))
 }
 
-// Standing returns the effective total of an order. totals must not be empty.
+// dropSuperseded removes the totals that were sent before the last version, because a version describes the whole order.
+func dropSuperseded(totals []OrderTotal) []OrderTotal {
+	var lastVersion time.Time
+	for _, t := range totals {
+		if !t.ValidFrom.IsZero() && t.sequenceTime().After(lastVersion) {
+			lastVersion = t.sequenceTime()
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(totals), func(t OrderTotal) bool { return t.sequenceTime().Before(lastVersion) })
+}
+
+// Standing returns the effective total of an order. totals must not be empty. A version supersedes all totals that were sent before it.
 //
 // A cancellation, which has an ItemsTotal of 0, wins if it is last by timestamp or was sent last. Otherwise the result is the
 // last one sent among the totals within ClockSkew of the latest timestamp. Older totals were sent late, such as
 // imported history.
 func Standing(totals []OrderTotal) OrderTotal {
+	totals = dropSuperseded(totals)
 	latest, last := slices.MaxFunc(totals, byOccurrence).OccurredAt, slices.MaxFunc(totals, bySending).sequenceTime()
 	var recent []OrderTotal
 	for _, t := range totals {
@@ -50,9 +63,10 @@ func Standing(totals []OrderTotal) OrderTotal {
 	return slices.MaxFunc(recent, bySending)
 }
 
-// Placed returns when the order with these totals was placed. That is the timestamp of the first total sent. If the
-// earliest timestamp is more than ClockSkew older, Placed returns the earliest timestamp instead. totals must not be empty.
+// Placed returns when the order with these totals was placed. That is the timestamp of the last version, or else of the first total
+// sent. If the earliest timestamp is more than ClockSkew older, Placed returns the earliest timestamp instead. totals must not be empty.
 func Placed(totals []OrderTotal) time.Time {
+	totals = dropSuperseded(totals)
 	earliest, first := slices.MinFunc(totals, byOccurrence).OccurredAt, slices.MinFunc(totals, bySending).OccurredAt
 	if first.Sub(earliest) <= ClockSkew {
 		return first

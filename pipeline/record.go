@@ -83,7 +83,7 @@ func Tables() []*Table {
 		newTable("conflicts", unit, run, experiment, no, Column{"overridden", Bool}, imported),
 		newTable("events", Column{"event_id", Text}, unit, Column{"type", Text}, Column{"occurred_at", Time}, Column{"received_at", Time},
 			Column{"value", Float}, Column{"items_total", Integer}, Column{"discounts", Integer}, Column{"currency", Text}, Column{"order_id", Text},
-			Column{"properties", JSON}, Column{"sender", Integer}, Column{"created_at", Time}),
+			Column{"properties", JSON}, Column{"sender", Integer}, Column{"created_at", Time}, Column{"valid_from", Time}, Column{"valid_until", Time}),
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 
 const (
 	// resultFormat increases whenever the same data give a different result, so that a release ignores the stored results of others.
-	resultFormat = 3
+	resultFormat = 4
 	// A result is stored if it covers defaultStoreAbove units, or a fifth of them and its computation took longer than slowThreshold.
 	defaultStoreAbove = 100_000
 	slowThreshold     = 2 * time.Second

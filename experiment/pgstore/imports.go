@@ -3,8 +3,11 @@ package pgstore
 import (
 	"context"
 
+	"github.com/jackc/pgx/v5"
+
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/imports"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 	"github.com/xpd-platform/xpd/internal/throttle"
 )
 
@@ -58,7 +61,28 @@ func (s *Store) LoadEvents(ctx context.Context, part experiment.ImportPart, even
 // RecordOrders stores valid versions of orders, which must have creation stamps. Reports then show the total and the buyer of each
 // order's latest version, even if versions arrive repeatedly or out of order.
 func (s *Store) RecordOrders(ctx context.Context, versions []experiment.OrderVersion) error {
+	_, err := s.RecordOrderVersions(ctx, versions)
+	return err
+}
+
+// RecordOrderVersions is like RecordOrders, and also returns the order IDs that several orders seem to have.
+func (s *Store) RecordOrderVersions(ctx context.Context, versions []experiment.OrderVersion) (reusedIDs []string, err error) {
 	return s.imports.RecordOrders(ctx, versions)
+}
+
+// OrderKey identifies a unit's order.
+type OrderKey = tables.OrderKey
+
+// RestoreOrders calls restore, which puts events of the given orders back into the database. It then moves these events to the buyers
+// that the orders have now. restore must use tx, and need not wait for erasures.
+func RestoreOrders(ctx context.Context, tx pgx.Tx, orders []OrderKey, restore func() error) error {
+	if err := imports.LockOrders(ctx, tx); err != nil {
+		return err
+	}
+	if err := restore(); err != nil {
+		return err
+	}
+	return imports.ReuniteOrders(ctx, tx, orders)
 }
 
 // runImport runs store as a background job, which yields to requests.

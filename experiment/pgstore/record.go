@@ -18,7 +18,9 @@ func (s *Store) Record(ctx context.Context, events []experiment.Event) ([]experi
 	if len(events) == 0 {
 		return []experiment.EventResult{}, nil
 	}
-	results, err := s.events.submit(ctx, tables.EventBatch{Events: events, ReceivedAt: s.timestamp()}, len(events))
+	results, err := s.imports.RecordWithRefunds(ctx, events, func(ctx context.Context, events []experiment.Event) ([]experiment.EventResult, error) {
+		return s.events.submit(ctx, tables.EventBatch{Events: events, ReceivedAt: s.timestamp()}, len(events))
+	})
 	if err != nil {
 		return nil, fmt.Errorf("record events: %w", err)
 	}

@@ -27,6 +27,8 @@ type Line struct {
 	Types   tabular.CellTypes // the types with which the source stores the cells; may be shorter than Cells
 	Numeric []bool            // marks cells as numbers, whatever Types says; may be shorter than Cells
 	Omitted []bool            // marks the optional columns that a JSON or XML row lacks; may be shorter than Cells
+
+	ChangedAt time.Time // when a query's row last changed, if its cursor says so
 }
 
 // Shape describes the file and header that a group of lines share.

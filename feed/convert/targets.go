@@ -142,7 +142,7 @@ func (e *eventTarget) isRefund(fields []string) bool {
 	return e.mapping.IsRefundType(cmp.Or(e.mapping.Type, e.cell(fields, e.mapping.TypeColumn)))
 }
 
-func (e *eventTarget) add(part *Part, _ Line, fields []string, now time.Time) error {
+func (e *eventTarget) add(part *Part, l Line, fields []string, now time.Time) error {
 	if err := e.checkMinorUnits(fields); err != nil {
 		return err
 	}
@@ -160,6 +160,12 @@ func (e *eventTarget) add(part *Part, _ Line, fields []string, now time.Time) er
 	}
 	if event.Order, _ = experiment.AdmitOrder(in.OrderID); e.sumLines && in.ItemsTotal != nil && event.Order == "" {
 		return errors.New(e.mapping.OrderColumn + " is empty")
+	}
+	if event.ChangedAt.IsZero() {
+		event.ChangedAt = l.ChangedAt
+	}
+	if event.Properties == nil && event.Order != "" && len(e.mapping.PropertyColumns) > 0 {
+		event.Properties = map[string]experiment.Value{} // A version without the map would keep its order's properties.
 	}
 	if event.ID, err = experiment.ParseEventID(in.ID); err == nil {
 		err = event.Validate(now)

@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"math"
+	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -205,6 +206,12 @@ func (s *scan) loadBatch(ctx context.Context, b pgsource.Batch) error {
 	return err
 }
 
+// cursorDatesOrders reports whether the rows are versions of orders, whose cursor is not the time of placing.
+func (s *scan) cursorDatesOrders() bool {
+	e := s.run.To.Events
+	return e != nil && e.Order != "" && e.ID == "" && !strings.EqualFold(e.OccurredAt, s.run.From.Cursor)
+}
+
 // describeBatch returns the record and the lines of the next batch, which consists of rows.
 func (s *scan) describeBatch(rows []pgsource.Row) (file, []convert.Line) {
 	now, c := s.run.o.Store.Now(), s.cursor
@@ -223,6 +230,9 @@ func (s *scan) describeBatch(rows []pgsource.Row) (file, []convert.Line) {
 	for i, row := range rows {
 		var err error
 		l := convert.Line{Shape: &shape, No: int64(i + 1), Raw: row.Text}
+		if s.cursorDatesOrders() {
+			l.ChangedAt = s.reader.Cursor.TimeOf(row.Key.Cursor())
+		}
 		if l.Cells, l.Types, err = s.reader.Decode(row); err != nil {
 			l.Bad = err.Error()
 		}

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 )
 
@@ -61,11 +62,11 @@ func (r *Rows) all(yield func(values [][]byte) bool) {
 	}
 }
 
-// Filter returns the rows that have the given text in a column.
-func (r *Rows) Filter(column int, text string) Rows {
+// Filter returns the rows that have one of the given texts in a column.
+func (r *Rows) Filter(column int, texts ...string) Rows {
 	out := Rows{Types: r.Types}
 	for values := range r.all {
-		if string(values[column]) == text {
+		if slices.Contains(texts, string(values[column])) {
 			out.Append(values...)
 		}
 	}

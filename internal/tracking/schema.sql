@@ -133,24 +133,31 @@ DECLARE
 	has_total boolean := coalesce(new_version ->> 'items_total' <> '0', new_version ->> 'currency' IS NULL AND new_version ->> 'occurred_at' IS NOT NULL);
 	old_unit text := old_version ->> 'unit_id';
 	unit text := coalesce(new_version ->> 'unit_id', old_unit); -- An order whose buyer is deleted stays with that buyer.
+	properties jsonb;
 BEGIN
 	IF had_total THEN
 		IF old_version -> 'order_id' IS DISTINCT FROM new_version -> 'order_id' AND has_total THEN
 			PERFORM xpd.track_order(unit_type, old_version, NULL);
-			PERFORM xpd.track_order(unit_type, NULL, new_version);
+			PERFORM xpd.track_order(unit_type, new_version || '{"items_total": 0}', new_version);
 			RETURN;
 		ELSIF NOT has_total THEN
 			new_version := old_version - 'discounts' || '{"items_total": 0}';
-		ELSIF unit IS NOT DISTINCT FROM old_unit AND old_version - '{unit_id,properties}'::text[] = new_version - '{unit_id,properties}'::text[] THEN
+		ELSIF unit IS NOT DISTINCT FROM old_unit AND old_version - 'unit_id' = new_version - 'unit_id' THEN
 			RETURN;
 		END IF;
 	ELSIF NOT has_total THEN
-		IF old_version IS NOT NULL OR new_version IS NULL THEN
+		-- A cancelled order follows its buyer too. Otherwise the earlier buyer's erasure would anonymize the order.
+		IF new_version IS NULL OR old_version IS NOT NULL AND (unit <> old_unit AND new_version ->> 'occurred_at' IS NOT NULL) IS NOT TRUE THEN
 			RETURN;
 		END IF;
 		new_version := new_version || '{"items_total": 0}';
 	END IF;
-	PERFORM xpd.enqueue('order', jsonb_strip_nulls(new_version - 'unit_id' || jsonb_build_object(
+	-- The old version travels among the properties, where a node of an earlier release ignores it.
+	properties := coalesce(nullif(new_version -> 'properties', 'null'), '{}');
+	IF old_version IS NOT NULL AND jsonb_typeof(properties) = 'object' THEN
+		properties := properties || jsonb_build_object('(previous)', old_version - 'unit_id');
+	END IF;
+	PERFORM xpd.enqueue('order', jsonb_strip_nulls(new_version - 'unit_id' || jsonb_build_object('properties', properties,
 		'id', gen_random_uuid(), 'type', 'purchase', 'unit', jsonb_build_object('type', unit_type, 'id', unit),
 		'previous_unit_id', nullif(old_unit, unit), 'created_at', clock_timestamp())), CASE
 		WHEN unit IS NULL OR unit = '' THEN 'unit_id: is required, but is null or empty'

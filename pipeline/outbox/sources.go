@@ -53,7 +53,7 @@ func sources() []source {
 		"events": {
 			pgTable: "event", key: `r.id::text`, storedAt: `greatest(r.received_at, r.occurred_at)`,
 			columns: `r.id::text, r.unit_key::text, r.type, r.occurred_at, r.received_at, r.value, r.items_total, r.discounts, r.currency::text, r.order_id,
-				r.properties::text, r.sender::int8, r.created_at`,
+				r.properties::text, r.sender::int8, r.created_at, r.valid_from, r.valid_until`,
 		},
 	}
 	var result []source

@@ -43,6 +43,7 @@ const (
 	unitColumn     = 2
 	occurredColumn = 4
 	receivedColumn = 5
+	orderColumn    = 10
 	keyColumn      = 12
 	numColumns     = 13
 )
@@ -75,6 +76,22 @@ func (r Row) ReceivedAt() string { return r[receivedColumn] }
 
 // Unit returns the type and the ID of the event's unit. Both are empty if the unit was erased.
 func (r Row) Unit() (unitType, id string) { return r[unitTypeColumn], r[unitColumn] }
+
+// OrderID returns the order ID of a purchase, or "".
+func (r Row) OrderID() string { return r[orderColumn] }
+
+// OccurredAt returns the event's time. The row must have passed Check.
+func (r Row) OccurredAt() time.Time {
+	at, _ := time.Parse(time.RFC3339Nano, r[occurredColumn])
+	return at
+}
+
+// WithID returns a copy of r with another event ID.
+func (r Row) WithID(id string) Row {
+	r = slices.Clone(r)
+	r[idColumn] = id
+	return r
+}
 
 // Key returns the unit key, the hash under which the unit's data are stored.
 func (r Row) Key() string { return r[keyColumn] }

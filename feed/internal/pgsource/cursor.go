@@ -86,6 +86,18 @@ func (c Cursor) ValueAt(t time.Time) int64 {
 	return c.truncate(value + int64(offset)*1e6)
 }
 
+// TimeOf returns when a row with a cursor value was written, or zero if the value is not a precise time.
+func (c Cursor) TimeOf(value int64) time.Time {
+	switch {
+	case value < -epochMicros: // such as -infinity
+	case c.Type == Timestamptz:
+		return decodeTime(value)
+	case c.Type == Timestamp:
+		return c.findEarliestTime(value).UTC()
+	}
+	return time.Time{}
+}
+
 // truncate returns the start of the day for a Date, and value for other types.
 func (c Cursor) truncate(value int64) int64 {
 	if c.Type != Date {

@@ -38,10 +38,11 @@ const (
 	// and $2 is the first block of the next part.
 	inPartSQL = `e.ctid >= $1::text::tid AND e.ctid < $2::text::tid`
 
-	// propertiesSQL adds the event's sender (experiment.Sender) and creation stamp to its properties, under names that no real property
+	// propertiesSQL adds the event's sender (experiment.Sender), creation stamp and validity to its properties, under names that no real property
 	// can have. This keeps files and checksums compatible with earlier releases.
-	propertiesSQL = `CASE WHEN e.sender IS NULL AND e.created_at IS NULL THEN e.properties ELSE coalesce(e.properties, '{}') ||
-		jsonb_strip_nulls(jsonb_build_object('(sender)', e.sender, '(created_at)', to_char(e.created_at` + asTextSQL + `))) END`
+	propertiesSQL = `CASE WHEN num_nonnulls(e.sender, e.created_at, e.valid_from, e.valid_until) = 0 THEN e.properties ELSE coalesce(e.properties, '{}') ||
+		jsonb_strip_nulls(jsonb_build_object('(sender)', e.sender, '(created_at)', to_char(e.created_at` + asTextSQL + `),
+			'(valid_from)', to_char(e.valid_from` + asTextSQL + `), '(valid_until)', to_char(e.valid_until` + asTextSQL + `))) END`
 
 	// eventColumnsSQL selects the columns of months.Row that follow the event ID and the unit.
 	eventColumnsSQL = `e.type,

@@ -13,7 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/internal/dblock"
+	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/internal/pgtx"
 	"github.com/xpd-platform/xpd/report/internal/gaps"
 	"github.com/xpd-platform/xpd/report/months"
@@ -35,7 +35,8 @@ WITH parsed AS (
 	ORDER BY id, no
 ), archived AS (
 	SELECT *, (properties ->> '(sender)')::smallint AS sender, (properties ->> '(created_at)')::timestamptz AS created_at,
-		nullif(properties - '(sender)' - '(created_at)', '{}') AS own_properties, ` + monthSQL + ` AS month,
+		(properties ->> '(valid_from)')::timestamptz AS valid_from, (properties ->> '(valid_until)')::timestamptz AS valid_until,
+		nullif(properties - '{(sender),(created_at),(valid_from),(valid_until)}'::text[], '{}') AS own_properties, ` + monthSQL + ` AS month,
 		EXISTS (SELECT FROM event WHERE id = e.id OFFSET 0) AS is_stored,
 		received_at <= (SELECT latest FROM erasure_state) AND received_at <= erased_at(unit_key) AS is_erased
 	FROM parsed e
@@ -44,8 +45,9 @@ WITH parsed AS (
 	ORDER BY 1
 	ON CONFLICT DO NOTHING
 ), inserted AS (
-	INSERT INTO event_intake (id, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties, sender, created_at, unit_key)
-	SELECT id, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, own_properties, sender, created_at, unit_key
+	INSERT INTO event_intake (id, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties, sender, created_at, unit_key,
+		valid_from, valid_until)
+	SELECT id, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, own_properties, sender, created_at, unit_key, valid_from, valid_until
 	FROM archived WHERE NOT is_stored AND NOT is_erased
 	ORDER BY id
 	ON CONFLICT DO NOTHING
@@ -84,9 +86,11 @@ func (a Archive) Restore(ctx context.Context, rows []months.Row) (out months.Res
 			return months.Restored{}, &experiment.InvalidError{Field: fmt.Sprintf("rows[%d]", i), Reason: err.Error()}
 		}
 	}
-	err = pgtx.Write(ctx, throttledWriter{a.DB}, func(ctx context.Context, tx pgx.Tx) (err error) {
-		out, err = restoreRows(ctx, tx, rows)
-		return err
+	err = pgtx.Write(ctx, throttledWriter{a.DB}, func(ctx context.Context, tx pgx.Tx) error {
+		return pgstore.RestoreOrders(ctx, tx, listOrders(rows), func() (err error) {
+			out, err = restoreRows(ctx, tx, rows)
+			return err
+		})
 	})
 	if pgErr, ok := errors.AsType[*pgconn.PgError](err); ok && pgerrcode.IsDataException(pgErr.Code) {
 		return months.Restored{}, &experiment.InvalidError{Field: "rows", Reason: pgErr.Message}
@@ -98,11 +102,15 @@ func (a Archive) Restore(ctx context.Context, rows []months.Row) (out months.Res
 }
 
 func restoreRows(ctx context.Context, tx pgx.Tx, rows []months.Row) (out months.Restored, err error) {
-	text, err := json.Marshal(rows)
+	if _, err := tx.Exec(ctx, plannerSettingsSQL); err != nil {
+		return out, err
+	}
+	distinct, err := separateAnchors(ctx, tx, rows)
 	if err != nil {
 		return out, err
 	}
-	if _, err := tx.Exec(ctx, plannerSettingsSQL+`, pg_advisory_xact_lock_shared(`+dblock.Erasures+`)`); err != nil {
+	text, err := json.Marshal(distinct)
+	if err != nil {
 		return out, err
 	}
 	var i int

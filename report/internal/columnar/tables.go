@@ -10,11 +10,12 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/engine"
+	"github.com/xpd-platform/xpd/internal/ordertable"
 	"github.com/xpd-platform/xpd/internal/throttle"
 )
 
 // format is the version of the copy's tables. A copy with another version is rebuilt.
-const format = 2
+const format = 3
 
 type column struct {
 	name string
@@ -45,7 +46,7 @@ func (t table) targets() []string {
 func (t table) insert(ctx context.Context, s *engine.Session, rows engine.Rows) error {
 	for _, target := range t.targets() {
 		if target == PurchaseTable {
-			rows = rows.Filter(slices.Index(t.columns, column{"type", engine.Text}), experiment.EventPurchase)
+			rows = rows.Filter(slices.Index(t.columns, column{"type", engine.Text}), experiment.EventPurchase, ordertable.MovedType)
 		}
 		if err := throttle.YieldDuring(ctx, func() error { return s.Insert(ctx, target, rows) }); err != nil {
 			return err
@@ -71,6 +72,8 @@ func tables() []table {
 			{"properties", engine.Properties},
 			{"sender", engine.Integer},
 			{"created_at", engine.Time},
+			{"valid_from", engine.Time},
+			{"valid_until", engine.Time},
 		}},
 		{name: "assignment", source: 'a', keyColumns: 2, columns: []column{
 			unit, run, {"treatment", engine.Integer}, {"version", engine.Integer}, {"assigned_at", engine.Time}, imported,

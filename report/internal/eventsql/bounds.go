@@ -28,10 +28,11 @@ func countsLateUnits(s Scope) bool { return s.asOf == nil || s.exposedUntil != s
 // EventFilter describes which events a metric counts, for code that generates the equivalent queries in another SQL dialect.
 // Its durations are relative to the unit's exposure.
 type EventFilter struct {
-	Kind         experiment.MetricTraits
-	Event        string
-	Where        *experiment.Conditions
-	SkipUnsigned bool // exclude events from browser clients without a signed user token
+	Kind          experiment.MetricTraits
+	Event         string
+	Where         *experiment.Conditions
+	AllowsMissing bool // an event that lacks a property of Where still matches
+	SkipUnsigned  bool // exclude events from browser clients without a signed user token
 
 	From, To           time.Duration // the window in which events count
 	HasEnd             bool          // the window ends at To; if false, the window has no end
@@ -47,7 +48,7 @@ func EventFilters(s Scope, m experiment.Metric) (primary, secondary EventFilter)
 	export := func(c eventFilter, kind experiment.MetricTraits) EventFilter {
 		lookback, hasLookback := c.lookback()
 		return EventFilter{
-			Kind: kind, Event: c.event, Where: c.where, SkipUnsigned: c.skipUnsigned, Lookback: lookback, HasLookback: hasLookback,
+			Kind: kind, Event: c.event, Where: c.where, AllowsMissing: c.allowsMissing, SkipUnsigned: c.skipUnsigned, Lookback: lookback, HasLookback: hasLookback,
 			From: c.from, To: c.to, HasEnd: c.hasEnd, ReportsEarlyEvents: c.statusBeforeWindow == "before", MaturesAfter: c.maturesAfter,
 		}
 	}

@@ -35,6 +35,7 @@ func (q *Query) decimalColumnsSQL() string {
 // withFixedPoint returns a copy of s that can sum the values of m exactly.
 func (s Scope) withFixedPoint(ctx context.Context, m experiment.Metric) (Scope, error) {
 	kind := m.Kind.Traits()
+	s = s.forKind(kind, m.Event)
 	if s.fixed = (fixedPoint{}); s.duck == nil || !kind.NeedsValue && !kind.Money || kind.Quantile {
 		return s, nil
 	}

@@ -28,18 +28,18 @@ func (s Scope) withoutRegrouping(ctx context.Context, m experiment.Metric) (Scop
 	}
 	q := s.query()
 	kinds, err := collectOnce[struct{ Kinds int }](ctx, s, q, "compare the metric's events", `
-SELECT count(*) AS kinds FROM (SELECT DISTINCT too_large, unsigned, scale FROM `+groupedEventsSQL(q, s, s.filterFor(m))+` WHERE timing = 'counts')`)
+SELECT count(*) AS kinds FROM (SELECT DISTINCT too_large, unsigned, scale FROM `+groupedEventsSQL(q, s, s.filterFor(m), `digits`)+` WHERE timing = 'counts')`)
 	s.isGrouped = err == nil && kinds[0].Kinds <= 1
 	return s, err
 }
 
 // resolveOrdersOnEngineSQL is resolveOrdersSQL for a table of purchases. Window functions are slow, so it uses them only for the few
 // orders that have several events.
-func resolveOrdersOnEngineSQL(q *Query, purchases, order string) string {
+func resolveOrdersOnEngineSQL(q *Query, s Scope, purchases string) string {
 	repeated := q.shared(`SELECT unit_key, order_id FROM ` + purchases + ` WHERE order_id IS NOT NULL GROUP BY ALL HAVING count(*) > 1`)
-	return rankOrderEventsSQL(q, `SELECT * FROM `+purchases+` SEMI JOIN `+repeated+` USING (unit_key, order_id)`, order) + `
+	return rankOrderEventsSQL(q, s, `SELECT * FROM `+purchases+` SEMI JOIN `+repeated+` USING (unit_key, order_id)`) + `
 		UNION ALL BY NAME
-		SELECT *, false AS overruled, nullif(items_total >= 0, false) AS came_first, 1 AS purchases, least(items_total, 0) AS refunds,
+		SELECT *, late AS is_late, false AS distrusted, false AS superseded, false AS overruled, items_total = 0 AND ` + isVersionSQL() + ` AS is_void,
 			CASE WHEN items_total >= 0 OR order_id IS NULL THEN occurred_at END AS placed_at, items_total >= 0 AS stands, items_total < 0 AS comes_off
 		FROM ` + purchases + ` ANTI JOIN ` + repeated + ` USING (unit_key, order_id)`
 }

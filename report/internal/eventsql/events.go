@@ -2,6 +2,9 @@ package eventsql
 
 import (
 	"cmp"
+	"maps"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
@@ -13,6 +16,7 @@ import (
 type eventFilter struct {
 	event              string // event type; empty means any
 	where              *experiment.Conditions
+	allowsMissing      bool          // an event that lacks a property of where still matches
 	from               time.Duration // start of the window, relative to the exposure; may be negative
 	to                 time.Duration // end of the window, if hasEnd is set
 	hasEnd             bool
@@ -26,6 +30,27 @@ type eventFilter struct {
 // window would make every report read the whole history. Purchases have no limit, because an order can have much earlier events.
 func (c eventFilter) lookback() (from time.Duration, isLimited bool) {
 	return min(c.from, -content.BeforeDays*24*time.Hour), c.event != "" && c.event != experiment.EventPurchase
+}
+
+// listProperties returns the names of the filtered properties.
+func (c eventFilter) listProperties() []string {
+	if c.where == nil {
+		return nil
+	}
+	return slices.Sorted(maps.Keys(*c.where))
+}
+
+// propertiesSQL returns the condition that the properties of the event e match c.where, which must not be nil.
+func (c eventFilter) propertiesSQL(q *Query) string {
+	if !c.allowsMissing {
+		return q.matchesSQL(*c.where)
+	}
+	conditions := []string{`true`}
+	for _, name := range c.listProperties() {
+		isMissing := q.hasAnyPropertySQL([]string{name}) + ` IS NOT TRUE`
+		conditions = append(conditions, `(`+isMissing+` OR `+q.matchesSQL(experiment.Conditions{name: (*c.where)[name]})+`)`)
+	}
+	return `(` + strings.Join(conditions, ` AND `) + `)`
 }
 
 // windowSQL returns the branches of a CASE expression for the status of an event outside the window. at is the event's time.
@@ -81,17 +106,19 @@ func (s Scope) filterFor(m experiment.Metric) eventFilter {
 // scope's end, and unsigned is true for an event from a browser client without a signed user token. columns lists additional
 // columns of the event e, with a leading comma. Callers can append further conditions.
 func exposedEventsSQL(q *Query, s Scope, c eventFilter, columns string) string {
-	late := `false`
-	if s.until != nil {
-		late = `e.occurred_at > ` + q.Arg(*s.until, "timestamptz")
+	occurredAt, effectiveAt, hasType := `e.occurred_at`, `e.occurred_at`, `true`
+	switch c.event {
+	case "": // The properties of an order's version are known only from the time of the change.
+		occurredAt, effectiveAt = effectiveTimeSQL+` AS occurred_at`, effectiveTimeSQL
+	case experiment.EventPurchase:
+		effectiveAt, hasType = effectiveTimeSQL, isPurchaseSQL(q, s)
+	default:
+		hasType = `e.type = ` + q.Arg(c.event, "text")
 	}
 	sql := `
-		SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, ` + late + ` AS late, ` + unsignedSQL() + ` AS unsigned` + columns + `
+		SELECT a.unit_key, a.treatment, a.exposed, ` + occurredAt + `, ` + isAfterCutoffSQL(q, s, effectiveAt) + ` AS late, ` + unsignedSQL() + ` AS unsigned` + columns + `
 		FROM ` + cmp.Or(s.events, q.eventTableSQL(c.event)) + ` e JOIN ` + exposedIDsSQL(q, s) + ` a ON a.id = e.unit_key
-		WHERE true`
-	if c.event != "" {
-		sql += ` AND e.type = ` + q.Arg(c.event, "text")
-	}
+		WHERE ` + hasType
 	if from, isLimited := c.lookback(); isLimited { // From this condition, DuckDB derives which row groups it can skip.
 		sql += ` AND e.occurred_at >= a.exposed + ` + q.Arg(from, "interval")
 	}
@@ -102,7 +129,7 @@ func exposedEventsSQL(q *Query, s Scope, c eventFilter, columns string) string {
 		sql += ` AND NOT ` + unsignedSQL()
 	}
 	if c.where != nil {
-		sql += ` AND ` + q.matchesSQL(*c.where)
+		sql += ` AND ` + c.propertiesSQL(q)
 	}
 	if s.asOf != nil {
 		sql += ` AND e.received_at <= ` + q.Arg(*s.asOf, "timestamptz")
@@ -133,24 +160,30 @@ func classifiedEventsSQL(q *Query, s Scope, c eventFilter, kind experiment.Metri
 	if c.event == experiment.EventPurchase {
 		return purchasesSQL(q, s, c, kind)
 	}
-	fate, valued, value := `timing`, `events`, `events` // Without values, a metric can only count events.
-	magnitude := value
+	fate, valued := `timing`, `events`
 	if kind.NeedsValue {
 		fate, valued = `CASE WHEN too_large AND timing <> 'after' THEN 'out of range' ELSE timing END`, `valued`
-		value, magnitude = s.fixed.convertSQL(`digits`), s.fixed.convertSQL(`magnitude`)
+	}
+	summed, value, magnitude := `digits`, s.fixed.convertSQL(`digits`), s.fixed.convertSQL(`magnitude`)
+	switch kind.Adds {
+	case addsValueSQL:
+	case addsOneSQL, addsNothingSQL: // Only additive kinds use the sum.
+		value, magnitude = `events`, `events`
+	default:
+		summed = `(` + kind.Adds + `)`
 	}
 	return `
 	SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, period, unsigned,
 		events, ` + valued + ` AS valued, ` + value + ` AS value, ` + magnitude + ` AS magnitude, scale
-	FROM (SELECT *, ` + fate + ` AS fate FROM ` + groupedEventsSQL(q, s, c) + ` grouped) judged`
+	FROM (SELECT *, ` + fate + ` AS fate FROM ` + groupedEventsSQL(q, s, c, summed) + ` grouped) judged`
 }
 
 // groupedEventsSQL returns a FROM item that groups timedEventsSQL by unit and by the properties that affect how an event counts. The
-// groups do not depend on the kind of metric, so that all metrics of the event type share them.
-func groupedEventsSQL(q *Query, s Scope, c eventFilter) string {
+// groups depend only on the expression to sum, so that the metrics of the event type can share them.
+func groupedEventsSQL(q *Query, s Scope, c eventFilter, summed string) string {
 	return q.shared(`
 		SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
-			count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
+			count(*)::integer AS events, count(value)::integer AS valued, sum(` + summed + `) AS digits, sum(abs(` + summed + `)) AS magnitude
 		FROM (` + timedEventsSQL(q, s, c) + `) timed
 		GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale`)
 }

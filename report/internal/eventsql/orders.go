@@ -1,72 +1,147 @@
 package eventsql
 
 import (
-	"cmp"
 	"fmt"
-	"maps"
-	"slices"
+	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/ordertable"
 )
 
-// sequenceSQL selects the column sequence_at, the time that places the event e in the order of sending.
-const sequenceSQL = `coalesce(e.created_at, e.received_at) AS sequence_at`
+const (
+	// orderColumnsSQL selects the columns of the event e that resolveOrdersSQL needs besides occurred_at. The column sequence_at
+	// places the event in the order of sending.
+	orderColumnsSQL = `e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.valid_from, e.items_total, e.discounts, e.currency, e.order_id, e.sender`
 
-// overruledSQL marks the purchase events whose order has a total from a more trusted sender. order lists the columns
-// that identify an order. As a result, a browser client cannot correct, cancel, refund or backdate an order that the
-// application's server reported. Unknown senders count as servers. The first total sent still determines when the
-// order was placed, because browsers report many orders that the server only corrects or cancels. The column
-// came_first marks that first total.
-func overruledSQL(purchases, order string) string {
-	sender := fmt.Sprintf(`coalesce(sender, %d)`, experiment.SenderServer)
-	return `
-		SELECT *, (sender > min(` + sender + `) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS overruled,
-			sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
-		FROM (` + purchases + `) sent
-		WINDOW whole AS (PARTITION BY ` + order + `)`
+	// effectiveTimeSQL is when the event e took effect. For a version of an order, occurred_at is when the order was placed.
+	effectiveTimeSQL = `coalesce(e.valid_from, e.occurred_at)`
+
+	orderKeySQL = `unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END`
+
+	// orderAtCutoffSQL also separates an order's events after the cutoff from its earlier events.
+	orderAtCutoffSQL = orderKeySQL + `, is_late`
+)
+
+// The times by which a total that repeats an earlier total's timestamp is recognized.
+const (
+	// RepeatedWithin is the largest difference between two timestamps that count as equal. Format 5 dated a version of an order one
+	// microsecond after a cancellation.
+	RepeatedWithin = time.Microsecond
+	// SentTogetherWithin covers the microseconds that separate the totals of one request or batch.
+	SentTogetherWithin = time.Millisecond
+)
+
+// trustSQL ranks the senders, from the most trusted. Unknown senders count as servers.
+func trustSQL() string { return fmt.Sprintf(`coalesce(sender, %d)`, experiment.SenderServer) }
+
+// isVersionSQL is true for a total that describes its whole order, as a trigger or a query has reported the order.
+func isVersionSQL() string {
+	return fmt.Sprintf(`(valid_from IS NOT NULL AND items_total >= 0 AND %s = %d)`, trustSQL(), experiment.SenderServer)
 }
 
-// resolveOrdersSQL adds the state of its order to each purchase event: when the order was placed (placed_at), the sum of its
-// refunds, the number of its events that are not ignored (purchases), and whether the event is the effective total (stands) or a
-// refund to subtract (comes_off). The effective total is the total that supersedes the order's other totals. The argument purchases
-// is the subquery with the events, and order lists the columns that identify an order. This is the SQL equivalent of
-// experiment.Standing and experiment.Placed.
-func resolveOrdersSQL(q *Query, purchases, order string) string {
-	if q.duck != nil {
-		return resolveOrdersOnEngineSQL(q, q.shared(purchases), order)
+// isPurchaseSQL returns the condition that the event e is a purchase of its unit at the scope's cutoff and as-of time.
+func isPurchaseSQL(q *Query, s Scope) string {
+	sql, heldAt := `e.type = '`+experiment.EventPurchase+`'`, s.until
+	if s.asOf != nil && (heldAt == nil || s.asOf.Before(*heldAt)) {
+		heldAt = s.asOf
 	}
-	return rankOrderEventsSQL(q, purchases, order)
+	if heldAt != nil {
+		sql = `(` + sql + ` OR e.type = '` + ordertable.MovedType + `' AND e.valid_until > ` + q.Arg(*heldAt, "timestamptz") + `)`
+	}
+	if s.asOf != nil {
+		sql += ` AND (e.valid_from > ` + q.Arg(*s.asOf, "timestamptz") + `) IS NOT TRUE`
+	}
+	return sql
+}
+
+// isAfterCutoffSQL returns the condition that a time is after the last time that the scope counts.
+func isAfterCutoffSQL(q *Query, s Scope, at string) string {
+	if s.until == nil {
+		return `false`
+	}
+	return at + ` > ` + q.Arg(*s.until, "timestamptz")
+}
+
+// lateChangesSQL adds the column is_late, which is true for an event that took effect after the cutoff. The column late says so for
+// an event's own time. A total that repeats the timestamp of an earlier total has no time of its own, and takes effect when it is sent.
+func lateChangesSQL(q *Query, s Scope, purchases string) string {
+	if s.until == nil {
+		return `SELECT *, late AS is_late FROM (` + purchases + `) dated`
+	}
+	return `
+		SELECT *, (late OR items_total >= 0 AND valid_from IS NULL AND ` + isAfterCutoffSQL(q, s, `sequence_at`) + `
+			AND sequence_at > min(sequence_at) OVER alike + ` + q.Arg(SentTogetherWithin, "interval") + `
+			AND occurred_at <= lag(occurred_at) OVER (alike ORDER BY occurred_at, sequence_at) + ` + q.Arg(RepeatedWithin, "interval") + `) IS TRUE AS is_late
+		FROM (` + purchases + `) dated
+		WINDOW alike AS (PARTITION BY ` + orderKeySQL + `, items_total >= 0, ` + trustSQL() + `)`
+}
+
+// overruledSQL marks the purchase events that do not affect their order's amounts (overruled), for one of two reasons:
+//
+//   - A more trusted sender has reported a total (distrusted). A browser client thus cannot correct, cancel, refund or backdate an order that
+//     the application's server reported.
+//   - The event is a total that was sent before the order's last version (superseded).
+//
+// The column came_first marks the total that determines when the order was placed. That is the last version, or else the first total
+// sent (sent_first) even if it is distrusted, because browsers report many orders that the server only corrects or cancels.
+func overruledSQL(purchases string) string {
+	return `
+		SELECT *, distrusted OR superseded AS overruled
+		FROM (
+			SELECT *, (sender > min(` + trustSQL() + `) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
+				(items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE ` + isVersionSQL() + `) OVER whole) IS TRUE AS superseded,
+				sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
+				sequence_at = coalesce(max(sequence_at) FILTER (WHERE ` + isVersionSQL() + `) OVER whole,
+					min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
+			FROM (` + purchases + `) sent
+			WINDOW whole AS (PARTITION BY ` + orderAtCutoffSQL + `)
+		) marked`
+}
+
+// resolveOrdersSQL adds the state of its order at the scope's cutoff to each purchase event: when the order was placed (placed_at), whether
+// the order was cancelled or refunded in full (is_void), and whether the event is the effective total (stands) or a refund to subtract
+// (comes_off). The subquery purchases has the columns unit_key, out_of_range, late, occurred_at and those of orderColumnsSQL. This is the SQL
+// equivalent of experiment.Standing and experiment.Placed.
+func resolveOrdersSQL(q *Query, s Scope, purchases string) string {
+	if q.duck != nil {
+		return resolveOrdersOnEngineSQL(q, s, q.shared(purchases))
+	}
+	return rankOrderEventsSQL(q, s, purchases)
 }
 
 // rankOrderEventsSQL implements resolveOrdersSQL with window functions.
-func rankOrderEventsSQL(q *Query, purchases, order string) string {
+func rankOrderEventsSQL(q *Query, s Scope, purchases string) string {
 	skew := q.Arg(experiment.ClockSkew, "interval")
 	ranked := `
 		SELECT *, CASE WHEN first_at <= earliest + ` + skew + ` THEN first_at
 				ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
 			items_total >= 0 AND 1 = row_number() OVER (
-				PARTITION BY ` + order + `
+				PARTITION BY ` + orderAtCutoffSQL + `
 				ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
 					occurred_at >= latest - ` + skew + ` DESC, sequence_at DESC, occurred_at DESC, id) AS stands
 		FROM (
 			SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
-				coalesce(sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole, 0) AS refunds,
+				sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunds,
+				sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunded_discounts,
 				min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
 				min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
 				max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
 				max(sequence_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_sent
-			FROM (` + overruledSQL(purchases, order) + `) seen
-			WINDOW whole AS (PARTITION BY ` + order + `)
+			FROM (` + overruledSQL(lateChangesSQL(q, s, purchases)) + `) seen
+			WINDOW whole AS (PARTITION BY ` + orderAtCutoffSQL + `)
 		) timed`
-	// Refunds of a cancelled order are not subtracted, because its total is already zero.
+	// A single total of 0 is a free order. Refunds of a cancelled order are not subtracted, because its total is already zero.
+	isCancelled := `items_total = 0 AND (purchases > 1 OR ` + isVersionSQL() + `)`
+	isRefunded := `refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0`
 	return `
-		SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER (PARTITION BY ` + order + `) IS NOT TRUE AS comes_off
-		FROM (` + ranked + `) ranked`
+		SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
+			bool_or(stands AND (` + isCancelled + ` OR ` + isRefunded + `)) OVER whole IS TRUE AS is_void
+		FROM (` + ranked + `) ranked
+		WINDOW whole AS (PARTITION BY ` + orderAtCutoffSQL + `)`
 }
 
 // purchasesSQL is the equivalent of classifiedEventsSQL for purchases, which count per order. If an order was placed
-// within the window, its effective total and its refunds count. An order that was cancelled or refunded in full does
-// not count as a purchase.
+// within the window, its effective total and its refunds count. An order that was cancelled or refunded in full adds nothing.
 func purchasesSQL(q *Query, s Scope, c eventFilter, kind experiment.MetricTraits) string {
 	sample := ""
 	if q.duck != nil { // The checks can use the orders that the report has resolved for all units.
@@ -76,10 +151,11 @@ func purchasesSQL(q *Query, s Scope, c eventFilter, kind experiment.MetricTraits
 	if kind.Money {
 		currency = "currency::text"
 	}
-	value := cmp.Or(kind.AddsOrder, kind.Adds)
-	if kind.NeedsValue {
+	value := addsSQL(kind, c.event)
+	if value == addsValueSQL {
 		value = s.fixed.convertSQL(`digits`)
 	}
+	value = `CASE WHEN is_void THEN 0 ELSE ` + value + ` END`
 	return `
 	SELECT unit_key, treatment, ` + currency + ` AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled,
 		` + periodSQL(q, s, c, `placed_at`) + ` AS period, unsigned, 1 AS events, (` + value + ` IS NOT NULL)::integer AS valued,
@@ -91,34 +167,36 @@ func purchasesSQL(q *Query, s Scope, c eventFilter, kind experiment.MetricTraits
 // classifiedEventsSQL, 'stray' marks a refund whose order is unknown, and 'corrected' marks an event that another event
 // of the order supersedes.
 func classifiedPurchasesSQL(q *Query, s Scope, c eventFilter, kind experiment.MetricTraits) string {
-	const order = `unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END`
-	columns := `, e.id, ` + sequenceSQL + `, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.sender, ` + q.decimalColumnsSQL()
-	where := c.where
-	if c.where = nil; where != nil && len(*where) > 0 {
-		columns += `, ` + q.hasAnyPropertySQL(slices.Sorted(maps.Keys(*where))) + ` AS tells, ` + q.matchesSQL(*where) + ` AS matches`
+	columns := `, ` + orderColumnsSQL + `, e.value, ` + q.decimalColumnsSQL()
+	names := c.listProperties()
+	if len(names) > 0 {
+		columns += `, ` + q.hasAnyPropertySQL(names) + ` AS tells, ` + c.propertiesSQL(q) + ` AS matches`
 	}
-	purchases := resolveOrdersSQL(q, `SELECT *, `+outOfRangeSQL(kind)+` AS out_of_range FROM `+q.shared(exposedEventsSQL(q, s, c, columns))+` e`, order)
-	if where != nil && len(*where) > 0 {
-		purchases = filterOrdersSQL(q, purchases, order)
+	c.where = nil
+	purchases := resolveOrdersSQL(q, s, `SELECT *, `+outOfRangeSQL(kind)+` AS out_of_range FROM `+q.shared(exposedEventsSQL(q, s, c, columns))+` e`)
+	if len(names) > 0 {
+		purchases = filterOrdersSQL(q, purchases)
 	}
 	return `
-		SELECT *, CASE WHEN late THEN 'after' WHEN out_of_range THEN 'out of range'
+		SELECT *, CASE WHEN is_late OR ` + isAfterCutoffSQL(q, s, `placed_at`) + ` THEN 'after' WHEN out_of_range THEN 'out of range'
 			WHEN placed_at IS NULL THEN 'stray' ` + c.windowSQL(q, `placed_at`) + `
 			WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
-			stands AND purchases > 1 AND items_total + refunds <= 0 AS cancelled
+			stands AND is_void AS cancelled
 		FROM ` + q.shared(purchases) + ` purchase`
 }
 
 // filterOrdersSQL keeps the orders that match a filter, with all of their purchase events, because a cancellation or
 // refund rarely repeats properties such as the device. Among the events that have a filtered property, the event
-// closest to the order's placement decides, so an order never matches two different values. purchases must have the
-// columns tells (the event has one of the filtered properties) and matches (the event matches the filter).
-func filterOrdersSQL(q *Query, purchases, order string) string {
+// closest to the order's placement decides, so an order never matches two different values. Of an order's versions, only the last
+// can decide. purchases must have the columns tells (the event has one of the filtered properties) and matches (the event matches
+// the filter).
+func filterOrdersSQL(q *Query, purchases string) string {
+	isIgnored := `((sent_first OR NOT distrusted) AND NOT (superseded AND ` + isVersionSQL() + `)) IS NOT TRUE`
 	return `
 		SELECT * FROM (
-			SELECT *, first_value(matches AND (came_first OR NOT overruled)) OVER (
-				PARTITION BY ` + order + `
-				ORDER BY (tells AND (came_first OR NOT overruled)) IS NOT TRUE, abs(` + q.microsecondsSQL(`occurred_at - placed_at`) + `), sequence_at, id) AS chosen
+			SELECT *, first_value(matches) OVER (
+				PARTITION BY ` + orderAtCutoffSQL + `
+				ORDER BY ` + isIgnored + `, tells IS NOT TRUE, superseded, abs(` + q.microsecondsSQL(`occurred_at - placed_at`) + `), sequence_at, id) AS chosen
 			FROM (` + purchases + `) told
 		) told
 		WHERE chosen`

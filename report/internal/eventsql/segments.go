@@ -77,7 +77,7 @@ func eventOrAttributeSQL(q *Query, s Scope, isAttribute bool, query func(Scope) 
 
 // attributesAsEventsSQL presents the stored attributes as if they were event properties, so that it can replace the event table.
 const attributesAsEventsSQL = `(SELECT unit_key, since AS occurred_at, since AS received_at, attributes AS properties,
-	NULL::smallint AS sender, '' AS type FROM unit_attribute)`
+	NULL::timestamptz AS valid_from, NULL::smallint AS sender, '' AS type FROM unit_attribute)`
 
 // nearestValuesSQL selects each unit's last value of a property before its exposure, or else the first value after it. DISTINCT ON
 // is slow in DuckDB, so the events are first reduced to one row for each value.

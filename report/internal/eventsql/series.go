@@ -12,14 +12,14 @@ import (
 // seriesEventsSQL selects the events of a run's units, or of all units if the run is 0, with the time from which each
 // unit's events count. The query ends with a WHERE condition, so callers can append further conditions.
 func seriesEventsSQL(q *Query, s Scope, table string) string {
-	columns := amountAboveSQL(experiment.MaxAmount) + ` AS out_of_range,
-			e.id, e.type, e.occurred_at, ` + sequenceSQL + `, e.items_total, e.discounts, e.currency, e.order_id, e.sender`
+	columns := amountAboveSQL(experiment.MaxAmount) + ` AS out_of_range, false AS late,
+			e.type, e.occurred_at, ` + orderColumnsSQL
 	var sql string
 	if s.Run != 0 {
 		sql = `
 		SELECT a.treatment, a.unit_key, a.exposed - ` + q.Arg(s.tolerance, "interval") + ` AS since, ` + columns + `
 		FROM ` + table + ` e JOIN ` + exposedIDsSQL(q, s) + ` a ON a.id = e.unit_key
-		WHERE e.occurred_at <= coalesce(` + q.Arg(s.until, "timestamptz") + `, 'infinity')`
+		WHERE NOT (` + isAfterCutoffSQL(q, s, effectiveTimeSQL) + `)`
 	} else {
 		unit, from := `e.unit_key`, table+` e`
 		if s.Aliased {
@@ -68,7 +68,7 @@ GROUP BY treatment, period`
 
 // moneySQL sums amounts, and clamps the sum to the range of a bigint.
 func moneySQL(amount string) string {
-	return fmt.Sprintf(`greatest(-%d, least(%[1]d, coalesce(sum(%s) FILTER (WHERE NOT out_of_range), 0)))::bigint`, int64(analysis.MaxSum), amount)
+	return fmt.Sprintf(`greatest(-%d, least(%[1]d, coalesce(sum(%s) FILTER (WHERE NOT out_of_range AND NOT is_void), 0)))::bigint`, int64(analysis.MaxSum), amount)
 }
 
 // ordersSQL sums orders by the period in which they were placed. As in reports, an order counts with its effective
@@ -77,9 +77,8 @@ func moneySQL(amount string) string {
 // depend on other events, so it can be filtered by time early.
 func ordersSQL(q *Query, s Scope, boundaries []time.Time) string {
 	b := periodBounds{q, boundaries}
-	const order = `unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END`
 	purchases := seriesEventsSQL(q, s, q.eventTableSQL(experiment.EventPurchase)) + `
-			AND e.type = '` + experiment.EventPurchase + `' AND (e.order_id IS NOT NULL OR ` + b.containsSQL(`e.occurred_at`) + `)`
+			AND ` + isPurchaseSQL(q, s) + ` AND (e.order_id IS NOT NULL OR ` + b.containsSQL(`e.occurred_at`) + `)`
 	return `
 SELECT treatment, period, currency::text AS currency, grouping(currency) = 1 AS every,
 	count(*) FILTER (WHERE bought) AS orders, count(DISTINCT unit_key) FILTER (WHERE bought) AS buyers,
@@ -89,10 +88,10 @@ SELECT treatment, period, currency::text AS currency, grouping(currency) = 1 AS 
 	` + moneySQL(`items_total::numeric - discounts`) + ` AS sales
 FROM (
 	SELECT treatment, unit_key, ` + b.periodSQL(`placed_at`) + ` AS period, currency, items_total, coalesce(discounts, 0) AS discounts,
-		out_of_range, NOT out_of_range AND stands AND (purchases = 1 OR items_total + refunds > 0) AS bought
-	FROM (` + resolveOrdersSQL(q, purchases, order) + `
+		out_of_range, is_void, NOT out_of_range AND stands AND NOT is_void AS bought
+	FROM (` + resolveOrdersSQL(q, s, purchases) + `
 	) purchase
-	WHERE placed_at >= since AND ` + b.containsSQL(`placed_at`) + ` AND (stands OR comes_off)
+	WHERE placed_at >= since AND ` + b.containsSQL(`placed_at`) + ` AND (stands OR comes_off) AND NOT (is_late OR ` + isAfterCutoffSQL(q, s, `placed_at`) + `)
 ) counted
 GROUP BY GROUPING SETS ((treatment, period, currency), (treatment, period))`
 }

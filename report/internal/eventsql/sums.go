@@ -124,7 +124,11 @@ func metricEventsSQL(q *Query, s Scope, m experiment.Metric) (events, secondary 
 		if m.Event == experiment.EventPurchase {
 			isItem = `acted`
 		}
-		secondary = `coalesce(` + s.unitSumSQL(`events`, isItem) + `, 0)::numeric`
+		items := `events`
+		if m.Kind.Traits().NeedsValue { // An event without a value must not lower the average.
+			items = `valued`
+		}
+		secondary = `coalesce(` + s.unitSumSQL(items, isItem) + `, 0)::numeric`
 	case analysis.HasSecondaryValue(m):
 		events += secondaryEventsSQL(q, s, m)
 		secondary = `coalesce(sum(value) FILTER (WHERE fate = 'other'), 0)`
@@ -140,7 +144,7 @@ func secondaryFilter(s Scope, m experiment.Metric) (eventFilter, experiment.Metr
 		money := kind.Money
 		kind = experiment.MetricCount.Traits()
 		kind.Money = money
-		c.event, c.where = m.Per, nil
+		c.event, c.allowsMissing = m.Per, true // A filter such as a product category does not apply to sessions.
 	} else {
 		c.from, c.to, c.hasEnd = -time.Duration(m.BaselineDays)*24*time.Hour, -s.tolerance, true
 	}

@@ -27,7 +27,7 @@ func eachTally(expression string) string {
 // for every unit, so a tally that cannot occur for m is a constant.
 func talliesSQL(s Scope, m experiment.Metric) string {
 	kind, hasOrders, weight := m.Kind.Traits(), m.Event == experiment.EventPurchase, `events`
-	if kind.Additive && (hasOrders || kind.NeedsValue) {
+	if kind.Additive && addsSQL(kind, m.Event) != addsOneSQL {
 		weight = `magnitude`
 	}
 	tally := func(canOccur bool, amount, condition string) string {

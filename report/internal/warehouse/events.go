@@ -9,8 +9,10 @@ import (
 	"strings"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/ordertable"
 	"github.com/xpd-platform/xpd/internal/property"
 	"github.com/xpd-platform/xpd/pipeline/clickhouse"
+	"github.com/xpd-platform/xpd/report/internal/eventsql"
 )
 
 // sliceRows is the number of rows that one statement searches for duplicate keys.
@@ -23,6 +25,9 @@ func (r *session) findDuplicates(ctx context.Context) error {
 	var types []string
 	for _, m := range r.Metrics {
 		types = append(types, m.Event, m.Per)
+	}
+	if slices.Contains(types, experiment.EventPurchase) {
+		types = append(types, ordertable.MovedType)
 	}
 	// Only the metrics' event types matter, except in a breakdown, where any event can determine a unit's segment.
 	typeFilter := ` AND max(type IN (` + clickhouse.Quote(types...) + `))`
@@ -55,10 +60,10 @@ GROUP BY key_hash, name`)
 }
 
 // exposedEventsSQL selects the events of the analyzed units that meet a condition. The result has the columns person, cell, part and
-// exposed (see createMemberTables), t (the event's time), late (the event is after the report's cutoff) and unsigned (the event came
-// from a browser client without a signed user token). It also has the given columns, each of which needs an alias.
+// exposed (see createMemberTables), t (when the event took effect), after_cutoff (t is after the report's cutoff) and unsigned (the event
+// came from a browser client without a signed user token). It also has the given columns, each of which needs an alias.
 func (r *session) exposedEventsSQL(condition, columns string) string {
-	columns = fmt.Sprintf(`assumeNotNull(occurred_at_us) AS t, t > %s AS late, ifNull(sender, 0) = %d AS unsigned, %s`,
+	columns = fmt.Sprintf(`assumeNotNull(ifNull(valid_from_us, occurred_at_us)) AS t, t > %s AS after_cutoff, ifNull(sender, 0) = %d AS unsigned, %s`,
 		microsSQL(r.bounds.Until), experiment.SenderUnsignedPage, columns)
 	where := r.whereVersionsSQL() + ` AND deleted = 0 AND ` + condition
 	if r.bounds.AsOf != nil {
@@ -87,9 +92,13 @@ func (r *session) latestEventsSQL(query string) string {
 }
 
 // eventTypeSQL returns a condition for the events of one type. If skipUnsigned is true, the condition excludes events from
-// browser clients without a signed user token.
-func eventTypeSQL(event string, skipUnsigned bool) string {
+// browser clients without a signed user token. A purchase belongs to the unit that had its order at the cutoff.
+func (r *session) eventTypeSQL(event string, skipUnsigned bool) string {
 	sql := `type = ` + clickhouse.Quote(event)
+	if event == experiment.EventPurchase {
+		sql = fmt.Sprintf(`(%s OR type = %s AND ifNull(valid_until_us, 0) > least(%s, %s)) AND ifNull(valid_from_us, 0) <= %[4]s`,
+			sql, clickhouse.Quote(ordertable.MovedType), microsSQL(r.bounds.Until), microsSQL(r.bounds.AsOf))
+	}
 	if skipUnsigned {
 		sql += fmt.Sprintf(` AND ifNull(sender, 0) != %d`, experiment.SenderUnsignedPage)
 	}
@@ -115,6 +124,18 @@ func matchesSQL(where experiment.Conditions) string {
 	var conditions []string
 	for _, name := range slices.Sorted(maps.Keys(where)) {
 		conditions = append(conditions, hasPropertySQL(name), propertySQL(name)+` = `+clickhouse.Quote(property.Format(where[name].Any())))
+	}
+	return `(` + strings.Join(conditions, " AND ") + `)`
+}
+
+// propertiesSQL returns the condition that an event's properties match c.Where, which must not be nil.
+func propertiesSQL(c eventsql.EventFilter) string {
+	if !c.AllowsMissing {
+		return matchesSQL(*c.Where)
+	}
+	conditions := []string{`1`}
+	for _, name := range slices.Sorted(maps.Keys(*c.Where)) {
+		conditions = append(conditions, `(NOT `+hasPropertySQL(name)+` OR `+matchesSQL(experiment.Conditions{name: (*c.Where)[name]})+`)`)
 	}
 	return `(` + strings.Join(conditions, " AND ") + `)`
 }

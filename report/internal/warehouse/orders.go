@@ -19,19 +19,20 @@ func outOfRangeSQL() string {
 // findOutOfRange sets r.hasOutOfRange if any purchase has an out-of-range amount. If none has, monetary metrics and counting
 // metrics can share one table of orders.
 func (r *session) findOutOfRange(ctx context.Context) error {
-	n, err := r.queryInt(ctx, `SELECT count() `+r.fromVersionsSQL("events")+` AND `+eventTypeSQL(experiment.EventPurchase, false)+` AND `+outOfRangeSQL())
+	n, err := r.queryInt(ctx, `SELECT count() `+r.fromVersionsSQL("events")+` AND `+r.eventTypeSQL(experiment.EventPurchase, false)+` AND `+outOfRangeSQL())
 	r.hasOutOfRange = n > 0
 	return err
 }
 
 // eventsSQL returns a subquery or a table with the events that c selects, regardless of their time. The result has the columns
-// person, cell, part, exposed, late and unsigned of exposedEventsSQL, and these columns:
+// person, cell, part, exposed and unsigned of exposedEventsSQL, and these columns:
 //
+//   - late is true if the event took effect, or its order was placed, after the cutoff.
 //   - val and cur are the event's value and currency, and beyond is true if the value or amount is out of range.
 //   - placed is the time of the event or, for a purchase, the time at which its order was placed.
 //   - stray is true for a refund whose order is unknown.
 //   - stands is true if the event is its order's effective total, and corrected is true if another event supersedes it.
-//   - cancelled is true if the order was cancelled or refunded in full.
+//   - void is true if the order was cancelled or refunded in full, and cancelled is true for the effective total of such an order.
 //   - total and discount are the amounts of a purchase. Other events do not have these two columns.
 func (r *session) eventsSQL(ctx context.Context, c eventsql.EventFilter) (string, error) {
 	outOfRange := `0`
@@ -42,7 +43,7 @@ func (r *session) eventsSQL(ctx context.Context, c eventsql.EventFilter) (string
 		outOfRange = fmt.Sprintf(`abs(ifNull(value, 0)) > %g`, experiment.MaxValue)
 	}
 	// ClickHouse 18.16 fails on a constant column that comes from a shard, so the columns are materialized.
-	condition, columns := eventTypeSQL(c.Event, c.SkipUnsigned), `materialize(toUInt8(`+outOfRange+`)) AS beyond, `
+	condition, columns := r.eventTypeSQL(c.Event, c.SkipUnsigned), `materialize(toUInt8(`+outOfRange+`)) AS beyond, `
 	if c.Kind.NeedsValue { // NaN represents a missing value, because groupArray skips NULL
 		columns += `ifNull(value, nan) AS val`
 	} else {
@@ -50,17 +51,18 @@ func (r *session) eventsSQL(ctx context.Context, c eventsql.EventFilter) (string
 	}
 	if c.Event != experiment.EventPurchase {
 		if c.Where != nil {
-			condition += ` AND ` + matchesSQL(*c.Where)
+			condition += ` AND ` + propertiesSQL(c)
 		}
 		return `(
-SELECT person, cell, part, exposed, late, unsigned, beyond, val, t AS placed, 0 AS stray, 0 AS corrected, 1 AS stands, 0 AS cancelled, '' AS cur
+SELECT person, cell, part, exposed, after_cutoff AS late, unsigned, beyond, val, t AS placed, 0 AS stray, 0 AS corrected, 1 AS stands, 0 AS void, 0 AS cancelled, '' AS cur
 FROM ` + r.exposedEventsSQL(condition, columns) + `)`, nil
 	}
 	hasProperty, matches := `0`, `1`
 	if c.Where != nil && len(*c.Where) > 0 {
-		hasProperty, matches = `hasAny(property_names, [`+clickhouse.Quote(slices.Sorted(maps.Keys(*c.Where))...)+`])`, matchesSQL(*c.Where)
+		hasProperty, matches = `hasAny(property_names, [`+clickhouse.Quote(slices.Sorted(maps.Keys(*c.Where))...)+`])`, propertiesSQL(c)
 	}
-	sql := ordersSQL(r.exposedEventsSQL(condition, fmt.Sprintf(`%s, key AS name, isNotNull(order_id) AS named, ifNull(order_id, key) AS order_name,
+	sql := r.ordersSQL(r.exposedEventsSQL(condition, fmt.Sprintf(`%s, key AS name, isNotNull(order_id) AS named, ifNull(order_id, key) AS order_name,
+		assumeNotNull(occurred_at_us) AS occurred, isNotNull(valid_from_us) AS dated,
 		assumeNotNull(ifNull(created_at_us, received_at_us)) AS sent, assumeNotNull(items_total) AS amount, ifNull(discounts, 0) AS off, ifNull(currency, '') AS code,
 		ifNull(sender, %d) AS trust, materialize(%s) AS tells, materialize(%s) AS matches`, columns, experiment.SenderServer, hasProperty, matches)), hasProperty != `0`)
 	if r.orders[sql] == "" {
@@ -76,54 +78,81 @@ FROM ` + r.exposedEventsSQL(condition, columns) + `)`, nil
 // only lambdas refer to.
 func forceReadSQL(columns string) string { return `NOT ignore(` + columns + `)` }
 
+// lateChangesSQL is the equivalent of the function of the same name in package eventsql. It selects the names of the totals that repeat
+// the timestamp of an earlier total, and were sent after the cutoff. purchases has the columns that ordersSQL describes.
+func (r *session) lateChangesSQL(purchases string) string {
+	cutoff := microsSQL(r.bounds.Until)
+	return fmt.Sprintf(`
+SELECT name FROM (
+	SELECT min(sent) AS first_sent, groupArray(occurred) AS times, groupArray(sent) AS sents,
+		arraySort((n, x, r) -> (x, r), groupArray(name), times, sents) AS names, arraySort((v, x, r) -> (x, r), groupArray(dated), times, sents) AS dateds,
+		arraySort((r, x) -> (x, r), sents, times) AS rs, arraySort(times) AS ts, arrayPopBack(arrayPushFront(ts, toInt64(-%[1]d))) AS previous_ts
+	FROM %[2]s WHERE named AND amount >= 0
+	GROUP BY person, beyond, order_name, trust
+	HAVING count() > 1 AND max(sent) > %[3]s
+)
+ARRAY JOIN names AS name, dateds AS is_dated, rs AS sent_at, ts AS occurred_at, previous_ts AS previous
+WHERE NOT is_dated AND sent_at > %[3]s AND sent_at > first_sent + %[4]d AND occurred_at <= previous + %[5]d`,
+		int64(farFuture), purchases, cutoff, eventsql.SentTogetherWithin.Microseconds(), eventsql.RepeatedWithin.Microseconds())
+}
+
 // ordersSQL is the equivalent of resolveOrdersSQL and filterOrdersSQL in package eventsql, with arrays instead of
 // window functions. Lambdas must not capture arrays, because ClickHouse would copy the captured array for each element.
 //
 // purchases is the subquery with the purchase events. An event is overruled (overs) if a more trusted sender reported a total for
-// the same order. It is accepted (heards) unless it is overruled and was sent later than the order's first total. If filtered is
-// true, the metric has a property filter, and the result has only the orders that match.
+// the same order, or if the event is a total that was sent before the last version (olds). It is accepted (heards) unless it is
+// overruled and does not give the order's time. If filtered is true, the metric has a property filter, and the result has only the
+// orders that match.
 //
-// In purchases, named is true if the event has an order ID, sent is its creation stamp or else its arrival time, off is its discount,
-// code is its currency, trust is its sender (lower is more trusted), and tells is true if it has a filtered property. Within the query,
-// standing is the array index of the effective total. eventsSQL describes the columns of the result.
-func ordersSQL(purchases string, filtered bool) string {
-	const carried = `person, cell, part, exposed, late, beyond, named, totals, ts, rs, names, amounts, offs, codes, vals, unsigneds, tellings, matchings`
-	skew := itoa(experiment.ClockSkew.Microseconds())
+// In purchases, named is true if the event has an order ID, sent is its creation stamp or else its arrival time, dated is true if it has
+// valid_from, off is its discount, code is its currency, trust is its sender (lower is more trusted), and tells is true if it has a filtered
+// property. Within the query, standing is the array index of the effective total. eventsSQL describes the columns of the result.
+func (r *session) ordersSQL(purchases string, filtered bool) string {
+	const carried = `person, cell, part, exposed, changed_late, beyond, named, totals, ts, rs, names, amounts, offs, codes, vals, unsigneds, tellings, matchings, versions`
+	skew, isLate := itoa(experiment.ClockSkew.Microseconds()), `after_cutoff`
+	if r.bounds.Until != nil {
+		isLate += ` OR name IN (` + r.lateChangesSQL(purchases) + `)`
+	}
+	isVersion := fmt.Sprint(`dated AND amount >= 0 AND trust = `, int(experiment.SenderServer))
 	grouped := `
-	SELECT person, cell, part, exposed, late, beyond, named, groupArray(t) AS ts, groupArray(sent) AS rs, groupArray(name) AS names,
+	SELECT person, cell, part, exposed, ` + isLate + ` AS changed_late, beyond, named, groupArray(occurred) AS ts, groupArray(sent) AS rs, groupArray(name) AS names,
 		groupArray(amount) AS amounts, groupArray(off) AS offs, groupArray(code) AS codes, groupArray(val) AS vals, groupArray(unsigned) AS unsigneds,
-		groupArray(tells) AS tellings, groupArray(matches) AS matchings, groupArray(trust) AS trusts,
-		countIf(amount >= 0) AS totals, minIf(trust, amount >= 0) AS best, minIf(sent, amount >= 0) AS first_sent
+		groupArray(tells) AS tellings, groupArray(matches) AS matchings, groupArray(trust) AS trusts, groupArray(` + isVersion + `) AS versions,
+		countIf(amount >= 0) AS totals, minIf(trust, amount >= 0) AS best, minIf(sent, amount >= 0) AS first_sent,
+		greatest(first_sent, maxIf(sent, ` + isVersion + `)) AS placing_sent
 	FROM ` + purchases + `
-	GROUP BY person, cell, part, exposed, late, beyond, named, order_name`
+	GROUP BY person, cell, part, exposed, changed_late, beyond, named, order_name`
 	accepted := `
-	SELECT ` + carried + `, arrayMap(s -> totals > 0 AND s > best, trusts) AS overs,
-		arrayMap((s, r) -> totals = 0 OR s <= best OR r = first_sent, trusts, rs) AS heards,
-		arrayReduce('min', arrayFilter((x, a, r) -> a >= 0 AND r = first_sent, ts, amounts, rs)) AS first_at
-	FROM (` + grouped + `) WHERE ` + forceReadSQL(`totals, best, first_sent`)
+	SELECT ` + carried + `, arrayMap((a, r) -> a >= 0 AND r < placing_sent, amounts, rs) AS olds,
+		arrayMap((s, old) -> old OR totals > 0 AND s > best, trusts, olds) AS overs, arrayMap((o, r) -> NOT o OR r = placing_sent, overs, rs) AS heards,
+		arrayMap((s, r, old, v) -> NOT (totals = 0 OR s <= best OR r = first_sent) OR old AND v, trusts, rs, olds, versions) AS mutes,
+		arrayReduce('min', arrayFilter((x, a, r) -> a >= 0 AND r = placing_sent, ts, amounts, rs)) AS first_at
+	FROM (` + grouped + `) WHERE ` + forceReadSQL(`totals, best, first_sent, placing_sent`)
 	timed := `
-	SELECT ` + carried + `, overs, heards, first_at, arrayCount(h -> h, heards) AS purchases,
+	SELECT ` + carried + `, overs, olds, mutes, first_at, arrayCount(h -> h, heards) AS purchases,
 		arraySum(arrayFilter((a, o) -> a < 0 AND NOT o, amounts, overs)) AS refunds,
+		arraySum(arrayFilter((d, a, o) -> a < 0 AND NOT o, offs, amounts, overs)) AS refunded_off,
 		arrayReduce('min', arrayFilter((x, a, h) -> a >= 0 AND h, ts, amounts, heards)) AS earliest,
 		arrayReduce('max', arrayFilter((x, a, o) -> a >= 0 AND NOT o, ts, amounts, overs)) AS latest,
 		arrayReduce('max', arrayFilter((r, a, o) -> a >= 0 AND NOT o, rs, amounts, overs)) AS last_sent
 	FROM (` + accepted + `)`
 	ranked := `
-	SELECT ` + carried + `, overs, heards, purchases, refunds, totals = 0 AND named AS stray,
+	SELECT ` + carried + `, overs, olds, mutes, purchases, refunds, refunded_off, totals = 0 AND named AS stray,
 		multiIf(totals = 0, ts[1], first_at <= earliest + ` + skew + `, first_at, earliest) AS placed,
 		arraySort((i, o, a, x, r, n) -> (o, a < 0, NOT (a = 0 AND (x = latest OR r = last_sent)), x < latest - ` + skew + `, -r, -x, n),
 			arrayEnumerate(ts), overs, amounts, ts, rs, names)[1] AS standing
 	FROM (` + timed + `) WHERE ` + forceReadSQL(`latest, last_sent`)
 	chosen := `1`
 	if filtered {
-		chosen = `arraySort((m, tl, h, x, r, n) -> (NOT (tl AND h), if(stray, 0, greatest(x - placed, placed - x)), r, n),
-			arrayMap((m1, h1) -> m1 AND h1, matchings, heards), tellings, heards, ts, rs, names)[1] AND ` + forceReadSQL(`stray, placed`)
+		chosen = `arraySort((m, mute, tl, old, x, r, n) -> (mute, NOT tl, old, if(stray, 0, greatest(x - placed, placed - x)), r, n),
+			matchings, mutes, tellings, olds, ts, rs, names)[1] AND ` + forceReadSQL(`stray, placed`)
 	}
 	return `
-SELECT person, cell, part, exposed, late, beyond, unsigned, val, placed, stray, total, discount, cur, total >= 0 AND no = standing AS stands,
-	overruled OR NOT (stands OR total < 0 AND NOT void) AS corrected, stands AND purchases > 1 AND total + refunds <= 0 AS cancelled
+SELECT person, cell, part, exposed, changed_late OR NOT stray AND placed > ` + microsSQL(r.bounds.Until) + ` AS late, beyond, unsigned, val, placed, stray,
+	total, discount, cur, total >= 0 AND no = standing AS stands, overruled OR NOT (stands OR total < 0 AND NOT zero) AS corrected, void, stands AND void AS cancelled
 FROM (
-	SELECT person, cell, part, exposed, late, beyond, placed, stray, standing, purchases, refunds, amounts[standing] = 0 AS void,
+	SELECT person, cell, part, exposed, changed_late, beyond, placed, stray, standing, amounts[standing] = 0 AS zero,
+		totals > 0 AND (zero AND (purchases > 1 OR versions[standing]) OR refunds < 0 AND refunds + amounts[standing] <= greatest(0, refunded_off + offs[standing])) AS void,
 		amounts, offs, codes, vals, unsigneds, overs, arrayEnumerate(amounts) AS nos
 	FROM (` + ranked + `)
 	WHERE ` + chosen + `

@@ -30,7 +30,7 @@ FROM (SELECT id, person, own, treatment, version, exposed, cell FROM xpd_exposed
 ALL LEFT JOIN (
 	SELECT person, substring(min(concat(toString(if(t > exposed, 2000000000000000000 + (t - exposed), 1000000000000000000 + (exposed - t))), told)), 20) AS segment
 	FROM `+r.exposedEventsSQL(hasPropertySQL(r.By), propertySQL(r.By)+` AS told`)+`
-	WHERE NOT late
+	WHERE NOT after_cutoff
 	GROUP BY person
 ) AS s USING (person)`), `DROP TEMPORARY TABLE xpd_exposed`)
 	if err != nil {

@@ -34,7 +34,7 @@ SELECT min(greatest(a.exposed_at, a.assigned_at)) AS earliest FROM (SELECT * FRO
 
 SELECT $1 + coalesce((SELECT revision FROM run_need WHERE run_id = $2), 0);
 
--- $2 = -1m0s, $5 = visit, $6 = -336h0m0s
+-- $2 = -1m0s, $3 = visit, $6 = -336h0m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -66,7 +66,7 @@ FROM (
               SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $2::interval THEN 'before' ELSE 'counts' END AS timing,
                 (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
               FROM (
-                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $3::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
+                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $4::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
                 FROM event e JOIN (
                   SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                     greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -92,15 +92,15 @@ FROM (
                       ) merged
                       GROUP BY person, treatment, version) p JOIN alias m ON m.person = p.unit_key
                   ) a
-                  WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM (SELECT unit_key FROM exclusion) listed JOIN alias m USING (unit_key)) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1 UNION ALL SELECT m.person FROM (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) listed JOIN alias m USING (unit_key)) AND greatest(a.exposed_at, a.assigned_at) <= $4::timestamptz) a ON a.id = e.unit_key
-                WHERE true AND e.type = $5::text AND e.occurred_at >= a.exposed + $6::interval AND NOT (e.sender IS NOT DISTINCT FROM 3) AND (e.properties IS NOT NULL AND e.properties @> $7::jsonb)) seen) timed
+                  WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM (SELECT unit_key FROM exclusion) listed JOIN alias m USING (unit_key)) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1 UNION ALL SELECT m.person FROM (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) listed JOIN alias m USING (unit_key)) AND greatest(a.exposed_at, a.assigned_at) <= $5::timestamptz) a ON a.id = e.unit_key
+                WHERE e.type = $3::text AND e.occurred_at >= a.exposed + $6::interval AND NOT (e.sender IS NOT DISTINCT FROM 3) AND (e.properties IS NOT NULL AND e.properties @> $7::jsonb)) seen) timed
             GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
       WHERE period IS NOT NULL
       GROUP BY unit_key, treatment, period, currency) unit) unit
 ) unit
 GROUP BY period, treatment, currency, is_capped;
 
--- $2 = -336h0m0s, $3 = -1m0s, $6 = visit, $7 = -336h0m0s
+-- $2 = -336h0m0s, $3 = -1m0s, $4 = visit, $7 = -336h0m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -132,7 +132,7 @@ FROM (
               SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $2::interval THEN 'before' WHEN occurred_at >= exposed + $3::interval THEN 'outside' ELSE 'counts' END AS timing,
                 (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
               FROM (
-                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $4::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
+                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $5::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
                 FROM event e JOIN (
                   SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                     greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -158,8 +158,8 @@ FROM (
                       ) merged
                       GROUP BY person, treatment, version) p JOIN alias m ON m.person = p.unit_key
                   ) a
-                  WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM (SELECT unit_key FROM exclusion) listed JOIN alias m USING (unit_key)) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1 UNION ALL SELECT m.person FROM (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) listed JOIN alias m USING (unit_key)) AND greatest(a.exposed_at, a.assigned_at) <= $5::timestamptz) a ON a.id = e.unit_key
-                WHERE true AND e.type = $6::text AND e.occurred_at >= a.exposed + $7::interval AND NOT (e.sender IS NOT DISTINCT FROM 3) AND (e.properties IS NOT NULL AND e.properties @> $8::jsonb)) seen) timed
+                  WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM (SELECT unit_key FROM exclusion) listed JOIN alias m USING (unit_key)) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1 UNION ALL SELECT m.person FROM (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) listed JOIN alias m USING (unit_key)) AND greatest(a.exposed_at, a.assigned_at) <= $6::timestamptz) a ON a.id = e.unit_key
+                WHERE e.type = $4::text AND e.occurred_at >= a.exposed + $7::interval AND NOT (e.sender IS NOT DISTINCT FROM 3) AND (e.properties IS NOT NULL AND e.properties @> $8::jsonb)) seen) timed
             GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
       WHERE period IS NOT NULL
       GROUP BY unit_key, treatment, period, currency) unit) unit
@@ -182,8 +182,9 @@ SELECT month, count(*), mod(sum(hash), 1152921504606846976)::bigint
 FROM (SELECT to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM') AS month, ('x' || left(encode(sha256(convert_to(array_to_string(ARRAY[e.id::text, e.type,
                 to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), to_char(e.received_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'),
                 coalesce(e.value::text, ''), coalesce(e.items_total::text, ''), coalesce(e.discounts::text, ''), coalesce(e.currency::text, ''),
-                coalesce(e.order_id, ''), coalesce(CASE WHEN e.sender IS NULL AND e.created_at IS NULL THEN e.properties ELSE coalesce(e.properties, '{}') ||
-                  jsonb_strip_nulls(jsonb_build_object('(sender)', e.sender, '(created_at)', to_char(e.created_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'))) END::text, ''), e.unit_key::text], E'\t'), 'UTF8')), 'hex'), 15))::bit(60)::bigint AS hash FROM event e WHERE e.ctid >= $1::text::tid AND e.ctid < $2::text::tid AND e.occurred_at < $3) event
+                coalesce(e.order_id, ''), coalesce(CASE WHEN num_nonnulls(e.sender, e.created_at, e.valid_from, e.valid_until) = 0 THEN e.properties ELSE coalesce(e.properties, '{}') ||
+                  jsonb_strip_nulls(jsonb_build_object('(sender)', e.sender, '(created_at)', to_char(e.created_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'),
+                      '(valid_from)', to_char(e.valid_from AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), '(valid_until)', to_char(e.valid_until AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'))) END::text, ''), e.unit_key::text], E'\t'), 'UTF8')), 'hex'), 15))::bit(60)::bigint AS hash FROM event e WHERE e.ctid >= $1::text::tid AND e.ctid < $2::text::tid AND e.occurred_at < $3) event
 GROUP BY month
 ORDER BY month;
 
@@ -205,8 +206,9 @@ GROUP BY x.run_id;
 SELECT ARRAY[e.id::text, coalesce(u.type, ''), coalesce(u.id, ''), e.type,
   to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), to_char(e.received_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'),
   coalesce(e.value::text, ''), coalesce(e.items_total::text, ''), coalesce(e.discounts::text, ''), coalesce(e.currency::text, ''),
-  coalesce(e.order_id, ''), coalesce(CASE WHEN e.sender IS NULL AND e.created_at IS NULL THEN e.properties ELSE coalesce(e.properties, '{}') ||
-    jsonb_strip_nulls(jsonb_build_object('(sender)', e.sender, '(created_at)', to_char(e.created_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'))) END::text, ''), e.unit_key::text]
+  coalesce(e.order_id, ''), coalesce(CASE WHEN num_nonnulls(e.sender, e.created_at, e.valid_from, e.valid_until) = 0 THEN e.properties ELSE coalesce(e.properties, '{}') ||
+    jsonb_strip_nulls(jsonb_build_object('(sender)', e.sender, '(created_at)', to_char(e.created_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'),
+        '(valid_from)', to_char(e.valid_from AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), '(valid_until)', to_char(e.valid_until AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'))) END::text, ''), e.unit_key::text]
 FROM event e
 LEFT JOIN unit u ON u.key = e.unit_key
 WHERE e.ctid >= $1::text::tid AND e.ctid < $2::text::tid AND to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM') = ANY ($3::text[]);
@@ -236,8 +238,9 @@ WITH removed AS (
   RETURNING to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM') AS month, ('x' || left(encode(sha256(convert_to(array_to_string(ARRAY[e.id::text, e.type,
                 to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), to_char(e.received_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'),
                 coalesce(e.value::text, ''), coalesce(e.items_total::text, ''), coalesce(e.discounts::text, ''), coalesce(e.currency::text, ''),
-                coalesce(e.order_id, ''), coalesce(CASE WHEN e.sender IS NULL AND e.created_at IS NULL THEN e.properties ELSE coalesce(e.properties, '{}') ||
-                  jsonb_strip_nulls(jsonb_build_object('(sender)', e.sender, '(created_at)', to_char(e.created_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'))) END::text, ''), e.unit_key::text], E'\t'), 'UTF8')), 'hex'), 15))::bit(60)::bigint AS hash, e.*
+                coalesce(e.order_id, ''), coalesce(CASE WHEN num_nonnulls(e.sender, e.created_at, e.valid_from, e.valid_until) = 0 THEN e.properties ELSE coalesce(e.properties, '{}') ||
+                  jsonb_strip_nulls(jsonb_build_object('(sender)', e.sender, '(created_at)', to_char(e.created_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'),
+                      '(valid_from)', to_char(e.valid_from AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), '(valid_until)', to_char(e.valid_until AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'))) END::text, ''), e.unit_key::text], E'\t'), 'UTF8')), 'hex'), 15))::bit(60)::bigint AS hash, e.*
 ),
   listed AS (
   INSERT INTO removed_event (month, ids, hashes, void_types, senders, sent_at)
@@ -277,8 +280,11 @@ CROSS JOIN LATERAL (SELECT unit_key, order_id FROM event WHERE id = s.event_id A
 WHERE s.month = ANY ($2::text[]) AND s.occurred_at BETWEEN $3 AND $4
   AND ($1 = 0 OR EXISTS (SELECT FROM exposure WHERE run_id = $1 AND unit_key = ANY (ARRAY(SELECT other.unit_key FROM alias own JOIN alias other USING (person) WHERE own.unit_key = e.unit_key) || e.unit_key) OFFSET 0));
 
-SELECT set_config('plan_cache_mode', 'force_custom_plan', true), set_config('jit', 'off', true),
-  set_config('enable_hashjoin', 'off', true), set_config('enable_mergejoin', 'off', true), pg_advisory_xact_lock_shared(7300128438);
+SELECT set_config('enable_seqscan', 'off', true), set_config('jit', 'off', true);
+
+SELECT pg_advisory_xact_lock(7300128440);
+
+SELECT pg_advisory_xact_lock_shared(7300128438);
 
 WITH parsed AS (
   SELECT DISTINCT ON (id) no, (r ->> 0)::uuid AS id, r ->> 1 AS unit_type, r ->> 2 AS unit_id, r ->> 3 AS type,
@@ -289,7 +295,8 @@ WITH parsed AS (
   ORDER BY id, no
 ), archived AS (
   SELECT *, (properties ->> '(sender)')::smallint AS sender, (properties ->> '(created_at)')::timestamptz AS created_at,
-    nullif(properties - '(sender)' - '(created_at)', '{}') AS own_properties, to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM') AS month,
+    (properties ->> '(valid_from)')::timestamptz AS valid_from, (properties ->> '(valid_until)')::timestamptz AS valid_until,
+    nullif(properties - '{(sender),(created_at),(valid_from),(valid_until)}'::text[], '{}') AS own_properties, to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM') AS month,
     EXISTS (SELECT FROM event WHERE id = e.id OFFSET 0) AS is_stored,
     received_at <= (SELECT latest FROM erasure_state) AND received_at <= erased_at(unit_key) AS is_erased
   FROM parsed e
@@ -298,8 +305,9 @@ WITH parsed AS (
   ORDER BY 1
   ON CONFLICT DO NOTHING
 ), inserted AS (
-  INSERT INTO event_intake (id, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties, sender, created_at, unit_key)
-  SELECT id, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, own_properties, sender, created_at, unit_key
+  INSERT INTO event_intake (id, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties, sender, created_at, unit_key,
+      valid_from, valid_until)
+  SELECT id, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, own_properties, sender, created_at, unit_key, valid_from, valid_until
   FROM archived WHERE NOT is_stored AND NOT is_erased
   ORDER BY id
   ON CONFLICT DO NOTHING

@@ -1,4 +1,4 @@
--- $2 = -1m0s, $5 = rounds, $6 = -336h0m0s
+-- $2 = -1m0s, $3 = rounds, $6 = -336h0m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -30,7 +30,7 @@ FROM (
               SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $2::interval THEN 'before' ELSE 'counts' END AS timing,
                 (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
               FROM (
-                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $3::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
+                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $4::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
                 FROM event e JOIN (
                   SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                     greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -39,15 +39,15 @@ FROM (
                       FROM assignment a
                       LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                       WHERE a.run_id = $1) s) a
-                  WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $4::timestamptz) a ON a.id = e.unit_key
-                WHERE true AND e.type = $5::text AND e.occurred_at >= a.exposed + $6::interval) seen) timed
+                  WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $5::timestamptz) a ON a.id = e.unit_key
+                WHERE e.type = $3::text AND e.occurred_at >= a.exposed + $6::interval) seen) timed
             GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
       WHERE period IS NOT NULL
       GROUP BY unit_key, treatment, period, currency) unit) unit
 ) unit
 GROUP BY period, treatment, currency, is_capped;
 
--- $2 = -336h0m0s, $3 = -1m0s, $6 = rounds, $7 = -336h0m0s
+-- $2 = -336h0m0s, $3 = -1m0s, $4 = rounds, $7 = -336h0m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -79,7 +79,7 @@ FROM (
               SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $2::interval THEN 'before' WHEN occurred_at >= exposed + $3::interval THEN 'outside' ELSE 'counts' END AS timing,
                 (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
               FROM (
-                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $4::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
+                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $5::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
                 FROM event e JOIN (
                   SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                     greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -88,8 +88,8 @@ FROM (
                       FROM assignment a
                       LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                       WHERE a.run_id = $1) s) a
-                  WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $5::timestamptz) a ON a.id = e.unit_key
-                WHERE true AND e.type = $6::text AND e.occurred_at >= a.exposed + $7::interval) seen) timed
+                  WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $6::timestamptz) a ON a.id = e.unit_key
+                WHERE e.type = $4::text AND e.occurred_at >= a.exposed + $7::interval) seen) timed
             GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
       WHERE period IS NOT NULL
       GROUP BY unit_key, treatment, period, currency) unit) unit
@@ -108,7 +108,7 @@ FROM (
 GROUP BY 1, 2, 3, 4
 ORDER BY 1, 2;
 
--- $2 = -1m0s, $5 = rounds, $6 = -336h0m0s
+-- $2 = -1m0s, $3 = rounds, $6 = -336h0m0s
 SELECT other_run, other_cell, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -142,7 +142,7 @@ FROM (
                 SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $2::interval THEN 'before' ELSE 'counts' END AS timing,
                   (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
                 FROM (
-                  SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $3::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
+                  SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $4::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
                   FROM event e JOIN (
                     SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                       greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -151,8 +151,8 @@ FROM (
                         FROM assignment a
                         LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                         WHERE a.run_id = $1) s) a
-                    WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $4::timestamptz) a ON a.id = e.unit_key
-                  WHERE true AND e.type = $5::text AND e.occurred_at >= a.exposed + $6::interval) seen) timed
+                    WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $5::timestamptz) a ON a.id = e.unit_key
+                  WHERE e.type = $3::text AND e.occurred_at >= a.exposed + $6::interval) seen) timed
               GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
         WHERE period IS NOT NULL
         GROUP BY unit_key, treatment, period, currency) unit
@@ -178,7 +178,7 @@ ORDER BY reached;
 
 SELECT EXISTS (SELECT 1 FROM exposure WHERE run_id = $1 AND imported_at > $2::timestamptz AND exposed_at <= $3::timestamptz)
   OR EXISTS (SELECT 1 FROM (
-    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $4::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned
+    SELECT a.unit_key, a.treatment, a.exposed, coalesce(e.valid_from, e.occurred_at) AS occurred_at, coalesce(e.valid_from, e.occurred_at) > $4::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned
     FROM event e JOIN (
       SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
         greatest(a.exposed_at, a.assigned_at) AS exposed

@@ -1,4 +1,4 @@
--- $3 = purchase, $4 = 5m0s, $5 = -1m0s
+-- $3 = 5m0s, $4 = -1m0s
 SELECT period, sign, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -10,7 +10,7 @@ SELECT period, sign, treatment AS cell, currency, coalesce(sum(counted), 0)::big
   coalesce(sum(CASE WHEN other <> 0 THEN amount ELSE 0 END), 0)::text AS paired
 FROM (
   SELECT *, CASE WHEN is_capped THEN greatest(other, 1) ELSE value END AS amount
-  FROM (SELECT *, value / greatest(other, 1) > $6::text::numeric AS is_capped FROM (
+  FROM (SELECT *, value / greatest(other, 1) > $5::text::numeric AS is_capped FROM (
       SELECT *, CASE sign WHEN 1 THEN begins ELSE ends END AS period
       FROM (
         SELECT treatment, currency, bool_or(acted) OVER past AS acted, sum(counted) OVER past AS counted, sum(value) OVER past AS value,
@@ -22,47 +22,56 @@ FROM (
             sum(events) FILTER (WHERE fate = 'counts') AS counted, coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value, coalesce(sum(CASE WHEN acted THEN events END), 0)::numeric AS other
           FROM (
             SELECT unit_key, treatment, currency::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled,
-              width_bucket(greatest(exposed, placed_at), $2::timestamptz[]) AS period, unsigned, 1 AS events, (coalesce(discounts, 0)::numeric IS NOT NULL)::integer AS valued,
-              coalesce(discounts, 0)::numeric AS value, abs(coalesce(discounts, 0)::numeric) AS magnitude, scale
+              width_bucket(greatest(exposed, placed_at), $2::timestamptz[]) AS period, unsigned, 1 AS events, (CASE WHEN is_void THEN 0 ELSE coalesce(discounts, 0)::numeric END IS NOT NULL)::integer AS valued,
+              CASE WHEN is_void THEN 0 ELSE coalesce(discounts, 0)::numeric END AS value, abs(CASE WHEN is_void THEN 0 ELSE coalesce(discounts, 0)::numeric END) AS magnitude, scale
             FROM (
-              SELECT *, CASE WHEN late THEN 'after' WHEN out_of_range THEN 'out of range'
-                WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $5::interval THEN 'before'
+              SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
+                WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $4::interval THEN 'before'
                 WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
-                stands AND purchases > 1 AND items_total + refunds <= 0 AS cancelled
+                stands AND is_void AS cancelled
               FROM (
-                SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END) IS NOT TRUE AS comes_off
+                SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
+                  bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
                 FROM (
-                  SELECT *, CASE WHEN first_at <= earliest + $4::interval THEN first_at
+                  SELECT *, CASE WHEN first_at <= earliest + $3::interval THEN first_at
                     ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
                     items_total >= 0 AND 1 = row_number() OVER (
-                      PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
+                      PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
                     ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
-                      occurred_at >= latest - $4::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
+                      occurred_at >= latest - $3::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
                   FROM (
                     SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
-                      coalesce(sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole, 0) AS refunds,
+                      sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunds,
+                      sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunded_discounts,
                       min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
                       min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
                       max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
                       max(sequence_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_sent
                     FROM (
-                      SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS overruled,
-                        sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
-                      FROM (SELECT *, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range FROM (
-                          SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value::text::numeric AS digits, 0 AS scale
-                          FROM event e JOIN (
-                            SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
-                              greatest(a.exposed_at, a.assigned_at) AS exposed
-                            FROM (SELECT *, unit_key AS id FROM (
-                                SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-                                FROM assignment a
-                                LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-                                WHERE a.run_id = $1) s) a
-                            WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                          WHERE true AND e.type = $3::text) e) sent
-                      WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)) seen
-                    WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
-                  ) timed) ranked) purchase) a WHERE true) act
+                      SELECT *, distrusted OR superseded AS overruled
+                      FROM (
+                        SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
+                          (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole) IS TRUE AS superseded,
+                          sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
+                          sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
+                            min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
+                        FROM (SELECT *, late AS is_late FROM (SELECT *, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range FROM (
+                              SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.valid_from, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
+                              FROM event e JOIN (
+                                SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                                  greatest(a.exposed_at, a.assigned_at) AS exposed
+                                FROM (SELECT *, unit_key AS id FROM (
+                                    SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                                    FROM assignment a
+                                    LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                                    WHERE a.run_id = $1) s) a
+                                WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                              WHERE e.type = 'purchase') e) dated) sent
+                        WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+                      ) marked) seen
+                    WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+                  ) timed) ranked
+                WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) purchase) a WHERE true) act
           WHERE fate IN ('counts', 'other', 'pair')
           GROUP BY unit_key, treatment, currency, period
         ) did

@@ -35,7 +35,7 @@ SELECT coalesce(currency, '') AS currency, coalesce(min(value) FILTER (WHERE tot
                         LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                         WHERE a.run_id = $1) s) a
                     WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                  WHERE true AND e.type = $4::text AND e.occurred_at >= a.exposed + $5::interval) seen) timed
+                  WHERE e.type = $4::text AND e.occurred_at >= a.exposed + $5::interval) seen) timed
               GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
         WHERE period IS NOT NULL
         GROUP BY unit_key, treatment, period, currency) unit WHERE period = $6::integer) unit WHERE value > 0) unranked
@@ -84,7 +84,7 @@ FROM (
                         LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                         WHERE a.run_id = $1) s) a
                     WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                  WHERE true AND e.type = $3::text AND e.occurred_at >= a.exposed + $4::interval) seen) timed
+                  WHERE e.type = $3::text AND e.occurred_at >= a.exposed + $4::interval) seen) timed
               GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
         WHERE period IS NOT NULL
         GROUP BY unit_key, treatment, period, currency) unit WHERE period = $5::integer) unit) unit
@@ -133,7 +133,7 @@ FROM (
                       LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                       WHERE a.run_id = $1) s) a
                   WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                WHERE true AND e.type = $4::text AND e.occurred_at >= a.exposed + $5::interval) seen) timed
+                WHERE e.type = $4::text AND e.occurred_at >= a.exposed + $5::interval) seen) timed
             GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
       WHERE period IS NOT NULL
       GROUP BY unit_key, treatment, period, currency) unit) unit

@@ -88,7 +88,7 @@ FROM (
                         GROUP BY person, treatment, version) p JOIN alias m ON m.person = p.unit_key
                     ) a
                     WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM (SELECT unit_key FROM exclusion) listed JOIN alias m USING (unit_key)) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1 UNION ALL SELECT m.person FROM (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) listed JOIN alias m USING (unit_key))) a ON a.id = e.unit_key
-                  WHERE true AND e.type = $3::text AND e.occurred_at >= a.exposed + $4::interval AND NOT (e.sender IS NOT DISTINCT FROM 3) AND (e.properties IS NOT NULL AND e.properties @> $5::jsonb)) seen) timed
+                  WHERE e.type = $3::text AND e.occurred_at >= a.exposed + $4::interval AND NOT (e.sender IS NOT DISTINCT FROM 3) AND (e.properties IS NOT NULL AND e.properties @> $5::jsonb)) seen) timed
               GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
         WHERE period IS NOT NULL
         GROUP BY unit_key, treatment, period, currency) unit

@@ -16,7 +16,7 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
               ELSE e.properties ->> $2::text END) COLLATE "C" AS value, occurred_at > exposed AS is_after,
             min(greatest(occurred_at - exposed, exposed - occurred_at)) AS distance
           FROM (
-            SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
+            SELECT a.unit_key, a.treatment, a.exposed, coalesce(e.valid_from, e.occurred_at) AS occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
             FROM event e JOIN (
               SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                 greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -38,9 +38,9 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
               ELSE e.properties ->> $4::text END) COLLATE "C" AS value, occurred_at > exposed AS is_after,
             min(greatest(occurred_at - exposed, exposed - occurred_at)) AS distance
           FROM (
-            SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
+            SELECT a.unit_key, a.treatment, a.exposed, coalesce(e.valid_from, e.occurred_at) AS occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
             FROM (SELECT unit_key, since AS occurred_at, since AS received_at, attributes AS properties,
-                NULL::smallint AS sender, '' AS type FROM unit_attribute) e JOIN (
+                NULL::timestamptz AS valid_from, NULL::smallint AS sender, '' AS type FROM unit_attribute) e JOIN (
               SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                 greatest(a.exposed_at, a.assigned_at) AS exposed
               FROM (SELECT *, unit_key AS id FROM (
@@ -71,7 +71,7 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
               ELSE e.properties ->> $3::text END) COLLATE "C" AS value, occurred_at > exposed AS is_after,
             min(greatest(occurred_at - exposed, exposed - occurred_at)) AS distance
           FROM (
-            SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
+            SELECT a.unit_key, a.treatment, a.exposed, coalesce(e.valid_from, e.occurred_at) AS occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
             FROM event e JOIN (
               SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                 greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -93,9 +93,9 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
               ELSE e.properties ->> $6::text END) COLLATE "C" AS value, occurred_at > exposed AS is_after,
             min(greatest(occurred_at - exposed, exposed - occurred_at)) AS distance
           FROM (
-            SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
+            SELECT a.unit_key, a.treatment, a.exposed, coalesce(e.valid_from, e.occurred_at) AS occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
             FROM (SELECT unit_key, since AS occurred_at, since AS received_at, attributes AS properties,
-                NULL::smallint AS sender, '' AS type FROM unit_attribute) e JOIN (
+                NULL::timestamptz AS valid_from, NULL::smallint AS sender, '' AS type FROM unit_attribute) e JOIN (
               SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                 greatest(a.exposed_at, a.assigned_at) AS exposed
               FROM (SELECT *, unit_key AS id FROM (
@@ -129,7 +129,7 @@ FROM (SELECT *, NOT excluded AND ($25::boolean OR NOT conflicting) AS counts FRO
 GROUP BY 1, 2, 3
 ORDER BY 1, 2, 3;
 
--- $24 = purchase, $25 = 5m0s, $26 = -1m0s
+-- $24 = 5m0s, $25 = -1m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -153,145 +153,172 @@ FROM (
         sum(CASE WHEN fate = 'counts' AND unsigned THEN events END) AS unsigned
       FROM (
         SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled,
-          0 AS period, unsigned, 1 AS events, (digits IS NOT NULL)::integer AS valued,
-          digits AS value, abs(digits) AS magnitude, scale
+          0 AS period, unsigned, 1 AS events, (CASE WHEN is_void THEN 0 ELSE digits END IS NOT NULL)::integer AS valued,
+          CASE WHEN is_void THEN 0 ELSE digits END AS value, abs(CASE WHEN is_void THEN 0 ELSE digits END) AS magnitude, scale
         FROM (
-          SELECT *, CASE WHEN late THEN 'after' WHEN out_of_range THEN 'out of range'
-            WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $26::interval THEN 'before'
+          SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
+            WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $25::interval THEN 'before'
             WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
-            stands AND purchases > 1 AND items_total + refunds <= 0 AS cancelled
+            stands AND is_void AS cancelled
           FROM (
-            SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END) IS NOT TRUE AS comes_off
+            SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
+              bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
             FROM (
-              SELECT *, CASE WHEN first_at <= earliest + $25::interval THEN first_at
+              SELECT *, CASE WHEN first_at <= earliest + $24::interval THEN first_at
                 ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
                 items_total >= 0 AND 1 = row_number() OVER (
-                  PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
+                  PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
                 ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
-                  occurred_at >= latest - $25::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
+                  occurred_at >= latest - $24::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
               FROM (
                 SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
-                  coalesce(sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole, 0) AS refunds,
+                  sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunds,
+                  sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunded_discounts,
                   min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
                   min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
                   max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
                   max(sequence_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_sent
                 FROM (
-                  SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS overruled,
-                    sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
-                  FROM (SELECT *, (abs(coalesce(value, 0)) > 1e+19) AS out_of_range FROM (
-                      SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value::text::numeric AS digits, 0 AS scale
-                      FROM event e JOIN (
-                        SELECT a.id, a.unit_key, (a.treatment + 32768 * CASE WHEN g.value IS NULL THEN 0 WHEN g.value = $2::text THEN 1 WHEN g.value = $3::text THEN 2 WHEN g.value = $4::text THEN 3 WHEN g.value = $5::text THEN 4 WHEN g.value = $6::text THEN 5 WHEN g.value = $7::text THEN 6 WHEN g.value = $8::text THEN 7 WHEN g.value = $9::text THEN 8 WHEN g.value = $10::text THEN 9 WHEN g.value = $11::text THEN 10 WHEN g.value = $12::text THEN 11 WHEN g.value = $13::text THEN 12 WHEN g.value = $14::text THEN 13 WHEN g.value = $15::text THEN 14 WHEN g.value = $16::text THEN 15 WHEN g.value = $17::text THEN 16 WHEN g.value = $18::text THEN 17 WHEN g.value = $19::text THEN 18 WHEN g.value = $20::text THEN 19 WHEN g.value = $21::text THEN 20 ELSE 20 END)::integer AS treatment,
-                          greatest(a.exposed_at, a.assigned_at) AS exposed
-                        FROM (SELECT *, unit_key AS id FROM (
-                            SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-                            FROM assignment a
-                            LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-                            WHERE a.run_id = $1) s) a JOIN (SELECT * FROM unnest($22::uuid[], $23::text[]) loaded (unit_key, value)) g ON g.unit_key = a.unit_key
-                        WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                      WHERE true AND e.type = $24::text) e) sent
-                  WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)) seen
-                WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
-              ) timed) ranked) purchase) a WHERE true) act
+                  SELECT *, distrusted OR superseded AS overruled
+                  FROM (
+                    SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
+                      (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole) IS TRUE AS superseded,
+                      sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
+                      sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
+                        min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
+                    FROM (SELECT *, late AS is_late FROM (SELECT *, (abs(coalesce(value, 0)) > 1e+19) AS out_of_range FROM (
+                          SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.valid_from, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
+                          FROM event e JOIN (
+                            SELECT a.id, a.unit_key, (a.treatment + 32768 * CASE WHEN g.value IS NULL THEN 0 WHEN g.value = $2::text THEN 1 WHEN g.value = $3::text THEN 2 WHEN g.value = $4::text THEN 3 WHEN g.value = $5::text THEN 4 WHEN g.value = $6::text THEN 5 WHEN g.value = $7::text THEN 6 WHEN g.value = $8::text THEN 7 WHEN g.value = $9::text THEN 8 WHEN g.value = $10::text THEN 9 WHEN g.value = $11::text THEN 10 WHEN g.value = $12::text THEN 11 WHEN g.value = $13::text THEN 12 WHEN g.value = $14::text THEN 13 WHEN g.value = $15::text THEN 14 WHEN g.value = $16::text THEN 15 WHEN g.value = $17::text THEN 16 WHEN g.value = $18::text THEN 17 WHEN g.value = $19::text THEN 18 WHEN g.value = $20::text THEN 19 WHEN g.value = $21::text THEN 20 ELSE 20 END)::integer AS treatment,
+                              greatest(a.exposed_at, a.assigned_at) AS exposed
+                            FROM (SELECT *, unit_key AS id FROM (
+                                SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                                FROM assignment a
+                                LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                                WHERE a.run_id = $1) s) a JOIN (SELECT * FROM unnest($22::uuid[], $23::text[]) loaded (unit_key, value)) g ON g.unit_key = a.unit_key
+                            WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                          WHERE e.type = 'purchase') e) dated) sent
+                    WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+                  ) marked) seen
+                WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+              ) timed) ranked
+            WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) purchase) a WHERE true) act
       WHERE period IS NOT NULL
       GROUP BY unit_key, treatment, period, currency) unit) unit
 ) unit
 GROUP BY period, treatment, currency, is_capped;
 
--- $25 = purchase, $26 = 5m0s, $27 = -1m0s
+-- $25 = 5m0s, $26 = -1m0s
 SELECT coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BETWEEN below + 1 AND upto), 0) AS low, coalesce(min(value) FILTER (WHERE ceil($2::float8 * (total - 1)) + 1 BETWEEN below + 1 AND upto), 0) AS high, coalesce(max(total), 0) AS total FROM (
   SELECT currency, value, sum(count(*)) OVER ascending - count(*) AS below, sum(count(*)) OVER ascending AS upto,
     (sum(count(*)) OVER (PARTITION BY currency))::bigint AS total
   FROM (
     SELECT unit_key, NULL::text AS currency, value FROM (SELECT unit_key, treatment, value FROM (
-        SELECT *, CASE WHEN late THEN 'after' WHEN out_of_range THEN 'out of range'
-          WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $27::interval THEN 'before'
+        SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
+          WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $26::interval THEN 'before'
           WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
-          stands AND purchases > 1 AND items_total + refunds <= 0 AS cancelled
+          stands AND is_void AS cancelled
         FROM (
-          SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END) IS NOT TRUE AS comes_off
+          SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
+            bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
           FROM (
-            SELECT *, CASE WHEN first_at <= earliest + $26::interval THEN first_at
+            SELECT *, CASE WHEN first_at <= earliest + $25::interval THEN first_at
               ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
               items_total >= 0 AND 1 = row_number() OVER (
-                PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
+                PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
               ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
-                occurred_at >= latest - $26::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
+                occurred_at >= latest - $25::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
             FROM (
               SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
-                coalesce(sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole, 0) AS refunds,
+                sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunds,
+                sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunded_discounts,
                 min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
                 min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
                 max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
                 max(sequence_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_sent
               FROM (
-                SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS overruled,
-                  sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
-                FROM (SELECT *, (abs(coalesce(value, 0)) > 1e+19) AS out_of_range FROM (
-                    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value::text::numeric AS digits, 0 AS scale
-                    FROM event e JOIN (
-                      SELECT a.id, a.unit_key, (a.treatment + 32768 * CASE WHEN g.value IS NULL THEN 0 WHEN g.value = $3::text THEN 1 WHEN g.value = $4::text THEN 2 WHEN g.value = $5::text THEN 3 WHEN g.value = $6::text THEN 4 WHEN g.value = $7::text THEN 5 WHEN g.value = $8::text THEN 6 WHEN g.value = $9::text THEN 7 WHEN g.value = $10::text THEN 8 WHEN g.value = $11::text THEN 9 WHEN g.value = $12::text THEN 10 WHEN g.value = $13::text THEN 11 WHEN g.value = $14::text THEN 12 WHEN g.value = $15::text THEN 13 WHEN g.value = $16::text THEN 14 WHEN g.value = $17::text THEN 15 WHEN g.value = $18::text THEN 16 WHEN g.value = $19::text THEN 17 WHEN g.value = $20::text THEN 18 WHEN g.value = $21::text THEN 19 WHEN g.value = $22::text THEN 20 ELSE 20 END)::integer AS treatment,
-                        greatest(a.exposed_at, a.assigned_at) AS exposed
-                      FROM (SELECT *, unit_key AS id FROM (
-                          SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-                          FROM assignment a
-                          LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-                          WHERE a.run_id = $1) s) a JOIN (SELECT * FROM unnest($23::uuid[], $24::text[]) loaded (unit_key, value)) g ON g.unit_key = a.unit_key
-                      WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                    WHERE true AND e.type = $25::text) e) sent
-                WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)) seen
-              WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
-            ) timed) ranked) purchase) act WHERE fate = 'counts' AND value IS NOT NULL) counted
-    WHERE treatment % 32768 = $28::smallint) unranked
+                SELECT *, distrusted OR superseded AS overruled
+                FROM (
+                  SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
+                    (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole) IS TRUE AS superseded,
+                    sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
+                    sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
+                      min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
+                  FROM (SELECT *, late AS is_late FROM (SELECT *, (abs(coalesce(value, 0)) > 1e+19) AS out_of_range FROM (
+                        SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.valid_from, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
+                        FROM event e JOIN (
+                          SELECT a.id, a.unit_key, (a.treatment + 32768 * CASE WHEN g.value IS NULL THEN 0 WHEN g.value = $3::text THEN 1 WHEN g.value = $4::text THEN 2 WHEN g.value = $5::text THEN 3 WHEN g.value = $6::text THEN 4 WHEN g.value = $7::text THEN 5 WHEN g.value = $8::text THEN 6 WHEN g.value = $9::text THEN 7 WHEN g.value = $10::text THEN 8 WHEN g.value = $11::text THEN 9 WHEN g.value = $12::text THEN 10 WHEN g.value = $13::text THEN 11 WHEN g.value = $14::text THEN 12 WHEN g.value = $15::text THEN 13 WHEN g.value = $16::text THEN 14 WHEN g.value = $17::text THEN 15 WHEN g.value = $18::text THEN 16 WHEN g.value = $19::text THEN 17 WHEN g.value = $20::text THEN 18 WHEN g.value = $21::text THEN 19 WHEN g.value = $22::text THEN 20 ELSE 20 END)::integer AS treatment,
+                            greatest(a.exposed_at, a.assigned_at) AS exposed
+                          FROM (SELECT *, unit_key AS id FROM (
+                              SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                              FROM assignment a
+                              LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                              WHERE a.run_id = $1) s) a JOIN (SELECT * FROM unnest($23::uuid[], $24::text[]) loaded (unit_key, value)) g ON g.unit_key = a.unit_key
+                          WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                        WHERE e.type = 'purchase') e) dated) sent
+                  WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+                ) marked) seen
+              WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+            ) timed) ranked
+          WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) purchase) act WHERE fate = 'counts' AND value IS NOT NULL) counted
+    WHERE treatment % 32768 = $27::smallint) unranked
   GROUP BY currency, value
   WINDOW ascending AS (PARTITION BY currency ORDER BY value)) ranked;
 
--- $25 = purchase, $26 = 5m0s, $27 = -1m0s
+-- $25 = 5m0s, $26 = -1m0s
 SELECT coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BETWEEN below + 1 AND upto), 0) AS low, coalesce(min(value) FILTER (WHERE ceil($2::float8 * (total - 1)) + 1 BETWEEN below + 1 AND upto), 0) AS high, coalesce(max(total), 0) AS total FROM (
   SELECT currency, value, sum(count(*)) OVER ascending - count(*) AS below, sum(count(*)) OVER ascending AS upto,
     (sum(count(*)) OVER (PARTITION BY currency))::bigint AS total
   FROM (
     SELECT unit_key, NULL::text AS currency, value FROM (SELECT unit_key, treatment, value FROM (
-        SELECT *, CASE WHEN late THEN 'after' WHEN out_of_range THEN 'out of range'
-          WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $27::interval THEN 'before'
+        SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
+          WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $26::interval THEN 'before'
           WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
-          stands AND purchases > 1 AND items_total + refunds <= 0 AS cancelled
+          stands AND is_void AS cancelled
         FROM (
-          SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END) IS NOT TRUE AS comes_off
+          SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
+            bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
           FROM (
-            SELECT *, CASE WHEN first_at <= earliest + $26::interval THEN first_at
+            SELECT *, CASE WHEN first_at <= earliest + $25::interval THEN first_at
               ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
               items_total >= 0 AND 1 = row_number() OVER (
-                PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
+                PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
               ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
-                occurred_at >= latest - $26::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
+                occurred_at >= latest - $25::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
             FROM (
               SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
-                coalesce(sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole, 0) AS refunds,
+                sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunds,
+                sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunded_discounts,
                 min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
                 min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
                 max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
                 max(sequence_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_sent
               FROM (
-                SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS overruled,
-                  sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
-                FROM (SELECT *, (abs(coalesce(value, 0)) > 1e+19) AS out_of_range FROM (
-                    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value::text::numeric AS digits, 0 AS scale
-                    FROM event e JOIN (
-                      SELECT a.id, a.unit_key, (a.treatment + 32768 * CASE WHEN g.value IS NULL THEN 0 WHEN g.value = $3::text THEN 1 WHEN g.value = $4::text THEN 2 WHEN g.value = $5::text THEN 3 WHEN g.value = $6::text THEN 4 WHEN g.value = $7::text THEN 5 WHEN g.value = $8::text THEN 6 WHEN g.value = $9::text THEN 7 WHEN g.value = $10::text THEN 8 WHEN g.value = $11::text THEN 9 WHEN g.value = $12::text THEN 10 WHEN g.value = $13::text THEN 11 WHEN g.value = $14::text THEN 12 WHEN g.value = $15::text THEN 13 WHEN g.value = $16::text THEN 14 WHEN g.value = $17::text THEN 15 WHEN g.value = $18::text THEN 16 WHEN g.value = $19::text THEN 17 WHEN g.value = $20::text THEN 18 WHEN g.value = $21::text THEN 19 WHEN g.value = $22::text THEN 20 ELSE 20 END)::integer AS treatment,
-                        greatest(a.exposed_at, a.assigned_at) AS exposed
-                      FROM (SELECT *, unit_key AS id FROM (
-                          SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-                          FROM assignment a
-                          LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-                          WHERE a.run_id = $1) s) a JOIN (SELECT * FROM unnest($23::uuid[], $24::text[]) loaded (unit_key, value)) g ON g.unit_key = a.unit_key
-                      WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                    WHERE true AND e.type = $25::text) e) sent
-                WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)) seen
-              WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
-            ) timed) ranked) purchase) act WHERE fate = 'counts' AND value IS NOT NULL) counted
-    WHERE treatment % 32768 = $28::smallint AND treatment - $29::integer BETWEEN 0 AND 32767) unranked
+                SELECT *, distrusted OR superseded AS overruled
+                FROM (
+                  SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
+                    (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole) IS TRUE AS superseded,
+                    sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
+                    sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
+                      min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
+                  FROM (SELECT *, late AS is_late FROM (SELECT *, (abs(coalesce(value, 0)) > 1e+19) AS out_of_range FROM (
+                        SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.valid_from, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
+                        FROM event e JOIN (
+                          SELECT a.id, a.unit_key, (a.treatment + 32768 * CASE WHEN g.value IS NULL THEN 0 WHEN g.value = $3::text THEN 1 WHEN g.value = $4::text THEN 2 WHEN g.value = $5::text THEN 3 WHEN g.value = $6::text THEN 4 WHEN g.value = $7::text THEN 5 WHEN g.value = $8::text THEN 6 WHEN g.value = $9::text THEN 7 WHEN g.value = $10::text THEN 8 WHEN g.value = $11::text THEN 9 WHEN g.value = $12::text THEN 10 WHEN g.value = $13::text THEN 11 WHEN g.value = $14::text THEN 12 WHEN g.value = $15::text THEN 13 WHEN g.value = $16::text THEN 14 WHEN g.value = $17::text THEN 15 WHEN g.value = $18::text THEN 16 WHEN g.value = $19::text THEN 17 WHEN g.value = $20::text THEN 18 WHEN g.value = $21::text THEN 19 WHEN g.value = $22::text THEN 20 ELSE 20 END)::integer AS treatment,
+                            greatest(a.exposed_at, a.assigned_at) AS exposed
+                          FROM (SELECT *, unit_key AS id FROM (
+                              SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                              FROM assignment a
+                              LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                              WHERE a.run_id = $1) s) a JOIN (SELECT * FROM unnest($23::uuid[], $24::text[]) loaded (unit_key, value)) g ON g.unit_key = a.unit_key
+                          WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                        WHERE e.type = 'purchase') e) dated) sent
+                  WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+                ) marked) seen
+              WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+            ) timed) ranked
+          WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) purchase) act WHERE fate = 'counts' AND value IS NOT NULL) counted
+    WHERE treatment % 32768 = $27::smallint AND treatment - $28::integer BETWEEN 0 AND 32767) unranked
   GROUP BY currency, value
   WINDOW ascending AS (PARTITION BY currency ORDER BY value)) ranked;
 
@@ -305,7 +332,7 @@ SELECT count(*) AS units, count(value) AS known, count(*) FILTER (WHERE value) A
   LEFT JOIN (
     SELECT unit_key, bool_and(occurred_at > exposed OR outcome AND occurred_at >= exposed - $3::interval) AS value
     FROM (
-      SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.type = ANY ($4::text[]) AS outcome
+      SELECT a.unit_key, a.treatment, a.exposed, coalesce(e.valid_from, e.occurred_at) AS occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.type = ANY ($4::text[]) AS outcome
       FROM event e JOIN (
         SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
           greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -321,9 +348,9 @@ SELECT count(*) AS units, count(value) AS known, count(*) FILTER (WHERE value) A
   ) found USING (unit_key) LEFT JOIN (
     SELECT unit_key, bool_and(occurred_at > exposed OR outcome AND occurred_at >= exposed - $7::interval) AS value
     FROM (
-      SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.type = ANY ($8::text[]) AS outcome
+      SELECT a.unit_key, a.treatment, a.exposed, coalesce(e.valid_from, e.occurred_at) AS occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.type = ANY ($8::text[]) AS outcome
       FROM (SELECT unit_key, since AS occurred_at, since AS received_at, attributes AS properties,
-          NULL::smallint AS sender, '' AS type FROM unit_attribute) e JOIN (
+          NULL::timestamptz AS valid_from, NULL::smallint AS sender, '' AS type FROM unit_attribute) e JOIN (
         SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
           greatest(a.exposed_at, a.assigned_at) AS exposed
         FROM (SELECT *, unit_key AS id FROM (

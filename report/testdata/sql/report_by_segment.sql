@@ -15,7 +15,7 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
               ELSE e.properties ->> $2::text END) COLLATE "C" AS value, occurred_at > exposed AS is_after,
             min(greatest(occurred_at - exposed, exposed - occurred_at)) AS distance
           FROM (
-            SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
+            SELECT a.unit_key, a.treatment, a.exposed, coalesce(e.valid_from, e.occurred_at) AS occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
             FROM event e JOIN (
               SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                 greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -55,7 +55,7 @@ FROM (SELECT *, NOT excluded AND ($6::boolean OR NOT conflicting) AS counts FROM
 GROUP BY 1, 2, 3
 ORDER BY 1, 2, 3;
 
--- $2 = -1m0s, $3 = mobile, $6 = visit, $7 = -336h0m0s
+-- $2 = -1m0s, $3 = visit, $4 = mobile, $7 = -336h0m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -89,22 +89,22 @@ FROM (
               FROM (
                 SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
                 FROM event e JOIN (
-                  SELECT a.id, a.unit_key, (a.treatment + 32768 * CASE WHEN g.value IS NULL THEN 0 WHEN g.value = $3::text THEN 1 ELSE 1 END)::integer AS treatment,
+                  SELECT a.id, a.unit_key, (a.treatment + 32768 * CASE WHEN g.value IS NULL THEN 0 WHEN g.value = $4::text THEN 1 ELSE 1 END)::integer AS treatment,
                     greatest(a.exposed_at, a.assigned_at) AS exposed
                   FROM (SELECT *, unit_key AS id FROM (
                       SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
                       FROM assignment a
                       LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-                      WHERE a.run_id = $1) s) a JOIN (SELECT * FROM unnest($4::uuid[], $5::text[]) loaded (unit_key, value)) g ON g.unit_key = a.unit_key
+                      WHERE a.run_id = $1) s) a JOIN (SELECT * FROM unnest($5::uuid[], $6::text[]) loaded (unit_key, value)) g ON g.unit_key = a.unit_key
                   WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                WHERE true AND e.type = $6::text AND e.occurred_at >= a.exposed + $7::interval AND NOT (e.sender IS NOT DISTINCT FROM 3) AND (e.properties IS NOT NULL AND e.properties @> $8::jsonb)) seen) timed
+                WHERE e.type = $3::text AND e.occurred_at >= a.exposed + $7::interval AND NOT (e.sender IS NOT DISTINCT FROM 3) AND (e.properties IS NOT NULL AND e.properties @> $8::jsonb)) seen) timed
             GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
       WHERE period IS NOT NULL
       GROUP BY unit_key, treatment, period, currency) unit) unit
 ) unit
 GROUP BY period, treatment, currency, is_capped;
 
--- $2 = -336h0m0s, $3 = -1m0s, $4 = mobile, $7 = visit, $8 = -336h0m0s
+-- $2 = -336h0m0s, $3 = -1m0s, $4 = visit, $5 = mobile, $8 = -336h0m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -138,15 +138,15 @@ FROM (
               FROM (
                 SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
                 FROM event e JOIN (
-                  SELECT a.id, a.unit_key, (a.treatment + 32768 * CASE WHEN g.value IS NULL THEN 0 WHEN g.value = $4::text THEN 1 ELSE 1 END)::integer AS treatment,
+                  SELECT a.id, a.unit_key, (a.treatment + 32768 * CASE WHEN g.value IS NULL THEN 0 WHEN g.value = $5::text THEN 1 ELSE 1 END)::integer AS treatment,
                     greatest(a.exposed_at, a.assigned_at) AS exposed
                   FROM (SELECT *, unit_key AS id FROM (
                       SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
                       FROM assignment a
                       LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-                      WHERE a.run_id = $1) s) a JOIN (SELECT * FROM unnest($5::uuid[], $6::text[]) loaded (unit_key, value)) g ON g.unit_key = a.unit_key
+                      WHERE a.run_id = $1) s) a JOIN (SELECT * FROM unnest($6::uuid[], $7::text[]) loaded (unit_key, value)) g ON g.unit_key = a.unit_key
                   WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                WHERE true AND e.type = $7::text AND e.occurred_at >= a.exposed + $8::interval AND NOT (e.sender IS NOT DISTINCT FROM 3) AND (e.properties IS NOT NULL AND e.properties @> $9::jsonb)) seen) timed
+                WHERE e.type = $4::text AND e.occurred_at >= a.exposed + $8::interval AND NOT (e.sender IS NOT DISTINCT FROM 3) AND (e.properties IS NOT NULL AND e.properties @> $9::jsonb)) seen) timed
             GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
       WHERE period IS NOT NULL
       GROUP BY unit_key, treatment, period, currency) unit) unit
@@ -163,7 +163,7 @@ SELECT count(*) AS units, count(value) AS known, count(*) FILTER (WHERE value) A
   LEFT JOIN (
     SELECT unit_key, bool_and(occurred_at > exposed OR outcome AND occurred_at >= exposed - $2::interval) AS value
     FROM (
-      SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.type = ANY ($3::text[]) AS outcome
+      SELECT a.unit_key, a.treatment, a.exposed, coalesce(e.valid_from, e.occurred_at) AS occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.type = ANY ($3::text[]) AS outcome
       FROM event e JOIN (
         SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
           greatest(a.exposed_at, a.assigned_at) AS exposed

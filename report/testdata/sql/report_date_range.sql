@@ -17,7 +17,7 @@ FROM (SELECT *, NOT excluded AND ($5::boolean OR NOT conflicting) AS counts FROM
 GROUP BY 1, 2, 3
 ORDER BY 1, 2, 3;
 
--- $2 = -1m0s, $6 = visit, $7 = -336h0m0s
+-- $2 = -1m0s, $3 = visit, $7 = -336h0m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -49,7 +49,7 @@ FROM (
               SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $2::interval THEN 'before' ELSE 'counts' END AS timing,
                 (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
               FROM (
-                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $3::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
+                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $4::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
                 FROM event e JOIN (
                   SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                     greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -58,15 +58,15 @@ FROM (
                       FROM assignment a
                       LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                       WHERE a.run_id = $1) s) a
-                  WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) >= $4::timestamptz AND greatest(a.exposed_at, a.assigned_at) < $5::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                WHERE true AND e.type = $6::text AND e.occurred_at >= a.exposed + $7::interval AND NOT (e.sender IS NOT DISTINCT FROM 3) AND (e.properties IS NOT NULL AND e.properties @> $8::jsonb)) seen) timed
+                  WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) >= $5::timestamptz AND greatest(a.exposed_at, a.assigned_at) < $6::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                WHERE e.type = $3::text AND e.occurred_at >= a.exposed + $7::interval AND NOT (e.sender IS NOT DISTINCT FROM 3) AND (e.properties IS NOT NULL AND e.properties @> $8::jsonb)) seen) timed
             GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
       WHERE period IS NOT NULL
       GROUP BY unit_key, treatment, period, currency) unit) unit
 ) unit
 GROUP BY period, treatment, currency, is_capped;
 
--- $2 = -336h0m0s, $3 = -1m0s, $7 = visit, $8 = -336h0m0s
+-- $2 = -336h0m0s, $3 = -1m0s, $4 = visit, $8 = -336h0m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -98,7 +98,7 @@ FROM (
               SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $2::interval THEN 'before' WHEN occurred_at >= exposed + $3::interval THEN 'outside' ELSE 'counts' END AS timing,
                 (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
               FROM (
-                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $4::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
+                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $5::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
                 FROM event e JOIN (
                   SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                     greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -107,8 +107,8 @@ FROM (
                       FROM assignment a
                       LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                       WHERE a.run_id = $1) s) a
-                  WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) >= $5::timestamptz AND greatest(a.exposed_at, a.assigned_at) < $6::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                WHERE true AND e.type = $7::text AND e.occurred_at >= a.exposed + $8::interval AND NOT (e.sender IS NOT DISTINCT FROM 3) AND (e.properties IS NOT NULL AND e.properties @> $9::jsonb)) seen) timed
+                  WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) >= $6::timestamptz AND greatest(a.exposed_at, a.assigned_at) < $7::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                WHERE e.type = $4::text AND e.occurred_at >= a.exposed + $8::interval AND NOT (e.sender IS NOT DISTINCT FROM 3) AND (e.properties IS NOT NULL AND e.properties @> $9::jsonb)) seen) timed
             GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
       WHERE period IS NOT NULL
       GROUP BY unit_key, treatment, period, currency) unit) unit

@@ -1,4 +1,4 @@
--- $2 = -1m0s, $4 = visit, $5 = -336h0m0s
+-- $2 = -1m0s, $3 = visit, $5 = -336h0m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -32,7 +32,7 @@ FROM (
               FROM (
                 SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
                 FROM event e JOIN (
-                  SELECT a.id, a.unit_key, (a.treatment + 32 * width_bucket(a.version, $3::bigint[]) + 32768 * 0)::integer AS treatment,
+                  SELECT a.id, a.unit_key, (a.treatment + 32 * width_bucket(a.version, $4::bigint[]) + 32768 * 0)::integer AS treatment,
                     greatest(a.exposed_at, a.assigned_at) AS exposed
                   FROM (SELECT *, unit_key AS id FROM (
                       SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
@@ -40,14 +40,14 @@ FROM (
                       LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                       WHERE a.run_id = $1) s) a
                   WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                WHERE true AND e.type = $4::text AND e.occurred_at >= a.exposed + $5::interval AND NOT (e.sender IS NOT DISTINCT FROM 3) AND (e.properties IS NOT NULL AND e.properties @> $6::jsonb)) seen) timed
+                WHERE e.type = $3::text AND e.occurred_at >= a.exposed + $5::interval AND NOT (e.sender IS NOT DISTINCT FROM 3) AND (e.properties IS NOT NULL AND e.properties @> $6::jsonb)) seen) timed
             GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
       WHERE period IS NOT NULL
       GROUP BY unit_key, treatment, period, currency) unit) unit
 ) unit
 GROUP BY period, treatment, currency, is_capped;
 
--- $2 = -336h0m0s, $3 = -1m0s, $5 = visit, $6 = -336h0m0s
+-- $2 = -336h0m0s, $3 = -1m0s, $4 = visit, $6 = -336h0m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -81,7 +81,7 @@ FROM (
               FROM (
                 SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
                 FROM event e JOIN (
-                  SELECT a.id, a.unit_key, (a.treatment + 32 * width_bucket(a.version, $4::bigint[]) + 32768 * 0)::integer AS treatment,
+                  SELECT a.id, a.unit_key, (a.treatment + 32 * width_bucket(a.version, $5::bigint[]) + 32768 * 0)::integer AS treatment,
                     greatest(a.exposed_at, a.assigned_at) AS exposed
                   FROM (SELECT *, unit_key AS id FROM (
                       SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
@@ -89,7 +89,7 @@ FROM (
                       LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                       WHERE a.run_id = $1) s) a
                   WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                WHERE true AND e.type = $5::text AND e.occurred_at >= a.exposed + $6::interval AND NOT (e.sender IS NOT DISTINCT FROM 3) AND (e.properties IS NOT NULL AND e.properties @> $7::jsonb)) seen) timed
+                WHERE e.type = $4::text AND e.occurred_at >= a.exposed + $6::interval AND NOT (e.sender IS NOT DISTINCT FROM 3) AND (e.properties IS NOT NULL AND e.properties @> $7::jsonb)) seen) timed
             GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
       WHERE period IS NOT NULL
       GROUP BY unit_key, treatment, period, currency) unit) unit

@@ -1,4 +1,4 @@
--- $6 = purchase, $7 = 5m0s, $8 = -1m0s
+-- $6 = 5m0s, $7 = -1m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -22,52 +22,61 @@ FROM (
         sum(CASE WHEN fate = 'counts' AND unsigned THEN events END) AS unsigned
       FROM (
         SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled,
-          0 AS period, unsigned, 1 AS events, (0::numeric IS NOT NULL)::integer AS valued,
-          0::numeric AS value, abs(0::numeric) AS magnitude, scale
+          0 AS period, unsigned, 1 AS events, (CASE WHEN is_void THEN 0 ELSE 0::numeric END IS NOT NULL)::integer AS valued,
+          CASE WHEN is_void THEN 0 ELSE 0::numeric END AS value, abs(CASE WHEN is_void THEN 0 ELSE 0::numeric END) AS magnitude, scale
         FROM (
-          SELECT *, CASE WHEN late THEN 'after' WHEN out_of_range THEN 'out of range'
-            WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $8::interval THEN 'before'
+          SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
+            WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $7::interval THEN 'before'
             WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
-            stands AND purchases > 1 AND items_total + refunds <= 0 AS cancelled
+            stands AND is_void AS cancelled
           FROM (
             SELECT * FROM (
-              SELECT *, first_value(matches AND (came_first OR NOT overruled)) OVER (
-                  PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
-                ORDER BY (tells AND (came_first OR NOT overruled)) IS NOT TRUE, abs((extract(epoch FROM occurred_at - placed_at) * 1000000)::bigint), sequence_at, id) AS chosen
+              SELECT *, first_value(matches) OVER (
+                  PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
+                ORDER BY ((sent_first OR NOT distrusted) AND NOT (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1))) IS NOT TRUE, tells IS NOT TRUE, superseded, abs((extract(epoch FROM occurred_at - placed_at) * 1000000)::bigint), sequence_at, id) AS chosen
               FROM (
-                SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END) IS NOT TRUE AS comes_off
+                SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
+                  bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
                 FROM (
-                  SELECT *, CASE WHEN first_at <= earliest + $7::interval THEN first_at
+                  SELECT *, CASE WHEN first_at <= earliest + $6::interval THEN first_at
                     ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
                     items_total >= 0 AND 1 = row_number() OVER (
-                      PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
+                      PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
                     ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
-                      occurred_at >= latest - $7::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
+                      occurred_at >= latest - $6::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
                   FROM (
                     SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
-                      coalesce(sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole, 0) AS refunds,
+                      sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunds,
+                      sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunded_discounts,
                       min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
                       min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
                       max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
                       max(sequence_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_sent
                     FROM (
-                      SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS overruled,
-                        sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
-                      FROM (SELECT *, false AS out_of_range FROM (
-                          SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value::text::numeric AS digits, 0 AS scale, e.properties ?| $2::text[] AS tells, (e.properties IS NOT NULL AND e.properties @> $3::jsonb AND (e.properties @> $4::jsonb OR e.properties @> $5::jsonb)) AS matches
-                          FROM event e JOIN (
-                            SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
-                              greatest(a.exposed_at, a.assigned_at) AS exposed
-                            FROM (SELECT *, unit_key AS id FROM (
-                                SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-                                FROM assignment a
-                                LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-                                WHERE a.run_id = $1) s) a
-                            WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                          WHERE true AND e.type = $6::text) e) sent
-                      WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)) seen
-                    WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
-                  ) timed) ranked) told
+                      SELECT *, distrusted OR superseded AS overruled
+                      FROM (
+                        SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
+                          (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole) IS TRUE AS superseded,
+                          sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
+                          sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
+                            min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
+                        FROM (SELECT *, late AS is_late FROM (SELECT *, false AS out_of_range FROM (
+                              SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.valid_from, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale, e.properties ?| $2::text[] AS tells, (e.properties IS NOT NULL AND e.properties @> $3::jsonb AND (e.properties @> $4::jsonb OR e.properties @> $5::jsonb)) AS matches
+                              FROM event e JOIN (
+                                SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                                  greatest(a.exposed_at, a.assigned_at) AS exposed
+                                FROM (SELECT *, unit_key AS id FROM (
+                                    SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                                    FROM assignment a
+                                    LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                                    WHERE a.run_id = $1) s) a
+                                WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                              WHERE e.type = 'purchase') e) dated) sent
+                        WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+                      ) marked) seen
+                    WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+                  ) timed) ranked
+                WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) told
             ) told
             WHERE chosen) purchase) a WHERE true) act
       WHERE period IS NOT NULL
@@ -75,7 +84,7 @@ FROM (
 ) unit
 GROUP BY period, treatment, currency, is_capped;
 
--- $6 = purchase, $7 = -1m0s
+-- $6 = -1m0s
 SELECT count(*) AS events, count(*) FILTER (WHERE e.properties ?| $2::text[]) AS described,
   count(*) FILTER (WHERE (e.properties IS NOT NULL AND e.properties @> $3::jsonb AND (e.properties @> $4::jsonb OR e.properties @> $5::jsonb))) AS matching FROM (
   SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
@@ -88,9 +97,9 @@ SELECT count(*) AS events, count(*) FILTER (WHERE e.properties ?| $2::text[]) AS
         LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
         WHERE a.run_id = $1) s) a
     WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-  WHERE true AND e.type = $6::text) e WHERE NOT late AND occurred_at >= exposed + $7::interval;
+  WHERE e.type = 'purchase') e WHERE NOT late AND occurred_at >= exposed + $6::interval;
 
--- $2 = colour, $3 = purchase, $4 = -1m0s, $5 = colour
+-- $2 = colour, $3 = -1m0s, $4 = colour
 SELECT text FROM (SELECT (CASE jsonb_typeof(e.properties -> $2::text) WHEN 'number' THEN trim_scale((e.properties -> $2::text)::numeric)::text
       ELSE e.properties ->> $2::text END) COLLATE "C" AS text FROM (
     SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
@@ -103,9 +112,9 @@ SELECT text FROM (SELECT (CASE jsonb_typeof(e.properties -> $2::text) WHEN 'numb
           LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
           WHERE a.run_id = $1) s) a
       WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-    WHERE true AND e.type = $3::text) e WHERE NOT late AND occurred_at >= exposed + $4::interval AND e.properties ->> $5::text IS NOT NULL) listed GROUP BY text ORDER BY count(*) DESC, text COLLATE "C" LIMIT 1000;
+    WHERE e.type = 'purchase') e WHERE NOT late AND occurred_at >= exposed + $3::interval AND e.properties ->> $4::text IS NOT NULL) listed GROUP BY text ORDER BY count(*) DESC, text COLLATE "C" LIMIT 1000;
 
--- $2 = purchase, $3 = -1m0s
+-- $2 = -1m0s
 SELECT text FROM (SELECT jsonb_object_keys(CASE jsonb_typeof(e.properties) WHEN 'object' THEN e.properties END) AS text FROM (
     SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
     FROM event e JOIN (
@@ -117,9 +126,9 @@ SELECT text FROM (SELECT jsonb_object_keys(CASE jsonb_typeof(e.properties) WHEN 
           LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
           WHERE a.run_id = $1) s) a
       WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-    WHERE true AND e.type = $2::text) e WHERE NOT late AND occurred_at >= exposed + $3::interval) listed GROUP BY text ORDER BY count(*) DESC, text COLLATE "C" LIMIT 1000;
+    WHERE e.type = 'purchase') e WHERE NOT late AND occurred_at >= exposed + $2::interval) listed GROUP BY text ORDER BY count(*) DESC, text COLLATE "C" LIMIT 1000;
 
--- $5 = purchase, $6 = -1m0s
+-- $5 = -1m0s
 SELECT count(*) AS events, count(*) FILTER (WHERE e.properties ?| $2::text[]) AS described,
   count(*) FILTER (WHERE (e.properties IS NOT NULL AND (e.properties @> $3::jsonb OR e.properties @> $4::jsonb))) AS matching FROM (
   SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
@@ -132,9 +141,9 @@ SELECT count(*) AS events, count(*) FILTER (WHERE e.properties ?| $2::text[]) AS
         LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
         WHERE a.run_id = $1) s) a
     WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-  WHERE true AND e.type = $5::text) e WHERE NOT late AND occurred_at >= exposed + $6::interval;
+  WHERE e.type = 'purchase') e WHERE NOT late AND occurred_at >= exposed + $5::interval;
 
--- $6 = purchase, $7 = 5m0s, $8 = -336h0m0s, $9 = -1m0s
+-- $6 = 5m0s, $7 = -336h0m0s, $8 = -1m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -158,52 +167,61 @@ FROM (
         sum(CASE WHEN fate = 'counts' AND unsigned THEN events END) AS unsigned
       FROM (
         SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled,
-          0 AS period, unsigned, 1 AS events, (0::numeric IS NOT NULL)::integer AS valued,
-          0::numeric AS value, abs(0::numeric) AS magnitude, scale
+          0 AS period, unsigned, 1 AS events, (CASE WHEN is_void THEN 0 ELSE 0::numeric END IS NOT NULL)::integer AS valued,
+          CASE WHEN is_void THEN 0 ELSE 0::numeric END AS value, abs(CASE WHEN is_void THEN 0 ELSE 0::numeric END) AS magnitude, scale
         FROM (
-          SELECT *, CASE WHEN late THEN 'after' WHEN out_of_range THEN 'out of range'
-            WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $8::interval THEN 'before' WHEN placed_at >= exposed + $9::interval THEN 'outside'
+          SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
+            WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $7::interval THEN 'before' WHEN placed_at >= exposed + $8::interval THEN 'outside'
             WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
-            stands AND purchases > 1 AND items_total + refunds <= 0 AS cancelled
+            stands AND is_void AS cancelled
           FROM (
             SELECT * FROM (
-              SELECT *, first_value(matches AND (came_first OR NOT overruled)) OVER (
-                  PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
-                ORDER BY (tells AND (came_first OR NOT overruled)) IS NOT TRUE, abs((extract(epoch FROM occurred_at - placed_at) * 1000000)::bigint), sequence_at, id) AS chosen
+              SELECT *, first_value(matches) OVER (
+                  PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
+                ORDER BY ((sent_first OR NOT distrusted) AND NOT (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1))) IS NOT TRUE, tells IS NOT TRUE, superseded, abs((extract(epoch FROM occurred_at - placed_at) * 1000000)::bigint), sequence_at, id) AS chosen
               FROM (
-                SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END) IS NOT TRUE AS comes_off
+                SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
+                  bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
                 FROM (
-                  SELECT *, CASE WHEN first_at <= earliest + $7::interval THEN first_at
+                  SELECT *, CASE WHEN first_at <= earliest + $6::interval THEN first_at
                     ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
                     items_total >= 0 AND 1 = row_number() OVER (
-                      PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
+                      PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
                     ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
-                      occurred_at >= latest - $7::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
+                      occurred_at >= latest - $6::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
                   FROM (
                     SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
-                      coalesce(sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole, 0) AS refunds,
+                      sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunds,
+                      sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunded_discounts,
                       min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
                       min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
                       max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
                       max(sequence_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_sent
                     FROM (
-                      SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS overruled,
-                        sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
-                      FROM (SELECT *, false AS out_of_range FROM (
-                          SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value::text::numeric AS digits, 0 AS scale, e.properties ?| $2::text[] AS tells, (e.properties IS NOT NULL AND e.properties @> $3::jsonb AND (e.properties @> $4::jsonb OR e.properties @> $5::jsonb)) AS matches
-                          FROM event e JOIN (
-                            SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
-                              greatest(a.exposed_at, a.assigned_at) AS exposed
-                            FROM (SELECT *, unit_key AS id FROM (
-                                SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-                                FROM assignment a
-                                LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-                                WHERE a.run_id = $1) s) a
-                            WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                          WHERE true AND e.type = $6::text) e) sent
-                      WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)) seen
-                    WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
-                  ) timed) ranked) told
+                      SELECT *, distrusted OR superseded AS overruled
+                      FROM (
+                        SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
+                          (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole) IS TRUE AS superseded,
+                          sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
+                          sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
+                            min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
+                        FROM (SELECT *, late AS is_late FROM (SELECT *, false AS out_of_range FROM (
+                              SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.valid_from, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale, e.properties ?| $2::text[] AS tells, (e.properties IS NOT NULL AND e.properties @> $3::jsonb AND (e.properties @> $4::jsonb OR e.properties @> $5::jsonb)) AS matches
+                              FROM event e JOIN (
+                                SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                                  greatest(a.exposed_at, a.assigned_at) AS exposed
+                                FROM (SELECT *, unit_key AS id FROM (
+                                    SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                                    FROM assignment a
+                                    LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                                    WHERE a.run_id = $1) s) a
+                                WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                              WHERE e.type = 'purchase') e) dated) sent
+                        WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+                      ) marked) seen
+                    WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+                  ) timed) ranked
+                WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) told
             ) told
             WHERE chosen) purchase) a WHERE true) act
       WHERE period IS NOT NULL

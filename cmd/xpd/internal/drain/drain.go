@@ -19,7 +19,7 @@ import (
 // Store stores data durably, and ignores data that it already has.
 type Store interface {
 	Record(ctx context.Context, events []experiment.Event) ([]experiment.EventResult, error)
-	RecordOrders(ctx context.Context, versions []experiment.OrderVersion) error
+	RecordOrderVersions(ctx context.Context, versions []experiment.OrderVersion) (reusedIDs []string, err error)
 	Expose(ctx context.Context, u experiment.Unit, requests []experiment.ExposureRequest) ([]experiment.ExposureResult, error)
 }
 

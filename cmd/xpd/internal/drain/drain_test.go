@@ -128,13 +128,14 @@ func TestHealth_listFindings(t *testing.T) {
 		health health
 		want   string
 	}{
-		"busy":            {health{backlog, now.Add(-time.Second), ""}, ""},
-		"one failure":     {health{backlog, now.Add(-time.Second), "error"}, ""},
-		"failing":         {health{backlog, now.Add(-20 * time.Second), "error"}, "XPD-D110 warning"},
-		"behind":          {health{backlog, now.Add(-2 * time.Minute), ""}, "XPD-D110 warning"},
-		"far behind":      {health{backlog, now.Add(-2 * time.Hour), ""}, "XPD-D110 critical"},
-		"rejected":        {health{rejectedAgo(time.Hour), now, ""}, "XPD-D111 warning"},
-		"rejected before": {health{rejectedAgo(48 * time.Hour), now, ""}, ""},
+		"reused ID":       {health{caughtUpAt: now, reusedAt: now.Add(-time.Hour)}, "XPD-D117 warning"},
+		"busy":            {health{status: backlog, caughtUpAt: now.Add(-time.Second), lastError: ""}, ""},
+		"one failure":     {health{status: backlog, caughtUpAt: now.Add(-time.Second), lastError: "error"}, ""},
+		"failing":         {health{status: backlog, caughtUpAt: now.Add(-20 * time.Second), lastError: "error"}, "XPD-D110 warning"},
+		"behind":          {health{status: backlog, caughtUpAt: now.Add(-2 * time.Minute), lastError: ""}, "XPD-D110 warning"},
+		"far behind":      {health{status: backlog, caughtUpAt: now.Add(-2 * time.Hour), lastError: ""}, "XPD-D110 critical"},
+		"rejected":        {health{status: rejectedAgo(time.Hour), caughtUpAt: now, lastError: ""}, "XPD-D111 warning"},
+		"rejected before": {health{status: rejectedAgo(48 * time.Hour), caughtUpAt: now, lastError: ""}, ""},
 	} {
 		got := ""
 		for _, f := range c.health.listFindings("shop", now) {

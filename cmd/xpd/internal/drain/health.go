@@ -17,6 +17,7 @@ import (
 const (
 	codeNotDrained finding.Code = "XPD-D110" // The queue of a database is not drained, or not fast enough.
 	codeRejected   finding.Code = "XPD-D111" // Rows were rejected recently.
+	codeReusedID   finding.Code = "XPD-D117" // A new order has the ID of a stored order.
 )
 
 const (
@@ -31,6 +32,9 @@ type health struct {
 	status     wire.TrackedDatabase // the latest measurement
 	caughtUpAt time.Time            // when the worker started or last reached the end of the queue
 	lastError  string               // the latest error, unless a batch has succeeded since
+
+	reusedOrderID string    // the latest order ID that two orders seem to have
+	reusedAt      time.Time // when the worker stored that order
 }
 
 type metrics struct {
@@ -105,6 +109,14 @@ func (h health) listFindings(database string, now time.Time) []finding.Finding {
 			Problem: fmt.Sprintf("the database %s has %s from xpd.track or xpd.expose, most recently for the reason %q",
 				database, words.CountNoun(h.status.Rejected, "rejected row"), reasons[0].Reason),
 			Do: "read the table xpd.rejected in that database and correct the calls; then queue the rows again or delete them",
+		})
+	}
+	if now.Sub(h.reusedAt) < reportRejectionFor {
+		findings = append(findings, finding.Finding{
+			Code: codeReusedID, Severity: finding.SeverityWarning,
+			Problem: fmt.Sprintf("a new order in the database %s has the ID %.60q, which another order has too, so the orders can replace each other in reports",
+				database, h.reusedOrderID),
+			Do: "if several tables call xpd.track_order, give each table's order IDs a prefix, such as 'subscription-' || id",
 		})
 	}
 	return findings

@@ -199,7 +199,7 @@ func randomChange(random *rand.Rand, users int, canDelete bool) string {
 		return "DELETE FROM orders" + someRow
 	}
 	columns := []any{"user_id", "total", "status", "created_at"} // An ORM sets every column.
-	for i, value := range []any{buyer, total, []string{"'paid'", "'delivered'", "'cancelled'"}[random.IntN(3)]} {
+	for i, value := range []any{buyer, total, []string{"'paid'", "'delivered'", "'cancelled'"}[random.IntN(3)], "created_at - interval '7 min'"} {
 		if random.IntN(3) == 0 {
 			columns[i] = value
 		}

@@ -1,9 +1,7 @@
 package drain
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strconv"
@@ -56,39 +54,16 @@ func (w *worker) storeRows(ctx context.Context, batch []row) error {
 			r.reject(errors.New("kind: must be event, order or exposure"))
 		}
 	}
-	_, err := w.drainer.Store.Record(ctx, events)
-	if err := errors.Join(err, w.drainer.Store.RecordOrders(ctx, orders), g.Wait()); err != nil {
+	_, eventsErr := w.drainer.Store.Record(ctx, events)
+	reusedIDs, ordersErr := w.drainer.Store.RecordOrderVersions(ctx, orders)
+	if err := errors.Join(eventsErr, ordersErr, g.Wait()); err != nil {
 		return err
+	}
+	if len(reusedIDs) > 0 {
+		w.health.reusedOrderID, w.health.reusedAt = reusedIDs[0], now
 	}
 	w.drainer.metrics.ignored.WithLabelValues(w.queue.database).Add(float64(ignored))
 	return nil
-}
-
-// parseOrder validates a row from xpd.track_order, which is an event with the optional field previous_unit_id.
-func parseOrder(ctx context.Context, data []byte, now time.Time) (v experiment.OrderVersion, warnings []string, err error) {
-	const previousField = "previous_unit_id"
-	var previousID string
-	var fields map[string]json.RawMessage
-	if bytes.Contains(data, []byte(previousField)) && json.Unmarshal(data, &fields) == nil && json.Unmarshal(fields[previousField], &previousID) == nil {
-		delete(fields, previousField)
-		if data, err = json.Marshal(fields); err != nil {
-			return v, nil, err
-		}
-	}
-	switch v.Event, warnings, err = httpapi.ParseEvent(ctx, data, now); {
-	case err != nil:
-		return v, nil, err
-	case v.Order == "":
-		return v, nil, errors.New("order_id: is required, but is empty or a placeholder")
-	case *v.ItemsTotal < 0:
-		return v, nil, errors.New("items_total: must not be negative in an order: record a refund with xpd.track")
-	case v.CreatedAt.IsZero():
-		return v, nil, errors.New("created_at: is required")
-	}
-	if previous, err := experiment.ParseUnit(v.Unit.Type, previousID); err == nil { // An invalid ID has no orders.
-		v.PreviousUnit = previous
-	}
-	return v, warnings, nil
 }
 
 // storeExposures also rejects a row whose exposure can never count, because the caller gets no other response.

@@ -16,6 +16,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 	"github.com/xpd-platform/xpd/internal/dblock"
 	"github.com/xpd-platform/xpd/internal/erasure"
+	"github.com/xpd-platform/xpd/internal/ordertable"
 )
 
 const (
@@ -50,15 +51,32 @@ func Identity(ctx context.Context, tx pgx.Tx, ids [][16]byte, now func() time.Ti
 // queueIdentity queues the statements that anonymize a user's data from before a time, and adds the numbers of changed rows to
 // counts. Rows of one merged identity or one order stay linked to each other, because reports aggregate by identity and by order.
 func queueIdentity(b *pgx.Batch, ids [][16]byte, before pgtype.Timestamptz, counts *experiment.Forgotten) {
-	salt := rand.Text()
+	b.Queue(hashOrderIDsSQL(), ids, before, rand.Text())
 	for _, id := range ids {
-		queueAnonymization(b, id, before, salt, counts)
+		queueAnonymization(b, id, before, counts)
 		queueDeletion(b, id, before)
 	}
 }
 
-// queueAnonymization replaces the key of one ID with a random key. salt is for the hashes of order IDs.
-func queueAnonymization(b *pgx.Batch, old [16]byte, before pgtype.Timestamptz, salt string, counts *experiment.Forgotten) {
+// isEarlierEventSQL is true for an event from before the time $2.
+const isEarlierEventSQL = `least(occurred_at, created_at, received_at) < $2`
+
+// hashOrderIDsSQL hashes the order IDs of the units $1 with the salt $3, because the application can trace an order ID to a user. An order
+// with versions gets a hash without the salt, so that its later changes and refunds can find the order.
+func hashOrderIDsSQL() string {
+	return `
+WITH versioned AS MATERIALIZED (
+	SELECT DISTINCT ON (e.order_id) e.order_id, ` + ordertable.AnonymousIDSQL(`u.type`, `e.order_id`) + ` AS hash
+	FROM event e JOIN unit u ON u.key = e.unit_key
+	WHERE e.unit_key = ANY ($1::uuid[]) AND e.type = 'purchase' AND e.items_total >= 0 AND ` + ordertable.IndexedSQL + `
+		AND num_nonnulls(e.valid_from, e.created_at) > 0
+)
+UPDATE event e SET order_id = coalesce((SELECT hash FROM versioned WHERE order_id = e.order_id), md5(order_id || $3))
+WHERE unit_key = ANY ($1::uuid[]) AND order_id IS NOT NULL AND ` + isEarlierEventSQL
+}
+
+// queueAnonymization replaces the key of one ID with a random key.
+func queueAnonymization(b *pgx.Batch, old [16]byte, before pgtype.Timestamptz, counts *experiment.Forgotten) {
 	var anonymous [16]byte
 	_, _ = rand.Read(anonymous[:]) // documented never to fail
 	addTo := func(count *int64) func(pgconn.CommandTag) error {
@@ -71,9 +89,7 @@ func queueAnonymization(b *pgx.Batch, old [16]byte, before pgtype.Timestamptz, s
 		Exec(addTo(&counts.Assignments))
 	const followAssignment = ` SET unit_key = $2 WHERE unit_key = $1 AND run_id NOT IN (SELECT run_id FROM assignment WHERE unit_key = $1)`
 	b.Queue(`UPDATE exposure`+followAssignment, old, anonymous).Exec(addTo(&counts.Exposures))
-	// The order ID is hashed, because the application can trace it to a user.
-	b.Queue(`UPDATE event SET unit_key = $2, order_id = md5(order_id || $4) WHERE unit_key = $1 AND least(occurred_at, created_at, received_at) < $3`,
-		old, anonymous, before, salt).Exec(addTo(&counts.Events))
+	b.Queue(`UPDATE event SET unit_key = $3 WHERE unit_key = $1 AND `+isEarlierEventSQL, old, before, anonymous).Exec(addTo(&counts.Events))
 	b.Queue(`UPDATE assignment_conflict`+followAssignment, old, anonymous)
 	b.Queue(`UPDATE exclusion SET unit_key = $2, reason = '' WHERE unit_key = $1 AND at < $3`, old, anonymous, before)
 	// Merges have no time, so they always count as earlier data.

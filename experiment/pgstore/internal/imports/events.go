@@ -49,7 +49,7 @@ func (imp *Importer) LoadEvents(ctx context.Context, part experiment.ImportPart,
 		return experiment.ImportResult{}, fmt.Errorf("load events: %w", err)
 	}
 	result, err := imp.storeOnce(ctx, part, units, func(ctx context.Context, tx pgx.Tx) (experiment.ImportResult, error) {
-		return eventBatch{EventFile{IDs: part.IDs}, part, &imp.newEvents, events, rows}.store(allowYields(ctx), tx, imp.now())
+		return eventBatch{EventFile{IDs: part.IDs}, part, &imp.newEvents, events, rows, true}.store(allowYields(ctx), tx, imp.now())
 	})
 	if err != nil {
 		return experiment.ImportResult{}, fmt.Errorf("load events: %w", err)

@@ -3,7 +3,6 @@ package imports
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/jackc/pgx/v5"
 
@@ -43,16 +42,8 @@ func (f Feeds) Events(ctx context.Context, events []experiment.Event, around Aro
 // StoreFileEvents corrects that order.
 func (f Feeds) StoreFileEvents(ctx context.Context, file EventFile, events []experiment.Event, around Around) error {
 	f.imp.names.MarkEvents(events)
-	if file.IsQuery && file.IDs == experiment.IDsFromContent && slices.ContainsFunc(events, func(e experiment.Event) bool { return tables.IsOrderTotal(&e) }) {
-		return f.transact(ctx, around, func(ctx context.Context, tx pgx.Tx) (experiment.ImportResult, error) {
-			return storeQueryRows(ctx, tx, file, events, f.imp.now())
-		})
-	}
-	rows, units := sortEvents(events)
+	rows, _ := sortEvents(events)
 	return f.transact(ctx, around, func(ctx context.Context, tx pgx.Tx) (experiment.ImportResult, error) {
-		if _, err := tx.Exec(ctx, tables.InsertUnitsSQL, units.Keys, units.Types, units.IDs); err != nil {
-			return experiment.ImportResult{}, fmt.Errorf("insert units: %w", err)
-		}
 		return eventBatch{file: file, guess: new(allNewGuess), events: events, rows: rows}.store(ctx, tx, f.imp.now())
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
@@ -33,10 +34,23 @@ type eventBatch struct {
 	guess  *allNewGuess       // predicts whether all events are new
 	events []experiment.Event // in the order of the file
 	rows   []eventRow         // as sortEvents returns them
+
+	hasUnits bool // the units of the events are stored already
 }
 
-// store stores the new events and applies the file's corrections of orders. The caller holds the
-// lock on imports.
+// isVersion reports whether a row of the file describes the current state of its order.
+func (f EventFile) isVersion(e *experiment.Event) bool {
+	return tables.IsOrderTotal(e) && (!e.ChangedAt.IsZero() || f.IsQuery && f.IDs == experiment.IDsFromContent)
+}
+
+// withEvents returns the batch with other events.
+func (b eventBatch) withEvents(events []experiment.Event) eventBatch {
+	b.events = events
+	b.rows, _ = sortEvents(events)
+	return b
+}
+
+// store stores the versions of orders and the new events. The caller holds the lock on imports.
 func (b eventBatch) store(ctx context.Context, tx pgx.Tx, now time.Time) (result experiment.ImportResult, err error) {
 	total, now := len(b.events), now.Truncate(time.Microsecond)
 	var archiveWarning string
@@ -44,15 +58,52 @@ func (b eventBatch) store(ctx context.Context, tx pgx.Tx, now time.Time) (result
 		if b, archiveWarning, err = b.checkArchivedMonths(ctx, tx); err != nil {
 			return result, err
 		}
-		var copies []eventRow
-		if copies, result, err = correctOrders(ctx, tx, b.events, b.file, now); err != nil {
-			return result, fmt.Errorf("correct orders: %w", err)
+	}
+	if versions, others := b.file.splitVersions(b.events); len(versions) > 0 {
+		if result, err = storeFileVersions(ctx, tx, b.file, versions, others, now); err != nil {
+			return result, err
 		}
-		if len(copies) > 0 {
-			b.rows = slices.SortedFunc(slices.Values(slices.Concat(b.rows, copies)), compareEventRows)
+		b = b.withEvents(others)
+	} else if !b.hasUnits {
+		_, units := sortEvents(b.events)
+		if _, err := tx.Exec(ctx, tables.InsertUnitsSQL, units.Keys, units.Types, units.IDs); err != nil {
+			return result, fmt.Errorf("insert units: %w", err)
 		}
 	}
+	if len(b.events) > 0 {
+		rest, err := b.storePlainEvents(ctx, tx, now)
+		if err != nil {
+			return result, err
+		}
+		result.Inserted, result.Corrected, result.Moved = result.Inserted+rest.Inserted, result.Corrected+rest.Corrected, result.Moved+rest.Moved
+		result.Remarks = append(result.Remarks, rest.Remarks...)
+	}
+	result.Inserted = min(result.Inserted, total)
+	result.Present = total - result.Inserted
+	if archiveWarning != "" && (b.file.Reload || result.Inserted > 0) {
+		result.Remarks = append(result.Remarks, archiveWarning)
+	}
+	return result, nil
+}
+
+// storePlainEvents stores the new events, and applies the file's corrections of orders.
+func (b eventBatch) storePlainEvents(ctx context.Context, tx pgx.Tx, now time.Time) (result experiment.ImportResult, err error) {
+	var corrections orderCorrections
+	if b.file.IDs != experiment.IDsFromSender {
+		if corrections, result, err = correctOrders(ctx, tx, b.events, b.file, now); err != nil {
+			return result, fmt.Errorf("correct orders: %w", err)
+		}
+		if len(corrections.copies) > 0 {
+			b.rows = slices.SortedFunc(slices.Values(slices.Concat(b.rows, corrections.copies)), compareEventRows)
+		}
+	}
+	if b.rows, err = anonymizeRefunds(ctx, tx, b.rows); err != nil {
+		return result, err
+	}
 	inserted, err := loadEvents(ctx, tx, b.guess, b.part, b.rows, now)
+	if err == nil {
+		err = dateMovedOrders(ctx, tx, corrections.moved, now)
+	}
 	if err != nil {
 		return result, err
 	}
@@ -64,12 +115,14 @@ func (b eventBatch) store(ctx context.Context, tx pgx.Tx, now time.Time) (result
 		}
 		result.Remarks = append(warnings, result.Remarks...)
 	}
-	result.Inserted = min(int(inserted), total)
-	result.Present = total - result.Inserted
-	if archiveWarning != "" && (b.file.Reload || inserted > 0) {
-		result.Remarks = append(result.Remarks, archiveWarning)
-	}
+	result.Inserted = int(inserted)
 	return result, nil
+}
+
+const archivedMonthsSQL = `SELECT ARRAY(SELECT month FROM incomplete_month WHERE is_restorable)`
+
+func isInMonths(at time.Time, months []string) bool {
+	return len(months) > 0 && slices.Contains(months, at.UTC().Format("2006-01"))
 }
 
 // checkArchivedMonths returns a warning if the batch has events of months that xpd archive has
@@ -77,12 +130,10 @@ func (b eventBatch) store(ctx context.Context, tx pgx.Tx, now time.Time) (result
 // an event that arrives late cannot be distinguished from an archived event.
 func (b eventBatch) checkArchivedMonths(ctx context.Context, tx pgx.Tx) (eventBatch, string, error) {
 	var months []string
-	if err := tx.QueryRow(ctx, `SELECT ARRAY(SELECT month FROM incomplete_month WHERE is_restorable)`).Scan(&months); err != nil {
+	if err := tx.QueryRow(ctx, archivedMonthsSQL).Scan(&months); err != nil {
 		return b, "", fmt.Errorf("list the archived months: %w", err)
 	}
-	isArchived := func(e experiment.Event) bool {
-		return len(months) > 0 && slices.Contains(months, e.OccurredAt.UTC().Format("2006-01"))
-	}
+	isArchived := func(e experiment.Event) bool { return isInMonths(e.OccurredAt, months) }
 	if !slices.ContainsFunc(b.events, isArchived) {
 		return b, "", nil
 	}
@@ -93,7 +144,5 @@ func (b eventBatch) checkArchivedMonths(ctx context.Context, tx pgx.Tx) (eventBa
 	unarchived := slices.DeleteFunc(slices.Clone(b.events), isArchived)
 	warning := "the reload skipped " + words.CountNoun(len(b.events)-len(unarchived), "event") +
 		" in months that xpd archive has removed; use xpd import archived to restore those months"
-	b.events = unarchived
-	b.rows, _ = sortEvents(unarchived)
-	return b, warning, nil
+	return b.withEvents(unarchived), warning, nil
 }

@@ -20,11 +20,13 @@ import (
 //   - A row that returns to an earlier total has the ID of a stored event. xpd stores a copy of the row
 //     under a new ID.
 //   - A row with a corrected buyer starts a second order, because order IDs are scoped by unit. xpd
-//     voids the totals of the earlier buyer, by setting their event type to movedType. Reports ignore voided events.
+//     voids the totals of the earlier buyer, by setting their event type to movedType. Copies stay for reports with an earlier cutoff.
 
 const (
 	ambiguousBuyerWarning = "another unit has the same order ID, and reports include both orders; if the buyer was corrected, void the earlier purchase"
 	refundedTotalWarning  = "the total changed, and the order's earlier refunds are still subtracted; if the new total already includes a refund, void that refund"
+	stoppedRunWarning     = "the correction applies from now, so stopped experiments keep the earlier total and buyer; " +
+		"if the earlier load was wrong, load the file again with the order's time as --changed-at-column, or as a feed's changed_at"
 )
 
 // orderTotal is a purchase that states the total of an order.
@@ -183,21 +185,32 @@ func (o *fileOrder) correctTotal(file EventFile, now time.Time) (c orderCorrecti
 	return c
 }
 
-// correctOrders moves orders to their corrected buyers. It returns the copies of rows to store with the batch, and a
-// result with the numbers of corrected orders and any warnings.
+// orderCorrections is the work that remains after correctOrders.
+type orderCorrections struct {
+	copies []eventRow   // to store with the batch
+	moved  []*fileOrder // for dateMovedOrders
+}
+
+// repeatsStoredTime reports whether the last row has the timestamp of a stored total, so that the row does not say when the order changed.
+func (o *fileOrder) repeatsStoredTime() bool {
+	at := o.lastRow().OccurredAt.Truncate(time.Microsecond)
+	return slices.ContainsFunc(o.stored, func(t orderTotal) bool { return t.OccurredAt.Equal(at) })
+}
+
+// correctOrders moves orders to their corrected buyers. The result has the numbers of corrected orders and any warnings.
 func correctOrders(
 	ctx context.Context, tx pgx.Tx, events []experiment.Event, file EventFile, now time.Time,
-) (copies []eventRow, result experiment.ImportResult, err error) {
+) (rest orderCorrections, result experiment.ImportResult, err error) {
 	orders, duplicateIDs := groupOrders(events)
 	if len(orders) == 0 {
 		result.Remarks, err = describeRefunds(ctx, tx, events, nil)
-		return nil, result, err
+		return rest, result, err
 	}
 	// If the batch itself has an order ID under two units, the ID does not identify an order in this source.
 	if err := readStoredOrders(ctx, tx, orders, len(duplicateIDs) == 0, file.Reload); err != nil {
-		return nil, result, err
+		return rest, result, err
 	}
-	var moved, changed []*fileOrder
+	var moved, changed, undated []*fileOrder
 	var ambiguous, unrestorable, cancelled []string
 	for _, o := range orders {
 		switch {
@@ -211,10 +224,13 @@ func correctOrders(
 		}
 		c := o.correctTotal(file, now)
 		if c.restated != nil {
-			copies = append(copies, *c.restated)
+			rest.copies = append(rest.copies, *c.restated)
 		}
 		if c.changed {
 			changed = append(changed, o)
+		}
+		if o.moves || c.changed && o.repeatsStoredTime() {
+			undated = append(undated, o)
 		}
 		if c.cancelled {
 			cancelled = append(cancelled, o.Order)
@@ -222,11 +238,16 @@ func correctOrders(
 	}
 	refundWarnings, err := describeRefunds(ctx, tx, events, changed)
 	if err != nil {
-		return nil, result, err
+		return rest, result, err
 	}
-	leftBehind, err := moveOrders(ctx, tx, moved)
+	stopped, err := findOrdersOfStoppedRuns(ctx, tx, undated)
+	if err != nil {
+		return rest, result, err
+	}
+	leftBehind, err := moveOrders(ctx, tx, moved, now)
+	rest.moved = moved
 	result.Corrected, result.Moved, result.Remarks = len(changed), len(moved), slices.Concat(
-		refundWarnings,
+		refundWarnings, describeOrders(stopped, stoppedRunWarning),
 		describeOrders(unrestorable, "reports ignore the row, because an earlier load moved the order to another buyer, and xpd cannot identify that buyer; "+
 			"to restore the order, void the other buyer's purchase and give the row a later timestamp"),
 		describeOrders(duplicateIDs, "the file has the order ID under several units, so each unit has its own order, and xpd corrected no buyers in this batch"),
@@ -234,7 +255,7 @@ func correctOrders(
 		describeOrders(cancelled, "a cancellation with the same timestamp still applies; to undo the cancellation, give the row a later timestamp"),
 		describeOrders(leftBehind, "the earlier buyer keeps refunds or purchases that were sent through the API; send the refunds again with the new buyer"),
 	)
-	return copies, result, err
+	return rest, result, err
 }
 
 // describeRefunds returns warnings about refunds that may be subtracted twice. The amounts cannot show whether

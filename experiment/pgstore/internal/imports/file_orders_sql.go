@@ -7,23 +7,26 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
+	"github.com/jackc/pgx/v5/pgtype/zeronull"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/ordertable"
 )
 
-// movedType voids a purchase whose order went to another buyer. It differs from the type that VoidEvent
-// sets, because a later file can give the order back, but must not undo an operator's decision.
-const movedType = "(moved purchase)"
+const movedType = ordertable.MovedType
 
 const (
-	// fromFileSQL is true for an event from a file, whose ID is a version 5 UUID. It repeats the predicate of the index event_file_order.
-	fromFileSQL = `get_byte(uuid_send(e.id), 6) / 16 = 5`
+	// fromFileSQL is true for an event from a file, and for a version of an order.
+	fromFileSQL = ordertable.IndexedSQL
 
-	// trustedTotalSQL excludes refunds, and the events of browsers, which any file overrules. Sender 1 is a server.
-	trustedTotalSQL = `e.items_total >= 0 AND coalesce(e.sender, 1) = 1`
+	// serverTotalSQL excludes refunds, and the events of browsers, which any file overrules. Sender 1 is a server.
+	serverTotalSQL = `e.items_total >= 0 AND coalesce(e.sender, 1) = 1`
+
+	// trustedTotalSQL also excludes the copies that stay with an order's earlier buyers.
+	trustedTotalSQL = serverTotalSQL + ` AND e.valid_until IS NULL`
 
 	totalColumnsSQL = `e.order_id, e.id, e.unit_key, e.type, coalesce(e.currency::text, ''), e.items_total, coalesce(e.discounts, 0), e.occurred_at, e.received_at,
-		e.created_at`
+		e.created_at, e.valid_from`
 
 	// otherUnitsTotalsSQL returns the totals that files have loaded under the same order IDs for other units. The limit
 	// bounds the work for a source that numbers the orders of each customer from 1.
@@ -63,6 +66,27 @@ WHERE id = ANY (ARRAY(
 		OFFSET 0
 	) found))`
 
+	// dateMovedTotalsSQL lets the given orders count for their new buyers only from the time $3. Later totals have their own times.
+	dateMovedTotalsSQL = `
+UPDATE event SET valid_from = $3
+WHERE id = ANY (ARRAY(
+	SELECT found.id FROM unnest($1::text[], $2::uuid[]) batch (order_id, unit_key)
+	CROSS JOIN LATERAL (
+		SELECT e.id FROM event e
+		WHERE e.order_id = batch.order_id AND ` + fromFileSQL + ` AND e.unit_key = batch.unit_key AND e.type = 'purchase' AND ` + trustedTotalSQL + `
+		ORDER BY e.occurred_at FETCH FIRST ROW WITH TIES
+	) found))`
+
+	// stoppedBuyersSQL returns the order IDs in $1 whose unit in $2 is in a run that stopped after the time in $3.
+	stoppedBuyersSQL = `
+SELECT ARRAY(
+	SELECT DISTINCT batch.order_id FROM unnest($1::text[], $2::uuid[], $3::timestamptz[]) batch (order_id, unit_key, placed_at)
+	WHERE EXISTS (
+		SELECT FROM exposure x JOIN run r ON r.id = x.run_id JOIN experiment_version v ON v.experiment_id = r.experiment_id
+		WHERE x.unit_key = batch.unit_key AND v.state = 'stopped' AND v.at >= greatest(batch.placed_at, r.started_at)
+		OFFSET 0)
+	ORDER BY 1)`
+
 	// remainingPurchasesSQL returns the order IDs in $1 for which the corresponding unit in $2 still has a purchase that is not voided.
 	remainingPurchasesSQL = `
 SELECT ARRAY(
@@ -96,10 +120,7 @@ func findRefundedOrders(ctx context.Context, tx pgx.Tx, orders []*fileOrder) (re
 	if len(orders) == 0 {
 		return nil, nil
 	}
-	ids, units := make([]string, len(orders)), make([][16]byte, len(orders))
-	for i, o := range orders {
-		ids[i], units[i] = o.Order, o.key
-	}
+	ids, units, _ := listOrderColumns(orders)
 	err = tx.QueryRow(ctx, refundedOrdersSQL, ids, units).Scan(&refunded)
 	return refunded, err
 }
@@ -184,7 +205,7 @@ func queryTotals(ctx context.Context, tx pgx.Tx, add func(order string, t orderT
 
 // moveOrders voids the totals of each order's earlier buyer, and restores the totals that an earlier
 // move took from the new buyer. It returns the orders for which the earlier buyer keeps other purchases.
-func moveOrders(ctx context.Context, tx pgx.Tx, orders []*fileOrder) (leftBehind []string, err error) {
+func moveOrders(ctx context.Context, tx pgx.Tx, orders []*fileOrder, now time.Time) (leftBehind []string, err error) {
 	if len(orders) == 0 {
 		return nil, nil
 	}
@@ -193,6 +214,7 @@ func moveOrders(ctx context.Context, tx pgx.Tx, orders []*fileOrder) (leftBehind
 		ids[i], from[i], to[i] = o.Order, o.others[0].unit, o.key
 	}
 	var b pgx.Batch
+	b.Queue(copyFileTotalsSQL, ids, from, now)
 	b.Queue(retypeTotalsSQL, ids, from, experiment.EventPurchase, movedType)
 	b.Queue(retypeTotalsSQL, ids, to, movedType, experiment.EventPurchase)
 	b.Queue(remainingPurchasesSQL, ids, from).QueryRow(func(r pgx.Row) error { return r.Scan(&leftBehind) })
@@ -200,4 +222,44 @@ func moveOrders(ctx context.Context, tx pgx.Tx, orders []*fileOrder) (leftBehind
 		return nil, fmt.Errorf("cannot move orders to their corrected buyers: %w", err)
 	}
 	return leftBehind, nil
+}
+
+// listOrderColumns returns the ID, the unit and the last row's time of each order.
+func listOrderColumns(orders []*fileOrder) (ids []string, units [][16]byte, times []time.Time) {
+	for _, o := range orders {
+		ids, units, times = append(ids, o.Order), append(units, o.key), append(times, o.lastRow().OccurredAt)
+	}
+	return ids, units, times
+}
+
+// dateMovedOrders finishes moveOrders, once the rows of the new buyers are stored.
+func dateMovedOrders(ctx context.Context, tx pgx.Tx, orders []*fileOrder, now time.Time) error {
+	if len(orders) == 0 {
+		return nil
+	}
+	ids, units, _ := listOrderColumns(orders)
+	if _, err := tx.Exec(ctx, dateMovedTotalsSQL, ids, units, now); err != nil {
+		return fmt.Errorf("cannot record when the orders moved to their corrected buyers: %w", err)
+	}
+	return nil
+}
+
+// findOrdersOfStoppedRuns returns the IDs of the orders whose last row precedes the stop of one of the buyer's runs.
+func findOrdersOfStoppedRuns(ctx context.Context, tx pgx.Tx, orders []*fileOrder) (found []string, err error) {
+	if len(orders) == 0 {
+		return nil, nil
+	}
+	ids, units, times := listOrderColumns(orders)
+	if err := tx.QueryRow(ctx, stoppedBuyersSQL, ids, units, times).Scan(&found); err != nil {
+		return nil, fmt.Errorf("find the stopped runs of corrected orders: %w", err)
+	}
+	return found, nil
+}
+
+// listScanTargets returns the fields of t for totalColumnsSQL, without the order ID.
+func listScanTargets(t *orderTotal) []any {
+	return []any{
+		(*[16]byte)(&t.id), (*[16]byte)(&t.unit), &t.eventType, &t.currency, &t.ItemsTotal, &t.Discounts, &t.OccurredAt, &t.ReceivedAt,
+		(*zeronull.Timestamptz)(&t.CreatedAt), (*zeronull.Timestamptz)(&t.ValidFrom),
+	}
 }

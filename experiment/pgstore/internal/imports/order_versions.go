@@ -2,260 +2,246 @@ package imports
 
 import (
 	"cmp"
-	"context"
-	"fmt"
 	"slices"
 	"time"
 
-	"github.com/google/uuid"
-	"github.com/jackc/pgx/v5"
-
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
-	"github.com/xpd-platform/xpd/internal/pgtx"
+	"github.com/xpd-platform/xpd/internal/ordertable"
 )
 
-// A trigger and a query feed both report the current state of a row in a table of orders. The code in this file turns such
-// versions into purchases for which the rules for conflicting totals select the latest version.
-// docs/internals/decisions/order-versions.md explains the design.
+// A trigger, a query and a file with times of change all report the state of a row in a table of orders. The code in this file decides
+// which events store such a version, and does no I/O. docs/internals/decisions/order-versions.md explains the design.
 
-const anchorNamespace = "c3a1f0de-6b57-4a39-8f0c-52d7e94b1a68"
-
-// deriveAnchorID returns the ID of an order's first event, its anchor. The ID does not depend on the buyer or the total, and so
-// finds the order after a move or an erasure. The creation time separates two tables that use the same order IDs.
-func deriveAnchorID(e *experiment.Event) experiment.EventID {
-	name := fmt.Appendf(nil, "%s %d %s", e.Unit.Type, e.OccurredAt.UnixMicro(), e.Order)
-	return experiment.EventID(uuid.NewSHA1(uuid.MustParse(anchorNamespace), name))
-}
-
-// orderUpdate is a version of an order, with the stored state of that order.
+// orderUpdate is a version of an order, with the stored state of that order. A version from a query has no creation stamp.
 type orderUpdate struct {
 	experiment.OrderVersion
 
-	anchorID     experiment.EventID
-	hasAnchor    bool
-	from, to     experiment.UnitKey // the unit that has the order, and the unit that gets the order
-	storedOrder  string             // the order ID of the stored events, which an erasure has replaced with a hash
-	isUnitErased bool               // Unit was erased after the order was created
-	isFromErased bool               // the same for PreviousUnit
-	stored       []orderTotal
+	sharesID     bool // other rows of the same query have the order ID, so the ID does not identify the order
+	isUnitErased bool // Unit was erased after the order was placed
+	isFromErased bool // the same for PreviousUnit
+	mayBeRemoved bool // events of the month in which the order was placed were archived or deleted
+
+	candidates storedOrder
+	holder     *orderHolder // the unit that has the order, or nil if the order is not stored
 }
 
-// listUpdates returns the newest version of each order, with the earliest known buyer as PreviousUnit.
-func listUpdates(versions []experiment.OrderVersion) []*orderUpdate {
-	versions = slices.Clone(versions)
-	slices.SortStableFunc(versions, func(a, b experiment.OrderVersion) int { return a.CreatedAt.Compare(b.CreatedAt) })
-	updates, positions := make([]*orderUpdate, len(versions)), map[experiment.EventID]int{}
-	for i, v := range versions {
-		u := &orderUpdate{OrderVersion: v, anchorID: deriveAnchorID(&v.Event), storedOrder: v.Order}
-		u.PreviousUnit = cmp.Or(v.PreviousUnit, v.Unit)
-		if older, ok := positions[u.anchorID]; ok {
-			u.PreviousUnit, updates[older] = updates[older].PreviousUnit, nil
+func (u *orderUpdate) isStamped() bool { return !u.CreatedAt.IsZero() }
+
+// listRounds sorts versions by their time of change, and divides them into rounds. A round has each order ID at most once, so that
+// each version sees the earlier versions in the database.
+func listRounds(updates []*orderUpdate) (rounds [][]*orderUpdate) {
+	slices.SortStableFunc(updates, func(a, b *orderUpdate) int { return a.CreatedAt.Compare(b.CreatedAt) })
+	seen := make(map[tables.OrderKey]int, len(updates))
+	for _, u := range updates {
+		key := tables.OrderKey{Unit: experiment.Unit{Type: u.Unit.Type}, Order: u.Order}
+		if u.sharesID {
+			key.Unit = u.Unit
 		}
-		if u.OccurredAt = u.OccurredAt.Truncate(time.Microsecond); *u.ItemsTotal == 0 {
-			u.Discounts = nil
+		if seen[key] == len(rounds) {
+			rounds = append(rounds, nil)
 		}
-		u.from, u.to = u.PreviousUnit.Key(), u.Unit.Key()
-		updates[i], positions[u.anchorID] = u, i
+		rounds[seen[key]] = append(rounds[seen[key]], u)
+		seen[key]++
 	}
-	return slices.DeleteFunc(updates, func(u *orderUpdate) bool { return u == nil })
+	return rounds
 }
 
-// isOutdated reports whether a trigger has already reported this version or a later version. A feed's version has no creation
-// stamp, and is at least as new as everything that was stored before the time readAt.
-func (u *orderUpdate) isOutdated(readAt time.Time) bool {
-	return slices.ContainsFunc(u.stored, func(t orderTotal) bool {
-		if u.CreatedAt.IsZero() {
-			return !t.CreatedAt.IsZero() && !t.ReceivedAt.Before(readAt)
-		}
-		return !t.CreatedAt.Before(u.CreatedAt)
-	})
-}
-
-func sequenceTime(t orderTotal) time.Time { return cmp.Or(t.CreatedAt, t.ReceivedAt) }
-
-// findLastSent returns the stored total that was sent last, or the zero value.
-func (u *orderUpdate) findLastSent() orderTotal {
-	if len(u.stored) == 0 {
-		return orderTotal{}
+func newOrderUpdate(v experiment.OrderVersion) *orderUpdate {
+	v.PreviousUnit = cmp.Or(v.PreviousUnit, v.Unit)
+	v.OccurredAt, v.CreatedAt = v.OccurredAt.Truncate(time.Microsecond), v.CreatedAt.Truncate(time.Microsecond)
+	if *v.ItemsTotal == 0 {
+		v.Discounts = nil
 	}
-	return slices.MaxFunc(u.stored, func(a, b orderTotal) int { return sequenceTime(a).Compare(sequenceTime(b)) })
+	return &orderUpdate{OrderVersion: v}
 }
 
-// chooseTime returns the earliest timestamp with which the version wins against the stored totals, if the version is sent last.
-func (u *orderUpdate) chooseTime() time.Time {
-	at := u.OccurredAt
-	for _, t := range u.stored {
-		earliest := t.OccurredAt
-		if t.ItemsTotal == 0 && *u.ItemsTotal > 0 { // A cancellation would win a tie.
-			earliest = earliest.Add(time.Microsecond)
-		}
-		if earliest.After(at) {
-			at = earliest
-		}
+// findHolder returns the unit that has the version's order, or nil. isReused is true if another order seems to have the same ID.
+func (u *orderUpdate) findHolder() (holder *orderHolder, isReused bool) {
+	if own := cmp.Or(u.candidates.find(u.PreviousUnit.Key()), u.candidates.find(u.Unit.Key())); own != nil {
+		return own, u.isOtherRow(own) && own.findLastSent().ItemsTotal > 0
 	}
-	return at
+	others := slices.DeleteFunc(slices.Clone(u.candidates.holders), func(h *orderHolder) bool { return !h.isCounted() })
+	if u.sharesID {
+		others = slices.DeleteFunc(others, func(h *orderHolder) bool { return !h.isAnonymous || !u.isUnitErased })
+	}
+	if i := slices.IndexFunc(others, func(h *orderHolder) bool { return h.wasPlacedAt(u.OccurredAt) }); i >= 0 {
+		return others[i], false
+	}
+	if len(others) != 1 || u.isOtherRow(others[0]) || !others[0].hasVersions(u.Unit.Type) {
+		return nil, len(others) > 0
+	}
+	// A query cannot tell an order with a new buyer and a new time from another table's order.
+	return others[0], !u.isStamped() && !others[0].isAnonymous
 }
 
-// orderWrites collects the changes that store some versions.
+// isOtherRow reports whether the version is a new row, although an earlier row has stored an order with another time.
+func (u *orderUpdate) isOtherRow(h *orderHolder) bool {
+	return u.IsInsert && sequenceTime(h.findLastSent()).Before(u.CreatedAt) && !h.wasPlacedAt(u.OccurredAt)
+}
+
+// findMissingVersion returns the version that an update has replaced, if the order predates its trigger. Reports with a cutoff before the
+// update need that version.
+func (u *orderUpdate) findMissingVersion() *orderUpdate {
+	if u.holder != nil || u.mayBeRemoved || u.isFromErased || u.Previous == nil || valueOrZero(u.Previous.ItemsTotal) <= 0 {
+		return nil
+	}
+	v := experiment.OrderVersion{Event: *u.Previous}
+	v.Unit, v.Order = u.PreviousUnit, u.Order
+	if v.CreatedAt = v.OccurredAt; !v.CreatedAt.Before(u.CreatedAt) {
+		v.CreatedAt = u.CreatedAt.Add(-time.Microsecond)
+	}
+	return newOrderUpdate(v)
+}
+
+// findPreviousTime returns the order's time of placing before the change, as far as it is known.
+func (u *orderUpdate) findPreviousTime() time.Time {
+	if u.Previous != nil && !u.Previous.OccurredAt.IsZero() {
+		return u.Previous.OccurredAt
+	}
+	return u.OccurredAt
+}
+
+// hasValuesOf reports whether the version changes nothing of a stored total, apart from the buyer.
+func (u *orderUpdate) hasValuesOf(t storedTotal) bool {
+	hasProperties := u.Properties == nil || tables.EncodeProperties(u.Properties) == tables.EncodeProperties(t.properties)
+	return hasProperties && t.OccurredAt.Equal(u.OccurredAt) && t.hasSameAmount(newOrderTotal(&u.Event, time.Time{}))
+}
+
+// isStored reports whether the version tells nothing new. A query's version is at least as new as everything that was stored before the
+// time readAt. A stamped version is stored even if it changes nothing, because its stamp overrules earlier versions that arrive late.
+func (u *orderUpdate) isStored(readAt time.Time) bool {
+	h := u.holder
+	if u.isStamped() {
+		return slices.ContainsFunc(h.totals, func(t storedTotal) bool {
+			return t.CreatedAt.Equal(u.CreatedAt) && (!u.ChangedAt.Equal(u.CreatedAt) || u.hasValuesOf(t) && !u.changesBuyer())
+		})
+	}
+	isOvertaken := slices.ContainsFunc(h.totals, func(t storedTotal) bool { return !t.CreatedAt.IsZero() && !t.ReceivedAt.Before(readAt) })
+	return isOvertaken || u.hasValuesOf(h.findLastSent()) && h.findPlacing().Equal(u.OccurredAt) && !u.changesBuyer()
+}
+
+// isSkipped reports whether the version is not to be stored.
+func (u *orderUpdate) isSkipped(readAt time.Time) bool {
+	if u.holder == nil {
+		return u.isUnitErased || u.isFromErased
+	}
+	return u.isStored(readAt) || u.isOutdated() && u.changesBuyer()
+}
+
+// changesBuyer reports whether the version gives a stored order to another unit. An anonymized order stays anonymous, and an erased
+// user gets no order.
+func (u *orderUpdate) changesBuyer() bool {
+	return u.holder != nil && u.holder.unit != u.Unit.Key() && !u.holder.isAnonymous && !u.isUnitErased
+}
+
+// isOutdated reports whether a version with a later stamp is stored.
+func (u *orderUpdate) isOutdated() bool {
+	return u.isStamped() && slices.ContainsFunc(u.listTotals(), func(t storedTotal) bool { return t.CreatedAt.After(u.CreatedAt) })
+}
+
+func (u *orderUpdate) listTotals() []storedTotal {
+	if u.holder == nil {
+		return nil
+	}
+	return u.holder.totals
+}
+
+// findStart returns when the version takes effect. An order's first version dates from the placing, so that backfills count.
+func (u *orderUpdate) findStart(file EventFile, now time.Time) time.Time {
+	isEarlier := func(t storedTotal) bool { return !u.IsInsert || sequenceTime(t).Before(u.CreatedAt) }
+	if u.isOutdated() {
+		isEarlier = func(t storedTotal) bool { return !t.CreatedAt.After(u.CreatedAt) }
+	}
+	mayHaveEarlier := u.Previous != nil || u.mayBeRemoved && !u.IsInsert || slices.ContainsFunc(u.listTotals(), isEarlier)
+	if !mayHaveEarlier {
+		return u.OccurredAt
+	}
+	start := cmp.Or(u.CreatedAt, u.ChangedAt, now)
+	if u.holder == nil {
+		return start
+	}
+	// If a row has other values although it has not changed, the earlier load was wrong, and its version is replaced.
+	last := u.holder.findLastSent()
+	isRestated := last.CreatedAt.Equal(start) || file.Reload && !u.isStamped() && !start.After(sequenceTime(last))
+	if replaced := cmp.Or(last.ValidFrom, last.OccurredAt); isRestated && replaced.Before(start) {
+		start = replaced
+	}
+	return latestOf(start, u.candidates.movedAt)
+}
+
+func latestOf(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}
+
+// orderWrites collects the changes that store one round of versions.
 type orderWrites struct {
-	events                  tables.Events
-	restampIDs              [][16]byte
-	restampTimes            []time.Time
-	added, corrected, moved []*orderUpdate
-	changed                 int // the number of versions that have an effect
+	events    tables.Events
+	validFrom []time.Time // for each of events
+	moves     orderMoves
+	redatings orderRedatings
+
+	changed          int // the number of versions that have an effect
+	corrected, moved []*orderUpdate
 }
 
 // add plans the changes for one version.
-func (w *orderWrites) add(u *orderUpdate, readAt, now time.Time) {
-	last, isFromFeed := u.findLastSent(), u.CreatedAt.IsZero()
-	hasNewAmount := !last.hasSameAmount(newOrderTotal(&u.Event, now))
-	switch {
-	case !u.hasAnchor && (u.isUnitErased || u.isFromErased), u.isOutdated(readAt):
+func (w *orderWrites) add(u *orderUpdate, file EventFile, now time.Time) {
+	if u.isSkipped(file.ReadAt) {
 		return
-	case isFromFeed && u.hasAnchor && !hasNewAmount && u.from == u.to:
-		return // A trigger's version is stored anyway, because its stamp makes earlier versions outdated.
 	}
+	h, e, buyer, start := u.holder, u.Event, u.Unit.Key(), u.findStart(file, now)
 	w.changed++
-	if hasNewAmount && len(u.stored) > 0 {
-		w.corrected = append(w.corrected, u)
-	}
-	if u.from != u.to {
-		w.moved = append(w.moved, u)
-	}
-	if isFromFeed && !now.After(sequenceTime(last)) {
-		now = sequenceTime(last).Add(time.Microsecond)
-	}
-	for _, t := range u.stored {
-		if !isFromFeed && !sequenceTime(t).Before(u.CreatedAt) { // A feed has overtaken the trigger's queue.
-			w.restampIDs, w.restampTimes = append(w.restampIDs, t.id), append(w.restampTimes, u.CreatedAt.Add(-time.Microsecond))
+	if h != nil {
+		last := h.findLastSent()
+		if e.Properties == nil {
+			e.Properties = last.properties
 		}
-	}
-	e := u.Event
-	e.ID, e.Order, e.OccurredAt = u.anchorID, u.storedOrder, u.chooseTime()
-	if u.hasAnchor {
-		e.ID = newVersionID()
-	} else {
-		w.added = append(w.added, u)
-	}
-	w.events.Append(&e, u.to, now)
-	if *e.ItemsTotal == 0 && !slices.ContainsFunc(u.stored, func(t orderTotal) bool { return t.eventType == experiment.EventPurchase }) {
-		e.ID = newVersionID() // A single total of 0 would count as a free order.
-		w.events.Append(&e, u.to, now)
-	}
-}
-
-// newVersionID returns a random UUID of version 5, which the index event_file_order covers.
-func newVersionID() experiment.EventID { return experiment.EventID(uuid.NewSHA1(uuid.New(), nil)) }
-
-// storeVersions stores prepared updates. It returns the numbers of changed orders, and the warnings for a feed.
-func storeVersions(ctx context.Context, tx pgx.Tx, updates []*orderUpdate, file EventFile, now time.Time) (result experiment.ImportResult, err error) {
-	for len(updates) > 0 {
-		// Versions that differ in their creation time can still share their stored events, so each must see the earlier version.
-		var round, later []*orderUpdate
-		seen := make(map[tables.OrderKey]bool, len(updates))
-		for _, u := range updates {
-			if key := (tables.OrderKey{Unit: u.Unit, Order: u.Order}); seen[key] {
-				later = append(later, u)
-			} else {
-				round, seen[key] = append(round, u), true
-			}
+		if !u.isOutdated() && !last.hasSameAmount(newOrderTotal(&e, now)) {
+			w.corrected = append(w.corrected, u)
 		}
-		if err := readOrderStates(ctx, tx, round); err != nil {
-			return result, err
+		if h.isAnonymous {
+			e.Order = ordertable.AnonymousID(u.Unit.Type, u.Order)
 		}
-		var w orderWrites
-		for _, u := range round {
-			w.add(u, file.ReadAt, now.Truncate(time.Microsecond))
-		}
-		if err := w.execute(ctx, tx); err != nil {
-			return result, err
-		}
-		result.Inserted, result.Corrected, result.Moved = result.Inserted+w.changed, result.Corrected+len(w.corrected), result.Moved+len(w.moved)
-		if file.IsQuery {
-			warnings, err := w.listWarnings(ctx, tx)
-			if err != nil {
-				return result, err
-			}
-			result.Remarks = append(result.Remarks, warnings...)
-		}
-		updates = later
-	}
-	return result, nil
-}
-
-// RecordOrders stores the versions from a trigger, which have creation stamps. The versions can arrive repeatedly and in any order.
-func (imp *Importer) RecordOrders(ctx context.Context, versions []experiment.OrderVersion) error {
-	if len(versions) == 0 {
-		return nil
-	}
-	err := pgtx.Write(ctx, imp.db, func(ctx context.Context, tx pgx.Tx) error {
-		updates := listUpdates(versions)
-		if err := prepareUpdates(ctx, tx, updates, nil); err != nil {
-			return err
-		}
-		if _, err := storeVersions(ctx, tx, updates, EventFile{}, imp.now()); err != nil {
-			return err
-		}
-		_, err := tx.Exec(ctx, tables.AwaitStandbysIfUnwrittenSQL)
-		return err
-	})
-	if err != nil {
-		return fmt.Errorf("record orders: %w", err)
-	}
-	events := make([]experiment.Event, len(versions))
-	for i, v := range versions {
-		events[i] = v.Event
-	}
-	imp.names.MarkEvents(events)
-	return nil
-}
-
-// splitVersions separates the versions of orders from the other rows of a query. If several units have the same order ID and time,
-// these values do not identify a row, and the rows are not versions.
-func splitVersions(events []experiment.Event) (versions []experiment.OrderVersion, others []experiment.Event) {
-	anchors, units, isShared := make([]experiment.EventID, len(events)), map[experiment.EventID]experiment.Unit{}, map[experiment.EventID]bool{}
-	for i := range events {
-		if e := &events[i]; tables.IsOrderTotal(e) {
-			anchors[i] = deriveAnchorID(e)
-			if unit, ok := units[anchors[i]]; ok && unit != e.Unit {
-				isShared[anchors[i]] = true
-			}
-			units[anchors[i]] = e.Unit
-		}
-	}
-	for i, e := range events {
-		if tables.IsOrderTotal(&e) && !isShared[anchors[i]] {
-			versions = append(versions, experiment.OrderVersion{Event: e})
+		if u.changesBuyer() {
+			w.moved = append(w.moved, u)
 		} else {
-			others = append(others, e)
+			buyer = h.unit
 		}
+		if buyer != h.unit || e.Order != h.order {
+			w.moves.add(orderMove{from: h.unit, order: h.order, to: buyer, newOrder: e.Order, leftAt: start, arrivedAt: start})
+		}
+		now = latestOf(now, sequenceTime(last).Add(time.Microsecond))
+		w.redateStored(u)
 	}
-	return versions, others
+	w.append(&e, buyer, start, now)
+	if *e.ItemsTotal == 0 && (h == nil || !h.isCounted()) {
+		w.append(&e, buyer, start, now) // In an export, and for older nodes, a single total of 0 is a free order.
+	}
 }
 
-// storeQueryRows stores the rows of a feed's query. The caller holds the lock on imports.
-func storeQueryRows(ctx context.Context, tx pgx.Tx, file EventFile, events []experiment.Event, now time.Time) (experiment.ImportResult, error) {
-	all, archiveWarning, err := eventBatch{file: file, events: events}.checkArchivedMonths(ctx, tx)
-	if err != nil {
-		return experiment.ImportResult{}, err
+func (w *orderWrites) append(e *experiment.Event, buyer experiment.UnitKey, validFrom, now time.Time) {
+	e.ID = ordertable.NewEventID()
+	w.events.Append(e, buyer, now)
+	w.validFrom = append(w.validFrom, validFrom)
+}
+
+// redateStored places the stored totals before or after a stamped version, whichever arrived first.
+func (w *orderWrites) redateStored(u *orderUpdate) {
+	if !u.isStamped() {
+		return
 	}
-	versions, others := splitVersions(all.events)
-	updates := listUpdates(versions)
-	if err := prepareUpdates(ctx, tx, updates, others); err != nil {
-		return experiment.ImportResult{}, err
+	stamp := u.CreatedAt
+	for _, t := range slices.Backward(u.holder.totals) {
+		switch isLater := t.CreatedAt.After(u.CreatedAt); {
+		case isLater && !t.ValidFrom.IsZero() && t.ValidFrom.Before(t.CreatedAt):
+			w.redatings.add(t.id, t.CreatedAt, t.CreatedAt) // The total is no longer the order's first version.
+		case !isLater && !sequenceTime(t).Before(stamp):
+			stamp = stamp.Add(-time.Microsecond) // A query or a file has overtaken the version.
+			w.redatings.add(t.id, stamp, t.ValidFrom)
+		}
 	}
-	result, err := storeVersions(ctx, tx, updates, file, now)
-	if err == nil && len(others) > 0 {
-		var rest experiment.ImportResult
-		rows, _ := sortEvents(others)
-		rest, err = eventBatch{file: file, guess: new(allNewGuess), events: others, rows: rows}.store(ctx, tx, now)
-		result.Inserted, result.Corrected, result.Moved = result.Inserted+rest.Inserted, result.Corrected+rest.Corrected, result.Moved+rest.Moved
-		result.Remarks = append(result.Remarks, rest.Remarks...)
-	}
-	result.Present = len(events) - result.Inserted
-	if archiveWarning != "" && (file.Reload || result.Inserted > 0) && !slices.Contains(result.Remarks, archiveWarning) {
-		result.Remarks = append(result.Remarks, archiveWarning)
-	}
-	return result, err
 }

@@ -7,59 +7,169 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgtype/zeronull"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 	"github.com/xpd-platform/xpd/internal/dblock"
+	"github.com/xpd-platform/xpd/internal/pgtx"
 )
 
 const (
-	lockOrdersSQL = `SELECT pg_advisory_xact_lock(` + dblock.Orders + `)`
+	reusedIDWarning = "another order has the same ID, or the order has both a new buyer and a new time; " +
+		"if the orders come from different tables, give each table's IDs a prefix, or else the orders can replace each other"
 
-	// readAnchorsSQL ignores an event for which a browser has taken the anchor's ID.
-	readAnchorsSQL = `
-SELECT i - 1, found.* FROM unnest($1::uuid[]) WITH ORDINALITY batch (id, i)
-CROSS JOIN LATERAL (SELECT e.unit_key, e.order_id FROM event e WHERE e.id = batch.id AND e.order_id IS NOT NULL AND ` + trustedTotalSQL + ` LIMIT 1) found`
+	// insertVersionsSQL takes tables.Events.Args and the column valid_from.
+	insertVersionsSQL = `
+INSERT INTO event_intake (` + tables.EventColumnsSQL + `, created_at, valid_from)
+SELECT id, unit_key, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties::jsonb, sender, created_at, valid_from
+FROM unnest($1::uuid[], $2::uuid[], $3::text[], $4::timestamptz[], $5::timestamptz[], $6::float8[], $7::int8[], $8::int8[], $9::text[], $10::text[],
+	$11::text[], $12::int2[], $13::timestamptz[], $14::timestamptz[]) AS e (` + tables.EventColumnsSQL + `, created_at, valid_from)`
 
-	readVersionsSQL = `
-SELECT i, found.* FROM unnest($1::integer[], $2::text[], $3::uuid[]) batch (i, order_id, unit_key)
-CROSS JOIN LATERAL (
-	SELECT ` + totalColumnsSQL + ` FROM event e
-	WHERE e.order_id = batch.order_id AND ` + fromFileSQL + ` AND e.unit_key = batch.unit_key AND ` + trustedTotalSQL + `
-	OFFSET 0
-) found`
-
-	// moveEventsSQL gives the events of orders to the units $3. A refund from a file stays, because its ID depends on its unit:
-	// loading the refund with the new buyer would subtract it twice.
-	moveEventsSQL = `
-UPDATE event SET unit_key = moved.new_key
-FROM unnest($1::text[], $2::uuid[], $3::uuid[]) moved (order_id, old_key, new_key)
-CROSS JOIN LATERAL (
-	SELECT e.id FROM event e WHERE e.unit_key = moved.old_key AND e.order_id = moved.order_id AND (e.items_total >= 0 OR NOT ` + fromFileSQL + `)
-	OFFSET 0
-) found
-WHERE event.id = found.id`
-
-	restampSQL = `UPDATE event SET created_at = stamps.at FROM unnest($1::uuid[], $2::timestamptz[]) stamps (id, at) WHERE event.id = stamps.id`
+	redateSQL = `
+UPDATE event SET created_at = dates.created_at, valid_from = dates.valid_from
+FROM unnest($1::uuid[], $2::timestamptz[], $3::timestamptz[]) dates (id, created_at, valid_from) WHERE event.id = dates.id`
 )
 
-// prepareUpdates takes the locks, and marks the updates of erased users. It stores the units of the remaining updates and of
-// others in one statement, because only a sorted insert cannot deadlock.
-func prepareUpdates(ctx context.Context, tx pgx.Tx, updates []*orderUpdate, others []experiment.Event) error {
-	keys, times := make([][16]byte, 0, 2*len(updates)), make([]time.Time, 0, 2*len(updates))
-	for _, u := range updates {
-		keys, times = append(keys, u.to, u.from), append(times, u.OccurredAt, u.OccurredAt)
-	}
-	var erased []int
+// orderRedatings has the arguments of redateSQL.
+type orderRedatings struct {
+	ids       [][16]byte
+	stamps    []time.Time
+	validFrom []zeronull.Timestamptz
+}
+
+func (r *orderRedatings) add(id experiment.EventID, stamp, validFrom time.Time) {
+	r.ids, r.stamps, r.validFrom = append(r.ids, id), append(r.stamps, stamp), append(r.validFrom, zeronull.Timestamptz(validFrom))
+}
+
+// LockOrders makes the transaction the only writer of versions, and blocks erasures.
+func LockOrders(ctx context.Context, tx pgx.Tx) error {
 	var b pgx.Batch
 	b.Queue(tables.ByKeySQL)
-	b.Queue(lockOrdersSQL)
+	b.Queue(`SELECT pg_advisory_xact_lock(` + dblock.Orders + `)`)
 	b.Queue(tables.ShareErasuresSQL)
-	b.Queue(tables.FindErasedSQL, keys, times).QueryRow(func(r pgx.Row) error { return r.Scan(&erased) })
 	if err := tx.SendBatch(ctx, &b).Close(); err != nil {
-		return fmt.Errorf("look for erased buyers: %w", err)
+		return fmt.Errorf("wait for other changes of orders: %w", err)
+	}
+	return nil
+}
+
+// RecordOrders stores the versions from a trigger, which have creation stamps. The versions can arrive repeatedly and in any order.
+// RecordOrders returns the order IDs that several orders seem to have.
+func (imp *Importer) RecordOrders(ctx context.Context, versions []experiment.OrderVersion) ([]string, error) {
+	if len(versions) == 0 {
+		return nil, nil
+	}
+	var store versionStore
+	err := pgtx.Write(ctx, imp.db, func(ctx context.Context, tx pgx.Tx) error {
+		updates := make([]*orderUpdate, len(versions))
+		for i, v := range versions {
+			updates[i] = newOrderUpdate(v)
+		}
+		store = versionStore{tx: tx, now: imp.now().Truncate(time.Microsecond)}
+		if err := store.storeAll(ctx, updates, nil); err != nil {
+			return err
+		}
+		_, err := tx.Exec(ctx, tables.AwaitStandbysIfUnwrittenSQL)
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("record orders: %w", err)
+	}
+	events := make([]experiment.Event, len(versions))
+	for i, v := range versions {
+		events[i] = v.Event
+	}
+	imp.names.MarkEvents(events)
+	return store.reusedIDs, nil
+}
+
+// splitVersions separates the versions of orders from the other rows of a file or a query.
+func (f EventFile) splitVersions(events []experiment.Event) (versions []*orderUpdate, others []experiment.Event) {
+	if !slices.ContainsFunc(events, func(e experiment.Event) bool { return f.isVersion(&e) }) {
+		return nil, events
+	}
+	first, isShared := map[string]*orderUpdate{}, map[string]bool{}
+	for _, e := range events {
+		if !f.isVersion(&e) {
+			others = append(others, e)
+			continue
+		}
+		if !f.IsQuery { // A file can list the history of an order, in any sequence.
+			e.ChangedAt = e.ChangedAt.Truncate(time.Microsecond)
+			e.CreatedAt = e.ChangedAt
+		}
+		u := newOrderUpdate(experiment.OrderVersion{Event: e})
+		if versions = append(versions, u); first[e.Order] == nil {
+			first[e.Order] = u
+		} else if first[e.Order].Unit != u.Unit || !first[e.Order].OccurredAt.Equal(u.OccurredAt) {
+			isShared[e.Order] = f.IsQuery
+		}
+	}
+	for _, u := range versions {
+		u.sharesID = isShared[u.Order]
+	}
+	return versions, others
+}
+
+// storeFileVersions stores the versions from a file or a query, and the units of the other rows.
+func storeFileVersions(
+	ctx context.Context, tx pgx.Tx, file EventFile, versions []*orderUpdate, others []experiment.Event, now time.Time,
+) (experiment.ImportResult, error) {
+	store := versionStore{tx: tx, file: file, now: now}
+	if err := store.storeAll(ctx, versions, others); err != nil {
+		return experiment.ImportResult{}, err
+	}
+	warnings, err := store.listWarnings(ctx)
+	return experiment.ImportResult{Inserted: store.changed, Corrected: len(store.corrected), Moved: len(store.moved), Remarks: warnings}, err
+}
+
+// versionStore stores versions in one transaction.
+type versionStore struct {
+	tx   pgx.Tx
+	file EventFile
+	now  time.Time
+
+	changed          int // the number of versions that have an effect
+	corrected, moved []*orderUpdate
+	reusedIDs        []string
+}
+
+func (s *versionStore) storeAll(ctx context.Context, updates []*orderUpdate, others []experiment.Event) error {
+	if err := s.prepare(ctx, updates, others); err != nil {
+		return err
+	}
+	for _, round := range listRounds(updates) {
+		for len(round) > 0 {
+			var err error
+			if round, err = s.storeRound(ctx, round); err != nil {
+				return err
+			}
+		}
+	}
+	slices.Sort(s.reusedIDs)
+	s.reusedIDs = slices.Compact(s.reusedIDs)
+	return nil
+}
+
+// prepare takes the locks, and marks the updates of erased users and of archived months. It stores the units of the remaining updates
+// and of others in one statement, because only a sorted insert cannot deadlock.
+func (s *versionStore) prepare(ctx context.Context, updates []*orderUpdate, others []experiment.Event) error {
+	if err := LockOrders(ctx, s.tx); err != nil {
+		return err
+	}
+	keys, times := make([][16]byte, 0, 2*len(updates)), make([]time.Time, 0, 2*len(updates))
+	for _, u := range updates {
+		placedAt := slices.MinFunc([]time.Time{u.OccurredAt, u.findPreviousTime()}, time.Time.Compare)
+		keys, times = append(keys, u.Unit.Key(), u.PreviousUnit.Key()), append(times, placedAt, placedAt)
+	}
+	var erased []int
+	var months []string
+	var b pgx.Batch
+	b.Queue(tables.FindErasedSQL, keys, times).QueryRow(func(r pgx.Row) error { return r.Scan(&erased) })
+	b.Queue(archivedMonthsSQL).QueryRow(func(r pgx.Row) error { return r.Scan(&months) })
+	if err := s.tx.SendBatch(ctx, &b).Close(); err != nil {
+		return fmt.Errorf("look for erased buyers and archived months: %w", err)
 	}
 	for _, i := range erased {
 		if u := updates[i/2]; i%2 == 0 {
@@ -70,74 +180,48 @@ func prepareUpdates(ctx context.Context, tx pgx.Tx, updates []*orderUpdate, othe
 	}
 	units := map[experiment.UnitKey]experiment.Unit{}
 	for _, u := range updates {
+		u.mayBeRemoved = isInMonths(u.findPreviousTime(), months)
+		if !u.isUnitErased && !u.isFromErased {
+			units[u.PreviousUnit.Key()] = u.PreviousUnit
+		}
 		if !u.isUnitErased {
-			units[u.to] = u.Unit
+			units[u.Unit.Key()] = u.Unit
 		}
 	}
 	for i := range others {
 		units[others[i].Unit.Key()] = others[i].Unit
 	}
 	columns := tables.NewUnits(units)
-	if _, err := tx.Exec(ctx, tables.InsertUnitsSQL, columns.Keys, columns.Types, columns.IDs); err != nil {
+	if _, err := s.tx.Exec(ctx, tables.InsertUnitsSQL, columns.Keys, columns.Types, columns.IDs); err != nil {
 		return fmt.Errorf("insert units: %w", err)
 	}
 	return nil
 }
 
-// readOrderStates finds the unit that has each order, and reads the order's totals from versions and files.
-func readOrderStates(ctx context.Context, tx pgx.Tx, updates []*orderUpdate) error {
-	anchors := make([][16]byte, len(updates))
-	for i, u := range updates {
-		anchors[i] = u.anchorID
+// storeRound stores versions of different orders. It returns the versions that must wait until their previous versions are stored.
+func (s *versionStore) storeRound(ctx context.Context, round []*orderUpdate) (waiting []*orderUpdate, err error) {
+	lookups := make([]orderLookup, len(round))
+	for i, u := range round {
+		lookups[i] = orderLookup{u.Unit.Type, u.Order, [2]experiment.UnitKey{u.Unit.Key(), u.PreviousUnit.Key()}, [2]time.Time{u.OccurredAt, u.findPreviousTime()}}
 	}
-	var i int
-	var order string
-	var t orderTotal
-	rows, _ := tx.Query(ctx, readAnchorsSQL, anchors) //nolint:rowserrcheck // ForEachRow returns the errors of Query and of the rows.
-	_, err := pgx.ForEachRow(rows, []any{&i, (*[16]byte)(&t.unit), &order}, func() error {
-		u := updates[i]
-		u.hasAnchor, u.from, u.storedOrder = true, t.unit, order
-		if order != u.Order || u.isUnitErased { // An anonymized order stays anonymous, and an erased user gets no order.
-			u.to = u.from
-		}
-		return nil
-	})
+	orders, err := readStoredVersions(ctx, s.tx, lookups)
 	if err != nil {
-		return fmt.Errorf("find the stored orders: %w", err)
+		return nil, err
 	}
-	var positions []int
-	var orders []string
-	var units [][16]byte
-	for i, u := range updates {
-		for _, key := range slices.Compact([]experiment.UnitKey{u.from, u.to}) {
-			positions, orders, units = append(positions, i), append(orders, u.storedOrder), append(units, key)
+	var w orderWrites
+	for i, u := range round {
+		var isReused bool
+		u.candidates = orders[i]
+		if u.holder, isReused = u.findHolder(); isReused || u.sharesID {
+			s.reusedIDs = append(s.reusedIDs, u.Order)
 		}
+		if missing := u.findMissingVersion(); missing != nil {
+			waiting, u = append(waiting, u), missing
+		}
+		w.add(u, s.file, s.now)
 	}
-	rows, _ = tx.Query(ctx, readVersionsSQL, positions, orders, units) //nolint:rowserrcheck // as above
-	_, err = pgx.ForEachRow(rows, append([]any{&i, &order}, listScanTargets(&t)...), func() error {
-		updates[i].stored = append(updates[i].stored, t)
-		return nil
-	})
-	if err != nil {
-		return fmt.Errorf("read the stored totals: %w", err)
-	}
-	return nil
-}
-
-// listScanTargets returns the fields of t for totalColumnsSQL, without the order ID.
-func listScanTargets(t *orderTotal) []any {
-	return []any{
-		(*[16]byte)(&t.id), (*[16]byte)(&t.unit), &t.eventType, &t.currency, &t.ItemsTotal, &t.Discounts, &t.OccurredAt, &t.ReceivedAt,
-		(*zeronull.Timestamptz)(&t.CreatedAt),
-	}
-}
-
-// listOrderColumns returns the order IDs of updates, the units that had the orders, and the units that have the orders now.
-func listOrderColumns(updates []*orderUpdate) (orders []string, from, to [][16]byte) {
-	for _, u := range updates {
-		orders, from, to = append(orders, u.storedOrder), append(from, u.from), append(to, u.to)
-	}
-	return orders, from, to
+	s.changed, s.corrected, s.moved = s.changed+w.changed, append(s.corrected, w.corrected...), append(s.moved, w.moved...)
+	return waiting, w.execute(ctx, s.tx)
 }
 
 func (w *orderWrites) execute(ctx context.Context, tx pgx.Tx) error {
@@ -145,47 +229,38 @@ func (w *orderWrites) execute(ctx context.Context, tx pgx.Tx) error {
 		return nil
 	}
 	var b pgx.Batch
-	if orders, from, to := listOrderColumns(w.moved); len(orders) > 0 {
-		b.Queue(moveEventsSQL, orders, from, to)
+	if r := w.redatings; len(r.ids) > 0 {
+		b.Queue(redateSQL, r.ids, r.stamps, r.validFrom)
 	}
-	if len(w.restampIDs) > 0 {
-		b.Queue(restampSQL, w.restampIDs, w.restampTimes)
-	}
-	var inserted int64
-	b.Queue(tables.InsertEventsSQL, w.events.Args()...).Exec(func(tag pgconn.CommandTag) error {
-		inserted = tag.RowsAffected()
-		return nil
-	})
-	err := tx.SendBatch(ctx, &b).Close()
-	if err == nil && int(inserted) < len(w.events.IDs) {
-		_, err = tx.Exec(ctx, tables.ReplaceEventsSQL, w.events.Args()...)
-	}
-	if err != nil {
+	w.moves.queue(&b)
+	b.Queue(insertVersionsSQL, append(w.events.Args(), w.validFrom)...)
+	if err := tx.SendBatch(ctx, &b).Close(); err != nil {
 		return fmt.Errorf("store the versions of orders: %w", err)
 	}
 	return nil
 }
 
 // listWarnings describes the stored orders whose results may still differ from their rows.
-func (w *orderWrites) listWarnings(ctx context.Context, tx pgx.Tx) ([]string, error) {
-	var ambiguous, refunded, leftBehind []string
+func (s *versionStore) listWarnings(ctx context.Context) ([]string, error) {
+	var refunded, leftBehind []string
 	var b pgx.Batch
-	scanInto := func(orders *[]string) func(pgx.Row) error { return func(r pgx.Row) error { return r.Scan(orders) } }
-	if orders, _, to := listOrderColumns(w.added); len(orders) > 0 {
-		unitTypes := slices.Repeat([]string{w.added[0].Unit.Type}, len(orders)) // A feed has one unit type.
-		b.Queue(`SELECT ARRAY(SELECT DISTINCT order_id FROM (`+otherUnitsTotalsSQL+`) other ORDER BY 1)`, orders, to, unitTypes).QueryRow(scanInto(&ambiguous))
+	findRefunded := func(updates []*orderUpdate, found *[]string) {
+		var orders []string
+		var units [][16]byte
+		for _, u := range updates {
+			orders, units = append(orders, u.holder.order), append(units, u.holder.unit)
+		}
+		if len(orders) > 0 {
+			b.Queue(refundedOrdersSQL, orders, units).QueryRow(func(r pgx.Row) error { return r.Scan(found) })
+		}
 	}
-	if orders, _, to := listOrderColumns(slices.DeleteFunc(w.corrected, func(u *orderUpdate) bool { return *u.ItemsTotal == 0 })); len(orders) > 0 {
-		b.Queue(refundedOrdersSQL, orders, to).QueryRow(scanInto(&refunded))
-	}
-	if orders, from, _ := listOrderColumns(w.moved); len(orders) > 0 {
-		b.Queue(refundedOrdersSQL, orders, from).QueryRow(scanInto(&leftBehind))
-	}
-	if err := tx.SendBatch(ctx, &b).Close(); err != nil {
+	findRefunded(slices.DeleteFunc(slices.Clone(s.corrected), func(u *orderUpdate) bool { return *u.ItemsTotal == 0 }), &refunded)
+	findRefunded(s.moved, &leftBehind)
+	if err := s.tx.SendBatch(ctx, &b).Close(); err != nil {
 		return nil, fmt.Errorf("compare the orders with other stored events: %w", err)
 	}
 	return slices.Concat(
-		describeOrders(ambiguous, ambiguousBuyerWarning), describeOrders(refunded, refundedTotalWarning),
+		describeOrders(s.reusedIDs, reusedIDWarning), describeOrders(refunded, refundedTotalWarning),
 		describeOrders(leftBehind, "the earlier buyer keeps the refunds from feeds and imports; load the refunds again with the new buyer"),
 	), nil
 }

@@ -1,0 +1,166 @@
+package imports
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
+	"github.com/xpd-platform/xpd/internal/ordertable"
+	"github.com/xpd-platform/xpd/internal/pgtx"
+)
+
+// A refund names a unit and an order ID. If the order has versions, the order may have gone to another buyer, or its buyer may have been erased.
+
+// findRefundedVersionsSQL selects the refunds whose orders have versions, with the anonymous key of the order if the refund's unit was erased.
+const findRefundedVersionsSQL = `
+SELECT i, erased.unit_key
+FROM unnest($1::integer[], $2::uuid[], $3::text[], $4::text[]) batch (i, unit_key, order_id, anonymous_id)
+LEFT JOIN LATERAL (
+	SELECT e.unit_key FROM event e
+	WHERE e.order_id = batch.anonymous_id AND ` + fromFileSQL + ` AND e.items_total >= 0 AND e.occurred_at <= erased_at(batch.unit_key)
+	LIMIT 1
+) erased ON true
+WHERE erased.unit_key IS NOT NULL OR EXISTS (
+	SELECT FROM event e
+	WHERE e.order_id = batch.order_id AND ` + fromFileSQL + ` AND e.unit_key = batch.unit_key AND num_nonnulls(e.valid_from, e.valid_until, e.created_at) > 0
+	OFFSET 0)`
+
+func isOrderRefund(e *experiment.Event) bool {
+	return e.Order != "" && e.ItemsTotal != nil && *e.ItemsTotal < 0 && tables.SenderOf(e) == experiment.SenderServer
+}
+
+// refundedVersions maps the index of each refund of an order with versions to the order's anonymous key, or to nil.
+type refundedVersions map[int]*[16]byte
+
+// findRefundedVersions examines n events, and runs a query only if there is a refund.
+func findRefundedVersions(ctx context.Context, read func(func(pgx.Tx) error) error, n int, eventAt func(int) *experiment.Event) (refundedVersions, error) {
+	var indexes []int
+	var units [][16]byte
+	var orders, anonymousIDs []string
+	for i := range n {
+		if e := eventAt(i); isOrderRefund(e) {
+			indexes, units = append(indexes, i), append(units, e.Unit.Key())
+			orders, anonymousIDs = append(orders, e.Order), append(anonymousIDs, ordertable.AnonymousID(e.Unit.Type, e.Order))
+		}
+	}
+	found := refundedVersions{}
+	if len(indexes) == 0 {
+		return found, nil
+	}
+	err := read(func(tx pgx.Tx) error {
+		var i int
+		var key *[16]byte
+		rows, _ := tx.Query(ctx, findRefundedVersionsSQL, indexes, units, orders, anonymousIDs) //nolint:rowserrcheck // ForEachRow returns the errors.
+		_, err := pgx.ForEachRow(rows, []any{&i, &key}, func() error {
+			found[i], key = key, nil
+			return nil
+		})
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("find the orders of refunds: %w", err)
+	}
+	return found, nil
+}
+
+func withAnonymousOrder(e experiment.Event) *experiment.Event {
+	e.Order = ordertable.AnonymousID(e.Unit.Type, e.Order)
+	return &e
+}
+
+// anonymizeRefunds returns the rows of a file, in which the refunds of erased buyers' orders are anonymous too.
+func anonymizeRefunds(ctx context.Context, tx pgx.Tx, rows []eventRow) ([]eventRow, error) {
+	found, err := findRefundedVersions(ctx, func(read func(pgx.Tx) error) error { return read(tx) }, len(rows), func(i int) *experiment.Event { return rows[i].event })
+	if len(found) > 0 {
+		rows = slices.Clone(rows)
+	}
+	for i, key := range found {
+		if key != nil {
+			rows[i].unit, rows[i].event = *key, withAnonymousOrder(*rows[i].event)
+		}
+	}
+	return rows, err
+}
+
+// RecordFunc stores events as the events API does.
+type RecordFunc = func(ctx context.Context, events []experiment.Event) ([]experiment.EventResult, error)
+
+// RecordWithRefunds stores events with record, and lets each refund follow its order.
+func (imp *Importer) RecordWithRefunds(ctx context.Context, events []experiment.Event, record RecordFunc) ([]experiment.EventResult, error) {
+	read := func(query func(pgx.Tx) error) error {
+		return pgtx.Read(ctx, imp.db, func(ctx context.Context, tx pgx.Tx) error {
+			if _, err := tx.Exec(ctx, tables.ByKeySQL); err != nil {
+				return err
+			}
+			return query(tx)
+		})
+	}
+	found, err := findRefundedVersions(ctx, read, len(events), func(i int) *experiment.Event { return &events[i] })
+	if err != nil {
+		return nil, err
+	} else if len(found) == 0 {
+		return record(ctx, events)
+	}
+	var named []experiment.Event
+	for i, e := range events {
+		if found[i] == nil {
+			named = append(named, e)
+		}
+	}
+	var namedResults []experiment.EventResult
+	if len(named) > 0 {
+		if namedResults, err = record(ctx, named); err != nil {
+			return nil, err
+		}
+	}
+	inserted, err := imp.followOrders(ctx, events, found)
+	if err != nil {
+		return nil, fmt.Errorf("give refunds to their orders: %w", err)
+	}
+	results := make([]experiment.EventResult, len(events))
+	for i, e := range events {
+		if found[i] == nil {
+			results[i], namedResults = namedResults[0], namedResults[1:]
+		} else if results[i] = (experiment.EventResult{ID: e.ID, Outcome: experiment.EventDuplicate}); inserted[e.ID] {
+			results[i].Outcome, inserted[e.ID] = experiment.EventAccepted, false
+		}
+	}
+	return results, nil
+}
+
+// followOrders stores the refunds of anonymous orders, and moves the other refunds, which are stored already. It returns the IDs that it has stored.
+func (imp *Importer) followOrders(ctx context.Context, events []experiment.Event, found refundedVersions) (map[experiment.EventID]bool, error) {
+	var anonymous tables.Events
+	var keys []tables.OrderKey
+	for i, e := range events {
+		if key, ok := found[i]; key != nil {
+			anonymous.Append(withAnonymousOrder(e), *key, imp.now().Truncate(time.Microsecond))
+		} else if ok {
+			keys = append(keys, tables.OrderKey{Unit: e.Unit, Order: e.Order})
+		}
+	}
+	inserted := map[experiment.EventID]bool{}
+	return inserted, pgtx.Write(ctx, imp.db, func(ctx context.Context, tx pgx.Tx) error {
+		if err := LockOrders(ctx, tx); err != nil {
+			return err
+		}
+		var id [16]byte
+		rows, _ := tx.Query(ctx, tables.InsertEventsSQL, anonymous.Args()...) //nolint:rowserrcheck // ForEachRow returns the errors.
+		_, err := pgx.ForEachRow(rows, []any{&id}, func() error {
+			inserted[id] = true
+			return nil
+		})
+		if err == nil {
+			err = ReuniteOrders(ctx, tx, keys)
+		}
+		if err == nil {
+			_, err = tx.Exec(ctx, tables.AwaitStandbysIfUnwrittenSQL)
+		}
+		return err
+	})
+}

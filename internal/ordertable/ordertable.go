@@ -1,0 +1,39 @@
+// Package ordertable has the conventions by which the table event stores the versions of orders. The writers, the erasure, the archive
+// and the reports share these conventions. docs/internals/decisions/order-versions.md explains the design.
+package ordertable
+
+import (
+	"crypto/md5" //nolint:gosec // PostgreSQL must compute the same hash.
+	"fmt"
+	"time"
+
+	"github.com/google/uuid"
+)
+
+// MovedType is the type of a purchase whose order has gone to another buyer. Reports ignore the purchase, unless their cutoff precedes its
+// column valid_until. The type differs from that of a voided event, because a later load can give the order back, but must not undo an
+// operator's decision.
+const MovedType = "(moved purchase)"
+
+// IndexedSQL is true if the index event_file_order finds the event e by its order ID. The index covers the version 5 UUIDs, which versions
+// and the rows of files have.
+const IndexedSQL = `get_byte(uuid_send(e.id), 6) / 16 = 5`
+
+// NewEventID returns a random ID for which IndexedSQL is true.
+func NewEventID() [16]byte { return uuid.NewSHA1(uuid.New(), nil) }
+
+// AnonymousID returns the ID that an order with versions has after its buyer's erasure, and by which later changes find the order.
+func AnonymousID(unitType, order string) string {
+	return fmt.Sprintf("%x", md5.Sum([]byte(unitType+" "+order))) //nolint:gosec // as above
+}
+
+// AnonymousIDSQL is AnonymousID for two SQL expressions.
+func AnonymousIDSQL(unitType, order string) string {
+	return `md5(convert_to(` + unitType + ` || ' ' || ` + order + `, 'UTF8'))`
+}
+
+// AnchorID returns the ID that releases with format 5 gave to the first stored version of an order.
+func AnchorID(unitType, order string, placedAt time.Time) [16]byte {
+	namespace := uuid.MustParse("c3a1f0de-6b57-4a39-8f0c-52d7e94b1a68")
+	return uuid.NewSHA1(namespace, fmt.Appendf(nil, "%s %d %s", unitType, placedAt.UnixMicro(), order))
+}

@@ -1,0 +1,84 @@
+package archive
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore"
+	"github.com/xpd-platform/xpd/internal/ordertable"
+	"github.com/xpd-platform/xpd/report/months"
+)
+
+// listOrders returns the orders of the rows, except for anonymous orders.
+func listOrders(rows []months.Row) (orders []pgstore.OrderKey) {
+	for _, r := range rows {
+		if unitType, id := r.Unit(); r.OrderID() != "" && unitType != "" {
+			orders = append(orders, pgstore.OrderKey{Unit: experiment.Unit{Type: unitType, ID: id}, Order: r.OrderID()})
+		}
+	}
+	return orders
+}
+
+// anchorVersion is an event that has an order's anchor ID, which ordertable.AnchorID describes.
+type anchorVersion struct {
+	id         uuid.UUID
+	receivedAt time.Time
+}
+
+// deriveOwnID returns the ID of a version that cannot keep the anchor ID.
+func (v anchorVersion) deriveOwnID() uuid.UUID {
+	return uuid.NewSHA1(v.id, fmt.Append(nil, v.receivedAt.UnixMicro()))
+}
+
+// separateAnchors returns the rows with distinct IDs for distinct versions of orders. If an order changed while its first version was
+// archived, format 5 gave the new version the same ID. The earliest version keeps that ID, in the database and in the result.
+func separateAnchors(ctx context.Context, tx pgx.Tx, rows []months.Row) ([]months.Row, error) {
+	archived, ids := map[int]anchorVersion{}, [][16]byte{}
+	for i, r := range rows {
+		unitType, _ := r.Unit()
+		if r.OrderID() == "" {
+			continue
+		}
+		id := uuid.UUID(ordertable.AnchorID(unitType, r.OrderID(), r.OccurredAt()))
+		if at, err := time.Parse(time.RFC3339Nano, r.ReceivedAt()); err == nil && id.String() == r.ID() {
+			archived[i], ids = anchorVersion{id, at}, append(ids, id)
+		}
+	}
+	if len(ids) == 0 {
+		return rows, nil
+	}
+	stored, earliest := map[uuid.UUID]anchorVersion{}, map[uuid.UUID]time.Time{}
+	var found anchorVersion
+	result, _ := tx.Query(ctx, `SELECT id, received_at FROM event WHERE id = ANY ($1::uuid[])`, ids) //nolint:rowserrcheck // ForEachRow returns the errors.
+	if _, err := pgx.ForEachRow(result, []any{(*[16]byte)(&found.id), &found.receivedAt}, func() error {
+		stored[found.id], earliest[found.id] = found, found.receivedAt
+		return nil
+	}); err != nil {
+		return nil, err
+	}
+	for _, v := range archived {
+		if at, ok := earliest[v.id]; !ok || v.receivedAt.Before(at) {
+			earliest[v.id] = v.receivedAt
+		}
+	}
+	rows = slices.Clone(rows)
+	for i, v := range archived {
+		if v.receivedAt.After(earliest[v.id]) {
+			rows[i] = rows[i].WithID(v.deriveOwnID().String())
+		}
+	}
+	var oldIDs, newIDs [][16]byte
+	for _, v := range stored {
+		if v.receivedAt.After(earliest[v.id]) {
+			oldIDs, newIDs = append(oldIDs, v.id), append(newIDs, v.deriveOwnID())
+		}
+	}
+	_, err := tx.Exec(ctx, `UPDATE event SET id = later.new_id FROM unnest($1::uuid[], $2::uuid[]) later (old_id, new_id) WHERE id = later.old_id`, oldIDs, newIDs)
+	return rows, err
+}
