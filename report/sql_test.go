@@ -7,14 +7,17 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/ordertable"
 	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/pipeline"
 	"github.com/xpd-platform/xpd/report"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
+	"github.com/xpd-platform/xpd/report/months"
 )
 
 // TestSQL compares every statement that reports send to PostgreSQL with the golden files in testdata/sql. After a change, run the test
@@ -118,6 +121,9 @@ func (s sqlStory) queryEvents() {
 	s.checkReportSQL("report_planned", report.Settings{})
 	s.e.PlannedUnits = 0
 	s.checkReportSQL("report_as_of", report.Settings{AsOf: new(s.at.AddDate(100, 0, 0))})
+	s.e.Metrics = []experiment.Metric{{Key: "sales", Kind: experiment.MetricSales, Event: "purchase", Per: "visit", Where: metricVariants()[0].Where}}
+	s.checkReportSQL("report_orders_at_cutoff", report.Settings{AsOf: new(s.at.AddDate(100, 0, 0)), DateRange: content.DateRange{To: s.at.AddDate(99, 0, 0)}})
+	s.e.Metrics = metricVariants()[:1]
 	s.checkReportSQL("report_date_range", report.Settings{DateRange: content.DateRange{From: s.at, To: s.at.AddDate(100, 0, 0)}})
 	s.must(s.reporter.Series(ctx, content.SeriesQuery{}))
 	s.must(s.reporter.Series(ctx, content.SeriesQuery{Experiment: "button"}))
@@ -247,7 +253,9 @@ func (s sqlStory) archiveAndRestoreEvents() {
 	s.must(nil, err)
 	s.must(a.Remove(ctx, 0, found.Months))
 	s.must(s.reporter.Series(ctx, content.SeriesQuery{From: "2026-02-01", To: "2026-02-03"}))
-	s.must(a.Restore(ctx, events.Rows))
+	anchor := events.Rows[0].WithID(uuid.UUID(ordertable.AnchorID("user", "1", events.Rows[0].OccurredAt())).String())
+	anchor[slices.Index(months.Columns(), "order_id")] = "1"
+	s.must(a.Restore(ctx, append(events.Rows, anchor)))
 	s.must(s.f.pool.Exec(ctx, `INSERT INTO erased_event VALUES (gen_random_uuid(), now(), NULL, '2026-01')`))
 	s.must(a.Plan(ctx, "2026-02"))
 	s.log.checkGolden(s.t, "archive")

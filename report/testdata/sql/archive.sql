@@ -286,6 +286,10 @@ SELECT pg_advisory_xact_lock(7300128440);
 
 SELECT pg_advisory_xact_lock_shared(7300128438);
 
+SELECT id, received_at FROM event WHERE id = ANY ($1::uuid[]);
+
+UPDATE event SET id = later.new_id FROM unnest($1::uuid[], $2::uuid[]) later (old_id, new_id) WHERE id = later.old_id;
+
 WITH parsed AS (
   SELECT DISTINCT ON (id) no, (r ->> 0)::uuid AS id, r ->> 1 AS unit_type, r ->> 2 AS unit_id, r ->> 3 AS type,
     (r ->> 4)::timestamptz AS occurred_at, (r ->> 5)::timestamptz AS received_at, nullif(r ->> 6, '')::float8 AS value,
@@ -335,6 +339,35 @@ UPDATE moved_month m SET events = greatest(m.events - back.events, 0),
   checksum = CASE WHEN m.events > back.events THEN (m.checksum - back.checksum) & (1::bigint << 60) - 1 ELSE 0 END
 FROM unnest($1::text[], $2::bigint[], $3::bigint[]) back (month, events, checksum)
 WHERE m.month = back.month;
+
+SELECT i - 1, found.*
+FROM unnest($1::text[], $2::text[], $3::uuid[], $4::uuid[], $5::text[], $6::uuid[], $7::uuid[]) WITH ORDINALITY
+  batch (unit_type, order_id, unit_key, other_key, anonymous_id, anchor, other_anchor, i)
+CROSS JOIN LATERAL (
+  SELECT e.order_id, e.id, e.unit_key, e.type, coalesce(e.currency::text, ''), e.items_total, coalesce(e.discounts, 0), e.occurred_at, e.received_at,
+    e.created_at, e.valid_from, e.valid_until, e.properties FROM event e
+  WHERE e.order_id = batch.order_id AND get_byte(uuid_send(e.id), 6) / 16 = 5 AND e.unit_key IN (batch.unit_key, batch.other_key) AND e.items_total >= 0 AND coalesce(e.sender, 1) = 1
+  UNION ALL (
+    SELECT e.order_id, e.id, e.unit_key, e.type, coalesce(e.currency::text, ''), e.items_total, coalesce(e.discounts, 0), e.occurred_at, e.received_at,
+      e.created_at, e.valid_from, e.valid_until, e.properties FROM event e
+    WHERE e.order_id = batch.order_id AND get_byte(uuid_send(e.id), 6) / 16 = 5 AND e.unit_key NOT IN (batch.unit_key, batch.other_key) AND e.items_total >= 0 AND coalesce(e.sender, 1) = 1
+      AND (SELECT type FROM unit WHERE key = e.unit_key) = batch.unit_type
+      LIMIT 500)
+  UNION ALL
+  SELECT e.order_id, e.id, e.unit_key, e.type, coalesce(e.currency::text, ''), e.items_total, coalesce(e.discounts, 0), e.occurred_at, e.received_at,
+    e.created_at, e.valid_from, e.valid_until, e.properties FROM event e WHERE e.order_id = batch.anonymous_id AND get_byte(uuid_send(e.id), 6) / 16 = 5 AND e.items_total >= 0 AND coalesce(e.sender, 1) = 1
+  UNION ALL
+  SELECT anonymous.* FROM (
+    SELECT order_id, unit_key FROM event WHERE id IN (batch.anchor, batch.other_anchor) AND order_id NOT IN (batch.order_id, batch.anonymous_id) LIMIT 1
+  ) anchor
+  CROSS JOIN LATERAL (
+    SELECT e.order_id, e.id, e.unit_key, e.type, coalesce(e.currency::text, ''), e.items_total, coalesce(e.discounts, 0), e.occurred_at, e.received_at,
+      e.created_at, e.valid_from, e.valid_until, e.properties FROM event e
+    WHERE e.order_id = anchor.order_id AND get_byte(uuid_send(e.id), 6) / 16 = 5 AND e.unit_key = anchor.unit_key AND e.items_total >= 0 AND coalesce(e.sender, 1) = 1
+      OFFSET 0
+  ) anonymous
+) found
+ORDER BY coalesce(created_at, received_at), occurred_at;
 
 SELECT m.month, r.no
 FROM moved_month m

@@ -40,7 +40,7 @@ FROM (
                       LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                       WHERE a.run_id = $1) s) a
                   WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                WHERE true AND e.type = $3::text AND e.occurred_at >= a.exposed + $4::interval) seen) timed
+                WHERE e.type = $3::text AND e.occurred_at >= a.exposed + $4::interval) seen) timed
             GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
       WHERE period IS NOT NULL
       GROUP BY unit_key, treatment, period, currency) unit) unit
@@ -66,7 +66,7 @@ SELECT coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BET
                 LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                 WHERE a.run_id = $1) s) a
             WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-          WHERE true AND e.type = $4::text AND e.occurred_at >= a.exposed + $5::interval) seen) act WHERE timing = 'counts' AND NOT too_large AND value IS NOT NULL) counted
+          WHERE e.type = $4::text AND e.occurred_at >= a.exposed + $5::interval) seen) act WHERE timing = 'counts' AND NOT too_large AND value IS NOT NULL) counted
     WHERE treatment % 32768 = $6::smallint) unranked
   GROUP BY currency, value
   WINDOW ascending AS (PARTITION BY currency ORDER BY value)) ranked;
@@ -92,7 +92,7 @@ FROM (
                 LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                 WHERE a.run_id = $1) s) a
             WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-          WHERE true AND e.type = $4::text AND e.occurred_at >= a.exposed + $5::interval) seen) act WHERE timing = 'counts' AND NOT too_large AND value IS NOT NULL) counted
+          WHERE e.type = $4::text AND e.occurred_at >= a.exposed + $5::interval) seen) act WHERE timing = 'counts' AND NOT too_large AND value IS NOT NULL) counted
     WHERE treatment % 32768 = $6::smallint) v GROUP BY unit_key
 ) unit;
 
@@ -115,7 +115,7 @@ SELECT * FROM (SELECT value, below::bigint AS below, upto::bigint AS upto FROM (
                   LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                   WHERE a.run_id = $1) s) a
               WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-            WHERE true AND e.type = $21::text AND e.occurred_at >= a.exposed + $22::interval) seen) act WHERE timing = 'counts' AND NOT too_large AND value IS NOT NULL) counted
+            WHERE e.type = $21::text AND e.occurred_at >= a.exposed + $22::interval) seen) act WHERE timing = 'counts' AND NOT too_large AND value IS NOT NULL) counted
       WHERE treatment % 32768 = $23::smallint) unranked
     GROUP BY currency, value
     WINDOW ascending AS (PARTITION BY currency ORDER BY value)) ranked) ranked

@@ -1,0 +1,284 @@
+SELECT treatment, version, segment,
+  count(*) FILTER (WHERE counts) AS assigned,
+  count(*) FILTER (WHERE counts AND exposed_at <= coalesce($2::timestamptz, 'infinity')) AS exposed,
+  count(*) FILTER (WHERE counts AND false) AS late,
+  count(*) FILTER (WHERE NOT counts AND NOT excluded) AS conflicting,
+  count(*) FILTER (WHERE excluded) AS excluded
+FROM (SELECT *, NOT excluded AND ($5::boolean OR NOT conflicting) AS counts FROM (
+    SELECT a.treatment, a.version, a.assigned_at, CASE WHEN a.exposed_at IS NOT NULL THEN greatest(a.exposed_at, a.assigned_at) END AS exposed_at,
+      a.unit_key IN (SELECT unit_key FROM exclusion) AS excluded,
+      a.unit_key IN (SELECT unit_key FROM (SELECT * FROM assignment_conflict WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) c WHERE run_id = $1) AS conflicting, 0 AS segment
+    FROM (
+      SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+      FROM (SELECT * FROM assignment WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) a
+      LEFT JOIN (SELECT * FROM exposure WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) x ON x.unit_key = a.unit_key AND x.run_id = $1
+      WHERE a.run_id = $1) a
+    WHERE true AND greatest(a.exposed_at, a.assigned_at) < $3::timestamptz AND a.exposed_at IS NOT NULL AND a.assigned_at <= $4::timestamptz) found) unit
+GROUP BY 1, 2, 3
+ORDER BY 1, 2, 3;
+
+-- $10 = 5m0s, $12 = 1ms, $13 = 1µs, $15 = -1m0s, $16 = -1m0s, $17 = visit, $21 = -336h0m0s
+SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
+  coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
+  coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
+  coalesce(sum(before_exposure), 0)::bigint AS before_exposure, coalesce(sum(after_stop), 0)::bigint AS after_stop, coalesce(sum(without_value), 0)::bigint AS without_value,
+  coalesce(sum(corrected), 0)::bigint AS corrected, coalesce(sum(cancelled), 0)::bigint AS cancelled, coalesce(sum(without_order), 0)::bigint AS without_order,
+  coalesce(sum(out_of_range), 0)::bigint AS out_of_range,
+  count(*) FILTER (WHERE other <> 0) AS others, count(*) FILTER (WHERE amount <> 0 AND pair = 0) AS alone, coalesce(sum(other), 0)::text AS other,
+  coalesce(sum(other * other), 0)::text AS other_squares, coalesce(sum(amount * pair), 0)::text AS products,
+  coalesce(sum(CASE WHEN pair <> 0 THEN amount ELSE 0 END), 0)::text AS paired
+FROM (
+  SELECT *, CASE WHEN is_capped THEN greatest(pair, 1) ELSE value END AS amount
+  FROM (SELECT *, false AS is_capped FROM (SELECT *, max(other) OVER (PARTITION BY unit_key, treatment, period) AS pair FROM (
+        SELECT unit_key, treatment, period, currency, bool_or(acted) AS acted,
+          sum(CASE WHEN fate = 'counts' THEN events END)::bigint AS counted,
+          coalesce(sum(CASE WHEN fate = 'counts' THEN value END), 0)::numeric AS value,
+          coalesce(sum(value) FILTER (WHERE fate = 'other'), 0) AS other,
+          sum(CASE WHEN fate = 'before' THEN events END) AS before_exposure,
+          sum(CASE WHEN fate = 'after' THEN events END) AS after_stop,
+          NULL::integer AS without_value,
+          sum(CASE WHEN fate = 'corrected' THEN events END) AS corrected,
+          sum(CASE WHEN fate = 'counts' AND cancelled THEN events END) AS cancelled,
+          sum(CASE WHEN fate = 'stray' THEN events END) AS without_order,
+          sum(CASE WHEN fate = 'out of range' THEN events END) AS out_of_range,
+          sum(CASE WHEN fate = 'counts' THEN magnitude END) AS volume,
+          sum(CASE WHEN fate = 'counts' AND unsigned THEN magnitude END) AS unsigned
+        FROM (
+          SELECT unit_key, treatment, currency::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled,
+            0 AS period, unsigned, 1 AS events, (CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END IS NOT NULL)::integer AS valued,
+            CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END AS value, abs(CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END) AS magnitude, scale
+          FROM (
+            SELECT *, CASE WHEN is_late OR placed_at > $14::timestamptz THEN 'after' WHEN out_of_range THEN 'out of range'
+              WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $15::interval THEN 'before'
+              WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
+              stands AND is_void AS cancelled
+            FROM (
+              SELECT * FROM (
+                SELECT *, first_value(matches) OVER (
+                    PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
+                  ORDER BY ((sent_first OR NOT distrusted) AND NOT (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1))) IS NOT TRUE, tells IS NOT TRUE, superseded, abs((extract(epoch FROM occurred_at - placed_at) * 1000000)::bigint), sequence_at, id) AS chosen
+                FROM (
+                  SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
+                    bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
+                  FROM (
+                    SELECT *, CASE WHEN first_at <= earliest + $10::interval THEN first_at
+                      ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
+                      items_total >= 0 AND 1 = row_number() OVER (
+                        PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
+                      ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
+                        occurred_at >= latest - $10::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
+                    FROM (
+                      SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
+                        sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunds,
+                        sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunded_discounts,
+                        min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
+                        min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
+                        max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
+                        max(sequence_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_sent
+                      FROM (
+                        SELECT *, distrusted OR superseded AS overruled
+                        FROM (
+                          SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
+                            (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole) IS TRUE AS superseded,
+                            sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
+                            sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
+                              min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
+                          FROM (
+                            SELECT *, (late OR items_total >= 0 AND valid_from IS NULL AND sequence_at > $11::timestamptz
+                                AND sequence_at > min(sequence_at) OVER alike + $12::interval
+                                AND occurred_at <= lag(occurred_at) OVER (alike ORDER BY occurred_at, sequence_at) + $13::interval) IS TRUE AS is_late
+                            FROM (SELECT *, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range FROM (
+                                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > $6::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.valid_from, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale, e.properties ?| $2::text[] AS tells, (e.properties IS NOT NULL AND e.properties @> $3::jsonb) AS matches
+                                FROM event e JOIN (
+                                  SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                                    greatest(a.exposed_at, a.assigned_at) AS exposed
+                                  FROM (SELECT *, unit_key AS id FROM (
+                                      SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                                      FROM (SELECT * FROM assignment WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) a
+                                      LEFT JOIN (SELECT * FROM exposure WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) x ON x.unit_key = a.unit_key AND x.run_id = $1
+                                      WHERE a.run_id = $1) s) a
+                                  WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) < $7::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM (SELECT * FROM assignment_conflict WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $8::timestamptz) a ON a.id = e.unit_key
+                                WHERE (e.type = 'purchase' OR e.type = '(moved purchase)' AND e.valid_until > $4::timestamptz) AND (e.valid_from > $5::timestamptz) IS NOT TRUE AND e.received_at <= $9::timestamptz) e) dated
+                            WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, items_total >= 0, coalesce(sender, 1))) sent
+                          WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+                        ) marked) seen
+                      WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+                    ) timed) ranked
+                  WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) told
+              ) told
+              WHERE chosen) purchase) a WHERE true
+          UNION ALL
+          SELECT unit_key, treatment, currency, 'other', false, false, period, unsigned, events, valued, value, magnitude, scale FROM (
+            SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, period, unsigned,
+              events, events AS valued, events AS value, events AS magnitude, scale
+            FROM (SELECT *, timing AS fate FROM (
+                SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
+                  count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
+                FROM (
+                  SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $16::interval THEN 'before' ELSE 'counts' END AS timing,
+                    (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
+                  FROM (
+                    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $18::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
+                    FROM event e JOIN (
+                      SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                        greatest(a.exposed_at, a.assigned_at) AS exposed
+                      FROM (SELECT *, unit_key AS id FROM (
+                          SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                          FROM (SELECT * FROM assignment WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) a
+                          LEFT JOIN (SELECT * FROM exposure WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) x ON x.unit_key = a.unit_key AND x.run_id = $1
+                          WHERE a.run_id = $1) s) a
+                      WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) < $19::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM (SELECT * FROM assignment_conflict WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $20::timestamptz) a ON a.id = e.unit_key
+                    WHERE e.type = $17::text AND e.occurred_at >= a.exposed + $21::interval AND (true AND (e.properties ?| $22::text[] IS NOT TRUE OR (e.properties IS NOT NULL AND e.properties @> $23::jsonb))) AND e.received_at <= $24::timestamptz) seen) timed
+                GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) other WHERE fate = 'counts') act
+        WHERE period IS NOT NULL
+        GROUP BY unit_key, treatment, period, currency) unit) unit) unit
+) unit
+GROUP BY period, treatment, currency, is_capped;
+
+-- $10 = -1m0s
+SELECT count(*) AS events, count(*) FILTER (WHERE e.properties ?| $2::text[]) AS described,
+  count(*) FILTER (WHERE (e.properties IS NOT NULL AND e.properties @> $3::jsonb)) AS matching FROM (
+  SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > $6::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
+  FROM event e JOIN (
+    SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+      greatest(a.exposed_at, a.assigned_at) AS exposed
+    FROM (SELECT *, unit_key AS id FROM (
+        SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+        FROM (SELECT * FROM assignment WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) a
+        LEFT JOIN (SELECT * FROM exposure WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) x ON x.unit_key = a.unit_key AND x.run_id = $1
+        WHERE a.run_id = $1) s) a
+    WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) < $7::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM (SELECT * FROM assignment_conflict WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $8::timestamptz) a ON a.id = e.unit_key
+  WHERE (e.type = 'purchase' OR e.type = '(moved purchase)' AND e.valid_until > $4::timestamptz) AND (e.valid_from > $5::timestamptz) IS NOT TRUE AND e.received_at <= $9::timestamptz) e WHERE NOT late AND occurred_at >= exposed + $10::interval;
+
+-- $4 = visit, $8 = -336h0m0s, $10 = -1m0s
+SELECT count(*) AS events, count(*) FILTER (WHERE e.properties ?| $2::text[]) AS described,
+  count(*) FILTER (WHERE (e.properties IS NOT NULL AND e.properties @> $3::jsonb)) AS matching FROM (
+  SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $5::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
+  FROM event e JOIN (
+    SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+      greatest(a.exposed_at, a.assigned_at) AS exposed
+    FROM (SELECT *, unit_key AS id FROM (
+        SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+        FROM (SELECT * FROM assignment WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) a
+        LEFT JOIN (SELECT * FROM exposure WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) x ON x.unit_key = a.unit_key AND x.run_id = $1
+        WHERE a.run_id = $1) s) a
+    WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) < $6::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM (SELECT * FROM assignment_conflict WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $7::timestamptz) a ON a.id = e.unit_key
+  WHERE e.type = $4::text AND e.occurred_at >= a.exposed + $8::interval AND e.received_at <= $9::timestamptz) e WHERE NOT late AND occurred_at >= exposed + $10::interval;
+
+-- $10 = 5m0s, $12 = 1ms, $13 = 1µs, $15 = -336h0m0s, $16 = -1m0s, $17 = -336h0m0s, $18 = -1m0s, $19 = visit, $23 = -336h0m0s
+SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
+  coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
+  coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
+  coalesce(sum(before_exposure), 0)::bigint AS before_exposure, coalesce(sum(after_stop), 0)::bigint AS after_stop, coalesce(sum(without_value), 0)::bigint AS without_value,
+  coalesce(sum(corrected), 0)::bigint AS corrected, coalesce(sum(cancelled), 0)::bigint AS cancelled, coalesce(sum(without_order), 0)::bigint AS without_order,
+  coalesce(sum(out_of_range), 0)::bigint AS out_of_range,
+  count(*) FILTER (WHERE other <> 0) AS others, count(*) FILTER (WHERE amount <> 0 AND pair = 0) AS alone, coalesce(sum(other), 0)::text AS other,
+  coalesce(sum(other * other), 0)::text AS other_squares, coalesce(sum(amount * pair), 0)::text AS products,
+  coalesce(sum(CASE WHEN pair <> 0 THEN amount ELSE 0 END), 0)::text AS paired
+FROM (
+  SELECT *, CASE WHEN is_capped THEN greatest(pair, 1) ELSE value END AS amount
+  FROM (SELECT *, false AS is_capped FROM (SELECT *, max(other) OVER (PARTITION BY unit_key, treatment, period) AS pair FROM (
+        SELECT unit_key, treatment, period, currency, bool_or(acted) AS acted,
+          sum(CASE WHEN fate = 'counts' THEN events END)::bigint AS counted,
+          coalesce(sum(CASE WHEN fate = 'counts' THEN value END), 0)::numeric AS value,
+          coalesce(sum(value) FILTER (WHERE fate = 'other'), 0) AS other,
+          sum(CASE WHEN fate = 'before' THEN events END) AS before_exposure,
+          sum(CASE WHEN fate = 'after' THEN events END) AS after_stop,
+          NULL::integer AS without_value,
+          sum(CASE WHEN fate = 'corrected' THEN events END) AS corrected,
+          sum(CASE WHEN fate = 'counts' AND cancelled THEN events END) AS cancelled,
+          sum(CASE WHEN fate = 'stray' THEN events END) AS without_order,
+          sum(CASE WHEN fate = 'out of range' THEN events END) AS out_of_range,
+          sum(CASE WHEN fate = 'counts' THEN magnitude END) AS volume,
+          sum(CASE WHEN fate = 'counts' AND unsigned THEN magnitude END) AS unsigned
+        FROM (
+          SELECT unit_key, treatment, currency::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled,
+            0 AS period, unsigned, 1 AS events, (CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END IS NOT NULL)::integer AS valued,
+            CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END AS value, abs(CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END) AS magnitude, scale
+          FROM (
+            SELECT *, CASE WHEN is_late OR placed_at > $14::timestamptz THEN 'after' WHEN out_of_range THEN 'out of range'
+              WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $15::interval THEN 'before' WHEN placed_at >= exposed + $16::interval THEN 'outside'
+              WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
+              stands AND is_void AS cancelled
+            FROM (
+              SELECT * FROM (
+                SELECT *, first_value(matches) OVER (
+                    PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
+                  ORDER BY ((sent_first OR NOT distrusted) AND NOT (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1))) IS NOT TRUE, tells IS NOT TRUE, superseded, abs((extract(epoch FROM occurred_at - placed_at) * 1000000)::bigint), sequence_at, id) AS chosen
+                FROM (
+                  SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
+                    bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
+                  FROM (
+                    SELECT *, CASE WHEN first_at <= earliest + $10::interval THEN first_at
+                      ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
+                      items_total >= 0 AND 1 = row_number() OVER (
+                        PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
+                      ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
+                        occurred_at >= latest - $10::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
+                    FROM (
+                      SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
+                        sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunds,
+                        sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunded_discounts,
+                        min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
+                        min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
+                        max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
+                        max(sequence_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_sent
+                      FROM (
+                        SELECT *, distrusted OR superseded AS overruled
+                        FROM (
+                          SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
+                            (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole) IS TRUE AS superseded,
+                            sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
+                            sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
+                              min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
+                          FROM (
+                            SELECT *, (late OR items_total >= 0 AND valid_from IS NULL AND sequence_at > $11::timestamptz
+                                AND sequence_at > min(sequence_at) OVER alike + $12::interval
+                                AND occurred_at <= lag(occurred_at) OVER (alike ORDER BY occurred_at, sequence_at) + $13::interval) IS TRUE AS is_late
+                            FROM (SELECT *, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range FROM (
+                                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > $6::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.valid_from, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale, e.properties ?| $2::text[] AS tells, (e.properties IS NOT NULL AND e.properties @> $3::jsonb) AS matches
+                                FROM event e JOIN (
+                                  SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                                    greatest(a.exposed_at, a.assigned_at) AS exposed
+                                  FROM (SELECT *, unit_key AS id FROM (
+                                      SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                                      FROM (SELECT * FROM assignment WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) a
+                                      LEFT JOIN (SELECT * FROM exposure WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) x ON x.unit_key = a.unit_key AND x.run_id = $1
+                                      WHERE a.run_id = $1) s) a
+                                  WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) < $7::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM (SELECT * FROM assignment_conflict WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $8::timestamptz) a ON a.id = e.unit_key
+                                WHERE (e.type = 'purchase' OR e.type = '(moved purchase)' AND e.valid_until > $4::timestamptz) AND (e.valid_from > $5::timestamptz) IS NOT TRUE AND e.received_at <= $9::timestamptz) e) dated
+                            WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, items_total >= 0, coalesce(sender, 1))) sent
+                          WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+                        ) marked) seen
+                      WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+                    ) timed) ranked
+                  WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) told
+              ) told
+              WHERE chosen) purchase) a WHERE true
+          UNION ALL
+          SELECT unit_key, treatment, currency, 'other', false, false, period, unsigned, events, valued, value, magnitude, scale FROM (
+            SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, period, unsigned,
+              events, events AS valued, events AS value, events AS magnitude, scale
+            FROM (SELECT *, timing AS fate FROM (
+                SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
+                  count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
+                FROM (
+                  SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $17::interval THEN 'before' WHEN occurred_at >= exposed + $18::interval THEN 'outside' ELSE 'counts' END AS timing,
+                    (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
+                  FROM (
+                    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $20::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
+                    FROM event e JOIN (
+                      SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                        greatest(a.exposed_at, a.assigned_at) AS exposed
+                      FROM (SELECT *, unit_key AS id FROM (
+                          SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                          FROM (SELECT * FROM assignment WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) a
+                          LEFT JOIN (SELECT * FROM exposure WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) x ON x.unit_key = a.unit_key AND x.run_id = $1
+                          WHERE a.run_id = $1) s) a
+                      WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) < $21::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM (SELECT * FROM assignment_conflict WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $22::timestamptz) a ON a.id = e.unit_key
+                    WHERE e.type = $19::text AND e.occurred_at >= a.exposed + $23::interval AND (true AND (e.properties ?| $24::text[] IS NOT TRUE OR (e.properties IS NOT NULL AND e.properties @> $25::jsonb))) AND e.received_at <= $26::timestamptz) seen) timed
+                GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) other WHERE fate = 'counts') act
+        WHERE period IS NOT NULL
+        GROUP BY unit_key, treatment, period, currency) unit) unit) unit
+) unit
+GROUP BY period, treatment, currency, is_capped;
