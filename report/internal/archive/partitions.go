@@ -17,6 +17,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/dblock"
 	"github.com/xpd-platform/xpd/internal/pgtx"
 	"github.com/xpd-platform/xpd/internal/task"
+	"github.com/xpd-platform/xpd/report/internal/columnar"
 	"github.com/xpd-platform/xpd/report/months"
 )
 
@@ -142,6 +143,8 @@ func dropPartition(ctx context.Context, tx pgx.Tx, name string) error {
 	sql := `DROP TABLE ` + name
 	if name == "event" {
 		sql = `TRUNCATE ONLY event`
+	} else if err := columnar.NoteEmptyPartition(ctx, tx, name); err != nil {
+		return err
 	}
 	_, err := tx.Exec(ctx, `LOCK TABLE ONLY `+name+` IN SHARE UPDATE EXCLUSIVE MODE; SET LOCAL lock_timeout = '100ms'; `+sql)
 	return err

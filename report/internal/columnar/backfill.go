@@ -23,16 +23,17 @@ type blockRange struct {
 
 // planBackfill returns the first position of a copy. The blocks hold all rows that the snapshot of tx sees. Each block is read
 // later, in a snapshot of its own, and change_log then corrects the rows that have changed in between.
-func planBackfill(ctx context.Context, tx pgx.Tx, id, snapshot string) (p position, err error) {
-	p = position{Format: format, ID: id, Seen: snapshot, Ahead: true}
+func planBackfill(ctx context.Context, tx pgx.Tx, id string, o observation) (p position, err error) {
+	p = position{Format: format, ID: id, Seen: o.snapshot, Ahead: true}
 	var names []string
-	for _, t := range tables() {
-		names = append(names, t.name)
+	var oids []int64
+	for _, r := range o.relations {
+		names, oids = append(names, r.Table), append(oids, r.OID)
 	}
 	rows, _ := tx.Query(ctx, `
 SELECT name, rel::text, pg_relation_filenode(rel)::bigint, 0, pg_relation_size(rel) / current_setting('block_size')::bigint
-FROM unnest($1::text[]) name, LATERAL (SELECT name::regclass UNION ALL SELECT inhrelid::regclass FROM pg_inherits WHERE inhparent = name::regclass) partitions (rel)
-WHERE pg_relation_size(rel) > 0`, names) // CollectRows returns the error.
+FROM unnest($1::text[], $2::bigint[]::regclass[]) relations (name, rel)
+WHERE pg_relation_size(rel) > 0`, names, oids) // CollectRows returns the error.
 	p.Backfill, err = pgx.CollectRows(rows, pgx.RowToStructByPos[blockRange])
 	p.BackfillBlocks = p.remainingBlocks()
 	return p, err

@@ -105,7 +105,7 @@ func readBatch(ctx context.Context, tx pgx.Tx, p position, snapshot string, maxK
 // addEntry adds an entry of change_log. An insertion normally needs no search for earlier rows, which would scan the table.
 func (b *batch) addEntry(source byte, inserted bool, keys []byte, isAhead bool) {
 	c, ok := b.tables[source]
-	if !ok { // A later release copies more tables.
+	if !ok { // The entry is from NoteEmptyPartition, or from a later release that copies more tables.
 		return
 	}
 	c.add(keys, !inserted || isAhead || c.sharesKeys)

@@ -221,6 +221,69 @@ func TestCopy_rebuildsItself(t *testing.T) {
 	}
 }
 
+func TestCopy_followsDDL(t *testing.T) {
+	t.Parallel()
+	const deleteSome = `DELETE FROM event WHERE items_total < 100;`
+	for name, sql := range map[string]string{
+		"a partition is dropped":  `DROP TABLE event_old`,
+		"a partition is detached": `ALTER TABLE event_old NO INHERIT event`,
+		"a table is attached": `
+			CREATE TABLE event_own (LIKE event INCLUDING ALL); INSERT INTO event_own SELECT * FROM event_old; UPDATE event_own SET id = gen_random_uuid();
+			COMMIT; BEGIN; ALTER TABLE event_own INHERIT event; SELECT create_log_triggers('event_own', 'e', 'id')`,
+		"a column is rewritten":      `ALTER TABLE assignment ALTER treatment TYPE smallint USING treatment + 1`,
+		"the triggers were disabled": `ALTER TABLE event DISABLE TRIGGER USER;` + deleteSome + `ALTER TABLE event ENABLE TRIGGER USER`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			h := newPartitionedHarness(t)
+			h.exec(`BEGIN;` + sql + `; COMMIT`)
+			h.checkEqual()
+			h.checkBuilds(2)
+		})
+	}
+}
+
+// newPartitionedHarness returns a running copy of a database with the closed partition event_old.
+func newPartitionedHarness(t *testing.T) *harness {
+	t.Helper()
+	h := newHarness(t)
+	h.startCopy()
+	h.checkEqual()
+	h.exec(`SELECT start_event_partition('event_old');` + insertEventsSQL(500, 50))
+	h.exec(`SELECT start_event_partition('event_new')`)
+	h.checkEqual()
+	return h
+}
+
+func TestCopy_survivesMaintenance(t *testing.T) {
+	t.Parallel()
+	h := newPartitionedHarness(t)
+	for _, sql := range []string{`VACUUM (FULL, FREEZE, ANALYZE) event, pg_attribute, pg_trigger`, `ALTER TABLE event ADD note text`, `DELETE FROM event_old`} {
+		h.exec(sql)
+	}
+	h.must(pgtx.Write(t.Context(), h.o.DB, func(ctx context.Context, tx pgx.Tx) error {
+		err := NoteEmptyPartition(ctx, tx, "event_old")
+		_, dropErr := tx.Exec(ctx, `DROP TABLE event_old`)
+		return errors.Join(err, dropErr)
+	}))
+	for range 3 {
+		h.checkEqual()
+		h.must(Prune(t.Context(), h.o.DB))
+	}
+	h.checkBuilds(1)
+}
+
+func TestCopy_stopsServingWithoutItsTriggers(t *testing.T) {
+	t.Parallel()
+	h := newPartitionedHarness(t)
+	h.exec(`ALTER TABLE event_old DISABLE TRIGGER log_delete`)
+	h.await("a problem names the table", func() bool {
+		return strings.Contains(fmt.Sprint(h.Status().Problem), "event_old are missing or disabled")
+	})
+	h.exec(`DELETE FROM event_old; ALTER TABLE event_old ENABLE TRIGGER log_delete`)
+	h.checkEqual()
+}
+
 func TestCopy_removesErasedRowsFromItsFiles(t *testing.T) {
 	t.Parallel()
 	const secret = "the-order-of-an-erased-user"

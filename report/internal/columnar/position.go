@@ -24,6 +24,8 @@ type position struct {
 	Backfill       []blockRange `json:"backfill"`        // the blocks that the first build has yet to read
 	BackfillBlocks int64        `json:"backfill_blocks"` // the number of blocks at the start of the build
 
+	Relations []relation `json:"relations"` // as of the latest step
+
 	// Seen is a pg_snapshot. The copy has the changes of all transactions that the snapshot sees.
 	Seen string `json:"seen"`
 	// Backlog is set while the copy applies more changes than fit into one step.
@@ -95,10 +97,12 @@ ON CONFLICT (node) DO UPDATE SET id = excluded.id, step = 0, needed_xid = exclud
 type observation struct {
 	snapshot    string
 	serverStart time.Time
+	relations   []relation
 	isRowStale  bool // the copy's row should be updated even without changes, so that it neither expires nor retains old entries
 }
 
-// observe returns errObsolete unless the history of tx includes everything that the copy has read (see confirm).
+// observe returns errObsolete unless the history of tx includes everything that the copy has read (see confirm), and
+// no DDL has changed those rows.
 func observe(ctx context.Context, tx pgx.Tx, node string, p position) (o observation, err error) {
 	err = tx.QueryRow(ctx, `
 SELECT pg_current_snapshot()::text, pg_postmaster_start_time(),
@@ -107,7 +111,16 @@ FROM columnar_copy WHERE `+ownRowSQL, node, p.ID, p.Step).Scan(&o.snapshot, &o.s
 	if errors.Is(err, pgx.ErrNoRows) {
 		err = fmt.Errorf("%w: the database was restored or upgraded, a table was truncated, or the copy's row in the table columnar_copy was deleted", errObsolete)
 	}
-	return o, err
+	if err != nil {
+		return o, err
+	}
+	if o.relations, err = readRelations(ctx, tx); err != nil {
+		return o, err
+	}
+	if p.Step == 0 {
+		return o, checkLogged(o.relations)
+	}
+	return o, compareRelations(ctx, tx, p.Relations, o.relations)
 }
 
 var errWritesBlocked = errors.New("PostgreSQL does not accept writes")

@@ -3,6 +3,7 @@ package columnar
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -59,7 +60,7 @@ func (f *follower) commit(ctx context.Context, s *engine.Session, p, next positi
 	if err := f.confirm(ctx, p, o); err != nil {
 		return err
 	}
-	next.Step++
+	next.Step, next.Relations = next.Step+1, o.relations
 	return throttle.YieldDuring(ctx, func() error { return s.Exec(ctx, next.saveSQL("copy_position")+`COMMIT`) })
 }
 
@@ -100,7 +101,7 @@ func (f *follower) build(ctx context.Context) (isBuilt bool, err error) {
 	var o observation
 	err = pgtx.ReadSnapshot(ctx, f.DB, func(ctx context.Context, tx pgx.Tx) (err error) {
 		if o, err = observe(ctx, tx, f.Node, p); err == nil && p.Step == 0 {
-			p, err = planBackfill(ctx, tx, p.ID, o.snapshot)
+			p, err = planBackfill(ctx, tx, p.ID, o)
 		}
 		return err
 	})
@@ -162,7 +163,8 @@ func (f *follower) applyChanges(ctx context.Context, tx pgx.Tx, onlyExact bool) 
 			return b, err
 		}
 	}
-	if b.keys > 0 || !b.isExact || p.Ahead || o.isRowStale && !onlyExact {
+	hasChanges := b.keys > 0 || !slices.EqualFunc(p.Relations, o.relations, relation.isSame)
+	if hasChanges || !b.isExact || p.Ahead || o.isRowStale && !onlyExact {
 		err = f.commit(ctx, s, p, b.next, o)
 	}
 	if err == nil && b.isExact {
