@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/words"
@@ -68,13 +67,13 @@ func (c *console) history(v *visit) error {
 		return err
 	}
 	var history *content.History
-	page.pending, err = v.fetchResult(func(ctx context.Context, recompute bool) (time.Time, error) {
+	page.pending, err = v.fetchResult(func(ctx context.Context, recompute bool) (resultAge, error) {
 		q.Settings.Afresh = recompute
 		h, err := v.api.Reports().History(ctx, e.Key, q)
 		if err == nil {
 			history, v.missing = &h, h.Warnings
 		}
-		return h.GeneratedAt, err
+		return resultAge{watermark: h.GeneratedAt, newerDataAt: h.NewerDataAt}, err
 	})
 	if err != nil {
 		return err

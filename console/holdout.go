@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
@@ -55,7 +54,7 @@ func serveHoldoutResult(v *visit) error {
 		}
 		unit = layer.UnitType
 	}
-	page.pending, err = v.fetchResult(func(ctx context.Context, recompute bool) (time.Time, error) {
+	page.pending, err = v.fetchResult(func(ctx context.Context, recompute bool) (resultAge, error) {
 		page.Afresh = recompute
 		r, err := v.api.Reports().Holdout(ctx, page.HoldoutQuery)
 		if err == nil {
@@ -68,7 +67,7 @@ func serveHoldoutResult(v *visit) error {
 			page.Result = newNamedResult(r, source.Definition, unit, false)
 			page.Result.Notes = append(page.Result.Notes, "This report includes all "+words.Plural(unit)+" from their first event, whether or not they are in an experiment.")
 		}
-		return r.Watermark, err
+		return ageOfReport(r), err
 	})
 	switch file := get(downloadParam); {
 	case err != nil:

@@ -121,6 +121,7 @@ func serveSharedResult(v *visit) error {
 			}
 		}
 		v.missing = findMissingInReport(r)
+		v.noteAge(ageOfReport(r), r.GeneratedAt)
 		page.Result = newNamedResult(r, page.Definition, page.Unit, false)
 		return nil
 	})
@@ -128,7 +129,7 @@ func serveSharedResult(v *visit) error {
 		return err
 	}
 	if r := page.Result; r != nil && !r.Report.MovedOut && r.Report.Watermark.Before(r.Report.GeneratedAt) {
-		page.ComputedAt = &r.Report.Watermark
+		page.ComputedAt, page.OutdatedAt = &r.Report.Watermark, r.Report.NewerDataAt
 	}
 	return v.showOrPart("experiment", page.Title(), page)
 }

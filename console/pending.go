@@ -60,6 +60,7 @@ type pending struct {
 	Field    string // the query field that Problem refers to
 
 	ComputedAt *time.Time // set if the page shows a stored result
+	OutdatedAt time.Time  // the latest import or other change that the stored result lacks, or zero
 	ResultID   string     // the value of recomputeParam that replaces the stored result; empty if the viewer cannot
 }
 

@@ -2,10 +2,12 @@ package console_test
 
 import (
 	"context"
+	"encoding/csv"
 	"html"
 	"net/http/httptest"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -75,6 +77,41 @@ func TestStoredResults_showTheirAgeAndCanBeRecomputed(t *testing.T) {
 	page := s.readPageText("/console/experiments/planned?wait=1")
 	checkContains(t, page, "Computed 5 minutes ago")
 	checkOmits(t, page, "Recompute now")
+}
+
+func TestStoredResults_sayThatNewerDataExists(t *testing.T) {
+	t.Parallel()
+	s, _ := newStoringShop(t)
+	link, err := s.api.Links().Share(t.Context(), experiment.Link{Experiment: "large"})
+	check(t, err)
+	expect := func(want bool) {
+		t.Helper()
+		for _, page := range []string{
+			"experiments/large?", "experiments/large/breakdown?by=device&", "experiments/large/history?", "figures?experiment=large&",
+			"domains/everyone/result?", "shared?link=" + link.Secret + "&", "experiments?",
+		} {
+			if text := s.readPageText("/console/" + page + "wait=1"); strings.Contains(strings.ToLower(text), "newer data exists") != want {
+				t.Errorf("%s should say that newer data exists: %t; its text is %s", page, want, text)
+			}
+		}
+		for _, file := range []string{
+			"experiments/large?download=result.csv", "experiments/large?download=buyers.csv", "experiments/large/history?download=days.csv",
+			"figures/series.csv?experiment=large",
+		} {
+			lines, err := csv.NewReader(s.get("/console/" + file).Body).ReadAll()
+			check(t, err)
+			column := slices.Index(lines[0], "Data as of")
+			if column < 0 || strings.Contains(strings.Join(lines[1], ","), "Newer data exists") != want {
+				t.Fatalf("%s should have the age, and say that newer data exists: %t; it has %q", file, want, lines)
+			}
+			if at, err := time.Parse(time.RFC3339, lines[1][column]); err != nil || at.After(time.Now()) {
+				t.Errorf("%s is as of %q, want the time of the stored result", file, lines[1][column])
+			}
+		}
+	}
+	expect(false)
+	s.importEvents(t, newPurchase("visitor", "second", daysAgo(1), 1000, "EUR"))
+	expect(true)
 }
 
 func TestPendingResults_fillIn(t *testing.T) {

@@ -11,27 +11,28 @@ import (
 // same URL does not recompute the replacement.
 const recomputeParam = "recompute"
 
-// resultQuery requests a result that the API may have stored, and returns the time up to which the result includes data.
-// The time is zero if the result cannot be recomputed.
-type resultQuery func(ctx context.Context, recompute bool) (time.Time, error)
+// resultQuery requests a result that the API may have stored, and returns its age.
+type resultQuery func(ctx context.Context, recompute bool) (resultAge, error)
 
 // fetchResult runs query within the page's time budget. If the URL asks to replace the result that query returns,
 // fetchResult runs query again to recompute it. The page shows the old result until the new result is ready.
 func (v *visit) fetchResult(query resultQuery) (pending, error) {
 	began := v.c.Now()
-	var computedAt time.Time
+	var age resultAge
 	out, err := v.runWithin(v.timeBudget(), func(ctx context.Context) (err error) {
-		if computedAt, err = query(ctx, false); err != nil || resultID(computedAt) != v.r.URL.Query().Get(recomputeParam) {
+		age, err = query(ctx, false)
+		if err != nil || !age.isRecomputable() || resultID(age.watermark) != v.r.URL.Query().Get(recomputeParam) {
 			return err
 		}
-		recomputedAt, err := query(ctx, true)
+		recomputed, err := query(ctx, true)
 		if err == nil {
-			computedAt = recomputedAt
+			age = recomputed
 		}
 		return err
 	})
-	if !computedAt.IsZero() && (began.Sub(computedAt) >= time.Second || v.r.URL.Query().Has(recomputeParam)) {
-		out.ComputedAt, out.ResultID = &computedAt, resultID(computedAt)
+	v.noteAge(age, began)
+	if v.age.isStored || age.isRecomputable() && v.r.URL.Query().Has(recomputeParam) {
+		out.ComputedAt, out.OutdatedAt, out.ResultID = &age.watermark, age.newerDataAt, resultID(age.watermark)
 	}
 	return out, err
 }
@@ -43,16 +44,13 @@ func resultID(computedAt time.Time) string { return computedAt.UTC().Format("200
 func (v *visit) fetchReport(key string, s content.Settings) (report *content.Report, status pending, err error) {
 	// Recomputing a planned run ignores its recorded interim analyses, and could show a different verdict.
 	mayRecompute := func() bool { return report != nil && report.Method.Plan == nil }
-	status, err = v.fetchResult(func(ctx context.Context, recompute bool) (time.Time, error) {
+	status, err = v.fetchResult(func(ctx context.Context, recompute bool) (resultAge, error) {
 		s.Afresh = recompute && mayRecompute()
 		r, err := v.api.ReportWith(ctx, key, s)
 		if err == nil {
 			report, v.missing = &r, findMissingInReport(r)
 		}
-		if r.MovedOut { // the events are archived, so the result is final
-			return time.Time{}, err
-		}
-		return r.Watermark, err
+		return ageOfReport(r), err
 	})
 	if !mayRecompute() {
 		status.ResultID = ""

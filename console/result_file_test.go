@@ -34,7 +34,7 @@ func TestResultFiles_haveNumbers(t *testing.T) {
 		lines := s.downloadCSV(t, page+path+"&wait=1")
 		for i, head := range lines[0] {
 			for _, cell := range extractColumn(lines, i) {
-				if head != "Day" && strings.ContainsAny(cell, "0123456789") && !number.MatchString(cell) {
+				if head != "Day" && head != "Data as of" && strings.ContainsAny(cell, "0123456789") && !number.MatchString(cell) {
 					t.Errorf("%s: the column %q has %q", path, head, cell)
 				}
 			}
@@ -112,7 +112,7 @@ func TestResult_analysesAndWarnings(t *testing.T) {
 	checkOmits(t, page, "buyers is worse")
 }
 
-// A download keeps its released header row, although the page has different headings.
+// A download keeps its released header row, although the page has different headings. A stored result adds its age at the end.
 func TestDownloads_keepReleasedHeaders(t *testing.T) {
 	t.Parallel()
 	api := newService(t)
@@ -127,7 +127,7 @@ func TestDownloads_keepReleasedHeaders(t *testing.T) {
 		"?download=buyers.csv": "Treatment,Value,Currency,Units,Converted,Weighted,Control in the same periods," +
 			"Against the control,Change in,Verdict,Interval from,Interval to,p,Likely better",
 	} {
-		if got := strings.Join(s.downloadCSV(t, page+path)[0], ","); got != want {
+		if got := strings.Join(s.downloadCSV(t, page+path)[0], ","); strings.TrimSuffix(got, ",Data as of") != want {
 			t.Errorf("%s has the header %q, want %q", path, got, want)
 		}
 	}

@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/xpd-platform/xpd/internal/sheet"
 	"github.com/xpd-platform/xpd/internal/words"
@@ -54,14 +53,14 @@ func (c *console) serveSeries(v *visit) error {
 		}
 	}
 	slices.Sort(page.Keys)
-	page.pending, err = v.fetchResult(func(ctx context.Context, recompute bool) (time.Time, error) {
+	page.pending, err = v.fetchResult(func(ctx context.Context, recompute bool) (resultAge, error) {
 		q.Settings.Afresh = recompute
 		s, err := v.api.Reports().Series(ctx, q)
 		if err == nil {
 			v.missing = findMissingInSeries(s)
 			page.fill(s.Shown(), names)
 		}
-		return s.GeneratedAt, err
+		return resultAge{watermark: s.GeneratedAt, newerDataAt: s.NewerDataAt}, err
 	})
 	if err != nil {
 		return err
@@ -105,6 +104,7 @@ func (v *visit) seriesQuery() content.SeriesQuery {
 
 // serveSeriesCSV serves the page's time series as a CSV file.
 func (c *console) serveSeriesCSV(v *visit) error {
+	began := v.c.Now()
 	s, err := v.api.Reports().Series(v.ctx, v.seriesQuery())
 	if err != nil && v.ctx.Err() != nil {
 		return errStillComputing
@@ -112,7 +112,9 @@ func (c *console) serveSeriesCSV(v *visit) error {
 	if err != nil {
 		return err
 	}
-	rows := addWarningColumn(s.Table(words.PlainAmount), findMissingInSeries(s), func(text string) string { return text })
+	v.missing = findMissingInSeries(s)
+	v.noteAge(resultAge{watermark: s.GeneratedAt, newerDataAt: s.NewerDataAt}, began)
+	rows := addFileNotes(v, "series.csv", s.Table(words.PlainAmount), func(text string) string { return text })
 	for i, row := range rows {
 		rows[i] = sheet.EscapeFormulas(row)
 	}

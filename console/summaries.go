@@ -123,7 +123,7 @@ func (v *visit) summarize(experiments []client.Experiment, budget time.Duration)
 	slices.SortFunc(out.Rows, func(a, b summaryRow) int { return strings.Compare(a.Key, b.Key) })
 	for i, row := range out.Rows {
 		switch stale := row.Run != nil && row.Key > out.After &&
-			(row.Gist == nil || row.Gist.Stale(row.Version, row.Run.StoppedAt, v.c.Now()) || row.Gist.At.Before(flags[row.Key].changedAt)); {
+			(row.Gist == nil || row.Gist.Stale(row.Version, row.Run.StoppedAt, v.c.Now()) || row.Gist.SummarizedAt().Before(flags[row.Key].changedAt)); {
 		case stale && budgetCtx.Err() != nil:
 			out.Stale++
 		case stale:

@@ -130,7 +130,7 @@ func (v *visit) sendTable(page []byte, file string) error {
 
 // sendSheet sends cells as a CSV or Excel file, depending on the file name's extension.
 func (v *visit) sendSheet(file string, cells [][]sheetCell) (err error) {
-	cells = addWarningColumn(cells, v.missing, func(text string) sheetCell { return sheetCell{text: text} })
+	cells = addFileNotes(v, file, cells, func(text string) sheetCell { return sheetCell{text: text} })
 	var b bytes.Buffer
 	var media string
 	switch path.Ext(file) {

@@ -27,7 +27,7 @@ var releasedHeaders = map[string][]string{
 	"feeds.html":   {"Feed,State,Last run,Last load,Its rows,Rejects kept,Next run"},
 	"flags.html":   {"Flag,Status,Default,Rules,Experiments,Last evaluated,Owner,Tags", "Experiment,Shipped treatment,Last change"},
 	"leases.html":  {"Process,Last heard,Ends,A change waits for it"},
-	"lessons.html": {"Result,Count,Share", "Experiment,Ended,Took part,Result,Change,Metric,Shipped,Guardrails"},
+	"lessons.html": {"Result,Count,Share", "Experiment,Ended,Took part,Result,Change,Metric,Shipped,Guardrails,Data as of"},
 	"links.html":   {"For,Shows,Made,Ends"},
 	"metrics.html": {"Metric,What it measures,In every new experiment,Experiments,With an older definition"},
 	"models.html":  {"Model,State,Trained,People,Items,Finds a hidden item,Most popular does"},

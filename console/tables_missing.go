@@ -35,13 +35,21 @@ func findMissingInSeries(s content.Series) (warnings missingEvents) {
 // addWarningColumn returns a table, whose first row is its header, with the warnings in a last column. Unlike an extra row, a column
 // survives sorting and filtering, and cannot be mistaken for data. Without warnings, the table is unchanged.
 func addWarningColumn[Cell any](rows [][]Cell, warnings missingEvents, newCell func(text string) Cell) [][]Cell {
-	if len(warnings) == 0 || len(rows) == 0 {
+	if len(warnings) == 0 {
 		return rows
 	}
-	out, warning := [][]Cell{append(slices.Clone(rows[0]), newCell("Warning"))}, newCell(strings.Join(warnings, " "))
+	return addColumn(rows, newCell("Warning"), newCell(strings.Join(warnings, " ")))
+}
+
+// addColumn returns a table, whose first row is its header, with a last column that has the same value in each row.
+func addColumn[Cell any](rows [][]Cell, header, value Cell) [][]Cell {
+	if len(rows) == 0 {
+		return rows
+	}
+	out := [][]Cell{append(slices.Clone(rows[0]), header)}
 	for _, row := range rows[1:] {
 		padding := make([]Cell, max(0, len(rows[0])-len(row)))
-		out = append(out, slices.Concat(row, padding, []Cell{warning}))
+		out = append(out, slices.Concat(row, padding, []Cell{value}))
 	}
 	return out
 }

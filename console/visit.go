@@ -32,6 +32,7 @@ type visit struct {
 
 	confirmation confirmation
 	missing      missingEvents // set by the code that fetches the page's result
+	age          resultAge     // likewise
 }
 
 // handler responds to a console request. It returns an error only if it has written nothing.

@@ -33,8 +33,13 @@ func (r *Reporter) planReport(ctx context.Context, key string, s Settings) (plan
 	canonical := canonicalSettings(s, e.Run.No)
 	// A recomputation ignores the stored interim analyses and the final result, so it must not replace a report that uses them.
 	canonical.Afresh = s.Afresh && (e.PlannedUnits > 0 || isFrozen)
+	var summarizes *experiment.Experiment
+	if r.isStandardReport(ctx, e, isFrozen, canonical) {
+		summarizes = &e
+	}
 	return plan{
 		request: request{Experiment: key, Report: &canonical}, definitions: []any{e, isFrozen}, run: e.Run.ID,
+		inputs: listInputs(*e.Run, s), summarizes: summarizes,
 		queries: len(analysis.MetricsOf(e))*(1+min(s.Days, 1)) + checkQueries,
 		compute: func(ctx context.Context, rd *reading) (any, int64, error) {
 			out, err := rd.buildReport(ctx, e, isFrozen, s)

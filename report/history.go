@@ -17,7 +17,8 @@ import (
 // History returns the cumulative results of a run at the end of each day. It shares the concurrency limit and the
 // errors of ReportWith.
 func (r *Reporter) History(ctx context.Context, key string, q content.HistoryQuery) (content.History, error) {
-	out, _, err := get[content.History](ctx, r, request{Experiment: key, History: &q}, results.Wait{Recompute: q.Settings.Afresh})
+	out, origin, err := get[content.History](ctx, r, request{Experiment: key, History: &q}, results.Wait{Recompute: q.Settings.Afresh})
+	out.NewerDataAt = origin.NewerDataAt
 	return out, err
 }
 
@@ -42,6 +43,7 @@ func (r *Reporter) planHistory(ctx context.Context, key string, q content.Histor
 	q.Settings.By, q.Settings.Days, q.Settings.DateRange = "", 0, content.DateRange{}
 	return plan{
 		request: request{Experiment: key, History: &q}, definitions: []any{e, isFrozen}, run: e.Run.ID, queries: len(metrics),
+		inputs: listInputs(*e.Run, q.Settings),
 		compute: func(ctx context.Context, rd *reading) (_ any, units int64, err error) {
 			out, err := rd.buildHistory(ctx, e, q, metrics, c)
 			for _, day := range out.Days {

@@ -26,9 +26,9 @@ type Domains interface {
 // Holdout compares the units that a domain holds out with all other units of the domain, whether or not those were
 // enrolled in an experiment. A unit counts from its first event in the time range. Errors are as in ReportWith.
 func (r *Reporter) Holdout(ctx context.Context, q content.HoldoutQuery) (Report, error) {
-	out, isStored, err := get[Report](ctx, r, request{Holdout: &q}, results.Wait{Recompute: q.Afresh})
-	if isStored {
-		out.GeneratedAt = r.o.Now().UTC()
+	out, origin, err := get[Report](ctx, r, request{Holdout: &q}, results.Wait{Recompute: q.Afresh})
+	if origin.IsStored {
+		out.GeneratedAt, out.NewerDataAt = r.o.Now().UTC(), origin.NewerDataAt
 	}
 	return out, err
 }
@@ -45,10 +45,14 @@ func (r *Reporter) planHoldout(ctx context.Context, q content.HoldoutQuery) (pla
 	if err != nil {
 		return plan{}, err
 	}
+	days, err := newCalendar(content.SeriesQuery{TimeZone: q.TimeZone, From: q.From, To: q.To})
+	if err != nil {
+		return plan{}, err
+	}
 	q.Afresh = false
 	metrics, err := r.holdoutMetrics(ctx, &q)
 	return plan{
-		request: request{Holdout: &q}, definitions: []any{path, metrics}, queries: len(metrics),
+		request: request{Holdout: &q}, definitions: []any{path, metrics}, inputs: listHoldoutInputs(days), queries: len(metrics),
 		compute: func(ctx context.Context, rd *reading) (any, int64, error) {
 			out, err := rd.buildHoldout(ctx, q, domains, path, metrics)
 			return out, out.Exposed(), err

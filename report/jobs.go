@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/inputs"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 	"github.com/xpd-platform/xpd/report/internal/results"
@@ -36,7 +37,10 @@ type plan struct {
 	request     request // in a canonical form, so that equivalent requests share their result
 	definitions any     // a change to these invalidates a stored result
 	run         int32
+	inputs      []inputs.Input // a change to these makes a stored result due
 	queries     int
+	// summarizes is set if the result is the standard report of this experiment's run.
+	summarizes *experiment.Experiment
 	// compute returns the result, and the number of units whose events it has read.
 	compute func(ctx context.Context, rd *reading) (value any, units int64, err error)
 }
@@ -75,9 +79,13 @@ func (r *Reporter) describeJob(ctx context.Context, req request) (job results.Jo
 		return job, err
 	}
 	job = results.Job{Run: p.run, Basis: results.Hash(definitions), Compute: func(ctx context.Context, t *results.Tracker) (results.Outcome, error) {
-		rd := &reading{Reporter: r, run: p.run, queries: p.queries, tracker: t}
+		rd := &reading{Reporter: r, run: p.run, queries: p.queries, inputs: p.inputs, tracker: t}
 		value, units, err := p.compute(ctx, rd)
-		return results.Outcome{Value: value, RefreshAfter: rd.refreshAfter(p.request, units)}, err
+		outcome := results.Outcome{Value: value, RefreshAfter: rd.refreshAfter(p.request, units), Inputs: rd.seen}
+		if err == nil && p.summarizes != nil && (outcome.RefreshAfter > 0 || req.Report.Afresh) {
+			r.updateSummary(ctx, *p.summarizes, value, rd.seen)
+		}
+		return outcome, err
 	}}
 	job.Request, err = json.Marshal(p.request) //nolint:musttag // The queries use their Go field names.
 	return job, err
@@ -97,11 +105,11 @@ func (r *reading) refreshAfter(req request, units int64) time.Duration {
 	return max(2*refreshInterval, 30*r.took)
 }
 
-// get returns the result of a request, and whether the result was stored earlier.
-func get[T any](ctx context.Context, r *Reporter, req request, wait results.Wait) (out T, isStored bool, err error) {
+// get returns the result of a request.
+func get[T any](ctx context.Context, r *Reporter, req request, wait results.Wait) (out T, origin results.Origin, err error) {
 	job, err := r.describeJob(ctx, req)
 	if err != nil {
-		return out, false, err
+		return out, origin, err
 	}
 	wait.Timeout = cmp.Or(wait.Timeout, r.o.Timeout)
 	return results.Get[T](ctx, r.results, job, wait)

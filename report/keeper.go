@@ -59,7 +59,11 @@ func (k Keeper) Step(ctx context.Context) (err error) {
 }
 
 func (k Keeper) cleanUp(ctx context.Context) error {
-	return errors.Join(columnar.Prune(ctx, k.DB), k.dropAggregates(ctx))
+	err := errors.Join(columnar.Prune(ctx, k.DB), k.dropAggregates(ctx))
+	if k.Reporter != nil {
+		err = errors.Join(err, k.Reporter.results.Prune(ctx))
+	}
+	return err
 }
 
 // dropAggregates drops the incremental aggregates once no node needs them.

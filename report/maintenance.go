@@ -33,8 +33,8 @@ func (r *Reporter) ConnectArchive(a Archive) Archive {
 	return a
 }
 
-// RebuildSums discards the stored results of an experiment's latest run. Unless the run is frozen, it also discards the interim
-// analyses. The next report computes both again.
+// RebuildSums discards the stored results of an experiment's latest run. Unless the run is frozen, it also discards the summary
+// and the interim analyses. The next report computes the analyses again.
 func (r *Reporter) RebuildSums(ctx context.Context, key string) error {
 	e, err := r.loadRun(ctx, key, 0)
 	if err != nil || r.o.Writer == nil {
@@ -46,6 +46,9 @@ func (r *Reporter) RebuildSums(ctx context.Context, key string) error {
 	}
 	return pgtx.Write(ctx, r.o.Writer, func(ctx context.Context, tx pgx.Tx) error {
 		if err := results.Discard(ctx, tx, e.Run.ID); err != nil || isFrozen {
+			return err
+		}
+		if _, err := tx.Exec(ctx, `DELETE FROM report_gist WHERE experiment_id = $1`, e.ID); err != nil {
 			return err
 		}
 		return interim.Discard(ctx, tx, e.Run.ID)

@@ -24,7 +24,10 @@ func (r *Reporter) Power(ctx context.Context, q content.PowerQuery) (content.Pow
 	if q.Experiment == "" {
 		return new(power.PastExperiment).Analyze(q)
 	}
-	out, _, err := get[content.Power](ctx, r, request{Power: &q}, results.Wait{})
+	out, origin, err := get[content.Power](ctx, r, request{Power: &q}, results.Wait{})
+	if origin.IsStored {
+		out.Notes = append(out.Notes, content.DescribePowerAge(out.Watermark, origin.NewerDataAt))
+	}
 	return out, err
 }
 
@@ -43,14 +46,16 @@ func (r *Reporter) planPower(ctx context.Context, q content.PowerQuery) (plan, e
 	if err != nil {
 		return plan{}, err
 	}
-	return plan{request: request{Power: &q}, definitions: e, run: e.Run.ID, queries: 1, compute: func(ctx context.Context, rd *reading) (any, int64, error) {
+	compute := func(ctx context.Context, rd *reading) (any, int64, error) {
 		past, err := rd.loadPastExperiment(ctx, e, q, m)
 		if err != nil {
 			return nil, 0, err
 		}
 		out, err := past.Analyze(q)
+		out.Watermark = rd.now.UTC()
 		return out, past.Units(), err
-	}}, nil
+	}
+	return plan{request: request{Power: &q}, definitions: e, run: e.Run.ID, inputs: listInputs(*e.Run, Settings{}), queries: 1, compute: compute}, nil
 }
 
 // loadPastExperiment reads the past experiment e, which supplies the values that q omits.

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/xpd-platform/xpd/internal/engine"
+	"github.com/xpd-platform/xpd/internal/inputs"
 	"github.com/xpd-platform/xpd/internal/pgtx"
 	"github.com/xpd-platform/xpd/pipeline"
 	"github.com/xpd-platform/xpd/pipeline/outbox"
@@ -24,7 +25,7 @@ import (
 
 // reportTables lists the tables that reports read.
 const reportTables = `alias, assignment, assignment_conflict, domain, erasure, event, exclusion, experiment, experiment_version, exposure,
-	frozen_result, interim_analysis, legacy_plan, run, run_need, unit, unit_attribute, unlike_run, ` + gaps.Tables + `, ` + outbox.Tables
+	frozen_result, input_change, interim_analysis, legacy_plan, run, run_need, unit, unit_attribute, unlike_run, ` + gaps.Tables + `, ` + outbox.Tables
 
 // The engine gets no CPU time on a busy host. PostgreSQL therefore takes over the report of a small run if the engine has not finished
 // a statement for smallRunStall, or has made slow progress for smallRunTimeout.
@@ -43,6 +44,8 @@ type reading struct {
 	run     int32            // the ID of the run, or 0 if all units are read
 	queries int              // the expected number of metric queries, for the progress
 	tracker *results.Tracker // may be nil
+	inputs  []inputs.Input
+	seen    []inputs.Input // the inputs as observed by the first successful read
 
 	// The following fields describe the latest attempt.
 	now    time.Time // the snapshot includes everything that was committed before this time
@@ -176,6 +179,9 @@ func (r *reading) measure(ctx context.Context, v eventsql.View, fill fillFunc) e
 	}
 	err := fill(ctx, v)
 	r.took = time.Since(started)
+	if err == nil && r.seen == nil && r.inputs != nil {
+		r.seen, err = inputs.Observe(ctx, v.Tx, r.inputs)
+	}
 	return err
 }
 

@@ -87,13 +87,14 @@ func (r *Reporter) Report(ctx context.Context, key string) (Report, error) {
 // yet. If too many reports are waiting, it returns experiment.ErrOverloaded immediately. After a timeout, the error wraps
 // context.DeadlineExceeded.
 func (r *Reporter) ReportWith(ctx context.Context, key string, s Settings) (Report, error) {
-	return r.getReport(ctx, key, s, results.Wait{Recompute: s.Afresh})
+	out, _, err := r.getReport(ctx, key, s, results.Wait{Recompute: s.Afresh})
+	return out, err
 }
 
 // ReportIfReady is like Report, but waits only briefly for a large run, so that one experiment does not delay the checks of the others.
 // IsComputing recognizes the error for a report that is not ready.
 func (r *Reporter) ReportIfReady(ctx context.Context, key string) (Report, error) {
-	out, err := r.getReport(ctx, key, Settings{}, results.Wait{Timeout: slowThreshold + time.Second, OnlyNew: true})
+	out, _, err := r.getReport(ctx, key, Settings{}, results.Wait{Timeout: slowThreshold + time.Second, OnlyNew: true})
 	if !IsComputing(err) {
 		return out, err
 	}
@@ -109,18 +110,18 @@ func IsComputing(err error) bool {
 	return ok
 }
 
-func (r *Reporter) getReport(ctx context.Context, key string, s Settings, wait results.Wait) (Report, error) {
-	out, isStored, err := get[Report](ctx, r, request{Experiment: key, Report: &s}, wait)
+func (r *Reporter) getReport(ctx context.Context, key string, s Settings, wait results.Wait) (Report, results.Origin, error) {
+	out, origin, err := get[Report](ctx, r, request{Experiment: key, Report: &s}, wait)
 	if err != nil {
-		return Report{}, err
+		return Report{}, origin, err
 	}
-	if isStored {
-		out.GeneratedAt = r.o.Now().UTC()
+	if origin.IsStored {
+		out.GeneratedAt, out.NewerDataAt = r.o.Now().UTC(), origin.NewerDataAt
 	}
 	if !s.Outlook {
 		out.Outlook = nil
 	}
-	return out, nil
+	return out, origin, nil
 }
 
 // loadRun returns an experiment as it was in the run with the given number. 0 means the latest run.

@@ -21,7 +21,8 @@ import (
 // rules as in its report. Series shares the concurrency limit and the errors of ReportWith, but returns an
 // *experiment.InvalidError for an unknown experiment.
 func (r *Reporter) Series(ctx context.Context, q content.SeriesQuery) (content.Series, error) {
-	out, _, err := get[content.Series](ctx, r, request{Series: &q}, results.Wait{Recompute: q.Settings.Afresh})
+	out, origin, err := get[content.Series](ctx, r, request{Series: &q}, results.Wait{Recompute: q.Settings.Afresh})
+	out.NewerDataAt = origin.NewerDataAt
 	return out, err
 }
 
@@ -60,7 +61,10 @@ func (r *Reporter) planSeries(ctx context.Context, q content.SeriesQuery) (plan,
 		}
 		return out, units, nil
 	}
-	return plan{request: request{Series: &q}, definitions: []any{run.StoppedAt, treatments}, run: run.ID, compute: compute}, nil
+	return plan{
+		request: request{Series: &q}, definitions: []any{run.StoppedAt, treatments}, run: run.ID,
+		inputs: listSeriesInputs(run, q.Settings, periods), compute: compute,
+	}, nil
 }
 
 // seriesBuilder computes a series.

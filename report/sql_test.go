@@ -209,6 +209,11 @@ func (s sqlStory) querySummariesAndNotes() {
 	s.must(r.Gists(ctx))
 	s.must(nil, r.RebuildSums(ctx, "button"))
 	s.must(r.Preview(ctx, "button", report.Settings{By: "device"}))
+	planned := *s.oneExperiment
+	planned.e.PlannedUnits, planned.e.Run = 100, &experiment.Run{ID: 99, No: 1} // The run has no final result.
+	reader, err := report.New(report.Options{DB: s.db, Experiments: &planned, Now: time.Now})
+	s.must(nil, err)
+	s.must(reader.Preview(ctx, "button", report.Settings{Afresh: true}))
 	s.must(nil, s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error { // A report sends this query before it reads from a ClickHouse sink.
 		return pgx.BeginFunc(ctx, c, func(tx pgx.Tx) error {
 			_, err := eventsql.IsAttribute(ctx, eventsql.View{Tx: tx}, "device")

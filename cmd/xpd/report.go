@@ -61,7 +61,7 @@ func (c *reportCmd) Run(ctx context.Context, s streams) error {
 		if err != nil {
 			return conn.Explain(err)
 		}
-		noteStoredResult(s.err, found.GeneratedAt, began)
+		noteStoredResult(s.err, found.GeneratedAt, found.NewerDataAt, began)
 		return c.printHistory(s, found)
 	}
 	c.Wait.preview = func(ctx context.Context) (content.Preview, error) {

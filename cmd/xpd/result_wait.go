@@ -128,8 +128,11 @@ func (p *resultProgress) show(text string) {
 }
 
 // noteStoredResult prints the time of a result that was computed before the request. It allows for some clock skew.
-func noteStoredResult(w io.Writer, computedAt, requestedAt time.Time) {
-	if requestedAt.Sub(computedAt) > 2*time.Second {
+func noteStoredResult(w io.Writer, computedAt, newerDataAt, requestedAt time.Time) {
+	if !newerDataAt.IsZero() {
+		warn(w, content.DescribeNewerData(newerDataAt))
+	}
+	if requestedAt.Sub(computedAt) > 2*time.Second || !newerDataAt.IsZero() {
 		fmt.Fprintf(w, "note: this is a stored result with data as of %s UTC; add --recompute to include later data\n", computedAt.UTC().Format(time.DateTime))
 	}
 }

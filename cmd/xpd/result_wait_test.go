@@ -14,6 +14,7 @@ import (
 	"github.com/xpd-platform/xpd/api"
 	"github.com/xpd-platform/xpd/api/apitest"
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/content"
 )
 
@@ -59,6 +60,28 @@ func TestStoredResult_showsItsAge(t *testing.T) {
 		}
 		if stored, recomputed := hasNote(), hasNote("--recompute"); !stored || recomputed {
 			t.Errorf("xpd %s notes the age of the stored result: %t, and of the recomputed result: %t", command, stored, recomputed)
+		}
+	}
+}
+
+func TestStoredResult_saysThatNewerDataExists(t *testing.T) {
+	t.Parallel()
+	s := newBuyers(t, 4, "", apitest.StoreResults)
+	for i, command := range []string{"report button", "report button --history --csv", "series --experiment button"} {
+		hasNotice := func(flags ...string) bool {
+			var out bytes.Buffer
+			if err := run(t.Context(), append(strings.Fields(command+" --server "+s.URL), flags...), streams{out: &out, err: &out}); err != nil {
+				t.Fatal(err)
+			}
+			return strings.Contains(out.String(), "Newer data exists")
+		}
+		before := hasNotice()
+		visit := experiment.Event{ID: experiment.EventID{byte(i + 1)}, Unit: experiment.Unit{Type: "user", ID: "eva"}, Type: "visit", OccurredAt: time.Now()}
+		if _, err := s.Store.ImportEvents(t.Context(), []experiment.Event{visit}); err != nil {
+			t.Fatal(err)
+		}
+		if after, recomputed := hasNotice(), hasNotice("--recompute"); before || !after || recomputed {
+			t.Errorf("xpd %s has the notice before an import: %t, after the import: %t, and with --recompute: %t", command, before, after, recomputed)
 		}
 	}
 }

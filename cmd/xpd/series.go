@@ -54,7 +54,7 @@ func (c *seriesCmd) Run(ctx context.Context, s streams) error {
 	if err != nil {
 		return conn.Explain(err)
 	}
-	noteStoredResult(s.err, series.GeneratedAt, began)
+	noteStoredResult(s.err, series.GeneratedAt, series.NewerDataAt, began)
 	if c.JSON {
 		return output.JSON(s.out, series)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
+	"github.com/xpd-platform/xpd/internal/inputs"
 	"github.com/xpd-platform/xpd/internal/pgtx"
 )
 
@@ -41,6 +42,9 @@ func (s *Store) IncludeUnit(ctx context.Context, u experiment.Unit) error {
 func changeExclusion(ctx context.Context, db DB, change func(context.Context, pgx.Tx) error) error {
 	err := pgtx.Write(ctx, db, func(ctx context.Context, tx pgx.Tx) error {
 		if err := change(ctx, tx); err != nil {
+			return err
+		}
+		if err := inputs.RecordExclusions(ctx, tx); err != nil {
 			return err
 		}
 		_, err := tx.Exec(ctx, tables.AwaitStandbysSQL) // Wait even if nothing changed.

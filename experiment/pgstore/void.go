@@ -9,6 +9,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
+	"github.com/xpd-platform/xpd/internal/inputs"
 	"github.com/xpd-platform/xpd/internal/pgtx"
 )
 
@@ -29,6 +30,9 @@ func (s *Store) VoidEvent(ctx context.Context, id experiment.EventID) error {
 			return experiment.ErrNotFound
 		}
 		if err != nil {
+			return err
+		}
+		if err := inputs.RecordEvents(ctx, tx); err != nil {
 			return err
 		}
 		_, err = tx.Exec(ctx, tables.AwaitStandbysSQL) // Wait even if the event was already void.

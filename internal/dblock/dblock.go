@@ -15,4 +15,5 @@ const (
 	Aggregates  = "7300128435" // serializes the conversion of incremental aggregates with their updates by earlier releases
 	Sinks       = "7300128436" // serializes adding and removing sinks
 	ChangeLog   = "7300128437" // serializes registering a columnar copy and pruning the table change_log
+	Inputs      = "7300129"    // the first of two keys; orders the changes of one kind in the table input_change
 )

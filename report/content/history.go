@@ -64,6 +64,9 @@ type History struct {
 	PlannedUnits int64      `json:"planned_units,omitempty"`                           // If set, goals are compared only at the planned interim analyses.
 	SplitBroke   string     `json:"split_broke_on,omitempty" jsonschema:"format=date"` // The first day that ended with a sample ratio mismatch.
 
+	// The time of the latest import, exclusion or erasure that affects this stored result and is not yet included. Absent if there is none.
+	NewerDataAt time.Time `json:"newer_data_at,omitzero"`
+
 	Warnings []string `json:"warnings,omitempty"` // Warnings about removed events.
 
 	Days    []HistoryDay    `json:"days"`

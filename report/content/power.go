@@ -1,6 +1,10 @@
 package content
 
-import "github.com/xpd-platform/xpd/stats/figure"
+import (
+	"time"
+
+	"github.com/xpd-platform/xpd/stats/figure"
+)
 
 // PowerQuery is the input of a power analysis. Set the lift to get a duration, or the days to get a minimum detectable
 // lift. Omitted values come from an experiment that has run, or have defaults.
@@ -54,6 +58,8 @@ type Power struct {
 	After    []PowerAfter  `json:"after"`                   // The minimum detectable lifts after 1, 2, 4 and 8 weeks.
 	Savings  []PowerSaving `json:"savings"`
 	Notes    []string      `json:"notes,omitempty"` // Caveats about the result.
+
+	Watermark time.Time `json:"watermark,omitzero"` // The values from an experiment include all data that was acknowledged before this time.
 }
 
 // PowerPlans holds a plan for each of the two test methods.

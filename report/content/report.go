@@ -52,6 +52,9 @@ type Report struct {
 	Days        []Day            `json:"days,omitempty"`      // The results for each day after exposure.
 	Outlook     *Outlook         `json:"outlook,omitempty"`   // Present only on request.
 
+	// The time of the latest import, exclusion or erasure that affects this stored result and is not yet included. Absent if there is none.
+	NewerDataAt time.Time `json:"newer_data_at,omitzero"`
+
 	AgainstBaseline *AgainstBaseline `json:"against_baseline,omitempty"` // Present only if the request names a baseline.
 
 	DateRange    DateRange                     `json:"date_range,omitzero"`     // Present only on request. The report then has no verdict.

@@ -88,6 +88,9 @@ type Series struct {
 	AsOf        *time.Time `json:"as_of,omitempty"`    // Only data that was received by this time is included.
 	Problems    []string   `json:"problems,omitempty"` // Explanations of values that may be unexpectedly 0.
 
+	// The time of the latest import, exclusion or erasure that affects this stored result and is not yet included. Absent if there is none.
+	NewerDataAt time.Time `json:"newer_data_at,omitzero"`
+
 	// Every period in order, including empty ones. For an experiment, each period has a point per treatment.
 	Points []SeriesPoint `json:"points"`
 }

@@ -1,6 +1,7 @@
 package content
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -23,7 +24,11 @@ const (
 type Gist struct {
 	Experiment string    `json:"experiment"`
 	Version    int64     `json:"version"`
-	At         time.Time `json:"at"` // When the report was computed.
+	At         time.Time `json:"at"` // The report's watermark: all data that was acknowledged before this time is included.
+
+	GeneratedAt time.Time `json:"generated_at,omitzero"` // When the report was summarized.
+	// The time of the latest import, exclusion or erasure that affects the report and is not yet included. Absent if there is none.
+	NewerDataAt time.Time `json:"newer_data_at,omitzero"`
 
 	Answer  string  `json:"answer"`
 	Outcome Outcome `json:"outcome" jsonschema:"enum=open,enum=won,enum=lost,enum=no_difference,enum=untrusted"`
@@ -48,8 +53,8 @@ type Gists struct {
 // Gist returns the one-line summary of r.
 func (r Report) Gist() Gist {
 	g := Gist{
-		Experiment: r.Experiment, Version: r.Version, At: r.GeneratedAt, Answer: r.Answer, Outcome: OutcomeOpen, Units: r.Exposed(),
-		When: r.When(), Troubles: r.problems(),
+		Experiment: r.Experiment, Version: r.Version, At: r.Watermark, GeneratedAt: r.GeneratedAt, NewerDataAt: r.NewerDataAt,
+		Answer: r.Answer, Outcome: OutcomeOpen, Units: r.Exposed(), When: r.When(), Troubles: r.problems(),
 	}
 	if r.Outlook != nil {
 		g.Days = r.Outlook.Days
@@ -122,7 +127,10 @@ func (r Report) problems() (out []string) {
 func (g Gist) Stale(version int64, ended *time.Time, now time.Time) bool {
 	maxAge := time.Minute
 	if ended != nil {
-		maxAge = max(maxAge, g.At.Sub(*ended))
+		maxAge = max(maxAge, g.SummarizedAt().Sub(*ended))
 	}
-	return g.Version != version || now.Sub(g.At) > maxAge
+	return g.Version != version || !g.NewerDataAt.IsZero() || now.Sub(g.SummarizedAt()) > maxAge
 }
+
+// SummarizedAt returns GeneratedAt, or At for a summary from an earlier release.
+func (g Gist) SummarizedAt() time.Time { return cmp.Or(g.GeneratedAt, g.At) }

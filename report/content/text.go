@@ -38,6 +38,9 @@ func (r Report) WriteText(w io.Writer) error {
 		}
 		writeParagraph(&b, "", text)
 	}
+	if !r.NewerDataAt.IsZero() {
+		writeParagraph(&b, "", DescribeNewerData(r.NewerDataAt)+" A refresh is due; use --recompute to wait for current results.")
+	}
 	for _, warning := range r.Warnings {
 		writeParagraph(&b, "", warning)
 	}

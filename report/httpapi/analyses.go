@@ -93,6 +93,7 @@ func serveHistory(a analyzer, w http.ResponseWriter, r *http.Request) error {
 	if err := history.WriteCSV(&b); err != nil {
 		return err
 	}
+	addAge(w, history.GeneratedAt, history.NewerDataAt)
 	addWarnings(w, history.Warnings)
 	writeFile(w, "text/csv; charset=utf-8; header=present", "history.csv", b.Bytes())
 	return nil

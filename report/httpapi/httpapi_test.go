@@ -61,7 +61,7 @@ func (r stubReporter) Series(_ context.Context, q content.SeriesQuery) (content.
 	}
 	return content.Series{
 		By: content.ByDay, TimeZone: "UTC", From: "2026-02-01", To: "2026-02-02", Experiment: "button", Run: 1, Event: "view",
-		Problems: []string{"p"}, AsOf: new(time.Unix(1, 0)),
+		GeneratedAt: time.Unix(2, 0), NewerDataAt: time.Unix(4, 0), Problems: []string{"p"}, AsOf: new(time.Unix(1, 0)),
 		Points: []content.SeriesPoint{{
 			Date: "2026-02-01", Treatment: "-blue", Sessions: 4, Units: 3, Events: new(int64(2)), Orders: 2, Buyers: 1,
 			Money: []content.SeriesMoney{{Currency: "EUR", Orders: 1, ItemsTotal: 500, Discounts: 600, Sales: -100}, {Currency: "JPY", Orders: 1}},
@@ -77,7 +77,7 @@ func (r stubReporter) History(_ context.Context, _ string, q content.HistoryQuer
 	effect := stats.Effect{Estimate: stats.Number{Value: 0.5, Defined: true}, Interval: stats.Interval{High: 2, Defined: true}}
 	results := []content.HistoryResult{{Treatment: "-blue", Units: 9, Value: effect.Estimate, Difference: &effect, Lift: &effect, P: effect.Estimate}}
 	return content.History{
-		Warnings:   []string{"w"},
+		Warnings: []string{"w"}, GeneratedAt: time.Unix(2, 0), NewerDataAt: time.Unix(4, 0),
 		Experiment: "button", Run: 1, StoppedAt: new(time.Unix(3, 0)), AsOf: new(time.Unix(1, 0)), TimeZone: "UTC", EveryDays: 1, PlannedUnits: 100, SplitBroke: "2026-02-01",
 		Days: []content.HistoryDay{{Date: "2026-02-01", Mismatch: true, Treatments: []content.HistoryUnits{{Treatment: "-blue", New: 9, Exposed: 9}}}},
 		Metrics: []content.MetricHistory{
@@ -102,7 +102,7 @@ func (r stubReporter) Power(_ context.Context, q content.PowerQuery) (content.Po
 	plans := content.PowerPlans{Watched: plan, FixedHorizon: content.PowerPlan{}}
 	return content.Power{
 		Answer: "a", Question: q, Run: 1, Currency: "EUR", Planned: 100, Plan: plans, After: []content.PowerAfter{{Days: 7, Units: 9, Watched: plan.Lift}},
-		Savings: []content.PowerSaving{{How: "h", Without: plans, With: plans}}, Notes: []string{"n"},
+		Savings: []content.PowerSaving{{How: "h", Without: plans, With: plans}}, Notes: []string{"n"}, Watermark: time.Unix(2, 0),
 	}, nil
 }
 
@@ -148,6 +148,7 @@ func send(t *testing.T, req *http.Request, accept ...string) *httptest.ResponseR
 	full.Analyses = []content.Analysis{{Look: 1, Waiting: true, Metrics: full.Metrics}}
 	full.Method.Plan = &content.Plan{At: new(time.Unix(2, 0)), Next: 50, Shown: content.AnalysisInterim, Analyzed: 25, Overrun: true, Pending: &full.Analyses[0]}
 	full.Place, full.Source = &pipeline.Place{Generation: 1, Position: 2}, &content.Source{From: content.FromClickHouse, Except: []string{"m"}, Why: "both"}
+	full.NewerDataAt = time.Unix(4, 0)
 	full.Engine, full.IgnoredMetrics = content.FromClickHouse, []string{"m"}
 	full.DateRange, full.EnrollsFrom = content.DateRange{From: time.Unix(1, 0), To: time.Unix(2, 0)}, time.Unix(3, 0)
 	full.KillSwitches = []experiment.KillSwitchPeriod{{Flag: "chat", From: time.Unix(1, 0)}}

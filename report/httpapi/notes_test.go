@@ -25,7 +25,9 @@ func (stubReporter) Preview(context.Context, string, content.Settings) (content.
 
 func (stubReporter) Gist(context.Context, string) (content.Gist, error) {
 	some := []string{"a"}
-	return content.Gist{Metric: "m", Change: "+1 %", Days: 1, Troubles: some, Overlaps: some, Disturbed: some}, nil
+	return content.Gist{
+		GeneratedAt: time.Unix(2, 0), NewerDataAt: time.Unix(4, 0), Metric: "m", Change: "+1 %", Days: 1, Troubles: some, Overlaps: some, Disturbed: some,
+	}, nil
 }
 
 func (r stubReporter) Gists(ctx context.Context) (content.Gists, error) {

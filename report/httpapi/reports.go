@@ -55,7 +55,7 @@ func summaryRoutes(s summarizer) []route.Route {
 		}),
 		Params: append([]route.Param{runParam(), baselineParam()}, slices.Concat(breakdownParams(), dateRangeParams())...),
 	}, {
-		Pattern: "GET /v1/experiments/{key}/report/gist", ID: "getGist", Summary: "Compute the report of the latest run and summarize it",
+		Pattern: "GET /v1/experiments/{key}/report/gist", ID: "getGist", Summary: "Summarize the report of the latest run",
 		Description: "The summary is saved for GET /v1/gists.",
 		Access:      route.Experiments(), Handler: handleKey(func(r *route.Request, key string) (content.Gist, error) { return s.Gist(r.Context(), key) }),
 	}, {

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/problem"
@@ -26,6 +27,7 @@ func serveSeries(a analyzer, w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	addAge(w, series.GeneratedAt, series.NewerDataAt)
 	addWarnings(w, series.Problems)
 	return write(w, series)
 }
@@ -34,6 +36,14 @@ func serveSeries(a analyzer, w http.ResponseWriter, r *http.Request) error {
 func addWarnings(w http.ResponseWriter, warnings []string) {
 	for _, text := range warnings {
 		w.Header().Add("Xpd-Warning", text)
+	}
+}
+
+// addAge repeats a result's age as headers, for the same reason as addWarnings.
+func addAge(w http.ResponseWriter, watermark, newerDataAt time.Time) {
+	w.Header().Set("Xpd-Watermark", watermark.UTC().Format(time.RFC3339))
+	if !newerDataAt.IsZero() {
+		addWarnings(w, []string{content.DescribeNewerData(newerDataAt)})
 	}
 }
 

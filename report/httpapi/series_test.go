@@ -58,3 +58,13 @@ func TestSeries_refuses(t *testing.T) {
 		}
 	}
 }
+
+func TestFiles_stateTheirAge(t *testing.T) {
+	t.Parallel()
+	for _, path := range []string{"/v1/series?format=csv", "/v1/series?format=ndjson", "/v1/experiments/button/report/history?format=csv"} {
+		header := get(t, path).Header()
+		if header.Get("Xpd-Watermark") != "1970-01-01T00:00:02Z" || !strings.Contains(header.Get("Xpd-Warning"), "1970-01-01 00:00:04 UTC") {
+			t.Errorf("%s has the headers %v, want the watermark and the time of the newer data", path, header)
+		}
+	}
+}

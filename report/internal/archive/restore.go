@@ -14,6 +14,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore"
+	"github.com/xpd-platform/xpd/internal/inputs"
 	"github.com/xpd-platform/xpd/internal/pgtx"
 	"github.com/xpd-platform/xpd/report/internal/gaps"
 	"github.com/xpd-platform/xpd/report/months"
@@ -87,10 +88,14 @@ func (a Archive) Restore(ctx context.Context, rows []months.Row) (out months.Res
 		}
 	}
 	err = pgtx.Write(ctx, throttledWriter{a.DB}, func(ctx context.Context, tx pgx.Tx) error {
-		return pgstore.RestoreOrders(ctx, tx, listOrders(rows), func() (err error) {
+		err := pgstore.RestoreOrders(ctx, tx, listOrders(rows), func() (err error) {
 			out, err = restoreRows(ctx, tx, rows)
 			return err
 		})
+		if err != nil {
+			return err
+		}
+		return inputs.RecordEvents(ctx, tx)
 	})
 	if pgErr, ok := errors.AsType[*pgconn.PgError](err); ok && pgerrcode.IsDataException(pgErr.Code) {
 		return months.Restored{}, &experiment.InvalidError{Field: "rows", Reason: pgErr.Message}

@@ -121,7 +121,7 @@ func (s *Store) compute(ctx context.Context, job Job, t *Tracker) (outcome Outco
 	}
 	switch {
 	case err == nil && outcome.RefreshAfter > 0:
-		_ = s.exec(ctx, storeSQL, job.key(), job.Run, job.Request, job.Basis, text, time.Since(t.started), outcome.RefreshAfter)
+		_ = s.exec(ctx, storeSQL, job.key(), job.Run, job.Request, job.Basis, text, time.Since(t.started), outcome.RefreshAfter, outcome.Inputs)
 	case err == nil || isRefusal(err):
 		_ = s.exec(ctx, deleteSQL, job.key())
 	default:
@@ -149,6 +149,9 @@ func isRefusal(err error) bool {
 // Refresh computes the stored results that are due, one at a time. It also resumes the computations of a node that has stopped.
 // describe returns the job for a Job.Request.
 func (s *Store) Refresh(ctx context.Context, describe func(context.Context, json.RawMessage) (Job, error)) error {
+	if err := s.deleteUnusable(ctx); err != nil {
+		return err
+	}
 	due, err := s.listDue(ctx)
 	errs := []error{err}
 	for _, request := range due {

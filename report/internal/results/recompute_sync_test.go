@@ -30,9 +30,9 @@ func TestStore_recomputesAfterTheRequest(t *testing.T) {
 			})
 			time.Sleep(time.Minute)
 			time.AfterFunc(time.Second, func() { close(c.release) })
-			got, isStored, err := results.Get[int64](t.Context(), s, c.job("v1"), results.Wait{Timeout: time.Minute, Recompute: true})
-			if got != tt.want || isStored != tt.wantIsStored || err != nil {
-				t.Errorf("%s: Get() = %d, %t, %v, want %d, %t", name, got, isStored, err, tt.want, tt.wantIsStored)
+			got, origin, err := results.Get[int64](t.Context(), s, c.job("v1"), results.Wait{Timeout: time.Minute, Recompute: true})
+			if got != tt.want || origin.IsStored != tt.wantIsStored || err != nil {
+				t.Errorf("%s: Get() = %d, %t, %v, want %d, %t", name, got, origin.IsStored, err, tt.want, tt.wantIsStored)
 			}
 		})
 	}

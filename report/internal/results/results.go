@@ -12,6 +12,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/internal/inputs"
 	"github.com/xpd-platform/xpd/internal/pgtx"
 	"github.com/xpd-platform/xpd/report/content"
 )
@@ -38,6 +41,14 @@ type Outcome struct {
 	// RefreshAfter is the age at which the stored value should be computed again. It is 0 for a value that is cheap enough to
 	// compute for each request.
 	RefreshAfter time.Duration
+	Inputs       []inputs.Input // as observed in the computation's first snapshot
+}
+
+// Origin says how current a result is.
+type Origin struct {
+	IsStored    bool // unless this is set, the result includes everything that was committed before the request
+	Inputs      []inputs.Input
+	NewerDataAt time.Time // the latest change of the inputs that the result lacks, or zero
 }
 
 // ComputingError means that a request has stopped waiting for a computation, which continues.
@@ -96,21 +107,20 @@ type Wait struct {
 	OnlyNew bool
 }
 
-// Get returns the job's stored result, or else computes the result. Unless isStored is true, the result includes everything that
-// was committed before the call. If the wait ends first, the error is a *ComputingError.
-func Get[T any](ctx context.Context, s *Store, job Job, wait Wait) (out T, isStored bool, err error) {
+// Get returns the job's stored result, or else computes the result. If the wait ends first, the error is a *ComputingError.
+func Get[T any](ctx context.Context, s *Store, job Job, wait Wait) (out T, origin Origin, err error) {
 	ctx, cancel := context.WithTimeout(ctx, wait.Timeout)
 	defer cancel()
 	r := request{Store: s, job: job, wait: wait, arrived: time.Now()}
 	for {
-		value, isStored, err := r.try(ctx)
+		value, origin, err := r.try(ctx)
 		if text, ok := value.(json.RawMessage); ok {
 			err = json.Unmarshal(text, &out)
 		} else {
 			out, _ = value.(T)
 		}
 		if value != nil || err != nil {
-			return out, isStored, err
+			return out, origin, err
 		}
 	}
 }
@@ -125,53 +135,67 @@ type request struct {
 }
 
 // try returns the result or its JSON form, or nil if the caller should try again.
-func (r *request) try(ctx context.Context) (value any, isStored bool, err error) {
+func (r *request) try(ctx context.Context) (value any, origin Origin, err error) {
 	row, err := r.load(ctx, r.job)
 	switch {
 	case errors.Is(err, context.DeadlineExceeded) && r.awaited != nil:
-		return nil, false, &ComputingError{*r.awaited}
+		return nil, Origin{}, &ComputingError{*r.awaited}
 	case err != nil:
-		return nil, false, err
+		return nil, Origin{}, err
 	case r.wait.Recompute && !row.expectsRepeat() && r.awaited == nil:
 	case row.Result != nil && (!r.wait.Recompute || !row.expectsRepeat()):
 		r.markRequested(ctx, r.job, row)
-		return row.Result, true, nil
+		return row.Result, row.origin(), nil
 	case row.Progress != nil && r.find(r.job) == nil: // Another node computes the result.
 		r.awaited = &row.Progress.Progress
 		const pollInterval = 250 * time.Millisecond
 		pause, cancel := context.WithTimeout(context.WithoutCancel(ctx), pollInterval)
 		defer cancel()
-		return nil, false, r.await(ctx, pause.Done(), func() content.Progress { return row.Progress.Progress })
+		return nil, Origin{}, r.await(ctx, pause.Done(), func() content.Progress { return row.Progress.Progress })
 	}
 	return r.computeHere(ctx)
 }
 
 // computeHere is like try, but starts or joins a computation on this node.
-func (r *request) computeHere(ctx context.Context) (value any, isStored bool, err error) {
+func (r *request) computeHere(ctx context.Context) (value any, origin Origin, err error) {
 	c, isOwn, err := r.start(ctx, r.job)
 	if err != nil {
-		return nil, false, err
+		return nil, Origin{}, err
 	}
 	if c == nil {
 		outcome, _, err := r.compute(ctx, r.job, newTracker())
-		return outcome.Value, false, err
+		return outcome.Value, Origin{Inputs: outcome.Inputs}, err
 	}
 	isLater, isRepeat := c.tracker.started.Before(r.arrived), c.tracker.expectsRepeat.Load()
 	if err := r.await(ctx, c.done, c.tracker.progress); err != nil {
 		if r.wait.Recompute && !isLater {
 			c.tracker.expectsRepeat.Store(true)
 		}
-		return nil, false, err
+		return nil, Origin{}, err
 	}
 	switch {
 	case isLater && !c.servesLaterRequest(isRepeat):
-		return nil, false, nil
+		return nil, Origin{}, nil
 	case c.err != nil:
-		return nil, false, c.err
+		return nil, Origin{}, c.err
 	case isOwn:
-		return c.outcome.Value, false, nil
+		return c.outcome.Value, Origin{Inputs: c.outcome.Inputs}, nil
+	case isLater && len(c.outcome.Inputs) > 0:
+		return r.reuse(ctx, c)
 	}
-	return c.text, isLater, nil // Each caller may change its own copy.
+	return c.text, Origin{IsStored: isLater, Inputs: c.outcome.Inputs}, nil // Each caller may change its own copy.
+}
+
+// reuse is like try, but returns the result of a finished computation that started before the request.
+func (r *request) reuse(ctx context.Context, c *computation) (value any, origin Origin, err error) {
+	found := row{Inputs: c.outcome.Inputs}
+	err = r.reader.Read(ctx, func(ctx context.Context, conn *pgx.Conn) error {
+		return conn.QueryRow(ctx, `SELECT changed_at, is_erased FROM missed_changes($1::jsonb)`, found.Inputs).Scan(&found.ChangedAt, &found.IsErased)
+	})
+	if err != nil || found.IsErased {
+		return nil, Origin{}, err
+	}
+	return c.text, found.origin(), nil
 }
 
 func (r *request) await(ctx context.Context, done <-chan struct{}, progress func() content.Progress) error {

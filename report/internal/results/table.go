@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/xpd-platform/xpd/internal/inputs"
 	"github.com/xpd-platform/xpd/internal/pgtx"
 	"github.com/xpd-platform/xpd/report/content"
 )
@@ -20,9 +21,11 @@ ON CONFLICT (key) DO UPDATE SET progress = excluded.progress, claimed_until = ex
 
 	// storeSQL stores a result whose computation took $6, unless another node has stored a result that it started later.
 	storeSQL = `
-INSERT INTO report_result AS stored (key, run_id, request, basis, result, computed_at, refresh_after) VALUES ($1, $2, $3, $4, $5, now() - $6::interval, $7)
+INSERT INTO report_result AS stored (key, run_id, request, basis, result, computed_at, refresh_after, inputs)
+VALUES ($1, $2, $3, $4, $5, now() - $6::interval, $7, $8)
 ON CONFLICT (key) DO UPDATE SET basis = excluded.basis, result = excluded.result, computed_at = excluded.computed_at,
-	refresh_after = excluded.refresh_after, progress = NULL, claimed_until = DEFAULT
+	refresh_after = excluded.refresh_after, inputs = excluded.inputs, progress = NULL, claimed_until = DEFAULT,
+	early_refreshes = (SELECT ` + earlyRefreshesSQL + ` FROM missed_changes(stored.inputs))
 WHERE stored.computed_at NOT BETWEEN excluded.computed_at AND now()`
 
 	deleteSQL = `DELETE FROM report_result WHERE key = $1`
@@ -30,9 +33,6 @@ WHERE stored.computed_at NOT BETWEEN excluded.computed_at AND now()`
 	// postponeSQL delays the next background attempt after a failure.
 	postponeSQL = `
 UPDATE report_result SET progress = NULL, claimed_until = now() + greatest(interval '10 seconds', refresh_after, now() - requested_at) WHERE key = $1`
-
-	// dueSQL is the time of the next refresh. The longer nobody has requested a result, the less often it is refreshed.
-	dueSQL = `greatest(claimed_until, computed_at + greatest(refresh_after, (now() - requested_at) / 4))`
 )
 
 // row is a job's row of report_result. All fields are empty if there is no row.
@@ -42,6 +42,17 @@ type row struct {
 	RunHasResults bool
 	WasIdle       bool // the row has not recorded a request for some time
 	IsOverdue     bool
+	Inputs        []inputs.Input
+	ChangedAt     *time.Time // of the latest change that Result lacks
+	IsErased      bool       // the stored result may show erased data, and is not returned
+}
+
+func (r row) origin() Origin {
+	o := Origin{IsStored: true, Inputs: r.Inputs}
+	if r.ChangedAt != nil {
+		o.NewerDataAt = r.ChangedAt.UTC()
+	}
+	return o
 }
 
 // sharedProgress is the content of the column progress.
@@ -59,11 +70,12 @@ func (s *Store) load(ctx context.Context, job Job) (r row, err error) {
 	}
 	err = s.reader.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		return c.QueryRow(ctx, `
-SELECT CASE WHEN basis = $2 THEN result END, CASE WHEN claimed_until > now() THEN progress END,
+SELECT CASE WHEN basis = $2 AND NOT is_erased THEN result END, CASE WHEN claimed_until > now() THEN progress END,
 	EXISTS (SELECT FROM report_result WHERE run_id = $3 AND result IS NOT NULL),
-	(requested_at < now() - interval '30 seconds') IS TRUE, (greatest(claimed_until, computed_at + 2 * refresh_after) < now()) IS TRUE
-FROM (SELECT $1::text AS key) wanted LEFT JOIN report_result USING (key)`, job.key(), job.Basis, job.Run).
-			Scan((*[]byte)(&r.Result), &r.Progress, &r.RunHasResults, &r.WasIdle, &r.IsOverdue)
+	(requested_at < now() - interval '30 seconds') IS TRUE, (greatest(claimed_until, computed_at + 2 * refresh_after) < now()) IS TRUE,
+	inputs, changed_at, is_erased
+FROM (SELECT $1::text AS key) wanted LEFT JOIN report_result USING (key), missed_changes(inputs)`, job.key(), job.Basis, job.Run).
+			Scan((*[]byte)(&r.Result), &r.Progress, &r.RunHasResults, &r.WasIdle, &r.IsOverdue, &r.Inputs, &r.ChangedAt, &r.IsErased)
 	})
 	if err != nil {
 		return row{}, fmt.Errorf("read the stored result: %w", err)
@@ -83,19 +95,6 @@ func (s *Store) markRequested(ctx context.Context, job Job, r row) {
 	if r.IsOverdue && isIdle {
 		_, _, _ = s.start(ctx, job) // Nobody waits for this computation.
 	}
-}
-
-// listDue deletes the results that nobody has requested for a week, and returns the requests of the next results to refresh.
-func (s *Store) listDue(ctx context.Context) (requests []json.RawMessage, err error) {
-	if err := s.exec(ctx, `DELETE FROM report_result WHERE requested_at < now() - interval '7 days'`); err != nil {
-		return nil, fmt.Errorf("delete the unused stored results: %w", err)
-	}
-	err = s.reader.Read(ctx, func(ctx context.Context, c *pgx.Conn) (err error) {
-		rows, _ := c.Query(ctx, `SELECT request FROM report_result WHERE `+dueSQL+` <= now() ORDER BY `+dueSQL+` + refresh_after LIMIT 5`) // CollectRows returns the error.
-		requests, err = pgx.CollectRows(rows, pgx.RowTo[json.RawMessage])
-		return err
-	})
-	return requests, err
 }
 
 // Discard deletes the stored results of a run.

@@ -16,6 +16,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 	"github.com/xpd-platform/xpd/internal/dblock"
 	"github.com/xpd-platform/xpd/internal/erasure"
+	"github.com/xpd-platform/xpd/internal/inputs"
 	"github.com/xpd-platform/xpd/internal/ordertable"
 )
 
@@ -51,6 +52,7 @@ func Identity(ctx context.Context, tx pgx.Tx, ids [][16]byte, now func() time.Ti
 // queueIdentity queues the statements that anonymize a user's data from before a time, and adds the numbers of changed rows to
 // counts. Rows of one merged identity or one order stay linked to each other, because reports aggregate by identity and by order.
 func queueIdentity(b *pgx.Batch, ids [][16]byte, before pgtype.Timestamptz, counts *experiment.Forgotten) {
+	inputs.QueueErasure(b, ids)
 	b.Queue(hashOrderIDsSQL(), ids, before, rand.Text())
 	for _, id := range ids {
 		queueAnonymization(b, id, before, counts)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
+	"github.com/xpd-platform/xpd/internal/inputs"
 )
 
 // ImportAssignments stores the acceptable rows of a batch in one transaction.
@@ -122,7 +123,10 @@ func (im *assignmentImport) run(ctx context.Context, tx pgx.Tx) error {
 	if err := im.rejectMerged(ctx, tx); err != nil {
 		return err
 	}
-	return im.insert(ctx, tx, im.target.State.Live())
+	if err := im.insert(ctx, tx, im.target.State.Live()); err != nil {
+		return err
+	}
+	return inputs.RecordAssignments(ctx, tx, *im.target.RunID)
 }
 
 const importTargetSQL = `

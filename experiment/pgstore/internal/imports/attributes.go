@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
+	"github.com/xpd-platform/xpd/internal/inputs"
 )
 
 // NameAttributes registers attribute names, so that all nodes look up the stored values when a targeting rule uses these
@@ -56,12 +58,13 @@ func (f Feeds) Attributes(ctx context.Context, rows []experiment.UnitAttributes,
 	var units tables.Units
 	var patches []string
 	var times []pgtype.Timestamptz
-	values := map[string]experiment.Value{}
+	values, named := map[string]experiment.Value{}, map[string]experiment.Value{}
 	for i, r := range sorted {
 		if maps.Copy(values, rows[r.row].Values); i+1 < len(sorted) && sorted[i+1].key == r.key {
 			continue
 		}
 		row := rows[r.row]
+		maps.Copy(named, values)
 		patch, err := json.Marshal(values)
 		if clear(values); err != nil {
 			return fmt.Errorf("encode attributes: %w", err)
@@ -74,6 +77,9 @@ func (f Feeds) Attributes(ctx context.Context, rows []experiment.UnitAttributes,
 			return experiment.ImportResult{}, fmt.Errorf("insert units: %w", err)
 		}
 		tag, err := tx.Exec(ctx, mergeAttributesSQL, units.Keys, patches, f.imp.now().UTC().Truncate(time.Microsecond), times)
+		if err == nil {
+			err = inputs.RecordAttributes(ctx, tx, slices.Collect(maps.Keys(named)))
+		}
 		return experiment.ImportResult{Inserted: int(tag.RowsAffected()), Present: len(rows) - int(tag.RowsAffected())}, err
 	})
 }

@@ -18,7 +18,11 @@ import (
 // ImportEvents stores a batch of valid events in one transaction, with COPY.
 func (imp *Importer) ImportEvents(ctx context.Context, events []experiment.Event) (experiment.ImportResult, error) {
 	rows, units := sortEvents(events)
-	var inserted int64
+	store := outdatingResults(events, func(ctx context.Context, tx pgx.Tx) (experiment.ImportResult, error) {
+		inserted, err := loadEvents(ctx, tx, new(allNewGuess), experiment.ImportPart{}, rows, imp.now())
+		return experiment.ImportResult{Inserted: int(inserted), Present: len(events) - int(inserted)}, err
+	})
+	var result experiment.ImportResult
 	err := pgtx.Write(ctx, imp.db, func(ctx context.Context, tx pgx.Tx) error {
 		var b pgx.Batch
 		b.Queue(tables.ByKeySQL)
@@ -26,7 +30,7 @@ func (imp *Importer) ImportEvents(ctx context.Context, events []experiment.Event
 		b.Queue(tables.AwaitStandbysSQL) // all events may already be stored
 		err := tx.SendBatch(ctx, &b).Close()
 		if err == nil {
-			inserted, err = loadEvents(ctx, tx, new(allNewGuess), experiment.ImportPart{}, rows, imp.now())
+			result, err = store(ctx, tx)
 		}
 		return err
 	})
@@ -34,7 +38,7 @@ func (imp *Importer) ImportEvents(ctx context.Context, events []experiment.Event
 		return experiment.ImportResult{}, fmt.Errorf("import events: %w", err)
 	}
 	imp.names.MarkEvents(events)
-	return experiment.ImportResult{Inserted: int(inserted), Present: len(events) - int(inserted)}, nil
+	return result, nil
 }
 
 // LoadEvents stores one part of a large import of valid events.
@@ -48,9 +52,9 @@ func (imp *Importer) LoadEvents(ctx context.Context, part experiment.ImportPart,
 	if err != nil {
 		return experiment.ImportResult{}, fmt.Errorf("load events: %w", err)
 	}
-	result, err := imp.storeOnce(ctx, part, units, func(ctx context.Context, tx pgx.Tx) (experiment.ImportResult, error) {
+	result, err := imp.storeOnce(ctx, part, units, outdatingResults(events, func(ctx context.Context, tx pgx.Tx) (experiment.ImportResult, error) {
 		return eventBatch{EventFile{IDs: part.IDs}, part, &imp.newEvents, events, rows, true}.store(allowYields(ctx), tx, imp.now())
-	})
+	}))
 	if err != nil {
 		return experiment.ImportResult{}, fmt.Errorf("load events: %w", err)
 	}

@@ -22,7 +22,7 @@ func (imp *Importer) Feeds() Feeds { return Feeds{imp} }
 type Around = func(ctx context.Context, tx pgx.Tx, store func() (experiment.ImportResult, error)) error
 
 // transact passes store to around, in a transaction that holds the cluster-wide import lock.
-func (f Feeds) transact(ctx context.Context, around Around, store func(context.Context, pgx.Tx) (experiment.ImportResult, error)) error {
+func (f Feeds) transact(ctx context.Context, around Around, store storeFunc) error {
 	return pgtx.Write(ctx, f.imp.db, func(ctx context.Context, tx pgx.Tx) error {
 		for _, sql := range []string{tables.ByKeySQL, lockImportsSQL} {
 			if _, err := tx.Exec(ctx, sql); err != nil {
@@ -43,9 +43,9 @@ func (f Feeds) Events(ctx context.Context, events []experiment.Event, around Aro
 func (f Feeds) StoreFileEvents(ctx context.Context, file EventFile, events []experiment.Event, around Around) error {
 	f.imp.names.MarkEvents(events)
 	rows, _ := sortEvents(events)
-	return f.transact(ctx, around, func(ctx context.Context, tx pgx.Tx) (experiment.ImportResult, error) {
+	return f.transact(ctx, around, outdatingResults(events, func(ctx context.Context, tx pgx.Tx) (experiment.ImportResult, error) {
 		return eventBatch{file: file, guess: new(allNewGuess), events: events, rows: rows}.store(ctx, tx, f.imp.now())
-	})
+	}))
 }
 
 // Assignments stores assignments as Importer.ImportAssignments does, but waits for SDK leases until ctx ends.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
+	"github.com/xpd-platform/xpd/internal/inputs"
 )
 
 // LoadAssignments stores one part of a large import.
@@ -48,11 +49,13 @@ func (imp *Importer) loadAssignments(
 	defer imp.assigning.Release(1)
 	result, err := imp.storeOnce(ctx, part, units, func(ctx context.Context, tx pgx.Tx) (experiment.ImportResult, error) {
 		l := load()
-		err := l.run(ctx, tx)
-		if err == nil && l.inserted > 0 && l.target.State.Live() {
+		if err := l.run(ctx, tx); err != nil {
+			return experiment.ImportResult{}, err
+		}
+		if l.inserted > 0 && l.target.State.Live() {
 			imp.cachesStale.Store(true)
 		}
-		return l.result(), err
+		return l.result(), inputs.RecordAssignments(ctx, tx, *l.target.RunID)
 	})
 	if errors.Is(err, errNeedsExclusiveLock) {
 		if result, err = imp.importInBatches(ctx, in); err == nil {

@@ -1,0 +1,69 @@
+// Package inputs tells whether the inputs of a stored result have changed since its computation.
+//
+// A transaction that imports, corrects or erases data records a change in the table input_change, as its last write. A computation
+// notes which inputs it reads, and the latest changes that its snapshot includes. The result is outdated once one of those inputs has
+// a later change, which the SQL function missed_changes finds. Live traffic records nothing, because it is continuous: a result's
+// watermark accounts for it.
+package inputs
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+)
+
+// Kind is a kind of input. The values are stored.
+type Kind string
+
+// The kinds of input.
+const (
+	Events      Kind = "events"
+	Assignments Kind = "assignments" // with their exposures and conflicts; the subject is a run
+	Attributes  Kind = "attributes"  // the subject is the name of an attribute
+	Exclusions  Kind = "exclusions"
+	Erasures    Kind = "erasures" // the subject is the name of an attribute that an erased user had, or empty
+)
+
+// Input is data that a result depends on.
+type Input struct {
+	Kind    Kind      `json:"kind"`
+	Subject string    `json:"subject,omitempty"` // empty selects all subjects
+	Until   time.Time `json:"until,omitzero"`    // later rows do not affect the result; zero means no limit
+	// IsPersonal means that the result may show data that a change has erased, so the result must not be used after a change.
+	IsPersonal bool  `json:"is_personal,omitempty"`
+	Seen       int64 `json:"seen"` // the number of the kind's latest change that the result includes
+}
+
+// RunSubject returns the subject for a run's ID. The ID 0 stands for all runs.
+func RunSubject(id int32) string {
+	if id == 0 {
+		return ""
+	}
+	return strconv.Itoa(int(id))
+}
+
+// Observe returns a copy of list in which Seen describes the snapshot of tx.
+func Observe(ctx context.Context, tx pgx.Tx, list []Input) ([]Input, error) {
+	var latest map[Kind]int64
+	err := tx.QueryRow(ctx, `SELECT json_object_agg(kind, no) FROM (SELECT kind, max(no) AS no FROM input_change GROUP BY kind) latest`).Scan(&latest)
+	if err != nil {
+		return nil, fmt.Errorf("read the latest changes of the inputs: %w", err)
+	}
+	list = slices.Clone(list)
+	for i, input := range list {
+		list[i].Seen = latest[input.Kind]
+	}
+	return list, nil
+}
+
+// PruneSQL returns a statement that deletes the changes that are older than the interval $1, which must exceed the duration of any
+// computation. It keeps the latest change that each result lacks. results is a query with the column inputs for all results.
+func PruneSQL(results string) string {
+	return `
+DELETE FROM input_change WHERE at < now() - $1::interval
+	AND no NOT IN (SELECT change_no FROM (` + results + `) result, missed_changes(inputs) WHERE change_no IS NOT NULL)`
+}

@@ -1,0 +1,50 @@
+package report
+
+import (
+	"slices"
+	"time"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/inputs"
+)
+
+// listInputs returns the inputs of a result that counts the units of a run, or all units if run is the zero value.
+func listInputs(run experiment.Run, s Settings) []inputs.Input {
+	var end time.Time
+	if !run.StoppedAt.IsZero() {
+		end = run.StoppedAt.Add(s.AfterStop)
+	}
+	if s.AsOf != nil {
+		end = earlierLimit(end, *s.AsOf)
+	}
+	list := []inputs.Input{{Kind: inputs.Events, Until: earlierLimit(end, s.DateRange.To)}, {Kind: inputs.Exclusions}}
+	if run.ID != 0 {
+		list = append(list, inputs.Input{Kind: inputs.Assignments, Subject: inputs.RunSubject(run.ID)})
+	}
+	if s.By != "" { // The groups are named after the values of the attribute.
+		list = append(list, inputs.Input{Kind: inputs.Attributes, Subject: s.By}, inputs.Input{Kind: inputs.Erasures, Subject: s.By, IsPersonal: true})
+	}
+	return list
+}
+
+// listSeriesInputs returns the inputs of a time series with the periods of c.
+func listSeriesInputs(run experiment.Run, s Settings, c calendar) []inputs.Input {
+	if !c.to.IsZero() {
+		lastPeriod := c.periodStart(c.to.AddDate(0, 0, -1))
+		s.DateRange.To = midnight(c.addPeriods(lastPeriod, 1), c.zone)
+	}
+	return listInputs(run, s)
+}
+
+// listHoldoutInputs returns the inputs of a holdout report on the days of c. The report cannot find the group of an erased user.
+func listHoldoutInputs(c calendar) []inputs.Input {
+	return slices.Concat(listSeriesInputs(experiment.Run{}, Settings{}, c), []inputs.Input{{Kind: inputs.Assignments}, {Kind: inputs.Erasures}})
+}
+
+// earlierLimit returns the earlier of two limits. The zero time means no limit.
+func earlierLimit(a, b time.Time) time.Time {
+	if a.IsZero() || !b.IsZero() && b.Before(a) {
+		return b
+	}
+	return a
+}
