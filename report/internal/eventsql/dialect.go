@@ -121,6 +121,19 @@ func bucketSQL[T int64 | time.Time](q *Query, expression string, bounds []T, typ
 	return search(0, len(bounds))
 }
 
+// differenceSQL subtracts two times. A user's SQL can store infinite times, which PostgreSQL cannot subtract, so those count as the
+// years 1000 and 9999. Null counts as the year 1000.
+func (q *Query) differenceSQL(a, b string) string {
+	first, last := q.timeSQL(time.Date(1000, 1, 1, 0, 0, 0, 0, time.UTC)), q.timeSQL(time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC))
+	clamp := func(at string) string { return `least(greatest(` + at + `, ` + first + `), ` + last + `)` }
+	return clamp(a) + ` - ` + clamp(b)
+}
+
+// isFiniteSQL returns the condition that a time is neither infinite nor null.
+func isFiniteSQL(at string) string {
+	return at + ` > '-infinity' AND ` + at + ` < 'infinity'`
+}
+
 // microsecondsSQL converts the difference of two times to a bigint.
 func (q *Query) microsecondsSQL(interval string) string {
 	return q.choose(`(extract(epoch FROM `+interval+`) * 1000000)::bigint`, `(`+interval+`)`)

@@ -68,7 +68,7 @@ func periodSQL(q *Query, s Scope, c eventFilter, at string) string {
 	entered := `greatest(exposed, ` + at + `)`
 	switch {
 	case s.day > 0:
-		day := q.daysSQL(entered + ` - exposed`)
+		day := q.daysSQL(q.differenceSQL(entered, `exposed`))
 		return `CASE WHEN ` + day + ` < ` + completedDaysSQL(q, s, `exposed`) + ` THEN ` + day + ` END`
 	case s.periodStarts == nil:
 		return `0`
@@ -81,7 +81,7 @@ func periodSQL(q *Query, s Scope, c eventFilter, at string) string {
 // completedDaysSQL returns how many of the report's days have ended for a unit, given the time of its exposure.
 func completedDaysSQL(q *Query, s Scope, exposed string) string {
 	last := q.Arg(s.WindowCutoff(0).Add(-time.Microsecond), "timestamptz")
-	return `least(` + q.daysSQL(last+` - least(`+exposed+`, `+last+`)`) + `, ` + q.Arg(s.days, "integer") + `)`
+	return `least(` + q.daysSQL(q.differenceSQL(last, `least(`+exposed+`, `+last+`)`)) + `, ` + q.Arg(s.days, "integer") + `)`
 }
 
 // filterFor returns the filter for the events that m counts.

@@ -192,11 +192,12 @@ func classifiedPurchasesSQL(q *Query, s Scope, c eventFilter, kind experiment.Me
 // the filter).
 func filterOrdersSQL(q *Query, purchases string) string {
 	isIgnored := `((sent_first OR NOT distrusted) AND NOT (superseded AND ` + isVersionSQL() + `)) IS NOT TRUE`
+	distance := q.microsecondsSQL(q.differenceSQL(`occurred_at`, `coalesce(placed_at, occurred_at)`))
 	return `
 		SELECT * FROM (
 			SELECT *, first_value(matches) OVER (
 				PARTITION BY ` + orderAtCutoffSQL + `
-				ORDER BY ` + isIgnored + `, tells IS NOT TRUE, superseded, abs(` + q.microsecondsSQL(`occurred_at - placed_at`) + `), sequence_at, id) AS chosen
+				ORDER BY ` + isIgnored + `, tells IS NOT TRUE, superseded, abs(` + distance + `), sequence_at, id) AS chosen
 			FROM (` + purchases + `) told
 		) told
 		WHERE chosen`

@@ -14,7 +14,7 @@ import (
 
 // paceSQL samples the exposure times of a run. Unit keys are hashes, so the lowest keys are a random sample.
 const paceSQL = `
-SELECT min(at), count(*), count(*) FILTER (WHERE at > $2)
+SELECT min(at) FILTER (WHERE isfinite(at)), count(*), count(*) FILTER (WHERE at > $2)
 FROM (
 	SELECT (SELECT exposed_at FROM exposure x WHERE x.unit_key = low.unit_key AND x.run_id = low.run_id) AS at
 	FROM (SELECT unit_key, run_id FROM exposure ORDER BY unit_key, run_id LIMIT 40000) low

@@ -86,7 +86,7 @@ func nearestValuesSQL(q *Query, s Scope, property string) string {
 		SELECT DISTINCT ON (unit_key) unit_key, value
 		FROM (
 			SELECT unit_key, ` + q.propertySQL(property) + ` AS value, occurred_at > exposed AS is_after,
-				min(greatest(occurred_at - exposed, exposed - occurred_at)) AS distance
+				min(` + q.differenceSQL(`greatest(occurred_at, exposed)`, `least(occurred_at, exposed)`) + `) AS distance
 			FROM (` + exposedEventsSQL(q, s, eventFilter{}, `, e.properties`) + ` AND ` + q.hasValueSQL(property) + `) e
 			WHERE NOT late
 			GROUP BY 1, 2, 3

@@ -96,7 +96,7 @@ func (v View) Weights(ctx context.Context, experimentID int32) ([]analysis.Weigh
 func (s Scope) FirstExposure(ctx context.Context) (time.Time, error) {
 	q := s.query()
 	row, err := collectOne[struct{ Earliest *time.Time }](ctx, q, "find the run's first exposure",
-		`SELECT min(`+exposedSQL+`) AS earliest FROM `+assignedSQL(q, s)+` a WHERE a.exposed_at IS NOT NULL`)
+		`SELECT min(`+exposedSQL+`) AS earliest FROM `+assignedSQL(q, s)+` a WHERE a.exposed_at IS NOT NULL AND `+isFiniteSQL(exposedSQL))
 	if row.Earliest == nil || row.Earliest.After(s.Horizon) {
 		return s.Horizon, err
 	}
@@ -108,7 +108,7 @@ func (s Scope) Newcomers(ctx context.Context) ([]power.Newcomers, error) {
 	q := s.query()
 	return collect[power.Newcomers](ctx, q, "count newly exposed units by hour", `
 SELECT `+q.hourSQL(exposedSQL)+` AS hour, count(*) AS units
-`+fromExposedSQL(q, s)+`
+`+fromExposedSQL(q, s)+` AND `+isFiniteSQL(exposedSQL)+`
 GROUP BY 1
 ORDER BY 1`)
 }
