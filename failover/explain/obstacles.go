@@ -88,8 +88,7 @@ func warningTemplates() []Obstacle {
 		warning(pgcluster.SnagCopy, "The copy of the schema is incomplete, so the dry run may have missed a problem",
 			"if pg_upgrade fails, xpd aborts the upgrade and PostgreSQL {from} accepts writes again"),
 		warning(pgcluster.SnagKeyless, "Tables without a usable key are copied in full while --undo pauses writes",
-			"for a shorter pause, give large tables a primary key without generated columns and the default replica identity before the upgrade. "+
-				"xpd's own table kept_total cannot have a key: allow one second of --max-pause for each 8 MB"),
+			"for a shorter pause, give large tables a primary key without generated columns and the default replica identity before the upgrade"),
 		warning(pgcluster.SnagLargeObjects, "Large objects are upgraded, but --undo is refused once a large object has changed",
 			"do not change large objects until --finish, or accept that you cannot roll back"),
 		warning(pgcluster.SnagRoomToUndo, "A standby has too little disk space for the copy of PostgreSQL {from} that --undo needs",
@@ -126,7 +125,7 @@ func PlanUpgrade(to int, surveys []pgcluster.Survey) UpgradePlan {
 	versions := strings.NewReplacer("{from}", fmt.Sprint(p.From), "{to}", fmt.Sprint(to))
 	for _, o := range slices.Concat(blockerTemplates(), warningTemplates()) {
 		if o.Items = problemItems(o.Kind, surveys); len(o.Items) > 0 && (!alone || !needsStandbys(o.Kind)) {
-			o.What, o.Do = versions.Replace(o.What), versions.Replace(o.Do)
+			o.What, o.Do = versions.Replace(o.What), versions.Replace(o.Do)+adviseOnOwnTables(o)
 			p.Obstacles, p.Possible = append(p.Obstacles, o), p.Possible && !o.Blocks
 		}
 	}
@@ -199,6 +198,16 @@ func problemItems(kind pgcluster.SnagKind, surveys []pgcluster.Survey) []string 
 		}
 	}
 	return items
+}
+
+// adviseOnOwnTables returns further advice if o lists a table of xpd's incremental aggregates. Those tables remain only while a node runs
+// a release without the report engine.
+func adviseOnOwnTables(o Obstacle) string {
+	isOwn := func(item string) bool { return strings.HasPrefix(item, "public.kept_total (database xpd,") }
+	if o.Kind != pgcluster.SnagKeyless || !slices.ContainsFunc(o.Items, isOwn) {
+		return ""
+	}
+	return ". xpd drops its own table kept_total once every node runs this release, so finish the upgrade of xpd first"
 }
 
 // isNegligible reports whether n concerns one of xpd's own small tables without a key, which an operator cannot fix.

@@ -1,6 +1,7 @@
 package explain_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -84,5 +85,16 @@ func TestPlanUpgrade_countsLargeObjectsInThePause(t *testing.T) {
 	s.LargeObjects = 1_000_000
 	if with := explain.PlanUpgrade(17, []pgcluster.Survey{s}).Pause; with < without+30*time.Second {
 		t.Errorf("the expected pause is %s with a million large objects, and %s without", with, without)
+	}
+}
+
+func TestPlanUpgrade_namesOwnTablesOnlyIfTheyExist(t *testing.T) {
+	t.Parallel()
+	for name, want := range map[string]bool{"public.kept_total": true, "public.orders": false} {
+		snags := []pgcluster.Snag{{Kind: pgcluster.SnagKeyless, Database: "xpd", Name: name, Bytes: 1 << 30}}
+		plan := explain.PlanUpgrade(17, []pgcluster.Survey{{Node: "n1", Primary: true, From: 15, FreeBytes: 1 << 40, Snags: snags}, {Node: "n2", From: 15, FreeBytes: 1 << 40}})
+		if len(plan.Obstacles) != 1 || strings.Contains(plan.Obstacles[0].Do, "kept_total") != want {
+			t.Errorf("the obstacles for %s are %+v; want advice on kept_total: %t", name, plan.Obstacles, want)
+		}
 	}
 }
