@@ -6,6 +6,8 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/alecthomas/kong"
+
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
 	"github.com/xpd-platform/xpd/cmd/internal/output"
@@ -24,14 +26,14 @@ type reportCmd struct {
 	Conflicting bool          `help:"Include units that were exposed to more than one treatment."`
 	By          string        `placeholder:"PROPERTY" help:"Break down the results by this event property, such as device."`
 	Days        int           `placeholder:"N" help:"Break down the results by day since exposure, for this many days, to show whether an effect lasts."`
-	AsOf        *time.Time    `placeholder:"TIME" help:"Count only data received by this time, such as 2026-03-13T00:00:00Z."`
+	AsOf        string        `placeholder:"TIME" help:"Count only data received by this time, such as 2026-03-13T00:00:00Z."`
 	Afresh      bool          `name:"recompute" aliases:"afresh" help:"Recompute the report from all events, replace its stored result, and evaluate its interim analyses again."`
 
 	From string `placeholder:"DATE" help:"Include only units first exposed at or after this date or time. A date range gives no verdict."`
 	To   string `placeholder:"DATE" help:"Include only units first exposed before this date or time, and their events before it."`
 
 	History bool     `help:"Show how the results developed day by day."`
-	TZ      string   `name:"time-zone" placeholder:"ZONE" aliases:"tz" help:"With --history, --from or --to: time zone for day boundaries, such as Europe/Berlin (default: UTC)."`
+	TZ      string   `name:"time-zone" placeholder:"ZONE" aliases:"tz" help:"With --history, --from, --to or --as-of: time zone for dates and times, such as Europe/Berlin (default: UTC)."`
 	Metric  []string `placeholder:"KEY" help:"With --history: show only these metrics."`
 	CSV     bool     `name:"csv" xor:"format" help:"With --history: print CSV. Amounts are in minor units, such as cents."`
 	Decimal bool     `help:"With --csv: print amounts as decimals, such as 19.99."`
@@ -39,9 +41,23 @@ type reportCmd struct {
 	clientflags.Flags `envprefix:"XPD_"`
 }
 
+// Validate rejects a repeated --by, of which the parser would keep only the last value.
+func (c *reportCmd) Validate(parsed *kong.Context) error {
+	var uses int
+	for _, step := range parsed.Path {
+		if step.Flag != nil && step.Flag.Name == "by" {
+			uses++
+		}
+	}
+	if uses > 1 {
+		return errors.New("--by takes one property: run the command once for each property")
+	}
+	return nil
+}
+
 // Run prints the report or its history.
 func (c *reportCmd) Run(ctx context.Context, s streams) error {
-	dateRange, err := c.checkFlags()
+	times, err := c.checkFlags()
 	if err != nil {
 		return err
 	}
@@ -50,8 +66,8 @@ func (c *reportCmd) Run(ctx context.Context, s streams) error {
 		return err
 	}
 	settings := content.Settings{
-		Run: c.No, Tolerance: &c.Tolerance, AfterStop: c.AfterStop, Conflicting: c.Conflicting, By: c.By, Days: c.Days, AsOf: c.AsOf, Afresh: c.Afresh,
-		DateRange: dateRange,
+		Run: c.No, Tolerance: &c.Tolerance, AfterStop: c.AfterStop, Conflicting: c.Conflicting, By: c.By, Days: c.Days, AsOf: times.AsOf, Afresh: c.Afresh,
+		DateRange: times.DateRange,
 	}
 	if c.History {
 		began := time.Now()
@@ -76,18 +92,18 @@ func (c *reportCmd) Run(ctx context.Context, s streams) error {
 	return output.Print(s.out, c.JSON, found, found.WriteText)
 }
 
-// checkFlags returns an error for flags that do not fit together, and otherwise the requested date range.
-func (c *reportCmd) checkFlags() (content.DateRange, error) {
-	parsed, err := content.ParseSettings(url.Values{"from": {c.From}, "to": {c.To}, "tz": {c.TZ}})
+// checkFlags returns an error for flags that do not fit together, and otherwise settings with the requested times.
+func (c *reportCmd) checkFlags() (content.Settings, error) {
+	parsed, err := content.ParseSettings(url.Values{"from": {c.From}, "to": {c.To}, "as_of": {c.AsOf}, "tz": {c.TZ}})
 	switch hasRange := c.From != "" || c.To != ""; {
-	case !c.History && (c.TZ != "" && !hasRange || c.Metric != nil || c.CSV):
+	case !c.History && (c.TZ != "" && !hasRange && c.AsOf == "" || c.Metric != nil || c.CSV):
 		err = errors.New("--time-zone, --metric and --csv require --history")
 	case c.History && (c.By != "" || c.Days != 0):
 		err = errors.New("--by and --days cannot be combined with --history")
 	case c.History && hasRange:
 		err = errors.New("--from and --to cannot be combined with --history")
 	}
-	return parsed.DateRange, err
+	return parsed, err
 }
 
 // fetchReport returns a report. To recompute the latest run, it first deletes the run's stored results and interim analyses.

@@ -51,7 +51,10 @@ change vs control  green
 	if err != nil || !strings.HasPrefix(out, "date,treatment,new,") {
 		t.Errorf("CSV = %s, %v", out, err)
 	}
-	for want, args := range map[string][]string{"require --history": {"--csv"}, "cannot be combined with --history": {"--history", "--days", "3"}} {
+	for want, args := range map[string][]string{
+		"require --history": {"--csv"}, "cannot be combined with --history": {"--history", "--days", "3"},
+		"--by takes one property": {"--by", "device", "--by", "items"},
+	} {
 		if _, err := runAt(t, &s, "", append([]string{"report", "gate"}, args...)...); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v = %v, want %q", args, err, want)
 		}

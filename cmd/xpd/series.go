@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net/url"
 	"strings"
 	"time"
 
@@ -22,8 +23,8 @@ type seriesCmd struct {
 	Experiment string `placeholder:"KEY" help:"Count only this experiment's exposed units, by treatment, from their exposure onward."`
 	Event      string `placeholder:"TYPE" help:"Also count events of this type."`
 
-	AsOf      *time.Time `placeholder:"TIME" help:"Count only data received by this time, such as 2026-03-13T00:00:00Z."`
-	Recompute bool       `help:"Compute the series from the current data, even if a stored result exists."`
+	AsOf      string `placeholder:"TIME" help:"Count only data received by this time, such as 2026-03-13T00:00:00Z."`
+	Recompute bool   `help:"Compute the series from the current data, even if a stored result exists."`
 
 	Wait    resultWait `embed:""`
 	JSON    bool       `xor:"format" help:"Print the result as JSON."`
@@ -40,6 +41,10 @@ type seriesCmd struct {
 
 // Run prints the series, and writes warnings about the data to stderr.
 func (c *seriesCmd) Run(ctx context.Context, s streams) error {
+	times, err := content.ParseSettings(url.Values{"as_of": {c.AsOf}, "tz": {c.TZ}})
+	if err != nil {
+		return err
+	}
 	conn, service, err := openService(c.Flags, s)
 	if err != nil {
 		return err
@@ -48,7 +53,7 @@ func (c *seriesCmd) Run(ctx context.Context, s streams) error {
 	series, err := awaitResult(ctx, c.Wait, s.err, func(ctx context.Context) (content.Series, error) {
 		return service.Reports().Series(ctx, content.SeriesQuery{
 			By: content.Period(c.By), TimeZone: c.TZ, From: c.From, To: c.To, Experiment: c.Experiment, Event: c.Event,
-			Settings: content.Settings{Run: c.No, Tolerance: c.Tolerance, AfterStop: c.AfterStop, Conflicting: c.Conflicting, AsOf: c.AsOf, Afresh: c.Recompute},
+			Settings: content.Settings{Run: c.No, Tolerance: c.Tolerance, AfterStop: c.AfterStop, Conflicting: c.Conflicting, AsOf: times.AsOf, Afresh: c.Recompute},
 		})
 	})
 	if err != nil {

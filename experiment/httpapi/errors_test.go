@@ -47,6 +47,7 @@ func TestErrors(t *testing.T) {
 		{"an id that is a floating-point number", "POST", "/v1/treatments", `{"unit":{"type":"user","id":17.0}}`, nil, 422, "invalid", "unit.id"},
 		{"a parameter that does not exist", "GET", "/v1/experiments?status=running", "", nil, 400, "unknown-parameter", "status"},
 		{"a parameter on a route without parameters", "GET", "/v1/experiments/button?from=2026-01-01", "", nil, 400, "unknown-parameter", "from"},
+		{"a parameter with two values", "GET", "/v1/experiments?state=running&state=draft", "", nil, 422, "invalid", "state"},
 		{"an invalid boolean parameter", "POST", "/v1/events?strict=maybe", `{"events":[` + purchase(2, "u1") + `]}`, nil, 422, "invalid", "strict"},
 		{"an invalid event in a strict batch", "POST", "/v1/events?strict=1", `{"events":[` + purchase(2, "u1") + `,{}]}`, nil, 422, "invalid", "events[1].id"},
 		{"an unsupported content encoding", "POST", "/v1/treatments", u3 + `}`, []string{"Content-Encoding", "br"}, 415, "media-type", ""},

@@ -16,7 +16,12 @@ import (
 
 // queryParams maps each route, such as GET /v1/experiments, to the query parameters that the OpenAPI document lists for
 // it.
-type queryParams map[string][]string
+type queryParams map[string][]queryParam
+
+type queryParam struct {
+	name   string
+	isList bool // the parameter may be repeated
+}
 
 // readParameters returns the query parameters of every operation in doc.
 func readParameters(doc []byte) (queryParams, error) {
@@ -24,6 +29,10 @@ func readParameters(doc []byte) (queryParams, error) {
 		Ref  string `json:"$ref"`
 		Name string `json:"name"`
 		In   string `json:"in"`
+
+		Schema struct {
+			Type any `json:"type"`
+		} `json:"schema"`
 	}
 	var read struct {
 		Paths map[string]map[string]struct {
@@ -46,7 +55,7 @@ func readParameters(doc []byte) (queryParams, error) {
 					p = read.Components.Parameters[name]
 				}
 				if p.In == "query" {
-					params[route] = append(params[route], p.Name)
+					params[route] = append(params[route], queryParam{p.Name, p.Schema.Type == "array"})
 				}
 			}
 		}
@@ -54,8 +63,9 @@ func readParameters(doc []byte) (queryParams, error) {
 	return params, nil
 }
 
-// rejectUnknownParams rejects query parameters that the route does not have, because a response that ignores a
-// parameter looks correct. It must run after routing. Paths outside /v1/ are exempt because load balancer probes add
+// rejectUnknownParams rejects query parameters that the route does not have, and conflicting values of one parameter,
+// because a response that ignores a parameter looks correct.
+// It must run after routing. Paths outside /v1/ are exempt because load balancer probes add
 // arbitrary parameters, and /v1/node/ because newer nodes may send new ones.
 func (s *server) rejectUnknownParams(next http.Handler) http.Handler {
 	return s.handle(func(w http.ResponseWriter, r *http.Request) error {
@@ -77,18 +87,29 @@ func (params queryParams) checkQuery(r *http.Request, pattern string) error {
 	if method == http.MethodHead {
 		method = http.MethodGet
 	}
-	known := params[method+" "+pattern]
-	for _, name := range slices.Sorted(maps.Keys(r.URL.Query())) {
-		if slices.Contains(known, name) {
-			continue
+	known, query := params[method+" "+pattern], r.URL.Query()
+	for _, name := range slices.Sorted(maps.Keys(query)) {
+		i := slices.IndexFunc(known, func(p queryParam) bool { return p.name == name })
+		if i < 0 {
+			return unknownParamError(name, known)
 		}
-		detail := "this route has no query parameters"
-		if len(known) > 0 {
-			detail = "this route accepts only " + strings.Join(known, ", ")
+		if values := slices.Compact(query[name]); len(values) > 1 && !known[i].isList {
+			return invalid(name, "takes one value, but the query has both %.40q and %.40q: send a request for each value", values[0], values[1])
 		}
-		return &problem.Problem{Kind: problem.UnknownParameter(), Detail: detail, Field: name}
 	}
 	return nil
+}
+
+func unknownParamError(name string, known []queryParam) error {
+	detail := "this route has no query parameters"
+	if len(known) > 0 {
+		names := make([]string, len(known))
+		for i, p := range known {
+			names[i] = p.name
+		}
+		detail = "this route accepts only " + strings.Join(names, ", ")
+	}
+	return &problem.Problem{Kind: problem.UnknownParameter(), Detail: detail, Field: name}
 }
 
 // boolParam reads a boolean query parameter. The default is false.

@@ -3,6 +3,7 @@ package content
 import (
 	"fmt"
 	"net/url"
+	"strings"
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
@@ -45,29 +46,66 @@ func parseDateRange(q url.Values) (d DateRange, err error) {
 	return d, err
 }
 
-// parseDateOrTime parses a parameter that is a time, or a date that stands for its start in the query's time zone. The result is zero
-// if the parameter is empty.
+// parseDateOrTime parses a parameter that is a time, or a date that stands for its start. Without an offset, both are in the query's
+// time zone. The result is zero if the parameter is empty.
 func parseDateOrTime(q url.Values, name string) (time.Time, error) {
-	text, zoneName := q.Get(name), q.Get(timeZoneParam)
+	text := q.Get(name)
 	if text == "" {
 		return time.Time{}, nil
 	}
-	zone, err := time.LoadLocation(zoneName)
-	if err != nil || zoneName == "Local" {
-		reason := fmt.Sprintf("unknown time zone %.70q: use an IANA name such as UTC or Europe/Berlin", zoneName)
-		return time.Time{}, &experiment.InvalidError{Field: timeZoneParam, Reason: reason}
-	}
-	at, err := time.ParseInLocation(time.DateOnly, text, zone)
+	zone, err := parseZone(q)
 	if err != nil {
-		at, err = time.Parse(time.RFC3339Nano, text)
-	} else if at.Format(time.DateOnly) != text { // The clocks skip midnight, so the day starts with the new offset.
-		_, at = at.ZoneBounds()
+		return time.Time{}, err
 	}
-	if at = at.UTC(); err != nil || at.Year() < 1970 || at.Year() > 9999 {
+	at, ok := parseTimeIn(text, zone)
+	if at = at.UTC(); !ok || at.Year() < 1970 || at.Year() > 9999 {
 		reason := fmt.Sprintf("must be a date such as 2026-03-13 or a time such as 2026-03-13T09:00:00Z, from 1970 on, not %.70q", text)
 		return time.Time{}, &experiment.InvalidError{Field: name, Reason: reason}
 	}
 	return at, nil
+}
+
+// parseZone parses the parameter tz. The default is UTC.
+func parseZone(q url.Values) (*time.Location, error) {
+	name := q.Get(timeZoneParam)
+	zone, err := time.LoadLocation(name)
+	if err != nil || name == "Local" {
+		reason := fmt.Sprintf("unknown time zone %.70q: use an IANA name such as UTC or Europe/Berlin", name)
+		return nil, &experiment.InvalidError{Field: timeZoneParam, Reason: reason}
+	}
+	return zone, nil
+}
+
+// parseTimeIn parses a date or an ISO 8601 time, whose seconds and offset are optional.
+func parseTimeIn(text string, zone *time.Location) (at time.Time, ok bool) {
+	text = strings.Replace(text, " ", "T", 1)
+	for _, layout := range []string{"2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly} {
+		if clock, err := time.Parse(layout, text); err == nil {
+			return findClockTime(clock, zone).UTC(), true
+		}
+		if at, err := time.Parse(layout+"Z07:00", text); err == nil && layout != time.DateOnly {
+			return at, true
+		}
+	}
+	return time.Time{}, false
+}
+
+// findClockTime returns when the clocks of zone first reach the date and time that clock has in UTC. Where the clocks skip that time, the
+// result is the moment of the skip.
+func findClockTime(clock time.Time, zone *time.Location) time.Time {
+	const maxOffset = 24 * time.Hour
+	for start := clock.Add(-maxOffset).In(zone); ; {
+		_, offset := start.Zone()
+		_, end := start.ZoneBounds()
+		at := clock.Add(-time.Duration(offset) * time.Second)
+		switch {
+		case at.Before(start):
+			return start
+		case end.IsZero() || at.Before(end) || !end.After(start):
+			return at
+		}
+		start = end
+	}
 }
 
 // addTo is the inverse of parseDateRange.

@@ -49,7 +49,7 @@ func ParseSeriesQuery(q url.Values) (SeriesQuery, error) {
 		By: Period(q.Get(byParam)), TimeZone: q.Get(timeZoneParam), From: q.Get(fromParam), To: q.Get(toParam),
 		Experiment: q.Get(experimentParam), Event: q.Get(eventParam),
 	}
-	settings := url.Values{asOfParam: q[asOfParam], recomputeParam: q[recomputeParam]}
+	settings := url.Values{asOfParam: q[asOfParam], timeZoneParam: q[timeZoneParam], recomputeParam: q[recomputeParam]}
 	for _, name := range []string{runParam, toleranceParam, afterStopParam, conflictingParam} {
 		if out.Experiment == "" && q.Get(name) != "" {
 			return out, &experiment.InvalidError{Field: name, Reason: "applies only to the units of an experiment: add a parameter such as experiment=button"}

@@ -81,15 +81,28 @@ func ParseSettings(q url.Values) (Settings, error) {
 			return s, &experiment.InvalidError{Field: daysParam, Reason: "must be a whole number from 1 to " + strconv.Itoa(maxDays)}
 		}
 	}
-	if text := q.Get(asOfParam); text != "" {
-		at, err := time.Parse(time.RFC3339Nano, text)
-		if err != nil {
-			return s, &experiment.InvalidError{Field: asOfParam, Reason: "must be a time such as 2026-03-13T00:00:00Z"}
-		}
-		s.AsOf = &at
+	if s.AsOf, err = parseAsOf(q); err != nil {
+		return s, err
 	}
 	s.DateRange, err = parseDateRange(q)
 	return s, err
+}
+
+// parseAsOf parses the parameter as_of, and returns nil if it is empty. A date alone is invalid, because it could mean either end of the day.
+func parseAsOf(q url.Values) (asOf *time.Time, err error) {
+	text := q.Get(asOfParam)
+	if text == "" {
+		return asOf, nil
+	}
+	zone, err := parseZone(q)
+	if err != nil {
+		return nil, err
+	}
+	at, ok := parseTimeIn(text, zone)
+	if !ok || len(text) == len(time.DateOnly) {
+		return nil, &experiment.InvalidError{Field: asOfParam, Reason: "must be a time such as 2026-03-13T00:00:00Z"}
+	}
+	return &at, nil
 }
 
 // parseSeconds parses a parameter that is a number of seconds from 0 to limit. given is false if the parameter is empty.

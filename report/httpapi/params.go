@@ -14,7 +14,7 @@ func attributionParams() []route.Param {
 		route.Query[float64]("after_stop_seconds", "How long after the stop of the run events still count.").Constrain("minimum=0,maximum=31622400,default=0"),
 		route.Query[bool]("conflicting", "Count units that were seen in two treatments, in their assigned treatment.").Constrain("default=false"),
 		runParam(),
-		route.Query[time.Time]("as_of", "Include only data that was received by this time."),
+		route.Query[time.Time]("as_of", "Include only data that was received by this time. A time without an offset is in the time zone tz."),
 	}
 }
 
@@ -38,7 +38,7 @@ func runParam() route.Param {
 }
 
 func timeZoneParam() route.Param {
-	return route.Query[string]("tz", "The IANA time zone that defines the days, such as Europe/Berlin.").Constrain("default=UTC")
+	return route.Query[string]("tz", "The IANA time zone that defines the days and the times without an offset, such as Europe/Berlin.").Constrain("default=UTC")
 }
 
 func dateParam(name, description string) route.Param {
