@@ -135,7 +135,7 @@ func send(t *testing.T, req *http.Request, accept ...string) *httptest.ResponseR
 		Earlier: &content.EarlierVerdict{Difference: effect, Lift: effect},
 	}}}
 	full.Metrics = []report.Metric{{
-		Metric: "m", Cap: new(1.5), Currency: "EUR", Problem: "p", Answer: "a", Results: results, Unsigned: &content.Unsigned{Share: 0.5, Amount: 9}, DefinedAs: &experiment.Metric{},
+		Metric: "m", UnmatchedFilter: "u", Cap: new(1.5), Currency: "EUR", Problem: "p", Answer: "a", Results: results, Unsigned: &content.Unsigned{Share: 0.5, Amount: 9}, DefinedAs: &experiment.Metric{},
 		Others: []report.InCurrency{{Unsigned: &content.Unsigned{Share: 0.5, Amount: 9}, Currency: "JPY", Cap: new(1.5), Results: results}},
 		Factors: []report.FactorEffect{{Factors: []string{"size"}, Contrasts: []report.LevelContrast{{
 			Levels: []experiment.Value{experiment.StringValue("l")}, Difference: effect,

@@ -30,7 +30,7 @@ SELECT min(greatest(a.exposed_at, a.assigned_at)) AS earliest FROM (SELECT * FRO
       WHERE a.run_id = $1
       WINDOW age AS (PARTITION BY m.person ORDER BY a.assigned_at, a.treatment, a.version)
     ) merged
-    GROUP BY person, treatment, version) p) a WHERE a.exposed_at IS NOT NULL;
+    GROUP BY person, treatment, version) p) a WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) > '-infinity' AND greatest(a.exposed_at, a.assigned_at) < 'infinity';
 
 SELECT $1 + coalesce((SELECT revision FROM run_need WHERE run_id = $2), 0);
 
@@ -368,6 +368,19 @@ CROSS JOIN LATERAL (
   ) anonymous
 ) found
 ORDER BY coalesce(created_at, received_at), occurred_at;
+
+INSERT INTO input_change (kind, subject, since)
+SELECT $1, subject, since FROM (
+  SELECT subject, since, pg_advisory_xact_lock(7300129, hashtext($1))
+  FROM (SELECT DISTINCT subject, date_trunc('minute', since::timestamptz, 'UTC') AS since FROM (
+      SELECT '', min(since) FROM (SELECT keys, inserted FROM change_log WHERE xid = pg_current_xact_id() AND source = 'e') entry, generate_series(1, length(keys), 16) start,
+        LATERAL (
+        SELECT CASE WHEN inserted THEN coalesce(valid_from, occurred_at) ELSE least(valid_from, occurred_at) END AS since
+        FROM event WHERE id = encode(substring(keys FROM start FOR 16), 'hex')::uuid OFFSET 0
+      ) e
+        HAVING count(*) > 0) c (subject, since)) changed OFFSET 0
+) locked
+ON CONFLICT (kind, subject, since) DO UPDATE SET no = DEFAULT, at = DEFAULT;
 
 SELECT m.month, r.no
 FROM moved_month m

@@ -1,7 +1,8 @@
-SELECT CASE WHEN basis = $2 THEN result END, CASE WHEN claimed_until > now() THEN progress END,
+SELECT CASE WHEN basis = $2 AND NOT is_erased THEN result END, CASE WHEN claimed_until > now() THEN progress END,
   EXISTS (SELECT FROM report_result WHERE run_id = $3 AND result IS NOT NULL),
-  (requested_at < now() - interval '30 seconds') IS TRUE, (greatest(claimed_until, computed_at + 2 * refresh_after) < now()) IS TRUE
-FROM (SELECT $1::text AS key) wanted LEFT JOIN report_result USING (key);
+  (requested_at < now() - interval '30 seconds') IS TRUE, (greatest(claimed_until, computed_at + 2 * refresh_after) < now()) IS TRUE,
+  inputs, changed_at, is_erased
+FROM (SELECT $1::text AS key) wanted LEFT JOIN report_result USING (key), missed_changes(inputs);
 
 SELECT CASE $1::integer WHEN 0 THEN (SELECT sum(heap_bytes)::bigint FROM event_partition) < $3 ELSE NOT EXISTS (SELECT FROM exposure WHERE run_id = $1 OFFSET $2) END;
 
@@ -10,13 +11,15 @@ SET LOCAL synchronous_commit = local; SET LOCAL lock_timeout = '1s';
 DELETE FROM report_result WHERE key = $1;
 
 -- $1 = button
-INSERT INTO report_gist (experiment_id, at, gist)
-SELECT id, $2, $3 FROM experiment, set_config('synchronous_commit', 'local', true) WHERE key = $1
-ON CONFLICT (experiment_id) DO UPDATE SET at = excluded.at, gist = excluded.gist WHERE report_gist.at <= excluded.at;
+INSERT INTO report_gist (experiment_id, at, gist, inputs)
+SELECT id, $3, $4, $5 FROM experiment, set_config('synchronous_commit', 'local', true) WHERE key = $1 AND run_id = $2
+ON CONFLICT (experiment_id) DO UPDATE SET at = excluded.at, gist = excluded.gist, inputs = excluded.inputs WHERE report_gist.at <= excluded.at;
 
-SELECT gist FROM report_gist ORDER BY experiment_id;
+SELECT gist, changed_at FROM report_gist, missed_changes(inputs) ORDER BY experiment_id;
 
 DELETE FROM report_result WHERE run_id = $1;
+
+DELETE FROM report_gist WHERE experiment_id = $1;
 
 DELETE FROM interim_analysis WHERE run_id = $1;
 
@@ -29,3 +32,5 @@ SELECT ARRAY(
     HAVING count(DISTINCT p.value) <= greatest(5, count(*) / 5)
   ORDER BY count(*) DESC, p.key
     LIMIT 12), ARRAY(SELECT name FROM attribute_name ORDER BY name LIMIT 8);
+
+SELECT NOT EXISTS (SELECT FROM interim_analysis WHERE run_id = $1);

@@ -2,7 +2,7 @@ SELECT min(greatest(a.exposed_at, a.assigned_at)) AS earliest FROM (
   SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
   FROM assignment a
   LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-  WHERE a.run_id = $1) a WHERE a.exposed_at IS NOT NULL;
+  WHERE a.run_id = $1) a WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) > '-infinity' AND greatest(a.exposed_at, a.assigned_at) < 'infinity';
 
 SELECT width_bucket(came, $2::timestamptz[]) AS period, treatment, version,
   count(*) FILTER (WHERE NOT is_exposure) AS assigned, count(*) FILTER (WHERE is_exposure) AS exposed

@@ -34,6 +34,8 @@ SELECT EXISTS (SELECT FROM ONLY event_2026_01);
 
 SELECT to_regclass($1) IS NOT NULL;
 
+INSERT INTO change_log (source, inserted, keys) VALUES ('d', false, int8send($1::text::regclass::oid::bigint));
+
   LOCK TABLE ONLY event_2026_01 IN SHARE UPDATE EXCLUSIVE MODE; SET LOCAL lock_timeout = '100ms'; DROP TABLE event_2026_01;
 
 UPDATE event_retention SET deleted_before = $1 WHERE months = $2 AND revision = $3;

@@ -16,7 +16,7 @@ FROM experiment_version v
 CROSS JOIN jsonb_array_elements(v.definition -> 'treatments') t
 WHERE v.experiment_id = $1;
 
-SELECT min(at), count(*), count(*) FILTER (WHERE at > $2)
+SELECT min(at) FILTER (WHERE isfinite(at)), count(*), count(*) FILTER (WHERE at > $2)
 FROM (
   SELECT (SELECT exposed_at FROM exposure x WHERE x.unit_key = low.unit_key AND x.run_id = low.run_id) AS at
   FROM (SELECT unit_key, run_id FROM exposure ORDER BY unit_key, run_id LIMIT 40000) low
@@ -44,3 +44,5 @@ FROM (SELECT *, NOT excluded AND ($3::boolean OR NOT conflicting) AS counts FROM
     WHERE true) found) unit
 GROUP BY 1, 2, 3
 ORDER BY 1, 2, 3;
+
+SELECT json_object_agg(kind, no) FROM (SELECT kind, max(no) AS no FROM input_change GROUP BY kind) latest;

@@ -1,4 +1,4 @@
-SELECT a.treatment, a.version, 0 AS segment, least((extract(epoch FROM $2::timestamptz - least(greatest(a.exposed_at, a.assigned_at), $2::timestamptz)) * 1000000)::bigint / 86400000000, $3::integer) AS completed_days, count(*) AS exposed
+SELECT a.treatment, a.version, 0 AS segment, least((extract(epoch FROM least(greatest($2::timestamptz, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(least(greatest(a.exposed_at, a.assigned_at), $2::timestamptz), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint / 86400000000, $3::integer) AS completed_days, count(*) AS exposed
 FROM (
   SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
   FROM assignment a
@@ -38,7 +38,7 @@ FROM (
               count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
             FROM (
               SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $2::interval THEN 'before' WHEN occurred_at >= exposed + $3::interval THEN 'outside' ELSE 'counts' END AS timing,
-                (abs(coalesce(value, 0)) > 1e+19) AS too_large, CASE WHEN (extract(epoch FROM greatest(exposed, occurred_at) - exposed) * 1000000)::bigint / 86400000000 < least((extract(epoch FROM $4::timestamptz - least(exposed, $4::timestamptz)) * 1000000)::bigint / 86400000000, $5::integer) THEN (extract(epoch FROM greatest(exposed, occurred_at) - exposed) * 1000000)::bigint / 86400000000 END AS period
+                (abs(coalesce(value, 0)) > 1e+19) AS too_large, CASE WHEN (extract(epoch FROM least(greatest(greatest(exposed, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(exposed, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint / 86400000000 < least((extract(epoch FROM least(greatest($4::timestamptz, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(least(exposed, $4::timestamptz), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint / 86400000000, $5::integer) THEN (extract(epoch FROM least(greatest(greatest(exposed, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(exposed, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint / 86400000000 END AS period
               FROM (
                 SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
                 FROM event e JOIN (

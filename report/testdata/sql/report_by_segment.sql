@@ -13,7 +13,7 @@ SELECT array_agg(unit_key) AS keys, array_agg(value) AS texts FROM (SELECT * FRO
         FROM (
           SELECT unit_key, (CASE jsonb_typeof(e.properties -> $2::text) WHEN 'number' THEN trim_scale((e.properties -> $2::text)::numeric)::text
               ELSE e.properties ->> $2::text END) COLLATE "C" AS value, occurred_at > exposed AS is_after,
-            min(greatest(occurred_at - exposed, exposed - occurred_at)) AS distance
+            min(least(greatest(greatest(occurred_at, exposed), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(least(occurred_at, exposed), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) AS distance
           FROM (
             SELECT a.unit_key, a.treatment, a.exposed, coalesce(e.valid_from, e.occurred_at) AS occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
             FROM event e JOIN (
