@@ -33,6 +33,7 @@ func newPopulation(traits string) population {
 			"zero values":   func() { p.zeros = 0.94 },
 			"heavy tails":   func() { p.valueSpread = 1.75 },
 			"50 units":      func() { p.units, p.active = 50, min(p.active*1.5, 0.75) },
+			"4000 units":    func() { p.units = 4000 },
 			"1:9":           func() { p.treated = 0.1 },
 			"9:1":           func() { p.treated = 0.9 },
 			"many events":   func() { p.events, p.eventSpread = 8, 1 },

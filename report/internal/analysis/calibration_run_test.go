@@ -1,6 +1,7 @@
 package analysis
 
 import (
+	"cmp"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"github.com/xpd-platform/xpd/report/autopause"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/stats"
+	"github.com/xpd-platform/xpd/stats/figure"
 )
 
 // testMethod is a way to run an experiment and to look at its results.
@@ -45,8 +47,10 @@ type outcome struct {
 	textbookZ float64 // only for the power of a quantile
 }
 
-// trueEffect is the effect in the whole population.
-type trueEffect struct{ difference, lift stats.Number }
+// trueEffect returns the effect in the whole population, for the cap that a report states. A nil trueEffect is unknown.
+type trueEffect func(limit *float64) (difference, lift stats.Number)
+
+func noEffect(*float64) (difference, lift stats.Number) { return figure.Of(0), figure.Of(0) }
 
 // runExperiment analyzes the units as a report does.
 func runExperiment(tb testing.TB, m experiment.Metric, method testMethod, units []sampledUnit, truth trueEffect) (out outcome) {
@@ -115,15 +119,17 @@ func (o *outcome) observe(r content.Report, m content.Metric, truth trueEffect) 
 		const rounding = 1e-9
 		return i.Defined && truth.Defined && (truth.Value < i.Low-rounding || truth.Value > i.High+rounding)
 	}
-	o.missedDifference = o.missedDifference || misses(difference.Interval, truth.difference)
-	o.missedLift = o.missedLift || misses(lift.Interval, truth.lift)
+	if truth != nil {
+		trueDifference, trueLift := truth(m.Cap)
+		o.missedDifference = o.missedDifference || misses(difference.Interval, trueDifference)
+		o.missedLift = o.missedLift || misses(lift.Interval, trueLift)
+	}
 	o.isTested, o.reason, o.estimate = c.Decided(), c.Untestable, difference.Estimate
 }
 
 // computeTrueEffect returns the effect on m among many units, which it draws both with and without the treatment. It uses none
 // of the code under test.
-func computeTrueEffect(tb testing.TB, m experiment.Metric, p population, effect float64, units int) trueEffect {
-	tb.Helper()
+func computeTrueEffect(m experiment.Metric, p population, effect float64, units int) trueEffect {
 	var arms [2][]sampledUnit
 	seeds, generator := rand.New(rand.NewPCG(1, 1)), rand.NewPCG(0, 0)
 	for range units {
@@ -134,10 +140,32 @@ func computeTrueEffect(tb testing.TB, m experiment.Metric, p population, effect 
 			arms[i] = append(arms[i], u)
 		}
 	}
-	treated := int(float64(units) * p.treated)
-	caps, _ := newSampleSource(slices.Concat(arms[1][:treated], arms[0][treated:])).Caps(tb.Context(), m, 0)
-	control, treatment := populationValue(m, arms[0], caps.forCurrency("")), populationValue(m, arms[1], caps.forCurrency(""))
-	return trueEffect{stats.Number{Value: treatment - control, Defined: true}, stats.Number{Value: treatment/control - 1, Defined: control != 0}}
+	if m.CapQuantile != 0 {
+		control, treatment := newCappedMean(m, arms[0]), newCappedMean(m, arms[1])
+		return func(limit *float64) (difference, lift stats.Number) {
+			c, t := control(*cmp.Or(limit, new(math.MaxFloat64))), treatment(*cmp.Or(limit, new(math.MaxFloat64)))
+			return figure.Of(t - c), figure.Of(t/c - 1)
+		}
+	}
+	c, t := populationValue(m, arms[0], m.Cap), populationValue(m, arms[1], m.Cap)
+	return func(*float64) (difference, lift stats.Number) { return figure.Of(t - c), figure.Of(t/c - 1) }
+}
+
+// newCappedMean returns a function that quickly gives the mean of the units' totals for any cap.
+func newCappedMean(m experiment.Metric, units []sampledUnit) func(limit float64) float64 {
+	totals, values, sums := totalsOf(m), make([]float64, len(units)), make([]float64, len(units)+1)
+	for i, u := range units {
+		x, _ := totals(u)
+		values[i] = float64(x)
+	}
+	slices.Sort(values)
+	for i, v := range values {
+		sums[i+1] = sums[i] + v
+	}
+	return func(limit float64) float64 {
+		below, _ := slices.BinarySearch(values, limit)
+		return (sums[below] + limit*float64(len(values)-below)) / float64(len(values))
+	}
 }
 
 func populationValue(m experiment.Metric, units []sampledUnit, limit *float64) float64 {

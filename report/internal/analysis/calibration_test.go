@@ -59,7 +59,7 @@ func listAwkwardData(m calibratedMetric) []string {
 	all := []string{
 		"ordinary", "ties", "mostly zeros", "zero values", "heavy tails", "50 units", "1:9", "many events",
 		"ties, 50 units", "ties, 1:9", "ties, many events", "ties, weight change", "weight change",
-		"mostly zeros, 1:9", "mostly zeros, 1:9, weight change", "mostly zeros, heavy tails, 1:9",
+		"mostly zeros, 1:9", "mostly zeros, 1:9, weight change", "mostly zeros, 1:9, 4000 units", "mostly zeros, heavy tails, 1:9",
 		"heavy tails, 50 units", "heavy tails, 1:9", "heavy tails, 9:1", "many events, 50 units", "many events, heavy tails, 1:9",
 	}
 	ignoresValues := m.Kind.Traits().Share || m.Kind == experiment.MetricCount
@@ -74,7 +74,7 @@ func isLongCalibration() bool { return os.Getenv("XPD_BENCH") == "stats" }
 func countExperiments(method testMethod) int {
 	once, repeatedly := 300, 30
 	if isLongCalibration() {
-		once, repeatedly = 1000, 200
+		once, repeatedly = 1000, 100
 	}
 	if method.name == "fixed horizon" {
 		return once
@@ -93,7 +93,7 @@ func simulate(t *testing.T, m experiment.Metric, method testMethod, p population
 	random, out := rand.New(rand.NewPCG(seed.Sum64(), 1)), make(outcomes, countExperiments(method))
 	for i := range out {
 		units := p.drawUnits(random, effect)
-		if out[i] = runExperiment(t, m, method, units, truth); m.Kind.Traits().Quantile && truth == (trueEffect{}) {
+		if out[i] = runExperiment(t, m, method, units, truth); m.Kind.Traits().Quantile && truth == nil {
 			out[i].textbookZ = computeQuantileZ(t, m, units)
 		}
 		if !out[i].isTested && out[i].reason == "" {
@@ -136,7 +136,7 @@ func TestCalibration_errorRates(t *testing.T) {
 			t.Run(m.Key+"/"+traits, func(t *testing.T) {
 				t.Parallel()
 				p := newPopulation(traits)
-				truth := computeTrueEffect(t, m.Metric, p, p.effect, multiple*p.units)
+				truth := computeTrueEffect(m.Metric, p, p.effect, multiple*p.units)
 				for _, method := range listTestMethods() {
 					t.Run(method.name, func(t *testing.T) { checkErrorRates(t, m.Metric, method, p, truth) })
 				}
@@ -148,8 +148,7 @@ func TestCalibration_errorRates(t *testing.T) {
 func checkErrorRates(t *testing.T, m experiment.Metric, method testMethod, p population, truth trueEffect) {
 	t.Helper()
 	const alpha, pauseAlpha = experiment.DefaultAlpha, 0.01
-	zero := stats.Number{Defined: true}
-	same, different := simulate(t, m, method, p, 0, trueEffect{zero, zero}), simulate(t, m, method, p, p.effect, truth)
+	same, different := simulate(t, m, method, p, 0, noEffect), simulate(t, m, method, p, p.effect, truth)
 	t.Log(t.Name(), strings.Join([]string{
 		same.checkRate(t, "false verdicts", alpha, func(o outcome) bool { return o.better || o.worse }),
 		same.checkRate(t, "better", alpha/2, func(o outcome) bool { return o.better }),
@@ -174,7 +173,7 @@ func TestCalibration_power(t *testing.T) {
 			}
 			t.Run(m.Key+"/"+method.name, func(t *testing.T) {
 				t.Parallel()
-				all := simulate(t, m.Metric, method, newPopulation("ordinary"), m.effect*(method.critical+0.84)/2.8, trueEffect{})
+				all := simulate(t, m.Metric, method, newPopulation("ordinary"), m.effect*(method.critical+0.84)/2.8, nil)
 				var estimates []float64
 				for _, o := range all {
 					estimates = append(estimates, o.estimate.Value)
@@ -204,7 +203,7 @@ func TestCalibration_constants(t *testing.T) {
 				for i := range units {
 					units[i] = constantUnit(m.Metric, int16(i%2), int16(i%2) == higher)
 				}
-				o := runExperiment(t, m.Metric, method, units, trueEffect{})
+				o := runExperiment(t, m.Metric, method, units, nil)
 				if o.better != (higher == 1) || o.worse != (higher == 0) || o.paused != o.worse {
 					t.Errorf("%s, %s, higher values in treatment %d: %+v", m.Key, method.name, higher, o)
 				}

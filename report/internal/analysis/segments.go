@@ -58,6 +58,7 @@ func readSegments(ctx context.Context, s Source, property string) ([]Segment, er
 type subsetSource struct{ Source }
 
 func (subsetSource) NeverReceived(context.Context, experiment.Metric) (string, error) { return "", nil }
+
 func (subsetSource) ExplainFilter(context.Context, experiment.Metric) (string, error) { return "", nil }
 
 // measureSegments measures all metrics in each segment of a property.
