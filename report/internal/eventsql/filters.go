@@ -61,11 +61,11 @@ SELECT count(*) AS events, count(*) FILTER (WHERE `+q.hasAnyPropertySQL(slices.S
 	count(*) FILTER (WHERE `+q.matchesSQL(where)+`) AS matching`+c.fromSQL(q))
 }
 
-// explain returns why the filter excludes all of the events, or "" if it does not. If allowsMissing is true, the filter does not exclude
-// events that lack its properties, as in the denominator of a ratio.
+// explain returns why the filter excludes all of the events, or "" if it does not. If allowsMissing is true, a condition does not exclude
+// events that lack its property, as in the denominator of a ratio.
 func (c filterCheck) explain(ctx context.Context, allowsMissing bool) (string, error) {
 	all, err := c.countMatches(ctx, c.where)
-	if err != nil || all.Events == 0 || all.Matching > 0 || allowsMissing && all.Described < all.Events {
+	if err != nil || all.Events == 0 || all.Matching > 0 {
 		return "", err
 	}
 	var causes []string
@@ -76,7 +76,7 @@ func (c filterCheck) explain(ctx context.Context, allowsMissing bool) (string, e
 				return "", err
 			}
 		}
-		if one.Matching == 0 {
+		if isExcused := allowsMissing && one.Described < one.Events; one.Matching == 0 && !isExcused {
 			cause, err := c.explainCondition(ctx, name)
 			if err != nil {
 				return "", err
@@ -84,7 +84,9 @@ func (c filterCheck) explain(ctx context.Context, allowsMissing bool) (string, e
 			causes = append(causes, cause)
 		}
 	}
-	if causes == nil {
+	if causes == nil && allowsMissing {
+		return "", nil
+	} else if causes == nil {
 		causes = []string{"Each value occurs, but no event has all of the values."}
 	}
 	return fmt.Sprintf("The exposed units have %s, and none matches. %s", words.CountNoun(all.Events, c.events.event+" event"), strings.Join(causes, " ")), nil
