@@ -154,7 +154,7 @@ func (s *Service) Handler(n Node) http.Handler {
 		Assigner: store, Recorder: store, Layers: store, Experiments: store, Drafts: store, Past: store,
 		Importer: ownerCheckedImporter{store, o.Guard}, Data: store, Targets: store, Aliaser: store, Leaser: store.Leases(), Reviews: store, Links: store.Links(),
 		Flags: store.Flags(), FlagProposals: store.Flags(), Impacts: store.Impacts(),
-		ReceivedNames: store.ReceivedNames, ApprovalInbox: store, Conclusions: store,
+		ReceivedNames: store.ReceivedNames, ApprovalInbox: store, Conclusions: store, RecordVerdicts: s.Reporter.RecordVerdicts,
 		NewWorkbook: func() (httpapi.Workbook, error) { return xlsx.New() },
 		Domains:     store.Domains, EventTypes: store.EventTypes, UnitTypes: store.UnitTypes, Guard: o.Guard, Origins: o.Guard.Origins,
 		Ready: n.Ready, Metrics: n.Metrics, Served: n.Served,

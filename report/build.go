@@ -42,7 +42,7 @@ func (r *Reporter) planReport(ctx context.Context, key string, s Settings) (plan
 		inputs: listInputs(*e.Run, s), summarizes: summarizes,
 		queries: len(analysis.MetricsOf(e))*(1+min(s.Days, 1)) + checkQueries,
 		compute: func(ctx context.Context, rd *reading) (any, int64, error) {
-			out, err := rd.buildReport(ctx, e, isFrozen, s)
+			out, err := rd.buildComparedReport(ctx, e, isFrozen, s, canonical)
 			if err != nil {
 				return nil, 0, fmt.Errorf("report on experiment %q: %w", key, err)
 			}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -33,6 +34,7 @@ func TestSQL(t *testing.T) {
 	s.reportWithConcurrentExperiment()
 	s.freezePlanned()
 	s.maintainStorage()
+	s.recordVerdict()
 	s.log.checkComplete(t)
 }
 
@@ -277,6 +279,17 @@ func (s sqlStory) maintainStorage() {
 	noSinks := func(context.Context) (pipeline.Sinks, error) { return pipeline.Sinks{}, nil }
 	s.must(nil, (&report.Expirer{Archive: a, Sinks: noSinks, Logger: quiet}).Step(ctx))
 	s.log.checkGolden(s.t, "partitions_and_retention")
+}
+
+// recordVerdict stops the second experiment, and records its verdict.
+func (s sqlStory) recordVerdict() {
+	r, err := report.New(report.Options{DB: s.db, Writer: s.db, Experiments: s.f.Store, Past: s.f.Store, Timeout: time.Hour, Now: time.Now})
+	s.must(nil, err)
+	s.must(s.f.MoveExperiment(s.t.Context(), "banner", experiment.StateStopped, 0))
+	s.must(r.Report(s.t.Context(), "banner"))
+	s.must(nil, r.VerdictTask().Step(s.t.Context()))
+	s.log.sent = slices.DeleteFunc(s.log.sent, func(q pgx.TraceQueryStartData) bool { return !strings.Contains(q.SQL, "run_verdict") && !strings.Contains(q.SQL, "conclusion") })
+	s.log.checkGolden(s.t, "verdicts")
 }
 
 type oneExperiment struct{ e experiment.Experiment }

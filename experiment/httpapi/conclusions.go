@@ -4,6 +4,7 @@ import (
 	"context"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/wire"
@@ -48,7 +49,27 @@ func (s *server) putConclusion(r *route.Request, key string) (experiment.Conclus
 		return experiment.Conclusion{}, err
 	}
 	caller, _ := access.PrincipalOf(r.Context())
-	return s.Conclusions.PutConclusion(r.Context(), key, experiment.Conclusion{Run: run, Text: strings.TrimSpace(in.Text), Author: caller.UserName()})
+	c, err := s.Conclusions.PutConclusion(r.Context(), key, experiment.Conclusion{Run: run, Text: strings.TrimSpace(in.Text), Author: caller.UserName()})
+	if err == nil {
+		s.recordVerdicts(r.Context(), key)
+	}
+	return c, err
+}
+
+// recordVerdicts records the verdict at a decision before the response is sent, so that the client's next import or edit cannot
+// affect that verdict. It uses at most half of the request's remaining time. A background task retries after a failure.
+func (s *server) recordVerdicts(ctx context.Context, key string) {
+	if s.RecordVerdicts == nil || experiment.NoteOf(ctx).DryRun {
+		return
+	}
+	if deadline, ok := ctx.Deadline(); ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
+		defer cancel()
+	}
+	if err := s.RecordVerdicts(ctx, key); err != nil {
+		s.Logger.DebugContext(ctx, "the verdict will be recorded in the background", "experiment", key, "error", err)
+	}
 }
 
 func (s *server) deleteConclusion(r *route.Request, key string) (route.None, error) {

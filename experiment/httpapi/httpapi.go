@@ -89,6 +89,10 @@ type Options struct {
 	FlagProposals FlagProposals
 	Impacts       Impacts // the impact of changes on flags, and change requests
 
+	// RecordVerdicts is called after a run of the experiment was stopped, shipped or concluded, and must return promptly. Its error
+	// does not fail the request. It may be nil.
+	RecordVerdicts func(ctx context.Context, key string) error
+
 	// NewWorkbook enables exports in the xlsx format.
 	NewWorkbook func() (Workbook, error)
 

@@ -69,6 +69,9 @@ func (s *server) handleTransition(r *route.Request, key string, t experiment.Tra
 	if step.To == experiment.StateStopped && e.Outcome.Ship != "" && e.Outcome.Ship == previous.Outcome.Ship {
 		out.Warnings = append(out.Warnings, s.warnAboutKeptRollouts(r.Context(), e, experiment.Rollout{})...)
 	}
+	if step.To == experiment.StateStopped || step.NewRun {
+		s.recordVerdicts(r.Context(), key)
+	}
 	return out, nil
 }
 

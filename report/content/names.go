@@ -64,7 +64,7 @@ func nameOf(names map[string]string, key string) string {
 }
 
 // Put replaces the keys in r with display names. It also regenerates the conclusion (r.Answer), unless r is the report of an A/A test.
-// r.Winner, the baseline treatment and the metrics' definitions (DefinedAs) keep their keys.
+// r.Winner, r.VerdictChange, the baseline treatment and the metrics' definitions (DefinedAs) keep their keys.
 func (n Names) Put(r *Report) {
 	if len(n.treatments)+len(n.metrics) == 0 {
 		return
@@ -83,7 +83,9 @@ func (n Names) Put(r *Report) {
 	}
 	if r.Answer == answer {
 		r.Answer, _ = Decide(*r)
-		r.Warnings = Warn(*r)
+		named := *r
+		named.VerdictChange = r.VerdictChange.withNames(quoted)
+		r.Warnings = Warn(named)
 	}
 	unquoted.replaceKeys(r.Treatments, r.Metrics)
 	if b := r.AgainstBaseline; b != nil {

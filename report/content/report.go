@@ -57,6 +57,9 @@ type Report struct {
 
 	AgainstBaseline *AgainstBaseline `json:"against_baseline,omitempty"` // Present only if the request names a baseline.
 
+	// Present if the run has stopped, and its verdict differs from the verdict at the stop, the shipment or the conclusion.
+	VerdictChange *VerdictChange `json:"verdict_change,omitempty"`
+
 	DateRange    DateRange                     `json:"date_range,omitzero"`     // Present only on request. The report then has no verdict.
 	KillSwitches []experiment.KillSwitchPeriod `json:"kill_switches,omitempty"` // The periods whose events count although no unit got its treatment.
 	Withdrawals  []experiment.KillSwitchPeriod `json:"withdrawals,omitempty"`   // The periods whose events count for a treatment although it was withdrawn.

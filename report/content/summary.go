@@ -97,6 +97,7 @@ func (r Report) problems() (out []string) {
 			out = append(out, text)
 		}
 	}
+	addIf(r.VerdictChange != nil, "verdict changed")
 	addIf(r.SRM.Mismatch, "sample ratio mismatch (SRM)")
 	addIf(r.Checks.hasPreExposureBias(), "pre-experiment imbalance")
 	addIf(r.Missing != nil, "needs removed events")

@@ -2,6 +2,7 @@ package content
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/xpd-platform/xpd/internal/words"
@@ -13,6 +14,9 @@ const OutlierAdvice = "list these events with xpd outliers, and add --void to re
 // Warn returns the data quality warnings that a reader should know before trusting the answer.
 func Warn(r Report) []string {
 	out := r.Missing.Warnings()
+	if r.VerdictChange != nil {
+		out = slices.Insert(out, 0, r.VerdictChange.warning())
+	}
 	var unsigned, outOfRange []string
 	for _, m := range r.Metrics {
 		if m.UnmatchedFilter != "" {

@@ -25,6 +25,7 @@ func (d *daemon) newTaskRunner() *task.Runner {
 	archive := reporter.ConnectArchive(report.Archive{DB: d.database, Experiments: store, Past: store, Now: time.Now})
 	keeper := report.Keeper{DB: d.database, Experiments: store, Past: store, Reporter: reporter, Every: cleanUpInterval, Logger: d.Logger}
 	tasks := append(keeper.Tasks(),
+		reporter.VerdictTask(),
 		autopause.NewTask(autopause.Options{
 			Experiments: store, Versions: store.Versions, Report: reporter.ReportIfReady, Every: guardrailInterval, Logger: d.Logger,
 		}),

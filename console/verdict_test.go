@@ -1,0 +1,35 @@
+package console_test
+
+import (
+	"net/url"
+	"testing"
+	"time"
+
+	"github.com/xpd-platform/xpd/experiment"
+)
+
+func TestChangedVerdict(t *testing.T) {
+	t.Parallel()
+	const page, stop, warning = "/console/experiments/mine", "/console/experiments/mine/steps/stop", "The verdict has changed since"
+	s := newGuardedShop(t)
+	owner, outsider := s, s
+	owner.browser, outsider.browser = s.signInAs(t, "owner:search"), s.signInAs(t, "")
+	link, err := s.store.Links().Share(t.Context(), experiment.Link{Experiment: "mine", ExpiresAt: time.Now().Add(time.Hour)})
+	check(t, err)
+	shared := "/console/shared?link=" + link.Secret
+	control := s.exposeUsers(t, "mine", "old", daysAgo(1), 600, 60)
+	s.exposeUsers(t, "mine", "new", daysAgo(1), 600, 300)
+	checkSaved(t, owner.resubmitForm(stop, owner.get(stop), url.Values{"outcome": {"revert"}, "conclusion": {"It won."}}))
+	checkOmits(t, owner.readPageText(page), warning)
+
+	var late []experiment.Event
+	for _, id := range control[60:300] {
+		late = append(late, newPurchase(id, "first", daysAgo(1), 1000, "EUR"))
+	}
+	s.importEvents(t, late...)
+	for _, text := range []string{owner.readPageText(page), outsider.readPageText(shared)} {
+		checkContains(t, text, warning+" the conclusion was written", "Then: new wins on buyers", "Now: no winner on buyers")
+	}
+	checkSaved(t, owner.submitForm(page+"/conclusion", url.Values{"run": {"1"}, "conclusion": {"Late orders have removed the effect."}}))
+	checkOmits(t, outsider.readPageText(shared), warning)
+}
