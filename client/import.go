@@ -2,7 +2,10 @@ package client
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"net/http"
+	"strings"
 
 	"github.com/xpd-platform/xpd/experiment/wire"
 )
@@ -40,5 +43,18 @@ func (c *Client) ImportAssignments(ctx context.Context, batch AssignmentImport) 
 // ImportEvents durably stores the valid rows of a batch and reports the rejected rows. It is safe to send a batch
 // again.
 func (c *Client) ImportEvents(ctx context.Context, batch EventImport) (ImportResult, error) {
-	return fetch[ImportResult](ctx, c, call{method: http.MethodPost, path: "/v1/import/events", in: batch, slow: true})
+	result, err := fetch[ImportResult](ctx, c, call{method: http.MethodPost, path: "/v1/import/events", in: batch, slow: true})
+	return result, explainUnknownChangeTime(err)
+}
+
+// changedAtField names ImportedEvent.ChangedAt in a batch, and in the query of a part.
+const changedAtField = "changed_at"
+
+// explainUnknownChangeTime adds advice to the error of a node that does not know ImportedEvent.ChangedAt.
+func explainUnknownChangeTime(err error) error {
+	p, ok := errors.AsType[*Problem](err)
+	if ok && (p.Type == ProblemUnknownField || p.Type == ProblemUnknownParameter) && strings.HasSuffix(p.Field, changedAtField) {
+		return fmt.Errorf("the node's release of xpd cannot store an order's time of change: upgrade all nodes, and then repeat the import (%w)", err)
+	}
+	return err
 }

@@ -57,7 +57,7 @@ func (c *Client) LoadAssignments(ctx context.Context, part ImportPart, batch Ass
 
 // LoadEvents is like ImportEvents, but sends one part of a bulk import. See LoadAssignments.
 func (c *Client) LoadEvents(ctx context.Context, part ImportPart, batch EventImport) (ImportResult, error) {
-	lines := make([]byte, 0, 128*len(batch.Rows)+1)
+	lines, query := make([]byte, 0, 128*len(batch.Rows)+1), url.Values{"unit_type": {batch.UnitType}}
 	for _, r := range batch.Rows {
 		lines = append(append(lines, r.Unit...), '\t')
 		lines = append(append(lines, r.ID...), '\t')
@@ -78,9 +78,17 @@ func (c *Client) LoadEvents(ctx context.Context, part ImportPart, batch EventImp
 			}
 			lines = append(append(lines, '\t'), text...)
 		}
+		if !r.ChangedAt.IsZero() {
+			if len(r.Properties) == 0 {
+				lines = append(lines, '\t')
+			}
+			lines = appendMicro(append(lines, '\t'), r.ChangedAt)
+			query.Set(changedAtField, "true") // Older servers refuse the whole part, instead of each of these rows.
+		}
 		lines = append(lines, '\n')
 	}
-	return fetch[ImportResult](ctx, c, part.newCall("events", url.Values{"unit_type": {batch.UnitType}}, lines))
+	result, err := fetch[ImportResult](ctx, c, part.newCall("events", query, lines))
+	return result, explainUnknownChangeTime(err)
 }
 
 // appendMicro appends t in Unix microseconds, or nothing if t is zero.

@@ -37,6 +37,7 @@ func uploadColumns(assignments bool) []uploadColumn {
 		{"discounts-column", "Discounts", "discounts discount"},
 		{"currency-column", "Currency", "currency"},
 		{"order-column", "Order ID", "order_id order order_number"},
+		{"changed-at-column", "Order's time of change", ""},
 		{"value-column", "Event value", "value"},
 		{"event-id-column", "Event ID", "event_id"},
 	}
@@ -210,7 +211,8 @@ func eventsOf(q url.Values, errs problems) csvimport.Events {
 		PropertyColumns: q["property"], Type: q.Get("type"), TypeColumn: q.Get("type-column"), ValueColumn: q.Get("value-column"),
 		PurchaseTypes: strings.Split(q.Get("purchase-type"), ","), RefundTypes: strings.Split(q.Get("refund-type"), ","),
 		ItemsTotalColumn: q.Get("items-total-column"), DiscountsColumn: q.Get("discounts-column"), CurrencyColumn: q.Get("currency-column"),
-		Currency: strings.ToUpper(q.Get("currency")), OrderColumn: q.Get("order-column"), Reading: readingOf(q),
+		Currency: strings.ToUpper(q.Get("currency")), OrderColumn: q.Get("order-column"), ChangedAtColumn: q.Get("changed-at-column"),
+		Reading: readingOf(q),
 	}
 	for line := range strings.Lines(q.Get("event")) {
 		if line = strings.TrimSpace(line); line == "" {
@@ -229,6 +231,8 @@ func eventsOf(q url.Values, errs problems) csvimport.Events {
 		errs["currency"] = "Leave this field empty, because a column provides the currency."
 	case e.ItemsTotalColumn != "" && e.Currency+e.CurrencyColumn == "":
 		errs["currency"] = "Enter a currency, such as EUR, or select the currency column."
+	case e.ChangedAtColumn != "" && (e.OrderColumn == "" || e.OccurredAtColumn == "" || e.ItemsTotalColumn == ""):
+		errs["changed-at-column"] = "Also select the columns with the order ID, the time and the purchase total."
 	case len(e.Columns) == 0 && e.ItemsTotalColumn+e.Type+e.TypeColumn == "":
 		errs["type-column"] = "Select the column with the event type or the purchase total, or enter one event type for all lines."
 	}

@@ -141,6 +141,12 @@ func (e Event) Validate(now time.Time) error {
 	if !e.CreatedAt.IsZero() && e.CreatedAt.Year() < 1970 {
 		return invalid("created_at", "is before 1970")
 	}
+	if e.ChangedAt.After(now.Add(maxClockAhead)) {
+		return invalid("changed_at", "is more than %s in the future", maxClockAhead)
+	}
+	if !e.ChangedAt.IsZero() && e.ChangedAt.Year() < 1970 {
+		return invalid("changed_at", "is before 1970")
+	}
 	if e.Value != nil && (math.IsNaN(*e.Value) || math.IsInf(*e.Value, 0)) {
 		return invalid("value", "must be a finite number")
 	}

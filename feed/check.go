@@ -167,6 +167,7 @@ func (f Feed) checkEvents(e *Events) error {
 		f.require(!hasTotal || (e.Currency == "") != (e.CurrencyColumn == ""), prefix+"currency", "set exactly one of currency, such as EUR, and currency_column"),
 		f.require(e.Currency == "" || err == nil && experiment.IsCurrency(code), prefix+"currency",
 			"must be a currency code such as EUR; to read the currency from a column, use currency_column"),
+		f.require(e.ChangedAt == "" || e.Order != "", prefix+"changed_at", "requires order, because it dates the versions of an order"),
 		f.require(!e.SumLines || e.Order != "" && e.ID == "", prefix+"sum_lines", "requires order, and cannot be used with id"),
 		f.require(e.Value == "" || !hasTotal || e.TypeColumn != "", prefix+"value", "applies only to events that are not purchases"),
 	)

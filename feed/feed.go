@@ -143,6 +143,7 @@ type Events struct {
 	Currency       string `yaml:"currency"`
 	CurrencyColumn string `yaml:"currency_column"`
 	Order          string `yaml:"order"`       // column with the order ID
+	ChangedAt      string `yaml:"changed_at"`  // column with the time at which the order got the line's values
 	SumLines       bool   `yaml:"sum_lines"`   // add up the lines of each order within one file
 	OwnRefunds     bool   `yaml:"own_refunds"` // refunds have their own order numbers, and do not name the refunded order
 }

@@ -48,6 +48,8 @@ func (f *Feed) checkQuery() error {
 		f.require(f.To.Table == nil || len(f.To.Table.Key) > 0, "to.table.key", "is missing: a query returns a changed row again, so the table needs a key"),
 		f.require(f.To.Events == nil || !f.To.Events.SumLines, "to.events.sum_lines",
 			"cannot be used with a query, because a run may read only some lines of an order: add up the lines in the query"),
+		f.require(f.To.Events == nil || f.To.Events.ChangedAt == "", "to.events.changed_at",
+			"cannot be used with a query, whose cursor gives the time of change: name that column in from.cursor"),
 		f.require(f.Test.Source == "" || len(f.Test.Files) == 0, "test.source", "cannot be used with test.files: remove one of the two"),
 	}
 	for _, name := range []string{"rows", "sheet", "column_names", "separator", "encoding", "fill_merged", "null_values"} {

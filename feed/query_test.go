@@ -43,6 +43,7 @@ schedule: manual
 		{"manual", "manual\nread: {null_values: none}", "read.null_values: applies only to files"},
 		{"postgresql://", "https://", "apply only to PostgreSQL sources"},
 		{"table: {name: t, columns: {id: integer}, key: id}", "events: {unit: u, occurred_at: t, items_total: n, amounts: major, currency: EUR, order: o, sum_lines: true}", "add up the lines in the query"},
+		{"table: {name: t, columns: {id: integer}, key: id}", "events: {unit: u, occurred_at: t, items_total: n, amounts: major, currency: EUR, order: o, changed_at: c}", "name that column in from.cursor"},
 	} {
 		_, err := feed.Parse(strings.Replace(text, tt[0], tt[1], 1))
 		if err == nil || !strings.Contains(err.Error(), tt[2]) || strings.Contains(err.Error(), "hush") {

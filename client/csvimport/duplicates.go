@@ -23,6 +23,9 @@ type duplicateEvents struct {
 
 // addEvent counts e if its ID has occurred before. sourceID is the line's ID in the source system, or "".
 func (d *duplicateEvents) addEvent(sourceID string, e client.ImportedEvent) {
+	if !e.ChangedAt.IsZero() { // The service ignores the ID of an order's version, and repeatedOrders finds its duplicates.
+		return
+	}
 	if d.seen == nil {
 		d.seed, d.seen = maphash.MakeSeed(), map[uint64]uint64{}
 	}

@@ -1,6 +1,7 @@
 package csvimport
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -48,6 +49,8 @@ type Events struct {
 	CurrencyColumn   string `json:",omitempty"`
 	Currency         string `json:",omitempty"` // for all lines
 	OrderColumn      string `json:",omitempty"` // the ID of the purchase's order
+	// ChangedAtColumn has the time at which the order got the line's values. With this column, the lines of an order are its versions.
+	ChangedAtColumn string `json:",omitempty"`
 
 	PropertyColumns []string `json:",omitempty"` // in addition to columns whose names mark them as properties
 	ItemColumn      string   `json:",omitempty"` // becomes the string property "item", the only property that affects event IDs
@@ -65,7 +68,7 @@ func ImportEvents(ctx context.Context, to EventSender, o Options, e Events) (Res
 	if len(e.Columns) == 0 && e.ItemsTotalColumn == "" && e.Type == "" && e.TypeColumn == "" {
 		return Result{}, errors.New("no event column is specified: name a column that holds events, purchase totals or event types, or give one event type for all lines")
 	}
-	if err := errors.Join(e.validate(), e.validateTypes()); err != nil {
+	if err := errors.Join(e.validate(), e.validateTypes(), e.validateVersions()); err != nil {
 		return Result{}, err
 	}
 	p := plan[client.ImportedEvent]{
@@ -96,7 +99,10 @@ func ImportEvents(ctx context.Context, to EventSender, o Options, e Events) (Res
 
 // mappedColumns returns the names of the columns that e maps to event fields. Unset columns are empty strings.
 func (e Events) mappedColumns() []string {
-	columns := []string{e.UnitColumn, e.IDColumn, e.OccurredAtColumn, e.ItemsTotalColumn, e.DiscountsColumn, e.CurrencyColumn, e.OrderColumn, e.TypeColumn, e.ValueColumn, e.ItemColumn}
+	columns := []string{
+		e.UnitColumn, e.IDColumn, e.OccurredAtColumn, e.ItemsTotalColumn, e.DiscountsColumn, e.CurrencyColumn, e.OrderColumn, e.ChangedAtColumn,
+		e.TypeColumn, e.ValueColumn, e.ItemColumn,
+	}
 	for _, c := range e.Columns {
 		columns = append(columns, c.Column)
 	}
@@ -116,6 +122,7 @@ type eventParser struct {
 	id         int // the index of the column with the line's ID in the source system
 	item       itemColumn
 	at         *timeColumn
+	changedAt  *timeColumn
 	values     []*valueColumn // one for each entry of Events.Columns
 	log        *eventLog      // nil unless the file is an event log, with one event per line
 	money      *moneyColumns
@@ -136,13 +143,14 @@ func pluralize(n int64, noun string) string {
 // bind finds the mapped columns in the header of t, and returns a parser for the lines of t.
 func (e Events) bind(t *tabular.Table) (parser[client.ImportedEvent], error) {
 	p := &eventParser{e: e}
-	var errs [7]error
+	var errs [8]error
 	p.properties, errs[5] = newPropertyColumns(t, e.mappedColumns(), e.PropertyColumns)
 	p.unitColumn, errs[0] = newUnitColumn(t, e.UnitType, e.UnitColumn, e.Reading)
 	p.id, errs[1] = findOptional(t, e.IDColumn)
 	p.item = itemColumn{name: e.ItemColumn, exact: e.ExactIDs}
 	p.item.index, errs[6] = findOptional(t, e.ItemColumn)
 	p.at, errs[2] = newTimeColumn(t, e.OccurredAtColumn, e.Reading)
+	p.changedAt, errs[7] = newTimeColumn(t, e.ChangedAtColumn, e.Reading)
 	p.money, errs[3] = newMoneyColumns(t, e)
 	p.log, errs[4] = newEventLog(t, e)
 	allErrs := errs[:]
@@ -161,6 +169,7 @@ func (e Events) bind(t *tabular.Table) (parser[client.ImportedEvent], error) {
 // inspect examines one line to detect the columns' formats, and reports whether further lines can be skipped.
 func (p *eventParser) inspect(fields []string) bool {
 	enough := p.at.inspect(fields)
+	enough = p.changedAt.inspect(fields) && enough
 	for _, c := range p.values {
 		enough = c.inspect(fields) && enough
 	}
@@ -174,12 +183,16 @@ func (p *eventParser) resolveFormat(scannedAll bool) error {
 		c.resolveFormat()
 	}
 	p.log.resolveFormat()
-	return errors.Join(p.at.resolveFormat(), p.money.resolveFormat(scannedAll))
+	if p.changedAt.order == "" && !p.at.conflicts { // A file writes all of its dates in the same order.
+		p.changedAt.order = p.at.order
+	}
+	return errors.Join(cmp.Or(p.at.resolveFormat(), p.changedAt.resolveFormat()), p.money.resolveFormat(scannedAll))
 }
 
 // normalize rewrites a line's time, amounts and properties so that they are unambiguous in the rejects file.
 func (p *eventParser) normalize(row tabular.Row) {
 	p.at.normalize(row.Fields)
+	p.changedAt.normalize(row.Fields)
 	p.money.normalize(row.Fields)
 	p.properties.normalize(row)
 }
@@ -235,6 +248,9 @@ func (p *eventParser) parse(row tabular.Row) ([]client.ImportedEvent, error) {
 		return nil, err
 	}
 	if happened {
+		if err := p.readChangeTime(fields, &purchase); err != nil {
+			return nil, err
+		}
 		events = append(events, purchase)
 		if p.example == "" {
 			p.example = describePurchase(purchase) + p.money.explainUnit(purchase.Currency)
@@ -317,6 +333,9 @@ func (p *eventParser) describe(e client.ImportedEvent) string {
 	} else {
 		text += " at " + timeText(e.OccurredAt)
 	}
+	if !e.ChangedAt.IsZero() {
+		text += ", changed at " + timeText(e.ChangedAt)
+	}
 	return text + describeProperties(e)
 }
 
@@ -328,7 +347,7 @@ const eventNamespace = "6f0e0d5a-9d0b-4c39-8c7e-0f6f3a7b1c55"
 // length-prefixed, so that different field lists never encode alike. Properties other than the item are not part of the
 // ID, because a later file may add properties to the same event. isRefund is true if the line has one of Events.RefundTypes.
 func (p *eventParser) eventID(sourceID string, e client.ImportedEvent, isRefund bool) string {
-	if id, err := uuid.Parse(sourceID); err == nil && len(sourceID) == 36 && p.oneEventPerLine() {
+	if id, err := uuid.Parse(sourceID); err == nil && len(sourceID) == 36 && p.oneEventPerLine() && e.ChangedAt.IsZero() {
 		return id.String() // the service may already have the event under this ID
 	}
 	fields := []string{p.e.UnitType, e.Unit, e.Type, sourceID}
@@ -339,6 +358,9 @@ func (p *eventParser) eventID(sourceID string, e client.ImportedEvent, isRefund 
 		}
 	} else if isRefund { // A refund often has the ID of its purchase, and both have the same event type now.
 		fields = append(fields, "refund")
+	}
+	if !e.ChangedAt.IsZero() { // The versions of an order often share their ID in the source system.
+		fields = append(fields, "changed_at", timeText(e.ChangedAt))
 	}
 	if item, ok := e.Properties[client.ItemProperty].Any().(string); ok && p.e.ItemColumn != "" {
 		fields = append(fields, client.ItemProperty, item)

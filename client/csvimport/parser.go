@@ -24,7 +24,7 @@ type Parser[R any] struct{ p parser[R] }
 
 // Parser returns a Parser that converts lines to events.
 func (e Events) Parser(h Header) (Parser[client.ImportedEvent], error) {
-	if err := errors.Join(e.validate(), e.validateTypes()); err != nil {
+	if err := errors.Join(e.validate(), e.validateTypes(), e.validateVersions()); err != nil {
 		return Parser[client.ImportedEvent]{}, err
 	}
 	p, err := e.bind(h.table())

@@ -114,6 +114,7 @@ type importEventsCmd struct {
 	CurrencyColumn   string    `xor:"currency" placeholder:"COLUMN" help:"Column with the currency of a purchase."`
 	Currency         string    `xor:"currency" placeholder:"CODE" help:"Currency of all purchases, such as EUR."`
 	OrderColumn      string    `placeholder:"COLUMN" help:"Column with the order ID of a purchase. The latest purchase of an order determines the order's value."`
+	ChangedAtColumn  string    `placeholder:"COLUMN" help:"Column with the time at which the order last changed, such as updated_at. Each row is then a version of its order, and applies from that time. An empty cell means the time of placing. Requires --order-column."`
 }
 
 // Run imports the events in the file.
@@ -124,7 +125,7 @@ func (c *importEventsCmd) Run(ctx context.Context, s streams) error {
 		PropertyColumns: c.Property, ItemColumn: c.ItemColumn,
 		Type: c.Type, TypeColumn: c.TypeColumn, RefundTypes: c.RefundType, ValueColumn: c.ValueColumn,
 		ItemsTotalColumn: c.ItemsTotalColumn, DiscountsColumn: c.DiscountsColumn,
-		CurrencyColumn: c.CurrencyColumn, Currency: c.Currency, OrderColumn: c.OrderColumn,
+		CurrencyColumn: c.CurrencyColumn, Currency: c.Currency, OrderColumn: c.OrderColumn, ChangedAtColumn: c.ChangedAtColumn,
 		Reading: c.reading(),
 	}
 	if len(c.PurchaseType) > 0 { // The checkpoints of earlier releases have the first type in its own field.

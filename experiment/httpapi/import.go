@@ -58,11 +58,15 @@ func listImportRoutes(importer Importer, now func() time.Time) []route.Route {
 		Pattern: "POST /v1/import/events/part", ID: "importEventsPart", Summary: "Import one part of a large set of events",
 		Description: "Each line has nine tab-separated values: the unit, the event ID (a UUID), the type, the time in microseconds since 1970, " +
 			"the value, the items total, the discounts, the currency and the order ID. Missing values are empty. An optional tenth value " +
-			"holds the properties as a JSON object." + partLimits,
+			"holds the properties as a JSON object. With changed_at, an eleventh value holds the time of change in microseconds." + partLimits,
 		Access: ingest, Handler: route.NoBody(s.importEventsPart), Body: lines,
-		Params: append(part, route.Header[string]("X-Xpd-Event-Ids", "Set by xpd import, whose event IDs are version 5 UUIDs that it derives "+
-			"from each row's content or ID column. With this header, a row can correct the total or the buyer of an order that an earlier "+
-			"file loaded.").Constrain("enum=content,enum=column")),
+		Params: slices.Concat(part, []route.Param{
+			route.Query[bool]("changed_at", "Set to 1 if lines have a time of change, which makes a purchase a version of its order. "+
+				"Nodes that cannot store versions refuse this parameter."),
+			route.Header[string]("X-Xpd-Event-Ids", "Set by xpd import, whose event IDs are version 5 UUIDs that it derives "+
+				"from each row's content or ID column. With this header, a row can correct the total or the buyer of an order that an earlier "+
+				"file loaded.").Constrain("enum=content,enum=column"),
+		}),
 	}})
 }
 
@@ -144,6 +148,7 @@ type importEventRow struct {
 	Discounts  *clientinput.Amount `json:"discounts"`
 	Currency   string              `json:"currency"`
 	OrderID    string              `json:"order_id"`
+	ChangedAt  string              `json:"changed_at"`
 
 	Properties map[string]json.RawMessage `json:"properties"`
 }
@@ -162,7 +167,17 @@ func (r importEventRow) toEvent(unitType string, now time.Time, warns *warnings)
 	}
 	warns.addIfSuspicious(e.Unit)
 	e.Order, e.Properties = importedOrder(e.Order, warns), importedProperties(r.Properties, warns)
+	if r.ChangedAt != "" && isOrderTotal(e) {
+		if e.ChangedAt, err = experiment.ParseTime("changed_at", r.ChangedAt); err != nil {
+			return e, err
+		}
+	}
 	return e, e.Validate(now)
+}
+
+// isOrderTotal reports whether e can be a version of an order.
+func isOrderTotal(e experiment.Event) bool {
+	return e.Order != "" && e.ItemsTotal != nil && *e.ItemsTotal >= 0
 }
 
 // importedOrder returns the order ID to store. For a placeholder such as "undefined", it returns "" and adds a warning.

@@ -86,9 +86,20 @@ func (s *importServer) importEventsPart(r *route.Request) (wire.ImportResponse, 
 	if part.IDs != experiment.IDsFromSender && part.IDs != experiment.IDsFromContent && part.IDs != experiment.IDsFromColumn {
 		return wire.ImportResponse{}, invalid("X-Xpd-Event-Ids", "must be content or column")
 	}
-	unitType, now := r.URL.Query().Get("unit_type"), s.now()
+	hasChangeTimes, err := boolParam(r.Request, "changed_at")
+	if err != nil {
+		return wire.ImportResponse{}, err
+	}
+	unitType, now, maxCells := r.URL.Query().Get("unit_type"), s.now(), 10
+	if hasChangeTimes {
+		maxCells++
+	}
 	events, indexes, resp := parseImportRows(lines, func(line string, warns *warnings) (experiment.Event, error) {
-		e, err := parseEventLine(unitType, line, now, warns)
+		f, err := splitCells(line, 9, maxCells)
+		if err != nil {
+			return experiment.Event{}, err
+		}
+		e, err := parseEventCells(unitType, f, now, warns)
 		if err != nil {
 			return e, err
 		}
@@ -102,14 +113,9 @@ func (s *importServer) importEventsPart(r *route.Request) (wire.ImportResponse, 
 	return resp, nil
 }
 
-// parseEventLine parses a line with the tab-separated values unit, event ID, type, time, value, items total, discounts,
-// currency, order ID and, optionally, properties.
-func parseEventLine(unitType, line string, now time.Time, warns *warnings) (experiment.Event, error) {
-	var e experiment.Event
-	f, err := splitCells(line, 9, 10)
-	if err != nil {
-		return e, err
-	}
+// parseEventCells parses the values of a line: unit, event ID, type, time, value, items total, discounts, currency, order ID
+// and, optionally, properties and the time of change.
+func parseEventCells(unitType string, f []string, now time.Time, warns *warnings) (e experiment.Event, err error) {
 	if e.Unit, err = experiment.AdmitUnit(unitType, f[0]); err != nil {
 		return e, err
 	}
@@ -133,6 +139,11 @@ func parseEventLine(unitType, line string, now time.Time, warns *warnings) (expe
 	}
 	if e.ItemsTotal, err = parseOptionalInt("items_total", f[5]); err != nil {
 		return e, err
+	}
+	if len(f) > 10 && isOrderTotal(e) {
+		if e.ChangedAt, err = parseMicroseconds("changed_at", f[10]); err != nil {
+			return e, err
+		}
 	}
 	if e.Discounts, err = parseOptionalInt("discounts", f[6]); err != nil || len(f) < 10 || f[9] == "" {
 		return e, err

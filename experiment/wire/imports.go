@@ -57,6 +57,9 @@ type ImportEvent struct {
 	Discounts *int64 `json:"discounts,omitempty" jsonschema:"minimum=-100000000000000,maximum=100000000000000"`
 	Currency  string `json:"currency,omitempty"`
 	OrderID   string `json:"order_id,omitempty" jsonschema:"maxLength=256"` // Only allowed in a purchase.
+	// When the order got this row's values. The row is then a version of its order: occurred_at is the time of placing, and id is
+	// ignored. The field has no effect unless the row has an order_id and a total of at least 0.
+	ChangedAt time.Time `json:"changed_at,omitzero"`
 
 	// Additional properties of the event, such as the device.
 	Properties map[string]experiment.Value `json:"properties,omitempty" jsonschema:"maxProperties=32"`
@@ -69,7 +72,7 @@ type ImportResponse struct {
 	Rejected []ImportRejection `json:"rejected"`
 	Warnings []string          `json:"warnings,omitempty"` // Warnings about IDs that many users may share, and about dropped properties.
 
-	// The remaining fields are only set for a part that has the header X-Xpd-Event-Ids.
+	// The remaining fields are only set for rows with changed_at, and for a part that has the header X-Xpd-Event-Ids.
 
 	Corrected int      `json:"corrected,omitempty"` // The number of orders whose total changed.
 	Moved     int      `json:"moved,omitempty"`     // The number of orders whose buyer changed.

@@ -69,6 +69,7 @@ func (o *orderSums) addLine(position int64, l Line, fields []string, events []ex
 		line.order, line.no = order[:min(len(order), maxOrderBytes)], l.No
 	} else if e := events[0]; e.Order != "" {
 		line.orderKey, line.at, line.total, line.discounts = o.buildKey(l, fields, e), e.OccurredAt, e.ItemsTotal, e.Discounts
+		line.changedAt = changeTimeOf(e)
 		line.shared, line.properties = o.findSharedAmounts(l, e), encodeProperties(e.Properties)
 	}
 	if line.order == "" {
@@ -111,6 +112,7 @@ func (r *lineReader) readSum(tally *ignored.Tally) orderLine {
 		l := &r.line
 		sum.total, sum.discounts = addAmounts(sum.total, l.total), addAmounts(sum.discounts, l.discounts)
 		sum.shared = sharedAmounts{keepIfEqual(sum.shared.total, l.shared.total), keepIfEqual(sum.shared.discounts, l.shared.discounts)}
+		sum.changedAt = sum.changedAt.merge(l.changedAt)
 		if l.at.Before(sum.at) {
 			sum.at = l.at
 		}
@@ -172,6 +174,8 @@ func (o *orderSums) checkOrder(r *lineReader, now time.Time) (reason string) {
 		case reason != "":
 		case !sum.valid:
 			reason = fmt.Sprintf("line %d of the same order was rejected", sum.no)
+		case sum.changedAt == mixedChangeTimes: // The lines may be one version, or several versions that must not be added up.
+			reason = "the order's lines differ in " + o.target.mapping.ChangedAtColumn + ": with sum_lines, a file must have one version of each order"
 		default:
 			e := o.buildPurchase(sum)
 			e.ID[0] = 1 // Any ID will do for the validation.
@@ -213,7 +217,7 @@ func (o *orderSums) buildPurchase(sum orderLine) experiment.Event {
 	return experiment.Event{
 		Unit: experiment.Unit{Type: o.target.mapping.UnitType, ID: sum.unit}, Type: experiment.EventPurchase, OccurredAt: sum.at,
 		ItemsTotal: cmp.Or(sum.shared.total, sum.total), Discounts: cmp.Or(sum.shared.discounts, sum.discounts),
-		Currency: sum.currency, Order: sum.order, Sender: experiment.SenderServer,
+		Currency: sum.currency, Order: sum.order, ChangedAt: sum.resolveChangeTime(), Sender: experiment.SenderServer,
 	}
 }
 
@@ -222,6 +226,7 @@ func (o *orderSums) buildPurchase(sum orderLine) experiment.Event {
 func (o *orderSums) deriveID(sum orderLine) experiment.EventID {
 	id, _ := experiment.ParseEventID(o.target.mapping.ID(client.ImportedEvent{ // The ID is always a valid UUID.
 		Unit: sum.unit, Type: experiment.EventPurchase, OccurredAt: sum.at, ItemsTotal: sum.total, Discounts: sum.discounts, Currency: sum.currency, OrderID: sum.order,
+		ChangedAt: sum.resolveChangeTime(),
 	}))
 	return id
 }

@@ -1,6 +1,7 @@
 package convert
 
 import (
+	"cmp"
 	"encoding/binary"
 	"maps"
 	"math"
@@ -27,9 +28,48 @@ type orderLine struct {
 	no       int64 // the number of a rejected line
 
 	at               time.Time
+	changedAt        changeTime
 	total, discounts *int64
 	shared           sharedAmounts
 	properties       string // the result of encodeProperties
+}
+
+// changeTime is the time of change of a line or a sum in Unix microseconds, or one of the following constants.
+type changeTime int64
+
+const (
+	noChangeTime     changeTime = 0  // the feed has no changed_at, or the line is a refund
+	changedAtPlacing changeTime = -1 // the sum dates from the earliest time of its lines
+	mixedChangeTimes changeTime = -2 // the lines of the sum disagree
+)
+
+func changeTimeOf(e experiment.Event) changeTime {
+	switch {
+	case e.ChangedAt.IsZero():
+		return noChangeTime
+	case e.ChangedAt.Equal(e.OccurredAt):
+		return changedAtPlacing
+	}
+	return changeTime(max(1, e.ChangedAt.UnixMicro()))
+}
+
+// merge returns the time of change of a sum that has lines with the times t and other.
+func (t changeTime) merge(other changeTime) changeTime {
+	if t != other && t != noChangeTime && other != noChangeTime {
+		return mixedChangeTimes
+	}
+	return cmp.Or(t, other)
+}
+
+// resolveChangeTime returns Event.ChangedAt for a sum.
+func (l *orderLine) resolveChangeTime() time.Time {
+	switch {
+	case l.changedAt == noChangeTime || *l.total < 0:
+		return time.Time{}
+	case l.changedAt == changedAtPlacing:
+		return l.at
+	}
+	return time.UnixMicro(int64(l.changedAt)).UTC()
 }
 
 // appendTo encodes the line. Encoded lines sort by their order, with the rejected lines first, then by the rest of their key, and
@@ -38,7 +78,7 @@ func (l *orderLine) appendTo(b []byte) []byte {
 	b = appendBool(appendText(b, l.order), l.valid)
 	b = appendText(appendText(b, l.unit), l.currency)
 	b = appendPosition(binary.AppendVarint(binary.AppendVarint(b, l.load), l.refund), l.position)
-	for _, n := range []int64{l.no, l.at.Unix(), int64(l.at.Nanosecond())} {
+	for _, n := range []int64{l.no, l.at.Unix(), int64(l.at.Nanosecond()), int64(l.changedAt)} {
 		b = binary.AppendVarint(b, n)
 	}
 	for _, amount := range []*int64{l.total, l.discounts, l.shared.total, l.shared.discounts} {
@@ -53,7 +93,7 @@ func (l *orderLine) appendTo(b []byte) []byte {
 func (d *decoder) readLine() orderLine {
 	l := orderLine{
 		orderKey: orderKey{order: d.readText(), valid: d.readBool(), unit: d.readText(), currency: d.readText(), load: d.readInt(), refund: d.readInt()},
-		position: d.readPosition(), no: d.readInt(), at: time.Unix(d.readInt(), d.readInt()).UTC(),
+		position: d.readPosition(), no: d.readInt(), at: time.Unix(d.readInt(), d.readInt()).UTC(), changedAt: changeTime(d.readInt()),
 		total: d.readAmount(), discounts: d.readAmount(), shared: sharedAmounts{d.readAmount(), d.readAmount()},
 	}
 	l.properties = string(d.rest)

@@ -94,7 +94,7 @@ func newEventTarget(f feed.Feed, r *cellParser) *eventTarget {
 		UnitType: e.UnitType, UnitColumn: e.Unit, IDColumn: e.ID, OccurredAtColumn: e.OccurredAt, Type: e.Type, TypeColumn: e.TypeColumn, ValueColumn: e.Value,
 		ItemsTotalColumn: e.ItemsTotal, DiscountsColumn: e.Discounts, Currency: e.Currency, CurrencyColumn: e.CurrencyColumn, OrderColumn: e.Order, ItemColumn: e.Item,
 		PropertyColumns: slices.DeleteFunc(slices.Clone(e.Properties), func(name string) bool { return name == allProperties }), Reading: importOptions(f),
-		PurchaseTypes: e.PurchaseTypes, RefundTypes: e.RefundTypes,
+		PurchaseTypes: e.PurchaseTypes, RefundTypes: e.RefundTypes, ChangedAtColumn: e.ChangedAt,
 	}
 	if mapping.WholeAmounts = e.Amounts; e.Type+e.TypeColumn == "" {
 		mapping.Type = experiment.EventPurchase // so that a line without a total is rejected
@@ -105,7 +105,7 @@ func newEventTarget(f feed.Feed, r *cellParser) *eventTarget {
 
 // listEventFields returns the columns that e maps to fields other than properties. Unset columns are empty strings.
 func listEventFields(e *feed.Events) []string {
-	return []string{e.Unit, e.ID, e.OccurredAt, e.TypeColumn, e.Value, e.ItemsTotal, e.Discounts, e.CurrencyColumn, e.Order, e.Item}
+	return []string{e.Unit, e.ID, e.OccurredAt, e.TypeColumn, e.Value, e.ItemsTotal, e.Discounts, e.CurrencyColumn, e.Order, e.ChangedAt, e.Item}
 }
 
 func (e *eventTarget) columns() []string { return e.names }
@@ -157,6 +157,7 @@ func (e *eventTarget) add(part *Part, l Line, fields []string, now time.Time) er
 	event := experiment.Event{
 		Unit: experiment.Unit{Type: e.mapping.UnitType, ID: in.Unit}, Type: in.Type, OccurredAt: in.OccurredAt.UTC(), Value: in.Value,
 		ItemsTotal: in.ItemsTotal, Discounts: in.Discounts, Currency: in.Currency, Properties: in.Properties, Sender: experiment.SenderServer,
+		ChangedAt: in.ChangedAt.UTC(),
 	}
 	if event.Order, _ = experiment.AdmitOrder(in.OrderID); e.sumLines && in.ItemsTotal != nil && event.Order == "" {
 		return errors.New(e.mapping.OrderColumn + " is empty")

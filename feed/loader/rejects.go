@@ -249,7 +249,8 @@ func (r *run) rejectOutdatedTotals(ctx context.Context, plan *convert.Plan, part
 		occurred, rejected []time.Time
 	)
 	for _, e := range part.Events {
-		if orderLines := lines[e.ID]; len(orderLines) > 0 && e.ItemsTotal != nil && *e.ItemsTotal >= 0 {
+		isDated := e.ChangedAt.After(e.OccurredAt) // The version takes its own place in the order's history.
+		if orderLines := lines[e.ID]; len(orderLines) > 0 && e.ItemsTotal != nil && *e.ItemsTotal >= 0 && !isDated {
 			ids, units, orders = append(ids, e.ID), append(units, e.Unit.Key()), append(orders, e.Order)
 			totals, discounts = append(totals, *e.ItemsTotal), append(discounts, *cmp.Or(e.Discounts, new(int64)))
 			occurred, rejected = append(occurred, e.OccurredAt), append(rejected, orderLines[len(orderLines)-1].Shape.Met)

@@ -18,7 +18,11 @@ import (
 // ImportEvents stores a batch of valid events in one transaction, with COPY.
 func (imp *Importer) ImportEvents(ctx context.Context, events []experiment.Event) (experiment.ImportResult, error) {
 	rows, units := sortEvents(events)
+	hasVersions := slices.ContainsFunc(events, func(e experiment.Event) bool { return EventFile{}.isVersion(&e) })
 	store := outdatingResults(events, func(ctx context.Context, tx pgx.Tx) (experiment.ImportResult, error) {
+		if hasVersions {
+			return eventBatch{guess: new(allNewGuess), events: events, rows: rows}.store(ctx, tx, imp.now())
+		}
 		inserted, err := loadEvents(ctx, tx, new(allNewGuess), experiment.ImportPart{}, rows, imp.now())
 		return experiment.ImportResult{Inserted: int(inserted), Present: len(events) - int(inserted)}, err
 	})
@@ -26,7 +30,11 @@ func (imp *Importer) ImportEvents(ctx context.Context, events []experiment.Event
 	err := pgtx.Write(ctx, imp.db, func(ctx context.Context, tx pgx.Tx) error {
 		var b pgx.Batch
 		b.Queue(tables.ByKeySQL)
-		b.Queue(tables.InsertUnitsSQL, units.Keys, units.Types, units.IDs)
+		if hasVersions {
+			b.Queue(lockImportsSQL) // eventBatch.store needs the lock, and stores the units itself.
+		} else {
+			b.Queue(tables.InsertUnitsSQL, units.Keys, units.Types, units.IDs)
+		}
 		b.Queue(tables.AwaitStandbysSQL) // all events may already be stored
 		err := tx.SendBatch(ctx, &b).Close()
 		if err == nil {

@@ -1,0 +1,41 @@
+package csvimport
+
+import (
+	"errors"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/ignored"
+	"github.com/xpd-platform/xpd/tabular"
+	"github.com/xpd-platform/xpd/tabular/cells"
+)
+
+// validateVersions returns an error if e has a column for the time of change, but cannot identify or date an order.
+func (e Events) validateVersions() error {
+	switch {
+	case e.ChangedAtColumn == "":
+	case e.OrderColumn == "" || e.ItemsTotalColumn == "":
+		return errors.New("--changed-at-column requires --order-column and --items-total-column, because it dates the versions of an order")
+	case e.OccurredAtColumn == "" && e.OccurredAt.IsZero():
+		return errors.New("--changed-at-column requires --occurred-at-column or --occurred-at, which gives the time at which an order was placed")
+	}
+	return nil
+}
+
+// readChangeTime makes a purchase a version of its order, if the file has a column for the time of change. An empty cell means the
+// time of placing. A refund and a purchase without an order ID have no versions.
+func (p *eventParser) readChangeTime(fields []string, purchase *client.ImportedEvent) (err error) {
+	if p.changedAt.index < 0 || *purchase.ItemsTotal < 0 {
+		return nil
+	}
+	isEmpty := cells.IsAbsent(tabular.Trim(fields[p.changedAt.index]))
+	switch order, _ := experiment.AdmitOrder(purchase.OrderID); {
+	case order != "" && isEmpty:
+		purchase.ChangedAt = purchase.OccurredAt
+	case order != "":
+		purchase.ChangedAt, err = p.changedAt.read(fields, purchase.OccurredAt)
+	case !isEmpty && p.changedAt.index != p.at.index:
+		p.audit.Add("column "+p.changedAt.name, ignored.Reason{Because: "the purchase has no order ID"}, "")
+	}
+	return err
+}
