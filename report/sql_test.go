@@ -288,7 +288,9 @@ func (s sqlStory) recordVerdict() {
 	s.must(s.f.MoveExperiment(s.t.Context(), "banner", experiment.StateStopped, 0))
 	s.must(r.Report(s.t.Context(), "banner"))
 	s.must(nil, r.VerdictTask().Step(s.t.Context()))
-	s.log.sent = slices.DeleteFunc(s.log.sent, func(q pgx.TraceQueryStartData) bool { return !strings.Contains(q.SQL, "run_verdict") && !strings.Contains(q.SQL, "conclusion") })
+	s.log.sent = slices.DeleteFunc(s.log.sent, func(q pgx.TraceQueryStartData) bool {
+		return !strings.Contains(q.SQL, "run_verdict") && !strings.Contains(q.SQL, "conclusion")
+	})
 	s.log.checkGolden(s.t, "verdicts")
 }
 

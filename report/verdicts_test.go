@@ -143,7 +143,7 @@ func TestVerdict_isNeverAStoredResult(t *testing.T) {
 	s.expectReport("100/1000 400/1000")
 	s.importLateBuyers(boughtAt, 380)
 	s.conclude(1)
-	for isRecorded := false; !isRecorded; { // The task does not wait for a slow computation.
+	for isRecorded, steps := false, 0; !isRecorded && steps < 30; steps++ { // The task does not wait for a slow computation.
 		s.runVerdictTask()
 		s.must(s.pool.QueryRow(t.Context(), `SELECT occasion = 'conclusion' FROM run_verdict`).Scan(&isRecorded))
 	}
