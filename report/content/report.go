@@ -254,7 +254,7 @@ type Unsigned struct {
 type LeftOutEvents struct {
 	BeforeExposure int64 `json:"before_exposure"` // All earlier purchases, and other events of the preceding 14 days.
 	AfterStop      int64 `json:"after_stop"`
-	WithoutValue   int64 `json:"without_value"` // Events without a value, if the metric is a mean.
+	WithoutValue   int64 `json:"without_value"` // Events without a value, if the metric is a mean or a quantile.
 	Corrected      int64 `json:"corrected"`     // Order totals that a later total replaced.
 	Cancelled      int64 `json:"cancelled"`     // Orders that were cancelled or refunded in full.
 	WithoutOrder   int64 `json:"without_order"` // Refunds of unknown orders.

@@ -102,6 +102,8 @@ func (d *Design) measureResults(ctx context.Context, s Source, m experiment.Metr
 		if out.Problem, err = s.NeverReceived(ctx, m); err != nil {
 			return out, err
 		}
+	} else if problem := describeMissingValues(m, rows); problem != "" {
+		out.Problem = problem
 	} else if m.CapQuantile != 0 && len(caps) == 0 && slices.ContainsFunc(rows, func(r SumsRow) bool { return r.Counted > 0 }) {
 		out.Problem = zeroCapProblem(m, rows)
 	}
@@ -109,6 +111,22 @@ func (d *Design) measureResults(ctx context.Context, s Source, m experiment.Metr
 	out.LeftOut.OpenWindow = immature
 	err = d.addResults(&out, metricMethod, currencies(m, rows), rows, caps, arms)
 	return out, err
+}
+
+// describeMissingValues returns a problem if m needs the field value, and none of its events has that field.
+func describeMissingValues(m experiment.Metric, rows []SumsRow) string {
+	var counted, withoutValue int64
+	for _, r := range rows {
+		counted, withoutValue = counted+r.Counted, withoutValue+r.WithoutValue
+	}
+	if !m.Kind.Traits().NeedsValue || counted == 0 || withoutValue < counted {
+		return ""
+	}
+	advice := "send a number in that field, or use the kind count"
+	if m.Event == experiment.EventPurchase {
+		advice = "the total of an order is not its value, so use the kind sales, with per: purchase for the average order"
+	}
+	return fmt.Sprintf("a metric of the kind %s reads the field value, but no counted event %q has a value; %s", m.Kind, m.Event, advice)
 }
 
 func unknownKindProblem(m experiment.Metric) string {

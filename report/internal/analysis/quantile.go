@@ -45,7 +45,7 @@ func (d *Design) measureQuantile(ctx context.Context, s Source, m experiment.Met
 	if err != nil {
 		return out, err
 	}
-	out.LeftOut.OutOfRange, out.Unsigned = excludedEvents(m.Kind.Traits(), rows).OutOfRange, unsignedShare("", rows)
+	out.LeftOut, out.Unsigned = excludedEvents(m.Kind.Traits(), rows), unsignedShare("", rows)
 	byStratum := make([]map[int16]sums, len(arms[0].unitsByStratum))
 	values := int64(0)
 	for stratum := range byStratum {
@@ -62,7 +62,7 @@ func (d *Design) measureQuantile(ctx context.Context, s Source, m experiment.Met
 			byStratum[stratum][a.No] = sums{summary: stats.Summary{N: q.Points.N}, quantile: q, converted: q.Units}
 		}
 	}
-	if values == 0 {
+	if out.Problem = describeMissingValues(m, rows); values == 0 && out.Problem == "" {
 		if out.Problem, err = s.NeverReceived(ctx, m); err != nil {
 			return out, err
 		}

@@ -155,10 +155,10 @@ func purchasesSQL(q *Query, s Scope, c eventFilter, kind experiment.MetricTraits
 	if value == addsValueSQL {
 		value = s.fixed.convertSQL(`digits`)
 	}
-	value = `CASE WHEN is_void THEN 0 ELSE ` + value + ` END`
+	valued, value := `(`+value+` IS NOT NULL)::integer`, `CASE WHEN is_void THEN 0 ELSE `+value+` END`
 	return `
 	SELECT unit_key, treatment, ` + currency + ` AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled,
-		` + periodSQL(q, s, c, `placed_at`) + ` AS period, unsigned, 1 AS events, (` + value + ` IS NOT NULL)::integer AS valued,
+		` + periodSQL(q, s, c, `placed_at`) + ` AS period, unsigned, 1 AS events, ` + valued + ` AS valued,
 		` + value + ` AS value, abs(` + value + `) AS magnitude, scale
 	FROM (` + classifiedPurchasesSQL(q, s, c, kind) + `) a WHERE true` + sample
 }

@@ -18,17 +18,22 @@ func valuesSQL(q *Query, s Scope, m experiment.Metric, treatment int16) string {
 	c := s.filterFor(m)
 	var events string
 	if c.event == experiment.EventPurchase {
-		events = `(` + classifiedPurchasesSQL(q, s, c, m.Kind.Traits()) + `) act WHERE fate = 'counts'`
+		events = `(` + classifiedPurchasesSQL(q, s, c, m.Kind.Traits()) + `) act WHERE fate = 'counts' AND NOT is_void`
 	} else {
 		events = `(` + timedEventsSQL(q, s, c) + `) act WHERE timing = 'counts' AND NOT too_large`
 	}
+	value := `value`
+	if adds := addsSQL(m.Kind.Traits(), m.Event); adds != addsValueSQL {
+		value = `(` + adds + `)::float8`
+	}
 	return `
-	SELECT unit_key, NULL::text AS currency, value FROM ` + q.shared(`SELECT unit_key, treatment, value FROM `+events+` AND value IS NOT NULL`) + ` counted
+	SELECT unit_key, NULL::text AS currency, value FROM ` + q.shared(`SELECT unit_key, treatment, `+value+` AS value FROM `+events+` AND `+value+` IS NOT NULL`) + ` counted
 	WHERE treatment % ` + strconv.Itoa(cellsPerSegment) + ` = ` + q.Arg(treatment, "smallint") + inSegmentSQL(q, s)
 }
 
 // Quantile implements analysis.Source. The quantile is that of percentile_cont.
 func (s Scope) Quantile(ctx context.Context, m experiment.Metric, treatment int16) (analysis.CellQuantile, error) {
+	s = s.forKind(m.Kind.Traits(), m.Event)
 	q := s.query()
 	rank := `(` + q.Arg(m.Quantile, "float8") + ` * (total - 1)) + 1`
 	type neighbors struct {

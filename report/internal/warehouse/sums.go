@@ -91,7 +91,7 @@ func (r *session) classifiedEventsSQL(ctx context.Context, c eventsql.EventFilte
 	}
 	return fmt.Sprintf(`
 	SELECT person, cell, part, materialize(%s) AS money, unsigned, materialize(stands AND NOT cancelled) AS acts, materialize(cancelled) AS undone,
-		materialize(isNaN(val) AND NOT void) AS lacks, materialize(toInt64(if(void, 0, %s))) AS adds, materialize(void OR %s) AS exact,
+		materialize(isNaN(val)) AS lacks, materialize(toInt64(if(void, 0, %s))) AS adds, materialize(void OR %s) AS exact,
 		multiIf(late, %d, beyond, %d, stray, %d, placed < exposed + (%d), %d, placed >= %s, %d, corrected, %d, %d) AS fate
 	FROM %s WHERE %s`, currency, adds, exact, statusAfterStop, statusOutOfRange, statusWithoutOrder, c.From.Microseconds(),
 		beforeWindowStatus, windowEnd, statusOutsideWindow, statusCorrected, includedStatus, events, condition), err

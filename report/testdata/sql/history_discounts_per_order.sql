@@ -22,7 +22,7 @@ FROM (
             sum(events) FILTER (WHERE fate = 'counts') AS counted, coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value, coalesce(sum(CASE WHEN acted THEN events END), 0)::numeric AS other
           FROM (
             SELECT unit_key, treatment, currency::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled,
-              width_bucket(greatest(exposed, placed_at), $2::timestamptz[]) AS period, unsigned, 1 AS events, (CASE WHEN is_void THEN 0 ELSE coalesce(discounts, 0)::numeric END IS NOT NULL)::integer AS valued,
+              width_bucket(greatest(exposed, placed_at), $2::timestamptz[]) AS period, unsigned, 1 AS events, (coalesce(discounts, 0)::numeric IS NOT NULL)::integer AS valued,
               CASE WHEN is_void THEN 0 ELSE coalesce(discounts, 0)::numeric END AS value, abs(CASE WHEN is_void THEN 0 ELSE coalesce(discounts, 0)::numeric END) AS magnitude, scale
             FROM (
               SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'

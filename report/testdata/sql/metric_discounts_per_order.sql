@@ -26,7 +26,7 @@ FROM (
         sum(CASE WHEN fate = 'counts' AND unsigned THEN magnitude END) AS unsigned
       FROM (
         SELECT unit_key, treatment, currency::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled,
-          0 AS period, unsigned, 1 AS events, (CASE WHEN is_void THEN 0 ELSE coalesce(discounts, 0)::numeric END IS NOT NULL)::integer AS valued,
+          0 AS period, unsigned, 1 AS events, (coalesce(discounts, 0)::numeric IS NOT NULL)::integer AS valued,
           CASE WHEN is_void THEN 0 ELSE coalesce(discounts, 0)::numeric END AS value, abs(CASE WHEN is_void THEN 0 ELSE coalesce(discounts, 0)::numeric END) AS magnitude, scale
         FROM (
           SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
@@ -109,7 +109,7 @@ FROM (
         sum(CASE WHEN fate = 'counts' AND unsigned THEN magnitude END) AS unsigned
       FROM (
         SELECT unit_key, treatment, currency::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled,
-          0 AS period, unsigned, 1 AS events, (CASE WHEN is_void THEN 0 ELSE coalesce(discounts, 0)::numeric END IS NOT NULL)::integer AS valued,
+          0 AS period, unsigned, 1 AS events, (coalesce(discounts, 0)::numeric IS NOT NULL)::integer AS valued,
           CASE WHEN is_void THEN 0 ELSE coalesce(discounts, 0)::numeric END AS value, abs(CASE WHEN is_void THEN 0 ELSE coalesce(discounts, 0)::numeric END) AS magnitude, scale
         FROM (
           SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'

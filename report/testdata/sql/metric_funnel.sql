@@ -164,7 +164,7 @@ FROM (
         sum(CASE WHEN fate = 'counts' AND unsigned THEN events END) AS unsigned
       FROM (
         SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled,
-          0 AS period, unsigned, 1 AS events, (CASE WHEN is_void THEN 0 ELSE 0::numeric END IS NOT NULL)::integer AS valued,
+          0 AS period, unsigned, 1 AS events, (0::numeric IS NOT NULL)::integer AS valued,
           CASE WHEN is_void THEN 0 ELSE 0::numeric END AS value, abs(CASE WHEN is_void THEN 0 ELSE 0::numeric END) AS magnitude, scale
         FROM (
           SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'

@@ -52,7 +52,7 @@ SELECT coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BET
   SELECT currency, value, sum(count(*)) OVER ascending - count(*) AS below, sum(count(*)) OVER ascending AS upto,
     (sum(count(*)) OVER (PARTITION BY currency))::bigint AS total
   FROM (
-    SELECT unit_key, NULL::text AS currency, value FROM (SELECT unit_key, treatment, value FROM (
+    SELECT unit_key, NULL::text AS currency, value FROM (SELECT unit_key, treatment, value AS value FROM (
         SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $3::interval THEN 'before' ELSE 'counts' END AS timing,
           (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
         FROM (
@@ -78,7 +78,7 @@ SELECT count(*) AS units, sum(events) AS events, sum(events * events) AS events_
 FROM (
   SELECT count(*) AS events, count(*) FILTER (WHERE value < $2::float8) AS below, count(*) FILTER (WHERE value > $2::float8) AS above
   FROM (
-    SELECT unit_key, NULL::text AS currency, value FROM (SELECT unit_key, treatment, value FROM (
+    SELECT unit_key, NULL::text AS currency, value FROM (SELECT unit_key, treatment, value AS value FROM (
         SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $3::interval THEN 'before' ELSE 'counts' END AS timing,
           (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
         FROM (
@@ -101,7 +101,7 @@ SELECT * FROM (SELECT value, below::bigint AS below, upto::bigint AS upto FROM (
     SELECT currency, value, sum(count(*)) OVER ascending - count(*) AS below, sum(count(*)) OVER ascending AS upto,
       (sum(count(*)) OVER (PARTITION BY currency))::bigint AS total
     FROM (
-      SELECT unit_key, NULL::text AS currency, value FROM (SELECT unit_key, treatment, value FROM (
+      SELECT unit_key, NULL::text AS currency, value FROM (SELECT unit_key, treatment, value AS value FROM (
           SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $20::interval THEN 'before' ELSE 'counts' END AS timing,
             (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
           FROM (

@@ -153,7 +153,7 @@ FROM (
         sum(CASE WHEN fate = 'counts' AND unsigned THEN events END) AS unsigned
       FROM (
         SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled,
-          0 AS period, unsigned, 1 AS events, (CASE WHEN is_void THEN 0 ELSE digits END IS NOT NULL)::integer AS valued,
+          0 AS period, unsigned, 1 AS events, (digits IS NOT NULL)::integer AS valued,
           CASE WHEN is_void THEN 0 ELSE digits END AS value, abs(CASE WHEN is_void THEN 0 ELSE digits END) AS magnitude, scale
         FROM (
           SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
@@ -213,7 +213,7 @@ SELECT coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BET
   SELECT currency, value, sum(count(*)) OVER ascending - count(*) AS below, sum(count(*)) OVER ascending AS upto,
     (sum(count(*)) OVER (PARTITION BY currency))::bigint AS total
   FROM (
-    SELECT unit_key, NULL::text AS currency, value FROM (SELECT unit_key, treatment, value FROM (
+    SELECT unit_key, NULL::text AS currency, value FROM (SELECT unit_key, treatment, value AS value FROM (
         SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
           WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $26::interval THEN 'before'
           WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
@@ -260,7 +260,7 @@ SELECT coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BET
                 ) marked) seen
               WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
             ) timed) ranked
-          WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) purchase) act WHERE fate = 'counts' AND value IS NOT NULL) counted
+          WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) purchase) act WHERE fate = 'counts' AND NOT is_void AND value IS NOT NULL) counted
     WHERE treatment % 32768 = $27::smallint) unranked
   GROUP BY currency, value
   WINDOW ascending AS (PARTITION BY currency ORDER BY value)) ranked;
@@ -270,7 +270,7 @@ SELECT coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BET
   SELECT currency, value, sum(count(*)) OVER ascending - count(*) AS below, sum(count(*)) OVER ascending AS upto,
     (sum(count(*)) OVER (PARTITION BY currency))::bigint AS total
   FROM (
-    SELECT unit_key, NULL::text AS currency, value FROM (SELECT unit_key, treatment, value FROM (
+    SELECT unit_key, NULL::text AS currency, value FROM (SELECT unit_key, treatment, value AS value FROM (
         SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
           WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $26::interval THEN 'before'
           WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
@@ -317,7 +317,7 @@ SELECT coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BET
                 ) marked) seen
               WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
             ) timed) ranked
-          WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) purchase) act WHERE fate = 'counts' AND value IS NOT NULL) counted
+          WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) purchase) act WHERE fate = 'counts' AND NOT is_void AND value IS NOT NULL) counted
     WHERE treatment % 32768 = $27::smallint AND treatment - $28::integer BETWEEN 0 AND 32767) unranked
   GROUP BY currency, value
   WINDOW ascending AS (PARTITION BY currency ORDER BY value)) ranked;

@@ -45,7 +45,7 @@ FROM (
           sum(CASE WHEN fate = 'counts' AND unsigned THEN magnitude END) AS unsigned
         FROM (
           SELECT unit_key, treatment, currency::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled,
-            0 AS period, unsigned, 1 AS events, (CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END IS NOT NULL)::integer AS valued,
+            0 AS period, unsigned, 1 AS events, (items_total::numeric - coalesce(discounts, 0) IS NOT NULL)::integer AS valued,
             CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END AS value, abs(CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END) AS magnitude, scale
           FROM (
             SELECT *, CASE WHEN is_late OR placed_at > $14::timestamptz THEN 'after' WHEN out_of_range THEN 'out of range'
@@ -193,7 +193,7 @@ FROM (
           sum(CASE WHEN fate = 'counts' AND unsigned THEN magnitude END) AS unsigned
         FROM (
           SELECT unit_key, treatment, currency::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled,
-            0 AS period, unsigned, 1 AS events, (CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END IS NOT NULL)::integer AS valued,
+            0 AS period, unsigned, 1 AS events, (items_total::numeric - coalesce(discounts, 0) IS NOT NULL)::integer AS valued,
             CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END AS value, abs(CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END) AS magnitude, scale
           FROM (
             SELECT *, CASE WHEN is_late OR placed_at > $14::timestamptz THEN 'after' WHEN out_of_range THEN 'out of range'

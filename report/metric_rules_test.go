@@ -1,0 +1,84 @@
+package report_test
+
+import (
+	"math"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/report"
+)
+
+// reportOnOneUnit returns the result of a metric, on each engine, for a treatment whose only unit u has the events.
+func reportOnOneUnit(t *testing.T, m experiment.Metric, at time.Time, events ...experiment.Event) []report.Metric {
+	t.Helper()
+	f := newFixture(t)
+	m.Key = "m"
+	f.createDraft(t, []experiment.Metric{m}, map[string]int{"blue": 1, "green": 1}, "blue", "green")
+	f.startExperiment(t)
+	f.importExposures(t, "blue", at, "u")
+	f.importEvents(t, events...)
+	return []report.Metric{f.readReport(t).Metrics[0], f.withEngine(t).readReport(t).Metrics[0]}
+}
+
+func TestMetric_rules(t *testing.T) {
+	t.Parallel()
+	at := time.Now().Add(-time.Hour)
+	on := func(eventType, device string) experiment.Event {
+		e := experiment.Event{Unit: unit("u"), Type: eventType, OccurredAt: at}
+		if device != "" {
+			e.Properties = map[string]experiment.Value{"device": experiment.StringValue(device)}
+		}
+		return e
+	}
+	discounted := newOrder("u", "1", at, 10000)
+	discounted.Discounts = new(int64(2000))
+	mobile := &experiment.Conditions{"device": experiment.StringValue("mobile")}
+	for name, c := range map[string]struct {
+		metric experiment.Metric
+		events []experiment.Event
+		want   float64
+	}{
+		"an average omits events without a value": {
+			experiment.Metric{Kind: experiment.MetricMean, Event: "rounds", Per: "rounds"},
+			[]experiment.Event{newRoundsEvent("u", at, 4), newRoundsEvent("u", at, 5), on("rounds", ""), on("rounds", "")},
+			4.5,
+		},
+		"a denominator omits events with another value": {
+			experiment.Metric{Kind: experiment.MetricCount, Event: "click", Per: "session", Where: mobile},
+			[]experiment.Event{on("click", "mobile"), on("click", "desktop"), on("click", ""), on("session", "mobile"), on("session", "desktop"), on("session", "")},
+			0.5,
+		},
+		"a refund of the paid amount leaves no buyer": {
+			experiment.Metric{Kind: experiment.MetricConversion, Event: "purchase"},
+			[]experiment.Event{discounted, newOrder("u", "1", at, -8000)},
+			0,
+		},
+		"a refund of the items total leaves no negative sales": {
+			experiment.Metric{Kind: experiment.MetricSales, Event: "purchase"},
+			[]experiment.Event{discounted, newOrder("u", "1", at, -10000), newOrder("u", "2", at, 300)},
+			300,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			for _, m := range reportOnOneUnit(t, c.metric, at, c.events...) {
+				if got := m.Results[0].Value; !got.Defined || math.Abs(got.Value-c.want) > 1e-9 {
+					t.Errorf("the value is %v, want %v", got, c.want)
+				}
+			}
+		})
+	}
+}
+
+func TestMetric_explainsPurchasesWithoutAValue(t *testing.T) {
+	t.Parallel()
+	at := time.Now().Add(-time.Hour)
+	median := experiment.Metric{Kind: experiment.MetricQuantile, Event: "purchase", Quantile: 0.5}
+	for _, m := range reportOnOneUnit(t, median, at, newOrder("u", "1", at, 100), newOrder("u", "2", at, 300)) {
+		if !strings.Contains(m.Problem, "use the kind sales") || m.LeftOut.WithoutValue != 2 {
+			t.Errorf("the problem is %q and the excluded events are %+v, want advice and 2 events without a value", m.Problem, m.LeftOut)
+		}
+	}
+}
