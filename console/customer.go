@@ -143,7 +143,7 @@ func (p *customerPage) explain(ctx context.Context, v *visit) (err error) {
 // newCustomerProfile formats a customer's history. The timeline omits the newest skip entries.
 func newCustomerProfile(h client.History, zone *time.Location, skip int) *customerProfile {
 	superseded := supersededPurchases(h)
-	p := &customerProfile{History: h, Orders: summarizeOrders(slices.DeleteFunc(slices.Clone(h.Events), superseded), h.Received)}
+	p := &customerProfile{History: h, Orders: summarizeOrders(slices.DeleteFunc(slices.Clone(h.Events), superseded), h)}
 	for _, id := range h.IDs {
 		if id != h.Unit {
 			p.Others = append(p.Others, id)
@@ -259,8 +259,8 @@ func describeProperties(e client.Event) string {
 }
 
 // summarizeOrders groups purchases into orders as reports do, newest first. A purchase without an order ID is its own
-// order. The map received holds the arrival time of each event, by event ID.
-func summarizeOrders(events []client.Event, received map[string]time.Time) []order {
+// order. The history h has the further times of each event.
+func summarizeOrders(events []client.Event, h client.History) []order {
 	var orders []*orderEvents
 	for _, e := range events {
 		if e.Type != experiment.EventPurchase || e.ItemsTotal == nil {
@@ -271,7 +271,8 @@ func summarizeOrders(events []client.Event, received map[string]time.Time) []ord
 			i, orders = len(orders), append(orders, &orderEvents{id: e.OrderID, currency: e.Currency})
 		}
 		t := experiment.OrderTotal{
-			ItemsTotal: *e.ItemsTotal, Discounts: *cmp.Or(e.Discounts, new(int64)), OccurredAt: e.OccurredAt, ReceivedAt: received[e.ID], CreatedAt: e.CreatedAt,
+			ItemsTotal: *e.ItemsTotal, Discounts: *cmp.Or(e.Discounts, new(int64)), OccurredAt: e.OccurredAt,
+			ReceivedAt: h.Received[e.ID], CreatedAt: e.CreatedAt, ValidFrom: h.ValidFrom[e.ID],
 		}
 		if t.ItemsTotal < 0 {
 			orders[i].refunds = append(orders[i].refunds, t)
@@ -307,9 +308,14 @@ func (p orderEvents) summarize() order {
 	for _, r := range p.refunds {
 		sum.ItemsTotal, sum.Discounts = sum.ItemsTotal+r.ItemsTotal, sum.Discounts+r.Discounts
 	}
+	refunded := len(p.refunds) > 0
+	isRefundedInFull := refunded && sum.ItemsTotal <= max(0, sum.Discounts)
+	if isRefundedInFull && len(p.totals) > 0 {
+		sum = experiment.OrderTotal{}
+	}
 	o.Total, o.Discounts = formatMoney(float64(sum.ItemsTotal-sum.Discounts), p.currency), formatMoney(float64(sum.Discounts), p.currency)
-	switch refunded := len(p.refunds) > 0; {
-	case sum.ItemsTotal <= 0 && refunded:
+	switch {
+	case isRefundedInFull:
 		o.State = "refunded"
 	case sum.ItemsTotal == 0:
 		o.State = "cancelled"

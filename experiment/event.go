@@ -103,7 +103,7 @@ type Event struct {
 	CreatedAt time.Time
 
 	// ChangedAt is when a row in a table of orders got these values, if the source knows that time. A purchase with ChangedAt and an
-	// order ID is an OrderVersion. Only imports and feeds set the field.
+	// order ID is an OrderVersion. Only imports and feeds pass the field. In a stored event, it is when the version took effect.
 	ChangedAt time.Time
 
 	// Properties are additional facts about the event, such as device.

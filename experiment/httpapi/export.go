@@ -73,6 +73,8 @@ type exportedEvent struct {
 	Sender string `json:"sender,omitempty"`
 	// The creation stamp, if the sender gave one. CSV omits this field too.
 	CreatedAt time.Time `json:"created_at,omitzero"`
+	// When a version of an order took effect. CSV omits this field too.
+	ValidFrom time.Time `json:"valid_from,omitzero"`
 }
 
 func (e exportedEvent) columns() []string {
@@ -147,7 +149,7 @@ func (s *dataServer) exportEvents(w http.ResponseWriter, r *http.Request) error 
 			for i, e := range page {
 				lines[i] = exportedEvent{
 					e.ID.String(), e.Unit.Type, e.Unit.ID, e.Type, e.OccurredAt.UTC(), e.ReceivedAt.UTC(),
-					e.Value, e.ItemsTotal, e.Discounts, e.Currency, e.Order, e.Properties, e.Sender.String(), e.CreatedAt.UTC(),
+					e.Value, e.ItemsTotal, e.Discounts, e.Currency, e.Order, e.Properties, e.Sender.String(), e.CreatedAt.UTC(), e.ChangedAt.UTC(),
 				}
 			}
 			return writePage(out, lines)

@@ -132,7 +132,7 @@ func encodeHistory(raw wire.Unit, h experiment.History) wire.History {
 	resp := wire.History{
 		Unit: raw, Assignments: make([]wire.Assignment, len(h.Assignments)), Events: make([]wire.Event, len(h.Events)),
 		MoreEvents: h.MoreEvents, MissingMonths: h.MissingMonths, Excluded: h.Excluded,
-		Attributes: map[string]any{}, PageEvents: map[string]string{}, Received: map[string]time.Time{},
+		Attributes: map[string]any{}, PageEvents: map[string]string{}, Received: map[string]time.Time{}, ValidFrom: map[string]time.Time{},
 	}
 	for name, value := range h.Attributes {
 		resp.Attributes[name] = value
@@ -164,6 +164,9 @@ func encodeHistory(raw wire.Unit, h experiment.History) wire.History {
 		}
 		if at, ok := h.Received[e.ID]; ok {
 			resp.Received[e.ID.String()] = at
+		}
+		if !e.ChangedAt.IsZero() {
+			resp.ValidFrom[e.ID.String()] = e.ChangedAt
 		}
 	}
 	return resp

@@ -57,7 +57,7 @@ func (s *Store) ExportAssignments(ctx context.Context, key string, write func([]
 
 const exportEventsSQL = `
 SELECT e.id, coalesce(u.type, ''), coalesce(u.id, ''), e.type, e.occurred_at, e.received_at, e.value, e.items_total, e.discounts,
-	coalesce(e.currency, ''), coalesce(e.order_id, ''), e.properties, coalesce(e.sender, 0), e.created_at
+	coalesce(e.currency, ''), coalesce(e.order_id, ''), e.properties, coalesce(e.sender, 0), e.created_at, e.valid_from
 FROM event e
 LEFT JOIN unit u ON u.key = e.unit_key
 WHERE e.id > $1 AND ($2 = '' OR e.type = $2) AND e.occurred_at >= $3 AND e.occurred_at < $4
@@ -80,7 +80,8 @@ func (s *Store) ExportEvents(ctx context.Context, f experiment.EventFilter, writ
 		page, err = pgx.CollectRows(rows, func(r pgx.CollectableRow) (experiment.EventRow, error) {
 			var e experiment.EventRow
 			err := r.Scan(&at, &e.Unit.Type, &e.Unit.ID, &e.Type, &e.OccurredAt, &e.ReceivedAt,
-				&e.Value, &e.ItemsTotal, &e.Discounts, &e.Currency, &e.Order, &e.Properties, &e.Sender, (*zeronull.Timestamptz)(&e.CreatedAt))
+				&e.Value, &e.ItemsTotal, &e.Discounts, &e.Currency, &e.Order, &e.Properties, &e.Sender,
+				(*zeronull.Timestamptz)(&e.CreatedAt), (*zeronull.Timestamptz)(&e.ChangedAt))
 			e.ID = at
 			return e, err
 		})

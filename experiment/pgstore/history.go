@@ -32,7 +32,7 @@ ORDER BY a.assigned_at DESC, x.key, r.no`
 
 const eventsOfSQL = `
 SELECT id, type, occurred_at, value, items_total, discounts, coalesce(currency, ''), coalesce(order_id, ''), properties, coalesce(sender, 0), received_at,
-	created_at
+	created_at, valid_from
 FROM event
 WHERE unit_key = $1
 ORDER BY occurred_at DESC, id
@@ -137,8 +137,8 @@ func scanEvent(r pgx.CollectableRow, u experiment.Unit, h *experiment.History) (
 	var id [16]byte
 	var received time.Time
 	err := r.Scan(&id, &e.Type, &e.OccurredAt, &e.Value, &e.ItemsTotal, &e.Discounts, &e.Currency, &e.Order, &e.Properties, &e.Sender, &received,
-		(*zeronull.Timestamptz)(&e.CreatedAt))
-	e.ID, e.OccurredAt, e.CreatedAt = id, e.OccurredAt.UTC(), e.CreatedAt.UTC()
+		(*zeronull.Timestamptz)(&e.CreatedAt), (*zeronull.Timestamptz)(&e.ChangedAt))
+	e.ID, e.OccurredAt, e.CreatedAt, e.ChangedAt = id, e.OccurredAt.UTC(), e.CreatedAt.UTC(), e.ChangedAt.UTC()
 	if e.Order != "" {
 		if h.Received == nil {
 			h.Received = map[experiment.EventID]time.Time{}

@@ -44,6 +44,8 @@ type History struct {
 	// Maps the ID of each purchase that has an order ID to its arrival time. For a purchase without created_at, the
 	// arrival time decides between totals of one order that occurred at nearly the same time.
 	Received map[string]time.Time `json:"received,omitempty"`
+	// Maps the ID of each version of an order to the time at which the version took effect. A version replaces all totals that were sent before it.
+	ValidFrom map[string]time.Time `json:"valid_from,omitempty"`
 	// The strings, numbers and booleans that feeds (scheduled imports) have loaded for the unit.
 	Attributes map[string]any `json:"attributes,omitempty"`
 }
