@@ -116,6 +116,13 @@ const stampEventsSQL = `
 UPDATE event SET created_at = $2::timestamptz + get_byte(uuid_send(id), 1) % 8 * interval '1 microsecond'
 WHERE unit_key = $1 AND created_at IS NULL AND get_byte(uuid_send(id), 0) % 4 > 0`
 
+// versionEventsSQL turns some of a unit's new purchases into versions of orders, and some into the copies that an earlier buyer keeps.
+const versionEventsSQL = `
+UPDATE event SET valid_from = $2::timestamptz + get_byte(uuid_send(id), 2) * interval '30 minutes',
+	type = CASE WHEN get_byte(uuid_send(id), 3) % 8 = 0 THEN '(moved purchase)' ELSE type END,
+	valid_until = CASE WHEN get_byte(uuid_send(id), 3) % 8 = 0 THEN $2::timestamptz + get_byte(uuid_send(id), 4) * interval '30 minutes' END
+WHERE unit_key = $1 AND type = 'purchase' AND order_id = 'b' AND valid_from IS NULL AND get_byte(uuid_send(id), 3) % 4 < 3`
+
 // simulate applies random actions. Their times are multiples of half an hour, so that ties and the edges of windows occur.
 func (w *world) simulate(actions int) {
 	ctx := w.t.Context()
@@ -152,6 +159,7 @@ INSERT INTO unit_attribute VALUES ($1, $2, '{"city": "fed"}') ON CONFLICT DO NOT
 			}
 			w.must(w.ImportEvents(ctx, events))
 			w.must(w.pool.Exec(ctx, stampEventsSQL, [16]byte(unit(id).Key()), w.begin))
+			w.must(w.pool.Exec(ctx, versionEventsSQL, [16]byte(unit(id).Key()), w.begin))
 		}
 	}
 }

@@ -155,6 +155,11 @@ func (s *shop) change(units int) {
 	}
 	n := s.IntN(units - 15)
 	s.assign(n, n+15) // Some of these assignments conflict with the existing treatment.
+	// Some purchases become versions of orders, and some of these become the copies that an earlier buyer keeps.
+	s.exec(`UPDATE event SET valid_from = occurred_at + (get_byte(uuid_send(id), 2) % 8 - 1) * interval '12 hours'
+		WHERE order_id = 'b' AND get_byte(uuid_send(id), 3) % 4 < 3`)
+	s.exec(`UPDATE event SET type = '(moved purchase)', valid_until = valid_from + interval '3 days'
+		WHERE order_id = 'b' AND type = 'purchase' AND get_byte(uuid_send(id), 3) % 8 = 0`)
 	// Only an earlier release could store these values.
 	s.exec(`UPDATE event SET items_total = 1e18, value = 1e30 WHERE id IN (SELECT id FROM event WHERE type = 'purchase' AND id > $1 ORDER BY id LIMIT 3)`, uuid.UUID(pick(s, s.events...).ID))
 	s.exec(`UPDATE event SET sender = NULL WHERE id IN (SELECT id FROM event WHERE id > $1 ORDER BY id LIMIT 40)`, uuid.UUID(pick(s, s.events...).ID))

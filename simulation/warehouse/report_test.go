@@ -54,6 +54,9 @@ const (
 {"key": "signed", "kind": "sales", "event": "purchase", "skip_unsigned": true}
 {"key": "mobile", "kind": "sales", "event": "purchase", "where": {"device": "mobile"}}
 {"key": "mobile_ones", "kind": "count", "event": "purchase", "where": {"device": "mobile", "size": 1}}
+{"key": "mobile_per_view", "kind": "sales", "event": "purchase", "per": "view", "where": {"device": "mobile", "size": 1}}
+{"key": "views_per_mobile_order", "kind": "count", "event": "view", "per": "purchase", "where": {"device": "mobile"}}
+{"key": "worth_per_order", "kind": "mean", "event": "purchase", "per": "purchase"}
 {"key": "worth", "kind": "mean", "event": "purchase"}
 {"key": "pg_top_order", "kind": "sales", "event": "purchase", "per": "purchase", "cap_quantile": 0.9}`
 
@@ -172,6 +175,9 @@ func testReportsMatchPostgreSQL(t *testing.T, b *bed) { //nolint:thelper // this
 		e.ItemsTotal, e.Currency, e.Order = new(int64(0)), "EUR", "a"
 	}
 	s.record(s.events)
+	b.exec(`INSERT INTO event (id, unit_key, type, occurred_at, received_at, items_total, currency, order_id, sender)
+		SELECT gen_random_uuid(), unit_key, type, occurred_at, now(), 777, currency, order_id, sender FROM event
+		WHERE type = 'purchase' AND order_id IS NOT NULL AND get_byte(uuid_send(id), 5) < 64`) // These totals repeat a timestamp.
 	b.exec(`UPDATE exposure SET exposed_at = $1 WHERE unit_key < '10000000-0000-0000-0000-000000000000'`, late)
 	must(t, b.sinks.Replay(t.Context(), "house", nil))
 	b.caughtUp()

@@ -1,0 +1,47 @@
+package report_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/ordertable"
+	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/report/months"
+)
+
+// Format 5 gave a version of an order the ID of the order's first version, if that version was archived.
+func TestRestore_keepsTheCorrectionsOfFormat5(t *testing.T) {
+	t.Parallel()
+	for _, sequence := range [][]int{{0}, {0, 1}, {1, 0, 1, 0}} {
+		t.Run(fmt.Sprint(sequence), func(t *testing.T) {
+			t.Parallel()
+			s := newStory(t, func(*experiment.Definition) {})
+			placed := time.Date(2025, 1, 10, 0, 0, 0, 0, time.UTC)
+			var files [][]months.Row
+			for version, buyer := range []string{"a", "b"} {
+				s.advanceClock(day)
+				key := [16]byte(unit(buyer).Key())
+				s.exec(`INSERT INTO unit (key, type, id) VALUES ($1, 'user', $2)`, key, buyer)
+				s.exec(`INSERT INTO event (id, unit_key, type, occurred_at, received_at, created_at, items_total, currency, order_id, sender)
+					VALUES ($1, $2, 'purchase', $3, $4, $4, $5, 'EUR', '7', 1)`, uuid.UUID(ordertable.AnchorID("user", "7", placed)), key, placed, s.now(), 100-40*version)
+				if slices.Contains(sequence, version) {
+					files = append(files, slices.Concat(s.archiveBefore("2025-02")...))
+				}
+			}
+			for _, file := range sequence {
+				s.restore(files[file])
+			}
+			series, err := s.Series(t.Context(), content.SeriesQuery{From: "2025-01-10", To: "2025-01-11"})
+			s.must(err)
+			if got := series.Points[0].Money; len(got) != 1 || got[0].Orders != 1 || got[0].Sales != 60 {
+				t.Errorf("the orders are %+v, want one order of 60", got)
+			}
+			s.exec(`DO $$ BEGIN ASSERT NOT EXISTS (SELECT FROM incomplete_month), 'a month is incomplete'; END $$`)
+		})
+	}
+}
