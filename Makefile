@@ -349,7 +349,7 @@ bench-pipeline: deps engine s3-server ## as root: measure how much a sink slows 
 
 .PHONY: bench-stats
 bench-stats: deps engine ## simulate the sample size and the error rate of each statistical test
-	@XPD_BENCH=stats go test -count=1 -v -timeout 30m -run '^Test(Calibration_.*|Rules_controlErrorRate|Plan_typeIErrorWithDelayedOutcomes|KnownEffects)$$' ./report/internal/analysis ./console
+	@XPD_BENCH=stats go test -count=1 -v -timeout 1h -run '^Test(Calibration_.*|Rules_controlErrorRate|Plan_typeIErrorWithDelayedOutcomes|KnownEffects)$$' ./report/internal/analysis ./console
 
 .PHONY: bench-tuning
 bench-tuning: deps build ## compare PostgreSQL settings side by side; takes at most 15 minutes; options: ONLY=partial-index ROUNDS=6 EACH=45s

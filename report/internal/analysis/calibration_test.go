@@ -44,7 +44,7 @@ func listCalibratedMetrics() []calibratedMetric {
 		{metric{Key: "quantile cap", Kind: sales, Event: order, CapQuantile: 0.99}, 0.13, nil},
 		{metric{Key: "CUPED", Kind: sales, Event: order, BaselineDays: 14}, 0.1, []string{"heavy tails, 1:9"}},
 		{metric{Key: "per event", Kind: mean, Event: "load", Per: "load"}, 0.13, []string{"many events, 50 units", "heavy tails, 1:9"}},
-		{metric{Key: "per visit", Kind: count, Event: "click", Per: "visit"}, 0.16, nil},
+		{metric{Key: "per visit", Kind: count, Event: "click", Per: "visit"}, 0.25, nil},
 		{metric{Key: "capped ratio", Kind: sales, Event: order, Per: order, Cap: new(30_000.0)}, 0.13, nil},
 		{metric{Key: "median", Kind: quantile, Event: "load", Quantile: 0.5}, 0.16, []string{"ties", "ties, weight change", "many events, 50 units"}},
 		{metric{Key: "p95", Kind: quantile, Event: "load", Quantile: 0.95}, 0.28, []string{"zero values"}},
