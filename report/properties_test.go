@@ -142,7 +142,7 @@ func TestReport_warnsOfAFilterThatMatchesNothing(t *testing.T) {
 		{experiment.Metric{Kind: experiment.MetricQuantile, Event: "visit", Quantile: 0.5}, `{"version": 2.1}`, version},
 		{experiment.Metric{Kind: experiment.MetricFunnel, Event: "purchase", Steps: &experiment.Steps{"visit"}}, `{"version": 2.1}`, version},
 		{experiment.Metric{Kind: experiment.MetricCount, Event: "purchase", Per: "visit"}, `{"version": 2.1}`, version},
-		{experiment.Metric{Kind: experiment.MetricCount, Event: "visit"}, `{"verison": "2.10"}`, `The property verison is unknown; these events have "version", "device".`},
+		{experiment.Metric{Kind: experiment.MetricCount, Event: "visit"}, `{"versions": "2.10"}`, `The property versions is unknown; these events have "version", "device".`},
 		{experiment.Metric{Kind: experiment.MetricCount, Event: "visit"}, `{"tier": "gold"}`, "tier is an attribute from a feed, and a filter reads only event properties; break the report down by tier instead."},
 		{experiment.Metric{Kind: experiment.MetricCount, Event: "visit"}, `{"version": "3.0", "device": "mobile"}`, "Each value occurs, but no event has all of the values."},
 		{experiment.Metric{Kind: experiment.MetricCount, Event: "visit"}, `{"version": "2.10"}`, ""},

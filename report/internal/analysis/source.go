@@ -19,6 +19,7 @@ type Source interface {
 	unitSource
 	breakdownSource
 	metricSource
+	causeSource
 }
 
 type unitSource interface {
@@ -50,6 +51,10 @@ type metricSource interface {
 	Sums(ctx context.Context, m experiment.Metric, caps Caps) ([]SumsRow, error)
 	// Quantile returns m's quantile in a cell.
 	Quantile(ctx context.Context, m experiment.Metric, cell int16) (CellQuantile, error)
+}
+
+// causeSource explains why a metric is empty.
+type causeSource interface {
 	// NeverReceived returns an explanation if no event of m's type was ever received, and otherwise "".
 	NeverReceived(ctx context.Context, m experiment.Metric) (string, error)
 	// ExplainFilter returns an explanation if the units have events for m, but m's filter excludes all of them. Otherwise it returns "".
