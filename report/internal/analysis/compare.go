@@ -124,9 +124,9 @@ func comparePooled(metricMethod method, m experiment.Metric, arms []Arm, pooled 
 		spec.test, cuped = withCUPED(spec.test, adjust), []stats.AdjustedTest{adjusted}
 	}
 	if both := []robust.Stratum[sums]{{Weight: 1, Control: c, Treatment: t}}; m.Kind.Traits().Quantile {
-		spec.useDistributions(both)
+		useDistributions(&spec, both)
 	} else {
-		spec.addRobustTest(metricMethod, m, both, cuped)
+		addRobustTest(&spec, metricMethod, m, both, cuped)
 	}
 	if m.Kind.Traits().Share {
 		spec.probHigher = func() (float64, error) {

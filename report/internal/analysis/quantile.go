@@ -86,7 +86,7 @@ func quantileOf(s sums) (value, variance stats.Number) {
 
 // useDistributions replaces the p-value and the intervals of a quantile's test with those of robust.QuantileTest. A result that an
 // earlier release has stored lacks the distributions, and keeps the test that is based on standard errors.
-func (t *testSpec) useDistributions(strata []robust.Stratum[sums]) {
+func useDistributions(t *testSpec, strata []robust.Stratum[sums]) {
 	distributions := make([]robust.Stratum[robust.Distribution], len(strata))
 	for i, s := range strata {
 		control, treatment := s.Control.quantile.Distribution, s.Treatment.quantile.Distribution

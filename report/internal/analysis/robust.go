@@ -16,7 +16,7 @@ type robustFunc func(alpha float64) (robust.Result, error)
 
 // addRobustTest sets the test that decides the verdict of a comparison of rates, means or ratios. cuped has the CUPED-adjusted
 // test of each stratum, or is nil.
-func (t *testSpec) addRobustTest(metricMethod method, m experiment.Metric, strata []robust.Stratum[sums], cuped []stats.AdjustedTest) {
+func addRobustTest(t *testSpec, metricMethod method, m experiment.Metric, strata []robust.Stratum[sums], cuped []stats.AdjustedTest) {
 	if m.Kind.Traits().Share && len(strata) == 1 {
 		t.robust = func(alpha float64) (robust.Result, error) {
 			return robust.CompareRates(strata[0].Control.proportion(), strata[0].Treatment.proportion(), alpha)

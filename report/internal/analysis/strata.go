@@ -208,9 +208,9 @@ func (w *stratifiedSums) addRobustTest(spec *testSpec, arm int) {
 		}
 	}
 	if w.metric.Kind.Traits().Quantile {
-		spec.useDistributions(strata)
+		useDistributions(spec, strata)
 	} else {
-		spec.addRobustTest(w.method, w.metric, strata, cuped)
+		addRobustTest(spec, w.method, w.metric, strata, cuped)
 	}
 }
 
