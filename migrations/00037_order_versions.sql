@@ -1,5 +1,14 @@
 -- +goose Up
 
+-- The orders from files and tables whose totals were archived or deleted, until their month is complete again.
+CREATE TABLE removed_order (
+    hash         uuid    NOT NULL, -- the order's anonymous ID
+    month        text    NOT NULL,
+    is_anonymous boolean NOT NULL, -- the buyer was erased before the removal
+    PRIMARY KEY (hash, month)
+);
+CREATE INDEX removed_order_month ON removed_order (month);
+
 -- docs/internals/decisions/order-versions.md explains these columns, which only purchases with an order ID use. valid_from is when a
 -- version of an order took effect. valid_until is when the order left the event's unit. Without a default, no partition is rewritten.
 -- +goose StatementBegin

@@ -24,12 +24,16 @@ func NewEventID() [16]byte { return uuid.NewSHA1(uuid.New(), nil) }
 
 // AnonymousID returns the ID that an order with versions has after its buyer's erasure, and by which later changes find the order.
 func AnonymousID(unitType, order string) string {
-	return fmt.Sprintf("%x", md5.Sum([]byte(unitType+" "+order))) //nolint:gosec // as above
+	return fmt.Sprintf("%x", PlaceholderKey(unitType, order))
 }
 
-// AnonymousIDSQL is AnonymousID for two SQL expressions.
-func AnonymousIDSQL(unitType, order string) string {
-	return `md5(convert_to(` + unitType + ` || ' ' || ` + order + `, 'UTF8'))`
+// AnonymousIDSQL is AnonymousID for the event e of the unit u.
+const AnonymousIDSQL = `md5(convert_to(u.type || ' ' || e.order_id, 'UTF8'))`
+
+// PlaceholderKey returns the unit key for the new events of an anonymous order whose earlier events are archived. In SQL, the key is the
+// anonymous ID as a UUID.
+func PlaceholderKey(unitType, order string) [16]byte {
+	return md5.Sum([]byte(unitType + " " + order)) //nolint:gosec // as above
 }
 
 // AnchorID returns the ID that releases with format 5 gave to the first stored version of an order.

@@ -140,8 +140,10 @@ func restoreRows(ctx context.Context, tx pgx.Tx, rows []months.Row) (out months.
 	}
 	out.Present = len(rows) - out.Inserted - out.Erased
 	names, events, checksums := columnsOf(slices.Collect(maps.Values(back)))
-	_, err = tx.Exec(ctx, subtractMovedSQL, names, events, checksums)
-	return out, err
+	if _, err = tx.Exec(ctx, subtractMovedSQL, names, events, checksums); err != nil {
+		return out, err
+	}
+	return out, replacePlaceholders(ctx, tx, rows)
 }
 
 // closeGaps takes the events that are back off the list of removed events. It leaves the work that exceeds its time budget to the next call.

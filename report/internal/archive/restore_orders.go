@@ -25,6 +25,20 @@ func listOrders(rows []months.Row) (orders []pgstore.OrderKey) {
 	return orders
 }
 
+// replacePlaceholders gives the later events of anonymous orders to the orders' own unit keys. ordertable.PlaceholderKey describes these events.
+func replacePlaceholders(ctx context.Context, tx pgx.Tx, rows []months.Row) error {
+	var placeholders, keys []string
+	for _, r := range rows {
+		if unitType, _ := r.Unit(); unitType == "" && uuid.Validate(r.OrderID()) == nil {
+			placeholders, keys = append(placeholders, r.OrderID()), append(keys, r.Key())
+		}
+	}
+	_, err := tx.Exec(ctx, `
+UPDATE event SET unit_key = anonymous.key::uuid FROM unnest($1::text[], $2::text[]) anonymous (placeholder, key)
+WHERE unit_key = anonymous.placeholder::uuid AND anonymous.key::uuid <> unit_key`, placeholders, keys)
+	return err
+}
+
 // anchorVersion is an event that has an order's anchor ID, which ordertable.AnchorID describes.
 type anchorVersion struct {
 	id         uuid.UUID

@@ -6,6 +6,8 @@ import (
 	"fmt"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/internal/ordertable"
 )
 
 // fingerprintSQL is a hash of the values of the event e that results depend on, and that an import can bring back.
@@ -42,6 +44,13 @@ listed AS (
 	UPDATE moved_month m SET listed = listed + e.events, first_at = least(first_at, e.earliest), last_at = greatest(last_at, e.latest), removed_at = now()
 	FROM (SELECT month, count(*) AS events, min(occurred_at) AS earliest, max(occurred_at) AS latest FROM removed GROUP BY month) e
 	WHERE m.month = e.month
+), orders AS (
+	INSERT INTO removed_order (hash, month, is_anonymous)
+	SELECT coalesce(` + ordertable.AnonymousIDSQL + `, e.order_id)::uuid, e.month, u.key IS NULL
+	FROM removed e LEFT JOIN unit u ON u.key = e.unit_key
+	WHERE e.type = 'purchase' AND e.items_total >= 0 AND ` + ordertable.IndexedSQL + ` AND e.order_id IS NOT NULL
+		AND (u.key IS NOT NULL OR e.order_id ~ '^[0-9a-f]{32}$')
+	ON CONFLICT DO NOTHING
 ), split AS (
 	INSERT INTO split_order (event_id, occurred_at, month)
 	SELECT later.id, later.occurred_at, e.month
@@ -107,6 +116,8 @@ WITH complete AS (
 	UPDATE moved_month SET events = 0, listed = 0, checksum = 0, first_at = NULL, last_at = NULL
 	WHERE month = $1 AND NOT EXISTS (SELECT FROM incomplete_month WHERE month = $1 AND is_restorable)
 	RETURNING month
+), orders AS (
+	DELETE FROM removed_order o USING complete WHERE o.month = complete.month
 )
 DELETE FROM split_order s USING complete
 WHERE s.month = complete.month AND NOT EXISTS (SELECT FROM event e WHERE id = s.event_id AND NOT EXISTS (SELECT FROM unit WHERE key = e.unit_key))`

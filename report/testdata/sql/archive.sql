@@ -254,6 +254,13 @@ WITH removed AS (
   UPDATE moved_month m SET listed = listed + e.events, first_at = least(first_at, e.earliest), last_at = greatest(last_at, e.latest), removed_at = now()
   FROM (SELECT month, count(*) AS events, min(occurred_at) AS earliest, max(occurred_at) AS latest FROM removed GROUP BY month) e
   WHERE m.month = e.month
+), orders AS (
+  INSERT INTO removed_order (hash, month, is_anonymous)
+  SELECT coalesce(md5(convert_to(u.type || ' ' || e.order_id, 'UTF8')), e.order_id)::uuid, e.month, u.key IS NULL
+  FROM removed e LEFT JOIN unit u ON u.key = e.unit_key
+  WHERE e.type = 'purchase' AND e.items_total >= 0 AND get_byte(uuid_send(e.id), 6) / 16 = 5 AND e.order_id IS NOT NULL
+    AND (u.key IS NOT NULL OR e.order_id ~ '^[0-9a-f]{32}$')
+  ON CONFLICT DO NOTHING
 ), split AS (
   INSERT INTO split_order (event_id, occurred_at, month)
   SELECT later.id, later.occurred_at, e.month
@@ -339,6 +346,9 @@ UPDATE moved_month m SET events = greatest(m.events - back.events, 0),
   checksum = CASE WHEN m.events > back.events THEN (m.checksum - back.checksum) & (1::bigint << 60) - 1 ELSE 0 END
 FROM unnest($1::text[], $2::bigint[], $3::bigint[]) back (month, events, checksum)
 WHERE m.month = back.month;
+
+UPDATE event SET unit_key = anonymous.key::uuid FROM unnest($1::text[], $2::text[]) anonymous (placeholder, key)
+WHERE unit_key = anonymous.placeholder::uuid AND anonymous.key::uuid <> unit_key;
 
 SELECT i - 1, found.*
 FROM unnest($1::text[], $2::text[], $3::uuid[], $4::uuid[], $5::text[], $6::uuid[], $7::uuid[]) WITH ORDINALITY
@@ -481,6 +491,8 @@ WITH complete AS (
   UPDATE moved_month SET events = 0, listed = 0, checksum = 0, first_at = NULL, last_at = NULL
   WHERE month = $1 AND NOT EXISTS (SELECT FROM incomplete_month WHERE month = $1 AND is_restorable)
   RETURNING month
+), orders AS (
+  DELETE FROM removed_order o USING complete WHERE o.month = complete.month
 )
 DELETE FROM split_order s USING complete
 WHERE s.month = complete.month AND NOT EXISTS (SELECT FROM event e WHERE id = s.event_id AND NOT EXISTS (SELECT FROM unit WHERE key = e.unit_key));

@@ -53,7 +53,7 @@ func Identity(ctx context.Context, tx pgx.Tx, ids [][16]byte, now func() time.Ti
 // counts. Rows of one merged identity or one order stay linked to each other, because reports aggregate by identity and by order.
 func queueIdentity(b *pgx.Batch, ids [][16]byte, before pgtype.Timestamptz, counts *experiment.Forgotten) {
 	inputs.QueueErasure(b, ids)
-	b.Queue(hashOrderIDsSQL(), ids, before, rand.Text())
+	b.Queue(hashOrderIDsSQL, ids, before, rand.Text())
 	for _, id := range ids {
 		queueAnonymization(b, id, before, counts)
 		queueDeletion(b, id, before)
@@ -65,17 +65,15 @@ const isEarlierEventSQL = `least(occurred_at, created_at, received_at) < $2`
 
 // hashOrderIDsSQL hashes the order IDs of the units $1 with the salt $3, because the application can trace an order ID to a user. An order
 // with versions gets a hash without the salt, so that its later changes and refunds can find the order.
-func hashOrderIDsSQL() string {
-	return `
+const hashOrderIDsSQL = `
 WITH versioned AS MATERIALIZED (
-	SELECT DISTINCT ON (e.order_id) e.order_id, ` + ordertable.AnonymousIDSQL(`u.type`, `e.order_id`) + ` AS hash
+	SELECT DISTINCT ON (e.order_id) e.order_id, ` + ordertable.AnonymousIDSQL + ` AS hash
 	FROM event e JOIN unit u ON u.key = e.unit_key
 	WHERE e.unit_key = ANY ($1::uuid[]) AND e.type = 'purchase' AND e.items_total >= 0 AND ` + ordertable.IndexedSQL + `
 		AND num_nonnulls(e.valid_from, e.created_at) > 0
 )
 UPDATE event e SET order_id = coalesce((SELECT hash FROM versioned WHERE order_id = e.order_id), md5(order_id || $3))
 WHERE unit_key = ANY ($1::uuid[]) AND order_id IS NOT NULL AND ` + isEarlierEventSQL
-}
 
 // queueAnonymization replaces the key of one ID with a random key.
 func queueAnonymization(b *pgx.Batch, old [16]byte, before pgtype.Timestamptz, counts *experiment.Forgotten) {

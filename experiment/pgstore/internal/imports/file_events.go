@@ -119,27 +119,22 @@ func (b eventBatch) storePlainEvents(ctx context.Context, tx pgx.Tx, now time.Ti
 	return result, nil
 }
 
-const archivedMonthsSQL = `SELECT ARRAY(SELECT month FROM incomplete_month WHERE is_restorable)`
-
-func isInMonths(at time.Time, months []string) bool {
-	return len(months) > 0 && slices.Contains(months, at.UTC().Format("2006-01"))
-}
-
 // checkArchivedMonths returns a warning if the batch has events of months that xpd archive has
 // removed. For a reload, the returned batch excludes those events. Any other load keeps them, because
 // an event that arrives late cannot be distinguished from an archived event.
 func (b eventBatch) checkArchivedMonths(ctx context.Context, tx pgx.Tx) (eventBatch, string, error) {
 	var months []string
-	if err := tx.QueryRow(ctx, archivedMonthsSQL).Scan(&months); err != nil {
+	if err := tx.QueryRow(ctx, `SELECT ARRAY(SELECT month FROM incomplete_month WHERE is_restorable)`).Scan(&months); err != nil {
 		return b, "", fmt.Errorf("list the archived months: %w", err)
 	}
-	isArchived := func(e experiment.Event) bool { return isInMonths(e.OccurredAt, months) }
+	isArchived := func(e experiment.Event) bool {
+		return len(months) > 0 && slices.Contains(months, e.OccurredAt.UTC().Format("2006-01"))
+	}
 	if !slices.ContainsFunc(b.events, isArchived) {
 		return b, "", nil
 	}
 	if !b.file.Reload {
-		return b, "some events belong to months that xpd archive has removed, so archived events may be in the database again; " +
-			"if the file corrects the buyer of an archived order, load the file again after restoring the month", nil
+		return b, "some events belong to months that xpd archive has removed, so archived events may be in the database again", nil
 	}
 	unarchived := slices.DeleteFunc(slices.Clone(b.events), isArchived)
 	warning := "the reload skipped " + words.CountNoun(len(b.events)-len(unarchived), "event") +

@@ -56,6 +56,9 @@ WITH leaving AS (
 )` + keepCopiesSQL
 )
 
+// sameBatchWithin covers the microseconds that separate the arrival times of one batch.
+const sameBatchWithin = time.Millisecond
+
 // orderMove gives the events of an order to another unit, or another stored order ID to the events.
 type orderMove struct {
 	from, to          experiment.UnitKey
@@ -101,6 +104,7 @@ func ReuniteOrders(ctx context.Context, tx pgx.Tx, keys []tables.OrderKey) error
 		return err
 	}
 	var moves orderMoves
+	var b pgx.Batch
 	planned := map[orderMove]bool{}
 	for i, o := range orders {
 		for _, move := range o.listReunions(lookups[i]) {
@@ -109,13 +113,29 @@ func ReuniteOrders(ctx context.Context, tx pgx.Tx, keys []tables.OrderKey) error
 				moves.add(move)
 			}
 		}
+		o.queueFileMove(&b, lookups[i])
 	}
-	var b pgx.Batch
 	moves.queue(&b)
 	if err := tx.SendBatch(ctx, &b).Close(); err != nil {
 		return fmt.Errorf("cannot move events to the current buyers of their orders: %w", err)
 	}
 	return nil
+}
+
+// queueFileMove repeats what correctOrders would have done, if a file has given an order to another buyer while the order was archived.
+func (o storedOrder) queueFileMove(b *pgx.Batch, l orderLookup) {
+	earlier := o.find(l.units[0])
+	if earlier == nil || len(o.holders) != 2 || o.holders[0] != earlier || o.holders[1].hasVersions(l.unitType) {
+		return
+	}
+	row := o.holders[1].totals[0]
+	isSameOrder := slices.ContainsFunc(earlier.totals, func(t storedTotal) bool { return t.OccurredAt.Equal(row.OccurredAt) && t.hasSameAmount(row.orderTotal) })
+	if isSameOrder && row.ReceivedAt.Sub(earlier.findLastSent().ReceivedAt) > sameBatchWithin {
+		orders, from, to := []string{l.order}, [][16]byte{earlier.unit}, [][16]byte{row.unit}
+		b.Queue(copyFileTotalsSQL, orders, from, row.ReceivedAt)
+		b.Queue(retypeTotalsSQL, orders, from, experiment.EventPurchase, movedType)
+		b.Queue(dateMovedTotalsSQL, orders, to, row.ReceivedAt)
+	}
 }
 
 // listReunions returns the moves that bring the order's events to the unit that has its latest version.
@@ -150,7 +170,7 @@ func (o storedOrder) findDeparture(h, next *orderHolder) (time.Time, bool) {
 	}
 	first := next.totals[0]
 	isChange := !first.ValidFrom.IsZero() && !first.ValidFrom.Equal(first.OccurredAt)
-	isFromQuery := !first.ValidFrom.IsZero() && first.CreatedAt.IsZero() && first.ReceivedAt.After(last.ReceivedAt.Add(time.Millisecond))
+	isFromQuery := !first.ValidFrom.IsZero() && first.CreatedAt.IsZero() && first.ReceivedAt.Sub(last.ReceivedAt) > sameBatchWithin
 	if first.ValidFrom.IsZero() { // Format 5 stored the time of a trigger's change only as the stamp.
 		return sequenceTime(first), next.wasPlacedAt(h.findPlacing())
 	}

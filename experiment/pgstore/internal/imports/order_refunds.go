@@ -22,7 +22,9 @@ SELECT i, erased.unit_key
 FROM unnest($1::integer[], $2::uuid[], $3::text[], $4::text[]) batch (i, unit_key, order_id, anonymous_id)
 LEFT JOIN LATERAL (
 	SELECT e.unit_key FROM event e
-	WHERE e.order_id = batch.anonymous_id AND ` + fromFileSQL + ` AND e.items_total >= 0 AND e.occurred_at <= erased_at(batch.unit_key)
+	WHERE e.order_id = batch.anonymous_id AND ` + fromFileSQL + ` AND e.items_total >= 0 AND erased_at(batch.unit_key) > '-infinity'
+	UNION ALL
+	SELECT hash FROM removed_order WHERE hash = batch.anonymous_id::uuid AND is_anonymous AND erased_at(batch.unit_key) > '-infinity'
 	LIMIT 1
 ) erased ON true
 WHERE erased.unit_key IS NOT NULL OR EXISTS (

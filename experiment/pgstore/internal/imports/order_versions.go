@@ -20,7 +20,8 @@ type orderUpdate struct {
 	sharesID     bool // other rows of the same query have the order ID, so the ID does not identify the order
 	isUnitErased bool // Unit was erased after the order was placed
 	isFromErased bool // the same for PreviousUnit
-	mayBeRemoved bool // events of the month in which the order was placed were archived or deleted
+	isRemoved    bool // totals of the order were archived or deleted
+	isAnonymous  bool // an erased user has had the order, in the database or in an archive
 
 	candidates storedOrder
 	holder     *orderHolder // the unit that has the order, or nil if the order is not stored
@@ -83,7 +84,7 @@ func (u *orderUpdate) isOtherRow(h *orderHolder) bool {
 // findMissingVersion returns the version that an update has replaced, if the order predates its trigger. Reports with a cutoff before the
 // update need that version.
 func (u *orderUpdate) findMissingVersion() *orderUpdate {
-	if u.holder != nil || u.mayBeRemoved || u.isFromErased || u.Previous == nil || valueOrZero(u.Previous.ItemsTotal) <= 0 {
+	if u.holder != nil || u.isRemoved || u.isFromErased || u.Previous == nil || valueOrZero(u.Previous.ItemsTotal) <= 0 {
 		return nil
 	}
 	v := experiment.OrderVersion{Event: *u.Previous}
@@ -124,7 +125,7 @@ func (u *orderUpdate) isStored(readAt time.Time) bool {
 // isSkipped reports whether the version is not to be stored.
 func (u *orderUpdate) isSkipped(readAt time.Time) bool {
 	if u.holder == nil {
-		return u.isUnitErased || u.isFromErased
+		return (u.isUnitErased || u.isFromErased) && !u.isAnonymous
 	}
 	return u.isStored(readAt) || u.isOutdated() && u.changesBuyer()
 }
@@ -153,12 +154,14 @@ func (u *orderUpdate) findStart(file EventFile, now time.Time) time.Time {
 	if u.isOutdated() {
 		isEarlier = func(t storedTotal) bool { return !t.CreatedAt.After(u.CreatedAt) }
 	}
-	mayHaveEarlier := u.Previous != nil || u.mayBeRemoved && !u.IsInsert || slices.ContainsFunc(u.listTotals(), isEarlier)
+	mayHaveEarlier := u.Previous != nil || u.isRemoved && !u.IsInsert || slices.ContainsFunc(u.listTotals(), isEarlier)
 	if !mayHaveEarlier {
 		return u.OccurredAt
 	}
 	start := cmp.Or(u.CreatedAt, u.ChangedAt, now)
-	if u.holder == nil {
+	if u.holder == nil && u.isRemoved && start.Equal(u.OccurredAt) {
+		return start.Add(time.Microsecond) // A restore must not take the version for the first version of another order.
+	} else if u.holder == nil {
 		return start
 	}
 	// If a row has other values although it has not changed, the earlier load was wrong, and its version is replaced.
@@ -216,6 +219,8 @@ func (w *orderWrites) add(u *orderUpdate, file EventFile, now time.Time) {
 		}
 		now = latestOf(now, sequenceTime(last).Add(time.Microsecond))
 		w.redateStored(u)
+	} else if u.isAnonymous {
+		buyer, e.Order = ordertable.PlaceholderKey(u.Unit.Type, u.Order), ordertable.AnonymousID(u.Unit.Type, u.Order)
 	}
 	w.append(&e, buyer, start, now)
 	if *e.ItemsTotal == 0 && (h == nil || !h.isCounted()) {

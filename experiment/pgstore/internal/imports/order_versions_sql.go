@@ -12,6 +12,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 	"github.com/xpd-platform/xpd/internal/dblock"
+	"github.com/xpd-platform/xpd/internal/ordertable"
 	"github.com/xpd-platform/xpd/internal/pgtx"
 )
 
@@ -25,6 +26,13 @@ INSERT INTO event_intake (` + tables.EventColumnsSQL + `, created_at, valid_from
 SELECT id, unit_key, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties::jsonb, sender, created_at, valid_from
 FROM unnest($1::uuid[], $2::uuid[], $3::text[], $4::timestamptz[], $5::timestamptz[], $6::float8[], $7::int8[], $8::int8[], $9::text[], $10::text[],
 	$11::text[], $12::int2[], $13::timestamptz[], $14::timestamptz[]) AS e (` + tables.EventColumnsSQL + `, created_at, valid_from)`
+
+	// findAbsentSQL takes anonymous order IDs. It returns the zero-based indexes of the removed orders, and those of the anonymous orders.
+	findAbsentSQL = `
+SELECT coalesce(array_agg(i - 1) FILTER (WHERE removed.is_anonymous IS NOT NULL), '{}'),
+	coalesce(array_agg(i - 1) FILTER (WHERE removed.is_anonymous OR EXISTS (SELECT FROM event e WHERE e.order_id = batch.id AND ` + fromFileSQL + `)), '{}')
+FROM unnest($1::text[]) WITH ORDINALITY batch (id, i)
+CROSS JOIN LATERAL (SELECT bool_or(is_anonymous) AS is_anonymous FROM removed_order WHERE hash = batch.id::uuid) removed`
 
 	redateSQL = `
 UPDATE event SET created_at = dates.created_at, valid_from = dates.valid_from
@@ -97,7 +105,9 @@ func (f EventFile) splitVersions(events []experiment.Event) (versions []*orderUp
 		}
 		if !f.IsQuery { // A file can list the history of an order, in any sequence.
 			e.ChangedAt = e.ChangedAt.Truncate(time.Microsecond)
-			e.CreatedAt = e.ChangedAt
+			if e.CreatedAt = e.ChangedAt; e.Properties == nil { // An import cannot tell empty cells from absent columns.
+				e.Properties = map[string]experiment.Value{}
+			}
 		}
 		u := newOrderUpdate(experiment.OrderVersion{Event: e})
 		if versions = append(versions, u); first[e.Order] == nil {
@@ -152,24 +162,24 @@ func (s *versionStore) storeAll(ctx context.Context, updates []*orderUpdate, oth
 	return nil
 }
 
-// prepare takes the locks, and marks the updates of erased users and of archived months. It stores the units of the remaining updates
-// and of others in one statement, because only a sorted insert cannot deadlock.
+// prepare takes the locks, and marks the updates of erased users and of removed orders. It then stores the buyers.
 func (s *versionStore) prepare(ctx context.Context, updates []*orderUpdate, others []experiment.Event) error {
 	if err := LockOrders(ctx, s.tx); err != nil {
 		return err
 	}
 	keys, times := make([][16]byte, 0, 2*len(updates)), make([]time.Time, 0, 2*len(updates))
-	for _, u := range updates {
+	anonymousIDs := make([]string, len(updates))
+	for i, u := range updates {
+		anonymousIDs[i] = ordertable.AnonymousID(u.Unit.Type, u.Order)
 		placedAt := slices.MinFunc([]time.Time{u.OccurredAt, u.findPreviousTime()}, time.Time.Compare)
 		keys, times = append(keys, u.Unit.Key(), u.PreviousUnit.Key()), append(times, placedAt, placedAt)
 	}
-	var erased []int
-	var months []string
+	var erased, removed, anonymous []int
 	var b pgx.Batch
 	b.Queue(tables.FindErasedSQL, keys, times).QueryRow(func(r pgx.Row) error { return r.Scan(&erased) })
-	b.Queue(archivedMonthsSQL).QueryRow(func(r pgx.Row) error { return r.Scan(&months) })
+	b.Queue(findAbsentSQL, anonymousIDs).QueryRow(func(r pgx.Row) error { return r.Scan(&removed, &anonymous) })
 	if err := s.tx.SendBatch(ctx, &b).Close(); err != nil {
-		return fmt.Errorf("look for erased buyers and archived months: %w", err)
+		return fmt.Errorf("look for erased buyers and removed orders: %w", err)
 	}
 	for _, i := range erased {
 		if u := updates[i/2]; i%2 == 0 {
@@ -178,21 +188,32 @@ func (s *versionStore) prepare(ctx context.Context, updates []*orderUpdate, othe
 			u.isFromErased = true
 		}
 	}
+	for _, i := range removed {
+		updates[i].isRemoved = true
+	}
+	for _, i := range anonymous {
+		u := updates[i]
+		u.isAnonymous = u.isUnitErased || !u.IsInsert && !u.sharesID // Otherwise the row may belong to another table.
+	}
+	return storeBuyers(ctx, s.tx, updates, others)
+}
+
+// storeBuyers stores the units of updates and of others in one statement, because only a sorted insert cannot deadlock.
+func storeBuyers(ctx context.Context, tx pgx.Tx, updates []*orderUpdate, others []experiment.Event) error {
 	units := map[experiment.UnitKey]experiment.Unit{}
 	for _, u := range updates {
-		u.mayBeRemoved = isInMonths(u.findPreviousTime(), months)
-		if !u.isUnitErased && !u.isFromErased {
-			units[u.PreviousUnit.Key()] = u.PreviousUnit
+		if u.isUnitErased || u.isAnonymous {
+			continue
 		}
-		if !u.isUnitErased {
-			units[u.Unit.Key()] = u.Unit
+		if units[u.Unit.Key()] = u.Unit; !u.isFromErased {
+			units[u.PreviousUnit.Key()] = u.PreviousUnit
 		}
 	}
 	for i := range others {
 		units[others[i].Unit.Key()] = others[i].Unit
 	}
 	columns := tables.NewUnits(units)
-	if _, err := s.tx.Exec(ctx, tables.InsertUnitsSQL, columns.Keys, columns.Types, columns.IDs); err != nil {
+	if _, err := tx.Exec(ctx, tables.InsertUnitsSQL, columns.Keys, columns.Types, columns.IDs); err != nil {
 		return fmt.Errorf("insert units: %w", err)
 	}
 	return nil
