@@ -218,7 +218,7 @@ func checkViewsWithoutConversions(t *testing.T, s shop) {
 		checkContains(t, text, "-20 points", "-2.59 EUR")
 	}
 	checkContains(t, v.pageOfDays, "-20 points")
-	checkContains(t, v.page, "100 of 500", "-3.39 EUR to -1.79 EUR", "A row without a bar shows the absolute difference")
+	checkContains(t, v.page, "100 of 500", "-3.44 EUR to -1.79 EUR", "A row without a bar shows the absolute difference")
 }
 
 // The treatment new is better than old in each period, but has a lower pooled rate (Simpson's paradox). The treatment late is added in
