@@ -32,7 +32,7 @@ type propertyColumns struct {
 	dropped  int64 // the number of invalid properties that were dropped
 	firstErr error // the reason for the first dropped property
 
-	keptAsText map[string]string // by property, a note on the first untyped cell that resembles a number or a boolean
+	keptAsText map[string]string // by property, a note on the first untyped cell that resembles a number
 }
 
 type propertyColumn struct {
@@ -216,12 +216,9 @@ func (p *propertyColumns) parseCell(name, cell string, cellType tabular.CellType
 	return experiment.StringValue(cell)
 }
 
-// findSimilarLiteral returns true for TRUE, and 2.1 for 2.10. It returns the cell itself if that resembles no boolean or decimal number.
+// findSimilarLiteral returns 2.1 for 2.10. It returns the cell itself if that resembles no decimal number.
 func findSimilarLiteral(cell string) string {
-	switch {
-	case strings.EqualFold(cell, "true"), strings.EqualFold(cell, "false"):
-		return strings.ToLower(cell)
-	case strings.Trim(cell, "-.0123456789") == "" && json.Valid([]byte(cell)):
+	if strings.Trim(cell, "-.0123456789") == "" && json.Valid([]byte(cell)) {
 		return cells.SpellProperty(cell, tabular.TypeNumber)
 	}
 	return cell

@@ -33,7 +33,7 @@ func TestImportEvents_properties(t *testing.T) {
 			"types inferred per cell", "user,visit,property_p\n" + strings.Join([]string{
 				"a,1,TRUE", "a,1,false", "a,1,-1.50", "a,1,9007199254740993", "a,1,007", "a,1,12e5", `a,1,"1,5"`, "a,1,yes", "a,1,NA", "a,1,12345678901234567890", "a,1,1.2.3", "a,1, ",
 			}, "\n"),
-			`p "TRUE"|p false|p "-1.50"|p 9007199254740993|p "007"|p "12e5"|p "1,5"|p "yes"|p "NA"|p "12345678901234567890"|p "1.2.3"|now; `,
+			`p true|p false|p "-1.50"|p 9007199254740993|p "007"|p "12e5"|p "1,5"|p "yes"|p "NA"|p "12345678901234567890"|p "1.2.3"|now; `,
 		},
 		{
 			"JSON column of a CSV export", "user,visit,properties\na,1,\"{\"\"zip\"\":\"\"01\"\",\"\"rate\"\":3.0,\"\"none\"\":null}\"\nb,1,\n",

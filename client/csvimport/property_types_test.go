@@ -77,7 +77,7 @@ func TestImportEvents_untypedPropertiesPrintAsInTheFile(t *testing.T) {
 	e := csvimport.Events{UnitType: "user", UnitColumn: "user", Type: "visit", PropertyColumns: []string{"p"}}
 	for cell, want := range map[string]string{
 		"10115": `10115`, "-3.5": `-3.5`, "0": `0`, "true": `true`, "false": `false`, "9007199254740993": `9007199254740993`,
-		"2.10": `"2.10"`, "1.0": `"1.0"`, "01067": `"01067"`, "-0": `"-0"`, "+49": `"+49"`, ".5": `".5"`, "1e3": `"1e3"`, "TRUE": `"TRUE"`,
+		"2.10": `"2.10"`, "1.0": `"1.0"`, "01067": `"01067"`, "-0": `"-0"`, "+49": `"+49"`, ".5": `".5"`, "1e3": `"1e3"`, "TRUE": `true`,
 		"0.12345678901234567891": `"0.12345678901234567891"`, "100000000000000000000": `"100000000000000000000"`, "NaN": `"NaN"`,
 	} {
 		if got := previewImport(t, writeInput(t, "user,p\na,"+cell+"\n"), e); !strings.HasPrefix(got, "a: visit, now, p "+want+"; ") {

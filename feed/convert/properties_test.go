@@ -50,13 +50,13 @@ func TestPropertiesKeepTheirTypes(t *testing.T) {
 	)
 	for _, tt := range []struct{ name, feed, file, want string }{
 		{"JSON", events, typed, `{"a":"2.10","b":"10115","c":2.1,"d":true}`},
-		{"CSV", events, csv, `{"a":"2.10","b":10115,"c":2.1,"d":"TRUE"}`},
+		{"CSV", events, csv, `{"a":"2.10","b":10115,"c":2.1,"d":true}`},
 		{"XML", "read: {rows: r}\n" + events, `<x><r u="ann" at="2026-01-01T10:00:00Z" a="2.10" b="10115" c="2.1" d="true"/></x>`, `{"a":"2.10","b":10115,"c":2.1,"d":true}`},
 		{"summed orders", orders, typed, `{"a":"2.10","b":"10115","d":true}`},
 		{"a nested list", "read: {rows: l}\ncolumns: {b: _parent.b, c: _parent.c}\n" + events, `{"b":"7","c":1.50,"l":[{"u":"ann","at":"2026-01-01T10:00:00Z","a":"1","d":1}]}`, `{"a":"1","b":"7","c":1.5,"d":1}`},
 		{"formulas", "columns: {a: number(a), b: b + '', c: 1.125, d: d == 'TRUE'}\n" + events, csv, `{"a":2.1,"b":"10115","c":1.125,"d":true}`},
 		{"renamed typed columns", "columns: {x: 'row[\"Unit Price\"]', a: x}\n" + events, typed, `{"a":1.5,"b":"10115","c":2.1,"d":true}`},
-		{"a renamed CSV column", "columns: {a: b}\n" + events, csv, `{"a":10115,"b":10115,"c":2.1,"d":"TRUE"}`},
+		{"a renamed CSV column", "columns: {a: b}\n" + events, csv, `{"a":10115,"b":10115,"c":2.1,"d":true}`},
 		{"attributes have their declared types", "to: {attributes: {unit: u, values: {a: text, b: text, c: number, d: bool}}}", csv, `{"a":"2.10","b":"10115","c":2.1,"d":true}`},
 	} {
 		plan, err := surveyFile(t, tt.feed, "a.txt", tt.file)

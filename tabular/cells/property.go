@@ -11,7 +11,8 @@ import (
 )
 
 // ParseProperty returns the value of an event property in a trimmed cell: a string, a bool, an int64 or a float64. A typed cell keeps
-// its type. An untyped cell is a number or a boolean only if that value prints as the cell, so 2.10, 007 and TRUE are strings.
+// its type. An untyped cell is a number only if that number prints as the cell, so 2.10 and 007 are strings. An untyped boolean may
+// have any case, because spreadsheets write TRUE and pandas writes True.
 func ParseProperty(cell string, cellType tabular.CellType) any {
 	switch cellType {
 	case tabular.TypeText:
@@ -29,6 +30,9 @@ func ParseProperty(cell string, cellType tabular.CellType) any {
 			return ParseProperty(cell, tabular.TypeOfJSON(cell))
 		}
 	case tabular.Untyped:
+		if strings.EqualFold(cell, "true") || strings.EqualFold(cell, "false") {
+			return strings.EqualFold(cell, "true")
+		}
 		if !property.IsLiteral(cell) {
 			break
 		}
