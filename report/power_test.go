@@ -313,7 +313,9 @@ func TestPower_experiment(t *testing.T) {
 	if files, err := archiveBefore(t.Context(), f.newArchive(), "2026-06"); err != nil || !f.readReport(t).MovedOut {
 		t.Fatalf("archiving wrote %d files and returned %v, but the run is not frozen", len(files), err)
 	}
-	if diff := cmp.Diff(before, plan(ask)); diff != "" {
+	after := plan(ask)
+	after.Watermark = before.Watermark // Only the time of the computation may differ.
+	if diff := cmp.Diff(before, after); diff != "" {
 		t.Errorf("without the events (-before +after):\n%s", diff)
 	}
 }
