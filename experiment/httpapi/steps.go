@@ -25,6 +25,9 @@ type stepRequest struct {
 	hasOutcome bool // the request body sets the outcome of the stop
 }
 
+// endsRun reports whether the step stops the run, changes the outcome of the stop, or replaces the run.
+func (st stepRequest) endsRun() bool { return st.To == experiment.StateStopped || st.NewRun }
+
 // handleTransition applies a life cycle transition. If the transition was already applied, it returns the experiment
 // unchanged.
 func (s *server) handleTransition(r *route.Request, key string, t experiment.Transition) (wire.Experiment, error) {
@@ -69,7 +72,7 @@ func (s *server) handleTransition(r *route.Request, key string, t experiment.Tra
 	if step.To == experiment.StateStopped && e.Outcome.Ship != "" && e.Outcome.Ship == previous.Outcome.Ship {
 		out.Warnings = append(out.Warnings, s.warnAboutKeptRollouts(r.Context(), e, experiment.Rollout{})...)
 	}
-	if step.To == experiment.StateStopped || step.NewRun {
+	if step.endsRun() {
 		s.recordVerdicts(r.Context(), key)
 	}
 	return out, nil

@@ -84,7 +84,7 @@ func (n Names) Put(r *Report) {
 	if r.Answer == answer {
 		r.Answer, _ = Decide(*r)
 		named := *r
-		named.VerdictChange = r.VerdictChange.withNames(quoted)
+		named.VerdictChange = quoted.renameVerdicts(r.VerdictChange)
 		r.Warnings = Warn(named)
 	}
 	unquoted.replaceKeys(r.Treatments, r.Metrics)

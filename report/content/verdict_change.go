@@ -147,8 +147,8 @@ func (v RunVerdict) describe() string {
 	return text + "; " + v.Compared[0] + " vs " + v.Compared[1] + " is " + v.Evidence + "."
 }
 
-// withNames returns a copy of c with display names, for the text of the warning.
-func (c *VerdictChange) withNames(n Names) *VerdictChange {
+// renameVerdicts returns a copy of c with display names, for the text of the warning.
+func (n Names) renameVerdicts(c *VerdictChange) *VerdictChange {
 	if c == nil {
 		return nil
 	}
