@@ -97,3 +97,29 @@ func TestReport_cappedRatios(t *testing.T) {
 		}
 	}
 }
+
+// Eight of ten units with a round have bought nothing, so the quantile 0.85 is the smaller of the two orders.
+func TestCap_quantileOfARatioCountsZeros(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.createDraft(t, []experiment.Metric{
+		{Key: "sales", Kind: experiment.MetricSales, Event: "purchase", Per: "rounds", CapQuantile: 0.85},
+		{Key: "rounds", Kind: experiment.MetricMean, Event: "rounds", Per: "rounds", CapQuantile: 0.85},
+	}, map[string]int{"blue": 1, "green": 1}, "blue", "green")
+	f.startExperiment(t)
+	at := time.Now().Add(-time.Hour)
+	f.importExposures(t, "blue", at, append(units("idle", 20), units("player", 8)...)...)
+	f.importExposures(t, "green", at, "rich", "plain")
+	events := []experiment.Event{
+		purchase("plain", at, 2000, "EUR"), newRoundsEvent("plain", at, 2000), purchase("rich", at, 9000, "EUR"), newRoundsEvent("rich", at, 9000),
+	}
+	for _, id := range units("player", 8) {
+		events = append(events, newRoundsEvent(id, at, 0))
+	}
+	f.importEvents(t, events...)
+	for _, m := range f.readReport(t).Metrics {
+		if green := m.Results[1]; green.Value.Value != 2000 || green.Capped != 1 {
+			t.Errorf("%s = %+v, want 2000 with one unit capped", m.Metric, green)
+		}
+	}
+}

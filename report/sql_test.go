@@ -94,7 +94,7 @@ func metricVariants() []experiment.Metric {
 		{Key: "conversion", Kind: experiment.MetricConversion, Event: "visit", Where: mobile, SkipUnsigned: true},
 		{Key: "sales", Kind: experiment.MetricSales, Event: "purchase"},
 		{Key: "discounts_per_order", Kind: experiment.MetricDiscounts, Event: "purchase", Per: "purchase", Cap: new(900.0)},
-		{Key: "sales_per_visit", Kind: experiment.MetricSales, Event: "purchase", Per: "visit", CapQuantile: 0.9},
+		{Key: "sales_per_visit", Kind: experiment.MetricSales, Event: "purchase", Per: "visit", CapQuantile: 0.99},
 		{Key: "count_with_baseline", Kind: experiment.MetricCount, Event: "purchase", BaselineDays: 14},
 		{Key: "mean_capped", Kind: experiment.MetricMean, Event: "rounds", CapQuantile: 0.9},
 		{Key: "retention", Kind: experiment.MetricRetention, Event: "rounds", Window: &experiment.Window{FromHours: 12, ToHours: 36}},

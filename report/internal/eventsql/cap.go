@@ -64,20 +64,21 @@ func (s Scope) Caps(ctx context.Context, m experiment.Metric, exposed int64) (an
 		return nil, err
 	}
 	q := s.query()
-	var low, high string
+	var ranked, low, high string
 	share := new(big.Rat)
-	if m.Per != "" { // Units without events have no ratio.
-		low = valueAtSQL(`ceil(` + q.Arg(m.CapQuantile, "float8") + ` * total)`)
+	if m.Per != "" { // Units without events have no ratio. Units without a positive ratio have no rank, and precede the other units.
+		ranked = rankedRatiosSQL(q, s, m)
+		low = valueAtSQL(`ceil(` + q.Arg(m.CapQuantile, "float8") + ` * units) - (units - total)`)
 		high = low
 	} else { // Units without a positive value have no row, and precede the other units with the value 0.
 		rank, fraction := math.Modf(float64(exposed-1) * m.CapQuantile)
 		share.SetString(strconv.FormatFloat(fraction, 'f', -1, 64))
 		position := `total - ` + q.Arg(exposed-1-int64(rank), "bigint")
 		low, high = valueAtSQL(position), valueAtSQL(position+` + 1`)
+		ranked = rankedSQL(`SELECT currency, value FROM (` + selectedUnitsSQL(q, s, m) + `) unit WHERE value > 0`)
 	}
-	values := `SELECT currency, ` + cappedQuantitySQL(m) + ` AS value FROM (` + selectedUnitsSQL(q, s, m) + `) unit WHERE value > 0`
 	rows, err := collect[struct{ Currency, Low, High string }](ctx, q, "compute the metric's quantile cap", `
-SELECT coalesce(currency, '') AS currency, `+low+`::text AS low, `+high+`::text AS high FROM (`+rankedSQL(values)+`) ranked GROUP BY currency`)
+SELECT coalesce(currency, '') AS currency, `+low+`::text AS low, `+high+`::text AS high FROM (`+ranked+`) ranked GROUP BY currency`)
 	out := analysis.Caps{}
 	for _, r := range rows {
 		limit, err := interpolate(r.Low, r.High, share)
@@ -89,6 +90,17 @@ SELECT coalesce(currency, '') AS currency, `+low+`::text AS low, `+high+`::text 
 		}
 	}
 	return out, err
+}
+
+// rankedRatiosSQL ranks the positive ratios, as rankedSQL does, and adds the number of units that have a denominator (units). A
+// denominator without a currency serves all currencies.
+func rankedRatiosSQL(q *Query, s Scope, m experiment.Metric) string {
+	units := q.shared(selectedUnitsSQL(q, s, m))
+	ratios := `SELECT currency, ` + cappedQuantitySQL(m) + ` AS value FROM ` + units + ` unit WHERE value > 0 AND ` + pairSQL(m) + ` > 0`
+	return `
+	SELECT * FROM (` + rankedSQL(ratios) + `) positive
+	JOIN (SELECT currency AS counted_in, count(*) AS units FROM ` + units + ` unit WHERE other > 0 GROUP BY currency) counted
+		ON counted_in IS NULL OR counted_in = currency`
 }
 
 func interpolate(lowText, highText string, share *big.Rat) (*big.Rat, error) {

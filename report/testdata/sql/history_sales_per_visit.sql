@@ -10,7 +10,7 @@ SELECT period, sign, treatment AS cell, currency, coalesce(sum(counted), 0)::big
   coalesce(sum(CASE WHEN pair <> 0 THEN amount ELSE 0 END), 0)::text AS paired
 FROM (
   SELECT *, CASE WHEN is_capped THEN greatest(pair, 1) ELSE value END AS amount
-  FROM (SELECT *, CASE WHEN currency = $10::text THEN value / greatest(pair, 1) > $9::text::numeric ELSE false END AS is_capped FROM (
+  FROM (SELECT *, false AS is_capped FROM (
       SELECT *, CASE sign WHEN 1 THEN begins ELSE ends END AS period
       FROM (
         SELECT treatment, currency, bool_or(acted) OVER past AS acted, sum(counted) OVER past AS counted, sum(value) OVER past AS value,

@@ -2,7 +2,7 @@
 SELECT coalesce(currency, '') AS currency, coalesce(min(value) FILTER (WHERE total - $2::bigint BETWEEN below + 1 AND upto), 0)::text AS low, coalesce(min(value) FILTER (WHERE total - $2::bigint + 1 BETWEEN below + 1 AND upto), 0)::text AS high FROM (
   SELECT currency, value, sum(count(*)) OVER ascending - count(*) AS below, sum(count(*)) OVER ascending AS upto,
     (sum(count(*)) OVER (PARTITION BY currency))::bigint AS total
-  FROM (SELECT currency, value AS value FROM (SELECT * FROM (
+  FROM (SELECT currency, value FROM (SELECT * FROM (
         SELECT unit_key, treatment, period, currency, bool_or(acted) AS acted,
           sum(CASE WHEN fate = 'counts' THEN events END)::bigint AS counted,
           coalesce(sum(CASE WHEN fate = 'counts' THEN value END), 0)::numeric AS value,
