@@ -177,6 +177,10 @@ screenshots: deps engine ## take the console screenshots in docs/images/, from a
 simulate: gotestsum ## run the deterministic simulation of the cluster's control logic; options: SEEDS=100000 FIRST=0 RUN=pattern
 	@scripts/test.sh simulate
 
+.PHONY: test-model
+test-model: deps engine gotestsum ## compare the reports of random shops with the reference model, through every delivery path; options: SEEDS=10000 FIRST=0
+	@scripts/test.sh model
+
 .PHONY: faults
 faults: deps build gotestsum ## inject faults into real processes and, as root, hosts under load; prints one line per fault; logs in bin/tests/faults/; options: RUN=pattern
 	@scripts/install-deps.sh faults

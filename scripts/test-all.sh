@@ -16,6 +16,7 @@ lint lint
 race test-race
 debians test-debians
 simulate simulate
+model test-model
 mutants mutants
 compat compat
 compat-debian-13 compat PG=17

@@ -1,0 +1,156 @@
+package modelcheck
+
+import (
+	"flag"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/xpd-platform/xpd/internal/shopmodel"
+)
+
+var (
+	seedCount = flag.Uint64("seeds", 60, "the number of seeds")
+	firstSeed = flag.Uint64("first", 0, "the first seed")
+	oneSeed   = flag.Int64("seed", -1, "replay only this seed")
+	onePath   = flag.String("path", "", "deliver the stories through this path only")
+	findsSeed = flag.Bool("narrow", true, "after a failure, play fewer and fewer seeds to find one that fails")
+)
+
+const (
+	seedsPerBatch  = 500
+	maxGroups      = 31      // An experiment has at most 32 treatments.
+	spareTreatment = "spare" // for the users who see two treatments
+
+	maxListedFigures = 12
+)
+
+// group is some seeds on one path. Each group is a treatment, so that one report has the results of all paths.
+type group struct {
+	treatment string
+	senders   []*sender
+}
+
+// assignedStory is a story with the keys of its treatments.
+type assignedStory struct {
+	shopmodel.Story
+
+	qualify func(id string) string
+}
+
+// TestReports_matchModel delivers random stories through every path, and compares the reports of both engines with the model. A
+// batch of seeds shares one server and one experiment.
+func TestReports_matchModel(t *testing.T) {
+	t.Parallel()
+	first, end, reports := *firstSeed, *firstSeed+*seedCount, checks
+	if *oneSeed >= 0 {
+		first, end, reports = uint64(*oneSeed), uint64(*oneSeed)+1, withHistories(checks)
+	}
+	chosen := slices.DeleteFunc(slices.Clone(paths), func(p path) bool { return *onePath != "" && p.name != *onePath })
+	if len(chosen) == 0 {
+		t.Fatalf("there is no path %q", *onePath)
+	}
+	for ; first < end; first += seedsPerBatch {
+		from, to := first, min(first+seedsPerBatch, end)
+		t.Run(fmt.Sprintf("seeds %d to %d", from, to-1), func(t *testing.T) {
+			t.Parallel()
+			var groups []group
+			for _, p := range chosen {
+				var senders []*sender
+				for seed := from; seed < to; seed++ {
+					senders = append(senders, newSender(p, seed))
+				}
+				groups = append(groups, split(senders, max(1, len(paths)/len(chosen)))...)
+			}
+			found := startFixture(t).play(groups, reports)
+			if len(found) > 0 {
+				t.Errorf("%d figures differ from the model:\n%s", len(found), summarize(found))
+			}
+			if len(found) > 0 && *findsSeed {
+				narrow(t, groups, found)
+			}
+		})
+	}
+}
+
+// split divides the senders of one path into at most n groups.
+func split(senders []*sender, n int) (groups []group) {
+	for chunk := range slices.Chunk(senders, (len(senders)+n-1)/n) {
+		groups = append(groups, group{fmt.Sprint(chunk[0].path.name, "-", chunk[0].seed), chunk})
+	}
+	return groups
+}
+
+func assignStories(groups []group) (stories []assignedStory) {
+	for _, g := range groups {
+		for _, s := range g.senders {
+			story := assignedStory{s.story, s.qualify}
+			story.Exposures = slices.Clone(story.Exposures)
+			for i, e := range story.Exposures {
+				story.Exposures[i].Treatment = map[string]string{ownTreatment: g.treatment, otherTreatment: spareTreatment}[e.Treatment]
+			}
+			stories = append(stories, story)
+		}
+	}
+	return stories
+}
+
+// summarize lists the metrics that differ, for each path.
+func summarize(found []mismatch) string {
+	var text strings.Builder
+	for _, p := range paths {
+		var keys []string
+		for _, m := range found {
+			if m.group.senders[0].path.name == p.name && !slices.Contains(keys, m.metric.Key) {
+				keys = append(keys, m.metric.Key)
+			}
+		}
+		if len(keys) > 0 {
+			fmt.Fprintf(&text, "path %s: %s\n", p.name, strings.Join(keys, ", "))
+		}
+	}
+	return text.String()
+}
+
+// narrow plays a failing group again in smaller groups, until it can describe a single story.
+func narrow(t *testing.T, groups []group, found []mismatch) {
+	t.Helper()
+	if !slices.ContainsFunc(found, mismatch.isLocal) {
+		found = append(found, startFixture(t).play(groups, withHistories(checks))...)
+	}
+	culprit := found[max(0, slices.IndexFunc(found, mismatch.isLocal))]
+	senders := culprit.group.senders
+	if len(senders) > 1 && culprit.isLocal() {
+		groups = split(senders, maxGroups)
+		if again := startFixture(t).play(groups, withHistories(checks)); len(again) > 0 {
+			narrow(t, groups, again)
+			return
+		}
+	}
+	var figures []string
+	for _, m := range found {
+		if m.group.treatment == culprit.group.treatment && m.isLocal() == culprit.isLocal() && len(figures) < maxListedFigures {
+			figures = append(figures, m.String())
+		}
+	}
+	s, list := senders[0], strings.Join(figures, "\n")
+	if len(senders) > 1 {
+		t.Errorf("seeds %d to %d on the path %s differ together, but no single seed does:\n%s", s.seed, senders[len(senders)-1].seed, s.path.name, list)
+		return
+	}
+	t.Errorf("seed %d on the path %s:\n%s\n\nThe story, as the path expresses it:\n%v\nThe messages about orders:\n%s\n"+
+		"Replay: go test ./cmd/xpd/internal/modelcheck -seed=%[1]d -path=%[2]s", s.seed, s.path.name, list, s.story, s.describeOrderMessages())
+}
+
+func (s *sender) describeOrderMessages() string {
+	const layout = "Jan 02 15:04:05.000"
+	var text strings.Builder
+	for _, m := range s.messages {
+		if m.orderID != "" {
+			fmt.Fprintf(&text, "%s  order %s of %s: %s %v dated %s, via %s, arrives %s\n",
+				m.sentAt.Format(layout), m.orderID, m.User, m.status, m.Amounts, m.At.Format(layout), m.via, endOfRound(m.round).Format("Jan 02"))
+		}
+	}
+	return text.String()
+}

@@ -1,0 +1,103 @@
+package modelcheck
+
+import (
+	"slices"
+
+	"github.com/xpd-platform/xpd/internal/shopmodel"
+)
+
+// This file has the paths on which xpd gets the versions of an order's row.
+
+// sendByTrigger expresses every change. An insert dates from the placing, and every other write from its statement.
+func (s *sender) sendByTrigger(o shopmodel.Order) []shopmodel.Order {
+	s.writeRows(o, viaTrigger)
+	seen, previous := shopmodel.Order{ID: o.ID}, o.Versions[0]
+	for i, v := range o.Versions {
+		if i == 0 {
+			v.ChangedAt = v.PlacedAt
+		}
+		// While a row has no total, the trigger reports only a new buyer.
+		if previous.Status == shopmodel.Paid || v.Status == shopmodel.Paid || v.Buyer != previous.Buyer {
+			seen.Versions = append(seen.Versions, v)
+		}
+		previous = v
+	}
+	return s.sendRefunds(seen, o.Refunds)
+}
+
+// sendByTimeCursor dates later versions from the column updated_at.
+func (s *sender) sendByTimeCursor(o shopmodel.Order) []shopmodel.Order {
+	s.writeRows(o, viaTimeCursor)
+	return s.sendRefunds(seenByFeed(o), o.Refunds)
+}
+
+// sendByIntegerCursor has no times of change, so later versions date from their loads.
+func (s *sender) sendByIntegerCursor(o shopmodel.Order) []shopmodel.Order {
+	s.writeRows(o, viaIntegerCursor)
+	seen := seenByFeed(o)
+	for i := 1; i < len(seen.Versions); i++ {
+		seen.Versions[i].ChangedAt = endOfRound(roundOf(seen.Versions[i].At))
+	}
+	return s.sendRefunds(seen, o.Refunds)
+}
+
+// sendAsVersionsFile exports every version, with a total of 0 unless the order is paid. The first dates from the placing.
+func (s *sender) sendAsVersionsFile(o shopmodel.Order) []shopmodel.Order {
+	seen := shopmodel.Order{ID: o.ID, Versions: slices.Clone(o.Versions)}
+	for i, v := range seen.Versions {
+		if v.Status != shopmodel.Paid {
+			seen.Versions[i].Total, seen.Versions[i].Discounts = 0, 0
+		}
+	}
+	seen.Versions[0].ChangedAt = seen.Versions[0].PlacedAt
+	s.writeRows(seen, viaVersionsFile)
+	return s.sendRefunds(seen, o.Refunds)
+}
+
+// seenByFeed returns the versions that exist at the end of a round, without a deletion. The first dates from the placing.
+func seenByFeed(o shopmodel.Order) shopmodel.Order {
+	seen := shopmodel.Order{ID: o.ID}
+	seen.Versions = slices.DeleteFunc(lastOfEachRound(o.Versions), func(v shopmodel.Version) bool { return v.Status == shopmodel.Deleted })
+	if len(seen.Versions) > 0 {
+		seen.Versions[0].ChangedAt = seen.Versions[0].PlacedAt
+	}
+	return seen
+}
+
+func lastOfEachRound(versions []shopmodel.Version) (last []shopmodel.Version) {
+	for i, v := range versions {
+		if i == len(versions)-1 || roundOf(versions[i+1].At) > roundOf(v.At) {
+			last = append(last, v)
+		}
+	}
+	return last
+}
+
+func (s *sender) writeRows(o shopmodel.Order, via channel) {
+	for _, v := range o.Versions {
+		s.send(message{Event: purchaseOf(v), orderID: o.ID, status: v.Status, sentAt: v.At, via: via})
+	}
+}
+
+func purchaseOf(v shopmodel.Version) shopmodel.Event {
+	return shopmodel.Event{At: v.PlacedAt, User: v.Buyer, Type: shopmodel.Purchase, Properties: v.Properties, Amounts: v.Amounts}
+}
+
+// sendRefunds sends refunds as the application does, and returns the order with them. A refund names the last buyer whom xpd got to
+// see before the refund, or else the first. The refund can arrive after the order has a new buyer.
+func (s *sender) sendRefunds(seen shopmodel.Order, refunds []shopmodel.Refund) []shopmodel.Order {
+	firstPaid := slices.IndexFunc(seen.Versions, func(v shopmodel.Version) bool { return v.Status == shopmodel.Paid })
+	if firstPaid < 0 {
+		return []shopmodel.Order{seen}
+	}
+	for _, r := range refunds {
+		buyer := seen.Versions[firstPaid].Buyer
+		if v := versionAt(seen, r.At); v.Status == shopmodel.Paid {
+			buyer = v.Buyer
+		}
+		refund := shopmodel.Event{At: r.At, User: buyer, Type: shopmodel.Purchase, Amounts: r.Amounts}
+		s.send(message{Event: refund, orderID: seen.ID, sentAt: r.At, via: pick(s.random, viaTrack, viaHTTP, viaQueue)})
+	}
+	seen.Refunds = refunds
+	return []shopmodel.Order{seen}
+}

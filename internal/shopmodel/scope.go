@@ -1,0 +1,130 @@
+package shopmodel
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+// Scope has the settings of a report, and the state of its run.
+type Scope struct {
+	Now       time.Time // Later facts have not happened yet.
+	Stop      time.Time // zero while the run continues
+	AfterStop time.Duration
+	Tolerance time.Duration
+	From, To  time.Time // the date range; either can be zero
+}
+
+// Unit is an exposed user, as one report sees the user.
+type Unit struct {
+	Treatment string
+	ExposedAt time.Time
+	Events    []Event // up to the cut-off, oldest first; each order is one purchase, net of its refunds
+}
+
+// includes reports whether a time is within the report's cut-off. A live report has no cut-off.
+func (s Scope) includes(at time.Time) bool {
+	isAfterStop := !s.Stop.IsZero() && at.After(s.Stop.Add(s.AfterStop))
+	isAfterRange := !s.To.IsZero() && !at.Before(s.To)
+	return !isAfterStop && !isAfterRange
+}
+
+func (s Scope) hasHappened(at time.Time) bool { return !at.After(s.Now) }
+
+// selects reports whether a unit with this first exposure is in the report.
+func (s Scope) selects(exposedAt time.Time) bool {
+	isAfterStop := !s.Stop.IsZero() && exposedAt.After(s.Stop)
+	return !isAfterStop && !exposedAt.Before(s.From) && s.includes(exposedAt)
+}
+
+// hasClosed reports whether a window with this end has closed. Live results wait for the next full hour.
+func (s Scope) hasClosed(end time.Time) bool {
+	return s.includes(end) && !end.After(s.Now.Truncate(time.Hour))
+}
+
+// Units returns the units that a report counts.
+func (s Story) Units(scope Scope) []Unit {
+	people := s.identify(scope)
+	events := map[string][]Event{}
+	for _, e := range s.Events {
+		if scope.hasHappened(e.At) && scope.includes(e.At) {
+			person := people.at(e.User, e.At)
+			events[person] = append(events[person], e)
+		}
+	}
+	for _, o := range s.Orders {
+		if purchase, counts := o.resolve(scope, people); counts {
+			events[purchase.User] = append(events[purchase.User], purchase)
+		}
+	}
+	var units []Unit
+	for person, exposures := range s.groupExposures(scope, people) {
+		first := slices.MinFunc(exposures, func(a, b Exposure) int { return a.At.Compare(b.At) })
+		sawTwoTreatments := slices.ContainsFunc(exposures, func(e Exposure) bool { return e.Treatment != first.Treatment })
+		if scope.selects(first.At) && !sawTwoTreatments {
+			slices.SortStableFunc(events[person], func(a, b Event) int { return a.At.Compare(b.At) })
+			units = append(units, Unit{Treatment: first.Treatment, ExposedAt: first.At, Events: events[person]})
+		}
+	}
+	return units
+}
+
+func (s Story) groupExposures(scope Scope, people identities) map[string][]Exposure {
+	byPerson := map[string][]Exposure{}
+	for _, e := range s.Exposures {
+		if scope.hasHappened(e.At) {
+			person := people.at(e.User, e.At)
+			byPerson[person] = append(byPerson[person], e)
+		}
+	}
+	return byPerson
+}
+
+// Segment returns the unit's group in a breakdown: the last value of the property before the exposure, or else the first value
+// after the exposure. The result is empty for a unit without a value.
+func (u Unit) Segment(property string) string {
+	segment := ""
+	for _, e := range u.Events {
+		if value, has := e.Properties[property]; has && (segment == "" || e.At.Before(u.ExposedAt)) {
+			segment = fmt.Sprint(value)
+		}
+	}
+	return segment
+}
+
+// identities maps IDs to people. A person is named by the account's ID.
+type identities struct {
+	accounts map[string]string    // by anonymous ID
+	erasedAt map[string]time.Time // by person
+}
+
+// identify applies all merges and erasures until now, also those after the cut-off.
+func (s Story) identify(scope Scope) identities {
+	people := identities{map[string]string{}, map[string]time.Time{}}
+	for _, in := range s.SignIns {
+		if scope.hasHappened(in.At) {
+			people.accounts[in.Anonymous] = in.Account
+		}
+	}
+	for _, e := range s.Erasures {
+		people.erasedAt[people.at(e.User, e.At)] = e.At
+	}
+	return people
+}
+
+// at returns the person to whom data with this ID belongs, if the shop wrote the data at the given time. After an erasure, the
+// ID belongs to a new person.
+func (p identities) at(id string, at time.Time) string {
+	if account, isMerged := p.accounts[id]; isMerged {
+		id = account
+	}
+	if p.isErased(id, at) {
+		return id + " after the erasure"
+	}
+	return id
+}
+
+func (p identities) isErased(person string, at time.Time) bool {
+	erasedAt, has := p.erasedAt[person]
+	return has && at.After(erasedAt)
+}
