@@ -126,13 +126,13 @@ func (o *orderTable) exec(ctx context.Context, sql string, args ...any) {
 	o.must(err)
 }
 
-// placeOrders inserts the orders of a period, in the days after start. A tenth of the orders are cancelled from the beginning.
+// placeOrders inserts the orders of a period, from one day after start. A tenth of the orders are cancelled from the beginning.
 func (o *orderTable) placeOrders(ctx context.Context, period string, start time.Time) {
 	o.t.Helper()
 	o.exec(ctx, `
 INSERT INTO orders (period, path, side, buyer_number, cents, is_cancelled, created_at)
 SELECT $1, path, (ARRAY['a', 'b'])[1 + n % 2], draw($3, 'buyer' || path || n), 100 + draw(90000, 'cents' || $1 || path || n),
-	draw(10, 'cancelled' || n) = 0, $2::timestamptz + n * interval '7 minutes 0.000123 seconds'
+	draw(10, 'cancelled' || n) = 0, $2::timestamptz + interval '1 day' + n * interval '7 minutes 0.000123 seconds'
 FROM unnest(ARRAY['trigger', 'feed', 'both']) path, generate_series(1, $4) n`, period, start, buyersPerTreatment, ordersPerPath)
 	o.deliver(ctx, "{}")
 }
@@ -151,6 +151,15 @@ func (o *orderTable) change(ctx context.Context, period string) {
 		o.exec(ctx, `UPDATE orders SET updated_at = now(), `+set+` WHERE period = $1 AND draw(6, $2::integer || ' ' || id) = $3`, period, o.round, action)
 	}
 	o.exec(ctx, sendAgainSQL(`period = $1 AND draw(6, $2::integer || ' ' || id) = 3`), period, o.round)
+	o.deliver(ctx, "{}")
+}
+
+// shiftTimes moves the creation time of a third of a period's orders, by up to twelve hours in each direction.
+func (o *orderTable) shiftTimes(ctx context.Context, period string) {
+	o.t.Helper()
+	o.exec(ctx, `
+UPDATE orders SET updated_at = now(), created_at = created_at + (draw(1440, 'shift' || id) - 720) * interval '1 minute'
+WHERE period = $1 AND draw(3, 'shifted' || id) = 0`, period)
 	o.deliver(ctx, "{}")
 }
 

@@ -60,6 +60,10 @@ func upgradeOrders(t *testing.T, r released.Release) {
 
 	s.applyTracking(ctx, clustertest.Program(t, "pgctl"))
 	s.changeAndExpect(ctx, "with the current tracking functions")
+	s.sendAgain(ctx) // as the upgrade notes say
+	s.shiftTimes(ctx, "live")
+	s.changeAndExpect(ctx, "with new times of placing")
+	s.sendAgain(ctx)
 	s.restoreArchive(ctx)
 	s.expectTableEverywhere(ctx, "after restoring the archive")
 	s.sendAgain(ctx)
@@ -70,19 +74,21 @@ func upgradeOrders(t *testing.T, r released.Release) {
 	}
 }
 
-// storedOrders has three runs on an orderTable. The run "past" has the orders of the period "past", and is frozen while they are
-// archived. The runs "live" and "large" have the orders of the period "live", and "large" has enough units for a stored result.
+// storedOrders has runs on an orderTable. The run "past" is frozen while the orders of the period "past" are archived, and the run
+// "restored" counts these orders afterwards. The runs "live" and "large" have the orders of the period "live", and "large" has
+// enough units for a stored result.
 type storedOrders struct {
 	*orderTable
 
 	archiveDir string
-	isFrozen   bool
+	pastStart  time.Time
+	frozenSums orderSums // the sums of the period "past" at the time of archiving; nil after the restore
 }
 
 // storedResultUnits is the number of units from which xpd stores a result.
 const storedResultUnits = 100_000
 
-// storeFrozenRun stores a stopped run, and archives its orders with the given xpd binary.
+// storeFrozenRun stores a stopped run, archives its orders with the given xpd binary, and then changes the orders again.
 func (s *storedOrders) storeFrozenRun(ctx context.Context, xpd string) {
 	s.t.Helper()
 	now := time.Now().UTC()
@@ -93,7 +99,8 @@ func (s *storedOrders) storeFrozenRun(ctx context.Context, xpd string) {
 	s.change(ctx, "past")
 	s.send(ctx, "POST /v1/experiments/past/stop")
 	runReleasedProgram(ctx, s.t, s.cluster, xpd, "archive", s.archiveDir, "--yes", "--before", months.Name(start.AddDate(0, 1, 0)))
-	s.isFrozen = true
+	s.pastStart, s.frozenSums = start, s.sumOrders(ctx, "past")
+	s.change(ctx, "past")
 }
 
 // storeRunningRuns stores two runs with the same orders, some of whose buyers are erased.
@@ -153,15 +160,20 @@ func (s *storedOrders) changeAndExpect(ctx context.Context, when string) {
 
 func (s *storedOrders) expectTableEverywhere(ctx context.Context, when string) {
 	s.t.Helper()
-	for _, period := range []string{"past", "live"} {
-		want := s.sumOrders(ctx, period)
+	runs := map[string]orderSums{"live": s.sumOrders(ctx, "live")}
+	if s.frozenSums != nil {
+		runs["past"] = s.frozenSums
+	} else {
+		runs["restored"] = s.sumOrders(ctx, "past")
+	}
+	for key, want := range runs {
 		for _, m := range s.cluster.Members() {
-			report := s.on(m.ID).send(ctx, "GET /v1/experiments/"+period+"/report")
+			report := s.on(m.ID).send(ctx, "GET /v1/experiments/"+key+"/report")
 			if diff := cmp.Diff(want, s.sumReport(report)); diff != "" {
-				s.t.Fatalf("the run %s on %s %s (-table +report):\n%s", period, m.ID, when, diff)
+				s.t.Fatalf("the run %s on %s %s (-table +report):\n%s", key, m.ID, when, diff)
 			}
-			if got, want := report["moved_out"] == true, period == "past" && s.isFrozen; got != want {
-				s.t.Fatalf("the run %s on %s %s is frozen: got %t, want %t", period, m.ID, when, got, want)
+			if got, want := report["moved_out"] == true, key == "past"; got != want {
+				s.t.Fatalf("the run %s on %s %s is frozen: got %t, want %t", key, m.ID, when, got, want)
 			}
 		}
 	}
@@ -227,5 +239,6 @@ func (s *storedOrders) restoreArchive(ctx context.Context) {
 	}
 	runReleasedProgram(ctx, s.t, s.cluster, clustertest.Program(s.t, "xpd"), args...)
 	s.await(ctx, "GET /v1/experiments/past/report", func(report map[string]any) bool { return report["moved_out"] != true })
-	s.isFrozen = false
+	s.frozenSums = nil
+	s.startRun(ctx, "restored", "past", s.pastStart)
 }
