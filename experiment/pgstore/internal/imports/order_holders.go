@@ -27,6 +27,9 @@ func sequenceTime(t storedTotal) time.Time {
 	return t.CreatedAt
 }
 
+// isSameTime compares two times of placing, and ignores the microseconds that chooseTime adds.
+func isSameTime(a, b time.Time) bool { return a.Sub(b).Abs() < time.Millisecond }
+
 // orderHolder is a unit with its totals of one order ID.
 type orderHolder struct {
 	unit        experiment.UnitKey
@@ -43,7 +46,7 @@ func (h *orderHolder) isCounted() bool {
 }
 
 func (h *orderHolder) wasPlacedAt(at time.Time) bool {
-	return slices.ContainsFunc(h.totals, func(t storedTotal) bool { return t.OccurredAt.Equal(at) })
+	return slices.ContainsFunc(h.totals, func(t storedTotal) bool { return isSameTime(t.OccurredAt, at) })
 }
 
 // findPlacing returns the order's time in reports.
@@ -69,7 +72,7 @@ type storedOrder struct {
 	movedAt time.Time                        // the latest time in leftAt
 }
 
-func (o storedOrder) find(unit experiment.UnitKey) *orderHolder {
+func (o *storedOrder) find(unit experiment.UnitKey) *orderHolder {
 	if i := slices.IndexFunc(o.holders, func(h *orderHolder) bool { return h.unit == unit }); i >= 0 {
 		return o.holders[i]
 	}

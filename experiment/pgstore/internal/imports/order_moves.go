@@ -113,7 +113,10 @@ func ReuniteOrders(ctx context.Context, tx pgx.Tx, keys []tables.OrderKey) error
 				moves.add(move)
 			}
 		}
-		o.queueFileMove(&b, lookups[i])
+		if key := (orderMove{order: lookups[i].order}); !planned[key] {
+			planned[key] = true
+			o.queueFileMove(&b, lookups[i])
+		}
 	}
 	moves.queue(&b)
 	if err := tx.SendBatch(ctx, &b).Close(); err != nil {
@@ -123,12 +126,11 @@ func ReuniteOrders(ctx context.Context, tx pgx.Tx, keys []tables.OrderKey) error
 }
 
 // queueFileMove repeats what correctOrders would have done, if a file has given an order to another buyer while the order was archived.
-func (o storedOrder) queueFileMove(b *pgx.Batch, l orderLookup) {
-	earlier := o.find(l.units[0])
-	if earlier == nil || len(o.holders) != 2 || o.holders[0] != earlier || o.holders[1].hasVersions(l.unitType) {
+func (o *storedOrder) queueFileMove(b *pgx.Batch, l orderLookup) {
+	if len(o.holders) != 2 || o.holders[1].hasVersions(l.unitType) {
 		return
 	}
-	row := o.holders[1].totals[0]
+	earlier, row := o.holders[0], o.holders[1].totals[0]
 	isSameOrder := slices.ContainsFunc(earlier.totals, func(t storedTotal) bool { return t.OccurredAt.Equal(row.OccurredAt) && t.hasSameAmount(row.orderTotal) })
 	if isSameOrder && row.ReceivedAt.Sub(earlier.findLastSent().ReceivedAt) > sameBatchWithin {
 		orders, from, to := []string{l.order}, [][16]byte{earlier.unit}, [][16]byte{row.unit}
@@ -139,7 +141,7 @@ func (o storedOrder) queueFileMove(b *pgx.Batch, l orderLookup) {
 }
 
 // listReunions returns the moves that bring the order's events to the unit that has its latest version.
-func (o storedOrder) listReunions(l orderLookup) (moves []orderMove) {
+func (o *storedOrder) listReunions(l orderLookup) (moves []orderMove) {
 	holders := slices.DeleteFunc(slices.Clone(o.holders), func(h *orderHolder) bool { return !h.hasVersions(l.unitType) })
 	if len(holders) == 0 {
 		return nil
@@ -163,7 +165,7 @@ func (o storedOrder) listReunions(l orderLookup) (moves []orderMove) {
 }
 
 // findDeparture returns when an order went from the unit h to the unit next, or false if the units have different orders with one ID.
-func (o storedOrder) findDeparture(h, next *orderHolder) (time.Time, bool) {
+func (o *storedOrder) findDeparture(h, next *orderHolder) (time.Time, bool) {
 	last := h.findLastSent()
 	if leftAt, ok := o.leftAt[h.unit]; ok && !last.ValidFrom.After(leftAt) {
 		return leftAt, true

@@ -106,7 +106,7 @@ func (u *orderUpdate) findPreviousTime() time.Time {
 // hasValuesOf reports whether the version changes nothing of a stored total, apart from the buyer.
 func (u *orderUpdate) hasValuesOf(t storedTotal) bool {
 	hasProperties := u.Properties == nil || tables.EncodeProperties(u.Properties) == tables.EncodeProperties(t.properties)
-	return hasProperties && t.OccurredAt.Equal(u.OccurredAt) && t.hasSameAmount(newOrderTotal(&u.Event, time.Time{}))
+	return hasProperties && isSameTime(t.OccurredAt, u.OccurredAt) && t.hasSameAmount(newOrderTotal(&u.Event, time.Time{}))
 }
 
 // isStored reports whether the version tells nothing new. A query's version is at least as new as everything that was stored before the
@@ -119,7 +119,7 @@ func (u *orderUpdate) isStored(readAt time.Time) bool {
 		})
 	}
 	isOvertaken := slices.ContainsFunc(h.totals, func(t storedTotal) bool { return !t.CreatedAt.IsZero() && !t.ReceivedAt.Before(readAt) })
-	return isOvertaken || u.hasValuesOf(h.findLastSent()) && h.findPlacing().Equal(u.OccurredAt) && !u.changesBuyer()
+	return isOvertaken || u.hasValuesOf(h.findLastSent()) && isSameTime(h.findPlacing(), u.OccurredAt) && !u.changesBuyer()
 }
 
 // isSkipped reports whether the version is not to be stored.
@@ -173,6 +173,18 @@ func (u *orderUpdate) findStart(file EventFile, now time.Time) time.Time {
 	return latestOf(start, u.candidates.movedAt)
 }
 
+// chooseTime returns the version's time of placing, but one microsecond after a cancellation with that time. An older node, or a reader of an
+// export, knows only the rules for plain purchases, under which a cancellation wins a tie.
+func (u *orderUpdate) chooseTime() time.Time {
+	at := u.OccurredAt
+	for _, t := range u.listTotals() {
+		if t.ItemsTotal == 0 && *u.ItemsTotal > 0 && !u.isOutdated() && isSameTime(t.OccurredAt, u.OccurredAt) {
+			at = latestOf(at, t.OccurredAt.Add(time.Microsecond))
+		}
+	}
+	return at
+}
+
 func latestOf(a, b time.Time) time.Time {
 	if b.After(a) {
 		return b
@@ -193,39 +205,46 @@ type orderWrites struct {
 
 // add plans the changes for one version.
 func (w *orderWrites) add(u *orderUpdate, file EventFile, now time.Time) {
+	if h := u.holder; h != nil && h.isAnonymous { // Format 5 has anonymized an order with a hash that later versions cannot derive.
+		if id := ordertable.AnonymousID(u.Unit.Type, u.Order); h.order != id {
+			w.moves.add(orderMove{from: h.unit, order: h.order, to: h.unit, newOrder: id})
+			h.order = id
+		}
+	}
 	if u.isSkipped(file.ReadAt) {
 		return
 	}
 	h, e, buyer, start := u.holder, u.Event, u.Unit.Key(), u.findStart(file, now)
 	w.changed++
-	if h != nil {
-		last := h.findLastSent()
-		if e.Properties == nil {
-			e.Properties = last.properties
-		}
-		if !u.isOutdated() && !last.hasSameAmount(newOrderTotal(&e, now)) {
-			w.corrected = append(w.corrected, u)
-		}
-		if h.isAnonymous {
-			e.Order = ordertable.AnonymousID(u.Unit.Type, u.Order)
-		}
-		if u.changesBuyer() {
-			w.moved = append(w.moved, u)
-		} else {
-			buyer = h.unit
-		}
-		if buyer != h.unit || e.Order != h.order {
-			w.moves.add(orderMove{from: h.unit, order: h.order, to: buyer, newOrder: e.Order, leftAt: start, arrivedAt: start})
-		}
-		now = latestOf(now, sequenceTime(last).Add(time.Microsecond))
-		w.redateStored(u)
-	} else if u.isAnonymous {
+	switch {
+	case h != nil:
+		buyer = w.continueOrder(u, &e, start)
+		now = latestOf(now, sequenceTime(h.findLastSent()).Add(time.Microsecond))
+	case u.isAnonymous:
 		buyer, e.Order = ordertable.PlaceholderKey(u.Unit.Type, u.Order), ordertable.AnonymousID(u.Unit.Type, u.Order)
 	}
 	w.append(&e, buyer, start, now)
 	if *e.ItemsTotal == 0 && (h == nil || !h.isCounted()) {
 		w.append(&e, buyer, start, now) // In an export, and for older nodes, a single total of 0 is a free order.
 	}
+}
+
+// continueOrder adapts the event e of a version to the stored order, plans the changes of the stored events, and returns the order's unit.
+func (w *orderWrites) continueOrder(u *orderUpdate, e *experiment.Event, start time.Time) experiment.UnitKey {
+	h, last, buyer := u.holder, u.holder.findLastSent(), u.holder.unit
+	if e.OccurredAt = u.chooseTime(); e.Properties == nil {
+		e.Properties = last.properties
+	}
+	e.Order = h.order
+	if !u.isOutdated() && !last.hasSameAmount(newOrderTotal(e, time.Time{})) {
+		w.corrected = append(w.corrected, u)
+	}
+	if u.changesBuyer() {
+		w.moved, buyer = append(w.moved, u), u.Unit.Key()
+		w.moves.add(orderMove{from: h.unit, order: h.order, to: buyer, newOrder: h.order, leftAt: start, arrivedAt: start})
+	}
+	w.redateStored(u)
+	return buyer
 }
 
 func (w *orderWrites) append(e *experiment.Event, buyer experiment.UnitKey, validFrom, now time.Time) {

@@ -246,7 +246,7 @@ func (s *versionStore) storeRound(ctx context.Context, round []*orderUpdate) (wa
 }
 
 func (w *orderWrites) execute(ctx context.Context, tx pgx.Tx) error {
-	if w.changed == 0 {
+	if w.changed == 0 && len(w.moves.orders) == 0 {
 		return nil
 	}
 	var b pgx.Batch
