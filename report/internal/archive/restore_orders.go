@@ -27,15 +27,19 @@ func listOrders(rows []months.Row) (orders []pgstore.OrderKey) {
 
 // replacePlaceholders gives the later events of anonymous orders to the orders' own unit keys. ordertable.PlaceholderKey describes these events.
 func replacePlaceholders(ctx context.Context, tx pgx.Tx, rows []months.Row) error {
-	var placeholders, keys []string
+	var orders []string
 	for _, r := range rows {
 		if unitType, _ := r.Unit(); unitType == "" && uuid.Validate(r.OrderID()) == nil {
-			placeholders, keys = append(placeholders, r.OrderID()), append(keys, r.Key())
+			orders = append(orders, r.OrderID())
 		}
 	}
 	_, err := tx.Exec(ctx, `
-UPDATE event SET unit_key = anonymous.key::uuid FROM unnest($1::text[], $2::text[]) anonymous (placeholder, key)
-WHERE unit_key = anonymous.placeholder::uuid AND anonymous.key::uuid <> unit_key`, placeholders, keys)
+UPDATE event SET unit_key = own.unit_key
+FROM unnest($1::text[]) anonymous (order_id)
+CROSS JOIN LATERAL (
+	SELECT e.unit_key FROM event e WHERE e.order_id = anonymous.order_id AND `+ordertable.IndexedSQL+` AND e.unit_key <> anonymous.order_id::uuid LIMIT 1
+) own
+WHERE event.unit_key = anonymous.order_id::uuid`, orders)
 	return err
 }
 

@@ -347,8 +347,12 @@ UPDATE moved_month m SET events = greatest(m.events - back.events, 0),
 FROM unnest($1::text[], $2::bigint[], $3::bigint[]) back (month, events, checksum)
 WHERE m.month = back.month;
 
-UPDATE event SET unit_key = anonymous.key::uuid FROM unnest($1::text[], $2::text[]) anonymous (placeholder, key)
-WHERE unit_key = anonymous.placeholder::uuid AND anonymous.key::uuid <> unit_key;
+UPDATE event SET unit_key = own.unit_key
+FROM unnest($1::text[]) anonymous (order_id)
+CROSS JOIN LATERAL (
+  SELECT e.unit_key FROM event e WHERE e.order_id = anonymous.order_id AND get_byte(uuid_send(e.id), 6) / 16 = 5 AND e.unit_key <> anonymous.order_id::uuid LIMIT 1
+) own
+WHERE event.unit_key = anonymous.order_id::uuid;
 
 SELECT i - 1, found.*
 FROM unnest($1::text[], $2::text[], $3::uuid[], $4::uuid[], $5::text[], $6::uuid[], $7::uuid[]) WITH ORDINALITY

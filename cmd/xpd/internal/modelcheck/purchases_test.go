@@ -118,7 +118,7 @@ func (p *purchaseSender) canMove(v shopmodel.Version) bool {
 	// xpd moves no orders of a file that has one order ID under two buyers.
 	hasRefundInFile := slices.ContainsFunc(p.row.Refunds, func(r shopmodel.Refund) bool { return roundOf(r.At) == roundOf(v.At) })
 	// xpd does not recognize every move of an order that is archived.
-	return p.isFile() && isSameRow && isLinked && isNewUser && !hasRefundInFile && !isArchived(v.At)
+	return p.isFile() && isSameRow && isLinked && isNewUser && !hasRefundInFile
 }
 
 // move gives the order to the new buyer from the time of the load. The refunds stay with the earlier buyer.

@@ -39,12 +39,6 @@ func endOfRound(round int) time.Time { return opening.Add(time.Duration(round+1)
 // roundOf returns the first round that can deliver a fact.
 func roundOf(at time.Time) int { return int(at.Sub(opening) / roundLength) }
 
-// isArchived reports whether data from the given time arrives while months are archived.
-func isArchived(at time.Time) bool {
-	follows := func(round int) bool { return roundOf(at) > round && roundOf(at) <= round+archivedRounds }
-	return follows(earlyArchiveRound) || follows(lateArchiveRound)
-}
-
 // clock is xpd's simulated clock. Each reading advances the clock by the step.
 type clock struct {
 	mu   sync.Mutex
