@@ -39,6 +39,18 @@ func pureSuites() []suite {
 	}
 }
 
+// modelSuites returns the suites that compare reports with the reference model: the default seeds on all paths, and more seeds on one
+// path for rare stories. Both engines share the mutated SQL, so PostgreSQL is enough.
+func modelSuites() []suite {
+	model := func(name string, args ...string) suite {
+		return suite{
+			name: name, pkg: "./cmd/xpd/internal/modelcheck", run: "^TestReports_matchModel$",
+			args: append(args, "-narrow=false", "-duckdb=false"), timeout: 10 * time.Minute,
+		}
+	}
+	return []suite{model("model"), model("model-trigger", "-seeds=400", "-path=trigger")}
+}
+
 // runner compiles and runs tests, with or without a mutant. It is safe for concurrent use.
 type runner struct {
 	*module
@@ -51,7 +63,7 @@ func (r *runner) selectSuites(m mutant) ([]suite, error) {
 	if m.killedBy == "" {
 		return pureSuites(), nil
 	}
-	for _, s := range pureSuites() {
+	for _, s := range append(pureSuites(), modelSuites()...) {
 		if s.name == m.killedBy {
 			return []suite{s}, nil
 		}

@@ -43,14 +43,20 @@ func startFixture(t *testing.T) *fixture {
 	f := &fixture{t: t, dir: t.TempDir(), logger: slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))}
 	f.clock.set(opening, time.Microsecond)
 	f.db = pgtest.DB{Pool: f.connect(cluster.DSN(0))}
-	f.node = apitest.Serve(t, f.db.Pool, apitest.WithEngine(t), func(o *api.Options) {
+	f.node = apitest.Serve(t, f.db.Pool, func(o *api.Options) {
+		if *usesDuckDB {
+			apitest.WithEngine(t)(o)
+		}
 		o.Now, o.Logger, o.Timeout, o.ReportTimeout, o.StoreReportsAbove = f.clock.read, f.logger, time.Minute, time.Hour, math.MaxInt64
 	})
 	postgres, err := report.New(report.Options{
 		DB: f.db, Experiments: f.node.Store, Past: f.node.Store, Now: f.clock.read, Timeout: time.Hour, StoreAbove: math.MaxInt64,
 	})
 	f.must(err)
-	f.reporters = map[string]*report.Reporter{"duckdb": f.node.Reporter, "postgresql": postgres}
+	f.reporters = map[string]*report.Reporter{"postgresql": postgres}
+	if *usesDuckDB {
+		f.reporters["duckdb"] = f.node.Reporter
+	}
 	f.client, err = client.NewWith([]string{f.node.URL}, client.Options{Strict: true, HedgeAfter: -1})
 	f.must(err)
 	f.shop = f.openShop(cluster)

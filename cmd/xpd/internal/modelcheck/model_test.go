@@ -11,11 +11,12 @@ import (
 )
 
 var (
-	seedCount = flag.Uint64("seeds", 60, "the number of seeds")
-	firstSeed = flag.Uint64("first", 0, "the first seed")
-	oneSeed   = flag.Int64("seed", -1, "replay only this seed")
-	onePath   = flag.String("path", "", "deliver the stories through this path only")
-	findsSeed = flag.Bool("narrow", true, "after a failure, play fewer and fewer seeds to find one that fails")
+	seedCount  = flag.Uint64("seeds", 60, "the number of seeds")
+	firstSeed  = flag.Uint64("first", 0, "the first seed")
+	oneSeed    = flag.Int64("seed", -1, "replay only this seed")
+	onePath    = flag.String("path", "", "deliver the stories through this path only")
+	usesDuckDB = flag.Bool("duckdb", true, "also compare the reports of the report engine")
+	findsSeed  = flag.Bool("narrow", true, "after a failure, play fewer and fewer seeds to find one that fails")
 )
 
 const (

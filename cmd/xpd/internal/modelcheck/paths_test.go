@@ -98,11 +98,12 @@ func newSender(p path, seed uint64) *sender {
 // qualify makes the ID of a user or an order unique.
 func (s *sender) qualify(id string) string { return fmt.Sprint(s.path.name, ":", s.seed, ":", id) }
 
+// send delivers a message in the round of its sending. A queue can deliver later, and holds the message at least until m.round if it may.
 func (s *sender) send(m message) {
 	binary.BigEndian.PutUint64(m.id[:], s.Uint64())
 	binary.BigEndian.PutUint64(m.id[8:], s.Uint64())
 	m.id[6], m.id[8] = m.id[6]&0x0f|0x40, m.id[8]&0x3f|0x80 // a UUID of version 4
-	m.round = roundOf(m.sentAt)
+	m.round = max(m.round, roundOf(m.sentAt))
 	if m.via == viaQueue {
 		m.round = min(m.round+pick(s.random, 0, 0, 1, 3), s.deadline(m))
 	}
@@ -121,7 +122,7 @@ func (s *sender) send(m message) {
 func (s *sender) deadline(m message) int {
 	last := lastRound
 	for _, c := range checks {
-		if c.round >= m.round {
+		if c.round >= roundOf(m.sentAt) {
 			last = min(last, c.round)
 		}
 	}

@@ -84,7 +84,7 @@ func purchaseOf(v shopmodel.Version) shopmodel.Event {
 }
 
 // sendRefunds sends refunds as the application does, and returns the order with them. A refund names the last buyer whom xpd got to
-// see before the refund, or else the first. The refund can arrive after the order has a new buyer.
+// see before the refund, or else the first. If the order gets a new buyer later, the refund often waits in a queue until then.
 func (s *sender) sendRefunds(seen shopmodel.Order, refunds []shopmodel.Refund) []shopmodel.Order {
 	firstPaid := slices.IndexFunc(seen.Versions, func(v shopmodel.Version) bool { return v.Status == shopmodel.Paid })
 	if firstPaid < 0 {
@@ -96,7 +96,11 @@ func (s *sender) sendRefunds(seen shopmodel.Order, refunds []shopmodel.Refund) [
 			buyer = v.Buyer
 		}
 		refund := shopmodel.Event{At: r.At, User: buyer, Type: shopmodel.Purchase, Amounts: r.Amounts}
-		s.send(message{Event: refund, orderID: seen.ID, sentAt: r.At, via: pick(s.random, viaTrack, viaHTTP, viaQueue)})
+		m := message{Event: refund, orderID: seen.ID, sentAt: r.At, via: pick(s.random, viaTrack, viaHTTP, viaQueue)}
+		if next := slices.IndexFunc(seen.Versions, func(v shopmodel.Version) bool { return v.At.After(r.At) && v.Buyer != buyer }); next >= 0 && !s.oneIn(4) {
+			m.via, m.round = viaQueue, roundOf(seen.Versions[next].At)+1
+		}
+		s.send(m)
 	}
 	seen.Refunds = refunds
 	return []shopmodel.Order{seen}
