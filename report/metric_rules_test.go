@@ -72,6 +72,24 @@ func TestMetric_rules(t *testing.T) {
 	}
 }
 
+func TestMetric_equalConstantsHaveNoVerdict(t *testing.T) {
+	t.Parallel()
+	f, at := newFixture(t), time.Now().Add(-time.Hour)
+	f.createDraft(t, []experiment.Metric{{Key: "fee", Kind: experiment.MetricMean, Event: "rounds"}}, map[string]int{"blue": 1, "green": 1}, "blue", "green")
+	f.startExperiment(t)
+	for treatment, n := range map[string]int{"blue": 500, "green": 483} { // The means are 0.1 and 0.09999999999999999.
+		var events []experiment.Event
+		for _, id := range units(treatment, n) {
+			events = append(events, newRoundsEvent(id, at, 0.1))
+		}
+		f.importExposures(t, treatment, at, units(treatment, n)...)
+		f.importEvents(t, events...)
+	}
+	if r := f.readReport(t); r.Winner != "" || r.Metrics[0].Comparisons()[0].Decided() {
+		t.Errorf("the answer is %q, want no verdict", r.Answer)
+	}
+}
+
 func TestMetric_explainsPurchasesWithoutAValue(t *testing.T) {
 	t.Parallel()
 	at := time.Now().Add(-time.Hour)

@@ -73,7 +73,7 @@ func CompareMeans(strata []Stratum[Mean], alpha float64) Result {
 		}
 		scale = max(scale, math.Sqrt(s.Control.Variance), math.Sqrt(s.Treatment.Variance)) // Squared variances could overflow.
 	}
-	if scale == 0 {
+	if scale == 0 || scale <= roundingError*math.Abs(strata[0].Control.Value) {
 		return compareConstants(strata, alpha)
 	}
 	weights := sumWeights(strata)
@@ -123,6 +123,9 @@ func (r Result) WidenForSkew(contributors, alpha float64) Result {
 	return Result{P: r.P, Difference: widen(r.Difference), Lift: widen(r.Lift)}
 }
 
+// roundingError bounds the relative difference between two computed means of the same number.
+const roundingError = 4e-15
+
 // compareConstants compares arms in which all units have the same value, by the exact permutation test: only one assignment of the
 // units separates their values so completely in this direction. The intervals use the standard error that gives the same p-value.
 func compareConstants(strata []Stratum[Mean], alpha float64) Result {
@@ -130,7 +133,7 @@ func compareConstants(strata []Stratum[Mean], alpha float64) Result {
 	weights := sumWeights(strata)
 	for _, s := range strata {
 		own := s.Treatment.Value - s.Control.Value
-		if own == 0 || own*difference < 0 {
+		if math.Abs(own) <= roundingError*math.Abs(s.Control.Value) || own*difference < 0 {
 			return Result{}
 		}
 		control, difference = control+s.Weight/weights*s.Control.Value, difference+s.Weight/weights*own
