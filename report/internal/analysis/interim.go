@@ -197,6 +197,9 @@ func evaluateInterimAnalysis(ctx context.Context, s InterimSource, e experiment.
 		}
 	}
 	since := end.Add(content.DefaultTolerance)
+	if end.Equal(e.Run.StartedAt) { // All units were imported from before the start, so no live event can still be on its way.
+		since = end
+	}
 	if recent := now.Add(-quietPeriod); recent.After(since) {
 		since = recent
 	}
