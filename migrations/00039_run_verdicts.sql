@@ -3,7 +3,7 @@
 -- The verdict of a run's standard report at the latest decision about the run.
 CREATE TABLE run_verdict (
     run_id     integer     NOT NULL PRIMARY KEY REFERENCES run ON DELETE CASCADE,
-    occasion   text        NOT NULL, -- stop, ship, conclusion or upgrade
+    occasion   text        NOT NULL, -- stop, ship, written_conclusion or upgrade
     decided_at timestamptz NOT NULL,
     verdict    jsonb       NOT NULL
 );

@@ -13,10 +13,10 @@ type Occasion string
 
 // The occasions on which a verdict is recorded.
 const (
-	OccasionStop       Occasion = "stop"       // the run was stopped, or a new run replaced it
-	OccasionShip       Occasion = "ship"       // a treatment was shipped
-	OccasionConclusion Occasion = "conclusion" // the run's conclusion was written
-	OccasionUpgrade    Occasion = "upgrade"    // the verdict comes from the last summary of a release that recorded no verdicts
+	OccasionStop       Occasion = "stop"               // the run was stopped, or a new run replaced it
+	OccasionShip       Occasion = "ship"               // a treatment was shipped
+	OccasionConclusion Occasion = "written_conclusion" // the run's conclusion was written
+	OccasionUpgrade    Occasion = "upgrade"            // the verdict comes from the last summary of a release that recorded no verdicts
 )
 
 // VerdictChange compares the verdict of a stopped run with the verdict that was recorded at the latest decision about the run.
@@ -25,7 +25,7 @@ const (
 type VerdictChange struct {
 	// The decision: the stop, the shipment of a treatment, or the written conclusion. The value upgrade means that an earlier release
 	// recorded no verdict, and that its last summary serves instead.
-	Occasion  Occasion   `json:"occasion" jsonschema:"enum=stop,enum=ship,enum=conclusion,enum=upgrade"`
+	Occasion  Occasion   `json:"occasion" jsonschema:"enum=stop,enum=ship,enum=written_conclusion,enum=upgrade"`
 	DecidedAt time.Time  `json:"decided_at"`
 	Recorded  RunVerdict `json:"recorded"`
 	Current   RunVerdict `json:"current"`

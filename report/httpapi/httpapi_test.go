@@ -148,7 +148,14 @@ func send(t *testing.T, req *http.Request, accept ...string) *httptest.ResponseR
 	full.Analyses = []content.Analysis{{Look: 1, Waiting: true, Metrics: full.Metrics}}
 	full.Method.Plan = &content.Plan{At: new(time.Unix(2, 0)), Next: 50, Shown: content.AnalysisInterim, Analyzed: 25, Overrun: true, Pending: &full.Analyses[0]}
 	full.Place, full.Source = &pipeline.Place{Generation: 1, Position: 2}, &content.Source{From: content.FromClickHouse, Except: []string{"m"}, Why: "both"}
+	fullVerdict := content.RunVerdict{
+		At: time.Unix(3, 0), Outcome: content.OutcomeWon, Answer: "a", Winner: "green", BeatControl: []string{"green"}, Metric: "m",
+		Results: []content.VerdictResult{{Treatment: "green"}}, Compared: []string{"green", "blue"}, Evidence: "e",
+	}
 	full.NewerDataAt = time.Unix(4, 0)
+	full.VerdictChange = &content.VerdictChange{
+		Occasion: content.OccasionStop, DecidedAt: time.Unix(3, 0), Recorded: fullVerdict, Current: fullVerdict,
+	}
 	full.Engine, full.IgnoredMetrics = content.FromClickHouse, []string{"m"}
 	full.DateRange, full.EnrollsFrom = content.DateRange{From: time.Unix(1, 0), To: time.Unix(2, 0)}, time.Unix(3, 0)
 	full.KillSwitches = []experiment.KillSwitchPeriod{{Flag: "chat", From: time.Unix(1, 0)}}
