@@ -16,7 +16,7 @@ import (
 func (f fixture) compareHistory(t *testing.T) {
 	t.Helper()
 	f.compareDays(t, "with corrected orders", 1)
-	if _, err := f.pool.Exec(t.Context(), `UPDATE event SET received_at = occurred_at, order_id = NULL;`+notImportedSQL); err != nil {
+	if _, err := f.pool.Exec(t.Context(), `UPDATE event SET received_at = occurred_at, order_id = NULL, valid_from = NULL, valid_until = NULL;`+notImportedSQL); err != nil {
 		t.Fatal(err)
 	}
 	f.compareDays(t, "without late data", 100)

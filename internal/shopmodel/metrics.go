@@ -64,7 +64,7 @@ func (m Metric) observe(u Unit, scope Scope) (observation, bool) {
 	o := m.measure(events)
 	o.treatment = u.Treatment
 	if m.BaselineDays > 0 {
-		before := m.measure(m.eventsBetween(u, u.ExposedAt.AddDate(0, 0, -m.BaselineDays), start))
+		before := m.measure(m.eventsBetween(Unit{Events: u.Earlier}, u.ExposedAt.AddDate(0, 0, -m.BaselineDays), start))
 		o.baseline, o.wasActive = before.value, before.isConverted
 	}
 	if m.Kind == "quantile" {

@@ -20,6 +20,7 @@ type Unit struct {
 	Treatment string
 	ExposedAt time.Time
 	Events    []Event // up to the cut-off, oldest first; each order is one purchase, net of its refunds
+	Earlier   []Event // like Events, but with the exposure as the cut-off
 }
 
 // includes reports whether a time is within the report's cut-off. A live report has no cut-off.
@@ -45,28 +46,34 @@ func (s Scope) hasClosed(end time.Time) bool {
 // Units returns the units that a report counts.
 func (s Story) Units(scope Scope) []Unit {
 	people := s.identify(scope)
-	events := map[string][]Event{}
-	for _, e := range s.Events {
-		if scope.hasHappened(e.At) && scope.includes(e.At) {
-			person := people.at(e.User, e.At)
-			events[person] = append(events[person], e)
-		}
-	}
-	for _, o := range s.Orders {
-		if purchase, counts := o.resolve(scope, people); counts {
-			events[purchase.User] = append(events[purchase.User], purchase)
-		}
-	}
 	var units []Unit
 	for person, exposures := range s.groupExposures(scope, people) {
 		first := slices.MinFunc(exposures, func(a, b Exposure) int { return a.At.Compare(b.At) })
 		sawTwoTreatments := slices.ContainsFunc(exposures, func(e Exposure) bool { return e.Treatment != first.Treatment })
 		if scope.selects(first.At) && !sawTwoTreatments {
-			slices.SortStableFunc(events[person], func(a, b Event) int { return a.At.Compare(b.At) })
-			units = append(units, Unit{Treatment: first.Treatment, ExposedAt: first.At, Events: events[person]})
+			atExposure := Scope{Now: scope.Now, Stop: first.At}
+			units = append(units, Unit{
+				Treatment: first.Treatment, ExposedAt: first.At, Events: s.listEvents(person, scope, people), Earlier: s.listEvents(person, atExposure, people),
+			})
 		}
 	}
 	return units
+}
+
+// listEvents returns a person's events and orders up to the cut-off, oldest first.
+func (s Story) listEvents(person string, scope Scope, people identities) (events []Event) {
+	for _, e := range s.Events {
+		if scope.hasHappened(e.At) && scope.includes(e.At) && people.at(e.User, e.At) == person {
+			events = append(events, e)
+		}
+	}
+	for _, o := range s.Orders {
+		if purchase, counts := o.resolve(scope, people); counts && purchase.User == person {
+			events = append(events, purchase)
+		}
+	}
+	slices.SortStableFunc(events, func(a, b Event) int { return a.At.Compare(b.At) })
+	return events
 }
 
 func (s Story) groupExposures(scope Scope, people identities) map[string][]Exposure {

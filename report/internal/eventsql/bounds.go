@@ -32,6 +32,7 @@ type EventFilter struct {
 	Event         string
 	Where         *experiment.Conditions
 	AllowsMissing bool // an event that lacks a property of Where still matches
+	IsBaseline    bool // orders count as they were at the exposure
 	SkipUnsigned  bool // exclude events from browser clients without a signed user token
 
 	From, To           time.Duration // the window in which events count
@@ -48,7 +49,8 @@ func EventFilters(s Scope, m experiment.Metric) (primary, secondary EventFilter)
 	export := func(c eventFilter, kind experiment.MetricTraits) EventFilter {
 		lookback, hasLookback := c.lookback()
 		return EventFilter{
-			Kind: kind, Event: c.event, Where: c.where, AllowsMissing: c.allowsMissing, SkipUnsigned: c.skipUnsigned, Lookback: lookback, HasLookback: hasLookback,
+			Kind: kind, Event: c.event, Where: c.where, AllowsMissing: c.allowsMissing, IsBaseline: c.isBaseline,
+			SkipUnsigned: c.skipUnsigned, Lookback: lookback, HasLookback: hasLookback,
 			From: c.from, To: c.to, HasEnd: c.hasEnd, ReportsEarlyEvents: c.statusBeforeWindow == "before", MaturesAfter: c.maturesAfter,
 		}
 	}

@@ -23,6 +23,7 @@ type eventFilter struct {
 	statusBeforeWindow string        // the status of events before from: "before" (reported as before the exposure) or "outside" (ignored)
 	maturesAfter       time.Duration // a unit counts only this long after its exposure
 
+	isBaseline   bool // orders count as they were at the exposure, because a treatment can cause their later changes
 	skipUnsigned bool // exclude events from browser clients without a signed user token
 }
 
@@ -97,7 +98,7 @@ func (s Scope) filterFor(m experiment.Metric) eventFilter {
 		}
 	}
 	if s.preExposure {
-		c.from, c.to, c.hasEnd = -content.BeforeDays*24*time.Hour, -s.tolerance, true
+		c.from, c.to, c.hasEnd, c.isBaseline = -content.BeforeDays*24*time.Hour, -s.tolerance, true, true
 	}
 	return c
 }

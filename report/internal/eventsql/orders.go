@@ -24,9 +24,8 @@ const (
 
 // The times by which a total that repeats an earlier total's timestamp is recognized.
 const (
-	// RepeatedWithin is the largest difference between two timestamps that count as equal. Format 5 dated a version of an order one
-	// microsecond after a cancellation.
-	RepeatedWithin = time.Microsecond
+	// RepeatedWithin is the largest difference between two timestamps that count as equal. Many exports drop the fraction of a second.
+	RepeatedWithin = time.Second - time.Microsecond
 	// SentTogetherWithin covers the microseconds that separate the totals of one request or batch.
 	SentTogetherWithin = time.Millisecond
 )
@@ -41,22 +40,25 @@ func isVersionSQL() string {
 
 // isPurchaseSQL returns the condition that the event e is a purchase of its unit at the scope's cutoff and as-of time.
 func isPurchaseSQL(q *Query, s Scope) string {
-	sql, heldAt := `e.type = '`+experiment.EventPurchase+`'`, s.until
-	if s.asOf != nil && (heldAt == nil || s.asOf.Before(*heldAt)) {
-		heldAt = s.asOf
+	sql := `e.type = '` + experiment.EventPurchase + `'`
+	if !s.hasCutoff() && s.asOf == nil {
+		return sql
 	}
-	if heldAt != nil {
-		sql = `(` + sql + ` OR e.type = '` + ordertable.MovedType + `' AND e.valid_until > ` + q.Arg(*heldAt, "timestamptz") + `)`
-	}
+	wasHeld, wasKnown := isAfterCutoffSQL(q, s, `e.valid_until`), ""
 	if s.asOf != nil {
-		sql += ` AND (e.valid_from > ` + q.Arg(*s.asOf, "timestamptz") + `) IS NOT TRUE`
+		asOf := q.Arg(*s.asOf, "timestamptz")
+		wasHeld, wasKnown = wasHeld+` OR e.valid_until > `+asOf, ` AND (e.valid_from > `+asOf+`) IS NOT TRUE`
 	}
-	return sql
+	return `(` + sql + ` OR e.type = '` + ordertable.MovedType + `' AND (` + wasHeld + `))` + wasKnown
 }
+
+func (s Scope) hasCutoff() bool { return s.until != nil || s.endsAtExposure }
 
 // isAfterCutoffSQL returns the condition that a time is after the last time that the scope counts.
 func isAfterCutoffSQL(q *Query, s Scope, at string) string {
-	if s.until == nil {
+	if s.endsAtExposure {
+		return at + ` > exposed`
+	} else if s.until == nil {
 		return `false`
 	}
 	return at + ` > ` + q.Arg(*s.until, "timestamptz")
@@ -65,15 +67,16 @@ func isAfterCutoffSQL(q *Query, s Scope, at string) string {
 // lateChangesSQL adds the column is_late, which is true for an event that took effect after the cutoff. The column late says so for
 // an event's own time. A total that repeats the timestamp of an earlier total has no time of its own, and takes effect when it is sent.
 func lateChangesSQL(q *Query, s Scope, purchases string) string {
-	if s.until == nil {
+	if !s.hasCutoff() {
 		return `SELECT *, late AS is_late FROM (` + purchases + `) dated`
 	}
+	within := q.Arg(RepeatedWithin, "interval")
 	return `
 		SELECT *, (late OR items_total >= 0 AND valid_from IS NULL AND ` + isAfterCutoffSQL(q, s, `sequence_at`) + `
-			AND sequence_at > min(sequence_at) OVER alike + ` + q.Arg(SentTogetherWithin, "interval") + `
-			AND occurred_at <= lag(occurred_at) OVER (alike ORDER BY occurred_at, sequence_at) + ` + q.Arg(RepeatedWithin, "interval") + `) IS TRUE AS is_late
+			AND sequence_at > min(sequence_at) OVER alike + ` + q.Arg(SentTogetherWithin, "interval") + `) IS TRUE AS is_late
 		FROM (` + purchases + `) dated
-		WINDOW alike AS (PARTITION BY ` + orderKeySQL + `, items_total >= 0, ` + trustSQL() + `)`
+		WINDOW alike AS (PARTITION BY ` + orderKeySQL + `, items_total >= 0, ` + trustSQL() + `
+			ORDER BY occurred_at RANGE BETWEEN ` + within + ` PRECEDING AND ` + within + ` FOLLOWING)`
 }
 
 // overruledSQL marks the purchase events that do not affect their order's amounts (overruled), for one of two reasons:
@@ -167,6 +170,7 @@ func purchasesSQL(q *Query, s Scope, c eventFilter, kind experiment.MetricTraits
 // classifiedEventsSQL, 'stray' marks a refund whose order is unknown, and 'corrected' marks an event that another event
 // of the order supersedes.
 func classifiedPurchasesSQL(q *Query, s Scope, c eventFilter, kind experiment.MetricTraits) string {
+	s.endsAtExposure = c.isBaseline
 	columns := `, ` + orderColumnsSQL + `, e.value, ` + q.decimalColumnsSQL()
 	names := c.listProperties()
 	if len(names) > 0 {

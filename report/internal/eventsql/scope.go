@@ -88,6 +88,8 @@ type Scope struct {
 	fixed       fixedPoint
 	isGrouped   bool // each unit has at most one row of counted events in a period; see withoutRegrouping
 
+	endsAtExposure bool // each unit's exposure replaces until as the cutoff for its orders
+
 	breakdown *breakdown // if set, the sums are also grouped by segment
 	segment   int        // restricts the scope to one segment of the breakdown, counted from 1; 0 means all units
 
@@ -103,7 +105,9 @@ type Scope struct {
 func NewScope(v View, run experiment.Run, s content.Settings, now time.Time) Scope {
 	out := Scope{View: v, Run: run.ID, conflicting: s.Conflicting, tolerance: analysis.Tolerance(s), asOf: s.AsOf, Horizon: now, days: s.Days}
 	if s.AsOf != nil {
-		out.Horizon, out.exposedUntil = *s.AsOf, s.AsOf
+		if out.exposedUntil = s.AsOf; s.AsOf.Before(now) { // A future time closes no window.
+			out.Horizon = *s.AsOf
+		}
 	}
 	if !run.StoppedAt.IsZero() {
 		until := run.StoppedAt.Add(s.AfterStop)

@@ -59,7 +59,7 @@ FROM (
 	SELECT treatment, unit_key, ` + b.periodSQL(`occurred_at`) + ` AS period,
 		count(*) FILTER (WHERE type = '` + experiment.EventSession + `') AS sessions,
 		count(*) FILTER (WHERE type = ` + q.Arg(event, "text") + `) AS events
-	FROM (` + seriesEventsSQL(q, s, `event`) + ` AND e.type NOT LIKE '(%' AND ` + b.containsSQL(`e.occurred_at`) + `) did
+	FROM (` + seriesEventsSQL(q, s, `event`) + ` AND (e.type NOT LIKE '(%' OR ` + isPurchaseSQL(q, s) + `) AND ` + b.containsSQL(`e.occurred_at`) + `) did
 	WHERE occurred_at >= since
 	GROUP BY treatment, unit_key, period
 ) unit

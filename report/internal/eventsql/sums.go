@@ -146,7 +146,7 @@ func secondaryFilter(s Scope, m experiment.Metric) (eventFilter, experiment.Metr
 		kind.Money = money
 		c.event, c.allowsMissing = m.Per, true // A filter such as a product category does not apply to sessions.
 	} else {
-		c.from, c.to, c.hasEnd = -time.Duration(m.BaselineDays)*24*time.Hour, -s.tolerance, true
+		c.from, c.to, c.hasEnd, c.isBaseline = -time.Duration(m.BaselineDays)*24*time.Hour, -s.tolerance, true, true
 	}
 	return c, kind
 }

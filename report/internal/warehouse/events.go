@@ -92,12 +92,12 @@ func (r *session) latestEventsSQL(query string) string {
 }
 
 // eventTypeSQL returns a condition for the events of one type. If skipUnsigned is true, the condition excludes events from
-// browser clients without a signed user token. A purchase belongs to the unit that had its order at the cutoff.
+// browser clients without a signed user token. Purchases include the copies that an order's earlier buyers keep.
 func (r *session) eventTypeSQL(event string, skipUnsigned bool) string {
 	sql := `type = ` + clickhouse.Quote(event)
 	if event == experiment.EventPurchase {
-		sql = fmt.Sprintf(`(%s OR type = %s AND ifNull(valid_until_us, 0) > least(%s, %s)) AND ifNull(valid_from_us, 0) <= %[4]s`,
-			sql, clickhouse.Quote(ordertable.MovedType), microsSQL(r.bounds.Until), microsSQL(r.bounds.AsOf))
+		sql = fmt.Sprintf(`(%s OR type = %s AND isNotNull(valid_until_us)) AND ifNull(valid_from_us, 0) <= %s`,
+			sql, clickhouse.Quote(ordertable.MovedType), microsSQL(r.bounds.AsOf))
 	}
 	if skipUnsigned {
 		sql += fmt.Sprintf(` AND ifNull(sender, 0) != %d`, experiment.SenderUnsignedPage)

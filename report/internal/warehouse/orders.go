@@ -62,9 +62,9 @@ FROM ` + r.exposedEventsSQL(condition, columns) + `)`, nil
 		hasProperty, matches = `hasAny(property_names, [`+clickhouse.Quote(slices.Sorted(maps.Keys(*c.Where))...)+`])`, propertiesSQL(c)
 	}
 	sql := r.ordersSQL(r.exposedEventsSQL(condition, fmt.Sprintf(`%s, key AS name, isNotNull(order_id) AS named, ifNull(order_id, key) AS order_name,
-		assumeNotNull(occurred_at_us) AS occurred, isNotNull(valid_from_us) AS dated,
+		assumeNotNull(occurred_at_us) AS occurred, isNotNull(valid_from_us) AS dated, assumeNotNull(ifNull(valid_until_us, toInt64(%d))) AS held_until,
 		assumeNotNull(ifNull(created_at_us, received_at_us)) AS sent, assumeNotNull(items_total) AS amount, ifNull(discounts, 0) AS off, ifNull(currency, '') AS code,
-		ifNull(sender, %d) AS trust, materialize(%s) AS tells, materialize(%s) AS matches`, columns, experiment.SenderServer, hasProperty, matches)), hasProperty != `0`)
+		ifNull(sender, %d) AS trust, materialize(%s) AS tells, materialize(%s) AS matches`, columns, int64(farFuture), experiment.SenderServer, hasProperty, matches)), c)
 	if r.orders[sql] == "" {
 		r.orders[sql] = fmt.Sprint("xpd_orders", len(r.orders))
 		if err := r.exec(ctx, createTempTableSQL(r.orders[sql], sql)); err != nil {
@@ -79,21 +79,21 @@ FROM ` + r.exposedEventsSQL(condition, columns) + `)`, nil
 func forceReadSQL(columns string) string { return `NOT ignore(` + columns + `)` }
 
 // lateChangesSQL is the equivalent of the function of the same name in package eventsql. It selects the names of the totals that repeat
-// the timestamp of an earlier total, and were sent after the cutoff. purchases has the columns that ordersSQL describes.
-func (r *session) lateChangesSQL(purchases string) string {
-	cutoff := microsSQL(r.bounds.Until)
+// the timestamp of an earlier total, and were sent after the cutoff. purchases has the columns that ordersSQL describes, and ends with a WHERE clause.
+func lateChangesSQL(purchases, cutoff string) string {
 	return fmt.Sprintf(`
 SELECT name FROM (
-	SELECT min(sent) AS first_sent, groupArray(occurred) AS times, groupArray(sent) AS sents,
-		arraySort((n, x, r) -> (x, r), groupArray(name), times, sents) AS names, arraySort((v, x, r) -> (x, r), groupArray(dated), times, sents) AS dateds,
-		arraySort((r, x) -> (x, r), sents, times) AS rs, arraySort(times) AS ts, arrayPopBack(arrayPushFront(ts, toInt64(-%[1]d))) AS previous_ts
-	FROM %[2]s WHERE named AND amount >= 0
-	GROUP BY person, beyond, order_name, trust
-	HAVING count() > 1 AND max(sent) > %[3]s
+	SELECT name, sent_at, occurred_at, times, sents FROM (
+		SELECT exposed, groupArray(name) AS names, groupArray(dated) AS dateds, groupArray(occurred) AS times, groupArray(sent) AS sents
+		FROM %[1]s AND named AND amount >= 0
+		GROUP BY person, exposed, beyond, order_name, trust
+		HAVING count() > 1 AND max(sent) > %[2]s
+	)
+	ARRAY JOIN names AS name, dateds AS is_dated, sents AS sent_at, times AS occurred_at
+	WHERE NOT is_dated AND sent_at > %[2]s
 )
-ARRAY JOIN names AS name, dateds AS is_dated, rs AS sent_at, ts AS occurred_at, previous_ts AS previous
-WHERE NOT is_dated AND sent_at > %[3]s AND sent_at > first_sent + %[4]d AND occurred_at <= previous + %[5]d`,
-		int64(farFuture), purchases, cutoff, eventsql.SentTogetherWithin.Microseconds(), eventsql.RepeatedWithin.Microseconds())
+WHERE arrayExists((x, r) -> greatest(x - occurred_at, occurred_at - x) <= %[4]d AND sent_at > r + %[3]d, times, sents) AND `+forceReadSQL(`occurred_at, sent_at`),
+		purchases, cutoff, eventsql.SentTogetherWithin.Microseconds(), eventsql.RepeatedWithin.Microseconds())
 }
 
 // ordersSQL is the equivalent of resolveOrdersSQL and filterOrdersSQL in package eventsql, with arrays instead of
@@ -101,17 +101,22 @@ WHERE NOT is_dated AND sent_at > %[3]s AND sent_at > first_sent + %[4]d AND occu
 //
 // purchases is the subquery with the purchase events. An event is overruled (overs) if a more trusted sender reported a total for
 // the same order, or if the event is a total that was sent before the last version (olds). It is accepted (heards) unless it is
-// overruled and does not give the order's time. If filtered is true, the metric has a property filter, and the result has only the
+// overruled and does not give the order's time. If c has a property filter, the result has only the
 // orders that match.
 //
 // In purchases, named is true if the event has an order ID, sent is its creation stamp or else its arrival time, dated is true if it has
-// valid_from, off is its discount, code is its currency, trust is its sender (lower is more trusted), and tells is true if it has a filtered
+// valid_from, held_until is when its order left the unit, off is its discount, code is its currency, trust is its sender (lower is more trusted), and tells is true if it has a filtered
 // property. Within the query, standing is the array index of the effective total. eventsSQL describes the columns of the result.
-func (r *session) ordersSQL(purchases string, filtered bool) string {
+func (r *session) ordersSQL(purchases string, c eventsql.EventFilter) string {
 	const carried = `person, cell, part, exposed, changed_late, beyond, named, totals, ts, rs, names, amounts, offs, codes, vals, unsigneds, tellings, matchings, versions`
-	skew, isLate := itoa(experiment.ClockSkew.Microseconds()), `after_cutoff`
-	if r.bounds.Until != nil {
-		isLate += ` OR name IN (` + r.lateChangesSQL(purchases) + `)`
+	skew, cutoff := itoa(experiment.ClockSkew.Microseconds()), microsSQL(r.bounds.Until)
+	if c.IsBaseline {
+		cutoff = `exposed`
+	}
+	purchases += ` WHERE held_until > least(` + cutoff + `, ` + microsSQL(r.bounds.AsOf) + `)`
+	isLate := `t > ` + cutoff
+	if r.bounds.Until != nil || c.IsBaseline {
+		isLate += ` OR name IN (` + lateChangesSQL(purchases, cutoff) + `)`
 	}
 	isVersion := fmt.Sprint(`dated AND amount >= 0 AND trust = `, int(experiment.SenderServer))
 	grouped := `
@@ -143,12 +148,12 @@ func (r *session) ordersSQL(purchases string, filtered bool) string {
 			arrayEnumerate(ts), overs, amounts, ts, rs, names)[1] AS standing
 	FROM (` + timed + `) WHERE ` + forceReadSQL(`latest, last_sent`)
 	chosen := `1`
-	if filtered {
+	if c.Where != nil && len(*c.Where) > 0 {
 		chosen = `arraySort((m, mute, tl, old, x, r, n) -> (mute, NOT tl, old, if(stray, 0, greatest(x - placed, placed - x)), r, n),
 			matchings, mutes, tellings, olds, ts, rs, names)[1] AND ` + forceReadSQL(`stray, placed`)
 	}
 	return `
-SELECT person, cell, part, exposed, changed_late OR NOT stray AND placed > ` + microsSQL(r.bounds.Until) + ` AS late, beyond, unsigned, val, placed, stray,
+SELECT person, cell, part, exposed, changed_late OR NOT stray AND placed > ` + cutoff + ` AS late, beyond, unsigned, val, placed, stray,
 	total, discount, cur, total >= 0 AND no = standing AS stands, overruled OR NOT (stands OR total < 0 AND NOT zero) AS corrected, void, stands AND void AS cancelled
 FROM (
 	SELECT person, cell, part, exposed, changed_late, beyond, placed, stray, standing, amounts[standing] = 0 AS zero,

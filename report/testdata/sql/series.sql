@@ -7,7 +7,7 @@ FROM (
     SELECT $1::integer AS treatment, e.unit_key AS unit_key, '-infinity'::timestamptz AS since, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range, false AS late,
       e.type, e.occurred_at, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.valid_from, e.items_total, e.discounts, e.currency, e.order_id, e.sender
     FROM event e
-    WHERE e.unit_key NOT IN (SELECT unit_key FROM exclusion) AND e.type NOT LIKE '(%' AND e.occurred_at >= $4::timestamptz AND e.occurred_at < $5::timestamptz) did
+    WHERE e.unit_key NOT IN (SELECT unit_key FROM exclusion) AND (e.type NOT LIKE '(%' OR e.type = 'purchase') AND e.occurred_at >= $4::timestamptz AND e.occurred_at < $5::timestamptz) did
   WHERE occurred_at >= since
   GROUP BY treatment, unit_key, period
 ) unit
@@ -83,7 +83,7 @@ FROM (
           LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
           WHERE a.run_id = $1) s) a
       WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-    WHERE NOT (false) AND e.type NOT LIKE '(%' AND e.occurred_at >= $5::timestamptz AND e.occurred_at < $6::timestamptz) did
+    WHERE NOT (false) AND (e.type NOT LIKE '(%' OR e.type = 'purchase') AND e.occurred_at >= $5::timestamptz AND e.occurred_at < $6::timestamptz) did
   WHERE occurred_at >= since
   GROUP BY treatment, unit_key, period
 ) unit

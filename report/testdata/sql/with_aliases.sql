@@ -7,7 +7,7 @@ FROM (
     SELECT $1::integer AS treatment, coalesce(m.person, e.unit_key) AS unit_key, '-infinity'::timestamptz AS since, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range, false AS late,
       e.type, e.occurred_at, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.valid_from, e.items_total, e.discounts, e.currency, e.order_id, e.sender
     FROM event e LEFT JOIN alias m ON m.unit_key = e.unit_key
-    WHERE coalesce(m.person, e.unit_key) NOT IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM (SELECT unit_key FROM exclusion) listed JOIN alias m USING (unit_key)) AND e.type NOT LIKE '(%' AND e.occurred_at >= $4::timestamptz AND e.occurred_at < $5::timestamptz) did
+    WHERE coalesce(m.person, e.unit_key) NOT IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM (SELECT unit_key FROM exclusion) listed JOIN alias m USING (unit_key)) AND (e.type NOT LIKE '(%' OR e.type = 'purchase') AND e.occurred_at >= $4::timestamptz AND e.occurred_at < $5::timestamptz) did
   WHERE occurred_at >= since
   GROUP BY treatment, unit_key, period
 ) unit
