@@ -14,6 +14,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/ordertable"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/tabular"
 	"github.com/xpd-platform/xpd/tabular/cells"
@@ -333,7 +334,9 @@ func (p *eventParser) describe(e client.ImportedEvent) string {
 	} else {
 		text += " at " + timeText(e.OccurredAt)
 	}
-	if !e.ChangedAt.IsZero() {
+	if e.ChangedAt.Equal(ordertable.RestatedAt()) {
+		text += ", replaces the order's history"
+	} else if !e.ChangedAt.IsZero() {
 		text += ", changed at " + timeText(e.ChangedAt)
 	}
 	return text + describeProperties(e)

@@ -6,6 +6,7 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/ignored"
+	"github.com/xpd-platform/xpd/internal/ordertable"
 	"github.com/xpd-platform/xpd/tabular"
 	"github.com/xpd-platform/xpd/tabular/cells"
 )
@@ -23,13 +24,15 @@ func (e Events) validateVersions() error {
 }
 
 // readChangeTime makes a purchase a version of its order, if the file has a column for the time of change. An empty cell means the
-// time of placing. A refund and a purchase without an order ID have no versions.
+// time of placing. If the column is the time of placing itself, the line replaces its order's history. A refund and a purchase without an order ID have no versions.
 func (p *eventParser) readChangeTime(fields []string, purchase *client.ImportedEvent) (err error) {
 	if p.changedAt.index < 0 || *purchase.ItemsTotal < 0 {
 		return nil
 	}
 	isEmpty := cells.IsAbsent(tabular.Trim(fields[p.changedAt.index]))
 	switch order, _ := experiment.AdmitOrder(purchase.OrderID); {
+	case order != "" && p.changedAt.index == p.at.index:
+		purchase.ChangedAt = ordertable.RestatedAt()
 	case order != "" && isEmpty:
 		purchase.ChangedAt = purchase.OccurredAt
 	case order != "":

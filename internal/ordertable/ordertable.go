@@ -22,6 +22,9 @@ const IndexedSQL = `get_byte(uuid_send(e.id), 6) / 16 = 5`
 // NewEventID returns a random ID for which IndexedSQL is true.
 func NewEventID() [16]byte { return uuid.NewSHA1(uuid.New(), nil) }
 
+// RestatedAt returns the time of change of an imported row that replaces its order's whole history.
+func RestatedAt() time.Time { return time.Unix(1, 0).UTC() }
+
 // AnonymousID returns the ID that an order with versions has after its buyer's erasure, and by which later changes find the order.
 func AnonymousID(unitType, order string) string {
 	return fmt.Sprintf("%x", PlaceholderKey(unitType, order))

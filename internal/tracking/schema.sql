@@ -152,10 +152,10 @@ BEGIN
 		END IF;
 		new_version := new_version || '{"items_total": 0}';
 	END IF;
-	-- The old version travels among the properties, where a node of an earlier release ignores it.
+	-- The old version travels among the properties, where a node of an earlier release ignores it. Without a buyer, that version did not count.
 	properties := coalesce(nullif(new_version -> 'properties', 'null'), '{}');
 	IF old_version IS NOT NULL AND jsonb_typeof(properties) = 'object' THEN
-		properties := properties || jsonb_build_object('(previous)', old_version - 'unit_id');
+		properties := properties || jsonb_build_object('(previous)', old_version - CASE WHEN old_unit IS NULL THEN 'items_total' ELSE '' END - 'unit_id');
 	END IF;
 	PERFORM xpd.enqueue('order', jsonb_strip_nulls(new_version - 'unit_id' || jsonb_build_object('properties', properties,
 		'id', gen_random_uuid(), 'type', 'purchase', 'unit', jsonb_build_object('type', unit_type, 'id', unit),

@@ -104,6 +104,9 @@ func (b eventBatch) storePlainEvents(ctx context.Context, tx pgx.Tx, now time.Ti
 	if err == nil {
 		err = dateMovedOrders(ctx, tx, corrections.moved, now)
 	}
+	if err == nil {
+		err = replaceMovedRefunds(ctx, tx, b.rows)
+	}
 	if err != nil {
 		return result, err
 	}

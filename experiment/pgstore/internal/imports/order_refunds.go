@@ -16,17 +16,19 @@ import (
 
 // A refund names a unit and an order ID. If the order has versions, the order may have gone to another buyer, or its buyer may have been erased.
 
-// findRefundedVersionsSQL selects the refunds whose orders have versions, with the anonymous key of the order if the refund's unit was erased.
+// findRefundedVersionsSQL selects the refunds whose orders have versions, with the anonymous key of the order if its buyer was erased.
+// The refund may name a later buyer of the row, unless that unit has its own order with the ID.
 const findRefundedVersionsSQL = `
 SELECT i, erased.unit_key
 FROM unnest($1::integer[], $2::uuid[], $3::text[], $4::text[]) batch (i, unit_key, order_id, anonymous_id)
 LEFT JOIN LATERAL (
 	SELECT e.unit_key FROM event e
-	WHERE e.order_id = batch.anonymous_id AND ` + fromFileSQL + ` AND e.items_total >= 0 AND erased_at(batch.unit_key) > '-infinity'
+	WHERE e.order_id = batch.anonymous_id AND ` + fromFileSQL + ` AND e.items_total >= 0
 	UNION ALL
-	SELECT hash FROM removed_order WHERE hash = batch.anonymous_id::uuid AND is_anonymous AND erased_at(batch.unit_key) > '-infinity'
+	SELECT hash FROM removed_order WHERE hash = batch.anonymous_id::uuid AND is_anonymous
 	LIMIT 1
-) erased ON true
+) erased ON NOT EXISTS (
+	SELECT FROM event e WHERE erased.unit_key IS NOT NULL AND e.unit_key = batch.unit_key AND e.order_id = batch.order_id AND ` + trustedTotalSQL + ` OFFSET 0)
 WHERE erased.unit_key IS NOT NULL OR EXISTS (
 	SELECT FROM event e
 	WHERE e.order_id = batch.order_id AND ` + fromFileSQL + ` AND e.unit_key = batch.unit_key AND num_nonnulls(e.valid_from, e.valid_until, e.created_at) > 0
@@ -165,4 +167,46 @@ func (imp *Importer) followOrders(ctx context.Context, events []experiment.Event
 		}
 		return err
 	})
+}
+
+// replaceMovedRefundsSQL takes the IDs of refunds from a file. If an order's earlier buyer has the same refund, that refund counts only until the
+// order moved. Both refunds would otherwise be subtracted once the two buyers are merged.
+const replaceMovedRefundsSQL = `
+WITH pair AS MATERIALIZED (
+	SELECT DISTINCT ON (own.id) own.id AS own_id, twin.id AS twin_id, moved.at
+	FROM unnest($1::uuid[]) batch (id)
+	CROSS JOIN LATERAL (SELECT * FROM event WHERE id = batch.id AND type IN ('purchase', '` + movedType + `') LIMIT 1) own
+	CROSS JOIN LATERAL (
+		SELECT e.id, e.unit_key FROM event e
+		WHERE e.order_id = own.order_id AND ` + fromFileSQL + ` AND e.unit_key <> own.unit_key AND e.type = 'purchase'
+			AND e.occurred_at = own.occurred_at AND e.items_total = own.items_total
+		LIMIT 50
+	) twin
+	CROSS JOIN LATERAL (
+		SELECT max(e.valid_until) FILTER (WHERE e.unit_key = twin.unit_key) AS at,
+			bool_and(e.unit_key = own.unit_key) FILTER (WHERE e.type = 'purchase') AS is_own
+		FROM event e WHERE e.order_id = own.order_id AND ` + fromFileSQL + ` AND e.unit_key IN (own.unit_key, twin.unit_key) AND e.items_total >= 0
+	) moved
+	WHERE moved.at IS NOT NULL AND moved.is_own
+)
+UPDATE event e SET type = CASE WHEN change.is_own THEN 'purchase' ELSE '` + movedType + `' END, valid_until = CASE WHEN NOT change.is_own THEN pair.at END,
+	valid_from = CASE WHEN change.is_own THEN greatest(e.occurred_at, pair.at) ELSE e.valid_from END
+FROM pair, LATERAL (VALUES (own_id, true), (twin_id, false)) change (id, is_own)
+WHERE e.id = change.id`
+
+// replaceMovedRefunds lets the stored refunds of a file replace their copies under the earlier buyers of their orders.
+func replaceMovedRefunds(ctx context.Context, tx pgx.Tx, rows []eventRow) error {
+	var ids [][16]byte
+	for _, r := range rows {
+		if isOrderRefund(r.event) {
+			ids = append(ids, r.id)
+		}
+	}
+	if len(ids) == 0 {
+		return nil
+	}
+	if _, err := tx.Exec(ctx, replaceMovedRefundsSQL, ids); err != nil {
+		return fmt.Errorf("cannot move refunds to the corrected buyers of their orders: %w", err)
+	}
+	return nil
 }

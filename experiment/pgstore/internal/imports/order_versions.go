@@ -17,6 +17,9 @@ import (
 type orderUpdate struct {
 	experiment.OrderVersion
 
+	isRestatement bool // the row replaces the order's whole history, which was loaded from a wrong file
+	hasPlainTotal bool // the buyer has sent the order as a plain purchase, which candidates does not list
+
 	sharesID     bool // other rows of the same query have the order ID, so the ID does not identify the order
 	isUnitErased bool // Unit was erased after the order was placed
 	isFromErased bool // the same for PreviousUnit
@@ -72,8 +75,8 @@ func (u *orderUpdate) findHolder() (holder *orderHolder, isReused bool) {
 	if len(others) != 1 || u.isOtherRow(others[0]) || !others[0].hasVersions(u.Unit.Type) {
 		return nil, len(others) > 0
 	}
-	// A query cannot tell an order with a new buyer and a new time from another table's order.
-	return others[0], !u.isStamped() && !others[0].isAnonymous
+	// Only a trigger can tell an order with a new buyer and a new time from another table's order.
+	return others[0], u.Previous == nil && !u.IsInsert && !others[0].isAnonymous
 }
 
 // isOtherRow reports whether the version is a new row, although an earlier row has stored an order with another time.
@@ -118,6 +121,10 @@ func (u *orderUpdate) isStored(readAt time.Time) bool {
 			return t.CreatedAt.Equal(u.CreatedAt) && (!u.ChangedAt.Equal(u.CreatedAt) || u.hasValuesOf(t) && !u.changesBuyer())
 		})
 	}
+	if u.isRestatement {
+		last := h.findLastSent()
+		return u.hasValuesOf(last) && !u.changesBuyer() && last.ValidFrom.Equal(u.findStart(EventFile{}, time.Time{}))
+	}
 	isOvertaken := slices.ContainsFunc(h.totals, func(t storedTotal) bool { return !t.CreatedAt.IsZero() && !t.ReceivedAt.Before(readAt) })
 	return isOvertaken || u.hasValuesOf(h.findLastSent()) && isSameTime(h.findPlacing(), u.OccurredAt) && !u.changesBuyer()
 }
@@ -150,11 +157,18 @@ func (u *orderUpdate) listTotals() []storedTotal {
 
 // findStart returns when the version takes effect. An order's first version dates from the placing, so that backfills count.
 func (u *orderUpdate) findStart(file EventFile, now time.Time) time.Time {
+	if u.isRestatement {
+		start := u.OccurredAt
+		for _, t := range u.listTotals() {
+			start = slices.MinFunc([]time.Time{start, t.OccurredAt}, time.Time.Compare)
+		}
+		return latestOf(start, u.candidates.movedAt)
+	}
 	isEarlier := func(t storedTotal) bool { return !u.IsInsert || sequenceTime(t).Before(u.CreatedAt) }
 	if u.isOutdated() {
 		isEarlier = func(t storedTotal) bool { return !t.CreatedAt.After(u.CreatedAt) }
 	}
-	mayHaveEarlier := u.Previous != nil || u.isRemoved && !u.IsInsert || slices.ContainsFunc(u.listTotals(), isEarlier)
+	mayHaveEarlier := u.Previous != nil || u.hasPlainTotal || u.isRemoved && !u.IsInsert || slices.ContainsFunc(u.listTotals(), isEarlier)
 	if !mayHaveEarlier {
 		return u.OccurredAt
 	}
@@ -164,13 +178,21 @@ func (u *orderUpdate) findStart(file EventFile, now time.Time) time.Time {
 	} else if u.holder == nil {
 		return start
 	}
-	// If a row has other values although it has not changed, the earlier load was wrong, and its version is replaced.
+	return latestOf(u.correctStart(start, file, now), u.candidates.movedAt)
+}
+
+// correctStart handles a row that has other values, although its time of change says that the row has not changed since the last load. If
+// a user has loaded the row again, the earlier load was wrong, and its version is replaced. Otherwise the row has changed at an unknown time.
+func (u *orderUpdate) correctStart(start time.Time, file EventFile, now time.Time) time.Time {
 	last := u.holder.findLastSent()
-	isRestated := last.CreatedAt.Equal(start) || file.Reload && !u.isStamped() && !start.After(sequenceTime(last))
-	if replaced := cmp.Or(last.ValidFrom, last.OccurredAt); isRestated && replaced.Before(start) {
-		start = replaced
+	isUnchangedRow := !u.isStamped() && start.Before(sequenceTime(last))
+	switch replaced := cmp.Or(last.ValidFrom, last.OccurredAt); {
+	case isUnchangedRow && !file.Reload:
+		return now
+	case (isUnchangedRow || last.CreatedAt.Equal(start)) && replaced.Before(start):
+		return replaced
 	}
-	return latestOf(start, u.candidates.movedAt)
+	return start
 }
 
 // chooseTime returns the version's time of placing, but one microsecond after a cancellation with that time. An older node, or a reader of an

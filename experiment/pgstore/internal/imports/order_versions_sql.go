@@ -34,6 +34,21 @@ SELECT coalesce(array_agg(i - 1) FILTER (WHERE removed.is_anonymous IS NOT NULL)
 FROM unnest($1::text[]) WITH ORDINALITY batch (id, i)
 CROSS JOIN LATERAL (SELECT bool_or(is_anonymous) AS is_anonymous FROM removed_order WHERE hash = batch.id::uuid) removed`
 
+	// findPlainTotalsSQL returns the zero-based indexes of the orders $1 that the units $2, or IDs that were merged with them, have sent through
+	// the events API. It reads the events of each unit once.
+	findPlainTotalsSQL = `
+WITH batch AS (SELECT * FROM unnest($1::text[], $2::uuid[], $3::integer[]) batch (order_id, unit_key, i)),
+sent AS MATERIALIZED (
+	SELECT DISTINCT buyer.unit_key, e.order_id FROM (SELECT DISTINCT unit_key FROM batch) buyer
+	CROSS JOIN LATERAL (
+		SELECT e.order_id FROM event e
+		WHERE e.unit_key = ANY (ARRAY(SELECT other.unit_key FROM alias own JOIN alias other USING (person) WHERE own.unit_key = buyer.unit_key) || buyer.unit_key)
+			AND e.type = 'purchase' AND NOT ` + fromFileSQL + ` AND ` + serverTotalSQL + `
+		OFFSET 0
+	) e
+)
+SELECT ARRAY(SELECT i FROM batch WHERE ((unit_key, order_id) IN (TABLE sent)) IS TRUE)`
+
 	redateSQL = `
 UPDATE event SET created_at = dates.created_at, valid_from = dates.valid_from
 FROM unnest($1::uuid[], $2::timestamptz[], $3::timestamptz[]) dates (id, created_at, valid_from) WHERE event.id = dates.id`
@@ -103,6 +118,7 @@ func (f EventFile) splitVersions(events []experiment.Event) (versions []*orderUp
 			others = append(others, e)
 			continue
 		}
+		isRestatement := !f.IsQuery && e.ChangedAt.Unix() == ordertable.RestatedAt().Unix()
 		if !f.IsQuery { // A file can list the history of an order, in any sequence.
 			e.ChangedAt = e.ChangedAt.Truncate(time.Microsecond)
 			if e.CreatedAt = e.ChangedAt; e.Properties == nil { // An import cannot tell empty cells from absent columns.
@@ -110,6 +126,9 @@ func (f EventFile) splitVersions(events []experiment.Event) (versions []*orderUp
 			}
 		}
 		u := newOrderUpdate(experiment.OrderVersion{Event: e})
+		if u.isRestatement = isRestatement; isRestatement {
+			u.CreatedAt = time.Time{}
+		}
 		if versions = append(versions, u); first[e.Order] == nil {
 			first[e.Order] = u
 		} else if first[e.Order].Unit != u.Unit || !first[e.Order].OccurredAt.Equal(u.OccurredAt) {
@@ -195,7 +214,33 @@ func (s *versionStore) prepare(ctx context.Context, updates []*orderUpdate, othe
 		u := updates[i]
 		u.isAnonymous = u.isUnitErased || !u.IsInsert && !u.sharesID // Otherwise the row may belong to another table.
 	}
+	if err := markPlainTotals(ctx, s.tx, updates); err != nil {
+		return err
+	}
 	return storeBuyers(ctx, s.tx, updates, others)
+}
+
+// markPlainTotals sets hasPlainTotal for the versions that would otherwise date from their placing, although they may have changed since.
+func markPlainTotals(ctx context.Context, tx pgx.Tx, updates []*orderUpdate) error {
+	var orders []string
+	var units [][16]byte
+	var indexes []int
+	for i, u := range updates {
+		if !u.IsInsert && u.Previous == nil && !isSameTime(u.ChangedAt, u.OccurredAt) {
+			orders, units, indexes = append(orders, u.Order), append(units, u.Unit.Key()), append(indexes, i)
+		}
+	}
+	if len(indexes) == 0 {
+		return nil
+	}
+	var found []int
+	if err := tx.QueryRow(ctx, findPlainTotalsSQL, orders, units, indexes).Scan(&found); err != nil {
+		return fmt.Errorf("look for the orders among the purchases of the events API: %w", err)
+	}
+	for _, i := range found {
+		updates[i].hasPlainTotal = true
+	}
+	return nil
 }
 
 // storeBuyers stores the units of updates and of others in one statement, because only a sorted insert cannot deadlock.

@@ -1,0 +1,77 @@
+package drain
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore"
+	"github.com/xpd-platform/xpd/internal/ordertable"
+)
+
+// In these cases, one order reaches xpd by several paths. The reference model's stories use one path for each order.
+func TestOrders_fromSeveralPathsAtTheStop(t *testing.T) {
+	t.Parallel()
+	placed := time.Now().Add(-time.Hour).Truncate(time.Second).Add(123 * time.Millisecond)
+	purchase := func(buyer string, total int64, changedAt time.Time) experiment.Event {
+		return experiment.Event{
+			ID: ordertable.NewEventID(), Unit: user(buyer), Type: "purchase", Order: "1", OccurredAt: placed, ItemsTotal: &total, Currency: "EUR", ChangedAt: changedAt,
+		}
+	}
+	refund := func(buyer string) experiment.Event { return purchase(buyer, -300, time.Time{}) }
+	sendOrder := func(s *shop) {
+		e := purchase("1", 1000, time.Time{})
+		e.ID = experiment.EventID(uuid.New())
+		_, err := s.server.Store.Record(s.t.Context(), []experiment.Event{e})
+		s.must(err)
+	}
+	for name, c := range map[string]struct {
+		before, after func(*shop)
+		want          string
+	}{
+		"a file changes an order from the API": {sendOrder, func(s *shop) { s.loadFile(purchase("1", 600, time.Now())) }, "map[1:[1 1000]]"},
+		"a correction drops the fraction of the second": {sendOrder, func(s *shop) {
+			e := purchase("1", 600, time.Time{})
+			e.OccurredAt = placed.Truncate(time.Second)
+			s.loadFile(e)
+		}, "map[1:[1 1000]]"},
+		"a file replaces a wrong file": {
+			func(s *shop) { s.loadFile(purchase("1", 1000, placed.Add(time.Minute))) },
+			func(s *shop) { s.loadFile(purchase("1", 600, ordertable.RestatedAt())) }, "map[1:[1 600]]",
+		},
+		"a guest's order gets a buyer": {
+			func(s *shop) { s.createTrigger(); s.change("INSERT INTO orders (user_id) VALUES (NULL)") },
+			func(s *shop) { s.change("UPDATE orders SET user_id = 1"); s.drain() }, "map[]",
+		},
+		"a refund is loaded again after a sign-in": {func(s *shop) {
+			s.loadFile(purchase("guest", 1000, time.Time{}), refund("guest"))
+			s.must(s.server.Store.Alias(s.t.Context(), user("guest"), user("1")))
+			s.loadFile(purchase("1", 1000, time.Time{}), refund("1"))
+		}, func(*shop) {}, "map[1:[1 700]]"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := startShop(t)
+			c.before(s)
+			_, err := s.server.Store.MoveExperiment(t.Context(), "e", experiment.StateStopped, 0)
+			s.must(err)
+			c.after(s)
+			if got := s.sumOrders("e"); got != c.want {
+				t.Errorf("got the orders and sales %s at the stop, want %s", got, c.want)
+			}
+		})
+	}
+}
+
+func (s *shop) loadFile(events ...experiment.Event) {
+	s.t.Helper()
+	store := func(_ context.Context, _ pgx.Tx, store func() (experiment.ImportResult, error)) error {
+		_, err := store()
+		return err
+	}
+	s.must(s.server.Store.Feeding().StoreFileEvents(s.t.Context(), pgstore.EventFile{IDs: experiment.IDsFromContent}, events, store))
+}
