@@ -65,7 +65,8 @@ func isAfterCutoffSQL(q *Query, s Scope, at string) string {
 }
 
 // lateChangesSQL adds the column is_late, which is true for an event that took effect after the cutoff. The column late says so for
-// an event's own time. A total that repeats the timestamp of an earlier total has no time of its own, and takes effect when it is sent.
+// an event's own time. A total that repeats the timestamp of an earlier total has no time of its own, and takes effect when it is sent,
+// unless it was sent together with the order's first total.
 func lateChangesSQL(q *Query, s Scope, purchases string) string {
 	if !s.hasCutoff() {
 		return `SELECT *, late AS is_late FROM (` + purchases + `) dated`
@@ -73,10 +74,10 @@ func lateChangesSQL(q *Query, s Scope, purchases string) string {
 	within := q.Arg(RepeatedWithin, "interval")
 	return `
 		SELECT *, (late OR items_total >= 0 AND valid_from IS NULL AND ` + isAfterCutoffSQL(q, s, `sequence_at`) + `
+			AND sequence_at > min(sequence_at) OVER (alike ORDER BY occurred_at RANGE BETWEEN ` + within + ` PRECEDING AND ` + within + ` FOLLOWING)
 			AND sequence_at > min(sequence_at) OVER alike + ` + q.Arg(SentTogetherWithin, "interval") + `) IS TRUE AS is_late
 		FROM (` + purchases + `) dated
-		WINDOW alike AS (PARTITION BY ` + orderKeySQL + `, items_total >= 0, ` + trustSQL() + `
-			ORDER BY occurred_at RANGE BETWEEN ` + within + ` PRECEDING AND ` + within + ` FOLLOWING)`
+		WINDOW alike AS (PARTITION BY ` + orderKeySQL + `, items_total >= 0, ` + trustSQL() + `)`
 }
 
 // overruledSQL marks the purchase events that do not affect their order's amounts (overruled), for one of two reasons:

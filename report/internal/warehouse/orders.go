@@ -84,15 +84,15 @@ func lateChangesSQL(purchases, cutoff string) string {
 	return fmt.Sprintf(`
 SELECT name FROM (
 	SELECT name, sent_at, occurred_at, times, sents FROM (
-		SELECT exposed, groupArray(name) AS names, groupArray(dated) AS dateds, groupArray(occurred) AS times, groupArray(sent) AS sents
+		SELECT exposed, min(sent) AS first_sent, groupArray(name) AS names, groupArray(dated) AS dateds, groupArray(occurred) AS times, groupArray(sent) AS sents
 		FROM %[1]s AND named AND amount >= 0
 		GROUP BY person, exposed, beyond, order_name, trust
 		HAVING count() > 1 AND max(sent) > %[2]s
 	)
 	ARRAY JOIN names AS name, dateds AS is_dated, sents AS sent_at, times AS occurred_at
-	WHERE NOT is_dated AND sent_at > %[2]s
+	WHERE NOT is_dated AND sent_at > %[2]s AND sent_at > first_sent + %[3]d
 )
-WHERE arrayExists((x, r) -> greatest(x - occurred_at, occurred_at - x) <= %[4]d AND sent_at > r + %[3]d, times, sents) AND `+forceReadSQL(`occurred_at, sent_at`),
+WHERE arrayExists((x, r) -> greatest(x - occurred_at, occurred_at - x) <= %[4]d AND sent_at > r, times, sents) AND `+forceReadSQL(`occurred_at, sent_at`),
 		purchases, cutoff, eventsql.SentTogetherWithin.Microseconds(), eventsql.RepeatedWithin.Microseconds())
 }
 

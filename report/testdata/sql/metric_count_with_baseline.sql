@@ -114,6 +114,7 @@ FROM (
                           min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
                       FROM (
                         SELECT *, (late OR items_total >= 0 AND valid_from IS NULL AND sequence_at > exposed
+                            AND sequence_at > min(sequence_at) OVER (alike ORDER BY occurred_at RANGE BETWEEN $5::interval PRECEDING AND $5::interval FOLLOWING)
                             AND sequence_at > min(sequence_at) OVER alike + $6::interval) IS TRUE AS is_late
                         FROM (SELECT *, false AS out_of_range FROM (
                             SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > exposed AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.valid_from, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
@@ -127,8 +128,7 @@ FROM (
                                   WHERE a.run_id = $1) s) a
                               WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
                             WHERE (e.type = 'purchase' OR e.type = '(moved purchase)' AND (e.valid_until > exposed))) e) dated
-                        WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, items_total >= 0, coalesce(sender, 1)
-                          ORDER BY occurred_at RANGE BETWEEN $5::interval PRECEDING AND $5::interval FOLLOWING)) sent
+                        WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, items_total >= 0, coalesce(sender, 1))) sent
                       WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
                     ) marked) seen
                   WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
@@ -198,6 +198,7 @@ FROM (
                         min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
                     FROM (
                       SELECT *, (late OR items_total >= 0 AND valid_from IS NULL AND sequence_at > exposed
+                          AND sequence_at > min(sequence_at) OVER (alike ORDER BY occurred_at RANGE BETWEEN $3::interval PRECEDING AND $3::interval FOLLOWING)
                           AND sequence_at > min(sequence_at) OVER alike + $4::interval) IS TRUE AS is_late
                       FROM (SELECT *, false AS out_of_range FROM (
                           SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > exposed AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.valid_from, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
@@ -211,8 +212,7 @@ FROM (
                                 WHERE a.run_id = $1) s) a
                             WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
                           WHERE (e.type = 'purchase' OR e.type = '(moved purchase)' AND (e.valid_until > exposed))) e) dated
-                      WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, items_total >= 0, coalesce(sender, 1)
-                        ORDER BY occurred_at RANGE BETWEEN $3::interval PRECEDING AND $3::interval FOLLOWING)) sent
+                      WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, items_total >= 0, coalesce(sender, 1))) sent
                     WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
                   ) marked) seen
                 WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)

@@ -127,16 +127,23 @@ func ReuniteOrders(ctx context.Context, tx pgx.Tx, keys []tables.OrderKey) error
 
 // queueFileMove repeats what correctOrders would have done, if a file has given an order to another buyer while the order was archived.
 func (o *storedOrder) queueFileMove(b *pgx.Batch, l orderLookup) {
-	if len(o.holders) != 2 || o.holders[1].hasVersions(l.unitType) {
+	if len(o.holders) < 2 {
 		return
 	}
-	earlier, row := o.holders[0], o.holders[1].totals[0]
+	orders := []string{l.order}
+	takeFrom := func(h *orderHolder, at time.Time) {
+		b.Queue(copyFileTotalsSQL, orders, [][16]byte{h.unit}, at)
+		b.Queue(retypeTotalsSQL, orders, [][16]byte{h.unit}, experiment.EventPurchase, movedType)
+	}
+	earlier, next := o.holders[0], o.holders[1]
+	row, lastArrival := next.totals[0], earlier.findLastSent().ReceivedAt
 	isSameOrder := slices.ContainsFunc(earlier.totals, func(t storedTotal) bool { return t.OccurredAt.Equal(row.OccurredAt) && t.hasSameAmount(row.orderTotal) })
-	if isSameOrder && row.ReceivedAt.Sub(earlier.findLastSent().ReceivedAt) > sameBatchWithin {
-		orders, from, to := []string{l.order}, [][16]byte{earlier.unit}, [][16]byte{row.unit}
-		b.Queue(copyFileTotalsSQL, orders, from, row.ReceivedAt)
-		b.Queue(retypeTotalsSQL, orders, from, experiment.EventPurchase, movedType)
-		b.Queue(dateMovedTotalsSQL, orders, to, row.ReceivedAt)
+	switch leftAt := o.leftAt[earlier.unit]; {
+	case leftAt.After(lastArrival) && !earlier.hasVersions(l.unitType): // The order has moved without its archived totals.
+		takeFrom(earlier, leftAt)
+	case len(o.holders) == 2 && !next.hasVersions(l.unitType) && isSameOrder && row.ReceivedAt.Sub(lastArrival) > sameBatchWithin:
+		takeFrom(earlier, row.ReceivedAt)
+		b.Queue(dateMovedTotalsSQL, orders, [][16]byte{next.unit}, row.ReceivedAt)
 	}
 }
 
