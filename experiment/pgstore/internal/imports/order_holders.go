@@ -70,6 +70,8 @@ type storedOrder struct {
 	holders []*orderHolder
 	leftAt  map[experiment.UnitKey]time.Time // when each earlier buyer last lost the order
 	movedAt time.Time                        // the latest time in leftAt
+
+	departures map[time.Time]experiment.UnitKey // the buyer who lost the order at each move
 }
 
 func (o *storedOrder) find(unit experiment.UnitKey) *orderHolder {
@@ -149,8 +151,9 @@ func readStoredVersions(ctx context.Context, tx pgx.Tx, lookups []orderLookup) (
 func (o *storedOrder) add(t storedTotal, order string, isAnonymous bool, validUntil time.Time) {
 	if !validUntil.IsZero() {
 		if o.leftAt == nil {
-			o.leftAt = map[experiment.UnitKey]time.Time{}
+			o.leftAt, o.departures = map[experiment.UnitKey]time.Time{}, map[time.Time]experiment.UnitKey{}
 		}
+		o.departures[validUntil.UTC()] = t.unit
 		o.leftAt[t.unit], o.movedAt = latestOf(o.leftAt[t.unit], validUntil), latestOf(o.movedAt, validUntil)
 	}
 	if t.eventType == movedType {

@@ -3,6 +3,7 @@ package imports
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -45,6 +46,20 @@ WITH found AS MATERIALIZED (
 UPDATE event e SET unit_key = f.new_key, order_id = f.new_order,
 	valid_from = CASE WHEN f.new_key = f.unit_key THEN f.valid_from ELSE greatest(coalesce(f.valid_from, f.occurred_at), f.arrived_at) END
 FROM found f WHERE e.id = f.id`
+
+	// spreadRefundsSQL gives an order's earlier buyers the copies that they lack of the refunds of the unit $1, whose order ID is $2. The buyers
+	// $4 lost the order $3 at the ascending times $5. Each refund then counts for the current buyer only from the last move.
+	spreadRefundsSQL = `
+WITH refund AS MATERIALIZED (
+	SELECT * FROM event e WHERE e.unit_key = $1 AND e.order_id = $2 AND e.type = 'purchase' AND e.items_total < 0 AND NOT ` + fromFileSQL + `
+), leaving AS (
+	SELECT id, buyer.unit_key, type, occurred_at, received_at, value, items_total, discounts, currency, $3::text AS order_id, properties, sender, created_at,
+		greatest(occurred_at, buyer.since) AS valid_from, buyer.left_at
+	FROM refund, (SELECT *, lag(left_at) OVER (ORDER BY left_at) AS since FROM unnest($4::uuid[], $5::timestamptz[]) departure (unit_key, left_at)) buyer
+), copies AS (` + keepCopiesSQL + `
+)
+UPDATE event e SET valid_from = last.at FROM refund r, (SELECT max(at) AS at FROM unnest($5::timestamptz[]) at) last
+WHERE e.id = r.id AND coalesce(r.valid_from, r.occurred_at) < last.at`
 
 	// copyFileTotalsSQL leaves copies of the totals that files have loaded for the orders $1 of the units $2, which lose the orders at the time $3.
 	copyFileTotalsSQL = `
@@ -107,6 +122,7 @@ func ReuniteOrders(ctx context.Context, tx pgx.Tx, keys []tables.OrderKey) error
 	var b pgx.Batch
 	planned := map[orderMove]bool{}
 	for i, o := range orders {
+		o.queueRefundCopies(&b, lookups[i])
 		for _, move := range o.listReunions(lookups[i]) {
 			if !planned[move] {
 				planned[move] = true
@@ -123,6 +139,27 @@ func ReuniteOrders(ctx context.Context, tx pgx.Tx, keys []tables.OrderKey) error
 		return fmt.Errorf("cannot move events to the current buyers of their orders: %w", err)
 	}
 	return nil
+}
+
+// queueRefundCopies lets refunds that arrive after their order's moves count for each buyer of their time.
+func (o *storedOrder) queueRefundCopies(b *pgx.Batch, l orderLookup) {
+	if len(o.departures) == 0 {
+		return
+	}
+	times := slices.SortedFunc(maps.Keys(o.departures), time.Time.Compare)
+	buyers := make([][16]byte, len(times))
+	for i, at := range times {
+		buyers[i] = o.departures[at]
+	}
+	_, wasBuyer := o.leftAt[l.units[0]]
+	if isHolder := o.find(l.units[0]) != nil; wasBuyer || isHolder && len(o.holders) == 1 {
+		b.Queue(spreadRefundsSQL, [16]byte(l.units[0]), l.order, l.order, buyers, times)
+	}
+	for _, h := range o.holders {
+		if h.isAnonymous {
+			b.Queue(spreadRefundsSQL, [16]byte(h.unit), h.order, l.order, buyers, times)
+		}
+	}
 }
 
 // queueFileMove repeats what correctOrders would have done, if a file has given an order to another buyer while the order was archived.

@@ -142,9 +142,11 @@ func (imp *Importer) followOrders(ctx context.Context, events []experiment.Event
 	var anonymous tables.Events
 	var keys []tables.OrderKey
 	for i, e := range events {
-		if key, ok := found[i]; key != nil {
+		key, ok := found[i]
+		if key != nil {
 			anonymous.Append(withAnonymousOrder(e), *key, imp.now().Truncate(time.Microsecond))
-		} else if ok {
+		}
+		if ok {
 			keys = append(keys, tables.OrderKey{Unit: e.Unit, Order: e.Order})
 		}
 	}
