@@ -102,9 +102,9 @@ func TestVerdict_followsTheDecisions(t *testing.T) {
 	s.runVerdictTask()
 	s.revise(func(d *experiment.Definition) { d.Description = "second run" })
 	s.recordPurchases(boughtAt, units("b2-", 900)...)
-	s.expectVerdictChange(report.Settings{Run: 1}, "conclusion: a -> ")
+	s.expectVerdictChange(report.Settings{Run: 1}, "written_conclusion: a -> ")
 	s.must(s.DeleteConclusion(t.Context(), "button", 1))
-	s.expectVerdictChange(report.Settings{Run: 1}, "conclusion: a -> ")
+	s.expectVerdictChange(report.Settings{Run: 1}, "written_conclusion: a -> ")
 }
 
 func TestVerdict_changesWithAMetric(t *testing.T) {
@@ -145,10 +145,10 @@ func TestVerdict_isNeverAStoredResult(t *testing.T) {
 	s.conclude(1)
 	for isRecorded, steps := false, 0; !isRecorded && steps < 30; steps++ { // The task does not wait for a slow computation.
 		s.runVerdictTask()
-		s.must(s.pool.QueryRow(t.Context(), `SELECT occasion = 'conclusion' FROM run_verdict`).Scan(&isRecorded))
+		s.must(s.pool.QueryRow(t.Context(), `SELECT occasion = 'written_conclusion' FROM run_verdict`).Scan(&isRecorded))
 	}
 	s.importLateBuyers(boughtAt, 900)
-	r := s.expectVerdictChange(report.Settings{Afresh: true}, "conclusion:  -> a")
+	r := s.expectVerdictChange(report.Settings{Afresh: true}, "written_conclusion:  -> a")
 	if got := r.VerdictChange.Recorded.Results[0].Converted; got != 380 {
 		t.Errorf("the recorded verdict has %d buyers in the control, want 380", got)
 	}
