@@ -47,11 +47,11 @@ UPDATE event e SET unit_key = f.new_key, order_id = f.new_order,
 	valid_from = CASE WHEN f.new_key = f.unit_key THEN f.valid_from ELSE greatest(coalesce(f.valid_from, f.occurred_at), f.arrived_at) END
 FROM found f WHERE e.id = f.id`
 
-	// spreadRefundsSQL gives an order's earlier buyers the copies that they lack of the refunds of the unit $1, whose order ID is $2. The buyers
+	// spreadRefundsSQL gives an order's earlier buyers the copies that they lack of the refunds $6 of the unit $1, whose order ID is $2. The buyers
 	// $4 lost the order $3 at the ascending times $5. Each refund then counts for the current buyer only from the last move.
 	spreadRefundsSQL = `
 WITH refund AS MATERIALIZED (
-	SELECT * FROM event e WHERE e.unit_key = $1 AND e.order_id = $2 AND e.type = 'purchase' AND e.items_total < 0 AND NOT ` + fromFileSQL + `
+	SELECT * FROM event e WHERE e.id = ANY ($6::uuid[]) AND e.unit_key = $1 AND e.order_id = $2 AND e.type = 'purchase' AND e.items_total < 0 AND NOT ` + fromFileSQL + `
 ), leaving AS (
 	SELECT id, buyer.unit_key, type, occurred_at, received_at, value, items_total, discounts, currency, $3::text AS order_id, properties, sender, created_at,
 		greatest(occurred_at, buyer.since) AS valid_from, buyer.left_at
@@ -101,8 +101,8 @@ func (m *orderMoves) queue(b *pgx.Batch) {
 }
 
 // ReuniteOrders moves events to the current buyers of their orders, after the events have arrived for earlier buyers or have
-// returned from an archive. Call LockOrders first.
-func ReuniteOrders(ctx context.Context, tx pgx.Tx, keys []tables.OrderKey) error {
+// returned from an archive. newRefunds has the IDs of the refunds that have just arrived. Call LockOrders first.
+func ReuniteOrders(ctx context.Context, tx pgx.Tx, keys []tables.OrderKey, newRefunds [][16]byte) error {
 	var lookups []orderLookup
 	seen := map[tables.OrderKey]bool{}
 	for _, key := range keys {
@@ -122,7 +122,7 @@ func ReuniteOrders(ctx context.Context, tx pgx.Tx, keys []tables.OrderKey) error
 	var b pgx.Batch
 	planned := map[orderMove]bool{}
 	for i, o := range orders {
-		o.queueRefundCopies(&b, lookups[i])
+		o.queueRefundCopies(&b, lookups[i], newRefunds)
 		for _, move := range o.listReunions(lookups[i]) {
 			if !planned[move] {
 				planned[move] = true
@@ -142,8 +142,8 @@ func ReuniteOrders(ctx context.Context, tx pgx.Tx, keys []tables.OrderKey) error
 }
 
 // queueRefundCopies lets refunds that arrive after their order's moves count for each buyer of their time.
-func (o *storedOrder) queueRefundCopies(b *pgx.Batch, l orderLookup) {
-	if len(o.departures) == 0 {
+func (o *storedOrder) queueRefundCopies(b *pgx.Batch, l orderLookup, refunds [][16]byte) {
+	if len(o.departures) == 0 || len(refunds) == 0 {
 		return
 	}
 	times := slices.SortedFunc(maps.Keys(o.departures), time.Time.Compare)
@@ -153,11 +153,11 @@ func (o *storedOrder) queueRefundCopies(b *pgx.Batch, l orderLookup) {
 	}
 	_, wasBuyer := o.leftAt[l.units[0]]
 	if isHolder := o.find(l.units[0]) != nil; wasBuyer || isHolder && len(o.holders) == 1 {
-		b.Queue(spreadRefundsSQL, [16]byte(l.units[0]), l.order, l.order, buyers, times)
+		b.Queue(spreadRefundsSQL, [16]byte(l.units[0]), l.order, l.order, buyers, times, refunds)
 	}
 	for _, h := range o.holders {
 		if h.isAnonymous {
-			b.Queue(spreadRefundsSQL, [16]byte(h.unit), h.order, l.order, buyers, times)
+			b.Queue(spreadRefundsSQL, [16]byte(h.unit), h.order, l.order, buyers, times, refunds)
 		}
 	}
 }
