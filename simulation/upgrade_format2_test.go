@@ -218,6 +218,10 @@ func diffResponses(before, after map[string]any, extra ...cmp.Option) string {
 			now, _ := reflect.TypeAssert[map[string]any](holder)
 			return now["withheld"] == "too_few" && is.Interface() == 1.0
 		}
+		if _, holder := p.Index(-2).Values(); field.Key().String() == "intervals_decisive" && !is.IsValid() {
+			now, _ := reflect.TypeAssert[map[string]any](holder)
+			return now["withheld"] == "too_few" // A withheld comparison has no deciding intervals.
+		}
 		if !was.IsValid() || field.Key().String() == "engine" {
 			return true
 		}
@@ -249,6 +253,9 @@ func isRecalibrated(p cmp.Path) bool {
 		return last == "p" || last == "share" || last == "interval"
 	case isQuantile && hasAny("comparison") && (last == "p" || last == "statistic" || last == "interval"):
 		return true
+	case isQuantile && last == "before_exposure": // The releases always reported 0 for a quantile.
+		was, _ := p.Last().Values()
+		return was.IsValid() && was.Interface() == 0.0
 	}
 	return slices.Contains([]string{"p_decisive", "intervals_decisive", "watched", "likely_better"}, last)
 }
