@@ -110,7 +110,7 @@ func restoreRows(ctx context.Context, tx pgx.Tx, rows []months.Row) (out months.
 	if _, err := tx.Exec(ctx, plannerSettingsSQL); err != nil {
 		return out, err
 	}
-	distinct, laterVersions, err := separateAnchors(ctx, tx, rows)
+	distinct, err := separateAnchors(ctx, tx, rows)
 	if err != nil {
 		return out, err
 	}
@@ -141,9 +141,6 @@ func restoreRows(ctx context.Context, tx pgx.Tx, rows []months.Row) (out months.
 	out.Present = len(rows) - out.Inserted - out.Erased
 	names, events, checksums := columnsOf(slices.Collect(maps.Values(back)))
 	if _, err = tx.Exec(ctx, subtractMovedSQL, names, events, checksums); err != nil {
-		return out, err
-	}
-	if _, err = tx.Exec(ctx, dateVersionsSQL, laterVersions); err != nil {
 		return out, err
 	}
 	return out, replacePlaceholders(ctx, tx, rows)

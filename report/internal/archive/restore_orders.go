@@ -56,8 +56,7 @@ func (v anchorVersion) deriveOwnID() uuid.UUID {
 
 // separateAnchors returns the rows with distinct IDs for distinct versions of orders. If an order changed while its first version was
 // archived, format 5 gave the new version the same ID. The earliest version keeps that ID, in the database and in the result.
-// later has the new IDs of the other versions.
-func separateAnchors(ctx context.Context, tx pgx.Tx, rows []months.Row) (distinct []months.Row, later [][16]byte, err error) {
+func separateAnchors(ctx context.Context, tx pgx.Tx, rows []months.Row) ([]months.Row, error) {
 	archived, ids := map[int]anchorVersion{}, [][16]byte{}
 	for i, r := range rows {
 		unitType, _ := r.Unit()
@@ -70,7 +69,7 @@ func separateAnchors(ctx context.Context, tx pgx.Tx, rows []months.Row) (distinc
 		}
 	}
 	if len(ids) == 0 {
-		return rows, nil, nil
+		return rows, nil
 	}
 	stored, earliest := map[uuid.UUID]anchorVersion{}, map[uuid.UUID]time.Time{}
 	var found anchorVersion
@@ -79,7 +78,7 @@ func separateAnchors(ctx context.Context, tx pgx.Tx, rows []months.Row) (distinc
 		stored[found.id], earliest[found.id] = found, found.receivedAt
 		return nil
 	}); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	for _, v := range archived {
 		if at, ok := earliest[v.id]; !ok || v.receivedAt.Before(at) {
@@ -90,7 +89,6 @@ func separateAnchors(ctx context.Context, tx pgx.Tx, rows []months.Row) (distinc
 	for i, v := range archived {
 		if v.receivedAt.After(earliest[v.id]) {
 			rows[i] = rows[i].WithID(v.deriveOwnID().String())
-			later = append(later, v.deriveOwnID())
 		}
 	}
 	var oldIDs, newIDs [][16]byte
@@ -99,9 +97,6 @@ func separateAnchors(ctx context.Context, tx pgx.Tx, rows []months.Row) (distinc
 			oldIDs, newIDs = append(oldIDs, v.id), append(newIDs, v.deriveOwnID())
 		}
 	}
-	_, err = tx.Exec(ctx, `UPDATE event SET id = later.new_id FROM unnest($1::uuid[], $2::uuid[]) later (old_id, new_id) WHERE id = later.old_id`, oldIDs, newIDs)
-	return rows, append(later, newIDs...), err
+	_, err := tx.Exec(ctx, `UPDATE event SET id = later.new_id FROM unnest($1::uuid[], $2::uuid[]) later (old_id, new_id) WHERE id = later.old_id`, oldIDs, newIDs)
+	return rows, err
 }
-
-// dateVersionsSQL lets the later versions from separateAnchors supersede the restored totals, which format 5 could not take into account.
-const dateVersionsSQL = `UPDATE event SET valid_from = coalesce(created_at, received_at) WHERE id = ANY ($1::uuid[]) AND valid_from IS NULL`

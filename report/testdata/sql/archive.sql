@@ -347,8 +347,6 @@ UPDATE moved_month m SET events = greatest(m.events - back.events, 0),
 FROM unnest($1::text[], $2::bigint[], $3::bigint[]) back (month, events, checksum)
 WHERE m.month = back.month;
 
-UPDATE event SET valid_from = coalesce(created_at, received_at) WHERE id = ANY ($1::uuid[]) AND valid_from IS NULL;
-
 UPDATE event SET unit_key = own.unit_key
 FROM unnest($1::text[]) anonymous (order_id)
 CROSS JOIN LATERAL (
