@@ -339,6 +339,34 @@ func TestForgetUnit_discardsLateDeliveries(t *testing.T) {
 	a.want(2, "150/151")
 }
 
+// An erased user stays in the results anonymously, so importing the same file again must not add the user a second time.
+func TestForgetUnit_discardsEarlierImportedAssignments(t *testing.T) {
+	t.Parallel()
+	a, ctx := newArrivals(t), t.Context()
+	in := experiment.AssignmentImport{Experiment: "button", UnitType: storetest.User(1).Type, Exposed: true, Rows: []experiment.ImportedAssignment{
+		{Unit: storetest.User(1), Treatment: "control", At: minute(10)}, {Unit: storetest.User(2), Treatment: "control"}, {Unit: storetest.User(3), Treatment: "control"},
+	}}
+	a.must(a.ImportAssignments(ctx, in))
+	a.must(a.ForgetUnit(ctx, storetest.User(1)))
+	a.must(a.ForgetUnit(ctx, storetest.User(2)))
+	a.minutes.Store(200)
+	small, err := a.ImportAssignments(ctx, in)
+	a.must(nil, err)
+	large, err := a.LoadAssignments(ctx, experiment.ImportPart{Import: uuid.New(), No: 1, Last: true}, in)
+	a.must(nil, err)
+	for _, got := range []experiment.ImportResult{small, large} {
+		if got.Inserted != 0 || len(got.Rejected) != 0 || len(got.Remarks) != 1 {
+			t.Errorf("the repeated import returned %+v, want only a warning", got)
+		}
+	}
+	a.wantRows(3, "exposure")
+	a.wantRows(1, "unit")
+
+	in.Rows[0].At = minute(150) // The user returns.
+	a.must(a.ImportAssignments(ctx, in))
+	a.want(1, "150/150")
+}
+
 func TestForgetUnit_changesExposureEpoch(t *testing.T) {
 	t.Parallel()
 	a := newArrivals(t)

@@ -107,7 +107,7 @@ func (im *assignmentImport) run(ctx context.Context, tx pgx.Tx) error {
 	if _, err := tx.Exec(ctx, tables.ByKeySQL); err != nil {
 		return fmt.Errorf("configure the query planner: %w", err)
 	}
-	if err := im.readTarget(ctx, tx); err != nil {
+	if err := im.readTarget(ctx, tx.Conn()); err != nil {
 		return err
 	}
 	if err := im.checkRemovedEvents(ctx, tx); err != nil {
@@ -136,9 +136,10 @@ JOIN layer l ON l.id = e.layer_id
 LEFT JOIN run r ON r.id = e.run_id
 WHERE e.key = $1`
 
-// readTarget reads the experiment into im.target and im.numbers, and rejects the rows with unknown treatments.
-func (im *assignmentImport) readTarget(ctx context.Context, q tables.Querier) error {
-	rows, err := q.Query(ctx, importTargetSQL, im.Experiment)
+// readTarget reads the experiment into im.target and im.numbers, rejects the rows with unknown treatments, and
+// skips the rows of erased users.
+func (im *assignmentImport) readTarget(ctx context.Context, conn *pgx.Conn) error {
+	rows, err := conn.Query(ctx, importTargetSQL, im.Experiment)
 	if err != nil {
 		return fmt.Errorf("read experiment: %w", err)
 	}
@@ -152,11 +153,11 @@ func (im *assignmentImport) readTarget(ctx context.Context, q tables.Querier) er
 	if err := im.target.check(im.UnitType); err != nil {
 		return err
 	}
-	if im.numbers, err = readTreatmentNumbers(ctx, q, im.target.ID); err != nil {
+	if im.numbers, err = readTreatmentNumbers(ctx, conn, im.target.ID); err != nil {
 		return err
 	}
 	im.rejectUnknown()
-	return nil
+	return im.skipErased(ctx, conn)
 }
 
 // check returns an *experiment.InvalidError if the experiment cannot take assignments of the given unit type.

@@ -88,7 +88,7 @@ func (imp *Importer) importInBatches(ctx context.Context, in experiment.Assignme
 			return total, err
 		}
 		total.Inserted, total.Present = total.Inserted+r.Inserted, total.Present+r.Present
-		total.Remarks = slices.Compact(append(total.Remarks, r.Remarks...))
+		total.Remarks = slices.Compact(slices.Sorted(slices.Values(append(total.Remarks, r.Remarks...))))
 		for _, x := range r.Rejected {
 			total.Rejected = append(total.Rejected, experiment.Rejection{Row: from + x.Row, Reason: x.Reason})
 		}
@@ -132,7 +132,7 @@ func (l *assignmentLoad) run(ctx context.Context, tx pgx.Tx) error {
 	if _, err := tx.Exec(ctx, tables.ShareDefinitionsSQL); err != nil {
 		return fmt.Errorf("cannot take the definitions lock in shared mode: %w", err)
 	}
-	if err := l.readTarget(ctx, tx); err != nil {
+	if err := l.readTarget(ctx, tx.Conn()); err != nil {
 		return err
 	}
 	var others int

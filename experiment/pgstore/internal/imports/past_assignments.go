@@ -38,6 +38,6 @@ func (im *assignmentImport) checkRemovedEvents(ctx context.Context, tx pgx.Tx) e
 	if hasFinalResult {
 		effect = "the report keeps its final result and ignores new assignments"
 	}
-	im.remarks = []string{"the events of " + strings.Join(months, ", ") + " were archived or deleted, so " + effect + " until you restore those events"}
+	im.remarks = append(im.remarks, "the events of "+strings.Join(months, ", ")+" were archived or deleted, so "+effect+" until you restore those events")
 	return nil
 }
