@@ -20,6 +20,21 @@ func TestCustomer_browserCannotCancelOrder(t *testing.T) {
 	checkPageShows(t, newBrowser(t, api).get("/console/customers?type=user&id=ann").Body.String(), "12.99 EUR", "partly refunded", "ignored because a more trusted sender")
 }
 
+func TestCustomer_orderWithANewCurrencyIsListedOnce(t *testing.T) {
+	t.Parallel()
+	api := newService(t)
+	e := experiment.Event{Unit: experiment.Unit{Type: "user", ID: "ann"}, Type: "purchase", Order: "B2"}
+	first, corrected := e, e
+	first.ID, first.OccurredAt, first.ItemsTotal, first.Currency = experiment.EventID{90}, began.Add(-2*time.Hour), new(int64(7700)), "EUR"
+	corrected.ID, corrected.OccurredAt, corrected.ItemsTotal, corrected.Currency = experiment.EventID{91}, began.Add(-time.Hour), new(int64(8800)), "USD"
+	_, err := api.store.Record(t.Context(), []experiment.Event{first, corrected})
+	check(t, err)
+	page := strings.ReplaceAll(newBrowser(t, api).get("/console/customers?type=user&id=ann").Body.String(), "\u00a0", " ")
+	if euros, dollars := strings.Count(page, "77.00 EUR"), strings.Count(page, "88.00 USD"); euros != 1 || dollars != 2 {
+		t.Errorf("the page has the first total %d times and the correction %d times, want both in the timeline and the correction as the order", euros, dollars)
+	}
+}
+
 // The customer page shows the treatment that the application currently gets, once for each experiment.
 func TestCustomer_currentTreatments(t *testing.T) {
 	t.Parallel()

@@ -16,6 +16,7 @@ type OrderTotal struct {
 	OccurredAt, ReceivedAt time.Time
 	CreatedAt              time.Time // the event's creation stamp, or zero
 	ValidFrom              time.Time // when the total took effect, if it is an OrderVersion; otherwise zero
+	IsImported             bool      // the total is from a file or a table, and not from the events API
 }
 
 // sequenceTime returns the time that places t in the order of sending: its creation stamp, or else its arrival.
@@ -32,15 +33,23 @@ func bySending(a, b OrderTotal) int {
 	return cmp.Or(a.sequenceTime().Compare(b.sequenceTime()), byOccurrence(a, b))
 }
 
-// dropSuperseded removes the totals that were sent before the last version, because a version describes the whole order.
+// dropSuperseded removes the totals that were sent before the last version, because a version describes the whole order. A total
+// from the API without a creation stamp may have been delayed, so a version that took effect after the total's timestamp supersedes it too.
 func dropSuperseded(totals []OrderTotal) []OrderTotal {
-	var lastVersion time.Time
+	var lastVersion, lastChange time.Time
 	for _, t := range totals {
+		if t.ValidFrom.After(lastChange) {
+			lastChange = t.ValidFrom
+		}
 		if !t.ValidFrom.IsZero() && t.sequenceTime().After(lastVersion) {
 			lastVersion = t.sequenceTime()
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(totals), func(t OrderTotal) bool { return t.sequenceTime().Before(lastVersion) })
+	return slices.DeleteFunc(slices.Clone(totals), func(t OrderTotal) bool {
+		isUnsequenced := t.CreatedAt.IsZero() && t.ValidFrom.IsZero() && !t.IsImported
+		isOutdated := isUnsequenced && t.ItemsTotal > 0 && lastChange.Sub(t.OccurredAt) >= time.Second
+		return isOutdated || t.sequenceTime().Before(lastVersion)
+	})
 }
 
 // Standing returns the effective total of an order. totals must not be empty. A version supersedes all totals that were sent before it.

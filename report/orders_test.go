@@ -55,6 +55,21 @@ func TestReport_orders(t *testing.T) {
 	}
 }
 
+func TestReport_refundInAnotherCurrencyKeepsTheOrder(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.createDraft(t, nil, map[string]int{"blue": 1, "green": 1}, "blue", "green")
+	f.startExperiment(t)
+	at := time.Now().Add(-time.Hour)
+	f.importExposures(t, "blue", at, "ann")
+	refund := newOrder("ann", "1", at.Add(time.Minute), -1500)
+	refund.Currency = "JPY"
+	f.importEvents(t, newOrder("ann", "1", at, 1000), refund)
+	if got := f.readReport(t).Metrics[1]; got.Currency != "EUR" || got.Results[0].Value.Value != 1000 {
+		t.Errorf("sales = %v %s, want 1000 EUR", got.Results[0].Value.Value, got.Currency)
+	}
+}
+
 // The planner statistics also list the types of voided events, but only once the table has been analyzed.
 func TestReport_neverReceivedOmitsVoidedEvents(t *testing.T) {
 	t.Parallel()

@@ -1,21 +1,29 @@
 package shopmodel
 
-// resolve returns the order as one purchase of a person, or false if the order does not count.
-func (o Order) resolve(scope Scope, people identities) (Event, bool) {
+// resolve returns the order as one purchase of a person, followed by the order's refunds in other currencies. The result is empty
+// if the order does not count.
+func (o Order) resolve(scope Scope, people identities) []Event {
 	version := o.versionAtCutOff(scope, people)
 	if version.Status != Paid || !scope.includes(version.PlacedAt) {
-		return Event{}, false
+		return nil
 	}
-	net, hasRefunds := version.Amounts, false
+	net := Event{At: version.PlacedAt, User: version.Buyer, Type: Purchase, Properties: version.Properties, Amounts: version.Amounts}
+	var foreign []Event
 	for _, r := range o.Refunds {
-		if scope.hasHappened(r.At) && scope.includes(r.At) {
-			net.Total, net.Discounts, hasRefunds = net.Total+r.Total, net.Discounts+r.Discounts, true
+		switch {
+		case !scope.hasHappened(r.At) || !scope.includes(r.At):
+		case r.Currency == net.Currency:
+			net.Total, net.Discounts = net.Total+r.Total, net.Discounts+r.Discounts
+		default:
+			refund := net
+			refund.Amounts = r.Amounts
+			foreign = append(foreign, refund)
 		}
 	}
-	if hasRefunds && (net.Total <= 0 || net.Total-net.Discounts <= 0) {
-		return Event{}, false
+	if hasRefunds := net.Total < version.Total; hasRefunds && (net.Total <= 0 || net.Total-net.Discounts <= 0) {
+		return nil
 	}
-	return Event{At: version.PlacedAt, User: version.Buyer, Type: Purchase, Properties: version.Properties, Amounts: net}, true
+	return append([]Event{net}, foreign...)
 }
 
 // versionAtCutOff returns the last version whose time of change is within the cut-off, with a person as its buyer. The result is

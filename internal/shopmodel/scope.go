@@ -68,8 +68,8 @@ func (s Story) listEvents(person string, scope Scope, people identities) (events
 		}
 	}
 	for _, o := range s.Orders {
-		if purchase, counts := o.resolve(scope, people); counts && purchase.User == person {
-			events = append(events, purchase)
+		if purchases := o.resolve(scope, people); len(purchases) > 0 && purchases[0].User == person {
+			events = append(events, purchases...)
 		}
 	}
 	slices.SortStableFunc(events, func(a, b Event) int { return a.At.Compare(b.At) })

@@ -11,7 +11,12 @@ import (
 const (
 	// orderColumnsSQL selects the columns of the event e that resolveOrdersSQL needs besides occurred_at. The column sequence_at
 	// places the event in the order of sending.
-	orderColumnsSQL = `e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.valid_from, e.items_total, e.discounts, e.currency, e.order_id, e.sender`
+	orderColumnsSQL = `e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+			e.items_total, e.discounts, e.currency, e.order_id, e.sender`
+
+	// isUnsequencedSQL is true for a total whose arrival says nothing about its age: the total has no creation stamp, and is not a
+	// version or the row of a file, which have UUIDs of version 5.
+	isUnsequencedSQL = `is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5'`
 
 	// effectiveTimeSQL is when the event e took effect. For a version of an order, occurred_at is when the order was placed.
 	effectiveTimeSQL = `coalesce(e.valid_from, e.occurred_at)`
@@ -84,16 +89,20 @@ func lateChangesSQL(q *Query, s Scope, purchases string) string {
 //
 //   - A more trusted sender has reported a total (distrusted). A browser client thus cannot correct, cancel, refund or backdate an order that
 //     the application's server reported.
-//   - The event is a total that was sent before the order's last version (superseded).
+//   - The event is a total that was sent before the order's last version (superseded). An unsequenced total other than a
+//     cancellation is also superseded if a version took effect after the total's timestamp.
 //
 // The column came_first marks the total that determines when the order was placed. That is the last version, or else the first total
 // sent (sent_first) even if it is distrusted, because browsers report many orders that the server only corrects or cancels.
-func overruledSQL(purchases string) string {
+func overruledSQL(q *Query, purchases string) string {
+	lastChange := `max(valid_from) FILTER (WHERE ` + isVersionSQL() + `) OVER whole`
+	isOutdated := `items_total > 0 AND occurred_at + ` + q.Arg(RepeatedWithin, "interval") + ` < ` + lastChange + ` AND ` + isUnsequencedSQL
 	return `
 		SELECT *, distrusted OR superseded AS overruled
 		FROM (
 			SELECT *, (sender > min(` + trustSQL() + `) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
-				(items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE ` + isVersionSQL() + `) OVER whole) IS TRUE AS superseded,
+				(items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE ` + isVersionSQL() + `) OVER whole
+					OR ` + isOutdated + `) IS TRUE AS superseded,
 				sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
 				sequence_at = coalesce(max(sequence_at) FILTER (WHERE ` + isVersionSQL() + `) OVER whole,
 					min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
@@ -125,14 +134,14 @@ func rankOrderEventsSQL(q *Query, s Scope, purchases string) string {
 					occurred_at >= latest - ` + skew + ` DESC, sequence_at DESC, occurred_at DESC, id) AS stands
 		FROM (
 			SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
-				sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunds,
-				sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunded_discounts,
+				sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
+				sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunded_discounts,
 				min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
 				min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
 				max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
 				max(sequence_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_sent
-			FROM (` + overruledSQL(lateChangesSQL(q, s, purchases)) + `) seen
-			WINDOW whole AS (PARTITION BY ` + orderAtCutoffSQL + `)
+			FROM (` + overruledSQL(q, lateChangesSQL(q, s, purchases)) + `) seen
+			WINDOW whole AS (PARTITION BY ` + orderAtCutoffSQL + `), same_currency AS (PARTITION BY ` + orderAtCutoffSQL + `, currency)
 		) timed`
 	// A single total of 0 is a free order. Refunds of a cancelled order are not subtracted, because its total is already zero.
 	isCancelled := `items_total = 0 AND (purchases > 1 OR ` + isVersionSQL() + `)`

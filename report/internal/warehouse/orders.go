@@ -62,7 +62,8 @@ FROM ` + r.exposedEventsSQL(condition, columns) + `)`, nil
 		hasProperty, matches = `hasAny(property_names, [`+clickhouse.Quote(slices.Sorted(maps.Keys(*c.Where))...)+`])`, propertiesSQL(c)
 	}
 	sql := r.ordersSQL(r.exposedEventsSQL(condition, fmt.Sprintf(`%s, key AS name, isNotNull(order_id) AS named, ifNull(order_id, key) AS order_name,
-		assumeNotNull(occurred_at_us) AS occurred, isNotNull(valid_from_us) AS dated, assumeNotNull(ifNull(valid_until_us, toInt64(%d))) AS held_until,
+		assumeNotNull(occurred_at_us) AS occurred, isNotNull(valid_from_us) AS dated, isNull(created_at_us) AS unstamped,
+		assumeNotNull(ifNull(valid_until_us, toInt64(%d))) AS held_until,
 		assumeNotNull(ifNull(created_at_us, received_at_us)) AS sent, assumeNotNull(items_total) AS amount, ifNull(discounts, 0) AS off, ifNull(currency, '') AS code,
 		ifNull(sender, %d) AS trust, materialize(%s) AS tells, materialize(%s) AS matches`, columns, int64(farFuture), experiment.SenderServer, hasProperty, matches)), c)
 	if r.orders[sql] == "" {
@@ -100,16 +101,17 @@ WHERE arrayExists((x, r) -> greatest(x - occurred_at, occurred_at - x) <= %[4]d 
 // window functions. Lambdas must not capture arrays, because ClickHouse would copy the captured array for each element.
 //
 // purchases is the subquery with the purchase events. An event is overruled (overs) if a more trusted sender reported a total for
-// the same order, or if the event is a total that was sent before the last version (olds). It is accepted (heards) unless it is
+// the same order, or if the last version supersedes the event (olds). It is accepted (heards) unless it is
 // overruled and does not give the order's time. If c has a property filter, the result has only the
 // orders that match.
 //
 // In purchases, named is true if the event has an order ID, sent is its creation stamp or else its arrival time, dated is true if it has
-// valid_from, held_until is when its order left the unit, off is its discount, code is its currency, trust is its sender (lower is more trusted), and tells is true if it has a filtered
+// valid_from, unstamped is true if it has no creation stamp, held_until is when its order left the unit, off is its discount, code is its currency, trust is its sender (lower is more trusted), and tells is true if it has a filtered
 // property. Within the query, standing is the array index of the effective total. eventsSQL describes the columns of the result.
 func (r *session) ordersSQL(purchases string, c eventsql.EventFilter) string {
 	const carried = `person, cell, part, exposed, changed_late, beyond, named, totals, ts, rs, names, amounts, offs, codes, vals, unsigneds, tellings, matchings, versions`
 	skew, cutoff := itoa(experiment.ClockSkew.Microseconds()), microsSQL(r.bounds.Until)
+	repeatedWithin := itoa(eventsql.RepeatedWithin.Microseconds())
 	if c.IsBaseline {
 		cutoff = `exposed`
 	}
@@ -119,34 +121,37 @@ func (r *session) ordersSQL(purchases string, c eventsql.EventFilter) string {
 		isLate += ` OR name IN (` + lateChangesSQL(purchases, cutoff) + `)`
 	}
 	isVersion := fmt.Sprint(`dated AND amount >= 0 AND trust = `, int(experiment.SenderServer))
+	const isUnsequenced = `amount > 0 AND unstamped AND NOT dated AND substring(name, 15, 1) != '5'`
 	grouped := `
 	SELECT person, cell, part, exposed, ` + isLate + ` AS changed_late, beyond, named, groupArray(occurred) AS ts, groupArray(sent) AS rs, groupArray(name) AS names,
 		groupArray(amount) AS amounts, groupArray(off) AS offs, groupArray(code) AS codes, groupArray(val) AS vals, groupArray(unsigned) AS unsigneds,
 		groupArray(tells) AS tellings, groupArray(matches) AS matchings, groupArray(trust) AS trusts, groupArray(` + isVersion + `) AS versions,
+		groupArray(` + isUnsequenced + `) AS unsequenceds, countIf(` + isVersion + `) AS version_count, maxIf(t, ` + isVersion + `) AS last_change,
 		countIf(amount >= 0) AS totals, minIf(trust, amount >= 0) AS best, minIf(sent, amount >= 0) AS first_sent,
 		greatest(first_sent, maxIf(sent, ` + isVersion + `)) AS placing_sent
 	FROM ` + purchases + `
 	GROUP BY person, cell, part, exposed, changed_late, beyond, named, order_name`
 	accepted := `
-	SELECT ` + carried + `, arrayMap((a, r) -> a >= 0 AND r < placing_sent, amounts, rs) AS olds,
+	SELECT ` + carried + `,
+		arrayMap((a, r, x, u) -> a >= 0 AND r < placing_sent OR u AND version_count > 0 AND x + ` + repeatedWithin + ` < last_change,
+			amounts, rs, ts, unsequenceds) AS olds,
 		arrayMap((s, old) -> old OR totals > 0 AND s > best, trusts, olds) AS overs, arrayMap((o, r) -> NOT o OR r = placing_sent, overs, rs) AS heards,
 		arrayMap((s, r, old, v) -> NOT (totals = 0 OR s <= best OR r = first_sent) OR old AND v, trusts, rs, olds, versions) AS mutes,
 		arrayReduce('min', arrayFilter((x, a, r) -> a >= 0 AND r = placing_sent, ts, amounts, rs)) AS first_at
-	FROM (` + grouped + `) WHERE ` + forceReadSQL(`totals, best, first_sent, placing_sent`)
+	FROM (` + grouped + `) WHERE ` + forceReadSQL(`totals, best, first_sent, placing_sent, version_count, last_change`)
 	timed := `
 	SELECT ` + carried + `, overs, olds, mutes, first_at, arrayCount(h -> h, heards) AS purchases,
-		arraySum(arrayFilter((a, o) -> a < 0 AND NOT o, amounts, overs)) AS refunds,
-		arraySum(arrayFilter((d, a, o) -> a < 0 AND NOT o, offs, amounts, overs)) AS refunded_off,
 		arrayReduce('min', arrayFilter((x, a, h) -> a >= 0 AND h, ts, amounts, heards)) AS earliest,
 		arrayReduce('max', arrayFilter((x, a, o) -> a >= 0 AND NOT o, ts, amounts, overs)) AS latest,
 		arrayReduce('max', arrayFilter((r, a, o) -> a >= 0 AND NOT o, rs, amounts, overs)) AS last_sent
 	FROM (` + accepted + `)`
 	ranked := `
-	SELECT ` + carried + `, overs, olds, mutes, purchases, refunds, refunded_off, totals = 0 AND named AS stray,
+	SELECT ` + carried + `, overs, olds, mutes, purchases, totals = 0 AND named AS stray,
 		multiIf(totals = 0, ts[1], first_at <= earliest + ` + skew + `, first_at, earliest) AS placed,
 		arraySort((i, o, a, x, r, n) -> (o, a < 0, NOT (a = 0 AND (x = latest OR r = last_sent)), x < latest - ` + skew + `, -r, -x, n),
 			arrayEnumerate(ts), overs, amounts, ts, rs, names)[1] AS standing
 	FROM (` + timed + `) WHERE ` + forceReadSQL(`latest, last_sent`)
+	priced := `SELECT ` + carried + `, overs, olds, mutes, purchases, stray, placed, standing, codes[standing] AS standing_code FROM (` + ranked + `)`
 	chosen := `1`
 	if c.Where != nil && len(*c.Where) > 0 {
 		chosen = `arraySort((m, mute, tl, old, x, r, n) -> (mute, NOT tl, old, if(stray, 0, greatest(x - placed, placed - x)), r, n),
@@ -157,10 +162,12 @@ SELECT person, cell, part, exposed, changed_late OR NOT stray AND placed > ` + c
 	total, discount, cur, total >= 0 AND no = standing AS stands, overruled OR NOT (stands OR total < 0 AND NOT zero) AS corrected, void, stands AND void AS cancelled
 FROM (
 	SELECT person, cell, part, exposed, changed_late, beyond, placed, stray, standing, amounts[standing] = 0 AS zero,
+		arraySum(arrayFilter((a, o, k) -> a < 0 AND NOT o AND k = standing_code, amounts, overs, codes)) AS refunds,
+		arraySum(arrayFilter((d, a, o, k) -> a < 0 AND NOT o AND k = standing_code, offs, amounts, overs, codes)) AS refunded_off,
 		totals > 0 AND (zero AND (purchases > 1 OR versions[standing]) OR refunds < 0 AND refunds + amounts[standing] <= greatest(0, refunded_off + offs[standing])) AS void,
 		amounts, offs, codes, vals, unsigneds, overs, arrayEnumerate(amounts) AS nos
-	FROM (` + ranked + `)
-	WHERE ` + chosen + `
+	FROM (` + priced + `)
+	WHERE ` + chosen + ` AND ` + forceReadSQL(`standing_code`) + `
 )
 ARRAY JOIN amounts AS total, offs AS discount, codes AS cur, vals AS val, unsigneds AS unsigned, overs AS overruled, nos AS no`
 }

@@ -1,4 +1,4 @@
--- $3 = 5m0s, $4 = -1m0s, $6 = 5m0s, $7 = 999.999ms, $8 = 1ms, $9 = -336h0m0s, $10 = -1m0s
+-- $3 = 5m0s, $4 = 999.999ms, $5 = -1m0s, $7 = 5m0s, $8 = 999.999ms, $9 = 1ms, $10 = 999.999ms, $11 = -336h0m0s, $12 = -1m0s
 SELECT period, sign, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -26,7 +26,7 @@ FROM (
               CASE WHEN is_void THEN 0 ELSE (stands AND NOT cancelled)::int::numeric END AS value, abs(CASE WHEN is_void THEN 0 ELSE (stands AND NOT cancelled)::int::numeric END) AS magnitude, scale
             FROM (
               SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
-                WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $4::interval THEN 'before'
+                WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $5::interval THEN 'before'
                 WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
                 stands AND is_void AS cancelled
               FROM (
@@ -41,8 +41,8 @@ FROM (
                       occurred_at >= latest - $3::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
                   FROM (
                     SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
-                      sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunds,
-                      sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunded_discounts,
+                      sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
+                      sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunded_discounts,
                       min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
                       min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
                       max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
@@ -51,12 +51,14 @@ FROM (
                       SELECT *, distrusted OR superseded AS overruled
                       FROM (
                         SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
-                          (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole) IS TRUE AS superseded,
+                          (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
+                            OR items_total > 0 AND occurred_at + $4::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
                           sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
                           sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                             min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
                         FROM (SELECT *, late AS is_late FROM (SELECT *, false AS out_of_range FROM (
-                              SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.valid_from, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
+                              SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+                                e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
                               FROM event e JOIN (
                                 SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                                   greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -69,33 +71,33 @@ FROM (
                               WHERE e.type = 'purchase') e) dated) sent
                         WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
                       ) marked) seen
-                    WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+                    WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
                   ) timed) ranked
                 WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) purchase) a WHERE true
             UNION ALL
             SELECT unit_key, treatment, currency, 'other', false, false, period, unsigned, events, valued, value, magnitude, scale FROM (
               SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled,
-                width_bucket(greatest(exposed, placed_at), $5::timestamptz[]) AS period, unsigned, 1 AS events, ((stands AND NOT cancelled)::int::numeric IS NOT NULL)::integer AS valued,
+                width_bucket(greatest(exposed, placed_at), $6::timestamptz[]) AS period, unsigned, 1 AS events, ((stands AND NOT cancelled)::int::numeric IS NOT NULL)::integer AS valued,
                 CASE WHEN is_void THEN 0 ELSE (stands AND NOT cancelled)::int::numeric END AS value, abs(CASE WHEN is_void THEN 0 ELSE (stands AND NOT cancelled)::int::numeric END) AS magnitude, scale
               FROM (
                 SELECT *, CASE WHEN is_late OR placed_at > exposed THEN 'after' WHEN out_of_range THEN 'out of range'
-                  WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $9::interval THEN 'before' WHEN placed_at >= exposed + $10::interval THEN 'outside'
+                  WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $11::interval THEN 'before' WHEN placed_at >= exposed + $12::interval THEN 'outside'
                   WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
                   stands AND is_void AS cancelled
                 FROM (
                   SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
                     bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
                   FROM (
-                    SELECT *, CASE WHEN first_at <= earliest + $6::interval THEN first_at
+                    SELECT *, CASE WHEN first_at <= earliest + $7::interval THEN first_at
                       ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
                       items_total >= 0 AND 1 = row_number() OVER (
                         PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
                       ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
-                        occurred_at >= latest - $6::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
+                        occurred_at >= latest - $7::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
                     FROM (
                       SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
-                        sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunds,
-                        sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunded_discounts,
+                        sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
+                        sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunded_discounts,
                         min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
                         min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
                         max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
@@ -104,16 +106,18 @@ FROM (
                         SELECT *, distrusted OR superseded AS overruled
                         FROM (
                           SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
-                            (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole) IS TRUE AS superseded,
+                            (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
+                              OR items_total > 0 AND occurred_at + $10::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
                             sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
                             sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                               min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
                           FROM (
                             SELECT *, (late OR items_total >= 0 AND valid_from IS NULL AND sequence_at > exposed
-                                AND sequence_at > min(sequence_at) OVER (alike ORDER BY occurred_at RANGE BETWEEN $7::interval PRECEDING AND $7::interval FOLLOWING)
-                                AND sequence_at > min(sequence_at) OVER alike + $8::interval) IS TRUE AS is_late
+                                AND sequence_at > min(sequence_at) OVER (alike ORDER BY occurred_at RANGE BETWEEN $8::interval PRECEDING AND $8::interval FOLLOWING)
+                                AND sequence_at > min(sequence_at) OVER alike + $9::interval) IS TRUE AS is_late
                             FROM (SELECT *, false AS out_of_range FROM (
-                                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > exposed AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.valid_from, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
+                                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > exposed AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+                                  e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
                                 FROM event e JOIN (
                                   SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                                     greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -127,7 +131,7 @@ FROM (
                             WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, items_total >= 0, coalesce(sender, 1))) sent
                           WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
                         ) marked) seen
-                      WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+                      WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
                     ) timed) ranked
                   WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) purchase) a WHERE true) other WHERE fate = 'counts') act
           WHERE fate IN ('counts', 'other', 'pair')

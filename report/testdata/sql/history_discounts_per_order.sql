@@ -1,4 +1,4 @@
--- $3 = 5m0s, $4 = -1m0s
+-- $3 = 5m0s, $4 = 999.999ms, $5 = -1m0s
 SELECT period, sign, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -10,7 +10,7 @@ SELECT period, sign, treatment AS cell, currency, coalesce(sum(counted), 0)::big
   coalesce(sum(CASE WHEN other <> 0 THEN amount ELSE 0 END), 0)::text AS paired
 FROM (
   SELECT *, CASE WHEN is_capped THEN greatest(other, 1) ELSE value END AS amount
-  FROM (SELECT *, value / greatest(other, 1) > $5::text::numeric AS is_capped FROM (
+  FROM (SELECT *, value / greatest(other, 1) > $6::text::numeric AS is_capped FROM (
       SELECT *, CASE sign WHEN 1 THEN begins ELSE ends END AS period
       FROM (
         SELECT treatment, currency, bool_or(acted) OVER past AS acted, sum(counted) OVER past AS counted, sum(value) OVER past AS value,
@@ -26,7 +26,7 @@ FROM (
               CASE WHEN is_void THEN 0 ELSE coalesce(discounts, 0)::numeric END AS value, abs(CASE WHEN is_void THEN 0 ELSE coalesce(discounts, 0)::numeric END) AS magnitude, scale
             FROM (
               SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
-                WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $4::interval THEN 'before'
+                WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $5::interval THEN 'before'
                 WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
                 stands AND is_void AS cancelled
               FROM (
@@ -41,8 +41,8 @@ FROM (
                       occurred_at >= latest - $3::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
                   FROM (
                     SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
-                      sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunds,
-                      sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunded_discounts,
+                      sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
+                      sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunded_discounts,
                       min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
                       min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
                       max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
@@ -51,12 +51,14 @@ FROM (
                       SELECT *, distrusted OR superseded AS overruled
                       FROM (
                         SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
-                          (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole) IS TRUE AS superseded,
+                          (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
+                            OR items_total > 0 AND occurred_at + $4::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
                           sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
                           sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                             min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
                         FROM (SELECT *, late AS is_late FROM (SELECT *, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range FROM (
-                              SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.valid_from, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
+                              SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+                                e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
                               FROM event e JOIN (
                                 SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                                   greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -69,7 +71,7 @@ FROM (
                               WHERE e.type = 'purchase') e) dated) sent
                         WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
                       ) marked) seen
-                    WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+                    WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
                   ) timed) ranked
                 WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) purchase) a WHERE true) act
           WHERE fate IN ('counts', 'other', 'pair')

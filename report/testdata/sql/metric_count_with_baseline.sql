@@ -1,4 +1,4 @@
--- $2 = 5m0s, $3 = -1m0s, $4 = 5m0s, $5 = 999.999ms, $6 = 1ms, $7 = -336h0m0s, $8 = -1m0s
+-- $2 = 5m0s, $3 = 999.999ms, $4 = -1m0s, $5 = 5m0s, $6 = 999.999ms, $7 = 1ms, $8 = 999.999ms, $9 = -336h0m0s, $10 = -1m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -30,7 +30,7 @@ FROM (
           CASE WHEN is_void THEN 0 ELSE (stands AND NOT cancelled)::int::numeric END AS value, abs(CASE WHEN is_void THEN 0 ELSE (stands AND NOT cancelled)::int::numeric END) AS magnitude, scale
         FROM (
           SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
-            WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $3::interval THEN 'before'
+            WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $4::interval THEN 'before'
             WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
             stands AND is_void AS cancelled
           FROM (
@@ -45,8 +45,8 @@ FROM (
                   occurred_at >= latest - $2::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
               FROM (
                 SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
-                  sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunds,
-                  sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunded_discounts,
+                  sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
+                  sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunded_discounts,
                   min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
                   min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
                   max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
@@ -55,12 +55,14 @@ FROM (
                   SELECT *, distrusted OR superseded AS overruled
                   FROM (
                     SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
-                      (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole) IS TRUE AS superseded,
+                      (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
+                        OR items_total > 0 AND occurred_at + $3::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
                       sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
                       sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                         min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
                     FROM (SELECT *, late AS is_late FROM (SELECT *, false AS out_of_range FROM (
-                          SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.valid_from, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
+                          SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+                            e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
                           FROM event e JOIN (
                             SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                               greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -73,7 +75,7 @@ FROM (
                           WHERE e.type = 'purchase') e) dated) sent
                     WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
                   ) marked) seen
-                WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+                WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
               ) timed) ranked
             WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) purchase) a WHERE true
         UNION ALL
@@ -83,23 +85,23 @@ FROM (
             CASE WHEN is_void THEN 0 ELSE (stands AND NOT cancelled)::int::numeric END AS value, abs(CASE WHEN is_void THEN 0 ELSE (stands AND NOT cancelled)::int::numeric END) AS magnitude, scale
           FROM (
             SELECT *, CASE WHEN is_late OR placed_at > exposed THEN 'after' WHEN out_of_range THEN 'out of range'
-              WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $7::interval THEN 'before' WHEN placed_at >= exposed + $8::interval THEN 'outside'
+              WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $9::interval THEN 'before' WHEN placed_at >= exposed + $10::interval THEN 'outside'
               WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
               stands AND is_void AS cancelled
             FROM (
               SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
                 bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
               FROM (
-                SELECT *, CASE WHEN first_at <= earliest + $4::interval THEN first_at
+                SELECT *, CASE WHEN first_at <= earliest + $5::interval THEN first_at
                   ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
                   items_total >= 0 AND 1 = row_number() OVER (
                     PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
                   ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
-                    occurred_at >= latest - $4::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
+                    occurred_at >= latest - $5::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
                 FROM (
                   SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
-                    sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunds,
-                    sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunded_discounts,
+                    sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
+                    sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunded_discounts,
                     min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
                     min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
                     max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
@@ -108,16 +110,18 @@ FROM (
                     SELECT *, distrusted OR superseded AS overruled
                     FROM (
                       SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
-                        (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole) IS TRUE AS superseded,
+                        (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
+                          OR items_total > 0 AND occurred_at + $8::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
                         sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
                         sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                           min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
                       FROM (
                         SELECT *, (late OR items_total >= 0 AND valid_from IS NULL AND sequence_at > exposed
-                            AND sequence_at > min(sequence_at) OVER (alike ORDER BY occurred_at RANGE BETWEEN $5::interval PRECEDING AND $5::interval FOLLOWING)
-                            AND sequence_at > min(sequence_at) OVER alike + $6::interval) IS TRUE AS is_late
+                            AND sequence_at > min(sequence_at) OVER (alike ORDER BY occurred_at RANGE BETWEEN $6::interval PRECEDING AND $6::interval FOLLOWING)
+                            AND sequence_at > min(sequence_at) OVER alike + $7::interval) IS TRUE AS is_late
                         FROM (SELECT *, false AS out_of_range FROM (
-                            SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > exposed AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.valid_from, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
+                            SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > exposed AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+                              e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
                             FROM event e JOIN (
                               SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                                 greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -131,7 +135,7 @@ FROM (
                         WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, items_total >= 0, coalesce(sender, 1))) sent
                       WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
                     ) marked) seen
-                  WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+                  WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
                 ) timed) ranked
               WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) purchase) a WHERE true) other WHERE fate = 'counts') act
       WHERE period IS NOT NULL
@@ -139,7 +143,7 @@ FROM (
 ) unit
 GROUP BY period, treatment, currency, is_capped;
 
--- $2 = 5m0s, $3 = 999.999ms, $4 = 1ms, $5 = -336h0m0s, $6 = -1m0s
+-- $2 = 5m0s, $3 = 999.999ms, $4 = 1ms, $5 = 999.999ms, $6 = -336h0m0s, $7 = -1m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -167,7 +171,7 @@ FROM (
           CASE WHEN is_void THEN 0 ELSE (stands AND NOT cancelled)::int::numeric END AS value, abs(CASE WHEN is_void THEN 0 ELSE (stands AND NOT cancelled)::int::numeric END) AS magnitude, scale
         FROM (
           SELECT *, CASE WHEN is_late OR placed_at > exposed THEN 'after' WHEN out_of_range THEN 'out of range'
-            WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $5::interval THEN 'before' WHEN placed_at >= exposed + $6::interval THEN 'outside'
+            WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $6::interval THEN 'before' WHEN placed_at >= exposed + $7::interval THEN 'outside'
             WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
             stands AND is_void AS cancelled
           FROM (
@@ -182,8 +186,8 @@ FROM (
                   occurred_at >= latest - $2::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
               FROM (
                 SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
-                  sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunds,
-                  sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunded_discounts,
+                  sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
+                  sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunded_discounts,
                   min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
                   min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
                   max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
@@ -192,7 +196,8 @@ FROM (
                   SELECT *, distrusted OR superseded AS overruled
                   FROM (
                     SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
-                      (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole) IS TRUE AS superseded,
+                      (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
+                        OR items_total > 0 AND occurred_at + $5::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
                       sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
                       sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                         min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
@@ -201,7 +206,8 @@ FROM (
                           AND sequence_at > min(sequence_at) OVER (alike ORDER BY occurred_at RANGE BETWEEN $3::interval PRECEDING AND $3::interval FOLLOWING)
                           AND sequence_at > min(sequence_at) OVER alike + $4::interval) IS TRUE AS is_late
                       FROM (SELECT *, false AS out_of_range FROM (
-                          SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > exposed AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.valid_from, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
+                          SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > exposed AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+                            e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
                           FROM event e JOIN (
                             SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                               greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -215,7 +221,7 @@ FROM (
                       WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, items_total >= 0, coalesce(sender, 1))) sent
                     WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
                   ) marked) seen
-                WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+                WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
               ) timed) ranked
             WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) purchase) a WHERE true) act
       WHERE period IS NOT NULL

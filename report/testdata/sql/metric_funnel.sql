@@ -1,4 +1,4 @@
--- $2 = 1h0m0s, $3 = rounds, $4 = -336h0m0s, $5 = -1m0s, $6 = rounds, $7 = -336h0m0s, $8 = -1m0s, $11 = 5m0s, $12 = -1m0s
+-- $2 = 1h0m0s, $3 = rounds, $4 = -336h0m0s, $5 = -1m0s, $6 = rounds, $7 = -336h0m0s, $8 = -1m0s, $11 = 5m0s, $12 = 999.999ms, $13 = -1m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -50,7 +50,7 @@ FROM (
             SELECT unit_key, treatment, exposed, placed_at AS occurred_at, id, unsigned
             FROM (
               SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
-                WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $12::interval THEN 'before'
+                WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $13::interval THEN 'before'
                 WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
                 stands AND is_void AS cancelled
               FROM (
@@ -70,8 +70,8 @@ FROM (
                           occurred_at >= latest - $11::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
                       FROM (
                         SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
-                          sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunds,
-                          sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunded_discounts,
+                          sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
+                          sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunded_discounts,
                           min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
                           min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
                           max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
@@ -80,12 +80,14 @@ FROM (
                           SELECT *, distrusted OR superseded AS overruled
                           FROM (
                             SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
-                              (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole) IS TRUE AS superseded,
+                              (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
+                                OR items_total > 0 AND occurred_at + $12::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
                               sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
                               sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                                 min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
                             FROM (SELECT *, late AS is_late FROM (SELECT *, false AS out_of_range FROM (
-                                  SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.valid_from, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale, e.properties ?| $9::text[] AS tells, (e.properties IS NOT NULL AND e.properties @> $10::jsonb) AS matches
+                                  SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+                                    e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale, e.properties ?| $9::text[] AS tells, (e.properties IS NOT NULL AND e.properties @> $10::jsonb) AS matches
                                   FROM event e JOIN (
                                     SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                                       greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -98,7 +100,7 @@ FROM (
                                   WHERE e.type = 'purchase') e) dated) sent
                             WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
                           ) marked) seen
-                        WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+                        WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
                       ) timed) ranked
                     WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) told
                 ) told
@@ -140,7 +142,7 @@ SELECT count(*) AS events, count(*) FILTER (WHERE e.properties ?| $2::text[]) AS
     WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
   WHERE e.type = $4::text AND e.occurred_at >= a.exposed + $5::interval) e WHERE NOT late AND occurred_at >= exposed + $6::interval;
 
--- $4 = 5m0s, $5 = 999.999ms, $6 = 1ms, $7 = -336h0m0s, $8 = -1m0s
+-- $4 = 5m0s, $5 = 999.999ms, $6 = 1ms, $7 = 999.999ms, $8 = -336h0m0s, $9 = -1m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -168,7 +170,7 @@ FROM (
           CASE WHEN is_void THEN 0 ELSE 0::numeric END AS value, abs(CASE WHEN is_void THEN 0 ELSE 0::numeric END) AS magnitude, scale
         FROM (
           SELECT *, CASE WHEN is_late OR placed_at > exposed THEN 'after' WHEN out_of_range THEN 'out of range'
-            WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $7::interval THEN 'before' WHEN placed_at >= exposed + $8::interval THEN 'outside'
+            WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $8::interval THEN 'before' WHEN placed_at >= exposed + $9::interval THEN 'outside'
             WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
             stands AND is_void AS cancelled
           FROM (
@@ -188,8 +190,8 @@ FROM (
                       occurred_at >= latest - $4::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
                   FROM (
                     SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
-                      sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunds,
-                      sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunded_discounts,
+                      sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
+                      sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunded_discounts,
                       min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
                       min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
                       max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
@@ -198,7 +200,8 @@ FROM (
                       SELECT *, distrusted OR superseded AS overruled
                       FROM (
                         SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
-                          (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole) IS TRUE AS superseded,
+                          (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
+                            OR items_total > 0 AND occurred_at + $7::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
                           sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
                           sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                             min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
@@ -207,7 +210,8 @@ FROM (
                               AND sequence_at > min(sequence_at) OVER (alike ORDER BY occurred_at RANGE BETWEEN $5::interval PRECEDING AND $5::interval FOLLOWING)
                               AND sequence_at > min(sequence_at) OVER alike + $6::interval) IS TRUE AS is_late
                           FROM (SELECT *, false AS out_of_range FROM (
-                              SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > exposed AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.valid_from, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale, e.properties ?| $2::text[] AS tells, (e.properties IS NOT NULL AND e.properties @> $3::jsonb) AS matches
+                              SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > exposed AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+                                e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale, e.properties ?| $2::text[] AS tells, (e.properties IS NOT NULL AND e.properties @> $3::jsonb) AS matches
                               FROM event e JOIN (
                                 SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                                   greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -221,7 +225,7 @@ FROM (
                           WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, items_total >= 0, coalesce(sender, 1))) sent
                         WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
                       ) marked) seen
-                    WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+                    WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
                   ) timed) ranked
                 WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) told
             ) told

@@ -1,5 +1,5 @@
--- $2 = 5m0s, $3 = -1m0s, $4 = -1m0s, $5 = visit, $6 = -336h0m0s
-SELECT coalesce(currency, '') AS currency, coalesce(min(value) FILTER (WHERE ceil($8::float8 * units) - (units - total) BETWEEN below + 1 AND upto), 0)::text AS low, coalesce(min(value) FILTER (WHERE ceil($8::float8 * units) - (units - total) BETWEEN below + 1 AND upto), 0)::text AS high FROM (
+-- $2 = 5m0s, $3 = 999.999ms, $4 = -1m0s, $5 = -1m0s, $6 = visit, $7 = -336h0m0s
+SELECT coalesce(currency, '') AS currency, coalesce(min(value) FILTER (WHERE ceil($9::float8 * units) - (units - total) BETWEEN below + 1 AND upto), 0)::text AS low, coalesce(min(value) FILTER (WHERE ceil($9::float8 * units) - (units - total) BETWEEN below + 1 AND upto), 0)::text AS high FROM (
   SELECT * FROM (
     SELECT currency, value, sum(count(*)) OVER ascending - count(*) AS below, sum(count(*)) OVER ascending AS upto,
       (sum(count(*)) OVER (PARTITION BY currency))::bigint AS total
@@ -23,7 +23,7 @@ SELECT coalesce(currency, '') AS currency, coalesce(min(value) FILTER (WHERE cei
                 CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END AS value, abs(CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END) AS magnitude, scale
               FROM (
                 SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
-                  WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $3::interval THEN 'before'
+                  WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $4::interval THEN 'before'
                   WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
                   stands AND is_void AS cancelled
                 FROM (
@@ -38,8 +38,8 @@ SELECT coalesce(currency, '') AS currency, coalesce(min(value) FILTER (WHERE cei
                         occurred_at >= latest - $2::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
                     FROM (
                       SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
-                        sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunds,
-                        sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunded_discounts,
+                        sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
+                        sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunded_discounts,
                         min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
                         min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
                         max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
@@ -48,12 +48,14 @@ SELECT coalesce(currency, '') AS currency, coalesce(min(value) FILTER (WHERE cei
                         SELECT *, distrusted OR superseded AS overruled
                         FROM (
                           SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
-                            (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole) IS TRUE AS superseded,
+                            (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
+                              OR items_total > 0 AND occurred_at + $3::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
                             sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
                             sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                               min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
                           FROM (SELECT *, late AS is_late FROM (SELECT *, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range FROM (
-                                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.valid_from, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
+                                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+                                  e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
                                 FROM event e JOIN (
                                   SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                                     greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -66,7 +68,7 @@ SELECT coalesce(currency, '') AS currency, coalesce(min(value) FILTER (WHERE cei
                                 WHERE e.type = 'purchase') e) dated) sent
                           WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
                         ) marked) seen
-                      WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+                      WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
                     ) timed) ranked
                   WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) purchase) a WHERE true
               UNION ALL
@@ -77,7 +79,7 @@ SELECT coalesce(currency, '') AS currency, coalesce(min(value) FILTER (WHERE cei
                     SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
                       count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
                     FROM (
-                      SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $4::interval THEN 'before' ELSE 'counts' END AS timing,
+                      SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $5::interval THEN 'before' ELSE 'counts' END AS timing,
                         (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
                       FROM (
                         SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
@@ -90,10 +92,10 @@ SELECT coalesce(currency, '') AS currency, coalesce(min(value) FILTER (WHERE cei
                               LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                               WHERE a.run_id = $1) s) a
                           WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                        WHERE e.type = $5::text AND e.occurred_at >= a.exposed + $6::interval) seen) timed
+                        WHERE e.type = $6::text AND e.occurred_at >= a.exposed + $7::interval) seen) timed
                     GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) other WHERE fate = 'counts') act
             WHERE period IS NOT NULL
-            GROUP BY unit_key, treatment, period, currency) unit) unit WHERE period = $7::integer) unit WHERE value > 0 AND pair > 0) unranked
+            GROUP BY unit_key, treatment, period, currency) unit) unit WHERE period = $8::integer) unit WHERE value > 0 AND pair > 0) unranked
     GROUP BY currency, value
     WINDOW ascending AS (PARTITION BY currency ORDER BY value)) positive
   JOIN (SELECT currency AS counted_in, count(*) AS units FROM (SELECT * FROM (SELECT *, max(other) OVER (PARTITION BY unit_key, treatment, period) AS pair FROM (
@@ -116,7 +118,7 @@ SELECT coalesce(currency, '') AS currency, coalesce(min(value) FILTER (WHERE cei
               CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END AS value, abs(CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END) AS magnitude, scale
             FROM (
               SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
-                WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $3::interval THEN 'before'
+                WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $4::interval THEN 'before'
                 WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
                 stands AND is_void AS cancelled
               FROM (
@@ -131,8 +133,8 @@ SELECT coalesce(currency, '') AS currency, coalesce(min(value) FILTER (WHERE cei
                       occurred_at >= latest - $2::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
                   FROM (
                     SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
-                      sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunds,
-                      sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunded_discounts,
+                      sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
+                      sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunded_discounts,
                       min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
                       min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
                       max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
@@ -141,12 +143,14 @@ SELECT coalesce(currency, '') AS currency, coalesce(min(value) FILTER (WHERE cei
                       SELECT *, distrusted OR superseded AS overruled
                       FROM (
                         SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
-                          (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole) IS TRUE AS superseded,
+                          (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
+                            OR items_total > 0 AND occurred_at + $3::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
                           sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
                           sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                             min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
                         FROM (SELECT *, late AS is_late FROM (SELECT *, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range FROM (
-                              SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.valid_from, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
+                              SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+                                e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
                               FROM event e JOIN (
                                 SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                                   greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -159,7 +163,7 @@ SELECT coalesce(currency, '') AS currency, coalesce(min(value) FILTER (WHERE cei
                               WHERE e.type = 'purchase') e) dated) sent
                         WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
                       ) marked) seen
-                    WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+                    WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
                   ) timed) ranked
                 WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) purchase) a WHERE true
             UNION ALL
@@ -170,7 +174,7 @@ SELECT coalesce(currency, '') AS currency, coalesce(min(value) FILTER (WHERE cei
                   SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
                     count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
                   FROM (
-                    SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $4::interval THEN 'before' ELSE 'counts' END AS timing,
+                    SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $5::interval THEN 'before' ELSE 'counts' END AS timing,
                       (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
                     FROM (
                       SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
@@ -183,13 +187,13 @@ SELECT coalesce(currency, '') AS currency, coalesce(min(value) FILTER (WHERE cei
                             LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                             WHERE a.run_id = $1) s) a
                         WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                      WHERE e.type = $5::text AND e.occurred_at >= a.exposed + $6::interval) seen) timed
+                      WHERE e.type = $6::text AND e.occurred_at >= a.exposed + $7::interval) seen) timed
                   GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) other WHERE fate = 'counts') act
           WHERE period IS NOT NULL
-          GROUP BY unit_key, treatment, period, currency) unit) unit WHERE period = $7::integer) unit WHERE other > 0 GROUP BY currency) counted
+          GROUP BY unit_key, treatment, period, currency) unit) unit WHERE period = $8::integer) unit WHERE other > 0 GROUP BY currency) counted
   ON counted_in IS NULL OR counted_in = currency) ranked GROUP BY currency;
 
--- $2 = 5m0s, $3 = -1m0s, $4 = -1m0s, $5 = visit, $6 = -336h0m0s
+-- $2 = 5m0s, $3 = 999.999ms, $4 = -1m0s, $5 = -1m0s, $6 = visit, $7 = -336h0m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -221,7 +225,7 @@ FROM (
               CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END AS value, abs(CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END) AS magnitude, scale
             FROM (
               SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
-                WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $3::interval THEN 'before'
+                WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $4::interval THEN 'before'
                 WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
                 stands AND is_void AS cancelled
               FROM (
@@ -236,8 +240,8 @@ FROM (
                       occurred_at >= latest - $2::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
                   FROM (
                     SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
-                      sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunds,
-                      sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunded_discounts,
+                      sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
+                      sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunded_discounts,
                       min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
                       min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
                       max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
@@ -246,12 +250,14 @@ FROM (
                       SELECT *, distrusted OR superseded AS overruled
                       FROM (
                         SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
-                          (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole) IS TRUE AS superseded,
+                          (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
+                            OR items_total > 0 AND occurred_at + $3::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
                           sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
                           sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                             min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
                         FROM (SELECT *, late AS is_late FROM (SELECT *, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range FROM (
-                              SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.valid_from, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
+                              SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+                                e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
                               FROM event e JOIN (
                                 SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                                   greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -264,7 +270,7 @@ FROM (
                               WHERE e.type = 'purchase') e) dated) sent
                         WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
                       ) marked) seen
-                    WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+                    WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
                   ) timed) ranked
                 WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) purchase) a WHERE true
             UNION ALL
@@ -275,7 +281,7 @@ FROM (
                   SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
                     count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
                   FROM (
-                    SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $4::interval THEN 'before' ELSE 'counts' END AS timing,
+                    SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $5::interval THEN 'before' ELSE 'counts' END AS timing,
                       (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
                     FROM (
                       SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
@@ -288,14 +294,14 @@ FROM (
                             LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                             WHERE a.run_id = $1) s) a
                         WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                      WHERE e.type = $5::text AND e.occurred_at >= a.exposed + $6::interval) seen) timed
+                      WHERE e.type = $6::text AND e.occurred_at >= a.exposed + $7::interval) seen) timed
                   GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) other WHERE fate = 'counts') act
           WHERE period IS NOT NULL
-          GROUP BY unit_key, treatment, period, currency) unit) unit WHERE period = $7::integer) unit) unit
+          GROUP BY unit_key, treatment, period, currency) unit) unit WHERE period = $8::integer) unit) unit
 ) unit
 GROUP BY period, treatment, currency, is_capped;
 
--- $2 = 5m0s, $3 = 999.999ms, $4 = 1ms, $5 = -336h0m0s, $6 = -1m0s, $7 = -336h0m0s, $8 = -1m0s, $9 = visit, $10 = -336h0m0s
+-- $2 = 5m0s, $3 = 999.999ms, $4 = 1ms, $5 = 999.999ms, $6 = -336h0m0s, $7 = -1m0s, $8 = -336h0m0s, $9 = -1m0s, $10 = visit, $11 = -336h0m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -327,7 +333,7 @@ FROM (
             CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END AS value, abs(CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END) AS magnitude, scale
           FROM (
             SELECT *, CASE WHEN is_late OR placed_at > exposed THEN 'after' WHEN out_of_range THEN 'out of range'
-              WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $5::interval THEN 'before' WHEN placed_at >= exposed + $6::interval THEN 'outside'
+              WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $6::interval THEN 'before' WHEN placed_at >= exposed + $7::interval THEN 'outside'
               WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
               stands AND is_void AS cancelled
             FROM (
@@ -342,8 +348,8 @@ FROM (
                     occurred_at >= latest - $2::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
                 FROM (
                   SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
-                    sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunds,
-                    sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunded_discounts,
+                    sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
+                    sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunded_discounts,
                     min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
                     min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
                     max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
@@ -352,7 +358,8 @@ FROM (
                     SELECT *, distrusted OR superseded AS overruled
                     FROM (
                       SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
-                        (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole) IS TRUE AS superseded,
+                        (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
+                          OR items_total > 0 AND occurred_at + $5::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
                         sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
                         sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                           min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
@@ -361,7 +368,8 @@ FROM (
                             AND sequence_at > min(sequence_at) OVER (alike ORDER BY occurred_at RANGE BETWEEN $3::interval PRECEDING AND $3::interval FOLLOWING)
                             AND sequence_at > min(sequence_at) OVER alike + $4::interval) IS TRUE AS is_late
                         FROM (SELECT *, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range FROM (
-                            SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > exposed AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.valid_from, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
+                            SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > exposed AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+                              e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
                             FROM event e JOIN (
                               SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                                 greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -375,7 +383,7 @@ FROM (
                         WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, items_total >= 0, coalesce(sender, 1))) sent
                       WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
                     ) marked) seen
-                  WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+                  WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
                 ) timed) ranked
               WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) purchase) a WHERE true
           UNION ALL
@@ -386,7 +394,7 @@ FROM (
                 SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
                   count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
                 FROM (
-                  SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $7::interval THEN 'before' WHEN occurred_at >= exposed + $8::interval THEN 'outside' ELSE 'counts' END AS timing,
+                  SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $8::interval THEN 'before' WHEN occurred_at >= exposed + $9::interval THEN 'outside' ELSE 'counts' END AS timing,
                     (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
                   FROM (
                     SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
@@ -399,7 +407,7 @@ FROM (
                           LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                           WHERE a.run_id = $1) s) a
                       WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                    WHERE e.type = $9::text AND e.occurred_at >= a.exposed + $10::interval) seen) timed
+                    WHERE e.type = $10::text AND e.occurred_at >= a.exposed + $11::interval) seen) timed
                 GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) other WHERE fate = 'counts') act
         WHERE period IS NOT NULL
         GROUP BY unit_key, treatment, period, currency) unit) unit) unit

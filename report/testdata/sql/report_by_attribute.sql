@@ -129,7 +129,7 @@ FROM (SELECT *, NOT excluded AND ($25::boolean OR NOT conflicting) AS counts FRO
 GROUP BY 1, 2, 3
 ORDER BY 1, 2, 3;
 
--- $24 = 5m0s, $25 = -1m0s
+-- $24 = 5m0s, $25 = 999.999ms, $26 = -1m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -157,7 +157,7 @@ FROM (
           CASE WHEN is_void THEN 0 ELSE digits END AS value, abs(CASE WHEN is_void THEN 0 ELSE digits END) AS magnitude, scale
         FROM (
           SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
-            WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $25::interval THEN 'before'
+            WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $26::interval THEN 'before'
             WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
             stands AND is_void AS cancelled
           FROM (
@@ -172,8 +172,8 @@ FROM (
                   occurred_at >= latest - $24::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
               FROM (
                 SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
-                  sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunds,
-                  sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunded_discounts,
+                  sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
+                  sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunded_discounts,
                   min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
                   min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
                   max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
@@ -182,12 +182,14 @@ FROM (
                   SELECT *, distrusted OR superseded AS overruled
                   FROM (
                     SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
-                      (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole) IS TRUE AS superseded,
+                      (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
+                        OR items_total > 0 AND occurred_at + $25::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
                       sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
                       sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                         min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
                     FROM (SELECT *, late AS is_late FROM (SELECT *, (abs(coalesce(value, 0)) > 1e+19) AS out_of_range FROM (
-                          SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.valid_from, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
+                          SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+                            e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
                           FROM event e JOIN (
                             SELECT a.id, a.unit_key, (a.treatment + 32768 * CASE WHEN g.value IS NULL THEN 0 WHEN g.value = $2::text THEN 1 WHEN g.value = $3::text THEN 2 WHEN g.value = $4::text THEN 3 WHEN g.value = $5::text THEN 4 WHEN g.value = $6::text THEN 5 WHEN g.value = $7::text THEN 6 WHEN g.value = $8::text THEN 7 WHEN g.value = $9::text THEN 8 WHEN g.value = $10::text THEN 9 WHEN g.value = $11::text THEN 10 WHEN g.value = $12::text THEN 11 WHEN g.value = $13::text THEN 12 WHEN g.value = $14::text THEN 13 WHEN g.value = $15::text THEN 14 WHEN g.value = $16::text THEN 15 WHEN g.value = $17::text THEN 16 WHEN g.value = $18::text THEN 17 WHEN g.value = $19::text THEN 18 WHEN g.value = $20::text THEN 19 WHEN g.value = $21::text THEN 20 ELSE 20 END)::integer AS treatment,
                               greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -200,7 +202,7 @@ FROM (
                           WHERE e.type = 'purchase') e) dated) sent
                     WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
                   ) marked) seen
-                WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+                WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
               ) timed) ranked
             WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) purchase) a WHERE true) act
       WHERE period IS NOT NULL
@@ -208,14 +210,14 @@ FROM (
 ) unit
 GROUP BY period, treatment, currency, is_capped;
 
--- $25 = 5m0s, $26 = -1m0s
+-- $25 = 5m0s, $26 = 999.999ms, $27 = -1m0s
 SELECT coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BETWEEN below + 1 AND upto), 0) AS low, coalesce(min(value) FILTER (WHERE ceil($2::float8 * (total - 1)) + 1 BETWEEN below + 1 AND upto), 0) AS high, coalesce(max(total), 0) AS total FROM (
   SELECT currency, value, sum(count(*)) OVER ascending - count(*) AS below, sum(count(*)) OVER ascending AS upto,
     (sum(count(*)) OVER (PARTITION BY currency))::bigint AS total
   FROM (
     SELECT unit_key, NULL::text AS currency, value FROM (SELECT unit_key, treatment, value AS value FROM (
         SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
-          WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $26::interval THEN 'before'
+          WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $27::interval THEN 'before'
           WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
           stands AND is_void AS cancelled
         FROM (
@@ -230,8 +232,8 @@ SELECT coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BET
                 occurred_at >= latest - $25::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
             FROM (
               SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
-                sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunds,
-                sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunded_discounts,
+                sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
+                sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunded_discounts,
                 min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
                 min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
                 max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
@@ -240,12 +242,14 @@ SELECT coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BET
                 SELECT *, distrusted OR superseded AS overruled
                 FROM (
                   SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
-                    (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole) IS TRUE AS superseded,
+                    (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
+                      OR items_total > 0 AND occurred_at + $26::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
                     sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
                     sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                       min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
                   FROM (SELECT *, late AS is_late FROM (SELECT *, (abs(coalesce(value, 0)) > 1e+19) AS out_of_range FROM (
-                        SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.valid_from, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
+                        SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+                          e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
                         FROM event e JOIN (
                           SELECT a.id, a.unit_key, (a.treatment + 32768 * CASE WHEN g.value IS NULL THEN 0 WHEN g.value = $3::text THEN 1 WHEN g.value = $4::text THEN 2 WHEN g.value = $5::text THEN 3 WHEN g.value = $6::text THEN 4 WHEN g.value = $7::text THEN 5 WHEN g.value = $8::text THEN 6 WHEN g.value = $9::text THEN 7 WHEN g.value = $10::text THEN 8 WHEN g.value = $11::text THEN 9 WHEN g.value = $12::text THEN 10 WHEN g.value = $13::text THEN 11 WHEN g.value = $14::text THEN 12 WHEN g.value = $15::text THEN 13 WHEN g.value = $16::text THEN 14 WHEN g.value = $17::text THEN 15 WHEN g.value = $18::text THEN 16 WHEN g.value = $19::text THEN 17 WHEN g.value = $20::text THEN 18 WHEN g.value = $21::text THEN 19 WHEN g.value = $22::text THEN 20 ELSE 20 END)::integer AS treatment,
                             greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -258,21 +262,21 @@ SELECT coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BET
                         WHERE e.type = 'purchase') e) dated) sent
                   WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
                 ) marked) seen
-              WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+              WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
             ) timed) ranked
           WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) purchase) act WHERE fate = 'counts' AND NOT is_void AND value IS NOT NULL) counted
-    WHERE treatment % 32768 = $27::smallint) unranked
+    WHERE treatment % 32768 = $28::smallint) unranked
   GROUP BY currency, value
   WINDOW ascending AS (PARTITION BY currency ORDER BY value)) ranked;
 
--- $25 = 5m0s, $26 = -1m0s
+-- $25 = 5m0s, $26 = 999.999ms, $27 = -1m0s
 SELECT coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BETWEEN below + 1 AND upto), 0) AS low, coalesce(min(value) FILTER (WHERE ceil($2::float8 * (total - 1)) + 1 BETWEEN below + 1 AND upto), 0) AS high, coalesce(max(total), 0) AS total FROM (
   SELECT currency, value, sum(count(*)) OVER ascending - count(*) AS below, sum(count(*)) OVER ascending AS upto,
     (sum(count(*)) OVER (PARTITION BY currency))::bigint AS total
   FROM (
     SELECT unit_key, NULL::text AS currency, value FROM (SELECT unit_key, treatment, value AS value FROM (
         SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
-          WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $26::interval THEN 'before'
+          WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $27::interval THEN 'before'
           WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
           stands AND is_void AS cancelled
         FROM (
@@ -287,8 +291,8 @@ SELECT coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BET
                 occurred_at >= latest - $25::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
             FROM (
               SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
-                sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunds,
-                sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunded_discounts,
+                sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
+                sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunded_discounts,
                 min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
                 min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
                 max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
@@ -297,12 +301,14 @@ SELECT coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BET
                 SELECT *, distrusted OR superseded AS overruled
                 FROM (
                   SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
-                    (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole) IS TRUE AS superseded,
+                    (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
+                      OR items_total > 0 AND occurred_at + $26::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
                     sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
                     sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                       min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
                   FROM (SELECT *, late AS is_late FROM (SELECT *, (abs(coalesce(value, 0)) > 1e+19) AS out_of_range FROM (
-                        SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.valid_from, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
+                        SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+                          e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
                         FROM event e JOIN (
                           SELECT a.id, a.unit_key, (a.treatment + 32768 * CASE WHEN g.value IS NULL THEN 0 WHEN g.value = $3::text THEN 1 WHEN g.value = $4::text THEN 2 WHEN g.value = $5::text THEN 3 WHEN g.value = $6::text THEN 4 WHEN g.value = $7::text THEN 5 WHEN g.value = $8::text THEN 6 WHEN g.value = $9::text THEN 7 WHEN g.value = $10::text THEN 8 WHEN g.value = $11::text THEN 9 WHEN g.value = $12::text THEN 10 WHEN g.value = $13::text THEN 11 WHEN g.value = $14::text THEN 12 WHEN g.value = $15::text THEN 13 WHEN g.value = $16::text THEN 14 WHEN g.value = $17::text THEN 15 WHEN g.value = $18::text THEN 16 WHEN g.value = $19::text THEN 17 WHEN g.value = $20::text THEN 18 WHEN g.value = $21::text THEN 19 WHEN g.value = $22::text THEN 20 ELSE 20 END)::integer AS treatment,
                             greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -315,10 +321,10 @@ SELECT coalesce(min(value) FILTER (WHERE floor($2::float8 * (total - 1)) + 1 BET
                         WHERE e.type = 'purchase') e) dated) sent
                   WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
                 ) marked) seen
-              WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+              WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
             ) timed) ranked
           WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) purchase) act WHERE fate = 'counts' AND NOT is_void AND value IS NOT NULL) counted
-    WHERE treatment % 32768 = $27::smallint AND treatment - $28::integer BETWEEN 0 AND 32767) unranked
+    WHERE treatment % 32768 = $28::smallint AND treatment - $29::integer BETWEEN 0 AND 32767) unranked
   GROUP BY currency, value
   WINDOW ascending AS (PARTITION BY currency ORDER BY value)) ranked;
 

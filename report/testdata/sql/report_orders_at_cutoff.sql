@@ -17,7 +17,7 @@ FROM (SELECT *, NOT excluded AND ($5::boolean OR NOT conflicting) AS counts FROM
 GROUP BY 1, 2, 3
 ORDER BY 1, 2, 3;
 
--- $10 = 5m0s, $11 = 999.999ms, $13 = 1ms, $15 = -1m0s, $16 = -1m0s, $17 = visit, $21 = -336h0m0s
+-- $10 = 5m0s, $11 = 999.999ms, $13 = 1ms, $14 = 999.999ms, $16 = -1m0s, $17 = -1m0s, $18 = visit, $22 = -336h0m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -48,8 +48,8 @@ FROM (
             0 AS period, unsigned, 1 AS events, (items_total::numeric - coalesce(discounts, 0) IS NOT NULL)::integer AS valued,
             CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END AS value, abs(CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END) AS magnitude, scale
           FROM (
-            SELECT *, CASE WHEN is_late OR placed_at > $14::timestamptz THEN 'after' WHEN out_of_range THEN 'out of range'
-              WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $15::interval THEN 'before'
+            SELECT *, CASE WHEN is_late OR placed_at > $15::timestamptz THEN 'after' WHEN out_of_range THEN 'out of range'
+              WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $16::interval THEN 'before'
               WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
               stands AND is_void AS cancelled
             FROM (
@@ -69,8 +69,8 @@ FROM (
                         occurred_at >= latest - $10::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
                     FROM (
                       SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
-                        sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunds,
-                        sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunded_discounts,
+                        sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
+                        sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunded_discounts,
                         min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
                         min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
                         max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
@@ -79,7 +79,8 @@ FROM (
                         SELECT *, distrusted OR superseded AS overruled
                         FROM (
                           SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
-                            (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole) IS TRUE AS superseded,
+                            (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
+                              OR items_total > 0 AND occurred_at + $14::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
                             sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
                             sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                               min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
@@ -88,7 +89,8 @@ FROM (
                                 AND sequence_at > min(sequence_at) OVER (alike ORDER BY occurred_at RANGE BETWEEN $11::interval PRECEDING AND $11::interval FOLLOWING)
                                 AND sequence_at > min(sequence_at) OVER alike + $13::interval) IS TRUE AS is_late
                             FROM (SELECT *, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range FROM (
-                                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > $6::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.valid_from, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale, e.properties ?| $2::text[] AS tells, (e.properties IS NOT NULL AND e.properties @> $3::jsonb) AS matches
+                                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > $6::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+                                  e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale, e.properties ?| $2::text[] AS tells, (e.properties IS NOT NULL AND e.properties @> $3::jsonb) AS matches
                                 FROM event e JOIN (
                                   SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                                     greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -102,7 +104,7 @@ FROM (
                             WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, items_total >= 0, coalesce(sender, 1))) sent
                           WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
                         ) marked) seen
-                      WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+                      WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
                     ) timed) ranked
                   WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) told
               ) told
@@ -115,10 +117,10 @@ FROM (
                 SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
                   count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
                 FROM (
-                  SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $16::interval THEN 'before' ELSE 'counts' END AS timing,
+                  SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $17::interval THEN 'before' ELSE 'counts' END AS timing,
                     (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
                   FROM (
-                    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $18::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
+                    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $19::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
                     FROM event e JOIN (
                       SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                         greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -127,8 +129,8 @@ FROM (
                           FROM (SELECT * FROM assignment WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) a
                           LEFT JOIN (SELECT * FROM exposure WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) x ON x.unit_key = a.unit_key AND x.run_id = $1
                           WHERE a.run_id = $1) s) a
-                      WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) < $19::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM (SELECT * FROM assignment_conflict WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $20::timestamptz) a ON a.id = e.unit_key
-                    WHERE e.type = $17::text AND e.occurred_at >= a.exposed + $21::interval AND (true AND (e.properties ?| $22::text[] IS NOT TRUE OR (e.properties IS NOT NULL AND e.properties @> $23::jsonb))) AND e.received_at <= $24::timestamptz) seen) timed
+                      WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) < $20::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM (SELECT * FROM assignment_conflict WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $21::timestamptz) a ON a.id = e.unit_key
+                    WHERE e.type = $18::text AND e.occurred_at >= a.exposed + $22::interval AND (true AND (e.properties ?| $23::text[] IS NOT TRUE OR (e.properties IS NOT NULL AND e.properties @> $24::jsonb))) AND e.received_at <= $25::timestamptz) seen) timed
                 GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) other WHERE fate = 'counts') act
         WHERE period IS NOT NULL
         GROUP BY unit_key, treatment, period, currency) unit) unit) unit
@@ -165,7 +167,7 @@ SELECT count(*) AS events, count(*) FILTER (WHERE e.properties ?| $2::text[]) AS
     WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) < $6::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM (SELECT * FROM assignment_conflict WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $7::timestamptz) a ON a.id = e.unit_key
   WHERE e.type = $4::text AND e.occurred_at >= a.exposed + $8::interval AND e.received_at <= $9::timestamptz) e WHERE NOT late AND occurred_at >= exposed + $10::interval;
 
--- $8 = 5m0s, $9 = 999.999ms, $10 = 1ms, $11 = -336h0m0s, $12 = -1m0s, $13 = -336h0m0s, $14 = -1m0s, $15 = visit, $19 = -336h0m0s
+-- $8 = 5m0s, $9 = 999.999ms, $10 = 1ms, $11 = 999.999ms, $12 = -336h0m0s, $13 = -1m0s, $14 = -336h0m0s, $15 = -1m0s, $16 = visit, $20 = -336h0m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -197,7 +199,7 @@ FROM (
             CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END AS value, abs(CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END) AS magnitude, scale
           FROM (
             SELECT *, CASE WHEN is_late OR placed_at > exposed THEN 'after' WHEN out_of_range THEN 'out of range'
-              WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $11::interval THEN 'before' WHEN placed_at >= exposed + $12::interval THEN 'outside'
+              WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $12::interval THEN 'before' WHEN placed_at >= exposed + $13::interval THEN 'outside'
               WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
               stands AND is_void AS cancelled
             FROM (
@@ -217,8 +219,8 @@ FROM (
                         occurred_at >= latest - $8::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
                     FROM (
                       SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
-                        sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunds,
-                        sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunded_discounts,
+                        sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
+                        sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunded_discounts,
                         min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
                         min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
                         max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
@@ -227,7 +229,8 @@ FROM (
                         SELECT *, distrusted OR superseded AS overruled
                         FROM (
                           SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
-                            (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole) IS TRUE AS superseded,
+                            (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
+                              OR items_total > 0 AND occurred_at + $11::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
                             sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
                             sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                               min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
@@ -236,7 +239,8 @@ FROM (
                                 AND sequence_at > min(sequence_at) OVER (alike ORDER BY occurred_at RANGE BETWEEN $9::interval PRECEDING AND $9::interval FOLLOWING)
                                 AND sequence_at > min(sequence_at) OVER alike + $10::interval) IS TRUE AS is_late
                             FROM (SELECT *, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range FROM (
-                                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > exposed AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.valid_from, e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale, e.properties ?| $2::text[] AS tells, (e.properties IS NOT NULL AND e.properties @> $3::jsonb) AS matches
+                                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > exposed AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+                                  e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale, e.properties ?| $2::text[] AS tells, (e.properties IS NOT NULL AND e.properties @> $3::jsonb) AS matches
                                 FROM event e JOIN (
                                   SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                                     greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -250,7 +254,7 @@ FROM (
                             WINDOW alike AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, items_total >= 0, coalesce(sender, 1))) sent
                           WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
                         ) marked) seen
-                      WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+                      WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
                     ) timed) ranked
                   WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) told
               ) told
@@ -263,10 +267,10 @@ FROM (
                 SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
                   count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
                 FROM (
-                  SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $13::interval THEN 'before' WHEN occurred_at >= exposed + $14::interval THEN 'outside' ELSE 'counts' END AS timing,
+                  SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $14::interval THEN 'before' WHEN occurred_at >= exposed + $15::interval THEN 'outside' ELSE 'counts' END AS timing,
                     (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
                   FROM (
-                    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $16::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
+                    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $17::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
                     FROM event e JOIN (
                       SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                         greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -275,8 +279,8 @@ FROM (
                           FROM (SELECT * FROM assignment WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) a
                           LEFT JOIN (SELECT * FROM exposure WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) x ON x.unit_key = a.unit_key AND x.run_id = $1
                           WHERE a.run_id = $1) s) a
-                      WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) < $17::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM (SELECT * FROM assignment_conflict WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $18::timestamptz) a ON a.id = e.unit_key
-                    WHERE e.type = $15::text AND e.occurred_at >= a.exposed + $19::interval AND (true AND (e.properties ?| $20::text[] IS NOT TRUE OR (e.properties IS NOT NULL AND e.properties @> $21::jsonb))) AND e.received_at <= $22::timestamptz) seen) timed
+                      WHERE a.exposed_at IS NOT NULL AND greatest(a.exposed_at, a.assigned_at) < $18::timestamptz AND a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM (SELECT * FROM assignment_conflict WHERE imported_at IS NULL OR imported_at <= '2126-01-10T00:00:00Z'::timestamptz) c WHERE run_id = $1) AND greatest(a.exposed_at, a.assigned_at) <= $19::timestamptz) a ON a.id = e.unit_key
+                    WHERE e.type = $16::text AND e.occurred_at >= a.exposed + $20::interval AND (true AND (e.properties ?| $21::text[] IS NOT TRUE OR (e.properties IS NOT NULL AND e.properties @> $22::jsonb))) AND e.received_at <= $23::timestamptz) seen) timed
                 GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) other WHERE fate = 'counts') act
         WHERE period IS NOT NULL
         GROUP BY unit_key, treatment, period, currency) unit) unit) unit

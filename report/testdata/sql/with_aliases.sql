@@ -5,7 +5,8 @@ FROM (
     count(*) FILTER (WHERE type = $3::text) AS events
   FROM (
     SELECT $1::integer AS treatment, coalesce(m.person, e.unit_key) AS unit_key, '-infinity'::timestamptz AS since, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range, false AS late,
-      e.type, e.occurred_at, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.valid_from, e.items_total, e.discounts, e.currency, e.order_id, e.sender
+      e.type, e.occurred_at, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+      e.items_total, e.discounts, e.currency, e.order_id, e.sender
     FROM event e LEFT JOIN alias m ON m.unit_key = e.unit_key
     WHERE coalesce(m.person, e.unit_key) NOT IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM (SELECT unit_key FROM exclusion) listed JOIN alias m USING (unit_key)) AND (e.type NOT LIKE '(%' OR e.type = 'purchase') AND e.occurred_at >= $4::timestamptz AND e.occurred_at < $5::timestamptz) did
   WHERE occurred_at >= since
@@ -13,7 +14,7 @@ FROM (
 ) unit
 GROUP BY treatment, period;
 
--- $5 = 5m0s
+-- $5 = 5m0s, $6 = 999.999ms
 SELECT treatment, period, currency::text AS currency, grouping(currency) = 1 AS every,
   count(*) FILTER (WHERE bought) AS orders, count(DISTINCT unit_key) FILTER (WHERE bought) AS buyers,
   count(*) FILTER (WHERE out_of_range) AS out_of_range,
@@ -35,8 +36,8 @@ FROM (
           occurred_at >= latest - $5::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
       FROM (
         SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
-          sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunds,
-          sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole AS refunded_discounts,
+          sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
+          sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunded_discounts,
           min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
           min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
           max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
@@ -45,23 +46,25 @@ FROM (
           SELECT *, distrusted OR superseded AS overruled
           FROM (
             SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
-              (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole) IS TRUE AS superseded,
+              (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
+                OR items_total > 0 AND occurred_at + $6::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
               sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
               sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                 min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
             FROM (SELECT *, late AS is_late FROM (
                 SELECT $1::integer AS treatment, coalesce(m.person, e.unit_key) AS unit_key, '-infinity'::timestamptz AS since, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range, false AS late,
-                  e.type, e.occurred_at, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.valid_from, e.items_total, e.discounts, e.currency, e.order_id, e.sender
+                  e.type, e.occurred_at, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+                  e.items_total, e.discounts, e.currency, e.order_id, e.sender
                 FROM event e LEFT JOIN alias m ON m.unit_key = e.unit_key
                 WHERE coalesce(m.person, e.unit_key) NOT IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM (SELECT unit_key FROM exclusion) listed JOIN alias m USING (unit_key))
                   AND e.type = 'purchase' AND (e.order_id IS NOT NULL OR e.occurred_at >= $2::timestamptz AND e.occurred_at < $3::timestamptz)) dated) sent
             WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
           ) marked) seen
-        WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+        WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
       ) timed) ranked
     WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
   ) purchase
-  WHERE placed_at >= since AND placed_at >= $6::timestamptz AND placed_at < $7::timestamptz AND (stands OR comes_off) AND NOT (is_late OR false)
+  WHERE placed_at >= since AND placed_at >= $7::timestamptz AND placed_at < $8::timestamptz AND (stands OR comes_off) AND NOT (is_late OR false)
 ) counted
 GROUP BY GROUPING SETS ((treatment, period, currency), (treatment, period));
 

@@ -291,6 +291,20 @@ func TestTrackOrder_unusualRows(t *testing.T) {
 		"created_at: is re | currency: is requ | currency: must be | items_total, disc | items_total: must | unit_id: is requi")
 }
 
+func TestTrackOrder_latePurchaseDoesNotUndoACancellation(t *testing.T) {
+	t.Parallel()
+	s := startShop(t)
+	s.createTrigger()
+	s.change("INSERT INTO orders (created_at) VALUES (now() - interval '1 min')")
+	s.change("UPDATE orders SET status = 'cancelled'")
+	s.drain()
+	late := experiment.Event{ID: experiment.EventID(uuid.New()), Unit: user("1"), Type: "purchase", Order: "1", ItemsTotal: new(int64(10000)), Currency: "EUR"}
+	s.must(s.conn.QueryRow(t.Context(), "SELECT created_at + interval '20 ms' FROM orders").Scan(&late.OccurredAt))
+	_, err := s.server.Store.Record(t.Context(), []experiment.Event{late})
+	s.must(err)
+	s.expectTable()
+}
+
 func TestTrackOrder_sendsOrdersAgain(t *testing.T) {
 	t.Parallel()
 	s := startShop(t)

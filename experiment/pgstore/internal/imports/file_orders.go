@@ -60,6 +60,7 @@ func (t orderTotal) isFromFile() bool { return uuid.UUID(t.id).Version() == 5 }
 func findEffectiveTotal(totals []orderTotal) orderTotal {
 	plain := make([]experiment.OrderTotal, len(totals))
 	for i, t := range totals {
+		t.IsImported = t.isFromFile()
 		plain[i] = t.OrderTotal
 	}
 	return totals[slices.Index(plain, experiment.Standing(plain))]
