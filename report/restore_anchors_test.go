@@ -3,6 +3,7 @@ package report_test
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -43,5 +44,60 @@ func TestRestore_keepsTheCorrectionsOfFormat5(t *testing.T) {
 			}
 			s.exec(`DO $$ BEGIN ASSERT NOT EXISTS (SELECT FROM incomplete_month), 'a month is incomplete'; END $$`)
 		})
+	}
+}
+
+// Format 5 did not see an order's archived versions when it stored a later version. The archived rows can return in any sequence.
+func TestRestore_letsTheLastVersionOfFormat5Win(t *testing.T) {
+	t.Parallel()
+	type version struct {
+		buyer string
+		total int64
+	}
+	for name, c := range map[string]struct {
+		archived, later []version
+		sales           int64
+	}{
+		"reinstated":          {[]version{{"a", 100}, {"a", 0}}, []version{{"a", 70}}, 70},
+		"moved":               {[]version{{"a", 100}, {"a", 90}}, []version{{"b", 70}}, 70},
+		"moved and cancelled": {[]version{{"a", 100}, {"a", 0}}, []version{{"b", 0}, {"b", 0}}, 0},
+	} {
+		for _, isReversed := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, " ", isReversed), func(t *testing.T) {
+				t.Parallel()
+				s := newStory(t, func(*experiment.Definition) {})
+				placed := time.Date(2025, 1, 10, 0, 0, 0, 0, time.UTC)
+				store := func(versions []version) {
+					id := ordertable.AnchorID("user", "7", placed)
+					for _, v := range versions {
+						s.advanceClock(day)
+						key := [16]byte(unit(v.buyer).Key())
+						s.exec(`INSERT INTO unit (key, type, id) VALUES ($1, 'user', $2) ON CONFLICT DO NOTHING`, key, v.buyer)
+						s.exec(`INSERT INTO event (id, unit_key, type, occurred_at, received_at, items_total, currency, order_id, sender)
+							VALUES ($1, $2, 'purchase', $3, $4, $5, 'EUR', '7', 1)`, id, key, placed, s.now(), v.total)
+						id = ordertable.NewEventID()
+					}
+				}
+				store(c.archived)
+				rows := slices.Concat(s.archiveBefore("2025-02")...)
+				store(c.later)
+				slices.SortFunc(rows, func(a, b months.Row) int { return strings.Compare(a.ReceivedAt(), b.ReceivedAt()) })
+				if isReversed {
+					slices.Reverse(rows)
+				}
+				for row := range slices.Chunk(rows, 1) {
+					s.restore(row)
+				}
+				series, err := s.Series(t.Context(), content.SeriesQuery{From: "2025-01-10", To: "2025-01-11"})
+				s.must(err)
+				var orders, sales int64
+				for _, m := range series.Points[0].Money {
+					orders, sales = orders+m.Orders, sales+m.Sales
+				}
+				if sales != c.sales || orders != min(1, c.sales) {
+					t.Errorf("got %d orders of %d, want the sales %d from the last version", orders, sales, c.sales)
+				}
+			})
+		}
 	}
 }

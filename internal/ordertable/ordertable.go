@@ -44,3 +44,9 @@ func AnchorID(unitType, order string, placedAt time.Time) [16]byte {
 	namespace := uuid.MustParse("c3a1f0de-6b57-4a39-8f0c-52d7e94b1a68")
 	return uuid.NewSHA1(namespace, fmt.Appendf(nil, "%s %d %s", unitType, placedAt.UnixMicro(), order))
 }
+
+// LaterAnchorID returns the ID that a restore gives to a later version with the ID anchor. Format 5 reused that ID while the order's
+// first version was archived.
+func LaterAnchorID(anchor [16]byte, receivedAt time.Time) [16]byte {
+	return uuid.NewSHA1(anchor, fmt.Append(nil, receivedAt.UnixMicro()))
+}

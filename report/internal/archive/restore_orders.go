@@ -2,7 +2,6 @@ package archive
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -51,7 +50,7 @@ type anchorVersion struct {
 
 // deriveOwnID returns the ID of a version that cannot keep the anchor ID.
 func (v anchorVersion) deriveOwnID() uuid.UUID {
-	return uuid.NewSHA1(v.id, fmt.Append(nil, v.receivedAt.UnixMicro()))
+	return ordertable.LaterAnchorID(v.id, v.receivedAt)
 }
 
 // separateAnchors returns the rows with distinct IDs for distinct versions of orders. If an order changed while its first version was

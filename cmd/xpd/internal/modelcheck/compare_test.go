@@ -60,6 +60,7 @@ var checks = []check{
 	{"archived", lateArchiveRound, content.Settings{}},
 	{"stopped", lastRound, content.Settings{By: "version"}},
 	{"range", lastRound, content.Settings{DateRange: dateRange(startRound+1, stopRound-1), Days: 2}},
+	{"cutoff while archived", lastRound, content.Settings{AfterStop: 9*day + 12*time.Hour}},
 	{"after-stop", lastRound, content.Settings{AfterStop: 13*day + 12*time.Hour, Tolerance: new(6*time.Hour + 2*time.Minute)}},
 }
 

@@ -199,7 +199,7 @@ func (a *author) addOrder(c customer) {
 			o.Refunds = append(o.Refunds, shopmodel.Refund{At: at, Amounts: a.refund(v.Amounts)})
 		}
 		v.At = next
-		v = a.change(v, o, !hasRefunds)
+		v = a.change(v, o)
 	}
 	if len(o.Versions) > 0 {
 		a.story.Orders = append(a.story.Orders, o)
@@ -228,7 +228,7 @@ func (a *author) refund(of shopmodel.Amounts) shopmodel.Amounts {
 }
 
 // change returns the next version of o, given a copy of the last version with the time of the change.
-func (a *author) change(v shopmodel.Version, o shopmodel.Order, mayChangeCurrency bool) shopmodel.Version {
+func (a *author) change(v shopmodel.Version, o shopmodel.Order) shopmodel.Version {
 	if v.Status != shopmodel.Paid && !a.oneIn(4) {
 		if v.Status = shopmodel.Paid; a.oneIn(2) {
 			return v
@@ -236,7 +236,7 @@ func (a *author) change(v shopmodel.Version, o shopmodel.Order, mayChangeCurrenc
 	}
 	switch a.IntN(12) {
 	case 0, 1, 2:
-		if v.Amounts = a.amounts(); mayChangeCurrency && a.oneIn(4) {
+		if v.Amounts = a.amounts(); a.oneIn(4) {
 			v.Currency = "USD"
 		}
 	case 3, 4:

@@ -2,6 +2,7 @@ package modelcheck
 
 import (
 	"slices"
+	"time"
 
 	"github.com/xpd-platform/xpd/internal/shopmodel"
 )
@@ -11,6 +12,7 @@ import (
 // sendByTrigger expresses every change. An insert dates from the placing, and every other write from its statement.
 func (s *sender) sendByTrigger(o shopmodel.Order) []shopmodel.Order {
 	s.writeRows(o, viaTrigger)
+	s.sendLateCopy(o)
 	seen, previous := shopmodel.Order{ID: o.ID}, o.Versions[0]
 	for i, v := range o.Versions {
 		if i == 0 {
@@ -23,6 +25,19 @@ func (s *sender) sendByTrigger(o shopmodel.Order) []shopmodel.Order {
 		previous = v
 	}
 	return s.sendRefunds(seen, o.Refunds)
+}
+
+// sendLateCopy sometimes sends the order's first total over HTTP too, days late and with the application's clock. The copy changes nothing.
+func (s *sender) sendLateCopy(o shopmodel.Order) {
+	first := o.Versions[0]
+	isTooEarly := len(o.Versions) > 1 && o.Versions[1].At.Sub(first.PlacedAt) < 2*time.Second
+	changesBuyer := slices.ContainsFunc(o.Versions, func(v shopmodel.Version) bool { return v.Buyer != first.Buyer })
+	if first.Status != shopmodel.Paid || isTooEarly || changesBuyer || !s.oneIn(3) {
+		return
+	}
+	purchase := purchaseOf(first)
+	purchase.At, purchase.Properties = purchase.At.Add(time.Millisecond), nil
+	s.send(message{Event: purchase, orderID: o.ID, sentAt: first.At, via: viaHTTP, round: min(roundOf(first.At)+s.IntN(3), lastRound)})
 }
 
 // sendByTimeCursor dates later versions from the column updated_at.

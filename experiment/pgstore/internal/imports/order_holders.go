@@ -53,6 +53,7 @@ func (h *orderHolder) wasPlacedAt(at time.Time) bool {
 func (h *orderHolder) findPlacing() time.Time {
 	plain := make([]experiment.OrderTotal, len(h.totals))
 	for i, t := range h.totals {
+		t.IsImported = true
 		plain[i] = t.OrderTotal
 	}
 	return experiment.Placed(plain)
@@ -70,8 +71,7 @@ type storedOrder struct {
 	holders []*orderHolder
 	leftAt  map[experiment.UnitKey]time.Time // when each earlier buyer last lost the order
 	movedAt time.Time                        // the latest time in leftAt
-
-	departures map[time.Time]experiment.UnitKey // the buyer who lost the order at each move
+	claims  []claim                          // the totals of all holders and the copies, in the order of sending
 }
 
 func (o *storedOrder) find(unit experiment.UnitKey) *orderHolder {
@@ -151,10 +151,12 @@ func readStoredVersions(ctx context.Context, tx pgx.Tx, lookups []orderLookup) (
 func (o *storedOrder) add(t storedTotal, order string, isAnonymous bool, validUntil time.Time) {
 	if !validUntil.IsZero() {
 		if o.leftAt == nil {
-			o.leftAt, o.departures = map[experiment.UnitKey]time.Time{}, map[time.Time]experiment.UnitKey{}
+			o.leftAt = map[experiment.UnitKey]time.Time{}
 		}
-		o.departures[validUntil.UTC()] = t.unit
 		o.leftAt[t.unit], o.movedAt = latestOf(o.leftAt[t.unit], validUntil), latestOf(o.movedAt, validUntil)
+	}
+	if t.eventType != movedType || !validUntil.IsZero() {
+		o.claims = append(o.claims, claim{storedTotal: t, order: order, isAnonymous: isAnonymous, validUntil: validUntil})
 	}
 	if t.eventType == movedType {
 		return

@@ -141,14 +141,13 @@ func (imp *Importer) RecordWithRefunds(ctx context.Context, events []experiment.
 func (imp *Importer) followOrders(ctx context.Context, events []experiment.Event, found refundedVersions) (map[experiment.EventID]bool, error) {
 	var anonymous tables.Events
 	var keys []tables.OrderKey
-	var ids [][16]byte
 	for i, e := range events {
 		key, ok := found[i]
 		if key != nil {
 			anonymous.Append(withAnonymousOrder(e), *key, imp.now().Truncate(time.Microsecond))
 		}
 		if ok {
-			keys, ids = append(keys, tables.OrderKey{Unit: e.Unit, Order: e.Order}), append(ids, e.ID)
+			keys = append(keys, tables.OrderKey{Unit: e.Unit, Order: e.Order})
 		}
 	}
 	inserted := map[experiment.EventID]bool{}
@@ -163,7 +162,7 @@ func (imp *Importer) followOrders(ctx context.Context, events []experiment.Event
 			return nil
 		})
 		if err == nil {
-			err = ReuniteOrders(ctx, tx, keys, ids)
+			err = ReuniteOrders(ctx, tx, keys)
 		}
 		if err == nil {
 			_, err = tx.Exec(ctx, tables.AwaitStandbysIfUnwrittenSQL)

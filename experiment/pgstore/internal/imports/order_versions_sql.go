@@ -56,13 +56,18 @@ FROM unnest($1::uuid[], $2::timestamptz[], $3::timestamptz[]) dates (id, created
 
 // orderRedatings has the arguments of redateSQL.
 type orderRedatings struct {
-	ids       [][16]byte
-	stamps    []time.Time
-	validFrom []zeronull.Timestamptz
+	ids               [][16]byte
+	stamps, validFrom []zeronull.Timestamptz
 }
 
 func (r *orderRedatings) add(id experiment.EventID, stamp, validFrom time.Time) {
-	r.ids, r.stamps, r.validFrom = append(r.ids, id), append(r.stamps, stamp), append(r.validFrom, zeronull.Timestamptz(validFrom))
+	r.ids, r.stamps, r.validFrom = append(r.ids, id), append(r.stamps, zeronull.Timestamptz(stamp)), append(r.validFrom, zeronull.Timestamptz(validFrom))
+}
+
+func (r *orderRedatings) queue(b *pgx.Batch) {
+	if len(r.ids) > 0 {
+		b.Queue(redateSQL, r.ids, r.stamps, r.validFrom)
+	}
 }
 
 // LockOrders makes the transaction the only writer of versions, and blocks erasures.
@@ -295,9 +300,7 @@ func (w *orderWrites) execute(ctx context.Context, tx pgx.Tx) error {
 		return nil
 	}
 	var b pgx.Batch
-	if r := w.redatings; len(r.ids) > 0 {
-		b.Queue(redateSQL, r.ids, r.stamps, r.validFrom)
-	}
+	w.redatings.queue(&b)
 	w.moves.queue(&b)
 	b.Queue(insertVersionsSQL, append(w.events.Args(), w.validFrom)...)
 	if err := tx.SendBatch(ctx, &b).Close(); err != nil {

@@ -1,0 +1,118 @@
+package imports
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype/zeronull"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
+)
+
+// sameBatchWithin covers the microseconds that separate the arrival times of one batch.
+const sameBatchWithin = time.Millisecond
+
+// followTimelineSQL distributes an order's events over the tenures $1 to $4. Each event goes to the tenure with which it ends, and leaves a
+// copy in each earlier tenure in which it was in effect. A refund's copies are made only from the refund itself, so that their IDs prevent
+// duplicates. Refunds from files stay, and so do plain totals from files unless $5 is true.
+const followTimelineSQL = `
+WITH tenure AS (
+	SELECT * FROM unnest($1::uuid[], $2::text[], $3::timestamptz[], $4::timestamptz[]) tenure (unit_key, order_id, since, until)
+), found AS MATERIALIZED (
+	SELECT e.*, CASE WHEN e.items_total >= 0 THEN e.valid_from END AS own_from
+	FROM (SELECT DISTINCT unit_key, order_id FROM tenure) buyer
+	CROSS JOIN LATERAL (
+		SELECT * FROM event e
+		WHERE e.unit_key = buyer.unit_key AND e.order_id = buyer.order_id AND (e.valid_until IS NOT NULL OR e.type <> '` + movedType + `'
+			AND (NOT ` + fromFileSQL + ` OR e.items_total >= 0 AND (e.valid_from IS NOT NULL OR $5)))
+		OFFSET 0
+	) e
+), leaving AS (
+	SELECT id, t.unit_key, 'purchase' AS type, occurred_at, received_at, value, items_total, discounts, currency, t.order_id, properties, sender, created_at,
+		CASE WHEN t.since > coalesce(own_from, occurred_at) THEN t.since ELSE own_from END AS valid_from, t.until AS left_at
+	FROM found f JOIN tenure t ON t.until > coalesce(own_from, occurred_at) AND t.until < coalesce(f.valid_until, 'infinity')
+	WHERE f.type = 'purchase' OR f.valid_until IS NOT NULL AND f.items_total >= 0
+), copies AS (` + keepCopiesSQL + `
+), placed AS (
+	SELECT f.id, t.unit_key, t.order_id, CASE WHEN t.since > coalesce(f.valid_from, f.occurred_at) THEN t.since ELSE f.valid_from END AS valid_from
+	FROM found f JOIN tenure t ON t.until IS NOT DISTINCT FROM f.valid_until
+	WHERE t.unit_key <> f.unit_key OR t.since > coalesce(f.valid_from, f.occurred_at)
+)
+UPDATE event e SET unit_key = p.unit_key, order_id = p.order_id, valid_from = p.valid_from FROM placed p WHERE e.id = p.id`
+
+// ReuniteOrders gives the events of orders to the buyers of their time, after the events have arrived for earlier buyers or have
+// returned from an archive. Call LockOrders first.
+func ReuniteOrders(ctx context.Context, tx pgx.Tx, keys []tables.OrderKey) error {
+	var lookups []orderLookup
+	seen := map[tables.OrderKey]bool{}
+	for _, key := range keys {
+		if !seen[key] {
+			seen[key] = true
+			lookups = append(lookups, orderLookup{unitType: key.Unit.Type, order: key.Order, units: [2]experiment.UnitKey{key.Unit.Key(), key.Unit.Key()}})
+		}
+	}
+	if len(lookups) == 0 {
+		return nil
+	}
+	orders, err := readStoredVersions(ctx, tx, lookups)
+	if err != nil {
+		return err
+	}
+	var b pgx.Batch
+	isQueued := map[[2]string]bool{}
+	for i, l := range lookups {
+		if key := [2]string{l.unitType, l.order}; !isQueued[key] {
+			isQueued[key] = true
+			orders[i].queueReunion(&b, l)
+		}
+	}
+	if err := tx.SendBatch(ctx, &b).Close(); err != nil {
+		return fmt.Errorf("cannot move events to the current buyers of their orders: %w", err)
+	}
+	return nil
+}
+
+func (o *storedOrder) queueReunion(b *pgx.Batch, l orderLookup) {
+	redatings := o.redateFirstVersions(l)
+	redatings.queue(b)
+	isFromTable := o.isFromTable(l)
+	for _, tenures := range o.listTimelines(l) {
+		var units [][16]byte
+		var orders []string
+		var since, until []zeronull.Timestamptz
+		for _, t := range tenures {
+			units, orders = append(units, t.unit), append(orders, t.order)
+			since, until = append(since, zeronull.Timestamptz(t.since)), append(until, zeronull.Timestamptz(t.until))
+		}
+		b.Queue(followTimelineSQL, units, orders, since, until, isFromTable)
+	}
+	if !isFromTable {
+		o.queueFileMove(b, l)
+	}
+}
+
+// queueFileMove repeats what correctOrders would have done, if a file has given an order to another buyer while the order was archived.
+func (o *storedOrder) queueFileMove(b *pgx.Batch, l orderLookup) {
+	if len(o.holders) < 2 {
+		return
+	}
+	orders := []string{l.order}
+	takeFrom := func(h *orderHolder, at time.Time) {
+		b.Queue(copyFileTotalsSQL, orders, [][16]byte{h.unit}, at)
+		b.Queue(retypeTotalsSQL, orders, [][16]byte{h.unit}, experiment.EventPurchase, movedType)
+	}
+	earlier, next := o.holders[0], o.holders[1]
+	row, lastArrival := next.totals[0], earlier.findLastSent().ReceivedAt
+	isSameOrder := slices.ContainsFunc(earlier.totals, func(t storedTotal) bool { return t.OccurredAt.Equal(row.OccurredAt) && t.hasSameAmount(row.orderTotal) })
+	switch leftAt := o.leftAt[earlier.unit]; {
+	case leftAt.After(lastArrival) && !earlier.hasVersions(l.unitType): // The order has moved without its archived totals.
+		takeFrom(earlier, leftAt)
+	case len(o.holders) == 2 && !next.hasVersions(l.unitType) && isSameOrder && row.ReceivedAt.Sub(lastArrival) > sameBatchWithin:
+		takeFrom(earlier, row.ReceivedAt)
+		b.Queue(dateMovedTotalsSQL, orders, [][16]byte{next.unit}, row.ReceivedAt)
+	}
+}
