@@ -142,6 +142,7 @@ const (
 		{"key": "mobile", "kind": "mean", "event": "visit", "where": {"device": "mobile"}},
 		{"key": "returned", "kind": "retention", "event": "visit", "window": {"from_hours": 24, "to_hours": 48}},
 		{"key": "checkout", "kind": "funnel", "event": "purchase", "steps": ["visit"]},
+		{"key": "quick_checkout", "kind": "funnel", "event": "purchase", "steps": ["visit"], "window": {"to_hours": 24}},
 		{"key": "median", "kind": "quantile", "event": "visit", "quantile": 0.5},
 		{"key": "misspelt", "kind": "conversion", "event": "purchases"}`
 	weightedTreatments = `"treatments": [{"key": "blue", "control": true, "weight": 1}, {"key": "green", "weight": %d}]`

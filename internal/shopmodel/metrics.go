@@ -49,7 +49,7 @@ func (m Metric) observe(u Unit, scope Scope) (observation, bool) {
 	start := u.ExposedAt.Add(-scope.Tolerance)
 	events := m.eventsBetween(u, start, time.Time{})
 	if m.Kind == "funnel" {
-		return m.observeFunnel(u, events), true
+		return m.observeFunnel(u, events, scope)
 	}
 	if w := m.Window; w != nil {
 		from, to := start, addHours(u.ExposedAt, w.ToHours)
@@ -150,12 +150,20 @@ func (m Metric) compareProperties(e Event) (matching, differing int) {
 	return matching, differing
 }
 
-// observeFunnel applies the filter only to the last event. The window excludes no unit.
-func (m Metric) observeFunnel(u Unit, events []Event) observation {
+// observeFunnel applies the filter only to the last event. Only the time of the exposure can exclude a unit. A first step whose
+// window is still open does not count yet, even if the unit has completed the funnel.
+func (m Metric) observeFunnel(u Unit, events []Event, scope Scope) (observation, bool) {
+	isOpen := func(start time.Time) bool {
+		return m.Window != nil && !scope.hasClosed(addHours(start, m.Window.ToHours))
+	}
+	if isOpen(u.ExposedAt) {
+		return observation{}, false
+	}
 	o := observation{treatment: u.Treatment, per: 1}
 	reached, windowStart := 0, u.ExposedAt
 	for _, e := range events {
 		switch {
+		case reached == 0 && isOpen(e.At):
 		case reached > 0 && m.Window != nil && !e.At.Before(addHours(windowStart, m.Window.ToHours)):
 		case reached == len(m.Steps) && m.isInNumerator(e):
 			o.value, o.isConverted = 1, true
@@ -165,7 +173,7 @@ func (m Metric) observeFunnel(u Unit, events []Event) observation {
 			}
 		}
 	}
-	return o
+	return o, true
 }
 
 func (e Event) isRefund() bool { return e.Total < 0 }

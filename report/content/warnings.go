@@ -22,10 +22,6 @@ func Warn(r Report) []string {
 		if m.UnmatchedFilter != "" {
 			out = append(out, "The filter of "+m.Metric+" matches no event. "+m.UnmatchedFilter)
 		}
-		if r.mayFavorFasterFunnel(m) {
-			out = append(out, "The funnel "+m.Metric+" counts the units whose window is still open as not completed, so a treatment can lead only because its units "+
-				"finish sooner. Pause the experiment and wait for the length of the window, or use xpd report --after-stop with that length.")
-		}
 		unsigned = append(unsigned, m.unsignedParts()...)
 		if n := m.LeftOut.OutOfRange; n > 0 {
 			outOfRange = append(outOfRange, m.Metric+" excludes "+words.CountNoun(n, "event")+" with out-of-range numbers")
@@ -61,16 +57,6 @@ func Warn(r Report) []string {
 		out = append(out, warning)
 	}
 	return append(out, r.Checks.warnings()...)
-}
-
-// mayFavorFasterFunnel reports whether m is a funnel with a significant difference, whose windows may extend beyond the report's data.
-// A window starts at the funnel's first step, on which the treatment has an effect, so excluding those units would bias the result.
-func (r Report) mayFavorFasterFunnel(m Metric) bool {
-	d := m.DefinedAs
-	if d == nil || !d.Kind.Traits().Steps || d.Window == nil || r.StoppedAt != nil && r.AfterStop >= d.Window.ToHours*3600 {
-		return false
-	}
-	return slices.ContainsFunc(m.Comparisons(), func(c *Comparison) bool { return c.Decided() && c.Decisive.Value < r.Alpha })
 }
 
 // unsignedParts returns phrases for how much of m came from browser clients without a signed user token: an exact share

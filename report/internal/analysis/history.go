@@ -212,7 +212,7 @@ func (p dailyMetric) histories(m experiment.Metric, points []point) []content.Me
 
 // maturePoints returns the points without the units whose metric window had not ended by that day.
 func (p History) maturePoints(ctx context.Context, m experiment.Metric, points []point, starts []time.Time) ([]point, error) {
-	if !WaitsForWindow(m) {
+	if m.Window == nil {
 		return points, nil
 	}
 	units, err := p.Source.MatureSoFar(ctx, Hours(m.Window.ToHours), starts)

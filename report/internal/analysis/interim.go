@@ -93,14 +93,22 @@ func UnitsAt(e experiment.Experiment, analysis int) int64 {
 // FollowUp returns how long each interim analysis of e waits for outcomes: as long as the slowest goal needs.
 func FollowUp(e experiment.Experiment) (longest time.Duration) {
 	for _, m := range GoalsOf(e) {
-		if m.Window != nil {
-			longest = max(longest, Hours(m.Window.ToHours))
-		}
-		if !WaitsForWindow(m) { // the window of a funnel begins with its first step, which may come late
-			longest = max(longest, e.FollowUp())
-		}
+		followUp, window := WaitsOf(e, m)
+		longest = max(longest, followUp+window)
 	}
 	return longest
+}
+
+// WaitsOf returns the periods for which an interim analysis waits for the goal m. Only a funnel with a window has both: the follow-up
+// period for the first step, and then the window.
+func WaitsOf(e experiment.Experiment, m experiment.Metric) (followUp, window time.Duration) {
+	if m.Window == nil || m.Kind.Traits().Steps {
+		followUp = e.FollowUp()
+	}
+	if m.Window != nil {
+		window = Hours(m.Window.ToHours)
+	}
+	return followUp, window
 }
 
 // GoalsOf returns the goal metrics of e.

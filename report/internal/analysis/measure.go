@@ -193,7 +193,7 @@ func unsignedShare(currency string, rows []SumsRow) *content.Unsigned {
 
 // matureArms excludes the units whose metric window has not ended yet, and returns their number as immature.
 func (d *Design) matureArms(ctx context.Context, s Source, m experiment.Metric, arms []Arm) (mature []Arm, immature int64, err error) {
-	if !WaitsForWindow(m) {
+	if m.Window == nil || countsOpenWindows(s, m) {
 		return arms, 0, nil
 	}
 	units, err := s.Mature(ctx, Hours(m.Window.ToHours))

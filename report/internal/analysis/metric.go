@@ -23,11 +23,6 @@ func Tolerance(s content.Settings) time.Duration {
 	return *cmp.Or(s.Tolerance, new(content.DefaultTolerance))
 }
 
-// WaitsForWindow reports whether m counts a unit only after the window that starts at the unit's exposure has closed.
-func WaitsForWindow(m experiment.Metric) bool {
-	return m.Window != nil && !m.Kind.Traits().Steps
-}
-
 // HasSecondaryValue reports whether m has a secondary value for each unit: the denominator of a ratio, or the
 // pre-exposure covariate for CUPED.
 func HasSecondaryValue(m experiment.Metric) bool { return m.Per != "" || m.BaselineDays != 0 }

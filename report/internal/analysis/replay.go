@@ -12,13 +12,29 @@ import (
 // without events. Mature counts the units whose metric window had ended, and Caps has the winsorization caps. Problem
 // explains that no event of the metric's type was ever received, or is empty.
 type Goal struct {
-	Mature    []Count                `json:"mature,omitempty"`
+	Mature    []Count                `json:"mature,omitzero"`
 	Caps      Caps                   `json:"caps,omitempty"`
 	Rows      []SumsRow              `json:"rows,omitempty"`
 	Quantiles map[int16]CellQuantile `json:"quantiles,omitempty"`
 	Problem   string                 `json:"problem,omitempty"`
 
 	UnmatchedFilter string `json:"unmatched_filter,omitempty"` // the result of ExplainFilter
+}
+
+// countsOpenWindows reports whether an earlier release recorded g for a funnel. Such a record includes all units, and has no Mature.
+func (g Goal) countsOpenWindows(m experiment.Metric) bool {
+	return m.Kind.Traits().Steps && g.Mature == nil
+}
+
+// StoredSource is implemented by each Source that can return aggregates of an earlier release.
+type StoredSource interface {
+	// CountsOpenWindows reports whether the sums of m include the units whose metric window had not ended.
+	CountsOpenWindows(m experiment.Metric) bool
+}
+
+func countsOpenWindows(s Source, m experiment.Metric) bool {
+	stored, ok := s.(StoredSource)
+	return ok && stored.CountsOpenWindows(m)
 }
 
 // recordingSource is a Source that records its results for one goal.
@@ -28,9 +44,14 @@ type recordingSource struct {
 	goal *Goal
 }
 
-func (n recordingSource) Mature(ctx context.Context, window time.Duration) (_ []Count, err error) {
-	n.goal.Mature, err = n.Source.Mature(ctx, window)
-	return n.goal.Mature, err
+func (n recordingSource) CountsOpenWindows(m experiment.Metric) bool {
+	return countsOpenWindows(n.Source, m)
+}
+
+func (n recordingSource) Mature(ctx context.Context, window time.Duration) ([]Count, error) {
+	units, err := n.Source.Mature(ctx, window)
+	n.goal.Mature = append([]Count{}, units...) // Never nil; see Goal.countsOpenWindows.
+	return units, err
 }
 
 func (n recordingSource) Caps(ctx context.Context, m experiment.Metric, exposed int64) (_ Caps, err error) {
@@ -67,6 +88,8 @@ type replaySource struct {
 }
 
 func (replaySource) IsMissing(experiment.Metric) bool { return false }
+
+func (r replaySource) CountsOpenWindows(m experiment.Metric) bool { return r.goal.countsOpenWindows(m) }
 
 func (r replaySource) Mature(context.Context, time.Duration) ([]Count, error) {
 	return r.goal.Mature, nil
@@ -113,9 +136,13 @@ func (s recordedSource) IsMissing(m experiment.Metric) bool {
 	return !ok
 }
 
+func (s recordedSource) CountsOpenWindows(m experiment.Metric) bool {
+	return s.r.Sums[m.Key].countsOpenWindows(m)
+}
+
 func (s recordedSource) Mature(_ context.Context, window time.Duration) ([]Count, error) {
 	for _, m := range s.r.Metrics {
-		if !s.IsMissing(m) && WaitsForWindow(m) && Hours(m.Window.ToHours) == window {
+		if !s.IsMissing(m) && m.Window != nil && !s.CountsOpenWindows(m) && Hours(m.Window.ToHours) == window {
 			return s.r.Sums[m.Key].Mature, nil
 		}
 	}

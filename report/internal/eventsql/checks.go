@@ -168,7 +168,7 @@ type overlapCount struct {
 func countOverlapUnits(ctx context.Context, s Scope, m experiment.Metric, runs concurrentRuns) ([]overlapCount, error) {
 	q := s.query()
 	from := fromExposedSQL(q, s)
-	if analysis.WaitsForWindow(m) {
+	if m.Window != nil {
 		from += isMatureSQL(q, s, analysis.Hours(m.Window.ToHours))
 	}
 	return collect[overlapCount](ctx, q, "count units by the treatments of concurrent runs", `

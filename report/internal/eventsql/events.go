@@ -85,10 +85,10 @@ func completedDaysSQL(q *Query, s Scope, exposed string) string {
 	return `least(` + q.daysSQL(q.differenceSQL(last, `least(`+exposed+`, `+last+`)`)) + `, ` + q.Arg(s.days, "integer") + `)`
 }
 
-// filterFor returns the filter for the events that m counts.
+// filterFor returns the filter for the events that m counts. A funnel has its own filters; see stepsSQL.
 func (s Scope) filterFor(m experiment.Metric) eventFilter {
 	c := eventFilter{event: m.Event, where: m.Where, from: -s.tolerance, statusBeforeWindow: "before", skipUnsigned: m.SkipUnsigned}
-	if w := m.Window; analysis.WaitsForWindow(m) {
+	if w := m.Window; w != nil {
 		c.to, c.hasEnd = analysis.Hours(w.ToHours), true
 		if s.day == 0 { // Otherwise periodSQL decides for each day.
 			c.maturesAfter = c.to

@@ -23,10 +23,16 @@ func funnelSQL(q *Query, s Scope, m experiment.Metric) string {
 // than the previous step and was not used for another step. The metric's filter applies to the last step only. The
 // column entered is the time from which the step counts. Within the query, began is the time of the first step, and used lists
 // the IDs of the events that earlier steps have taken.
+//
+// With a window, all steps of a unit count only once that window has closed, so that a faster treatment has no advantage. The first
+// step can precede the exposure by the tolerance, and must then wait until Mature counts the unit.
 func stepsSQL(q *Query, s Scope, m experiment.Metric) string {
-	window := ""
+	window, closed, entered := "", "", `greatest(exposed, reached)`
 	if m.Window != nil {
-		window = ` AND e.occurred_at < s.began + ` + q.Arg(analysis.Hours(m.Window.ToHours), "interval")
+		length := analysis.Hours(m.Window.ToHours)
+		plusLength := ` + ` + q.Arg(length, "interval")
+		window, entered = ` AND e.occurred_at < s.began`+plusLength, `greatest(exposed, began)`+plusLength
+		closed = ` HAVING greatest(min(exposed), min(occurred_at)) < ` + q.Arg(s.WindowCutoff(length), "timestamptz")
 	}
 	var with, reached []string
 	steps := analysis.StepsOf(m)
@@ -47,7 +53,7 @@ func stepsSQL(q *Query, s Scope, m experiment.Metric) string {
 		SELECT unit_key, treatment, min(exposed) AS exposed, min(occurred_at) AS reached, min(occurred_at) AS began, bool_and(unsigned) AS unsigned,
 			`+used+` AS used
 		FROM (`+stepEventsSQL(q, s, c)+`) e
-		GROUP BY unit_key, treatment)`)
+		GROUP BY unit_key, treatment`+closed+`)`)
 		} else {
 			with = append(with, fmt.Sprintf(`step%d AS (
 		SELECT s.unit_key, s.treatment, s.exposed, min(e.occurred_at) AS reached, s.began, bool_and(e.unsigned) AS unsigned,
@@ -56,7 +62,7 @@ func stepsSQL(q *Query, s Scope, m experiment.Metric) string {
 		WHERE e.occurred_at >= s.reached%s
 		GROUP BY s.unit_key, s.treatment, s.exposed, s.began, s.used)`, i+1, used, i, stepEventsSQL(q, s, c), window+unused))
 		}
-		reached = append(reached, fmt.Sprintf(`SELECT unit_key, treatment, %d AS step, greatest(exposed, reached) AS entered, unsigned FROM step%d`, i+1, i+1))
+		reached = append(reached, fmt.Sprintf(`SELECT unit_key, treatment, %d AS step, %s AS entered, unsigned FROM step%d`, i+1, entered, i+1))
 	}
 	return `WITH ` + strings.Join(with, ", ") + " " + strings.Join(reached, " UNION ALL ")
 }

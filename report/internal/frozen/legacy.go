@@ -87,8 +87,15 @@ type legacySource struct {
 	spec legacySpec
 }
 
+// CountsOpenWindows implements analysis.StoredSource. The aggregates of a funnel include all units.
+func (legacySource) CountsOpenWindows(m experiment.Metric) bool { return m.Kind.Traits().Steps }
+
+func (s legacySource) waitsForWindow(m experiment.Metric) bool {
+	return m.Window != nil && !s.CountsOpenWindows(m)
+}
+
 func (s legacySource) IsMissing(m experiment.Metric) bool {
-	hasOddWindow := analysis.WaitsForWindow(m) && (s.spec.Form == 1 || analysis.Hours(m.Window.ToHours)%time.Hour != 0)
+	hasOddWindow := s.waitsForWindow(m) && (s.spec.Form == 1 || analysis.Hours(m.Window.ToHours)%time.Hour != 0)
 	return !m.Kind.Traits().Known() || m.Kind.Traits().Quantile || hasOddWindow
 }
 
@@ -118,7 +125,7 @@ GROUP BY 1, 2 ORDER BY 1, 2`, s.Run, cutoff) // CollectRows returns the error.
 
 // locate returns the number under which m is stored, and the hour of exposure from which its units do not count, if any.
 func (s legacySource) locate(m experiment.Metric) (number int, cutoff *time.Time) {
-	if analysis.WaitsForWindow(m) {
+	if s.waitsForWindow(m) {
 		cutoff = new(s.WindowCutoff(analysis.Hours(m.Window.ToHours)))
 	}
 	return slices.IndexFunc(s.spec.Metrics, func(o experiment.Metric) bool { return o.Key == m.Key }), cutoff

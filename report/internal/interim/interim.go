@@ -21,10 +21,12 @@ import (
 // analyses are keyed by this hash, so changing the goals invalidates them.
 func analysisBasis(e experiment.Experiment) string {
 	var goals []experiment.Metric
+	var longest time.Duration // Unlike analysis.FollowUp, this value must be the same in every release, because the hash is stored.
 	for _, m := range analysis.GoalsOf(e) {
-		goals = append(goals, m.Bare())
+		followUp, window := analysis.WaitsOf(e, m)
+		goals, longest = append(goals, m.Bare()), max(longest, followUp, window)
 	}
-	text, _ := json.Marshal([]any{e.PlannedUnits, analysis.FollowUp(e), goals}) // valid metrics can be encoded
+	text, _ := json.Marshal([]any{e.PlannedUnits, longest, goals}) // valid metrics can be encoded
 	sum := sha256.Sum256(text)
 	return hex.EncodeToString(sum[:])
 }

@@ -125,9 +125,9 @@ func (p *PastExperiment) forecastTraffic(q *content.PowerQuery) (cumulative []in
 	return slices.Concat(make([]int64, p.windowDays()), cumulative)[:maxDays], len(observed), nil
 }
 
-// windowDays returns how many days after its exposure a unit is first analyzed. It is 0 unless the metric waits for the end of its window.
+// windowDays returns how many days after its exposure a unit is first analyzed. It is 0 unless the metric has a window.
 func (p *PastExperiment) windowDays() int {
-	if p.metric == nil || !analysis.WaitsForWindow(*p.metric.DefinedAs) {
+	if p.metric == nil || p.metric.DefinedAs.Window == nil {
 		return 0
 	}
 	return min(maxDays, int(math.Ceil(p.metric.DefinedAs.Window.ToHours/24)))

@@ -1,4 +1,4 @@
--- $2 = 1h0m0s, $3 = rounds, $4 = -336h0m0s, $5 = -1m0s, $6 = rounds, $7 = -336h0m0s, $8 = -1m0s, $11 = 5m0s, $12 = 999.999ms, $13 = -1m0s
+-- $2 = 1h0m0s, $4 = rounds, $5 = -336h0m0s, $6 = -1m0s, $7 = rounds, $8 = -336h0m0s, $9 = -1m0s, $12 = 5m0s, $13 = 999.999ms, $14 = -1m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -26,8 +26,8 @@ FROM (
                     LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                     WHERE a.run_id = $1) s) a
                 WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-              WHERE e.type = $3::text AND e.occurred_at >= a.exposed + $4::interval) seen WHERE NOT late AND occurred_at >= exposed + $5::interval) e
-          GROUP BY unit_key, treatment), step2 AS (
+              WHERE e.type = $4::text AND e.occurred_at >= a.exposed + $5::interval) seen WHERE NOT late AND occurred_at >= exposed + $6::interval) e
+          GROUP BY unit_key, treatment HAVING greatest(min(exposed), min(occurred_at)) < $3::timestamptz), step2 AS (
           SELECT s.unit_key, s.treatment, s.exposed, min(e.occurred_at) AS reached, s.began, bool_and(e.unsigned) AS unsigned,
             array_cat(s.used, NULL::uuid[]) AS used
           FROM step1 s JOIN (SELECT * FROM (
@@ -41,7 +41,7 @@ FROM (
                     LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
                     WHERE a.run_id = $1) s) a
                 WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-              WHERE e.type = $6::text AND e.occurred_at >= a.exposed + $7::interval) seen WHERE NOT late AND occurred_at >= exposed + $8::interval) e ON e.unit_key = s.unit_key AND e.treatment = s.treatment
+              WHERE e.type = $7::text AND e.occurred_at >= a.exposed + $8::interval) seen WHERE NOT late AND occurred_at >= exposed + $9::interval) e ON e.unit_key = s.unit_key AND e.treatment = s.treatment
           WHERE e.occurred_at >= s.reached AND e.occurred_at < s.began + $2::interval AND array_position(s.used, e.id) IS NULL
           GROUP BY s.unit_key, s.treatment, s.exposed, s.began, s.used), step3 AS (
           SELECT s.unit_key, s.treatment, s.exposed, min(e.occurred_at) AS reached, s.began, bool_and(e.unsigned) AS unsigned,
@@ -50,7 +50,7 @@ FROM (
             SELECT unit_key, treatment, exposed, placed_at AS occurred_at, id, unsigned
             FROM (
               SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
-                WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $13::interval THEN 'before'
+                WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $14::interval THEN 'before'
                 WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
                 stands AND is_void AS cancelled
               FROM (
@@ -62,12 +62,12 @@ FROM (
                     SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
                       bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
                     FROM (
-                      SELECT *, CASE WHEN first_at <= earliest + $11::interval THEN first_at
+                      SELECT *, CASE WHEN first_at <= earliest + $12::interval THEN first_at
                         ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
                         items_total >= 0 AND 1 = row_number() OVER (
                           PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
                         ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
-                          occurred_at >= latest - $11::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
+                          occurred_at >= latest - $12::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
                       FROM (
                         SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
                           sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
@@ -81,13 +81,13 @@ FROM (
                           FROM (
                             SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
                               (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
-                                OR items_total > 0 AND occurred_at + $12::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
+                                OR items_total > 0 AND occurred_at + $13::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
                               sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
                               sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                                 min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
                             FROM (SELECT *, late AS is_late FROM (SELECT *, false AS out_of_range FROM (
                                   SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
-                                    e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale, e.properties ?| $9::text[] AS tells, (e.properties IS NOT NULL AND e.properties @> $10::jsonb) AS matches
+                                    e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale, e.properties ?| $10::text[] AS tells, (e.properties IS NOT NULL AND e.properties @> $11::jsonb) AS matches
                                   FROM event e JOIN (
                                     SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
                                       greatest(a.exposed_at, a.assigned_at) AS exposed
@@ -107,7 +107,7 @@ FROM (
                 WHERE chosen) purchase) judged
             WHERE fate = 'counts' AND stands AND NOT cancelled) e ON e.unit_key = s.unit_key AND e.treatment = s.treatment
           WHERE e.occurred_at >= s.reached AND e.occurred_at < s.began + $2::interval
-          GROUP BY s.unit_key, s.treatment, s.exposed, s.began, s.used) SELECT unit_key, treatment, 1 AS step, greatest(exposed, reached) AS entered, unsigned FROM step1 UNION ALL SELECT unit_key, treatment, 2 AS step, greatest(exposed, reached) AS entered, unsigned FROM step2 UNION ALL SELECT unit_key, treatment, 3 AS step, greatest(exposed, reached) AS entered, unsigned FROM step3) taken
+          GROUP BY s.unit_key, s.treatment, s.exposed, s.began, s.used) SELECT unit_key, treatment, 1 AS step, greatest(exposed, began) + $2::interval AS entered, unsigned FROM step1 UNION ALL SELECT unit_key, treatment, 2 AS step, greatest(exposed, began) + $2::interval AS entered, unsigned FROM step2 UNION ALL SELECT unit_key, treatment, 3 AS step, greatest(exposed, began) + $2::interval AS entered, unsigned FROM step3) taken
       GROUP BY unit_key, treatment) unit) unit
 ) unit
 GROUP BY period, treatment, currency, is_capped;
