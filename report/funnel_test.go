@@ -92,7 +92,9 @@ func TestFunnel_interimAnalysis(t *testing.T) {
 		a, b := s.exposeNewUnits("a", 100), s.exposeNewUnits("b", 100)
 		s.advanceClock(23 * time.Hour)
 		s.enterFunnel(a, b)
-		expectText(s.t, s.readCurrentReport(), "No result yet")
+		if plan := s.readCurrentReport().Method.Plan; plan.Pending == nil {
+			s.t.Errorf("no analysis waits for the windows: %+v", plan)
+		}
 		s.advanceClock(3*time.Hour + time.Second)
 		s.expectReport("50/100 50/100", "interim 4 of 4: 200 units")
 	})
