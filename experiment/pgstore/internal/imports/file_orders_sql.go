@@ -66,7 +66,8 @@ WHERE id = ANY (ARRAY(
 		OFFSET 0
 	) found))`
 
-	// dateMovedTotalsSQL lets the given orders count for their new buyers only from the time $3. Later totals have their own times.
+	// dateMovedTotalsSQL lets the given orders count for their new buyers only from the time $3. Later totals have their own times, and so do
+	// the totals of later loads, which a restore can find.
 	dateMovedTotalsSQL = `
 UPDATE event SET valid_from = $3
 WHERE id = ANY (ARRAY(
@@ -74,6 +75,7 @@ WHERE id = ANY (ARRAY(
 	CROSS JOIN LATERAL (
 		SELECT e.id FROM event e
 		WHERE e.order_id = batch.order_id AND ` + fromFileSQL + ` AND e.unit_key = batch.unit_key AND e.type = 'purchase' AND ` + trustedTotalSQL + `
+			AND e.received_at <= $3::timestamptz + interval '1 millisecond'
 		ORDER BY e.occurred_at FETCH FIRST ROW WITH TIES
 	) found))`
 
