@@ -1,6 +1,7 @@
 package content
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,6 +11,9 @@ import (
 
 // factorNotes returns a note for each contrast of the main effects and interactions of a factorial experiment.
 func (m Metric) factorNotes() (notes []string) {
+	if m.FactorsUntestable != "" && m.Problem == "" {
+		notes = append(notes, "no verdict for the factors: "+m.FactorsUntestable)
+	}
 	scale := Scale{Kind: m.Kind, Currency: m.Currency}
 	for _, f := range m.Factors {
 		name := strings.Join(f.Factors, " with ")
@@ -33,11 +37,15 @@ func (r Report) writeHeterogeneity(b *strings.Builder) {
 	}
 	b.WriteByte('\n')
 	for _, d := range r.Differing {
-		text := "does not differ significantly between segments"
-		if d.P.Defined && d.P.Value < r.Alpha {
-			text = "differs significantly between segments"
+		subject := fmt.Sprintf("the effect of %s on %s", d.Treatment, d.Metric)
+		text := subject + " does not differ significantly between segments (" + pValueText(d.P) + ")"
+		switch {
+		case !d.P.Defined:
+			text = "no verdict on whether " + subject + " differs between segments: " + cmp.Or(d.Untestable, Waiting.Label())
+		case d.P.Value < r.Alpha:
+			text = subject + " differs significantly between segments (" + pValueText(d.P) + ")"
 		}
-		writeParagraph(b, "", fmt.Sprintf("the effect of %s on %s %s (%s)", d.Treatment, d.Metric, text, pValueText(d.P)))
+		writeParagraph(b, "", text)
 	}
 }
 

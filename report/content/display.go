@@ -91,6 +91,6 @@ func (m Metric) In(currency string) Metric {
 
 func (m Metric) withCurrency(in InCurrency) Metric {
 	m.Currency, m.Cap, m.Results, m.Unsigned = in.Currency, in.Cap, in.Results, in.Unsigned
-	m.Answer, m.Others, m.Factors, m.HeadToHead, m.LeftOut = "", nil, nil, nil, LeftOutEvents{}
+	m.Answer, m.Others, m.Factors, m.FactorsUntestable, m.HeadToHead, m.LeftOut = "", nil, nil, "", nil, LeftOutEvents{}
 	return m
 }

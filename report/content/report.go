@@ -92,6 +92,8 @@ type Differing struct {
 	Treatment string        `json:"treatment"`
 	P         figure.Number `json:"p"`
 	Share     figure.Number `json:"share"` // The share of the variation between segments that chance does not explain.
+
+	Untestable string `json:"untestable,omitempty"` // Why the data allow no test, in plain language.
 }
 
 // Day holds the results for one day after each unit's exposure.
@@ -195,7 +197,8 @@ type Metric struct {
 
 	UnmatchedFilter string `json:"unmatched_filter,omitempty"` // Why the metric's filter matches none of the exposed units' events.
 
-	Factors []FactorEffect `json:"factors,omitempty"` // The effects of the factors of a factorial experiment.
+	Factors           []FactorEffect `json:"factors,omitempty"`            // The effects of the factors of a factorial experiment.
+	FactorsUntestable string         `json:"factors_untestable,omitempty"` // Why the data allow no test of these effects, in plain language.
 
 	HeadToHead []HeadToHead `json:"head_to_head,omitempty"` // For the first goal, if a treatment beats the control: the leader against each other treatment.
 }

@@ -20,6 +20,13 @@ type population struct {
 	valueSpread float64 // the standard deviation of the logarithm of a value
 	isRating    bool    // the values are 1 to 5 stars, with 48 % fives
 	zeros       float64 // the share of the values that are 0
+	isFlat      bool    // an effect does not scale the values; a negative effect turns that share of the values into 0
+
+	levels   int  // if set, a second factor with this many levels and without any effect splits each treatment evenly
+	segments bool // the units belong to three segments, with 60 %, 30 % and 10 % of the units
+	isUnlike bool // the second and the third segment have a half and a quarter of the share of active units
+
+	sparesFirstSegment bool // the treatment has no effect in the first segment
 }
 
 // newPopulation returns ordinary data with the traits in a list such as "ties, 50 units".
@@ -33,6 +40,11 @@ func newPopulation(traits string) population {
 			"zero values":   func() { p.zeros = 0.94 },
 			"heavy tails":   func() { p.valueSpread = 1.75 },
 			"50 units":      func() { p.units, p.active = 50, min(p.active*1.5, 0.75) },
+			"24 units":      func() { p.units = 24 },
+			"200 units":     func() { p.units = 200 },
+			"constant":      func() { p.isFlat, p.active, p.eventSpread, p.valueSpread = true, 1, 0, 0 },
+			"low variance":  func() { p.isFlat, p.active, p.eventSpread, p.valueSpread = true, 1, 0, 0.02 },
+			"3 levels":      func() { p.levels = 3 },
 			"4000 units":    func() { p.units = 4000 },
 			"1:9":           func() { p.treated = 0.1 },
 			"9:1":           func() { p.treated = 0.9 },
@@ -46,6 +58,7 @@ func newPopulation(traits string) population {
 // sampledUnit is a unit of a simulated experiment.
 type sampledUnit struct {
 	cell         int16
+	segment      int8
 	values       []int64 // of the events after the exposure
 	visits       int64
 	valuesBefore []int64
@@ -54,6 +67,7 @@ type sampledUnit struct {
 // drawUnits returns the units of one experiment, in the order of their exposure.
 func (p population) drawUnits(random *rand.Rand, effect float64) []sampledUnit {
 	units, buffer := make([]sampledUnit, p.units), make([]int64, 0, p.units*int(3*p.events))
+	active := p.active
 	for i := range units {
 		stratum, treated := 0, p.treated
 		if p.laterHalf != 0 && i >= p.units/2 {
@@ -63,8 +77,21 @@ func (p population) drawUnits(random *rand.Rand, effect float64) []sampledUnit {
 		if random.Float64() < treated {
 			treatment, ownEffect = 1, effect
 		}
+		if p.levels > 0 {
+			treatment = treatment*int16(p.levels) + int16(random.IntN(p.levels))
+		}
+		segment := int8(0)
+		if p.segments {
+			segment = [10]int8{6: 1, 7: 1, 8: 1, 9: 2}[random.IntN(10)]
+		}
+		if p.sparesFirstSegment && segment == 0 {
+			ownEffect = 0
+		}
+		if p.isUnlike {
+			p.active = active / float64(int(1)<<segment)
+		}
 		units[i], buffer = p.drawUnit(random, ownEffect, buffer)
-		units[i].cell = cell(stratum, treatment)
+		units[i].cell, units[i].segment = cell(stratum, treatment), segment
 	}
 	return units
 }
@@ -94,6 +121,10 @@ func (p population) valueAt(z, effect float64) int64 {
 	switch {
 	case p.zeros != 0 && math.Erfc(z/math.Sqrt2)/2 > (1-p.zeros)*(1+effect):
 		return 0
+	case p.isFlat && math.Erfc(z/math.Sqrt2)/2 > 1+effect:
+		return 0
+	case p.isFlat:
+		effect = 0
 	case p.isRating:
 		return int64(min(max(math.Floor(4.95+z+effect), 1), 5))
 	}

@@ -2,6 +2,7 @@ package analysis
 
 import (
 	"cmp"
+	"iter"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -37,12 +38,16 @@ func listTestMethods() []testMethod {
 // outcome says what a user has seen in any report or interim analysis of one experiment.
 type outcome struct {
 	better, worse, paused        bool
-	imbalanced                   bool // the pre-experiment balance check would fail on these data
-	missedDifference, missedLift bool // an interval did not contain the true effect
+	imbalanced                   bool    // the pre-experiment balance check would fail on these data
+	missedDifference, missedLift bool    // an interval did not contain the true effect
+	isWithinMargin               bool    // a guardrail was within its margin
+	differs                      bool    // the effect differed between the segments
+	factors                      [3]bool // the main effects of two factors, and their interaction, were significant
 
-	isTested bool         // the last analysis has a p-value
-	reason   string       // why the last analysis has no p-value
-	estimate stats.Number // the difference at the last analysis
+	isTested  bool            // the last analysis has a p-value
+	reason    string          // why the last analysis has no p-value
+	estimate  stats.Number    // the difference at the last analysis
+	bySegment [3]stats.Number // the same difference in each segment
 
 	textbookZ float64 // only for the power of a quantile
 }
@@ -55,19 +60,15 @@ func noEffect(*float64) (difference, lift stats.Number) { return figure.Of(0), f
 // runExperiment analyzes the units as a report does.
 func runExperiment(tb testing.TB, m experiment.Metric, method testMethod, units []sampledUnit, truth trueEffect) (out outcome) {
 	tb.Helper()
-	e, source, size := newTwoArmExperiment(m), newSampleSource(units), int64(len(units))
-	method.configure(&e, size)
+	e := newTwoArmExperiment(m)
 	guarded := e
 	m.Guardrail, m.OnHarm = true, experiment.OnHarmPause
 	guarded.State, guarded.Metrics = experiment.StateRunning, []experiment.Metric{m}
-	interim, err := ComputeInterimAnalyses(tb.Context(), source, e, Interim{}, e.Run.StoppedAt)
-	if err != nil {
-		tb.Fatal(err)
-	}
-	for i := range method.reports {
-		d, r := evaluateSource(tb, e, source.Through(timeOfUnit(size*(i+1)/method.reports), time.Time{}), interim)
+	for d, r := range method.readReports(tb, e, units) {
 		for _, a := range r.Analyses {
-			out.observe(r, a.Metrics[0], truth)
+			for _, goal := range a.Metrics {
+				out.observe(r, goal, truth)
+			}
 		}
 		out.observe(r, r.Metrics[0], truth)
 		if !m.Kind.Traits().Quantile && m.BaselineDays == 0 {
@@ -78,8 +79,27 @@ func runExperiment(tb testing.TB, m experiment.Metric, method testMethod, units 
 	return out
 }
 
+// readReports runs e with the method, and yields each report that the user reads. Units in several segments get a breakdown.
+func (method testMethod) readReports(tb testing.TB, e experiment.Experiment, units []sampledUnit) iter.Seq2[*Design, content.Report] {
+	tb.Helper()
+	source, size := newSampleSource(units), int64(len(units))
+	method.configure(&e, size)
+	interim, err := ComputeInterimAnalyses(tb.Context(), source, e, Interim{}, e.Run.StoppedAt)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	hasSegments := slices.ContainsFunc(units, func(u sampledUnit) bool { return u.segment > 0 })
+	return func(yield func(*Design, content.Report) bool) {
+		for i := range method.reports {
+			if !yield(evaluateSource(tb, e, source.Through(timeOfUnit(size*(i+1)/method.reports), time.Time{}), interim, hasSegments)) {
+				return
+			}
+		}
+	}
+}
+
 // evaluateSource returns the report of e. The design has no weights, so there is no sample ratio mismatch that could hide a verdict.
-func evaluateSource(tb testing.TB, e experiment.Experiment, s Source, interim Interim) (*Design, content.Report) {
+func evaluateSource(tb testing.TB, e experiment.Experiment, s Source, interim Interim, hasSegments bool) (*Design, content.Report) {
 	tb.Helper()
 	d, r := NewDesign(e, nil), content.Report{Alpha: e.Alpha()}
 	if d.isStopped() {
@@ -87,11 +107,16 @@ func evaluateSource(tb testing.TB, e experiment.Experiment, s Source, interim In
 	}
 	arms, err := d.ReadArms(tb.Context(), s)
 	if err == nil {
-		r.Treatments = []content.Treatment{{Treatment: "old", Control: true, Exposed: ExposedOf(arms[:1])}, {Treatment: "new", Exposed: ExposedOf(arms[1:])}}
+		for i, a := range arms {
+			r.Treatments = append(r.Treatments, content.Treatment{Treatment: a.Key, Control: a.Control, Exposed: ExposedOf(arms[i : i+1])})
+		}
 		r.Metrics, err = d.measureAll(tb.Context(), s, arms)
 	}
 	if err == nil {
 		err = d.applyPlan(tb.Context(), s, interim, &r)
+	}
+	if err == nil && hasSegments {
+		r.Segments, err = d.measureSegments(tb.Context(), s, "segment")
 	}
 	for c, spec := range d.tests {
 		spec.probHigher = nil // The exact chance to beat the control is slow, and decides nothing.
@@ -114,17 +139,19 @@ func (o *outcome) observe(r content.Report, m content.Metric, truth trueEffect) 
 	c := *m.Results[1].Comparison
 	finding := r.Find(m, c)
 	o.better, o.worse = o.better || finding == content.Better, o.worse || finding == content.Worse
+	o.isWithinMargin = o.isWithinMargin || finding == content.Holds
 	difference, lift, _ := c.Shown(r.Method)
-	misses := func(i stats.Interval, truth stats.Number) bool {
-		const rounding = 1e-9
-		return i.Defined && truth.Defined && (truth.Value < i.Low-rounding || truth.Value > i.High+rounding)
-	}
 	if truth != nil {
 		trueDifference, trueLift := truth(m.Cap)
 		o.missedDifference = o.missedDifference || misses(difference.Interval, trueDifference)
 		o.missedLift = o.missedLift || misses(lift.Interval, trueLift)
 	}
 	o.isTested, o.reason, o.estimate = c.Decided(), c.Untestable, difference.Estimate
+}
+
+func misses(i stats.Interval, truth stats.Number) bool {
+	const rounding = 1e-9
+	return i.Defined && truth.Defined && (truth.Value < i.Low-rounding || truth.Value > i.High+rounding)
 }
 
 // computeTrueEffect returns the effect on m among many units, which it draws both with and without the treatment. It uses none

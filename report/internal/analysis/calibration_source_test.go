@@ -14,7 +14,7 @@ import (
 
 // sampleSource is a Source and an InterimSource for units in memory. One unit is exposed per second, and has its events at once.
 type sampleSource struct {
-	Source // The Source is nil, because the calibration requests no segments or days.
+	Source // The Source is nil, because the calibration requests no days.
 
 	units  []sampledUnit
 	strata Strata
@@ -50,6 +50,20 @@ func (sampleSource) ReceivedSince(context.Context, time.Time, time.Time, time.Ti
 func (s sampleSource) Through(exposedUntil, _ time.Time) Source {
 	s.units = s.all[:exposedUntil.Unix()]
 	return s
+}
+
+func (s sampleSource) Segments(context.Context, string) ([]Segment, error) {
+	segments := []Segment{{Values: []string{"0"}}, {Values: []string{"1"}}, {Values: []string{"2"}}}
+	for _, u := range s.units {
+		segments[u.segment].Count++
+	}
+	return slices.DeleteFunc(segments, func(s Segment) bool { return s.Count == 0 }), nil
+}
+
+func (s sampleSource) OfSegment(_ string, segment Segment) Source {
+	number, _ := strconv.Atoi(segment.Values[0])
+	units := slices.DeleteFunc(slices.Clone(s.units), func(u sampledUnit) bool { return int(u.segment) != number })
+	return sampleSource{units: units, all: units, sorted: new([]sampledEvent), strata: s.strata}
 }
 
 func (sampleSource) Milestones(_ context.Context, sizes []int64) (out []Milestone, _ error) {

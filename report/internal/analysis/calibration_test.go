@@ -62,10 +62,13 @@ func listAwkwardData(m calibratedMetric) []string {
 		"mostly zeros, 1:9", "mostly zeros, 1:9, weight change", "mostly zeros, 1:9, 4000 units", "mostly zeros, heavy tails, 1:9",
 		"heavy tails, 50 units", "heavy tails, 1:9", "heavy tails, 9:1", "many events, 50 units", "many events, heavy tails, 1:9",
 	}
-	ignoresValues := m.Kind.Traits().Share || m.Kind == experiment.MetricCount
-	return slices.DeleteFunc(all, func(traits string) bool {
-		return ignoresValues && (strings.Contains(traits, "ties") || strings.Contains(traits, "heavy tails") || traits == "zero values")
-	})
+	return slices.DeleteFunc(all, m.ignores)
+}
+
+// ignores reports whether the traits concern the values of events, which m does not read.
+func (m calibratedMetric) ignores(traits string) bool {
+	isAboutValues := slices.ContainsFunc([]string{"ties", "heavy tails", "zero values", "low variance"}, func(trait string) bool { return strings.Contains(traits, trait) })
+	return isAboutValues && (m.Kind.Traits().Share || m.Kind == experiment.MetricCount)
 }
 
 func isLongCalibration() bool { return os.Getenv("XPD_BENCH") == "stats" }
@@ -85,18 +88,26 @@ func countExperiments(method testMethod) int {
 // outcomes are the outcomes of the experiments of one case.
 type outcomes []outcome
 
-// simulate runs the experiments of one case, with a seed that depends on the name of the test.
+// simulate runs the experiments of one case with two treatments.
 func simulate(t *testing.T, m experiment.Metric, method testMethod, p population, effect float64, truth trueEffect) outcomes {
+	t.Helper()
+	return simulateWith(t, method, p, effect, func(units []sampledUnit) outcome {
+		o := runExperiment(t, m, method, units, truth)
+		if m.Kind.Traits().Quantile && truth == nil {
+			o.textbookZ = computeQuantileZ(t, m, units)
+		}
+		return o
+	})
+}
+
+// simulateWith calls run for each experiment of one case, with a seed that depends on the name of the test.
+func simulateWith(t *testing.T, method testMethod, p population, effect float64, run func([]sampledUnit) outcome) outcomes {
 	t.Helper()
 	seed := fnv.New64()
 	fmt.Fprint(seed, t.Name(), effect)
 	random, out := rand.New(rand.NewPCG(seed.Sum64(), 1)), make(outcomes, countExperiments(method))
 	for i := range out {
-		units := p.drawUnits(random, effect)
-		if out[i] = runExperiment(t, m, method, units, truth); m.Kind.Traits().Quantile && truth == nil {
-			out[i].textbookZ = computeQuantileZ(t, m, units)
-		}
-		if !out[i].isTested && out[i].reason == "" {
+		if out[i] = run(p.drawUnits(random, effect)); !out[i].isTested && out[i].reason == "" {
 			t.Fatal("an experiment has no p-value, and the report does not say why")
 		}
 	}
@@ -121,6 +132,34 @@ func (all outcomes) checkRate(t *testing.T, name string, level float64, isError 
 		t.Errorf("%s: %.1f %% of %d experiments, want at most %g %%", name, 100*errors/total, len(all), 100*level)
 	}
 	return fmt.Sprintf("%s %.1f", name, 100*errors/total)
+}
+
+func (all outcomes) describeUntested() string {
+	return fmt.Sprintf("untested %.1f", 100*all.count(func(o outcome) bool { return !o.isTested })/float64(len(all)))
+}
+
+// checkPower fails if the share of the experiments with a verdict is below the share of a textbook test, beyond the simulation error.
+// It also fails if more than 1 % of the experiments are not tested.
+func (all outcomes) checkPower(t *testing.T, hasVerdict, hasTextbookVerdict func(outcome) bool) {
+	t.Helper()
+	total := float64(len(all))
+	power, textbook := all.count(hasVerdict)/total, all.count(hasTextbookVerdict)/total
+	t.Logf("%s power %.1f textbook %.1f", t.Name(), 100*power, 100*textbook)
+	if tolerance := 3 * math.Sqrt(textbook*(1-textbook)/total); power < max(textbook-tolerance, 0.5) {
+		t.Errorf("the power is %.1f %%, but a textbook test has %.1f %%", 100*power, 100*textbook)
+	}
+	if untested := all.count(func(o outcome) bool { return !o.isTested }); untested > total/100 {
+		t.Errorf("%g of %g experiments have no p-value", untested, total)
+	}
+}
+
+// computeSE returns the standard deviation of the estimates.
+func (all outcomes) computeSE() float64 {
+	var estimates []float64
+	for _, o := range all {
+		estimates = append(estimates, o.estimate.Value)
+	}
+	return stat.StdDev(estimates, nil)
 }
 
 // False positives, false pauses and the coverage of the intervals meet their stated levels. XPD_BENCH=stats simulates every metric
@@ -158,7 +197,7 @@ func checkErrorRates(t *testing.T, m experiment.Metric, method testMethod, p pop
 		same.checkRate(t, "missed zero", alpha, func(o outcome) bool { return o.missedDifference || o.missedLift }),
 		different.checkRate(t, "missed difference", alpha, func(o outcome) bool { return o.missedDifference }),
 		different.checkRate(t, "missed lift", alpha, func(o outcome) bool { return o.missedLift }),
-		fmt.Sprintf("untested %.1f", 100*same.count(func(o outcome) bool { return !o.isTested })/float64(len(same))),
+		same.describeUntested(),
 	}, ", "))
 }
 
@@ -173,21 +212,9 @@ func TestCalibration_power(t *testing.T) {
 			}
 			t.Run(m.Key+"/"+method.name, func(t *testing.T) {
 				t.Parallel()
-				all := simulate(t, m.Metric, method, newPopulation("ordinary"), m.effect*(method.critical+0.84)/2.8, nil)
-				var estimates []float64
-				for _, o := range all {
-					estimates = append(estimates, o.estimate.Value)
-				}
-				se, total := stat.StdDev(estimates, nil), float64(len(all))
-				power := all.count(func(o outcome) bool { return o.better }) / total
-				textbook := all.count(func(o outcome) bool { return cmp.Or(o.textbookZ, o.estimate.Value/se) > method.critical }) / total
-				t.Logf("%s power %.1f textbook %.1f", t.Name(), 100*power, 100*textbook)
-				if tolerance := 3 * math.Sqrt(textbook*(1-textbook)/total); power < max(textbook-tolerance, 0.5) {
-					t.Errorf("the power is %.1f %%, but a z-test has %.1f %%", 100*power, 100*textbook)
-				}
-				if untested := all.count(func(o outcome) bool { return !o.isTested }); untested > total/100 {
-					t.Errorf("%g of %g experiments have no p-value", untested, total)
-				}
+				all := simulate(t, m.Metric, method, newPopulation("ordinary"), m.scaleEffect(method), nil)
+				se := all.computeSE()
+				all.checkPower(t, func(o outcome) bool { return o.better }, func(o outcome) bool { return cmp.Or(o.textbookZ, o.estimate.Value/se) > method.critical })
 			})
 		}
 	}
@@ -233,4 +260,39 @@ func TestCalibration_coversEveryKind(t *testing.T) {
 			t.Errorf("listCalibratedMetrics has no metric of the kind %s", kind.Kind)
 		}
 	}
+}
+
+// calibrationPlan selects the cases for a test other than that of a goal.
+type calibrationPlan struct {
+	metrics []string // the keys of the metrics of the long version
+	data    []string // the data of the long version
+	quick   []string // the cases of the quick version, such as "mean/ties"
+	isPower bool     // the quick version has too few experiments with the sequential methods to measure the power
+}
+
+// run calls check for each case and test method.
+func (plan calibrationPlan) run(t *testing.T, check func(t *testing.T, m calibratedMetric, method testMethod, p population)) {
+	t.Helper()
+	for _, m := range listCalibratedMetrics() {
+		for _, traits := range plan.data {
+			name := m.Key + "/" + traits
+			if !slices.Contains(plan.quick, name) && (!isLongCalibration() || !slices.Contains(plan.metrics, m.Key) || m.ignores(traits)) {
+				continue
+			}
+			for _, method := range listTestMethods() {
+				if plan.isPower && !isLongCalibration() && method.name != "fixed horizon" {
+					continue
+				}
+				t.Run(name+"/"+method.name, func(t *testing.T) {
+					t.Parallel()
+					check(t, m, method, newPopulation(traits))
+				})
+			}
+		}
+	}
+}
+
+// scaleEffect returns an effect that the method detects in roughly 4 of 5 experiments with ordinary data.
+func (m calibratedMetric) scaleEffect(method testMethod) float64 {
+	return m.effect * (method.critical + 0.84) / 2.8
 }

@@ -64,10 +64,14 @@ func (d *Design) compare(metricMethod method, m experiment.Metric, arms []Arm, b
 		}
 	}
 	strata := stratify(metricMethod, m, arms, control, byStratum)
+	factorial := d.newFactorialData(metricMethod, m, arms, []map[int16]sums{pooled}, []float64{1})
+	if strata != nil {
+		factorial = d.newFactorialData(metricMethod, m, arms, byStratum, strata.weights)
+	}
 	for i, t := range arms {
 		if strata != nil {
 			weighted := strata.estimate(i)
-			results[i].Weighted, d.weightedSE[&weighted.Value] = &weighted.Value, weighted.SE
+			results[i].Weighted = &weighted.Value
 		}
 		if t.Control {
 			continue
@@ -79,6 +83,7 @@ func (d *Design) compare(metricMethod method, m experiment.Metric, arms []Arm, b
 			spec = comparePooled(metricMethod, m, arms, pooled, arms[control], t)
 		}
 		spec.versus = func(other int) testSpec { return comparePair(metricMethod, m, arms[other], t, pooled, byStratum) }
+		spec.factorial = factorial
 		var err error
 		if results[i].Comparison, err = d.runComparison(spec); err != nil {
 			return nil, fmt.Errorf("compare treatment %q: %w", t.Key, err)

@@ -11,12 +11,11 @@ import (
 // Design holds the statistical design of a run and compares its treatments. It keeps state between measuring and
 // evaluating the metrics, so each report needs its own Design.
 type Design struct {
-	e          experiment.Experiment
-	weights    []Weight
-	plan       *content.Plan                    // progress of a planned run (a group sequential test); nil until applyPlan has run
-	analyses   []content.Analysis               // analyses of a planned run
-	tests      map[*content.Comparison]testSpec // how each measured comparison was computed
-	weightedSE map[*stats.Number]stats.Number   // standard errors of the results' weighted values
+	e        experiment.Experiment
+	weights  []Weight
+	plan     *content.Plan                    // progress of a planned run (a group sequential test); nil until applyPlan has run
+	analyses []content.Analysis               // analyses of a planned run
+	tests    map[*content.Comparison]testSpec // how each measured comparison was computed
 
 	isExploratory bool // the data cover a date range, so comparisons get intervals but no deciding p-value
 }
@@ -24,7 +23,7 @@ type Design struct {
 // NewDesign returns the design of a run, given the experiment as of that run and the treatment weights of all its
 // versions.
 func NewDesign(e experiment.Experiment, weights []Weight) *Design {
-	return &Design{e: e, weights: weights, tests: map[*content.Comparison]testSpec{}, weightedSE: map[*stats.Number]stats.Number{}}
+	return &Design{e: e, weights: weights, tests: map[*content.Comparison]testSpec{}}
 }
 
 // testSpec records how a comparison was computed, so that the test can be repeated at another significance level.
@@ -36,6 +35,7 @@ type testSpec struct {
 	minArmUnits    int64      // units in the smaller arm
 	isConcentrated bool       // a few units have most of the denominator of a ratio in one arm
 	isSparse       bool       // so few units make up the sum that the intervals of a mean or a ratio are too narrow
+	contributors   float64    // the result of countContributors; 0 for a quantile
 	isQuantile     bool
 	inAllStrata    bool                    // the treatment ran in all strata (periods of constant traffic weights) that the estimate uses
 	probHigher     func() (float64, error) // probability that the treatment has the higher value; nil means derive it from the test
@@ -43,6 +43,7 @@ type testSpec struct {
 	values      [2]stats.Number        // values of the reference arm and the treatment, over the periods that they share
 	information float64                // the variance of the sum over the units; interim analyses use it as the statistical information
 	versus      func(arm int) testSpec // compares the same treatment with another treatment
+	factorial   *factorialData         // shared by the comparisons of a metric; nil unless the experiment is a full factorial
 
 	// The following fields are set only for a goal of a planned run.
 	stage    stage               // the position of the analysis in the group sequential plan

@@ -28,7 +28,7 @@ func (d *Design) Evaluate(r *content.Report, archivedPValues []stats.Number) (er
 			return err
 		}
 		r.Metrics[i].Answer = r.Verdict(m)
-		if r.Metrics[i].Factors, err = d.factorEffects(m.Results); err != nil {
+		if err := d.addFactorEffects(&r.Metrics[i]); err != nil {
 			return err
 		}
 	}
@@ -146,10 +146,12 @@ func (d *Design) uncorrectedP(c *content.Comparison) stats.Number {
 	case c.Untestable != "":
 		c.Withheld = content.TooFew
 	case !p.Defined:
-		c.Untestable = "the values do not vary enough for a test"
+		c.Untestable = noVariation
 	}
 	return p
 }
+
+const noVariation = "the values do not vary enough for a test"
 
 // maxWidthRatio is the width of an always-valid interval, relative to the fixed-horizon interval, beyond which it is uninformative.
 const maxWidthRatio = 4

@@ -39,7 +39,7 @@ func withholdVerdicts(r *content.Report) {
 }
 
 func withholdVerdict(r *content.Report, m *content.Metric) {
-	m.Factors, m.HeadToHead = nil, nil
+	m.Factors, m.FactorsUntestable, m.HeadToHead = nil, "", nil
 	if !r.Missing.OnlyBaseline { // The missing events might match the filter.
 		m.UnmatchedFilter = ""
 	}

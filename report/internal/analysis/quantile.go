@@ -107,7 +107,9 @@ func useDistributions(t *testSpec, strata []robust.Stratum[sums]) {
 		}
 		r := test.Compare(alpha)
 		c.P, c.Difference.Interval, c.Lift.Interval = r.P, r.Difference, r.Lift
-		c.Statistic = figure.Of(math.Copysign(zFromP(r.P.Value), c.Difference.Estimate.Value))
+		if c.Statistic = (stats.Number{}); r.P.Defined {
+			c.Statistic = figure.Of(math.Copysign(zFromP(r.P.Value), c.Difference.Estimate.Value))
+		}
 		return c, nil
 	}
 }

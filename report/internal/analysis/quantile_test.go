@@ -23,7 +23,7 @@ func TestQuantile_storedByAnEarlierRelease(t *testing.T) {
 		}
 		e := newTwoArmExperiment(experiment.Metric{Key: "m", Kind: experiment.MetricQuantile, Quantile: 0.5})
 		e.FixedHorizon, e.Run.StoppedAt = true, time.Unix(1, 0)
-		_, report := evaluateSource(t, e, r.Source(), Interim{})
+		_, report := evaluateSource(t, e, r.Source(), Interim{}, false)
 		if got := report.Metrics[0].Results[1].Comparison.Decisive; math.Abs(got.Value-want) > 1e-4 {
 			t.Errorf("p = %v, want %v for %s", got, want, stored)
 		}

@@ -17,16 +17,11 @@ type robustFunc func(alpha float64) (robust.Result, error)
 // addRobustTest sets the test that decides the verdict of a comparison of rates, means or ratios. cuped has the CUPED-adjusted
 // test of each stratum, or is nil.
 func addRobustTest(t *testSpec, metricMethod method, m experiment.Metric, strata []robust.Stratum[sums], cuped []stats.AdjustedTest) {
-	if m.Kind.Traits().Share && len(strata) == 1 {
-		t.robust = func(alpha float64) (robust.Result, error) {
-			return robust.CompareRates(strata[0].Control.proportion(), strata[0].Treatment.proportion(), alpha)
-		}
-		return
-	}
+	isPlainRate := m.Kind.Traits().Share && len(strata) == 1
 	means := make([]robust.Stratum[robust.Mean], len(strata))
 	var effective [2]float64
 	for i, s := range strata {
-		if !hasVariance(metricMethod, s.Control) || !hasVariance(metricMethod, s.Treatment) {
+		if !isPlainRate && (!hasVariance(metricMethod, s.Control) || !hasVariance(metricMethod, s.Treatment)) {
 			return
 		}
 		c, treated := robustMean(metricMethod, m, s.Control), robustMean(metricMethod, m, s.Treatment)
@@ -38,14 +33,21 @@ func addRobustTest(t *testSpec, metricMethod method, m experiment.Metric, strata
 		effective[0], effective[1] = effective[0]+c.EffectiveUnits, effective[1]+treated.EffectiveUnits
 	}
 	contributors := countContributors(m, strata)
-	t.isSparse = contributors < minContributors
+	t.contributors, t.isSparse = contributors, !isPlainRate && contributors < minContributors
 	t.isConcentrated = m.Per != "" && min(effective[0], effective[1]) < minEffectiveUnits
-	t.robust = func(alpha float64) (robust.Result, error) {
-		r := robust.CompareMeans(means, alpha).WidenForSkew(contributors, alpha)
+	t.robust = func(alpha float64) (r robust.Result, err error) {
+		if isPlainRate {
+			r, err = robust.CompareRates(strata[0].Control.proportion(), strata[0].Treatment.proportion(), alpha)
+		} else {
+			r = robust.CompareMeans(means, alpha).WidenForSkew(contributors, alpha)
+		}
+		if m.Margin > 0 {
+			r = r.AllowForRareLosses(means, alpha)
+		}
 		if m.Kind.Traits().Share && r.Lift.Defined {
 			r.Lift.Low = max(r.Lift.Low, -1) // a rate cannot fall below 0, but Fieller's interval can
 		}
-		return r, nil
+		return r, err
 	}
 }
 
@@ -120,13 +122,15 @@ func (t testSpec) explainShortage() string {
 }
 
 // estimateOf returns the unadjusted difference of a comparison, with the standard error that its tests imply.
-func estimateOf(c content.Comparison) stats.Estimate {
+func (d *Design) estimateOf(c content.Comparison) stats.Estimate {
 	e, z := stats.Estimate{Value: c.Difference.Estimate}, math.Abs(c.Statistic.Value)
 	if textbook := textbookP(c); c.RobustP.Value > max(textbook.Value, minP) && textbook.Defined {
 		z *= zFromP(c.RobustP.Value) / zFromP(textbook.Value)
 	}
 	if z > 0 {
 		e.SE = figure.Of(math.Abs(e.Value.Value) / z)
+	} else if i := c.Difference.Interval; i.Defined { // a difference of zero does not determine the standard error
+		e.SE = figure.Of((i.High - i.Low) / 2 / zFromP(d.e.Alpha()))
 	}
 	return e
 }

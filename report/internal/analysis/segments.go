@@ -102,7 +102,11 @@ func (d *Design) checkHeterogeneity(r content.Report) []content.Differing {
 			if p.Defined && !d.e.FixedHorizon {
 				p.Value = stats.Watched(heterogeneity.Test.Statistic.Value, heterogeneity.Test.DF, units)
 			}
-			out, family = append(out, content.Differing{Metric: m.Metric, Treatment: result.Treatment, Share: heterogeneity.Share}), append(family, p)
+			next := content.Differing{Metric: m.Metric, Treatment: result.Treatment, Share: heterogeneity.Share}
+			if !p.Defined && (d.isStopped() || !d.e.FixedHorizon) {
+				next.Untestable = "fewer than two segments have enough units with varying values"
+			}
+			out, family = append(out, next), append(family, p)
 		}
 	}
 	for i, p := range stats.Holm(family) {
@@ -120,7 +124,7 @@ func segmentEffects(d *Design, r content.Report, metricIndex, treatmentIndex int
 			continue
 		}
 		if c := results[treatmentIndex].Comparison; c.Withheld != content.NotYet && d.tests[c].explainShortage() == "" {
-			effects, units = append(effects, estimateOf(*c)), units+d.tests[c].units
+			effects, units = append(effects, d.estimateOf(*c)), units+d.tests[c].units
 		}
 	}
 	return effects, units

@@ -105,8 +105,8 @@ func snapToZero(x, rounding float64) float64 {
 
 // Compare returns the result with intervals at the significance level alpha.
 func (t QuantileTest) Compare(alpha float64) Result {
-	if exact := CompareMeans(t.constants, alpha); exact.P.Defined {
-		return exact
+	if t.constants != nil {
+		return CompareMeans(t.constants, alpha)
 	}
 	z := zFromP(alpha)
 	out := Result{P: figure.Of(t.p), Difference: figure.Between(t.boundDifference(z))}
