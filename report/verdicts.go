@@ -13,6 +13,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/pgtx"
 	"github.com/xpd-platform/xpd/internal/task"
 	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/report/internal/analysis"
 	"github.com/xpd-platform/xpd/report/internal/results"
 )
 
@@ -107,12 +108,14 @@ func (r *reading) buildComparedReport(ctx context.Context, e experiment.Experime
 		return Report{}, err
 	}
 	out, err := r.buildReport(ctx, e, isFrozen, s)
-	if err != nil {
+	// The raw events of a frozen run may be incomplete. Such a report names the cause and has no verdict, but the run keeps its verdict.
+	ignoresFinalResult := isFrozen && !out.MovedOut
+	if err != nil || ignoresFinalResult && analysis.GoalsLackEvents(e, out.Missing) {
 		return out, err
 	}
-	current := out.RunVerdict()
-	// A recomputation that ignores the interim analyses or the final result may have another verdict than the standard report.
-	if d.isSupersededBy(current) && !canonical.Afresh && r.storeVerdict(ctx, e.Run.ID, d, current) || d.recorded == nil {
+	// A report that ignores the interim analyses or the final result may have another verdict than the standard report.
+	current, isStandard := out.RunVerdict(), !canonical.Afresh && !ignoresFinalResult
+	if isStandard && d.isSupersededBy(current) && r.storeVerdict(ctx, e.Run.ID, d, current) || d.recorded == nil {
 		return out, nil
 	}
 	if d.recorded.Current = current; !d.recorded.Agrees() {

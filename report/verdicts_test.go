@@ -3,6 +3,7 @@ package report_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -177,4 +178,74 @@ func TestVerdict_comparesTheSummaryOfAnEarlierRelease(t *testing.T) {
 	s.expectVerdictChange(report.Settings{}, "")
 	s.importLateBuyers(boughtAt, 380)
 	expectText(t, s.expectVerdictChange(report.Settings{}, "upgrade:  -> "), "03:00 UTC, before an upgrade of xpd. Then: “b is the winner.” Now: no winner")
+}
+
+// An erasure between archiving and the restore keeps the run frozen, and leaves a recomputation without the user's events.
+func TestVerdict_ignoresARecomputationThatLacksEvents(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, nil)
+	s.importPastRun(dayOf2025(time.February, 10))
+	s.moveToState(experiment.StateStopped)
+	s.runVerdictTask()
+	file := s.archiveBefore("2025-03")[0]
+	_, err := s.ForgetUnit(t.Context(), unit("a0"))
+	s.must(err)
+	for _, restored := range []int{0, 30} {
+		if restored > 0 {
+			s.restore(file[:restored])
+		}
+		s.expectVerdictChange(report.Settings{}, "")
+		if _, err := s.ReportWith(t.Context(), "button", report.Settings{Afresh: true}); !strings.Contains(fmt.Sprint(err), "xpd import archived") {
+			t.Errorf("with %d restored events, the recomputation returned %v, want a refusal", restored, err)
+		}
+	}
+	s.restore(file)
+	s.expectVerdictChange(report.Settings{}, "")
+	expectText(t, s.expectVerdictChange(report.Settings{Afresh: true}, ""), "could not be restored, because their users were erased")
+
+	// A breakdown also lacks these events, so its report must not become the record of a decision.
+	s.conclude(1)
+	s.expectVerdictChange(report.Settings{Days: 1}, "")
+	s.expectVerdictChange(report.Settings{}, "")
+	s.expectVerdictChange(report.Settings{Days: 2}, "")
+}
+
+func withGuardrail(d *experiment.Definition) {
+	d.Metrics = append(d.Metrics, experiment.Metric{Key: "played", Name: "Players", Kind: experiment.MetricConversion, Event: "rounds", Guardrail: true, Margin: 0.2})
+}
+
+func (s *story) importPlayers(at time.Time, ids ...string) {
+	s.t.Helper()
+	var events []experiment.Event
+	for _, id := range ids {
+		events = append(events, newRoundsEvent(id, at, 1))
+	}
+	s.advanceClock(time.Second)
+	s.importEvents(s.t, events...)
+}
+
+func TestVerdict_changesWithAGuardrail(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, withGuardrail)
+	at := s.stopWithWinner()
+	s.runVerdictTask()
+	s.importPlayers(at, append(units("a1-", 700), units("b2-", 700)...)...)
+	expectText(t, s.expectVerdictChange(report.Settings{}, "stop: b -> b"), "from “insufficient data” to “within margin”")
+	s.conclude(1)
+	s.runVerdictTask()
+	s.importPlayers(at, units("a1-", 710)...)
+	s.expectVerdictChange(report.Settings{}, "")
+
+	s.importPlayers(at, units("a1-", 950)...)
+	r := s.expectVerdictChange(report.Settings{}, "written_conclusion: b -> b")
+	expectText(t, r, "The guardrail played for b has changed from “within margin” to “worse”.")
+	content.NamesOf(s.d).Put(&r)
+	expectText(t, r, "The guardrail Players for b has changed")
+	if got := r.VerdictChange.Current.Guardrails[0].Metric; got != "played" {
+		t.Errorf("the verdict names the guardrail %q, want its key", got)
+	}
+
+	// A verdict from before guardrails were recorded has nothing to compare.
+	s.exec(`UPDATE run_verdict SET verdict = verdict - 'guardrails'`)
+	s.expectVerdictChange(report.Settings{Days: 1}, "")
 }

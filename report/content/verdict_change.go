@@ -2,7 +2,9 @@ package content
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/xpd-platform/xpd/stats/figure"
@@ -46,6 +48,17 @@ type RunVerdict struct {
 	Results  []VerdictResult `json:"results,omitempty"`  // The figures of that metric.
 	Compared []string        `json:"compared,omitempty"` // The best or else the most significant treatment, and then the control.
 	Evidence string          `json:"evidence,omitempty"` // The values of these two treatments, their difference and its p-value, as text.
+
+	Guardrails []GuardrailVerdict `json:"guardrails,omitempty"` // Absent in a verdict that an earlier release recorded.
+}
+
+// GuardrailVerdict is the status of one treatment on one guardrail.
+//
+//openapi:name ReportGuardrailVerdict
+type GuardrailVerdict struct {
+	Metric    string  `json:"metric"`
+	Treatment string  `json:"treatment"`
+	Finding   Finding `json:"finding"` // Such as better, worse, or holds for a guardrail that is within its margin.
 }
 
 // VerdictResult holds the figures of one treatment on the metric that decides a verdict.
@@ -62,6 +75,7 @@ type VerdictResult struct {
 // RunVerdict returns the verdict of r, which must be the report of a stopped run and must still have its keys.
 func (r Report) RunVerdict() RunVerdict {
 	v := RunVerdict{At: r.GeneratedAt, Outcome: r.Gist().Outcome, Answer: r.Answer, Winner: r.Winner, BeatControl: slices.Clone(r.BeatControl)}
+	v.Guardrails = r.listGuardrailVerdicts()
 	goal := r.firstGoal()
 	if goal == nil {
 		return v
@@ -82,8 +96,42 @@ func (r Report) RunVerdict() RunVerdict {
 	return v
 }
 
+// listGuardrailVerdicts omits the guardrails that cannot be trusted, because the report has another warning for the cause.
+func (r Report) listGuardrailVerdicts() (out []GuardrailVerdict) {
+	for _, m := range r.Metrics {
+		for _, result := range m.Results {
+			if m.DefinedAs == nil || !m.DefinedAs.Guardrail || result.Comparison == nil {
+				continue
+			}
+			if finding := r.Find(m, *result.Comparison); finding != Untrusted {
+				out = append(out, GuardrailVerdict{Metric: m.Metric, Treatment: result.Treatment, Finding: finding})
+			}
+		}
+	}
+	return out
+}
+
+func (g GuardrailVerdict) passes() bool { return g.Finding == Better || g.Finding == Holds }
+
 // Agrees reports whether the recorded and the current verdict would lead to the same decision. Their figures may differ.
-func (c VerdictChange) Agrees() bool {
+func (c VerdictChange) Agrees() bool { return c.agreesOnGoal() && c.describeGuardrails() == "" }
+
+// describeGuardrails returns a sentence for each guardrail that is in both verdicts, and has moved between passing, being worse and
+// being undecided. Each sentence starts with a space.
+func (c VerdictChange) describeGuardrails() string {
+	var text strings.Builder
+	for _, was := range c.Recorded.Guardrails {
+		for _, is := range c.Current.Guardrails {
+			hasChanged := was.passes() != is.passes() || (was.Finding == Worse) != (is.Finding == Worse)
+			if is.Metric == was.Metric && is.Treatment == was.Treatment && hasChanged {
+				fmt.Fprintf(&text, " The guardrail %s for %s has changed from “%s” to “%s”.", is.Metric, is.Treatment, was.Finding.Label(), is.Finding.Label())
+			}
+		}
+	}
+	return text.String()
+}
+
+func (c VerdictChange) agreesOnGoal() bool {
 	was, is := c.Recorded, c.Current
 	switch {
 	case was.Outcome != is.Outcome:
@@ -96,13 +144,17 @@ func (c VerdictChange) Agrees() bool {
 	return slices.Equal(slices.Sorted(slices.Values(was.BeatControl)), slices.Sorted(slices.Values(is.BeatControl)))
 }
 
-// warning returns the text that names both verdicts.
+// warning returns the text that says what has changed.
 func (c VerdictChange) warning() string {
 	since, was := c.describeOccasion(), c.Recorded.describe()
 	if c.Occasion == OccasionUpgrade {
 		was = "“" + c.Recorded.Answer + "”"
 	}
-	return "The verdict has changed since " + since + ". Then: " + was + " Now: " + c.Current.describe() +
+	text := "The verdict has changed since " + since + "."
+	if !c.agreesOnGoal() {
+		text += " Then: " + was + " Now: " + c.Current.describe()
+	}
+	return text + c.describeGuardrails() +
 		" The data, the metrics or the statistical methods have changed in the meantime." +
 		" Review the decision, and then write or update the run's conclusion to accept the current verdict."
 }
@@ -155,6 +207,10 @@ func (n Names) renameVerdicts(c *VerdictChange) *VerdictChange {
 	named := *c
 	for _, v := range []*RunVerdict{&named.Recorded, &named.Current} {
 		v.Metric, v.Winner = n.Metric(v.Metric), n.Treatment(v.Winner)
+		v.Guardrails = slices.Clone(v.Guardrails)
+		for i, g := range v.Guardrails {
+			v.Guardrails[i].Metric, v.Guardrails[i].Treatment = n.Metric(g.Metric), n.Treatment(g.Treatment)
+		}
 		for _, keys := range []*[]string{&v.BeatControl, &v.Compared} {
 			*keys = slices.Clone(*keys)
 			for i, key := range *keys {

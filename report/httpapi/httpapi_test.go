@@ -136,8 +136,8 @@ func send(t *testing.T, req *http.Request, accept ...string) *httptest.ResponseR
 	}}}
 	full.Metrics = []report.Metric{{
 		Metric: "m", UnmatchedFilter: "u", Cap: new(1.5), Currency: "EUR", Problem: "p", Answer: "a", Results: results, Unsigned: &content.Unsigned{Share: 0.5, Amount: 9}, DefinedAs: &experiment.Metric{},
-		Others: []report.InCurrency{{Unsigned: &content.Unsigned{Share: 0.5, Amount: 9}, Currency: "JPY", Cap: new(1.5), Results: results}},
-		Factors: []report.FactorEffect{{Factors: []string{"size"}, Contrasts: []report.LevelContrast{{
+		Others:            []report.InCurrency{{Unsigned: &content.Unsigned{Share: 0.5, Amount: 9}, Currency: "JPY", Cap: new(1.5), Results: results}},
+		FactorsUntestable: "u", Factors: []report.FactorEffect{{Factors: []string{"size"}, Contrasts: []report.LevelContrast{{
 			Levels: []experiment.Value{experiment.StringValue("l")}, Difference: effect,
 		}}}},
 	}}
@@ -151,6 +151,7 @@ func send(t *testing.T, req *http.Request, accept ...string) *httptest.ResponseR
 	fullVerdict := content.RunVerdict{
 		At: time.Unix(3, 0), Outcome: content.OutcomeWon, Answer: "a", Winner: "green", BeatControl: []string{"green"}, Metric: "m",
 		Results: []content.VerdictResult{{Treatment: "green"}}, Compared: []string{"green", "blue"}, Evidence: "e",
+		Guardrails: []content.GuardrailVerdict{{Metric: "m", Treatment: "green", Finding: content.Holds}},
 	}
 	full.NewerDataAt = time.Unix(4, 0)
 	full.VerdictChange = &content.VerdictChange{
@@ -163,7 +164,7 @@ func send(t *testing.T, req *http.Request, accept ...string) *httptest.ResponseR
 	full.Outlook = &content.Outlook{FirstExposure: new(time.Unix(1, 0)), Needed: 9, Days: 1}
 	full.AgainstBaseline = &content.AgainstBaseline{Treatment: "green", Metrics: full.Metrics}
 	full.Checks = &content.Checks{Overlaps: []content.Overlap{{Experiment: "banner"}}}
-	full.Differing, full.Days = []report.Differing{{Metric: "m", Treatment: "blue"}}, []report.Day{{Metrics: full.Metrics}}
+	full.Differing, full.Days = []report.Differing{{Metric: "m", Treatment: "blue", Untestable: "u"}}, []report.Day{{Metrics: full.Metrics}}
 	full.MovedOut, full.AsOf, full.Segments = true, new(time.Unix(2, 0)), []report.Segment{{Segment: "mobile", Others: 2, Treatments: full.Treatments, Metrics: full.Metrics}}
 	r := chi.NewRouter()
 	logger := slog.New(slog.DiscardHandler)

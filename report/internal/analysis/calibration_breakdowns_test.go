@@ -2,6 +2,7 @@ package analysis
 
 import (
 	"cmp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -67,7 +68,7 @@ func TestCalibration_factorialErrorRates(t *testing.T) {
 	calibrationPlan{
 		metrics: []string{"conversion", "count", "mean", "per event"},
 		data:    append(listBreakdownData(), "3 levels, 200 units", "3 levels, heavy tails, 1:9"),
-		quick:   []string{"mean/heavy tails, 1:9", "per event/many events, 200 units", "conversion/50 units", "median/50 units"},
+		quick:   []string{"per event/many events, 200 units", "conversion/50 units"},
 	}.run(t, func(t *testing.T, m calibratedMetric, method testMethod, p population) {
 		t.Helper()
 		const alpha = experiment.DefaultAlpha
@@ -124,7 +125,7 @@ func TestCalibration_heterogeneityErrorRates(t *testing.T) {
 	t.Parallel()
 	calibrationPlan{
 		metrics: []string{"conversion", "mean", "CUPED", "per event", "median"}, data: listBreakdownData(),
-		quick: []string{"mean/heavy tails, 1:9", "median/ties"},
+		quick: []string{"mean/many events, 200 units"},
 	}.run(t, func(t *testing.T, m calibratedMetric, method testMethod, p population) {
 		t.Helper()
 		run := func(units []sampledUnit) outcome { return runBreakdown(t, m.Metric, method, units) }
@@ -211,6 +212,24 @@ func TestFactors_afterThePlan(t *testing.T) {
 	for _, r := range method.readReports(t, e, units) {
 		if f := r.Metrics[0].Factors; f[0].P.Value > 1e-5 || f[1].P.Value < r.Alpha {
 			t.Errorf("the p-values are %v and %v, want only the first factor to be significant", f[0].P, f[1].P)
+		}
+	}
+}
+
+func TestFactors_sayWhyTheyHaveNoTest(t *testing.T) {
+	t.Parallel()
+	for _, m := range listCalibratedMetrics() {
+		for _, size := range []int{20, 400} { // too few units, and constant values
+			units := make([]sampledUnit, size)
+			for i := range units {
+				units[i] = constantUnit(m.Metric, int16(i%4), i%2 == 1)
+			}
+			for _, r := range listTestMethods()[0].readReports(t, newFactorialExperiment(m.Metric, 2), units) {
+				isTested := slices.ContainsFunc(r.Metrics[0].Factors, func(f content.FactorEffect) bool { return f.P.Defined })
+				if notes := strings.Join(r.Notes(r.Metrics[0]), "\n"); isTested || !strings.Contains(notes, "no verdict for the factors: ") {
+					t.Errorf("%s with %d units is tested: %t, and has the notes %q", m.Key, size, isTested, notes)
+				}
+			}
 		}
 	}
 }

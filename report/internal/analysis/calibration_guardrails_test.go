@@ -17,7 +17,7 @@ func TestCalibration_guardrailErrorRates(t *testing.T) {
 			"constant, 24 units", "constant, 200 units", "constant, 1:9", "constant, 200 units, weight change",
 			"low variance, 24 units", "low variance, 200 units", "low variance, 1:9",
 		},
-		quick: []string{"mean/low variance, 24 units", "per event/low variance, 200 units", "conversion/constant, 200 units", "median/50 units", "mean/mostly zeros"},
+		quick: []string{"mean/low variance, 24 units", "conversion/constant, 200 units", "median/50 units", "mean/mostly zeros"},
 	}.run(t, func(t *testing.T, m calibratedMetric, method testMethod, p population) {
 		t.Helper()
 		effect, units := -0.2, 20_000

@@ -7,6 +7,7 @@ import (
 
 	"gonum.org/v1/gonum/stat/distuv"
 
+	"github.com/xpd-platform/xpd/internal/student"
 	"github.com/xpd-platform/xpd/stats"
 )
 
@@ -139,6 +140,39 @@ func TestRankRanges_selectFewValues(t *testing.T) {
 		}
 		if values > 450 {
 			t.Errorf("%d events: the ranges select up to %d values", events, values)
+		}
+	}
+}
+
+// Two small cells with a low variance get the pooled variance of 7.5, and the 9 degrees of freedom of a small cell.
+func TestCompareFactors_distrustsSmallCells(t *testing.T) {
+	t.Parallel()
+	large, small := Mean{Units: 40, Value: 5, Variance: 9}, Mean{Units: 10, Value: 3, Variance: 1}
+	effects, err := CompareFactors([]int{2, 2}, []Cells{{Weight: 1, Means: []Mean{large, large, small, small}}}, minNormalContributors, 0.05)
+	if err != nil {
+		t.Fatal(err)
+	}
+	const critical = 2.262157 // of the t distribution
+	se := math.Sqrt(7.5 * (2./40 + 2./10) / 4)
+	contrast, p := effects[0].Contrasts[0], student.TwoSided(2/se, 9)
+	if math.Abs(contrast.Difference.Interval.High-(-2+critical*se)) > 1e-5 || math.Abs(contrast.P.Value-p) > 1e-9 || math.Abs(effects[0].Test.P.Value-p) > 1e-9 {
+		t.Errorf("the main effect is %+v, want the standard error %g and the p-value %g", effects[0], se, p)
+	}
+}
+
+// Without any variance, the interval of the lift is Wilson's for the share of the units that keep their value.
+func TestAllowForRareLosses_matchesWilson(t *testing.T) {
+	t.Parallel()
+	for _, value := range []float64{20, -20} {
+		zero := stats.Interval{Defined: true}
+		strata := []Stratum[Mean]{{Weight: 1, Control: Mean{Units: 100, Value: value}, Treatment: Mean{Units: 50, Value: value}}}
+		r := Result{Difference: zero, Lift: zero}.AllowForRareLosses(strata, 0.05)
+		low, high := 50/(50+3.841459)-1, 3.841459/100
+		if value < 0 {
+			low, high = -high, -low
+		}
+		if math.Abs(r.Lift.Low-low) > 1e-6 || math.Abs(r.Lift.High-high) > 1e-6 || math.Abs(r.Difference.Low-20*low) > 1e-5 {
+			t.Errorf("for the value %g, the result is %+v, want lifts from %g to %g", value, r, low, high)
 		}
 	}
 }
