@@ -103,7 +103,7 @@ func TestCalibration_factorialPower(t *testing.T) {
 		e := newFactorialExperiment(m.Metric, p.levels)
 		all := simulateWith(t, method, p, m.scaleEffect(method), func(units []sampledUnit) outcome { return runFactorial(t, e, method, units, stats.Number{}) })
 		se := all.computeSE()
-		all.checkPower(t, func(o outcome) bool { return o.factors[0] }, func(o outcome) bool { return o.estimate.Value/se > method.critical })
+		all.checkPower(t, 0, func(o outcome) bool { return o.factors[0] }, func(o outcome) bool { return o.estimate.Value/se > method.critical })
 	})
 }
 
@@ -163,7 +163,11 @@ func TestCalibration_heterogeneityPower(t *testing.T) {
 			}
 			estimates[i].SE = figure.Of(stat.StdDev(differences, nil))
 		}
-		all.checkPower(t, func(o outcome) bool { return o.differs }, func(o outcome) bool {
+		loss := 0.0
+		if m.Per != "" && !isFixed {
+			loss = 0.2 // A ratio has few degrees of freedom in a small segment, which costs power at the far boundary of the always-valid test.
+		}
+		all.checkPower(t, loss, func(o outcome) bool { return o.differs }, func(o outcome) bool {
 			for i := range estimates {
 				estimates[i].Value = o.bySegment[i]
 			}

@@ -63,7 +63,7 @@ func TestCalibration_guardrailPower(t *testing.T) {
 		m.Guardrail, m.Margin = true, -lift.Value
 		all := simulateWith(t, method, p, 0, func(units []sampledUnit) outcome { return runExperiment(t, m.Metric, method, units, nil) })
 		se := all.computeSE() * math.Sqrt((1+(1-m.Margin)*(1-m.Margin))/2) // of the treatment's value minus the control's value less the margin
-		all.checkPower(t,
+		all.checkPower(t, 0,
 			func(o outcome) bool { return o.isWithinMargin || o.better },
 			func(o outcome) bool { return (o.estimate.Value-difference.Value)/se > method.critical })
 	})

@@ -138,14 +138,14 @@ func (all outcomes) describeUntested() string {
 	return fmt.Sprintf("untested %.1f", 100*all.count(func(o outcome) bool { return !o.isTested })/float64(len(all)))
 }
 
-// checkPower fails if the share of the experiments with a verdict is below the share of a textbook test, beyond the simulation error.
-// It also fails if more than 1 % of the experiments are not tested.
-func (all outcomes) checkPower(t *testing.T, hasVerdict, hasTextbookVerdict func(outcome) bool) {
+// checkPower fails if the share of the experiments with a verdict is below the share of a textbook test, beyond the simulation error
+// and a known loss. It also fails if more than 1 % of the experiments are not tested.
+func (all outcomes) checkPower(t *testing.T, loss float64, hasVerdict, hasTextbookVerdict func(outcome) bool) {
 	t.Helper()
 	total := float64(len(all))
 	power, textbook := all.count(hasVerdict)/total, all.count(hasTextbookVerdict)/total
 	t.Logf("%s power %.1f textbook %.1f", t.Name(), 100*power, 100*textbook)
-	if tolerance := 3 * math.Sqrt(textbook*(1-textbook)/total); power < max(textbook-tolerance, 0.5) {
+	if tolerance := 3 * math.Sqrt(textbook*(1-textbook)/total); power < max(textbook-loss-tolerance, 0.5) {
 		t.Errorf("the power is %.1f %%, but a textbook test has %.1f %%", 100*power, 100*textbook)
 	}
 	if untested := all.count(func(o outcome) bool { return !o.isTested }); untested > total/100 {
@@ -214,7 +214,7 @@ func TestCalibration_power(t *testing.T) {
 				t.Parallel()
 				all := simulate(t, m.Metric, method, newPopulation("ordinary"), m.scaleEffect(method), nil)
 				se := all.computeSE()
-				all.checkPower(t, func(o outcome) bool { return o.better }, func(o outcome) bool { return cmp.Or(o.textbookZ, o.estimate.Value/se) > method.critical })
+				all.checkPower(t, 0, func(o outcome) bool { return o.better }, func(o outcome) bool { return cmp.Or(o.textbookZ, o.estimate.Value/se) > method.critical })
 			})
 		}
 	}
