@@ -99,7 +99,7 @@ func (p population) drawUnits(random *rand.Rand, effect float64) []sampledUnit {
 // drawUnit returns a unit whose values are appended to buffer, and the extended buffer.
 func (p population) drawUnit(random *rand.Rand, effect float64, buffer []int64) (sampledUnit, []int64) {
 	reluctance, u := random.Float64(), sampledUnit{visits: 1 + random.Int64N(3)}
-	if reluctance >= p.active*(1+effect) {
+	if reluctance >= p.active*(1+max(effect, 0)) {
 		return u, buffer
 	}
 	level, events := random.NormFloat64(), max(1, int(math.Round(p.events*math.Exp(p.eventSpread*random.NormFloat64()))))
@@ -109,7 +109,9 @@ func (p population) drawUnit(random *rand.Rand, effect float64, buffer []int64) 
 		}
 		return buffer[len(buffer)-events:]
 	}
-	u.values, u.visits = drawValues(effect), u.visits+int64(events)
+	if reluctance < p.active*(1+effect) { // A unit that a negative effect deters still has its earlier events.
+		u.values, u.visits = drawValues(effect), u.visits+int64(events)
+	}
 	if isReturning := random.Float64() < 0.8; isReturning && reluctance < p.active {
 		u.valuesBefore = drawValues(0)
 	}
