@@ -82,7 +82,7 @@ func RestoreOrders(ctx context.Context, tx pgx.Tx, orders []OrderKey, restore fu
 	if err := restore(); err != nil {
 		return err
 	}
-	return imports.ReuniteOrders(ctx, tx, orders)
+	return imports.ReuniteRestoredOrders(ctx, tx, orders)
 }
 
 // runImport runs store as a background job, which yields to requests.

@@ -47,6 +47,13 @@ func TestOrders_fromSeveralPathsAtTheStop(t *testing.T) {
 			func(s *shop) { s.createTrigger(); s.change("INSERT INTO orders (user_id) VALUES (NULL)") },
 			func(s *shop) { s.change("UPDATE orders SET user_id = 1"); s.drain() }, "map[]",
 		},
+		"a refund names the next buyer before the order moves": {func(s *shop) {
+			s.loadFile(purchase("1", 1000, placed))
+			e := refund("2")
+			e.ID = experiment.EventID(uuid.New())
+			_, err := s.server.Store.Record(s.t.Context(), []experiment.Event{e})
+			s.must(err)
+		}, func(s *shop) { s.loadFile(purchase("2", 1000, time.Now())) }, "map[1:[1 700]]"},
 		"a refund is loaded again after a sign-in": {func(s *shop) {
 			s.loadFile(purchase("guest", 1000, time.Time{}), refund("guest"))
 			s.must(s.server.Store.Alias(s.t.Context(), user("guest"), user("1")))

@@ -162,7 +162,7 @@ func (imp *Importer) followOrders(ctx context.Context, events []experiment.Event
 			return nil
 		})
 		if err == nil {
-			err = ReuniteOrders(ctx, tx, keys)
+			err = reuniteOrders(ctx, tx, keys)
 		}
 		if err == nil {
 			_, err = tx.Exec(ctx, tables.AwaitStandbysIfUnwrittenSQL)

@@ -44,9 +44,26 @@ WITH tenure AS (
 )
 UPDATE event e SET unit_key = p.unit_key, order_id = p.order_id, valid_from = p.valid_from FROM placed p WHERE e.id = p.id`
 
-// ReuniteOrders gives the events of orders to the buyers of their time, after the events have arrived for earlier buyers or have
-// returned from an archive. Call LockOrders first.
-func ReuniteOrders(ctx context.Context, tx pgx.Tx, keys []tables.OrderKey) error {
+// ReuniteRestoredOrders applies the later changes of orders to the events that have returned from an archive. Call LockOrders first.
+func ReuniteRestoredOrders(ctx context.Context, tx pgx.Tx, keys []tables.OrderKey) error {
+	return changeOrders(ctx, tx, keys, func(o *storedOrder, b *pgx.Batch, l orderLookup) {
+		redatings := o.redateFirstVersions(l)
+		redatings.queue(b)
+		o.queueTimelines(b, l)
+		if !o.isFromTable(l) {
+			o.queueFileMove(b, l)
+		}
+	})
+}
+
+// reuniteOrders gives the events of orders to the buyers of their time, because a refund can name an earlier or a later buyer. Call
+// LockOrders first.
+func reuniteOrders(ctx context.Context, tx pgx.Tx, keys []tables.OrderKey) error {
+	return changeOrders(ctx, tx, keys, (*storedOrder).queueTimelines)
+}
+
+// changeOrders reads the stored orders, and runs the statements that queue adds for each order ID.
+func changeOrders(ctx context.Context, tx pgx.Tx, keys []tables.OrderKey, queue func(*storedOrder, *pgx.Batch, orderLookup)) error {
 	var lookups []orderLookup
 	seen := map[tables.OrderKey]bool{}
 	for _, key := range keys {
@@ -67,7 +84,7 @@ func ReuniteOrders(ctx context.Context, tx pgx.Tx, keys []tables.OrderKey) error
 	for i, l := range lookups {
 		if key := [2]string{l.unitType, l.order}; !isQueued[key] {
 			isQueued[key] = true
-			orders[i].queueReunion(&b, l)
+			queue(&orders[i], &b, l)
 		}
 	}
 	if err := tx.SendBatch(ctx, &b).Close(); err != nil {
@@ -76,10 +93,7 @@ func ReuniteOrders(ctx context.Context, tx pgx.Tx, keys []tables.OrderKey) error
 	return nil
 }
 
-func (o *storedOrder) queueReunion(b *pgx.Batch, l orderLookup) {
-	redatings := o.redateFirstVersions(l)
-	redatings.queue(b)
-	isFromTable := o.isFromTable(l)
+func (o *storedOrder) queueTimelines(b *pgx.Batch, l orderLookup) {
 	for _, tenures := range o.listTimelines(l) {
 		var units [][16]byte
 		var orders []string
@@ -88,10 +102,7 @@ func (o *storedOrder) queueReunion(b *pgx.Batch, l orderLookup) {
 			units, orders = append(units, t.unit), append(orders, t.order)
 			since, until = append(since, zeronull.Timestamptz(t.since)), append(until, zeronull.Timestamptz(t.until))
 		}
-		b.Queue(followTimelineSQL, units, orders, since, until, isFromTable)
-	}
-	if !isFromTable {
-		o.queueFileMove(b, l)
+		b.Queue(followTimelineSQL, units, orders, since, until, o.isFromTable(l))
 	}
 }
 

@@ -306,7 +306,11 @@ func (w *orderWrites) execute(ctx context.Context, tx pgx.Tx) error {
 	if err := tx.SendBatch(ctx, &b).Close(); err != nil {
 		return fmt.Errorf("store the versions of orders: %w", err)
 	}
-	return nil
+	moved := make([]tables.OrderKey, len(w.moved))
+	for i, u := range w.moved {
+		moved[i] = tables.OrderKey{Unit: u.Unit, Order: u.Order}
+	}
+	return reuniteOrders(ctx, tx, moved)
 }
 
 // listWarnings describes the stored orders whose results may still differ from their rows.
