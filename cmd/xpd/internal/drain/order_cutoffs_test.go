@@ -13,7 +13,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/ordertable"
 )
 
-// In these cases, one order reaches xpd by several paths. The reference model's stories use one path for each order.
+// In these cases, one order reaches xpd by several paths.
 func TestOrders_fromSeveralPathsAtTheStop(t *testing.T) {
 	t.Parallel()
 	placed := time.Now().Add(-time.Hour).Truncate(time.Second).Add(123 * time.Millisecond)
