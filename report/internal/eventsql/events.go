@@ -107,17 +107,16 @@ func (s Scope) filterFor(m experiment.Metric) eventFilter {
 // scope's end, and unsigned is true for an event from a browser client without a signed user token. columns lists additional
 // columns of the event e, with a leading comma. Callers can append further conditions.
 func exposedEventsSQL(q *Query, s Scope, c eventFilter, columns string) string {
-	occurredAt, effectiveAt, hasType := `e.occurred_at`, `e.occurred_at`, `true`
+	effectiveAt, hasType := `e.occurred_at`, `true`
 	switch c.event {
-	case "": // The properties of an order's version are known only from the time of the change.
-		occurredAt, effectiveAt = effectiveTimeSQL+` AS occurred_at`, effectiveTimeSQL
+	case "":
 	case experiment.EventPurchase:
 		effectiveAt, hasType = effectiveTimeSQL, isPurchaseSQL(q, s)
 	default:
 		hasType = `e.type = ` + q.Arg(c.event, "text")
 	}
 	sql := `
-		SELECT a.unit_key, a.treatment, a.exposed, ` + occurredAt + `, ` + isAfterCutoffSQL(q, s, effectiveAt) + ` AS late, ` + unsignedSQL() + ` AS unsigned` + columns + `
+		SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, ` + isAfterCutoffSQL(q, s, effectiveAt) + ` AS late, ` + unsignedSQL() + ` AS unsigned` + columns + `
 		FROM ` + cmp.Or(s.events, q.eventTableSQL(c.event)) + ` e JOIN ` + exposedIDsSQL(q, s) + ` a ON a.id = e.unit_key
 		WHERE ` + hasType
 	if from, isLimited := c.lookback(); isLimited { // From this condition, DuckDB derives which row groups it can skip.

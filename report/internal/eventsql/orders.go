@@ -76,13 +76,22 @@ func lateChangesSQL(q *Query, s Scope, purchases string) string {
 	if !s.hasCutoff() {
 		return `SELECT *, late AS is_late FROM (` + purchases + `) dated`
 	}
-	within := q.Arg(RepeatedWithin, "interval")
 	return `
-		SELECT *, (late OR items_total >= 0 AND valid_from IS NULL AND ` + isAfterCutoffSQL(q, s, `sequence_at`) + `
-			AND sequence_at > min(sequence_at) OVER (alike ORDER BY occurred_at RANGE BETWEEN ` + within + ` PRECEDING AND ` + within + ` FOLLOWING)
-			AND sequence_at > min(sequence_at) OVER alike + ` + q.Arg(SentTogetherWithin, "interval") + `) IS TRUE AS is_late
+		SELECT *, (late OR ` + isAfterCutoffSQL(q, s, `sequence_at`) + ` AND ` + repeatsTimeSQL(q) + `) IS TRUE AS is_late
 		FROM (` + purchases + `) dated
-		WINDOW alike AS (PARTITION BY ` + orderKeySQL + `, items_total >= 0, ` + trustSQL() + `)`
+		WINDOW ` + alikeWindowSQL()
+}
+
+// repeatsTimeSQL is true for a total that takes effect when it is sent; see lateChangesSQL. It needs alikeWindowSQL.
+func repeatsTimeSQL(q *Query) string {
+	within := q.Arg(RepeatedWithin, "interval")
+	return `items_total >= 0 AND valid_from IS NULL
+			AND sequence_at > min(sequence_at) OVER (alike ORDER BY occurred_at RANGE BETWEEN ` + within + ` PRECEDING AND ` + within + ` FOLLOWING)
+			AND sequence_at > min(sequence_at) OVER alike + ` + q.Arg(SentTogetherWithin, "interval")
+}
+
+func alikeWindowSQL() string {
+	return `alike AS (PARTITION BY ` + orderKeySQL + `, items_total >= 0, ` + trustSQL() + `)`
 }
 
 // overruledSQL marks the purchase events that do not affect their order's amounts (overruled), for one of two reasons:

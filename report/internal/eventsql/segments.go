@@ -77,7 +77,7 @@ func eventOrAttributeSQL(q *Query, s Scope, isAttribute bool, query func(Scope) 
 
 // attributesAsEventsSQL presents the stored attributes as if they were event properties, so that it can replace the event table.
 const attributesAsEventsSQL = `(SELECT unit_key, since AS occurred_at, since AS received_at, attributes AS properties,
-	NULL::timestamptz AS valid_from, NULL::smallint AS sender, '' AS type FROM unit_attribute)`
+	NULL::smallint AS sender, NULL::text AS order_id, '' AS type FROM unit_attribute)`
 
 // nearestValuesSQL selects each unit's last value of a property before its exposure, or else the first value after it. DISTINCT ON
 // is slow in DuckDB, so the events are first reduced to one row for each value.
@@ -85,10 +85,9 @@ func nearestValuesSQL(q *Query, s Scope, property string) string {
 	return `
 		SELECT DISTINCT ON (unit_key) unit_key, value
 		FROM (
-			SELECT unit_key, ` + q.propertySQL(property) + ` AS value, occurred_at > exposed AS is_after,
-				min(` + q.differenceSQL(`greatest(occurred_at, exposed)`, `least(occurred_at, exposed)`) + `) AS distance
-			FROM (` + exposedEventsSQL(q, s, eventFilter{}, `, e.properties`) + ` AND ` + q.hasValueSQL(property) + `) e
-			WHERE NOT late
+			SELECT unit_key, value, known_at > exposed AS is_after,
+				min(` + q.differenceSQL(`greatest(known_at, exposed)`, `least(known_at, exposed)`) + `) AS distance
+			FROM (` + propertyValuesSQL(q, s, property) + `) e
 			GROUP BY 1, 2, 3
 		) seen
 		ORDER BY unit_key, is_after, distance, value`
@@ -108,10 +107,10 @@ func (s Scope) CheckBreakdown(ctx context.Context, e experiment.Experiment, prop
 	}
 	q := s.query()
 	isKnownAfterwards := eventOrAttributeSQL(q, s, isAttribute, func(s Scope) string {
+		isOutcome := inSQL(q, `type`, outcomes, "text") + ` AND known_at >= exposed - ` + q.Arg(s.tolerance, "interval")
 		return `
-		SELECT unit_key, bool_and(occurred_at > exposed OR outcome AND occurred_at >= exposed - ` + q.Arg(s.tolerance, "interval") + `) AS value
-		FROM (` + exposedEventsSQL(q, s, eventFilter{}, `, `+inSQL(q, `e.type`, outcomes, "text")+` AS outcome`) + ` AND ` + q.hasValueSQL(property) + `) seen
-		WHERE NOT late
+		SELECT unit_key, bool_and(known_at > exposed OR ` + isOutcome + `) AS value
+		FROM (` + propertyValuesSQL(q, s, property) + `) seen
 		GROUP BY unit_key`
 	})
 	out, err := collectOne[content.Breakdown](ctx, q, fmt.Sprintf("cannot check when the property %q became known", property), `

@@ -50,16 +50,27 @@ func (b periodBounds) containsSQL(at string) string {
 	return at + ` >= ` + b.q.Arg(b.times[0], "timestamptz") + ` AND ` + at + ` < ` + b.q.Arg(b.times[len(b.times)-1], "timestamptz")
 }
 
-// visitsSQL counts units and events per period. It skips voided events, whose type is in parentheses.
+// visitsSQL counts units and events per period. It skips voided events, whose type is in parentheses. Of an order's versions, only
+// the last counts.
 func visitsSQL(q *Query, s Scope, boundaries []time.Time, event string) string {
+	const columns, isVersion = `treatment, unit_key, since, type, occurred_at`, `(e.valid_from IS NOT NULL AND e.items_total >= 0)`
 	b := periodBounds{q, boundaries}
+	events := `
+		SELECT ` + columns + ` FROM (` + seriesEventsSQL(q, s, `event`) + `
+			AND (e.type NOT LIKE '(%' OR ` + isPurchaseSQL(q, s) + `) AND NOT ` + isVersion + ` AND ` + b.containsSQL(`e.occurred_at`) + `) plain
+		UNION ALL
+		SELECT ` + columns + ` FROM (
+			SELECT *, row_number() OVER (PARTITION BY unit_key, order_id ORDER BY sequence_at DESC) AS age
+			FROM (` + seriesEventsSQL(q, s, q.eventTableSQL(experiment.EventPurchase)) + ` AND ` + isPurchaseSQL(q, s) + ` AND ` + isVersion + `) versions
+		) ranked
+		WHERE age = 1 AND ` + b.containsSQL(`occurred_at`)
 	return `
 SELECT treatment, period, count(*) AS units, sum(sessions)::bigint AS sessions, sum(events)::bigint AS events
 FROM (
 	SELECT treatment, unit_key, ` + b.periodSQL(`occurred_at`) + ` AS period,
 		count(*) FILTER (WHERE type = '` + experiment.EventSession + `') AS sessions,
 		count(*) FILTER (WHERE type = ` + q.Arg(event, "text") + `) AS events
-	FROM (` + seriesEventsSQL(q, s, `event`) + ` AND (e.type NOT LIKE '(%' OR ` + isPurchaseSQL(q, s) + `) AND ` + b.containsSQL(`e.occurred_at`) + `) did
+	FROM (` + events + `) did
 	WHERE occurred_at >= since
 	GROUP BY treatment, unit_key, period
 ) unit

@@ -61,11 +61,8 @@ FROM ` + r.exposedEventsSQL(condition, columns) + `)`, nil
 	if c.Where != nil && len(*c.Where) > 0 {
 		hasProperty, matches = `hasAny(property_names, [`+clickhouse.Quote(slices.Sorted(maps.Keys(*c.Where))...)+`])`, propertiesSQL(c)
 	}
-	sql := r.ordersSQL(r.exposedEventsSQL(condition, fmt.Sprintf(`%s, key AS name, isNotNull(order_id) AS named, ifNull(order_id, key) AS order_name,
-		assumeNotNull(occurred_at_us) AS occurred, isNotNull(valid_from_us) AS dated, isNull(created_at_us) AS unstamped,
-		assumeNotNull(ifNull(valid_until_us, toInt64(%d))) AS held_until,
-		assumeNotNull(ifNull(created_at_us, received_at_us)) AS sent, assumeNotNull(items_total) AS amount, ifNull(discounts, 0) AS off, ifNull(currency, '') AS code,
-		ifNull(sender, %d) AS trust, materialize(%s) AS tells, materialize(%s) AS matches`, columns, int64(farFuture), experiment.SenderServer, hasProperty, matches)), c)
+	sql := r.ordersSQL(r.exposedEventsSQL(condition, fmt.Sprintf(`%s, %s, ifNull(discounts, 0) AS off, ifNull(currency, '') AS code,
+		materialize(%s) AS tells, materialize(%s) AS matches`, columns, orderColumnsSQL(), hasProperty, matches)), c)
 	if r.orders[sql] == "" {
 		r.orders[sql] = fmt.Sprint("xpd_orders", len(r.orders))
 		if err := r.exec(ctx, createTempTableSQL(r.orders[sql], sql)); err != nil {
@@ -73,6 +70,18 @@ FROM ` + r.exposedEventsSQL(condition, columns) + `)`, nil
 		}
 	}
 	return r.orders[sql], nil
+}
+
+// orderColumnsSQL selects the columns that place a purchase among the events of its order. ordersSQL describes these columns.
+func orderColumnsSQL() string {
+	return fmt.Sprintf(`key AS name, isNotNull(order_id) AS named, ifNull(order_id, key) AS order_name,
+		assumeNotNull(occurred_at_us) AS occurred, isNotNull(valid_from_us) AS dated, isNull(created_at_us) AS unstamped,
+		assumeNotNull(ifNull(valid_until_us, toInt64(%d))) AS held_until, assumeNotNull(ifNull(created_at_us, received_at_us)) AS sent,
+		assumeNotNull(items_total) AS amount, ifNull(sender, %d) AS trust`, int64(farFuture), experiment.SenderServer)
+}
+
+func isVersionSQL() string {
+	return fmt.Sprint(`dated AND amount >= 0 AND trust = `, int(experiment.SenderServer))
 }
 
 // forceReadSQL returns an always-true condition that mentions columns. ClickHouse 18.16 does not read a column that
@@ -120,7 +129,7 @@ func (r *session) ordersSQL(purchases string, c eventsql.EventFilter) string {
 	if r.bounds.Until != nil || c.IsBaseline {
 		isLate += ` OR name IN (` + lateChangesSQL(purchases, cutoff) + `)`
 	}
-	isVersion := fmt.Sprint(`dated AND amount >= 0 AND trust = `, int(experiment.SenderServer))
+	isVersion := isVersionSQL()
 	const isUnsequenced = `amount > 0 AND unstamped AND NOT dated AND substring(name, 15, 1) != '5'`
 	grouped := `
 	SELECT person, cell, part, exposed, ` + isLate + ` AS changed_late, beyond, named, groupArray(occurred) AS ts, groupArray(sent) AS rs, groupArray(name) AS names,

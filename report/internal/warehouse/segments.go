@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/pipeline/clickhouse"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
@@ -28,9 +29,8 @@ func (r *session) findSegments(ctx context.Context) error {
 SELECT id, person, own, treatment, version, exposed, cell, segment
 FROM (SELECT id, person, own, treatment, version, exposed, cell FROM xpd_exposed) AS x
 ALL LEFT JOIN (
-	SELECT person, substring(min(concat(toString(if(t > exposed, 2000000000000000000 + (t - exposed), 1000000000000000000 + (exposed - t))), told)), 20) AS segment
-	FROM `+r.exposedEventsSQL(hasPropertySQL(r.By), propertySQL(r.By)+` AS told`)+`
-	WHERE NOT after_cutoff
+	SELECT person, substring(min(concat(toString(if(at > exposed, 2000000000000000000 + (at - exposed), 1000000000000000000 + (exposed - at))), told)), 20) AS segment
+	FROM `+r.propertyValuesSQL()+`
 	GROUP BY person
 ) AS s USING (person)`), `DROP TEMPORARY TABLE xpd_exposed`)
 	if err != nil {
@@ -62,6 +62,33 @@ func (r *session) numberedValues() (values []string) {
 		values = append(values, s.Values[0])
 	}
 	return values
+}
+
+// propertyValuesSQL is the equivalent of the function of the same name in package eventsql. The columns are person, exposed, told (the
+// value) and at (the time from which the value was known).
+func (r *session) propertyValuesSQL() string {
+	cutoff, told := microsSQL(r.bounds.Until), propertySQL(r.By)+` AS told`
+	others := r.exposedEventsSQL(`isNull(order_id) AND substring(type, 1, 1) != '(' AND `+hasPropertySQL(r.By), told)
+	purchases := r.exposedEventsSQL(r.eventTypeSQL(experiment.EventPurchase, false)+` AND isNotNull(order_id)`,
+		told+`, `+hasPropertySQL(r.By)+` AS tells, materialize(toUInt8(0)) AS beyond, `+orderColumnsSQL())
+	purchases += ` WHERE held_until > least(` + cutoff + `, ` + microsSQL(r.bounds.AsOf) + `)`
+	dated := `
+		SELECT person, exposed, order_name, told, sent, if(name IN (` + lateChangesSQL(purchases, `0`) + `), sent, t) AS known,
+			if(` + isVersionSQL() + `, t, toInt64(` + itoa(farFuture) + `)) AS start
+		FROM ` + purchases + ` AND tells AND NOT after_cutoff`
+	return `(
+	SELECT person, exposed, told, t AS at FROM ` + others + ` WHERE NOT after_cutoff
+	UNION ALL
+	SELECT person, exposed, value AS told, known_at AS at FROM (
+		SELECT person, exposed, value, known_at, sent_at, sents, starts FROM (
+			SELECT person, exposed, groupArray(told) AS tolds, groupArray(known) AS knowns, groupArray(sent) AS sents, groupArray(start) AS starts
+			FROM (` + dated + `) WHERE known <= ` + cutoff + `
+			GROUP BY person, exposed, order_name
+		)
+		ARRAY JOIN tolds AS value, knowns AS known_at, sents AS sent_at
+	)
+	WHERE NOT arrayExists((r, x) -> r > sent_at AND x <= known_at, sents, starts) AND ` + forceReadSQL(`sent_at, known_at`) + `
+)`
 }
 
 // Segments implements analysis.Source. It always returns the segments of the property Request.By.

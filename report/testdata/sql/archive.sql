@@ -258,8 +258,8 @@ WITH removed AS (
   INSERT INTO removed_order (hash, month, is_anonymous)
   SELECT coalesce(md5(convert_to(u.type || ' ' || e.order_id, 'UTF8')), e.order_id)::uuid, e.month, u.key IS NULL
   FROM removed e LEFT JOIN unit u ON u.key = e.unit_key
-  WHERE e.type = 'purchase' AND e.items_total >= 0 AND get_byte(uuid_send(e.id), 6) / 16 = 5 AND e.order_id IS NOT NULL
-    AND (u.key IS NOT NULL OR e.order_id ~ '^[0-9a-f]{32}$')
+  WHERE e.type = 'purchase' AND e.items_total >= 0 AND e.order_id IS NOT NULL
+    AND (u.key IS NOT NULL OR get_byte(uuid_send(e.id), 6) / 16 = 5 AND e.order_id ~ '^[0-9a-f]{32}$')
   ON CONFLICT DO NOTHING
 ), split AS (
   INSERT INTO split_order (event_id, occurred_at, month)

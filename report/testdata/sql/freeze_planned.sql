@@ -178,7 +178,7 @@ ORDER BY reached;
 
 SELECT EXISTS (SELECT 1 FROM exposure WHERE run_id = $1 AND imported_at > $2::timestamptz AND exposed_at <= $3::timestamptz)
   OR EXISTS (SELECT 1 FROM (
-    SELECT a.unit_key, a.treatment, a.exposed, coalesce(e.valid_from, e.occurred_at) AS occurred_at, coalesce(e.valid_from, e.occurred_at) > $4::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned
+    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, e.occurred_at > $4::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned
     FROM event e JOIN (
       SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
         greatest(a.exposed_at, a.assigned_at) AS exposed

@@ -146,7 +146,7 @@ FROM (
                       sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                         min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
                     FROM (
-                      SELECT *, (late OR items_total >= 0 AND valid_from IS NULL AND sequence_at > exposed
+                      SELECT *, (late OR sequence_at > exposed AND items_total >= 0 AND valid_from IS NULL
                           AND sequence_at > min(sequence_at) OVER (alike ORDER BY occurred_at RANGE BETWEEN $3::interval PRECEDING AND $3::interval FOLLOWING)
                           AND sequence_at > min(sequence_at) OVER alike + $4::interval) IS TRUE AS is_late
                       FROM (SELECT *, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range FROM (

@@ -17,7 +17,7 @@ FROM (SELECT *, NOT excluded AND ($5::boolean OR NOT conflicting) AS counts FROM
 GROUP BY 1, 2, 3
 ORDER BY 1, 2, 3;
 
--- $10 = 5m0s, $11 = 999.999ms, $13 = 1ms, $14 = 999.999ms, $16 = -1m0s, $17 = -1m0s, $18 = visit, $22 = -336h0m0s
+-- $10 = 5m0s, $12 = 999.999ms, $13 = 1ms, $14 = 999.999ms, $16 = -1m0s, $17 = -1m0s, $18 = visit, $22 = -336h0m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -85,8 +85,8 @@ FROM (
                             sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                               min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
                           FROM (
-                            SELECT *, (late OR items_total >= 0 AND valid_from IS NULL AND sequence_at > $12::timestamptz
-                                AND sequence_at > min(sequence_at) OVER (alike ORDER BY occurred_at RANGE BETWEEN $11::interval PRECEDING AND $11::interval FOLLOWING)
+                            SELECT *, (late OR sequence_at > $11::timestamptz AND items_total >= 0 AND valid_from IS NULL
+                                AND sequence_at > min(sequence_at) OVER (alike ORDER BY occurred_at RANGE BETWEEN $12::interval PRECEDING AND $12::interval FOLLOWING)
                                 AND sequence_at > min(sequence_at) OVER alike + $13::interval) IS TRUE AS is_late
                             FROM (SELECT *, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range FROM (
                                 SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, coalesce(e.valid_from, e.occurred_at) > $6::timestamptz AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
@@ -235,7 +235,7 @@ FROM (
                             sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
                               min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
                           FROM (
-                            SELECT *, (late OR items_total >= 0 AND valid_from IS NULL AND sequence_at > exposed
+                            SELECT *, (late OR sequence_at > exposed AND items_total >= 0 AND valid_from IS NULL
                                 AND sequence_at > min(sequence_at) OVER (alike ORDER BY occurred_at RANGE BETWEEN $9::interval PRECEDING AND $9::interval FOLLOWING)
                                 AND sequence_at > min(sequence_at) OVER alike + $10::interval) IS TRUE AS is_late
                             FROM (SELECT *, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range FROM (

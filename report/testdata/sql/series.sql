@@ -1,14 +1,27 @@
 SELECT treatment, period, count(*) AS units, sum(sessions)::bigint AS sessions, sum(events)::bigint AS events
 FROM (
-  SELECT treatment, unit_key, width_bucket(occurred_at, $2::timestamptz[]) AS period,
+  SELECT treatment, unit_key, width_bucket(occurred_at, $6::timestamptz[]) AS period,
     count(*) FILTER (WHERE type = 'session') AS sessions,
-    count(*) FILTER (WHERE type = $3::text) AS events
+    count(*) FILTER (WHERE type = $7::text) AS events
   FROM (
-    SELECT $1::integer AS treatment, e.unit_key AS unit_key, '-infinity'::timestamptz AS since, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range, false AS late,
-      e.type, e.occurred_at, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
-      e.items_total, e.discounts, e.currency, e.order_id, e.sender
-    FROM event e
-    WHERE e.unit_key NOT IN (SELECT unit_key FROM exclusion) AND (e.type NOT LIKE '(%' OR e.type = 'purchase') AND e.occurred_at >= $4::timestamptz AND e.occurred_at < $5::timestamptz) did
+    SELECT treatment, unit_key, since, type, occurred_at FROM (
+      SELECT $1::integer AS treatment, e.unit_key AS unit_key, '-infinity'::timestamptz AS since, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range, false AS late,
+        e.type, e.occurred_at, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+        e.items_total, e.discounts, e.currency, e.order_id, e.sender
+      FROM event e
+      WHERE e.unit_key NOT IN (SELECT unit_key FROM exclusion)
+        AND (e.type NOT LIKE '(%' OR e.type = 'purchase') AND NOT (e.valid_from IS NOT NULL AND e.items_total >= 0) AND e.occurred_at >= $2::timestamptz AND e.occurred_at < $3::timestamptz) plain
+    UNION ALL
+    SELECT treatment, unit_key, since, type, occurred_at FROM (
+      SELECT *, row_number() OVER (PARTITION BY unit_key, order_id ORDER BY sequence_at DESC) AS age
+      FROM (
+        SELECT $1::integer AS treatment, e.unit_key AS unit_key, '-infinity'::timestamptz AS since, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range, false AS late,
+          e.type, e.occurred_at, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+          e.items_total, e.discounts, e.currency, e.order_id, e.sender
+        FROM event e
+        WHERE e.unit_key NOT IN (SELECT unit_key FROM exclusion) AND e.type = 'purchase' AND (e.valid_from IS NOT NULL AND e.items_total >= 0)) versions
+    ) ranked
+    WHERE age = 1 AND occurred_at >= $4::timestamptz AND occurred_at < $5::timestamptz) did
   WHERE occurred_at >= since
   GROUP BY treatment, unit_key, period
 ) unit
@@ -68,26 +81,47 @@ FROM (
 ) counted
 GROUP BY GROUPING SETS ((treatment, period, currency), (treatment, period));
 
--- $4 = 1m0s
+-- $2 = 1m0s, $5 = 1m0s
 SELECT treatment, period, count(*) AS units, sum(sessions)::bigint AS sessions, sum(events)::bigint AS events
 FROM (
-  SELECT treatment, unit_key, width_bucket(occurred_at, $2::timestamptz[]) AS period,
+  SELECT treatment, unit_key, width_bucket(occurred_at, $8::timestamptz[]) AS period,
     count(*) FILTER (WHERE type = 'session') AS sessions,
-    count(*) FILTER (WHERE type = $3::text) AS events
+    count(*) FILTER (WHERE type = $9::text) AS events
   FROM (
-    SELECT a.treatment, a.unit_key, a.exposed - $4::interval AS since, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range, false AS late,
-      e.type, e.occurred_at, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
-      e.items_total, e.discounts, e.currency, e.order_id, e.sender
-    FROM event e JOIN (
-      SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
-        greatest(a.exposed_at, a.assigned_at) AS exposed
-      FROM (SELECT *, unit_key AS id FROM (
-          SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-          FROM assignment a
-          LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-          WHERE a.run_id = $1) s) a
-      WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-    WHERE NOT (false) AND (e.type NOT LIKE '(%' OR e.type = 'purchase') AND e.occurred_at >= $5::timestamptz AND e.occurred_at < $6::timestamptz) did
+    SELECT treatment, unit_key, since, type, occurred_at FROM (
+      SELECT a.treatment, a.unit_key, a.exposed - $2::interval AS since, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range, false AS late,
+        e.type, e.occurred_at, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+        e.items_total, e.discounts, e.currency, e.order_id, e.sender
+      FROM event e JOIN (
+        SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+          greatest(a.exposed_at, a.assigned_at) AS exposed
+        FROM (SELECT *, unit_key AS id FROM (
+            SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+            FROM assignment a
+            LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+            WHERE a.run_id = $1) s) a
+        WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+      WHERE NOT (false)
+        AND (e.type NOT LIKE '(%' OR e.type = 'purchase') AND NOT (e.valid_from IS NOT NULL AND e.items_total >= 0) AND e.occurred_at >= $3::timestamptz AND e.occurred_at < $4::timestamptz) plain
+    UNION ALL
+    SELECT treatment, unit_key, since, type, occurred_at FROM (
+      SELECT *, row_number() OVER (PARTITION BY unit_key, order_id ORDER BY sequence_at DESC) AS age
+      FROM (
+        SELECT a.treatment, a.unit_key, a.exposed - $5::interval AS since, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range, false AS late,
+          e.type, e.occurred_at, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+          e.items_total, e.discounts, e.currency, e.order_id, e.sender
+        FROM event e JOIN (
+          SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+            greatest(a.exposed_at, a.assigned_at) AS exposed
+          FROM (SELECT *, unit_key AS id FROM (
+              SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+              FROM assignment a
+              LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+              WHERE a.run_id = $1) s) a
+          WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+        WHERE NOT (false) AND e.type = 'purchase' AND (e.valid_from IS NOT NULL AND e.items_total >= 0)) versions
+    ) ranked
+    WHERE age = 1 AND occurred_at >= $6::timestamptz AND occurred_at < $7::timestamptz) did
   WHERE occurred_at >= since
   GROUP BY treatment, unit_key, period
 ) unit
