@@ -101,3 +101,15 @@ func TestRestore_letsTheLastVersionOfFormat5Win(t *testing.T) {
 		}
 	}
 }
+
+// A version must not date from the placing only because the order's purchase event is archived.
+func TestRestore_keepsTheTimeOfAChangeToAnArchivedPurchase(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, func(*experiment.Definition) {})
+	placed := time.Date(2025, 1, 10, 0, 0, 0, 0, time.UTC)
+	s.importEvents(t, newOrder("ann", "7", placed, 100))
+	rows := slices.Concat(s.archiveBefore("2025-02")...)
+	s.importEvents(t, changedAt(newOrder("ann", "7", placed, 60), placed.AddDate(0, 3, 0)))
+	s.restore(rows)
+	s.exec(`DO $$ BEGIN ASSERT (SELECT valid_from > '2025-04-01' FROM event WHERE items_total = 60), 'the change dates from the placing'; END $$`)
+}

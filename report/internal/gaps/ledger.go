@@ -48,8 +48,8 @@ listed AS (
 	INSERT INTO removed_order (hash, month, is_anonymous)
 	SELECT coalesce(` + ordertable.AnonymousIDSQL + `, e.order_id)::uuid, e.month, u.key IS NULL
 	FROM removed e LEFT JOIN unit u ON u.key = e.unit_key
-	WHERE e.type = 'purchase' AND e.items_total >= 0 AND ` + ordertable.IndexedSQL + ` AND e.order_id IS NOT NULL
-		AND (u.key IS NOT NULL OR e.order_id ~ '^[0-9a-f]{32}$')
+	WHERE e.type = 'purchase' AND e.items_total >= 0 AND e.order_id IS NOT NULL
+		AND (u.key IS NOT NULL OR ` + ordertable.IndexedSQL + ` AND e.order_id ~ '^[0-9a-f]{32}$')
 	ON CONFLICT DO NOTHING
 ), split AS (
 	INSERT INTO split_order (event_id, occurred_at, month)

@@ -8,6 +8,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
+	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/internal/ordertable"
@@ -43,6 +44,30 @@ func TestOrders_fromSeveralPathsAtTheStop(t *testing.T) {
 			func(s *shop) { s.loadFile(purchase("1", 1000, placed.Add(time.Minute))) },
 			func(s *shop) { s.loadFile(purchase("1", 600, ordertable.RestatedAt())) }, "map[1:[1 600]]",
 		},
+		"a file replaces a buyer that a file has corrected after the stop": {
+			func(s *shop) { s.loadFile(purchase("1", 1000, time.Time{})) },
+			func(s *shop) {
+				s.loadFile(purchase("2", 1000, time.Time{}))
+				s.loadFile(purchase("2", 1000, ordertable.RestatedAt()))
+			}, "map[2:[1 1000]]",
+		},
+		"the version of an earlier buyer arrives last": {func(*shop) {}, func(s *shop) {
+			s.loadFile(purchase("2", 600, time.Now()))
+			s.loadFile(purchase("1", 1000, placed))
+		}, "map[1:[1 1000]]"},
+		"an old export follows the changes of a table": {func(s *shop) {
+			s.loadFile(purchase("1", 1000, placed), purchase("1", 600, placed.Add(time.Minute)), purchase("2", 600, placed.Add(2*time.Minute)))
+			s.loadFile(purchase("1", 1000, time.Time{}))
+			s.loadFile(purchase("2", 1000, time.Time{}))
+		}, func(*shop) {}, "map[2:[1 600]]"},
+		"a feed's source lags": {func(s *shop) {
+			s.createFeed()
+			s.change("INSERT INTO orders (created_at, updated_at) VALUES (now() - interval '1 hour', now() - interval '1 hour')")
+			s.runFeed(client.FeedRange{})
+		}, func(s *shop) {
+			s.change("UPDATE orders SET total = 6, updated_at = now() - interval '30 min'")
+			s.runFeed(client.FeedRange{})
+		}, "map[1:[1 600]]"},
 		"a guest's order gets a buyer": {
 			func(s *shop) { s.createTrigger(); s.change("INSERT INTO orders (user_id) VALUES (NULL)") },
 			func(s *shop) { s.change("UPDATE orders SET user_id = 1"); s.drain() }, "map[]",

@@ -36,10 +36,11 @@ func (s *sender) sendAsPurchases(row shopmodel.Order) (orders []shopmodel.Order)
 		p.sendRefund(r)
 	}
 	for _, o := range p.orders {
-		// An erasure cuts the link to a plain order, so later totals and refunds do not reach the order.
+		// An erasure cuts the link to a plain order, so later totals and refunds do not reach the order. Refunds find an order that a file has moved.
 		erasedAt := s.erasureOf(o.Versions[0].Buyer)
 		o.Versions = slices.DeleteFunc(o.Versions, func(v shopmodel.Version) bool { return v.At.After(erasedAt) })
-		o.Refunds = slices.DeleteFunc(o.Refunds, func(r shopmodel.Refund) bool { return r.At.After(erasedAt) })
+		wasMoved := len(o.Versions) > 0 && !o.Versions[0].ChangedAt.Equal(o.Versions[0].PlacedAt)
+		o.Refunds = slices.DeleteFunc(o.Refunds, func(r shopmodel.Refund) bool { return r.At.After(erasedAt) && !wasMoved })
 		orders = append(orders, *o)
 	}
 	return orders

@@ -93,6 +93,9 @@ func (b eventBatch) storePlainEvents(ctx context.Context, tx pgx.Tx, now time.Ti
 		if corrections, result, err = correctOrders(ctx, tx, b.events, b.file, now); err != nil {
 			return result, fmt.Errorf("correct orders: %w", err)
 		}
+		if len(corrections.outdated) > 0 {
+			b.rows = slices.DeleteFunc(slices.Clone(b.rows), func(r eventRow) bool { return corrections.outdated[r.id] })
+		}
 		if len(corrections.copies) > 0 {
 			b.rows = slices.SortedFunc(slices.Values(slices.Concat(b.rows, corrections.copies)), compareEventRows)
 		}

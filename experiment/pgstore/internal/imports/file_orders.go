@@ -24,8 +24,10 @@ import (
 
 const (
 	ambiguousBuyerWarning = "another unit has the same order ID, and reports include both orders; if the buyer was corrected, void the earlier purchase"
-	refundedTotalWarning  = "the total changed, and the order's earlier refunds are still subtracted; if the new total already includes a refund, void that refund"
-	stoppedRunWarning     = "the correction applies from now, so stopped experiments keep the earlier total and buyer; " +
+	outdatedRowWarning    = "the row was skipped, because a trigger, a query or a file with times of change has changed the order after the row's time; " +
+		"to correct the order, load the row with --changed-at-column"
+	refundedTotalWarning = "the total changed, and the order's earlier refunds are still subtracted; if the new total already includes a refund, void that refund"
+	stoppedRunWarning    = "the correction applies from now, so stopped experiments keep the earlier total and buyer; " +
 		"if the earlier load was wrong, load the file again with the order's time as --changed-at-column, or as a feed's changed_at"
 )
 
@@ -135,6 +137,22 @@ func (o *fileOrder) canTakeOrder(file EventFile) bool {
 	return !o.lastRowStored || !file.Reload && (storedType == experiment.EventPurchase || storedType == movedType)
 }
 
+// findLaterVersion returns the order's last version, if a table has changed the order after the time of the rows. A file that moves an order
+// dates only one total, so two dated totals show that the order comes from a table.
+func (o *fileOrder) findLaterVersion() (last orderTotal, found bool) {
+	row := newOrderTotal(o.lastRow(), time.Time{})
+	totals := o.stored
+	if slices.ContainsFunc(o.others, func(t orderTotal) bool { return isSameTime(t.OccurredAt, row.OccurredAt) }) {
+		totals = slices.Concat(totals, o.others)
+	}
+	versions := slices.DeleteFunc(slices.Clone(totals), func(t orderTotal) bool { return t.ValidFrom.IsZero() || t.eventType != experiment.EventPurchase })
+	if len(versions) < 2 || row.ItemsTotal == 0 {
+		return last, false
+	}
+	last = findEffectiveTotal(versions)
+	return last, last.ValidFrom.Sub(row.OccurredAt) >= time.Second
+}
+
 // listTotals returns the order's totals that are not voided, before and after the rows of the batch are stored.
 func (o *fileOrder) listTotals(now time.Time) (before, after []orderTotal) {
 	seen := map[experiment.EventID]bool{}
@@ -190,6 +208,8 @@ func (o *fileOrder) correctTotal(file EventFile, now time.Time) (c orderCorrecti
 type orderCorrections struct {
 	copies []eventRow   // to store with the batch
 	moved  []*fileOrder // for dateMovedOrders
+
+	outdated map[experiment.EventID]bool // the rows that are not to be stored
 }
 
 // repeatsStoredTime reports whether the last row has the timestamp of a stored total, so that the row does not say when the order changed.
@@ -212,8 +232,18 @@ func correctOrders(
 		return rest, result, err
 	}
 	var moved, changed, undated []*fileOrder
-	var ambiguous, unrestorable, cancelled []string
+	var ambiguous, unrestorable, cancelled, outdated []string
+	rest.outdated = map[experiment.EventID]bool{}
 	for _, o := range orders {
+		if version, found := o.findLaterVersion(); found {
+			for _, e := range o.rows {
+				rest.outdated[e.ID] = true
+			}
+			if version.unit != o.key || !version.hasSameAmount(newOrderTotal(o.lastRow(), now)) {
+				outdated = append(outdated, o.Order)
+			}
+			continue
+		}
 		switch {
 		case len(o.others) == 0, !o.canTakeOrder(file):
 		case o.matchesOtherUnit():
@@ -248,7 +278,7 @@ func correctOrders(
 	leftBehind, err := moveOrders(ctx, tx, moved, now)
 	rest.moved = moved
 	result.Corrected, result.Moved, result.Remarks = len(changed), len(moved), slices.Concat(
-		refundWarnings, describeOrders(stopped, stoppedRunWarning),
+		refundWarnings, describeOrders(stopped, stoppedRunWarning), describeOrders(outdated, outdatedRowWarning),
 		describeOrders(unrestorable, "reports ignore the row, because an earlier load moved the order to another buyer, and xpd cannot identify that buyer; "+
 			"to restore the order, void the other buyer's purchase and give the row a later timestamp"),
 		describeOrders(duplicateIDs, "the file has the order ID under several units, so each unit has its own order, and xpd corrected no buyers in this batch"),

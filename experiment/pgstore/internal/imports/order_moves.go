@@ -78,3 +78,33 @@ func (m *orderMoves) queue(b *pgx.Batch) {
 		b.Queue(moveEventsSQL, m.from, m.orders, m.to, m.newOrders, m.leftAt, m.arrivedAt)
 	}
 }
+
+// undoMovesSQL lets the current buyers of the orders $2 have their orders since the times $3. $1 has the current and the earlier buyers.
+const undoMovesSQL = `
+UPDATE event SET valid_until = CASE WHEN valid_until IS NOT NULL THEN found.since END, valid_from = CASE WHEN items_total >= 0 THEN valid_from END
+FROM (
+	SELECT e.id, buyer.since FROM unnest($1::uuid[], $2::text[], $3::timestamptz[]) buyer (unit_key, order_id, since)
+	CROSS JOIN LATERAL (
+		SELECT e.id FROM event e
+		WHERE e.unit_key = buyer.unit_key AND e.order_id = buyer.order_id AND (e.valid_until > buyer.since OR e.items_total < 0 AND e.valid_until IS NULL)
+		OFFSET 0
+	) e
+) found
+WHERE event.id = found.id`
+
+// orderRestatements has the arguments of undoMovesSQL.
+type orderRestatements struct {
+	units  [][16]byte
+	orders []string
+	since  []time.Time
+}
+
+func (r *orderRestatements) add(unit experiment.UnitKey, order string, since time.Time) {
+	r.units, r.orders, r.since = append(r.units, unit), append(r.orders, order), append(r.since, since)
+}
+
+func (r *orderRestatements) queue(b *pgx.Batch) {
+	if len(r.orders) > 0 {
+		b.Queue(undoMovesSQL, r.units, r.orders, r.since)
+	}
+}

@@ -38,9 +38,10 @@ WITH tenure AS (
 	WHERE f.type = 'purchase' OR f.valid_until IS NOT NULL AND f.items_total >= 0
 ), copies AS (` + keepCopiesSQL + `
 ), placed AS (
-	SELECT f.id, t.unit_key, t.order_id, CASE WHEN t.since > coalesce(f.valid_from, f.occurred_at) THEN t.since ELSE f.valid_from END AS valid_from
-	FROM found f JOIN tenure t ON t.until IS NOT DISTINCT FROM f.valid_until
-	WHERE t.unit_key <> f.unit_key OR t.since > coalesce(f.valid_from, f.occurred_at)
+	SELECT f.id, t.unit_key, t.order_id, start.valid_from
+	FROM found f JOIN tenure t ON t.until IS NOT DISTINCT FROM f.valid_until,
+		LATERAL (SELECT CASE WHEN t.since > coalesce(own_from, f.occurred_at) THEN t.since ELSE own_from END) start (valid_from)
+	WHERE t.unit_key <> f.unit_key OR coalesce(start.valid_from, f.occurred_at) <> coalesce(f.valid_from, f.occurred_at)
 )
 UPDATE event e SET unit_key = p.unit_key, order_id = p.order_id, valid_from = p.valid_from FROM placed p WHERE e.id = p.id`
 

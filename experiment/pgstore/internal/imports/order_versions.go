@@ -134,7 +134,17 @@ func (u *orderUpdate) isSkipped(readAt time.Time) bool {
 	if u.holder == nil {
 		return (u.isUnitErased || u.isFromErased) && !u.isAnonymous
 	}
-	return u.isStored(readAt) || u.isOutdated() && u.changesBuyer()
+	hasStamp := func(t storedTotal) bool { return t.CreatedAt.Equal(u.CreatedAt) }
+	return u.isStored(readAt) || u.namesEarlierBuyer() && slices.ContainsFunc(u.holder.totals, hasStamp)
+}
+
+// namesEarlierBuyer reports whether the version has arrived after a later version with another buyer.
+func (u *orderUpdate) namesEarlierBuyer() bool { return u.isOutdated() && u.changesBuyer() }
+
+// findNextStamp returns the stamp of the stored version that follows an outdated version.
+func (u *orderUpdate) findNextStamp() time.Time {
+	next := slices.IndexFunc(u.holder.totals, func(t storedTotal) bool { return t.CreatedAt.After(u.CreatedAt) })
+	return u.holder.totals[next].CreatedAt
 }
 
 // changesBuyer reports whether the version gives a stored order to another unit. An anonymized order stays anonymous, and an erased
@@ -162,7 +172,7 @@ func (u *orderUpdate) findStart(file EventFile, now time.Time) time.Time {
 		for _, t := range u.listTotals() {
 			start = slices.MinFunc([]time.Time{start, t.OccurredAt}, time.Time.Compare)
 		}
-		return latestOf(start, u.candidates.movedAt)
+		return start
 	}
 	isEarlier := func(t storedTotal) bool { return !u.IsInsert || sequenceTime(t).Before(u.CreatedAt) }
 	if u.isOutdated() {
@@ -178,6 +188,9 @@ func (u *orderUpdate) findStart(file EventFile, now time.Time) time.Time {
 	} else if u.holder == nil {
 		return start
 	}
+	if u.namesEarlierBuyer() {
+		return start
+	}
 	return latestOf(u.correctStart(start, file, now), u.candidates.movedAt)
 }
 
@@ -185,11 +198,14 @@ func (u *orderUpdate) findStart(file EventFile, now time.Time) time.Time {
 // a user has loaded the row again, the earlier load was wrong, and its version is replaced. Otherwise the row has changed at an unknown time.
 func (u *orderUpdate) correctStart(start time.Time, file EventFile, now time.Time) time.Time {
 	last := u.holder.findLastSent()
-	isUnchangedRow := !u.isStamped() && start.Before(sequenceTime(last))
-	switch replaced := cmp.Or(last.ValidFrom, last.OccurredAt); {
-	case isUnchangedRow && !file.Reload:
+	replaced := cmp.Or(last.ValidFrom, last.OccurredAt)
+	precedesLastLoad := !u.isStamped() && start.Before(sequenceTime(last))
+	switch {
+	case precedesLastLoad && !file.Reload && start.After(replaced): // The source lags, as a replica or a nightly copy does.
+		return start
+	case precedesLastLoad && !file.Reload:
 		return now
-	case (isUnchangedRow || last.CreatedAt.Equal(start)) && replaced.Before(start):
+	case (precedesLastLoad || last.CreatedAt.Equal(start)) && replaced.Before(start):
 		return replaced
 	}
 	return start
@@ -220,6 +236,9 @@ type orderWrites struct {
 	validFrom []time.Time // for each of events
 	moves     orderMoves
 	redatings orderRedatings
+	handovers orderMoves // to run after the insert, for the versions that name earlier buyers
+	restated  orderRestatements
+	reunions  []tables.OrderKey
 
 	changed          int // the number of versions that have an effect
 	corrected, moved []*orderUpdate
@@ -262,8 +281,20 @@ func (w *orderWrites) continueOrder(u *orderUpdate, e *experiment.Event, start t
 		w.corrected = append(w.corrected, u)
 	}
 	if u.changesBuyer() {
-		w.moved, buyer = append(w.moved, u), u.Unit.Key()
+		w.reunions, buyer = append(w.reunions, tables.OrderKey{Unit: u.Unit, Order: u.Order}), u.Unit.Key()
+	}
+	if u.namesEarlierBuyer() {
+		leftAt := u.findNextStamp()
+		w.handovers.add(orderMove{from: buyer, order: h.order, to: h.unit, newOrder: h.order, leftAt: leftAt, arrivedAt: latestOf(leftAt, u.candidates.movedAt)})
+	} else if u.changesBuyer() {
+		w.moved = append(w.moved, u)
 		w.moves.add(orderMove{from: h.unit, order: h.order, to: buyer, newOrder: h.order, leftAt: start, arrivedAt: start})
+	}
+	if u.isRestatement && !u.candidates.movedAt.IsZero() {
+		w.restated.add(buyer, h.order, start)
+		for earlier := range u.candidates.leftAt {
+			w.restated.add(earlier, u.Order, start)
+		}
 	}
 	w.redateStored(u)
 	return buyer

@@ -303,14 +303,12 @@ func (w *orderWrites) execute(ctx context.Context, tx pgx.Tx) error {
 	w.redatings.queue(&b)
 	w.moves.queue(&b)
 	b.Queue(insertVersionsSQL, append(w.events.Args(), w.validFrom)...)
+	w.handovers.queue(&b)
+	w.restated.queue(&b)
 	if err := tx.SendBatch(ctx, &b).Close(); err != nil {
 		return fmt.Errorf("store the versions of orders: %w", err)
 	}
-	moved := make([]tables.OrderKey, len(w.moved))
-	for i, u := range w.moved {
-		moved[i] = tables.OrderKey{Unit: u.Unit, Order: u.Order}
-	}
-	return reuniteOrders(ctx, tx, moved)
+	return reuniteOrders(ctx, tx, w.reunions)
 }
 
 // listWarnings describes the stored orders whose results may still differ from their rows.
