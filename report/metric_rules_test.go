@@ -90,6 +90,17 @@ func TestMetric_equalConstantsHaveNoVerdict(t *testing.T) {
 	}
 }
 
+func TestMetric_averageDoesNotConvertAUnitWithoutAValue(t *testing.T) {
+	t.Parallel()
+	at := time.Now().Add(-time.Hour)
+	average := experiment.Metric{Kind: experiment.MetricMean, Event: "rounds", Per: "rounds"}
+	for _, m := range reportOnOneUnit(t, average, at, experiment.Event{Unit: unit("u"), Type: "rounds", OccurredAt: at}) {
+		if got := m.Results[0]; got.Units != 0 || got.Converted != 0 {
+			t.Errorf("the average has %d units of which %d converted, want none", got.Units, got.Converted)
+		}
+	}
+}
+
 func TestMetric_explainsPurchasesWithoutAValue(t *testing.T) {
 	t.Parallel()
 	at := time.Now().Add(-time.Hour)

@@ -18,6 +18,19 @@ func newResult(name string, rate, difference, p float64) content.Result {
 	return r
 }
 
+func TestFind_toleratesASignificantLossWithinTheMargin(t *testing.T) {
+	t.Parallel()
+	c := *newResult("green", 98, -2, 0.001).Comparison
+	c.Lift = figure.Effect{Estimate: figure.Of(-0.02), Interval: figure.Between(-0.03, -0.01)}
+	c.Intervals = &content.Intervals{Difference: figure.Between(-3, -1), Lift: c.Lift.Interval}
+	for margin, want := range map[float64]content.Finding{0: content.Worse, 0.025: content.Worse, 0.1: content.Holds} {
+		m := content.Metric{DefinedAs: &experiment.Metric{Guardrail: true, Margin: margin}}
+		if got := (content.Report{Alpha: 0.05}).Find(m, c); got != want {
+			t.Errorf("with the margin %v, the guardrail is %q, want %q", margin, got, want)
+		}
+	}
+}
+
 func TestDecide(t *testing.T) {
 	t.Parallel()
 	blue := newResult("blue", 0.1, 0, 0)

@@ -90,6 +90,7 @@ func (r Report) Verdict(m Metric) string {
 // Find returns the verdict (the Finding) for a comparison on metric m.
 func (r Report) Find(m Metric, c Comparison) Finding {
 	effect, _, _ := c.Shown(r.Method)
+	isTolerated := m.DefinedAs != nil && m.DefinedAs.Guardrail && m.isWithinMargin(c, r.Method)
 	switch {
 	case r.SRM.Mismatch || r.Checks.hasPreExposureBias() || r.lacksEvents(&m):
 		return Untrusted
@@ -99,13 +100,13 @@ func (r Report) Find(m Metric, c Comparison) Finding {
 		return Exploratory
 	case m.Direction(c, r.Alpha) > 0:
 		return Better
-	case m.Direction(c, r.Alpha) < 0 && (effect.Estimate.Defined || c.Earlier != nil):
+	case m.Direction(c, r.Alpha) < 0 && (effect.Estimate.Defined && !isTolerated || c.Earlier != nil):
 		return Worse
 	case c.Withheld == TooFew && r.StoppedAt == nil:
 		return Young
 	case !c.Decided() || !effect.Estimate.Defined:
 		return Untested
-	case m.DefinedAs != nil && m.DefinedAs.Guardrail && m.isWithinMargin(c, r.Method):
+	case isTolerated:
 		return Holds
 	case r.isFinal(m):
 		return Unlikely

@@ -58,6 +58,9 @@ func (d *Design) compare(metricMethod method, m experiment.Metric, arms []Arm, b
 		}
 		s := pooled[t.No]
 		results[i] = content.Result{Treatment: t.Key, Units: metricMethod.units(s), Converted: s.converted, Capped: s.capped, Steps: s.steps}
+		if m.Per == m.Event && m.Kind.Traits().NeedsValue { // An average omits the units whose events have no value.
+			results[i].Converted = results[i].Units
+		}
 		results[i].Value, results[i].Variance = metricMethod.value(s)
 		if t.Control {
 			control = i
