@@ -34,6 +34,8 @@ func (s summaryRow) Verdict() label {
 		return label{"better", "▲", "better"}
 	case s.Gist.Outcome == content.OutcomeLost:
 		return label{"worse", "▼", "worse"}
+	case s.Gist.Outcome == content.OutcomeEven && slices.ContainsFunc(s.Gist.Troubles, func(p string) bool { return strings.Contains(p, " is worse on ") }):
+		return label{"same", "=", "no winner"}
 	case s.Gist.Outcome == content.OutcomeEven:
 		return label{"same", "=", "not significant"}
 	case s.Run.StoppedAt != nil:

@@ -135,6 +135,9 @@ func (m Metric) untestableNotes() (notes []string) {
 func (m Metric) comparisonNotes() (notes []string) {
 	if slices.ContainsFunc(m.Results, func(r Result) bool { return r.Weighted != nil }) {
 		notes = append(notes, "the treatment weights changed: units are compared within periods of constant weights, and values are weighted averages of the periods")
+		if m.Kind.Traits().Steps {
+			notes = append(notes, "the funnel's steps are plain counts over all periods, so their shares can differ between treatments without an effect")
+		}
 	}
 	control, general := slices.IndexFunc(m.Results, func(r Result) bool { return r.Comparison == nil }), len(notes)
 	for _, r := range m.Results {

@@ -257,9 +257,14 @@ func (c *ranking) laterDataText(result Result) string {
 func worseMetricsText(r Report, subject Result) string {
 	var names []string
 	for _, m := range r.Metrics {
-		for _, result := range m.Results {
-			if result.Treatment == subject.Treatment && result.Comparison != nil && m.Direction(*result.Comparison, r.Alpha) < 0 {
+		for i, in := range m.Currencies() {
+			isWorse := slices.ContainsFunc(in.Results, func(result Result) bool {
+				return result.Treatment == subject.Treatment && result.Comparison != nil && in.Direction(*result.Comparison, r.Alpha) < 0
+			})
+			if isWorse && i == 0 {
 				names = append(names, m.Metric)
+			} else if isWorse {
+				names = append(names, m.Metric+" in "+in.Currency)
 			}
 		}
 	}

@@ -110,16 +110,48 @@ func (r Report) problems() (out []string) {
 	if p := r.Method.Plan; p != nil && r.StoppedAt == nil {
 		addIf(p.Look == p.Looks && p.Exposed > p.Units, "past its planned sample size")
 	}
+	if c, reason := r.rankByFirstGoal(); reason == "" && c.leader == nil && c.worse < len(c.others) { // The outcome hides these losses.
+		for _, treatment := range r.listWorseTreatments(c.metric) {
+			out = append(out, treatment+" is worse on "+c.metric.Metric)
+		}
+	}
 	for _, m := range r.Metrics {
-		worse := slices.ContainsFunc(m.Comparisons(), func(c *Comparison) bool { return r.Find(m, *c) == Worse })
-		// The console finds violated guardrails by the prefix "harms ", also in stored summaries.
-		addIf(worse && m.DefinedAs != nil && m.DefinedAs.Guardrail, "harms "+m.Metric)
+		out = append(out, r.describeHarm(m)...)
 		unconfirmed := slices.ContainsFunc(m.Comparisons(), func(c *Comparison) bool { return !m.confirmsEarlier(*c, r.Alpha) })
 		addIf(unconfirmed, "later data do not confirm the verdict on "+m.Metric)
 		addIf(m.Problem != "" && r.Exposed() > 0, "no result for "+m.Metric)
 	}
 	addIf(len(out) == 0 && len(r.Warnings) > 0, "has a warning")
 	return out
+}
+
+// listWorseTreatments returns the treatments that are worse than the control on m, in any currency.
+func (r Report) listWorseTreatments(m Metric) (treatments []string) {
+	for _, in := range m.Currencies() {
+		for _, result := range in.Results {
+			if result.Comparison != nil && r.Find(in, *result.Comparison) == Worse && !slices.Contains(treatments, result.Treatment) {
+				treatments = append(treatments, result.Treatment)
+			}
+		}
+	}
+	return treatments
+}
+
+// describeHarm returns the problems of m, if m is a guardrail. The console takes the prefix "harms " as a statement about the run's
+// outcome, also in stored summaries. If a treatment has won without harm, the phrases therefore start with the harmful treatments.
+func (r Report) describeHarm(m Metric) (phrases []string) {
+	if m.DefinedAs == nil || !m.DefinedAs.Guardrail {
+		return nil
+	}
+	harmful := r.listWorseTreatments(m)
+	hasHarmlessWinner := slices.Contains(r.BeatControl, r.Winner) && !slices.Contains(harmful, r.Winner)
+	if len(harmful) > 0 && !hasHarmlessWinner {
+		return []string{"harms " + m.Metric}
+	}
+	for _, treatment := range harmful {
+		phrases = append(phrases, treatment+" harms "+m.Metric)
+	}
+	return phrases
 }
 
 // Stale reports whether the summary should be recomputed. version is the experiment's current version, and ended is
