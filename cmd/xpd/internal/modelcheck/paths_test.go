@@ -63,6 +63,7 @@ type message struct {
 	sentAt  time.Time
 	via     channel
 	round   int
+	buyers  []string // of a refund's order
 }
 
 // sender turns the story of one seed into the messages of one path.
@@ -126,8 +127,10 @@ func (s *sender) deadline(m message) int {
 			last = min(last, c.round)
 		}
 	}
-	if erasedAt := s.erasureOf(m.User); m.sentAt.Before(erasedAt) {
-		last = min(last, roundOf(erasedAt)-1)
+	for _, user := range append([]string{m.User}, m.buyers...) {
+		if erasedAt := s.erasureOf(user); m.sentAt.Before(erasedAt) {
+			last = min(last, roundOf(erasedAt)-1)
+		}
 	}
 	return last
 }

@@ -36,11 +36,10 @@ func (s *sender) sendAsPurchases(row shopmodel.Order) (orders []shopmodel.Order)
 		p.sendRefund(r)
 	}
 	for _, o := range p.orders {
-		// An erasure cuts the link to a plain order, so later totals and refunds do not reach the order. Refunds find an order that a file has moved.
+		// An erasure cuts the link to a plain order, so later totals and refunds do not reach the order.
 		erasedAt := s.erasureOf(o.Versions[0].Buyer)
 		o.Versions = slices.DeleteFunc(o.Versions, func(v shopmodel.Version) bool { return v.At.After(erasedAt) })
-		wasMoved := len(o.Versions) > 0 && !o.Versions[0].ChangedAt.Equal(o.Versions[0].PlacedAt)
-		o.Refunds = slices.DeleteFunc(o.Refunds, func(r shopmodel.Refund) bool { return r.At.After(erasedAt) && !wasMoved })
+		o.Refunds = slices.DeleteFunc(o.Refunds, func(r shopmodel.Refund) bool { return r.At.After(erasedAt) })
 		orders = append(orders, *o)
 	}
 	return orders
@@ -114,7 +113,8 @@ func (p *purchaseSender) correct(v shopmodel.Version) {
 func (p *purchaseSender) canMove(v shopmodel.Version) bool {
 	last := p.last()
 	isSameRow := last.Status == shopmodel.Paid && last.Amounts == v.Amounts && p.timestamp.Equal(last.PlacedAt)
-	isLinked := v.At.Before(p.erasureOf(last.Buyer)) && last.PlacedAt.Before(p.erasureOf(v.Buyer))
+	// After the new buyer's erasure, refunds would still find the moved order, but totals would not. The model has no such order.
+	isLinked := v.At.Before(p.erasureOf(last.Buyer)) && p.erasureOf(v.Buyer).Equal(endOfTime)
 	isNewUser := !slices.ContainsFunc(p.orders, func(o *shopmodel.Order) bool { return accountOf(o.Versions[0].Buyer) == accountOf(v.Buyer) })
 	// xpd moves no orders of a file that has one order ID under two buyers.
 	hasRefundInFile := slices.ContainsFunc(p.row.Refunds, func(r shopmodel.Refund) bool { return roundOf(r.At) == roundOf(v.At) })

@@ -112,6 +112,9 @@ func (s *sender) sendRefunds(seen shopmodel.Order, refunds []shopmodel.Refund) [
 		}
 		refund := shopmodel.Event{At: r.At, User: buyer, Type: shopmodel.Purchase, Amounts: r.Amounts}
 		m := message{Event: refund, orderID: seen.ID, sentAt: r.At, via: pick(s.random, viaTrack, viaHTTP, viaQueue)}
+		for _, v := range seen.Versions {
+			m.buyers = append(m.buyers, v.Buyer)
+		}
 		if next := slices.IndexFunc(seen.Versions, func(v shopmodel.Version) bool { return v.At.After(r.At) && v.Buyer != buyer }); next >= 0 && !s.oneIn(4) {
 			m.via, m.round = viaQueue, roundOf(seen.Versions[next].At)+1
 		}
