@@ -52,6 +52,9 @@ func TestBreakdown_warnsOfAPropertyThatCameLate(t *testing.T) {
 		}
 		for i, id := range slices.Concat(s.exposeNewUnits("a", 50), s.exposeNewUnits("b", 50)) {
 			add(newRoundsEvent(id, at.Add(time.Second), 1), "device") // This property arrives late, but every unit has it.
+			chosen := newRoundsEvent(id, at.Add(time.Second), 1) // Every unit has this property too, but the treatment affects it.
+			chosen.Properties = map[string]experiment.Value{"plan": experiment.BoolValue(i < 60)}
+			events = append(events, chosen)
 			switch i % 5 {
 			case 0:
 				add(purchase(id, at, 100, "EUR"), "payment") // This outcome has the same time as the exposure.
@@ -63,7 +66,7 @@ func TestBreakdown_warnsOfAPropertyThatCameLate(t *testing.T) {
 		}
 		s.importEvents(s.t, events...)
 		s.advanceClock(time.Hour)
-		for property, warns := range map[string]bool{"payment": true, "coupon": true, "country": false, "device": false} {
+		for property, warns := range map[string]bool{"payment": true, "coupon": true, "country": false, "device": false, "plan": true} {
 			r, err := s.ReportWith(s.t.Context(), "button", report.Settings{By: property})
 			s.must(err)
 			if strings.Contains(strings.Join(r.Warnings, " "), property+" arrived with the outcome or after the exposure") != warns {

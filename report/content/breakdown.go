@@ -17,6 +17,8 @@ type Breakdown struct {
 	Known         int64  `json:"known"`          // Units that have a value.
 	AfterExposure int64  `json:"after_exposure"` // Units whose first value arrived after the exposure, or with an outcome.
 
+	IsUneven bool `json:"uneven,omitempty"` // The treatments' units are distributed differently over the segments.
+
 	// The removed events that may have had a value for the units without a value before their exposure.
 	Missing *MissingMonths `json:"missing_events,omitempty"`
 }
@@ -31,11 +33,17 @@ func (b *Breakdown) Warning() string {
 }
 
 // describeBias explains why the segments may be biased, or returns "". It warns if at least 10 % of the values
-// arrived after the exposure or with an outcome. A property that at least 99 % of the units have causes no selection
-// bias, regardless of when it arrived.
+// arrived after the exposure or with an outcome. A property that at least 99 % of the units have, such as the device, gets a warning
+// only if the treatment seems to affect its values.
 func (b *Breakdown) describeBias() string {
-	if b == nil || b.AfterExposure == 0 || 10*b.AfterExposure < b.Known || 100*b.Known >= 99*b.Units {
+	if b == nil || b.AfterExposure == 0 || 10*b.AfterExposure < b.Known {
 		return ""
+	}
+	if isComplete := 100*b.Known >= 99*b.Units; isComplete && !b.IsUneven {
+		return ""
+	} else if isComplete {
+		return fmt.Sprintf("The property %s arrived with the outcome or after the exposure, and its values differ between the treatments. "+
+			"The comparisons within segments are therefore biased. Send the property with an event before the exposure.", b.Property)
 	}
 	return fmt.Sprintf("The property %s arrived with the outcome or after the exposure for %s of the units that have it, and %s of all units have no value. "+
 		"A treatment can affect which units get a value, so the comparisons within segments may be biased. Send the property with an event before the exposure.",

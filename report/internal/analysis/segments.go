@@ -171,6 +171,9 @@ func (d *Design) evaluateSegments(r *content.Report) error {
 			s.Metrics[i].Answer = r.Verdict(m)
 		}
 	}
+	if r.Breakdown != nil {
+		r.Breakdown.IsUneven = isUneven(r.Segments)
+	}
 	if len(r.Segments) > 0 && !d.isExploratory {
 		r.Differing = d.checkHeterogeneity(*r)
 	}
