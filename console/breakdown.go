@@ -208,10 +208,8 @@ func (p *breakdownPage) addFindings(r content.Report, overall content.Metric) {
 		p.Findings = []label{{"bad", "⚠", r.Answer}}
 		return
 	}
-	for _, warning := range append(r.Missing.Warnings(), r.Breakdown.Warning()) {
-		if warning != "" {
-			p.Findings = append(p.Findings, label{"warn", "⚠", withNoBreakSpaces(warning)})
-		}
+	for _, warning := range findMissingInReport(r) {
+		p.Findings = append(p.Findings, label{"warn", "⚠", withNoBreakSpaces(warning)})
 	}
 	for _, d := range r.Differing {
 		switch subject := fmt.Sprintf("effect of “%s” on %s", d.Treatment, d.Metric); {

@@ -103,6 +103,9 @@ func TestResult_analysesAndWarnings(t *testing.T) {
 		}
 	}
 	checkContains(t, s.readPageText("/console/experiments/plan/breakdown?by=coupon&wait=1"), "coupon arrived with the outcome or after the exposure")
+	if lines := s.downloadCSV(t, "/console/experiments/plan/breakdown?by=coupon&wait=1&download=result.csv"); !slices.Contains(lines[0], "Warning") {
+		t.Errorf("the breakdown's file has the columns %q, want a warning", lines[0])
+	}
 
 	paused := experiment.WithNote(t.Context(), experiment.Note{Author: "xpd", Reason: "buyers is worse in new than in the control"})
 	_, err = s.store.MoveExperiment(paused, "plan", experiment.StatePaused, 0)

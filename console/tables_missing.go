@@ -8,14 +8,18 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// missingEvents holds the warnings about removed events that a page's result needs. A file is read without its page, so
+// missingEvents holds the warnings about removed events that a page's result needs, and about its bias. A file is read without its page, so
 // every download of the page repeats the warnings.
 type missingEvents []string
 
 func findMissingInReport(r content.Report) missingEvents {
 	warnings := r.Missing.Warnings()
-	if r.Breakdown != nil && r.Breakdown.Missing != nil {
-		warnings = append(warnings, r.Breakdown.Warning())
+	if r.SRM.Mismatch || strings.HasPrefix(r.Answer, "Unreliable result: ") {
+		bias, _, _ := strings.Cut(r.Answer, ". ")
+		warnings = append(warnings, bias+".")
+	}
+	if warning := r.Breakdown.Warning(); warning != "" {
+		warnings = append(warnings, warning)
 	}
 	return warnings
 }

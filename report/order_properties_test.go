@@ -37,10 +37,10 @@ func TestBreakdown_usesOnlyValuesThatCount(t *testing.T) {
 	f.importEvents(t, withTier(order("corrected", 10), "right"), changedAt(withTier(order("replaced", 10), "bad"), placed),
 		withTier(order("voided", 10), "right"), order("supplied after the stop", 10),
 		withTier(purchase("supplied after the stop", exposed.Add(time.Minute), 1, "EUR"), "right"))
-	if err := f.Store.VoidEvent(t.Context(), voided[0].ID); err != nil {
+	if err := f.VoidEvent(t.Context(), voided[0].ID); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := f.Store.MoveExperiment(t.Context(), "button", experiment.StateStopped, 0); err != nil {
+	if _, err := f.MoveExperiment(t.Context(), "button", experiment.StateStopped, 0); err != nil {
 		t.Fatal(err)
 	}
 	f.importEvents(t, withTier(order("corrected", 20), "bad"), changedAt(withTier(order("replaced", 10), "right"), ordertable.RestatedAt()),

@@ -34,10 +34,10 @@ func (s *story) importLateBuyers(at time.Time, n int) {
 	s.recordPurchases(at, units("a1-", n)...)
 }
 
-func (s *story) conclude(run int) {
+func (s *story) conclude() {
 	s.t.Helper()
 	s.advanceClock(time.Minute)
-	_, err := s.PutConclusion(s.t.Context(), "button", experiment.Conclusion{Run: run, Text: "Decided."})
+	_, err := s.PutConclusion(s.t.Context(), "button", experiment.Conclusion{Run: 1, Text: "Decided."})
 	s.must(err)
 }
 
@@ -99,7 +99,7 @@ func TestVerdict_followsTheDecisions(t *testing.T) {
 	s.must(err)
 	s.runVerdictTask()
 	s.expectVerdictChange(report.Settings{Run: 1}, "ship:  -> a")
-	s.conclude(1)
+	s.conclude()
 	s.runVerdictTask()
 	s.revise(func(d *experiment.Definition) { d.Description = "second run" })
 	s.recordPurchases(boughtAt, units("b2-", 900)...)
@@ -131,7 +131,7 @@ func TestVerdict_leavesTheSummaryWithTheConclusion(t *testing.T) {
 		if got := list.Gists[0].Troubles; slices.Contains(got, "verdict changed") != isChanged {
 			t.Errorf("the stored summary has the problems %q, want a changed verdict: %t", got, isChanged)
 		}
-		s.conclude(1)
+		s.conclude()
 		s.runVerdictTask()
 	}
 }
@@ -143,7 +143,7 @@ func TestVerdict_isNeverAStoredResult(t *testing.T) {
 	boughtAt := s.stopWithWinner()
 	s.expectReport("100/1000 400/1000")
 	s.importLateBuyers(boughtAt, 380)
-	s.conclude(1)
+	s.conclude()
 	for isRecorded, steps := false, 0; !isRecorded && steps < 30; steps++ { // The task does not wait for a slow computation.
 		s.runVerdictTask()
 		s.must(s.pool.QueryRow(t.Context(), `SELECT occasion = 'written_conclusion' FROM run_verdict`).Scan(&isRecorded))
@@ -204,7 +204,7 @@ func TestVerdict_ignoresARecomputationThatLacksEvents(t *testing.T) {
 	expectText(t, s.expectVerdictChange(report.Settings{Afresh: true}, ""), "could not be restored, because their users were erased")
 
 	// A breakdown also lacks these events, so its report must not become the record of a decision.
-	s.conclude(1)
+	s.conclude()
 	s.expectVerdictChange(report.Settings{Days: 1}, "")
 	s.expectVerdictChange(report.Settings{}, "")
 	s.expectVerdictChange(report.Settings{Days: 2}, "")
@@ -231,7 +231,7 @@ func TestVerdict_changesWithAGuardrail(t *testing.T) {
 	s.runVerdictTask()
 	s.importPlayers(at, append(units("a1-", 700), units("b2-", 700)...)...)
 	expectText(t, s.expectVerdictChange(report.Settings{}, "stop: b -> b"), "from “insufficient data” to “within margin”")
-	s.conclude(1)
+	s.conclude()
 	s.runVerdictTask()
 	s.importPlayers(at, units("a1-", 710)...)
 	s.expectVerdictChange(report.Settings{}, "")

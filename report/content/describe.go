@@ -150,6 +150,9 @@ func (m Metric) comparisonNotes() (notes []string) {
 	}
 	if slices.ContainsFunc(m.Comparisons(), func(c *Comparison) bool { return c.Adjusted != nil }) {
 		notes = append(notes, "the values are unadjusted; the differences and lifts are adjusted for behavior before exposure (CUPED)")
+		if len(m.Factors) > 0 {
+			notes = append(notes, "the effects of the factors are not adjusted, so they can differ from the adjusted lifts")
+		}
 	}
 	return notes
 }

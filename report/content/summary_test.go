@@ -39,3 +39,15 @@ func TestGist_namesEveryLoss(t *testing.T) {
 		}
 	}
 }
+
+func TestVerdictChange_noticesALossWithoutAWinner(t *testing.T) {
+	t.Parallel()
+	verdictWith := func(b content.Result) content.RunVerdict {
+		goal := content.Metric{Metric: "sales", Results: []content.Result{newResult("a", 10, 0, 0), b, newResult("c", 10, 0.1, 0.9)}}
+		return content.Report{Alpha: 0.05, Treatments: []content.Treatment{{Exposed: 9}}, StoppedAt: new(time.Time), Metrics: []content.Metric{goal}}.RunVerdict()
+	}
+	change := content.VerdictChange{Recorded: verdictWith(newResult("b", 10, 0.1, 0.8)), Current: verdictWith(newResult("b", 5, -5, 0.001))}
+	if change.Agrees() {
+		t.Errorf("the verdicts %+v agree, although b has become worse", change)
+	}
+}

@@ -43,6 +43,7 @@ type RunVerdict struct {
 	Answer      string    `json:"answer"`
 	Winner      string    `json:"winner,omitempty"`
 	BeatControl []string  `json:"beat_control,omitempty"`
+	Worse       []string  `json:"worse,omitempty"` // The treatments that are worse than the control on the first goal.
 
 	Metric   string          `json:"metric,omitempty"`   // The first goal metric, which decides the winner.
 	Results  []VerdictResult `json:"results,omitempty"`  // The figures of that metric.
@@ -80,6 +81,7 @@ func (r Report) RunVerdict() RunVerdict {
 	if goal == nil {
 		return v
 	}
+	v.Worse = r.listWorseTreatments(*goal)
 	v.Metric = goal.Metric
 	c, reason := r.rankByFirstGoal()
 	for _, result := range goal.Results {
@@ -141,7 +143,11 @@ func (c VerdictChange) agreesOnGoal() bool {
 	case was.Winner != "" || is.Winner != "":
 		return was.Winner == is.Winner
 	}
-	return slices.Equal(slices.Sorted(slices.Values(was.BeatControl)), slices.Sorted(slices.Values(is.BeatControl)))
+	return isSameSet(was.BeatControl, is.BeatControl) && isSameSet(was.Worse, is.Worse)
+}
+
+func isSameSet(a, b []string) bool {
+	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
 }
 
 // warning returns the text that says what has changed.
@@ -193,6 +199,8 @@ func (v RunVerdict) describe() string {
 		text = v.Winner + " wins on " + v.Metric
 	case len(v.BeatControl) > 0:
 		text = "no single winner on " + v.Metric + ", but the control loses to " + joinNames(v.BeatControl)
+	case len(v.Worse) > 0:
+		text = "no winner on " + v.Metric + ", and the control beats " + joinNames(v.Worse)
 	default:
 		text = "no winner on " + v.Metric
 	}
@@ -211,7 +219,7 @@ func (n Names) renameVerdicts(c *VerdictChange) *VerdictChange {
 		for i, g := range v.Guardrails {
 			v.Guardrails[i].Metric, v.Guardrails[i].Treatment = n.Metric(g.Metric), n.Treatment(g.Treatment)
 		}
-		for _, keys := range []*[]string{&v.BeatControl, &v.Compared} {
+		for _, keys := range []*[]string{&v.BeatControl, &v.Worse, &v.Compared} {
 			*keys = slices.Clone(*keys)
 			for i, key := range *keys {
 				(*keys)[i] = n.Treatment(key)

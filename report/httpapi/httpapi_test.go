@@ -149,7 +149,7 @@ func send(t *testing.T, req *http.Request, accept ...string) *httptest.ResponseR
 	full.Method.Plan = &content.Plan{At: new(time.Unix(2, 0)), Next: 50, Shown: content.AnalysisInterim, Analyzed: 25, Overrun: true, Pending: &full.Analyses[0]}
 	full.Place, full.Source = &pipeline.Place{Generation: 1, Position: 2}, &content.Source{From: content.FromClickHouse, Except: []string{"m"}, Why: "both"}
 	fullVerdict := content.RunVerdict{
-		At: time.Unix(3, 0), Outcome: content.OutcomeWon, Answer: "a", Winner: "green", BeatControl: []string{"green"}, Metric: "m",
+		At: time.Unix(3, 0), Outcome: content.OutcomeWon, Answer: "a", Winner: "green", BeatControl: []string{"green"}, Worse: []string{"red"}, Metric: "m",
 		Results: []content.VerdictResult{{Treatment: "green"}}, Compared: []string{"green", "blue"}, Evidence: "e",
 		Guardrails: []content.GuardrailVerdict{{Metric: "m", Treatment: "green", Finding: content.Holds}},
 	}

@@ -29,7 +29,8 @@ func (d *Design) newFactorialData(metricMethod method, m experiment.Metric, arms
 	if combinations < 2 || combinations != len(d.e.Treatments) || combinations != len(arms) {
 		return nil
 	}
-	for stratum, weight := range weights {
+	for stratum, byTreatment := range byStratum {
+		weight := weights[stratum]
 		if weight == 0 {
 			continue
 		}
@@ -39,7 +40,7 @@ func (d *Design) newFactorialData(metricMethod method, m experiment.Metric, arms
 			for _, f := range d.e.Factors {
 				index = index*len(f.Levels) + slices.Index(f.Levels, t.Values[f.Name])
 			}
-			cells.Means[index] = robustMean(metricMethod, m, byStratum[stratum][arms[i].No])
+			cells.Means[index] = robustMean(metricMethod, m, byTreatment[arms[i].No])
 			data.units += cells.Means[index].Units
 		}
 		data.strata = append(data.strata, cells)

@@ -56,7 +56,7 @@ func (m *weightedMean) add(weight float64, s Mean) {
 
 // boundLoss returns the share q of the mean that may be lost, given the bound that the sample's variance yields. If a share q of the
 // units lose their value, the variance per unit grows by q·(1 - q - cv²)·mean², where cv is the coefficient of variation.
-func (m weightedMean) boundLoss(bound, z float64) float64 {
+func (m *weightedMean) boundLoss(bound, z float64) float64 {
 	k := z * z * m.inverseUnits
 	b := k - z*z*m.squaredSE/m.value/m.value
 	return max(bound, (b+math.Sqrt(b*b+4*(1+k)*bound*bound))/(2*(1+k)))

@@ -212,6 +212,26 @@ type orderCorrections struct {
 	outdated map[experiment.EventID]bool // the rows that are not to be stored
 }
 
+// skipOutdated marks the rows of the orders that a table has changed since. It returns the other orders, and the IDs of the skipped orders
+// whose rows differ from the table.
+func (c *orderCorrections) skipOutdated(orders []*fileOrder) (current []*fileOrder, differing []string) {
+	c.outdated = map[experiment.EventID]bool{}
+	for _, o := range orders {
+		version, found := o.findLaterVersion()
+		if !found {
+			current = append(current, o)
+			continue
+		}
+		for _, e := range o.rows {
+			c.outdated[e.ID] = true
+		}
+		if version.unit != o.key || !version.hasSameAmount(newOrderTotal(o.lastRow(), time.Time{})) {
+			differing = append(differing, o.Order)
+		}
+	}
+	return current, differing
+}
+
 // repeatsStoredTime reports whether the last row has the timestamp of a stored total, so that the row does not say when the order changed.
 func (o *fileOrder) repeatsStoredTime() bool {
 	at := o.lastRow().OccurredAt.Truncate(time.Microsecond)
@@ -232,18 +252,9 @@ func correctOrders(
 		return rest, result, err
 	}
 	var moved, changed, undated []*fileOrder
-	var ambiguous, unrestorable, cancelled, outdated []string
-	rest.outdated = map[experiment.EventID]bool{}
+	var ambiguous, unrestorable, cancelled []string
+	orders, outdated := rest.skipOutdated(orders)
 	for _, o := range orders {
-		if version, found := o.findLaterVersion(); found {
-			for _, e := range o.rows {
-				rest.outdated[e.ID] = true
-			}
-			if version.unit != o.key || !version.hasSameAmount(newOrderTotal(o.lastRow(), now)) {
-				outdated = append(outdated, o.Order)
-			}
-			continue
-		}
 		switch {
 		case len(o.others) == 0, !o.canTakeOrder(file):
 		case o.matchesOtherUnit():
