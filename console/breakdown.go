@@ -211,6 +211,11 @@ func (p *breakdownPage) addFindings(r content.Report, overall content.Metric) {
 	for _, warning := range findMissingInReport(r) {
 		p.Findings = append(p.Findings, label{"warn", "⚠", withNoBreakSpaces(warning)})
 	}
+	if len(r.Days) > 0 {
+		for _, note := range overall.DayNotes() {
+			p.Findings = append(p.Findings, label{"warn", "⚠", sentence(note)})
+		}
+	}
 	for _, d := range r.Differing {
 		switch subject := fmt.Sprintf("effect of “%s” on %s", d.Treatment, d.Metric); {
 		case d.Metric != overall.Metric:
