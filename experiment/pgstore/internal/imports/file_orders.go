@@ -138,7 +138,7 @@ func (o *fileOrder) canTakeOrder(file EventFile) bool {
 }
 
 // findLaterVersion returns the order's last version, if a table has changed the order after the time of the rows. A file that moves an order
-// dates only one total, so two dated totals show that the order comes from a table.
+// also dates its totals, but from the load and without a stamp.
 func (o *fileOrder) findLaterVersion() (last orderTotal, found bool) {
 	row := newOrderTotal(o.lastRow(), time.Time{})
 	totals := o.stored
@@ -146,11 +146,12 @@ func (o *fileOrder) findLaterVersion() (last orderTotal, found bool) {
 		totals = slices.Concat(totals, o.others)
 	}
 	versions := slices.DeleteFunc(slices.Clone(totals), func(t orderTotal) bool { return t.ValidFrom.IsZero() || t.eventType != experiment.EventPurchase })
-	if len(versions) < 2 || row.ItemsTotal == 0 {
+	if len(versions) == 0 || row.ItemsTotal == 0 {
 		return last, false
 	}
 	last = findEffectiveTotal(versions)
-	return last, last.ValidFrom.Sub(row.OccurredAt) >= time.Second
+	isFromTable := !last.CreatedAt.IsZero() || last.ReceivedAt.Sub(last.ValidFrom) > sameBatchWithin
+	return last, isFromTable && last.ValidFrom.Sub(row.OccurredAt) >= time.Second
 }
 
 // listTotals returns the order's totals that are not voided, before and after the rows of the batch are stored.
