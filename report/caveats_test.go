@@ -52,7 +52,7 @@ func TestBreakdown_warnsOfAPropertyThatCameLate(t *testing.T) {
 		}
 		for i, id := range slices.Concat(s.exposeNewUnits("a", 50), s.exposeNewUnits("b", 50)) {
 			add(newRoundsEvent(id, at.Add(time.Second), 1), "device") // This property arrives late, but every unit has it.
-			chosen := newRoundsEvent(id, at.Add(time.Second), 1) // Every unit has this property too, but the treatment affects it.
+			chosen := newRoundsEvent(id, at.Add(time.Second), 1)      // Every unit has this property too, but the treatment affects it.
 			chosen.Properties = map[string]experiment.Value{"plan": experiment.BoolValue(i < 60)}
 			events = append(events, chosen)
 			switch i % 5 {
