@@ -58,9 +58,10 @@ func TestRestore_letsTheLastVersionOfFormat5Win(t *testing.T) {
 		archived, later []version
 		sales           int64
 	}{
-		"reinstated":          {[]version{{"a", 100}, {"a", 0}}, []version{{"a", 70}}, 70},
-		"moved":               {[]version{{"a", 100}, {"a", 90}}, []version{{"b", 70}}, 70},
-		"moved and cancelled": {[]version{{"a", 100}, {"a", 0}}, []version{{"b", 0}, {"b", 0}}, 0},
+		"reinstated":           {[]version{{"a", 100}, {"a", 0}}, []version{{"a", 70}}, 70},
+		"reinstated as before": {[]version{{"a", 100}, {"a", 0}}, []version{{"a", 100}}, 100},
+		"moved":                {[]version{{"a", 100}, {"a", 90}}, []version{{"b", 70}}, 70},
+		"moved and cancelled":  {[]version{{"a", 100}, {"a", 0}}, []version{{"b", 0}, {"b", 0}}, 0},
 	} {
 		for _, isReversed := range []bool{false, true} {
 			t.Run(fmt.Sprint(name, " ", isReversed), func(t *testing.T) {
@@ -80,6 +81,7 @@ func TestRestore_letsTheLastVersionOfFormat5Win(t *testing.T) {
 				}
 				store(c.archived)
 				rows := slices.Concat(s.archiveBefore("2025-02")...)
+				s.exec(`UPDATE removed_event SET removed_at = $1`, s.now()) // The removal has used the database's clock.
 				store(c.later)
 				slices.SortFunc(rows, func(a, b months.Row) int { return strings.Compare(a.ReceivedAt(), b.ReceivedAt()) })
 				if isReversed {

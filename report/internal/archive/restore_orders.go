@@ -53,6 +53,12 @@ func (v anchorVersion) deriveOwnID() uuid.UUID {
 	return ordertable.LaterAnchorID(v.id, v.receivedAt)
 }
 
+// renameLaterAnchorsSQL gives the later versions $1 the IDs $2. The first versions arrived at the times $3. If a later version has the first
+// version's values, package gaps may have taken it for a repeated import, and given it the first version's stamp. The statement removes that stamp.
+const renameLaterAnchorsSQL = `
+UPDATE event SET id = later.new_id, created_at = CASE WHEN created_at > later.first_at THEN created_at END
+FROM unnest($1::uuid[], $2::uuid[], $3::timestamptz[]) later (old_id, new_id, first_at) WHERE id = later.old_id`
+
 // separateAnchors returns the rows with distinct IDs for distinct versions of orders. If an order changed while its first version was
 // archived, format 5 gave the new version the same ID. The earliest version keeps that ID, in the database and in the result.
 func separateAnchors(ctx context.Context, tx pgx.Tx, rows []months.Row) ([]months.Row, error) {
@@ -91,11 +97,12 @@ func separateAnchors(ctx context.Context, tx pgx.Tx, rows []months.Row) ([]month
 		}
 	}
 	var oldIDs, newIDs [][16]byte
+	var firstAt []time.Time
 	for _, v := range stored {
 		if v.receivedAt.After(earliest[v.id]) {
-			oldIDs, newIDs = append(oldIDs, v.id), append(newIDs, v.deriveOwnID())
+			oldIDs, newIDs, firstAt = append(oldIDs, v.id), append(newIDs, v.deriveOwnID()), append(firstAt, earliest[v.id])
 		}
 	}
-	_, err := tx.Exec(ctx, `UPDATE event SET id = later.new_id FROM unnest($1::uuid[], $2::uuid[]) later (old_id, new_id) WHERE id = later.old_id`, oldIDs, newIDs)
+	_, err := tx.Exec(ctx, renameLaterAnchorsSQL, oldIDs, newIDs, firstAt)
 	return rows, err
 }

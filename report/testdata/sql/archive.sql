@@ -295,7 +295,8 @@ SELECT pg_advisory_xact_lock_shared(7300128438);
 
 SELECT id, received_at FROM event WHERE id = ANY ($1::uuid[]);
 
-UPDATE event SET id = later.new_id FROM unnest($1::uuid[], $2::uuid[]) later (old_id, new_id) WHERE id = later.old_id;
+UPDATE event SET id = later.new_id, created_at = CASE WHEN created_at > later.first_at THEN created_at END
+FROM unnest($1::uuid[], $2::uuid[], $3::timestamptz[]) later (old_id, new_id, first_at) WHERE id = later.old_id;
 
 WITH parsed AS (
   SELECT DISTINCT ON (id) no, (r ->> 0)::uuid AS id, r ->> 1 AS unit_type, r ->> 2 AS unit_id, r ->> 3 AS type,
