@@ -110,6 +110,8 @@ type Table struct {
 	repeatedHeaders int64    // the number of skipped rows that repeat the header
 	sheetStarts     []string // describes the line at which each sheet after the first begins
 	mergedColumns   []string // the quoted names of the columns whose merged cells were not filled
+	paddedCells     int64    // the number of cells whose number format adds leading zeros
+	firstPadded     string   // says how the first of those cells was read
 	uncalculated    int64    // the number of formulas below the header that have no saved result
 }
 
@@ -211,6 +213,10 @@ func (t *Table) Remarks() []string {
 	}
 	if t.uncalculated > 0 {
 		notes = append(notes, fmt.Sprintf("formulas have no saved result (%d): open the workbook in a spreadsheet program and save it again", t.uncalculated))
+	}
+	if t.paddedCells > 0 {
+		notes = append(notes, fmt.Sprintf("cells show leading zeros that the workbook does not store (%d), so %s: "+
+			"if the zeros belong to an ID or a code, save the sheet as CSV and import that file", t.paddedCells, t.firstPadded))
 	}
 	if len(t.mergedColumns) > 0 {
 		notes = append(notes, "columns have merged cells ("+words.ShortList(t.mergedColumns)+"), whose value counts only for their first row: "+

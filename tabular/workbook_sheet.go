@@ -1,6 +1,7 @@
 package tabular
 
 import (
+	"cmp"
 	"encoding/csv"
 	"encoding/xml"
 	"errors"
@@ -105,6 +106,9 @@ func (s *sheetReader) readRow() error {
 		if cellType == TypeNumber && s.book.styleOf(e) == styleMoney && len(row.ShownAsMoney) < len(row.Fields) { // A damaged row can repeat a cell.
 			row.ShownAsMoney = append(row.ShownAsMoney, column)
 		}
+		if cellType == TypeNumber && s.width > 0 && s.book.styleOf(e).addsZeros(text) {
+			s.book.table.countPaddedCell(attributeOf(e, "r"), text)
+		}
 		return nil
 	})
 	s.ahead = row
@@ -134,6 +138,13 @@ func (s *sheetReader) countUnnamedCell() error {
 		}
 		return nil
 	})
+}
+
+// countPaddedCell counts a cell that is shown with leading zeros. Only the user knows whether the application has the zeros, too.
+func (t *Table) countPaddedCell(reference, stored string) {
+	if t.paddedCells++; t.paddedCells == 1 {
+		t.firstPadded = fmt.Sprintf("%.12s is read as %s", cmp.Or(reference, "one cell"), stored)
+	}
 }
 
 // readCell returns the stored value of a cell, and its type. It does not apply the cell's number format,

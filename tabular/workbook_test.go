@@ -1,6 +1,7 @@
 package tabular_test
 
 import (
+	"bytes"
 	"fmt"
 	"strings"
 	"testing"
@@ -9,16 +10,16 @@ import (
 )
 
 // buildWorkbook returns a workbook with one sheet, from the XML of its rows and of its shared strings.
-func buildWorkbook(tb testing.TB, rows, shared string) []byte {
+func buildWorkbook(tb testing.TB, rows, shared string, parts ...string) []byte {
 	tb.Helper()
 	const relations = "http://schemas.openxmlformats.org/officeDocument/2006/relationships"
 	const main = `xmlns="http://schemas.openxmlformats.org/spreadsheetml/2006/main"`
-	return []byte(buildZip(tb,
+	return []byte(buildZip(tb, append(parts,
 		"xl/workbook.xml", `<workbook `+main+` xmlns:r="`+relations+`"><sheets><sheet name="S" sheetId="1" r:id="a"/></sheets></workbook>`,
 		"_rels/.rels", `<Relationships><Relationship Id="a" Type="`+relations+`/officeDocument" Target="xl/workbook.xml"/></Relationships>`,
 		"xl/_rels/workbook.xml.rels", `<Relationships><Relationship Id="a" Type="`+relations+`/worksheet" Target="/xl/worksheets/sheet1.xml"/></Relationships>`,
 		"xl/sharedStrings.xml", `<sst `+main+`>`+shared+`</sst>`,
-		"xl/worksheets/sheet1.xml", `<worksheet `+main+`><sheetData>`+rows+`</sheetData></worksheet>`))
+		"xl/worksheets/sheet1.xml", `<worksheet `+main+`><sheetData>`+rows+`</sheetData></worksheet>`)...))
 }
 
 func TestOpen_workbookCells(t *testing.T) {
@@ -34,6 +35,27 @@ func TestOpen_workbookCells(t *testing.T) {
 	} {
 		if got := readAsText(buildWorkbook(t, header+rows, shared), tabular.Options{}); got != "a|b\n"+want {
 			t.Errorf("%s:\n%s\nwant\n%s", rows, got, want)
+		}
+	}
+}
+
+func TestOpen_notesLeadingZerosOfANumberFormat(t *testing.T) {
+	t.Parallel()
+	const rows = `<row><c t="inlineStr"><is><t>zip</t></is></c></row><row><c r="A2" s="1"><v>10115</v></c></row><row><c r="A3" s="1"><v>1067</v></c></row>`
+	for code, isPadded := range map[string]bool{
+		"00000": true, `000\-00;@`: true, "0000": false, "#,##0": false, "0.0000": false, "0000E+00": false, "0 &quot;0000&quot;": false,
+	} {
+		styles := `<styleSheet><numFmts><numFmt numFmtId="164" formatCode="` + code + `"/></numFmts><cellXfs><xf/><xf numFmtId="164"/></cellXfs></styleSheet>`
+		table, err := tabular.Open(bytes.NewReader(buildWorkbook(t, rows, "", "xl/styles.xml", styles)), tabular.Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for err == nil {
+			_, err = table.Next()
+		}
+		got := strings.Join(table.Remarks(), "\n")
+		if table.Close(); strings.Contains(got, "does not store (1), so A3 is read as 1067") != isPadded {
+			t.Errorf("the format %s gives the notes %q", code, got)
 		}
 	}
 }

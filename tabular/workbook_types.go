@@ -14,9 +14,10 @@ import (
 type numberStyle uint8
 
 const (
-	stylePlain numberStyle = iota
-	styleDate              // as a date or time
-	styleMoney             // with a currency or with decimal places
+	stylePlain  numberStyle = iota
+	styleDate               // as a date or time
+	styleMoney              // with a currency or with decimal places
+	stylePadded             // with leading zeros; stylePadded + n shows at least n digits
 )
 
 // moneyFormat matches a format code with decimal places, a currency symbol, or a currency such as [$chf-807] or "eur".
@@ -32,7 +33,19 @@ func classifyFormat(id int, code string, literal *regexp.Regexp) numberStyle {
 	case moneyFormat.MatchString(code), code == "" && slices.Contains(builtInMoney, id):
 		return styleMoney
 	}
+	positive, _, _ := strings.Cut(literal.ReplaceAllString(code, ""), ";")
+	if digits := strings.Count(positive, "0"); digits > 1 && !strings.ContainsAny(positive, "e/%") {
+		return stylePadded + numberStyle(min(digits, maxPaddedDigits))
+	}
 	return stylePlain
+}
+
+// maxPaddedDigits limits the digits that a numberStyle holds.
+const maxPaddedDigits = 40
+
+// addsZeros reports whether the style shows a stored integer with leading zeros, such as the postal code 01067.
+func (s numberStyle) addsZeros(stored string) bool {
+	return s > stylePadded && len(stored) < int(s-stylePadded) && strings.Trim(stored, "0123456789") == ""
 }
 
 // isDateFormat reports whether a number format shows a date or time. It uses the format code or, for a built-in format,
