@@ -207,7 +207,9 @@ func (p *eventParser) remarks() []string {
 			notes = append(notes, text)
 		}
 	}
-	notes = append(notes, p.log.listRemarks()...)
+	notes = slices.Concat(notes, p.log.listRemarks(),
+		p.at.listRemarks("an event on the day of its user's exposure counts as before the exposure"),
+		p.changedAt.listRemarks("a change on the day of an experiment's stop counts as before the stop"))
 	if p.example != "" {
 		notes = append(notes, "the first purchase is "+p.example)
 	}

@@ -1,6 +1,7 @@
 package csvimport
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -124,6 +125,8 @@ type timeColumn struct {
 	order          cells.Order // the date order that the cells imply
 	conflicts      bool        // the cells imply different date orders
 	unixEvidence   int         // the sum of cells.WeighUnix
+
+	sawDate, sawTimeOfDay bool // a cell that was read had only a date, or had a time of day
 }
 
 func newTimeColumn(t *tabular.Table, name string, r Reading) (*timeColumn, error) {
@@ -185,7 +188,20 @@ func (c *timeColumn) read(fields []string, fallback time.Time) (time.Time, error
 	if errors.Is(err, cells.ErrNotTime) {
 		err = fmt.Errorf("%s %w", c.name, err)
 	}
+	if err == nil && !c.sawTimeOfDay {
+		hour, minute, second := t.In(cmp.Or(c.clock.Zone, t.Location())).Clock()
+		c.sawTimeOfDay = hour+minute+second > 0 || strings.Contains(fields[c.index], ":")
+		c.sawDate = true
+	}
 	return t, err
+}
+
+// listRemarks returns a note with the given consequence if the column has only dates.
+func (c *timeColumn) listRemarks(consequence string) []string {
+	if !c.sawDate || c.sawTimeOfDay {
+		return nil
+	}
+	return []string{"column " + c.name + " has no time of day, so " + consequence + ": export the full time if you can"}
 }
 
 // normalize rewrites a line's time as RFC 3339, so that its meaning does not depend on the file.
