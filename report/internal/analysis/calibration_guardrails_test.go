@@ -22,7 +22,7 @@ func TestCalibration_guardrailErrorRates(t *testing.T) {
 		t.Helper()
 		effect, units := -0.2, 20_000
 		if p.isFlat {
-			effect = -0.03
+			effect = p.effect
 		}
 		if isLongCalibration() {
 			units = 100_000

@@ -37,7 +37,7 @@ func listCalibratedMetrics() []calibratedMetric {
 		{metric{Key: "retention", Kind: experiment.MetricRetention, Event: "visit", Window: &experiment.Window{FromHours: 24, ToHours: 48}}, 0.18, nil},
 		{metric{Key: "funnel", Kind: experiment.MetricFunnel, Event: order, Steps: &experiment.Steps{"cart"}}, 0.18, nil},
 		{metric{Key: "count", Kind: count, Event: "click"}, 0.22, []string{"mostly zeros, 1:9"}},
-		{metric{Key: "mean", Kind: mean, Event: "load"}, 0.13, []string{"heavy tails, 1:9"}},
+		{metric{Key: "mean", Kind: mean, Event: "load"}, 0.13, []string{"heavy tails, 1:9", "low variance, 24 units"}},
 		{metric{Key: "sales", Kind: sales, Event: order}, 0.13, []string{"mostly zeros, 1:9, weight change"}},
 		{metric{Key: "discounts", Kind: experiment.MetricDiscounts, Event: order}, 0.13, nil},
 		{metric{Key: "capped", Kind: sales, Event: order, Cap: new(40_000.0)}, 0.13, nil},
@@ -61,6 +61,7 @@ func listAwkwardData(m calibratedMetric) []string {
 		"ties, 50 units", "ties, 1:9", "ties, many events", "ties, weight change", "weight change",
 		"mostly zeros, 1:9", "mostly zeros, 1:9, weight change", "mostly zeros, 1:9, 4000 units", "mostly zeros, heavy tails, 1:9",
 		"heavy tails, 50 units", "heavy tails, 1:9", "heavy tails, 9:1", "many events, 50 units", "many events, heavy tails, 1:9",
+		"low variance, 24 units", "low variance, 200 units", "low variance, 1:9", "constant, 200 units",
 	}
 	return slices.DeleteFunc(all, m.ignores)
 }

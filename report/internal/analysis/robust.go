@@ -41,7 +41,7 @@ func addRobustTest(t *testSpec, metricMethod method, m experiment.Metric, strata
 		} else {
 			r = robust.CompareMeans(means, alpha).WidenForSkew(contributors, alpha)
 		}
-		if m.Margin > 0 {
+		if m.Margin > 0 || !m.Kind.Traits().Share { // The variance of a rate follows from the rate itself.
 			r = r.AllowForRareLosses(means, alpha)
 		}
 		if m.Kind.Traits().Share && r.Lift.Defined {

@@ -6,7 +6,7 @@ import (
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
-// AllowForRareLosses widens the intervals of r for a test against a margin. If the values hardly vary, an arm can be lower by a few
+// AllowForRareLosses widens the intervals of r. If the values hardly vary, an arm can be lower by a few
 // percent because that share of its units lose their whole value, and a sample often has too few such units to show the variance. Each
 // end therefore uses the variance that would apply if such losses explained its distance from the estimate, as Wilson's interval does
 // for a rate. Nothing changes if the standard deviation exceeds the mean. An end that excludes 0 stays, so the p-value still matches.
