@@ -134,8 +134,12 @@ func (p *breakdownPage) fill(r content.Report, unit, metricKey string) {
 	var effects []figure.Effect
 	for _, part := range parts {
 		rows, partEffects := resultRows(r, part.metrics[0], scale, unit)
+		control := slices.IndexFunc(rows, func(r resultRow) bool { return r.Control })
 		for i := range rows {
 			rows[i].Part, rows[i].Order, rows[i].First = part.name, part.order, i == 0
+			if isOtherPeriod := rows[i].controlValue != "" && control >= 0 && rows[i].controlValue != rows[control].Value; isOtherPeriod {
+				rows[i].Of += "; control in the same periods: " + rows[i].controlValue
+			}
 		}
 		p.Metric.Rows, effects = append(p.Metric.Rows, rows...), append(effects, partEffects...)
 	}

@@ -242,6 +242,7 @@ func checkViewsAfterNewWeights(t *testing.T, s shop) {
 	checkContains(t, v.page, "✓ "+answer, "19 % 960 of 10,000, weighted", "late 4 % in the same periods 4 % 40 of 1,000")
 	checkContains(t, s.readPageText("/console/experiments/weights?tab=health&part=1"), "old control 21.4 % 21.4 %", "late 7.14 % 7.14 %")
 	checkContains(t, v.days, "+38.3 % [")
+	checkContains(t, s.readPageText("/console/experiments/weights/breakdown?days=1"), "40 of 1,000; control in the same periods: 4 %")
 }
 
 func checkViewsBeforeTheHorizon(t *testing.T, s shop) {
