@@ -1,6 +1,7 @@
 package content_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -27,6 +28,12 @@ func TestFind_toleratesASignificantLossWithinTheMargin(t *testing.T) {
 		m := content.Metric{DefinedAs: &experiment.Metric{Guardrail: true, Margin: margin}}
 		if got := (content.Report{Alpha: 0.05}).Find(m, c); got != want {
 			t.Errorf("with the margin %v, the guardrail is %q, want %q", margin, got, want)
+		}
+		m.Metric, m.Results = "sales", []content.Result{newResult("blue", 100, 0, 0), {Treatment: "green", Comparison: &c}}
+		goal := content.Metric{Metric: "bought", Results: []content.Result{newResult("blue", 0.1, 0, 0), newResult("green", 0.2, 0.1, 0.001)}}
+		answer, _ := content.Decide(content.Report{Alpha: 0.05, Treatments: []content.Treatment{{Exposed: 9}}, Metrics: []content.Metric{goal, m}})
+		if strings.Contains(answer, "worse than the control on sales") != (want == content.Worse) {
+			t.Errorf("with the margin %v, the verdict is %q", margin, answer)
 		}
 	}
 }

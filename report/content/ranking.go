@@ -253,13 +253,15 @@ func (c *ranking) laterDataText(result Result) string {
 		own, result.Treatment, control, c.control.Treatment)
 }
 
-// worseMetricsText returns a sentence that lists the metrics on which a treatment is worse than the control, or "".
+// worseMetricsText returns a sentence that lists the metrics on which a treatment is worse than the control, or "". A guardrail
+// within its margin is not listed.
 func worseMetricsText(r Report, subject Result) string {
 	var names []string
 	for _, m := range r.Metrics {
 		for i, in := range m.Currencies() {
 			isWorse := slices.ContainsFunc(in.Results, func(result Result) bool {
-				return result.Treatment == subject.Treatment && result.Comparison != nil && in.Direction(*result.Comparison, r.Alpha) < 0
+				c := result.Comparison
+				return result.Treatment == subject.Treatment && c != nil && in.Direction(*c, r.Alpha) < 0 && r.Find(in, *c) != Holds
 			})
 			if isWorse && i == 0 {
 				names = append(names, m.Metric)
