@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/report/content"
 )
 
 // A report lists exactly the edits that can bias its result.
@@ -39,6 +40,10 @@ func TestReport_edits(t *testing.T) {
 	var text strings.Builder
 	if err := r.WriteText(&text); err != nil || !strings.Contains(text.String(), "possible bias: treatments.blue.values was changed") {
 		t.Errorf("the text does not mention the edit: %v\n%s", err, text.String())
+	}
+	h, err := f.History(t.Context(), "button", content.HistoryQuery{})
+	if err != nil || len(h.Warnings) != 1 || !strings.Contains(h.Warnings[0], "treatments.blue.values was changed") || strings.Contains(h.Warnings[0], "anna") {
+		t.Errorf("the daily history has the warnings %q, want the edit without its author: %v", h.Warnings, err)
 	}
 	if _, err := f.StepExperiment(t.Context(), "button", experiment.Step{NewRun: true}, 0); err != nil {
 		t.Fatal(err)

@@ -87,6 +87,14 @@ func (r *reading) buildHistory(ctx context.Context, e experiment.Experiment, q c
 	if err != nil {
 		return content.History{}, fmt.Errorf("compute the daily history of experiment %q: %w", e.Key, err)
 	}
+	edits, err := r.biasingEdits(ctx, e, versions)
+	if err != nil {
+		return content.History{}, err
+	}
+	for _, edit := range edits {
+		edit.Author = "" // A share link shows the history to outsiders.
+		out.Warnings = append(out.Warnings, edit.Warning())
+	}
 	if e.PlannedUnits > 0 {
 		fullReport, err := r.buildReport(ctx, e, false, q.Settings)
 		if err != nil {

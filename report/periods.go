@@ -80,6 +80,16 @@ func (c calendar) days(first, last time.Time) ([]time.Time, error) {
 	return days, nil
 }
 
+// describeWidening returns a note if the result of days extends beyond the requested dates, and otherwise nil.
+func (c calendar) describeWidening(days []time.Time) []string {
+	first, end := days[0], days[len(days)-1]
+	if !first.Before(c.from) && (c.to.IsZero() || !end.After(c.to)) {
+		return nil
+	}
+	return []string{fmt.Sprintf("the series has only whole %ss, so it covers %s to %s, which is more than the requested days; use a series by day for exact dates",
+		c.by, first.Format(time.DateOnly), end.AddDate(0, 0, -1).Format(time.DateOnly))}
+}
+
 // defaultStart returns the start of a series that ends at to and has no requested start.
 func (c calendar) defaultStart(to time.Time) time.Time {
 	switch c.by {

@@ -102,7 +102,7 @@ func (b seriesBuilder) fill(ctx context.Context, out *content.Series) (err error
 	if out.Problems, err = b.removedEventProblems(ctx, begins[0], begins[len(begins)-1].Add(-time.Microsecond)); err == nil && out.Problems == nil {
 		out.Problems, err = b.missingTypeProblems(ctx, visits)
 	}
-	out.Problems = append(out.Problems, outOfRangeProblems(orders)...)
+	out.Problems = slices.Concat(out.Problems, outOfRangeProblems(orders), b.periods.describeWidening(days))
 	return err
 }
 

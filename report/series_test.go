@@ -196,6 +196,14 @@ func TestSeries_problems(t *testing.T) {
 	if diff := cmp.Diff(want, got.Problems); diff != "" {
 		t.Errorf("problems (-want +got):\n%s", diff)
 	}
+	for q, isWidened := range map[[2]string]bool{
+		{"2026-03-04", "2026-03-16"}: true, {"2026-03-02", "2026-03-11"}: true, {"2026-03-02", "2026-03-16"}: false, {"2026-03-02", ""}: false,
+	} {
+		problems := fetchSeries(t, c, content.SeriesQuery{By: content.ByWeek, From: q[0], To: q[1]}).Problems
+		if strings.Contains(strings.Join(problems, ""), "only whole weeks, so it covers 2026-03-02 to ") != isWidened {
+			t.Errorf("the weeks from %s to %s have the problems %q", q[0], q[1], problems)
+		}
+	}
 	units := int64(0)
 	for _, p := range got.Points {
 		units += p.Units

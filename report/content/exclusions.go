@@ -22,16 +22,20 @@ func (r Report) UnitsLeftOut() []string {
 // writeEdits writes the changes during the run that bias the result.
 func (r Report) writeEdits(b *strings.Builder) {
 	for _, e := range r.Edits {
-		if e.What != "" {
-			writeParagraph(b, "", "possible bias: "+e.What+"; "+e.Why)
-			continue
-		}
-		by := ""
-		if e.Author != "" {
-			by = " by " + e.Author
-		}
-		writeParagraph(b, "", fmt.Sprintf("possible bias: %s was changed at %s%s; %s", e.Field, e.At.UTC().Format(minuteLayout), by, e.Why))
+		writeParagraph(b, "", e.Warning())
 	}
+}
+
+// Warning describes the edit and how it can bias the result.
+func (e Edit) Warning() string {
+	if e.What != "" {
+		return "possible bias: " + e.What + "; " + e.Why
+	}
+	by := ""
+	if e.Author != "" {
+		by = " by " + e.Author
+	}
+	return fmt.Sprintf("possible bias: %s was changed at %s%s; %s", e.Field, e.At.UTC().Format(minuteLayout), by, e.Why)
 }
 
 // excludedEventLines describes the events that a metric excludes, one line per reason.

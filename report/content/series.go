@@ -86,7 +86,7 @@ type Series struct {
 	Event       string     `json:"event,omitempty"`
 	GeneratedAt time.Time  `json:"generated_at"`
 	AsOf        *time.Time `json:"as_of,omitempty"`    // Only data that was received by this time is included.
-	Problems    []string   `json:"problems,omitempty"` // Explanations of values that may be unexpectedly 0.
+	Problems    []string   `json:"problems,omitempty"` // Explanations of values that may be unexpected, such as 0.
 
 	// The time of the latest import, exclusion or erasure that affects this stored result and is not yet included. Absent if there is none.
 	NewerDataAt time.Time `json:"newer_data_at,omitzero"`
