@@ -152,3 +152,16 @@ func TestFunnel_finalResultWithOpenWindows(t *testing.T) {
 	s.moveEventsOut()
 	s.expectReport("0/0 0/0", "events were archived", "20 units whose metric window was still open at the stop")
 }
+
+func TestFunnel_countsExcludedEventsOfTheLastStep(t *testing.T) {
+	t.Parallel()
+	runOnBothEngines(t, withFunnel, func(s *story) {
+		a, b := s.exposeNewUnits("a", 20), s.exposeNewUnits("b", 20)
+		s.recordPurchases(s.now().Add(-time.Hour), a[:3]...)
+		s.enterFunnel(a, b)
+		s.advanceClock(4 * time.Hour)
+		if got := s.expectReport("10/20 10/20").Metrics[0].LeftOut; got != (content.LeftOutEvents{BeforeExposure: 3}) {
+			s.t.Errorf("the funnel excludes %+v, want 3 events before the exposure", got)
+		}
+	})
+}

@@ -13,14 +13,9 @@ type Result struct {
 	Adjusted                 float64 // the value after CUPED, up to a constant that all treatments share; NaN without a baseline
 }
 
-// Evaluate returns the metric's results by treatment. A treatment without units has no entry.
+// Evaluate returns the metric's results by treatment. A treatment without units has no entry. CapQuantile applies only through WithCapOf.
 func (m Metric) Evaluate(units []Unit, scope Scope) map[string]Result {
-	var all []observation
-	for _, u := range units {
-		if o, counts := m.observe(u, scope); counts {
-			all = append(all, o)
-		}
-	}
+	all := m.observeAll(units, scope)
 	capped := m.applyCap(all)
 	byTreatment := map[string][]observation{}
 	for _, o := range all {
@@ -38,15 +33,29 @@ func (m Metric) Evaluate(units []Unit, scope Scope) map[string]Result {
 	return results
 }
 
+func (m Metric) observeAll(units []Unit, scope Scope) (all []observation) {
+	for _, u := range units {
+		if o, counts := m.observe(u, scope); counts {
+			all = append(all, o)
+		}
+	}
+	return all
+}
+
+// WithCapOf returns m with the fixed cap that its CapQuantile yields for the units of the whole run.
+func (m Metric) WithCapOf(units []Unit, scope Scope) Metric {
+	if m.CapQuantile > 0 {
+		m.Cap = m.quantileCap(m.observeAll(units, scope))
+	}
+	return m
+}
+
 // applyCap limits each unit's value, or in a ratio its average. It returns the number of capped units by treatment.
 func (m Metric) applyCap(all []observation) map[string]int {
-	limit, capped := m.Cap, map[string]int{}
-	if m.CapQuantile > 0 {
-		limit = m.quantileCap(all)
-	}
+	capped := map[string]int{}
 	for i, o := range all {
-		if per := max(o.per, 1); limit > 0 && o.value/per > limit {
-			all[i].value = limit * per
+		if per := max(o.per, 1); m.Cap > 0 && o.value/per > m.Cap {
+			all[i].value = m.Cap * per
 			capped[o.treatment]++
 		}
 	}

@@ -82,9 +82,6 @@ func (r Report) writeDays(b *strings.Builder) {
 
 // DayNotes says how the results of m for single days differ from the result of the run.
 func (m Metric) DayNotes() (notes []string) {
-	if m.DefinedAs != nil && m.DefinedAs.CapQuantile > 0 {
-		notes = append(notes, "each day has its own cap, which can hide an effect on days with few events; use a fixed cap to compare days")
-	}
 	if m.DefinedAs != nil && m.DefinedAs.BaselineDays > 0 {
 		notes = append(notes, "the results of single days are not adjusted for behavior before exposure (CUPED)")
 	}

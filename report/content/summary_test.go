@@ -54,12 +54,12 @@ func TestVerdictChange_noticesALossWithoutAWinner(t *testing.T) {
 
 func TestWriteText_saysHowDaysDifferFromTheRun(t *testing.T) {
 	t.Parallel()
-	m := content.Metric{Metric: "sales", DefinedAs: &experiment.Metric{CapQuantile: 0.99, BaselineDays: 7}}
+	m := content.Metric{Metric: "sales", DefinedAs: &experiment.Metric{BaselineDays: 7}}
 	var text strings.Builder
 	if err := (content.Report{Days: []content.Day{{Metrics: []content.Metric{m}}}}).WriteText(&text); err != nil {
 		t.Fatal(err)
 	}
-	if got := text.String(); !strings.Contains(got, "its own cap") || !strings.Contains(got, "not adjusted") {
-		t.Errorf("the text lacks a note on the cap or on CUPED:\n%s", got)
+	if got := text.String(); !strings.Contains(got, "not adjusted") {
+		t.Errorf("the text lacks a note on CUPED:\n%s", got)
 	}
 }

@@ -116,7 +116,7 @@ func evaluateSource(tb testing.TB, e experiment.Experiment, s Source, interim In
 		err = d.applyPlan(tb.Context(), s, interim, &r)
 	}
 	if err == nil && hasSegments {
-		r.Segments, err = d.measureSegments(tb.Context(), s, "segment")
+		r.Segments, err = d.measureSegments(tb.Context(), s, "segment", nil)
 	}
 	for c, spec := range d.tests {
 		spec.probHigher = nil // The exact chance to beat the control is slow, and decides nothing.

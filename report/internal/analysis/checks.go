@@ -50,7 +50,7 @@ func Check(ctx context.Context, s CheckSource, e experiment.Experiment) (*conten
 	}
 	m := metrics[first]
 	m.CapQuantile, m.BaselineDays = 0, 0
-	before, err := d.Measure(ctx, subsetSource{s.Before()}, withoutTimeWindow(m), arms)
+	before, err := d.Measure(ctx, subsetSource{Source: s.Before()}, withoutTimeWindow(m), arms)
 	if err != nil {
 		return nil, err
 	}

@@ -24,8 +24,8 @@ func (d *Design) Fill(ctx context.Context, s Source, interim Interim, settings c
 	if out.SRM, err = checkSRM(d.e.Treatments, counts, d.weights); err != nil {
 		return err
 	}
-	arms := d.arms(s.Strata(), counts)
-	if out.Metrics, err = d.measureAll(ctx, s, arms); err != nil {
+	arms, caps := d.arms(s.Strata(), counts), runCaps{}
+	if out.Metrics, err = d.measureAll(ctx, capRecorder{s, caps}, arms); err != nil {
 		return err
 	}
 	if err := d.applyPlan(ctx, s, interim, out); err != nil {
@@ -37,11 +37,11 @@ func (d *Design) Fill(ctx context.Context, s Source, interim Interim, settings c
 		}
 	}
 	if settings.By != "" {
-		if out.Segments, err = d.measureSegments(ctx, s, settings.By); err != nil {
+		if out.Segments, err = d.measureSegments(ctx, s, settings.By, caps); err != nil {
 			return err
 		}
 	}
-	out.Days, err = d.measureDays(ctx, s, settings.Days, arms)
+	out.Days, err = d.measureDays(ctx, s, settings.Days, arms, caps)
 	return err
 }
 
@@ -98,13 +98,18 @@ func (d *Design) measureResults(ctx context.Context, s Source, m experiment.Metr
 	if err != nil {
 		return out, err
 	}
-	if !slices.ContainsFunc(rows, SumsRow.Found) {
+	isCounted := func(r SumsRow) bool { return r.Counted > 0 }
+	isFound := SumsRow.Found
+	if m.Kind.Traits().Steps { // Excluded events of the last step do not show that the first step was ever received.
+		isFound = isCounted
+	}
+	if !slices.ContainsFunc(rows, isFound) {
 		if out.Problem, err = s.NeverReceived(ctx, m); err != nil {
 			return out, err
 		}
 	} else if problem := describeMissingValues(m, rows); problem != "" {
 		out.Problem = problem
-	} else if m.CapQuantile != 0 && len(caps) == 0 && slices.ContainsFunc(rows, func(r SumsRow) bool { return r.Counted > 0 }) {
+	} else if m.CapQuantile != 0 && len(caps) == 0 && slices.ContainsFunc(rows, isCounted) {
 		out.Problem = zeroCapProblem(m, rows)
 	}
 	out.LeftOut = excludedEvents(m.Kind.Traits(), rows)

@@ -55,21 +55,32 @@ func readSegments(ctx context.Context, s Source, property string) ([]Segment, er
 
 // subsetSource is a Source for one segment or one day. It never reports an event type or a filter's value as missing, because a
 // subset may well lack these. The overall metric reports what is missing everywhere.
-type subsetSource struct{ Source }
+type subsetSource struct {
+	Source
+
+	caps runCaps
+}
+
+func (s subsetSource) Caps(_ context.Context, m experiment.Metric, _ int64) (Caps, error) {
+	if m.CapQuantile == 0 {
+		return FixedCaps(m), nil
+	}
+	return s.caps[m.Key], nil
+}
 
 func (subsetSource) NeverReceived(context.Context, experiment.Metric) (string, error) { return "", nil }
 
 func (subsetSource) ExplainFilter(context.Context, experiment.Metric) (string, error) { return "", nil }
 
 // measureSegments measures all metrics in each segment of a property.
-func (d *Design) measureSegments(ctx context.Context, s Source, property string) ([]content.Segment, error) {
+func (d *Design) measureSegments(ctx context.Context, s Source, property string, caps runCaps) ([]content.Segment, error) {
 	segments, err := readSegments(ctx, s, property)
 	if err != nil {
 		return nil, err
 	}
 	out := make([]content.Segment, 0, len(segments))
 	for _, f := range segments {
-		s := subsetSource{s.OfSegment(property, f)}
+		s := subsetSource{s.OfSegment(property, f), caps}
 		counts, err := s.Counts(ctx)
 		if err != nil {
 			return nil, err
@@ -132,11 +143,11 @@ func segmentEffects(d *Design, r content.Report, metricIndex, treatmentIndex int
 
 // measureDays measures the metrics separately for each day after exposure, up to the given number of days.
 // Each day includes only the units that have completed that day.
-func (d *Design) measureDays(ctx context.Context, s Source, days int, arms []Arm) ([]content.Day, error) {
+func (d *Design) measureDays(ctx context.Context, s Source, days int, arms []Arm, caps runCaps) ([]content.Day, error) {
 	var out []content.Day
 	for day := range days {
 		next := content.Day{Day: day}
-		s := subsetSource{s.OnDay(day)}
+		s := subsetSource{s.OnDay(day), caps}
 		for _, m := range MetricsOf(d.e) {
 			if !HasDailySums(m) {
 				continue

@@ -45,7 +45,7 @@ type metricSource interface {
 	// IsMissing reports whether the source has no data for m, because the events were archived and the run's final
 	// result lacks m.
 	IsMissing(m experiment.Metric) bool
-	// Caps returns the winsorization caps of m, given the number of exposed units.
+	// Caps returns the winsorization caps of m, given the number of exposed units. Only the Source of a whole run has caps.
 	Caps(ctx context.Context, m experiment.Metric, exposed int64) (Caps, error)
 	// Sums adds up a metric by treatment and currency.
 	Sums(ctx context.Context, m experiment.Metric, caps Caps) ([]SumsRow, error)

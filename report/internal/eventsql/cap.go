@@ -58,7 +58,6 @@ func (s Scope) Caps(ctx context.Context, m experiment.Metric, exposed int64) (an
 	if m.CapQuantile == 0 || exposed == 0 {
 		return analysis.FixedCaps(m), nil
 	}
-	m = s.forAllDays(m)
 	s, err := s.withFixedPoint(ctx, m)
 	if err != nil {
 		return nil, err
@@ -75,7 +74,7 @@ func (s Scope) Caps(ctx context.Context, m experiment.Metric, exposed int64) (an
 		share.SetString(strconv.FormatFloat(fraction, 'f', -1, 64))
 		position := `total - ` + q.Arg(exposed-1-int64(rank), "bigint")
 		low, high = valueAtSQL(position), valueAtSQL(position+` + 1`)
-		ranked = rankedSQL(`SELECT currency, value FROM (` + selectedUnitsSQL(q, s, m) + `) unit WHERE value > 0`)
+		ranked = rankedSQL(`SELECT currency, value FROM (` + unitsSQL(q, s, m) + `) unit WHERE value > 0`)
 	}
 	rows, err := collect[struct{ Currency, Low, High string }](ctx, q, "compute the metric's quantile cap", `
 SELECT coalesce(currency, '') AS currency, `+low+`::text AS low, `+high+`::text AS high FROM (`+ranked+`) ranked GROUP BY currency`)
@@ -95,7 +94,7 @@ SELECT coalesce(currency, '') AS currency, `+low+`::text AS low, `+high+`::text 
 // rankedRatiosSQL ranks the positive ratios, as rankedSQL does, and adds the number of units that have a denominator (units). A
 // denominator without a currency serves all currencies.
 func rankedRatiosSQL(q *Query, s Scope, m experiment.Metric) string {
-	units := q.shared(selectedUnitsSQL(q, s, m))
+	units := q.shared(unitsSQL(q, s, m))
 	ratios := `SELECT currency, ` + cappedQuantitySQL(m) + ` AS value FROM ` + units + ` unit WHERE value > 0 AND ` + pairSQL(m) + ` > 0`
 	return `
 	SELECT * FROM (` + rankedSQL(ratios) + `) positive

@@ -19,6 +19,19 @@ func funnelSQL(q *Query, s Scope, m experiment.Metric) string {
 	GROUP BY unit_key, treatment`
 }
 
+// lastStepTalliesSQL returns a UNION ALL branch for funnelSQL that counts the excluded events of the last step. Its rows belong to no step.
+func lastStepTalliesSQL(q *Query, s Scope, m experiment.Metric) string {
+	s.isGrouped, m.Window = true, nil // The sums need no single row for each unit.
+	return `
+	UNION ALL
+	SELECT unit_key, treatment, NULL::text, false, 0, 0, ` + eachTally(`@`) + `, 0, 0, 0
+	FROM (
+		SELECT unit_key, treatment, ` + talliesSQL(s, m) + `
+		FROM (` + classifiedEventsSQL(q, s, s.filterFor(m), m.Kind.Traits()) + `) act
+		WHERE fate <> 'counts' OR cancelled
+	) tallied`
+}
+
 // stepsSQL selects each step that a unit reached, and when. A step uses the first event of its type that is not earlier
 // than the previous step and was not used for another step. The metric's filter applies to the last step only. The
 // column entered is the time from which the step counts. Within the query, began is the time of the first step, and used lists

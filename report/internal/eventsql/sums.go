@@ -18,11 +18,12 @@ func (s Scope) Sums(ctx context.Context, m experiment.Metric, caps analysis.Caps
 	if err != nil {
 		return nil, err
 	}
-	q, selectUnits := s.query(), unitsSQL
-	if m.CapQuantile != 0 { // Each segment and day has its own caps.
-		selectUnits = selectedUnitsSQL
+	q := s.query()
+	units := unitsSQL(q, s, m)
+	if m.Kind.Traits().Steps && s.Totals == nil && !s.preExposure {
+		units += lastStepTalliesSQL(q, s, m)
 	}
-	rows, err := s.readSums(ctx, q, sumsSQL(q, s, selectUnits(q, s, m), m, caps, "period, "))
+	rows, err := s.readSums(ctx, q, sumsSQL(q, s, units, m, caps, "period, "))
 	if err != nil {
 		return nil, err
 	}
@@ -55,11 +56,6 @@ func (s Scope) forAllDays(m experiment.Metric) experiment.Metric {
 		return m
 	}
 	return analysis.OnDays(m, 0, s.days)
-}
-
-// selectedUnitsSQL restricts unitsSQL to the scope's segment and day.
-func selectedUnitsSQL(q *Query, s Scope, m experiment.Metric) string {
-	return `SELECT * FROM (` + unitsSQL(q, s, m) + `) unit WHERE period = ` + q.Arg(max(s.day-1, 0), "integer") + inSegmentSQL(q, s)
 }
 
 // IsMissing implements analysis.Source. Every metric can be computed from raw events.

@@ -26,11 +26,11 @@ type histogramRow struct {
 	n        [numColumns]int64
 }
 
-// caps computes each currency's winsorization cap at a quantile, like eventsql.ReadCaps. includes selects the parts (segment numbers).
-func (h *histogram) caps(includes func(part int64) bool, quantile float64, exposed int64) analysis.Caps {
+// caps computes each currency's winsorization cap at a quantile, like eventsql.Scope.Caps.
+func (h *histogram) caps(quantile float64, exposed int64) analysis.Caps {
 	var positive []*histogramRow
 	for i := range h.rows {
-		if r := &h.rows[i]; includes(r.n[colPart]) && r.n[colValue] > 0 {
+		if r := &h.rows[i]; r.n[colValue] > 0 {
 			positive = append(positive, r)
 		}
 	}

@@ -220,7 +220,7 @@ func (s source) Caps(ctx context.Context, m experiment.Metric, exposed int64) (a
 	}
 	h, err := s.r.loadHistogram(ctx, m)
 	if err == nil {
-		return h.caps(s.includesPart, m.CapQuantile, exposed), nil
+		return h.caps(m.CapQuantile, exposed), nil
 	}
 	pg, err := s.fallback(ctx, m, err)
 	if err != nil {

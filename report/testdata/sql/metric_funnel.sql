@@ -1,4 +1,4 @@
--- $2 = 1h0m0s, $4 = rounds, $5 = -336h0m0s, $6 = -1m0s, $7 = rounds, $8 = -336h0m0s, $9 = -1m0s, $12 = 5m0s, $13 = 999.999ms, $14 = -1m0s
+-- $2 = 1h0m0s, $4 = rounds, $5 = -336h0m0s, $6 = -1m0s, $7 = rounds, $8 = -336h0m0s, $9 = -1m0s, $12 = 5m0s, $13 = 999.999ms, $14 = -1m0s, $17 = 5m0s, $18 = 999.999ms, $19 = -1m0s
 SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(amount), 0)::text AS sum, coalesce(sum(amount * amount), 0)::text AS squares, count(*) FILTER (WHERE is_capped) AS capped,
   coalesce(sum(volume), 0)::text AS exact_volume, coalesce(sum(unsigned), 0)::text AS exact_unsigned,
@@ -108,7 +108,85 @@ FROM (
             WHERE fate = 'counts' AND stands AND NOT cancelled) e ON e.unit_key = s.unit_key AND e.treatment = s.treatment
           WHERE e.occurred_at >= s.reached AND e.occurred_at < s.began + $2::interval
           GROUP BY s.unit_key, s.treatment, s.exposed, s.began, s.used) SELECT unit_key, treatment, 1 AS step, greatest(exposed, began) + $2::interval AS entered, unsigned FROM step1 UNION ALL SELECT unit_key, treatment, 2 AS step, greatest(exposed, began) + $2::interval AS entered, unsigned FROM step2 UNION ALL SELECT unit_key, treatment, 3 AS step, greatest(exposed, began) + $2::interval AS entered, unsigned FROM step3) taken
-      GROUP BY unit_key, treatment) unit) unit
+      GROUP BY unit_key, treatment
+      UNION ALL
+      SELECT unit_key, treatment, NULL::text, false, 0, 0, before_exposure, after_stop, without_value,
+        corrected, cancelled, without_order,
+        out_of_range, 0, 0, 0
+      FROM (
+        SELECT unit_key, treatment,
+          (CASE WHEN fate = 'before' THEN events END) AS before_exposure,
+          NULL::integer AS after_stop,
+          NULL::integer AS without_value,
+          (CASE WHEN fate = 'corrected' THEN events END) AS corrected,
+          (CASE WHEN fate = 'counts' AND cancelled THEN events END) AS cancelled,
+          (CASE WHEN fate = 'stray' THEN events END) AS without_order,
+          NULL::integer AS out_of_range,
+          (CASE WHEN fate = 'counts' THEN events END) AS volume,
+          (CASE WHEN fate = 'counts' AND unsigned THEN events END) AS unsigned
+        FROM (
+          SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled,
+            0 AS period, unsigned, 1 AS events, (0::numeric IS NOT NULL)::integer AS valued,
+            CASE WHEN is_void THEN 0 ELSE 0::numeric END AS value, abs(CASE WHEN is_void THEN 0 ELSE 0::numeric END) AS magnitude, scale
+          FROM (
+            SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
+              WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $19::interval THEN 'before'
+              WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
+              stands AND is_void AS cancelled
+            FROM (
+              SELECT * FROM (
+                SELECT *, first_value(matches) OVER (
+                    PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
+                  ORDER BY ((sent_first OR NOT distrusted) AND NOT (superseded AND (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1))) IS NOT TRUE, tells IS NOT TRUE, superseded, abs((extract(epoch FROM least(greatest(occurred_at, '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz) - least(greatest(coalesce(placed_at, occurred_at), '1000-01-01T00:00:00Z'::timestamptz), '9999-01-01T00:00:00Z'::timestamptz)) * 1000000)::bigint), sequence_at, id) AS chosen
+                FROM (
+                  SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
+                    bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
+                  FROM (
+                    SELECT *, CASE WHEN first_at <= earliest + $17::interval THEN first_at
+                      ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
+                      items_total >= 0 AND 1 = row_number() OVER (
+                        PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
+                      ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
+                        occurred_at >= latest - $17::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
+                    FROM (
+                      SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
+                        sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
+                        sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunded_discounts,
+                        min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
+                        min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
+                        max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
+                        max(sequence_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_sent
+                      FROM (
+                        SELECT *, distrusted OR superseded AS overruled
+                        FROM (
+                          SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
+                            (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
+                              OR items_total > 0 AND occurred_at + $18::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
+                            sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
+                            sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
+                              min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
+                          FROM (SELECT *, late AS is_late FROM (SELECT *, false AS out_of_range FROM (
+                                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+                                  e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale, e.properties ?| $15::text[] AS tells, (e.properties IS NOT NULL AND e.properties @> $16::jsonb) AS matches
+                                FROM event e JOIN (
+                                  SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                                    greatest(a.exposed_at, a.assigned_at) AS exposed
+                                  FROM (SELECT *, unit_key AS id FROM (
+                                      SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                                      FROM assignment a
+                                      LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                                      WHERE a.run_id = $1) s) a
+                                  WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                                WHERE e.type = 'purchase') e) dated) sent
+                          WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+                        ) marked) seen
+                      WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
+                    ) timed) ranked
+                  WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) told
+              ) told
+              WHERE chosen) purchase) a WHERE true) act
+        WHERE fate <> 'counts' OR cancelled
+      ) tallied) unit) unit
 ) unit
 GROUP BY period, treatment, currency, is_capped;
 

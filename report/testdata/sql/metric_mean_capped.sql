@@ -2,43 +2,43 @@
 SELECT coalesce(currency, '') AS currency, coalesce(min(value) FILTER (WHERE total - $2::bigint BETWEEN below + 1 AND upto), 0)::text AS low, coalesce(min(value) FILTER (WHERE total - $2::bigint + 1 BETWEEN below + 1 AND upto), 0)::text AS high FROM (
   SELECT currency, value, sum(count(*)) OVER ascending - count(*) AS below, sum(count(*)) OVER ascending AS upto,
     (sum(count(*)) OVER (PARTITION BY currency))::bigint AS total
-  FROM (SELECT currency, value FROM (SELECT * FROM (
-        SELECT unit_key, treatment, period, currency, bool_or(acted) AS acted,
-          sum(CASE WHEN fate = 'counts' THEN events END)::bigint AS counted,
-          coalesce(sum(CASE WHEN fate = 'counts' THEN value END), 0)::numeric AS value,
-          sum(CASE WHEN fate = 'before' THEN events END) AS before_exposure,
-          NULL::integer AS after_stop,
-          sum(CASE WHEN fate = 'counts' THEN nullif(events - valued, 0) END) AS without_value,
-          NULL::integer AS corrected,
-          NULL::integer AS cancelled,
-          NULL::integer AS without_order,
-          sum(CASE WHEN fate = 'out of range' THEN events END) AS out_of_range,
-          sum(CASE WHEN fate = 'counts' THEN magnitude END) AS volume,
-          sum(CASE WHEN fate = 'counts' AND unsigned THEN magnitude END) AS unsigned
-        FROM (
-          SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, period, unsigned,
-            events, valued AS valued, digits AS value, magnitude AS magnitude, scale
-          FROM (SELECT *, CASE WHEN too_large AND timing <> 'after' THEN 'out of range' ELSE timing END AS fate FROM (
-              SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
-                count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
+  FROM (SELECT currency, value FROM (
+      SELECT unit_key, treatment, period, currency, bool_or(acted) AS acted,
+        sum(CASE WHEN fate = 'counts' THEN events END)::bigint AS counted,
+        coalesce(sum(CASE WHEN fate = 'counts' THEN value END), 0)::numeric AS value,
+        sum(CASE WHEN fate = 'before' THEN events END) AS before_exposure,
+        NULL::integer AS after_stop,
+        sum(CASE WHEN fate = 'counts' THEN nullif(events - valued, 0) END) AS without_value,
+        NULL::integer AS corrected,
+        NULL::integer AS cancelled,
+        NULL::integer AS without_order,
+        sum(CASE WHEN fate = 'out of range' THEN events END) AS out_of_range,
+        sum(CASE WHEN fate = 'counts' THEN magnitude END) AS volume,
+        sum(CASE WHEN fate = 'counts' AND unsigned THEN magnitude END) AS unsigned
+      FROM (
+        SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, period, unsigned,
+          events, valued AS valued, digits AS value, magnitude AS magnitude, scale
+        FROM (SELECT *, CASE WHEN too_large AND timing <> 'after' THEN 'out of range' ELSE timing END AS fate FROM (
+            SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
+              count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
+            FROM (
+              SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $3::interval THEN 'before' ELSE 'counts' END AS timing,
+                (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
               FROM (
-                SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $3::interval THEN 'before' ELSE 'counts' END AS timing,
-                  (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
-                FROM (
-                  SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
-                  FROM event e JOIN (
-                    SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
-                      greatest(a.exposed_at, a.assigned_at) AS exposed
-                    FROM (SELECT *, unit_key AS id FROM (
-                        SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-                        FROM assignment a
-                        LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-                        WHERE a.run_id = $1) s) a
-                    WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                  WHERE e.type = $4::text AND e.occurred_at >= a.exposed + $5::interval) seen) timed
-              GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
-        WHERE period IS NOT NULL
-        GROUP BY unit_key, treatment, period, currency) unit WHERE period = $6::integer) unit WHERE value > 0) unranked
+                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
+                FROM event e JOIN (
+                  SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                    greatest(a.exposed_at, a.assigned_at) AS exposed
+                  FROM (SELECT *, unit_key AS id FROM (
+                      SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                      FROM assignment a
+                      LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                      WHERE a.run_id = $1) s) a
+                  WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                WHERE e.type = $4::text AND e.occurred_at >= a.exposed + $5::interval) seen) timed
+            GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
+      WHERE period IS NOT NULL
+      GROUP BY unit_key, treatment, period, currency) unit WHERE value > 0) unranked
   GROUP BY currency, value
   WINDOW ascending AS (PARTITION BY currency ORDER BY value)) ranked GROUP BY currency;
 
@@ -51,43 +51,43 @@ SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS
   coalesce(sum(out_of_range), 0)::bigint AS out_of_range
 FROM (
   SELECT *, CASE WHEN is_capped THEN 1 ELSE value END AS amount
-  FROM (SELECT *, value > $6::text::numeric AS is_capped FROM (SELECT * FROM (
-        SELECT unit_key, treatment, period, currency, bool_or(acted) AS acted,
-          sum(CASE WHEN fate = 'counts' THEN events END)::bigint AS counted,
-          coalesce(sum(CASE WHEN fate = 'counts' THEN value END), 0)::numeric AS value,
-          sum(CASE WHEN fate = 'before' THEN events END) AS before_exposure,
-          NULL::integer AS after_stop,
-          sum(CASE WHEN fate = 'counts' THEN nullif(events - valued, 0) END) AS without_value,
-          NULL::integer AS corrected,
-          NULL::integer AS cancelled,
-          NULL::integer AS without_order,
-          sum(CASE WHEN fate = 'out of range' THEN events END) AS out_of_range,
-          sum(CASE WHEN fate = 'counts' THEN magnitude END) AS volume,
-          sum(CASE WHEN fate = 'counts' AND unsigned THEN magnitude END) AS unsigned
-        FROM (
-          SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, period, unsigned,
-            events, valued AS valued, digits AS value, magnitude AS magnitude, scale
-          FROM (SELECT *, CASE WHEN too_large AND timing <> 'after' THEN 'out of range' ELSE timing END AS fate FROM (
-              SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
-                count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
+  FROM (SELECT *, value > $5::text::numeric AS is_capped FROM (
+      SELECT unit_key, treatment, period, currency, bool_or(acted) AS acted,
+        sum(CASE WHEN fate = 'counts' THEN events END)::bigint AS counted,
+        coalesce(sum(CASE WHEN fate = 'counts' THEN value END), 0)::numeric AS value,
+        sum(CASE WHEN fate = 'before' THEN events END) AS before_exposure,
+        NULL::integer AS after_stop,
+        sum(CASE WHEN fate = 'counts' THEN nullif(events - valued, 0) END) AS without_value,
+        NULL::integer AS corrected,
+        NULL::integer AS cancelled,
+        NULL::integer AS without_order,
+        sum(CASE WHEN fate = 'out of range' THEN events END) AS out_of_range,
+        sum(CASE WHEN fate = 'counts' THEN magnitude END) AS volume,
+        sum(CASE WHEN fate = 'counts' AND unsigned THEN magnitude END) AS unsigned
+      FROM (
+        SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, period, unsigned,
+          events, valued AS valued, digits AS value, magnitude AS magnitude, scale
+        FROM (SELECT *, CASE WHEN too_large AND timing <> 'after' THEN 'out of range' ELSE timing END AS fate FROM (
+            SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
+              count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
+            FROM (
+              SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $2::interval THEN 'before' ELSE 'counts' END AS timing,
+                (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
               FROM (
-                SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $2::interval THEN 'before' ELSE 'counts' END AS timing,
-                  (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
-                FROM (
-                  SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
-                  FROM event e JOIN (
-                    SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
-                      greatest(a.exposed_at, a.assigned_at) AS exposed
-                    FROM (SELECT *, unit_key AS id FROM (
-                        SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-                        FROM assignment a
-                        LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-                        WHERE a.run_id = $1) s) a
-                    WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                  WHERE e.type = $3::text AND e.occurred_at >= a.exposed + $4::interval) seen) timed
-              GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
-        WHERE period IS NOT NULL
-        GROUP BY unit_key, treatment, period, currency) unit WHERE period = $5::integer) unit) unit
+                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
+                FROM event e JOIN (
+                  SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                    greatest(a.exposed_at, a.assigned_at) AS exposed
+                  FROM (SELECT *, unit_key AS id FROM (
+                      SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                      FROM assignment a
+                      LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                      WHERE a.run_id = $1) s) a
+                  WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                WHERE e.type = $3::text AND e.occurred_at >= a.exposed + $4::interval) seen) timed
+            GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) act
+      WHERE period IS NOT NULL
+      GROUP BY unit_key, treatment, period, currency) unit) unit
 ) unit
 GROUP BY period, treatment, currency, is_capped;
 

@@ -1,104 +1,9 @@
 -- $2 = 5m0s, $3 = 999.999ms, $4 = -1m0s, $5 = -1m0s, $6 = visit, $7 = -336h0m0s
-SELECT coalesce(currency, '') AS currency, coalesce(min(value) FILTER (WHERE ceil($9::float8 * units) - (units - total) BETWEEN below + 1 AND upto), 0)::text AS low, coalesce(min(value) FILTER (WHERE ceil($9::float8 * units) - (units - total) BETWEEN below + 1 AND upto), 0)::text AS high FROM (
+SELECT coalesce(currency, '') AS currency, coalesce(min(value) FILTER (WHERE ceil($8::float8 * units) - (units - total) BETWEEN below + 1 AND upto), 0)::text AS low, coalesce(min(value) FILTER (WHERE ceil($8::float8 * units) - (units - total) BETWEEN below + 1 AND upto), 0)::text AS high FROM (
   SELECT * FROM (
     SELECT currency, value, sum(count(*)) OVER ascending - count(*) AS below, sum(count(*)) OVER ascending AS upto,
       (sum(count(*)) OVER (PARTITION BY currency))::bigint AS total
-    FROM (SELECT currency, value / greatest(pair, 1) AS value FROM (SELECT * FROM (SELECT *, max(other) OVER (PARTITION BY unit_key, treatment, period) AS pair FROM (
-            SELECT unit_key, treatment, period, currency, bool_or(acted) AS acted,
-              sum(CASE WHEN fate = 'counts' THEN events END)::bigint AS counted,
-              coalesce(sum(CASE WHEN fate = 'counts' THEN value END), 0)::numeric AS value,
-              coalesce(sum(value) FILTER (WHERE fate = 'other'), 0) AS other,
-              sum(CASE WHEN fate = 'before' THEN events END) AS before_exposure,
-              NULL::integer AS after_stop,
-              NULL::integer AS without_value,
-              sum(CASE WHEN fate = 'corrected' THEN events END) AS corrected,
-              sum(CASE WHEN fate = 'counts' AND cancelled THEN events END) AS cancelled,
-              sum(CASE WHEN fate = 'stray' THEN events END) AS without_order,
-              sum(CASE WHEN fate = 'out of range' THEN events END) AS out_of_range,
-              sum(CASE WHEN fate = 'counts' THEN magnitude END) AS volume,
-              sum(CASE WHEN fate = 'counts' AND unsigned THEN magnitude END) AS unsigned
-            FROM (
-              SELECT unit_key, treatment, currency::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled,
-                0 AS period, unsigned, 1 AS events, (items_total::numeric - coalesce(discounts, 0) IS NOT NULL)::integer AS valued,
-                CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END AS value, abs(CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END) AS magnitude, scale
-              FROM (
-                SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
-                  WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $4::interval THEN 'before'
-                  WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
-                  stands AND is_void AS cancelled
-                FROM (
-                  SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
-                    bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
-                  FROM (
-                    SELECT *, CASE WHEN first_at <= earliest + $2::interval THEN first_at
-                      ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
-                      items_total >= 0 AND 1 = row_number() OVER (
-                        PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
-                      ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
-                        occurred_at >= latest - $2::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
-                    FROM (
-                      SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
-                        sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
-                        sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunded_discounts,
-                        min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
-                        min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
-                        max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
-                        max(sequence_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_sent
-                      FROM (
-                        SELECT *, distrusted OR superseded AS overruled
-                        FROM (
-                          SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
-                            (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
-                              OR items_total > 0 AND occurred_at + $3::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
-                            sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
-                            sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
-                              min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
-                          FROM (SELECT *, late AS is_late FROM (SELECT *, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range FROM (
-                                SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
-                                  e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
-                                FROM event e JOIN (
-                                  SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
-                                    greatest(a.exposed_at, a.assigned_at) AS exposed
-                                  FROM (SELECT *, unit_key AS id FROM (
-                                      SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-                                      FROM assignment a
-                                      LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-                                      WHERE a.run_id = $1) s) a
-                                  WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                                WHERE e.type = 'purchase') e) dated) sent
-                          WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
-                        ) marked) seen
-                      WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
-                    ) timed) ranked
-                  WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) purchase) a WHERE true
-              UNION ALL
-              SELECT unit_key, treatment, currency, 'other', false, false, period, unsigned, events, valued, value, magnitude, scale FROM (
-                SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, period, unsigned,
-                  events, events AS valued, events AS value, events AS magnitude, scale
-                FROM (SELECT *, timing AS fate FROM (
-                    SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
-                      count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
-                    FROM (
-                      SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $5::interval THEN 'before' ELSE 'counts' END AS timing,
-                        (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
-                      FROM (
-                        SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
-                        FROM event e JOIN (
-                          SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
-                            greatest(a.exposed_at, a.assigned_at) AS exposed
-                          FROM (SELECT *, unit_key AS id FROM (
-                              SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-                              FROM assignment a
-                              LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-                              WHERE a.run_id = $1) s) a
-                          WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                        WHERE e.type = $6::text AND e.occurred_at >= a.exposed + $7::interval) seen) timed
-                    GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) other WHERE fate = 'counts') act
-            WHERE period IS NOT NULL
-            GROUP BY unit_key, treatment, period, currency) unit) unit WHERE period = $8::integer) unit WHERE value > 0 AND pair > 0) unranked
-    GROUP BY currency, value
-    WINDOW ascending AS (PARTITION BY currency ORDER BY value)) positive
-  JOIN (SELECT currency AS counted_in, count(*) AS units FROM (SELECT * FROM (SELECT *, max(other) OVER (PARTITION BY unit_key, treatment, period) AS pair FROM (
+    FROM (SELECT currency, value / greatest(pair, 1) AS value FROM (SELECT *, max(other) OVER (PARTITION BY unit_key, treatment, period) AS pair FROM (
           SELECT unit_key, treatment, period, currency, bool_or(acted) AS acted,
             sum(CASE WHEN fate = 'counts' THEN events END)::bigint AS counted,
             coalesce(sum(CASE WHEN fate = 'counts' THEN value END), 0)::numeric AS value,
@@ -190,7 +95,102 @@ SELECT coalesce(currency, '') AS currency, coalesce(min(value) FILTER (WHERE cei
                       WHERE e.type = $6::text AND e.occurred_at >= a.exposed + $7::interval) seen) timed
                   GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) other WHERE fate = 'counts') act
           WHERE period IS NOT NULL
-          GROUP BY unit_key, treatment, period, currency) unit) unit WHERE period = $8::integer) unit WHERE other > 0 GROUP BY currency) counted
+          GROUP BY unit_key, treatment, period, currency) unit) unit WHERE value > 0 AND pair > 0) unranked
+    GROUP BY currency, value
+    WINDOW ascending AS (PARTITION BY currency ORDER BY value)) positive
+  JOIN (SELECT currency AS counted_in, count(*) AS units FROM (SELECT *, max(other) OVER (PARTITION BY unit_key, treatment, period) AS pair FROM (
+        SELECT unit_key, treatment, period, currency, bool_or(acted) AS acted,
+          sum(CASE WHEN fate = 'counts' THEN events END)::bigint AS counted,
+          coalesce(sum(CASE WHEN fate = 'counts' THEN value END), 0)::numeric AS value,
+          coalesce(sum(value) FILTER (WHERE fate = 'other'), 0) AS other,
+          sum(CASE WHEN fate = 'before' THEN events END) AS before_exposure,
+          NULL::integer AS after_stop,
+          NULL::integer AS without_value,
+          sum(CASE WHEN fate = 'corrected' THEN events END) AS corrected,
+          sum(CASE WHEN fate = 'counts' AND cancelled THEN events END) AS cancelled,
+          sum(CASE WHEN fate = 'stray' THEN events END) AS without_order,
+          sum(CASE WHEN fate = 'out of range' THEN events END) AS out_of_range,
+          sum(CASE WHEN fate = 'counts' THEN magnitude END) AS volume,
+          sum(CASE WHEN fate = 'counts' AND unsigned THEN magnitude END) AS unsigned
+        FROM (
+          SELECT unit_key, treatment, currency::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled,
+            0 AS period, unsigned, 1 AS events, (items_total::numeric - coalesce(discounts, 0) IS NOT NULL)::integer AS valued,
+            CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END AS value, abs(CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END) AS magnitude, scale
+          FROM (
+            SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
+              WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $4::interval THEN 'before'
+              WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
+              stands AND is_void AS cancelled
+            FROM (
+              SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
+                bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
+              FROM (
+                SELECT *, CASE WHEN first_at <= earliest + $2::interval THEN first_at
+                  ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
+                  items_total >= 0 AND 1 = row_number() OVER (
+                    PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
+                  ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
+                    occurred_at >= latest - $2::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
+                FROM (
+                  SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
+                    sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
+                    sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunded_discounts,
+                    min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
+                    min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
+                    max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
+                    max(sequence_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_sent
+                  FROM (
+                    SELECT *, distrusted OR superseded AS overruled
+                    FROM (
+                      SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
+                        (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
+                          OR items_total > 0 AND occurred_at + $3::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
+                        sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
+                        sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
+                          min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
+                      FROM (SELECT *, late AS is_late FROM (SELECT *, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range FROM (
+                            SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+                              e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
+                            FROM event e JOIN (
+                              SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                                greatest(a.exposed_at, a.assigned_at) AS exposed
+                              FROM (SELECT *, unit_key AS id FROM (
+                                  SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                                  FROM assignment a
+                                  LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                                  WHERE a.run_id = $1) s) a
+                              WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                            WHERE e.type = 'purchase') e) dated) sent
+                      WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+                    ) marked) seen
+                  WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
+                ) timed) ranked
+              WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) purchase) a WHERE true
+          UNION ALL
+          SELECT unit_key, treatment, currency, 'other', false, false, period, unsigned, events, valued, value, magnitude, scale FROM (
+            SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, period, unsigned,
+              events, events AS valued, events AS value, events AS magnitude, scale
+            FROM (SELECT *, timing AS fate FROM (
+                SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
+                  count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
+                FROM (
+                  SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $5::interval THEN 'before' ELSE 'counts' END AS timing,
+                    (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
+                  FROM (
+                    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
+                    FROM event e JOIN (
+                      SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                        greatest(a.exposed_at, a.assigned_at) AS exposed
+                      FROM (SELECT *, unit_key AS id FROM (
+                          SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                          FROM assignment a
+                          LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                          WHERE a.run_id = $1) s) a
+                      WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                    WHERE e.type = $6::text AND e.occurred_at >= a.exposed + $7::interval) seen) timed
+                GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) other WHERE fate = 'counts') act
+        WHERE period IS NOT NULL
+        GROUP BY unit_key, treatment, period, currency) unit) unit WHERE other > 0 GROUP BY currency) counted
   ON counted_in IS NULL OR counted_in = currency) ranked GROUP BY currency;
 
 -- $2 = 5m0s, $3 = 999.999ms, $4 = -1m0s, $5 = -1m0s, $6 = visit, $7 = -336h0m0s
@@ -205,99 +205,99 @@ SELECT period, treatment AS cell, currency, coalesce(sum(counted), 0)::bigint AS
   coalesce(sum(CASE WHEN pair <> 0 THEN amount ELSE 0 END), 0)::text AS paired
 FROM (
   SELECT *, CASE WHEN is_capped THEN greatest(pair, 1) ELSE value END AS amount
-  FROM (SELECT *, false AS is_capped FROM (SELECT * FROM (SELECT *, max(other) OVER (PARTITION BY unit_key, treatment, period) AS pair FROM (
-          SELECT unit_key, treatment, period, currency, bool_or(acted) AS acted,
-            sum(CASE WHEN fate = 'counts' THEN events END)::bigint AS counted,
-            coalesce(sum(CASE WHEN fate = 'counts' THEN value END), 0)::numeric AS value,
-            coalesce(sum(value) FILTER (WHERE fate = 'other'), 0) AS other,
-            sum(CASE WHEN fate = 'before' THEN events END) AS before_exposure,
-            NULL::integer AS after_stop,
-            NULL::integer AS without_value,
-            sum(CASE WHEN fate = 'corrected' THEN events END) AS corrected,
-            sum(CASE WHEN fate = 'counts' AND cancelled THEN events END) AS cancelled,
-            sum(CASE WHEN fate = 'stray' THEN events END) AS without_order,
-            sum(CASE WHEN fate = 'out of range' THEN events END) AS out_of_range,
-            sum(CASE WHEN fate = 'counts' THEN magnitude END) AS volume,
-            sum(CASE WHEN fate = 'counts' AND unsigned THEN magnitude END) AS unsigned
+  FROM (SELECT *, false AS is_capped FROM (SELECT *, max(other) OVER (PARTITION BY unit_key, treatment, period) AS pair FROM (
+        SELECT unit_key, treatment, period, currency, bool_or(acted) AS acted,
+          sum(CASE WHEN fate = 'counts' THEN events END)::bigint AS counted,
+          coalesce(sum(CASE WHEN fate = 'counts' THEN value END), 0)::numeric AS value,
+          coalesce(sum(value) FILTER (WHERE fate = 'other'), 0) AS other,
+          sum(CASE WHEN fate = 'before' THEN events END) AS before_exposure,
+          NULL::integer AS after_stop,
+          NULL::integer AS without_value,
+          sum(CASE WHEN fate = 'corrected' THEN events END) AS corrected,
+          sum(CASE WHEN fate = 'counts' AND cancelled THEN events END) AS cancelled,
+          sum(CASE WHEN fate = 'stray' THEN events END) AS without_order,
+          sum(CASE WHEN fate = 'out of range' THEN events END) AS out_of_range,
+          sum(CASE WHEN fate = 'counts' THEN magnitude END) AS volume,
+          sum(CASE WHEN fate = 'counts' AND unsigned THEN magnitude END) AS unsigned
+        FROM (
+          SELECT unit_key, treatment, currency::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled,
+            0 AS period, unsigned, 1 AS events, (items_total::numeric - coalesce(discounts, 0) IS NOT NULL)::integer AS valued,
+            CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END AS value, abs(CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END) AS magnitude, scale
           FROM (
-            SELECT unit_key, treatment, currency::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled,
-              0 AS period, unsigned, 1 AS events, (items_total::numeric - coalesce(discounts, 0) IS NOT NULL)::integer AS valued,
-              CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END AS value, abs(CASE WHEN is_void THEN 0 ELSE items_total::numeric - coalesce(discounts, 0) END) AS magnitude, scale
+            SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
+              WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $4::interval THEN 'before'
+              WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
+              stands AND is_void AS cancelled
             FROM (
-              SELECT *, CASE WHEN is_late OR false THEN 'after' WHEN out_of_range THEN 'out of range'
-                WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < exposed + $4::interval THEN 'before'
-                WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
-                stands AND is_void AS cancelled
+              SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
+                bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
               FROM (
-                SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER whole IS NOT TRUE AS comes_off,
-                  bool_or(stands AND (items_total = 0 AND (purchases > 1 OR (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OR refunds + items_total <= greatest(0, refunded_discounts + coalesce(discounts, 0)) AND refunds < 0)) OVER whole IS TRUE AS is_void
+                SELECT *, CASE WHEN first_at <= earliest + $2::interval THEN first_at
+                  ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
+                  items_total >= 0 AND 1 = row_number() OVER (
+                    PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
+                  ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
+                    occurred_at >= latest - $2::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
                 FROM (
-                  SELECT *, CASE WHEN first_at <= earliest + $2::interval THEN first_at
-                    ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
-                    items_total >= 0 AND 1 = row_number() OVER (
-                      PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late
-                    ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR sequence_at = last_sent) DESC,
-                      occurred_at >= latest - $2::interval DESC, sequence_at DESC, occurred_at DESC, id) AS stands
+                  SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
+                    sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
+                    sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunded_discounts,
+                    min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
+                    min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
+                    max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
+                    max(sequence_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_sent
                   FROM (
-                    SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
-                      sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunds,
-                      sum(coalesce(discounts, 0)) FILTER (WHERE items_total < 0 AND NOT overruled) OVER same_currency AS refunded_discounts,
-                      min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
-                      min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
-                      max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
-                      max(sequence_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_sent
+                    SELECT *, distrusted OR superseded AS overruled
                     FROM (
-                      SELECT *, distrusted OR superseded AS overruled
-                      FROM (
-                        SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
-                          (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
-                            OR items_total > 0 AND occurred_at + $3::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
-                          sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
-                          sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
-                            min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
-                        FROM (SELECT *, late AS is_late FROM (SELECT *, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range FROM (
-                              SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
-                                e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
-                              FROM event e JOIN (
-                                SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
-                                  greatest(a.exposed_at, a.assigned_at) AS exposed
-                                FROM (SELECT *, unit_key AS id FROM (
-                                    SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-                                    FROM assignment a
-                                    LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-                                    WHERE a.run_id = $1) s) a
-                                WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                              WHERE e.type = 'purchase') e) dated) sent
-                        WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
-                      ) marked) seen
-                    WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
-                  ) timed) ranked
-                WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) purchase) a WHERE true
-            UNION ALL
-            SELECT unit_key, treatment, currency, 'other', false, false, period, unsigned, events, valued, value, magnitude, scale FROM (
-              SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, period, unsigned,
-                events, events AS valued, events AS value, events AS magnitude, scale
-              FROM (SELECT *, timing AS fate FROM (
-                  SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
-                    count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
+                      SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS distrusted,
+                        (items_total >= 0 AND sequence_at < max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole
+                          OR items_total > 0 AND occurred_at + $3::interval < max(valid_from) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole AND is_unstamped AND valid_from IS NULL AND substr(id::text, 15, 1) <> '5') IS TRUE AS superseded,
+                        sequence_at = min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole AS sent_first,
+                        sequence_at = coalesce(max(sequence_at) FILTER (WHERE (valid_from IS NOT NULL AND items_total >= 0 AND coalesce(sender, 1) = 1)) OVER whole,
+                          min(sequence_at) FILTER (WHERE items_total >= 0) OVER whole) AS came_first
+                      FROM (SELECT *, late AS is_late FROM (SELECT *, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range FROM (
+                            SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, coalesce(e.created_at, e.received_at) AS sequence_at, e.created_at IS NULL AS is_unstamped, e.valid_from,
+                              e.items_total, e.discounts, e.currency, e.order_id, e.sender, e.value, e.value::text::numeric AS digits, 0 AS scale
+                            FROM event e JOIN (
+                              SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                                greatest(a.exposed_at, a.assigned_at) AS exposed
+                              FROM (SELECT *, unit_key AS id FROM (
+                                  SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                                  FROM assignment a
+                                  LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                                  WHERE a.run_id = $1) s) a
+                              WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                            WHERE e.type = 'purchase') e) dated) sent
+                      WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)
+                    ) marked) seen
+                  WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late), same_currency AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late, currency)
+                ) timed) ranked
+              WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END, is_late)) purchase) a WHERE true
+          UNION ALL
+          SELECT unit_key, treatment, currency, 'other', false, false, period, unsigned, events, valued, value, magnitude, scale FROM (
+            SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, period, unsigned,
+              events, events AS valued, events AS value, events AS magnitude, scale
+            FROM (SELECT *, timing AS fate FROM (
+                SELECT unit_key, treatment, timing, too_large, unsigned, period, scale,
+                  count(*)::integer AS events, count(value)::integer AS valued, sum(digits) AS digits, sum(abs(digits)) AS magnitude
+                FROM (
+                  SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $5::interval THEN 'before' ELSE 'counts' END AS timing,
+                    (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
                   FROM (
-                    SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < exposed + $5::interval THEN 'before' ELSE 'counts' END AS timing,
-                      (abs(coalesce(value, 0)) > 1e+19) AS too_large, 0 AS period
-                    FROM (
-                      SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
-                      FROM event e JOIN (
-                        SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
-                          greatest(a.exposed_at, a.assigned_at) AS exposed
-                        FROM (SELECT *, unit_key AS id FROM (
-                            SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
-                            FROM assignment a
-                            LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
-                            WHERE a.run_id = $1) s) a
-                        WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
-                      WHERE e.type = $6::text AND e.occurred_at >= a.exposed + $7::interval) seen) timed
-                  GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) other WHERE fate = 'counts') act
-          WHERE period IS NOT NULL
-          GROUP BY unit_key, treatment, period, currency) unit) unit WHERE period = $8::integer) unit) unit
+                    SELECT a.unit_key, a.treatment, a.exposed, e.occurred_at, false AS late, (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, e.value::text::numeric AS digits, 0 AS scale
+                    FROM event e JOIN (
+                      SELECT a.id, a.unit_key, (a.treatment + 32768 * 0)::integer AS treatment,
+                        greatest(a.exposed_at, a.assigned_at) AS exposed
+                      FROM (SELECT *, unit_key AS id FROM (
+                          SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+                          FROM assignment a
+                          LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = $1
+                          WHERE a.run_id = $1) s) a
+                      WHERE a.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) a ON a.id = e.unit_key
+                    WHERE e.type = $6::text AND e.occurred_at >= a.exposed + $7::interval) seen) timed
+                GROUP BY unit_key, treatment, timing, too_large, unsigned, period, scale) grouped) judged) other WHERE fate = 'counts') act
+        WHERE period IS NOT NULL
+        GROUP BY unit_key, treatment, period, currency) unit) unit) unit
 ) unit
 GROUP BY period, treatment, currency, is_capped;
 

@@ -117,10 +117,19 @@ type comparison struct {
 }
 
 func (f *fixture) compare(c check, groups []group, stories []assignedStory) []mismatch {
-	cmp := comparison{groups: groups, scope: c.scope(), metrics: convert[[]shopmodel.Metric](f.t, json.RawMessage(metricsJSON))}
 	var units []shopmodel.Unit
 	for _, s := range stories {
-		units = append(units, s.Units(cmp.scope)...)
+		units = append(units, s.Units(c.scope())...)
+	}
+	cmp := comparison{groups: groups, scope: c.scope()}
+	for _, m := range convert[[]shopmodel.Metric](f.t, json.RawMessage(metricsJSON)) {
+		currencies := []string{""}
+		if m.IsMoney() {
+			currencies = []string{"EUR", "USD"}
+		}
+		for _, m.Currency = range currencies {
+			cmp.metrics = append(cmp.metrics, m.WithCapOf(units, cmp.scope))
+		}
 	}
 	engines := slices.Sorted(maps.Keys(f.reporters))
 	reports := make([]content.Report, len(engines))
@@ -180,18 +189,12 @@ func (c *comparison) compareDay(where string, days []content.Day, number int, un
 
 func (c *comparison) compareMetrics(where string, got []content.Metric, metrics []shopmodel.Metric, units []shopmodel.Unit) {
 	for _, m := range metrics {
-		currencies := []string{""}
-		if m.IsMoney() {
-			currencies = []string{"EUR", "USD"}
+		results, want := findResults(got, m), m.Evaluate(units, c.scope)
+		if results == nil && m.IsMoney() && !hasAmounts(want) {
+			continue // A report omits a currency without sales.
 		}
-		for _, m.Currency = range currencies {
-			results, want := findResults(got, m), m.Evaluate(units, c.scope)
-			if results == nil && m.IsMoney() && !hasAmounts(want) {
-				continue // A report omits a currency without sales.
-			}
-			for _, g := range c.groups {
-				c.compareResult(mismatch{group: g, where: where, metric: m}, results[g.treatment], want)
-			}
+		for _, g := range c.groups {
+			c.compareResult(mismatch{group: g, where: where, metric: m}, results[g.treatment], want)
 		}
 	}
 }
