@@ -2,12 +2,19 @@
 package version
 
 import (
+	_ "embed"
 	"errors"
 	"fmt"
 	"runtime/debug"
+	"strings"
 
 	"github.com/alecthomas/kong"
 )
+
+// number is the release's version number, followed by a newline. scripts/package.sh and scripts/image.sh read the same file.
+//
+//go:embed number.txt
+var number string
 
 // Flag prints the version and aborts parsing with an error that Printed recognizes.
 type Flag bool
@@ -27,7 +34,7 @@ func (printedError) Error() string { return "the version was printed" }
 
 func printVersion(app *kong.Kong) error {
 	info, _ := debug.ReadBuildInfo()
-	if _, err := fmt.Fprintln(app.Stdout, app.Model.Name, describe(info)); err != nil {
+	if _, err := fmt.Fprintln(app.Stdout, app.Model.Name, describe(strings.TrimSpace(number), info)); err != nil {
 		return err
 	}
 	return printedError{}
@@ -40,15 +47,12 @@ func Printed(err error) bool {
 	return ok
 }
 
-// describe formats the version, commit and Go version of a build. A build outside a repository has no commit.
-func describe(info *debug.BuildInfo) string {
+// describe formats the release number, commit and Go version of a build. A build outside a repository has no commit.
+func describe(release string, info *debug.BuildInfo) string {
 	if info == nil {
-		return "(unknown version)"
+		return release + ", commit unknown"
 	}
-	release, commit, modified := info.Main.Version, "unknown", ""
-	if release == "" || release == "(devel)" {
-		release = "development build"
-	}
+	commit, modified := "unknown", ""
 	for _, s := range info.Settings {
 		switch {
 		case s.Key == "vcs.revision":
