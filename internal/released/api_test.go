@@ -13,15 +13,15 @@ import (
 
 // accepted lists, for each release, the incompatible changes that break no reasonable program. It maps apidiff's
 // description of a change to the reason for accepting the change.
-var accepted = map[string]map[string]string{"403573d": {
+var accepted = map[string]map[string]string{"0.1": {
 	"./experiment.Event: old is comparable, new is not": "see noLongerComparable",
-}, "e40197a": {
+}, "0.3": {
 	"./experiment.LeaseForm: value changed from 1 to 4": "the constant is the current protocol version, and nodes still serve version 1",
-}, "bb02834": {
+}, "0.4": {
 	"./experiment.LeaseForm: value changed from 3 to 4": "the constant is the current protocol version, and nodes still serve version 3",
 }}
 
-// noLongerComparable lists the types that were comparable in release 403573d, but no longer in e40197a4.
+// noLongerComparable lists the types that were comparable in release 0.1, but no longer in 0.3.
 // Comparing two events with == was never useful, because it compared the addresses of their amounts.
 var noLongerComparable = []string{
 	module + "/client.Event", module + "/client.ImportedEvent", module + "/experiment.Event", module + "/report.Result",
@@ -73,7 +73,7 @@ func TestCompat_goAPI(t *testing.T) {
 
 func compareAPI(t *testing.T, r released.Release) {
 	t.Helper()
-	accepted := accepted[r.String()]
+	accepted := accepted[r.Version]
 	apidiff, err := filepath.Abs("../../.tools/bin/apidiff")
 	if err != nil {
 		t.Fatal(err)

@@ -13,22 +13,23 @@ import (
 
 // Release is a published version of xpd.
 type Release struct {
-	Format int // the version of its storage format
-	Commit string
+	Version string // the release number, such as 0.3
+	Format  int    // the version of its storage format
+	Commit  string
 }
 
-// All returns the releases, the oldest first.
+// All returns the earlier releases, the oldest first. Other code takes the commits of releases from this table.
 func All() []Release {
 	return []Release{
-		{Format: 1, Commit: "403573d58cb1f588d6eb187f10622cf4f16b1b12"},
-		{Format: 2, Commit: "ea72c75e224ecd3f46c06044203a27a08b2669b5"},
-		{Format: 3, Commit: "e40197a4c5ae7e3e49fb35915e908724e5a863f4"},
-		{Format: 4, Commit: "bb0283439091964b5a263ae42c333fd2b10a9c4a"},
-		{Format: 5, Commit: "e777c34989894539c4914e48e372dd60370ccf0c"},
+		{Version: "0.1", Format: 1, Commit: "403573d58cb1f588d6eb187f10622cf4f16b1b12"},
+		{Version: "0.2", Format: 2, Commit: "ea72c75e224ecd3f46c06044203a27a08b2669b5"},
+		{Version: "0.3", Format: 3, Commit: "e40197a4c5ae7e3e49fb35915e908724e5a863f4"},
+		{Version: "0.4", Format: 4, Commit: "bb0283439091964b5a263ae42c333fd2b10a9c4a"},
+		{Version: "0.5", Format: 5, Commit: "e777c34989894539c4914e48e372dd60370ccf0c"},
 	}
 }
 
-func (r Release) String() string { return r.Commit[:7] }
+func (r Release) String() string { return r.Version }
 
 // Source extracts the release's source into a temporary directory and returns the path. The test is skipped if the Git
 // history lacks the commit.
