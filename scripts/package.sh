@@ -8,11 +8,16 @@ umask 022
 
 commit_time() { git log -1 --date=format-local:"$1" --format=%cd; }
 
-# The default version is the commit's tag. An untagged commit gets a version that is lower than any tag and increases with every
-# commit.
-version=${1:-$(git describe --tags --exact-match --match 'v[0-9]*' 2>/dev/null || true)}
-version=${version#v}
-export VERSION=${version:-0~$(TZ=UTC commit_time %Y%m%d%H%M%S).$(git rev-parse --short HEAD)}
+# The default version is RELEASE+TIME.COUNT.gCOMMIT, which increases with every commit. COUNT is the number of commits. It orders
+# commits of the same second, which a rebase creates. COUNT alone would be too low in a shallow clone.
+release=$(<cmd/internal/version/number.txt)
+default=$release+$(TZ=UTC commit_time %Y%m%d%H%M%S).$(git rev-list --count HEAD).g$(git rev-parse --short HEAD)
+
+# The argument or the commit's tag replaces the default. The release's own tag does not, because dpkg sorts the bare release number
+# below the release's other builds.
+tag=$(git describe --tags --exact-match --match 'v[0-9]*' --exclude "v$release" 2>/dev/null || true)
+version=${1:-${tag:-$default}}
+export VERSION=${version#v}
 SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)
 export SOURCE_DATE_EPOCH
 

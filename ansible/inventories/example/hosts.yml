@@ -3,7 +3,7 @@
 xpd:
   vars:
     cluster_name: shop
-    # xpd_package: bin/xpd_1.2.3_amd64.deb
+    # xpd_package: bin/xpd_0.6+*_amd64.deb
     # xpd_settings: {shared_buffers: 8GB, work_mem: 64MB}
     # postgresql_extensions: [pg_cron, postgis]
   hosts:
