@@ -26,7 +26,7 @@ var redirects = map[string]string{
 	"docs/upgrade.md":     "operations/major-upgrade.md",
 }
 
-// releasedRunbooks are the anchors of docs/operations.md that the alert rules of release e40197a4 link to.
+// releasedRunbooks are the anchors of docs/operations.md that the alert rules of release 0.3 link to.
 var releasedRunbooks = strings.Fields(`
 	xpdclusterdown xpdnodedown xpdcriticalfinding xpdfinding xpdnobodyleads xpdnotoneprimary xpdepochsdiffer xpdfailedover
 	xpdfailsoveroften xpdpostgresdown xpdprimaryrefuseswrites xpdarchivewaits xpddiskfillsup xpddiskfullsoon xpdweakcommits

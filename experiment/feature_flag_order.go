@@ -116,7 +116,7 @@ func (e *Experiment) describeHold(flag string, number int) string {
 		"to apply the later rules to this traffic, remove rule %d or archive the experiment", e.Key, flag, number)
 }
 
-// AddsPosition reports whether d positions an experiment that old does not position. Nodes before format 5 cannot evaluate positions.
+// AddsPosition reports whether d positions an experiment that old does not position. Nodes before release 0.5 cannot evaluate positions.
 func (d FlagDefinition) AddsPosition(old FlagDefinition) bool {
 	return slices.ContainsFunc(d.Rules, func(r FlagRule) bool { return r.IsExperiment() && !slices.ContainsFunc(old.Rules, r.equal) })
 }

@@ -221,9 +221,9 @@ type Report struct {
 	// The findings of the node's features, such as sinks, feeds and notifications.
 	Findings []ReportedFinding `json:"findings,omitempty"`
 
-	// Nodes of release e40197a4 send and read these three lists instead of Findings.
+	// Nodes of release 0.3 send and read these three lists instead of Findings.
 
-	// The sinks that need attention, each with the reason. Nodes of release e40197a4 use this list and the next two instead of
+	// The sinks that need attention, each with the reason. Nodes of release 0.3 use this list and the next two instead of
 	// findings.
 	Sinks  []string `json:"sinks,omitempty"`
 	Feeds  []string `json:"feeds,omitempty"`  // The feeds that need attention, each with the reason.

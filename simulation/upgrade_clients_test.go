@@ -24,7 +24,7 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// A loaded cluster of format 4 or later with frozen results, flags, an edge and endpoints is upgraded one node at a time,
+// A loaded cluster of release 0.4 or later with frozen results, flags, an edge and endpoints is upgraded one node at a time,
 // and the edge is upgraded last. No API request fails, no acknowledged write is lost, and no result or flag value changes.
 func TestCompat_connectedClients(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	slow(t)

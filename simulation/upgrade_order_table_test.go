@@ -30,7 +30,7 @@ const (
 	erasedPerTreatment = 10 // The buyers with the lowest numbers are erased. Their orders never get another buyer.
 	ordersPerPath      = 600
 
-	// ordersSchemaSQL has the trigger that the manual of release e777c349 recommends.
+	// ordersSchemaSQL has the trigger that the manual of release 0.5 recommends.
 	ordersSchemaSQL = `
 CREATE TABLE orders (
 	id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, period text, path text, side text, buyer_number integer,

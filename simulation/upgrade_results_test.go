@@ -25,13 +25,13 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// Formats 2 to 4 keep results in incremental aggregates, which are the only record of a run whose events are archived. Every
+// Releases 0.2 to 0.4 keep results in incremental aggregates, which are the only record of a run whose events are archived. Every
 // node reports the same figures before a rolling upgrade, after each step, and after the tables of the aggregates are dropped.
 func TestCompat_storedResults(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	forReleases(t, released.All()[1:4], upgradeResults)
 }
 
-// From format 5 on, a final result is the only record of a run whose events are archived. Every node reports the same figures at
+// From release 0.5 on, a final result is the only record of a run whose events are archived. Every node reports the same figures at
 // each step of a rolling upgrade, and an old node reads the final result that a new node has saved.
 func TestCompat_finalResults(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	forReleases(t, released.All()[4:], upgradeFinalResults)
@@ -87,7 +87,7 @@ func upgradeResults(t *testing.T, r released.Release) {
 
 	s.storeFinishedRuns(ctx, r)
 	s.must(s.archive(ctx, filepath.Join(u.old, "xpd"), s.monthsAgo(2)))
-	if r.Format < 4 { // Format 4 corrected some statistics, so its reading of the older aggregates is the reference.
+	if r.Format < 4 { // Release 0.4 corrected some statistics, so its reading of the older aggregates is the reference.
 		released.Build(t, released.All()[3].Source(t), u.old, "./cmd/xpd")
 		for _, id := range all {
 			s.must(upgradeXPD(ctx, session, id))

@@ -362,7 +362,7 @@ func checkStoredFormats(t *testing.T, r released.Release) {
 		said = second.read(ctx)
 	}
 	var fourthResponses map[string]any
-	if r.Format >= 4 { // This comes before the SDK lease of format 3, which would delay the start of an experiment.
+	if r.Format >= 4 { // This comes before the SDK lease of release 0.3, which would delay the start of an experiment.
 		second.storeFormat4(ctx)
 		fourthResponses = second.readFormat4(ctx)
 	}

@@ -30,10 +30,10 @@ const (
 	listenOfForm8 = `LISTEN xpd_definitions /* form 8 */` // without leases
 
 	listenWithoutAudiences = `LISTEN xpd_definitions /* form 8, leases */`            // cannot ship to the tested audience
-	listenOfFormat4        = `LISTEN xpd_definitions /* form 9, leases, audiences */` // release bb028343
+	listenOfFormat4        = `LISTEN xpd_definitions /* form 9, leases, audiences */` // release 0.4
 )
 
-// requireFormat5 returns an *experiment.InvalidError for field while a node runs release bb028343 or an earlier release. feature
+// requireFormat5 returns an *experiment.InvalidError for field while a node runs release 0.4 or an earlier release. feature
 // names the unsupported feature in the error message.
 func requireFormat5(ctx context.Context, q tables.Querier, field, feature string) error {
 	return rejectOlderNodes(ctx, q, field, feature, listenOfForm2, listenOfForm3, listenOfForm8, listenWithoutAudiences, listenOfFormat4)

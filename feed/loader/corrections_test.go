@@ -232,7 +232,7 @@ func TestOrders_summedLines(t *testing.T) {
 		b.expectContains(b.runFeed().LastRun.Error, "")
 		b.expectQuery(`SELECT items_total, discounts FROM event WHERE order_id = '`+order+`'`, tt.want)
 	}
-	// Release e40197a4 derived the ID from the discount of each XML line.
+	// Release 0.3 derived the ID from the discount of each XML line.
 	b.expectQuery(`SELECT id FROM event WHERE order_id = 'nested3'`, csvimport.Events{UnitType: "user"}.ID(client.ImportedEvent{
 		Unit: "ann", Type: "purchase", OccurredAt: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC),
 		ItemsTotal: new(int64(6000)), Discounts: new(int64(1000)), Currency: "EUR", OrderID: "nested3",
@@ -337,7 +337,7 @@ func TestReload_changesNoOrderAndSkipsArchivedMonths(t *testing.T) {
 	b.expectOrder("late", "ann=5")
 }
 
-// The rows in this test are those that release e40197a4 stores.
+// The rows in this test are those that release 0.3 stores.
 func TestUpgrade_loadsNothingAgain(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)

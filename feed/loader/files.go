@@ -44,7 +44,7 @@ const reloadMark = " reload "
 
 // awaitsReload reports whether the content with this checksum is being loaded again on request.
 func (f file) awaitsReload(sum string) bool {
-	if !strings.Contains(f.Reading, reloadMark) { // the older release e40197a4 marks a reload by clearing the stamp and the checksum
+	if !strings.Contains(f.Reading, reloadMark) { // release 0.3 marks a reload by clearing the stamp and the checksum
 		return f.Stamp+f.Sum == "" && f.State == "loaded"
 	}
 	return strings.HasSuffix(f.Reading, reloadMark+sum)
@@ -130,8 +130,8 @@ func (r *run) loadFile(ctx context.Context, from Source, listed source.File, pre
 
 // fingerprintReading identifies how a file is divided into parts. A load resumes only under the same fingerprint.
 func (r *run) fingerprintReading() string {
-	// Increase this version when lines are divided differently. Release e40197a4 gave XML rows other positions, and did not
-	// limit the size of a part. Release bb028343 counted repeated headers and subtotals as lines.
+	// Increase this version when lines are divided differently. Release 0.3 gave XML rows other positions, and did not
+	// limit the size of a part. Release 0.4 counted repeated headers and subtotals as lines.
 	const readerVersion = 3
 	return fmt.Sprintf("%x %d %d", sha256.Sum256([]byte(r.Text)), r.o.PartLines, readerVersion)
 }

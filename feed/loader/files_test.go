@@ -89,7 +89,7 @@ func TestXML_rowsThatShareALine(t *testing.T) {
 	b.expectQuery(`SELECT n FROM feeds.t WHERE n > 10 ORDER BY n`, "11 12 13 21 22 23 31 32 33")
 }
 
-// Release e40197a4 gave all rows of one line the same position, so its parts of such a file are incomplete.
+// Release 0.3 gave all rows of one line the same position, so its parts of such a file are incomplete.
 func TestUpgrade_restartsAHalfLoadedXMLFile(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)

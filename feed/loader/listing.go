@@ -34,7 +34,7 @@ func listNames(files []source.File) []string {
 // the zero value.
 //
 // The stamp (the change indicator) of a local file has the size, the modification time and the inode change time. Release
-// e40197a4 stored only the first two. findUnloaded completes such stamps without reading the files.
+// 0.3 stored only the first two. findUnloaded completes such stamps without reading the files.
 func (r *run) findUnloaded(ctx context.Context, files []source.File) (map[string]file, error) {
 	unloaded, err := r.queryPendingFiles(ctx, files)
 	if err != nil {

@@ -39,13 +39,13 @@ func PlaceholderKey(unitType, order string) [16]byte {
 	return md5.Sum([]byte(unitType + " " + order)) //nolint:gosec // as above
 }
 
-// AnchorID returns the ID that releases with format 5 gave to the first stored version of an order.
+// AnchorID returns the ID that release 0.5 gave to the first stored version of an order.
 func AnchorID(unitType, order string, placedAt time.Time) [16]byte {
 	namespace := uuid.MustParse("c3a1f0de-6b57-4a39-8f0c-52d7e94b1a68")
 	return uuid.NewSHA1(namespace, fmt.Appendf(nil, "%s %d %s", unitType, placedAt.UnixMicro(), order))
 }
 
-// LaterAnchorID returns the ID that a restore gives to a later version with the ID anchor. Format 5 reused that ID while the order's
+// LaterAnchorID returns the ID that a restore gives to a later version with the ID anchor. Release 0.5 reused that ID while the order's
 // first version was archived.
 func LaterAnchorID(anchor [16]byte, receivedAt time.Time) [16]byte {
 	return uuid.NewSHA1(anchor, fmt.Append(nil, receivedAt.UnixMicro()))

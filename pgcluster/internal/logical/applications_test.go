@@ -207,7 +207,7 @@ func TestUnpublish_cleansTemplatesAndClosedDatabases(t *testing.T) {
 
 func TestStream_resumesStreamOfPreviousRelease(t *testing.T) {
 	t.Parallel()
-	released, err := os.ReadFile("testdata/publish-e40197a4.sql")
+	released, err := os.ReadFile("testdata/publish-0.3.sql")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -44,7 +44,7 @@ func (a reportingAgent) Changed(ctx context.Context, after uint64) pgcluster.Rep
 	finding.AddToReport(&r, slices.Concat(
 		d.dispatcher.Findings(), d.tasks.Findings(), d.panics.Findings(), d.erasures.Findings(), d.warnAboutWrites(), d.warnAboutAddresses(),
 		d.sites.link.Findings()))
-	// The older release e40197a4 ignores findings (diagnosed problems), and reads only these lists of failing notification
+	// Release 0.3 ignores findings (diagnosed problems), and reads only these lists of failing notification
 	// receivers (Untold), sinks and feeds.
 	r.Untold, r.Sinks, r.Feeds = d.dispatcher.Failing(), d.sinks.Troubles(), d.feeds.Troubles()
 	if d.endpoints != nil {
@@ -73,10 +73,10 @@ func (a reportingAgent) Changed(ctx context.Context, after uint64) pgcluster.Rep
 	return r
 }
 
-// mixedReleaseNodes reads the reports of other nodes, which may still run release e40197a4.
+// mixedReleaseNodes reads the reports of other nodes, which may still run release 0.3.
 type mixedReleaseNodes struct{ controller.Nodes }
 
-// Report converts the lists that release e40197a4 sends instead of findings.
+// Report converts the lists that release 0.3 sends instead of findings.
 func (n mixedReleaseNodes) Report(ctx context.Context, id pgcluster.NodeID, after uint64, wait time.Duration) (pgcluster.Report, error) {
 	r, err := n.Nodes.Report(ctx, id, after, wait)
 	if len(r.Findings) == 0 {

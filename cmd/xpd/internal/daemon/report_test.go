@@ -31,7 +31,7 @@ func TestMixedReleaseNodes_findings(t *testing.T) {
 		want []string
 	}{
 		"healthy node": {`{}`, nil},
-		"release e40197a4": {`{"untold": ["ops (timeout)"], "sinks": ["lake (full)"], "feeds": ["orders (late)"]}`, []string{
+		"release 0.3": {`{"untold": ["ops (timeout)"], "sinks": ["lake (full)"], "feeds": ["orders (late)"]}`, []string{
 			"XPD-D049 warning cannot send messages to: ops (timeout)",
 			"XPD-D050 warning cannot keep these sinks up to date: lake (full)",
 			"XPD-D053 warning these feeds are not loading data: orders (late)",

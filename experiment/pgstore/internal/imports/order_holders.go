@@ -85,13 +85,13 @@ func (o *storedOrder) find(unit experiment.UnitKey) *orderHolder {
 type orderLookup struct {
 	unitType, order string
 	units           [2]experiment.UnitKey // the likely holders, whose totals are read without a limit
-	placedAt        [2]time.Time          // the order's current and previous time, from which format 5 derived an event ID
+	placedAt        [2]time.Time          // the order's current and previous time, from which release 0.5 derived an event ID
 }
 
 const (
 	holderColumnsSQL = totalColumnsSQL + `, e.valid_until, e.properties`
 
-	// readHoldersSQL has four branches: the likely holders, other units, an erased buyer, and a buyer whom format 5 has erased. The limit
+	// readHoldersSQL has four branches: the likely holders, other units, an erased buyer, and a buyer whom release 0.5 has erased. The limit
 	// bounds the work for a source that numbers the orders of each customer from 1.
 	readHoldersSQL = `
 SELECT i - 1, found.*

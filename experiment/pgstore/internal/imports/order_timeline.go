@@ -27,12 +27,12 @@ type claim struct {
 
 func (c claim) isCopy() bool { return !c.validUntil.IsZero() }
 
-// isAnchor reports whether format 5 stored the total as its order's first version.
+// isAnchor reports whether release 0.5 stored the total as its order's first version.
 func (c claim) isAnchor(l orderLookup) bool {
 	return c.id == ordertable.AnchorID(l.unitType, l.order, c.OccurredAt)
 }
 
-// isLaterAnchor reports whether format 5 took the total for its order's first version, because the earlier versions were archived.
+// isLaterAnchor reports whether release 0.5 took the total for its order's first version, because the earlier versions were archived.
 func (c claim) isLaterAnchor(l orderLookup) bool {
 	return c.id == ordertable.LaterAnchorID(ordertable.AnchorID(l.unitType, l.order, c.OccurredAt), c.ReceivedAt)
 }
@@ -44,13 +44,13 @@ type tenure struct {
 	since, until time.Time
 }
 
-// isFromTable reports whether a trigger or a query of format 5 has reported the order, so that its totals are versions even
+// isFromTable reports whether a trigger or a query of release 0.5 has reported the order, so that its totals are versions even
 // without the column valid_from.
 func (o *storedOrder) isFromTable(l orderLookup) bool {
 	return slices.ContainsFunc(o.claims, func(c claim) bool { return !c.CreatedAt.IsZero() || c.isAnchor(l) || c.isLaterAnchor(l) })
 }
 
-// redateFirstVersions finds the versions that were stored as if their order were new, while an archive of format 5 had the earlier versions.
+// redateFirstVersions finds the versions that were stored as if their order were new, while an archive of release 0.5 had the earlier versions.
 // These versions apply from their sending. The result lists the changes, which o already has.
 func (o *storedOrder) redateFirstVersions(l orderLookup) (changes orderRedatings) {
 	for i, c := range o.claims {
@@ -134,7 +134,7 @@ func (c claim) continues(earlier []claim, l orderLookup, isOnlyOrder bool) bool 
 	return isOnlyOrder && isChange || slices.ContainsFunc(earlier, func(e claim) bool {
 		isOtherLoad := c.ReceivedAt.Sub(e.ReceivedAt).Abs() > sameBatchWithin
 		hasSamePlacing := isSameTime(e.OccurredAt, c.OccurredAt)
-		// An archive of format 5 does not list its orders, so a query's later version looks like a first version.
+		// An archive of release 0.5 does not list its orders, so a query's later version looks like a first version.
 		followsArchive := isOnlyOrder && isFromQuery && e.isAnchor(l) && c.ReceivedAt.After(e.ReceivedAt)
 		return e.validUntil.Equal(c.at) || isOtherLoad && (hasSamePlacing || followsArchive)
 	})

@@ -246,7 +246,7 @@ type orderWrites struct {
 
 // add plans the changes for one version.
 func (w *orderWrites) add(u *orderUpdate, file EventFile, now time.Time) {
-	if h := u.holder; h != nil && h.isAnonymous { // Format 5 has anonymized an order with a hash that later versions cannot derive.
+	if h := u.holder; h != nil && h.isAnonymous { // Release 0.5 has anonymized an order with a hash that later versions cannot derive.
 		if id := ordertable.AnonymousID(u.Unit.Type, u.Order); h.order != id {
 			w.moves.add(orderMove{from: h.unit, order: h.order, to: h.unit, newOrder: id})
 			h.order = id

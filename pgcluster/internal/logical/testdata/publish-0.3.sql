@@ -1,4 +1,4 @@
--- The objects that release e40197a4 creates in each database of the new version.
+-- The objects that release 0.3 creates in each database of the new version.
 CREATE SCHEMA xpd_upgrade_back;
 CREATE TABLE xpd_upgrade_back.mark (one boolean PRIMARY KEY DEFAULT true, n bigint NOT NULL);
 INSERT INTO xpd_upgrade_back.mark VALUES (true, 0);
