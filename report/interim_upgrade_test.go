@@ -23,7 +23,7 @@ func (s *story) reapplyMigration() {
 	s.exec(`UPDATE legacy_plan SET upgraded_at = $1`, s.now())
 }
 
-// storedScope returns the scope that release e40197a4 stored with the aggregates of simulateFadingVerdict.
+// storedScope returns the scope that release 0.3 stored with the aggregates of simulateFadingVerdict.
 func (s *story) storedScope(name string) string {
 	s.t.Helper()
 	text, err := os.ReadFile("testdata/scopes/" + name + ".json")
@@ -89,7 +89,7 @@ func (s *story) dropAggregates(olderNodes ...string) (dropped bool) {
 	return dropped
 }
 
-// A verdict that format 3 has stored with the aggregates survives their removal.
+// A verdict that release 0.3 has stored with the aggregates survives their removal.
 func TestUpgrade_convertsAStoredAnalysis(t *testing.T) {
 	t.Parallel()
 	s := newStory(t, withPlan(4000))

@@ -15,7 +15,7 @@ import (
 	"github.com/xpd-platform/xpd/report/months"
 )
 
-// Format 5 gave a version of an order the ID of the order's first version, if that version was archived.
+// Release 0.5 gave a version of an order the ID of the order's first version, if that version was archived.
 func TestRestore_keepsTheCorrectionsOfFormat5(t *testing.T) {
 	t.Parallel()
 	for _, sequence := range [][]int{{0}, {0, 1}, {1, 0, 1, 0}} {
@@ -47,7 +47,7 @@ func TestRestore_keepsTheCorrectionsOfFormat5(t *testing.T) {
 	}
 }
 
-// Format 5 did not see an order's archived versions when it stored a later version. The archived rows can return in any sequence.
+// Release 0.5 did not see an order's archived versions when it stored a later version. The archived rows can return in any sequence.
 func TestRestore_letsTheLastVersionOfFormat5Win(t *testing.T) {
 	t.Parallel()
 	type version struct {

@@ -60,7 +60,7 @@ UPDATE event SET id = later.new_id, created_at = CASE WHEN created_at > later.fi
 FROM unnest($1::uuid[], $2::uuid[], $3::timestamptz[]) later (old_id, new_id, first_at) WHERE id = later.old_id`
 
 // separateAnchors returns the rows with distinct IDs for distinct versions of orders. If an order changed while its first version was
-// archived, format 5 gave the new version the same ID. The earliest version keeps that ID, in the database and in the result.
+// archived, release 0.5 gave the new version the same ID. The earliest version keeps that ID, in the database and in the result.
 func separateAnchors(ctx context.Context, tx pgx.Tx, rows []months.Row) ([]months.Row, error) {
 	archived, ids := map[int]anchorVersion{}, [][16]byte{}
 	for i, r := range rows {

@@ -138,7 +138,7 @@ func convertResult(ctx context.Context, v eventsql.View, e experiment.Experiment
 	return nil
 }
 
-// convertVerdict keeps a significant interim analysis that format 3 has stored with the aggregates.
+// convertVerdict keeps a significant interim analysis that release 0.3 has stored with the aggregates.
 func convertVerdict(ctx context.Context, tx pgx.Tx, e experiment.Experiment) error {
 	spec, err := readLegacySpec(ctx, tx, e.Run.ID)
 	if err != nil || spec.Look == nil || e.PlannedUnits == 0 || spec.Planned != e.PlannedUnits || !reflect.DeepEqual(spec.Metrics, bareMetrics(e)) {

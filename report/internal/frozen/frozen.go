@@ -23,7 +23,7 @@ import (
 type Result struct {
 	analysis.Recording
 
-	Since  time.Time       `json:"since,omitzero"` // the time of the earliest events that the run needs; zero if format 2 froze the run
+	Since  time.Time       `json:"since,omitzero"` // the time of the earliest events that the run needs; zero if release 0.2 froze the run
 	Checks *content.Checks `json:"checks,omitempty"`
 
 	Missing  *content.MissingEvents `json:"missing,omitempty"`  // the events that had already been removed when the run was frozen
@@ -33,7 +33,7 @@ type Result struct {
 	Unstratified   bool                      `json:"unstratified,omitempty"`     // the sums ignore changes of the treatment weights
 	MissingPValues []stats.Number            `json:"missing_p_values,omitempty"` // of the goals without sums, for the multiple comparison correction
 	Stop           *analysis.InterimAnalysis `json:"stop,omitempty"`             // the goals of a group sequential test at the stop
-	LegacyAnalysis *analysis.InterimAnalysis `json:"legacy_analysis,omitempty"`  // the last interim analysis of format 3
+	LegacyAnalysis *analysis.InterimAnalysis `json:"legacy_analysis,omitempty"`  // the last interim analysis of release 0.3
 
 	Through time.Time `json:"-"` // the result includes everything that was committed before this time
 

@@ -18,7 +18,7 @@ import (
 	"github.com/xpd-platform/xpd/stats"
 )
 
-// Formats 2 to 4 stored final results as incremental aggregates, in the tables whose names start with "kept_". This file reads
+// Releases 0.2 to 0.4 stored final results as incremental aggregates, in the tables whose names start with "kept_". This file reads
 // them until DropAggregates has converted them.
 
 // legacySpec is the content of kept_run.scope.

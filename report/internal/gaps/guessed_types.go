@@ -3,7 +3,7 @@ package gaps
 // guessedPropertiesSQL selects the original properties of the imported event e, if only their types keep e from having the hash of the
 // listed event u. Otherwise it selects no row.
 //
-// Releases up to format 5 imported every cell that resembled a number or a boolean as such a value, so the same file now gives "2.10"
+// Releases up to 0.5 imported every cell that resembled a number or a boolean as such a value, so the same file now gives "2.10"
 // where it gave 2.1. Those releases did not convert the strings in a JSON object of properties, and the event does not show where a
 // string came from. The query therefore tries each combination of the first eight such strings, and converts all further strings. The
 // bits of kept mark the strings that stay.
