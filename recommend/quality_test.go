@@ -1,7 +1,6 @@
 package recommend_test
 
 import (
-	"cmp"
 	"compress/gzip"
 	"encoding/csv"
 	"math"
@@ -11,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/recommend"
 	"github.com/xpd-platform/xpd/simulation/tastes"
 )
@@ -101,10 +101,11 @@ func TestCompare(t *testing.T) {
 
 func readBaskets(t *testing.T) [][]string {
 	t.Helper()
-	file, err := os.Open(cmp.Or(os.Getenv("BASKETS"), "../../shared/data/groceries.csv.gz"))
-	if err != nil && os.Getenv("BASKETS") == "" {
-		t.Skipf("this test needs a public data set: %v", err)
+	path := os.Getenv("BASKETS")
+	if path == "" {
+		path = testkit.PublicData(t, "groceries.csv.gz")
 	}
+	file, err := os.Open(path)
 	must(t, err)
 	defer file.Close()
 	text, err := gzip.NewReader(file)

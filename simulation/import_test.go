@@ -16,6 +16,7 @@ import (
 	"github.com/xpd-platform/xpd/client/csvimport"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/report"
 	"github.com/xpd-platform/xpd/report/content"
@@ -23,7 +24,6 @@ import (
 )
 
 const (
-	cookieCats      = "../../shared/data/cookie_cats.csv.gz"
 	cookieCatsKey   = "cookie-cats"
 	cookieCatsLines = 90_189
 	importTimeout   = 6 * time.Minute
@@ -33,9 +33,7 @@ const (
 // and the next primary during the import of events. The report must match the published results, even while the nodes
 // that may compute it are killed.
 func TestImport_whileThePrimaryIsKilled(t *testing.T) { //nolint:paralleltest // shares the cluster
-	if _, err := os.Stat(cookieCats); err != nil {
-		t.Skipf("this test needs a public data set: %v", err)
-	}
+	cookieCats := testkit.PublicData(t, "cookie_cats.csv.gz")
 	cluster := shared.use(t)
 	ctx, cancel := context.WithTimeout(t.Context(), importTimeout)
 	defer cancel()

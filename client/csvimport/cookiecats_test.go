@@ -15,11 +15,12 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/client/csvimport"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/testkit"
 	"github.com/xpd-platform/xpd/report"
 	"github.com/xpd-platform/xpd/stats"
 )
 
-const cookieCats = "../../../shared/data/cookie_cats.csv.gz"
+const cookieCats = "cookie_cats.csv.gz"
 
 func cookieCatsMetrics() []experiment.Metric {
 	return []experiment.Metric{
@@ -55,14 +56,12 @@ func (f *flakyService) LoadEvents(ctx context.Context, part client.ImportPart, b
 // TestImport_cookieCats imports a real experiment and compares the report with the published results.
 func TestImport_cookieCats(t *testing.T) {
 	t.Parallel()
-	if _, err := os.Stat(cookieCats); err != nil {
-		t.Skipf("this test needs a public data set: %v", err)
-	}
+	file := testkit.PublicData(t, cookieCats)
 	s := serve(t, apitest.WithEngine(t))
 	s.startExperiment(t, "gate", cookieCatsMetrics(), "gate_30", "gate_40")
 	dir := t.TempDir()
 	o := csvimport.Options{File: filepath.Join(dir, "cats.csv.gz"), Rejects: filepath.Join(dir, "rejects.csv")}
-	input, err := os.ReadFile(cookieCats)
+	input, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -117,7 +116,7 @@ func TestImport_cookieCats(t *testing.T) {
 // writeHead writes the header and the first n rows of the data set to path, uncompressed, and returns path.
 func writeHead(t *testing.T, path string, n int) string {
 	t.Helper()
-	f, err := os.Open(cookieCats)
+	f, err := os.Open(testkit.PublicData(t, cookieCats))
 	if err != nil {
 		t.Fatal(err)
 	}

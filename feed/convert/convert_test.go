@@ -1,10 +1,8 @@
 package convert_test
 
 import (
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"strings"
 	"testing"
@@ -12,6 +10,7 @@ import (
 
 	"github.com/xpd-platform/xpd/feed"
 	"github.com/xpd-platform/xpd/feed/convert"
+	"github.com/xpd-platform/xpd/internal/testkit"
 )
 
 func surveyFile(t *testing.T, text, name, file string) (*convert.Plan, error) {
@@ -131,10 +130,8 @@ func TestLines(t *testing.T) {
 // The file is "Online Retail" by D. Chen (UCI Machine Learning Repository, CC BY 4.0).
 func TestRealShop(t *testing.T) {
 	t.Parallel()
-	file, err := os.ReadFile("../../../shared/data/online_retail.csv.gz")
-	if errors.Is(err, fs.ErrNotExist) {
-		t.Skipf("this test needs a public data set: %v", err)
-	}
+	file, err := os.ReadFile(testkit.PublicData(t, "online_retail.csv.gz"))
+	testkit.NoError(t, err)
 	plan, err := surveyFile(t, `
 read: {time_zone: Europe/London}
 columns:
