@@ -126,7 +126,7 @@ func TestFunnel_storedByEarlierRelease(t *testing.T) {
 // The incremental aggregates of a funnel count all units, also after their conversion.
 func TestFunnel_frozenAggregates(t *testing.T) {
 	t.Parallel()
-	s := newStory(t, withFunnel)
+	s := newUpgradeStory(t, withFunnel)
 	s.enterFunnel(s.exposeNewUnits("a", 10), s.exposeNewUnits("b", 10))
 	s.moveToState(experiment.StateStopped)
 	s.moveEventsOut()

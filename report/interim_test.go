@@ -18,6 +18,8 @@ import (
 	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/experiment/targeting"
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/testkit"
+	"github.com/xpd-platform/xpd/migrations"
 	"github.com/xpd-platform/xpd/report"
 	"github.com/xpd-platform/xpd/report/reporttest"
 )
@@ -41,7 +43,20 @@ func newBoughtMetric() experiment.Metric {
 // newStory starts an experiment with the control a, the treatment b and the goal bought, after change has edited it.
 func newStory(t *testing.T, change func(*experiment.Definition)) *story {
 	t.Helper()
-	s := &story{fixture: newFixture(t), t: t, passed: new(atomic.Int64)}
+	return newStoryOn(t, newFixture(t), change)
+}
+
+// newUpgradeStory is like newStory, but its database still has the aggregates of earlier releases.
+func newUpgradeStory(t *testing.T, change func(*experiment.Definition)) *story {
+	t.Helper()
+	pool := pgtest.New(t)
+	testkit.NoError(t, migrations.Apply(t.Context(), pool.Config().ConnConfig))
+	return newStoryOn(t, newFixtureOn(t, pool, 0), change)
+}
+
+func newStoryOn(t *testing.T, f fixture, change func(*experiment.Definition)) *story {
+	t.Helper()
+	s := &story{fixture: f, t: t, passed: new(atomic.Int64)}
 	db := pgtest.DB{Pool: s.pool}
 	var err error
 	s.Store, err = pgstore.New(pgstore.Options{

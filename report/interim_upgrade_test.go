@@ -92,7 +92,7 @@ func (s *story) dropAggregates(olderNodes ...string) (dropped bool) {
 // A verdict that release 0.3 has stored with the aggregates survives their removal.
 func TestUpgrade_convertsAStoredAnalysis(t *testing.T) {
 	t.Parallel()
-	s := newStory(t, withPlan(4000))
+	s := newUpgradeStory(t, withPlan(4000))
 	s.simulateFadingVerdict()
 	s.advanceClock(2 * day)
 	s.exec(`INSERT INTO kept_run SELECT id, $1, now() FROM run`, s.storedScope("planned_running"))
@@ -126,7 +126,7 @@ func (s *story) archiveEvents() {
 
 func TestUpgrade_readsAFrozenAnalysis(t *testing.T) {
 	t.Parallel()
-	s := newStory(t, withPlan(4000))
+	s := newUpgradeStory(t, withPlan(4000))
 	s.simulateFadingVerdict()
 	s.moveToState(experiment.StateStopped)
 	s.moveEventsOut()

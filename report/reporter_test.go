@@ -36,13 +36,13 @@ type fixture struct {
 
 func newFixture(t *testing.T) fixture {
 	t.Helper()
-	return newFixtureWith(t, 0)
+	return newFixtureOn(t, pgtest.NewMigrated(t, migrations.Apply), 0)
 }
 
 // newSlowFixture returns a fixture with a running store and a report timeout of one hour.
 func newSlowFixture(t *testing.T) fixture {
 	t.Helper()
-	f := newFixtureWith(t, time.Hour)
+	f := newFixtureOn(t, pgtest.NewMigrated(t, migrations.Apply), time.Hour)
 	f.runStore(t)
 	return f
 }
@@ -59,9 +59,8 @@ func (f fixture) runStore(t *testing.T) {
 	})
 }
 
-func newFixtureWith(t *testing.T, timeout time.Duration) fixture {
+func newFixtureOn(t *testing.T, pool *pgxpool.Pool, timeout time.Duration) fixture {
 	t.Helper()
-	pool := pgtest.NewMigrated(t, migrations.Apply)
 	store, err := pgstore.New(pgstore.Options{
 		DB: pgtest.DB{Pool: pool}, Now: time.Now, Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(),
 		Compile: targeting.Rules(),

@@ -139,7 +139,7 @@ func TestJournal_audit(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer conn.Release()
-			if err := migrations.Apply(ctx, conn.Conn().Config()); err != nil {
+			if err := pgtest.UseCurrentSchema(ctx, conn.Conn().Config(), migrations.Apply); err != nil {
 				t.Fatal(err)
 			}
 			if _, err := conn.Exec(ctx, storedSQL+tt.tamper); err != nil {

@@ -39,7 +39,7 @@ func NewDB(tb testing.TB) *pgxpool.Pool {
 // node's options. The node requires no tokens unless such a function replaces Options.Guard.
 func Serve(tb testing.TB, pool *pgxpool.Pool, configure ...func(*api.Options)) Server {
 	tb.Helper()
-	if err := migrations.Apply(tb.Context(), pool.Config().ConnConfig); err != nil {
+	if err := pgtest.UseCurrentSchema(tb.Context(), pool.Config().ConnConfig, migrations.Apply); err != nil {
 		tb.Fatal(err)
 	}
 	logger := slog.New(slog.DiscardHandler)

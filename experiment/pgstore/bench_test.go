@@ -27,7 +27,7 @@ func newSyncDB(b *testing.B) *pgxpool.Pool {
 		b.Fatal(err)
 	}
 	b.Cleanup(pool.Close)
-	if err := migrations.Apply(b.Context(), pool.Config().ConnConfig); err != nil {
+	if err := pgtest.UseCurrentSchema(b.Context(), pool.Config().ConnConfig, migrations.Apply); err != nil {
 		b.Fatal(err)
 	}
 	return pool

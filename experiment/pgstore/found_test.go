@@ -25,7 +25,7 @@ func newPair(t *testing.T) (*pgtest.Cluster, *pgxpool.Pool) {
 		t.Fatal(err)
 	}
 	t.Cleanup(pool.Close)
-	if err := migrations.Apply(t.Context(), pool.Config().ConnConfig); err != nil {
+	if err := pgtest.UseCurrentSchema(t.Context(), pool.Config().ConnConfig, migrations.Apply); err != nil {
 		t.Fatal(err)
 	}
 	return cluster, pool

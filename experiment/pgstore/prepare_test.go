@@ -18,7 +18,7 @@ func TestPrepare_plansOnAStandby(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := migrations.Apply(t.Context(), primary); err != nil {
+	if err := pgtest.UseCurrentSchema(t.Context(), primary, migrations.Apply); err != nil {
 		t.Fatal(err)
 	}
 	cluster.WaitUntil(1, "SELECT to_regprocedure('check_definitions(bigint)') IS NOT NULL")

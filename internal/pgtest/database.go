@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/xpd-platform/xpd/internal/oldaggregates"
 	"github.com/xpd-platform/xpd/internal/pgtemp"
 )
 
@@ -60,7 +61,7 @@ const migratedTemplate = "migrated"
 
 // NewMigrated is New for a database that already has a schema. Only the first call in a test
 // process runs migrate, and every call returns a copy of the result, which is several times faster.
-// All callers in one process must therefore pass the same function.
+// All callers in one process must therefore pass the same function. The schema is that of UseCurrentSchema.
 func NewMigrated(tb testing.TB, migrate func(context.Context, *pgx.ConnConfig) error) *pgxpool.Pool {
 	tb.Helper()
 	s := startedServer(tb)
@@ -92,11 +93,28 @@ func (s *shared) createMigratedTemplate(migrate func(context.Context, *pgx.ConnC
 	if err := s.Exec(ctx, "CREATE DATABASE "+migratedTemplate); err != nil {
 		return err
 	}
-	if err := migrate(ctx, config); err != nil {
+	if err := UseCurrentSchema(ctx, config, migrate); err != nil {
 		return err
 	}
 	// CREATE DATABASE fails while any session is connected to its template.
 	return s.Exec(ctx, "ALTER DATABASE "+migratedTemplate+" ALLOW_CONNECTIONS false")
+}
+
+// UseCurrentSchema gives a database the schema that a running cluster has: it migrates the database, and drops the aggregates of earlier
+// releases. Only a test of an upgrade should call migrate alone.
+func UseCurrentSchema(ctx context.Context, config *pgx.ConnConfig, migrate func(context.Context, *pgx.ConnConfig) error) error {
+	if err := migrate(ctx, config); err != nil {
+		return err
+	}
+	conn, err := pgx.ConnectConfig(ctx, config)
+	if err != nil {
+		return err
+	}
+	var hasAggregates bool
+	if err = conn.QueryRow(ctx, `SELECT to_regclass('kept_run') IS NOT NULL`).Scan(&hasAggregates); err == nil && hasAggregates {
+		_, err = conn.Exec(ctx, oldaggregates.DropSQL)
+	}
+	return errors.Join(err, conn.Close(ctx))
 }
 
 // newDatabase copies the template database and returns a pool for the copy, which is dropped when the test ends.

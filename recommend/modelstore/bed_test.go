@@ -122,7 +122,6 @@ func newGuard(t *testing.T, logger *slog.Logger, origin string) (_ *access.Guard
 
 func startNode(t *testing.T, pool *pgxpool.Pool, trains bool) *node {
 	t.Helper()
-	must(t, migrations.Apply(t.Context(), pool.Config().ConnConfig))
 	n, logger, began := &node{t: t, DB: pgtest.DB{Pool: pool}}, slog.New(slog.DiscardHandler), time.Now()
 	n.here.Store(trains)
 	pages := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "<!doctype html>") }))
@@ -195,7 +194,7 @@ const together = client.ModelBoughtTogether
 // startGroceryNode starts a node with a trained model. Milk is the most popular item, tea is bought with a pot, and nails are bought with a hammer.
 func startGroceryNode(t *testing.T) *node {
 	t.Helper()
-	n := startNode(t, pgtest.New(t), true)
+	n := startNode(t, pgtest.NewMigrated(t, migrations.Apply), true)
 	n.recordPurchases(9, "milk")
 	n.recordPurchases(6, "tea", "pot")
 	n.recordPurchases(3, "nail", "hammer")

@@ -14,6 +14,7 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/migrations"
 )
 
 func TestNewBehaviour(t *testing.T) {
@@ -100,7 +101,7 @@ func TestMergedIdentities(t *testing.T) {
 
 func TestRealWorldItemIDs(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, pgtest.New(t), true)
+	n := startNode(t, pgtest.NewMigrated(t, migrations.Apply), true)
 	const odd = `Größe 42/ä&b=c+d;"x" 5%`
 	for i, item := range []experiment.Value{
 		experiment.IntValue(4711), experiment.FloatValue(4711), experiment.StringValue("4711"), experiment.BoolValue(true), experiment.StringValue("null"),
@@ -214,7 +215,7 @@ func TestRequests(t *testing.T) {
 
 func TestUnused_runsNoQueries(t *testing.T) {
 	t.Parallel()
-	pool := pgtest.New(t)
+	pool := pgtest.NewMigrated(t, migrations.Apply)
 	n, other := startNode(t, pool, true), startNode(t, pool, false)
 	await(t, "first database call", func() bool { return n.calls.Load() > 0 })
 	ticks := n.looks.Load()
@@ -228,7 +229,7 @@ func TestUnused_runsNoQueries(t *testing.T) {
 
 func TestTooManyModels(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, pgtest.New(t), false)
+	n := startNode(t, pgtest.NewMigrated(t, migrations.Apply), false)
 	_, err := n.Pool.Exec(t.Context(), `INSERT INTO model SELECT 'm' || i, '{}' FROM generate_series(1, 20) i`)
 	must(t, err)
 	_, err = n.models.Apply(t.Context(), client.ModelALS, client.ModelSettings{})

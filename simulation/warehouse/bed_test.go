@@ -101,7 +101,7 @@ func newBedOn(t *testing.T, server *clickhousetest.Server, shards clickhousetest
 	must(t, err)
 	t.Cleanup(pool.Close)
 	b.pool, b.sinks = pool, outbox.Store{DB: pgtest.DB{Pool: pool}}
-	must(t, migrations.Apply(t.Context(), config.ConnConfig))
+	must(t, pgtest.UseCurrentSchema(t.Context(), config.ConnConfig, migrations.Apply))
 	b.Store, err = pgstore.New(pgstore.Options{
 		DB: pgtest.DB{Pool: pool}, Now: time.Now, Logger: quiet, Registry: prometheus.NewRegistry(),
 		ListenConn: func(ctx context.Context) (*pgx.Conn, error) { return pgx.ConnectConfig(ctx, config.ConnConfig) },

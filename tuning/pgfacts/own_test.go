@@ -84,7 +84,7 @@ func generateTraffic(t *testing.T, conf *pgx.ConnConfig, db pgtest.DB) {
 			t.Fatal(err)
 		}
 	}
-	must(migrations.Apply(ctx, conf.Copy()))
+	must(pgtest.UseCurrentSchema(ctx, conf.Copy(), migrations.Apply))
 	store, err := pgstore.New(pgstore.Options{
 		DB: db, Now: time.Now, Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(),
 		ListenConn: func(ctx context.Context) (*pgx.Conn, error) { return pgx.ConnectConfig(ctx, conf.Copy()) },

@@ -113,7 +113,7 @@ func startSlowAutovacuum(t *testing.T, setup, table string) (*pgtest.Cluster, pg
 		t.Fatal(err)
 	}
 	t.Cleanup(pool.Close)
-	if err := migrations.Apply(t.Context(), pool.Config().ConnConfig); err != nil {
+	if err := pgtest.UseCurrentSchema(t.Context(), pool.Config().ConnConfig, migrations.Apply); err != nil {
 		t.Fatal(err)
 	}
 	server.Exec(0, setup)

@@ -15,23 +15,13 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/dblock"
+	"github.com/xpd-platform/xpd/internal/oldaggregates"
 	"github.com/xpd-platform/xpd/internal/pgtx"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
 	"github.com/xpd-platform/xpd/report/internal/interim"
 )
-
-// dropSQL drops the incremental aggregates and their triggers. Requests queue behind the wait for the last locks, so that wait is
-// short. The first lock blocks no request, and its timeout exceeds deadlock_timeout, after which PostgreSQL cancels an autovacuum.
-const dropSQL = `
-SET LOCAL lock_timeout = '3s';
-LOCK TABLE alias, assignment, exposure, assignment_conflict, exclusion, unit_attribute, event, touched, kept_run IN SHARE UPDATE EXCLUSIVE MODE;
-DROP TABLE kept_unit, kept_total, kept_count, kept_sum, kept_check, kept_breakdown, kept_place;
-SET LOCAL lock_timeout = '50ms';
-LOCK TABLE alias, assignment, exposure, assignment_conflict, exclusion, unit_attribute, event IN ACCESS EXCLUSIVE MODE;
-DROP FUNCTION touch CASCADE;
-DROP TABLE kept_run, touched`
 
 // CanDropAggregates reports whether the incremental aggregates exist, and no major upgrade replicates their tables.
 func CanDropAggregates(ctx context.Context, tx pgx.Tx) (can bool, err error) {
@@ -55,7 +45,7 @@ func DropAggregates(ctx context.Context, db pgtx.Writer, runs []experiment.Exper
 			return err
 		}
 		err := pgx.BeginFunc(ctx, tx, func(tx pgx.Tx) error {
-			_, err := tx.Exec(ctx, dropSQL)
+			_, err := tx.Exec(ctx, oldaggregates.DropSQL)
 			return err
 		})
 		*done = err == nil
