@@ -54,12 +54,39 @@ record() {
 # stage NAME ARGUMENT... runs go test, without its result cache. make lint runs go vet.
 stage() { record "$1" go test -json -vet=off -count=1 -timeout "${timeout:-25m}" "${@:2}"; }
 
+# tune_for_many_packages saves CPU time in the suites whose packages each start a PostgreSQL server. The packages share one initdb, Go collects
+# garbage less often, and temporary files stay in memory if the machine has enough of it.
+tune_for_many_packages() {
+  local free_kb
+  free_kb=$(df --output=avail -k /dev/shm 2>/dev/null | tail -n 1) || free_kb=0
+  if [[ -z ${TMPDIR:-} ]] && ((free_kb >= 6 << 20)) && ! findmnt -no OPTIONS /dev/shm | grep -q noexec; then
+    export TMPDIR=/dev/shm
+  fi
+  XPD_TEST_CACHE=$(mktemp -d)
+  trap 'rm -rf "$XPD_TEST_CACHE"' EXIT
+  if ((EUID == 0)); then chown postgres "$XPD_TEST_CACHE"; fi
+  export XPD_TEST_CACHE GOGC=${GOGC:-300}
+}
+
 # shellcheck disable=SC2046 # package lists are meant to be split into words
 run_suite() {
   case $suite in
   test)
+    tune_for_many_packages
     stage packages -p 3 -skip "$browser|$search" $(all_packages | except "$replication|$tools|$clusters|$servers")
     stage failover ./simulation/smoke
+    ;;
+  changed)
+    local packages
+    packages=$(scripts/changed-packages.sh "${BASE:-}")
+    only "$replication|$tools|$clusters|$servers" <<<"$packages" | sed "s,^$module/,Left to the longer suites: ," || true
+    packages=$(grep -xFf <(all_packages) <<<"$packages" | except "$replication|$tools|$clusters|$servers") || {
+      echo "The changes since ${BASE:-HEAD} affect no package of make test. To include commits, run make test-changed BASE=main or BASE=HEAD~1."
+      exit 0
+    }
+    tune_for_many_packages
+    # shellcheck disable=SC2086 # a list
+    stage packages -p 3 -skip "$browser|$search" $packages
     ;;
   cluster)
     CGO_ENABLED=1 stage race -race -p 2 $(all_packages | except "$pure|$long|$checks|$tools|$clusters|$servers" | slowest_first)
@@ -87,6 +114,7 @@ run_suite() {
       'scripts/install-deps.sh test >&2 && go test -json -vet=off -count=1 ./cmd/xpd/internal/endpoints'
     ;;
   short)
+    tune_for_many_packages
     stage short -short -skip $browser $(all_packages | except "$replication|$tools|$clusters|$servers")
     ;;
   postgres) # Tests another PostgreSQL. The chroot of another Debian release has no Chromium or Ansible.

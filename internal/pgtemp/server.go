@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"time"
 
@@ -19,23 +18,6 @@ import (
 )
 
 const pollInterval = 5 * time.Millisecond
-
-// template is a data directory that initdb creates once per process. Each server gets a copy, because copying is ten
-// times faster than initdb.
-//
-//nolint:gochecknoglobals // once for each test process
-var template = sync.OnceValues(func() (*Dir, error) {
-	bin, err := BinDir()
-	if err != nil {
-		return nil, err
-	}
-	d, err := NewDir()
-	if err != nil {
-		return nil, err
-	}
-	return d, runInDir(d.Path, filepath.Join(bin, "initdb"), "--pgdata=template", "--username=postgres", "--auth=trust",
-		"--encoding=UTF8", "--locale=C.UTF-8", "--no-sync", "--no-instructions", "--data-checksums")
-})
 
 // runInDir runs a program as PostgreSQL's OS user. The working directory is dir, so that the watcher of dir can stop
 // the program.
@@ -63,7 +45,7 @@ type Server struct {
 
 // NewServer creates the data directory dir/name, and appends settings to its postgresql.conf. It does not start the server.
 func NewServer(dir, name, dsn string, settings ...string) (*Server, error) {
-	tmpl, err := template()
+	tmpl, err := loadTemplate()
 	if err != nil {
 		return nil, err
 	}
@@ -72,7 +54,7 @@ func NewServer(dir, name, dsn string, settings ...string) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{bin: bin, Data: filepath.Join(dir, name), DSN: dsn}
-	if err := runInDir(dir, "cp", "-a", filepath.Join(tmpl.Path, "template"), s.Data); err != nil {
+	if err := runInDir(dir, "cp", "-a", tmpl.path, s.Data); err != nil {
 		return nil, err
 	}
 	conf, err := os.OpenFile(filepath.Join(s.Data, "postgresql.conf"), os.O_APPEND|os.O_WRONLY, 0)
@@ -100,6 +82,7 @@ func (s *Server) Start(ctx context.Context) error {
 	}
 	cmd := exec.Command(filepath.Join(s.bin, "postgres"), "-D", s.Data) //nolint:noctx // ended by the watcher
 	cmd.Dir = s.Data
+	cmd.Env = append(cmd.Environ(), "LD_BIND_NOW=1") // Otherwise each new session resolves the libraries' symbols again.
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Credential: cred}
 	err = cmd.Start()

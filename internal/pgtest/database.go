@@ -96,6 +96,15 @@ func (s *shared) createMigratedTemplate(migrate func(context.Context, *pgx.ConnC
 	if err := UseCurrentSchema(ctx, config, migrate); err != nil {
 		return err
 	}
+	// Otherwise each copy cleans up after the migrations. xpd's tables stay unvacuumed, so that they are planned as in a new cluster.
+	conn, err := pgx.ConnectConfig(ctx, config)
+	if err != nil {
+		return err
+	}
+	_, err = conn.Exec(ctx, "VACUUM FREEZE pg_class, pg_attribute, pg_attrdef, pg_constraint, pg_depend, pg_index, pg_proc, pg_rewrite, pg_trigger, pg_type")
+	if err := errors.Join(err, conn.Close(ctx)); err != nil {
+		return err
+	}
 	// CREATE DATABASE fails while any session is connected to its template.
 	return s.Exec(ctx, "ALTER DATABASE "+migratedTemplate+" ALLOW_CONNECTIONS false")
 }
@@ -122,7 +131,7 @@ func (s *shared) newDatabase(tb testing.TB, template string) *pgxpool.Pool {
 	tb.Helper()
 	name := fmt.Sprintf("test%d", s.databases.Add(1))
 	quoted := pgx.Identifier{name}.Sanitize()
-	if err := s.Exec(tb.Context(), "CREATE DATABASE "+quoted+" TEMPLATE "+template); err != nil {
+	if err := s.Exec(tb.Context(), "CREATE DATABASE "+quoted+" TEMPLATE "+template+" STRATEGY file_copy"); err != nil {
 		tb.Fatalf("create a database: %v", err)
 	}
 	pool, err := pgxpool.New(tb.Context(), s.DSN+" dbname="+name)
