@@ -115,6 +115,11 @@ test: deps build gotestsum ## run the unit tests, the tests on real PostgreSQL a
 	@scripts/install-deps.sh test
 	@scripts/test.sh $(if $(PG_BIN),postgres,test)
 
+.PHONY: test-changed
+test-changed: deps engine gotestsum ## the part of test for the packages with uncommitted changes, and for their importers; BASE=main also includes the commits since main
+	@scripts/install-deps.sh test
+	@scripts/test.sh changed
+
 .PHONY: test-cluster
 test-cluster: deps build gotestsum apidiff ## run the race detector, and the cluster, browser, SDK conformance, Ansible and compatibility tests
 	@scripts/install-deps.sh cluster
