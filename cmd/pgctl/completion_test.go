@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/xpd-platform/xpd/cmd/internal/clitest"
 )
 
 // asProgram is the environment variable that makes the test binary run as pgctl.
@@ -17,7 +19,13 @@ func TestMain(m *testing.M) {
 		main()
 		return
 	}
+	clitest.ClearSettings(newTestParser, tokenEnv)
 	m.Run()
+}
+
+func TestEnvironment_callerSettingsAreIgnored(t *testing.T) {
+	t.Parallel()
+	clitest.CheckIgnoresSettings(t, "TestHostFile_ignoredWithExplicitServer", "PGCTL_SERVER=127.0.0.1:1", "PGCTL_TIMEOUT=never")
 }
 
 // installPgctl writes a pgctl script that runs the test binary. It returns an environment in which a shell finds the

@@ -1,0 +1,17 @@
+package main
+
+import (
+	"testing"
+
+	"github.com/xpd-platform/xpd/cmd/internal/clitest"
+)
+
+func TestMain(m *testing.M) {
+	clitest.ClearSettings(newTestParser, tokenEnv)
+	m.Run()
+}
+
+func TestEnvironment_callerSettingsAreIgnored(t *testing.T) {
+	t.Parallel()
+	clitest.CheckIgnoresSettings(t, "TestEdge_packagedConfiguration", "XPD_SERVER=127.0.0.1:1", "XPD_EDGE_DIR=elsewhere")
+}
