@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"os"
 	"slices"
 	"strings"
@@ -66,56 +65,6 @@ func (c *applyCmd) readFile(stdin io.Reader) (*clusterfile.File, error) {
 		name = strings.TrimPrefix(name, dir+string(os.PathSeparator))
 	}
 	return clusterfile.Parse(name, text)
-}
-
-// primaryNode is the primary's node, and the rules that the node applies.
-type primaryNode struct {
-	client *client.Client
-	tls    bool
-	hba    client.ClusterHBA
-}
-
-// findPrimary contacts the primary's node, whose rules count if the nodes of an adopted cluster have different rules.
-func (e *env) findPrimary(ctx context.Context) (primaryNode, error) {
-	ctx, cancel := e.withTimeout(ctx, changeTimeout)
-	defer cancel()
-	cluster, err := e.fetchCluster(ctx)
-	if err != nil {
-		return primaryNode{}, err
-	}
-	member, found := findMember(cluster, cluster.Primary)
-	if !found {
-		return primaryNode{}, explainNoPrimary(cluster)
-	}
-	p := primaryNode{tls: cluster.PostgresTLS}
-	if p.client, err = e.nodeClient(member, e.direct); err != nil {
-		return p, err
-	}
-	p.client.Operator(e.operator)
-	p.hba, err = p.client.ClusterHBA(ctx)
-	if err != nil {
-		return p, exitError{exitUnknown, fmt.Errorf("cannot read the rules of the primary %s at %s: %w", member.ID, member.HTTP, explainOldNode(err))}
-	}
-	return p, nil
-}
-
-// explainNoPrimary returns the error for a command that needs a primary in this site.
-func explainNoPrimary(c client.Cluster) error {
-	if c.Site.IsStandby() {
-		return errors.New(requireActiveSite(c))
-	}
-	return errors.New("the cluster has no primary: run pgctl why")
-}
-
-// explainOldNode replaces the response of a node that does not have the requested route or field.
-func explainOldNode(err error) error {
-	switch p, responded := errors.AsType[*client.Problem](err); {
-	case responded && p.Status == http.StatusNotFound:
-		return errors.New("a node runs an xpd that is too old for this command: upgrade all nodes first")
-	case responded && p.Type == client.ProblemUnknownField:
-		return fmt.Errorf("a node runs an xpd that is too old for the field %s: upgrade all nodes first", p.Field)
-	}
-	return err
 }
 
 // applyResult is the JSON output of pgctl apply, hba add and hba remove.

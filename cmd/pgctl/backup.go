@@ -364,3 +364,14 @@ func (c *backupDisableCmd) Run(ctx context.Context, env *env) error {
 	return env.print(s, "backups are disabled; existing backups are kept until you delete them yourself\n"+
 		"Run pgctl restart --all to turn off archive_mode.\n")
 }
+
+// dryRunBackups is like dryRun, for a change that requires a backup plan and, with needsJob, a running job.
+func (e *env) dryRunBackups(ctx context.Context, action string, needsJob bool) error {
+	s, err := e.fetchBackupStatus(ctx)
+	if err != nil {
+		return err
+	}
+	return e.dryRun(ctx, action, func(client.Cluster) string {
+		return refusalIf(needsJob && s.Job == nil, "no backup, restore test or restore is running")
+	})
+}

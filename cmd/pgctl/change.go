@@ -157,3 +157,11 @@ func findNode(c client.Cluster, id pgcluster.NodeID) failover.NodeStatus {
 	}
 	return failover.NodeStatus{}
 }
+
+const (
+	pollInterval = 50 * time.Millisecond // between polls of an operation's progress
+	recentEvents = 50                    // number of events to search for the end of an operation
+)
+
+// maxEvents is the number of events that the cluster history retains.
+const maxEvents = 200

@@ -3,8 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"slices"
-	"strings"
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/cmd/internal/output"
@@ -97,56 +95,4 @@ func requireTrialToConfirm(now client.Cluster) string {
 		return "no trial of settings is running"
 	}
 	return refusalIf(now.Trial.Phase != failover.TrialConfirm, "the trial has not reached all nodes yet")
-}
-
-// dryRunBackups is like dryRun, for a change that requires a backup plan and, with needsJob, a running job.
-func (e *env) dryRunBackups(ctx context.Context, action string, needsJob bool) error {
-	s, err := e.fetchBackupStatus(ctx)
-	if err != nil {
-		return err
-	}
-	return e.dryRun(ctx, action, func(client.Cluster) string {
-		return refusalIf(needsJob && s.Job == nil, "no backup, restore test or restore is running")
-	})
-}
-
-// preview prints the forced failover and the data that it could lose.
-func (c *failoverCmd) preview(ctx context.Context, env *env) error {
-	to := pgcluster.NodeID(c.To)
-	requestCtx, cancel := env.withTimeout(ctx, readTimeout)
-	defer cancel()
-	plan, err := env.fetchPlan(requestCtx, failover.KindFailover, to)
-	if err != nil {
-		return env.explainReadError(err)
-	}
-	var loss strings.Builder
-	writeDataLoss(&loss, plan.Plan)
-	fmt.Fprint(env.err, loss.String())
-	return env.dryRun(ctx, "force a failover, which may lose acknowledged writes", requireDataNode(to))
-}
-
-// preview prints the changes to the settings.
-func (c *settingsSetCmd) preview(ctx context.Context, env *env) error {
-	changes := slices.Clone(c.Settings)
-	if c.Mode != "" {
-		changes = append(changes, "mode="+c.Mode)
-	}
-	if c.K >= 0 {
-		changes = append(changes, fmt.Sprint("k=", c.K))
-	}
-	return env.dryRun(ctx, "set "+strings.Join(changes, ", "))
-}
-
-// preview prints the effect of --finish, --undo or --cancel. now is the current status of the upgrade.
-func (c *upgradeCmd) preview(ctx context.Context, env *env, now failover.UpgradeStatus) error {
-	action, possible := "cancel the running upgrade or rollback", now.Busy()
-	switch {
-	case c.Finish:
-		action, possible = fmt.Sprintf("delete the data of PostgreSQL %d", now.From), now.Stage == failover.StageUpgraded
-	case c.Undo:
-		action, possible = fmt.Sprintf("roll back to PostgreSQL %d", now.From), now.Stage == failover.StageUpgraded
-	}
-	return env.dryRun(ctx, action, func(client.Cluster) string {
-		return refusalIf(!possible, "no upgrade is at a stage that allows this action: %s", now.Text)
-	})
 }

@@ -10,36 +10,9 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
-	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
-
-// printEndpoints writes the table of the nodes' endpoints, or nothing if no node has endpoints.
-func printEndpoints(b *strings.Builder, c client.Cluster) {
-	rows := [][]string{{"ENDPOINTS", "PRIMARY", "STANDBY", "POOLED"}}
-	for _, n := range c.Nodes {
-		if n.Endpoints == nil {
-			continue
-		}
-		row := []string{string(n.ID)}
-		for _, kind := range pgcluster.EndpointKinds() {
-			endpoint, _ := n.Endpoints.Port(kind)
-			state := string(endpoint.State)
-			switch {
-			case n.Age >= failover.DefaultPolicy().Silence:
-				state = "?"
-			case endpoint.State == pgcluster.EndpointOpen:
-				state = "to " + string(endpoint.Target)
-			}
-			row = append(row, endpoint.Address[strings.LastIndex(endpoint.Address, ":")+1:]+" "+state)
-		}
-		rows = append(rows, row)
-	}
-	if len(rows) > 1 {
-		b.WriteString("\n" + output.FormatTable(rows, output.CutMiddle(0, 6)))
-	}
-}
 
 // endpointsTimeout limits the wait for endpoints to reopen. A node can be down, which must not fail the command.
 const endpointsTimeout = 15 * time.Second

@@ -124,3 +124,21 @@ func (e *env) explainReadError(err error) error {
 	}
 	return exitError{exitUnknown, fmt.Errorf("no xpd node responded at %s: %w\nStart xpd there, or use --server to try other nodes", servers, err)}
 }
+
+// tokenEnv is the environment variable that holds the token if no token file is given.
+const tokenEnv = "PGCTL_TOKEN" //nolint:gosec // the name of a variable, not a token
+
+// withServers returns a copy of e that sends its requests to urls.
+func (e *env) withServers(urls []string) (*env, error) {
+	out, conn := *e, *e.conn
+	conn.Servers, out.conn = urls, &conn
+	var err error
+	if out.reader, err = conn.Client(urls, &http.Client{Transport: e.direct.Transport, Timeout: requestTimeout}); err != nil {
+		return nil, err
+	}
+	if out.writer, err = conn.Client(urls, e.direct); err != nil {
+		return nil, err
+	}
+	out.writer.Operator(e.operator)
+	return &out, nil
+}

@@ -75,3 +75,18 @@ func (c *failoverCmd) confirm(ctx context.Context, env *env) error {
 	}
 	return nil
 }
+
+// preview prints the forced failover and the data that it could lose.
+func (c *failoverCmd) preview(ctx context.Context, env *env) error {
+	to := pgcluster.NodeID(c.To)
+	requestCtx, cancel := env.withTimeout(ctx, readTimeout)
+	defer cancel()
+	plan, err := env.fetchPlan(requestCtx, failover.KindFailover, to)
+	if err != nil {
+		return env.explainReadError(err)
+	}
+	var loss strings.Builder
+	writeDataLoss(&loss, plan.Plan)
+	fmt.Fprint(env.err, loss.String())
+	return env.dryRun(ctx, "force a failover, which may lose acknowledged writes", requireDataNode(to))
+}

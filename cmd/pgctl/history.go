@@ -12,9 +12,6 @@ import (
 	"github.com/xpd-platform/xpd/failover"
 )
 
-// maxEvents is the number of events that the cluster history retains.
-const maxEvents = 200
-
 type historyCmd struct {
 	Epoch uint64 `arg:"" optional:"" help:"Epoch to show a detailed report for."`
 	Long  bool   `short:"l" help:"Show each event's full reason and phases instead of one line."`
@@ -124,15 +121,4 @@ func historyTable(events []failover.Event) string {
 	b.WriteString(output.FormatTable(rows, output.CutEnd(5, 30), output.CutMiddle(3, 14), output.CutEnd(2, 12), output.CutEnd(5, 8)))
 	b.WriteString("Run pgctl history EPOCH for the details of an epoch.\n")
 	return b.String()
-}
-
-// formatEventNodes returns the node of an event, or "from -> to" if the event involves two nodes.
-func formatEventNodes(e failover.Event) string {
-	if e.Kind == string(failover.KindSiteSwitchover) { // The other site chooses the new primary.
-		return string(e.From)
-	}
-	if e.From != "" && e.From != e.Node {
-		return fmt.Sprintf("%s -> %s", e.From, orNone(string(e.Node)))
-	}
-	return string(e.Node)
 }

@@ -132,21 +132,6 @@ func TestHistory_json(t *testing.T) {
 	}
 }
 
-func TestParseSince(t *testing.T) {
-	t.Parallel()
-	for in, want := range map[string]time.Time{
-		"":                     {},
-		"2h":                   wallTime.Add(-2 * time.Hour),
-		"2026-11-21":           time.Date(2026, 11, 21, 0, 0, 0, 0, time.UTC),
-		"2026-11-21T03:14:15Z": time.Date(2026, 11, 21, 3, 14, 15, 0, time.UTC),
-		"2026-11-21 03:14:15Z": time.Date(2026, 11, 21, 3, 14, 15, 0, time.UTC),
-	} {
-		if got, err := parseSince(in, wallTime); err != nil || !got.Equal(want) {
-			t.Errorf("parseSince(%q) = %s, %v, want %s", in, got, err, want)
-		}
-	}
-}
-
 // The JSON output for an epoch contains only the events of that epoch.
 func TestHistory_jsonOfAnEpoch(t *testing.T) {
 	t.Parallel()
@@ -156,12 +141,5 @@ func TestHistory_jsonOfAnEpoch(t *testing.T) {
 	var printed []failover.Event
 	if err := json.Unmarshal([]byte(got.out), &printed); err != nil || len(printed) != 1 || printed[0].Kind != "switchover" {
 		t.Errorf("%v: %s", err, got.out)
-	}
-}
-
-func TestLastEvents_negativeLimit(t *testing.T) {
-	t.Parallel()
-	if got := lastEvents(make([]failover.Event, 2), -1); len(got) != 0 {
-		t.Errorf("lastEvents() = %v, want none", got)
 	}
 }

@@ -24,16 +24,6 @@ import (
 	"github.com/xpd-platform/xpd/cmd/internal/version"
 )
 
-// Exit codes. pgctl status uses the first four, for monitoring. Commands that report findings, such as pgctl doctor, use
-// exitDegraded for a warning and exitNoWrites for a critical finding, even if writes are not blocked.
-const (
-	exitOK       = 0
-	exitDegraded = 1
-	exitNoWrites = 2
-	exitUnknown  = 3
-	exitFailed   = 4 // any other command failed
-)
-
 // cli is the whole command line. Each command is a struct in a file of its own,
 // with a Run method; kong passes Run the values bound in run.
 type cli struct {
@@ -86,24 +76,6 @@ type cli struct {
 	Build      version.Command    `cmd:"" name:"version" group:"Shell and version" help:"Print the version, commit and Go version."`
 	Complete   completeCmd        `cmd:"" name:"__complete" hidden:"" group:"Shell and version" help:"Print completions. Called by the completion scripts."`
 }
-
-// tokenEnv is the environment variable that holds the token if no token file is given.
-const tokenEnv = "PGCTL_TOKEN" //nolint:gosec // the name of a variable, not a token
-
-// exitError carries an exit code and an optional error to print on stderr.
-type exitError struct {
-	code int
-	err  error
-}
-
-func (e exitError) Error() string {
-	if e.err == nil {
-		return fmt.Sprintf("exit code %d", e.code)
-	}
-	return e.err.Error()
-}
-
-func (e exitError) Unwrap() error { return e.err }
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)

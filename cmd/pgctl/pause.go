@@ -32,9 +32,6 @@ func (c *pauseCmd) Run(ctx context.Context, env *env) error {
 	return env.print(p, fmt.Sprintf("automatic failover is paused until %s\n", p.Until.UTC().Format(timeLayout)))
 }
 
-// timeLayout is the format of UTC timestamps in pgctl's output.
-const timeLayout = "2006-01-02 15:04:05Z"
-
 type resumeCmd struct {
 	noConfirmFlag
 	dryRunFlag

@@ -3,9 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"strings"
-	"time"
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/cmd/internal/output"
@@ -62,33 +60,6 @@ func (e *env) fetchPlan(ctx context.Context, kind failover.Kind, to pgcluster.No
 		}
 	}
 	return first, nil
-}
-
-// queryNode calls fetch with a client for m only. It does not retry if m is unreachable.
-func queryNode[T any](ctx context.Context, e *env, timeout time.Duration, m client.ClusterMember, fetch func(context.Context, *client.Client) (T, error)) (T, error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	c, err := e.nodeClient(m, &http.Client{Transport: noRetryTransport{e.direct.Transport, cancel}})
-	if err != nil {
-		var zero T
-		return zero, err
-	}
-	return fetch(ctx, c)
-}
-
-// noRetryTransport prevents the client's retries by canceling the context after the first transport error.
-type noRetryTransport struct {
-	base   http.RoundTripper
-	cancel func()
-}
-
-// RoundTrip sends the request, and cancels the context if the request fails.
-func (o noRetryTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	resp, err := o.base.RoundTrip(r)
-	if err != nil {
-		o.cancel()
-	}
-	return resp, err
 }
 
 // planText formats a failover or switchover plan. Supposed holds the assumptions that are false or unverified, Held is the

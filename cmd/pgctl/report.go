@@ -172,3 +172,14 @@ func eventReport(e failover.Event) string {
 	}
 	return b.String()
 }
+
+// formatEventNodes returns the node of an event, or "from -> to" if the event involves two nodes.
+func formatEventNodes(e failover.Event) string {
+	if e.Kind == string(failover.KindSiteSwitchover) { // The other site chooses the new primary.
+		return string(e.From)
+	}
+	if e.From != "" && e.From != e.Node {
+		return fmt.Sprintf("%s -> %s", e.From, orNone(string(e.Node)))
+	}
+	return string(e.Node)
+}

@@ -279,3 +279,15 @@ func (c *settingsSetCmd) buildChange() (client.SettingsChange, error) {
 	}
 	return out, nil
 }
+
+// preview prints the changes to the settings.
+func (c *settingsSetCmd) preview(ctx context.Context, env *env) error {
+	changes := slices.Clone(c.Settings)
+	if c.Mode != "" {
+		changes = append(changes, "mode="+c.Mode)
+	}
+	if c.K >= 0 {
+		changes = append(changes, fmt.Sprint("k=", c.K))
+	}
+	return env.dryRun(ctx, "set "+strings.Join(changes, ", "))
+}

@@ -26,12 +26,6 @@ type settingsDiff struct {
 	Unanswered  []unansweredNode    `json:"unanswered"`
 }
 
-// unansweredNode is a node whose request failed, with the reason.
-type unansweredNode struct {
-	Node  pgcluster.NodeID `json:"node"`
-	Error string           `json:"error"`
-}
-
 // settingDifference is a setting whose value on a node differs from the desired value.
 type settingDifference struct {
 	Node   pgcluster.NodeID `json:"node"`

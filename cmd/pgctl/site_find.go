@@ -20,21 +20,6 @@ type site struct {
 	status client.Cluster // the status when the site was found
 }
 
-// withServers returns a copy of e that sends its requests to urls.
-func (e *env) withServers(urls []string) (*env, error) {
-	out, conn := *e, *e.conn
-	conn.Servers, out.conn = urls, &conn
-	var err error
-	if out.reader, err = conn.Client(urls, &http.Client{Transport: e.direct.Transport, Timeout: requestTimeout}); err != nil {
-		return nil, err
-	}
-	if out.writer, err = conn.Client(urls, e.direct); err != nil {
-		return nil, err
-	}
-	out.writer.Operator(e.operator)
-	return &out, nil
-}
-
 // withPeerSite returns a copy of e that sends its requests to the other site of s.
 func (e *env) withPeerSite(s *failover.SiteStatus) (*env, error) {
 	var urls []string
@@ -137,9 +122,4 @@ func (e *env) pollSite(ctx context.Context) (client.Cluster, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	return e.fetchCluster(ctx)
-}
-
-// explainRefusal returns the error for a change that the cluster would refuse.
-func explainRefusal(reason string) error {
-	return explainChangeError(&client.Problem{Type: "/problems/refused", Detail: reason})
 }

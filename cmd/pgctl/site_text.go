@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/failover/explain"
 )
@@ -45,35 +44,6 @@ func describeSiteStream(s *failover.SiteStatus) string {
 	return fmt.Sprintf("%s, lag %s (%s)", state, formatDuration(s.Lag), formatBytes(s.LagBytes))
 }
 
-// siteText formats the result of pgctl site status.
-func siteText(c client.Cluster) string {
-	var b strings.Builder
-	printSite(&b, c.Site)
-	if len(c.Site.PeerNodes) > 0 {
-		writeWrapped(&b, "  ", "nodes of site %s: %s", c.Site.Peer, joinPeerAddresses(c.Site))
-	}
-	for _, f := range c.Findings {
-		if isSiteFinding(f) {
-			writeWrapped(&b, "  ", "%s: %s", f.Severity, f.Problem)
-			printRemedy(&b, f)
-		}
-	}
-	if c.Confirmed {
-		writeWrapped(&b, "  ", "seen by %s; site term %d", c.SeenBy, c.Site.Term)
-	} else {
-		writeWrapped(&b, "  ", unconfirmedFormat, c.SeenBy)
-	}
-	return b.String()
-}
-
-func isSiteFinding(f failover.Finding) bool {
-	switch f.Code {
-	case failover.CodeNoWrites, explain.CodeSiteUnreachable, explain.CodeSiteLag, explain.CodeSiteUnready, explain.CodeSiteUnfenced:
-		return true
-	}
-	return false
-}
-
 // joinPeerAddresses returns the nodes of the other site as a value for --server.
 func joinPeerAddresses(s *failover.SiteStatus) string {
 	var addresses []string
@@ -86,12 +56,4 @@ func joinPeerAddresses(s *failover.SiteStatus) string {
 // describeMissingActiveSite explains why the standby site s has no contact with an active site.
 func describeMissingActiveSite(s *failover.SiteStatus) string {
 	return explain.NoActiveSite{Site: *s}.String() + ": run pgctl site status to see what to do"
-}
-
-func formatWarnings(warnings []string) string {
-	var b strings.Builder
-	for _, w := range warnings {
-		writeWrapped(&b, "  ", "warning: %s", w)
-	}
-	return b.String()
 }

@@ -3,18 +3,10 @@ package main
 import (
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
-	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/cmd/internal/output"
-	"github.com/xpd-platform/xpd/failover"
-	"github.com/xpd-platform/xpd/failover/explain"
-	"github.com/xpd-platform/xpd/pgcluster"
 )
-
-// unconfirmedFormat labels output from a node that has no contact with a Raft leader. Its argument is that node's name.
-const unconfirmedFormat = "seen by %s only, UNCONFIRMED: this node has no contact with a Raft leader"
 
 type statusCmd struct {
 	Watch bool          `short:"w" help:"Keep updating until you press q or Ctrl-C. Outside a terminal, print the status after each change."`
@@ -47,138 +39,28 @@ func (c *statusCmd) Run(ctx context.Context, env *env) error {
 	return nil
 }
 
-// statusCode returns the exit code for c. A status is unconfirmed if it comes from a node without contact with the Raft
-// leader. That yields exitUnknown, because such a node can be too optimistic or too pessimistic.
-func statusCode(c client.Cluster) int {
+// watch shows the cluster status until the user quits or --timeout expires, and exits with the code of the last status.
+func (c *statusCmd) watch(ctx context.Context, env *env) error {
+	if c.Every < minWatchInterval {
+		return fmt.Errorf("--every %s is too short: the minimum is %s", c.Every, minWatchInterval)
+	}
+	if env.timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, env.timeout)
+		defer cancel()
+	}
+	w := &watcher{poll: env.statusSource(), every: c.Every}
+	last, err := env.runWatcher(ctx, w)
 	switch {
-	case !c.Confirmed:
-		return exitUnknown
-	case c.Level == failover.LevelOK:
-		return exitOK
-	case c.Level == failover.LevelDegraded:
-		return exitDegraded
-	case c.Level == failover.LevelNoWrites:
-		return exitNoWrites
+	case err != nil:
+		return err
+	case !last.hasSnapshot && last.err != nil:
+		return last.err
+	case !last.hasSnapshot || last.err != nil:
+		return exitError{code: exitUnknown}
 	}
-	return exitUnknown
-}
-
-// statusText formats the cluster status to fit on one screen.
-func statusText(c client.Cluster) string {
-	var b strings.Builder
-	printVerdict(&b, c)
-	if c.Site.IsStandby() {
-		writeWrapped(&b, "  ", "epoch %d", c.Epoch)
-	} else {
-		writeWrapped(&b, "  ", "epoch %d, primary %s, sync %s", c.Epoch, orNone(string(c.Primary)), orNone(c.Sync))
+	if code := statusCode(last.cluster); code != exitOK {
+		return exitError{code: code}
 	}
-	printSite(&b, c.Site)
-	if c.SingleNode != "" {
-		writeWrapped(&b, "  ", "single-node mode: %s", c.SingleNode)
-	}
-	if op := c.Op; op != nil {
-		writeWrapped(&b, "  ", "%s to epoch %d is in phase %s: %s", op.Kind, op.Epoch, op.Phase, op.Reason)
-		if len(op.Steps) > 1 {
-			writeWrapped(&b, "  ", "phases so far: %s", formatPhasesSoFar(*op))
-		}
-	}
-	if c.Held != "" {
-		writeWrapped(&b, "  ", "a failover is needed but is not starting: %s", c.Held)
-	}
-	if c.Trial != nil {
-		writeWrapped(&b, "  ", "trial of settings: %s", c.Trial)
-	}
-	if c.Upgrade != nil {
-		writeWrapped(&b, "  ", "%s", c.Upgrade.Text)
-	}
-	b.WriteByte('\n')
-	printNodes(&b, c)
-	printEndpoints(&b, c)
-	b.WriteByte('\n')
-	printLosses(&b, c)
-	if c.Confirmed {
-		writeWrapped(&b, "  ", "seen by %s; Raft leader %s", c.SeenBy, orNone(string(c.Leader)))
-	} else {
-		writeWrapped(&b, "  ", unconfirmedFormat, c.SeenBy)
-	}
-	return b.String()
-}
-
-// printLosses writes the effect that each node's failure would have.
-func printLosses(b *strings.Builder, c client.Cluster) {
-	for _, loss := range c.IfDies {
-		writeWrapped(b, "  ", "if %s fails now: %s", loss.Node, loss.Outcome)
-	}
-}
-
-// printVerdict writes the cluster's health in one sentence, with the worst problem and its remedy.
-func printVerdict(b *strings.Builder, c client.Cluster) {
-	f, more := worstFinding(c)
-	planned, isPlanned := explain.FindPlannedPause(c.Findings)
-	switch {
-	case !c.Confirmed:
-		writeWrapped(b, "  ", "unknown: %s has no contact with a Raft leader; in that node's own view, writes are %s", c.SeenBy, c.Writes)
-	case isPlanned:
-		if f.Problem != "" {
-			more++
-		}
-		f = planned
-		writeWrapped(b, "  ", "%s", f.Problem)
-	case f.Code == failover.CodeNoWrites:
-		writeWrapped(b, "  ", "%s", f.Problem)
-	case f.Problem != "" && c.Level == failover.LevelOK:
-		writeWrapped(b, "  ", "%s: writes are %s; %s", f.Severity, c.Writes, formatProblem(f))
-	case f.Problem != "":
-		writeWrapped(b, "  ", "%s: writes are %s; %s", strings.ReplaceAll(string(c.Level), "_", " "), c.Writes, formatProblem(f))
-	default:
-		writeWrapped(b, "  ", "%s: writes are %s", c.Level, c.Writes)
-	}
-	if f.Do != "" {
-		printRemedy(b, f)
-	}
-	if more > 0 {
-		writeWrapped(b, "  ", "%d more: run pgctl doctor to see all findings", more)
-	}
-}
-
-// printNodes writes the table of nodes, followed by each node's current activity and notes.
-func printNodes(b *strings.Builder, c client.Cluster) {
-	rows := [][]string{{"NODE", "ROLE", "STATE", "TL", "LSN", "GAP", "LAG", "SYNC", "SEEN"}}
-	for _, n := range c.Nodes {
-		if n.Age < 0 { // The node has never reported.
-			rows = append(rows, []string{string(n.ID), "?", n.State, "?", "?", "?", "?", n.Sync, "never"})
-			continue
-		}
-		rows = append(rows, []string{
-			string(n.ID), displayRole(c, n), n.State, orUnknown(n.Timeline), orUnknown(n.LSN), formatBytes(n.Gap), formatDuration(n.Lag), n.Sync, formatDuration(n.Age) + " ago",
-		})
-	}
-	b.WriteString(output.FormatTable(rows, output.CutMiddle(0, 6)))
-	for _, n := range c.Nodes {
-		if step := n.Busy(); step != "" {
-			writeWrapped(b, "  ", "%s is busy: %s", n.ID, step)
-		}
-		for _, note := range n.Notes {
-			writeWrapped(b, "  ", "%s: %s", n.ID, note)
-		}
-	}
-}
-
-// displayRole returns the node's role. A replaced primary whose PostgreSQL still runs as a primary is shown as
-// ex-primary.
-func displayRole(c client.Cluster, n failover.NodeStatus) string {
-	if n.Role == pgcluster.RolePrimary && n.State != string(pgcluster.ProcessForeign) && n.ID != c.Primary && (c.Op == nil || n.ID != c.Op.To) {
-		return "ex-primary"
-	}
-	if c.Site.IsStandby() && n.ID == c.Site.Relay {
-		return "relay"
-	}
-	return string(n.Role)
-}
-
-func orUnknown[T pgcluster.Timeline | pgcluster.LSN](v T) string {
-	if v == 0 {
-		return "?"
-	}
-	return fmt.Sprint(v)
+	return nil
 }

@@ -2,12 +2,10 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
 
-	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
@@ -20,11 +18,6 @@ type switchoverCmd struct {
 
 	WaitForTransactions time.Duration `placeholder:"DURATION" help:"Wait up to this long until no transaction has been open for a second. If one remains, change nothing."`
 }
-
-const (
-	pollInterval = 50 * time.Millisecond // between polls of an operation's progress
-	recentEvents = 50                    // number of events to search for the end of an operation
-)
 
 // Run asks for confirmation, because writes pause, and then performs the switchover and waits for it to finish.
 func (c *switchoverCmd) Run(ctx context.Context, env *env) error {
@@ -80,23 +73,6 @@ func (c *switchoverCmd) confirm(ctx context.Context, env *env) error {
 		to = "the best eligible standby"
 	}
 	return env.confirm(ctx, "Move the primary role from %s to %s?\nWrites pause briefly.", orNone(string(before.Primary)), to)
-}
-
-// explainChangeError extends the error of a failed change request with whether anything changed and what to do next.
-func explainChangeError(err error) error {
-	p, responded := errors.AsType[*client.Problem](err)
-	switch {
-	case responded && p.Type == "/problems/refused":
-		return fmt.Errorf("refused: %s\nNothing was changed. Run pgctl status to see the state of the cluster", p.Detail)
-	case errors.Is(err, failover.ErrUncertain):
-		return fmt.Errorf("%w\nCheck pgctl status and pgctl history before you try again", err)
-	case errors.Is(err, context.DeadlineExceeded) && responded && p.Type == "/problems/no-leader":
-		return fmt.Errorf("timed out: no Raft leader is reachable, and every change needs a leader\n" +
-			"Nothing was changed. Run pgctl why to see which nodes are missing")
-	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Errorf("%w\nNothing was changed. Run pgctl why to see which nodes are missing", err)
-	}
-	return fmt.Errorf("%w\nNothing was changed", err)
 }
 
 // awaitOperation prints the phases of op as they begin, and returns the event that ends op.

@@ -7,6 +7,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/xpd-platform/xpd/cmd/internal/output"
+	"github.com/xpd-platform/xpd/pgcluster"
 )
 
 // width is the maximum length of an output line.
@@ -81,4 +82,22 @@ func formatDuration(d time.Duration) string {
 	default:
 		return fmt.Sprintf("%dd", d/(24*time.Hour))
 	}
+}
+
+// timeLayout is the format of UTC timestamps in pgctl's output.
+const timeLayout = "2006-01-02 15:04:05Z"
+
+func orUnknown[T pgcluster.Timeline | pgcluster.LSN](v T) string {
+	if v == 0 {
+		return "?"
+	}
+	return fmt.Sprint(v)
+}
+
+func formatWarnings(warnings []string) string {
+	var b strings.Builder
+	for _, w := range warnings {
+		writeWrapped(&b, "  ", "warning: %s", w)
+	}
+	return b.String()
 }

@@ -146,3 +146,17 @@ func upgradeText(u failover.UpgradeStatus) string {
 	}
 	return b.String()
 }
+
+// preview prints the effect of --finish, --undo or --cancel. now is the current status of the upgrade.
+func (c *upgradeCmd) preview(ctx context.Context, env *env, now failover.UpgradeStatus) error {
+	action, possible := "cancel the running upgrade or rollback", now.Busy()
+	switch {
+	case c.Finish:
+		action, possible = fmt.Sprintf("delete the data of PostgreSQL %d", now.From), now.Stage == failover.StageUpgraded
+	case c.Undo:
+		action, possible = fmt.Sprintf("roll back to PostgreSQL %d", now.From), now.Stage == failover.StageUpgraded
+	}
+	return env.dryRun(ctx, action, func(client.Cluster) string {
+		return refusalIf(!possible, "no upgrade is at a stage that allows this action: %s", now.Text)
+	})
+}

@@ -185,25 +185,6 @@ func (e *env) queryServers(ctx context.Context, fetch func(context.Context, *cli
 	return first, nil
 }
 
-// nodeResult is the response or the error of one member.
-type nodeResult[T any] struct {
-	value T
-	err   error
-}
-
-// queryNodes queries all members concurrently, each with the given timeout. The results are in the order of members.
-func queryNodes[T any](ctx context.Context, e *env, timeout time.Duration, members []client.ClusterMember, fetch func(context.Context, *client.Client) (T, error)) []nodeResult[T] {
-	out := make([]nodeResult[T], len(members))
-	var wg sync.WaitGroup
-	for i, m := range members {
-		wg.Go(func() { out[i].value, out[i].err = queryNode(ctx, e, timeout, m, fetch) })
-	}
-	wg.Wait()
-	return out
-}
-
-var errNoResponse = errors.New("no cluster member responded")
-
 // pickBestSnapshot returns the snapshot of a node that is in contact with the Raft leader or, if there is none, the
 // first successful result.
 func pickBestSnapshot(results []nodeResult[snapshot]) (snapshot, error) {
@@ -214,32 +195,6 @@ func pickBestSnapshot(results []nodeResult[snapshot]) (snapshot, error) {
 		}
 	}
 	return best, err
-}
-
-// watch shows the cluster status until the user quits or --timeout expires, and exits with the code of the last status.
-func (c *statusCmd) watch(ctx context.Context, env *env) error {
-	if c.Every < minWatchInterval {
-		return fmt.Errorf("--every %s is too short: the minimum is %s", c.Every, minWatchInterval)
-	}
-	if env.timeout > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, env.timeout)
-		defer cancel()
-	}
-	w := &watcher{poll: env.statusSource(), every: c.Every}
-	last, err := env.runWatcher(ctx, w)
-	switch {
-	case err != nil:
-		return err
-	case !last.hasSnapshot && last.err != nil:
-		return last.err
-	case !last.hasSnapshot || last.err != nil:
-		return exitError{code: exitUnknown}
-	}
-	if code := statusCode(last.cluster); code != exitOK {
-		return exitError{code: code}
-	}
-	return nil
 }
 
 // runWatcher runs w with the view that suits the output: JSON lines, plain text or a full screen.

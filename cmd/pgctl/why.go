@@ -2,14 +2,10 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
-	"time"
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/cmd/internal/output"
@@ -184,20 +180,6 @@ func fetchSelfReports(ctx context.Context, env *env, members []client.ClusterMem
 		out[i].Epoch, out[i].Writes, out[i].Self = a.value.Epoch, a.value.Writes, findNode(a.value, members[i].ID)
 	}
 	return out
-}
-
-// describeRequestError explains briefly why a node did not respond.
-func describeRequestError(err error, timeout time.Duration) string {
-	switch {
-	case errors.Is(err, syscall.ECONNREFUSED):
-		return "connection refused: xpd is not running on the node"
-	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Sprintf("no response within %s", timeout)
-	}
-	if e, ok := errors.AsType[net.Error](err); ok && e.Timeout() {
-		return "timed out: the node hangs or is unreachable"
-	}
-	return err.Error()
 }
 
 func printSelfReports(b *strings.Builder, nodes []selfReport) {
