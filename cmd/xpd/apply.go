@@ -1,12 +1,10 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/xpd-platform/xpd/client/manifest"
@@ -56,9 +54,6 @@ type applyCmd struct {
 
 	clientflags.Flags `envprefix:"XPD_"`
 }
-
-// exitChanges is the exit code of a dry run that found pending changes.
-const exitChanges = 2
 
 // Run shows the planned steps, asks for confirmation and applies them. A failure does not revert earlier steps, and
 // repeating the command continues with the remaining steps.
@@ -139,11 +134,4 @@ func (c *applyCmd) printPlan(s streams, steps []manifest.Step) error {
 		}
 	}
 	return nil
-}
-
-// confirm asks a yes-or-no question. Empty input counts as no.
-func confirm(s streams, question string) bool {
-	fmt.Fprint(s.out, question, " [y/N] ")
-	answer, _ := bufio.NewReader(s.in).ReadString('\n') // An answer may end without a newline.
-	return strings.EqualFold(strings.TrimSpace(answer), "y") || strings.EqualFold(strings.TrimSpace(answer), "yes")
 }

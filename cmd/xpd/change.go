@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/experiment"
 )
 
@@ -12,27 +14,16 @@ type changeFlags struct {
 	Yes    bool `short:"y" help:"Accepted for consistency. This command never prompts."`
 }
 
-// stepFlags are the flags of commands that change an experiment's state.
-type stepFlags struct {
-	changeFlags
-
-	Reason string `placeholder:"TEXT" help:"Reason for the change, recorded in the experiment's version history."`
-
-	serviceFlags
-}
-
-// withNote returns a context that makes the client send --reason and --dry-run.
-// An experiment.Note is the context value that carries these two options.
-func (c *stepFlags) withNote(ctx context.Context) context.Context {
-	return experiment.WithNote(ctx, experiment.Note{Reason: c.Reason, DryRun: c.DryRun})
-}
-
-// auditFlag adds --reason to a command that changes the cluster's tokens or console users.
-type auditFlag struct {
-	Reason string `placeholder:"TEXT" help:"Reason for the change, recorded in the cluster's audit log (pgctl audit)."`
-}
-
-// withReason returns a context that makes the client send --reason.
-func (f auditFlag) withReason(ctx context.Context) context.Context {
-	return experiment.WithNote(ctx, experiment.Note{Reason: f.Reason})
+// runDeletion calls remove and prints the result. noun precedes the key in the message.
+func runDeletion(ctx context.Context, c serviceFlags, s streams, noun, key string, remove func(context.Context, *client.Client) error) error {
+	out, err := callService(ctx, c, s, func(ctx context.Context, cl *client.Client) (map[string]string, error) {
+		return map[string]string{"deleted": key}, remove(ctx, cl)
+	})
+	switch {
+	case err != nil:
+		return err
+	case experiment.NoteOf(ctx).DryRun:
+		return output.DryRun(s.out, c.JSON, "delete "+noun+" "+key)
+	}
+	return output.Printf(s.out, c.JSON, out, "deleted %s %s\n", noun, key)
 }

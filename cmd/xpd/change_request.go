@@ -95,26 +95,3 @@ type rejectChangeRequestCmd struct{ changeRequestOptions }
 func (c *rejectChangeRequestCmd) Run(ctx context.Context, s streams) error {
 	return c.runDecision(ctx, s, "reject", "rejected", client.ChangeRequests.Reject)
 }
-
-// printImpact prints one line for each group of units that gets another value of a flag, each flag that loses its guard, and each
-// canceled review.
-func printImpact(w io.Writer, indent string, i experiment.Impact) {
-	for _, flag := range i.Unguarded {
-		fmt.Fprintf(w, "%simpact: later changes of %s no longer need approval\n", indent, flag)
-	}
-	for _, r := range i.Canceled {
-		fmt.Fprintf(w, "%simpact: the change cancels %s\n", indent, r.Describe())
-	}
-	for _, f := range i.Flags {
-		for _, m := range f.Moves {
-			line := fmt.Sprintf("%simpact: %s changes %s", indent, f.Flag, output.OneLine(m.Describe()))
-			if !m.At.IsZero() {
-				line += ", from " + m.At.Local().Format("2006-01-02 15:04")
-			}
-			fmt.Fprintln(w, line)
-		}
-		if f.Omitted > 0 {
-			fmt.Fprintf(w, "%simpact: %s changes for further groups of units: %d\n", indent, f.Flag, f.Omitted)
-		}
-	}
-}

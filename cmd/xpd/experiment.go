@@ -11,7 +11,6 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/xpd-platform/xpd/client"
-	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
 	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/experiment"
 )
@@ -37,14 +36,6 @@ type experimentCmd struct {
 	Reject   rejectCmd           `cmd:"" help:"Reject a version of an experiment, with a comment for its author." detail:"The version cannot go live, whoever else approves it, until you approve it. A new version is reviewed on its own."`
 	Conclude concludeCmd         `cmd:"" help:"Write, show or delete the conclusion of a stopped experiment." detail:"Each run has its own conclusion. Share links to the run show the text."`
 	Delete   deleteExperimentCmd `cmd:"" help:"Delete an experiment that never ran, with its versions."`
-}
-
-// serviceFlags are the common flags of commands that call the cluster's API.
-type serviceFlags struct {
-	Timeout time.Duration `default:"30s" placeholder:"DURATION" help:"Maximum time to wait."`
-	JSON    bool          `help:"Print the result as JSON."`
-
-	clientflags.Flags `envprefix:"XPD_"`
 }
 
 type listExperimentsCmd struct {
@@ -210,4 +201,37 @@ func (c *deleteExperimentCmd) Run(ctx context.Context, s streams) error {
 		return output.DryRun(s.out, c.JSON, "delete the experiment "+c.Key+" and its versions")
 	}
 	return output.Printf(s.out, c.JSON, out, "deleted experiment %s\n", c.Key)
+}
+
+// stepFlags are the flags of commands that change an experiment's state.
+type stepFlags struct {
+	changeFlags
+
+	Reason string `placeholder:"TEXT" help:"Reason for the change, recorded in the experiment's version history."`
+
+	serviceFlags
+}
+
+// withNote returns a context that makes the client send --reason and --dry-run.
+// An experiment.Note is the context value that carries these two options.
+func (c *stepFlags) withNote(ctx context.Context) context.Context {
+	return experiment.WithNote(ctx, experiment.Note{Reason: c.Reason, DryRun: c.DryRun})
+}
+
+type experimentVersionsCmd struct {
+	Key string `arg:"" help:"Key of the experiment."`
+
+	serviceFlags
+}
+
+// Run prints the newest version first.
+func (c *experimentVersionsCmd) Run(ctx context.Context, s streams) error {
+	return printVersions(ctx, &c.serviceFlags, s, func(ctx context.Context, cl *client.Client) ([]client.Version, error) {
+		return cl.Versions().List(ctx, c.Key)
+	}, func(v client.Version) client.TargetVersion {
+		for _, p := range v.FlagKillSwitches {
+			v.Changes = append(v.Changes, experiment.Change{Field: "kill switch", To: p.Describe(func(t time.Time) string { return t.Local().Format("2006-01-02 15:04") })})
+		}
+		return client.TargetVersion{Version: v.Version, At: v.At, Author: v.Author, Reason: v.Reason, Changes: v.Changes}
+	})
 }

@@ -73,18 +73,6 @@ func feedTable(feeds ...client.Feed) *output.Table {
 	return t
 }
 
-func formatRelativeTime(t time.Time) string {
-	switch d := time.Until(t).Round(time.Second); {
-	case t.IsZero():
-		return "-"
-	case d > 0:
-		return "in " + words.PreciseDuration(d)
-	case d < 0:
-		return words.PreciseDuration(-d) + " ago"
-	}
-	return "now"
-}
-
 func formatFeedCounts(c client.FeedCounts) string {
 	text := fmt.Sprintf("%s: %s new, %s already stored, %s rejected",
 		words.CountNoun(c.Lines, "line"), words.CountNoun(c.Rows, "row"), words.Count(c.Present), words.Count(c.Rejected))
@@ -167,13 +155,6 @@ func (c *showFeedCmd) Run(ctx context.Context, s streams) error {
 		printFiles(s.out, e.Files)
 		return feedTable(e).Write(s.out)
 	})
-}
-
-// waitFlags control whether and how long a command waits for the feed run or model training that it requests.
-type waitFlags struct {
-	waitLimit
-
-	NoWait bool `help:"Do not wait for the run. By default the command waits until the run ends, or until a --timeout that you set."`
 }
 
 // callAndWait makes an API call, waits for the run that the call may have requested, and prints the feed. The exit code

@@ -48,12 +48,6 @@ func (c *flagChangeOptions) runChange(ctx context.Context, s streams, change fun
 	return output.Printf(s.out, c.JSON, f, "flag %s: version %d, %s\n", f.Key, f.Version, f.DescribeStatus())
 }
 
-func printChanges(w io.Writer, changes []experiment.Change) {
-	for _, change := range changes {
-		fmt.Fprintln(w, formatChange(change))
-	}
-}
-
 type createFlagCmd struct {
 	flagChangeOptions
 
@@ -169,18 +163,4 @@ func (c *deleteFlagCmd) Run(ctx context.Context, s streams) error {
 	return runDeletion(c.withNote(ctx), c.serviceFlags, s, "the flag", c.Key, func(ctx context.Context, cl *client.Client) error {
 		return cl.Flags().Delete(ctx, c.Key, c.Force)
 	})
-}
-
-// runDeletion calls remove and prints the result. noun precedes the key in the message.
-func runDeletion(ctx context.Context, c serviceFlags, s streams, noun, key string, remove func(context.Context, *client.Client) error) error {
-	out, err := callService(ctx, c, s, func(ctx context.Context, cl *client.Client) (map[string]string, error) {
-		return map[string]string{"deleted": key}, remove(ctx, cl)
-	})
-	switch {
-	case err != nil:
-		return err
-	case experiment.NoteOf(ctx).DryRun:
-		return output.DryRun(s.out, c.JSON, "delete "+noun+" "+key)
-	}
-	return output.Printf(s.out, c.JSON, out, "deleted %s %s\n", noun, key)
 }

@@ -117,26 +117,3 @@ func (c *rolloutFlagCmd) selectRule(d *experiment.FlagDefinition) (*experiment.F
 	}
 	return &d.Rules[len(d.Rules)-1], nil
 }
-
-type shipCmd struct {
-	Key       string `arg:"" help:"Key of the experiment."`
-	Treatment string `arg:"" help:"Key of the treatment to ship."`
-
-	rolloutOptions
-	stepFlags
-}
-
-// Run stops the experiment, and ships the treatment through the experiment's flags.
-func (c *shipCmd) Run(ctx context.Context, s streams) error {
-	rollout, err := c.parseRollout(time.Now())
-	if err != nil {
-		return err
-	}
-	err = c.runStep(ctx, s, func(ctx context.Context, cl *client.Client) (client.Experiment, error) {
-		return cl.Flags().Ship(ctx, c.Key, c.Treatment, rollout, 0)
-	})
-	if err == nil && !c.JSON {
-		fmt.Fprintln(s.out, "rollout:", rollout.DescribePercentages())
-	}
-	return err
-}

@@ -14,9 +14,6 @@ import (
 	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
 )
 
-// exitRejected is the exit code of an import that rejected lines.
-const exitRejected = 3
-
 // importCmd holds the commands that load files.
 type importCmd struct {
 	Assignments importAssignmentsCmd `cmd:"" help:"Import assignments from another system."`
@@ -191,19 +188,6 @@ func (f importFlags) runImport(
 		return exitError{exitRejected}
 	}
 	return nil
-}
-
-// tokenEnv is the environment variable that holds the token if no token file is given.
-const tokenEnv = "XPD_TOKEN"
-
-// openService returns an API client and its connection, whose Explain method adds hints to access errors.
-func openService(f clientflags.Flags, s streams) (*clientflags.Connection, *client.Client, error) {
-	conn, err := f.Open(tokenEnv, s.err)
-	if err != nil {
-		return nil, nil, err
-	}
-	c, err := conn.Client(conn.Servers, nil)
-	return conn, c, conn.Explain(err)
 }
 
 func (f importFlags) rejectsPath() string {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"time"
@@ -84,12 +83,6 @@ func (f importFlags) printParsingNotes(s streams, notes []string) {
 		w = s.err
 	}
 	fmt.Fprintln(w, "parsing notes:", strings.Join(notes, "; "))
-}
-
-func warn(w io.Writer, text string) {
-	if text != "" {
-		fmt.Fprintln(w, "warning:", text)
-	}
 }
 
 func (f importFlags) unitType() string { return cmp.Or(f.UnitType, "user") }

@@ -3,16 +3,11 @@ package main
 import (
 	"fmt"
 	"io"
-	"os"
-	"strconv"
 	"time"
 
 	"github.com/xpd-platform/xpd/client/csvimport"
 	"github.com/xpd-platform/xpd/internal/words"
 )
-
-// progressInterval is the interval between progress lines when the output is not a terminal.
-const progressInterval = 5 * time.Second
 
 // progress shows an import's progress as a bar on a terminal, and as an occasional line otherwise.
 type progress struct {
@@ -25,15 +20,6 @@ type progress struct {
 
 func newProgress(w io.Writer, kind string) *progress {
 	return &progress{w: w, kind: kind, terminal: isTerminal(w), last: time.Now()}
-}
-
-func isTerminal(w io.Writer) bool {
-	f, ok := w.(*os.File)
-	if !ok {
-		return false
-	}
-	info, err := f.Stat()
-	return err == nil && info.Mode()&os.ModeCharDevice != 0
 }
 
 func (p *progress) show(current csvimport.Progress) {
@@ -55,13 +41,4 @@ func (p *progress) show(current csvimport.Progress) {
 // end clears the bar.
 func (p *progress) end() {
 	p.bar.erase(p.w)
-}
-
-// formatThousands formats n with commas as thousands separators.
-func formatThousands(n int64) string {
-	digits := strconv.FormatInt(n, 10)
-	for i := len(digits) - 3; i > 0; i -= 3 {
-		digits = digits[:i] + "," + digits[i:]
-	}
-	return digits
 }

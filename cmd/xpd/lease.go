@@ -80,8 +80,3 @@ func (c *leaseDeleteCmd) Run(ctx context.Context, s streams) error {
 	}
 	return output.Printf(s.out, c.JSON, out, "deleted lease %s\n", out["ended"])
 }
-
-// printWaitReason tells the user that a change is waiting for an SDK lease.
-func printWaitReason(s streams, p *client.Problem) {
-	fmt.Fprintf(s.err, "%s (see xpd lease list)\n", strings.TrimSpace(p.Detail))
-}

@@ -8,7 +8,6 @@ import (
 	_ "embed" // for examples.txt
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/signal"
 	"slices"
@@ -85,17 +84,6 @@ type cli struct {
 	BenchFailover benchFailoverCmd `cmd:"" group:"Demos and benchmarks" help:"Measure write pauses during failovers (requires root)."`
 	BenchTuning   benchTuningCmd   `cmd:"" group:"Demos and benchmarks" help:"Measure the effect of PostgreSQL settings." detail:"The benchmark starts its own PostgreSQL servers and compares them side by side."`
 }
-
-// streams are a command's standard input, output and error.
-type streams struct {
-	in       io.Reader
-	out, err io.Writer
-}
-
-// exitError sets the exit code without printing a message, because the command has already printed one.
-type exitError struct{ code int }
-
-func (e exitError) Error() string { return fmt.Sprintf("exit code %d", e.code) }
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"os"
 	"strings"
 	"time"
 
@@ -35,4 +36,16 @@ func (b *progressBar) erase(w io.Writer) {
 	if !b.began.IsZero() {
 		fmt.Fprint(w, clearLine)
 	}
+}
+
+// progressInterval is the interval between progress lines when the output is not a terminal.
+const progressInterval = 5 * time.Second
+
+func isTerminal(w io.Writer) bool {
+	f, ok := w.(*os.File)
+	if !ok {
+		return false
+	}
+	info, err := f.Stat()
+	return err == nil && info.Mode()&os.ModeCharDevice != 0
 }

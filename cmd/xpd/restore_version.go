@@ -53,33 +53,3 @@ func (c *closedProposalsCmd) Run(ctx context.Context, s streams) error {
 		return nil
 	})
 }
-
-type restoreSegmentCmd struct {
-	Key     string `arg:"" help:"Key of the segment."`
-	Earlier int64  `arg:"" name:"version" help:"Number of the version, from xpd segment versions."`
-	Reason  string `placeholder:"TEXT" help:"Reason for the change, recorded in the segment's history."`
-
-	changeFlags
-	serviceFlags
-}
-
-// Run restores the version.
-func (c *restoreSegmentCmd) Run(ctx context.Context, s streams) error {
-	ctx = experiment.WithNote(ctx, experiment.Note{Reason: c.Reason, DryRun: c.DryRun})
-	g, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) (client.ChangedSegment, error) {
-		return cl.Targets().RestoreSegment(ctx, c.Key, c.Earlier, 0)
-	})
-	if err != nil {
-		return err
-	}
-	for _, w := range g.Warnings {
-		fmt.Fprintln(s.err, "warning:", w)
-	}
-	if !c.JSON {
-		printChanges(s.out, g.Changes)
-	}
-	if c.DryRun {
-		return output.DryRun(s.out, c.JSON, "save the segment "+c.Key)
-	}
-	return output.Printf(s.out, c.JSON, g, "segment %s: version %d\n", g.Key, g.Version)
-}

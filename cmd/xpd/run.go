@@ -241,18 +241,6 @@ func (c *runCmd) parseSignInProxy() (*access.Proxy, error) {
 	return p, nil
 }
 
-func readSecret(file string) (pgcluster.Secret, error) {
-	text, err := os.ReadFile(file)
-	if err != nil {
-		return nil, fmt.Errorf("--secret-file: %w", err)
-	}
-	secret, err := pgcluster.ParseSecret(text)
-	if err != nil {
-		return nil, fmt.Errorf("--secret-file %s: %w", file, err)
-	}
-	return secret, nil
-}
-
 // parsePageProxy returns the configuration of the proxy that forwards the addresses of browser clients, or nil if there
 // is none.
 func (c *runCmd) parsePageProxy() (*access.Proxy, error) {

@@ -15,7 +15,6 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/internal/words"
-	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pipeline"
 )
 
@@ -94,24 +93,6 @@ type sinkSince struct {
 }
 
 func (f sinkSince) parseFrom() (*time.Time, error) { return parseTimeFlag("--from", f.From) }
-
-// parseTimeFlag parses a date, a timestamp or a duration before now. It returns nil for empty text.
-func parseTimeFlag(flag, text string) (*time.Time, error) {
-	if text == "" {
-		return nil, nil //nolint:nilnil // the flag is not set
-	}
-	if ago, err := time.ParseDuration(text); err == nil {
-		return new(time.Now().Add(-ago.Abs())), nil
-	}
-	if day, err := time.Parse(time.DateOnly, text); err == nil {
-		return &day, nil
-	}
-	t, err := pgcluster.ParseMoment(text, time.Local)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", flag, err)
-	}
-	return &t, nil
-}
 
 type createSinkCmd struct {
 	Name string `arg:"" help:"Name of the sink. Its credentials are the sink.NAME.… entries in each host's credentials file."`

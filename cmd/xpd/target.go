@@ -2,11 +2,8 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
-	"io"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/alecthomas/kong"
@@ -14,7 +11,6 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/internal/yamlfile"
 )
 
 // targetCmd shows domains, layers or segments, which determine the audience of experiments. The subcommand's name
@@ -169,15 +165,6 @@ func (c *showTargetCmd) Run(ctx context.Context, s streams, parsed *kong.Context
 	return printYAML(s.out, map[string]any{string(kind) + "s": []any{targets[i].definition}})
 }
 
-// printYAML writes v as YAML, with the fields in the order of its JSON encoding.
-func printYAML(w io.Writer, v any) error {
-	node, err := yamlfile.ToNode(v)
-	if err != nil {
-		return err
-	}
-	return yamlfile.Write(w, node)
-}
-
 type targetVersionsCmd struct {
 	Key string `arg:"" help:"Key of the ${kind}."`
 
@@ -189,24 +176,6 @@ func (c *targetVersionsCmd) Run(ctx context.Context, s streams, parsed *kong.Con
 	return printVersions(ctx, &c.serviceFlags, s, func(ctx context.Context, cl *client.Client) ([]client.TargetVersion, error) {
 		return cl.Targets().Versions(ctx, targetKind(parsed), c.Key)
 	}, func(v client.TargetVersion) client.TargetVersion { return v })
-}
-
-type experimentVersionsCmd struct {
-	Key string `arg:"" help:"Key of the experiment."`
-
-	serviceFlags
-}
-
-// Run prints the newest version first.
-func (c *experimentVersionsCmd) Run(ctx context.Context, s streams) error {
-	return printVersions(ctx, &c.serviceFlags, s, func(ctx context.Context, cl *client.Client) ([]client.Version, error) {
-		return cl.Versions().List(ctx, c.Key)
-	}, func(v client.Version) client.TargetVersion {
-		for _, p := range v.FlagKillSwitches {
-			v.Changes = append(v.Changes, experiment.Change{Field: "kill switch", To: p.Describe(func(t time.Time) string { return t.Local().Format("2006-01-02 15:04") })})
-		}
-		return client.TargetVersion{Version: v.Version, At: v.At, Author: v.Author, Reason: v.Reason, Changes: v.Changes}
-	})
 }
 
 // printVersions prints the version history that list returns. convert extracts the fields that the text output shows.
@@ -237,27 +206,32 @@ func printVersions[T any](
 	return nil
 }
 
-// formatUnescapedJSON encodes v as JSON without escaping HTML characters such as < and &.
-func formatUnescapedJSON(v any) string {
-	var b strings.Builder
-	enc := json.NewEncoder(&b)
-	enc.SetEscapeHTML(false)
-	_ = enc.Encode(v) // v was decoded from JSON, so encoding cannot fail.
-	return strings.TrimSpace(b.String())
+type restoreSegmentCmd struct {
+	Key     string `arg:"" help:"Key of the segment."`
+	Earlier int64  `arg:"" name:"version" help:"Number of the version, from xpd segment versions."`
+	Reason  string `placeholder:"TEXT" help:"Reason for the change, recorded in the segment's history."`
+
+	changeFlags
+	serviceFlags
 }
 
-// formatChange formats a change with the +, - and ~ markers that xpd apply uses.
-func formatChange(c experiment.Change) string {
-	from, to := formatUnescapedJSON(c.From), formatUnescapedJSON(c.To)
-	text := fmt.Sprintf("~ %s: %s → %s", c.Field, from, to)
-	switch {
-	case c.From == nil:
-		text = fmt.Sprintf("+ %s: %s", c.Field, to)
-	case c.To == nil:
-		text = fmt.Sprintf("- %s: %s", c.Field, from)
+// Run restores the version.
+func (c *restoreSegmentCmd) Run(ctx context.Context, s streams) error {
+	ctx = experiment.WithNote(ctx, experiment.Note{Reason: c.Reason, DryRun: c.DryRun})
+	g, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) (client.ChangedSegment, error) {
+		return cl.Targets().RestoreSegment(ctx, c.Key, c.Earlier, 0)
+	})
+	if err != nil {
+		return err
 	}
-	if c.Effect == experiment.EffectBias {
-		text += " (bias)"
+	for _, w := range g.Warnings {
+		fmt.Fprintln(s.err, "warning:", w)
 	}
-	return text
+	if !c.JSON {
+		printChanges(s.out, g.Changes)
+	}
+	if c.DryRun {
+		return output.DryRun(s.out, c.JSON, "save the segment "+c.Key)
+	}
+	return output.Printf(s.out, c.JSON, g, "segment %s: version %d\n", g.Key, g.Version)
 }

@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/xpd-platform/xpd/cmd/internal/output"
+	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/access"
 )
 
@@ -205,35 +205,12 @@ func formatValidity(e access.Entry, now time.Time) string {
 	return "until " + e.Expires.Format(time.RFC3339)
 }
 
-// lifetime is the value of --expires: a duration such as 90d or 12h, a timestamp, or never. Empty also means never.
-type lifetime string
-
-// maxLifetime is the upper limit of --expires, which catches typing errors. A token that must last longer should have no expiry.
-const maxLifetime = 10 * 366 * 24 * time.Hour
-
-// expiry returns the end of a lifetime that starts at now, or the zero time for never.
-func (l lifetime) expiry(now time.Time) (time.Time, error) {
-	if l == "" || l == "never" {
-		return time.Time{}, nil
-	}
-	end, err := l.parseEnd(now)
-	switch {
-	case err != nil:
-		return time.Time{}, fmt.Errorf("invalid --expires %q: expected days (90d), hours (12h) or a timestamp such as 2027-01-31T12:00:00Z", string(l))
-	case end.Before(now.Add(time.Second)) || end.After(now.Add(maxLifetime)):
-		return time.Time{}, fmt.Errorf("--expires: %s is not within the next ten years", end.Format(time.RFC3339))
-	}
-	return end, nil
+// auditFlag adds --reason to a command that changes the cluster's tokens or console users.
+type auditFlag struct {
+	Reason string `placeholder:"TEXT" help:"Reason for the change, recorded in the cluster's audit log (pgctl audit)."`
 }
 
-func (l lifetime) parseEnd(now time.Time) (time.Time, error) {
-	if days, ok := strings.CutSuffix(string(l), "d"); ok {
-		n, err := strconv.ParseUint(days, 10, 16)
-		return now.AddDate(0, 0, int(n)).UTC().Truncate(time.Second), err // n fits in 16 bits.
-	}
-	if at, err := time.Parse(time.RFC3339, string(l)); err == nil {
-		return at.UTC(), nil
-	}
-	d, err := time.ParseDuration(string(l))
-	return now.Add(d).UTC().Truncate(time.Second), err
+// withReason returns a context that makes the client send --reason.
+func (f auditFlag) withReason(ctx context.Context) context.Context {
+	return experiment.WithNote(ctx, experiment.Note{Reason: f.Reason})
 }

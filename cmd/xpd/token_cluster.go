@@ -10,29 +10,9 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/cmd/internal/output"
-	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
-
-// callService makes one API call within --timeout, and adds hints to access errors.
-func callService[T any](ctx context.Context, c serviceFlags, s streams, call func(context.Context, *client.Client) (T, error)) (out T, err error) {
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
-	defer cancel()
-	conn, cl, err := openService(c.Flags, s)
-	if err != nil {
-		return out, err
-	}
-	note := experiment.NoteOf(ctx)
-	note.Impact = new(experiment.Impact)
-	if out, err = call(experiment.WithNote(ctx, note), cl); err != nil {
-		return out, conn.Explain(err)
-	}
-	if note.DryRun {
-		printImpact(s.err, "", *note.Impact)
-	}
-	return out, nil
-}
 
 // suggestFileFlag adds a hint about --file to err if the cluster did not respond.
 func suggestFileFlag(err error) error {

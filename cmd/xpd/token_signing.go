@@ -2,11 +2,13 @@ package main
 
 import (
 	"fmt"
+	"os"
 	"slices"
 	"time"
 
 	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/pgcluster"
 )
 
 type tokenSigningKeyCmd struct {
@@ -35,4 +37,16 @@ func (c *tokenSigningKeyCmd) Run(s streams) error {
 		return err
 	}
 	return output.Printf(s.out, c.JSON, map[string]string{"name": c.Name, "signing_key": key}, "%s\n", key)
+}
+
+func readSecret(file string) (pgcluster.Secret, error) {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return nil, fmt.Errorf("--secret-file: %w", err)
+	}
+	secret, err := pgcluster.ParseSecret(text)
+	if err != nil {
+		return nil, fmt.Errorf("--secret-file %s: %w", file, err)
+	}
+	return secret, nil
 }

@@ -31,3 +31,10 @@ func (l *waitLimit) run(ctx context.Context, timeout time.Duration, wait func(co
 	err = wait(ctx)
 	return err != nil && !time.Now().Before(deadline), err
 }
+
+// waitFlags control whether and how long a command waits for the feed run or model training that it requests.
+type waitFlags struct {
+	waitLimit
+
+	NoWait bool `help:"Do not wait for the run. By default the command waits until the run ends, or until a --timeout that you set."`
+}

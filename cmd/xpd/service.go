@@ -1,0 +1,57 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
+	"github.com/xpd-platform/xpd/experiment"
+)
+
+// tokenEnv is the environment variable that holds the token if no token file is given.
+const tokenEnv = "XPD_TOKEN"
+
+// serviceFlags are the common flags of commands that call the cluster's API.
+type serviceFlags struct {
+	Timeout time.Duration `default:"30s" placeholder:"DURATION" help:"Maximum time to wait."`
+	JSON    bool          `help:"Print the result as JSON."`
+
+	clientflags.Flags `envprefix:"XPD_"`
+}
+
+// openService returns an API client and its connection, whose Explain method adds hints to access errors.
+func openService(f clientflags.Flags, s streams) (*clientflags.Connection, *client.Client, error) {
+	conn, err := f.Open(tokenEnv, s.err)
+	if err != nil {
+		return nil, nil, err
+	}
+	c, err := conn.Client(conn.Servers, nil)
+	return conn, c, conn.Explain(err)
+}
+
+// callService makes one API call within --timeout, and adds hints to access errors.
+func callService[T any](ctx context.Context, c serviceFlags, s streams, call func(context.Context, *client.Client) (T, error)) (out T, err error) {
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	conn, cl, err := openService(c.Flags, s)
+	if err != nil {
+		return out, err
+	}
+	note := experiment.NoteOf(ctx)
+	note.Impact = new(experiment.Impact)
+	if out, err = call(experiment.WithNote(ctx, note), cl); err != nil {
+		return out, conn.Explain(err)
+	}
+	if note.DryRun {
+		printImpact(s.err, "", *note.Impact)
+	}
+	return out, nil
+}
+
+// printWaitReason tells the user that a change is waiting for an SDK lease.
+func printWaitReason(s streams, p *client.Problem) {
+	fmt.Fprintf(s.err, "%s (see xpd lease list)\n", strings.TrimSpace(p.Detail))
+}
