@@ -121,7 +121,7 @@ func (a *applier) apply(ctx context.Context, want clusterfile.Content) error {
 	if err := a.commitObjects(ctx); err != nil {
 		return err
 	}
-	env.refreshEndpoints(ctx)
+	refreshEndpoints(ctx, env)
 	if result.Applied = true; rollout != "" {
 		result.Warnings = append(result.Warnings, strings.TrimSpace(rollout))
 	}

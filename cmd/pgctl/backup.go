@@ -32,7 +32,7 @@ type backupCmd struct {
 const repositoryTimeout = 75 * time.Second
 
 // fetchBackupStatus returns the backup status. The error is errNoBackups if the cluster has no backup plan.
-func (e *env) fetchBackupStatus(ctx context.Context) (failover.BackupStatus, error) {
+func fetchBackupStatus(ctx context.Context, e *env) (failover.BackupStatus, error) {
 	ctx, cancel := e.withTimeout(ctx, readTimeout)
 	defer cancel()
 	s, err := e.reader.Backups().Status(ctx)
@@ -52,7 +52,7 @@ type backupListCmd struct{}
 
 // Run lists the backups, which a node reads from the repositories.
 func (backupListCmd) Run(ctx context.Context, env *env) error {
-	s, err := env.fetchBackupStatus(ctx)
+	s, err := fetchBackupStatus(ctx, env)
 	if errors.Is(err, errNoBackups) {
 		return errors.Join(env.print(s, err.Error()+"\n"), exitError{code: exitDegraded})
 	}
@@ -220,7 +220,7 @@ func awaitJob(ctx context.Context, env *env, job pgcluster.BackupJob) (failover.
 
 // runJobs runs one job per repository, and prints the results. If another job is in progress, runJobs waits for that job first.
 func runJobs(ctx context.Context, env *env, kind pgcluster.JobKind, reason string) error {
-	s, err := env.fetchBackupStatus(ctx)
+	s, err := fetchBackupStatus(ctx, env)
 	if err != nil {
 		return err
 	}
@@ -258,7 +258,7 @@ func beginJob(ctx context.Context, env *env, kind pgcluster.JobKind, repository 
 		}
 		switch p, refused := errors.AsType[*client.Problem](err); {
 		case refused && strings.HasPrefix(p.Detail, failover.Busy):
-			if s, err := env.fetchBackupStatus(ctx); err == nil && s.Job != nil {
+			if s, err := fetchBackupStatus(ctx, env); err == nil && s.Job != nil {
 				_, _ = awaitJob(ctx, env, *s.Job) // The other job's result does not concern this command.
 			}
 			since = time.Now()
@@ -283,7 +283,7 @@ type backupCreateCmd struct {
 // Run creates a backup and waits for it to finish.
 func (c *backupCreateCmd) Run(ctx context.Context, env *env) error {
 	if c.DryRun {
-		return env.dryRunBackups(ctx, "create a backup in every repository", false)
+		return dryRunBackups(ctx, env, "create a backup in every repository", false)
 	}
 	if c.Full {
 		return runJobs(ctx, env, pgcluster.JobFull, c.Reason)
@@ -300,7 +300,7 @@ type backupTestCmd struct {
 // Run starts a restore test and waits for it to finish.
 func (c *backupTestCmd) Run(ctx context.Context, env *env) error {
 	if c.DryRun {
-		return env.dryRunBackups(ctx, "test a restore from every repository", false)
+		return dryRunBackups(ctx, env, "test a restore from every repository", false)
 	}
 	return runJobs(ctx, env, pgcluster.JobTest, c.Reason)
 }
@@ -314,7 +314,7 @@ type backupCancelCmd struct {
 // Run cancels the running job.
 func (c *backupCancelCmd) Run(ctx context.Context, env *env) error {
 	if c.DryRun {
-		return env.dryRunBackups(ctx, "cancel the running job", true)
+		return dryRunBackups(ctx, env, "cancel the running job", true)
 	}
 	ctx, cancel := env.withTimeout(ctx, changeTimeout)
 	defer cancel()
@@ -347,7 +347,7 @@ type backupDisableCmd struct {
 // Run disables backups after a confirmation.
 func (c *backupDisableCmd) Run(ctx context.Context, env *env) error {
 	if c.DryRun {
-		return env.dryRunBackups(ctx, "disable backups", false)
+		return dryRunBackups(ctx, env, "disable backups", false)
 	}
 	if !c.Yes {
 		if err := env.confirm(ctx, "Disable backups?\nChanges made from now on cannot be restored."); err != nil {
@@ -366,8 +366,8 @@ func (c *backupDisableCmd) Run(ctx context.Context, env *env) error {
 }
 
 // dryRunBackups is like dryRun, for a change that requires a backup plan and, with needsJob, a running job.
-func (e *env) dryRunBackups(ctx context.Context, action string, needsJob bool) error {
-	s, err := e.fetchBackupStatus(ctx)
+func dryRunBackups(ctx context.Context, e *env, action string, needsJob bool) error {
+	s, err := fetchBackupStatus(ctx, e)
 	if err != nil {
 		return err
 	}

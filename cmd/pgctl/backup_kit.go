@@ -31,7 +31,7 @@ type backupKitCmd struct {
 
 // Run writes the recovery bundle (the "kit") and has the cluster verify that the bundle holds the current credentials.
 func (c *backupKitCmd) Run(ctx context.Context, env *env) error {
-	s, err := env.fetchBackupStatus(ctx)
+	s, err := fetchBackupStatus(ctx, env)
 	if err != nil {
 		return err
 	}

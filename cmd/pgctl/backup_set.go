@@ -130,7 +130,7 @@ func parseWeekTime(text string) (time.Duration, error) {
 
 // Run has the nodes test and adopt the plan, and restarts PostgreSQL if WAL archiving is not yet enabled.
 func (c *backupSetCmd) Run(ctx context.Context, env *env) error {
-	s, err := env.fetchBackupStatus(ctx)
+	s, err := fetchBackupStatus(ctx, env)
 	if err != nil && !errors.Is(err, errNoBackups) {
 		return err
 	}

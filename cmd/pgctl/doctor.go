@@ -44,8 +44,8 @@ func (c *doctorCmd) Run(ctx context.Context, env *env) error {
 	if err != nil {
 		return err
 	}
-	d := diagnose(cluster, env.fetchNodeViews(ctx, cluster.Members))
-	err = env.print(d, diagnosisText(d, env.manualURL(cluster, d.SeenBy)))
+	d := diagnose(cluster, fetchNodeViews(ctx, env, cluster.Members))
+	err = env.print(d, diagnosisText(d, manualURL(env, cluster, d.SeenBy)))
 	switch {
 	case err != nil:
 		return err
@@ -58,7 +58,7 @@ func (c *doctorCmd) Run(ctx context.Context, env *env) error {
 }
 
 // fetchNodeViews queries all members concurrently and returns the views that arrive in time.
-func (e *env) fetchNodeViews(ctx context.Context, members []client.ClusterMember) []failover.NodeView {
+func fetchNodeViews(ctx context.Context, e *env, members []client.ClusterMember) []failover.NodeView {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	responses := make([]*failover.NodeView, len(members))
@@ -130,7 +130,7 @@ func pickReportingView(c client.Cluster, views []failover.NodeView) (failover.No
 }
 
 // manualURL returns the address at which a node serves the manual, or "" if the node is not a member.
-func (e *env) manualURL(c client.Cluster, node pgcluster.NodeID) string {
+func manualURL(e *env, c client.Cluster, node pgcluster.NodeID) string {
 	i := slices.IndexFunc(c.Members, func(m client.ClusterMember) bool { return m.ID == node })
 	if i < 0 {
 		return ""

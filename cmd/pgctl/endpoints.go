@@ -18,7 +18,7 @@ import (
 const endpointsTimeout = 15 * time.Second
 
 // awaitEndpoints waits until the primary and pooled endpoints are open. They close during a restore, which restarts xpd.
-func (e *env) awaitEndpoints(ctx context.Context) {
+func awaitEndpoints(ctx context.Context, e *env) {
 	ctx, cancel := context.WithTimeout(ctx, endpointsTimeout)
 	defer cancel()
 	_, err := e.pollCluster(ctx, "the endpoints opened", func(c client.Cluster) (bool, string) {

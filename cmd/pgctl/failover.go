@@ -64,7 +64,7 @@ func (c *failoverCmd) confirm(ctx context.Context, env *env) error {
 	primary := string(now.Primary)
 	var state strings.Builder
 	writeWrapped(&state, "  ", "writes: %s", now.Writes)
-	if plan, err := env.fetchPlan(readCtx, failover.KindFailover, pgcluster.NodeID(c.To)); err == nil { // The prompt also appears without a plan.
+	if plan, err := fetchPlan(readCtx, env, failover.KindFailover, pgcluster.NodeID(c.To)); err == nil { // The prompt also appears without a plan.
 		writeDataLoss(&state, plan.Plan)
 	}
 	fmt.Fprint(env.err, state.String())
@@ -81,7 +81,7 @@ func (c *failoverCmd) preview(ctx context.Context, env *env) error {
 	to := pgcluster.NodeID(c.To)
 	requestCtx, cancel := env.withTimeout(ctx, readTimeout)
 	defer cancel()
-	plan, err := env.fetchPlan(requestCtx, failover.KindFailover, to)
+	plan, err := fetchPlan(requestCtx, env, failover.KindFailover, to)
 	if err != nil {
 		return env.explainReadError(err)
 	}

@@ -9,14 +9,15 @@ import (
 
 func TestParseSince(t *testing.T) {
 	t.Parallel()
+	now := time.Date(2026, 11, 21, 3, 14, 15, 926e6, time.UTC)
 	for in, want := range map[string]time.Time{
 		"":                     {},
-		"2h":                   wallTime.Add(-2 * time.Hour),
+		"2h":                   now.Add(-2 * time.Hour),
 		"2026-11-21":           time.Date(2026, 11, 21, 0, 0, 0, 0, time.UTC),
 		"2026-11-21T03:14:15Z": time.Date(2026, 11, 21, 3, 14, 15, 0, time.UTC),
 		"2026-11-21 03:14:15Z": time.Date(2026, 11, 21, 3, 14, 15, 0, time.UTC),
 	} {
-		if got, err := parseSince(in, wallTime); err != nil || !got.Equal(want) {
+		if got, err := parseSince(in, now); err != nil || !got.Equal(want) {
 			t.Errorf("parseSince(%q) = %s, %v, want %s", in, got, err, want)
 		}
 	}

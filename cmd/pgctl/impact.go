@@ -28,7 +28,7 @@ type primaryImpact struct {
 
 // fetchImpact queries the primary. If that fails, as with an older xpd, the result has the unlogged tables that the cluster last
 // reported.
-func (e *env) fetchImpact(ctx context.Context) primaryImpact {
+func fetchImpact(ctx context.Context, e *env) primaryImpact {
 	ctx, cancel := context.WithTimeout(ctx, min(readTimeout, cmp.Or(e.timeout, readTimeout)))
 	defer cancel()
 	now, err := e.fetchCluster(ctx)
@@ -86,12 +86,12 @@ func (i primaryImpact) describeTransactions() string {
 }
 
 // awaitNoLongTransactions waits for a moment at which the primary has no long transaction. It returns an error after limit.
-func (e *env) awaitNoLongTransactions(ctx context.Context, limit time.Duration) error {
+func awaitNoLongTransactions(ctx context.Context, e *env, limit time.Duration) error {
 	deadline := time.NewTimer(limit)
 	defer deadline.Stop()
 	awaited := 0 // the process of the oldest transaction that was announced
 	for {
-		impact := e.fetchImpact(ctx)
+		impact := fetchImpact(ctx, e)
 		if impact.err != nil {
 			return fmt.Errorf("cannot list the primary's transactions: %w\nNothing was changed", impact.err)
 		}

@@ -155,7 +155,7 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 		conn: conn, direct: direct, reader: reader, writer: writer, timeout: c.Timeout, in: in, out: escapingWriter{out}, err: escapingWriter{errOut}, json: c.JSON,
 		operator: c.Operator, caFile: c.CA,
 	}
-	if err := e.checkSiteRestriction(ctx, cmd.Selected().Target.Addr().Interface()); err != nil {
+	if err := checkSiteRestriction(ctx, e, cmd.Selected().Target.Addr().Interface()); err != nil {
 		return err
 	}
 	return withHint(conn, cmd.Run(e))

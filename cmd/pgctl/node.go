@@ -139,7 +139,7 @@ func (c *nodeRemoveCmd) removeNode(ctx context.Context, env *env) error {
 	fetch := func(ctx context.Context) (client.Cluster, error) { return env.reader.Cluster(ctx) } // The reader can change.
 	_, err = pollUntil(ctx, env, fmt.Sprintf("%s was removed", id), fetch, func(now client.Cluster) (bool, string) {
 		if now.SeenBy == id && len(env.conn.Servers) == 1 { // This node is about to stop responding.
-			env.readFromOtherMembers(now)
+			readFromOtherMembers(env, now)
 		}
 		if _, known := findMember(now, id); known {
 			return false, fmt.Sprintf("commits may still depend on %s", id)
@@ -156,7 +156,7 @@ func (c *nodeRemoveCmd) removeNode(ctx context.Context, env *env) error {
 }
 
 // readFromOtherMembers makes e read from the members other than the node that reported now.
-func (e *env) readFromOtherMembers(now client.Cluster) {
+func readFromOtherMembers(e *env, now client.Cluster) {
 	var urls []string
 	for _, m := range now.Members {
 		if m.ID != now.SeenBy {

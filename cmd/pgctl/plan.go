@@ -21,7 +21,7 @@ type planCmd struct {
 func (c *planCmd) Run(ctx context.Context, env *env) error {
 	ctx, cancel := env.withTimeout(ctx, readTimeout)
 	defer cancel()
-	plan, err := env.fetchPlan(ctx, failover.Kind(c.What), pgcluster.NodeID(c.Node))
+	plan, err := fetchPlan(ctx, env, failover.Kind(c.What), pgcluster.NodeID(c.Node))
 	if err != nil {
 		return env.explainReadError(err)
 	}
@@ -29,7 +29,7 @@ func (c *planCmd) Run(ctx context.Context, env *env) error {
 		return err
 	}
 	if plan.Confirmed && plan.Refused == "" && plan.To != plan.From {
-		impact := env.fetchImpact(ctx)
+		impact := fetchImpact(ctx, env)
 		fmt.Fprint(env.err, impact.describeEmptiedTables(), impact.describeTransactions())
 	}
 	switch {
@@ -42,7 +42,7 @@ func (c *planCmd) Run(ctx context.Context, env *env) error {
 }
 
 // fetchPlan returns a failover or switchover plan, preferably from a node that is in contact with the Raft leader.
-func (e *env) fetchPlan(ctx context.Context, kind failover.Kind, to pgcluster.NodeID) (client.ClusterPlan, error) {
+func fetchPlan(ctx context.Context, e *env, kind failover.Kind, to pgcluster.NodeID) (client.ClusterPlan, error) {
 	first, err := e.reader.ClusterPlan(ctx, kind, to)
 	if err != nil || first.Confirmed {
 		return first, err

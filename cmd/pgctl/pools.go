@@ -104,7 +104,7 @@ func (c *poolsPauseCmd) Run(ctx context.Context, env *env) error {
 	ctx, cancel := env.withTimeout(ctx, switchoverTimeout)
 	defer cancel()
 	until := time.Now().Add(c.For)
-	result, err := env.changePools(ctx, client.PoolRequest{Action: wire.PoolPause, Databases: c.Databases, Seconds: int(c.For.Seconds()), Reason: c.Reason})
+	result, err := changePools(ctx, env, client.PoolRequest{Action: wire.PoolPause, Databases: c.Databases, Seconds: int(c.For.Seconds()), Reason: c.Reason})
 	if err != nil {
 		return err
 	}
@@ -147,7 +147,7 @@ func (s *poolSelection) run(ctx context.Context, env *env, action wire.PoolActio
 	}
 	ctx, cancel := env.withTimeout(ctx, changeTimeout)
 	defer cancel()
-	result, err := env.changePools(ctx, client.PoolRequest{Action: action, Databases: s.Databases, Reason: s.Reason})
+	result, err := changePools(ctx, env, client.PoolRequest{Action: action, Databases: s.Databases, Reason: s.Reason})
 	if err != nil {
 		return err
 	}
@@ -185,7 +185,7 @@ func requireEndpoints(c client.Cluster) string {
 }
 
 // changePools sends a request to all nodes, and fails unless every node with endpoints confirms the change.
-func (e *env) changePools(ctx context.Context, q client.PoolRequest) (client.PoolResult, error) {
+func changePools(ctx context.Context, e *env, q client.PoolRequest) (client.PoolResult, error) {
 	result, err := e.writer.ChangeClusterPools(ctx, q)
 	switch {
 	case err != nil:
@@ -201,7 +201,7 @@ func (e *env) changePools(ctx context.Context, q client.PoolRequest) (client.Poo
 
 // refreshEndpoints waits until the endpoints have loaded a change of roles, rules or settings, so that a script can connect
 // as soon as pgctl exits.
-func (e *env) refreshEndpoints(ctx context.Context) {
+func refreshEndpoints(ctx context.Context, e *env) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	_, _ = e.writer.ChangeClusterPools(ctx, client.PoolRequest{Action: wire.PoolRefresh}) // The endpoints also find the change by themselves.

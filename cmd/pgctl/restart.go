@@ -26,7 +26,7 @@ func (c *restartCmd) Run(ctx context.Context, env *env) error {
 	if c.All {
 		target = "all nodes, one at a time"
 	}
-	if impact := env.fetchImpact(ctx); c.All || c.Node == string(impact.primary) {
+	if impact := fetchImpact(ctx, env); c.All || c.Node == string(impact.primary) {
 		fmt.Fprint(env.err, impact.describeKeptTables(), impact.describeTransactions())
 	}
 	if c.DryRun {

@@ -77,7 +77,7 @@ func (c *restoreCmd) Run(ctx context.Context, env *env) error {
 
 // previewBackup returns the backup status, and the backup that a restore to the target would use.
 func (c *restoreCmd) previewBackup(ctx context.Context, env *env, target pgcluster.RestoreTarget) (failover.BackupStatus, pgcluster.RestorePreview, error) {
-	s, err := env.fetchBackupStatus(ctx)
+	s, err := fetchBackupStatus(ctx, env)
 	if err != nil {
 		return s, pgcluster.RestorePreview{}, err
 	}
@@ -216,7 +216,7 @@ func (c *restoreCmd) restoreCluster(ctx context.Context, env *env, p pgcluster.R
 	if run.Warning != "" {
 		fmt.Fprintf(env.err, "WARNING: %s.\n", run.Warning)
 	}
-	env.awaitEndpoints(ctx)
+	awaitEndpoints(ctx, env)
 	return env.print(event, eventText(event)+"The cluster accepts writes again.\nAny other nodes copy the data automatically, and a full backup follows.\n")
 }
 

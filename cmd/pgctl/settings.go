@@ -99,7 +99,7 @@ func (c *settingsSetCmd) Run(ctx context.Context, env *env) error {
 	if err != nil {
 		return err
 	}
-	env.refreshEndpoints(ctx)
+	refreshEndpoints(ctx, env)
 	if err := env.print(now, settingsText(now)+rolloutText(now)); err != nil {
 		return err
 	}

@@ -78,7 +78,7 @@ func (c *siteAddCmd) Run(ctx context.Context, env *env) error {
 	if err := pgcluster.CheckSiteName(c.Name); err != nil && c.Name != "" {
 		return fmt.Errorf("invalid --name: %w", err)
 	}
-	own, err := env.findSite(ctx, isActiveSite)
+	own, err := findSite(ctx, env, isActiveSite)
 	if err != nil {
 		return err
 	}
@@ -136,7 +136,8 @@ func (c *siteAddCmd) addSite(ctx context.Context, env *env) (*failover.SiteStatu
 
 // awaitStandbySite waits until the standby site streams and nothing blocks a takeover.
 func awaitStandbySite(ctx context.Context, env *env) (*failover.SiteStatus, error) {
-	now, err := pollUntil(ctx, env, "the standby site was ready", env.pollSite, func(now client.Cluster) (bool, string) {
+	fetch := func(ctx context.Context) (client.Cluster, error) { return pollSite(ctx, env) }
+	now, err := pollUntil(ctx, env, "the standby site was ready", fetch, func(now client.Cluster) (bool, string) {
 		switch s := now.Site; {
 		case s == nil:
 			return false, fmt.Sprintf("%s has not received the change yet", now.SeenBy)
@@ -161,7 +162,7 @@ type siteRemoveCmd struct {
 
 // Run removes the standby site. It asks for confirmation, because adding the site again copies all data.
 func (c *siteRemoveCmd) Run(ctx context.Context, env *env) error {
-	own, err := env.findSite(ctx, isActiveSite)
+	own, err := findSite(ctx, env, isActiveSite)
 	switch {
 	case err != nil:
 		return err

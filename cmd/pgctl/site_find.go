@@ -21,7 +21,7 @@ type site struct {
 }
 
 // withPeerSite returns a copy of e that sends its requests to the other site of s.
-func (e *env) withPeerSite(s *failover.SiteStatus) (*env, error) {
+func withPeerSite(e *env, s *failover.SiteStatus) (*env, error) {
 	var urls []string
 	for _, n := range s.PeerNodes {
 		urls = append(urls, e.conn.URL(n.HTTP))
@@ -37,7 +37,7 @@ type serverStatus struct {
 }
 
 // chooseServer queries all --server nodes. It returns the first confirmed status that is wanted, or else the closest match.
-func (e *env) chooseServer(ctx context.Context, isWanted func(*failover.SiteStatus) bool) serverStatus {
+func chooseServer(ctx context.Context, e *env, isWanted func(*failover.SiteStatus) bool) serverStatus {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	responses := make(chan serverStatus, len(e.conn.Servers))
@@ -67,15 +67,15 @@ func (e *env) chooseServer(ctx context.Context, isWanted func(*failover.SiteStat
 }
 
 // findSite returns the site of the --server nodes. If these nodes belong to both sites, isWanted chooses the site.
-func (e *env) findSite(ctx context.Context, isWanted func(*failover.SiteStatus) bool) (site, error) {
+func findSite(ctx context.Context, e *env, isWanted func(*failover.SiteStatus) bool) (site, error) {
 	ctx, cancel := e.withTimeout(ctx, readTimeout)
 	defer cancel()
-	found := e.chooseServer(ctx, isWanted)
+	found := chooseServer(ctx, e, isWanted)
 	for found.err != nil {
 		if _, err := e.fetchCluster(ctx); err != nil { // This call waits for any node, and explains a failure.
 			return site{}, err
 		}
-		found = e.chooseServer(ctx, isWanted)
+		found = chooseServer(ctx, e, isWanted)
 	}
 	urls := []string{found.url}
 	for _, m := range found.status.Members {
@@ -94,8 +94,8 @@ func (e *env) findSite(ctx context.Context, isWanted func(*failover.SiteStatus) 
 func isActiveSite(s *failover.SiteStatus) bool { return !s.IsStandby() }
 
 // findActiveSite returns the active site of two, even if --server lists only nodes of the standby site.
-func (e *env) findActiveSite(ctx context.Context) (site, error) {
-	found, err := e.findSite(ctx, isActiveSite)
+func findActiveSite(ctx context.Context, e *env) (site, error) {
+	found, err := findSite(ctx, e, isActiveSite)
 	s := found.status.Site
 	switch {
 	case err != nil:
@@ -107,18 +107,18 @@ func (e *env) findActiveSite(ctx context.Context) (site, error) {
 	case !s.Reachable || s.Removed:
 		return found, explainRefusal(describeMissingActiveSite(s))
 	}
-	peer, err := e.withPeerSite(s)
+	peer, err := withPeerSite(e, s)
 	if err != nil {
 		return found, err
 	}
-	if found, err = peer.findSite(ctx, isActiveSite); err == nil && found.status.Site == nil {
+	if found, err = findSite(ctx, peer, isActiveSite); err == nil && found.status.Site == nil {
 		err = errNoSecondSite
 	}
 	return found, err
 }
 
 // pollSite fetches the status, but soon gives up on a site that is down, so that the caller can check the other site.
-func (e *env) pollSite(ctx context.Context) (client.Cluster, error) {
+func pollSite(ctx context.Context, e *env) (client.Cluster, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	return e.fetchCluster(ctx)

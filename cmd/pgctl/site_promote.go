@@ -21,7 +21,7 @@ type sitePromoteCmd struct {
 // Run promotes the standby site. The user must confirm by typing a name, because acknowledged writes may be lost.
 func (c *sitePromoteCmd) Run(ctx context.Context, env *env) error {
 	// In an interrupted switchover, both sites are standby sites. The promotion then continues in the same direction.
-	standby, err := env.findSite(ctx, func(s *failover.SiteStatus) bool {
+	standby, err := findSite(ctx, env, func(s *failover.SiteStatus) bool {
 		if c.To != "" {
 			return s != nil && s.Name == c.To
 		}
@@ -65,13 +65,13 @@ func (c *sitePromoteCmd) promote(ctx context.Context, env *env, name string) (cl
 	requestCtx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
 	_, err := env.writer.PromoteSite(requestCtx, name, c.Reason)
-	if err := env.tolerateLostResponse(err); err != nil {
+	if err := tolerateLostResponse(env, err); err != nil {
 		return client.Cluster{}, err
 	}
 	fmt.Fprintf(env.err, "promoting site %s\n", name)
 	requested := time.Now()
 	return awaitSiteOutcome(ctx, env, "site "+name+" accepted writes", func(ctx context.Context) (siteOutcome, error) {
-		switch now, err := env.pollSite(ctx); {
+		switch now, err := pollSite(ctx, env); {
 		case err != nil:
 			return siteOutcome{}, err
 		case now.Site != nil && !now.Site.IsStandby():

@@ -28,7 +28,7 @@ func findSiteRestriction(command any) precondition {
 
 // checkSiteRestriction refuses a command before its prompts, preflight checks and dry run. The cluster refuses the real request
 // too, so a command may continue if the status is unavailable.
-func (e *env) checkSiteRestriction(ctx context.Context, command any) error {
+func checkSiteRestriction(ctx context.Context, e *env, command any) error {
 	check := findSiteRestriction(command)
 	if check == nil {
 		return nil

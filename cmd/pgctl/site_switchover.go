@@ -26,7 +26,7 @@ func (c *siteSwitchoverCmd) Run(ctx context.Context, env *env) error {
 	if c.WaitForTransactions < 0 {
 		return fmt.Errorf("--wait-for-transactions must not be negative, but is %s", c.WaitForTransactions)
 	}
-	active, err := env.findActiveSite(ctx)
+	active, err := findActiveSite(ctx, env)
 	if err != nil {
 		return err
 	}
@@ -68,7 +68,7 @@ func (c *siteSwitchoverCmd) Run(ctx context.Context, env *env) error {
 
 // confirm shows what the switchover would lose, asks for confirmation, and then waits for long transactions if requested.
 func (c *siteSwitchoverCmd) confirm(ctx context.Context, env *env, plan failover.SitePlan) error {
-	impact := env.fetchImpact(ctx)
+	impact := fetchImpact(ctx, env)
 	// The primary's own list of unlogged tables is more recent than the plan's.
 	warnings := slices.DeleteFunc(plan.Warnings, func(w string) bool { return len(impact.Unlogged) > 0 && strings.HasPrefix(w, "these unlogged tables") })
 	fmt.Fprint(env.err, formatWarnings(warnings), impact.describeEmptiedTables())
@@ -81,7 +81,7 @@ func (c *siteSwitchoverCmd) confirm(ctx context.Context, env *env, plan failover
 		}
 	}
 	if c.WaitForTransactions > 0 {
-		return env.awaitNoLongTransactions(ctx, c.WaitForTransactions)
+		return awaitNoLongTransactions(ctx, env, c.WaitForTransactions)
 	}
 	return nil
 }
@@ -164,7 +164,7 @@ type siteSwitchover struct {
 
 // startSiteSwitchover requests the switchover. If the response is lost, it succeeds without repeating the request.
 func startSiteSwitchover(ctx context.Context, active site, reason string) (*siteSwitchover, error) {
-	standby, err := active.withPeerSite(active.status.Site)
+	standby, err := withPeerSite(active.env, active.status.Site)
 	if err != nil {
 		return nil, err
 	}
@@ -175,11 +175,11 @@ func startSiteSwitchover(ctx context.Context, active site, reason string) (*site
 		return nil, active.explainReadError(err)
 	}
 	_, err = active.writer.SwitchSite(ctx, reason)
-	return &siteSwitchover{from: active.env, to: standby, before: active.status.Site, history: history, requested: time.Now()}, active.tolerateLostResponse(err)
+	return &siteSwitchover{from: active.env, to: standby, before: active.status.Site, history: history, requested: time.Now()}, tolerateLostResponse(active.env, err)
 }
 
 // tolerateLostResponse returns an error only for a change that certainly had no effect.
-func (e *env) tolerateLostResponse(err error) error {
+func tolerateLostResponse(e *env, err error) error {
 	switch {
 	case errors.Is(err, failover.ErrUncertain):
 		fmt.Fprintln(e.err, "the response was lost; checking whether the cluster has accepted the request")
@@ -190,11 +190,11 @@ func (e *env) tolerateLostResponse(err error) error {
 }
 
 func (s *siteSwitchover) checkOutcome(ctx context.Context) (siteOutcome, error) {
-	target, targetErr := s.to.pollSite(ctx)
+	target, targetErr := pollSite(ctx, s.to)
 	if targetErr == nil && target.Site != nil && !target.Site.IsStandby() && target.Site.Term > s.before.Term {
 		return checkTakeover(target), nil
 	}
-	old, err := s.from.pollSite(ctx)
+	old, err := pollSite(ctx, s.from)
 	switch {
 	case err != nil:
 		return siteOutcome{}, err

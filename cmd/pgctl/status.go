@@ -49,8 +49,8 @@ func (c *statusCmd) watch(ctx context.Context, env *env) error {
 		ctx, cancel = context.WithTimeout(ctx, env.timeout)
 		defer cancel()
 	}
-	w := &watcher{poll: env.statusSource(), every: c.Every}
-	last, err := env.runWatcher(ctx, w)
+	w := &watcher{poll: statusSource(env), every: c.Every}
+	last, err := runWatcher(ctx, env, w)
 	switch {
 	case err != nil:
 		return err

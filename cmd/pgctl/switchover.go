@@ -27,7 +27,7 @@ func (c *switchoverCmd) Run(ctx context.Context, env *env) error {
 	if c.WaitForTransactions < 0 {
 		return fmt.Errorf("--wait-for-transactions must not be negative, but is %s", c.WaitForTransactions)
 	}
-	impact := env.fetchImpact(ctx)
+	impact := fetchImpact(ctx, env)
 	fmt.Fprint(env.err, impact.describeEmptiedTables())
 	if c.WaitForTransactions == 0 {
 		fmt.Fprint(env.err, impact.describeTransactions())
@@ -36,7 +36,7 @@ func (c *switchoverCmd) Run(ctx context.Context, env *env) error {
 		return err
 	}
 	if c.WaitForTransactions > 0 {
-		if err := env.awaitNoLongTransactions(ctx, c.WaitForTransactions); err != nil {
+		if err := awaitNoLongTransactions(ctx, env, c.WaitForTransactions); err != nil {
 			return err
 		}
 	}

@@ -25,9 +25,9 @@ func (c *topCmd) Run(ctx context.Context, env *env) error {
 	}
 	var last watchState
 	var err error
-	w := &watcher{poll: env.activitySource(), every: activity.Window}
+	w := &watcher{poll: activitySource(env), every: activity.Window}
 	if _, onTerminal := terminalOf(env.out); onTerminal && !c.Once && !env.json {
-		last, err = env.runFullScreen(ctx, w, func(s screenView) view { return &topView{s} }, func(a snapshot) string { return topText(a.top) })
+		last, err = runFullScreen(ctx, env, w, func(s screenView) view { return &topView{s} }, func(a snapshot) string { return topText(a.top) })
 	} else {
 		a, pollErr := w.poll(ctx, client.Cluster{})
 		if last = last.withResult(a, pollErr); last.hasSnapshot {
@@ -57,8 +57,8 @@ var errOtherNode = errors.New("a different node responds at this node's address"
 
 // activitySource returns a source that samples the activity of all nodes at the same time. Each node samples for
 // activity.Window, and activity.Patience is the timeout of its request.
-func (e *env) activitySource() source {
-	status := e.statusSource()
+func activitySource(e *env) source {
+	status := statusSource(e)
 	return func(ctx context.Context, before client.Cluster) (snapshot, error) {
 		a, err := status(ctx, before)
 		if err != nil {

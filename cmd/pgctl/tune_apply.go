@@ -108,7 +108,7 @@ func (c *tuneApplyCmd) buildPlan(ctx context.Context, env *env, a advice) (apply
 	plan.Refused = now.Refused
 	// Order says in which order the nodes get the settings. Canary is the standby that gets them first.
 	plan.Steps = tuning.Steps(plan.Changes, tuning.Order{Canary: now.Canary, Standbys: now.Standbys, Primary: now.Primary})
-	if i := slices.IndexFunc(plan.Steps, func(s tuning.Step) bool { return s.Kind == tuning.StepHandover }); i >= 0 && len(env.fetchImpact(ctx).Unlogged) > 0 {
+	if i := slices.IndexFunc(plan.Steps, func(s tuning.Step) bool { return s.Kind == tuning.StepHandover }); i >= 0 && len(fetchImpact(ctx, env).Unlogged) > 0 {
 		plan.Steps[i].Kind = tuning.StepInPlace // A switchover would empty the unlogged tables.
 	}
 	if events, err := env.reader.ClusterHistory(ctx, maxEvents); err == nil {

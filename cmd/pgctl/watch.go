@@ -142,7 +142,7 @@ func (w watchState) withResult(a snapshot, err error) watchState {
 
 // statusSource returns a source that polls the node that responded last. If that node fails or has no contact with the
 // Raft leader, the source polls all members, including those that --server does not list.
-func (e *env) statusSource() source {
+func statusSource(e *env) source {
 	var seenBy pgcluster.NodeID // the node that responded last
 	fetch := func(ctx context.Context, c *client.Client) (snapshot, error) {
 		now, err := c.Cluster(ctx)
@@ -160,7 +160,7 @@ func (e *env) statusSource() source {
 		}
 		best, err := pickBestSnapshot(queryNodes(ctx, e, fallbackTimeout, before.Members, fetch))
 		if err != nil {
-			best, err = e.queryServers(ctx, fetch)
+			best, err = queryServers(ctx, e, fetch)
 		}
 		seenBy = best.cluster.SeenBy
 		return best, err
@@ -169,7 +169,7 @@ func (e *env) statusSource() source {
 
 // queryServers queries the --server nodes. If the responding node has no contact with the Raft leader, queryServers
 // also tries the members that this node lists.
-func (e *env) queryServers(ctx context.Context, fetch func(context.Context, *client.Client) (snapshot, error)) (snapshot, error) {
+func queryServers(ctx context.Context, e *env, fetch func(context.Context, *client.Client) (snapshot, error)) (snapshot, error) {
 	requestCtx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	first, err := fetch(requestCtx, e.reader)
@@ -198,7 +198,7 @@ func pickBestSnapshot(results []nodeResult[snapshot]) (snapshot, error) {
 }
 
 // runWatcher runs w with the view that suits the output: JSON lines, plain text or a full screen.
-func (e *env) runWatcher(ctx context.Context, w *watcher) (watchState, error) {
+func runWatcher(ctx context.Context, e *env, w *watcher) (watchState, error) {
 	switch _, ok := terminalOf(e.out); {
 	case e.json:
 		w.view = &linesView{w: e.out}
@@ -207,12 +207,12 @@ func (e *env) runWatcher(ctx context.Context, w *watcher) (watchState, error) {
 		w.view = &blocksView{w: e.out}
 		return w.run(ctx)
 	}
-	return e.runFullScreen(ctx, w, func(s screenView) view { return &s }, func(a snapshot) string { return statusText(a.cluster) })
+	return runFullScreen(ctx, e, w, func(s screenView) view { return &s }, func(a snapshot) string { return statusText(a.cluster) })
 }
 
 // runFullScreen runs w on the terminal's alternate screen, with the view that newView creates. finalText formats the
 // last snapshot for the normal screen.
-func (e *env) runFullScreen(ctx context.Context, w *watcher, newView func(screenView) view, finalText func(snapshot) string) (watchState, error) {
+func runFullScreen(ctx context.Context, e *env, w *watcher, newView func(screenView) view, finalText func(snapshot) string) (watchState, error) {
 	terminal, _ := terminalOf(e.out)
 	keys, restore, err := captureKeys(e.in)
 	if err != nil {

@@ -87,7 +87,7 @@ func (c *whyCmd) Run(ctx context.Context, env *env) error {
 // the Raft leader, it does not repeat the search for a node that has such contact.
 func fetchFailoverPlan(ctx context.Context, env *env, now client.Cluster) (client.ClusterPlan, error) {
 	if now.Confirmed {
-		return env.fetchPlan(ctx, failover.KindFailover, "")
+		return fetchPlan(ctx, env, failover.KindFailover, "")
 	}
 	return env.reader.ClusterPlan(ctx, failover.KindFailover, "")
 }
