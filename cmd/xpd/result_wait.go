@@ -40,7 +40,7 @@ func awaitResult[T any](ctx context.Context, w resultWait, stderr io.Writer, fet
 	defer timeout.Stop()
 	display := resultProgress{w: stderr, began: time.Now()}
 	onProgress := func(text string) {
-		if !w.Limit.limited {
+		if !w.Limit.isExplicit() {
 			timeout.Reset(w.Timeout)
 		}
 		display.show(text)
@@ -93,7 +93,7 @@ func (w *resultWait) explainEnd(err error, timedOut, sawProgress bool) error {
 		reason = fmt.Sprintf("no result within --timeout (%s)", w.Timeout)
 	}
 	switch {
-	case sawProgress && (w.Limit.limited || !timedOut):
+	case sawProgress && (w.Limit.isExplicit() || !timedOut):
 		return fmt.Errorf("%s. The computation %s", reason, resume)
 	case failed:
 		return fmt.Errorf("%s: %s. Check --server, and run pgctl status", reason, lastError)

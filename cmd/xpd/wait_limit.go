@@ -20,6 +20,9 @@ func (l *waitLimit) AfterApply(parsed *kong.Context) error { //nolint:unparam //
 	return nil
 }
 
+// isExplicit reports whether the user has passed --timeout.
+func (l *waitLimit) isExplicit() bool { return l.limited }
+
 // run calls wait, and cancels it after timeout if the user has passed --timeout. It reports whether wait failed for that reason.
 func (l *waitLimit) run(ctx context.Context, timeout time.Duration, wait func(context.Context) error) (timedOut bool, err error) {
 	if !l.limited {
