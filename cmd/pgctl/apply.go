@@ -26,18 +26,19 @@ type applyFlags struct {
 	Yes             bool `short:"y" help:"Skip the confirmation prompt."`
 	DryRun          bool `help:"Validate and show the changes, without making them. Exit with 1 if there are changes."`
 	SkipUnreachable bool `help:"Continue if some nodes cannot validate the settings, rules and locales. These nodes apply the change when they return."`
-	reasonFlag
+	ReasonFlag
 }
 
-type applyCmd struct {
+// Apply is the command pgctl apply, which makes the cluster match a file.
+type Apply struct {
 	File      string `short:"f" required:"" type:"path" placeholder:"FILE" help:"YAML file with the desired state, or - for standard input."`
 	AllowDrop bool   `help:"Allow dropping the databases, roles and extensions that have state: absent."`
 	applyFlags
 }
 
 // Run makes the cluster match the file.
-func (c *applyCmd) Run(ctx context.Context, env *env) error {
-	file, err := c.readFile(env.in)
+func (c *Apply) Run(ctx context.Context, env *Env) error {
+	file, err := c.readFile(env.In)
 	if err != nil {
 		return fmt.Errorf("%w\nNothing was changed", err)
 	}
@@ -49,7 +50,7 @@ func (c *applyCmd) Run(ctx context.Context, env *env) error {
 	return a.apply(ctx, file.Content)
 }
 
-func (c *applyCmd) readFile(stdin io.Reader) (*clusterfile.File, error) {
+func (c *Apply) readFile(stdin io.Reader) (*clusterfile.File, error) {
 	name, read := c.File, os.ReadFile
 	if name == "-" {
 		if !c.Yes && !c.DryRun {
@@ -78,8 +79,8 @@ type applyResult struct {
 type applier struct {
 	applyFlags
 
-	env       *env
-	primary   primaryNode
+	env       *Env
+	primary   PrimaryNode
 	allowDrop bool
 	describe  func(spec.Problem) string
 
@@ -88,31 +89,31 @@ type applier struct {
 	objects *client.ObjectsRequest // nil unless roles or databases change
 }
 
-func newApplier(ctx context.Context, env *env, flags applyFlags) (*applier, error) {
-	primary, err := env.findPrimary(ctx)
+func newApplier(ctx context.Context, env *Env, flags applyFlags) (*applier, error) {
+	primary, err := env.FindPrimary(ctx)
 	return &applier{applyFlags: flags, env: env, primary: primary, describe: describeRuleProblem}, err
 }
 
 func (a *applier) apply(ctx context.Context, want clusterfile.Content) error {
 	if err := a.planChanges(ctx, want); err != nil {
-		return fmt.Errorf("%w\nNothing was changed", explainOldNode(err))
+		return fmt.Errorf("%w\nNothing was changed", ExplainOldNode(err))
 	}
 	result := applyResult{Changes: append([]spec.Change{}, a.plan.Changes...), Warnings: a.describeAll(a.plan.Warnings)}
 	a.showPlan(result)
 	env, count := a.env, words.CountNoun(len(result.Changes), "change")
 	switch {
 	case len(result.Changes) == 0:
-		return env.print(result, "No changes.\n")
+		return env.Print(result, "No changes.\n")
 	case a.DryRun:
-		return exitError{exitDegraded, env.print(result, "Dry run: would make "+count+". Nothing was changed.\n")}
+		return Error{Code: Degraded, Err: env.Print(result, "Dry run: would make "+count+". Nothing was changed.\n")}
 	case a.plan.HasDrops() && !a.allowDrop:
 		return errors.New("the file drops a database, a role, an extension or tracking: add --allow-drop to delete these objects permanently\nNothing was changed")
 	case !a.Yes:
-		if err := a.env.confirm(ctx, "Make %s?", count); err != nil {
+		if err := a.env.Confirm(ctx, "Make %s?", count); err != nil {
 			return err
 		}
 	}
-	ctx, cancel := a.env.withTimeout(ctx, applyTimeout)
+	ctx, cancel := a.env.WithTimeout(ctx, applyTimeout)
 	defer cancel()
 	rollout, err := a.commitConfig(ctx)
 	if err != nil {
@@ -121,18 +122,18 @@ func (a *applier) apply(ctx context.Context, want clusterfile.Content) error {
 	if err := a.commitObjects(ctx); err != nil {
 		return err
 	}
-	refreshEndpoints(ctx, env)
+	RefreshEndpoints(ctx, env)
 	if result.Applied = true; rollout != "" {
 		result.Warnings = append(result.Warnings, strings.TrimSpace(rollout))
 	}
-	return env.print(result, "Made "+count+".\n"+rollout)
+	return env.Print(result, "Made "+count+".\n"+rollout)
 }
 
 // showPlan prints the diff and the warnings. With --json, the diff is printed only for the prompt.
 func (a *applier) showPlan(result applyResult) {
-	w := a.env.out
-	if a.env.json {
-		if w = a.env.err; a.Yes || a.DryRun {
+	w := a.env.Out
+	if a.env.JSON {
+		if w = a.env.Err; a.Yes || a.DryRun {
 			return
 		}
 	}
@@ -141,9 +142,9 @@ func (a *applier) showPlan(result applyResult) {
 	}
 	var b strings.Builder
 	for _, warning := range result.Warnings {
-		writeWrapped(&b, "  ", "Warning: %s", warning)
+		WriteWrapped(&b, "  ", "Warning: %s", warning)
 	}
-	fmt.Fprint(a.env.err, b.String())
+	fmt.Fprint(a.env.Err, b.String())
 }
 
 func (a *applier) describeAll(problems []spec.Problem) []string {
@@ -173,7 +174,7 @@ func (a *applier) addToPlan(p spec.Plan) {
 
 // planChanges sends the dry runs, and prepares the requests that make the changes.
 func (a *applier) planChanges(ctx context.Context, want clusterfile.Content) error {
-	ctx, cancel := a.env.withTimeout(ctx, applyTimeout)
+	ctx, cancel := a.env.WithTimeout(ctx, applyTimeout)
 	defer cancel()
 	if err := a.planConfig(ctx, want); err != nil {
 		return err
@@ -191,14 +192,14 @@ func (a *applier) planObjects(ctx context.Context, want clusterfile.Content) err
 	}
 	if len(want.Roles)+len(want.Databases) == 0 {
 		if len(a.plan.Errors) == 0 {
-			a.plan.Warnings = append(a.plan.Warnings, findBudgetWarnings(ctx, a.env, want.Settings)...)
+			a.plan.Warnings = append(a.plan.Warnings, FindBudgetWarnings(ctx, a.env, want.Settings)...)
 		}
 		return nil
 	}
-	result, err := a.primary.client.ApplyObjects(ctx, q)
+	result, err := a.primary.Client.ApplyObjects(ctx, q)
 	if p, ok := errors.AsType[*client.Problem](err); ok && p.Type == client.ProblemUnknownField { // An older xpd lacks these two fields.
 		q.Settings, q.SkipUnreachable = nil, false
-		result, err = a.primary.client.ApplyObjects(ctx, q)
+		result, err = a.primary.Client.ApplyObjects(ctx, q)
 	}
 	if err != nil {
 		return err
@@ -213,13 +214,13 @@ func (a *applier) planConfig(ctx context.Context, want clusterfile.Content) erro
 	q := client.ConfigRequest{Settings: want.Settings, DryRun: true, SkipUnreachable: a.SkipUnreachable, Reason: a.Reason}
 	var rules spec.Plan
 	if want.HBA != nil {
-		rules = spec.Plan{Changes: spec.DiffRules(a.primary.hba.Rules, want.HBA), Warnings: spec.WarnAboutRules(want.HBA, a.primary.tls)}
-		if !slices.Equal(a.primary.hba.Rules, want.HBA) {
-			q.HBA = &client.ClusterHBA{Revision: a.primary.hba.Revision, Rules: want.HBA}
+		rules = spec.Plan{Changes: spec.DiffRules(a.primary.HBA.Rules, want.HBA), Warnings: spec.WarnAboutRules(want.HBA, a.primary.TLS)}
+		if !slices.Equal(a.primary.HBA.Rules, want.HBA) {
+			q.HBA = &client.ClusterHBA{Revision: a.primary.HBA.Revision, Rules: want.HBA}
 		}
 	}
 	if len(q.Settings) > 0 || q.HBA != nil {
-		result, err := a.env.writer.ChangeClusterConfig(ctx, q)
+		result, err := a.env.Writer.ChangeClusterConfig(ctx, q)
 		if err != nil {
 			return err
 		}
@@ -237,28 +238,28 @@ func (a *applier) commitConfig(ctx context.Context) (string, error) {
 	if a.config == nil {
 		return "", nil
 	}
-	result, err := a.env.writer.ChangeClusterConfig(ctx, *a.config)
+	result, err := a.env.Writer.ChangeClusterConfig(ctx, *a.config)
 	if err == nil {
 		err = a.checkPlan(result.Plan)
 	}
 	if err != nil {
-		return "", explainChangeError(err)
+		return "", ExplainChangeError(err)
 	}
-	now, err := pollUntil(ctx, a.env, "the settings and rules took effect", a.env.reader.ClusterSettings, func(now client.ClusterSettings) (bool, string) {
+	now, err := PollUntil(ctx, a.env, "the settings and rules took effect", a.env.Reader.ClusterSettings, func(now client.ClusterSettings) (bool, string) {
 		isBehind := func(n client.NodeApplied) bool { return !n.Silent && n.Version < result.Version }
 		return now.Version >= result.Version && !slices.ContainsFunc(now.Nodes, isBehind), "waiting for the nodes to reload"
 	})
 	if err != nil && a.objects != nil {
 		err = fmt.Errorf("%w\nRoles and databases were not changed. Run the command again", err)
 	}
-	return rolloutText(now), err
+	return RolloutText(now), err
 }
 
 func (a *applier) commitObjects(ctx context.Context) error {
 	if a.objects == nil {
 		return nil
 	}
-	result, err := a.primary.client.ApplyObjects(ctx, *a.objects)
+	result, err := a.primary.Client.ApplyObjects(ctx, *a.objects)
 	mayHaveStarted := true
 	if p, ok := errors.AsType[*client.Problem](err); ok && p.Type == client.ProblemRefused {
 		mayHaveStarted, err = false, errors.New("refused: "+p.Detail) // The primary refuses a request only before its first change.

@@ -8,38 +8,39 @@ import (
 	"github.com/xpd-platform/xpd/failover"
 )
 
-type auditCmd struct {
+// Audit is the command pgctl audit, which shows the log of change requests.
+type Audit struct {
 	Limit int `short:"n" default:"50" placeholder:"N" help:"Maximum number of entries to show, up to 200."`
 }
 
 // Run prints the audit log, oldest entry first.
-func (c *auditCmd) Run(ctx context.Context, env *env) error {
-	ctx, cancel := env.withTimeout(ctx, readTimeout)
+func (c *Audit) Run(ctx context.Context, env *Env) error {
+	ctx, cancel := env.WithTimeout(ctx, ReadTimeout)
 	defer cancel()
-	entries, err := env.reader.ClusterAudit(ctx, c.Limit)
+	entries, err := env.Reader.ClusterAudit(ctx, c.Limit)
 	if err != nil {
-		return env.explainReadError(err)
+		return env.ExplainReadError(err)
 	}
 	if len(entries) == 0 {
-		return env.print(entries, "the audit log is empty\n")
+		return env.Print(entries, "the audit log is empty\n")
 	}
 	var b strings.Builder
 	for _, e := range entries {
 		writeAuditEntry(&b, e)
 	}
-	return env.print(entries, b.String())
+	return env.Print(entries, b.String())
 }
 
 // writeAuditEntry writes the time, operator, source address, action, outcome and reason of an entry.
 func writeAuditEntry(b *strings.Builder, e failover.AuditEntry) {
-	requester := orNone(e.Operator)
+	requester := OrNone(e.Operator)
 	if e.Name != "" {
 		requester += ", token " + e.Name
 	}
 	if e.From != "" {
 		requester += ", from " + e.From
 	}
-	writeWrapped(b, "    ", "%s  epoch %d  %s", e.At.UTC().Format("2006-01-02 15:04:05Z"), e.Epoch, requester)
+	WriteWrapped(b, "    ", "%s  epoch %d  %s", e.At.UTC().Format("2006-01-02 15:04:05Z"), e.Epoch, requester)
 	outcome := "accepted"
 	switch {
 	case e.Refused != "":
@@ -47,8 +48,8 @@ func writeAuditEntry(b *strings.Builder, e failover.AuditEntry) {
 	case e.Op != 0:
 		outcome = fmt.Sprintf("accepted, operation %d", e.Op)
 	}
-	writeWrapped(b, "    ", "    %s: %s", e.Action, outcome)
+	WriteWrapped(b, "    ", "    %s: %s", e.Action, outcome)
 	if e.Reason != "" {
-		writeWrapped(b, "    ", "    reason: %s", e.Reason)
+		WriteWrapped(b, "    ", "    reason: %s", e.Reason)
 	}
 }

@@ -18,26 +18,27 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-type backupCmd struct {
-	List   backupListCmd    `cmd:"" default:"1" help:"List backups, the backup plan and the restorable periods." detail:"Exit codes: 0 healthy, 1 a backup or restore test failed or is overdue, 3 unknown."`
-	Set    backupSetCmd     `cmd:"" help:"Set the backup repositories, schedule and retention." detail:"Settings that you omit keep their current values."`
-	Now    backupCreateCmd  `cmd:"" name:"create" aliases:"now" help:"Create a backup and wait for it to finish."`
-	Test   backupTestCmd    `cmd:"" help:"Test a restore on a standby." detail:"xpd compares the restored copy with the standby, and then deletes the copy."`
-	Cancel backupCancelCmd  `cmd:"" help:"Cancel the running backup, restore test or restore."`
-	Kit    backupKitCmd     `cmd:"" help:"Write the recovery bundle for the loss of all hosts." detail:"Run this command on a cluster host, and store the file outside the cluster."`
-	Off    backupDisableCmd `cmd:"" name:"disable" aliases:"off" help:"Disable backups. Existing backups are kept."`
+// Backup is the command pgctl backup, with its subcommands.
+type Backup struct {
+	List   backupListCmd `cmd:"" default:"1" help:"List backups, the backup plan and the restorable periods." detail:"Exit codes: 0 healthy, 1 a backup or restore test failed or is overdue, 3 unknown."`
+	Set    BackupSet     `cmd:"" help:"Set the backup repositories, schedule and retention." detail:"Settings that you omit keep their current values."`
+	Now    BackupCreate  `cmd:"" name:"create" aliases:"now" help:"Create a backup and wait for it to finish."`
+	Test   BackupTest    `cmd:"" help:"Test a restore on a standby." detail:"xpd compares the restored copy with the standby, and then deletes the copy."`
+	Cancel BackupCancel  `cmd:"" help:"Cancel the running backup, restore test or restore."`
+	Kit    BackupKit     `cmd:"" help:"Write the recovery bundle for the loss of all hosts." detail:"Run this command on a cluster host, and store the file outside the cluster."`
+	Off    BackupDisable `cmd:"" name:"disable" aliases:"off" help:"Disable backups. Existing backups are kept."`
 }
 
-// repositoryTimeout limits a request that reads a backup repository.
-const repositoryTimeout = 75 * time.Second
+// RepositoryTimeout limits a request that reads a backup repository.
+const RepositoryTimeout = 75 * time.Second
 
-// fetchBackupStatus returns the backup status. The error is errNoBackups if the cluster has no backup plan.
-func fetchBackupStatus(ctx context.Context, e *env) (failover.BackupStatus, error) {
-	ctx, cancel := e.withTimeout(ctx, readTimeout)
+// FetchBackupStatus returns the backup status. The error is errNoBackups if the cluster has no backup plan.
+func FetchBackupStatus(ctx context.Context, e *Env) (failover.BackupStatus, error) {
+	ctx, cancel := e.WithTimeout(ctx, ReadTimeout)
 	defer cancel()
-	s, err := e.reader.Backups().Status(ctx)
+	s, err := e.Reader.Backups().Status(ctx)
 	if err != nil {
-		return s, exitError{exitUnknown, e.explainReadError(err)}
+		return s, Error{Code: Unknown, Err: e.ExplainReadError(err)}
 	}
 	if s.Plan == nil {
 		return s, errNoBackups
@@ -51,23 +52,23 @@ var errNoBackups = errors.New(failover.NoBackups)
 type backupListCmd struct{}
 
 // Run lists the backups, which a node reads from the repositories.
-func (backupListCmd) Run(ctx context.Context, env *env) error {
-	s, err := fetchBackupStatus(ctx, env)
+func (backupListCmd) Run(ctx context.Context, env *Env) error {
+	s, err := FetchBackupStatus(ctx, env)
 	if errors.Is(err, errNoBackups) {
-		return errors.Join(env.print(s, err.Error()+"\n"), exitError{code: exitDegraded})
+		return errors.Join(env.Print(s, err.Error()+"\n"), Error{Code: Degraded})
 	}
 	if err != nil {
 		return err
 	}
-	ctx, cancel := env.withTimeout(ctx, repositoryTimeout)
+	ctx, cancel := env.WithTimeout(ctx, RepositoryTimeout)
 	defer cancel()
-	repositories, err := env.writer.Backups().List(ctx)
+	repositories, err := env.Writer.Backups().List(ctx)
 	if err != nil {
-		return exitError{exitUnknown, env.explainReadError(err)}
+		return Error{Code: Unknown, Err: env.ExplainReadError(err)}
 	}
-	now, err := env.fetchCluster(ctx)
+	now, err := env.FetchCluster(ctx)
 	if err != nil {
-		return exitError{exitUnknown, env.explainReadError(err)}
+		return Error{Code: Unknown, Err: env.ExplainReadError(err)}
 	}
 	findings := slices.DeleteFunc(now.Findings, func(f failover.Finding) bool { return !explain.IsAboutBackups(f.Code) })
 	var b strings.Builder
@@ -83,21 +84,21 @@ func (backupListCmd) Run(ctx context.Context, env *env) error {
 	}
 	if j := s.Job; j != nil {
 		b.WriteString("\n")
-		writeWrapped(&b, "  ", "%s in progress on %s since %s: %s", jobName(j.Kind), j.Node, j.Began.Format(timeLayout), cmp.Or(s.Step, "starting"))
+		WriteWrapped(&b, "  ", "%s in progress on %s since %s: %s", jobName(j.Kind), j.Node, j.Began.Format(TimeLayout), cmp.Or(s.Step, "starting"))
 	}
 	for _, f := range findings {
 		b.WriteString("\n")
-		writeWrapped(&b, "  ", "%s %s: %s", f.Code, strings.TrimSpace(string(f.Severity)+" "+string(f.Node)), f.Problem)
-		writeWrapped(&b, "  ", "  what to do: %s", f.Do)
+		WriteWrapped(&b, "  ", "%s %s: %s", f.Code, strings.TrimSpace(string(f.Severity)+" "+string(f.Node)), f.Problem)
+		WriteWrapped(&b, "  ", "  what to do: %s", f.Do)
 	}
-	err = env.print(struct {
+	err = env.Print(struct {
 		failover.BackupStatus
 
 		Repositories []pgcluster.Holdings `json:"repositories"`
 		Findings     []failover.Finding   `json:"findings"`
 	}{s, repositories, append([]failover.Finding{}, findings...)}, b.String())
 	if err == nil && !healthy {
-		return exitError{code: exitDegraded}
+		return Error{Code: Degraded}
 	}
 	return err
 }
@@ -119,7 +120,7 @@ func writeBackupPlan(b *strings.Builder, p pgcluster.BackupPlan) {
 	}
 	// Only the weekday and the time of the schedule's start are shown, so any date serves as the reference.
 	start := p.LastTurn(7*24*time.Hour, time.Unix(1<<30, 0))
-	writeWrapped(b, "  ", "a full backup every %s, an incremental backup every %s, %s, counted from %s; %s, retained for %s",
+	WriteWrapped(b, "  ", "a full backup every %s, an incremental backup every %s, %s, counted from %s; %s, retained for %s",
 		formatInterval(p.FullEvery), formatInterval(p.Every), test, start.Format("Mon 15:04Z"), encryption, words.CountNoun(p.KeepDays, "day"))
 }
 
@@ -136,7 +137,7 @@ func writeRepositoryContents(b *strings.Builder, h pgcluster.Holdings, lastTest 
 	fmt.Fprintf(b, "\n%s\n", h.Repository)
 	switch {
 	case h.Error != "":
-		writeWrapped(b, "  ", "cannot read the repository %s", h.Error) // The error starts with "on NODE:".
+		WriteWrapped(b, "  ", "cannot read the repository %s", h.Error) // The error starts with "on NODE:".
 		return
 	case len(h.Backups) == 0:
 		b.WriteString("no backup yet: nothing can be restored\n")
@@ -151,28 +152,28 @@ func writeRepositoryContents(b *strings.Builder, h pgcluster.Holdings, lastTest 
 		if !x.Restorable() {
 			kind = "unusable"
 		}
-		rows = append(rows, []string{x.Name, kind, x.Ended.Format(timeLayout), formatBytes(x.Bytes), formatBytes(x.Stored)})
+		rows = append(rows, []string{x.Name, kind, x.Ended.Format(TimeLayout), FormatBytes(x.Bytes), FormatBytes(x.Stored)})
 	}
 	b.WriteString(output.FormatTable(rows))
 	for _, w := range h.Windows {
 		to := "now"
 		if !w.To.IsZero() {
-			to = w.To.Format(timeLayout)
+			to = w.To.Format(TimeLayout)
 		}
-		fmt.Fprintf(b, "restorable period: %s to %s\n", w.From.Format(timeLayout), to)
+		fmt.Fprintf(b, "restorable period: %s to %s\n", w.From.Format(TimeLayout), to)
 	}
 	var reported string
 	for _, x := range h.Backups {
 		if x.Missing.File != "" && x.Missing.File != reported {
 			reported = x.Missing.File
-			writeWrapped(b, "  ", "gap: %s", explain.DescribeMissing(x.Missing))
+			WriteWrapped(b, "  ", "gap: %s", explain.DescribeMissing(x.Missing))
 		}
 	}
 	switch {
 	case lastTest.Error != "":
-		writeWrapped(b, "  ", "the latest restore test failed at %s on %s: %s", lastTest.Ended.Format(timeLayout), lastTest.Node, lastTest.Error)
+		WriteWrapped(b, "  ", "the latest restore test failed at %s on %s: %s", lastTest.Ended.Format(TimeLayout), lastTest.Node, lastTest.Error)
 	case slices.ContainsFunc(h.Backups, func(x pgcluster.Backup) bool { return x.Name == lastTest.Backup && x.Restorable() }):
-		writeWrapped(b, "  ", "%s", jobResultText(lastTest))
+		WriteWrapped(b, "  ", "%s", jobResultText(lastTest))
 	}
 }
 
@@ -187,16 +188,16 @@ func jobResultText(r failover.BackupRun) string {
 	took := words.Elapsed(r.Ended.Sub(r.Began))
 	if r.Kind == pgcluster.JobTest {
 		return fmt.Sprintf("restore test passed at %s: %s restored %s in %s; the copy has the last day's %s, and amcheck found no corruption",
-			r.Ended.Format(timeLayout), r.Node, formatBytes(r.Bytes), took, r.Found)
+			r.Ended.Format(TimeLayout), r.Node, FormatBytes(r.Bytes), took, r.Found)
 	}
-	return fmt.Sprintf("%s created backup %s (%s) in %s", r.Node, r.Backup, formatBytes(r.Bytes), took)
+	return fmt.Sprintf("%s created backup %s (%s) in %s", r.Node, r.Backup, FormatBytes(r.Bytes), took)
 }
 
-// awaitJob reports the progress of a backup job and returns the job's result.
-func awaitJob(ctx context.Context, env *env, job pgcluster.BackupJob) (failover.BackupRun, error) {
+// AwaitJob reports the progress of a backup job and returns the job's result.
+func AwaitJob(ctx context.Context, env *Env, job pgcluster.BackupJob) (failover.BackupRun, error) {
 	var run failover.BackupRun
 	step, lastShown := "", time.Time{}
-	_, err := pollUntil(ctx, env, "the "+jobName(job.Kind)+" ended", env.reader.Backups().Status, func(s failover.BackupStatus) (bool, string) {
+	_, err := PollUntil(ctx, env, "the "+jobName(job.Kind)+" ended", env.Reader.Backups().Status, func(s failover.BackupStatus) (bool, string) {
 		if i := slices.IndexFunc(s.Runs, func(r failover.BackupRun) bool { return r.ID == job.ID }); i >= 0 {
 			run = s.Runs[i]
 			return true, ""
@@ -219,12 +220,12 @@ func awaitJob(ctx context.Context, env *env, job pgcluster.BackupJob) (failover.
 }
 
 // runJobs runs one job per repository, and prints the results. If another job is in progress, runJobs waits for that job first.
-func runJobs(ctx context.Context, env *env, kind pgcluster.JobKind, reason string) error {
-	s, err := fetchBackupStatus(ctx, env)
+func runJobs(ctx context.Context, env *Env, kind pgcluster.JobKind, reason string) error {
+	s, err := FetchBackupStatus(ctx, env)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := env.withTimeout(ctx, recloneTimeout)
+	ctx, cancel := env.WithTimeout(ctx, RecloneTimeout)
 	defer cancel()
 	var runs []failover.BackupRun
 	var text strings.Builder
@@ -235,53 +236,54 @@ func runJobs(ctx context.Context, env *env, kind pgcluster.JobKind, reason strin
 			failures = append(failures, fmt.Errorf("%s: %w", repository, err))
 			continue
 		}
-		run, err := awaitJob(ctx, env, job)
+		run, err := AwaitJob(ctx, env, job)
 		if runs, failures = append(runs, run), append(failures, err); err == nil {
-			writeWrapped(&text, "  ", "%s", jobResultText(run))
+			WriteWrapped(&text, "  ", "%s", jobResultText(run))
 		}
 	}
 	if len(runs) == 0 {
 		return errors.Join(failures...)
 	}
-	return errors.Join(append(failures, env.print(runs, text.String()))...)
+	return errors.Join(append(failures, env.Print(runs, text.String()))...)
 }
 
 // beginJob starts a job in the given repository, numbered from 1. It waits for a running job to end, and retries for up
-// to changeTimeout while the primary is not ready.
-func beginJob(ctx context.Context, env *env, kind pgcluster.JobKind, repository int, reason string) (pgcluster.BackupJob, error) {
+// to command.ChangeTimeout while the primary is not ready.
+func beginJob(ctx context.Context, env *Env, kind pgcluster.JobKind, repository int, reason string) (pgcluster.BackupJob, error) {
 	for since := time.Now(); ; {
-		requestCtx, cancel := context.WithTimeout(ctx, changeTimeout)
-		status, err := env.writer.Backups().Begin(requestCtx, kind, repository, reason)
+		requestCtx, cancel := context.WithTimeout(ctx, ChangeTimeout)
+		status, err := env.Writer.Backups().Begin(requestCtx, kind, repository, reason)
 		cancel()
 		if err == nil {
 			return *status.Job, nil
 		}
 		switch p, refused := errors.AsType[*client.Problem](err); {
 		case refused && strings.HasPrefix(p.Detail, failover.Busy):
-			if s, err := fetchBackupStatus(ctx, env); err == nil && s.Job != nil {
-				_, _ = awaitJob(ctx, env, *s.Job) // The other job's result does not concern this command.
+			if s, err := FetchBackupStatus(ctx, env); err == nil && s.Job != nil {
+				_, _ = AwaitJob(ctx, env, *s.Job) // The other job's result does not concern this command.
 			}
 			since = time.Now()
-		case refused && p.Detail == failover.NotYet && time.Since(since) < changeTimeout:
+		case refused && p.Detail == failover.NotYet && time.Since(since) < ChangeTimeout:
 			select {
 			case <-ctx.Done():
-			case <-time.After(pollInterval):
+			case <-time.After(PollInterval):
 			}
 		default:
-			return pgcluster.BackupJob{}, explainChangeError(err)
+			return pgcluster.BackupJob{}, ExplainChangeError(err)
 		}
 	}
 }
 
-type backupCreateCmd struct {
+// BackupCreate is the command pgctl backup create, which starts a backup.
+type BackupCreate struct {
 	Full bool `help:"Create a full backup instead of an incremental backup."`
-	noConfirmFlag
-	dryRunFlag
-	reasonFlag
+	NoConfirmFlag
+	DryRunFlag
+	ReasonFlag
 }
 
 // Run creates a backup and waits for it to finish.
-func (c *backupCreateCmd) Run(ctx context.Context, env *env) error {
+func (c *BackupCreate) Run(ctx context.Context, env *Env) error {
 	if c.DryRun {
 		return dryRunBackups(ctx, env, "create a backup in every repository", false)
 	}
@@ -291,87 +293,90 @@ func (c *backupCreateCmd) Run(ctx context.Context, env *env) error {
 	return runJobs(ctx, env, pgcluster.JobIncremental, c.Reason)
 }
 
-type backupTestCmd struct {
-	noConfirmFlag
-	dryRunFlag
-	reasonFlag
+// BackupTest is the command pgctl backup test, which starts a restore test.
+type BackupTest struct {
+	NoConfirmFlag
+	DryRunFlag
+	ReasonFlag
 }
 
 // Run starts a restore test and waits for it to finish.
-func (c *backupTestCmd) Run(ctx context.Context, env *env) error {
+func (c *BackupTest) Run(ctx context.Context, env *Env) error {
 	if c.DryRun {
 		return dryRunBackups(ctx, env, "test a restore from every repository", false)
 	}
 	return runJobs(ctx, env, pgcluster.JobTest, c.Reason)
 }
 
-type backupCancelCmd struct {
-	noConfirmFlag
-	dryRunFlag
-	reasonFlag
+// BackupCancel is the command pgctl backup cancel, which cancels the running job.
+type BackupCancel struct {
+	NoConfirmFlag
+	DryRunFlag
+	ReasonFlag
 }
 
 // Run cancels the running job.
-func (c *backupCancelCmd) Run(ctx context.Context, env *env) error {
+func (c *BackupCancel) Run(ctx context.Context, env *Env) error {
 	if c.DryRun {
 		return dryRunBackups(ctx, env, "cancel the running job", true)
 	}
-	ctx, cancel := env.withTimeout(ctx, changeTimeout)
+	ctx, cancel := env.WithTimeout(ctx, ChangeTimeout)
 	defer cancel()
-	s, err := env.writer.Backups().Cancel(ctx, c.Reason)
+	s, err := env.Writer.Backups().Cancel(ctx, c.Reason)
 	if err != nil {
-		return explainChangeError(err)
+		return ExplainChangeError(err)
 	}
-	return env.print(s, "canceled the job; scheduled jobs are retried unless the cluster is paused\n")
+	return env.Print(s, "canceled the job; scheduled jobs are retried unless the cluster is paused\n")
 }
 
 // archiveCurrentWAL tries to archive all current WAL to every repository, as a side effect of a restore preview. It ignores
 // failures.
-func archiveCurrentWAL(ctx context.Context, env *env) {
+func archiveCurrentWAL(ctx context.Context, env *Env) {
 	const timeout = 10 * time.Second // The timeout is short, because the user may be dropping a repository that is down or hangs.
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var wg sync.WaitGroup
 	for i := range pgcluster.MaxRepositories {
-		wg.Go(func() { _, _ = env.writer.Backups().Preview(ctx, i+1, pgcluster.RestoreTarget{}) })
+		wg.Go(func() { _, _ = env.Writer.Backups().Preview(ctx, i+1, pgcluster.RestoreTarget{}) })
 	}
 	wg.Wait()
 }
 
-type backupDisableCmd struct {
+// BackupDisable is the command pgctl backup disable, which turns backups off.
+type BackupDisable struct {
 	Yes bool `short:"y" help:"Skip the confirmation prompt."`
-	dryRunFlag
-	reasonFlag
+	DryRunFlag
+	ReasonFlag
 }
 
 // Run disables backups after a confirmation.
-func (c *backupDisableCmd) Run(ctx context.Context, env *env) error {
+func (c *BackupDisable) Run(ctx context.Context, env *Env) error {
 	if c.DryRun {
 		return dryRunBackups(ctx, env, "disable backups", false)
 	}
 	if !c.Yes {
-		if err := env.confirm(ctx, "Disable backups?\nChanges made from now on cannot be restored."); err != nil {
+		if err := env.Confirm(ctx, "Disable backups?\nChanges made from now on cannot be restored."); err != nil {
 			return err
 		}
 	}
 	archiveCurrentWAL(ctx, env)
-	ctx, cancel := env.withTimeout(ctx, changeTimeout)
+	ctx, cancel := env.WithTimeout(ctx, ChangeTimeout)
 	defer cancel()
-	s, err := env.writer.Backups().End(ctx, c.Reason)
+	s, err := env.Writer.Backups().End(ctx, c.Reason)
 	if err != nil {
-		return explainChangeError(err)
+		return ExplainChangeError(err)
 	}
-	return env.print(s, "backups are disabled; existing backups are kept until you delete them yourself\n"+
+	return env.Print(s, "backups are disabled; existing backups are kept until you delete them yourself\n"+
 		"Run pgctl restart --all to turn off archive_mode.\n")
 }
 
-// dryRunBackups is like dryRun, for a change that requires a backup plan and, with needsJob, a running job.
-func dryRunBackups(ctx context.Context, e *env, action string, needsJob bool) error {
-	s, err := fetchBackupStatus(ctx, e)
+// dryRunBackups is like DryRun, for a change that requires a backup plan and, with needsJob, a running job.
+func dryRunBackups(ctx context.Context, e *Env, action string, needsJob bool) error {
+	s, err := FetchBackupStatus(ctx, e)
 	if err != nil {
 		return err
 	}
-	return e.dryRun(ctx, action, func(client.Cluster) string {
-		return refusalIf(needsJob && s.Job == nil, "no backup, restore test or restore is running")
+	return e.DryRun(ctx, action, func(client.Cluster) string {
+		return RefusalIf(needsJob && s.Job == nil, "no backup, restore test or restore is running")
 	})
 }

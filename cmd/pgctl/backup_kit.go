@@ -17,21 +17,22 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/backup"
 )
 
-// secretFlag locates the cluster secret and the credentials file next to it. Both must be read from disk, because the
+// SecretFlag locates the cluster secret and the credentials file next to it. Both must be read from disk, because the
 // API never returns them.
-type secretFlag struct {
+type SecretFlag struct {
 	SecretFile string `default:"/etc/xpd/secret" env:"XPD_SECRET_FILE,PGCTL_SECRET_FILE" type:"path" placeholder:"FILE" help:"File with the cluster secret on this host. The credentials file, keys, is in the same directory."`
 }
 
-type backupKitCmd struct {
+// BackupKit is the subcommand of pgctl backup that writes the recovery bundle.
+type BackupKit struct {
 	File      string `arg:"" type:"path" help:"Tar archive to write. Anyone who has this file can read every backup."`
 	Authority string `type:"existingdir" placeholder:"DIR" help:"Directory of xpd certs, with ca.key, to include if it is on this host."`
-	secretFlag
+	SecretFlag
 }
 
 // Run writes the recovery bundle (the "kit") and has the cluster verify that the bundle holds the current credentials.
-func (c *backupKitCmd) Run(ctx context.Context, env *env) error {
-	s, err := fetchBackupStatus(ctx, env)
+func (c *BackupKit) Run(ctx context.Context, env *Env) error {
+	s, err := FetchBackupStatus(ctx, env)
 	if err != nil {
 		return err
 	}
@@ -49,26 +50,26 @@ func (c *backupKitCmd) Run(ctx context.Context, env *env) error {
 	if err := atomicfile.Create(c.File, kit, 0o600); err != nil {
 		return err
 	}
-	ctx, cancel := env.withTimeout(ctx, changeTimeout)
+	ctx, cancel := env.WithTimeout(ctx, ChangeTimeout)
 	defer cancel()
-	if _, err := env.writer.Backups().NoteKit(ctx, digest); err != nil {
-		return errors.Join(explainChangeError(err), os.Remove(c.File))
+	if _, err := env.Writer.Backups().NoteKit(ctx, digest); err != nil {
+		return errors.Join(ExplainChangeError(err), os.Remove(c.File))
 	}
 	names := slices.Sorted(maps.Keys(files))
 	var b strings.Builder
-	writeWrapped(&b, "", "Wrote the recovery bundle %s. It contains the repository locations and these files: %s.", c.File, strings.Join(names, ", "))
+	WriteWrapped(&b, "", "Wrote the recovery bundle %s. It contains the repository locations and these files: %s.", c.File, strings.Join(names, ", "))
 	if files["tokens"] != nil {
-		writeWrapped(&b, "", "Tokens that are stored in the cluster are in neither the bundle nor the backups. To keep a token through the loss "+
+		WriteWrapped(&b, "", "Tokens that are stored in the cluster are in neither the bundle nor the backups. To keep a token through the loss "+
 			"of all hosts, create it with xpd token create --file before you write the bundle.")
 	}
-	writeWrapped(&b, "", "Store the bundle where it survives the loss of all hosts and of the bucket's account, such as in a password manager. "+
+	WriteWrapped(&b, "", "Store the bundle where it survives the loss of all hosts and of the bucket's account, such as in a password manager. "+
 		"Then delete it from this host.")
-	return env.print(map[string]any{"file": c.File, "holds": names}, b.String())
+	return env.Print(map[string]any{"file": c.File, "holds": names}, b.String())
 }
 
 // readFiles returns the contents of the bundle's files by their names in the bundle. The credentials file and the tokens
 // file are optional.
-func (c *backupKitCmd) readFiles() (map[string][]byte, error) {
+func (c *BackupKit) readFiles() (map[string][]byte, error) {
 	paths := map[string]string{backup.KitSecret: c.SecretFile, backup.KitKeys: credentials.PathNextTo(c.SecretFile), "tokens": filepath.Join(filepath.Dir(c.SecretFile), "tokens")}
 	if c.Authority != "" {
 		paths["authority/ca.crt"], paths["authority/ca.key"] = filepath.Join(c.Authority, "ca.crt"), filepath.Join(c.Authority, "ca.key")

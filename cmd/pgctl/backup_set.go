@@ -17,7 +17,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-type backupSetCmd struct {
+// BackupSet is the command pgctl backup set, which configures backups.
+type BackupSet struct {
 	Repository   []string `sep:"none" placeholder:"LOCATION" help:"Backup repository: s3://BUCKET/PREFIX with ?region=NAME or ?endpoint=HOST:PORT, or a directory that all hosts share. Repeat the flag for a second repository. Each host reads backup-passphrase, s3.id and s3.secret from its credentials file."`
 	RepositoryCA string   `name:"repository-ca" type:"existingfile" placeholder:"FILE" help:"CA certificate of an S3 endpoint that the hosts do not already trust."`
 	Unencrypted  bool     `help:"Do not encrypt the repositories given with --repository."`
@@ -32,8 +33,8 @@ type backupSetCmd struct {
 	ReplaceArchive bool `help:"Replace the cluster's existing archive_command, which then no longer runs."`
 	IfChanged      bool `help:"Do nothing if the plan is unchanged. By default, xpd tests the plan again and creates a backup."`
 	Yes            bool `short:"y" help:"Do not prompt before dropping a repository or restarting PostgreSQL. The first backup plan requires a restart."`
-	dryRunFlag
-	reasonFlag
+	DryRunFlag
+	ReasonFlag
 }
 
 // dayDuration is a duration flag that also accepts days, such as 7d.
@@ -55,7 +56,7 @@ func (s *dayDuration) UnmarshalText(text []byte) error {
 }
 
 // buildPlan applies the flags to the current plan, or to the default plan if old is nil.
-func (c *backupSetCmd) buildPlan(old *pgcluster.BackupPlan) (pgcluster.BackupPlan, error) {
+func (c *BackupSet) buildPlan(old *pgcluster.BackupPlan) (pgcluster.BackupPlan, error) {
 	p := pgcluster.UsualBackupPlan()
 	if old != nil {
 		p = *old
@@ -85,7 +86,7 @@ func (c *backupSetCmd) buildPlan(old *pgcluster.BackupPlan) (pgcluster.BackupPla
 
 // applyRepositoryFlags sets the repositories of p from the flags. A repository that p already has keeps its CA
 // certificate, unless --repository-ca replaces the certificate.
-func (c *backupSetCmd) applyRepositoryFlags(p *pgcluster.BackupPlan) error {
+func (c *BackupSet) applyRepositoryFlags(p *pgcluster.BackupPlan) error {
 	old := p.Repositories
 	if len(c.Repository) == 0 && (old == nil || c.Unencrypted) {
 		return errors.New("--repository is required: give s3://BUCKET/PREFIX, or a directory that all hosts share")
@@ -129,8 +130,8 @@ func parseWeekTime(text string) (time.Duration, error) {
 }
 
 // Run has the nodes test and adopt the plan, and restarts PostgreSQL if WAL archiving is not yet enabled.
-func (c *backupSetCmd) Run(ctx context.Context, env *env) error {
-	s, err := fetchBackupStatus(ctx, env)
+func (c *BackupSet) Run(ctx context.Context, env *Env) error {
+	s, err := FetchBackupStatus(ctx, env)
 	if err != nil && !errors.Is(err, errNoBackups) {
 		return err
 	}
@@ -140,10 +141,10 @@ func (c *backupSetCmd) Run(ctx context.Context, env *env) error {
 	}
 	if c.IfChanged && s.Plan != nil && reflect.DeepEqual(*s.Plan, plan) {
 		if c.DryRun {
-			return env.dryRun(ctx, "keep the current backup plan")
+			return env.DryRun(ctx, "keep the current backup plan")
 		}
 		// The Ansible role backups matches this text to detect that nothing changed.
-		return errors.Join(c.restartForArchiving(ctx, env), env.print(s, "that is the plan already\n"))
+		return errors.Join(c.restartForArchiving(ctx, env), env.Print(s, "that is the plan already\n"))
 	}
 	if s.Plan == nil && !c.ReplaceArchive {
 		if err := checkNoCustomArchiving(ctx, env); err != nil {
@@ -163,7 +164,7 @@ func (c *backupSetCmd) Run(ctx context.Context, env *env) error {
 	writeBackupPlan(&b, plan)
 	for _, version := range s.Tools { // the versions of the backup tool on the nodes
 		if warning := explain.WeakKeys(plan, version); warning != "" {
-			writeWrapped(&b, "  ", "warning: %s; %s", warning, explain.UpgradeTool)
+			WriteWrapped(&b, "  ", "warning: %s; %s", warning, explain.UpgradeTool)
 		}
 	}
 	if err := c.restartForArchiving(ctx, env); err != nil {
@@ -173,28 +174,28 @@ func (c *backupSetCmd) Run(ctx context.Context, env *env) error {
 	if s.Kit == "" { // No recovery bundle has been written yet.
 		b.WriteString("Next, run pgctl backup kit FILE on a host, and store FILE outside the cluster.\n")
 	}
-	return env.print(s, b.String())
+	return env.Print(s, b.String())
 }
 
 // dryRunBackupPlan describes a backup plan and what only the real command does. isFirst is true if the cluster has no plan yet.
-func dryRunBackupPlan(ctx context.Context, env *env, plan pgcluster.BackupPlan, isFirst bool) error {
+func dryRunBackupPlan(ctx context.Context, env *Env, plan pgcluster.BackupPlan, isFirst bool) error {
 	var b strings.Builder
 	writeBackupPlan(&b, plan)
-	err := env.dryRun(ctx, fmt.Sprintf("back up to %v: %s", plan.Repositories, strings.Join(strings.Fields(b.String()), " ")))
-	if err != nil || env.json {
+	err := env.DryRun(ctx, fmt.Sprintf("back up to %v: %s", plan.Repositories, strings.Join(strings.Fields(b.String()), " ")))
+	if err != nil || env.JSON {
 		return err
 	}
 	notes := "Only the real command checks the repository and the credentials.\n"
 	if isFirst {
 		notes += "The first backup plan restarts PostgreSQL, unless archive_mode is already on.\n"
 	}
-	_, err = fmt.Fprint(env.out, notes)
+	_, err = fmt.Fprint(env.Out, notes)
 	return err
 }
 
 // retireRepositories asks for confirmation and then archives the latest WAL, if the plan next drops a repository of the plan
 // old. Otherwise it does nothing.
-func (c *backupSetCmd) retireRepositories(ctx context.Context, env *env, old *pgcluster.BackupPlan, next pgcluster.BackupPlan) error {
+func (c *BackupSet) retireRepositories(ctx context.Context, env *Env, old *pgcluster.BackupPlan, next pgcluster.BackupPlan) error {
 	if old == nil {
 		return nil
 	}
@@ -205,7 +206,7 @@ func (c *backupSetCmd) retireRepositories(ctx context.Context, env *env, old *pg
 	if !c.Yes {
 		const question = "Stop backing up to %v?\nThe existing backups are kept. To restore them, you need pgctl restore --kit\n" +
 			"and a recovery bundle of the current backup plan."
-		if err := env.confirm(ctx, question, dropped); err != nil {
+		if err := env.Confirm(ctx, question, dropped); err != nil {
 			return err
 		}
 	}
@@ -215,16 +216,16 @@ func (c *backupSetCmd) retireRepositories(ctx context.Context, env *env, old *pg
 
 // checkNoCustomArchiving returns an error if a node has its own archive_command or archive_library, which the backup
 // plan would replace. The command "true" does not count, because xpd itself sets that no-op after backups are disabled.
-func checkNoCustomArchiving(ctx context.Context, env *env) error {
-	ctx, cancel := env.withTimeout(ctx, readTimeout)
+func checkNoCustomArchiving(ctx context.Context, env *Env) error {
+	ctx, cancel := env.WithTimeout(ctx, ReadTimeout)
 	defer cancel()
-	now, err := env.fetchCluster(ctx)
+	now, err := env.FetchCluster(ctx)
 	if err != nil {
-		return env.explainReadError(err)
+		return env.ExplainReadError(err)
 	}
 	for _, m := range now.Members {
-		node, err := env.nodeClient(m, env.direct)
-		if err != nil || m.Witness || findNode(now, m.ID).State == failover.StateSilent {
+		node, err := env.NodeClient(m, env.Direct)
+		if err != nil || m.Witness || FindNode(now, m.ID).State == failover.StateSilent {
 			continue
 		}
 		running, _ := node.NodeSettings(ctx) // An unreachable node yields no settings and is skipped.
@@ -238,17 +239,17 @@ func checkNoCustomArchiving(ctx context.Context, env *env) error {
 }
 
 // proposePlan submits a backup plan and waits until the nodes have tested it.
-func proposePlan(ctx context.Context, env *env, plan pgcluster.BackupPlan, reason string) (failover.BackupStatus, error) {
-	requestCtx, cancel := env.withTimeout(ctx, changeTimeout)
+func proposePlan(ctx context.Context, env *Env, plan pgcluster.BackupPlan, reason string) (failover.BackupStatus, error) {
+	requestCtx, cancel := env.WithTimeout(ctx, ChangeTimeout)
 	defer cancel()
-	s, err := env.writer.Backups().Propose(requestCtx, plan, reason)
+	s, err := env.Writer.Backups().Propose(requestCtx, plan, reason)
 	if err != nil {
-		return s, explainChangeError(err)
+		return s, ExplainChangeError(err)
 	}
-	ctx, cancel = env.withTimeout(ctx, nodeTimeout)
+	ctx, cancel = env.WithTimeout(ctx, NodeTimeout)
 	defer cancel()
 	proposal := *s.Proposed
-	s, err = pollUntil(ctx, env, "every node had tested the backup plan", env.reader.Backups().Status, func(s failover.BackupStatus) (bool, string) {
+	s, err = PollUntil(ctx, env, "every node had tested the backup plan", env.Reader.Backups().Status, func(s failover.BackupStatus) (bool, string) {
 		p := s.Proposed
 		planChanged := !s.Since.Before(proposal.At)
 		superseded := p != nil && p.ID > proposal.ID
@@ -268,18 +269,18 @@ func proposePlan(ctx context.Context, env *env, plan pgcluster.BackupPlan, reaso
 
 // restartForArchiving restarts the cluster if a change of archive_mode is pending, because PostgreSQL reads that setting
 // only at startup. It asks for confirmation unless --yes is set.
-func (c *backupSetCmd) restartForArchiving(ctx context.Context, env *env) error {
-	waitCtx, cancel := env.withTimeout(ctx, switchoverTimeout)
+func (c *BackupSet) restartForArchiving(ctx context.Context, env *Env) error {
+	waitCtx, cancel := env.WithTimeout(ctx, SwitchoverTimeout)
 	defer cancel()
-	s, err := pollUntil(waitCtx, env, "the nodes had loaded their settings", env.reader.ClusterSettings, func(s client.ClusterSettings) (bool, string) {
+	s, err := PollUntil(waitCtx, env, "the nodes had loaded their settings", env.Reader.ClusterSettings, func(s client.ClusterSettings) (bool, string) {
 		lagging := slices.ContainsFunc(s.Nodes, func(n client.NodeApplied) bool { return !n.Silent && n.Version < s.Version })
 		return !lagging, "waiting for the nodes to load their settings"
 	})
 	if err != nil || !slices.ContainsFunc(s.Nodes, func(n client.NodeApplied) bool { return !n.Silent && slices.Contains(n.Pending, "archive_mode") }) {
 		return err
 	}
-	fmt.Fprintln(env.err, "PostgreSQL must restart to enable WAL archiving.")
+	fmt.Fprintln(env.Err, "PostgreSQL must restart to enable WAL archiving.")
 	stderrEnv := *env
-	stderrEnv.out, stderrEnv.json = env.err, false
-	return (&restartCmd{All: true, Yes: c.Yes, reasonFlag: reasonFlag{"to archive WAL"}}).Run(ctx, &stderrEnv)
+	stderrEnv.Out, stderrEnv.JSON = env.Err, false
+	return (&Restart{All: true, Yes: c.Yes, ReasonFlag: ReasonFlag{Reason: "to archive WAL"}}).Run(ctx, &stderrEnv)
 }

@@ -16,19 +16,19 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// reasonFlag adds --reason to a command that changes the cluster.
-type reasonFlag struct {
+// ReasonFlag adds --reason to a command that changes the cluster.
+type ReasonFlag struct {
 	Reason string `placeholder:"TEXT" help:"Reason for the change, recorded in the cluster's audit log."`
 }
 
-// noConfirmFlag adds a hidden -y to a harmless command that never prompts, because scripts pass -y to every change.
-type noConfirmFlag struct {
+// NoConfirmFlag adds a hidden -y to a harmless command that never prompts, because scripts pass -y to every change.
+type NoConfirmFlag struct {
 	Yes bool `short:"y" hidden:"" help:"Accepted for consistency. This command never prompts."`
 }
 
-// currentOperator returns the name of the OS user, for the cluster history. Under sudo, that is the user who ran sudo.
+// CurrentOperator returns the name of the OS user, for the cluster history. Under sudo, that is the user who ran sudo.
 // It drops all characters except ASCII letters and digits.
-func currentOperator() string {
+func CurrentOperator() string {
 	name := os.Getenv("SUDO_USER")
 	if name == "" {
 		if u, err := user.Current(); err == nil {
@@ -46,17 +46,17 @@ func currentOperator() string {
 	return strings.Map(keep, name)
 }
 
-// errAborted means that the user did not confirm the action.
-var errAborted = errors.New("not confirmed, so nothing was changed (use -y to skip the prompt)")
+// ErrAborted means that the user did not confirm the action.
+var ErrAborted = errors.New("not confirmed, so nothing was changed (use -y to skip the prompt)")
 
-// prompt prints a question and returns the trimmed answer. It returns "" if the input ends before a newline or if ctx
+// Prompt prints a question and returns the trimmed answer. It returns "" if the input ends before a newline or if ctx
 // ends. --timeout does not apply.
-func (e *env) prompt(ctx context.Context, format string, args ...any) string {
-	fmt.Fprintf(e.err, format, args...)
+func (e *Env) Prompt(ctx context.Context, format string, args ...any) string {
+	fmt.Fprintf(e.Err, format, args...)
 	answer := make(chan string, 1)
 	// A terminal read cannot be canceled. After an interrupt, this goroutine ends when pgctl exits.
 	go func() {
-		line, err := bufio.NewReader(e.in).ReadString('\n')
+		line, err := bufio.NewReader(e.In).ReadString('\n')
 		if err != nil {
 			line = ""
 		}
@@ -64,43 +64,43 @@ func (e *env) prompt(ctx context.Context, format string, args ...any) string {
 	}()
 	select {
 	case <-ctx.Done():
-		fmt.Fprintln(e.err)
+		fmt.Fprintln(e.Err)
 		return ""
 	case line := <-answer:
 		if line == "" {
-			fmt.Fprintln(e.err)
+			fmt.Fprintln(e.Err)
 		}
 		return strings.TrimSpace(line)
 	}
 }
 
-// confirm asks a yes-or-no question and returns errAborted unless the answer is yes.
-func (e *env) confirm(ctx context.Context, format string, args ...any) error {
-	switch strings.ToLower(e.prompt(ctx, format+" [y/N] ", args...)) {
+// Confirm asks a yes-or-no question and returns ErrAborted unless the answer is yes.
+func (e *Env) Confirm(ctx context.Context, format string, args ...any) error {
+	switch strings.ToLower(e.Prompt(ctx, format+" [y/N] ", args...)) {
 	case "y", "yes":
 		return nil
 	}
-	return errAborted
+	return ErrAborted
 }
 
-// print writes v as JSON with --json, and writes text otherwise.
-func (e *env) print(v any, text string) error {
-	return output.Printf(e.out, e.json, v, "%s", text)
+// Print writes v as JSON with --json, and writes text otherwise.
+func (e *Env) Print(v any, text string) error {
+	return output.Printf(e.Out, e.JSON, v, "%s", text)
 }
 
-// pollCluster polls the cluster status until check reports done; see pollUntil.
-func (e *env) pollCluster(ctx context.Context, goal string, check func(client.Cluster) (done bool, pending string)) (client.Cluster, error) {
-	return pollUntil(ctx, e, goal, e.reader.Cluster, check)
+// PollCluster polls the cluster status until check reports done; see PollUntil.
+func (e *Env) PollCluster(ctx context.Context, goal string, check func(client.Cluster) (done bool, pending string)) (client.Cluster, error) {
+	return PollUntil(ctx, e, goal, e.Reader.Cluster, check)
 }
 
-// pollUntil calls fetch repeatedly until check reports done for a result. The second result of check describes what is
-// still pending, and pollUntil prints that text whenever it changes. goal completes the error "timed out before ...",
+// PollUntil calls fetch repeatedly until check reports done for a result. The second result of check describes what is
+// still pending, and PollUntil prints that text whenever it changes. goal completes the error "timed out before ...",
 // which is returned if ctx ends.
-func pollUntil[T any](ctx context.Context, e *env, goal string, fetch func(context.Context) (T, error), check func(T) (done bool, pending string)) (T, error) {
-	tick := time.NewTicker(pollInterval)
+func PollUntil[T any](ctx context.Context, e *Env, goal string, fetch func(context.Context) (T, error), check func(T) (done bool, pending string)) (T, error) {
+	tick := time.NewTicker(PollInterval)
 	defer tick.Stop()
-	p := newProgress(e.err)
-	defer p.end()
+	p := NewProgress(e.Err)
+	defer p.End()
 	var began time.Time // time of the first progress message
 	lastMessage := ""
 	for {
@@ -109,7 +109,7 @@ func pollUntil[T any](ctx context.Context, e *env, goal string, fetch func(conte
 		if err == nil {
 			var done bool
 			if done, pending = check(result); done {
-				p.finish(time.Since(began) - p.at)
+				p.Finish(time.Since(began) - p.At)
 				return result, nil
 			}
 		}
@@ -118,28 +118,28 @@ func pollUntil[T any](ctx context.Context, e *env, goal string, fetch func(conte
 				began = time.Now()
 			}
 			lastMessage = pending
-			p.step(time.Since(began), pending)
+			p.Step(time.Since(began), pending)
 		}
 		select {
 		case <-ctx.Done():
 			return result, fmt.Errorf("%s before %s: %s\nThe cluster continues without pgctl. Run pgctl status to see the progress",
-				describeContextEnd(ctx), goal, lastMessage)
+				DescribeContextEnd(ctx), goal, lastMessage)
 		case <-tick.C:
-			p.tick()
+			p.Tick()
 		}
 	}
 }
 
-// describeContextEnd returns "timed out" or "interrupted" for a context that has ended.
-func describeContextEnd(ctx context.Context) string {
+// DescribeContextEnd returns "timed out" or "interrupted" for a context that has ended.
+func DescribeContextEnd(ctx context.Context) string {
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return "timed out"
 	}
 	return "interrupted"
 }
 
-// findMember returns the member with the given ID, and whether that member exists.
-func findMember(c client.Cluster, id pgcluster.NodeID) (client.ClusterMember, bool) {
+// FindMember returns the member with the given ID, and whether that member exists.
+func FindMember(c client.Cluster, id pgcluster.NodeID) (client.ClusterMember, bool) {
 	for _, m := range c.Members {
 		if m.ID == id {
 			return m, true
@@ -148,8 +148,8 @@ func findMember(c client.Cluster, id pgcluster.NodeID) (client.ClusterMember, bo
 	return client.ClusterMember{}, false
 }
 
-// findNode returns the status of the node with the given ID, or the zero value.
-func findNode(c client.Cluster, id pgcluster.NodeID) failover.NodeStatus {
+// FindNode returns the status of the node with the given ID, or the zero value.
+func FindNode(c client.Cluster, id pgcluster.NodeID) failover.NodeStatus {
 	for _, n := range c.Nodes {
 		if n.ID == id {
 			return n
@@ -158,10 +158,11 @@ func findNode(c client.Cluster, id pgcluster.NodeID) failover.NodeStatus {
 	return failover.NodeStatus{}
 }
 
+// Limits for following an operation.
 const (
-	pollInterval = 50 * time.Millisecond // between polls of an operation's progress
-	recentEvents = 50                    // number of events to search for the end of an operation
+	PollInterval = 50 * time.Millisecond // between polls of an operation's progress
+	RecentEvents = 50                    // number of events to search for the end of an operation
 )
 
-// maxEvents is the number of events that the cluster history retains.
-const maxEvents = 200
+// MaxEvents is the number of events that the cluster history retains.
+const MaxEvents = 200

@@ -107,55 +107,55 @@ func TestChanges(t *testing.T) {
 		"node_add_witness":         {args: []string{"node", "add", n4 + "/witness", "-y"}},
 		"node_add_spare":           {args: []string{"node", "add", n4 + "/zone=a"}, change: assignZones},
 		"node_replace_by_a_spare":  {args: []string{"node", "replace", "n3", n4 + "/zone=a", "-y"}, change: assignZones},
-		"node_add_taken":           {args: []string{"node", "add", "n3=127.0.0.7:1:2:3"}, code: exitFailed},
-		"node_add_syntax":          {args: []string{"node", "add", "n4"}, code: exitFailed},
-		"node_add_never_there":     {args: []string{"node", "add", n4, "--timeout", "3s"}, code: exitFailed},
+		"node_add_taken":           {args: []string{"node", "add", "n3=127.0.0.7:1:2:3"}, code: Failed},
+		"node_add_syntax":          {args: []string{"node", "add", "n4"}, code: Failed},
+		"node_add_never_there":     {args: []string{"node", "add", n4, "--timeout", "3s"}, code: Failed},
 		"node_remove":              {args: []string{"node", "remove", "n3"}, in: "y\n", change: func(n *node) { n.onRead = dropLeaving }},
 		"node_remove_no_wait":      {args: []string{"node", "remove", "n3", "-y", "--no-wait"}},
-		"node_remove_declined":     {args: []string{"node", "remove", "n3"}, in: "\n", code: exitFailed},
-		"node_remove_primary":      {args: []string{"node", "remove", "n1", "-y"}, code: exitFailed},
-		"node_remove_stays":        {args: []string{"node", "remove", "n3", "-y", "--timeout", "3s"}, code: exitFailed},
-		"node_replace_primary":     {args: []string{"node", "replace", "n1", n4, "-y"}, code: exitFailed},
-		"node_replace_unknown":     {args: []string{"node", "replace", "n9", n4, "-y"}, code: exitFailed},
-		"node_replace_one_witness": {args: []string{"node", "replace", "n3", n4 + "/witness", "-y"}, code: exitFailed},
-		"node_replace_declined":    {args: []string{"node", "replace", "n3", n4}, in: "no\n", code: exitFailed},
+		"node_remove_declined":     {args: []string{"node", "remove", "n3"}, in: "\n", code: Failed},
+		"node_remove_primary":      {args: []string{"node", "remove", "n1", "-y"}, code: Failed},
+		"node_remove_stays":        {args: []string{"node", "remove", "n3", "-y", "--timeout", "3s"}, code: Failed},
+		"node_replace_primary":     {args: []string{"node", "replace", "n1", n4, "-y"}, code: Failed},
+		"node_replace_unknown":     {args: []string{"node", "replace", "n9", n4, "-y"}, code: Failed},
+		"node_replace_one_witness": {args: []string{"node", "replace", "n3", n4 + "/witness", "-y"}, code: Failed},
+		"node_replace_declined":    {args: []string{"node", "replace", "n3", n4}, in: "no\n", code: Failed},
 		"node_set":                 {args: []string{"node", "set", "n3", "zone=b", "priority=2", "nofailover"}},
 		"node_set_back":            {args: []string{"node", "set", "n3", "zone=", "nosync=false", "--yes"}},
-		"node_set_bad":             {args: []string{"node", "set", "n3", "colour=red"}, code: exitFailed},
+		"node_set_bad":             {args: []string{"node", "set", "n3", "colour=red"}, code: Failed},
 		"settings":                 {args: []string{"settings"}},
 		"settings_set":             {args: []string{"settings", "set", "--k", "1", "work_mem=64MB", "shared_buffers=4GB"}, change: applySettings("shared_buffers")},
 		"settings_set_no_wait":     {args: []string{"settings", "set", "work_mem=64MB", "--no-wait"}},
-		"settings_set_refused":     {args: []string{"settings", "set", "log_statement=dll"}, change: rejectSetting, code: exitFailed},
+		"settings_set_refused":     {args: []string{"settings", "set", "log_statement=dll"}, change: rejectSetting, code: Failed},
 		"settings_set_mended":      {args: []string{"settings", "set", "log_statement=ddl"}, change: rejectOnUnreachableNode},
 		"settings_set_default":     {args: []string{"settings", "set", "--k", "0", "--no-wait"}, change: growToFiveNodes},
-		"settings_set_k_never":     {args: []string{"settings", "set", "--k", "2", "--timeout", "3s"}, code: exitFailed},
-		"settings_set_overtaken": {args: []string{"settings", "set", "--k", "2"}, code: exitFailed, change: func(n *node) {
+		"settings_set_k_never":     {args: []string{"settings", "set", "--k", "2", "--timeout", "3s"}, code: Failed},
+		"settings_set_overtaken": {args: []string{"settings", "set", "--k", "2"}, code: Failed, change: func(n *node) {
 			n.onRead = func(s *failover.State) {
 				if s.Settings.K == 2 {
 					s.Settings.K = 1
 				}
 			}
 		}},
-		"settings_set_never":     {args: []string{"settings", "set", "work_mem=64MB", "--timeout", "3s"}, code: exitFailed},
-		"settings_set_fewer":     {args: []string{"settings", "set", "--k", "1"}, in: "n\n", change: func(n *node) { n.state.Settings.K = 2 }, code: exitFailed},
+		"settings_set_never":     {args: []string{"settings", "set", "work_mem=64MB", "--timeout", "3s"}, code: Failed},
+		"settings_set_fewer":     {args: []string{"settings", "set", "--k", "1"}, in: "n\n", change: func(n *node) { n.state.Settings.K = 2 }, code: Failed},
 		"settings_set_back":      {args: []string{"settings", "set", "work_mem="}, change: func(n *node) { applySettings("")(n); n.state.Settings.Postgres = map[string]string{"work_mem": "64MB"} }},
 		"settings_set_available": {args: []string{"settings", "set", "--mode", "available"}, in: "yes\n"},
-		"settings_set_declined":  {args: []string{"settings", "set", "--mode", "available"}, in: "n\n", code: exitFailed},
-		"settings_set_nothing":   {args: []string{"settings", "set"}, code: exitFailed},
-		"settings_set_syntax":    {args: []string{"settings", "set", "work_mem"}, code: exitFailed},
-		"settings_set_owned":     {args: []string{"settings", "set", "fsync=off"}, code: exitFailed},
+		"settings_set_declined":  {args: []string{"settings", "set", "--mode", "available"}, in: "n\n", code: Failed},
+		"settings_set_nothing":   {args: []string{"settings", "set"}, code: Failed},
+		"settings_set_syntax":    {args: []string{"settings", "set", "work_mem"}, code: Failed},
+		"settings_set_owned":     {args: []string{"settings", "set", "fsync=off"}, code: Failed},
 		"pause":                  {args: []string{"pause", "--for", "30m", "--reason", "kernel update"}, in: "y\n"},
-		"pause_declined":         {args: []string{"pause"}, in: "n\n", code: exitFailed},
-		"pause_too_short":        {args: []string{"pause", "--for", "10ms", "-y"}, code: exitFailed},
+		"pause_declined":         {args: []string{"pause"}, in: "n\n", code: Failed},
+		"pause_too_short":        {args: []string{"pause", "--for", "10ms", "-y"}, code: Failed},
 		"resume": {args: []string{"resume", "-y"}, change: func(n *node) {
 			n.state.Paused = &failover.Pause{Until: wallTime.Add(1), Reason: "test"}
 		}},
-		"restart_declined":        {args: []string{"restart", "n2"}, in: "n\n", code: exitFailed},
-		"restart_unknown":         {args: []string{"restart", "n9", "-y"}, code: exitFailed},
-		"restart_of_what":         {args: []string{"restart"}, code: exitFailed},
-		"failover_needs_the_flag": {args: []string{"failover"}, code: exitFailed},
-		"failover_not_needed":     {args: []string{"failover", "--accept-data-loss"}, in: "n1\n", code: exitFailed},
-		"failover_wrong_name":     {args: []string{"failover", "--accept-data-loss"}, in: "y\n", code: exitFailed},
+		"restart_declined":        {args: []string{"restart", "n2"}, in: "n\n", code: Failed},
+		"restart_unknown":         {args: []string{"restart", "n9", "-y"}, code: Failed},
+		"restart_of_what":         {args: []string{"restart"}, code: Failed},
+		"failover_needs_the_flag": {args: []string{"failover"}, code: Failed},
+		"failover_not_needed":     {args: []string{"failover", "--accept-data-loss"}, in: "n1\n", code: Failed},
+		"failover_wrong_name":     {args: []string{"failover", "--accept-data-loss"}, in: "y\n", code: Failed},
 		"failover":                {args: []string{"failover", "--accept-data-loss", "--to", "n2", "--reason", "n1 and n3 burnt"}, in: "n1\n", change: losePrimaryAndStandby},
 		"restart_all": {args: []string{"restart", "--all", "-y"}, change: func(n *node) {
 			n.advanceOperation = func(s *failover.State) { // The operation ends after the standbys have restarted.
@@ -169,7 +169,7 @@ func TestChanges(t *testing.T) {
 				s.Op = nil
 			}
 		}},
-		"resume_not_paused": {args: []string{"resume"}, code: exitFailed},
+		"resume_not_paused": {args: []string{"resume"}, code: Failed},
 	}
 	for name, tt := range tests {
 		goldens.registerCase(tt.code)
@@ -197,7 +197,7 @@ func TestNodeReplace(t *testing.T) {
 	n.onRead = dropLeaving
 	got := pgctl(t.Context(), serveNode(t, n), nil, "node", "replace", "n3", "n4=127.0.0.7:1:2:3/witness", "-y", "--json")
 	var removed client.ClusterMember
-	if err := json.Unmarshal([]byte(got.out), &removed); err != nil || got.code != exitOK || removed.ID != "n3" {
+	if err := json.Unmarshal([]byte(got.out), &removed); err != nil || got.code != OK || removed.ID != "n3" {
 		t.Fatalf("exit code %d, %v, stdout %s, stderr %s", got.code, err, got.out, got.err)
 	}
 	var kinds []string

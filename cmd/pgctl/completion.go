@@ -19,14 +19,14 @@ import (
 type completeCmd struct{ completion.Request }
 
 // Run prints the completions of the last word, including the cluster's node names where a node is expected.
-func (c *completeCmd) Run(ctx context.Context, parsed *kong.Context, env *env) error {
-	return c.Respond(env.out, parsed.Model.Node, func(v *kong.Value, global []string) []completion.Candidate {
+func (c *completeCmd) Run(ctx context.Context, parsed *kong.Context, env *Env) error {
+	return c.Respond(env.Out, parsed.Model.Node, func(v *kong.Value, global []string) []completion.Candidate {
 		if v.Tag.PlaceHolder != "NODE" && !slices.Contains([]string{"node", "other", "old"}, v.Name) {
 			return nil
 		}
 		var nodes []completion.Candidate
 		for _, m := range fetchMembers(ctx, global) {
-			nodes = append(nodes, completion.Candidate{Word: string(m.ID), Help: fmt.Sprintf("%s, %s", m.HTTP, formatTags(m))})
+			nodes = append(nodes, completion.Candidate{Word: string(m.ID), Help: fmt.Sprintf("%s, %s", m.HTTP, FormatTags(m))})
 		}
 		return nodes
 	})
@@ -36,7 +36,7 @@ func (c *completeCmd) Run(ctx context.Context, parsed *kong.Context, env *env) e
 // such as --server, of the command that is being typed.
 func fetchMembers(ctx context.Context, global []string) []client.ClusterMember {
 	var out stdbytes.Buffer
-	args := append(slices.Clone(global), "status", "--json", "--timeout", fallbackTimeout.String())
+	args := append(slices.Clone(global), "status", "--json", "--timeout", FallbackTimeout.String())
 	_ = run(ctx, args, strings.NewReader(""), &out, io.Discard) // A degraded cluster returns an error but still prints its members.
 	var c client.Cluster
 	if json.Unmarshal(out.Bytes(), &c) != nil {

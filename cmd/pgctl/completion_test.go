@@ -19,7 +19,7 @@ func TestMain(m *testing.M) {
 		main()
 		return
 	}
-	clitest.ClearSettings(newTestParser, tokenEnv)
+	clitest.ClearSettings(newTestParser, TokenEnv)
 	m.Run()
 }
 
@@ -84,7 +84,7 @@ func TestComplete(t *testing.T) {
 			t.Parallel()
 			got := pgctl(t.Context(), url, nil, append([]string{"__complete", "--", "--server", url}, strings.Split(tt.typed, " ")...)...)
 			lines := strings.Split(strings.TrimSpace(got.out), "\n")
-			if got.code != exitOK || lines[0] != "words" {
+			if got.code != OK || lines[0] != "words" {
 				t.Fatalf("exit code %d, stdout %s, stderr %s", got.code, got.out, got.err)
 			}
 			var words []string
@@ -108,7 +108,7 @@ func TestComplete_files(t *testing.T) {
 	t.Parallel()
 	for _, typed := range [][]string{{"dsn", "--secret-file", ""}, {"dsn", "--secret-file=/et"}} {
 		got := pgctl(t.Context(), "127.0.0.1:1", nil, append([]string{"__complete", "--"}, typed...)...)
-		if got.out != "files\n" || got.code != exitOK {
+		if got.out != "files\n" || got.code != OK {
 			t.Errorf("%q: %q, exit code %d, want files", typed, got.out, got.code)
 		}
 	}
@@ -118,7 +118,7 @@ func TestComplete_files(t *testing.T) {
 func TestComplete_noNodeResponds(t *testing.T) {
 	t.Parallel()
 	got := pgctl(t.Context(), "127.0.0.1:1", nil, "__complete", "--", "--server", "127.0.0.1:1", "restart", "")
-	if got.out != "words\n" || got.err != "" || got.code != exitOK {
+	if got.out != "words\n" || got.err != "" || got.code != OK {
 		t.Errorf("stdout %q, stderr %q, exit code %d", got.out, got.err, got.code)
 	}
 }

@@ -15,10 +15,11 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-type doctorCmd struct{}
+// Doctor is the command pgctl doctor, which checks the cluster for current and upcoming problems.
+type Doctor struct{}
 
-// diagnosis is the output of pgctl doctor. Verdict is ok, warning or critical.
-type diagnosis struct {
+// Diagnosis is the output of pgctl doctor. Verdict is ok, warning or critical.
+type Diagnosis struct {
 	Verdict    string             `json:"verdict"`
 	SeenBy     pgcluster.NodeID   `json:"seen_by"`    // source of all findings except those about connectivity
 	Confirmed  bool               `json:"confirmed"`  // whether SeenBy is in contact with a Raft leader
@@ -37,35 +38,35 @@ type nodeConnectivity struct {
 
 // Run collects every node's view, which is the node's findings and the peers that it can reach. Run exits with the code
 // of the worst finding.
-func (c *doctorCmd) Run(ctx context.Context, env *env) error {
-	ctx, cancel := env.withTimeout(ctx, readTimeout)
+func (c *Doctor) Run(ctx context.Context, env *Env) error {
+	ctx, cancel := env.WithTimeout(ctx, ReadTimeout)
 	defer cancel()
-	cluster, err := env.fetchCluster(ctx)
+	cluster, err := env.FetchCluster(ctx)
 	if err != nil {
 		return err
 	}
 	d := diagnose(cluster, fetchNodeViews(ctx, env, cluster.Members))
-	err = env.print(d, diagnosisText(d, manualURL(env, cluster, d.SeenBy)))
+	err = env.Print(d, diagnosisText(d, manualURL(env, cluster, d.SeenBy)))
 	switch {
 	case err != nil:
 		return err
 	case d.Verdict == string(failover.SeverityCritical):
-		return exitError{code: exitNoWrites}
+		return Error{Code: NoWrites}
 	case d.Verdict != "ok":
-		return exitError{code: exitDegraded}
+		return Error{Code: Degraded}
 	}
 	return nil
 }
 
 // fetchNodeViews queries all members concurrently and returns the views that arrive in time.
-func fetchNodeViews(ctx context.Context, e *env, members []client.ClusterMember) []failover.NodeView {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+func fetchNodeViews(ctx context.Context, e *Env, members []client.ClusterMember) []failover.NodeView {
+	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
 	defer cancel()
 	responses := make([]*failover.NodeView, len(members))
 	var wg sync.WaitGroup
 	for i, m := range members {
 		wg.Go(func() {
-			cl, err := e.nodeClient(m, e.direct)
+			cl, err := e.NodeClient(m, e.Direct)
 			if err != nil {
 				return
 			}
@@ -87,8 +88,8 @@ func fetchNodeViews(ctx context.Context, e *env, members []client.ClusterMember)
 
 // diagnose combines the findings of one node (see pickReportingView) with the findings that result from comparing all
 // views.
-func diagnose(c client.Cluster, views []failover.NodeView) diagnosis {
-	d := diagnosis{SeenBy: c.SeenBy, Site: c.Site, Findings: []failover.Finding{}, Views: []nodeConnectivity{}, Unanswered: []pgcluster.NodeID{}}
+func diagnose(c client.Cluster, views []failover.NodeView) Diagnosis {
+	d := Diagnosis{SeenBy: c.SeenBy, Site: c.Site, Findings: []failover.Finding{}, Views: []nodeConnectivity{}, Unanswered: []pgcluster.NodeID{}}
 	var ids []pgcluster.NodeID
 	for _, m := range c.Members {
 		ids = append(ids, m.ID)
@@ -130,27 +131,27 @@ func pickReportingView(c client.Cluster, views []failover.NodeView) (failover.No
 }
 
 // manualURL returns the address at which a node serves the manual, or "" if the node is not a member.
-func manualURL(e *env, c client.Cluster, node pgcluster.NodeID) string {
+func manualURL(e *Env, c client.Cluster, node pgcluster.NodeID) string {
 	i := slices.IndexFunc(c.Members, func(m client.ClusterMember) bool { return m.ID == node })
 	if i < 0 {
 		return ""
 	}
-	return e.conn.URL(c.Members[i].HTTP) + "/docs/"
+	return e.Conn.URL(c.Members[i].HTTP) + "/docs/"
 }
 
-func diagnosisText(d diagnosis, manualURL string) string {
+func diagnosisText(d Diagnosis, manualURL string) string {
 	var b strings.Builder
 	seen := "seen by " + string(d.SeenBy)
 	if !d.Confirmed {
 		seen += ", UNCONFIRMED: this node has no contact with a Raft leader"
 	}
-	writeWrapped(&b, "  ", "%s: %s; %s", d.Verdict, formatSeverityCounts(d.Findings), seen)
-	printSite(&b, d.Site)
+	WriteWrapped(&b, "  ", "%s: %s; %s", d.Verdict, formatSeverityCounts(d.Findings), seen)
+	PrintSite(&b, d.Site)
 	for _, f := range d.Findings {
 		b.WriteByte('\n')
-		printFinding(&b, f)
+		PrintFinding(&b, f)
 		if manualURL != "" {
-			writeWrapped(&b, "  ", "  manual: %s%s", manualURL, f.Code)
+			WriteWrapped(&b, "  ", "  manual: %s%s", manualURL, f.Code)
 		}
 	}
 	b.WriteString("\nconnectivity between nodes:\n")
@@ -183,7 +184,7 @@ func formatSeverityCounts(fs []failover.Finding) string {
 }
 
 // printConnectivity writes the matrix of which node reaches which, split into several tables if it is too wide.
-func printConnectivity(b *strings.Builder, d diagnosis) {
+func printConnectivity(b *strings.Builder, d Diagnosis) {
 	var ids []pgcluster.NodeID
 	// from is the width of the first column, and column is the width of each other column.
 	from := len("FROM \\ TO")
@@ -197,7 +198,7 @@ func printConnectivity(b *strings.Builder, d diagnosis) {
 		from, column = max(from, len(id)), max(column, len(id))
 	}
 	const gap = 2
-	for part := range slices.Chunk(ids, max(1, (width-from)/(column+gap))) {
+	for part := range slices.Chunk(ids, max(1, (Width-from)/(column+gap))) {
 		t := output.NewTable("FROM \\ TO")
 		for _, to := range part {
 			t.Header = append(t.Header, string(to))
@@ -216,7 +217,7 @@ func printConnectivity(b *strings.Builder, d diagnosis) {
 
 // formatReachability returns the cell of the connectivity matrix for a pair of nodes. Hears refers to the peer's xpd,
 // and Reaches to its PostgreSQL. Lost is negative if the state of that PostgreSQL is unknown, as for a witness.
-func formatReachability(d diagnosis, from, to pgcluster.NodeID) string {
+func formatReachability(d Diagnosis, from, to pgcluster.NodeID) string {
 	if from == to {
 		return "-"
 	}

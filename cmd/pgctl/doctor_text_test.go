@@ -11,7 +11,7 @@ import (
 // Long names and many nodes are shown in several tables.
 func TestPrintConnectivity_wide(t *testing.T) {
 	t.Parallel()
-	d := diagnosis{}
+	d := Diagnosis{}
 	for i := range 9 {
 		d.Unanswered = append(d.Unanswered, pgcluster.NodeID("a_rather_long_name_of_a_node_"+strconv.Itoa(i)))
 	}
@@ -21,7 +21,7 @@ func TestPrintConnectivity_wide(t *testing.T) {
 		t.Errorf("%d tables, want 9:\n%s", n, b.String())
 	}
 	for line := range strings.Lines(b.String()) {
-		if len(line) > width+1 {
+		if len(line) > Width+1 {
 			t.Errorf("%d columns: %s", len(line), line)
 		}
 	}

@@ -10,89 +10,91 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// dryRunFlag adds --dry-run to a command for which the API has no preview.
-type dryRunFlag struct {
+// DryRunFlag adds --dry-run to a command for which the API has no preview.
+type DryRunFlag struct {
 	DryRun bool `help:"Check the target and show what would happen, without changing anything. The cluster runs further safety checks on the real request."`
 }
 
-// precondition returns the reason why the cluster would refuse a change, or "".
-type precondition func(client.Cluster) string
+// Precondition returns the reason why the cluster would refuse a change, or "".
+type Precondition func(client.Cluster) string
 
-// dryRun checks the preconditions against the cluster status, and prints action. It sends only read requests. Like
-// pgctl plan, it returns exitFailed for a refusal and exitUnknown if no Raft leader confirms the status.
-func (e *env) dryRun(ctx context.Context, action string, preconditions ...precondition) error {
-	ctx, cancel := e.withTimeout(ctx, readTimeout)
+// DryRun checks the preconditions against the cluster status, and prints action. It sends only read requests. Like
+// pgctl plan, it returns exitcode.Failed for a refusal and exitcode.Unknown if no Raft leader confirms the status.
+func (e *Env) DryRun(ctx context.Context, action string, preconditions ...Precondition) error {
+	ctx, cancel := e.WithTimeout(ctx, ReadTimeout)
 	defer cancel()
-	now, err := e.fetchCluster(ctx)
+	now, err := e.FetchCluster(ctx)
 	if err != nil {
 		return err
 	}
 	if !now.Confirmed {
-		return exitError{exitUnknown, fmt.Errorf("cannot check the change: %s has no contact with a Raft leader\nRun pgctl why to see which nodes are missing", now.SeenBy)}
+		return Error{Code: Unknown, Err: fmt.Errorf("cannot check the change: %s has no contact with a Raft leader\nRun pgctl why to see which nodes are missing", now.SeenBy)}
 	}
 	for _, check := range preconditions {
 		if reason := check(now); reason != "" {
-			return explainRefusal(reason)
+			return ExplainRefusal(reason)
 		}
 	}
-	return output.DryRun(e.out, e.json, action)
+	return output.DryRun(e.Out, e.JSON, action)
 }
 
-// refusalIf returns the formatted reason if refused is true, and "" otherwise.
-func refusalIf(refused bool, format string, args ...any) string {
+// RefusalIf returns the formatted reason if refused is true, and "" otherwise.
+func RefusalIf(refused bool, format string, args ...any) string {
 	if !refused {
 		return ""
 	}
 	return fmt.Sprintf(format, args...)
 }
 
-func requireMember(id pgcluster.NodeID) precondition {
+// RequireMember requires that the cluster has a member with the name id.
+func RequireMember(id pgcluster.NodeID) Precondition {
 	return func(now client.Cluster) string {
-		_, known := findMember(now, id)
-		return refusalIf(!known, "the cluster has no node %q", id)
+		_, known := FindMember(now, id)
+		return RefusalIf(!known, "the cluster has no node %q", id)
 	}
 }
 
-// requireNewName requires that no member has the name id.
-func requireNewName(id pgcluster.NodeID) precondition {
+// RequireNewName requires that no member has the name id.
+func RequireNewName(id pgcluster.NodeID) Precondition {
 	return func(now client.Cluster) string {
-		_, known := findMember(now, id)
-		return refusalIf(known, "%s is already a member of the cluster", id)
+		_, known := FindMember(now, id)
+		return RefusalIf(known, "%s is already a member of the cluster", id)
 	}
 }
 
-// requireDataNode requires a node that runs PostgreSQL. It also accepts an empty id, which lets the cluster choose the nodes.
-func requireDataNode(id pgcluster.NodeID) precondition {
+// RequireDataNode requires a node that runs PostgreSQL. It also accepts an empty id, which lets the cluster choose the nodes.
+func RequireDataNode(id pgcluster.NodeID) Precondition {
 	return func(now client.Cluster) string {
-		m, known := findMember(now, id)
-		return refusalIf(id != "" && (!known || m.Witness), "the cluster has no node %q that runs PostgreSQL", id)
+		m, known := FindMember(now, id)
+		return RefusalIf(id != "" && (!known || m.Witness), "the cluster has no node %q that runs PostgreSQL", id)
 	}
 }
 
-func requireNotPrimary(id pgcluster.NodeID) precondition {
+// RequireNotPrimary requires that the node id is not the primary.
+func RequireNotPrimary(id pgcluster.NodeID) Precondition {
 	return func(now client.Cluster) string {
-		return refusalIf(now.Primary == id, "%s is the primary: run pgctl switchover first", id)
+		return RefusalIf(now.Primary == id, "%s is the primary: run pgctl switchover first", id)
 	}
 }
 
-// requireAbsence requires that the node is out of service in the way that kind selects: in maintenance, fenced or being
+// RequireAbsence requires that the node is out of service in the way that kind selects: in maintenance, fenced or being
 // recloned. state names that condition in the refusal.
-func requireAbsence(id pgcluster.NodeID, kind failover.AbsenceKind, state string) precondition {
+func RequireAbsence(id pgcluster.NodeID, kind failover.AbsenceKind, state string) Precondition {
 	return func(now client.Cluster) string {
-		a := findNode(now, id).Absent
-		return refusalIf(a == nil || a.Kind != kind, "%s is not %s", id, state)
+		a := FindNode(now, id).Absent
+		return RefusalIf(a == nil || a.Kind != kind, "%s is not %s", id, state)
 	}
 }
 
-// requirePause requires that automatic failover is paused.
-func requirePause(now client.Cluster) string {
-	return refusalIf(now.Paused == nil, "the cluster is not paused")
+// RequirePause requires that automatic failover is paused.
+func RequirePause(now client.Cluster) string {
+	return RefusalIf(now.Paused == nil, "the cluster is not paused")
 }
 
-// requireTrialToConfirm requires a trial of settings (pgctl tune apply) that has reached all nodes and awaits confirmation.
-func requireTrialToConfirm(now client.Cluster) string {
+// RequireTrialToConfirm requires a trial of settings (pgctl tune apply) that has reached all nodes and awaits confirmation.
+func RequireTrialToConfirm(now client.Cluster) string {
 	if now.Trial == nil {
 		return "no trial of settings is running"
 	}
-	return refusalIf(now.Trial.Phase != failover.TrialConfirm, "the trial has not reached all nodes yet")
+	return RefusalIf(now.Trial.Phase != failover.TrialConfirm, "the trial has not reached all nodes yet")
 }

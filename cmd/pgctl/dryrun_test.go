@@ -59,7 +59,7 @@ func TestDryRun_changesNothing(t *testing.T) {
 			var result struct {
 				DryRun bool `json:"dry_run"`
 			}
-			if err := json.Unmarshal([]byte(got.out), &result); err != nil || !result.DryRun || got.code != exitOK {
+			if err := json.Unmarshal([]byte(got.out), &result); err != nil || !result.DryRun || got.code != OK {
 				t.Error(got.transcript(command))
 			}
 		})
@@ -79,7 +79,7 @@ func TestDryRun_failsLikeTheRealCommand(t *testing.T) {
 			t.Parallel()
 			dry := pgctl(t.Context(), serveReadOnly(t, newHealthyNode(t)), nil, strings.Fields(command+" --dry-run")...)
 			actual := pgctl(t.Context(), serveNode(t, newHealthyNode(t)), nil, strings.Fields(command+" --yes")...)
-			if dry.code != exitFailed || actual.code != exitFailed {
+			if dry.code != Failed || actual.code != Failed {
 				t.Errorf("want exit code 4 twice:\n%s%s", dry.transcript(command, "--dry-run"), actual.transcript(command))
 			}
 		})

@@ -21,34 +21,34 @@ import (
 const preflightTimeout = time.Hour
 
 // upgradeDryRun prints the steps and obstacles of an upgrade to the major version to, and fails if an obstacle blocks the upgrade.
-func upgradeDryRun(ctx context.Context, env *env, to int) error {
+func upgradeDryRun(ctx context.Context, env *Env, to int) error {
 	plan, err := planUpgrade(ctx, env, to)
 	if err != nil {
 		return err
 	}
-	if err := env.print(plan, upgradePlanText(plan)); err != nil {
+	if err := env.Print(plan, upgradePlanText(plan)); err != nil {
 		return err
 	}
 	if !plan.Possible {
-		return exitError{code: exitFailed}
+		return Error{Code: Failed}
 	}
 	return nil
 }
 
 // planUpgrade runs the preflight checks on every node that has data. One node also runs pg_upgrade on a copy of the
 // schema.
-func planUpgrade(ctx context.Context, env *env, to int) (explain.UpgradePlan, error) {
-	ctx, cancel := env.withTimeout(ctx, preflightTimeout)
+func planUpgrade(ctx context.Context, env *Env, to int) (explain.UpgradePlan, error) {
+	ctx, cancel := env.WithTimeout(ctx, preflightTimeout)
 	defer cancel()
-	readCtx, cancelRead := context.WithTimeout(ctx, readTimeout)
+	readCtx, cancelRead := context.WithTimeout(ctx, ReadTimeout)
 	defer cancelRead()
-	cluster, err := env.fetchCluster(readCtx)
+	cluster, err := env.FetchCluster(readCtx)
 	if err != nil {
 		return explain.UpgradePlan{}, err
 	}
 	members := slices.DeleteFunc(cluster.Members, func(m client.ClusterMember) bool { return m.Witness })
-	display, began, id := newProgress(env.err), time.Now(), rand.Text()
-	defer display.end()
+	steps, began, id := NewProgress(env.Err), time.Now(), rand.Text()
+	defer steps.End()
 	results := make([]pgcluster.Survey, len(members))
 	var wg sync.WaitGroup
 	for i, m := range members {
@@ -56,7 +56,7 @@ func planUpgrade(ctx context.Context, env *env, to int) (explain.UpgradePlan, er
 		wg.Go(func() {
 			results[i] = runPreflight(ctx, env, m, q, func(step string) {
 				if q.Rehearse {
-					display.step(time.Since(began), string(m.ID)+": "+step)
+					steps.Step(time.Since(began), string(m.ID)+": "+step)
 				}
 			})
 		})
@@ -82,9 +82,9 @@ func pickDryRunNode(s failover.Status) pgcluster.NodeID {
 
 // runPreflight runs the preflight checks (a Survey) on m. If the request fails, the result has a blocker (a Snag) with
 // the reason. step receives the name of each step as the step begins.
-func runPreflight(ctx context.Context, env *env, m client.ClusterMember, q pgcluster.SurveyRequest, step func(string)) pgcluster.Survey {
+func runPreflight(ctx context.Context, env *Env, m client.ClusterMember, q pgcluster.SurveyRequest, step func(string)) pgcluster.Survey {
 	var s pgcluster.Survey
-	cl, err := env.nodeClient(m, env.direct)
+	cl, err := env.NodeClient(m, env.Direct)
 	if err == nil {
 		s, err = cl.Upgrades().Survey(ctx, q, step)
 	}
@@ -105,7 +105,7 @@ func upgradePlanText(p explain.UpgradePlan) string {
 	const maxItems = 10
 	var b strings.Builder
 	for i, step := range p.Steps {
-		writeWrapped(&b, "   ", "%d. %s", i+1, step)
+		WriteWrapped(&b, "   ", "%d. %s", i+1, step)
 	}
 	blocking := 0
 	for _, o := range p.Obstacles {
@@ -115,32 +115,32 @@ func upgradePlanText(p explain.UpgradePlan) string {
 			blocking++
 		}
 		b.WriteByte('\n')
-		writeWrapped(&b, "  ", "%s: %s:", mark, o.What)
+		WriteWrapped(&b, "  ", "%s: %s:", mark, o.What)
 		for _, item := range o.Items[:min(len(o.Items), maxItems)] {
-			writeWrapped(&b, "    ", "  - %s", item)
+			WriteWrapped(&b, "    ", "  - %s", item)
 		}
 		if more := len(o.Items) - maxItems; more > 0 {
-			writeWrapped(&b, "    ", "  - and %d more (--json lists all)", more)
+			WriteWrapped(&b, "    ", "  - and %d more (--json lists all)", more)
 		}
-		writeWrapped(&b, "      ", "  what to do: %s", o.Do)
+		WriteWrapped(&b, "      ", "  what to do: %s", o.Do)
 	}
 	if len(p.Restrictions) > 0 {
 		b.WriteString("\nRestrictions from the upgrade until --finish:\n")
 	}
 	for _, restriction := range p.Restrictions {
-		writeWrapped(&b, "    ", "  - %s", restriction)
+		WriteWrapped(&b, "    ", "  - %s", restriction)
 	}
 	b.WriteByte('\n')
 	for _, s := range p.Surveys {
 		if s.Rehearsal > 0 { // Rehearsal is the duration of the pg_upgrade run on the schema copy.
-			writeWrapped(&b, "", "pg_upgrade has checked and upgraded a copy of the schema on %s, in %s. Writes will pause for about %s.",
-				s.Node, formatDuration(s.Rehearsal), formatDuration(p.Pause))
+			WriteWrapped(&b, "", "pg_upgrade has checked and upgraded a copy of the schema on %s, in %s. Writes will pause for about %s.",
+				s.Node, FormatDuration(s.Rehearsal), FormatDuration(p.Pause))
 		}
 	}
 	if p.Possible {
-		writeWrapped(&b, "", "Nothing blocks the upgrade from PostgreSQL %d to %d.", p.From, p.To)
+		WriteWrapped(&b, "", "Nothing blocks the upgrade from PostgreSQL %d to %d.", p.From, p.To)
 	} else {
-		writeWrapped(&b, "", "The upgrade to PostgreSQL %d cannot start. Fix the %s above, and run the command again.", p.To, words.CountNoun(blocking, "blocker"))
+		WriteWrapped(&b, "", "The upgrade to PostgreSQL %d cannot start. Fix the %s above, and run the command again.", p.To, words.CountNoun(blocking, "blocker"))
 	}
 	return b.String()
 }

@@ -16,7 +16,8 @@ import (
 // serviceRole is the PostgreSQL role whose password is derived from the cluster secret; see pgcluster/agent.
 const serviceRole = "xpd"
 
-type dsnCmd struct {
+// DSN is the command pgctl dsn, which prints a connection string.
+type DSN struct {
 	ReadOnly    bool   `help:"Prefer a standby, for reads that can be slightly stale."`
 	User        string `default:"xpd" placeholder:"ROLE" help:"PostgreSQL role to connect as."`
 	Database    string `default:"xpd" placeholder:"NAME" help:"Database to connect to."`
@@ -30,7 +31,7 @@ type dsnCmd struct {
 // Run prints a connection string that lists all nodes except witnesses and delayed standbys. libpq and compatible
 // drivers try the hosts in order and use the first host of the requested kind. The string has no password, because
 // every user of a host can see command lines.
-func (c *dsnCmd) Run(ctx context.Context, env *env) error {
+func (c *DSN) Run(ctx context.Context, env *Env) error {
 	if c.Endpoint != "" {
 		return c.printEndpointDSN(ctx, env)
 	}
@@ -38,11 +39,11 @@ func (c *dsnCmd) Run(ctx context.Context, env *env) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := env.withTimeout(ctx, readTimeout)
+	ctx, cancel := env.WithTimeout(ctx, ReadTimeout)
 	defer cancel()
-	cluster, err := env.reader.Cluster(ctx)
+	cluster, err := env.Reader.Cluster(ctx)
 	if err != nil {
-		return env.explainReadError(err)
+		return env.ExplainReadError(err)
 	}
 	c.warnInStandbySite(env, cluster)
 	released := isReleased(ctx, env, cluster)
@@ -63,7 +64,7 @@ func (c *dsnCmd) Run(ctx context.Context, env *env) error {
 		if err != nil {
 			return err
 		}
-		return env.print(map[string]string{"pgpass": lines}, lines)
+		return env.Print(map[string]string{"pgpass": lines}, lines)
 	}
 	if cluster.PostgresTLS && c.User == serviceRole {
 		var note strings.Builder
@@ -71,19 +72,19 @@ func (c *dsnCmd) Run(ctx context.Context, env *env) error {
 		if c.Format == "jdbc" { // The JDBC driver ignores both variables, and most versions cannot read a PEM key.
 			instructions = "add &sslcert=node.crt&sslkey=node.pk8, which is node.key in PKCS#8 DER (openssl pkcs8 -topk8 -nocrypt -outform DER)"
 		}
-		writeWrapped(&note, "", "role xpd needs a node's client certificate in addition to its password: %s; other roles (--user) need no certificate", instructions)
-		fmt.Fprint(env.err, note.String())
+		WriteWrapped(&note, "", "role xpd needs a node's client certificate in addition to its password: %s; other roles (--user) need no certificate", instructions)
+		fmt.Fprint(env.Err, note.String())
 	}
 	dsn := c.formatLibpq(hosts) + c.tlsParams(cluster)
 	if c.Format == "jdbc" {
 		dsn = c.formatJDBC(hosts) + c.tlsParams(cluster)
 	}
-	return env.print(map[string]string{"dsn": dsn}, dsn+"\n")
+	return env.Print(map[string]string{"dsn": dsn}, dsn+"\n")
 }
 
-func (c *dsnCmd) warnInStandbySite(env *env, cluster client.Cluster) {
+func (c *DSN) warnInStandbySite(env *Env, cluster client.Cluster) {
 	if cluster.Site.IsStandby() && !c.ReadOnly && c.Format != "pgpass" {
-		fmt.Fprint(env.err, formatWarnings([]string{
+		fmt.Fprint(env.Err, FormatWarnings([]string{
 			"this connection string finds no primary while " + cluster.Site.Name + " is a standby site: use --read-only or --endpoint, or run pgctl dsn in the active site",
 		}))
 	}
@@ -92,16 +93,16 @@ func (c *dsnCmd) warnInStandbySite(env *env, cluster client.Cluster) {
 func ownRoles() []string { return []string{serviceRole, "xpd_admin", "xpd_replication"} }
 
 // isReleased reports whether pgctl release has ended the cluster. Older nodes lack the route, and cannot release.
-func isReleased(ctx context.Context, env *env, cluster client.Cluster) bool {
+func isReleased(ctx context.Context, env *Env, cluster client.Cluster) bool {
 	if cluster.Primary == "" {
 		return false
 	}
-	release, err := env.reader.ReleaseStatus(ctx, cluster.Primary)
+	release, err := env.Reader.ReleaseStatus(ctx, cluster.Primary)
 	return err == nil && release.Started
 }
 
 // formatLibpq builds a libpq URI by hand, because net/url does not support a list of hosts.
-func (c *dsnCmd) formatLibpq(hosts []string) string {
+func (c *DSN) formatLibpq(hosts []string) string {
 	attrs := "read-write"
 	if c.ReadOnly {
 		attrs = "prefer-standby"
@@ -111,7 +112,7 @@ func (c *dsnCmd) formatLibpq(hosts []string) string {
 }
 
 // formatJDBC builds the equivalent URL for PostgreSQL's JDBC driver.
-func (c *dsnCmd) formatJDBC(hosts []string) string {
+func (c *DSN) formatJDBC(hosts []string) string {
 	target := "primary"
 	if c.ReadOnly {
 		target = "preferSecondary"
@@ -122,7 +123,7 @@ func (c *dsnCmd) formatJDBC(hosts []string) string {
 
 // tlsParams returns the sslmode parameters that the servers need. Without an explicit sslmode, some drivers connect in
 // plain text and others try both.
-func (c *dsnCmd) tlsParams(cluster client.Cluster) string {
+func (c *DSN) tlsParams(cluster client.Cluster) string {
 	switch {
 	case c.SSLRootCert != "":
 		return "&sslmode=verify-full&sslrootcert=" + url.PathEscape(c.SSLRootCert)
@@ -134,7 +135,7 @@ func (c *dsnCmd) tlsParams(cluster client.Cluster) string {
 }
 
 // formatPgpass returns one ~/.pgpass line per host, for libpq and compatible drivers.
-func (c *dsnCmd) formatPgpass(hosts []string, password string) (string, error) {
+func (c *DSN) formatPgpass(hosts []string, password string) (string, error) {
 	escape := strings.NewReplacer(`\`, `\\`, ":", `\:`)
 	var b strings.Builder
 	for _, addr := range hosts {
@@ -148,7 +149,7 @@ func (c *dsnCmd) formatPgpass(hosts []string, password string) (string, error) {
 }
 
 // password returns the password of role xpd for --format pgpass, and "" for other formats.
-func (c *dsnCmd) password() (string, error) {
+func (c *DSN) password() (string, error) {
 	switch {
 	case c.Format != "pgpass" && c.SecretFile == "":
 		return "", nil

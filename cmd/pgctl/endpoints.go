@@ -17,11 +17,11 @@ import (
 // endpointsTimeout limits the wait for endpoints to reopen. A node can be down, which must not fail the command.
 const endpointsTimeout = 15 * time.Second
 
-// awaitEndpoints waits until the primary and pooled endpoints are open. They close during a restore, which restarts xpd.
-func awaitEndpoints(ctx context.Context, e *env) {
+// AwaitEndpoints waits until the primary and pooled endpoints are open. They close during a restore, which restarts xpd.
+func AwaitEndpoints(ctx context.Context, e *Env) {
 	ctx, cancel := context.WithTimeout(ctx, endpointsTimeout)
 	defer cancel()
-	_, err := e.pollCluster(ctx, "the endpoints opened", func(c client.Cluster) (bool, string) {
+	_, err := e.PollCluster(ctx, "the endpoints opened", func(c client.Cluster) (bool, string) {
 		i := slices.IndexFunc(c.Nodes, func(n failover.NodeStatus) bool {
 			return n.Age < 0 || n.Endpoints != nil && slices.ContainsFunc(n.Endpoints.Ports, func(port pgcluster.Endpoint) bool {
 				return port.Kind != pgcluster.EndpointStandby && port.State != pgcluster.EndpointOpen
@@ -33,11 +33,11 @@ func awaitEndpoints(ctx context.Context, e *env) {
 		return false, "waiting for the endpoints of " + string(c.Nodes[i].ID)
 	})
 	if err != nil {
-		fmt.Fprintln(e.err, "Warning: some endpoints are still closed. Run pgctl doctor to see why.")
+		fmt.Fprintln(e.Err, "Warning: some endpoints are still closed. Run pgctl doctor to see why.")
 	}
 }
 
-func (c *dsnCmd) checkEndpointFlags() error {
+func (c *DSN) checkEndpointFlags() error {
 	switch {
 	case !slices.Contains(pgcluster.EndpointKinds(), c.Endpoint):
 		return fmt.Errorf("--endpoint must be primary, standby or pooled, got %q", c.Endpoint)
@@ -52,15 +52,15 @@ func (c *dsnCmd) checkEndpointFlags() error {
 
 // printEndpointDSN prints a connection string that lists one endpoint of every node. The driver needs no role check,
 // because any endpoint that accepts the connection leads to the right server.
-func (c *dsnCmd) printEndpointDSN(ctx context.Context, env *env) error {
+func (c *DSN) printEndpointDSN(ctx context.Context, env *Env) error {
 	if err := c.checkEndpointFlags(); err != nil {
 		return err
 	}
-	ctx, cancel := env.withTimeout(ctx, readTimeout)
+	ctx, cancel := env.WithTimeout(ctx, ReadTimeout)
 	defer cancel()
-	cluster, err := env.reader.Cluster(ctx)
+	cluster, err := env.Reader.Cluster(ctx)
 	if err != nil {
-		return env.explainReadError(err)
+		return env.ExplainReadError(err)
 	}
 	if isReleased(ctx, env, cluster) {
 		return fmt.Errorf("%s was released to plain PostgreSQL, so the endpoints are closed: omit --endpoint", cluster.Primary)
@@ -73,7 +73,7 @@ func (c *dsnCmd) printEndpointDSN(ctx context.Context, env *env) error {
 			hosts = append(hosts, endpoint.Address)
 			canPrepare = canPrepare && (c.Endpoint != pgcluster.EndpointPooled || n.Endpoints.PreparedStatements)
 		} else {
-			writeWrapped(&notes, "", "%s is not listed, because that node has not reported any endpoints", n.ID)
+			WriteWrapped(&notes, "", "%s is not listed, because that node has not reported any endpoints", n.ID)
 		}
 	}
 	if len(hosts) == 0 {
@@ -87,10 +87,10 @@ func (c *dsnCmd) printEndpointDSN(ctx context.Context, env *env) error {
 			dsn += "&prepareThreshold=0"
 		}
 	} else if !canPrepare {
-		writeWrapped(&notes, "", "the pooled endpoint needs PgBouncer 1.21 for named prepared statements: "+
+		WriteWrapped(&notes, "", "the pooled endpoint needs PgBouncer 1.21 for named prepared statements: "+
 			"for pgx, add &default_query_exec_mode=exec; for psycopg, pass prepare_threshold=None")
 	}
 	dsn += c.tlsParams(cluster)
-	fmt.Fprint(env.err, notes.String())
-	return env.print(map[string]string{"dsn": dsn}, dsn+"\n")
+	fmt.Fprint(env.Err, notes.String())
+	return env.Print(map[string]string{"dsn": dsn}, dsn+"\n")
 }

@@ -51,7 +51,7 @@ func TestPools_refusals(t *testing.T) {
 		"pools reconnect --dry-run":       "refused: no node serves endpoints",
 		"pools pause shop --yes --for 2h": "--for must be between 1s and 1h",
 	} {
-		if got := pgctl(t.Context(), url, nil, strings.Fields(command)...); got.code != exitFailed || !strings.Contains(got.err, want) {
+		if got := pgctl(t.Context(), url, nil, strings.Fields(command)...); got.code != Failed || !strings.Contains(got.err, want) {
 			t.Error(got.transcript(command))
 		}
 	}

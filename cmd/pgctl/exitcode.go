@@ -8,42 +8,42 @@ import (
 )
 
 // Exit codes. pgctl status uses the first four, for monitoring. Commands that report findings, such as pgctl doctor, use
-// exitDegraded for a warning and exitNoWrites for a critical finding, even if writes are not blocked.
+// Degraded for a warning and NoWrites for a critical finding, even if writes are not blocked.
 const (
-	exitOK       = 0
-	exitDegraded = 1
-	exitNoWrites = 2
-	exitUnknown  = 3
-	exitFailed   = 4 // any other command failed
+	OK       = 0
+	Degraded = 1
+	NoWrites = 2
+	Unknown  = 3
+	Failed   = 4 // any other command failed
 )
 
-// exitError carries an exit code and an optional error to print on stderr.
-type exitError struct {
-	code int
-	err  error
+// Error carries an exit code and an optional error to print on stderr.
+type Error struct {
+	Code int
+	Err  error
 }
 
-func (e exitError) Error() string {
-	if e.err == nil {
-		return fmt.Sprintf("exit code %d", e.code)
+func (e Error) Error() string {
+	if e.Err == nil {
+		return fmt.Sprintf("exit code %d", e.Code)
 	}
-	return e.err.Error()
+	return e.Err.Error()
 }
 
-func (e exitError) Unwrap() error { return e.err }
+func (e Error) Unwrap() error { return e.Err }
 
-// statusCode returns the exit code for c. A status is unconfirmed if it comes from a node without contact with the Raft
-// leader. That yields exitUnknown, because such a node can be too optimistic or too pessimistic.
-func statusCode(c client.Cluster) int {
+// ForStatus returns the exit code for c. A status is unconfirmed if it comes from a node without contact with the Raft
+// leader. That yields Unknown, because such a node can be too optimistic or too pessimistic.
+func ForStatus(c client.Cluster) int {
 	switch {
 	case !c.Confirmed:
-		return exitUnknown
+		return Unknown
 	case c.Level == failover.LevelOK:
-		return exitOK
+		return OK
 	case c.Level == failover.LevelDegraded:
-		return exitDegraded
+		return Degraded
 	case c.Level == failover.LevelNoWrites:
-		return exitNoWrites
+		return NoWrites
 	}
-	return exitUnknown
+	return Unknown
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/xpd-platform/xpd/failover"
 )
 
-// explainOldNode replaces the response of a node that does not have the requested route or field.
-func explainOldNode(err error) error {
+// ExplainOldNode replaces the response of a node that does not have the requested route or field.
+func ExplainOldNode(err error) error {
 	switch p, responded := errors.AsType[*client.Problem](err); {
 	case responded && p.Status == http.StatusNotFound:
 		return errors.New("a node runs an xpd that is too old for this command: upgrade all nodes first")
@@ -21,8 +21,8 @@ func explainOldNode(err error) error {
 	return err
 }
 
-// explainChangeError extends the error of a failed change request with whether anything changed and what to do next.
-func explainChangeError(err error) error {
+// ExplainChangeError extends the error of a failed change request with whether anything changed and what to do next.
+func ExplainChangeError(err error) error {
 	p, responded := errors.AsType[*client.Problem](err)
 	switch {
 	case responded && p.Type == "/problems/refused":
@@ -38,7 +38,7 @@ func explainChangeError(err error) error {
 	return fmt.Errorf("%w\nNothing was changed", err)
 }
 
-// explainRefusal returns the error for a change that the cluster would refuse.
-func explainRefusal(reason string) error {
-	return explainChangeError(&client.Problem{Type: "/problems/refused", Detail: reason})
+// ExplainRefusal returns the error for a change that the cluster would refuse.
+func ExplainRefusal(reason string) error {
+	return ExplainChangeError(&client.Problem{Type: "/problems/refused", Detail: reason})
 }

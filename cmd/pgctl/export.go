@@ -9,25 +9,26 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/spec"
 )
 
-type exportCmd struct{}
+// Export is the command pgctl export, which prints the current state as a file for pgctl apply.
+type Export struct{}
 
 // Run prints the cluster's current state as a file for pgctl apply.
-func (c *exportCmd) Run(ctx context.Context, env *env) error {
-	primary, err := env.findPrimary(ctx)
+func (c *Export) Run(ctx context.Context, env *Env) error {
+	primary, err := env.FindPrimary(ctx)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := env.withTimeout(ctx, applyTimeout)
+	ctx, cancel := env.WithTimeout(ctx, applyTimeout)
 	defer cancel()
-	settings, err := primary.client.ClusterSettings(ctx)
+	settings, err := primary.Client.ClusterSettings(ctx)
 	if err != nil {
-		return env.explainReadError(err)
+		return env.ExplainReadError(err)
 	}
-	content := clusterfile.Content{Settings: spec.Settings{}, HBA: primary.hba.Rules}
+	content := clusterfile.Content{Settings: spec.Settings{}, HBA: primary.HBA.Rules}
 	for name, value := range settings.Postgres {
 		content.Settings[name] = &value
 	}
-	if content.Objects, err = primary.client.ExportObjects(ctx); err != nil {
+	if content.Objects, err = primary.Client.ExportObjects(ctx); err != nil {
 		return fmt.Errorf("cannot export the roles and databases: %w", err)
 	}
 	var b strings.Builder
@@ -35,5 +36,5 @@ func (c *exportCmd) Run(ctx context.Context, env *env) error {
 	if err := clusterfile.Write(&b, content); err != nil {
 		return err
 	}
-	return env.print(content, b.String())
+	return env.Print(content, b.String())
 }

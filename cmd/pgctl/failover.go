@@ -10,16 +10,17 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-type failoverCmd struct {
+// Failover is the command pgctl failover, which forces a failover that may lose acknowledged writes.
+type Failover struct {
 	AcceptDataLoss bool   `help:"Confirm that acknowledged writes may be lost. Required, because lossless failovers are automatic."`
 	To             string `placeholder:"NODE" help:"Node to promote (default: the node with the most WAL)."`
 	Yes            bool   `short:"y" help:"Skip the confirmation prompt."`
-	dryRunFlag
-	reasonFlag
+	DryRunFlag
+	ReasonFlag
 }
 
 // Run forces a failover. The user must confirm by typing the primary's name, because acknowledged writes may be lost.
-func (c *failoverCmd) Run(ctx context.Context, env *env) error {
+func (c *Failover) Run(ctx context.Context, env *Env) error {
 	if !c.AcceptDataLoss {
 		return errors.New("a forced failover requires --accept-data-loss, because writes that only unreachable nodes have are lost\n" +
 			"A lossless failover starts automatically as soon as it is possible. To move the primary role in a healthy cluster, run pgctl switchover")
@@ -30,18 +31,18 @@ func (c *failoverCmd) Run(ctx context.Context, env *env) error {
 	if err := c.confirm(ctx, env); err != nil {
 		return err
 	}
-	ctx, cancel := env.withTimeout(ctx, switchoverTimeout)
+	ctx, cancel := env.WithTimeout(ctx, SwitchoverTimeout)
 	defer cancel()
-	op, err := env.writer.ForceFailover(ctx, pgcluster.NodeID(c.To), c.Reason)
+	op, err := env.Writer.ForceFailover(ctx, pgcluster.NodeID(c.To), c.Reason)
 	if err != nil {
-		return explainChangeError(err)
+		return ExplainChangeError(err)
 	}
-	fmt.Fprintf(env.err, "failover from %s, epoch %d\n", orNone(string(op.From)), op.Epoch)
-	event, err := awaitOperation(ctx, env, op)
+	fmt.Fprintf(env.Err, "failover from %s, epoch %d\n", OrNone(string(op.From)), op.Epoch)
+	event, err := AwaitOperation(ctx, env, op)
 	if err != nil {
 		return err
 	}
-	if err := env.print(event, eventText(event)); err != nil {
+	if err := env.Print(event, EventText(event)); err != nil {
 		return err
 	}
 	if event.Kind != string(failover.KindFailover) {
@@ -50,43 +51,43 @@ func (c *failoverCmd) Run(ctx context.Context, env *env) error {
 	return nil
 }
 
-// confirm shows the data that may be lost, and returns errAborted unless the user types the primary's name or --yes is set.
-func (c *failoverCmd) confirm(ctx context.Context, env *env) error {
+// confirm shows the data that may be lost, and returns command.ErrAborted unless the user types the primary's name or --yes is set.
+func (c *Failover) confirm(ctx context.Context, env *Env) error {
 	if c.Yes {
 		return nil
 	}
-	readCtx, cancel := env.withTimeout(ctx, readTimeout)
+	readCtx, cancel := env.WithTimeout(ctx, ReadTimeout)
 	defer cancel()
-	now, err := env.fetchCluster(readCtx)
+	now, err := env.FetchCluster(readCtx)
 	if err != nil {
 		return err
 	}
 	primary := string(now.Primary)
 	var state strings.Builder
-	writeWrapped(&state, "  ", "writes: %s", now.Writes)
-	if plan, err := fetchPlan(readCtx, env, failover.KindFailover, pgcluster.NodeID(c.To)); err == nil { // The prompt also appears without a plan.
+	WriteWrapped(&state, "  ", "writes: %s", now.Writes)
+	if plan, err := FetchPlan(readCtx, env, failover.KindFailover, pgcluster.NodeID(c.To)); err == nil { // The prompt also appears without a plan.
 		writeDataLoss(&state, plan.Plan)
 	}
-	fmt.Fprint(env.err, state.String())
-	answer := env.prompt(ctx, "Acknowledged writes that only unreachable nodes have will be LOST.\n"+
+	fmt.Fprint(env.Err, state.String())
+	answer := env.Prompt(ctx, "Acknowledged writes that only unreachable nodes have will be LOST.\n"+
 		"To continue, type the name of the primary that you are abandoning, %s.\nName of the primary: ", primary)
 	if answer != primary || primary == "" {
-		return errAborted
+		return ErrAborted
 	}
 	return nil
 }
 
 // preview prints the forced failover and the data that it could lose.
-func (c *failoverCmd) preview(ctx context.Context, env *env) error {
+func (c *Failover) preview(ctx context.Context, env *Env) error {
 	to := pgcluster.NodeID(c.To)
-	requestCtx, cancel := env.withTimeout(ctx, readTimeout)
+	requestCtx, cancel := env.WithTimeout(ctx, ReadTimeout)
 	defer cancel()
-	plan, err := fetchPlan(requestCtx, env, failover.KindFailover, to)
+	plan, err := FetchPlan(requestCtx, env, failover.KindFailover, to)
 	if err != nil {
-		return env.explainReadError(err)
+		return env.ExplainReadError(err)
 	}
 	var loss strings.Builder
 	writeDataLoss(&loss, plan.Plan)
-	fmt.Fprint(env.err, loss.String())
-	return env.dryRun(ctx, "force a failover, which may lose acknowledged writes", requireDataNode(to))
+	fmt.Fprint(env.Err, loss.String())
+	return env.DryRun(ctx, "force a failover, which may lose acknowledged writes", RequireDataNode(to))
 }

@@ -9,21 +9,22 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-type fenceCmd struct {
+// Fence is the command pgctl fence, which stops PostgreSQL on a node and keeps it stopped.
+type Fence struct {
 	Node   string `arg:"" help:"Name of the node. Fencing the primary stops all writes."`
 	Yes    bool   `short:"y" help:"Skip the confirmation prompt."`
 	NoWait bool   `help:"Do not wait until PostgreSQL is stopped."`
-	dryRunFlag
-	reasonFlag
+	DryRunFlag
+	ReasonFlag
 }
 
 // Run fences a node. To fence the primary, the user must type its name, because writes then stop until an operator
 // intervenes.
-func (c *fenceCmd) Run(ctx context.Context, env *env) error {
+func (c *Fence) Run(ctx context.Context, env *Env) error {
 	id := pgcluster.NodeID(c.Node)
-	readCtx, cancel := env.withTimeout(ctx, readTimeout)
+	readCtx, cancel := env.WithTimeout(ctx, ReadTimeout)
 	defer cancel()
-	now, err := env.fetchCluster(readCtx)
+	now, err := env.FetchCluster(readCtx)
 	if err != nil {
 		return err
 	}
@@ -33,22 +34,22 @@ func (c *fenceCmd) Run(ctx context.Context, env *env) error {
 		if isPrimary {
 			action += ", which stops all writes"
 		}
-		return env.dryRun(ctx, action, requireMember(id), requireDataNode(id))
+		return env.DryRun(ctx, action, RequireMember(id), RequireDataNode(id))
 	}
 	if !c.Yes {
 		if err := c.confirm(ctx, env, isPrimary); err != nil {
 			return err
 		}
 	}
-	ctx, cancel = env.withTimeout(ctx, switchoverTimeout)
+	ctx, cancel = env.WithTimeout(ctx, SwitchoverTimeout)
 	defer cancel()
-	a, err := env.writer.Fence(ctx, id, c.Reason)
+	a, err := env.Writer.Fence(ctx, id, c.Reason)
 	if err != nil {
-		return explainChangeError(err)
+		return ExplainChangeError(err)
 	}
 	if !c.NoWait {
-		_, err = env.pollCluster(ctx, fmt.Sprintf("%s was stopped", id), func(now client.Cluster) (bool, string) {
-			n := findNode(now, id)
+		_, err = env.PollCluster(ctx, fmt.Sprintf("%s was stopped", id), func(now client.Cluster) (bool, string) {
+			n := FindNode(now, id)
 			stopped := n.State == string(pgcluster.ProcessStopped) || n.State == string(pgcluster.ProcessCrashed)
 			switch {
 			case n.Absent == nil || n.Absent.ID < a.ID:
@@ -70,40 +71,41 @@ func (c *fenceCmd) Run(ctx context.Context, env *env) error {
 	if isPrimary {
 		text += "No standby is promoted automatically. Run pgctl switchover to promote a standby.\n"
 	}
-	return env.print(a, text)
+	return env.Print(a, text)
 }
 
 // confirm asks for confirmation. If the node is the primary, the user must type its name instead of "y".
-func (c *fenceCmd) confirm(ctx context.Context, env *env, isPrimary bool) error {
+func (c *Fence) confirm(ctx context.Context, env *Env, isPrimary bool) error {
 	if !isPrimary {
-		return env.confirm(ctx, "Fence %s?\nIts PostgreSQL is stopped, and stays stopped until you run pgctl unfence.", c.Node)
+		return env.Confirm(ctx, "Fence %s?\nIts PostgreSQL is stopped, and stays stopped until you run pgctl unfence.", c.Node)
 	}
-	answer := env.prompt(ctx, "%[1]s is the primary: WRITES STOP until pgctl unfence or pgctl switchover.\n"+
+	answer := env.Prompt(ctx, "%[1]s is the primary: WRITES STOP until pgctl unfence or pgctl switchover.\n"+
 		"To continue, type its name, %[1]s.\nName of the node: ", c.Node)
 	if answer != c.Node {
-		return errAborted
+		return ErrAborted
 	}
 	return nil
 }
 
-type unfenceCmd struct {
+// Unfence is the command pgctl unfence, which returns a fenced node to service.
+type Unfence struct {
 	Node   string `arg:"" help:"Name of the node."`
 	NoWait bool   `help:"Do not wait until the node is back in service."`
-	noConfirmFlag
-	dryRunFlag
-	reasonFlag
+	NoConfirmFlag
+	DryRunFlag
+	ReasonFlag
 }
 
 // Run unfences a node. If the node is still the primary, a failover follows.
-func (c *unfenceCmd) Run(ctx context.Context, env *env) error {
-	ctx, cancel := env.withTimeout(ctx, nodeTimeout)
+func (c *Unfence) Run(ctx context.Context, env *Env) error {
+	ctx, cancel := env.WithTimeout(ctx, NodeTimeout)
 	defer cancel()
 	id := pgcluster.NodeID(c.Node)
 	if c.DryRun {
-		return env.dryRun(ctx, "unfence "+c.Node, requireAbsence(id, failover.AbsenceFence, "fenced"))
+		return env.DryRun(ctx, "unfence "+c.Node, RequireAbsence(id, failover.AbsenceFence, "fenced"))
 	}
-	if err := env.writer.Unfence(ctx, id, c.Reason); err != nil {
-		return explainChangeError(err)
+	if err := env.Writer.Unfence(ctx, id, c.Reason); err != nil {
+		return ExplainChangeError(err)
 	}
 	return awaitReturn(ctx, env, id, c.NoWait)
 }

@@ -18,22 +18,23 @@ func worstFinding(c client.Cluster) (f failover.Finding, more int) {
 	return problems[0], len(problems) - 1
 }
 
-// printFinding writes a finding's problem and its remedy, which is the field Do.
-func printFinding(b *strings.Builder, f failover.Finding) {
+// PrintFinding writes a finding's problem and its remedy, which is the field Do.
+func PrintFinding(b *strings.Builder, f failover.Finding) {
 	nodeSuffix := ""
 	if f.Node != "" {
 		nodeSuffix = " " + string(f.Node)
 	}
-	writeWrapped(b, "  ", "%s %s%s: %s", f.Code, f.Severity, nodeSuffix, f.Problem)
-	printRemedy(b, f)
+	WriteWrapped(b, "  ", "%s %s%s: %s", f.Code, f.Severity, nodeSuffix, f.Problem)
+	PrintRemedy(b, f)
 }
 
-func printRemedy(b *strings.Builder, f failover.Finding) {
-	writeWrapped(b, "  ", "  what to do: %s", f.Do)
+// PrintRemedy writes what to do about a finding.
+func PrintRemedy(b *strings.Builder, f failover.Finding) {
+	WriteWrapped(b, "  ", "  what to do: %s", f.Do)
 }
 
-// formatProblem returns a finding's problem, prefixed with the affected node if there is one.
-func formatProblem(f failover.Finding) string {
+// FormatProblem returns a finding's problem, prefixed with the affected node if there is one.
+func FormatProblem(f failover.Finding) string {
 	if f.Node == "" {
 		return f.Problem
 	}

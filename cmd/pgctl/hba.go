@@ -12,8 +12,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/spec"
 )
 
-// hbaCmd shows and changes the pg_hba.conf rules for applications.
-type hbaCmd struct {
+// HBA shows and changes the pg_hba.conf rules for applications.
+type HBA struct {
 	List   hbaListCmd   `cmd:"" default:"1" help:"List the rules in the order in which PostgreSQL tries them."`
 	Add    hbaAddCmd    `cmd:"" help:"Validate a rule on every node, and add the rule."`
 	Remove hbaRemoveCmd `cmd:"" help:"Remove a rule." detail:"Open sessions stay connected."`
@@ -22,17 +22,17 @@ type hbaCmd struct {
 type hbaListCmd struct{}
 
 // Run prints the numbered rules.
-func (c *hbaListCmd) Run(ctx context.Context, env *env) error {
-	primary, err := env.findPrimary(ctx)
+func (c *hbaListCmd) Run(ctx context.Context, env *Env) error {
+	primary, err := env.FindPrimary(ctx)
 	if err != nil {
 		return err
 	}
 	var b strings.Builder
-	for i, rule := range primary.hba.Rules {
+	for i, rule := range primary.HBA.Rules {
 		fmt.Fprintf(&b, "%-3d %s\n", i+1, rule)
 	}
 	b.WriteString("Connections that match no rule are rejected. xpd's own roles are not affected.\n")
-	return env.print(primary.hba, b.String())
+	return env.Print(primary.HBA, b.String())
 }
 
 type hbaAddCmd struct {
@@ -42,7 +42,7 @@ type hbaAddCmd struct {
 }
 
 // Run adds the rule. An existing rule moves only if --position is given.
-func (c *hbaAddCmd) Run(ctx context.Context, env *env) error {
+func (c *hbaAddCmd) Run(ctx context.Context, env *Env) error {
 	rule, err := pgcluster.ParseHBARule(strings.Join(c.Rule, " "))
 	if err != nil {
 		return fmt.Errorf("invalid rule: %w\nNothing was changed", err)
@@ -78,7 +78,7 @@ type hbaRemoveCmd struct {
 }
 
 // Run removes the rule.
-func (c *hbaRemoveCmd) Run(ctx context.Context, env *env) error {
+func (c *hbaRemoveCmd) Run(ctx context.Context, env *Env) error {
 	return editRules(ctx, env, c.applyFlags, func(rules []string) ([]string, error) { return removeRule(rules, strings.Join(c.Rule, " ")) })
 }
 
@@ -95,12 +95,12 @@ func removeRule(rules []string, numberOrText string) ([]string, error) {
 }
 
 // editRules replaces the rules with the result of edit, which may modify its argument.
-func editRules(ctx context.Context, env *env, flags applyFlags, edit func([]string) ([]string, error)) error {
+func editRules(ctx context.Context, env *Env, flags applyFlags, edit func([]string) ([]string, error)) error {
 	a, err := newApplier(ctx, env, flags)
 	if err != nil {
 		return err
 	}
-	rules, err := edit(slices.Clone(a.primary.hba.Rules))
+	rules, err := edit(slices.Clone(a.primary.HBA.Rules))
 	if err != nil {
 		return fmt.Errorf("%w\nNothing was changed", err)
 	}

@@ -28,8 +28,8 @@ func TestHelp(t *testing.T) {
 			t.Errorf("pgctl %s --help shows %s", command.Path(), out.String())
 		}
 		for line := range strings.Lines(out.String()) {
-			if n := utf8.RuneCountInString(strings.TrimRight(line, "\n")); n > width {
-				t.Errorf("pgctl %s --help: %d columns, at most %d: %s", command.Path(), n, width, line)
+			if n := utf8.RuneCountInString(strings.TrimRight(line, "\n")); n > Width {
+				t.Errorf("pgctl %s --help: %d columns, at most %d: %s", command.Path(), n, Width, line)
 			}
 		}
 		for _, f := range command.Flags {

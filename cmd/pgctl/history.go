@@ -12,7 +12,8 @@ import (
 	"github.com/xpd-platform/xpd/failover"
 )
 
-type historyCmd struct {
+// History is the command pgctl history, which shows the cluster's events.
+type History struct {
 	Epoch uint64 `arg:"" optional:"" help:"Epoch to show a detailed report for."`
 	Long  bool   `short:"l" help:"Show each event's full reason and phases instead of one line."`
 	Limit int    `short:"n" default:"50" placeholder:"N" help:"Maximum number of events to show, up to 200."`
@@ -20,20 +21,20 @@ type historyCmd struct {
 }
 
 // Run prints the cluster's events, oldest first. It prints one line per event, or a full report for one epoch.
-func (c *historyCmd) Run(ctx context.Context, env *env) error {
+func (c *History) Run(ctx context.Context, env *Env) error {
 	since, err := parseSince(c.Since, time.Now())
 	if err != nil {
 		return err
 	}
 	limit := c.Limit
 	if c.Epoch != 0 || c.Since != "" {
-		limit = max(limit, maxEvents) // Fetch everything, because the filters are applied below.
+		limit = max(limit, MaxEvents) // Fetch everything, because the filters are applied below.
 	}
-	ctx, cancel := env.withTimeout(ctx, readTimeout)
+	ctx, cancel := env.WithTimeout(ctx, ReadTimeout)
 	defer cancel()
-	history, err := env.reader.ClusterHistory(ctx, limit)
+	history, err := env.Reader.ClusterHistory(ctx, limit)
 	if err != nil {
-		return env.explainReadError(err)
+		return env.ExplainReadError(err)
 	}
 	events := slices.DeleteFunc(slices.Clone(history), func(e failover.Event) bool {
 		return e.At.Before(since) || (c.Epoch != 0 && !involvesEpoch(e, c.Epoch))
@@ -41,16 +42,16 @@ func (c *historyCmd) Run(ctx context.Context, env *env) error {
 	switch {
 	case c.Epoch != 0 && len(events) == 0:
 		return explainUnknownEpoch(c.Epoch, history)
-	case env.json:
-		return output.JSON(env.out, append([]failover.Event{}, lastEvents(events, c.Limit)...))
+	case env.JSON:
+		return output.JSON(env.Out, append([]failover.Event{}, lastEvents(events, c.Limit)...))
 	case c.Epoch != 0:
-		return env.print(nil, epochReport(c.Epoch, events, history))
+		return env.Print(nil, EpochReport(c.Epoch, events, history))
 	}
 	show := historyTable
 	if c.Long {
 		show = historyText
 	}
-	return env.print(nil, show(lastEvents(events, c.Limit)))
+	return env.Print(nil, show(lastEvents(events, c.Limit)))
 }
 
 func lastEvents(events []failover.Event, n int) []failover.Event {
@@ -96,7 +97,7 @@ func historyText(events []failover.Event) string {
 	}
 	var b strings.Builder
 	for _, e := range events {
-		b.WriteString(eventText(e))
+		b.WriteString(EventText(e))
 	}
 	return b.String()
 }
@@ -116,7 +117,7 @@ func historyTable(events []failover.Event) string {
 			day = today
 			rows = append(rows, []string{day})
 		}
-		rows = append(rows, []string{at.Format("15:04:05Z"), strconv.FormatUint(e.Epoch, 10), e.Kind, formatEventNodes(e), formatEventDuration(e), e.Reason})
+		rows = append(rows, []string{at.Format("15:04:05Z"), strconv.FormatUint(e.Epoch, 10), e.Kind, FormatEventNodes(e), FormatEventDuration(e), e.Reason})
 	}
 	b.WriteString(output.FormatTable(rows, output.CutEnd(5, 30), output.CutMiddle(3, 14), output.CutEnd(2, 12), output.CutEnd(5, 8)))
 	b.WriteString("Run pgctl history EPOCH for the details of an epoch.\n")

@@ -14,19 +14,19 @@ import (
 	"github.com/xpd-platform/xpd/internal/yamlfile"
 )
 
-// hostFile holds the default connection settings on a cluster host. Unlike environment variables, the file also works
+// HostFile holds the default connection settings on a cluster host. Unlike environment variables, the file also works
 // without a login shell, as under sudo, ssh and cron.
-const hostFile = "/etc/xpd/pgctl.yaml"
+const HostFile = "/etc/xpd/pgctl.yaml"
 
-// hasExplicitServer reports whether --server or PGCTL_SERVER is set. In that case pgctl ignores hostFile, whose token
+// HasExplicitServer reports whether --server or PGCTL_SERVER is set. In that case pgctl ignores HostFile, whose token
 // must only be sent to the host's own cluster.
-func hasExplicitServer(cmd *kong.Context) bool {
+func HasExplicitServer(cmd *kong.Context) bool {
 	return os.Getenv("PGCTL_SERVER") != "" ||
 		slices.ContainsFunc(cmd.Path, func(p *kong.Path) bool { return p.Flag != nil && p.Flag.Name == "server" })
 }
 
-// withHostFile fills in f from the file at path. It ignores a file that is missing or that the user may not read.
-func withHostFile(f clientflags.Flags, path string) (clientflags.Flags, error) {
+// WithHostFile fills in f from the file at path. It ignores a file that is missing or that the user may not read.
+func WithHostFile(f clientflags.Flags, path string) (clientflags.Flags, error) {
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {
 		return f, nil
@@ -46,7 +46,7 @@ func withHostFile(f clientflags.Flags, path string) (clientflags.Flags, error) {
 		f.Server = host.Server
 	}
 	f.CA = cmp.Or(f.CA, host.CA)
-	if os.Getenv(tokenEnv) == "" {
+	if os.Getenv(TokenEnv) == "" {
 		f.TokenFile = cmp.Or(f.TokenFile, host.TokenFile)
 	}
 	return f, nil

@@ -18,26 +18,26 @@ import (
 // impactInterval is the time between two requests for the primary's long transactions.
 const impactInterval = time.Second
 
-// primaryImpact is what applications lose if the primary stops or changes.
-type primaryImpact struct {
+// PrimaryImpact is what applications lose if the primary stops or changes.
+type PrimaryImpact struct {
 	pgcluster.SwitchoverImpact
 
-	primary pgcluster.NodeID
+	Primary pgcluster.NodeID
 	err     error // why the primary could not be queried; Unlogged then comes from the findings
 }
 
-// fetchImpact queries the primary. If that fails, as with an older xpd, the result has the unlogged tables that the cluster last
+// FetchImpact queries the primary. If that fails, as with an older xpd, the result has the unlogged tables that the cluster last
 // reported.
-func fetchImpact(ctx context.Context, e *env) primaryImpact {
-	ctx, cancel := context.WithTimeout(ctx, min(readTimeout, cmp.Or(e.timeout, readTimeout)))
+func FetchImpact(ctx context.Context, e *Env) PrimaryImpact {
+	ctx, cancel := context.WithTimeout(ctx, min(ReadTimeout, cmp.Or(e.Timeout, ReadTimeout)))
 	defer cancel()
-	now, err := e.fetchCluster(ctx)
+	now, err := e.FetchCluster(ctx)
 	if err != nil {
-		return primaryImpact{err: err}
+		return PrimaryImpact{err: err}
 	}
-	impact := primaryImpact{primary: now.Primary, err: errors.New("the cluster has no primary")}
-	if m, ok := findMember(now, now.Primary); ok {
-		impact.SwitchoverImpact, impact.err = queryNode(ctx, e, requestTimeout, m, func(ctx context.Context, c *client.Client) (pgcluster.SwitchoverImpact, error) {
+	impact := PrimaryImpact{Primary: now.Primary, err: errors.New("the cluster has no primary")}
+	if m, ok := FindMember(now, now.Primary); ok {
+		impact.SwitchoverImpact, impact.err = QueryNode(ctx, e, RequestTimeout, m, func(ctx context.Context, c *client.Client) (pgcluster.SwitchoverImpact, error) {
 			return c.SwitchoverImpact(ctx)
 		})
 	}
@@ -49,28 +49,28 @@ func fetchImpact(ctx context.Context, e *env) primaryImpact {
 	return impact
 }
 
-// describeEmptiedTables returns the warning about unlogged tables for a change of primary, or "".
-func (i primaryImpact) describeEmptiedTables() string {
+// DescribeEmptiedTables returns the warning about unlogged tables for a change of primary, or "".
+func (i PrimaryImpact) DescribeEmptiedTables() string {
 	var b strings.Builder
 	if len(i.Unlogged) > 0 {
-		writeWrapped(&b, "  ", "warning: these unlogged tables will be empty on the new primary: %s", output.OneLine(words.ShortList(i.Unlogged)))
-		writeWrapped(&b, "  ", "  to keep their rows, first run ALTER TABLE name SET LOGGED")
+		WriteWrapped(&b, "  ", "warning: these unlogged tables will be empty on the new primary: %s", output.OneLine(words.ShortList(i.Unlogged)))
+		WriteWrapped(&b, "  ", "  to keep their rows, first run ALTER TABLE name SET LOGGED")
 	}
 	return b.String()
 }
 
-// describeKeptTables returns the note about unlogged tables for a restart of the primary, or "".
-func (i primaryImpact) describeKeptTables() string {
+// DescribeKeptTables returns the note about unlogged tables for a restart of the primary, or "".
+func (i PrimaryImpact) DescribeKeptTables() string {
 	var b strings.Builder
 	if len(i.Unlogged) > 0 {
-		writeWrapped(&b, "  ", "%s restarts without a switchover, so writes pause for a few seconds. A switchover would empty these unlogged tables: %s",
-			i.primary, output.OneLine(words.ShortList(i.Unlogged)))
+		WriteWrapped(&b, "  ", "%s restarts without a switchover, so writes pause for a few seconds. A switchover would empty these unlogged tables: %s",
+			i.Primary, output.OneLine(words.ShortList(i.Unlogged)))
 	}
 	return b.String()
 }
 
-// describeTransactions returns the warning about long transactions, or "".
-func (i primaryImpact) describeTransactions() string {
+// DescribeTransactions returns the warning about long transactions, or "".
+func (i PrimaryImpact) DescribeTransactions() string {
 	if len(i.Transactions) == 0 {
 		return ""
 	}
@@ -80,18 +80,18 @@ func (i primaryImpact) describeTransactions() string {
 		if t.Wrote {
 			wrote = "yes"
 		}
-		rows = append(rows, []string{fmt.Sprint(t.PID), formatDuration(t.Age), wrote, t.Role, t.Database, t.Application, t.State})
+		rows = append(rows, []string{fmt.Sprint(t.PID), FormatDuration(t.Age), wrote, t.Role, t.Database, t.Application, t.State})
 	}
-	return fmt.Sprintf("warning: these transactions on %s will be rolled back unless they end first:\n%s", i.primary, output.FormatTable(rows))
+	return fmt.Sprintf("warning: these transactions on %s will be rolled back unless they end first:\n%s", i.Primary, output.FormatTable(rows))
 }
 
-// awaitNoLongTransactions waits for a moment at which the primary has no long transaction. It returns an error after limit.
-func awaitNoLongTransactions(ctx context.Context, e *env, limit time.Duration) error {
+// AwaitNoLongTransactions waits for a moment at which the primary has no long transaction. It returns an error after limit.
+func AwaitNoLongTransactions(ctx context.Context, e *Env, limit time.Duration) error {
 	deadline := time.NewTimer(limit)
 	defer deadline.Stop()
 	awaited := 0 // the process of the oldest transaction that was announced
 	for {
-		impact := fetchImpact(ctx, e)
+		impact := FetchImpact(ctx, e)
 		if impact.err != nil {
 			return fmt.Errorf("cannot list the primary's transactions: %w\nNothing was changed", impact.err)
 		}
@@ -101,11 +101,11 @@ func awaitNoLongTransactions(ctx context.Context, e *env, limit time.Duration) e
 		oldest := impact.Transactions[0]
 		if oldest.PID != awaited {
 			awaited = oldest.PID
-			fmt.Fprintf(e.err, "waiting for the transaction of session %d (%s), open for %s\n", oldest.PID, output.OneLine(oldest.Role), formatDuration(oldest.Age))
+			fmt.Fprintf(e.Err, "waiting for the transaction of session %d (%s), open for %s\n", oldest.PID, output.OneLine(oldest.Role), FormatDuration(oldest.Age))
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%s while waiting for transactions\nNothing was changed", describeContextEnd(ctx))
+			return fmt.Errorf("%s while waiting for transactions\nNothing was changed", DescribeContextEnd(ctx))
 		case <-deadline.C:
 			return fmt.Errorf("after %s, session %d still has an open transaction\n"+
 				"Nothing was changed. Wait longer, or omit --wait-for-transactions to roll the transaction back", limit, oldest.PID)

@@ -36,41 +36,41 @@ type cli struct {
 
 	Operator string `env:"PGCTL_OPERATOR" placeholder:"NAME" help:"Name to record in the history as the author of a change (default: the operating system user)."`
 
-	Status  statusCmd  `cmd:"" group:"Monitoring and diagnosis" help:"Show each node's role and replication lag." detail:"Exit codes: 0 healthy, 1 degraded, 2 writes blocked, 3 unknown. Any other pgctl failure exits with 4."`
-	Why     whyCmd     `cmd:"" group:"Monitoring and diagnosis" help:"Explain blocked writes or a stalled failover, and the fix." detail:"Exit codes: 0 healthy, 1 degraded, 2 writes blocked, 3 unknown."`
-	Doctor  doctorCmd  `cmd:"" group:"Monitoring and diagnosis" help:"Check the cluster for current and upcoming problems." detail:"Exit codes: 0 no problems, 1 warnings, 2 critical, 3 unknown."`
-	Top     topCmd     `cmd:"" group:"Monitoring and diagnosis" help:"Show the current bottlenecks." detail:"In a terminal, the display updates continuously. Exit codes: 0 no problems, 1 a bottleneck or warnings, 2 critical, 3 unknown."`
-	History historyCmd `cmd:"" group:"Monitoring and diagnosis" help:"Show the cluster's events, oldest first."`
-	Audit   auditCmd   `cmd:"" group:"Monitoring and diagnosis" help:"Show the audit log of change requests, oldest first."`
-	Notify  notifyCmd  `cmd:"" group:"Monitoring and diagnosis" help:"Show and test notification receivers."`
-	DSN     dsnCmd     `cmd:"" name:"dsn" group:"Monitoring and diagnosis" help:"Print a connection string that finds the primary."`
-	Psql    psqlCmd    `cmd:"" group:"Monitoring and diagnosis" help:"Open psql on the primary." detail:"Without --user, this command connects as the administrator, which works only for root or postgres on the primary's host."`
+	Status  Status  `cmd:"" group:"Monitoring and diagnosis" help:"Show each node's role and replication lag." detail:"Exit codes: 0 healthy, 1 degraded, 2 writes blocked, 3 unknown. Any other pgctl failure exits with 4."`
+	Why     Why     `cmd:"" group:"Monitoring and diagnosis" help:"Explain blocked writes or a stalled failover, and the fix." detail:"Exit codes: 0 healthy, 1 degraded, 2 writes blocked, 3 unknown."`
+	Doctor  Doctor  `cmd:"" group:"Monitoring and diagnosis" help:"Check the cluster for current and upcoming problems." detail:"Exit codes: 0 no problems, 1 warnings, 2 critical, 3 unknown."`
+	Top     Top     `cmd:"" group:"Monitoring and diagnosis" help:"Show the current bottlenecks." detail:"In a terminal, the display updates continuously. Exit codes: 0 no problems, 1 a bottleneck or warnings, 2 critical, 3 unknown."`
+	History History `cmd:"" group:"Monitoring and diagnosis" help:"Show the cluster's events, oldest first."`
+	Audit   Audit   `cmd:"" group:"Monitoring and diagnosis" help:"Show the audit log of change requests, oldest first."`
+	Notify  Notify  `cmd:"" group:"Monitoring and diagnosis" help:"Show and test notification receivers."`
+	DSN     DSN     `cmd:"" name:"dsn" group:"Monitoring and diagnosis" help:"Print a connection string that finds the primary."`
+	Psql    Psql    `cmd:"" group:"Monitoring and diagnosis" help:"Open psql on the primary." detail:"Without --user, this command connects as the administrator, which works only for root or postgres on the primary's host."`
 
-	Switchover switchoverCmd `cmd:"" group:"Switchover and failover" help:"Move the primary role to another node."`
-	Plan       planCmd       `cmd:"" group:"Switchover and failover" help:"Preview a failover or switchover." detail:"This command changes nothing. Exit codes: 0 possible, 3 unknown, 4 refused."`
-	Pause      pauseCmd      `cmd:"" group:"Switchover and failover" help:"Pause automatic failover."`
-	Resume     resumeCmd     `cmd:"" group:"Switchover and failover" help:"Resume automatic failover."`
-	Failover   failoverCmd   `cmd:"" group:"Switchover and failover" help:"Force a failover that may lose acknowledged writes." detail:"Use this command only as a last resort. Run pgctl why first."`
-	Site       siteCmd       `cmd:"" group:"Switchover and failover" help:"Manage a standby site in another data center."`
+	Switchover Switchover `cmd:"" group:"Switchover and failover" help:"Move the primary role to another node."`
+	Plan       Plan       `cmd:"" group:"Switchover and failover" help:"Preview a failover or switchover." detail:"This command changes nothing. Exit codes: 0 possible, 3 unknown, 4 refused."`
+	Pause      Pause      `cmd:"" group:"Switchover and failover" help:"Pause automatic failover."`
+	Resume     Resume     `cmd:"" group:"Switchover and failover" help:"Resume automatic failover."`
+	Failover   Failover   `cmd:"" group:"Switchover and failover" help:"Force a failover that may lose acknowledged writes." detail:"Use this command only as a last resort. Run pgctl why first."`
+	Site       Site       `cmd:"" group:"Switchover and failover" help:"Manage a standby site in another data center."`
 
-	Backup  backupCmd  `cmd:"" group:"Backup and restore" help:"Configure, create, list and test backups."`
-	Restore restoreCmd `cmd:"" group:"Backup and restore" help:"Restore data to a point in time." detail:"Restore one database or its tables with --database, restore into a local directory with --to, or replace the whole cluster's data with --cluster."`
+	Backup  Backup  `cmd:"" group:"Backup and restore" help:"Configure, create, list and test backups."`
+	Restore Restore `cmd:"" group:"Backup and restore" help:"Restore data to a point in time." detail:"Restore one database or its tables with --database, restore into a local directory with --to, or replace the whole cluster's data with --cluster."`
 
-	Node        nodeCmd        `cmd:"" group:"Nodes" help:"Add, remove, replace or tag nodes."`
-	Restart     restartCmd     `cmd:"" group:"Nodes" help:"Restart PostgreSQL on one node, or on all nodes in turn."`
-	Maintenance maintenanceCmd `cmd:"" group:"Nodes" help:"Take a standby or witness out of service for host maintenance."`
-	Fence       fenceCmd       `cmd:"" group:"Nodes" help:"Stop PostgreSQL on a node and keep it stopped."`
-	Unfence     unfenceCmd     `cmd:"" group:"Nodes" help:"Return a fenced node to service."`
-	Reclone     recloneCmd     `cmd:"" group:"Nodes" help:"Replace a standby's data with a new copy from the primary."`
-	Release     releaseCmd     `cmd:"" group:"Nodes" help:"End the cluster and turn the primary into plain PostgreSQL." detail:"The server keeps all databases, and loses xpd's replication slots, roles and settings. The standbys stop. A release cannot be undone."`
+	Node        Node        `cmd:"" group:"Nodes" help:"Add, remove, replace or tag nodes."`
+	Restart     Restart     `cmd:"" group:"Nodes" help:"Restart PostgreSQL on one node, or on all nodes in turn."`
+	Maintenance Maintenance `cmd:"" group:"Nodes" help:"Take a standby or witness out of service for host maintenance."`
+	Fence       Fence       `cmd:"" group:"Nodes" help:"Stop PostgreSQL on a node and keep it stopped."`
+	Unfence     Unfence     `cmd:"" group:"Nodes" help:"Return a fenced node to service."`
+	Reclone     Reclone     `cmd:"" group:"Nodes" help:"Replace a standby's data with a new copy from the primary."`
+	Release     Release     `cmd:"" group:"Nodes" help:"End the cluster and turn the primary into plain PostgreSQL." detail:"The server keeps all databases, and loses xpd's replication slots, roles and settings. The standbys stop. A release cannot be undone."`
 
-	Settings settingsCmd `cmd:"" group:"Configuration and upgrades" help:"Show or change cluster-wide settings."`
-	Apply    applyCmd    `cmd:"" group:"Configuration and upgrades" help:"Make settings, rules, roles and databases match a file." detail:"Objects that the file does not name stay unchanged. Exit codes of --dry-run: 0 no changes, 1 changes, 3 unknown, 4 invalid or refused."`
-	Export   exportCmd   `cmd:"" group:"Configuration and upgrades" help:"Print the current state as a file for pgctl apply."`
-	HBA      hbaCmd      `cmd:"" name:"hba" group:"Configuration and upgrades" help:"Show or change the pg_hba.conf rules for applications."`
-	Pools    poolsCmd    `cmd:"" group:"Configuration and upgrades" help:"List, pause or reconnect the endpoints' connection pools."`
-	Tune     tuneCmd     `cmd:"" group:"Configuration and upgrades" help:"Recommend settings for PostgreSQL, the kernel and disks."`
-	Upgrade  upgradeCmd  `cmd:"" group:"Configuration and upgrades" help:"Upgrade PostgreSQL to a newer major version, or roll back." detail:"Without flags, this command shows the status of the last upgrade."`
+	Settings Settings `cmd:"" group:"Configuration and upgrades" help:"Show or change cluster-wide settings."`
+	Apply    Apply    `cmd:"" group:"Configuration and upgrades" help:"Make settings, rules, roles and databases match a file." detail:"Objects that the file does not name stay unchanged. Exit codes of --dry-run: 0 no changes, 1 changes, 3 unknown, 4 invalid or refused."`
+	Export   Export   `cmd:"" group:"Configuration and upgrades" help:"Print the current state as a file for pgctl apply."`
+	HBA      HBA      `cmd:"" name:"hba" group:"Configuration and upgrades" help:"Show or change the pg_hba.conf rules for applications."`
+	Pools    Pools    `cmd:"" group:"Configuration and upgrades" help:"List, pause or reconnect the endpoints' connection pools."`
+	Tune     Tune     `cmd:"" group:"Configuration and upgrades" help:"Recommend settings for PostgreSQL, the kernel and disks."`
+	Upgrade  Upgrade  `cmd:"" group:"Configuration and upgrades" help:"Upgrade PostgreSQL to a newer major version, or roll back." detail:"Without flags, this command shows the status of the last upgrade."`
 
 	Completion completion.Command `cmd:"" group:"Shell and version" help:"Print a completion script for bash, zsh or fish."`
 	Build      version.Command    `cmd:"" name:"version" group:"Shell and version" help:"Print the version, commit and Go version."`
@@ -87,20 +87,20 @@ func main() {
 // exitCode prints err to w and returns the corresponding exit code.
 func exitCode(err error, w io.Writer) int {
 	if err == nil {
-		return exitOK
+		return OK
 	}
-	exit, ok := errors.AsType[exitError](err)
+	exit, ok := errors.AsType[Error](err)
 	if !ok {
-		exit = exitError{code: exitFailed, err: err}
+		exit = Error{Code: Failed, Err: err}
 	}
-	if exit.err != nil {
+	if exit.Err != nil {
 		var b strings.Builder
-		for line := range strings.Lines("pgctl: " + exit.err.Error()) {
-			writeWrapped(&b, "  ", "%s", line)
+		for line := range strings.Lines("pgctl: " + exit.Err.Error()) {
+			WriteWrapped(&b, "  ", "%s", line)
 		}
-		fmt.Fprint(escapingWriter{w}, b.String())
+		fmt.Fprint(EscapingWriter{W: w}, b.String())
 	}
-	return exit.code
+	return exit.Code
 }
 
 //go:embed examples.txt
@@ -109,7 +109,7 @@ var examples string
 // newParser returns the parser that fills c.
 func newParser(c *cli, options ...kong.Option) (*kong.Kong, error) {
 	return kong.New(c, slices.Concat(clihelp.Options(examples), []kong.Option{
-		kong.Name("pgctl"), kong.Vars(clientflags.Vars(tokenEnv)),
+		kong.Name("pgctl"), kong.Vars(clientflags.Vars(TokenEnv)),
 		kong.Description("pgctl monitors and manages an xpd PostgreSQL cluster. Start with pgctl status. If something is wrong, pgctl why explains the cause and the fix."),
 	}, options)...)
 }
@@ -127,18 +127,18 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 	if err != nil {
 		return explainParseError(err)
 	}
-	if !hasExplicitServer(cmd) {
-		if c.Flags, err = withHostFile(c.Flags, hostFile); err != nil {
+	if !HasExplicitServer(cmd) {
+		if c.Flags, err = WithHostFile(c.Flags, HostFile); err != nil {
 			return err
 		}
 	}
-	conn, err := c.Open(tokenEnv, errOut)
+	conn, err := c.Open(TokenEnv, errOut)
 	if err != nil {
 		return err
 	}
 	direct := &http.Client{Transport: conn.Transport()}
-	conn.Servers = preferConfirmedServer(ctx, conn, direct.Transport)
-	reader, err := conn.Client(conn.Servers, &http.Client{Transport: direct.Transport, Timeout: requestTimeout})
+	conn.Servers = PreferConfirmedServer(ctx, conn, direct.Transport)
+	reader, err := conn.Client(conn.Servers, &http.Client{Transport: direct.Transport, Timeout: RequestTimeout})
 	if err != nil {
 		return conn.Explain(err)
 	}
@@ -147,13 +147,13 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 		return err
 	}
 	if c.Operator == "" {
-		c.Operator = currentOperator()
+		c.Operator = CurrentOperator()
 	}
 	writer.Operator(c.Operator)
 	cmd.BindTo(ctx, (*context.Context)(nil))
-	e := &env{
-		conn: conn, direct: direct, reader: reader, writer: writer, timeout: c.Timeout, in: in, out: escapingWriter{out}, err: escapingWriter{errOut}, json: c.JSON,
-		operator: c.Operator, caFile: c.CA,
+	e := &Env{
+		Conn: conn, Direct: direct, Reader: reader, Writer: writer, Timeout: c.Timeout, In: in, Out: EscapingWriter{W: out}, Err: EscapingWriter{W: errOut}, JSON: c.JSON,
+		Operator: c.Operator, CAFile: c.CA,
 	}
 	if err := checkSiteRestriction(ctx, e, cmd.Selected().Target.Addr().Interface()); err != nil {
 		return err
@@ -173,8 +173,8 @@ func explainParseError(err error) error {
 
 // withHint adds a hint about the relevant flag to a TLS or token error, and preserves the exit code.
 func withHint(conn *clientflags.Connection, err error) error {
-	if exit, ok := errors.AsType[exitError](err); ok {
-		return exitError{exit.code, conn.Explain(exit.err)}
+	if exit, ok := errors.AsType[Error](err); ok {
+		return Error{Code: exit.Code, Err: conn.Explain(exit.Err)}
 	}
 	return conn.Explain(err)
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// nodeCmd manages the cluster's membership.
-type nodeCmd struct {
+// Node manages the cluster's membership.
+type Node struct {
 	Add     nodeAddCmd     `cmd:"" aliases:"create" help:"Add a node to the cluster." detail:"Start the node first, with xpd run --join."`
 	Remove  nodeRemoveCmd  `cmd:"" aliases:"delete" help:"Remove a running or failed node from the cluster."`
 	Replace nodeReplaceCmd `cmd:"" help:"Replace a node with a new node." detail:"pgctl adds the new node, waits until that node is ready, and then removes the old node."`
@@ -22,26 +22,26 @@ type nodeCmd struct {
 type nodeAddCmd struct {
 	Node   string `arg:"" complete:"" help:"New node, as in its own --cluster flag: NAME=HOST[:HTTP[:RAFT[:POSTGRES]]][/TAG]…. The tags are witness, zone=NAME, priority=NUMBER, delay=DURATION, nofailover and nosync."`
 	NoWait bool   `help:"Do not wait until the node replicates and votes."`
-	noConfirmFlag
-	dryRunFlag
-	reasonFlag
+	NoConfirmFlag
+	DryRunFlag
+	ReasonFlag
 }
 
 // Run adds the node and waits until the node is ready; see awaitNode.
-func (c *nodeAddCmd) Run(ctx context.Context, env *env) error {
+func (c *nodeAddCmd) Run(ctx context.Context, env *Env) error {
 	m, err := pgcluster.ParseMember(c.Node)
 	if err != nil {
 		return err
 	}
 	if c.DryRun {
-		return env.dryRun(ctx, "add the node "+m.String(), requireNewName(m.ID))
+		return env.DryRun(ctx, "add the node "+m.String(), RequireNewName(m.ID))
 	}
-	ctx, cancel := env.withTimeout(ctx, nodeTimeout)
+	ctx, cancel := env.WithTimeout(ctx, NodeTimeout)
 	defer cancel()
-	before, _ := env.fetchCluster(ctx) // If the cluster is unreachable, AddMember reports that.
-	added, err := env.writer.AddMember(ctx, c.Node, c.Reason)
+	before, _ := env.FetchCluster(ctx) // If the cluster is unreachable, AddMember reports that.
+	added, err := env.Writer.AddMember(ctx, c.Node, c.Reason)
 	if err != nil {
-		return explainChangeError(err)
+		return ExplainChangeError(err)
 	}
 	text := fmt.Sprintf("%s was added to the cluster\n", m.ID)
 	if !c.NoWait {
@@ -60,16 +60,16 @@ func (c *nodeAddCmd) Run(ctx context.Context, env *env) error {
 		}
 		text += protection
 	}
-	return env.print(added, text)
+	return env.Print(added, text)
 }
 
 // awaitNode waits until a node votes in Raft, streams (unless it is a witness) and, if it is eligible, has joined the
 // sync set. notNeededForSync (NodeStatus.Spare) is true if only the node's zone keeps it out of the sync set. While
 // single-node mode continues, the node only has to stream. A standby site has no sync set.
-func awaitNode(ctx context.Context, env *env, id pgcluster.NodeID) (m client.ClusterMember, notNeededForSync bool, err error) {
-	now, err := env.pollCluster(ctx, fmt.Sprintf("%s was ready", id), func(now client.Cluster) (bool, string) {
-		m, known := findMember(now, id)
-		n := findNode(now, id)
+func awaitNode(ctx context.Context, env *Env, id pgcluster.NodeID) (m client.ClusterMember, notNeededForSync bool, err error) {
+	now, err := env.PollCluster(ctx, fmt.Sprintf("%s was ready", id), func(now client.Cluster) (bool, string) {
+		m, known := FindMember(now, id)
+		n := FindNode(now, id)
 		switch {
 		case !known:
 			return false, fmt.Sprintf("%s is not in the member list of %s yet", id, now.SeenBy)
@@ -88,8 +88,8 @@ func awaitNode(ctx context.Context, env *env, id pgcluster.NodeID) (m client.Clu
 		}
 		return true, ""
 	})
-	m, _ = findMember(now, id)
-	return m, findNode(now, id).Spare, err
+	m, _ = FindMember(now, id)
+	return m, FindNode(now, id).Spare, err
 }
 
 type nodeRemoveCmd struct {
@@ -98,50 +98,50 @@ type nodeRemoveCmd struct {
 	NoWait bool   `help:"Do not wait until the node is removed."`
 
 	SingleNode bool `help:"Put the remaining one or two nodes into single-node mode, which has no synchronous replication and no automatic failover."`
-	dryRunFlag
-	reasonFlag
+	DryRunFlag
+	ReasonFlag
 }
 
 // Run removes a node. It asks for confirmation because the node's name can never be reused.
-func (c *nodeRemoveCmd) Run(ctx context.Context, env *env) error {
+func (c *nodeRemoveCmd) Run(ctx context.Context, env *Env) error {
 	var andEnter, risk string
 	if c.SingleNode {
 		andEnter = " and enter single-node mode"
 		risk = "\nThere will be no automatic failover, and losing the primary's disk will lose acknowledged writes."
 	}
 	if id := pgcluster.NodeID(c.Node); c.DryRun {
-		return env.dryRun(ctx, "remove "+c.Node+" from the cluster"+andEnter, requireMember(id), requireNotPrimary(id))
+		return env.DryRun(ctx, "remove "+c.Node+" from the cluster"+andEnter, RequireMember(id), RequireNotPrimary(id))
 	}
 	if !c.Yes {
-		if err := env.confirm(ctx, "Remove %s from the cluster%s?\nIts PostgreSQL stops, and its name cannot be used again.%s", c.Node, andEnter, risk); err != nil {
+		if err := env.Confirm(ctx, "Remove %s from the cluster%s?\nIts PostgreSQL stops, and its name cannot be used again.%s", c.Node, andEnter, risk); err != nil {
 			return err
 		}
 	}
-	ctx, cancel := env.withTimeout(ctx, nodeTimeout)
+	ctx, cancel := env.WithTimeout(ctx, NodeTimeout)
 	defer cancel()
 	return c.removeNode(ctx, env)
 }
 
 // removeNode requests the removal of a node and prints the result. Without --no-wait, it waits until the node is neither a
 // member nor the Raft leader.
-func (c *nodeRemoveCmd) removeNode(ctx context.Context, env *env) error {
-	id, remove := pgcluster.NodeID(c.Node), env.writer.RemoveMember
+func (c *nodeRemoveCmd) removeNode(ctx context.Context, env *Env) error {
+	id, remove := pgcluster.NodeID(c.Node), env.Writer.RemoveMember
 	if c.SingleNode {
-		remove = env.writer.ShrinkToSingleNode
+		remove = env.Writer.ShrinkToSingleNode
 	}
 	m, err := remove(ctx, id, c.Reason)
 	if err != nil {
-		return explainChangeError(err)
+		return ExplainChangeError(err)
 	}
 	if c.NoWait {
-		return env.print(m, fmt.Sprintf("%s is being removed\n", id))
+		return env.Print(m, fmt.Sprintf("%s is being removed\n", id))
 	}
-	fetch := func(ctx context.Context) (client.Cluster, error) { return env.reader.Cluster(ctx) } // The reader can change.
-	_, err = pollUntil(ctx, env, fmt.Sprintf("%s was removed", id), fetch, func(now client.Cluster) (bool, string) {
-		if now.SeenBy == id && len(env.conn.Servers) == 1 { // This node is about to stop responding.
+	fetch := func(ctx context.Context) (client.Cluster, error) { return env.Reader.Cluster(ctx) } // The reader can change.
+	_, err = PollUntil(ctx, env, fmt.Sprintf("%s was removed", id), fetch, func(now client.Cluster) (bool, string) {
+		if now.SeenBy == id && len(env.Conn.Servers) == 1 { // This node is about to stop responding.
 			readFromOtherMembers(env, now)
 		}
-		if _, known := findMember(now, id); known {
+		if _, known := FindMember(now, id); known {
 			return false, fmt.Sprintf("commits may still depend on %s", id)
 		}
 		if now.SingleNode != "" && now.Voters > 1 { // Stopping the node now could cost Raft its majority.
@@ -152,18 +152,18 @@ func (c *nodeRemoveCmd) removeNode(ctx context.Context, env *env) error {
 	if err != nil {
 		return err
 	}
-	return env.print(m, fmt.Sprintf("%s was removed from the cluster; stop xpd on its host\n", id))
+	return env.Print(m, fmt.Sprintf("%s was removed from the cluster; stop xpd on its host\n", id))
 }
 
 // readFromOtherMembers makes e read from the members other than the node that reported now.
-func readFromOtherMembers(e *env, now client.Cluster) {
+func readFromOtherMembers(e *Env, now client.Cluster) {
 	var urls []string
 	for _, m := range now.Members {
 		if m.ID != now.SeenBy {
-			urls = append(urls, e.conn.URL(m.HTTP))
+			urls = append(urls, e.Conn.URL(m.HTTP))
 		}
 	}
-	if others, err := e.withServers(append(urls, e.conn.Servers...)); err == nil {
+	if others, err := e.WithServers(append(urls, e.Conn.Servers...)); err == nil {
 		*e = *others
 	}
 }
@@ -172,24 +172,24 @@ type nodeReplaceCmd struct {
 	Old string `arg:"" help:"Name of the node to remove, which can be running or failed."`
 	New string `arg:"" help:"Node to add, in the format of pgctl node add."`
 	Yes bool   `short:"y" help:"Skip the confirmation prompt."`
-	dryRunFlag
-	reasonFlag
+	DryRunFlag
+	ReasonFlag
 }
 
 // Run adds the new node and then removes the old node. If Run is interrupted in between, both nodes are members.
-func (c *nodeReplaceCmd) Run(ctx context.Context, env *env) error {
+func (c *nodeReplaceCmd) Run(ctx context.Context, env *Env) error {
 	m, err := pgcluster.ParseMember(c.New)
 	if err != nil {
 		return err
 	}
 	old := pgcluster.NodeID(c.Old)
-	readCtx, cancel := env.withTimeout(ctx, readTimeout)
+	readCtx, cancel := env.WithTimeout(ctx, ReadTimeout)
 	defer cancel()
-	now, err := env.fetchCluster(readCtx)
+	now, err := env.FetchCluster(readCtx)
 	if err != nil {
 		return err
 	}
-	switch oldMember, known := findMember(now, old); {
+	switch oldMember, known := FindMember(now, old); {
 	case !known:
 		return fmt.Errorf("the cluster has no node %s\nNothing was changed", old)
 	case now.Primary == old:
@@ -198,56 +198,56 @@ func (c *nodeReplaceCmd) Run(ctx context.Context, env *env) error {
 		return fmt.Errorf("cannot replace %s with %s, because only one of them is a witness: use pgctl node add and pgctl node remove\nNothing was changed", old, m.ID)
 	}
 	if c.DryRun {
-		return env.dryRun(ctx, fmt.Sprintf("add the node %s and then remove %s", m, old))
+		return env.DryRun(ctx, fmt.Sprintf("add the node %s and then remove %s", m, old))
 	}
 	if !c.Yes {
-		if err := env.confirm(ctx, "Replace %s with %s?\nPostgreSQL on %s stops, and that node's name cannot be used again.", old, m.ID, old); err != nil {
+		if err := env.Confirm(ctx, "Replace %s with %s?\nPostgreSQL on %s stops, and that node's name cannot be used again.", old, m.ID, old); err != nil {
 			return err
 		}
 	}
-	ctx, cancel = env.withTimeout(ctx, 2*nodeTimeout)
+	ctx, cancel = env.WithTimeout(ctx, 2*NodeTimeout)
 	defer cancel()
-	if _, known := findMember(now, m.ID); !known { // An interrupted replace may already have added the node.
-		if _, err := env.writer.AddMember(ctx, c.New, c.Reason); err != nil {
-			return explainChangeError(err)
+	if _, known := FindMember(now, m.ID); !known { // An interrupted replace may already have added the node.
+		if _, err := env.Writer.AddMember(ctx, c.New, c.Reason); err != nil {
+			return ExplainChangeError(err)
 		}
 	}
 	if _, _, err := awaitNode(ctx, env, m.ID); err != nil {
 		return fmt.Errorf("%w\n%s is still a member. Run the same command again to continue", err, old)
 	}
 	// The new node may have ended single-node mode by being the third member for a moment.
-	removal := nodeRemoveCmd{Node: c.Old, SingleNode: now.SingleNode != "" && len(now.Members) == 2, reasonFlag: c.reasonFlag}
+	removal := nodeRemoveCmd{Node: c.Old, SingleNode: now.SingleNode != "" && len(now.Members) == 2, ReasonFlag: c.ReasonFlag}
 	return removal.removeNode(ctx, env)
 }
 
 type nodeSetCmd struct {
 	Node string   `arg:"" help:"Name of the node."`
 	Tags []string `arg:"" complete:"zone= priority= delay= nofailover nofailover=false nosync nosync=false" help:"Tags to set: zone=NAME, priority=NUMBER, delay=DURATION (delayed standby), nofailover or nosync. To clear a tag, use zone=, delay=0, nofailover=false or nosync=false."`
-	noConfirmFlag
-	dryRunFlag
-	reasonFlag
+	NoConfirmFlag
+	DryRunFlag
+	ReasonFlag
 }
 
 // Run changes the tags.
-func (c *nodeSetCmd) Run(ctx context.Context, env *env) error {
+func (c *nodeSetCmd) Run(ctx context.Context, env *Env) error {
 	if c.DryRun {
 		id := pgcluster.NodeID(c.Node)
 		if _, err := (pgcluster.Member{ID: id}).WithTags(c.Tags...); err != nil {
 			return err
 		}
-		return env.dryRun(ctx, fmt.Sprintf("set %s on %s", strings.Join(c.Tags, ", "), id), requireMember(id))
+		return env.DryRun(ctx, fmt.Sprintf("set %s on %s", strings.Join(c.Tags, ", "), id), RequireMember(id))
 	}
-	ctx, cancel := env.withTimeout(ctx, changeTimeout)
+	ctx, cancel := env.WithTimeout(ctx, ChangeTimeout)
 	defer cancel()
-	m, err := env.writer.ChangeMember(ctx, pgcluster.NodeID(c.Node), c.Tags, c.Reason)
+	m, err := env.Writer.ChangeMember(ctx, pgcluster.NodeID(c.Node), c.Tags, c.Reason)
 	if err != nil {
-		return explainChangeError(err)
+		return ExplainChangeError(err)
 	}
-	return env.print(m, fmt.Sprintf("%s: %s\n", m.ID, formatTags(m)))
+	return env.Print(m, fmt.Sprintf("%s: %s\n", m.ID, FormatTags(m)))
 }
 
-// formatTags lists a member's tags, such as witness, zone and priority.
-func formatTags(m client.ClusterMember) string {
+// FormatTags lists a member's tags, such as witness, zone and priority.
+func FormatTags(m client.ClusterMember) string {
 	var out []string
 	for _, tag := range []struct {
 		text string

@@ -14,7 +14,7 @@ import (
 func isOutgrowingSingleNode(c client.Cluster) bool {
 	standbys, witnesses := 0, 0
 	for _, m := range c.Members {
-		switch n := findNode(c, m.ID); {
+		switch n := FindNode(c, m.ID); {
 		case m.Leaving || n.Absent != nil:
 		case c.Site.IsStandby() && m.ID == c.Site.Relay: // The relay takes the place of the primary.
 		case n.State == failover.StateWitness:
@@ -28,8 +28,8 @@ func isOutgrowingSingleNode(c client.Cluster) bool {
 
 // awaitGrowth describes the protection of a cluster that was in single-node mode before a node was added. If the mode has
 // ended, awaitGrowth first waits until a failover is possible.
-func awaitGrowth(ctx context.Context, env *env) (string, error) {
-	now, err := env.pollCluster(ctx, "a failover was possible", func(now client.Cluster) (bool, string) {
+func awaitGrowth(ctx context.Context, env *Env) (string, error) {
+	now, err := env.PollCluster(ctx, "a failover was possible", func(now client.Cluster) (bool, string) {
 		isAsync := func(l failover.Loss) bool { return l.Outcome == explain.AwaitPrimary{Alone: true}.String() }
 		protected := now.Voters > 2 && (now.Site.IsStandby() || len(now.IfDies) > 0 && !slices.ContainsFunc(now.IfDies, isAsync))
 		return now.SingleNode != "" || protected, "the nodes are becoming Raft voters and synchronous standbys"
@@ -37,12 +37,12 @@ func awaitGrowth(ctx context.Context, env *env) (string, error) {
 	var b strings.Builder
 	switch {
 	case now.SingleNode != "":
-		writeWrapped(&b, "  ", "single-node mode continues: %s", now.SingleNode)
+		WriteWrapped(&b, "  ", "single-node mode continues: %s", now.SingleNode)
 	case now.Site.IsStandby():
-		writeWrapped(&b, "  ", "single-node mode has ended: a failed relay is replaced automatically")
+		WriteWrapped(&b, "  ", "single-node mode has ended: a failed relay is replaced automatically")
 	default:
-		writeWrapped(&b, "  ", "single-node mode has ended: replication is synchronous, and failover is automatic")
+		WriteWrapped(&b, "  ", "single-node mode has ended: replication is synchronous, and failover is automatic")
 	}
-	printLosses(&b, now)
+	PrintLosses(&b, now)
 	return b.String(), err
 }

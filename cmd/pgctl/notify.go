@@ -16,7 +16,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-type notifyCmd struct {
+// Notify is the command pgctl notify, which shows and tests notification receivers.
+type Notify struct {
 	Show notifyShowCmd `cmd:"" default:"withargs" aliases:"list" help:"Show each node's receivers and the latest notifications." detail:"Exit codes: 0 healthy, 1 a receiver is unreachable or missing on a node."`
 	Test notifyTestCmd `cmd:"" help:"Send a test notification and report whether it was accepted."`
 }
@@ -38,10 +39,10 @@ type notifyOverview struct {
 }
 
 // Run collects and prints the notification status of every node.
-func (c *notifyShowCmd) Run(ctx context.Context, env *env) error {
-	ctx, cancel := env.withTimeout(ctx, readTimeout)
+func (c *notifyShowCmd) Run(ctx context.Context, env *Env) error {
+	ctx, cancel := env.WithTimeout(ctx, ReadTimeout)
 	defer cancel()
-	cluster, err := env.fetchCluster(ctx)
+	cluster, err := env.FetchCluster(ctx)
 	if err != nil {
 		return err
 	}
@@ -50,22 +51,22 @@ func (c *notifyShowCmd) Run(ctx context.Context, env *env) error {
 	status := func(ctx context.Context, cl *client.Client) (notify.Status, error) {
 		return cl.Notifications().Status(ctx)
 	}
-	for i, a := range queryNodes(ctx, env, requestTimeout, cluster.Members, status) {
-		if a.err != nil {
-			n.Unanswered[cluster.Members[i].ID] = describeNotifyError(a.err)
+	for i, a := range QueryNodes(ctx, env, RequestTimeout, cluster.Members, status) {
+		if a.Err != nil {
+			n.Unanswered[cluster.Members[i].ID] = describeNotifyError(a.Err)
 			continue
 		}
-		if a.value.Ledger != nil {
-			ledger, a.value.Ledger = ledger.Merge(*a.value.Ledger), nil
+		if a.Value.Ledger != nil {
+			ledger, a.Value.Ledger = ledger.Merge(*a.Value.Ledger), nil
 		}
-		n.Nodes = append(n.Nodes, a.value)
+		n.Nodes = append(n.Nodes, a.Value)
 	}
 	messages := slices.DeleteFunc(append([]notify.Entry{}, ledger.Entries...), func(e notify.Entry) bool { return e.ID == "" })
 	n.Messages, n.Problems = messages[max(0, len(messages)-max(0, c.Limit)):], receiverProblems(n.Nodes)
-	if err := env.print(n, n.text(cluster.Members)); err != nil || len(n.Problems) == 0 {
+	if err := env.Print(n, n.text(cluster.Members)); err != nil || len(n.Problems) == 0 {
 		return err
 	}
-	return exitError{code: exitDegraded}
+	return Error{Code: Degraded}
 }
 
 // describeNotifyError returns the rest of a sentence that starts with the name of the node whose request failed.
@@ -128,7 +129,7 @@ func (n notifyOverview) text(members []client.ClusterMember) string {
 				topics = strings.ReplaceAll(strings.Trim(fmt.Sprint(r.About), "[]"), " ", ",")
 			}
 			if r.SentAgo >= 0 {
-				sent = formatDuration(r.SentAgo) + " ago"
+				sent = FormatDuration(r.SentAgo) + " ago"
 			}
 			rows = append(rows, []string{string(s.Node), r.Name, string(r.Way), topics, strconv.Itoa(r.Waiting), sent})
 		}
@@ -138,23 +139,23 @@ func (n notifyOverview) text(members []client.ClusterMember) string {
 	}
 	for _, m := range members {
 		if reason := n.Unanswered[m.ID]; reason != "" {
-			writeWrapped(&b, "  ", "%s %s", m.ID, reason)
+			WriteWrapped(&b, "  ", "%s %s", m.ID, reason)
 		}
 	}
 	for _, p := range n.Problems {
-		writeWrapped(&b, "  ", "%s", p)
+		WriteWrapped(&b, "  ", "%s", p)
 	}
 	for _, warning := range collectReceiverWarnings(n.Nodes) {
-		writeWrapped(&b, "  ", "warning: %s", warning)
+		WriteWrapped(&b, "  ", "warning: %s", warning)
 	}
 	for _, e := range n.Messages {
 		b.WriteByte('\n')
-		writeWrapped(&b, "    ", "%s  %s", e.At.UTC().Format("2006-01-02 15:04:05Z"), e.Title())
-		state := "sent to " + orNone(strings.Join(e.Sent, ", "))
+		WriteWrapped(&b, "    ", "%s  %s", e.At.UTC().Format("2006-01-02 15:04:05Z"), e.Title())
+		state := "sent to " + OrNone(strings.Join(e.Sent, ", "))
 		if unsent := slices.DeleteFunc(slices.Clone(e.To), func(name string) bool { return slices.Contains(e.Sent, name) }); len(unsent) > 0 {
 			state += "; NOT sent to " + strings.Join(unsent, ", ")
 		}
-		writeWrapped(&b, "    ", "    %s", state)
+		WriteWrapped(&b, "    ", "    %s", state)
 	}
 	return b.String()
 }
@@ -168,10 +169,10 @@ type notifyTestCmd struct {
 const notifyTestTimeout = 20 * time.Second
 
 // Run sends a test message from one node or, with --all, from every node.
-func (c *notifyTestCmd) Run(ctx context.Context, env *env) error {
-	ctx, cancel := env.withTimeout(ctx, readTimeout+notifyTestTimeout)
+func (c *notifyTestCmd) Run(ctx context.Context, env *Env) error {
+	ctx, cancel := env.WithTimeout(ctx, ReadTimeout+notifyTestTimeout)
 	defer cancel()
-	cluster, err := env.fetchCluster(ctx)
+	cluster, err := env.FetchCluster(ctx)
 	if err != nil {
 		return err
 	}
@@ -180,13 +181,13 @@ func (c *notifyTestCmd) Run(ctx context.Context, env *env) error {
 		return cl.Notifications().Test(ctx, c.Receiver)
 	}
 	var results []notify.Tried // one test result per node and receiver
-	for i, a := range queryNodes(ctx, env, notifyTestTimeout, members, test) {
+	for i, a := range QueryNodes(ctx, env, notifyTestTimeout, members, test) {
 		failure := notify.Tried{Node: members[i].ID, Receiver: c.Receiver}
 		switch {
-		case a.err != nil:
-			failure.Error = describeNotifyError(a.err)
-		case len(a.value) > 0:
-			results = append(results, a.value...)
+		case a.Err != nil:
+			failure.Error = describeNotifyError(a.Err)
+		case len(a.Value) > 0:
+			results = append(results, a.Value...)
 			continue
 		case c.Receiver != "":
 			failure.Error = "the node has no receiver with this name; run pgctl notify to list the receivers"
@@ -199,12 +200,12 @@ func (c *notifyTestCmd) Run(ctx context.Context, env *env) error {
 	for _, t := range results {
 		from, outcome := strings.TrimSuffix(fmt.Sprintf("%s to %s", t.Node, t.Receiver), " to "), "sent"
 		if t.Error != "" {
-			outcome, err = "FAILED: "+t.Error, exitError{code: exitFailed}
+			outcome, err = "FAILED: "+t.Error, Error{Code: Failed}
 		}
-		writeWrapped(&b, "  ", "%s: %s", from, outcome)
+		WriteWrapped(&b, "  ", "%s: %s", from, outcome)
 		if t.Warning != "" {
-			writeWrapped(&b, "  ", "warning: %s", t.Warning)
+			WriteWrapped(&b, "  ", "warning: %s", t.Warning)
 		}
 	}
-	return errors.Join(env.print(results, b.String()), err)
+	return errors.Join(env.Print(results, b.String()), err)
 }

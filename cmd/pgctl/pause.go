@@ -6,47 +6,49 @@ import (
 	"time"
 )
 
-type pauseCmd struct {
+// Pause is the command pgctl pause, which pauses automatic failover.
+type Pause struct {
 	For time.Duration `default:"1h" placeholder:"DURATION" help:"Time after which automatic failover resumes."`
 	Yes bool          `short:"y" help:"Skip the confirmation prompt."`
-	dryRunFlag
-	reasonFlag
+	DryRunFlag
+	ReasonFlag
 }
 
 // Run pauses automatic failover after a confirmation.
-func (c *pauseCmd) Run(ctx context.Context, env *env) error {
+func (c *Pause) Run(ctx context.Context, env *Env) error {
 	if c.DryRun {
-		return env.dryRun(ctx, fmt.Sprint("pause automatic failover for ", c.For))
+		return env.DryRun(ctx, fmt.Sprint("pause automatic failover for ", c.For))
 	}
 	if !c.Yes {
-		if err := env.confirm(ctx, "Pause automatic failover for %s?\nIf the primary fails during the pause, writes block until the pause ends.", c.For); err != nil {
+		if err := env.Confirm(ctx, "Pause automatic failover for %s?\nIf the primary fails during the pause, writes block until the pause ends.", c.For); err != nil {
 			return err
 		}
 	}
-	ctx, cancel := env.withTimeout(ctx, changeTimeout)
+	ctx, cancel := env.WithTimeout(ctx, ChangeTimeout)
 	defer cancel()
-	p, err := env.writer.PauseCluster(ctx, c.For, c.Reason)
+	p, err := env.Writer.PauseCluster(ctx, c.For, c.Reason)
 	if err != nil {
-		return explainChangeError(err)
+		return ExplainChangeError(err)
 	}
-	return env.print(p, fmt.Sprintf("automatic failover is paused until %s\n", p.Until.UTC().Format(timeLayout)))
+	return env.Print(p, fmt.Sprintf("automatic failover is paused until %s\n", p.Until.UTC().Format(TimeLayout)))
 }
 
-type resumeCmd struct {
-	noConfirmFlag
-	dryRunFlag
-	reasonFlag
+// Resume is the command pgctl resume, which resumes automatic failover.
+type Resume struct {
+	NoConfirmFlag
+	DryRunFlag
+	ReasonFlag
 }
 
 // Run ends a pause.
-func (c *resumeCmd) Run(ctx context.Context, env *env) error {
+func (c *Resume) Run(ctx context.Context, env *Env) error {
 	if c.DryRun {
-		return env.dryRun(ctx, "resume automatic failover", requirePause)
+		return env.DryRun(ctx, "resume automatic failover", RequirePause)
 	}
-	ctx, cancel := env.withTimeout(ctx, changeTimeout)
+	ctx, cancel := env.WithTimeout(ctx, ChangeTimeout)
 	defer cancel()
-	if err := env.writer.ResumeCluster(ctx, c.Reason); err != nil {
-		return explainChangeError(err)
+	if err := env.Writer.ResumeCluster(ctx, c.Reason); err != nil {
+		return ExplainChangeError(err)
 	}
-	return env.print(struct{}{}, "automatic failover has resumed\n")
+	return env.Print(struct{}{}, "automatic failover has resumed\n")
 }

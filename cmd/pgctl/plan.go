@@ -12,47 +12,48 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-type planCmd struct {
+// Plan is the command pgctl plan, which previews a failover or switchover.
+type Plan struct {
 	What string `arg:"" enum:"failover,switchover" help:"Operation to preview: failover or switchover."`
 	Node string `arg:"" optional:"" help:"Node to promote (default: the node that the cluster would choose)."`
 }
 
 // Run shows what a failover or switchover would do, without changing anything.
-func (c *planCmd) Run(ctx context.Context, env *env) error {
-	ctx, cancel := env.withTimeout(ctx, readTimeout)
+func (c *Plan) Run(ctx context.Context, env *Env) error {
+	ctx, cancel := env.WithTimeout(ctx, ReadTimeout)
 	defer cancel()
-	plan, err := fetchPlan(ctx, env, failover.Kind(c.What), pgcluster.NodeID(c.Node))
+	plan, err := FetchPlan(ctx, env, failover.Kind(c.What), pgcluster.NodeID(c.Node))
 	if err != nil {
-		return env.explainReadError(err)
+		return env.ExplainReadError(err)
 	}
-	if err := env.print(plan, planText(plan)); err != nil {
+	if err := env.Print(plan, planText(plan)); err != nil {
 		return err
 	}
 	if plan.Confirmed && plan.Refused == "" && plan.To != plan.From {
-		impact := fetchImpact(ctx, env)
-		fmt.Fprint(env.err, impact.describeEmptiedTables(), impact.describeTransactions())
+		impact := FetchImpact(ctx, env)
+		fmt.Fprint(env.Err, impact.DescribeEmptiedTables(), impact.DescribeTransactions())
 	}
 	switch {
 	case !plan.Confirmed:
-		return exitError{code: exitUnknown}
+		return Error{Code: Unknown}
 	case plan.Refused != "":
-		return exitError{code: exitFailed}
+		return Error{Code: Failed}
 	}
 	return nil
 }
 
-// fetchPlan returns a failover or switchover plan, preferably from a node that is in contact with the Raft leader.
-func fetchPlan(ctx context.Context, e *env, kind failover.Kind, to pgcluster.NodeID) (client.ClusterPlan, error) {
-	first, err := e.reader.ClusterPlan(ctx, kind, to)
+// FetchPlan returns a failover or switchover plan, preferably from a node that is in contact with the Raft leader.
+func FetchPlan(ctx context.Context, e *Env, kind failover.Kind, to pgcluster.NodeID) (client.ClusterPlan, error) {
+	first, err := e.Reader.ClusterPlan(ctx, kind, to)
 	if err != nil || first.Confirmed {
 		return first, err
 	}
-	now, err := e.reader.Cluster(ctx)
+	now, err := e.Reader.Cluster(ctx)
 	if err != nil {
 		return first, nil //nolint:nilerr // an unconfirmed plan is better than none
 	}
 	for _, m := range now.Members {
-		other, err := queryNode(ctx, e, fallbackTimeout, m, func(ctx context.Context, c *client.Client) (client.ClusterPlan, error) {
+		other, err := QueryNode(ctx, e, FallbackTimeout, m, func(ctx context.Context, c *client.Client) (client.ClusterPlan, error) {
 			return c.ClusterPlan(ctx, kind, to)
 		})
 		if err == nil && other.Confirmed {
@@ -68,28 +69,28 @@ func planText(p client.ClusterPlan) string {
 	var b strings.Builder
 	writePlanVerdict(&b, p.Plan)
 	if p.Supposed != "" {
-		writeWrapped(&b, "  ", "assumption: %s", p.Supposed)
+		WriteWrapped(&b, "  ", "assumption: %s", p.Supposed)
 	}
 	if p.Held != "" {
-		writeWrapped(&b, "  ", "the %s does not start automatically now: %s", p.Kind, p.Held)
+		WriteWrapped(&b, "  ", "the %s does not start automatically now: %s", p.Kind, p.Held)
 	}
 	if p.Quorum > 0 && p.To != p.From {
-		writeWrapped(&b, "  ", "nodes that would accept the new epoch: %s; %s", orNone(explain.List(p.Recruits)), describeQuorum(p.Plan))
+		WriteWrapped(&b, "  ", "nodes that would accept the new epoch: %s; %s", OrNone(explain.List(p.Recruits)), describeQuorum(p.Plan))
 	}
 	writeDataLoss(&b, p.Plan)
 	if p.Sync != "" {
-		writeWrapped(&b, "  ", "initial sync set of %s: %s", p.To, p.Sync)
+		WriteWrapped(&b, "  ", "initial sync set of %s: %s", p.To, p.Sync)
 	}
 	if p.After != "" {
-		writeWrapped(&b, "  ", "afterwards: %s", p.After)
+		WriteWrapped(&b, "  ", "afterwards: %s", p.After)
 	}
 	b.WriteByte('\n')
 	writePlanNodes(&b, p.Nodes)
 	b.WriteByte('\n')
 	if p.Confirmed {
-		writeWrapped(&b, "  ", "this plan uses the cluster state that %s reports; nothing was changed", p.SeenBy)
+		WriteWrapped(&b, "  ", "this plan uses the cluster state that %s reports; nothing was changed", p.SeenBy)
 	} else {
-		writeWrapped(&b, "  ", unconfirmedFormat, p.SeenBy)
+		WriteWrapped(&b, "  ", UnconfirmedFormat, p.SeenBy)
 	}
 	return b.String()
 }
@@ -98,11 +99,11 @@ func planText(p client.ClusterPlan) string {
 func writePlanVerdict(b *strings.Builder, p failover.Plan) {
 	switch {
 	case p.Refused != "":
-		writeWrapped(b, "  ", "%s refused: %s", p.Kind, p.Refused)
+		WriteWrapped(b, "  ", "%s refused: %s", p.Kind, p.Refused)
 	case p.To == p.From:
-		writeWrapped(b, "  ", "%s: %s stays primary, epoch %d: %s", p.Kind, p.To, p.Epoch, p.Why)
+		WriteWrapped(b, "  ", "%s: %s stays primary, epoch %d: %s", p.Kind, p.To, p.Epoch, p.Why)
 	default:
-		writeWrapped(b, "  ", "%s from %s to %s, epoch %d: %s", p.Kind, p.From, p.To, p.Epoch, p.Why)
+		WriteWrapped(b, "  ", "%s from %s to %s, epoch %d: %s", p.Kind, p.From, p.To, p.Epoch, p.Why)
 	}
 }
 
@@ -122,12 +123,12 @@ func writeDataLoss(b *strings.Builder, p failover.Plan) {
 	forced := p.Forced
 	switch {
 	case p.To != "" && forced != nil && forced.Loss != nil && forced.To == p.To:
-		writeWrapped(b, "  ", "data loss is accepted: %s", forced.Loss)
+		WriteWrapped(b, "  ", "data loss is accepted: %s", forced.Loss)
 		return
 	case p.To != "" && p.SetAside > 0:
-		writeWrapped(b, "  ", "no acknowledged writes are lost; %s of unacknowledged WAL on %s would be saved as diverged WAL", formatBytes(p.SetAside), p.From)
+		WriteWrapped(b, "  ", "no acknowledged writes are lost; %s of unacknowledged WAL on %s would be saved as diverged WAL", FormatBytes(p.SetAside), p.From)
 	case p.To != "":
-		writeWrapped(b, "  ", "no acknowledged writes are lost")
+		WriteWrapped(b, "  ", "no acknowledged writes are lost")
 	}
 	if forced == nil {
 		return
@@ -135,12 +136,12 @@ func writeDataLoss(b *strings.Builder, p failover.Plan) {
 	command := p.ForceCommand()
 	switch {
 	case forced.To != "" && forced.Refused != "":
-		writeWrapped(b, "  ", "%s would then promote %s: %s", command, forced.To, forced.Lacks())
-		writeWrapped(b, "  ", "but that command is currently refused: %s", forced.Refused)
+		WriteWrapped(b, "  ", "%s would then promote %s: %s", command, forced.To, forced.Lacks())
+		WriteWrapped(b, "  ", "but that command is currently refused: %s", forced.Refused)
 	case forced.To != "":
-		writeWrapped(b, "  ", "%s would promote %s: %s", command, forced.To, forced.Lacks())
+		WriteWrapped(b, "  ", "%s would promote %s: %s", command, forced.To, forced.Lacks())
 	case forced.Refused != "":
-		writeWrapped(b, "  ", "%s is refused: %s", command, forced.Refused)
+		WriteWrapped(b, "  ", "%s is refused: %s", command, forced.Refused)
 	}
 }
 
@@ -149,14 +150,14 @@ func writePlanNodes(b *strings.Builder, nodes []failover.PlannedNode) {
 	for _, n := range nodes {
 		seen := "never"
 		if n.Age >= 0 {
-			seen = formatDuration(n.Age) + " ago"
+			seen = FormatDuration(n.Age) + " ago"
 		}
-		rows = append(rows, []string{string(n.ID), n.State, orUnknown(n.Timeline), orUnknown(n.LSN), formatBytes(n.Gap), seen, string(n.Choice)})
+		rows = append(rows, []string{string(n.ID), n.State, OrUnknown(n.Timeline), OrUnknown(n.LSN), FormatBytes(n.Gap), seen, string(n.Choice)})
 	}
 	b.WriteString(output.FormatTable(rows, output.CutMiddle(0, 6)))
 	for _, n := range nodes {
 		if n.Why != failover.WhyNone {
-			writeWrapped(b, "  ", "%s: %s", n.ID, n.Why)
+			WriteWrapped(b, "  ", "%s: %s", n.ID, n.Why)
 		}
 	}
 }

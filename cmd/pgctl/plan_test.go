@@ -44,26 +44,26 @@ func TestPlan(t *testing.T) {
 		change func(*node)
 		code   int
 	}{
-		"failover":          {[]string{"failover"}, func(*node) {}, exitOK},
-		"failover_to_other": {[]string{"failover", "n3"}, func(*node) {}, exitOK},
-		"failover_blocked":  {[]string{"failover"}, loseAllButN2, exitFailed},
+		"failover":          {[]string{"failover"}, func(*node) {}, OK},
+		"failover_to_other": {[]string{"failover", "n3"}, func(*node) {}, OK},
+		"failover_blocked":  {[]string{"failover"}, loseAllButN2, Failed},
 		"failover_one_left": {[]string{"failover"}, func(n *node) {
 			n.markUnreachable("n3", 3*time.Hour)
 			n.editReport("n1", func(r *pgcluster.Report) { r.Senders = r.Senders[:1] })
-		}, exitFailed},
-		"failover_paused": {[]string{"failover"}, situations["paused_and_primary_crashed"].change, exitOK},
+		}, Failed},
+		"failover_paused": {[]string{"failover"}, situations["paused_and_primary_crashed"].change, OK},
 		"failover_in_place": {[]string{"failover"}, func(n *node) {
 			for _, m := range n.state.Members {
 				n.editReport(m.ID, func(r *pgcluster.Report) {
 					r.Process, r.PositionKnown, r.Senders, r.Receiver = pgcluster.ProcessCrashed, false, nil, pgcluster.Receiver{}
 				})
 			}
-		}, exitOK},
-		"switchover":         {[]string{"switchover"}, func(*node) {}, exitOK},
-		"switchover_to":      {[]string{"switchover", "n3"}, func(*node) {}, exitOK},
-		"switchover_refused": {[]string{"switchover", "n3"}, situations["standby_lost"].change, exitFailed},
-		"long_names":         {[]string{"failover"}, useLongNames, exitFailed},
-		"unconfirmed":        {[]string{"switchover"}, func(n *node) { n.leader = "" }, exitUnknown},
+		}, OK},
+		"switchover":         {[]string{"switchover"}, func(*node) {}, OK},
+		"switchover_to":      {[]string{"switchover", "n3"}, func(*node) {}, OK},
+		"switchover_refused": {[]string{"switchover", "n3"}, situations["standby_lost"].change, Failed},
+		"long_names":         {[]string{"failover"}, useLongNames, Failed},
+		"unconfirmed":        {[]string{"switchover"}, func(n *node) { n.leader = "" }, Unknown},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -85,7 +85,7 @@ func TestPlan_json(t *testing.T) {
 	n := newNodeWithLineage(t)
 	got := pgctl(t.Context(), serveNode(t, n), nil, "plan", "switchover", "n3", "--json")
 	var printed client.ClusterPlan
-	if err := json.Unmarshal([]byte(got.out), &printed); err != nil || got.code != exitOK {
+	if err := json.Unmarshal([]byte(got.out), &printed); err != nil || got.code != OK {
 		t.Fatalf("exit code %d, %v\n%s", got.code, err, got.out)
 	}
 	want := client.ClusterPlan{

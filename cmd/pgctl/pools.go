@@ -16,8 +16,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// poolsCmd shows and controls the connection pools of the endpoints on all nodes.
-type poolsCmd struct {
+// Pools shows and controls the connection pools of the endpoints on all nodes.
+type Pools struct {
 	List      poolsListCmd      `cmd:"" default:"1" help:"List the clients and server connections of each pool." detail:"Exit codes: 0 complete list, 1 a node's pools are missing, 3 unknown."`
 	Pause     poolsPauseCmd     `cmd:"" help:"Make new transactions on the pooled endpoint wait." detail:"This command waits until the running transactions have finished. A client waits for at most 60 s. The primary and standby endpoints are not paused."`
 	Resume    poolsResumeCmd    `cmd:"" help:"End a pause."`
@@ -27,20 +27,20 @@ type poolsCmd struct {
 type poolsListCmd struct{}
 
 // Run prints the pools that have connections.
-func (c *poolsListCmd) Run(ctx context.Context, env *env) error {
-	ctx, cancel := env.withTimeout(ctx, readTimeout)
+func (c *poolsListCmd) Run(ctx context.Context, env *Env) error {
+	ctx, cancel := env.WithTimeout(ctx, ReadTimeout)
 	defer cancel()
-	list, err := env.writer.ClusterPools(ctx)
+	list, err := env.Writer.ClusterPools(ctx)
 	if err != nil {
-		if old := explainOldNode(err); !errors.Is(old, err) {
+		if old := ExplainOldNode(err); !errors.Is(old, err) {
 			return old
 		}
-		return env.explainReadError(err)
+		return env.ExplainReadError(err)
 	}
-	if err := env.print(list, formatPools(list)); err != nil || len(list.Failures) == 0 {
+	if err := env.Print(list, formatPools(list)); err != nil || len(list.Failures) == 0 {
 		return err
 	}
-	return exitError{exitDegraded, fmt.Errorf("the list is incomplete\n%s", describePoolFailures(list.Failures))}
+	return Error{Code: Degraded, Err: fmt.Errorf("the list is incomplete\n%s", describePoolFailures(list.Failures))}
 }
 
 func formatPools(list client.EndpointPools) string {
@@ -65,7 +65,7 @@ func formatPools(list client.EndpointPools) string {
 		b.WriteString(output.FormatTable(rows, output.CutMiddle(0, 6)))
 	}
 	for _, pause := range list.Pauses {
-		writeWrapped(&b, "  ", "%s is paused on %s until %s", output.OneLine(pause.Database), pause.Node, pause.Until.UTC().Format(timeLayout))
+		WriteWrapped(&b, "  ", "%s is paused on %s until %s", output.OneLine(pause.Database), pause.Node, pause.Until.UTC().Format(TimeLayout))
 	}
 	return b.String()
 }
@@ -83,25 +83,25 @@ type poolsPauseCmd struct {
 	For       time.Duration `default:"1m" placeholder:"DURATION" help:"Time after which the pools resume, at most 1h."`
 	NoWait    bool          `help:"Do not wait for the running transactions."`
 	Yes       bool          `short:"y" help:"Skip the confirmation prompt."`
-	dryRunFlag
-	reasonFlag
+	DryRunFlag
+	ReasonFlag
 }
 
 // Run pauses the pools, and waits until they no longer use the databases.
-func (c *poolsPauseCmd) Run(ctx context.Context, env *env) error {
+func (c *poolsPauseCmd) Run(ctx context.Context, env *Env) error {
 	if c.For < time.Second || c.For > time.Hour {
 		return fmt.Errorf("--for must be between 1s and 1h, got %v", c.For)
 	}
 	pools := namePools(c.Databases)
 	if c.DryRun {
-		return env.dryRun(ctx, fmt.Sprintf("pause %s for %v", pools, c.For), requireEndpoints)
+		return env.DryRun(ctx, fmt.Sprintf("pause %s for %v", pools, c.For), requireEndpoints)
 	}
 	if !c.Yes {
-		if err := env.confirm(ctx, "Pause %s for %v?\nNew transactions wait, and fail after 60 s.", pools, c.For); err != nil {
+		if err := env.Confirm(ctx, "Pause %s for %v?\nNew transactions wait, and fail after 60 s.", pools, c.For); err != nil {
 			return err
 		}
 	}
-	ctx, cancel := env.withTimeout(ctx, switchoverTimeout)
+	ctx, cancel := env.WithTimeout(ctx, SwitchoverTimeout)
 	defer cancel()
 	until := time.Now().Add(c.For)
 	result, err := changePools(ctx, env, client.PoolRequest{Action: wire.PoolPause, Databases: c.Databases, Seconds: int(c.For.Seconds()), Reason: c.Reason})
@@ -112,12 +112,12 @@ func (c *poolsPauseCmd) Run(ctx context.Context, env *env) error {
 		// Once the pause has ended, a moment without transactions would no longer mean that the pools are idle.
 		ctx, cancel := context.WithDeadline(ctx, until)
 		defer cancel()
-		if _, err := pollUntil(ctx, env, "the running transactions finished", env.writer.ClusterPools, c.checkIdle); err != nil {
+		if _, err := PollUntil(ctx, env, "the running transactions finished", env.Writer.ClusterPools, c.checkIdle); err != nil {
 			cause, _, _ := strings.Cut(err.Error(), "\n")
-			return fmt.Errorf("%s\nThe pause lasts until %s. Run pgctl top to find the transactions, or pgctl pools resume", cause, until.UTC().Format(timeLayout))
+			return fmt.Errorf("%s\nThe pause lasts until %s. Run pgctl top to find the transactions, or pgctl pools resume", cause, until.UTC().Format(TimeLayout))
 		}
 	}
-	return env.print(result, fmt.Sprintf("paused %s until %s\n", pools, until.UTC().Format(timeLayout)))
+	return env.Print(result, fmt.Sprintf("paused %s until %s\n", pools, until.UTC().Format(TimeLayout)))
 }
 
 func (c *poolsPauseCmd) checkIdle(list client.EndpointPools) (idle bool, pending string) {
@@ -136,35 +136,35 @@ func (c *poolsPauseCmd) checkIdle(list client.EndpointPools) (idle bool, pending
 // poolSelection is the command line of the commands that apply to all databases by default.
 type poolSelection struct {
 	Databases []string `arg:"" optional:"" name:"database" sep:"none" help:"Databases whose pools to change (default: all)."`
-	noConfirmFlag
-	dryRunFlag
-	reasonFlag
+	NoConfirmFlag
+	DryRunFlag
+	ReasonFlag
 }
 
-func (s *poolSelection) run(ctx context.Context, env *env, action wire.PoolAction, done string) error {
+func (s *poolSelection) run(ctx context.Context, env *Env, action wire.PoolAction, done string) error {
 	if s.DryRun {
-		return env.dryRun(ctx, string(action)+" "+namePools(s.Databases), requireEndpoints)
+		return env.DryRun(ctx, string(action)+" "+namePools(s.Databases), requireEndpoints)
 	}
-	ctx, cancel := env.withTimeout(ctx, changeTimeout)
+	ctx, cancel := env.WithTimeout(ctx, ChangeTimeout)
 	defer cancel()
 	result, err := changePools(ctx, env, client.PoolRequest{Action: action, Databases: s.Databases, Reason: s.Reason})
 	if err != nil {
 		return err
 	}
-	return env.print(result, done+" "+namePools(s.Databases)+"\n")
+	return env.Print(result, done+" "+namePools(s.Databases)+"\n")
 }
 
 type poolsResumeCmd struct{ poolSelection }
 
 // Run ends the pause of the pools.
-func (c *poolsResumeCmd) Run(ctx context.Context, env *env) error {
+func (c *poolsResumeCmd) Run(ctx context.Context, env *Env) error {
 	return c.run(ctx, env, wire.PoolResume, "resumed")
 }
 
 type poolsReconnectCmd struct{ poolSelection }
 
 // Run makes the pools replace their server connections.
-func (c *poolsReconnectCmd) Run(ctx context.Context, env *env) error {
+func (c *poolsReconnectCmd) Run(ctx context.Context, env *Env) error {
 	return c.run(ctx, env, wire.PoolReconnect, "reconnected")
 }
 
@@ -185,11 +185,11 @@ func requireEndpoints(c client.Cluster) string {
 }
 
 // changePools sends a request to all nodes, and fails unless every node with endpoints confirms the change.
-func changePools(ctx context.Context, e *env, q client.PoolRequest) (client.PoolResult, error) {
-	result, err := e.writer.ChangeClusterPools(ctx, q)
+func changePools(ctx context.Context, e *Env, q client.PoolRequest) (client.PoolResult, error) {
+	result, err := e.Writer.ChangeClusterPools(ctx, q)
 	switch {
 	case err != nil:
-		return result, explainChangeError(explainOldNode(err))
+		return result, ExplainChangeError(ExplainOldNode(err))
 	case len(result.Failures) == 0:
 		return result, nil
 	case len(result.Nodes) == 0:
@@ -199,10 +199,10 @@ func changePools(ctx context.Context, e *env, q client.PoolRequest) (client.Pool
 		len(result.Nodes), len(result.Nodes)+len(result.Failures), describePoolFailures(result.Failures))
 }
 
-// refreshEndpoints waits until the endpoints have loaded a change of roles, rules or settings, so that a script can connect
+// RefreshEndpoints waits until the endpoints have loaded a change of roles, rules or settings, so that a script can connect
 // as soon as pgctl exits.
-func refreshEndpoints(ctx context.Context, e *env) {
-	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+func RefreshEndpoints(ctx context.Context, e *Env) {
+	ctx, cancel := context.WithTimeout(ctx, ReadTimeout)
 	defer cancel()
-	_, _ = e.writer.ChangeClusterPools(ctx, client.PoolRequest{Action: wire.PoolRefresh}) // The endpoints also find the change by themselves.
+	_, _ = e.Writer.ChangeClusterPools(ctx, client.PoolRequest{Action: wire.PoolRefresh}) // The endpoints also find the change by themselves.
 }

@@ -8,41 +8,41 @@ import (
 	"github.com/xpd-platform/xpd/client"
 )
 
-// primaryNode is the primary's node, and the rules that the node applies.
-type primaryNode struct {
-	client *client.Client
-	tls    bool
-	hba    client.ClusterHBA
+// PrimaryNode is the primary's node, and the rules that the node applies.
+type PrimaryNode struct {
+	Client *client.Client
+	TLS    bool
+	HBA    client.ClusterHBA
 }
 
-// findPrimary contacts the primary's node, whose rules count if the nodes of an adopted cluster have different rules.
-func (e *env) findPrimary(ctx context.Context) (primaryNode, error) {
-	ctx, cancel := e.withTimeout(ctx, changeTimeout)
+// FindPrimary contacts the primary's node, whose rules count if the nodes of an adopted cluster have different rules.
+func (e *Env) FindPrimary(ctx context.Context) (PrimaryNode, error) {
+	ctx, cancel := e.WithTimeout(ctx, ChangeTimeout)
 	defer cancel()
-	cluster, err := e.fetchCluster(ctx)
+	cluster, err := e.FetchCluster(ctx)
 	if err != nil {
-		return primaryNode{}, err
+		return PrimaryNode{}, err
 	}
-	member, found := findMember(cluster, cluster.Primary)
+	member, found := FindMember(cluster, cluster.Primary)
 	if !found {
-		return primaryNode{}, explainNoPrimary(cluster)
+		return PrimaryNode{}, ExplainNoPrimary(cluster)
 	}
-	p := primaryNode{tls: cluster.PostgresTLS}
-	if p.client, err = e.nodeClient(member, e.direct); err != nil {
+	p := PrimaryNode{TLS: cluster.PostgresTLS}
+	if p.Client, err = e.NodeClient(member, e.Direct); err != nil {
 		return p, err
 	}
-	p.client.Operator(e.operator)
-	p.hba, err = p.client.ClusterHBA(ctx)
+	p.Client.Operator(e.Operator)
+	p.HBA, err = p.Client.ClusterHBA(ctx)
 	if err != nil {
-		return p, exitError{exitUnknown, fmt.Errorf("cannot read the rules of the primary %s at %s: %w", member.ID, member.HTTP, explainOldNode(err))}
+		return p, Error{Code: Unknown, Err: fmt.Errorf("cannot read the rules of the primary %s at %s: %w", member.ID, member.HTTP, ExplainOldNode(err))}
 	}
 	return p, nil
 }
 
-// explainNoPrimary returns the error for a command that needs a primary in this site.
-func explainNoPrimary(c client.Cluster) error {
+// ExplainNoPrimary returns the error for a command that needs a primary in this site.
+func ExplainNoPrimary(c client.Cluster) error {
 	if c.Site.IsStandby() {
-		return errors.New(requireActiveSite(c))
+		return errors.New(RequireActiveSite(c))
 	}
 	return errors.New("the cluster has no primary: run pgctl why")
 }

@@ -18,14 +18,15 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/spec"
 )
 
-type psqlCmd struct {
+// Psql is the command pgctl psql, which opens psql on the primary.
+type Psql struct {
 	User     string   `short:"U" placeholder:"ROLE" help:"Connect over TCP as this role. The password comes from ~/.pgpass, PGPASSWORD or a prompt."`
 	Database string   `short:"d" env:"PGDATABASE" placeholder:"NAME" help:"Database to connect to (default: the name of --user, or xpd)."`
 	Args     []string `arg:"" optional:"" sep:"none" help:"Options for psql, after --."`
 }
 
 // Run replaces pgctl with psql, so that psql gets the terminal and the signals, and determines the exit code.
-func (c *psqlCmd) Run(ctx context.Context, env *env) error {
+func (c *Psql) Run(ctx context.Context, env *Env) error {
 	program, err := exec.LookPath("psql")
 	if err != nil {
 		return fmt.Errorf("cannot find psql: install the package postgresql-client (%w)", err)
@@ -38,7 +39,7 @@ func (c *psqlCmd) Run(ctx context.Context, env *env) error {
 	// PGHOSTADDR and PGSERVICE would take precedence over the parameters.
 	environ := slices.DeleteFunc(os.Environ(), func(variable string) bool {
 		name, _, _ := strings.Cut(variable, "=")
-		return params[name] != "" || slices.Contains([]string{tokenEnv, "PGHOSTADDR", "PGSERVICE"}, name)
+		return params[name] != "" || slices.Contains([]string{TokenEnv, "PGHOSTADDR", "PGSERVICE"}, name)
 	})
 	for name, value := range spec.Sorted(params) {
 		environ = append(environ, name+"="+value)
@@ -48,16 +49,16 @@ func (c *psqlCmd) Run(ctx context.Context, env *env) error {
 }
 
 // buildParams returns libpq's environment variables for a connection to the primary.
-func (c *psqlCmd) buildParams(ctx context.Context, env *env) (map[string]string, error) {
-	ctx, cancel := env.withTimeout(ctx, readTimeout)
+func (c *Psql) buildParams(ctx context.Context, env *Env) (map[string]string, error) {
+	ctx, cancel := env.WithTimeout(ctx, ReadTimeout)
 	defer cancel()
-	cluster, err := env.fetchCluster(ctx)
+	cluster, err := env.FetchCluster(ctx)
 	if err != nil {
 		return nil, err
 	}
-	primary, found := findMember(cluster, cluster.Primary)
+	primary, found := FindMember(cluster, cluster.Primary)
 	if !found {
-		return nil, explainNoPrimary(cluster)
+		return nil, ExplainNoPrimary(cluster)
 	}
 	host, port, err := net.SplitHostPort(primary.Postgres)
 	if err != nil {
@@ -71,8 +72,8 @@ func (c *psqlCmd) buildParams(ctx context.Context, env *env) (map[string]string,
 	case c.User == "":
 		params["PGHOST"], err = findSocketDir(ctx, env, primary, host, port)
 	case !cluster.PostgresTLS || os.Getenv("PGSSLMODE") != "":
-	case env.caFile != "":
-		params["PGSSLMODE"], params["PGSSLROOTCERT"] = "verify-full", env.caFile
+	case env.CAFile != "":
+		params["PGSSLMODE"], params["PGSSLROOTCERT"] = "verify-full", env.CAFile
 	default:
 		params["PGSSLMODE"] = "require"
 	}
@@ -81,21 +82,21 @@ func (c *psqlCmd) buildParams(ctx context.Context, env *env) (map[string]string,
 
 // findSocketDir returns the directory of the primary's socket, if this user can reach the socket. The path alone proves
 // nothing, because the hosts of every cluster use the same path.
-func findSocketDir(ctx context.Context, env *env, primary client.ClusterMember, host, port string) (string, error) {
-	if release, err := env.reader.ReleaseStatus(ctx, primary.ID); err == nil && release.Started { // Older nodes lack the route.
+func findSocketDir(ctx context.Context, env *Env, primary client.ClusterMember, host, port string) (string, error) {
+	if release, err := env.Reader.ReleaseStatus(ctx, primary.ID); err == nil && release.Started { // Older nodes lack the route.
 		return "", fmt.Errorf("%s was released to plain PostgreSQL, so xpd's socket is gone: as PostgreSQL's operating system user on that host, "+
 			"run psql -p %s -U %s postgres, or choose a role with --user", primary.ID, port, cmp.Or(release.Progress.Superuser, "xpd_admin"))
 	}
-	if !isLocalHost(ctx, host) {
+	if !IsLocalHost(ctx, host) {
 		return "", fmt.Errorf("the administrator can connect only on the primary's host: run pgctl psql on %s (%s), or choose a role with --user", primary.ID, host)
 	}
-	node, err := env.nodeClient(primary, env.direct)
+	node, err := env.NodeClient(primary, env.Direct)
 	if err != nil {
 		return "", err
 	}
 	socket, err := node.NodeSocket(ctx)
 	if err != nil {
-		return "", fmt.Errorf("cannot locate the socket of %s: %w", primary.ID, explainOldNode(err))
+		return "", fmt.Errorf("cannot locate the socket of %s: %w", primary.ID, ExplainOldNode(err))
 	}
 	if _, err := os.Stat(filepath.Join(socket.Directory, ".s.PGSQL."+port)); errors.Is(err, fs.ErrPermission) {
 		return "", fmt.Errorf("cannot reach the primary's socket: %w\nRun sudo pgctl psql, or choose a role with --user", err)
@@ -105,8 +106,8 @@ func findSocketDir(ctx context.Context, env *env, primary client.ClusterMember, 
 	return socket.Directory, nil
 }
 
-// isLocalHost reports whether host is a name or an address of this machine.
-func isLocalHost(ctx context.Context, host string) bool {
+// IsLocalHost reports whether host is a name or an address of this machine.
+func IsLocalHost(ctx context.Context, host string) bool {
 	ips, _ := net.DefaultResolver.LookupIP(ctx, "ip", host) // An unknown host is not local.
 	own, _ := net.InterfaceAddrs()
 	return slices.ContainsFunc(ips, func(ip net.IP) bool {

@@ -131,7 +131,7 @@ func TestWatch_terminal(t *testing.T) {
 			if err := <-done; err != nil {
 				t.Errorf("run() = %v", err)
 			}
-			p.awaitOutput(escLeave + "ok: writes are open") // The last status stays on the screen.
+			p.awaitOutput(EscLeave + "ok: writes are open") // The last status stays on the screen.
 			after, err := term.GetState(int(p.slave.Fd()))
 			if err != nil || *before != *after {
 				t.Errorf("the terminal's state was not restored: %v", err)
@@ -147,12 +147,12 @@ func TestWatch_terminal(t *testing.T) {
 func TestProgress_terminal(t *testing.T) {
 	t.Setenv("TERM", "xterm")
 	p := newPTY(t, 60, 30)
-	pr := newProgress(p.slave)
-	pr.step(0, "checkpoint")
-	pr.tick()
-	pr.step(13*time.Millisecond, "stop")
-	pr.step(78*time.Millisecond, "a step with a name that is much too long for one line of a terminal")
-	pr.finish(1500 * time.Millisecond)
+	pr := NewProgress(p.slave)
+	pr.Step(0, "checkpoint")
+	pr.Tick()
+	pr.Step(13*time.Millisecond, "stop")
+	pr.Step(78*time.Millisecond, "a step with a name that is much too long for one line of a terminal")
+	pr.Finish(1500 * time.Millisecond)
 	p.awaitOutput("1500 ms")
 	shown := p.output()
 	for _, want := range []string{
@@ -164,7 +164,7 @@ func TestProgress_terminal(t *testing.T) {
 			t.Errorf("%q was not shown in %q", want, shown)
 		}
 	}
-	for line := range strings.SplitSeq(shown, escClearLine) {
+	for line := range strings.SplitSeq(shown, EscClearLine) {
 		if n := len([]rune(strings.Trim(line, "\r\n"))); n >= 60 {
 			t.Errorf("%d columns in a terminal of 60: %q", n, line)
 		}
@@ -175,11 +175,11 @@ func TestProgress_terminal(t *testing.T) {
 func TestProgress_file(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
-	pr := newProgress(&out)
-	pr.step(0, "checkpoint")
-	pr.tick()
-	pr.step(1_500_000*time.Millisecond, "n4: copying the data of n1, which is 1234567 MB, of which 345678 MB are here already")
-	pr.finish(time.Second)
+	pr := NewProgress(&out)
+	pr.Step(0, "checkpoint")
+	pr.Tick()
+	pr.Step(1_500_000*time.Millisecond, "n4: copying the data of n1, which is 1234567 MB, of which 345678 MB are here already")
+	pr.Finish(time.Second)
 	const want = "     0 ms  checkpoint\n" +
 		"   1500 s  n4: copying the data of n1, which is 1234567 MB, of which 345678 MB\n" +
 		"           are here already\n"
@@ -193,11 +193,11 @@ func TestTerminalOf_dumb(t *testing.T) { //nolint:paralleltest // it sets the en
 	p := newPTY(t, 80, 30)
 	for kind, want := range map[string]bool{"dumb": false, "": false, "xterm": true} {
 		t.Setenv("TERM", kind)
-		if _, ok := terminalOf(p.slave); ok != want {
+		if _, ok := TerminalOf(p.slave); ok != want {
 			t.Errorf("TERM=%s: terminal %v, want %v", kind, ok, want)
 		}
 	}
-	if _, ok := terminalOf(&strings.Builder{}); ok {
+	if _, ok := TerminalOf(&strings.Builder{}); ok {
 		t.Error("a strings.Builder counts as a terminal")
 	}
 }

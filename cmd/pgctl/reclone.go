@@ -11,54 +11,55 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-type recloneCmd struct {
+// Reclone is the command pgctl reclone, which replaces a standby's data with a new copy.
+type Reclone struct {
 	Node    string `arg:"" help:"Name of the standby."`
 	Discard bool   `help:"Delete the standby's data before copying, if the disk has no space for both copies."`
 	DryRun  bool   `help:"Show the plan without changing anything. Exit codes: 0 possible, 3 unknown, 4 refused."`
 	Cancel  bool   `help:"Cancel a reclone. The standby keeps its old data if that data still exists."`
 	Yes     bool   `short:"y" help:"Skip the confirmation prompt."`
 	NoWait  bool   `help:"Do not wait until the node is back in service."`
-	reasonFlag
+	ReasonFlag
 }
 
 // Run shows the plan, asks for confirmation, starts the reclone and waits until the new copy streams.
-func (c *recloneCmd) Run(ctx context.Context, env *env) error {
+func (c *Reclone) Run(ctx context.Context, env *Env) error {
 	id := pgcluster.NodeID(c.Node)
 	if c.Cancel {
 		return c.cancel(ctx, env, id)
 	}
-	readCtx, cancel := env.withTimeout(ctx, readTimeout)
+	readCtx, cancel := env.WithTimeout(ctx, ReadTimeout)
 	defer cancel()
-	plan, err := env.reader.PlanReclone(readCtx, id, c.Discard)
+	plan, err := env.Reader.PlanReclone(readCtx, id, c.Discard)
 	if err != nil {
-		return env.explainReadError(err)
+		return env.ExplainReadError(err)
 	}
 	if c.DryRun {
 		return showReclone(env, plan)
 	}
 	if !c.Yes && plan.Refused == "" {
-		fmt.Fprint(env.err, recloneText(plan))
-		if err := env.confirm(ctx, "Replace the data of %s with a new copy from %s?", id, plan.From); err != nil {
+		fmt.Fprint(env.Err, recloneText(plan))
+		if err := env.Confirm(ctx, "Replace the data of %s with a new copy from %s?", id, plan.From); err != nil {
 			return err
 		}
 	}
-	ctx, cancel = env.withTimeout(ctx, recloneTimeout)
+	ctx, cancel = env.WithTimeout(ctx, RecloneTimeout)
 	defer cancel()
-	a, err := env.writer.Reclone(ctx, id, c.Discard, c.Reason)
+	a, err := env.Writer.Reclone(ctx, id, c.Discard, c.Reason)
 	if err != nil {
-		return explainChangeError(err)
+		return ExplainChangeError(err)
 	}
 	if c.NoWait {
-		return env.print(a, fmt.Sprintf("%s is being recloned; run pgctl status to see the progress\n", id))
+		return env.Print(a, fmt.Sprintf("%s is being recloned; run pgctl status to see the progress\n", id))
 	}
 	return awaitReclone(ctx, env, id, a)
 }
 
 // awaitReclone waits until the reclone a has ended and the node is back in service. A cancellation is an error.
-func awaitReclone(ctx context.Context, env *env, id pgcluster.NodeID, a failover.Absence) error {
+func awaitReclone(ctx context.Context, env *Env, id pgcluster.NodeID, a failover.Absence) error {
 	var end failover.Event
-	_, err := env.pollCluster(ctx, fmt.Sprintf("%s was streaming", id), func(now client.Cluster) (bool, string) {
-		n := findNode(now, id)
+	_, err := env.PollCluster(ctx, fmt.Sprintf("%s was streaming", id), func(now client.Cluster) (bool, string) {
+		n := FindNode(now, id)
 		switch {
 		case n.Absent == nil:
 			// Either the reclone is over, or the responding node has not learned of it yet.
@@ -84,8 +85,8 @@ func awaitReclone(ctx context.Context, env *env, id pgcluster.NodeID, a failover
 
 // findAbsenceEnd returns the event that records the end of the period a, in which the node is out of service. It returns
 // the zero Event if the history has no such event or cannot be read.
-func findAbsenceEnd(ctx context.Context, env *env, id pgcluster.NodeID, a failover.Absence) failover.Event {
-	events, err := env.reader.ClusterHistory(ctx, recentEvents)
+func findAbsenceEnd(ctx context.Context, env *Env, id pgcluster.NodeID, a failover.Absence) failover.Event {
+	events, err := env.Reader.ClusterHistory(ctx, RecentEvents)
 	i := slices.IndexFunc(events, func(e failover.Event) bool {
 		return e.Node == id && e.Kind == a.Kind.Ended() && !e.At.Before(a.Since)
 	})
@@ -96,34 +97,34 @@ func findAbsenceEnd(ctx context.Context, env *env, id pgcluster.NodeID, a failov
 }
 
 // cancel cancels the node's reclone and, unless --no-wait is set, waits until the node is back in service.
-func (c *recloneCmd) cancel(ctx context.Context, env *env, id pgcluster.NodeID) error {
+func (c *Reclone) cancel(ctx context.Context, env *Env, id pgcluster.NodeID) error {
 	if c.DryRun {
-		return env.dryRun(ctx, "cancel the reclone of "+c.Node, requireAbsence(id, failover.AbsenceReclone, "being recloned"))
+		return env.DryRun(ctx, "cancel the reclone of "+c.Node, RequireAbsence(id, failover.AbsenceReclone, "being recloned"))
 	}
-	ctx, cancel := env.withTimeout(ctx, nodeTimeout)
+	ctx, cancel := env.WithTimeout(ctx, NodeTimeout)
 	defer cancel()
-	if err := env.writer.CancelReclone(ctx, id, c.Reason); err != nil {
-		return explainChangeError(err)
+	if err := env.Writer.CancelReclone(ctx, id, c.Reason); err != nil {
+		return ExplainChangeError(err)
 	}
 	return awaitReturn(ctx, env, id, c.NoWait)
 }
 
 // showReclone prints the plan for --dry-run, and returns the same exit codes as pgctl plan.
-func showReclone(env *env, plan client.ReclonePlan) error {
+func showReclone(env *Env, plan client.ReclonePlan) error {
 	text := recloneText(plan)
 	if plan.Confirmed {
 		text += fmt.Sprintf("this plan uses the cluster state that %s reports; nothing was changed\n", plan.SeenBy)
 	} else {
-		text += fmt.Sprintf(unconfirmedFormat+"\n", plan.SeenBy)
+		text += fmt.Sprintf(UnconfirmedFormat+"\n", plan.SeenBy)
 	}
-	if err := env.print(plan, text); err != nil {
+	if err := env.Print(plan, text); err != nil {
 		return err
 	}
 	switch {
 	case !plan.Confirmed:
-		return exitError{code: exitUnknown}
+		return Error{Code: Unknown}
 	case plan.Refused != "":
-		return exitError{code: exitFailed}
+		return Error{Code: Failed}
 	}
 	return nil
 }
@@ -131,21 +132,21 @@ func showReclone(env *env, plan client.ReclonePlan) error {
 func recloneText(p client.ReclonePlan) string {
 	var b strings.Builder
 	if p.Refused != "" {
-		writeWrapped(&b, "  ", "reclone of %s refused: %s", p.Node, p.Refused)
+		WriteWrapped(&b, "  ", "reclone of %s refused: %s", p.Node, p.Refused)
 		return b.String()
 	}
-	writeWrapped(&b, "  ", "reclone of %s from %s: %s to copy, %s free on %s", p.Node, p.From, formatSizeOrUnknown(p.Bytes), formatSizeOrUnknown(p.Free), p.Node)
+	WriteWrapped(&b, "  ", "reclone of %s from %s: %s to copy, %s free on %s", p.Node, p.From, formatSizeOrUnknown(p.Bytes), formatSizeOrUnknown(p.Free), p.Node)
 	if p.Discard {
-		writeWrapped(&b, "  ", "the existing data (%s) is deleted first", formatSizeOrUnknown(p.Old))
+		WriteWrapped(&b, "  ", "the existing data (%s) is deleted first", formatSizeOrUnknown(p.Old))
 	} else {
-		writeWrapped(&b, "  ", "the existing data (%s) is kept until the new copy is streaming", formatSizeOrUnknown(p.Old))
+		WriteWrapped(&b, "  ", "the existing data (%s) is kept until the new copy is streaming", formatSizeOrUnknown(p.Old))
 	}
 	for _, a := range p.Aside {
-		writeWrapped(&b, "  ", "the diverged WAL saved at %s is kept: %s in %s", a.At.UTC().Format(timeLayout), formatBytes(a.Bytes), a.Path)
+		WriteWrapped(&b, "  ", "the diverged WAL saved at %s is kept: %s in %s", a.At.UTC().Format(TimeLayout), FormatBytes(a.Bytes), a.Path)
 	}
-	writeWrapped(&b, "  ", "sync set during the reclone: %s", p.Sync)
+	WriteWrapped(&b, "  ", "sync set during the reclone: %s", p.Sync)
 	for _, loss := range p.IfDies {
-		writeWrapped(&b, "  ", "if %s fails during the reclone: %s", loss.Node, loss.Outcome)
+		WriteWrapped(&b, "  ", "if %s fails during the reclone: %s", loss.Node, loss.Outcome)
 	}
 	return b.String()
 }
@@ -154,5 +155,5 @@ func formatSizeOrUnknown(n uint64) string {
 	if n == 0 {
 		return "? bytes"
 	}
-	return formatBytes(int64(min(n, 1<<62)))
+	return FormatBytes(int64(min(n, 1<<62)))
 }

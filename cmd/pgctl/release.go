@@ -13,43 +13,44 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-type releaseCmd struct {
+// Release is the command pgctl release, which turns the primary into plain PostgreSQL.
+type Release struct {
 	Node   string `arg:"" help:"Name of the primary."`
 	Yes    bool   `short:"y" help:"Skip the confirmation prompt."`
 	DryRun bool   `help:"Check that the release is possible, without changing anything."`
-	reasonFlag
+	ReasonFlag
 }
 
 // Run starts the release unless it has already started, and waits for its end.
-func (c *releaseCmd) Run(ctx context.Context, env *env) error {
+func (c *Release) Run(ctx context.Context, env *Env) error {
 	id := pgcluster.NodeID(c.Node)
-	fetch := func(ctx context.Context) (failover.ReleaseStatus, error) { return env.reader.ReleaseStatus(ctx, id) }
-	readCtx, cancel := env.withTimeout(ctx, readTimeout)
+	fetch := func(ctx context.Context) (failover.ReleaseStatus, error) { return env.Reader.ReleaseStatus(ctx, id) }
+	readCtx, cancel := env.WithTimeout(ctx, ReadTimeout)
 	defer cancel()
 	status, err := fetch(readCtx)
 	switch {
 	case err != nil:
-		return env.explainReadError(err)
+		return env.ExplainReadError(err)
 	case status.Refused != "":
-		return explainChangeError(&client.Problem{Type: "/problems/refused", Detail: status.Refused})
+		return ExplainChangeError(&client.Problem{Type: "/problems/refused", Detail: status.Refused})
 	case c.DryRun && status.Started:
-		return output.DryRun(env.out, env.json, "wait for the release of "+c.Node+", which has already started")
+		return output.DryRun(env.Out, env.JSON, "wait for the release of "+c.Node+", which has already started")
 	case c.DryRun:
-		return env.dryRun(ctx, "end the cluster, stop all standbys, and restart "+c.Node+" as a plain PostgreSQL server")
-	case !status.Started && !c.Yes && env.prompt(ctx, releasePrompt, id) != c.Node:
-		return errAborted
+		return env.DryRun(ctx, "end the cluster, stop all standbys, and restart "+c.Node+" as a plain PostgreSQL server")
+	case !status.Started && !c.Yes && env.Prompt(ctx, releasePrompt, id) != c.Node:
+		return ErrAborted
 	}
-	ctx, cancel = env.withTimeout(ctx, nodeTimeout)
+	ctx, cancel = env.WithTimeout(ctx, NodeTimeout)
 	defer cancel()
 	if !status.Started {
-		if err := env.writer.ReleaseNode(ctx, id, c.Reason); err != nil {
-			return explainChangeError(err)
+		if err := env.Writer.ReleaseNode(ctx, id, c.Reason); err != nil {
+			return ExplainChangeError(err)
 		}
 	}
-	if status, err = pollUntil(ctx, env, c.Node+" was released", fetch, checkRelease); err != nil {
+	if status, err = PollUntil(ctx, env, c.Node+" was released", fetch, checkRelease); err != nil {
 		return err
 	}
-	return env.print(status, formatRelease(status))
+	return env.Print(status, formatRelease(status))
 }
 
 const releasePrompt = `Releasing %[1]s ENDS THE CLUSTER, and cannot be undone.

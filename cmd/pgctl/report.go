@@ -11,8 +11,8 @@ import (
 	"github.com/xpd-platform/xpd/failover"
 )
 
-// epochReport formats the full report of one epoch. events are the epoch's events, and history is the whole history.
-func epochReport(epoch uint64, events, history []failover.Event) string {
+// EpochReport formats the full report of one epoch. events are the epoch's events, and history is the whole history.
+func EpochReport(epoch uint64, events, history []failover.Event) string {
 	var b strings.Builder
 	heading := fmt.Sprintf("epoch %d", epoch)
 	if i := slices.IndexFunc(history, func(e failover.Event) bool { return opensEpoch(e) && e.Epoch == epoch }); i >= 0 {
@@ -21,13 +21,13 @@ func epochReport(epoch uint64, events, history []failover.Event) string {
 		end := ""
 		if j := slices.IndexFunc(history, func(e failover.Event) bool { return opensEpoch(e) && e.Epoch > epoch }); j >= 0 {
 			until = "was primary from"
-			end = fmt.Sprintf(" to %s (then %s, epoch %d)", history[j].At.UTC().Format(timeLayout), history[j].Node, history[j].Epoch)
+			end = fmt.Sprintf(" to %s (then %s, epoch %d)", history[j].At.UTC().Format(TimeLayout), history[j].Node, history[j].Epoch)
 		}
-		heading += fmt.Sprintf(": %s %s %s%s", e.Node, until, e.At.UTC().Format(timeLayout), end)
+		heading += fmt.Sprintf(": %s %s %s%s", e.Node, until, e.At.UTC().Format(TimeLayout), end)
 	} else if events[0].Epoch != epoch {
 		heading += ": never accepted writes"
 	}
-	writeWrapped(&b, "  ", "%s", heading)
+	WriteWrapped(&b, "  ", "%s", heading)
 	for _, e := range events {
 		b.WriteByte('\n')
 		b.WriteString(eventReport(e))
@@ -43,39 +43,39 @@ func opensEpoch(e failover.Event) bool {
 
 // eventHeading formats the time, epoch, kind, nodes and duration of an event.
 func eventHeading(e failover.Event) string {
-	out := fmt.Sprintf("%s  epoch %d  %s %s", e.At.UTC().Format("2006-01-02 15:04:05.000Z"), e.Epoch, e.Kind, formatEventNodes(e))
-	if took := formatEventDuration(e); took != "" {
+	out := fmt.Sprintf("%s  epoch %d  %s %s", e.At.UTC().Format("2006-01-02 15:04:05.000Z"), e.Epoch, e.Kind, FormatEventNodes(e))
+	if took := FormatEventDuration(e); took != "" {
 		out = strings.TrimRight(out, " ") + ", took " + took
 	}
-	if out = strings.TrimRight(out, " "); utf8.RuneCountInString(out) <= width {
+	if out = strings.TrimRight(out, " "); utf8.RuneCountInString(out) <= Width {
 		return out + "\n"
 	}
 	var b strings.Builder
-	writeWrapped(&b, "    ", "%s", out)
+	WriteWrapped(&b, "    ", "%s", out)
 	return b.String()
 }
 
-// formatEventDuration returns how long e took. It omits the milliseconds for a long event without phases.
-func formatEventDuration(e failover.Event) string {
+// FormatEventDuration returns how long e took. It omits the milliseconds for a long event without phases.
+func FormatEventDuration(e failover.Event) string {
 	switch {
 	case e.Took <= 0:
 		return ""
 	case len(e.Steps) == 0 && e.Took >= 10*time.Second:
 		return fmt.Sprintf("%d s", e.Took/time.Second)
 	}
-	return formatElapsed(e.Took)
+	return FormatElapsed(e.Took)
 }
 
-// eventText formats an event with its heading, its reason and the duration of each phase.
-func eventText(e failover.Event) string {
+// EventText formats an event with its heading, its reason and the duration of each phase.
+func EventText(e failover.Event) string {
 	var b strings.Builder
 	b.WriteString(eventHeading(e))
-	writeWrapped(&b, "    ", "    %s", e.Reason)
+	WriteWrapped(&b, "    ", "    %s", e.Reason)
 	if len(e.Steps) > 0 {
-		writeWrapped(&b, "    ", "    %s", formatPhases(e))
+		WriteWrapped(&b, "    ", "    %s", formatPhases(e))
 	}
 	if text := describeWritePause(e); text != "" {
-		writeWrapped(&b, "    ", "    %s", text)
+		WriteWrapped(&b, "    ", "    %s", text)
 	}
 	return b.String()
 }
@@ -87,22 +87,22 @@ func formatPhases(e failover.Event) string {
 	for i := range e.Steps {
 		text := eventStepName(e, i)
 		if took := stepDuration(e, i); took > 0 {
-			text += " " + formatElapsed(took)
+			text += " " + FormatElapsed(took)
 		}
 		out = append(out, text)
 	}
 	return strings.Join(out, ", ")
 }
 
-// formatPhasesSoFar lists the completed phases of a running operation with their durations, followed by the current
+// FormatPhasesSoFar lists the completed phases of a running operation with their durations, followed by the current
 // phase.
-func formatPhasesSoFar(op failover.Operation) string {
+func FormatPhasesSoFar(op failover.Operation) string {
 	return formatPhases(failover.Event{Steps: op.Steps, At: op.Steps[len(op.Steps)-1].At})
 }
 
 // eventStepName returns the name of step i of e.
 func eventStepName(e failover.Event, i int) string {
-	return stepName(e.Steps[i], e.Steps[max(0, i-1)].Epoch)
+	return StepName(e.Steps[i], e.Steps[max(0, i-1)].Epoch)
 }
 
 // stepDuration returns how long step i of e lasted.
@@ -122,12 +122,12 @@ func describeWritePause(e failover.Event) string {
 	if i < 0 {
 		return ""
 	}
-	text := "writes paused for " + formatElapsed(e.At.Sub(e.Steps[i].At))
+	text := "writes paused for " + FormatElapsed(e.At.Sub(e.Steps[i].At))
 	switch {
 	case e.Kind == string(failover.KindSiteSwitchover):
 		text += ", and then for the takeover in the other site"
 	case e.Unwell > 0: // The old primary was already unhealthy for this long before xpd decided to fail over.
-		text += fmt.Sprintf(" after the decision, and for up to %s before the decision", formatElapsed(e.Unwell))
+		text += fmt.Sprintf(" after the decision, and for up to %s before the decision", FormatElapsed(e.Unwell))
 	case e.Steps[i].Phase == failover.PhaseRecruit:
 		text += ", counted from the decision"
 	}
@@ -139,10 +139,10 @@ func eventReport(e failover.Event) string {
 	var b strings.Builder
 	b.WriteString(eventHeading(e))
 	if e.SetAside == nil { // SetAside is diverged WAL, whose line below replaces the reason.
-		writeWrapped(&b, "    ", "  reason: %s", e.Reason)
+		WriteWrapped(&b, "    ", "  reason: %s", e.Reason)
 	}
 	for _, observation := range e.Evidence {
-		writeWrapped(&b, "    ", "  observed: %s", observation)
+		WriteWrapped(&b, "    ", "  observed: %s", observation)
 	}
 	if len(e.Steps) > 0 {
 		b.WriteString("  phases:\n")
@@ -150,36 +150,36 @@ func eventReport(e failover.Event) string {
 		for i, s := range e.Steps {
 			took := ""
 			if d := stepDuration(e, i); d > 0 {
-				took = padElapsed(d)
+				took = PadElapsed(d)
 			}
-			rows = append(rows, []string{"  " + padElapsed(s.At.Sub(e.Steps[0].At)), eventStepName(e, i), took})
+			rows = append(rows, []string{"  " + PadElapsed(s.At.Sub(e.Steps[0].At)), eventStepName(e, i), took})
 		}
 		b.WriteString(output.FormatTable(rows))
 	}
 	if text := describeWritePause(e); text != "" {
-		writeWrapped(&b, "    ", "  %s", text)
+		WriteWrapped(&b, "    ", "  %s", text)
 	}
 	if e.Lost != nil {
-		writeWrapped(&b, "    ", "  lost: %s", e.Lost)
+		WriteWrapped(&b, "    ", "  lost: %s", e.Lost)
 	}
 	if a := e.SetAside; a != nil {
 		to := "an unknown position"
 		if a.To != 0 {
 			to = a.To.String()
 		}
-		writeWrapped(&b, "    ", "  diverged WAL: %s (%d bytes) that the cluster never received, from %s to %s, saved on %s in %s",
-			formatBytes(a.Bytes), a.Bytes, a.From, to, e.Node, a.Path)
+		WriteWrapped(&b, "    ", "  diverged WAL: %s (%d bytes) that the cluster never received, from %s to %s, saved on %s in %s",
+			FormatBytes(a.Bytes), a.Bytes, a.From, to, e.Node, a.Path)
 	}
 	return b.String()
 }
 
-// formatEventNodes returns the node of an event, or "from -> to" if the event involves two nodes.
-func formatEventNodes(e failover.Event) string {
+// FormatEventNodes returns the node of an event, or "from -> to" if the event involves two nodes.
+func FormatEventNodes(e failover.Event) string {
 	if e.Kind == string(failover.KindSiteSwitchover) { // The other site chooses the new primary.
 		return string(e.From)
 	}
 	if e.From != "" && e.From != e.Node {
-		return fmt.Sprintf("%s -> %s", e.From, orNone(string(e.Node)))
+		return fmt.Sprintf("%s -> %s", e.From, OrNone(string(e.Node)))
 	}
 	return string(e.Node)
 }

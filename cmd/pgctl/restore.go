@@ -18,24 +18,25 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/backup"
 )
 
-type restoreCmd struct {
+// Restore is the command pgctl restore, which restores data to a point in time.
+type Restore struct {
 	restoreflags.Flags
 	databaseRestoreFlags
 
 	To  string `xor:"where" type:"path" placeholder:"DIR" help:"Restore into this empty local directory, and start a PostgreSQL server there. The cluster is not changed, and --reason is not recorded."`
 	Kit string `type:"existingfile" placeholder:"FILE" help:"With --to: read the repositories and credentials from this recovery bundle instead of contacting the cluster."`
-	secretFlag
+	SecretFlag
 
 	Cluster bool   `xor:"where" help:"Replace the data of the whole cluster. All later writes are lost, in all databases."`
 	Primary string `placeholder:"NODE" help:"With --cluster: confirm the restore with the primary's name instead of at the prompt."`
 	DryRun  bool   `help:"Show what would be restored, without changing anything."`
 	Yes     bool   `short:"y" help:"Never prompt. With --cluster, you must still confirm the restore with --primary."`
-	reasonFlag
+	ReasonFlag
 }
 
 // Run restores a database or tables into the running cluster, restores a backup into a local directory, or replaces the
 // data of the whole cluster.
-func (c *restoreCmd) Run(ctx context.Context, env *env) error {
+func (c *Restore) Run(ctx context.Context, env *Env) error {
 	if err := c.checkCombination(); err != nil {
 		return err
 	}
@@ -53,7 +54,7 @@ func (c *restoreCmd) Run(ctx context.Context, env *env) error {
 		if err != nil {
 			return err
 		}
-		return c.restoreToDirectory(ctx, env, c.Rescue(plan, k, target, env.err), nil)
+		return c.restoreToDirectory(ctx, env, c.Rescue(plan, k, target, env.Err), nil)
 	case c.Database != "":
 		return c.restoreIntoCluster(ctx, env, target)
 	}
@@ -64,7 +65,7 @@ func (c *restoreCmd) Run(ctx context.Context, env *env) error {
 	case c.Cluster && len(p.Tablespaces) > 0:
 		return errors.New("--cluster cannot restore a backup that has tablespaces: restore the backup on empty hosts with xpd restore")
 	case c.DryRun:
-		return env.print(p, previewText(p, c.Cluster)+"Nothing was changed.\n")
+		return env.Print(p, previewText(p, c.Cluster)+"Nothing was changed.\n")
 	case c.Cluster:
 		return c.restoreCluster(ctx, env, p)
 	}
@@ -76,20 +77,20 @@ func (c *restoreCmd) Run(ctx context.Context, env *env) error {
 }
 
 // previewBackup returns the backup status, and the backup that a restore to the target would use.
-func (c *restoreCmd) previewBackup(ctx context.Context, env *env, target pgcluster.RestoreTarget) (failover.BackupStatus, pgcluster.RestorePreview, error) {
-	s, err := fetchBackupStatus(ctx, env)
+func (c *Restore) previewBackup(ctx context.Context, env *Env, target pgcluster.RestoreTarget) (failover.BackupStatus, pgcluster.RestorePreview, error) {
+	s, err := FetchBackupStatus(ctx, env)
 	if err != nil {
 		return s, pgcluster.RestorePreview{}, err
 	}
 	p, err := previewRestore(ctx, env, c.Repository, target)
 	if err != nil {
-		return s, p, explainChangeError(err)
+		return s, p, ExplainChangeError(err)
 	}
 	return s, p, nil
 }
 
 // prepareRescue prints the preview p, and returns a restore on this host that uses the host's credentials.
-func (c *restoreCmd) prepareRescue(env *env, s failover.BackupStatus, p pgcluster.RestorePreview) (backup.Rescue, error) {
+func (c *Restore) prepareRescue(env *Env, s failover.BackupStatus, p pgcluster.RestorePreview) (backup.Rescue, error) {
 	if _, err := os.Stat(c.SecretFile); err != nil && len(s.Plan.Keys()) > 0 {
 		return backup.Rescue{}, fmt.Errorf("cannot find the repository credentials: %w\nRun this command on a cluster host, as root or postgres. "+
 			"Use --secret-file if the cluster secret is elsewhere, or --kit to read the credentials from a recovery bundle", err)
@@ -98,15 +99,15 @@ func (c *restoreCmd) prepareRescue(env *env, s failover.BackupStatus, p pgcluste
 	if err != nil {
 		return backup.Rescue{}, err
 	}
-	fmt.Fprint(env.err, previewText(p, false))
-	rescue := c.Rescue(*s.Plan, k, p.Target, env.err)
+	fmt.Fprint(env.Err, previewText(p, false))
+	rescue := c.Rescue(*s.Plan, k, p.Target, env.Err)
 	rescue.Damaged = s.Damaged
 	return rescue, nil
 }
 
 // reportDamage returns err. If err names a damaged WAL file, it first makes a node read that file, so that the cluster
 // shortens the restorable period and takes a new backup.
-func (c *restoreCmd) reportDamage(ctx context.Context, env *env, err error) error {
+func (c *Restore) reportDamage(ctx context.Context, env *Env, err error) error {
 	if damage, ok := errors.AsType[*backup.DamagedWALError](err); ok {
 		_, _ = previewRestore(ctx, env, c.Repository, damage.Start) // The node refuses the target, because the file is damaged.
 	}
@@ -115,38 +116,38 @@ func (c *restoreCmd) reportDamage(ctx context.Context, env *env, err error) erro
 
 // previewRestore returns the preview of a restore, and continues the search for a restore point until that search ends.
 // Repositories are numbered from 1. Target.Searched is the LSN that an unfinished search has reached, and 0 afterwards.
-func previewRestore(ctx context.Context, env *env, repository int, target pgcluster.RestoreTarget) (pgcluster.RestorePreview, error) {
+func previewRestore(ctx context.Context, env *Env, repository int, target pgcluster.RestoreTarget) (pgcluster.RestorePreview, error) {
 	for {
-		requestCtx, cancel := env.withTimeout(ctx, repositoryTimeout)
-		p, err := env.writer.Backups().Preview(requestCtx, repository, target)
+		requestCtx, cancel := env.WithTimeout(ctx, RepositoryTimeout)
+		p, err := env.Writer.Backups().Preview(requestCtx, repository, target)
 		cancel()
 		if err != nil || p.Target.Searched == 0 {
 			return p, err
 		}
 		target = p.Target
-		fmt.Fprintf(env.err, "searching for %s: not found in the WAL after %s\n", target, target.Searched)
+		fmt.Fprintf(env.Err, "searching for %s: not found in the WAL after %s\n", target, target.Searched)
 	}
 }
 
 // previewText describes a restore. If replacesCluster is true, the text also lists the data loss and the downtime.
 func previewText(p pgcluster.RestorePreview, replacesCluster bool) string {
 	var b strings.Builder
-	writeWrapped(&b, "  ", "Restore to %s: backup %s (%s, finished at %s), then the WAL of timeline %d.",
-		p.Target, p.Backup.Name, formatBytes(p.Backup.Bytes), p.Backup.Ended.Format(timeLayout), p.Target.Timeline)
+	WriteWrapped(&b, "  ", "Restore to %s: backup %s (%s, finished at %s), then the WAL of timeline %d.",
+		p.Target, p.Backup.Name, FormatBytes(p.Backup.Bytes), p.Backup.Ended.Format(TimeLayout), p.Target.Timeline)
 	if p.Warning != "" {
-		writeWrapped(&b, "  ", "warning: %s", p.Warning)
+		WriteWrapped(&b, "  ", "warning: %s", p.Warning)
 	}
 	if !replacesCluster {
 		return b.String()
 	}
-	writeWrapped(&b, "  ", "All writes from that point until the cluster stops accepting clients are LOST, in ALL databases: %s. Changes to roles are lost too.",
+	WriteWrapped(&b, "  ", "All writes from that point until the cluster stops accepting clients are LOST, in ALL databases: %s. Changes to roles are lost too.",
 		strings.Join(p.Databases, ", "))
 	if p.Rows != nil {
-		writeWrapped(&b, "  ", "So far, xpd would lose %s, %s and %s. The affected units may get different treatments. Users in the erasure ledger stay erased.",
+		WriteWrapped(&b, "  ", "So far, xpd would lose %s, %s and %s. The affected units may get different treatments. Users in the erasure ledger stay erased.",
 			words.CountNoun(p.Rows["assignment"], "assignment"), words.CountNoun(p.Rows["exposure"], "exposure"), words.CountNoun(p.Rows["event"], "event"))
-		writeWrapped(&b, "  ", "Events that xpd import archived has restored since that point are lost too, but are not counted here. Import their files again afterward.")
+		WriteWrapped(&b, "  ", "Events that xpd import archived has restored since that point are lost too, but are not counted here. Import their files again afterward.")
 	}
-	writeWrapped(&b, "  ", "The cluster keeps serving requests while one node restores the backup. "+
+	WriteWrapped(&b, "  ", "The cluster keeps serving requests while one node restores the backup. "+
 		"The cluster is then unavailable until the restored copy has started and any synchronous standby has cloned it. Logical replication slots are lost. "+
 		"Subscriptions do not receive the lost rows again, so copy their tables again afterward.")
 	return b.String()
@@ -155,7 +156,7 @@ func previewText(p pgcluster.RestorePreview, replacesCluster bool) string {
 // restoreToDirectory restores a backup into the --to directory, starts PostgreSQL there, and prints how to use the copy.
 // r holds the repositories, credentials and target of the restore. liveTablespaces holds the cluster's tablespaces, or is
 // nil if the cluster was not contacted.
-func (c *restoreCmd) restoreToDirectory(ctx context.Context, env *env, r backup.Rescue, liveTablespaces map[string]string) error {
+func (c *Restore) restoreToDirectory(ctx context.Context, env *Env, r backup.Rescue, liveTablespaces map[string]string) error {
 	restored, err := r.Look(ctx, c.To, liveTablespaces) // Look performs the restore and starts the server.
 	if err != nil && ctx.Err() != nil {
 		return errors.New("interrupted: the partial copy was deleted")
@@ -173,7 +174,7 @@ func (c *restoreCmd) restoreToDirectory(ctx context.Context, env *env, r backup.
 		}
 		return s
 	}
-	return env.print(restored, fmt.Sprintf(`%sPostgreSQL accepts connections only through its Unix socket:
+	return env.Print(restored, fmt.Sprintf(`%sPostgreSQL accepts connections only through its Unix socket:
   psql -h %[2]s -p 5432 -U xpd_admin xpd
 To copy a database or a table into the cluster, on the primary's host:
   pgctl restore --from %[2]s --database NAME [--table NAME]
@@ -183,23 +184,23 @@ The copy still contains the users who were erased after the target. When you are
 }
 
 // restoreCluster replaces the cluster's data after the user has confirmed with the primary's name.
-func (c *restoreCmd) restoreCluster(ctx context.Context, env *env, p pgcluster.RestorePreview) error {
-	fmt.Fprint(env.err, previewText(p, true))
+func (c *Restore) restoreCluster(ctx context.Context, env *Env, p pgcluster.RestorePreview) error {
+	fmt.Fprint(env.Err, previewText(p, true))
 	if c.Primary == "" && !c.Yes {
-		c.Primary = env.prompt(ctx, "To continue, type the name of the primary (see pgctl status): ")
+		c.Primary = env.Prompt(ctx, "To continue, type the name of the primary (see pgctl status): ")
 	}
 	if c.Primary == "" {
 		return errors.New("not confirmed, so nothing was changed (use --primary NODE to skip the prompt)")
 	}
-	requestCtx, cancel := env.withTimeout(ctx, changeTimeout)
+	requestCtx, cancel := env.WithTimeout(ctx, ChangeTimeout)
 	defer cancel()
-	s, err := env.writer.Backups().Restore(requestCtx, pgcluster.NodeID(c.Primary), c.Repository, p.Target, c.Reason)
+	s, err := env.Writer.Backups().Restore(requestCtx, pgcluster.NodeID(c.Primary), c.Repository, p.Target, c.Reason)
 	if err != nil {
-		return explainChangeError(err)
+		return ExplainChangeError(err)
 	}
-	ctx, cancel = env.withTimeout(ctx, recloneTimeout)
+	ctx, cancel = env.WithTimeout(ctx, RecloneTimeout)
 	defer cancel()
-	run, err := awaitJob(ctx, env, *s.Job)
+	run, err := AwaitJob(ctx, env, *s.Job)
 	if err != nil && ctx.Err() != nil {
 		return fmt.Errorf("%w; pgctl backup cancel cancels the restore as long as the cluster still serves requests", err)
 	}
@@ -214,23 +215,23 @@ func (c *restoreCmd) restoreCluster(ctx context.Context, env *env, p pgcluster.R
 		return fmt.Errorf("the restore did not complete, and the cluster keeps its previous data: %s", event.Reason)
 	}
 	if run.Warning != "" {
-		fmt.Fprintf(env.err, "WARNING: %s.\n", run.Warning)
+		fmt.Fprintf(env.Err, "WARNING: %s.\n", run.Warning)
 	}
-	awaitEndpoints(ctx, env)
-	return env.print(event, eventText(event)+"The cluster accepts writes again.\nAny other nodes copy the data automatically, and a full backup follows.\n")
+	AwaitEndpoints(ctx, env)
+	return env.Print(event, EventText(event)+"The cluster accepts writes again.\nAny other nodes copy the data automatically, and a full backup follows.\n")
 }
 
 // awaitRestored waits until the cluster accepts clients again after a restore job, and returns the corresponding event.
-func awaitRestored(ctx context.Context, env *env, run failover.BackupRun) (failover.Event, error) {
+func awaitRestored(ctx context.Context, env *Env, run failover.BackupRun) (failover.Event, error) {
 	var event failover.Event
-	_, err := env.pollCluster(ctx, "the cluster accepted clients again", func(now client.Cluster) (bool, string) {
+	_, err := env.PollCluster(ctx, "the cluster accepted clients again", func(now client.Cluster) (bool, string) {
 		if op := now.Op; op != nil && op.Kind == failover.KindRestore {
 			if op.Phase == failover.PhaseBarrier && now.SingleNode == "" {
 				return false, "the other nodes are copying the data from " + string(op.To)
 			}
 			return false, "the cluster is not accepting clients: phase " + string(op.Phase)
 		}
-		events, _ := env.reader.ClusterHistory(ctx, recentEvents) // After an error, the next poll retries.
+		events, _ := env.Reader.ClusterHistory(ctx, RecentEvents) // After an error, the next poll retries.
 		i := slices.IndexFunc(events, func(e failover.Event) bool {
 			return len(e.Steps) > 0 && e.Steps[0].Phase == failover.PhaseClose && e.Steps[0].At.Equal(run.Ended)
 		})

@@ -63,12 +63,12 @@ type restoreOutcome struct {
 }
 
 // restoreIntoCluster restores a database or tables on the primary, which must run on this host.
-func (c *restoreCmd) restoreIntoCluster(ctx context.Context, env *env, target pgcluster.RestoreTarget) error {
+func (c *Restore) restoreIntoCluster(ctx context.Context, env *Env, target pgcluster.RestoreTarget) error {
 	primary, socketDir, err := locatePrimary(ctx, env)
 	if err != nil {
 		return err
 	}
-	progress := restoreflags.NewProgress(env.err)
+	progress := restoreflags.NewProgress(env.Err)
 	r, err := recovery.Open(ctx, primary.With("dbname", ownDatabase).With("target_session_attrs", "primary"), progress)
 	if err != nil {
 		return err
@@ -84,16 +84,16 @@ func (c *restoreCmd) restoreIntoCluster(ctx context.Context, env *env, target pg
 		return err
 	}
 	if c.Database == ownDatabase {
-		fmt.Fprintln(env.err, "warning: the copy will contain the users who were erased after the target, so drop the copy after use")
+		fmt.Fprintln(env.Err, "warning: the copy will contain the users who were erased after the target, so drop the copy after use")
 	}
-	if env.timeout > 0 {
+	if env.Timeout > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, env.timeout)
+		ctx, cancel = context.WithTimeout(ctx, env.Timeout)
 		defer cancel()
 	}
 	ctx, stopWatching := r.WatchDiskSpace(ctx)
 	defer stopWatching()
-	x := &liveRestore{restoreCmd: c, env: env, restorer: r, question: question, outcome: restoreOutcome{DryRun: c.DryRun}}
+	x := &liveRestore{Restore: c, env: env, restorer: r, question: question, outcome: restoreOutcome{DryRun: c.DryRun}}
 	if c.From == "" {
 		err = x.copyFromBackup(ctx, target, cmp.Or(c.WorkDir, filepath.Dir(socketDir)), progress)
 	} else if err = x.confirm(ctx); err == nil {
@@ -109,35 +109,35 @@ func (c *restoreCmd) restoreIntoCluster(ctx context.Context, env *env, target pg
 	case err != nil:
 		return err
 	}
-	return env.print(x.outcome, x.outcome.text())
+	return env.Print(x.outcome, x.outcome.text())
 }
 
 // locatePrimary returns the connection string and the socket directory of the primary, which must run on this host.
-func locatePrimary(ctx context.Context, env *env) (recovery.Conninfo, string, error) {
-	ctx, cancel := env.withTimeout(ctx, readTimeout)
+func locatePrimary(ctx context.Context, env *Env) (recovery.Conninfo, string, error) {
+	ctx, cancel := env.WithTimeout(ctx, ReadTimeout)
 	defer cancel()
-	cluster, err := env.fetchCluster(ctx)
+	cluster, err := env.FetchCluster(ctx)
 	if err != nil {
 		return "", "", err
 	}
-	primary, found := findMember(cluster, cluster.Primary)
+	primary, found := FindMember(cluster, cluster.Primary)
 	if !found {
-		return "", "", explainNoPrimary(cluster)
+		return "", "", ExplainNoPrimary(cluster)
 	}
 	host, port, err := net.SplitHostPort(primary.Postgres)
 	if err != nil {
 		return "", "", fmt.Errorf("invalid PostgreSQL address: %w", err)
 	}
-	if !isLocalHost(ctx, host) {
+	if !IsLocalHost(ctx, host) {
 		return "", "", fmt.Errorf("--database works only on the primary's host: run the command on %s (%s), as root or postgres", primary.ID, host)
 	}
-	node, err := env.nodeClient(primary, env.direct)
+	node, err := env.NodeClient(primary, env.Direct)
 	if err != nil {
 		return "", "", err
 	}
 	socket, err := node.NodeSocket(ctx)
 	if err != nil {
-		return "", "", fmt.Errorf("cannot locate the socket of %s: %w", primary.ID, explainOldNode(err))
+		return "", "", fmt.Errorf("cannot locate the socket of %s: %w", primary.ID, ExplainOldNode(err))
 	}
 	if err := unix.Access(socket.Directory, unix.X_OK); err != nil {
 		return "", "", fmt.Errorf("cannot reach the primary's socket in %s: %w\nRun the command as root or postgres", socket.Directory, err)
@@ -153,7 +153,7 @@ func socketConninfo(dir, port string) recovery.Conninfo {
 const copyPort = "5432"
 
 // parseSource returns the connection string for --from. Parameters that the flag omits are those of the live database.
-func (c *restoreCmd) parseSource(primary recovery.Conninfo) recovery.Conninfo {
+func (c *Restore) parseSource(primary recovery.Conninfo) recovery.Conninfo {
 	if dir, err := filepath.Abs(c.From); err == nil && (filepath.IsAbs(c.From) || !strings.Contains(c.From, "=")) {
 		return socketConninfo(dir, copyPort).With("dbname", c.Database)
 	}
@@ -162,7 +162,7 @@ func (c *restoreCmd) parseSource(primary recovery.Conninfo) recovery.Conninfo {
 
 // describeRestore checks the live side of the restore before the slow part begins, and returns the question to confirm. The
 // question is empty if the restore replaces nothing.
-func (c *restoreCmd) describeRestore(ctx context.Context, r *recovery.Restorer) (string, error) {
+func (c *Restore) describeRestore(ctx context.Context, r *recovery.Restorer) (string, error) {
 	if len(c.Table) > 0 {
 		question := fmt.Sprintf("Restore %s in database %s?\nLater changes to the rows are undone, and the replaced rows are kept.", strings.Join(c.Table, ", "), c.Database)
 		if c.MissingRows {
@@ -179,16 +179,16 @@ func (c *restoreCmd) describeRestore(ctx context.Context, r *recovery.Restorer) 
 	}
 	var b strings.Builder
 	writeWarnings(&b, live.Warnings)
-	writeWrapped(&b, "", "When the restored database is complete, all sessions in %s end (%d now). "+
+	WriteWrapped(&b, "", "When the restored database is complete, all sessions in %s end (%d now). "+
 		"The replaced database keeps all writes up to then, under another name.", c.Database, live.Sessions)
 	return b.String() + "Replace database " + c.Database + "?", nil
 }
 
 // liveRestore is the state of a restore into the running cluster.
 type liveRestore struct {
-	*restoreCmd
+	*Restore
 
-	env      *env
+	env      *Env
 	restorer *recovery.Restorer
 	question string // see describeRestore
 	outcome  restoreOutcome
@@ -198,7 +198,7 @@ func (x *liveRestore) confirm(ctx context.Context) error {
 	if x.question == "" || x.DryRun || x.Yes {
 		return nil
 	}
-	return x.env.confirm(ctx, "%s", x.question)
+	return x.env.Confirm(ctx, "%s", x.question)
 }
 
 // copyFromBackup restores the backup into a temporary server in a subdirectory of workDir, and copies from there.

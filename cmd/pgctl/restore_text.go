@@ -33,7 +33,7 @@ func (o restoreOutcome) text() string {
 
 func writeWarnings(b *strings.Builder, warnings []string) {
 	for _, warning := range warnings {
-		writeWrapped(b, "  ", "WARNING: %s.", warning)
+		WriteWrapped(b, "  ", "WARNING: %s.", warning)
 	}
 }
 
@@ -42,13 +42,13 @@ func writeDatabaseResult(b *strings.Builder, r recovery.DatabaseResult, dryRun b
 	if dryRun {
 		verb = "Dry run: would restore"
 	}
-	writeWrapped(b, "  ", "%s database %s (%s, %s).", verb, r.Database, words.CountNoun(r.Tables, "table"), formatBytes(r.Bytes))
+	WriteWrapped(b, "  ", "%s database %s (%s, %s).", verb, r.Database, words.CountNoun(r.Tables, "table"), FormatBytes(r.Bytes))
 	switch kept := (pgx.Identifier{r.KeptAs}).Sanitize(); {
 	case r.KeptAs == "":
 	case dryRun:
-		writeWrapped(b, "  ", "The live database would be kept under a name such as %s.", r.KeptAs)
+		WriteWrapped(b, "  ", "The live database would be kept under a name such as %s.", r.KeptAs)
 	default:
-		writeWrapped(b, "  ", "The replaced database is kept as %s, and accepts no connections.", r.KeptAs)
+		WriteWrapped(b, "  ", "The replaced database is kept as %s, and accepts no connections.", r.KeptAs)
 		fmt.Fprintf(b, "To read it:\n  ALTER DATABASE %s ALLOW_CONNECTIONS true;\nWhen you no longer need it:\n  DROP DATABASE %[1]s;\n", kept)
 	}
 	writeWarnings(b, r.Warnings)
@@ -71,20 +71,20 @@ func writeTableResult(b *strings.Builder, r recovery.TableResult, dryRun bool) {
 	b.WriteString(output.FormatTable(rows))
 	for _, t := range r.Tables {
 		if t.Differing > 0 {
-			writeWrapped(b, "  ", "%s has %s with a restored row's key, but with other values. Such rows stay unchanged.", t.Table, words.CountNoun(t.Differing, "row"))
+			WriteWrapped(b, "  ", "%s has %s with a restored row's key, but with other values. Such rows stay unchanged.", t.Table, words.CountNoun(t.Differing, "row"))
 		}
 		if t.KeptIn != "" && !dryRun {
-			writeWrapped(b, "  ", "The rows that were removed from %s are kept in %s.", t.Table, t.KeptIn)
+			WriteWrapped(b, "  ", "The rows that were removed from %s are kept in %s.", t.Table, t.KeptIn)
 		}
 	}
 	if len(r.Dependents) > 0 {
-		writeWrapped(b, "  ", "The restore includes these dependent objects: %s.", strings.Join(r.Dependents, "; "))
+		WriteWrapped(b, "  ", "The restore includes these dependent objects: %s.", strings.Join(r.Dependents, "; "))
 	}
 	if r.KeptSchema != "" && !dryRun {
 		fmt.Fprintf(b, "When you no longer need the removed rows:\n  DROP SCHEMA %s CASCADE;\n", r.KeptSchema)
 	}
 	if !r.Checked {
-		writeWrapped(b, "  ", "The dry run has not checked constraints, because that would have blocked writes. The restore itself checks them.")
+		WriteWrapped(b, "  ", "The dry run has not checked constraints, because that would have blocked writes. The restore itself checks them.")
 	}
 	writeWarnings(b, r.Warnings)
 }

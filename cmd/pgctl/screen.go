@@ -16,18 +16,18 @@ import (
 
 // ANSI escape sequences. All current terminals support them, except for TERM=dumb, which pgctl treats like a file.
 const (
-	escHome       = "\x1b[H"
-	escClearLine  = "\x1b[K" // clears from the cursor to the end of the line
-	escClearBelow = "\x1b[J"
-	escEnter      = "\x1b[?1049h\x1b[?25l" // switches to the alternate screen and hides the cursor
-	escLeave      = "\x1b[?25h\x1b[?1049l"
+	EscHome       = "\x1b[H"
+	EscClearLine  = "\x1b[K" // clears from the cursor to the end of the line
+	EscClearBelow = "\x1b[J"
+	EscEnter      = "\x1b[?1049h\x1b[?25l" // switches to the alternate screen and hides the cursor
+	EscLeave      = "\x1b[?25h\x1b[?1049l"
 	escReset      = "\x1b[0m"
 )
 
-// terminalOf returns the terminal behind w, if there is one whose cursor can be moved.
-func terminalOf(w any) (*os.File, bool) {
-	if e, ok := w.(escapingWriter); ok {
-		w = e.w
+// TerminalOf returns the terminal behind w, if there is one whose cursor can be moved.
+func TerminalOf(w any) (*os.File, bool) {
+	if e, ok := w.(EscapingWriter); ok {
+		w = e.W
 	}
 	f, ok := w.(*os.File)
 	if kind := os.Getenv("TERM"); !ok || kind == "" || kind == "dumb" || !term.IsTerminal(int(f.Fd())) {
@@ -36,10 +36,10 @@ func terminalOf(w any) (*os.File, bool) {
 	return f, true
 }
 
-// newHighlighter returns a function that colors a verdict according to its exit code. The function changes nothing if w
+// NewHighlighter returns a function that colors a verdict according to its exit code. The function changes nothing if w
 // is not a terminal or NO_COLOR is set. Color never carries information that the text lacks.
-func newHighlighter(w io.Writer) func(text string, code int) string {
-	if _, ok := terminalOf(w); !ok || os.Getenv("NO_COLOR") != "" {
+func NewHighlighter(w io.Writer) func(text string, code int) string {
+	if _, ok := TerminalOf(w); !ok || os.Getenv("NO_COLOR") != "" {
 		return func(text string, _ int) string { return text }
 	}
 	return colorize
@@ -47,7 +47,7 @@ func newHighlighter(w io.Writer) func(text string, code int) string {
 
 // colorize colors the text before the first colon according to an exit code.
 func colorize(text string, code int) string {
-	colorCode, known := map[int]string{exitOK: "32", exitDegraded: "33", exitNoWrites: "31", exitUnknown: "35"}[code]
+	colorCode, known := map[int]string{OK: "32", Degraded: "33", NoWrites: "31", Unknown: "35"}[code]
 	head, rest, ok := strings.Cut(text, ":")
 	if !ok || !known {
 		return text
@@ -55,47 +55,47 @@ func colorize(text string, code int) string {
 	return "\x1b[1;" + colorCode + "m" + head + escReset + ":" + rest
 }
 
-// screen is a terminal that is redrawn repeatedly.
-type screen struct {
-	w    io.Writer
-	size func() (columns, lines int)
+// Screen is a terminal that is redrawn repeatedly.
+type Screen struct {
+	W    io.Writer
+	Size func() (columns, lines int)
 }
 
-// draw shows as many lines as fit. It overwrites the previous content in a single write to avoid flicker. paint adds
+// Draw shows as many lines as fit. It overwrites the previous content in a single write to avoid flicker. paint adds
 // color to line i after the line has been truncated.
-func (s screen) draw(lines []string, paint func(i int, line string) string) error {
-	columns, height := s.size()
+func (s Screen) Draw(lines []string, paint func(i int, line string) string) error {
+	columns, height := s.Size()
 	if more := len(lines) - height; more > 0 && height > 1 {
 		lines = append(lines[:height-1:height-1], fmt.Sprintf("… %d more lines: enlarge the terminal", more+1))
 	}
 	var b strings.Builder
-	b.WriteString(escHome)
+	b.WriteString(EscHome)
 	for i, line := range lines[:min(len(lines), height)] {
 		if i > 0 {
 			b.WriteString("\r\n") // Raw mode needs an explicit carriage return.
 		}
-		b.WriteString(paint(i, output.Truncate(output.EscapeControls(line), columns)) + escClearLine)
+		b.WriteString(paint(i, output.Truncate(output.EscapeControls(line), columns)) + EscClearLine)
 	}
-	b.WriteString(escClearBelow)
-	_, err := io.WriteString(s.w, b.String())
+	b.WriteString(EscClearBelow)
+	_, err := io.WriteString(s.W, b.String())
 	return err
 }
 
-// terminalSize returns a function that reports the current size of the terminal.
-func terminalSize(f *os.File) func() (columns, lines int) {
+// TerminalSize returns a function that reports the current size of the terminal.
+func TerminalSize(f *os.File) func() (columns, lines int) {
 	return func() (int, int) {
 		columns, lines, err := term.GetSize(int(f.Fd()))
 		if err != nil || columns <= 0 || lines <= 0 {
-			return width, 24
+			return Width, 24
 		}
 		return columns, lines
 	}
 }
 
-// captureKeys puts the terminal in raw mode, and returns a channel of key presses and a function that restores the
+// CaptureKeys puts the terminal in raw mode, and returns a channel of key presses and a function that restores the
 // terminal. If in is not a terminal, the channel is nil.
-func captureKeys(in any) (keys <-chan byte, restore func(), err error) {
-	f, ok := terminalOf(in)
+func CaptureKeys(in any) (keys <-chan byte, restore func(), err error) {
+	f, ok := TerminalOf(in)
 	if !ok {
 		return nil, func() {}, nil
 	}
@@ -142,5 +142,5 @@ func readKeys(fd, stopFD int, out chan<- byte) {
 	}
 }
 
-// isQuitKey reports whether key is q, Ctrl-C or Ctrl-D.
-func isQuitKey(key byte) bool { return key == 'q' || key == 'Q' || key == 3 || key == 4 }
+// IsQuitKey reports whether key is q, Ctrl-C or Ctrl-D.
+func IsQuitKey(key byte) bool { return key == 'q' || key == 'Q' || key == 3 || key == 4 }

@@ -13,24 +13,24 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// settingsCmd shows and changes the cluster-wide settings.
-type settingsCmd struct {
+// Settings shows and changes the cluster-wide settings.
+type Settings struct {
 	Show settingsShowCmd `cmd:"" default:"1" aliases:"list" help:"Show the cluster-wide settings."`
-	Set  settingsSetCmd  `cmd:"" help:"Change cluster-wide settings."`
+	Set  SettingsSet     `cmd:"" help:"Change cluster-wide settings."`
 	Diff settingsDiffCmd `cmd:"" help:"Compare nodes' settings with the configuration or each other." detail:"Exit codes: 0 no differences, 1 differences, 3 unknown."`
 }
 
 type settingsShowCmd struct{}
 
 // Run prints the settings.
-func (c *settingsShowCmd) Run(ctx context.Context, env *env) error {
-	ctx, cancel := env.withTimeout(ctx, readTimeout)
+func (c *settingsShowCmd) Run(ctx context.Context, env *Env) error {
+	ctx, cancel := env.WithTimeout(ctx, ReadTimeout)
 	defer cancel()
-	s, err := env.reader.ClusterSettings(ctx)
+	s, err := env.Reader.ClusterSettings(ctx)
 	if err != nil {
-		return env.explainReadError(err)
+		return env.ExplainReadError(err)
 	}
-	return env.print(s, settingsText(s)+rolloutText(s))
+	return env.Print(s, settingsText(s)+RolloutText(s))
 }
 
 func settingsText(s client.ClusterSettings) string {
@@ -43,32 +43,33 @@ func settingsText(s client.ClusterSettings) string {
 	if s.Mode == failover.ModeAvailable {
 		modeText = "writes continue with fewer standbys, or with none"
 	}
-	writeWrapped(&b, "  ", "mode: %s (%s)", s.Mode, modeText)
-	writeWrapped(&b, "  ", "%s", k)
+	WriteWrapped(&b, "  ", "mode: %s (%s)", s.Mode, modeText)
+	WriteWrapped(&b, "  ", "%s", k)
 	for _, name := range slices.Sorted(maps.Keys(s.Postgres)) {
 		fmt.Fprintf(&b, "%s = %s\n", name, s.Postgres[name])
 	}
 	return b.String()
 }
 
-type settingsSetCmd struct {
+// SettingsSet is the command pgctl settings set, which changes cluster-wide settings.
+type SettingsSet struct {
 	Mode     string   `enum:"protect,available," default:"" placeholder:"MODE" help:"Behavior when too few standbys are available: protect blocks writes, and available continues with fewer standbys or none."`
 	K        int      `default:"-1" nodefault:"" placeholder:"N" help:"Number of standbys that must confirm a commit. 0 means half of the nodes."`
 	Settings []string `arg:"" optional:"" name:"NAME=VALUE" help:"PostgreSQL settings for all nodes. NAME= resets a setting."`
 	Yes      bool     `short:"y" help:"Skip the confirmation prompt."`
 	NoWait   bool     `help:"Do not wait until every node has applied the settings."`
-	dryRunFlag
-	reasonFlag
+	DryRunFlag
+	ReasonFlag
 }
 
 // Run changes the settings and waits until they are in effect, except for settings that need a restart. It asks for
 // confirmation if writes could then be acknowledged by fewer nodes.
-func (c *settingsSetCmd) Run(ctx context.Context, env *env) error {
+func (c *SettingsSet) Run(ctx context.Context, env *Env) error {
 	change, err := c.buildChange()
 	if err != nil {
 		return err
 	}
-	if err := checkSettings(ctx, env, change.Postgres); err != nil {
+	if err := CheckSettings(ctx, env, change.Postgres); err != nil {
 		return err
 	}
 	if c.DryRun {
@@ -81,17 +82,17 @@ func (c *settingsSetCmd) Run(ctx context.Context, env *env) error {
 	if err := c.confirm(ctx, env, before); err != nil {
 		return err
 	}
-	ctx, cancel := env.withTimeout(ctx, switchoverTimeout)
+	ctx, cancel := env.WithTimeout(ctx, SwitchoverTimeout)
 	defer cancel()
-	s, err := env.writer.ChangeClusterSettings(ctx, change)
+	s, err := env.Writer.ChangeClusterSettings(ctx, change)
 	if err != nil {
-		return explainChangeError(err)
+		return ExplainChangeError(err)
 	}
 	if c.NoWait {
-		return env.print(s, settingsText(s)+"The nodes apply the settings automatically. Run pgctl settings to check.\n")
+		return env.Print(s, settingsText(s)+"The nodes apply the settings automatically. Run pgctl settings to check.\n")
 	}
 	superseded := false
-	now, err := pollUntil(ctx, env, "the settings took effect", env.reader.ClusterSettings, func(now client.ClusterSettings) (bool, string) {
+	now, err := PollUntil(ctx, env, "the settings took effect", env.Reader.ClusterSettings, func(now client.ClusterSettings) (bool, string) {
 		superseded = isSuperseded(now, s, before, change)
 		pending := describePending(now, s, change)
 		return superseded || pending == "", pending
@@ -99,8 +100,8 @@ func (c *settingsSetCmd) Run(ctx context.Context, env *env) error {
 	if err != nil {
 		return err
 	}
-	refreshEndpoints(ctx, env)
-	if err := env.print(now, settingsText(now)+rolloutText(now)); err != nil {
+	RefreshEndpoints(ctx, env)
+	if err := env.Print(now, settingsText(now)+RolloutText(now)); err != nil {
 		return err
 	}
 	if superseded {
@@ -115,27 +116,27 @@ func (c *settingsSetCmd) Run(ctx context.Context, env *env) error {
 
 // fetchPrevious returns the current settings if the command changes the mode or k (the number of standbys that must
 // confirm a commit), and the zero value otherwise.
-func (c *settingsSetCmd) fetchPrevious(ctx context.Context, env *env) (client.ClusterSettings, error) {
+func (c *SettingsSet) fetchPrevious(ctx context.Context, env *Env) (client.ClusterSettings, error) {
 	if c.K < 0 && c.Mode == "" {
 		return client.ClusterSettings{}, nil
 	}
-	ctx, cancel := env.withTimeout(ctx, readTimeout)
+	ctx, cancel := env.WithTimeout(ctx, ReadTimeout)
 	defer cancel()
-	s, err := env.reader.ClusterSettings(ctx)
+	s, err := env.Reader.ClusterSettings(ctx)
 	if err != nil {
-		return s, env.explainReadError(err)
+		return s, env.ExplainReadError(err)
 	}
 	return s, nil
 }
 
 // confirm asks for confirmation if the change reduces the durability of acknowledged writes. before holds the current
 // settings, as fetchPrevious returns them.
-func (c *settingsSetCmd) confirm(ctx context.Context, env *env, before client.ClusterSettings) error {
+func (c *SettingsSet) confirm(ctx context.Context, env *Env, before client.ClusterSettings) error {
 	if c.Yes {
 		return nil
 	}
 	if c.Mode == string(failover.ModeAvailable) {
-		return env.confirm(ctx, "Set the mode to available?\nAn acknowledged write may then exist on one node only, and is lost if\nthat node is lost.")
+		return env.Confirm(ctx, "Set the mode to available?\nAn acknowledged write may then exist on one node only, and is lost if\nthat node is lost.")
 	}
 	if c.K < 0 || c.K == before.K {
 		return nil
@@ -155,17 +156,17 @@ func (c *settingsSetCmd) confirm(ctx context.Context, env *env, before client.Cl
 		}
 		currentNote = fmt.Sprintf(" The current value is %d.", before.KWanted)
 	}
-	return env.confirm(ctx, "Set k to %s?%s\nAn acknowledged write may then be on fewer nodes.", to, currentNote)
+	return env.Confirm(ctx, "Set k to %s?%s\nAn acknowledged write may then be on fewer nodes.", to, currentNote)
 }
 
 // defaultK returns the value that --k 0 stands for: half of the nodes that are eligible for the sync set, and at least
 // 1.
-func defaultK(ctx context.Context, env *env) (int, error) {
-	ctx, cancel := env.withTimeout(ctx, readTimeout)
+func defaultK(ctx context.Context, env *Env) (int, error) {
+	ctx, cancel := env.WithTimeout(ctx, ReadTimeout)
 	defer cancel()
-	cluster, err := env.reader.Cluster(ctx)
+	cluster, err := env.Reader.Cluster(ctx)
 	if err != nil {
-		return 0, env.explainReadError(err)
+		return 0, env.ExplainReadError(err)
 	}
 	n := 0
 	for _, m := range cluster.Members {
@@ -220,17 +221,17 @@ func findRejectedSetting(now client.ClusterSettings, change client.SettingsChang
 	return ""
 }
 
-// rolloutText lists the nodes that do not run with the settings yet, and why.
-func rolloutText(s client.ClusterSettings) string {
+// RolloutText lists the nodes that do not run with the settings yet, and why.
+func RolloutText(s client.ClusterSettings) string {
 	var b strings.Builder
 	pendingRestart, rejected := map[string][]pgcluster.NodeID{}, map[string][]pgcluster.NodeID{}
 	for _, n := range s.Nodes {
 		if n.Silent {
-			writeWrapped(&b, "  ", "%s is unreachable, and applies the settings when it returns", n.Node)
+			WriteWrapped(&b, "  ", "%s is unreachable, and applies the settings when it returns", n.Node)
 			continue
 		}
 		if n.Version < s.Version {
-			writeWrapped(&b, "  ", "%s has not loaded the settings yet", n.Node)
+			WriteWrapped(&b, "  ", "%s has not loaded the settings yet", n.Node)
 		}
 		for _, r := range n.Refused {
 			rejected[r] = append(rejected[r], n.Node)
@@ -241,19 +242,19 @@ func rolloutText(s client.ClusterSettings) string {
 		}
 	}
 	for _, setting := range slices.Sorted(maps.Keys(rejected)) {
-		writeWrapped(&b, "  ", "PostgreSQL on %s ignores a rejected setting: %s", explain.List(rejected[setting]), setting)
+		WriteWrapped(&b, "  ", "PostgreSQL on %s ignores a rejected setting: %s", explain.List(rejected[setting]), setting)
 	}
 	for _, names := range slices.Sorted(maps.Keys(pendingRestart)) {
-		writeWrapped(&b, "  ", "%s: restart pending on %s", names, explain.List(pendingRestart[names]))
+		WriteWrapped(&b, "  ", "%s: restart pending on %s", names, explain.List(pendingRestart[names]))
 	}
 	if len(pendingRestart) > 0 {
-		writeWrapped(&b, "  ", "Run pgctl restart --all to restart the nodes one at a time.")
+		WriteWrapped(&b, "  ", "Run pgctl restart --all to restart the nodes one at a time.")
 	}
 	return b.String()
 }
 
 // buildChange converts the flags and arguments to a request. In its map Postgres, a nil value resets the setting.
-func (c *settingsSetCmd) buildChange() (client.SettingsChange, error) {
+func (c *SettingsSet) buildChange() (client.SettingsChange, error) {
 	out := client.SettingsChange{Reason: c.Reason}
 	if c.Mode != "" {
 		out.Mode = new(failover.Mode(c.Mode))
@@ -281,7 +282,7 @@ func (c *settingsSetCmd) buildChange() (client.SettingsChange, error) {
 }
 
 // preview prints the changes to the settings.
-func (c *settingsSetCmd) preview(ctx context.Context, env *env) error {
+func (c *SettingsSet) preview(ctx context.Context, env *Env) error {
 	changes := slices.Clone(c.Settings)
 	if c.Mode != "" {
 		changes = append(changes, "mode="+c.Mode)
@@ -289,5 +290,5 @@ func (c *settingsSetCmd) preview(ctx context.Context, env *env) error {
 	if c.K >= 0 {
 		changes = append(changes, fmt.Sprint("k=", c.K))
 	}
-	return env.dryRun(ctx, "set "+strings.Join(changes, ", "))
+	return env.DryRun(ctx, "set "+strings.Join(changes, ", "))
 }

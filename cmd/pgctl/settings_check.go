@@ -14,15 +14,15 @@ import (
 // settingsCheckTimeout is longer than the time that the leader gives the nodes to validate settings.
 const settingsCheckTimeout = 25 * time.Second
 
-// checkSettings runs the checks of pgctl apply on new PostgreSQL settings, and prints their warnings. It fails only if a
+// CheckSettings runs the checks of pgctl apply on new PostgreSQL settings, and prints their warnings. It fails only if a
 // node rejects a value. A check that cannot run is skipped, because a damaged cluster may need the change to recover.
-func checkSettings(ctx context.Context, env *env, settings spec.Settings) error {
+func CheckSettings(ctx context.Context, env *Env, settings spec.Settings) error {
 	if len(settings) == 0 {
 		return nil
 	}
-	ctx, cancel := env.withTimeout(ctx, settingsCheckTimeout)
+	ctx, cancel := env.WithTimeout(ctx, settingsCheckTimeout)
 	defer cancel()
-	result, err := env.writer.ChangeClusterConfig(ctx, client.ConfigRequest{Settings: settings, DryRun: true, SkipUnreachable: true})
+	result, err := env.Writer.ChangeClusterConfig(ctx, client.ConfigRequest{Settings: settings, DryRun: true, SkipUnreachable: true})
 	var reasons []string
 	for _, p := range result.Plan.Errors {
 		if len(p.Path) > 1 && !strings.Contains(p.Message, p.Path[1]) {
@@ -31,32 +31,32 @@ func checkSettings(ctx context.Context, env *env, settings spec.Settings) error 
 		reasons = append(reasons, p.Message)
 	}
 	if len(reasons) > 0 {
-		return explainChangeError(&client.Problem{Type: client.ProblemRefused, Detail: strings.Join(reasons, "\n")})
+		return ExplainChangeError(&client.Problem{Type: client.ProblemRefused, Detail: strings.Join(reasons, "\n")})
 	}
 	var b strings.Builder
 	if p, responded := errors.AsType[*client.Problem](err); responded && p.Type == client.ProblemRefused {
 		reason, _, _ := strings.Cut(p.Detail, ": start or upgrade the node") // That advice is for pgctl apply.
-		writeWrapped(&b, "  ", "Warning: the settings were not validated: %s", reason)
+		WriteWrapped(&b, "  ", "Warning: the settings were not validated: %s", reason)
 	} else if err != nil {
-		writeWrapped(&b, "  ", "Warning: the settings were not validated: %v", explainOldNode(err))
+		WriteWrapped(&b, "  ", "Warning: the settings were not validated: %v", ExplainOldNode(err))
 	}
-	for _, w := range findBudgetWarnings(ctx, env, settings) {
-		writeWrapped(&b, "  ", "Warning: %s", w.Message)
+	for _, w := range FindBudgetWarnings(ctx, env, settings) {
+		WriteWrapped(&b, "  ", "Warning: %s", w.Message)
 	}
-	_, err = env.err.Write([]byte(b.String()))
+	_, err = env.Err.Write([]byte(b.String()))
 	return err
 }
 
-// findBudgetWarnings compares the connection limits of the roles and databases with the budget that the settings leave.
+// FindBudgetWarnings compares the connection limits of the roles and databases with the budget that the settings leave.
 // Only a primary knows the limits, so there are no warnings without a primary.
-func findBudgetWarnings(ctx context.Context, env *env, settings spec.Settings) []spec.Problem {
+func FindBudgetWarnings(ctx context.Context, env *Env, settings spec.Settings) []spec.Problem {
 	if settings = connbudget.SelectSettings(settings); len(settings) == 0 {
 		return nil
 	}
-	primary, err := env.findPrimary(ctx)
+	primary, err := env.FindPrimary(ctx)
 	if err != nil {
 		return nil
 	}
-	result, _ := primary.client.ApplyObjects(ctx, client.ObjectsRequest{Settings: settings, DryRun: true})
+	result, _ := primary.Client.ApplyObjects(ctx, client.ObjectsRequest{Settings: settings, DryRun: true})
 	return result.Plan.Warnings
 }

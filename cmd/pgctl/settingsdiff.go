@@ -19,11 +19,11 @@ type settingsDiffCmd struct {
 	Other string `arg:"" optional:"" help:"Second node to compare with, instead of the configured settings."`
 }
 
-// settingsDiff lists where nodes differ from the desired settings.
-type settingsDiff struct {
+// SettingsDiff lists where nodes differ from the desired settings.
+type SettingsDiff struct {
 	Version     uint64              `json:"version"` // version of the desired settings
 	Differences []settingDifference `json:"differences"`
-	Unanswered  []unansweredNode    `json:"unanswered"`
+	Unanswered  []UnansweredNode    `json:"unanswered"`
 }
 
 // settingDifference is a setting whose value on a node differs from the desired value.
@@ -38,11 +38,11 @@ type settingDifference struct {
 	Do  string `json:"do"` // the remedy
 }
 
-// nodesDiff lists where two nodes differ from each other.
-type nodesDiff struct {
+// NodesDiff lists where two nodes differ from each other.
+type NodesDiff struct {
 	Nodes       [2]pgcluster.NodeID `json:"nodes"`
 	Differences []settingPair       `json:"differences"`
-	Unanswered  []unansweredNode    `json:"unanswered"`
+	Unanswered  []UnansweredNode    `json:"unanswered"`
 }
 
 // settingPair holds the values of a setting on two nodes. "" is PostgreSQL's default.
@@ -52,10 +52,10 @@ type settingPair struct {
 }
 
 // Run prints the differences. It exits with 1 if there are any, and otherwise with 3 if a node did not respond.
-func (c *settingsDiffCmd) Run(ctx context.Context, env *env) error {
-	ctx, cancel := env.withTimeout(ctx, readTimeout)
+func (c *settingsDiffCmd) Run(ctx context.Context, env *Env) error {
+	ctx, cancel := env.WithTimeout(ctx, ReadTimeout)
 	defer cancel()
-	cluster, err := env.fetchCluster(ctx)
+	cluster, err := env.FetchCluster(ctx)
 	if err != nil {
 		return err
 	}
@@ -63,50 +63,50 @@ func (c *settingsDiffCmd) Run(ctx context.Context, env *env) error {
 	if err != nil {
 		return err
 	}
-	desired, err := env.reader.ClusterSettings(ctx)
+	desired, err := env.Reader.ClusterSettings(ctx)
 	if err != nil {
-		return env.explainReadError(err)
+		return env.ExplainReadError(err)
 	}
 	responses, unanswered := fetchNodeSettings(ctx, env, members)
 	var differences int
 	if c.Other == "" {
-		d := settingsDiff{Version: desired.Version, Differences: []settingDifference{}, Unanswered: unanswered}
+		d := SettingsDiff{Version: desired.Version, Differences: []settingDifference{}, Unanswered: unanswered}
 		for _, n := range responses {
 			d.Differences = append(d.Differences, diffAgainstDesired(desired, n)...)
 		}
-		differences, err = len(d.Differences), env.print(d, d.text())
+		differences, err = len(d.Differences), env.Print(d, d.text())
 	} else {
-		d := nodesDiff{Nodes: [2]pgcluster.NodeID{members[0].ID, members[1].ID}, Differences: []settingPair{}, Unanswered: unanswered}
+		d := NodesDiff{Nodes: [2]pgcluster.NodeID{members[0].ID, members[1].ID}, Differences: []settingPair{}, Unanswered: unanswered}
 		if len(responses) == len(members) {
 			d.Differences = append(d.Differences, diffNodes(responses[0], responses[1])...)
 		}
-		differences, err = len(d.Differences), env.print(d, d.text())
+		differences, err = len(d.Differences), env.Print(d, d.text())
 	}
 	switch {
 	case err != nil:
 		return err
 	case differences > 0:
-		return exitError{code: exitDegraded}
+		return Error{Code: Degraded}
 	case len(unanswered) > 0:
-		return exitError{code: exitUnknown}
+		return Error{Code: Unknown}
 	}
 	return nil
 }
 
 // fetchNodeSettings returns the running settings of the members, and the members that did not respond.
-func fetchNodeSettings(ctx context.Context, env *env, members []client.ClusterMember) ([]client.NodeSettings, []unansweredNode) {
+func fetchNodeSettings(ctx context.Context, env *Env, members []client.ClusterMember) ([]client.NodeSettings, []UnansweredNode) {
 	var responses []client.NodeSettings
-	unanswered := []unansweredNode{}
-	// Use requestTimeout instead of the shorter fallbackTimeout, because a node may have to connect to its PostgreSQL first.
-	results := queryNodes(ctx, env, requestTimeout, members, func(ctx context.Context, c *client.Client) (client.NodeSettings, error) { return c.NodeSettings(ctx) })
+	unanswered := []UnansweredNode{}
+	// Use command.RequestTimeout instead of the shorter command.FallbackTimeout, because a node may have to connect to its PostgreSQL first.
+	results := QueryNodes(ctx, env, RequestTimeout, members, func(ctx context.Context, c *client.Client) (client.NodeSettings, error) { return c.NodeSettings(ctx) })
 	for i, a := range results {
 		switch id := members[i].ID; {
-		case a.err != nil:
-			unanswered = append(unanswered, unansweredNode{id, describeRequestError(env.conn.Explain(a.err), requestTimeout)})
-		case a.value.Node != id:
-			unanswered = append(unanswered, unansweredNode{id, fmt.Sprintf("a different node, %s, responds at this node's address", a.value.Node)})
+		case a.Err != nil:
+			unanswered = append(unanswered, UnansweredNode{Node: id, Error: DescribeRequestError(env.Conn.Explain(a.Err), RequestTimeout)})
+		case a.Value.Node != id:
+			unanswered = append(unanswered, UnansweredNode{Node: id, Error: fmt.Sprintf("a different node, %s, responds at this node's address", a.Value.Node)})
 		default:
-			responses = append(responses, a.value)
+			responses = append(responses, a.Value)
 		}
 	}
 	return responses, unanswered
@@ -124,7 +124,7 @@ func (c *settingsDiffCmd) selectMembers(cluster client.Cluster) ([]client.Cluste
 		if name == "" {
 			continue
 		}
-		m, known := findMember(cluster, pgcluster.NodeID(name))
+		m, known := FindMember(cluster, pgcluster.NodeID(name))
 		switch {
 		case !known:
 			return nil, fmt.Errorf("the cluster has no node %s\nRun pgctl status to list the nodes", name)
@@ -208,7 +208,7 @@ func diffNodes(a, b client.NodeSettings) []settingPair {
 	return out
 }
 
-func (d settingsDiff) text() string {
+func (d SettingsDiff) text() string {
 	var b strings.Builder
 	rows := [][]string{{"NODE", "SETTING", "DESIRED", "RUNNING", "CAUSE"}}
 	var remedies []string
@@ -229,12 +229,12 @@ func (d settingsDiff) text() string {
 		b.WriteString("\nwhat to do:\n")
 	}
 	for i, remedy := range remedies {
-		writeWrapped(&b, "     ", "%d. %s", i+1, remedy)
+		WriteWrapped(&b, "     ", "%d. %s", i+1, remedy)
 	}
 	return b.String()
 }
 
-func (d nodesDiff) text() string {
+func (d NodesDiff) text() string {
 	var b strings.Builder
 	rows := [][]string{{"SETTING", string(d.Nodes[0]), string(d.Nodes[1])}}
 	for _, u := range d.Differences {
@@ -244,19 +244,19 @@ func (d nodesDiff) text() string {
 	case len(d.Differences) > 0:
 		b.WriteString(output.FormatTable(rows, output.CutEnd(1, 20), output.CutEnd(2, 20), output.CutEnd(0, 20)))
 	case len(d.Unanswered) == 0:
-		writeWrapped(&b, "  ", "%s and %s run with the same settings", d.Nodes[0], d.Nodes[1])
+		WriteWrapped(&b, "  ", "%s and %s run with the same settings", d.Nodes[0], d.Nodes[1])
 	}
 	if slices.ContainsFunc(d.Differences, func(u settingPair) bool { return slices.Contains(tuning.Settings(), u.Name) }) {
-		writeWrapped(&b, "  ", "Each node starts with defaults that suit its host, so hosts of different sizes have different values. "+
+		WriteWrapped(&b, "  ", "Each node starts with defaults that suit its host, so hosts of different sizes have different values. "+
 			"Run pgctl settings set NAME=VALUE to use the same value on all nodes.")
 	}
 	writeNotCompared(&b, d.Unanswered)
 	return b.String()
 }
 
-func writeNotCompared(b *strings.Builder, nodes []unansweredNode) {
+func writeNotCompared(b *strings.Builder, nodes []UnansweredNode) {
 	for _, u := range nodes {
-		writeWrapped(b, "  ", "%s was not compared: %s", u.Node, u.Error)
+		WriteWrapped(b, "  ", "%s was not compared: %s", u.Node, u.Error)
 	}
 }
 

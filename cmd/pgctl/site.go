@@ -20,8 +20,8 @@ const (
 	siteFormInterval = time.Second      // between attempts to add such a site
 )
 
-// siteCmd manages the second site of a cluster.
-type siteCmd struct {
+// Site manages the second site of a cluster.
+type Site struct {
 	Status     siteStatusCmd     `cmd:"" help:"Show the roles of the two sites and the replication lag." detail:"Exit codes: 0 healthy or no second site, 1 degraded, 2 writes blocked, 3 unknown."`
 	Add        siteAddCmd        `cmd:"" aliases:"create" help:"Add a standby site." detail:"Start the new nodes first, with xpd run --standby-site. If the site is already added, this command only waits until the site is ready."`
 	Remove     siteRemoveCmd     `cmd:"" aliases:"delete" help:"Stop replicating to the standby site."`
@@ -32,23 +32,23 @@ type siteCmd struct {
 type siteStatusCmd struct{}
 
 // Run prints the status of the sites. The exit code ignores problems that concern only one node.
-func (*siteStatusCmd) Run(ctx context.Context, env *env) error {
-	ctx, cancel := env.withTimeout(ctx, readTimeout)
+func (*siteStatusCmd) Run(ctx context.Context, env *Env) error {
+	ctx, cancel := env.WithTimeout(ctx, ReadTimeout)
 	defer cancel()
-	now, err := env.fetchCluster(ctx)
+	now, err := env.FetchCluster(ctx)
 	switch {
 	case err != nil:
 		return err
 	case now.Site == nil && !now.Confirmed:
-		return exitError{exitUnknown, fmt.Errorf("%s knows no second site, but has no contact with a Raft leader\nRun pgctl why to see which nodes are missing", now.SeenBy)}
+		return Error{Code: Unknown, Err: fmt.Errorf("%s knows no second site, but has no contact with a Raft leader\nRun pgctl why to see which nodes are missing", now.SeenBy)}
 	case now.Site == nil:
-		return env.print(struct{}{}, errNoSecondSite.Error()+"\n")
+		return env.Print(struct{}{}, errNoSecondSite.Error()+"\n")
 	}
-	if err := env.print(now.Site, siteText(now)); err != nil {
+	if err := env.Print(now.Site, siteText(now)); err != nil {
 		return err
 	}
-	if code := statusCode(now); code > exitDegraded || slices.ContainsFunc(now.Findings, isSiteFinding) {
-		return exitError{code: max(code, exitDegraded)}
+	if code := ForStatus(now); code > Degraded || slices.ContainsFunc(now.Findings, isSiteFinding) {
+		return Error{Code: max(code, Degraded)}
 	}
 	return nil
 }
@@ -57,9 +57,9 @@ type siteAddCmd struct {
 	Member string `arg:"" complete:"" help:"Any node of the new site, as NAME=HOST[:HTTP]."`
 	Name   string `placeholder:"SITE" help:"Name for the active site (default: its earlier name, or main)."`
 	NoWait bool   `help:"Do not wait until the site streams and can take over."`
-	noConfirmFlag
-	dryRunFlag
-	reasonFlag
+	NoConfirmFlag
+	DryRunFlag
+	ReasonFlag
 }
 
 // siteResult is the JSON result of a command that does nothing if the sites are already as requested.
@@ -70,7 +70,7 @@ type siteResult struct {
 }
 
 // Run adds the site, unless the cluster already has it, and waits until the site could take over.
-func (c *siteAddCmd) Run(ctx context.Context, env *env) error {
+func (c *siteAddCmd) Run(ctx context.Context, env *Env) error {
 	m, err := pgcluster.ParseMember(c.Member)
 	if err != nil {
 		return err
@@ -85,28 +85,28 @@ func (c *siteAddCmd) Run(ctx context.Context, env *env) error {
 	result := siteResult{own.status.Site, !hasPeerNode(own.status.Site, m.ID)}
 	switch {
 	case c.DryRun && !result.Changed:
-		return own.dryRun(ctx, "wait for site "+result.Peer+", which is already added")
+		return own.DryRun(ctx, "wait for site "+result.Peer+", which is already added")
 	case c.DryRun:
-		return own.dryRun(ctx, "contact "+string(m.ID)+" and add its standby site", requireActiveSite, requireNewName(m.ID), func(now client.Cluster) string {
-			return refusalIf(now.Site != nil, "the cluster already has a standby site, and supports only one: run pgctl site remove first")
+		return own.DryRun(ctx, "contact "+string(m.ID)+" and add its standby site", RequireActiveSite, RequireNewName(m.ID), func(now client.Cluster) string {
+			return RefusalIf(now.Site != nil, "the cluster already has a standby site, and supports only one: run pgctl site remove first")
 		})
 	}
-	ctx, cancel := env.withTimeout(ctx, recloneTimeout)
+	ctx, cancel := env.WithTimeout(ctx, RecloneTimeout)
 	defer cancel()
 	outcome := "is already part of the cluster"
 	if result.Changed {
-		if result.SiteStatus, err = c.addSite(ctx, own.env); err != nil {
-			return explainChangeError(err)
+		if result.SiteStatus, err = c.addSite(ctx, own.Env); err != nil {
+			return ExplainChangeError(err)
 		}
 		outcome = "was added as the standby site"
 	}
 	if !c.NoWait {
-		if result.SiteStatus, err = awaitStandbySite(ctx, own.env); err != nil {
+		if result.SiteStatus, err = awaitStandbySite(ctx, own.Env); err != nil {
 			return err
 		}
 	}
-	fmt.Fprint(env.err, formatWarnings(result.Missing))
-	return env.print(result, fmt.Sprintf("site %s %s\nsite replication: %s\n", result.Peer, outcome, describeSiteStream(result.SiteStatus)))
+	fmt.Fprint(env.Err, FormatWarnings(result.Missing))
+	return env.Print(result, fmt.Sprintf("site %s %s\nsite replication: %s\n", result.Peer, outcome, DescribeSiteStream(result.SiteStatus)))
 }
 
 func hasPeerNode(s *failover.SiteStatus, id pgcluster.NodeID) bool {
@@ -114,17 +114,17 @@ func hasPeerNode(s *failover.SiteStatus, id pgcluster.NodeID) bool {
 }
 
 // addSite sends the request, and repeats it while the nodes of the new site may still be starting.
-func (c *siteAddCmd) addSite(ctx context.Context, env *env) (*failover.SiteStatus, error) {
-	ctx, cancel := context.WithTimeout(ctx, siteFormTimeout+changeTimeout)
+func (c *siteAddCmd) addSite(ctx context.Context, env *Env) (*failover.SiteStatus, error) {
+	ctx, cancel := context.WithTimeout(ctx, siteFormTimeout+ChangeTimeout)
 	defer cancel()
 	for began, first := time.Now(), true; ; first = false {
-		answer, err := env.writer.AddSite(ctx, wire.AddSiteRequest{Member: c.Member, Name: c.Name, Reason: c.Reason})
+		answer, err := env.Writer.AddSite(ctx, wire.AddSiteRequest{Member: c.Member, Name: c.Name, Reason: c.Reason})
 		p, responded := errors.AsType[*client.Problem](err)
 		if !responded || !strings.Contains(p.Detail, wire.StartSiteAdvice) || time.Since(began) >= siteFormTimeout {
 			return answer.Site, err
 		}
 		if first {
-			fmt.Fprintln(env.err, "waiting for the nodes of the new site to start")
+			fmt.Fprintln(env.Err, "waiting for the nodes of the new site to start")
 		}
 		select {
 		case <-ctx.Done():
@@ -135,9 +135,9 @@ func (c *siteAddCmd) addSite(ctx context.Context, env *env) (*failover.SiteStatu
 }
 
 // awaitStandbySite waits until the standby site streams and nothing blocks a takeover.
-func awaitStandbySite(ctx context.Context, env *env) (*failover.SiteStatus, error) {
+func awaitStandbySite(ctx context.Context, env *Env) (*failover.SiteStatus, error) {
 	fetch := func(ctx context.Context) (client.Cluster, error) { return pollSite(ctx, env) }
-	now, err := pollUntil(ctx, env, "the standby site was ready", fetch, func(now client.Cluster) (bool, string) {
+	now, err := PollUntil(ctx, env, "the standby site was ready", fetch, func(now client.Cluster) (bool, string) {
 		switch s := now.Site; {
 		case s == nil:
 			return false, fmt.Sprintf("%s has not received the change yet", now.SeenBy)
@@ -156,35 +156,35 @@ func awaitStandbySite(ctx context.Context, env *env) (*failover.SiteStatus, erro
 
 type siteRemoveCmd struct {
 	Yes bool `short:"y" help:"Skip the confirmation prompt."`
-	dryRunFlag
-	reasonFlag
+	DryRunFlag
+	ReasonFlag
 }
 
 // Run removes the standby site. It asks for confirmation, because adding the site again copies all data.
-func (c *siteRemoveCmd) Run(ctx context.Context, env *env) error {
+func (c *siteRemoveCmd) Run(ctx context.Context, env *Env) error {
 	own, err := findSite(ctx, env, isActiveSite)
 	switch {
 	case err != nil:
 		return err
 	case own.status.Site == nil:
-		return explainRefusal("the cluster has no second site")
+		return ExplainRefusal("the cluster has no second site")
 	case own.status.Site.IsStandby():
-		return explainRefusal(requireActiveSite(own.status))
+		return ExplainRefusal(RequireActiveSite(own.status))
 	}
 	name := own.status.Site.Peer
 	if c.DryRun {
-		return own.dryRun(ctx, "remove the standby site "+name)
+		return own.DryRun(ctx, "remove the standby site "+name)
 	}
 	if !c.Yes {
-		if err := env.confirm(ctx, "Remove the standby site %s?\nThe site can no longer take over, and adding it again copies all data.", name); err != nil {
+		if err := env.Confirm(ctx, "Remove the standby site %s?\nThe site can no longer take over, and adding it again copies all data.", name); err != nil {
 			return err
 		}
 	}
-	ctx, cancel := env.withTimeout(ctx, changeTimeout)
+	ctx, cancel := env.WithTimeout(ctx, ChangeTimeout)
 	defer cancel()
-	answer, err := own.writer.RemoveSite(ctx, c.Reason)
+	answer, err := own.Writer.RemoveSite(ctx, c.Reason)
 	if err != nil {
-		return explainChangeError(err)
+		return ExplainChangeError(err)
 	}
-	return env.print(answer, fmt.Sprintf("site %s was removed; stop xpd on its hosts\n", name))
+	return env.Print(answer, fmt.Sprintf("site %s was removed; stop xpd on its hosts\n", name))
 }

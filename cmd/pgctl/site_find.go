@@ -12,21 +12,21 @@ import (
 
 var errNoSecondSite = errors.New("the cluster has no second site: add a standby site with pgctl site add")
 
-// site is an env whose clients know all nodes of one site, and no other node. A retry therefore survives the loss of a node,
+// site is a command.Env whose clients know all nodes of one site, and no other node. A retry therefore survives the loss of a node,
 // and never reaches the other site, where a repeated switchover would swap the roles back.
 type site struct {
-	*env
+	*Env
 
 	status client.Cluster // the status when the site was found
 }
 
 // withPeerSite returns a copy of e that sends its requests to the other site of s.
-func withPeerSite(e *env, s *failover.SiteStatus) (*env, error) {
+func withPeerSite(e *Env, s *failover.SiteStatus) (*Env, error) {
 	var urls []string
 	for _, n := range s.PeerNodes {
-		urls = append(urls, e.conn.URL(n.HTTP))
+		urls = append(urls, e.Conn.URL(n.HTTP))
 	}
-	return e.withServers(urls)
+	return e.WithServers(urls)
 }
 
 // serverStatus is the response of one --server node.
@@ -37,15 +37,15 @@ type serverStatus struct {
 }
 
 // chooseServer queries all --server nodes. It returns the first confirmed status that is wanted, or else the closest match.
-func chooseServer(ctx context.Context, e *env, isWanted func(*failover.SiteStatus) bool) serverStatus {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+func chooseServer(ctx context.Context, e *Env, isWanted func(*failover.SiteStatus) bool) serverStatus {
+	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
 	defer cancel()
-	responses := make(chan serverStatus, len(e.conn.Servers))
-	for _, url := range e.conn.Servers {
+	responses := make(chan serverStatus, len(e.Conn.Servers))
+	for _, url := range e.Conn.Servers {
 		go func() {
 			attempt, stop := context.WithCancel(ctx)
 			defer stop()
-			c, err := e.conn.Client([]string{url}, &http.Client{Transport: noRetryTransport{e.direct.Transport, stop}})
+			c, err := e.Conn.Client([]string{url}, &http.Client{Transport: NoRetryTransport{Base: e.Direct.Transport, Cancel: stop}})
 			r := serverStatus{url: url, err: err}
 			if err == nil {
 				r.status, r.err = c.Cluster(attempt)
@@ -53,8 +53,8 @@ func chooseServer(ctx context.Context, e *env, isWanted func(*failover.SiteStatu
 			responses <- r
 		}()
 	}
-	best := serverStatus{err: errNoResponse}
-	for range e.conn.Servers {
+	best := serverStatus{err: ErrNoResponse}
+	for range e.Conn.Servers {
 		switch r := <-responses; {
 		case r.err != nil:
 		case isWanted(r.status.Site) && r.status.Confirmed:
@@ -67,25 +67,25 @@ func chooseServer(ctx context.Context, e *env, isWanted func(*failover.SiteStatu
 }
 
 // findSite returns the site of the --server nodes. If these nodes belong to both sites, isWanted chooses the site.
-func findSite(ctx context.Context, e *env, isWanted func(*failover.SiteStatus) bool) (site, error) {
-	ctx, cancel := e.withTimeout(ctx, readTimeout)
+func findSite(ctx context.Context, e *Env, isWanted func(*failover.SiteStatus) bool) (site, error) {
+	ctx, cancel := e.WithTimeout(ctx, ReadTimeout)
 	defer cancel()
 	found := chooseServer(ctx, e, isWanted)
 	for found.err != nil {
-		if _, err := e.fetchCluster(ctx); err != nil { // This call waits for any node, and explains a failure.
+		if _, err := e.FetchCluster(ctx); err != nil { // This call waits for any node, and explains a failure.
 			return site{}, err
 		}
 		found = chooseServer(ctx, e, isWanted)
 	}
 	urls := []string{found.url}
 	for _, m := range found.status.Members {
-		if url := e.conn.URL(m.HTTP); m.ID != found.status.SeenBy && !slices.Contains(urls, url) {
+		if url := e.Conn.URL(m.HTTP); m.ID != found.status.SeenBy && !slices.Contains(urls, url) {
 			urls = append(urls, url)
 		}
 	}
-	scoped, err := e.withServers(urls)
+	scoped, err := e.WithServers(urls)
 	if err == nil && !found.status.Confirmed {
-		found.status, err = scoped.fetchCluster(ctx)
+		found.status, err = scoped.FetchCluster(ctx)
 	}
 	return site{scoped, found.status}, err
 }
@@ -94,7 +94,7 @@ func findSite(ctx context.Context, e *env, isWanted func(*failover.SiteStatus) b
 func isActiveSite(s *failover.SiteStatus) bool { return !s.IsStandby() }
 
 // findActiveSite returns the active site of two, even if --server lists only nodes of the standby site.
-func findActiveSite(ctx context.Context, e *env) (site, error) {
+func findActiveSite(ctx context.Context, e *Env) (site, error) {
 	found, err := findSite(ctx, e, isActiveSite)
 	s := found.status.Site
 	switch {
@@ -105,7 +105,7 @@ func findActiveSite(ctx context.Context, e *env) (site, error) {
 	case !s.IsStandby():
 		return found, nil
 	case !s.Reachable || s.Removed:
-		return found, explainRefusal(describeMissingActiveSite(s))
+		return found, ExplainRefusal(DescribeMissingActiveSite(s))
 	}
 	peer, err := withPeerSite(e, s)
 	if err != nil {
@@ -118,8 +118,8 @@ func findActiveSite(ctx context.Context, e *env) (site, error) {
 }
 
 // pollSite fetches the status, but soon gives up on a site that is down, so that the caller can check the other site.
-func pollSite(ctx context.Context, e *env) (client.Cluster, error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+func pollSite(ctx context.Context, e *Env) (client.Cluster, error) {
+	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
 	defer cancel()
-	return e.fetchCluster(ctx)
+	return e.FetchCluster(ctx)
 }

@@ -15,11 +15,11 @@ type sitePromoteCmd struct {
 	To     string `placeholder:"SITE" complete:"" help:"Site to promote. If that site is already active, nothing changes, so a script can safely repeat the command."`
 	Yes    bool   `short:"y" help:"Skip the confirmation prompt."`
 	DryRun bool   `help:"Show what may be lost without changing anything. Exit codes: 0 possible, 3 unknown, 4 refused."`
-	reasonFlag
+	ReasonFlag
 }
 
 // Run promotes the standby site. The user must confirm by typing a name, because acknowledged writes may be lost.
-func (c *sitePromoteCmd) Run(ctx context.Context, env *env) error {
+func (c *sitePromoteCmd) Run(ctx context.Context, env *Env) error {
 	// In an interrupted switchover, both sites are standby sites. The promotion then continues in the same direction.
 	standby, err := findSite(ctx, env, func(s *failover.SiteStatus) bool {
 		if c.To != "" {
@@ -33,42 +33,42 @@ func (c *sitePromoteCmd) Run(ctx context.Context, env *env) error {
 	switch s := standby.status.Site; {
 	case c.To == "" || s == nil:
 	case s.Name != c.To:
-		return explainRefusal(fmt.Sprintf("no node of site %q responded: name that site's nodes with --server", c.To))
+		return ExplainRefusal(fmt.Sprintf("no node of site %q responded: name that site's nodes with --server", c.To))
 	case !s.IsStandby() && standby.status.Confirmed && standby.status.Primary != "":
-		return env.print(siteResult{SiteStatus: s}, fmt.Sprintf("site %s is already active; nothing was changed\n", s.Name))
+		return env.Print(siteResult{SiteStatus: s}, fmt.Sprintf("site %s is already active; nothing was changed\n", s.Name))
 	}
-	plan, err := standby.fetchSitePlan(ctx, standby.reader.PlanSitePromotion)
+	plan, err := standby.fetchSitePlan(ctx, standby.Reader.PlanSitePromotion)
 	switch {
 	case err != nil:
 		return err
 	case c.DryRun:
 		return standby.showSitePlan("forced promotion", plan)
 	case plan.Refused != "":
-		return explainRefusal(plan.Refused)
+		return ExplainRefusal(plan.Refused)
 	}
-	fmt.Fprint(env.err, formatWarnings(plan.Warnings))
-	if !c.Yes && plan.From != env.prompt(ctx, "Acknowledged writes that have not reached site %s will be LOST.\n"+
+	fmt.Fprint(env.Err, FormatWarnings(plan.Warnings))
+	if !c.Yes && plan.From != env.Prompt(ctx, "Acknowledged writes that have not reached site %s will be LOST.\n"+
 		"To continue, type the name of the site that you are abandoning, %s.\nName of the site: ", plan.To, plan.From) {
-		return errAborted
+		return ErrAborted
 	}
-	ctx, cancel := env.withTimeout(ctx, switchoverTimeout)
+	ctx, cancel := env.WithTimeout(ctx, SwitchoverTimeout)
 	defer cancel()
-	now, err := c.promote(ctx, standby.env, plan.To)
+	now, err := c.promote(ctx, standby.Env, plan.To)
 	if err != nil {
 		return err
 	}
-	return env.print(siteResult{now.Site, true}, promotionText(now))
+	return env.Print(siteResult{now.Site, true}, promotionText(now))
 }
 
 // promote requests the promotion of the named site, and waits until that site accepts writes.
-func (c *sitePromoteCmd) promote(ctx context.Context, env *env, name string) (client.Cluster, error) {
-	requestCtx, cancel := context.WithTimeout(ctx, changeTimeout)
+func (c *sitePromoteCmd) promote(ctx context.Context, env *Env, name string) (client.Cluster, error) {
+	requestCtx, cancel := context.WithTimeout(ctx, ChangeTimeout)
 	defer cancel()
-	_, err := env.writer.PromoteSite(requestCtx, name, c.Reason)
+	_, err := env.Writer.PromoteSite(requestCtx, name, c.Reason)
 	if err := tolerateLostResponse(env, err); err != nil {
 		return client.Cluster{}, err
 	}
-	fmt.Fprintf(env.err, "promoting site %s\n", name)
+	fmt.Fprintf(env.Err, "promoting site %s\n", name)
 	requested := time.Now()
 	return awaitSiteOutcome(ctx, env, "site "+name+" accepted writes", func(ctx context.Context) (siteOutcome, error) {
 		switch now, err := pollSite(ctx, env); {
@@ -76,7 +76,7 @@ func (c *sitePromoteCmd) promote(ctx context.Context, env *env, name string) (cl
 			return siteOutcome{}, err
 		case now.Site != nil && !now.Site.IsStandby():
 			return checkTakeover(now), nil
-		case now.Confirmed && time.Since(requested) >= changeTimeout:
+		case now.Confirmed && time.Since(requested) >= ChangeTimeout:
 			return siteOutcome{err: errors.New("the promotion did not take place\nCheck pgctl site status before you try again")}, nil
 		}
 		return siteOutcome{pending: "waiting for site " + name + " to begin"}, nil
@@ -86,14 +86,14 @@ func (c *sitePromoteCmd) promote(ctx context.Context, env *env, name string) (cl
 func promotionText(now client.Cluster) string {
 	var b strings.Builder
 	s := now.Site
-	writeWrapped(&b, "  ", "site %s is active and accepts writes; the primary is %s", s.Name, now.Primary)
+	WriteWrapped(&b, "  ", "site %s is active and accepts writes; the primary is %s", s.Name, now.Primary)
 	if s.Unfenced {
-		writeWrapped(&b, "  ", "WARNING: site %s was NOT fenced, and may still accept writes, which will be lost. Keep clients away from that site. "+
+		WriteWrapped(&b, "  ", "WARNING: site %s was NOT fenced, and may still accept writes, which will be lost. Keep clients away from that site. "+
 			"It stops at its first contact with site %s.", s.Peer, s.Name)
 	} else {
-		writeWrapped(&b, "  ", "site %s was fenced: it accepts no writes, and rejoins as the standby site", s.Peer)
+		WriteWrapped(&b, "  ", "site %s was fenced: it accepts no writes, and rejoins as the standby site", s.Peer)
 	}
-	writeWrapped(&b, "  ", "Changes that had not reached this site are undone: repeat any recent kill switch, change of a flag or a sink, and revocation of a token or a share link.")
+	WriteWrapped(&b, "  ", "Changes that had not reached this site are undone: repeat any recent kill switch, change of a flag or a sink, and revocation of a token or a share link.")
 	b.WriteString("Run pgctl doctor to check the backups and the rest of this site.\n")
 	return b.String()
 }

@@ -11,20 +11,20 @@ import (
 // siteText formats the result of pgctl site status.
 func siteText(c client.Cluster) string {
 	var b strings.Builder
-	printSite(&b, c.Site)
+	PrintSite(&b, c.Site)
 	if len(c.Site.PeerNodes) > 0 {
-		writeWrapped(&b, "  ", "nodes of site %s: %s", c.Site.Peer, joinPeerAddresses(c.Site))
+		WriteWrapped(&b, "  ", "nodes of site %s: %s", c.Site.Peer, JoinPeerAddresses(c.Site))
 	}
 	for _, f := range c.Findings {
 		if isSiteFinding(f) {
-			writeWrapped(&b, "  ", "%s: %s", f.Severity, f.Problem)
-			printRemedy(&b, f)
+			WriteWrapped(&b, "  ", "%s: %s", f.Severity, f.Problem)
+			PrintRemedy(&b, f)
 		}
 	}
 	if c.Confirmed {
-		writeWrapped(&b, "  ", "seen by %s; site term %d", c.SeenBy, c.Site.Term)
+		WriteWrapped(&b, "  ", "seen by %s; site term %d", c.SeenBy, c.Site.Term)
 	} else {
-		writeWrapped(&b, "  ", unconfirmedFormat, c.SeenBy)
+		WriteWrapped(&b, "  ", UnconfirmedFormat, c.SeenBy)
 	}
 	return b.String()
 }

@@ -16,13 +16,13 @@ type siteSwitchoverCmd struct {
 	To     string `placeholder:"SITE" complete:"" help:"Site to make active. If that site is already active, nothing changes, so a script can safely repeat the command."`
 	Yes    bool   `short:"y" help:"Skip the confirmation prompt."`
 	DryRun bool   `help:"Show the plan without changing anything. Exit codes: 0 possible, 3 unknown, 4 refused."`
-	reasonFlag
+	ReasonFlag
 
 	WaitForTransactions time.Duration `placeholder:"DURATION" help:"Wait up to this long until no transaction has been open for a second. If one remains, change nothing."`
 }
 
 // Run swaps the roles of the sites, and waits until either site accepts writes.
-func (c *siteSwitchoverCmd) Run(ctx context.Context, env *env) error {
+func (c *siteSwitchoverCmd) Run(ctx context.Context, env *Env) error {
 	if c.WaitForTransactions < 0 {
 		return fmt.Errorf("--wait-for-transactions must not be negative, but is %s", c.WaitForTransactions)
 	}
@@ -32,66 +32,66 @@ func (c *siteSwitchoverCmd) Run(ctx context.Context, env *env) error {
 	}
 	switch s := active.status.Site; {
 	case c.To != "" && c.To != s.Name && c.To != s.Peer:
-		return explainRefusal(fmt.Sprintf("the cluster has no site %q: its sites are %s and %s", c.To, s.Name, s.Peer))
+		return ExplainRefusal(fmt.Sprintf("the cluster has no site %q: its sites are %s and %s", c.To, s.Name, s.Peer))
 	case s.IsStandby():
-		return explainRefusal("a site switchover is already running")
+		return ExplainRefusal("a site switchover is already running")
 	case c.To == s.Name && !active.status.Confirmed:
-		return exitError{exitUnknown, fmt.Errorf("cannot confirm that site %s is active: %s has no contact with a Raft leader", s.Name, active.status.SeenBy)}
+		return Error{Code: Unknown, Err: fmt.Errorf("cannot confirm that site %s is active: %s has no contact with a Raft leader", s.Name, active.status.SeenBy)}
 	case c.To == s.Name:
-		return env.print(siteResult{SiteStatus: s}, fmt.Sprintf("site %s is already active; nothing was changed\n", s.Name))
+		return env.Print(siteResult{SiteStatus: s}, fmt.Sprintf("site %s is already active; nothing was changed\n", s.Name))
 	}
-	plan, err := active.fetchSitePlan(ctx, active.reader.PlanSiteSwitchover)
+	plan, err := active.fetchSitePlan(ctx, active.Reader.PlanSiteSwitchover)
 	switch {
 	case err != nil:
 		return err
 	case c.DryRun:
 		return active.showSitePlan("site switchover", plan)
 	case plan.Refused != "":
-		return explainRefusal(plan.Refused)
+		return ExplainRefusal(plan.Refused)
 	}
-	if err := c.confirm(ctx, active.env, plan); err != nil {
+	if err := c.confirm(ctx, active.Env, plan); err != nil {
 		return err
 	}
-	ctx, cancel := env.withTimeout(ctx, switchoverTimeout)
+	ctx, cancel := env.WithTimeout(ctx, SwitchoverTimeout)
 	defer cancel()
 	switchover, err := startSiteSwitchover(ctx, active, c.Reason)
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(env.err, "site switchover from %s to %s\n", plan.From, plan.To)
+	fmt.Fprintf(env.Err, "site switchover from %s to %s\n", plan.From, plan.To)
 	now, err := awaitSiteOutcome(ctx, env, "the site switchover ended", switchover.checkOutcome)
 	if err != nil {
 		return err
 	}
-	return env.print(siteResult{now.Site, true}, fmt.Sprintf("site %s is active and accepts writes; the primary is %s\nsite %s is now the standby site\n", plan.To, now.Primary, plan.From))
+	return env.Print(siteResult{now.Site, true}, fmt.Sprintf("site %s is active and accepts writes; the primary is %s\nsite %s is now the standby site\n", plan.To, now.Primary, plan.From))
 }
 
 // confirm shows what the switchover would lose, asks for confirmation, and then waits for long transactions if requested.
-func (c *siteSwitchoverCmd) confirm(ctx context.Context, env *env, plan failover.SitePlan) error {
-	impact := fetchImpact(ctx, env)
+func (c *siteSwitchoverCmd) confirm(ctx context.Context, env *Env, plan failover.SitePlan) error {
+	impact := FetchImpact(ctx, env)
 	// The primary's own list of unlogged tables is more recent than the plan's.
 	warnings := slices.DeleteFunc(plan.Warnings, func(w string) bool { return len(impact.Unlogged) > 0 && strings.HasPrefix(w, "these unlogged tables") })
-	fmt.Fprint(env.err, formatWarnings(warnings), impact.describeEmptiedTables())
+	fmt.Fprint(env.Err, FormatWarnings(warnings), impact.DescribeEmptiedTables())
 	if c.WaitForTransactions == 0 {
-		fmt.Fprint(env.err, impact.describeTransactions())
+		fmt.Fprint(env.Err, impact.DescribeTransactions())
 	}
 	if !c.Yes {
-		if err := env.confirm(ctx, "Move the active role from site %s to site %s?\nWrites pause briefly.", plan.From, plan.To); err != nil {
+		if err := env.Confirm(ctx, "Move the active role from site %s to site %s?\nWrites pause briefly.", plan.From, plan.To); err != nil {
 			return err
 		}
 	}
 	if c.WaitForTransactions > 0 {
-		return awaitNoLongTransactions(ctx, env, c.WaitForTransactions)
+		return AwaitNoLongTransactions(ctx, env, c.WaitForTransactions)
 	}
 	return nil
 }
 
 func (s site) fetchSitePlan(ctx context.Context, fetch func(context.Context) (failover.SitePlan, error)) (failover.SitePlan, error) {
-	ctx, cancel := s.withTimeout(ctx, readTimeout)
+	ctx, cancel := s.WithTimeout(ctx, ReadTimeout)
 	defer cancel()
 	plan, err := fetch(ctx)
 	if err != nil {
-		return plan, s.explainReadError(err)
+		return plan, s.ExplainReadError(err)
 	}
 	return plan, nil
 }
@@ -101,19 +101,19 @@ func (s site) showSitePlan(action string, plan failover.SitePlan) error {
 	var b strings.Builder
 	var exit error
 	if plan.Refused != "" {
-		writeWrapped(&b, "  ", "%s refused: %s", action, plan.Refused)
-		exit = exitError{code: exitFailed}
+		WriteWrapped(&b, "  ", "%s refused: %s", action, plan.Refused)
+		exit = Error{Code: Failed}
 	} else {
-		writeWrapped(&b, "  ", "%s: site %s would take over from site %s", action, plan.To, plan.From)
+		WriteWrapped(&b, "  ", "%s: site %s would take over from site %s", action, plan.To, plan.From)
 	}
-	b.WriteString(formatWarnings(plan.Warnings))
+	b.WriteString(FormatWarnings(plan.Warnings))
 	if s.status.Confirmed {
-		writeWrapped(&b, "  ", "this plan uses the cluster state that %s reports; nothing was changed", s.status.SeenBy)
+		WriteWrapped(&b, "  ", "this plan uses the cluster state that %s reports; nothing was changed", s.status.SeenBy)
 	} else {
-		writeWrapped(&b, "  ", unconfirmedFormat, s.status.SeenBy)
-		exit = exitError{code: exitUnknown}
+		WriteWrapped(&b, "  ", UnconfirmedFormat, s.status.SeenBy)
+		exit = Error{Code: Unknown}
 	}
-	if err := s.print(plan, b.String()); err != nil {
+	if err := s.Print(plan, b.String()); err != nil {
 		return err
 	}
 	return exit
@@ -127,8 +127,8 @@ type siteOutcome struct {
 }
 
 // awaitSiteOutcome shows the progress that check reports, and returns the status of the new active site.
-func awaitSiteOutcome(ctx context.Context, env *env, goal string, check func(context.Context) (siteOutcome, error)) (client.Cluster, error) {
-	outcome, err := pollUntil(ctx, env, goal, check, func(o siteOutcome) (bool, string) { return o.pending == "", o.pending })
+func awaitSiteOutcome(ctx context.Context, env *Env, goal string, check func(context.Context) (siteOutcome, error)) (client.Cluster, error) {
+	outcome, err := PollUntil(ctx, env, goal, check, func(o siteOutcome) (bool, string) { return o.pending == "", o.pending })
 	if err != nil {
 		return client.Cluster{}, err
 	}
@@ -156,7 +156,7 @@ func describeSitePhase(now client.Cluster) string {
 // siteSwitchover follows a requested switchover in both sites. It relies on the site term and the history, because the
 // response with the operation may have been lost.
 type siteSwitchover struct {
-	from, to  *env
+	from, to  *Env
 	before    *failover.SiteStatus // as seen from the site that was active
 	history   []failover.Event     // that site's events before the request
 	requested time.Time
@@ -164,27 +164,27 @@ type siteSwitchover struct {
 
 // startSiteSwitchover requests the switchover. If the response is lost, it succeeds without repeating the request.
 func startSiteSwitchover(ctx context.Context, active site, reason string) (*siteSwitchover, error) {
-	standby, err := withPeerSite(active.env, active.status.Site)
+	standby, err := withPeerSite(active.Env, active.status.Site)
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, ChangeTimeout)
 	defer cancel()
-	history, err := active.reader.ClusterHistory(ctx, maxEvents)
+	history, err := active.Reader.ClusterHistory(ctx, MaxEvents)
 	if err != nil {
-		return nil, active.explainReadError(err)
+		return nil, active.ExplainReadError(err)
 	}
-	_, err = active.writer.SwitchSite(ctx, reason)
-	return &siteSwitchover{from: active.env, to: standby, before: active.status.Site, history: history, requested: time.Now()}, tolerateLostResponse(active.env, err)
+	_, err = active.Writer.SwitchSite(ctx, reason)
+	return &siteSwitchover{from: active.Env, to: standby, before: active.status.Site, history: history, requested: time.Now()}, tolerateLostResponse(active.Env, err)
 }
 
 // tolerateLostResponse returns an error only for a change that certainly had no effect.
-func tolerateLostResponse(e *env, err error) error {
+func tolerateLostResponse(e *Env, err error) error {
 	switch {
 	case errors.Is(err, failover.ErrUncertain):
-		fmt.Fprintln(e.err, "the response was lost; checking whether the cluster has accepted the request")
+		fmt.Fprintln(e.Err, "the response was lost; checking whether the cluster has accepted the request")
 	case err != nil:
-		return explainChangeError(err)
+		return ExplainChangeError(err)
 	}
 	return nil
 }
@@ -211,9 +211,9 @@ func (s *siteSwitchover) checkOutcome(ctx context.Context) (siteOutcome, error) 
 
 // checkRollback returns the outcome while the site with the status old is still active.
 func (s *siteSwitchover) checkRollback(ctx context.Context, old client.Cluster) (siteOutcome, error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
 	defer cancel()
-	events, err := s.from.reader.ClusterHistory(ctx, recentEvents)
+	events, err := s.from.Reader.ClusterHistory(ctx, RecentEvents)
 	if err != nil {
 		return siteOutcome{}, err
 	}
@@ -222,7 +222,7 @@ func (s *siteSwitchover) checkRollback(ctx context.Context, old client.Cluster) 
 	})
 	const rolledBack = "the site switchover was rolled back: "
 	state := fmt.Sprintf("Site %s is still active, and writes are %s", old.Site.Name, old.Writes)
-	isOverdue := time.Since(s.requested) >= changeTimeout
+	isOverdue := time.Since(s.requested) >= ChangeTimeout
 	switch {
 	case aborted >= 0 && (checkTakeover(old).pending == "" || isOverdue):
 		return siteOutcome{err: fmt.Errorf("%s%s\n%s", rolledBack, strings.TrimPrefix(events[aborted].Reason, rolledBack), state)}, nil

@@ -8,32 +8,33 @@ import (
 	"github.com/xpd-platform/xpd/failover/explain"
 )
 
-// printSite writes the roles of the sites and the state of the replication between them. It writes nothing if s is nil.
-func printSite(b *strings.Builder, s *failover.SiteStatus) {
+// PrintSite writes the roles of the sites and the state of the replication between them. It writes nothing if s is nil.
+func PrintSite(b *strings.Builder, s *failover.SiteStatus) {
 	if s == nil {
 		return
 	}
 	if s.Term == 0 || s.Removed {
-		writeWrapped(b, "  ", "site %s: standby, without an active site", s.Name)
+		WriteWrapped(b, "  ", "site %s: standby, without an active site", s.Name)
 		return
 	}
 	peer := "standby"
 	switch {
 	case !s.Reachable:
-		peer = "unreachable for " + formatDuration(s.Silent)
+		peer = "unreachable for " + FormatDuration(s.Silent)
 	case s.HandedOver:
 		peer = "taking over"
 	case s.IsStandby():
-		peer = "active, primary " + orNone(string(s.Primary))
+		peer = "active, primary " + OrNone(string(s.Primary))
 	}
 	if s.Unfenced {
 		peer += ", NOT FENCED"
 	}
-	writeWrapped(b, "  ", "site %s (this site): %s; site %s: %s", s.Name, s.Role, s.Peer, peer)
-	writeWrapped(b, "  ", "site replication: %s", describeSiteStream(s))
+	WriteWrapped(b, "  ", "site %s (this site): %s; site %s: %s", s.Name, s.Role, s.Peer, peer)
+	WriteWrapped(b, "  ", "site replication: %s", DescribeSiteStream(s))
 }
 
-func describeSiteStream(s *failover.SiteStatus) string {
+// DescribeSiteStream returns the state and the lag of the replication between the sites.
+func DescribeSiteStream(s *failover.SiteStatus) string {
 	state := "not streaming"
 	if s.Streaming {
 		state = "streaming"
@@ -41,11 +42,11 @@ func describeSiteStream(s *failover.SiteStatus) string {
 	if s.Relay != "" {
 		state += ", relay " + string(s.Relay)
 	}
-	return fmt.Sprintf("%s, lag %s (%s)", state, formatDuration(s.Lag), formatBytes(s.LagBytes))
+	return fmt.Sprintf("%s, lag %s (%s)", state, FormatDuration(s.Lag), FormatBytes(s.LagBytes))
 }
 
-// joinPeerAddresses returns the nodes of the other site as a value for --server.
-func joinPeerAddresses(s *failover.SiteStatus) string {
+// JoinPeerAddresses returns the nodes of the other site as a value for --server.
+func JoinPeerAddresses(s *failover.SiteStatus) string {
 	var addresses []string
 	for _, n := range s.PeerNodes {
 		addresses = append(addresses, n.HTTP)
@@ -53,7 +54,7 @@ func joinPeerAddresses(s *failover.SiteStatus) string {
 	return strings.Join(addresses, ",")
 }
 
-// describeMissingActiveSite explains why the standby site s has no contact with an active site.
-func describeMissingActiveSite(s *failover.SiteStatus) string {
+// DescribeMissingActiveSite explains why the standby site s has no contact with an active site.
+func DescribeMissingActiveSite(s *failover.SiteStatus) string {
 	return explain.NoActiveSite{Site: *s}.String() + ": run pgctl site status to see what to do"
 }

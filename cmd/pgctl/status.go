@@ -8,59 +8,60 @@ import (
 	"github.com/xpd-platform/xpd/cmd/internal/output"
 )
 
-type statusCmd struct {
+// Status is the command pgctl status, which shows each node's role and replication lag.
+type Status struct {
 	Watch bool          `short:"w" help:"Keep updating until you press q or Ctrl-C. Outside a terminal, print the status after each change."`
 	Every time.Duration `default:"1s" placeholder:"DURATION" help:"Refresh interval for --watch."`
 }
 
 // Run prints the cluster status and exits with the code of the cluster's health level.
-func (c *statusCmd) Run(ctx context.Context, env *env) error {
+func (c *Status) Run(ctx context.Context, env *Env) error {
 	if c.Watch {
 		return c.watch(ctx, env)
 	}
-	ctx, cancel := env.withTimeout(ctx, readTimeout)
+	ctx, cancel := env.WithTimeout(ctx, ReadTimeout)
 	defer cancel()
-	cluster, err := env.fetchCluster(ctx)
+	cluster, err := env.FetchCluster(ctx)
 	if err != nil {
 		return err
 	}
-	code := statusCode(cluster)
-	if terminal, ok := terminalOf(env.out); ok && !env.json {
-		_, err = fmt.Fprint(terminal, newHighlighter(terminal)(output.EscapeControls(statusText(cluster)), code))
+	code := ForStatus(cluster)
+	if terminal, ok := TerminalOf(env.Out); ok && !env.JSON {
+		_, err = fmt.Fprint(terminal, NewHighlighter(terminal)(output.EscapeControls(StatusText(cluster)), code))
 	} else {
-		err = env.print(cluster, statusText(cluster))
+		err = env.Print(cluster, StatusText(cluster))
 	}
 	if err != nil {
 		return err
 	}
-	if code != exitOK {
-		return exitError{code: code}
+	if code != OK {
+		return Error{Code: code}
 	}
 	return nil
 }
 
 // watch shows the cluster status until the user quits or --timeout expires, and exits with the code of the last status.
-func (c *statusCmd) watch(ctx context.Context, env *env) error {
-	if c.Every < minWatchInterval {
-		return fmt.Errorf("--every %s is too short: the minimum is %s", c.Every, minWatchInterval)
+func (c *Status) watch(ctx context.Context, env *Env) error {
+	if c.Every < MinWatchInterval {
+		return fmt.Errorf("--every %s is too short: the minimum is %s", c.Every, MinWatchInterval)
 	}
-	if env.timeout > 0 {
+	if env.Timeout > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, env.timeout)
+		ctx, cancel = context.WithTimeout(ctx, env.Timeout)
 		defer cancel()
 	}
-	w := &watcher{poll: statusSource(env), every: c.Every}
-	last, err := runWatcher(ctx, env, w)
+	w := &Watcher{Poll: StatusSource(env), Every: c.Every}
+	last, err := RunWatcher(ctx, env, w)
 	switch {
 	case err != nil:
 		return err
-	case !last.hasSnapshot && last.err != nil:
-		return last.err
-	case !last.hasSnapshot || last.err != nil:
-		return exitError{code: exitUnknown}
+	case !last.HasSnapshot && last.Err != nil:
+		return last.Err
+	case !last.HasSnapshot || last.Err != nil:
+		return Error{Code: Unknown}
 	}
-	if code := statusCode(last.cluster); code != exitOK {
-		return exitError{code: code}
+	if code := ForStatus(last.Cluster); code != OK {
+		return Error{Code: code}
 	}
 	return nil
 }

@@ -10,54 +10,54 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// unconfirmedFormat labels output from a node that has no contact with a Raft leader. Its argument is that node's name.
-const unconfirmedFormat = "seen by %s only, UNCONFIRMED: this node has no contact with a Raft leader"
+// UnconfirmedFormat labels output from a node that has no contact with a Raft leader. Its argument is that node's name.
+const UnconfirmedFormat = "seen by %s only, UNCONFIRMED: this node has no contact with a Raft leader"
 
-// statusText formats the cluster status to fit on one screen.
-func statusText(c client.Cluster) string {
+// StatusText formats the cluster status to fit on one screen.
+func StatusText(c client.Cluster) string {
 	var b strings.Builder
 	printVerdict(&b, c)
 	if c.Site.IsStandby() {
-		writeWrapped(&b, "  ", "epoch %d", c.Epoch)
+		WriteWrapped(&b, "  ", "epoch %d", c.Epoch)
 	} else {
-		writeWrapped(&b, "  ", "epoch %d, primary %s, sync %s", c.Epoch, orNone(string(c.Primary)), orNone(c.Sync))
+		WriteWrapped(&b, "  ", "epoch %d, primary %s, sync %s", c.Epoch, OrNone(string(c.Primary)), OrNone(c.Sync))
 	}
-	printSite(&b, c.Site)
+	PrintSite(&b, c.Site)
 	if c.SingleNode != "" {
-		writeWrapped(&b, "  ", "single-node mode: %s", c.SingleNode)
+		WriteWrapped(&b, "  ", "single-node mode: %s", c.SingleNode)
 	}
 	if op := c.Op; op != nil {
-		writeWrapped(&b, "  ", "%s to epoch %d is in phase %s: %s", op.Kind, op.Epoch, op.Phase, op.Reason)
+		WriteWrapped(&b, "  ", "%s to epoch %d is in phase %s: %s", op.Kind, op.Epoch, op.Phase, op.Reason)
 		if len(op.Steps) > 1 {
-			writeWrapped(&b, "  ", "phases so far: %s", formatPhasesSoFar(*op))
+			WriteWrapped(&b, "  ", "phases so far: %s", FormatPhasesSoFar(*op))
 		}
 	}
 	if c.Held != "" {
-		writeWrapped(&b, "  ", "a failover is needed but is not starting: %s", c.Held)
+		WriteWrapped(&b, "  ", "a failover is needed but is not starting: %s", c.Held)
 	}
 	if c.Trial != nil {
-		writeWrapped(&b, "  ", "trial of settings: %s", c.Trial)
+		WriteWrapped(&b, "  ", "trial of settings: %s", c.Trial)
 	}
 	if c.Upgrade != nil {
-		writeWrapped(&b, "  ", "%s", c.Upgrade.Text)
+		WriteWrapped(&b, "  ", "%s", c.Upgrade.Text)
 	}
 	b.WriteByte('\n')
 	printNodes(&b, c)
 	printEndpoints(&b, c)
 	b.WriteByte('\n')
-	printLosses(&b, c)
+	PrintLosses(&b, c)
 	if c.Confirmed {
-		writeWrapped(&b, "  ", "seen by %s; Raft leader %s", c.SeenBy, orNone(string(c.Leader)))
+		WriteWrapped(&b, "  ", "seen by %s; Raft leader %s", c.SeenBy, OrNone(string(c.Leader)))
 	} else {
-		writeWrapped(&b, "  ", unconfirmedFormat, c.SeenBy)
+		WriteWrapped(&b, "  ", UnconfirmedFormat, c.SeenBy)
 	}
 	return b.String()
 }
 
-// printLosses writes the effect that each node's failure would have.
-func printLosses(b *strings.Builder, c client.Cluster) {
+// PrintLosses writes the effect that each node's failure would have.
+func PrintLosses(b *strings.Builder, c client.Cluster) {
 	for _, loss := range c.IfDies {
-		writeWrapped(b, "  ", "if %s fails now: %s", loss.Node, loss.Outcome)
+		WriteWrapped(b, "  ", "if %s fails now: %s", loss.Node, loss.Outcome)
 	}
 }
 
@@ -67,27 +67,27 @@ func printVerdict(b *strings.Builder, c client.Cluster) {
 	planned, isPlanned := explain.FindPlannedPause(c.Findings)
 	switch {
 	case !c.Confirmed:
-		writeWrapped(b, "  ", "unknown: %s has no contact with a Raft leader; in that node's own view, writes are %s", c.SeenBy, c.Writes)
+		WriteWrapped(b, "  ", "unknown: %s has no contact with a Raft leader; in that node's own view, writes are %s", c.SeenBy, c.Writes)
 	case isPlanned:
 		if f.Problem != "" {
 			more++
 		}
 		f = planned
-		writeWrapped(b, "  ", "%s", f.Problem)
+		WriteWrapped(b, "  ", "%s", f.Problem)
 	case f.Code == failover.CodeNoWrites:
-		writeWrapped(b, "  ", "%s", f.Problem)
+		WriteWrapped(b, "  ", "%s", f.Problem)
 	case f.Problem != "" && c.Level == failover.LevelOK:
-		writeWrapped(b, "  ", "%s: writes are %s; %s", f.Severity, c.Writes, formatProblem(f))
+		WriteWrapped(b, "  ", "%s: writes are %s; %s", f.Severity, c.Writes, FormatProblem(f))
 	case f.Problem != "":
-		writeWrapped(b, "  ", "%s: writes are %s; %s", strings.ReplaceAll(string(c.Level), "_", " "), c.Writes, formatProblem(f))
+		WriteWrapped(b, "  ", "%s: writes are %s; %s", strings.ReplaceAll(string(c.Level), "_", " "), c.Writes, FormatProblem(f))
 	default:
-		writeWrapped(b, "  ", "%s: writes are %s", c.Level, c.Writes)
+		WriteWrapped(b, "  ", "%s: writes are %s", c.Level, c.Writes)
 	}
 	if f.Do != "" {
-		printRemedy(b, f)
+		PrintRemedy(b, f)
 	}
 	if more > 0 {
-		writeWrapped(b, "  ", "%d more: run pgctl doctor to see all findings", more)
+		WriteWrapped(b, "  ", "%d more: run pgctl doctor to see all findings", more)
 	}
 }
 
@@ -100,16 +100,16 @@ func printNodes(b *strings.Builder, c client.Cluster) {
 			continue
 		}
 		rows = append(rows, []string{
-			string(n.ID), displayRole(c, n), n.State, orUnknown(n.Timeline), orUnknown(n.LSN), formatBytes(n.Gap), formatDuration(n.Lag), n.Sync, formatDuration(n.Age) + " ago",
+			string(n.ID), displayRole(c, n), n.State, OrUnknown(n.Timeline), OrUnknown(n.LSN), FormatBytes(n.Gap), FormatDuration(n.Lag), n.Sync, FormatDuration(n.Age) + " ago",
 		})
 	}
 	b.WriteString(output.FormatTable(rows, output.CutMiddle(0, 6)))
 	for _, n := range c.Nodes {
 		if step := n.Busy(); step != "" {
-			writeWrapped(b, "  ", "%s is busy: %s", n.ID, step)
+			WriteWrapped(b, "  ", "%s is busy: %s", n.ID, step)
 		}
 		for _, note := range n.Notes {
-			writeWrapped(b, "  ", "%s: %s", n.ID, note)
+			WriteWrapped(b, "  ", "%s: %s", n.ID, note)
 		}
 	}
 }

@@ -10,61 +10,62 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-type switchoverCmd struct {
+// Switchover is the command pgctl switchover, which moves the primary role to another node.
+type Switchover struct {
 	To     string `placeholder:"NODE" help:"Node to promote (default: the best standby by disk space, priority, zone and replication lag)."`
 	Yes    bool   `short:"y" help:"Skip the confirmation prompt."`
 	DryRun bool   `help:"Show the plan without changing anything, like pgctl plan switchover. Exit codes: 0 possible, 3 unknown, 4 refused."`
-	reasonFlag
+	ReasonFlag
 
 	WaitForTransactions time.Duration `placeholder:"DURATION" help:"Wait up to this long until no transaction has been open for a second. If one remains, change nothing."`
 }
 
 // Run asks for confirmation, because writes pause, and then performs the switchover and waits for it to finish.
-func (c *switchoverCmd) Run(ctx context.Context, env *env) error {
+func (c *Switchover) Run(ctx context.Context, env *Env) error {
 	if c.DryRun {
-		return (&planCmd{What: string(failover.KindSwitchover), Node: c.To}).Run(ctx, env)
+		return (&Plan{What: string(failover.KindSwitchover), Node: c.To}).Run(ctx, env)
 	}
 	if c.WaitForTransactions < 0 {
 		return fmt.Errorf("--wait-for-transactions must not be negative, but is %s", c.WaitForTransactions)
 	}
-	impact := fetchImpact(ctx, env)
-	fmt.Fprint(env.err, impact.describeEmptiedTables())
+	impact := FetchImpact(ctx, env)
+	fmt.Fprint(env.Err, impact.DescribeEmptiedTables())
 	if c.WaitForTransactions == 0 {
-		fmt.Fprint(env.err, impact.describeTransactions())
+		fmt.Fprint(env.Err, impact.DescribeTransactions())
 	}
 	if err := c.confirm(ctx, env); err != nil {
 		return err
 	}
 	if c.WaitForTransactions > 0 {
-		if err := awaitNoLongTransactions(ctx, env, c.WaitForTransactions); err != nil {
+		if err := AwaitNoLongTransactions(ctx, env, c.WaitForTransactions); err != nil {
 			return err
 		}
 	}
-	ctx, cancel := env.withTimeout(ctx, switchoverTimeout)
+	ctx, cancel := env.WithTimeout(ctx, SwitchoverTimeout)
 	defer cancel()
-	op, err := env.writer.Switchover(ctx, pgcluster.NodeID(c.To), c.Reason)
+	op, err := env.Writer.Switchover(ctx, pgcluster.NodeID(c.To), c.Reason)
 	if err != nil {
-		return explainChangeError(err)
+		return ExplainChangeError(err)
 	}
-	fmt.Fprintf(env.err, "switchover from %s to %s, epoch %d\n", op.From, op.To, op.Epoch)
-	event, err := awaitOperation(ctx, env, op)
+	fmt.Fprintf(env.Err, "switchover from %s to %s, epoch %d\n", op.From, op.To, op.Epoch)
+	event, err := AwaitOperation(ctx, env, op)
 	if err != nil {
 		return err
 	}
-	if err := env.print(event, eventText(event)); err != nil {
+	if err := env.Print(event, EventText(event)); err != nil {
 		return err
 	}
 	return checkSwitchoverResult(op, event)
 }
 
 // confirm asks for confirmation. --timeout does not limit the wait for the answer.
-func (c *switchoverCmd) confirm(ctx context.Context, env *env) error {
+func (c *Switchover) confirm(ctx context.Context, env *Env) error {
 	if c.Yes {
 		return nil
 	}
-	readCtx, cancel := env.withTimeout(ctx, readTimeout)
+	readCtx, cancel := env.WithTimeout(ctx, ReadTimeout)
 	defer cancel()
-	before, err := env.fetchCluster(readCtx)
+	before, err := env.FetchCluster(readCtx)
 	if err != nil {
 		return err
 	}
@@ -72,27 +73,27 @@ func (c *switchoverCmd) confirm(ctx context.Context, env *env) error {
 	if to == "" {
 		to = "the best eligible standby"
 	}
-	return env.confirm(ctx, "Move the primary role from %s to %s?\nWrites pause briefly.", orNone(string(before.Primary)), to)
+	return env.Confirm(ctx, "Move the primary role from %s to %s?\nWrites pause briefly.", OrNone(string(before.Primary)), to)
 }
 
-// awaitOperation prints the phases of op as they begin, and returns the event that ends op.
-func awaitOperation(ctx context.Context, env *env, op failover.Operation) (failover.Event, error) {
-	tick := time.NewTicker(pollInterval)
+// AwaitOperation prints the phases of op as they begin, and returns the event that ends op.
+func AwaitOperation(ctx context.Context, env *Env, op failover.Operation) (failover.Event, error) {
+	tick := time.NewTicker(PollInterval)
 	defer tick.Stop()
-	p := newProgress(env.err)
-	defer p.end()
+	p := NewProgress(env.Err)
+	defer p.End()
 	for {
-		now, err := env.reader.Cluster(ctx)
+		now, err := env.Reader.Cluster(ctx)
 		switch {
 		case err != nil: // The client retries until ctx ends, which is handled below.
 		case now.Op != nil && now.Op.ID == op.ID:
-			p.showSteps(op, now.Op.Steps)
+			p.ShowSteps(op, now.Op.Steps)
 		default:
 			// Either the operation is over, or the responding node has not learned of it yet.
-			events, err := env.reader.ClusterHistory(ctx, recentEvents)
+			events, err := env.Reader.ClusterHistory(ctx, RecentEvents)
 			if e, ended := findEndEvent(events, op); err == nil && ended {
-				p.showSteps(op, e.Steps)
-				p.finish(e.At.Sub(op.Began) - p.at)
+				p.ShowSteps(op, e.Steps)
+				p.Finish(e.At.Sub(op.Began) - p.At)
 				return e, nil
 			}
 		}
@@ -100,7 +101,7 @@ func awaitOperation(ctx context.Context, env *env, op failover.Operation) (failo
 		case <-ctx.Done():
 			return failover.Event{}, explainInterruptedWait(ctx)
 		case <-tick.C:
-			p.tick()
+			p.Tick()
 		}
 	}
 }
@@ -108,7 +109,7 @@ func awaitOperation(ctx context.Context, env *env, op failover.Operation) (failo
 // explainInterruptedWait returns the error for a wait that ctx ended before the operation did.
 func explainInterruptedWait(ctx context.Context) error {
 	return fmt.Errorf("%s: the cluster continues the operation without pgctl, and completes or reverts it automatically\n"+
-		"Run pgctl status to see the progress, and pgctl history to see the outcome", describeContextEnd(ctx))
+		"Run pgctl status to see the progress, and pgctl history to see the outcome", DescribeContextEnd(ctx))
 }
 
 // findEndEvent returns the event that ended op, which is the event with the same first step, and whether that event exists.

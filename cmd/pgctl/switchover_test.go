@@ -64,23 +64,23 @@ func TestSwitchover(t *testing.T) {
 			args:   []string{"--to", "n2", "-y", "--reason", "kernel update on n1"},
 			change: func(n *node) { n.advanceOperation = done() },
 		},
-		"declined":   {args: []string{"--to", "n3"}, in: "n\n", code: exitFailed},
-		"default_no": {in: "\n", code: exitFailed},
-		"eof":        {in: "", code: exitFailed},
-		"y_then_eof": {in: "y", code: exitFailed}, // Input without a newline is not a confirmation.
-		"is_primary": {args: []string{"--to", "n1", "-y"}, code: exitFailed},
-		"unknown":    {args: []string{"--to", "n9", "-y"}, code: exitFailed},
-		"not_streaming": {args: []string{"--to", "n3", "-y"}, code: exitFailed, change: func(n *node) {
+		"declined":   {args: []string{"--to", "n3"}, in: "n\n", code: Failed},
+		"default_no": {in: "\n", code: Failed},
+		"eof":        {in: "", code: Failed},
+		"y_then_eof": {in: "y", code: Failed}, // Input without a newline is not a confirmation.
+		"is_primary": {args: []string{"--to", "n1", "-y"}, code: Failed},
+		"unknown":    {args: []string{"--to", "n9", "-y"}, code: Failed},
+		"not_streaming": {args: []string{"--to", "n3", "-y"}, code: Failed, change: func(n *node) {
 			n.editReport("n1", func(r *pgcluster.Report) { r.Senders = r.Senders[:1] })
 		}},
-		"uncertain": {args: []string{"-y"}, code: exitFailed, change: func(n *node) {
+		"uncertain": {args: []string{"-y"}, code: Failed, change: func(n *node) {
 			n.overrideChange = func() error { return failover.ErrUncertain }
 		}},
-		"reason_too_long": {args: []string{"-y", "--reason", strings.Repeat("because", 30)}, code: exitFailed},
-		"aborted": {args: []string{"-y"}, code: exitFailed, change: func(n *node) {
+		"reason_too_long": {args: []string{"-y", "--reason", strings.Repeat("because", 30)}, code: Failed},
+		"aborted": {args: []string{"-y"}, code: Failed, change: func(n *node) {
 			n.advanceOperation = scriptOperation("aborted", "n2")
 		}},
-		"failover": {args: []string{"-y"}, code: exitFailed, change: func(n *node) {
+		"failover": {args: []string{"-y"}, code: Failed, change: func(n *node) {
 			n.advanceOperation = scriptOperation("failover", "n3", failover.PhaseStop, failover.PhaseRecruit, failover.PhasePromote, failover.PhaseBarrier)
 		}},
 	}
@@ -108,7 +108,7 @@ func TestSwitchover_json(t *testing.T) {
 	n.advanceOperation = scriptOperation("switchover", "n2", failover.PhaseStop, failover.PhasePromote, failover.PhaseBarrier)
 	got := pgctl(t.Context(), serveNode(t, n), nil, "switchover", "-y", "--json")
 	var printed failover.Event
-	if err := json.Unmarshal([]byte(got.out), &printed); err != nil || got.code != exitOK {
+	if err := json.Unmarshal([]byte(got.out), &printed); err != nil || got.code != OK {
 		t.Fatalf("exit code %d, %v in %s", got.code, err, got.out)
 	}
 	if diff := cmp.Diff(n.state.History[0], printed); diff != "" {
@@ -123,7 +123,7 @@ func TestSwitchover_noRaftLeader(t *testing.T) {
 	n.overrideChange = func() error { return failover.ErrNotLeader }
 	got := pgctl(t.Context(), serveNode(t, n), nil, "switchover", "-y", "--timeout", "3s")
 	const want = "no Raft leader is reachable, and every change needs a leader\nNothing was changed. Run pgctl why to see which nodes are missing\n"
-	if got.code != exitFailed || !strings.HasSuffix(got.err, want) {
+	if got.code != Failed || !strings.HasSuffix(got.err, want) {
 		t.Errorf("exit code %d, stderr %q", got.code, got.err)
 	}
 }
@@ -152,7 +152,7 @@ func TestSwitchover_stopsWatching(t *testing.T) {
 				}
 			}
 			got := pgctl(ctx, serveNode(t, n), nil, append([]string{"switchover", "-y"}, tt.args...)...)
-			if got.code != exitFailed || !strings.Contains(got.err, "\n     0 ms  checkpoint\n"+tt.want) ||
+			if got.code != Failed || !strings.Contains(got.err, "\n     0 ms  checkpoint\n"+tt.want) ||
 				!strings.HasSuffix(got.err, "\nRun pgctl status to see the progress, and pgctl history to see the outcome\n") {
 				t.Errorf("exit code %d, stderr:\n%s", got.code, got.err)
 			}
@@ -173,7 +173,7 @@ func TestSwitchover_interruptedWhileAsking(t *testing.T) {
 		cancel()
 		return in.Read(p)
 	}), "switchover")
-	if got.code != exitFailed || !strings.HasSuffix(got.err, "[y/N] \npgctl: "+errAborted.Error()+"\n") {
+	if got.code != Failed || !strings.HasSuffix(got.err, "[y/N] \npgctl: "+ErrAborted.Error()+"\n") {
 		t.Errorf("exit code %d, stderr %q", got.code, got.err)
 	}
 }

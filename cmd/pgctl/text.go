@@ -10,10 +10,10 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// width is the maximum length of an output line.
-const width = output.Width
+// Width is the maximum length of an output line.
+const Width = output.Width
 
-// wrapWords writes words in lines of at most width characters, unless a single word is longer. Continuation lines start
+// wrapWords writes words in lines of at most Width characters, unless a single word is longer. Continuation lines start
 // with indent.
 func wrapWords(b *strings.Builder, indent string, words ...string) {
 	column := 0
@@ -21,7 +21,7 @@ func wrapWords(b *strings.Builder, indent string, words ...string) {
 		n := utf8.RuneCountInString(w)
 		switch {
 		case i == 0:
-		case column+1+n > width:
+		case column+1+n > Width:
 			b.WriteString("\n" + indent)
 			column = len(indent)
 		default:
@@ -34,9 +34,9 @@ func wrapWords(b *strings.Builder, indent string, words ...string) {
 	b.WriteByte('\n')
 }
 
-// writeWrapped formats text and writes it with word wrapping. It keeps the leading spaces of format, and starts
+// WriteWrapped formats text and writes it with word wrapping. It keeps the leading spaces of format, and starts
 // continuation lines with indent.
-func writeWrapped(b *strings.Builder, indent, format string, args ...any) {
+func WriteWrapped(b *strings.Builder, indent, format string, args ...any) {
 	words := strings.Fields(fmt.Sprintf(format, args...))
 	if len(words) > 0 {
 		words[0] = format[:len(format)-len(strings.TrimLeft(format, " "))] + words[0]
@@ -44,15 +44,16 @@ func writeWrapped(b *strings.Builder, indent, format string, args ...any) {
 	wrapWords(b, indent, words...)
 }
 
-func orNone(s string) string {
+// OrNone returns s, or "none" if s is empty.
+func OrNone(s string) string {
 	if s == "" {
 		return "none"
 	}
 	return s
 }
 
-// formatBytes formats a size in at most seven characters.
-func formatBytes(n int64) string {
+// FormatBytes formats a size in at most seven characters.
+func FormatBytes(n int64) string {
 	const unit = 1024
 	switch {
 	case n < 0:
@@ -68,8 +69,8 @@ func formatBytes(n int64) string {
 	}
 }
 
-// formatDuration formats a duration or an age in at most five characters.
-func formatDuration(d time.Duration) string {
+// FormatDuration formats a duration or an age in at most five characters.
+func FormatDuration(d time.Duration) string {
 	switch {
 	case d < 0:
 		return "?"
@@ -84,20 +85,22 @@ func formatDuration(d time.Duration) string {
 	}
 }
 
-// timeLayout is the format of UTC timestamps in pgctl's output.
-const timeLayout = "2006-01-02 15:04:05Z"
+// TimeLayout is the format of UTC timestamps in pgctl's output.
+const TimeLayout = "2006-01-02 15:04:05Z"
 
-func orUnknown[T pgcluster.Timeline | pgcluster.LSN](v T) string {
+// OrUnknown formats a timeline or a WAL position, or returns "?" for zero.
+func OrUnknown[T pgcluster.Timeline | pgcluster.LSN](v T) string {
 	if v == 0 {
 		return "?"
 	}
 	return fmt.Sprint(v)
 }
 
-func formatWarnings(warnings []string) string {
+// FormatWarnings formats each warning as a wrapped paragraph that starts with "warning:".
+func FormatWarnings(warnings []string) string {
 	var b strings.Builder
 	for _, w := range warnings {
-		writeWrapped(&b, "  ", "warning: %s", w)
+		WriteWrapped(&b, "  ", "warning: %s", w)
 	}
 	return b.String()
 }

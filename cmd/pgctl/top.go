@@ -12,37 +12,38 @@ import (
 	"github.com/xpd-platform/xpd/tuning/activity"
 )
 
-type topCmd struct {
+// Top is the command pgctl top, which shows the current bottlenecks.
+type Top struct {
 	Once bool `help:"Print one snapshot, even in a terminal."`
 }
 
 // Run shows the current bottlenecks, and exits with the code of the last sample.
-func (c *topCmd) Run(ctx context.Context, env *env) error {
-	if env.timeout > 0 {
+func (c *Top) Run(ctx context.Context, env *Env) error {
+	if env.Timeout > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, env.timeout)
+		ctx, cancel = context.WithTimeout(ctx, env.Timeout)
 		defer cancel()
 	}
-	var last watchState
+	var last State
 	var err error
-	w := &watcher{poll: activitySource(env), every: activity.Window}
-	if _, onTerminal := terminalOf(env.out); onTerminal && !c.Once && !env.json {
-		last, err = runFullScreen(ctx, env, w, func(s screenView) view { return &topView{s} }, func(a snapshot) string { return topText(a.top) })
+	w := &Watcher{Poll: activitySource(env), Every: activity.Window}
+	if _, onTerminal := TerminalOf(env.Out); onTerminal && !c.Once && !env.JSON {
+		last, err = RunFullScreen(ctx, env, w, func(s ScreenView) View { return &topView{s} }, func(a Snapshot) string { return topText(a.Top) })
 	} else {
-		a, pollErr := w.poll(ctx, client.Cluster{})
-		if last = last.withResult(a, pollErr); last.hasSnapshot {
-			err = env.print(a.top, topText(a.top))
+		a, pollErr := w.Poll(ctx, client.Cluster{})
+		if last = last.WithResult(a, pollErr); last.HasSnapshot {
+			err = env.Print(a.Top, topText(a.Top))
 		}
 	}
 	switch {
 	case err != nil:
 		return err
-	case !last.hasSnapshot && last.err != nil:
-		return last.err
-	case !last.hasSnapshot || last.err != nil:
-		return exitError{code: exitUnknown}
-	case topCode(last.top) != exitOK:
-		return exitError{code: topCode(last.top)}
+	case !last.HasSnapshot && last.Err != nil:
+		return last.Err
+	case !last.HasSnapshot || last.Err != nil:
+		return Error{Code: Unknown}
+	case topCode(last.Top) != OK:
+		return Error{Code: topCode(last.Top)}
 	}
 	return nil
 }
@@ -50,62 +51,64 @@ func (c *topCmd) Run(ctx context.Context, env *env) error {
 // topCode returns the exit code for a sample of the cluster's activity (an activity.Picture): 1 for a warning, 2 for a
 // critical problem, and 0 otherwise.
 func topCode(p activity.Picture) int {
-	return map[string]int{string(failover.SeverityWarning): exitDegraded, string(failover.SeverityCritical): exitNoWrites}[p.Level()]
+	return map[string]int{string(failover.SeverityWarning): Degraded, string(failover.SeverityCritical): NoWrites}[p.Level()]
 }
 
 var errOtherNode = errors.New("a different node responds at this node's address")
 
 // activitySource returns a source that samples the activity of all nodes at the same time. Each node samples for
 // activity.Window, and activity.Patience is the timeout of its request.
-func activitySource(e *env) source {
-	status := statusSource(e)
-	return func(ctx context.Context, before client.Cluster) (snapshot, error) {
+func activitySource(e *Env) Source {
+	status := StatusSource(e)
+	return func(ctx context.Context, before client.Cluster) (Snapshot, error) {
 		a, err := status(ctx, before)
 		if err != nil {
 			return a, err
 		}
 		var nodes []activity.Node
 		var unanswered []activity.Unanswered
-		for i, got := range queryNodes(ctx, e, activity.Patience, a.cluster.Members, readNodeActivity) {
-			id := a.cluster.Members[i].ID
-			if got.err == nil && got.value.Node != id {
-				got.err = errOtherNode
+		for i, got := range QueryNodes(ctx, e, activity.Patience, a.Cluster.Members, readNodeActivity) {
+			id := a.Cluster.Members[i].ID
+			if got.Err == nil && got.Value.Node != id {
+				got.Err = errOtherNode
 			}
-			if got.err != nil {
-				unanswered = append(unanswered, activity.Unanswered{Node: id, Why: describeRequestError(e.conn.Explain(got.err), activity.Patience)})
+			if got.Err != nil {
+				unanswered = append(unanswered, activity.Unanswered{Node: id, Why: DescribeRequestError(e.Conn.Explain(got.Err), activity.Patience)})
 			} else {
-				nodes = append(nodes, got.value)
+				nodes = append(nodes, got.Value)
 			}
 		}
 		if ctx.Err() != nil {
-			return a, exitError{exitUnknown, fmt.Errorf("the nodes need %s to sample their activity, but the command ended earlier: %w", activity.Window, ctx.Err())}
+			return a, Error{Code: Unknown, Err: fmt.Errorf("the nodes need %s to sample their activity, but the command ended earlier: %w", activity.Window, ctx.Err())}
 		}
 		// JudgeSite combines the nodes' samples and identifies the bottleneck.
-		a.top = activity.JudgeSite(a.cluster.Site, a.cluster.Primary, a.cluster.Findings, nodes, unanswered)
+		a.Top = activity.JudgeSite(a.Cluster.Site, a.Cluster.Primary, a.Cluster.Findings, nodes, unanswered)
 		return a, nil
 	}
 }
 
 // topView is the full-screen view of pgctl top.
-type topView struct{ screenView }
+type topView struct{ ScreenView }
 
-func (v *topView) update(w watchState) error { return v.tick(w, time.Now()) }
+// Update redraws the screen after a poll.
+func (v *topView) Update(w State) error { return v.Tick(w, time.Now()) }
 
-func (v *topView) tick(w watchState, now time.Time) error {
+// Tick redraws the screen, so that its timers advance.
+func (v *topView) Tick(w State, now time.Time) error {
 	var b strings.Builder
-	v.writeHeader(&b, now)
-	if w.err != nil || now.Sub(w.at) >= noResponseDelay+activity.Patience {
-		w.writeNoResponse(&b, now)
+	v.WriteHeader(&b, now)
+	if w.Err != nil || now.Sub(w.At) >= NoResponseDelay+activity.Patience {
+		w.WriteNoResponse(&b, now)
 	}
 	verdictLine := strings.Count(b.String(), "\n")
-	if w.hasSnapshot {
-		b.WriteString(topText(w.top))
+	if w.HasSnapshot {
+		b.WriteString(topText(w.Top))
 	} else {
-		writeWrapped(&b, "  ", "querying %s", strings.Join(v.servers, ", "))
+		WriteWrapped(&b, "  ", "querying %s", strings.Join(v.Servers, ", "))
 	}
-	return v.draw(strings.Split(strings.TrimRight(b.String(), "\n"), "\n"), func(i int, line string) string {
-		if i == verdictLine && w.hasSnapshot {
-			return v.paint(line, topCode(w.top))
+	return v.Draw(strings.Split(strings.TrimRight(b.String(), "\n"), "\n"), func(i int, line string) string {
+		if i == verdictLine && w.HasSnapshot {
+			return v.Paint(line, topCode(w.Top))
 		}
 		return line
 	})

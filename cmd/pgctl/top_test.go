@@ -91,7 +91,7 @@ func TestTop(t *testing.T) {
 
 func TestTop_noNodeResponds(t *testing.T) {
 	t.Parallel()
-	if got := pgctl(t.Context(), serveCluster(t, nil, "n2"), nil, "top", "--timeout=300ms"); got.code != exitUnknown || got.out != "" || got.err == "" {
+	if got := pgctl(t.Context(), serveCluster(t, nil, "n2"), nil, "top", "--timeout=300ms"); got.code != Unknown || got.out != "" || got.err == "" {
 		t.Errorf("got %+v, want exit code 3 and the cause", got)
 	}
 }
@@ -107,5 +107,5 @@ func TestTop_terminal(t *testing.T) {
 	if err := <-done; err != nil {
 		t.Errorf("run() = %v", err)
 	}
-	p.awaitOutput(escLeave + "ok: no bottleneck") // The last snapshot stays on the screen.
+	p.awaitOutput(EscLeave + "ok: no bottleneck") // The last snapshot stays on the screen.
 }

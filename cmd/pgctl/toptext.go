@@ -22,9 +22,9 @@ const (
 // because a small terminal cuts off the rest.
 func topText(p activity.Picture) string {
 	var b strings.Builder
-	writeWrapped(&b, "  ", "%s", p.Headline())
+	WriteWrapped(&b, "  ", "%s", p.Headline())
 	if p.Limit.Do != "" { // Limit is the bottleneck, and Do is its remedy.
-		writeWrapped(&b, "  ", "  what to do: %s", p.Limit.Do)
+		WriteWrapped(&b, "  ", "  what to do: %s", p.Limit.Do)
 	}
 	for i, f := range p.Findings {
 		if i == topFindings {
@@ -32,15 +32,15 @@ func topText(p activity.Picture) string {
 			break
 		}
 		if p.Limit.Do != "" && strings.HasPrefix(f.Do, p.Limit.Do) {
-			writeWrapped(&b, "  ", "%s %s: %s", f.Code, f.Severity, formatProblem(f))
+			WriteWrapped(&b, "  ", "%s %s: %s", f.Code, f.Severity, FormatProblem(f))
 		} else {
-			printFinding(&b, f)
+			PrintFinding(&b, f)
 		}
 	}
 	printRequests(&b, p)
 	for _, n := range p.Nodes {
 		if n.Jobs != nil {
-			writeWrapped(&b, "  ", "background jobs on %s: %s", n.Node.Node, n.Jobs)
+			WriteWrapped(&b, "  ", "background jobs on %s: %s", n.Node.Node, n.Jobs)
 		}
 	}
 	printTimeBreakdown(&b, p)
@@ -66,18 +66,18 @@ func printRequests(b *strings.Builder, p activity.Picture) {
 			fmt.Sprintf("%d/%d", n.Pool.InUse, n.Pool.Size), fmt.Sprintf("%.0f %%", 100*n.Busy),
 		})
 		if n.Node.Node == p.Primary && n.Postgres != nil {
-			writeWrapped(&notes, "  ", "%s is the primary: %d of %d connections are in use", id, n.Postgres.Connections, n.Postgres.Allowed)
+			WriteWrapped(&notes, "  ", "%s is the primary: %d of %d connections are in use", id, n.Postgres.Connections, n.Postgres.Allowed)
 		}
 		if n.Unseen != "" {
-			writeWrapped(&notes, "  ", "cannot sample PostgreSQL on %s: %s", id, n.Unseen)
+			WriteWrapped(&notes, "  ", "cannot sample PostgreSQL on %s: %s", id, n.Unseen)
 		}
 		if n.Pool.Exhausted && p.Limit.Node != n.Node.Node {
-			writeWrapped(&notes, "  ", "the connection pool of %s is exhausted: %s", id, explain.Holders(n.Pool))
+			WriteWrapped(&notes, "  ", "the connection pool of %s is exhausted: %s", id, explain.Holders(n.Pool))
 		}
 	}
 	for _, u := range p.Unanswered {
 		rows = append(rows, []string{string(u.Node), "?", "?", "?", "?", "?", "?", "?", "?"})
-		writeWrapped(&notes, "  ", "%s: %s", u.Node, u.Why)
+		WriteWrapped(&notes, "  ", "%s: %s", u.Node, u.Why)
 	}
 	b.WriteByte('\n')
 	b.WriteString(output.FormatTable(rows, output.CutMiddle(0, 6)))
@@ -141,7 +141,7 @@ func printSession(b *strings.Builder, prefix string, s activity.Session) {
 	if s.Text != "" {
 		line += ": " + s.Text
 	}
-	b.WriteString(output.Truncate(output.EscapeControls(line), width) + "\n")
+	b.WriteString(output.Truncate(output.EscapeControls(line), Width) + "\n")
 }
 
 // printStatements writes the running statements and the long transactions of all nodes. In each entry of these lists,

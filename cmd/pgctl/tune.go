@@ -14,16 +14,16 @@ import (
 	"github.com/xpd-platform/xpd/tuning"
 )
 
-// tuneCmd recommends settings and explains the recommendations.
-type tuneCmd struct {
+// Tune recommends settings and explains the recommendations.
+type Tune struct {
 	Show    tuneShowCmd    `cmd:"" default:"withargs" help:"Show recommended settings for the cluster and each host."`
 	Explain tuneExplainCmd `cmd:"" help:"Explain one recommendation in detail."`
 	Queries tuneQueriesCmd `cmd:"" help:"List queries that miss a usable index, with fixes."`
 	Checks  tuneChecksCmd  `cmd:"" help:"Check for performance, disk space and capacity problems." detail:"Exit codes: 0 no problems, 1 warnings, 2 critical, 3 unknown."`
 	Facts   tuneFactsCmd   `cmd:"" help:"Print the node facts on which recommendations are based." detail:"You can pass the output to --facts."`
-	Apply   tuneApplyCmd   `cmd:"" help:"Apply recommended settings as a trial." detail:"The settings go to one standby first, and then to all nodes. xpd reverts the settings unless you confirm them."`
-	Confirm tuneConfirmCmd `cmd:"" help:"Keep the settings of the current trial."`
-	Undo    tuneUndoCmd    `cmd:"" aliases:"revert" help:"Revert the current trial or the last applied settings."`
+	Apply   TuneApply      `cmd:"" help:"Apply recommended settings as a trial." detail:"The settings go to one standby first, and then to all nodes. xpd reverts the settings unless you confirm them."`
+	Confirm TuneConfirm    `cmd:"" help:"Keep the settings of the current trial."`
+	Undo    TuneUndo       `cmd:"" aliases:"revert" help:"Revert the current trial or the last applied settings."`
 	History tuneHistoryCmd `cmd:"" help:"List past trials and their outcomes."`
 }
 
@@ -40,7 +40,7 @@ type advice struct {
 	Hosts   []hostAdvice            `json:"hosts"`
 
 	nodes      []tuning.Facts   // the facts on which the recommendations are based
-	unanswered []unansweredNode // the nodes that returned no facts
+	unanswered []UnansweredNode // the nodes that returned no facts
 }
 
 type hostAdvice struct {
@@ -49,7 +49,7 @@ type hostAdvice struct {
 }
 
 // advise loads the nodes' facts, and returns the recommendations for PostgreSQL and for each host.
-func (t tuneSource) advise(ctx context.Context, env *env) (advice, error) {
+func (t tuneSource) advise(ctx context.Context, env *Env) (advice, error) {
 	nodes, unanswered, err := t.loadFacts(ctx, env)
 	if err != nil {
 		return advice{}, err
@@ -68,7 +68,7 @@ func (t tuneSource) advise(ctx context.Context, env *env) (advice, error) {
 
 // loadFacts reads the facts from the --facts file, or fetches them from all nodes that run PostgreSQL. It also returns the
 // nodes that did not respond, and fails if none responded.
-func (t tuneSource) loadFacts(ctx context.Context, env *env) ([]tuning.Facts, []unansweredNode, error) {
+func (t tuneSource) loadFacts(ctx context.Context, env *Env) ([]tuning.Facts, []UnansweredNode, error) {
 	if t.File != "" {
 		text, err := os.ReadFile(t.File)
 		if err != nil {
@@ -80,22 +80,22 @@ func (t tuneSource) loadFacts(ctx context.Context, env *env) ([]tuning.Facts, []
 		}
 		return nodes, nil, nil
 	}
-	ctx, cancel := env.withTimeout(ctx, readTimeout)
+	ctx, cancel := env.WithTimeout(ctx, ReadTimeout)
 	defer cancel()
-	cluster, err := env.fetchCluster(ctx)
+	cluster, err := env.FetchCluster(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
 	members := slices.DeleteFunc(slices.Clone(cluster.Members), func(m client.ClusterMember) bool { return m.Witness })
-	results := queryNodes(ctx, env, requestTimeout, members, readNodeFacts)
+	results := QueryNodes(ctx, env, RequestTimeout, members, readNodeFacts)
 	var nodes []tuning.Facts
-	var unanswered []unansweredNode
+	var unanswered []UnansweredNode
 	for i, a := range results {
-		if a.err != nil {
-			unanswered = append(unanswered, unansweredNode{members[i].ID, describeRequestError(env.conn.Explain(a.err), requestTimeout)})
+		if a.Err != nil {
+			unanswered = append(unanswered, UnansweredNode{Node: members[i].ID, Error: DescribeRequestError(env.Conn.Explain(a.Err), RequestTimeout)})
 			continue
 		}
-		nodes = append(nodes, a.value)
+		nodes = append(nodes, a.Value)
 	}
 	if len(nodes) == 0 {
 		return nil, nil, explainNoResponse("no node returned its hardware details and PostgreSQL statistics", unanswered)
@@ -110,20 +110,20 @@ type tuneShowCmd struct {
 }
 
 // Run prints the recommendations.
-func (c *tuneShowCmd) Run(ctx context.Context, env *env) error {
+func (c *tuneShowCmd) Run(ctx context.Context, env *Env) error {
 	a, err := c.advise(ctx, env)
 	if err != nil {
 		return err
 	}
 	switch c.Format {
 	case "conf":
-		return env.print(a, a.formatConf())
+		return env.Print(a, a.formatConf())
 	case "sysctl":
-		return env.print(a, a.formatSysctl())
+		return env.Print(a, a.formatSysctl())
 	case "ansible":
-		return env.print(a, a.formatAnsible())
+		return env.Print(a, a.formatAnsible())
 	}
-	return env.print(a, a.text())
+	return env.Print(a, a.text())
 }
 
 type tuneExplainCmd struct {
@@ -133,9 +133,9 @@ type tuneExplainCmd struct {
 }
 
 // Run prints the recommendation for one setting, or reports that the setting has no recommendation.
-func (c *tuneExplainCmd) Run(ctx context.Context, env *env) error {
+func (c *tuneExplainCmd) Run(ctx context.Context, env *Env) error {
 	if reason := explainOwnedSetting(c.Name); reason != "" {
-		return env.print(struct {
+		return env.Print(struct {
 			Name string `json:"name"`
 			Why  string `json:"why"`
 		}{c.Name, reason}, reason+"\n")
@@ -150,18 +150,18 @@ func (c *tuneExplainCmd) Run(ctx context.Context, env *env) error {
 	}
 	i := slices.IndexFunc(recommendations, func(r tuning.Recommendation) bool { return r.Name == c.Name })
 	if i < 0 {
-		return env.print(struct{}{}, fmt.Sprintf("no change is recommended for %s\n", c.Name))
+		return env.Print(struct{}{}, fmt.Sprintf("no change is recommended for %s\n", c.Name))
 	}
 	r := recommendations[i]
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s: currently %s, recommended %s\n", r.Name, r.Current, r.Proposed)
-	writeWrapped(&b, "  ", "reason: %s", r.Reason)
+	WriteWrapped(&b, "  ", "reason: %s", r.Reason)
 	fmt.Fprintf(&b, "requires: %s\n", r.Takes)
-	writeWrapped(&b, "  ", "source: %s (%s)", r.Source, r.Confidence)
+	WriteWrapped(&b, "  ", "source: %s (%s)", r.Source, r.Confidence)
 	if r.Percentile != "" {
 		fmt.Fprintf(&b, "should improve: %s of response times\n", r.Percentile)
 	}
-	return env.print(r, b.String())
+	return env.Print(r, b.String())
 }
 
 // explainOwnedSetting returns the reason why a setting that xpd manages cannot be tuned, or "" for any other setting.
@@ -175,15 +175,15 @@ func explainOwnedSetting(name string) string {
 type tuneFactsCmd struct{}
 
 // Run prints the facts as JSON, even without --json.
-func (c *tuneFactsCmd) Run(ctx context.Context, env *env) error {
+func (c *tuneFactsCmd) Run(ctx context.Context, env *Env) error {
 	nodes, unanswered, err := tuneSource{}.loadFacts(ctx, env)
 	if err != nil {
 		return err
 	}
 	for _, n := range unanswered {
-		fmt.Fprintf(env.err, "%s did not respond: %s\n", n.Node, n.Error)
+		fmt.Fprintf(env.Err, "%s did not respond: %s\n", n.Node, n.Error)
 	}
-	return output.JSON(env.out, nodes)
+	return output.JSON(env.Out, nodes)
 }
 
 func readNodeFacts(ctx context.Context, c *client.Client) (tuning.Facts, error) {

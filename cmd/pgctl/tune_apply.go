@@ -15,15 +15,15 @@ import (
 	"github.com/xpd-platform/xpd/tuning"
 )
 
-// tuneApplyCmd applies the recommended settings as a trial, which reverts unless it is confirmed.
-type tuneApplyCmd struct {
+// TuneApply applies the recommended settings as a trial, which reverts unless it is confirmed.
+type TuneApply struct {
 	For     tuning.Workload `enum:"transactions,mixed,analysis" default:"transactions" aliases:"workload" placeholder:"WORKLOAD" help:"Workload to tune for: transactions, mixed or analysis."`
 	Names   []string        `arg:"" optional:"" name:"NAME[=VALUE]" help:"Apply only these settings. A VALUE overrides the recommendation."`
 	Watch   time.Duration   `default:"30s" placeholder:"DURATION" help:"Time to observe the first standby, and then the cluster before --yes confirms the settings."`
 	Within  time.Duration   `name:"confirm-within" default:"5m" placeholder:"DURATION" help:"Time after which unconfirmed settings are reverted."`
 	DryRun  bool            `help:"Show the steps without changing anything."`
 	Confirm bool            `short:"y" name:"yes" help:"Skip the prompt, and confirm the settings if the cluster stays healthy."`
-	reasonFlag
+	ReasonFlag
 }
 
 // applyPlan describes what pgctl tune apply would do.
@@ -36,7 +36,7 @@ type applyPlan struct {
 }
 
 // Run shows the plan, runs the trial, and lists the remaining host changes that need root.
-func (c *tuneApplyCmd) Run(ctx context.Context, env *env) error {
+func (c *TuneApply) Run(ctx context.Context, env *Env) error {
 	a, err := tuneSource{For: c.For}.advise(ctx, env)
 	if err != nil {
 		return err
@@ -52,26 +52,26 @@ func (c *tuneApplyCmd) Run(ctx context.Context, env *env) error {
 		request.Set[change.Name], settings[change.Name] = change.To, &change.To
 	}
 	// The trial detects other bad values itself, but not that applications lack connections at their next peak.
-	if err := checkSettings(ctx, env, connbudget.SelectSettings(settings)); err != nil {
+	if err := CheckSettings(ctx, env, connbudget.SelectSettings(settings)); err != nil {
 		return err
 	}
 	if c.DryRun || len(plan.Changes) == 0 {
-		return env.print(plan, plan.text(c)+hostChangesText(plan.Hosts))
+		return env.Print(plan, plan.text(c)+hostChangesText(plan.Hosts))
 	}
 	if plan.Refused != "" {
 		return fmt.Errorf("refused: %s\nNothing was changed. Run pgctl status to see the state of the cluster", plan.Refused)
 	}
-	fmt.Fprint(env.err, plan.text(c))
+	fmt.Fprint(env.Err, plan.text(c))
 	if !c.Confirm {
-		if err := env.confirm(ctx, "Start the trial?"); err != nil {
+		if err := env.Confirm(ctx, "Start the trial?"); err != nil {
 			return err
 		}
 	}
-	requestCtx, cancel := env.withTimeout(ctx, changeTimeout)
+	requestCtx, cancel := env.WithTimeout(ctx, ChangeTimeout)
 	defer cancel()
-	trial, err := env.writer.Trials().Begin(requestCtx, request)
+	trial, err := env.Writer.Trials().Begin(requestCtx, request)
 	if err != nil {
-		return explainChangeError(err)
+		return ExplainChangeError(err)
 	}
 	event, err := followTrial(ctx, env, trial, c.askOrConfirm)
 	if err != nil {
@@ -81,7 +81,7 @@ func (c *tuneApplyCmd) Run(ctx context.Context, env *env) error {
 	if err != nil {
 		return err
 	}
-	if err := env.print(event, outcomeText(event)+hostChangesText(after.Hosts)); err != nil {
+	if err := env.Print(event, outcomeText(event)+hostChangesText(after.Hosts)); err != nil {
 		return err
 	}
 	if event.Kind != failover.EventConfirmed {
@@ -91,16 +91,16 @@ func (c *tuneApplyCmd) Run(ctx context.Context, env *env) error {
 }
 
 // buildPlan determines the setting changes and the steps that apply them.
-func (c *tuneApplyCmd) buildPlan(ctx context.Context, env *env, a advice) (applyPlan, error) {
+func (c *TuneApply) buildPlan(ctx context.Context, env *Env, a advice) (applyPlan, error) {
 	plan := applyPlan{Changes: []tuning.Change{}, Steps: []tuning.Step{}, Hosts: a.Hosts}
-	ctx, cancel := env.withTimeout(ctx, readTimeout)
+	ctx, cancel := env.WithTimeout(ctx, ReadTimeout)
 	defer cancel()
-	now, err := env.reader.Trials().Status(ctx)
+	now, err := env.Reader.Trials().Status(ctx)
 	if p, responded := errors.AsType[*client.Problem](err); responded && p.Status == 404 {
 		return plan, errors.New("the responding node runs an older xpd that does not support trials of settings\nUpgrade every node first, or use pgctl settings set")
 	}
 	if err != nil {
-		return plan, env.explainReadError(err)
+		return plan, env.ExplainReadError(err)
 	}
 	if plan.Changes, err = c.selectChanges(a); err != nil {
 		return plan, err
@@ -108,10 +108,10 @@ func (c *tuneApplyCmd) buildPlan(ctx context.Context, env *env, a advice) (apply
 	plan.Refused = now.Refused
 	// Order says in which order the nodes get the settings. Canary is the standby that gets them first.
 	plan.Steps = tuning.Steps(plan.Changes, tuning.Order{Canary: now.Canary, Standbys: now.Standbys, Primary: now.Primary})
-	if i := slices.IndexFunc(plan.Steps, func(s tuning.Step) bool { return s.Kind == tuning.StepHandover }); i >= 0 && len(fetchImpact(ctx, env).Unlogged) > 0 {
+	if i := slices.IndexFunc(plan.Steps, func(s tuning.Step) bool { return s.Kind == tuning.StepHandover }); i >= 0 && len(FetchImpact(ctx, env).Unlogged) > 0 {
 		plan.Steps[i].Kind = tuning.StepInPlace // A switchover would empty the unlogged tables.
 	}
-	if events, err := env.reader.ClusterHistory(ctx, maxEvents); err == nil {
+	if events, err := env.Reader.ClusterHistory(ctx, MaxEvents); err == nil {
 		plan.Pause = lastWritePause(events)
 	}
 	return plan, nil
@@ -119,7 +119,7 @@ func (c *tuneApplyCmd) buildPlan(ctx context.Context, env *env, a advice) (apply
 
 // selectChanges returns all recommended changes or, if the arguments name settings, only those settings. An explicit
 // value overrides the recommendation.
-func (c *tuneApplyCmd) selectChanges(a advice) ([]tuning.Change, error) {
+func (c *TuneApply) selectChanges(a advice) ([]tuning.Change, error) {
 	out := []tuning.Change{}
 	for _, r := range a.Cluster {
 		if len(c.Names) == 0 {
@@ -160,10 +160,10 @@ func lastWritePause(events []failover.Event) time.Duration {
 
 // askOrConfirm asks the user whether to keep the trial's settings. With --yes, it confirms them after the watch period
 // instead. The answer no reverts the settings at once. Any other answer, or none, leaves the trial to expire.
-func (c *tuneApplyCmd) askOrConfirm(ctx context.Context, env *env, t failover.Trial) error {
+func (c *TuneApply) askOrConfirm(ctx context.Context, env *Env, t failover.Trial) error {
 	if c.Confirm {
 		watch := min(c.Watch, c.Within/2)
-		fmt.Fprintf(env.err, "all nodes have the settings; confirming if the cluster stays healthy for %s\n", watch)
+		fmt.Fprintf(env.Err, "all nodes have the settings; confirming if the cluster stays healthy for %s\n", watch)
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
@@ -173,14 +173,14 @@ func (c *tuneApplyCmd) askOrConfirm(ctx context.Context, env *env, t failover.Tr
 		ctx, cancel := context.WithDeadline(ctx, t.Until)
 		defer cancel()
 		const question = "All nodes have the new settings. Without an answer, they are reverted at %s.\nKeep the settings? [y/n] "
-		switch strings.ToLower(env.prompt(ctx, question, t.Until.Local().Format(time.TimeOnly))) {
+		switch strings.ToLower(env.Prompt(ctx, question, t.Until.Local().Format(time.TimeOnly))) {
 		case "y", "yes":
 		case "n", "no":
-			_, err := env.writer.Trials().Undo(ctx, "not confirmed")
+			_, err := env.Writer.Trials().Undo(ctx, "not confirmed")
 			return err
 		default:
 			return nil
 		}
 	}
-	return env.writer.Trials().Confirm(ctx, c.Reason)
+	return env.Writer.Trials().Confirm(ctx, c.Reason)
 }

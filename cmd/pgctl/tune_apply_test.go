@@ -50,14 +50,14 @@ func TestTuneApply(t *testing.T) {
 		"steps":     {args: []string{"tune", "apply", "--dry-run"}, change: addTrialHistory},
 		"unlogged":  {args: []string{"tune", "apply", "--dry-run", "shared_buffers"}, change: addTrialsAndUnloggedTable},
 		"lower":     {args: []string{"tune", "apply", "--dry-run", "max_connections=50", "work_mem"}, change: addTrialHistory},
-		"older_xpd": {args: []string{"tune", "apply", "-y", "work_mem"}, code: exitFailed},
-		"declined":  {args: []string{"tune", "apply", "work_mem"}, in: "n\n", change: addTrialHistory, code: exitFailed},
-		"unknown":   {args: []string{"tune", "apply", "port"}, change: addTrialHistory, code: exitFailed},
-		"owned":     {args: []string{"tune", "apply", "fsync=off"}, change: addTrialHistory, code: exitFailed},
+		"older_xpd": {args: []string{"tune", "apply", "-y", "work_mem"}, code: Failed},
+		"declined":  {args: []string{"tune", "apply", "work_mem"}, in: "n\n", change: addTrialHistory, code: Failed},
+		"unknown":   {args: []string{"tune", "apply", "port"}, change: addTrialHistory, code: Failed},
+		"owned":     {args: []string{"tune", "apply", "fsync=off"}, change: addTrialHistory, code: Failed},
 		"history":   {args: []string{"tune", "history"}, change: addTrialHistory},
-		"undo":      {args: []string{"tune", "undo"}, in: "\n", change: addTrialHistory, code: exitFailed},
-		"undo_what": {args: []string{"tune", "undo"}, code: exitFailed},
-		"confirm":   {args: []string{"tune", "confirm"}, change: addTrialHistory, code: exitFailed},
+		"undo":      {args: []string{"tune", "undo"}, in: "\n", change: addTrialHistory, code: Failed},
+		"undo_what": {args: []string{"tune", "undo"}, code: Failed},
+		"confirm":   {args: []string{"tune", "confirm"}, change: addTrialHistory, code: Failed},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -13,7 +13,7 @@ import (
 
 // text formats the changes and the steps that apply them. The steps form a trial: xpd applies the settings to one standby
 // (the canary) and then to all nodes, and reverts the settings unless the user confirms them.
-func (p applyPlan) text(c *tuneApplyCmd) string {
+func (p applyPlan) text(c *TuneApply) string {
 	if len(p.Changes) == 0 {
 		return "PostgreSQL: no changes are recommended\n"
 	}
@@ -29,7 +29,7 @@ func (p applyPlan) text(c *tuneApplyCmd) string {
 	n := 0
 	step := func(format string, args ...any) {
 		n++
-		writeWrapped(&b, "   ", "%d. "+format, append([]any{n}, args...)...)
+		WriteWrapped(&b, "   ", "%d. "+format, append([]any{n}, args...)...)
 	}
 	for _, s := range p.Steps {
 		step("%s", stepText(s, p.Pause, c.Watch))
@@ -39,7 +39,7 @@ func (p applyPlan) text(c *tuneApplyCmd) string {
 		b.WriteString("The nodes also restart if a value that you specified requires a restart.\n")
 	}
 	if p.Refused != "" {
-		writeWrapped(&b, "  ", "The trial cannot start now: %s", p.Refused)
+		WriteWrapped(&b, "  ", "The trial cannot start now: %s", p.Refused)
 	}
 	return b.String()
 }
@@ -50,7 +50,7 @@ func stepText(s tuning.Step, pause, watch time.Duration) string {
 	nodes, settings := explain.List(s.Nodes), strings.Join(s.Settings, ", ")
 	pauseText := "writes pause for less than a second, and no write fails"
 	if pause > 0 {
-		pauseText = fmt.Sprintf("writes pause (%s the last time), and no write fails", formatElapsed(pause))
+		pauseText = fmt.Sprintf("writes pause (%s the last time), and no write fails", FormatElapsed(pause))
 	}
 	switch s.Kind {
 	case tuning.StepCanary:
@@ -81,9 +81,9 @@ func trialText(t failover.Trial) string {
 func outcomeText(e failover.Event) string {
 	var b strings.Builder
 	if e.Kind == failover.EventConfirmed {
-		writeWrapped(&b, "  ", "applied: %s", e.Reason)
+		WriteWrapped(&b, "  ", "applied: %s", e.Reason)
 	} else {
-		writeWrapped(&b, "  ", "reverted: %s", e.Reason)
+		WriteWrapped(&b, "  ", "reverted: %s", e.Reason)
 	}
 	return b.String()
 }
@@ -96,7 +96,7 @@ func hostChangesText(hosts []hostAdvice) string {
 		for i, r := range h.Host {
 			names[i] = r.Name + "=" + r.Proposed
 		}
-		writeWrapped(&b, "  ", "changes that need root on the host of %s: %s", h.Node, strings.Join(names, " "))
+		WriteWrapped(&b, "  ", "changes that need root on the host of %s: %s", h.Node, strings.Join(names, " "))
 	}
 	if b.Len() > 0 {
 		b.WriteString("Run pgctl tune to see the reasons. To apply kernel settings, run on each host:\n" +

@@ -27,21 +27,21 @@ type tuneChecksCmd struct {
 // checksReport is the output of pgctl tune checks. Verdict is ok, warning or critical.
 type checksReport struct {
 	Verdict    string           `json:"verdict"`
-	Unanswered []unansweredNode `json:"unanswered"`
+	Unanswered []UnansweredNode `json:"unanswered"`
 	checks.Result
 }
 
 // Run runs the checks and exits with the code of the worst finding. Without a warning or critical finding, it exits
 // with 3 if a node did not respond or a named check could not be evaluated.
-func (c *tuneChecksCmd) Run(ctx context.Context, env *env) error {
+func (c *tuneChecksCmd) Run(ctx context.Context, env *Env) error {
 	chosen, err := checks.Select(c.Codes, c.Skip)
 	if err != nil {
 		return fmt.Errorf("%w\nRun pgctl tune checks --list to list the checks", err)
 	}
 	if c.List {
-		return env.print(listChecks(chosen))
+		return env.Print(listChecks(chosen))
 	}
-	ctx, cancel := env.withTimeout(ctx, checksTimeout)
+	ctx, cancel := env.WithTimeout(ctx, checksTimeout)
 	defer cancel()
 	stats, err := fetchStatistics(ctx, env)
 	if err != nil {
@@ -52,16 +52,16 @@ func (c *tuneChecksCmd) Run(ctx context.Context, env *env) error {
 	if len(e.Findings) > 0 && e.Findings[0].Severity != checks.Notice {
 		e.Verdict = string(e.Findings[0].Severity)
 	}
-	err = env.print(e, e.text(len(c.Codes) > 0))
+	err = env.Print(e, e.text(len(c.Codes) > 0))
 	switch {
 	case err != nil:
 		return err
 	case e.Verdict == string(checks.Critical):
-		return exitError{code: exitNoWrites}
+		return Error{Code: NoWrites}
 	case e.Verdict != "ok":
-		return exitError{code: exitDegraded}
+		return Error{Code: Degraded}
 	case len(e.Unanswered) > 0 || len(c.Codes) > 0 && len(e.Unjudged) > 0:
-		return exitError{code: exitUnknown}
+		return Error{Code: Unknown}
 	}
 	return nil
 }
@@ -88,31 +88,31 @@ func listChecks(available []checks.Check) ([]listedCheck, string) {
 // clusterStatistics is the input of the checks, together with the nodes that returned no statistics.
 type clusterStatistics struct {
 	cluster    checks.Cluster
-	unanswered []unansweredNode
+	unanswered []UnansweredNode
 }
 
 // fetchStatistics fetches PostgreSQL's statistics from all nodes except witnesses.
-func fetchStatistics(ctx context.Context, env *env) (clusterStatistics, error) {
-	out := clusterStatistics{unanswered: []unansweredNode{}}
-	cluster, err := env.fetchCluster(ctx)
+func fetchStatistics(ctx context.Context, env *Env) (clusterStatistics, error) {
+	out := clusterStatistics{unanswered: []UnansweredNode{}}
+	cluster, err := env.FetchCluster(ctx)
 	if err != nil {
 		return out, err
 	}
 	if cluster.Site.IsStandby() {
-		fmt.Fprint(env.err, formatWarnings([]string{"most checks need the primary, and " + requireActiveSite(cluster)}))
+		fmt.Fprint(env.Err, FormatWarnings([]string{"most checks need the primary, and " + RequireActiveSite(cluster)}))
 	}
 	members := slices.DeleteFunc(slices.Clone(cluster.Members), func(m client.ClusterMember) bool { return m.Witness })
-	for i, a := range queryNodes(ctx, env, checksTimeout, members, readNodeStatistics) {
+	for i, a := range QueryNodes(ctx, env, checksTimeout, members, readNodeStatistics) {
 		id := members[i].ID
-		if a.err == nil && a.value.Node != id {
-			a.err = fmt.Errorf("a different node, %s, responds at this node's address", a.value.Node)
+		if a.Err == nil && a.Value.Node != id {
+			a.Err = fmt.Errorf("a different node, %s, responds at this node's address", a.Value.Node)
 		}
-		if a.err != nil {
-			out.unanswered = append(out.unanswered, unansweredNode{id, describeRequestError(env.conn.Explain(a.err), checksTimeout)})
+		if a.Err != nil {
+			out.unanswered = append(out.unanswered, UnansweredNode{Node: id, Error: DescribeRequestError(env.Conn.Explain(a.Err), checksTimeout)})
 			out.cluster.Silent = append(out.cluster.Silent, id)
 			continue
 		}
-		out.cluster.Nodes = append(out.cluster.Nodes, a.value)
+		out.cluster.Nodes = append(out.cluster.Nodes, a.Value)
 	}
 	if len(out.cluster.Nodes) == 0 {
 		return out, explainNoResponse("no node returned its PostgreSQL statistics", out.unanswered)
@@ -122,20 +122,20 @@ func fetchStatistics(ctx context.Context, env *env) (clusterStatistics, error) {
 
 // explainNoResponse returns the error for a command to which no node responded. The error includes the first node's
 // failure.
-func explainNoResponse(problem string, unanswered []unansweredNode) error {
+func explainNoResponse(problem string, unanswered []UnansweredNode) error {
 	if len(unanswered) > 0 {
 		problem += ": " + unanswered[0].Error
 	}
-	return exitError{exitUnknown, errors.New(problem + "\nRun pgctl status to find the cause")}
+	return Error{Code: Unknown, Err: errors.New(problem + "\nRun pgctl status to find the cause")}
 }
 
 // text formats the findings, worst first. Unless showAll is set, it shows only a few findings per check.
 func (e checksReport) text(showAll bool) string {
 	const maxPerCheck = 3
 	var b strings.Builder
-	writeWrapped(&b, "  ", "%s: %s in %s", e.Verdict, e.formatSeverityCounts(), e.formatCheckCount())
+	WriteWrapped(&b, "  ", "%s: %s in %s", e.Verdict, e.formatSeverityCounts(), e.formatCheckCount())
 	for _, n := range e.Unanswered {
-		writeWrapped(&b, "  ", "%s did not respond: %s", n.Node, n.Error)
+		WriteWrapped(&b, "  ", "%s did not respond: %s", n.Node, n.Error)
 	}
 	shown := map[string]int{}
 	for _, f := range e.Findings {
@@ -197,8 +197,8 @@ func (e checksReport) formatSeverityCounts() string {
 // printCheck writes a finding's problem and remedy. SQL statements get their own lines so that they can be copied.
 func printCheck(b *strings.Builder, f checks.Finding) {
 	heading := strings.TrimRight(fmt.Sprintf("%s %s %s %s", f.Code, f.Severity, f.Node, f.Database), " ")
-	writeWrapped(b, "  ", "%s: %s", quoteControls(heading), quoteControls(f.Problem))
-	writeWrapped(b, "  ", "  what to do: %s", quoteControls(f.Do))
+	WriteWrapped(b, "  ", "%s: %s", quoteControls(heading), quoteControls(f.Problem))
+	WriteWrapped(b, "  ", "  what to do: %s", quoteControls(f.Do))
 	for _, sql := range f.SQL {
 		fmt.Fprintf(b, "    %s;\n", quoteControls(sql))
 	}
@@ -230,7 +230,7 @@ func (e checksReport) printSkipped(b *strings.Builder) {
 		if len(locations[reason]) > 0 {
 			at = " (" + strings.Join(locations[reason], ", ") + ")"
 		}
-		writeWrapped(b, "    ", "  %s%s: %s", strings.Join(codes[reason], ", "), quoteControls(at), quoteControls(reason))
+		WriteWrapped(b, "    ", "  %s%s: %s", strings.Join(codes[reason], ", "), quoteControls(at), quoteControls(reason))
 	}
 }
 

@@ -32,12 +32,12 @@ func TestTuneChecks(t *testing.T) {
 		down []pgcluster.NodeID
 		code int
 	}{
-		"all":           {code: exitNoWrites},
+		"all":           {code: NoWrites},
 		"one":           {args: []string{"unused-index"}},
-		"one_is_down":   {args: []string{"--skip", "number-exhaustion"}, down: []pgcluster.NodeID{"n3"}, code: exitUnknown},
-		"not_judged":    {args: []string{"slow-statements"}, code: exitUnknown},
-		"json":          {args: []string{"number-exhaustion", "--json"}, code: exitNoWrites},
-		"unknown_check": {args: []string{"nonsense"}, code: exitFailed},
+		"one_is_down":   {args: []string{"--skip", "number-exhaustion"}, down: []pgcluster.NodeID{"n3"}, code: Unknown},
+		"not_judged":    {args: []string{"slow-statements"}, code: Unknown},
+		"json":          {args: []string{"number-exhaustion", "--json"}, code: NoWrites},
+		"unknown_check": {args: []string{"nonsense"}, code: Failed},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

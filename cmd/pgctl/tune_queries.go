@@ -21,11 +21,11 @@ type tuneQueriesCmd struct {
 	All bool `help:"Show all findings, not only the first ten."`
 }
 
-// queryAdvice holds the merged query findings of all nodes.
-type queryAdvice struct {
+// QueryAdvice holds the merged query findings of all nodes.
+type QueryAdvice struct {
 	Findings   []queries.Found  `json:"findings"`
 	Notes      []nodesNote      `json:"notes"`
-	Unanswered []unansweredNode `json:"unanswered"`
+	Unanswered []UnansweredNode `json:"unanswered"`
 
 	statements int // number of statements that the nodes analyzed
 }
@@ -47,36 +47,36 @@ func addNote(notes []nodesNote, node pgcluster.NodeID, text string) []nodesNote 
 }
 
 // Run queries all nodes, because each node has statistics for different statements.
-func (c *tuneQueriesCmd) Run(ctx context.Context, env *env) error {
-	ctx, cancel := env.withTimeout(ctx, queriesTimeout)
+func (c *tuneQueriesCmd) Run(ctx context.Context, env *Env) error {
+	ctx, cancel := env.WithTimeout(ctx, queriesTimeout)
 	defer cancel()
-	cluster, err := env.fetchCluster(ctx)
+	cluster, err := env.FetchCluster(ctx)
 	if err != nil {
 		return err
 	}
 	members := slices.DeleteFunc(slices.Clone(cluster.Members), func(m client.ClusterMember) bool { return m.Witness })
-	a := queryAdvice{Notes: []nodesNote{}, Unanswered: []unansweredNode{}}
+	a := QueryAdvice{Notes: []nodesNote{}, Unanswered: []UnansweredNode{}}
 	var reports []queries.Report
-	for i, result := range queryNodes(ctx, env, queriesTimeout, members, readNodeQueries) {
-		if result.err != nil {
-			a.Unanswered = append(a.Unanswered, unansweredNode{members[i].ID, describeRequestError(env.conn.Explain(result.err), queriesTimeout)})
+	for i, result := range QueryNodes(ctx, env, queriesTimeout, members, readNodeQueries) {
+		if result.Err != nil {
+			a.Unanswered = append(a.Unanswered, UnansweredNode{Node: members[i].ID, Error: DescribeRequestError(env.Conn.Explain(result.Err), queriesTimeout)})
 			continue
 		}
-		reports = append(reports, result.value)
-		a.statements += result.value.Statements
-		for _, note := range result.value.Notes {
-			a.Notes = addNote(a.Notes, result.value.Node, note)
+		reports = append(reports, result.Value)
+		a.statements += result.Value.Statements
+		for _, note := range result.Value.Notes {
+			a.Notes = addNote(a.Notes, result.Value.Node, note)
 		}
 	}
 	if len(reports) == 0 {
 		return explainNoResponse("no node returned an analysis of its statements", a.Unanswered)
 	}
 	a.Findings = queries.Merge(reports)
-	return env.print(a, a.text(c.All))
+	return env.Print(a, a.text(c.All))
 }
 
 // text formats the findings, followed by the nodes' errors and notes. Unless showAll is set, it shows ten findings at most.
-func (a queryAdvice) text(showAll bool) string {
+func (a QueryAdvice) text(showAll bool) string {
 	const maxShown = 10
 	var b strings.Builder
 	for i, f := range a.Findings {
@@ -90,10 +90,10 @@ func (a queryAdvice) text(showAll bool) string {
 		fmt.Fprintf(&b, "no improvements found for the %d analyzed statements\n", a.statements)
 	}
 	for _, n := range a.Unanswered {
-		writeWrapped(&b, "  ", "%s did not respond and is excluded: %s", n.Node, n.Error)
+		WriteWrapped(&b, "  ", "%s did not respond and is excluded: %s", n.Node, n.Error)
 	}
 	for _, n := range a.Notes {
-		writeWrapped(&b, "  ", "%s: %s", explain.List(n.Nodes), n.Note)
+		WriteWrapped(&b, "  ", "%s: %s", explain.List(n.Nodes), n.Note)
 	}
 	return b.String()
 }
@@ -110,21 +110,21 @@ func writeFinding(b *strings.Builder, number int, f queries.Found) {
 			location = append(location, part.label+sanitize(part.name))
 		}
 	}
-	writeWrapped(b, "   ", "%d. %s", number, strings.Join(location, " "))
+	WriteWrapped(b, "   ", "%d. %s", number, strings.Join(location, " "))
 	if f.Statement != "" {
 		for line := range strings.Lines(truncateStatement(f.Statement)) {
 			b.WriteString("     " + sanitize(strings.TrimRight(line, "\r\n")) + "\n")
 		}
-		writeWrapped(b, "   ", "   %s calls a day by %s, %.3g ms per call", formatCount(f.Calls), sanitize(f.Role), f.Mean)
+		WriteWrapped(b, "   ", "   %s calls a day by %s, %.3g ms per call", formatCount(f.Calls), sanitize(f.Role), f.Mean)
 	}
-	writeWrapped(b, "   ", "   %s", sanitize(f.Problem))
+	WriteWrapped(b, "   ", "   %s", sanitize(f.Problem))
 	for _, remedy := range f.Do {
-		writeWrapped(b, "     ", "   - %s", sanitize(remedy))
+		WriteWrapped(b, "     ", "   - %s", sanitize(remedy))
 	}
 	if f.NewCost > 0 {
 		saved := time.Duration(f.Saved * float64(time.Millisecond))
-		writeWrapped(b, "   ", "   EXPLAIN shows that the index is then used: cost %.0f -> %.0f, which saves up to %s a day",
-			f.Cost, f.NewCost, formatDuration(saved))
+		WriteWrapped(b, "   ", "   EXPLAIN shows that the index is then used: cost %.0f -> %.0f, which saves up to %s a day",
+			f.Cost, f.NewCost, FormatDuration(saved))
 	}
 	b.WriteByte('\n')
 }

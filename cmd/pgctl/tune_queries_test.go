@@ -45,7 +45,7 @@ func TestTuneQueries(t *testing.T) {
 func TestTuneQueries_json(t *testing.T) {
 	t.Parallel()
 	got := pgctl(t.Context(), serveCluster(t, func(map[pgcluster.NodeID]*node) {}), nil, "tune", "queries", "--json")
-	var a queryAdvice
+	var a QueryAdvice
 	if err := json.Unmarshal([]byte(got.out), &a); err != nil {
 		t.Fatal(err)
 	}

@@ -44,7 +44,7 @@ func TestTune(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			got := pgctl(t.Context(), serveCluster(t, func(map[pgcluster.NodeID]*node) {}, tt.down...), nil, tt.args...)
-			if got.code != exitOK {
+			if got.code != OK {
 				t.Errorf("exit code %d", got.code)
 			}
 			checkGolden(t, "tune_"+name+".txt", got.transcript(tt.args...))

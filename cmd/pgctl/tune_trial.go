@@ -11,76 +11,78 @@ import (
 	"github.com/xpd-platform/xpd/failover"
 )
 
-type tuneConfirmCmd struct {
-	noConfirmFlag
-	dryRunFlag
-	reasonFlag
+// TuneConfirm is the command pgctl tune confirm, which keeps the settings of a trial.
+type TuneConfirm struct {
+	NoConfirmFlag
+	DryRunFlag
+	ReasonFlag
 }
 
 // Run makes the settings of the current trial permanent. A trial is a change of settings by pgctl tune apply, which xpd
 // reverts unless the user confirms it.
-func (c *tuneConfirmCmd) Run(ctx context.Context, env *env) error {
+func (c *TuneConfirm) Run(ctx context.Context, env *Env) error {
 	if c.DryRun {
-		return env.dryRun(ctx, "keep the settings of the current trial", requireTrialToConfirm)
+		return env.DryRun(ctx, "keep the settings of the current trial", RequireTrialToConfirm)
 	}
-	ctx, cancel := env.withTimeout(ctx, changeTimeout)
+	ctx, cancel := env.WithTimeout(ctx, ChangeTimeout)
 	defer cancel()
-	if err := env.writer.Trials().Confirm(ctx, c.Reason); err != nil {
-		return explainChangeError(err)
+	if err := env.Writer.Trials().Confirm(ctx, c.Reason); err != nil {
+		return ExplainChangeError(err)
 	}
-	return env.print(struct{}{}, "confirmed: the settings are now permanent\n")
+	return env.Print(struct{}{}, "confirmed: the settings are now permanent\n")
 }
 
-type tuneUndoCmd struct {
+// TuneUndo is the command pgctl tune undo, which reverts the settings of a trial.
+type TuneUndo struct {
 	Yes bool `short:"y" help:"Skip the confirmation prompt."`
-	dryRunFlag
-	reasonFlag
+	DryRunFlag
+	ReasonFlag
 }
 
 // Run reverts the current trial or, if there is none, the last confirmed trial.
-func (c *tuneUndoCmd) Run(ctx context.Context, env *env) error {
+func (c *TuneUndo) Run(ctx context.Context, env *Env) error {
 	changes, err := c.describeUndo(ctx, env)
 	if err != nil {
 		return err
 	}
 	if c.DryRun {
-		return env.dryRun(ctx, "revert "+changes)
+		return env.DryRun(ctx, "revert "+changes)
 	}
 	if !c.Yes {
-		if err := env.confirm(ctx, "Revert these settings?\n%s\nIf a setting requires a restart, PostgreSQL restarts one node at a time.", changes); err != nil {
+		if err := env.Confirm(ctx, "Revert these settings?\n%s\nIf a setting requires a restart, PostgreSQL restarts one node at a time.", changes); err != nil {
 			return err
 		}
 	}
-	requestCtx, cancel := env.withTimeout(ctx, changeTimeout)
+	requestCtx, cancel := env.WithTimeout(ctx, ChangeTimeout)
 	defer cancel()
-	trial, err := env.writer.Trials().Undo(requestCtx, c.Reason)
+	trial, err := env.Writer.Trials().Undo(requestCtx, c.Reason)
 	if err != nil {
-		return explainChangeError(err)
+		return ExplainChangeError(err)
 	}
 	if trial == nil {
-		return env.print(struct{}{}, "reverted the settings\n")
+		return env.Print(struct{}{}, "reverted the settings\n")
 	}
 	event, err := followTrial(ctx, env, *trial, nil)
 	if err != nil {
 		return err
 	}
-	return env.print(event, outcomeText(event))
+	return env.Print(event, outcomeText(event))
 }
 
 // describeUndo describes the changes that Run would revert.
-func (c *tuneUndoCmd) describeUndo(ctx context.Context, env *env) (string, error) {
-	ctx, cancel := env.withTimeout(ctx, readTimeout)
+func (c *TuneUndo) describeUndo(ctx context.Context, env *Env) (string, error) {
+	ctx, cancel := env.WithTimeout(ctx, ReadTimeout)
 	defer cancel()
-	now, err := env.reader.Trials().Status(ctx)
+	now, err := env.Reader.Trials().Status(ctx)
 	if err != nil {
-		return "", env.explainReadError(err)
+		return "", env.ExplainReadError(err)
 	}
 	if t := now.Trial; t != nil {
 		return failover.TrialRecord{Set: t.Set, Was: t.Was}.Changes(), nil
 	}
-	events, err := env.reader.ClusterHistory(ctx, maxEvents)
+	events, err := env.Reader.ClusterHistory(ctx, MaxEvents)
 	if err != nil {
-		return "", env.explainReadError(err)
+		return "", env.ExplainReadError(err)
 	}
 	last := failover.LastConfirmed(events)
 	if last == nil {
@@ -92,23 +94,23 @@ func (c *tuneUndoCmd) describeUndo(ctx context.Context, env *env) (string, error
 type tuneHistoryCmd struct{}
 
 // Run lists the trials and their outcomes, oldest first.
-func (c *tuneHistoryCmd) Run(ctx context.Context, env *env) error {
-	ctx, cancel := env.withTimeout(ctx, readTimeout)
+func (c *tuneHistoryCmd) Run(ctx context.Context, env *Env) error {
+	ctx, cancel := env.WithTimeout(ctx, ReadTimeout)
 	defer cancel()
-	events, err := env.reader.ClusterHistory(ctx, maxEvents)
+	events, err := env.Reader.ClusterHistory(ctx, MaxEvents)
 	if err != nil {
-		return env.explainReadError(err)
+		return env.ExplainReadError(err)
 	}
 	trials := slices.DeleteFunc(slices.Clone(events), func(e failover.Event) bool { return e.Trial == nil })
 	if len(trials) == 0 {
-		return env.print([]failover.Event{}, "the history has no trials of settings\n")
+		return env.Print([]failover.Event{}, "the history has no trials of settings\n")
 	}
 	var b strings.Builder
 	for i, e := range trials {
 		if e.Kind != failover.EventTrial {
 			continue // An end event is printed together with its start event.
 		}
-		writeWrapped(&b, "    ", "%s  %s", e.At.UTC().Format("2006-01-02 15:04:05Z"), e.Reason)
+		WriteWrapped(&b, "    ", "%s  %s", e.At.UTC().Format("2006-01-02 15:04:05Z"), e.Reason)
 		end := slices.IndexFunc(trials[i:], func(o failover.Event) bool { return o.Trial.ID == e.Trial.ID && o.Kind != failover.EventTrial })
 		switch {
 		case end < 0:
@@ -116,23 +118,23 @@ func (c *tuneHistoryCmd) Run(ctx context.Context, env *env) error {
 		case trials[i+end].Kind == failover.EventConfirmed:
 			b.WriteString("    confirmed\n")
 		default:
-			writeWrapped(&b, "    ", "    reverted: %s", trials[i+end].Reason)
+			WriteWrapped(&b, "    ", "    reverted: %s", trials[i+end].Reason)
 		}
 	}
-	return env.print(trials, b.String())
+	return env.Print(trials, b.String())
 }
 
 // trialDecider confirms or reverts a trial. It is called once, when all nodes have the trial's settings.
-type trialDecider func(context.Context, *env, failover.Trial) error
+type trialDecider func(context.Context, *Env, failover.Trial) error
 
 // followTrial prints the progress of a trial and returns the event that ends the trial. Unless decide is nil,
 // followTrial calls it when the trial awaits confirmation.
-func followTrial(ctx context.Context, env *env, t failover.Trial, decide trialDecider) (failover.Event, error) {
-	tick := time.NewTicker(pollInterval)
+func followTrial(ctx context.Context, env *Env, t failover.Trial, decide trialDecider) (failover.Event, error) {
+	tick := time.NewTicker(PollInterval)
 	defer tick.Stop()
 	lastText := ""
 	for {
-		now, err := env.reader.Trials().Status(ctx)
+		now, err := env.Reader.Trials().Status(ctx)
 		if err == nil && (now.Trial == nil || now.Trial.ID != t.ID) {
 			if e, ended := findTrialEnd(ctx, env, t.ID); ended {
 				return e, nil
@@ -142,7 +144,7 @@ func followTrial(ctx context.Context, env *env, t failover.Trial, decide trialDe
 			t = *now.Trial
 			if text := trialText(t); text != lastText {
 				lastText = text
-				fmt.Fprintf(env.err, "%s  %s\n", time.Now().Format(time.TimeOnly), text)
+				fmt.Fprintf(env.Err, "%s  %s\n", time.Now().Format(time.TimeOnly), text)
 			}
 			if t.Phase == failover.TrialConfirm && decide != nil {
 				decide.run(ctx, env, t)
@@ -158,15 +160,15 @@ func followTrial(ctx context.Context, env *env, t failover.Trial, decide trialDe
 }
 
 // run calls d, and prints its error instead of returning it, so that followTrial keeps following the trial.
-func (d trialDecider) run(ctx context.Context, env *env, t failover.Trial) {
+func (d trialDecider) run(ctx context.Context, env *Env, t failover.Trial) {
 	if err := d(ctx, env, t); err != nil && ctx.Err() == nil {
-		fmt.Fprintf(env.err, "not confirmed: %v\n", err)
+		fmt.Fprintf(env.Err, "not confirmed: %v\n", err)
 	}
 }
 
 // findTrialEnd returns the event that ended a trial, if the responding node has that event.
-func findTrialEnd(ctx context.Context, env *env, id uint64) (failover.Event, bool) {
-	events, err := env.reader.ClusterHistory(ctx, maxEvents)
+func findTrialEnd(ctx context.Context, env *Env, id uint64) (failover.Event, bool) {
+	events, err := env.Reader.ClusterHistory(ctx, MaxEvents)
 	i := slices.IndexFunc(events, func(e failover.Event) bool {
 		return e.Trial != nil && e.Trial.ID == id && e.Kind != failover.EventTrial
 	})

@@ -11,7 +11,7 @@ import (
 func (a advice) text() string {
 	var b strings.Builder
 	for _, n := range a.unanswered {
-		writeWrapped(&b, "  ", "%s did not respond and is excluded: %s", n.Node, n.Error)
+		WriteWrapped(&b, "  ", "%s did not respond and is excluded: %s", n.Node, n.Error)
 	}
 	if len(a.Cluster) == 0 && len(a.Hosts) == 0 {
 		return b.String() + "no changes are recommended\n"
@@ -38,7 +38,7 @@ func writeRecommendations(b *strings.Builder, recommendations []tuning.Recommend
 			restartNote = ", requires a restart"
 		}
 		fmt.Fprintf(b, "  %s: %s -> %s%s\n", r.Name, r.Current, r.Proposed, restartNote)
-		writeWrapped(b, "    ", "    %s", r.Reason)
+		WriteWrapped(b, "    ", "    %s", r.Reason)
 	}
 }
 
@@ -65,7 +65,7 @@ func formatAssignments(recommendations []tuning.Recommendation) []string {
 func (a advice) formatConf() string {
 	var b strings.Builder
 	for _, r := range a.Cluster {
-		writeWrapped(&b, "# ", "# was %s: %s", r.Current, r.Reason)
+		WriteWrapped(&b, "# ", "# was %s: %s", r.Current, r.Reason)
 		fmt.Fprintf(&b, "%s = '%s'\n", r.Name, r.Proposed)
 	}
 	return b.String()
@@ -91,7 +91,7 @@ func (a advice) kernelSettings() []tuning.Recommendation {
 func (a advice) formatSysctl() string {
 	var b strings.Builder
 	for _, r := range a.kernelSettings() {
-		writeWrapped(&b, "# ", "# %s", r.Reason)
+		WriteWrapped(&b, "# ", "# %s", r.Reason)
 		fmt.Fprintf(&b, "%s = %s\n", r.Name, r.Proposed)
 	}
 	return b.String()

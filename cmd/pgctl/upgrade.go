@@ -11,7 +11,8 @@ import (
 	"github.com/xpd-platform/xpd/failover"
 )
 
-type upgradeCmd struct {
+// Upgrade is the command pgctl upgrade, which upgrades PostgreSQL to a newer major version.
+type Upgrade struct {
 	To       int           `xor:"what" placeholder:"VERSION" help:"PostgreSQL major version to upgrade to, such as 17."`
 	DryRun   bool          `help:"Show what would happen without changing anything. With --to, also run the preflight checks and list any blockers."`
 	NoCheck  bool          `help:"With --to: skip the preflight checks, which test the upgrade on a copy of the schema."`
@@ -20,7 +21,7 @@ type upgradeCmd struct {
 	Cancel   bool          `xor:"what" help:"Cancel a running upgrade or rollback."`
 	MaxPause time.Duration `default:"30s" placeholder:"DURATION" help:"Abort if writes are paused for this long and an abort is still possible."`
 	Yes      bool          `short:"y" help:"Skip the confirmation prompt."`
-	reasonFlag
+	ReasonFlag
 }
 
 // upgradeTimeout limits how long pgctl waits for an upgrade. It is long because a rollback copies all data first.
@@ -28,7 +29,7 @@ const upgradeTimeout = 24 * time.Hour
 
 // Run starts the requested action and waits for it to finish. Without an action, Run prints the status of the last
 // upgrade.
-func (c *upgradeCmd) Run(ctx context.Context, env *env) error {
+func (c *Upgrade) Run(ctx context.Context, env *Env) error {
 	followUp := c.Finish || c.Undo || c.Cancel // These actions apply to an upgrade that has already started.
 	if c.To == 0 && (c.NoCheck || (c.DryRun && !followUp)) {
 		return errors.New("--to is required: give the PostgreSQL major version, such as --to 17")
@@ -36,14 +37,14 @@ func (c *upgradeCmd) Run(ctx context.Context, env *env) error {
 	if c.DryRun && !followUp {
 		return upgradeDryRun(ctx, env, c.To)
 	}
-	requestCtx, cancel := env.withTimeout(ctx, readTimeout)
-	now, err := env.reader.Upgrades().Status(requestCtx)
+	requestCtx, cancel := env.WithTimeout(ctx, ReadTimeout)
+	now, err := env.Reader.Upgrades().Status(requestCtx)
 	cancel()
 	if err != nil {
-		return env.explainReadError(err)
+		return env.ExplainReadError(err)
 	}
 	if c.To == 0 && !followUp {
-		return env.print(now, upgradeText(now))
+		return env.Print(now, upgradeText(now))
 	}
 	if c.DryRun {
 		return c.preview(ctx, env, now)
@@ -51,15 +52,15 @@ func (c *upgradeCmd) Run(ctx context.Context, env *env) error {
 	if err := c.confirm(ctx, env, now); err != nil {
 		return err
 	}
-	requestCtx, cancel = env.withTimeout(ctx, switchoverTimeout)
-	begun, wanted, err := c.sendRequest(requestCtx, env.writer.Upgrades())
+	requestCtx, cancel = env.WithTimeout(ctx, SwitchoverTimeout)
+	begun, wanted, err := c.sendRequest(requestCtx, env.Writer.Upgrades())
 	cancel()
 	if err != nil {
-		return explainChangeError(err)
+		return ExplainChangeError(err)
 	}
-	ctx, cancel = env.withTimeout(ctx, upgradeTimeout)
+	ctx, cancel = env.WithTimeout(ctx, upgradeTimeout)
 	defer cancel()
-	now, err = pollUntil(ctx, env, "the operation ended", env.reader.Upgrades().Status, func(now failover.UpgradeStatus) (bool, string) {
+	now, err = PollUntil(ctx, env, "the operation ended", env.Reader.Upgrades().Status, func(now failover.UpgradeStatus) (bool, string) {
 		// upToDate is false if the responding node has not received the request yet. Undo is the ID of the latest rollback.
 		upToDate := now.ID == begun.ID && now.Undo >= begun.Undo && (!c.Finish || now.Stage != failover.StageUpgraded)
 		if !upToDate {
@@ -70,15 +71,15 @@ func (c *upgradeCmd) Run(ctx context.Context, env *env) error {
 	if err != nil {
 		return err
 	}
-	if err := env.print(now, upgradeText(now)); err != nil || c.Cancel || now.Stage == wanted {
+	if err := env.Print(now, upgradeText(now)); err != nil || c.Cancel || now.Stage == wanted {
 		return err
 	}
-	return exitError{code: exitFailed}
+	return Error{Code: Failed}
 }
 
 // sendRequest starts the requested action. begun is the upgrade's status right after the request. wanted is the stage that
 // the upgrade reaches if the action succeeds, or "" for --cancel.
-func (c *upgradeCmd) sendRequest(ctx context.Context, u client.Upgrades) (begun failover.UpgradeStatus, wanted failover.UpgradeStage, err error) {
+func (c *Upgrade) sendRequest(ctx context.Context, u client.Upgrades) (begun failover.UpgradeStatus, wanted failover.UpgradeStage, err error) {
 	switch {
 	case c.Finish:
 		begun, err = u.Finish(ctx, c.Reason)
@@ -99,14 +100,14 @@ func (c *upgradeCmd) sendRequest(ctx context.Context, u client.Upgrades) (begun 
 
 // confirm runs the preflight checks for a new upgrade and asks for confirmation. Requests that the cluster will refuse
 // anyway pass without a prompt.
-func (c *upgradeCmd) confirm(ctx context.Context, env *env, now failover.UpgradeStatus) error {
+func (c *Upgrade) confirm(ctx context.Context, env *Env, now failover.UpgradeStatus) error {
 	oldDataKept := now.Stage == failover.StageUpgraded
 	if c.To != 0 && !c.NoCheck && !oldDataKept && !now.Busy() {
 		plan, err := planUpgrade(ctx, env, c.To)
 		if err != nil {
 			return err
 		}
-		fmt.Fprint(env.err, upgradePlanText(plan))
+		fmt.Fprint(env.Err, upgradePlanText(plan))
 		if !plan.Possible {
 			return errors.New("the preflight checks found blockers, so nothing was changed")
 		}
@@ -114,11 +115,11 @@ func (c *upgradeCmd) confirm(ctx context.Context, env *env, now failover.Upgrade
 	switch {
 	case c.Yes:
 	case c.To != 0 && !oldDataKept:
-		return env.confirm(ctx, "Upgrade the cluster to PostgreSQL %d?\nWrites pause for a few seconds.", c.To)
+		return env.Confirm(ctx, "Upgrade the cluster to PostgreSQL %d?\nWrites pause for a few seconds.", c.To)
 	case c.Finish && oldDataKept: // Keeper is the node that holds the old version's data.
-		return env.confirm(ctx, "Delete the data of PostgreSQL %d on %s?\nThe upgrade can then no longer be rolled back.", now.From, now.Keeper)
+		return env.Confirm(ctx, "Delete the data of PostgreSQL %d on %s?\nThe upgrade can then no longer be rolled back.", now.From, now.Keeper)
 	case c.Undo && oldDataKept:
-		return env.confirm(ctx, "Roll back to PostgreSQL %d, keeping all writes since the upgrade?\n"+
+		return env.Confirm(ctx, "Roll back to PostgreSQL %d, keeping all writes since the upgrade?\n"+
 			"Every node needs disk space for a second copy of the data.\nWrites pause for a few seconds.", now.From)
 	}
 	return nil
@@ -137,18 +138,18 @@ func describeUpgradeStep(u failover.UpgradeStatus) string {
 
 func upgradeText(u failover.UpgradeStatus) string {
 	var b strings.Builder
-	writeWrapped(&b, "  ", "%s", u.Text)
+	WriteWrapped(&b, "  ", "%s", u.Text)
 	// u.Paused is the duration of the last write pause. It is not shown after --finish, or if a rollback was aborted or has become
 	// impossible (u.Reason says why), because the pause may then belong to an earlier action than the one that u.Text describes.
 	stale := (u.Stage == failover.StageFinished && u.Keeper != "") || (u.Stage == failover.StageUpgraded && u.Reason != "")
 	if u.Paused > 0 && !u.Busy() && !stale {
-		writeWrapped(&b, "  ", "writes paused for %s", formatDuration(u.Paused))
+		WriteWrapped(&b, "  ", "writes paused for %s", FormatDuration(u.Paused))
 	}
 	return b.String()
 }
 
 // preview prints the effect of --finish, --undo or --cancel. now is the current status of the upgrade.
-func (c *upgradeCmd) preview(ctx context.Context, env *env, now failover.UpgradeStatus) error {
+func (c *Upgrade) preview(ctx context.Context, env *Env, now failover.UpgradeStatus) error {
 	action, possible := "cancel the running upgrade or rollback", now.Busy()
 	switch {
 	case c.Finish:
@@ -156,7 +157,7 @@ func (c *upgradeCmd) preview(ctx context.Context, env *env, now failover.Upgrade
 	case c.Undo:
 		action, possible = fmt.Sprintf("roll back to PostgreSQL %d", now.From), now.Stage == failover.StageUpgraded
 	}
-	return env.dryRun(ctx, action, func(client.Cluster) string {
-		return refusalIf(!possible, "no upgrade is at a stage that allows this action: %s", now.Text)
+	return env.DryRun(ctx, action, func(client.Cluster) string {
+		return RefusalIf(!possible, "no upgrade is at a stage that allows this action: %s", now.Text)
 	})
 }

@@ -18,51 +18,52 @@ import (
 	"github.com/xpd-platform/xpd/tuning/activity"
 )
 
+// Timing and size of the views.
 const (
-	minWatchInterval = 100 * time.Millisecond
+	MinWatchInterval = 100 * time.Millisecond // the shortest polling interval
 	redrawInterval   = 200 * time.Millisecond // for the timers that advance between two polls
-	noResponseDelay  = 3 * time.Second        // time without a response after which a view warns
+	NoResponseDelay  = 3 * time.Second        // time without a response after which a view warns
 	shownEvents      = 3                      // number of history events below the status
 )
 
-// snapshot is the result of one poll of the cluster.
-type snapshot struct {
-	cluster client.Cluster
-	events  []failover.Event // the latest events, oldest first
-	top     activity.Picture // the activity sample for pgctl top; set only by activitySource
+// Snapshot is the result of one poll of the cluster.
+type Snapshot struct {
+	Cluster client.Cluster
+	Events  []failover.Event // the latest events, oldest first
+	Top     activity.Picture // the activity sample for pgctl top; set only by activitySource
 }
 
-// source polls the cluster once. It takes a few seconds at most, and returns when ctx ends. before is the previous
+// Source polls the cluster once. It takes a few seconds at most, and returns when ctx ends. before is the previous
 // status, which supplies the addresses of other nodes.
-type source func(ctx context.Context, before client.Cluster) (snapshot, error)
+type Source func(ctx context.Context, before client.Cluster) (Snapshot, error)
 
-// watchState is the latest snapshot and the outcome of the latest poll.
-type watchState struct {
-	snapshot
-	hasSnapshot bool      // whether any poll has succeeded
-	at          time.Time // time of the snapshot, or the start of the watch
-	err         error     // error of the latest poll
+// State is the latest snapshot and the outcome of the latest poll.
+type State struct {
+	Snapshot
+	HasSnapshot bool      // whether any poll has succeeded
+	At          time.Time // time of the snapshot, or the start of the watch
+	Err         error     // error of the latest poll
 	phaseStart  time.Time // when the operation's current phase was first observed
 }
 
-// view displays the state of a watcher.
-type view interface {
-	update(w watchState) error              // called after each poll, successful or not
-	tick(w watchState, now time.Time) error // called periodically and after a resize
+// View displays the state of a watcher.
+type View interface {
+	Update(w State) error              // called after each poll, successful or not
+	Tick(w State, now time.Time) error // called periodically and after a resize
 }
 
-// watcher polls a source and passes the results to a view.
-type watcher struct {
-	poll    source
-	every   time.Duration    // polling interval; see nextInterval
-	keys    <-chan byte      // key presses; nil without a terminal
+// Watcher polls a source and passes the results to a view.
+type Watcher struct {
+	Poll    Source
+	Every   time.Duration    // polling interval; see nextInterval
+	Keys    <-chan byte      // key presses; nil without a terminal
 	resized <-chan os.Signal // signals that the terminal was resized
-	view    view
+	View    View
 }
 
-// run polls until ctx ends or the user quits, and returns the last state. Polls run in the background, so the view
+// Run polls until ctx ends or the user quits, and returns the last state. Polls run in the background, so the view
 // keeps updating while a request hangs.
-func (w *watcher) run(ctx context.Context) (watchState, error) {
+func (w *Watcher) Run(ctx context.Context) (State, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -73,45 +74,45 @@ func (w *watcher) run(ctx context.Context) (watchState, error) {
 	next := time.NewTimer(0)
 	defer next.Stop()
 	type pollResult struct {
-		snapshot
+		Snapshot
 		err error
 	}
 	results := make(chan pollResult, 1) // At most one poll is in flight.
-	last := watchState{at: time.Now()}
-	pollStart := last.at
+	last := State{At: time.Now()}
+	pollStart := last.At
 	for {
 		var err error
 		select {
 		case <-ctx.Done():
 			return last, nil
-		case key, keysOpen := <-w.keys:
-			if isQuitKey(key) {
+		case key, keysOpen := <-w.Keys:
+			if IsQuitKey(key) {
 				return last, nil
 			}
 			if !keysOpen {
-				w.keys = nil
+				w.Keys = nil
 			}
 		case <-next.C:
 			pollStart = time.Now()
-			before := last.cluster
+			before := last.Cluster
 			wg.Go(func() {
-				a, err := w.poll(ctx, before)
+				a, err := w.Poll(ctx, before)
 				results <- pollResult{a, err}
 			})
 		case a := <-results:
 			if ctx.Err() != nil {
 				return last, nil
 			}
-			last = last.withResult(a.snapshot, a.err)
-			if _, denied := errors.AsType[*clientflags.AccessError](a.err); denied && !last.hasSnapshot {
+			last = last.WithResult(a.Snapshot, a.err)
+			if _, denied := errors.AsType[*clientflags.AccessError](a.err); denied && !last.HasSnapshot {
 				return last, nil // Retrying cannot fix an access error.
 			}
-			err = w.view.update(last)
+			err = w.View.Update(last)
 			next.Reset(max(0, w.nextInterval(last)-time.Since(pollStart)))
 		case now := <-redraw.C:
-			err = w.view.tick(last, now)
+			err = w.View.Tick(last, now)
 		case <-w.resized:
-			err = w.view.tick(last, time.Now())
+			err = w.View.Tick(last, time.Now())
 		}
 		if err != nil {
 			return last, err
@@ -120,65 +121,65 @@ func (w *watcher) run(ctx context.Context) (watchState, error) {
 }
 
 // nextInterval returns the polling interval, which is shorter during an operation because operations end quickly.
-func (w *watcher) nextInterval(last watchState) time.Duration {
-	if last.err == nil && last.cluster.Op != nil {
-		return min(w.every, minWatchInterval)
+func (w *Watcher) nextInterval(last State) time.Duration {
+	if last.Err == nil && last.Cluster.Op != nil {
+		return min(w.Every, MinWatchInterval)
 	}
-	return w.every
+	return w.Every
 }
 
-// withResult returns the state after a poll that returned a and err.
-func (w watchState) withResult(a snapshot, err error) watchState {
-	if w.err = err; err != nil {
+// WithResult returns the state after a poll that returned a and err.
+func (w State) WithResult(a Snapshot, err error) State {
+	if w.Err = err; err != nil {
 		return w
 	}
 	now := time.Now()
-	if prev, op := w.cluster.Op, a.cluster.Op; op == nil || prev == nil || prev.ID != op.ID || len(prev.Steps) != len(op.Steps) {
+	if prev, op := w.Cluster.Op, a.Cluster.Op; op == nil || prev == nil || prev.ID != op.ID || len(prev.Steps) != len(op.Steps) {
 		w.phaseStart = now
 	}
-	w.snapshot, w.hasSnapshot, w.at = a, true, now
+	w.Snapshot, w.HasSnapshot, w.At = a, true, now
 	return w
 }
 
-// statusSource returns a source that polls the node that responded last. If that node fails or has no contact with the
+// StatusSource returns a source that polls the node that responded last. If that node fails or has no contact with the
 // Raft leader, the source polls all members, including those that --server does not list.
-func statusSource(e *env) source {
+func StatusSource(e *Env) Source {
 	var seenBy pgcluster.NodeID // the node that responded last
-	fetch := func(ctx context.Context, c *client.Client) (snapshot, error) {
+	fetch := func(ctx context.Context, c *client.Client) (Snapshot, error) {
 		now, err := c.Cluster(ctx)
 		if err != nil {
-			return snapshot{}, err
+			return Snapshot{}, err
 		}
 		events, err := c.ClusterHistory(ctx, shownEvents)
-		return snapshot{cluster: now, events: events}, err
+		return Snapshot{Cluster: now, Events: events}, err
 	}
-	return func(ctx context.Context, before client.Cluster) (snapshot, error) {
-		if m, ok := findMember(before, seenBy); ok {
-			if a, err := queryNode(ctx, e, fallbackTimeout, m, fetch); err == nil && a.cluster.Confirmed {
+	return func(ctx context.Context, before client.Cluster) (Snapshot, error) {
+		if m, ok := FindMember(before, seenBy); ok {
+			if a, err := QueryNode(ctx, e, FallbackTimeout, m, fetch); err == nil && a.Cluster.Confirmed {
 				return a, nil
 			}
 		}
-		best, err := pickBestSnapshot(queryNodes(ctx, e, fallbackTimeout, before.Members, fetch))
+		best, err := pickBestSnapshot(QueryNodes(ctx, e, FallbackTimeout, before.Members, fetch))
 		if err != nil {
 			best, err = queryServers(ctx, e, fetch)
 		}
-		seenBy = best.cluster.SeenBy
+		seenBy = best.Cluster.SeenBy
 		return best, err
 	}
 }
 
 // queryServers queries the --server nodes. If the responding node has no contact with the Raft leader, queryServers
 // also tries the members that this node lists.
-func queryServers(ctx context.Context, e *env, fetch func(context.Context, *client.Client) (snapshot, error)) (snapshot, error) {
-	requestCtx, cancel := context.WithTimeout(ctx, requestTimeout)
+func queryServers(ctx context.Context, e *Env, fetch func(context.Context, *client.Client) (Snapshot, error)) (Snapshot, error) {
+	requestCtx, cancel := context.WithTimeout(ctx, RequestTimeout)
 	defer cancel()
-	first, err := fetch(requestCtx, e.reader)
+	first, err := fetch(requestCtx, e.Reader)
 	if err != nil {
-		return snapshot{}, e.explainReadError(err)
+		return Snapshot{}, e.ExplainReadError(err)
 	}
-	if !first.cluster.Confirmed {
-		better, err := pickBestSnapshot(queryNodes(ctx, e, fallbackTimeout, first.cluster.Members, fetch))
-		if err == nil && better.cluster.Confirmed {
+	if !first.Cluster.Confirmed {
+		better, err := pickBestSnapshot(QueryNodes(ctx, e, FallbackTimeout, first.Cluster.Members, fetch))
+		if err == nil && better.Cluster.Confirmed {
 			return better, nil
 		}
 	}
@@ -187,54 +188,54 @@ func queryServers(ctx context.Context, e *env, fetch func(context.Context, *clie
 
 // pickBestSnapshot returns the snapshot of a node that is in contact with the Raft leader or, if there is none, the
 // first successful result.
-func pickBestSnapshot(results []nodeResult[snapshot]) (snapshot, error) {
-	best, err := snapshot{}, errNoResponse
+func pickBestSnapshot(results []NodeResult[Snapshot]) (Snapshot, error) {
+	best, err := Snapshot{}, ErrNoResponse
 	for _, a := range results {
-		if a.err == nil && (err != nil || (a.value.cluster.Confirmed && !best.cluster.Confirmed)) {
-			best, err = a.value, nil
+		if a.Err == nil && (err != nil || (a.Value.Cluster.Confirmed && !best.Cluster.Confirmed)) {
+			best, err = a.Value, nil
 		}
 	}
 	return best, err
 }
 
-// runWatcher runs w with the view that suits the output: JSON lines, plain text or a full screen.
-func runWatcher(ctx context.Context, e *env, w *watcher) (watchState, error) {
-	switch _, ok := terminalOf(e.out); {
-	case e.json:
-		w.view = &linesView{w: e.out}
-		return w.run(ctx)
+// RunWatcher runs w with the view that suits the output: JSON lines, plain text or a full screen.
+func RunWatcher(ctx context.Context, e *Env, w *Watcher) (State, error) {
+	switch _, ok := TerminalOf(e.Out); {
+	case e.JSON:
+		w.View = &LinesView{W: e.Out}
+		return w.Run(ctx)
 	case !ok:
-		w.view = &blocksView{w: e.out}
-		return w.run(ctx)
+		w.View = &BlocksView{W: e.Out}
+		return w.Run(ctx)
 	}
-	return runFullScreen(ctx, e, w, func(s screenView) view { return &s }, func(a snapshot) string { return statusText(a.cluster) })
+	return RunFullScreen(ctx, e, w, func(s ScreenView) View { return &s }, func(a Snapshot) string { return StatusText(a.Cluster) })
 }
 
-// runFullScreen runs w on the terminal's alternate screen, with the view that newView creates. finalText formats the
+// RunFullScreen runs w on the terminal's alternate screen, with the view that newView creates. finalText formats the
 // last snapshot for the normal screen.
-func runFullScreen(ctx context.Context, e *env, w *watcher, newView func(screenView) view, finalText func(snapshot) string) (watchState, error) {
-	terminal, _ := terminalOf(e.out)
-	keys, restore, err := captureKeys(e.in)
+func RunFullScreen(ctx context.Context, e *Env, w *Watcher, newView func(ScreenView) View, finalText func(Snapshot) string) (State, error) {
+	terminal, _ := TerminalOf(e.Out)
+	keys, restore, err := CaptureKeys(e.In)
 	if err != nil {
-		return watchState{}, err
+		return State{}, err
 	}
 	defer restore()
 	resized := make(chan os.Signal, 1)
 	signal.Notify(resized, syscall.SIGWINCH)
 	defer signal.Stop(resized)
-	if _, err := fmt.Fprint(terminal, escEnter); err != nil {
-		return watchState{}, err
+	if _, err := fmt.Fprint(terminal, EscEnter); err != nil {
+		return State{}, err
 	}
-	w.keys, w.resized = keys, resized
-	w.view = newView(screenView{
-		screen: screen{w: terminal, size: terminalSize(terminal)}, servers: e.conn.Servers, every: w.every, capturesKeys: keys != nil, paint: newHighlighter(e.out),
+	w.Keys, w.resized = keys, resized
+	w.View = newView(ScreenView{
+		Screen: Screen{W: terminal, Size: TerminalSize(terminal)}, Servers: e.Conn.Servers, Every: w.Every, capturesKeys: keys != nil, Paint: NewHighlighter(e.Out),
 	})
-	last, err := w.run(ctx)
+	last, err := w.Run(ctx)
 	restore()
 	text := ""
-	if last.hasSnapshot { // Keep the last snapshot readable after leaving the alternate screen.
-		text = finalText(last.snapshot)
+	if last.HasSnapshot { // Keep the last snapshot readable after leaving the alternate screen.
+		text = finalText(last.Snapshot)
 	}
-	_, printErr := fmt.Fprint(terminal, escLeave+output.EscapeControls(text))
+	_, printErr := fmt.Fprint(terminal, EscLeave+output.EscapeControls(text))
 	return last, errors.Join(err, printErr)
 }

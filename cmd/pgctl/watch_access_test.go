@@ -17,7 +17,7 @@ func TestWatch_accessDenied(t *testing.T) {
 	}))
 	t.Cleanup(srv.Close)
 	got := pgctl(t.Context(), srv.URL, nil, "status", "-w", "--every", "100ms", "--timeout", "20s")
-	if got.code != exitUnknown || got.out != "" || !strings.Contains(got.err, "--server to the node's IP address") {
-		t.Errorf("pgctl status -w = %+v, want exit code %d and the name of the flag to set", got, exitUnknown)
+	if got.code != Unknown || got.out != "" || !strings.Contains(got.err, "--server to the node's IP address") {
+		t.Errorf("pgctl status -w = %+v, want exit code %d and the name of the flag to set", got, Unknown)
 	}
 }

@@ -24,41 +24,41 @@ func statusOf(n *node) client.Cluster {
 
 // scriptPolls returns a source that gives one of the answers to each poll, in order. A nil answer blocks until the
 // watch ends, as does any poll after the last answer.
-func scriptPolls(answers ...func() (snapshot, error)) source {
+func scriptPolls(answers ...func() (Snapshot, error)) Source {
 	i := 0
-	return func(ctx context.Context, _ client.Cluster) (snapshot, error) {
+	return func(ctx context.Context, _ client.Cluster) (Snapshot, error) {
 		i++
 		if i > len(answers) || answers[i-1] == nil {
 			<-ctx.Done()
-			return snapshot{}, ctx.Err()
+			return Snapshot{}, ctx.Err()
 		}
 		return answers[i-1]()
 	}
 }
 
-func respondWith(c client.Cluster, events ...failover.Event) func() (snapshot, error) {
-	return func() (snapshot, error) { return snapshot{cluster: c, events: events}, nil }
+func respondWith(c client.Cluster, events ...failover.Event) func() (Snapshot, error) {
+	return func() (Snapshot, error) { return Snapshot{Cluster: c, Events: events}, nil }
 }
 
-func failPoll() (snapshot, error) {
-	return snapshot{}, errors.New("no xpd answered at http://n1:8300: refused\nStart xpd there")
+func failPoll() (Snapshot, error) {
+	return Snapshot{}, errors.New("no xpd answered at http://n1:8300: refused\nStart xpd there")
 }
 
 // recordFrames runs watch mode for d in a terminal of a fixed size, and returns the frames that were drawn.
-func recordFrames(t *testing.T, d time.Duration, columns, lines int, poll source) []string {
+func recordFrames(t *testing.T, d time.Duration, columns, lines int, poll Source) []string {
 	t.Helper()
 	var out strings.Builder
 	ctx, cancel := context.WithTimeout(t.Context(), d)
 	defer cancel()
-	w := &watcher{poll: poll, every: time.Second, view: &screenView{
-		screen:  screen{w: &out, size: func() (int, int) { return columns, lines }},
-		servers: []string{"http://n1:8300"}, every: time.Second, paint: func(text string, _ int) string { return text },
+	w := &Watcher{Poll: poll, Every: time.Second, View: &ScreenView{
+		Screen:  Screen{W: &out, Size: func() (int, int) { return columns, lines }},
+		Servers: []string{"http://n1:8300"}, Every: time.Second, Paint: func(text string, _ int) string { return text },
 	}}
-	if _, err := w.run(ctx); err != nil {
+	if _, err := w.Run(ctx); err != nil {
 		t.Fatal(err)
 	}
-	drawn := strings.NewReplacer(escClearLine, "", escClearBelow, "", "\r\n", "\n").Replace(out.String())
-	return strings.Split(drawn, escHome)[1:]
+	drawn := strings.NewReplacer(EscClearLine, "", EscClearBelow, "", "\r\n", "\n").Replace(out.String())
+	return strings.Split(drawn, EscHome)[1:]
 }
 
 func TestWatch_screen(t *testing.T) {
@@ -122,9 +122,9 @@ func TestWatch_operation(t *testing.T) {
 		n.state.Op.Steps = []failover.PhaseTime{{Phase: "recruit", Epoch: 5, At: at}, {Phase: "promote", Epoch: 5, At: at.Add(113 * time.Millisecond)}}
 		during := statusOf(n)
 		calls := 0
-		got := recordFrames(t, 1050*time.Millisecond, 80, 40, func(context.Context, client.Cluster) (snapshot, error) {
+		got := recordFrames(t, 1050*time.Millisecond, 80, 40, func(context.Context, client.Cluster) (Snapshot, error) {
 			calls++
-			return snapshot{cluster: during}, nil
+			return Snapshot{Cluster: during}, nil
 		})
 		if calls != 11 {
 			t.Errorf("%d polls in a second, want 11: the first and one every 100 ms", calls)
@@ -140,8 +140,8 @@ func TestWatch_quits(t *testing.T) {
 			keys := make(chan byte, 2)
 			keys <- 'x'
 			keys <- key
-			w := &watcher{poll: scriptPolls(nil), every: time.Second, keys: keys, view: &linesView{w: brokenWriter{}}}
-			if _, err := w.run(t.Context()); err != nil {
+			w := &Watcher{Poll: scriptPolls(nil), Every: time.Second, Keys: keys, View: &LinesView{W: brokenWriter{}}}
+			if _, err := w.Run(t.Context()); err != nil {
 				t.Errorf("run() = %v", err)
 			}
 		})
@@ -158,8 +158,8 @@ func TestWatch_continuesWithoutKeyboard(t *testing.T) {
 		close(keys)
 		var out strings.Builder
 		ok := respondWith(statusOf(newHealthyNode(t)))
-		w := &watcher{poll: scriptPolls(ok, ok, ok, nil), every: time.Second, keys: keys, view: &linesView{w: &out}}
-		if _, err := w.run(ctx); err != nil || strings.Count(out.String(), "\n") != 3 {
+		w := &Watcher{Poll: scriptPolls(ok, ok, ok, nil), Every: time.Second, Keys: keys, View: &LinesView{W: &out}}
+		if _, err := w.Run(ctx); err != nil || strings.Count(out.String(), "\n") != 3 {
 			t.Errorf("run() = %v, %d lines, want 3", err, strings.Count(out.String(), "\n"))
 		}
 	})
@@ -168,15 +168,15 @@ func TestWatch_continuesWithoutKeyboard(t *testing.T) {
 func TestWatch_outputFails(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := &watcher{poll: scriptPolls(respondWith(statusOf(newHealthyNode(t)))), every: time.Second, view: &linesView{w: brokenWriter{}}}
-		if _, err := w.run(t.Context()); !errors.Is(err, errBroken) {
+		w := &Watcher{Poll: scriptPolls(respondWith(statusOf(newHealthyNode(t)))), Every: time.Second, View: &LinesView{W: brokenWriter{}}}
+		if _, err := w.Run(t.Context()); !errors.Is(err, errBroken) {
 			t.Errorf("run() = %v, want %v", err, errBroken)
 		}
 	})
 }
 
 // respondWithFailover returns a poll response that shows a failover in its nth phase.
-func respondWithFailover(t *testing.T, n int) func() (snapshot, error) {
+func respondWithFailover(t *testing.T, n int) func() (Snapshot, error) {
 	t.Helper()
 	during := newHealthyNode(t)
 	situations["failover_promotes"].change(during)
@@ -206,12 +206,12 @@ func TestWatch_blocks(t *testing.T) {
 		var out strings.Builder
 		ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
 		defer cancel()
-		w := &watcher{every: time.Second, view: &blocksView{w: &out}, poll: scriptPolls(
+		w := &Watcher{Every: time.Second, View: &BlocksView{W: &out}, Poll: scriptPolls(
 			respondWith(statusOf(newHealthyNode(t))), respondWith(statusOf(newHealthyNode(t))), respondWith(statusOf(later)), respondWith(statusOf(still)), respondWith(statusOf(lost)),
 			failPoll, failPoll, failPoll, failPoll, respondWith(statusOf(lost)),
 			respondWithFailover(t, 1), respondWithFailover(t, 1), respondWithFailover(t, 2), respondWithFailover(t, 3), respondWith(statusOf(newHealthyNode(t))), nil,
 		)}
-		if _, err := w.run(ctx); err != nil {
+		if _, err := w.Run(ctx); err != nil {
 			t.Fatal(err)
 		}
 		checkGolden(t, "watch_blocks.txt", out.String())
@@ -224,8 +224,8 @@ func TestWatch_json(t *testing.T) {
 		var out strings.Builder
 		ctx, cancel := context.WithTimeout(t.Context(), 2500*time.Millisecond)
 		defer cancel()
-		w := &watcher{every: time.Second, view: &linesView{w: &out}, poll: scriptPolls(respondWith(statusOf(newHealthyNode(t))), failPoll, respondWith(statusOf(newHealthyNode(t))))}
-		if _, err := w.run(ctx); err != nil {
+		w := &Watcher{Every: time.Second, View: &LinesView{W: &out}, Poll: scriptPolls(respondWith(statusOf(newHealthyNode(t))), failPoll, respondWith(statusOf(newHealthyNode(t))))}
+		if _, err := w.Run(ctx); err != nil {
 			t.Fatal(err)
 		}
 		var levels []string

@@ -11,115 +11,120 @@ import (
 	"github.com/xpd-platform/xpd/failover"
 )
 
-// screenView is the full-screen view of pgctl status --watch.
-type screenView struct {
-	screen
+// ScreenView is the full-screen view of pgctl status --watch.
+type ScreenView struct {
+	Screen
 
-	servers      []string                           // addresses from --server
-	every        time.Duration                      // polling interval
+	Servers      []string                           // addresses from --server
+	Every        time.Duration                      // polling interval
 	capturesKeys bool                               // whether key presses are captured, so that q quits
-	paint        func(text string, code int) string // colors a verdict according to its exit code
+	Paint        func(text string, code int) string // colors a verdict according to its exit code
 }
 
-func (v *screenView) update(w watchState) error { return v.tick(w, time.Now()) }
+// Update redraws the screen after a poll.
+func (v *ScreenView) Update(w State) error { return v.Tick(w, time.Now()) }
 
-// tick redraws the whole screen. Unchanged text does not flicker.
-func (v *screenView) tick(w watchState, now time.Time) error {
+// Tick redraws the whole screen. Unchanged text does not flicker.
+func (v *ScreenView) Tick(w State, now time.Time) error {
 	var b strings.Builder
-	v.writeHeader(&b, now)
+	v.WriteHeader(&b, now)
 	if w.shouldWarnNoResponse(now) {
-		w.writeNoResponse(&b, now)
+		w.WriteNoResponse(&b, now)
 	}
 	verdictLine := strings.Count(b.String(), "\n") + 1
 	b.WriteByte('\n')
-	if !w.hasSnapshot {
-		writeWrapped(&b, "  ", "querying %s", strings.Join(v.servers, ", "))
+	if !w.HasSnapshot {
+		WriteWrapped(&b, "  ", "querying %s", strings.Join(v.Servers, ", "))
 	} else {
-		b.WriteString(statusText(w.cluster))
-		if w.cluster.Op != nil && w.err == nil {
-			fmt.Fprintf(&b, "\nphase %s for %d ms\n", w.cluster.Op.Phase, now.Sub(w.phaseStart).Milliseconds())
+		b.WriteString(StatusText(w.Cluster))
+		if w.Cluster.Op != nil && w.Err == nil {
+			fmt.Fprintf(&b, "\nphase %s for %d ms\n", w.Cluster.Op.Phase, now.Sub(w.phaseStart).Milliseconds())
 		}
 		b.WriteString(eventsText(w))
 	}
 	lines := strings.Split(strings.TrimRight(b.String(), "\n"), "\n")
-	return v.draw(lines, func(i int, line string) string {
-		if i == verdictLine && w.hasSnapshot {
-			return v.paint(line, statusCode(w.cluster))
+	return v.Draw(lines, func(i int, line string) string {
+		if i == verdictLine && w.HasSnapshot {
+			return v.Paint(line, ForStatus(w.Cluster))
 		}
 		return line
 	})
 }
 
-func (v *screenView) writeHeader(b *strings.Builder, now time.Time) {
+// WriteHeader writes the line with the time, the polling interval and the key that quits.
+func (v *ScreenView) WriteHeader(b *strings.Builder, now time.Time) {
 	quit := "Ctrl-C to quit"
 	if v.capturesKeys {
 		quit = "q to quit"
 	}
-	fmt.Fprintf(b, "%s   every %s   %s\n", now.UTC().Format(timeLayout), v.every, quit)
+	fmt.Fprintf(b, "%s   every %s   %s\n", now.UTC().Format(TimeLayout), v.Every, quit)
 }
 
 // shouldWarnNoResponse reports whether the view should warn that no node responds.
-func (w watchState) shouldWarnNoResponse(now time.Time) bool {
-	return now.Sub(w.at) >= noResponseDelay || (w.err != nil && !w.hasSnapshot)
+func (w State) shouldWarnNoResponse(now time.Time) bool {
+	return now.Sub(w.At) >= NoResponseDelay || (w.Err != nil && !w.HasSnapshot)
 }
 
-func (w watchState) writeNoResponse(b *strings.Builder, now time.Time) {
+// WriteNoResponse writes how long no node has responded, and the latest error.
+func (w State) WriteNoResponse(b *strings.Builder, now time.Time) {
 	staleNote := ""
-	if w.hasSnapshot {
-		staleNote = fmt.Sprintf("; the last status from %s is UNCONFIRMED", w.cluster.SeenBy)
+	if w.HasSnapshot {
+		staleNote = fmt.Sprintf("; the last status from %s is UNCONFIRMED", w.Cluster.SeenBy)
 	}
-	writeWrapped(b, "  ", "NO RESPONSE for %.1f s%s", now.Sub(w.at).Seconds(), staleNote)
-	if w.err != nil {
-		line, _, _ := strings.Cut(w.err.Error(), "\n")
-		writeWrapped(b, "    ", "  %s", line)
+	WriteWrapped(b, "  ", "NO RESPONSE for %.1f s%s", now.Sub(w.At).Seconds(), staleNote)
+	if w.Err != nil {
+		line, _, _ := strings.Cut(w.Err.Error(), "\n")
+		WriteWrapped(b, "    ", "  %s", line)
 	}
 }
 
 // eventsText formats the most recent events.
-func eventsText(w watchState) string {
-	if len(w.events) == 0 {
+func eventsText(w State) string {
+	if len(w.Events) == 0 {
 		return ""
 	}
 	var b strings.Builder
 	b.WriteString("\nrecent events:\n")
-	for _, e := range w.events {
-		b.WriteString(eventText(e))
+	for _, e := range w.Events {
+		b.WriteString(EventText(e))
 	}
 	return b.String()
 }
 
-// blocksView is the view for output that is not a terminal. It writes the status as a block of text after every change other than
+// BlocksView is the view for output that is not a terminal. It writes the status as a block of text after every change other than
 // advancing WAL positions and times, and writes a line for each phase of an operation.
-type blocksView struct {
-	w       io.Writer
+type BlocksView struct {
+	W       io.Writer
 	lastKey string              // statusKey of the last printed status
 	op      *failover.Operation // operation in progress at the last poll
 	warned  bool                // whether the no-response warning was printed
 }
 
-func (v *blocksView) tick(watchState, time.Time) error { return nil }
+// Tick implements View.
+func (v *BlocksView) Tick(State, time.Time) error { return nil }
 
-func (v *blocksView) update(w watchState) error {
+// Update prints what has changed since the last poll.
+func (v *BlocksView) Update(w State) error {
 	now := time.Now()
 	var b strings.Builder
 	switch {
-	case w.err != nil && !v.warned && w.shouldWarnNoResponse(now):
+	case w.Err != nil && !v.warned && w.shouldWarnNoResponse(now):
 		v.warned, v.lastKey = true, ""
-		w.writeNoResponse(&b, now)
-	case w.err == nil:
+		w.WriteNoResponse(&b, now)
+	case w.Err == nil:
 		v.warned = false
-		b.WriteString(v.describeChanges(w.cluster))
+		b.WriteString(v.describeChanges(w.Cluster))
 	}
 	if b.Len() == 0 {
 		return nil
 	}
-	_, err := fmt.Fprintf(v.w, "--- %s\n%s", now.UTC().Format("2006-01-02 15:04:05.000Z"), b.String())
+	_, err := fmt.Fprintf(v.W, "--- %s\n%s", now.UTC().Format("2006-01-02 15:04:05.000Z"), b.String())
 	return err
 }
 
 // describeChanges returns the text to print for c, or "" if nothing has changed. During an operation that was already
 // printed, it reports only new phases, because node states change constantly.
-func (v *blocksView) describeChanges(c client.Cluster) string {
+func (v *BlocksView) describeChanges(c client.Cluster) string {
 	previousOp, key := v.op, statusKey(c)
 	v.op = c.Op
 	switch {
@@ -128,13 +133,13 @@ func (v *blocksView) describeChanges(c client.Cluster) string {
 			return ""
 		}
 		var b strings.Builder
-		writeWrapped(&b, "  ", "%s to epoch %d: %s", c.Op.Kind, c.Op.Epoch, formatPhasesSoFar(*c.Op))
+		WriteWrapped(&b, "  ", "%s to epoch %d: %s", c.Op.Kind, c.Op.Epoch, FormatPhasesSoFar(*c.Op))
 		return b.String()
 	case key == v.lastKey:
 		return ""
 	}
 	v.lastKey = key
-	return statusText(c)
+	return StatusText(c)
 }
 
 // statusKey summarizes a status for change detection. It omits constantly changing values and descriptive text.
@@ -162,8 +167,8 @@ func statusKey(c client.Cluster) string {
 	return b.String()
 }
 
-// linesView writes the result of every poll as one line of JSON.
-type linesView struct{ w io.Writer }
+// LinesView writes the result of every poll as one line of JSON.
+type LinesView struct{ W io.Writer }
 
 // statusLine is the output of pgctl status --json with a timestamp, or the error of a failed poll.
 type statusLine struct {
@@ -172,16 +177,18 @@ type statusLine struct {
 	Error string `json:"error,omitempty"`
 }
 
-func (v *linesView) tick(watchState, time.Time) error { return nil }
+// Tick implements View.
+func (v *LinesView) Tick(State, time.Time) error { return nil }
 
-func (v *linesView) update(w watchState) error {
+// Update prints the result of a poll as one line of JSON.
+func (v *LinesView) Update(w State) error {
 	l := statusLine{At: time.Now().UTC()}
-	if w.err != nil {
-		l.Error = w.err.Error()
+	if w.Err != nil {
+		l.Error = w.Err.Error()
 	} else {
-		l.Cluster = &w.cluster
+		l.Cluster = &w.Cluster
 	}
-	enc := json.NewEncoder(v.w)
+	enc := json.NewEncoder(v.W)
 	enc.SetEscapeHTML(false)
 	return enc.Encode(l)
 }

@@ -14,10 +14,11 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-type whyCmd struct{}
+// Why is the command pgctl why, which explains blocked writes or a stalled failover.
+type Why struct{}
 
-// whyReport explains why the cluster is unhealthy and what to do.
-type whyReport struct {
+// WhyReport explains why the cluster is unhealthy and what to do.
+type WhyReport struct {
 	Level     failover.Level     `json:"level"`
 	Writes    string             `json:"writes"`            // whether the cluster accepts writes, as text
 	Failover  string             `json:"failover"`          // whether a failover is in progress, needed or possible
@@ -46,18 +47,18 @@ type selfReport struct {
 }
 
 // Run explains the cluster's state, and exits with the same code as pgctl status.
-func (c *whyCmd) Run(ctx context.Context, env *env) error {
-	ctx, cancel := env.withTimeout(ctx, readTimeout)
+func (c *Why) Run(ctx context.Context, env *Env) error {
+	ctx, cancel := env.WithTimeout(ctx, ReadTimeout)
 	defer cancel()
-	now, err := env.fetchCluster(ctx)
+	now, err := env.FetchCluster(ctx)
 	if err != nil {
 		return err
 	}
 	plan, err := fetchFailoverPlan(ctx, env, now)
 	if err != nil {
-		return env.explainReadError(err)
+		return env.ExplainReadError(err)
 	}
-	w := whyReport{
+	w := WhyReport{
 		Level: now.Level, Writes: now.Writes, Failover: describeFailover(now, plan.Plan), Amiss: []string{}, Missing: unreachableNodes(now), Do: []string{},
 		SeenBy: now.SeenBy, Leader: now.Leader, Confirmed: now.Confirmed, Site: now.Site,
 	}
@@ -69,42 +70,42 @@ func (c *whyCmd) Run(ctx context.Context, env *env) error {
 		w.findings = append([]failover.Finding{planned}, w.findings...)
 	}
 	for _, f := range w.findings {
-		w.Amiss, w.Do = append(w.Amiss, formatProblem(f)), append(w.Do, f.Do)
+		w.Amiss, w.Do = append(w.Amiss, FormatProblem(f)), append(w.Do, f.Do)
 	}
 	if !w.Confirmed {
 		w.Asked = fetchSelfReports(ctx, env, now.Members)
 	}
-	if err := env.print(w, w.text()); err != nil {
+	if err := env.Print(w, w.text()); err != nil {
 		return err
 	}
-	if code := statusCode(now); code != exitOK {
-		return exitError{code: code}
+	if code := ForStatus(now); code != OK {
+		return Error{Code: code}
 	}
 	return nil
 }
 
 // fetchFailoverPlan returns what a failover would do. If the current status, now, comes from a node without contact with
 // the Raft leader, it does not repeat the search for a node that has such contact.
-func fetchFailoverPlan(ctx context.Context, env *env, now client.Cluster) (client.ClusterPlan, error) {
+func fetchFailoverPlan(ctx context.Context, env *Env, now client.Cluster) (client.ClusterPlan, error) {
 	if now.Confirmed {
-		return fetchPlan(ctx, env, failover.KindFailover, "")
+		return FetchPlan(ctx, env, failover.KindFailover, "")
 	}
-	return env.reader.ClusterPlan(ctx, failover.KindFailover, "")
+	return env.Reader.ClusterPlan(ctx, failover.KindFailover, "")
 }
 
-func (w whyReport) text() string {
+func (w WhyReport) text() string {
 	var b strings.Builder
 	if !w.Confirmed {
-		writeWrapped(&b, "  ", "UNCONFIRMED: no responding node has contact with a Raft leader; this report shows the view of %s, "+
+		WriteWrapped(&b, "  ", "UNCONFIRMED: no responding node has contact with a Raft leader; this report shows the view of %s, "+
 			"and each node's report about itself", w.SeenBy)
 	}
-	writeWrapped(&b, "  ", "writes: %s", w.Writes)
+	WriteWrapped(&b, "  ", "writes: %s", w.Writes)
 	w.printRemedyFor(&b, failover.CodeNoWrites)
-	writeWrapped(&b, "  ", "failover: %s", w.Failover)
+	WriteWrapped(&b, "  ", "failover: %s", w.Failover)
 	w.printRemedyFor(&b, failover.CodeHeld) // CodeHeld means that a failover is needed but is not starting.
-	printSite(&b, w.Site)
+	PrintSite(&b, w.Site)
 	if w.Upgrade != "" {
-		writeWrapped(&b, "  ", "%s", w.Upgrade)
+		WriteWrapped(&b, "  ", "%s", w.Upgrade)
 	}
 	if len(w.Asked) > 0 {
 		b.WriteString("\neach node's own report, UNCONFIRMED:\n")
@@ -113,7 +114,7 @@ func (w whyReport) text() string {
 	for _, f := range w.findings {
 		if f.Code != failover.CodeNoWrites && f.Code != failover.CodeHeld {
 			b.WriteByte('\n')
-			printFinding(&b, f)
+			PrintFinding(&b, f)
 		}
 	}
 	if len(w.findings) == 0 {
@@ -123,17 +124,17 @@ func (w whyReport) text() string {
 }
 
 // printRemedyFor writes the remedy of the finding with code c, unless an earlier finding has the same remedy.
-func (w whyReport) printRemedyFor(b *strings.Builder, c failover.Code) {
+func (w WhyReport) printRemedyFor(b *strings.Builder, c failover.Code) {
 	i := slices.IndexFunc(w.findings, func(f failover.Finding) bool { return f.Code == c })
 	if i >= 0 && !slices.Contains(w.Do[:i], w.Do[i]) {
-		printRemedy(b, w.findings[i])
+		PrintRemedy(b, w.findings[i])
 	}
 }
 
 // describeFailover states in one sentence whether a failover is in progress, needed or possible.
 func describeFailover(now client.Cluster, plan failover.Plan) string {
 	op := now.Op
-	primaryDown := findNode(now, now.Primary).State != failover.StateOpen
+	primaryDown := FindNode(now, now.Primary).State != failover.StateOpen
 	switch {
 	case now.Site.IsStandby():
 		return "none: a standby site is never promoted automatically"
@@ -168,16 +169,16 @@ func unreachableNodes(now client.Cluster) []pgcluster.NodeID {
 }
 
 // fetchSelfReports asks all members concurrently for their own state.
-func fetchSelfReports(ctx context.Context, env *env, members []client.ClusterMember) []selfReport {
+func fetchSelfReports(ctx context.Context, env *Env, members []client.ClusterMember) []selfReport {
 	out := make([]selfReport, len(members))
-	results := queryNodes(ctx, env, fallbackTimeout, members, func(ctx context.Context, c *client.Client) (client.Cluster, error) { return c.Cluster(ctx) })
+	results := QueryNodes(ctx, env, FallbackTimeout, members, func(ctx context.Context, c *client.Client) (client.Cluster, error) { return c.Cluster(ctx) })
 	for i, a := range results {
 		out[i] = selfReport{ID: members[i].ID, Voter: members[i].Voter}
-		if a.err != nil {
-			out[i].Error = describeRequestError(a.err, fallbackTimeout)
+		if a.Err != nil {
+			out[i].Error = DescribeRequestError(a.Err, FallbackTimeout)
 			continue
 		}
-		out[i].Epoch, out[i].Writes, out[i].Self = a.value.Epoch, a.value.Writes, findNode(a.value, members[i].ID)
+		out[i].Epoch, out[i].Writes, out[i].Self = a.Value.Epoch, a.Value.Writes, FindNode(a.Value, members[i].ID)
 	}
 	return out
 }
@@ -190,15 +191,15 @@ func printSelfReports(b *strings.Builder, nodes []selfReport) {
 			continue
 		}
 		rows = append(rows, []string{
-			string(n.ID), "yes", string(n.Self.Role), n.Self.State, orUnknown(n.Self.Timeline), orUnknown(n.Self.LSN), strconv.FormatUint(n.Epoch, 10),
+			string(n.ID), "yes", string(n.Self.Role), n.Self.State, OrUnknown(n.Self.Timeline), OrUnknown(n.Self.LSN), strconv.FormatUint(n.Epoch, 10),
 		})
 	}
 	b.WriteString(output.FormatTable(rows, output.CutMiddle(0, 6)))
 	for _, n := range nodes {
 		if n.Error != "" {
-			writeWrapped(b, "  ", "%s: %s", n.ID, n.Error)
+			WriteWrapped(b, "  ", "%s: %s", n.ID, n.Error)
 		} else if n.Self.Role == pgcluster.RolePrimary {
-			writeWrapped(b, "  ", "%s, which runs as primary: writes %s", n.ID, n.Writes)
+			WriteWrapped(b, "  ", "%s, which runs as primary: writes %s", n.ID, n.Writes)
 		}
 	}
 }
