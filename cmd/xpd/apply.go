@@ -14,35 +14,35 @@ import (
 	"github.com/xpd-platform/xpd/experiment/targeting"
 )
 
-// validateCmd checks definition files without contacting a cluster.
-type validateCmd struct {
+// Validate checks definition files without contacting a cluster.
+type Validate struct {
 	Files []string `arg:"" placeholder:"PATH" help:"Definition files, or directories with .yaml, .yml and .json files."`
 	JSON  bool     `help:"Print the result as JSON."`
 }
 
 // Run prints each problem with its line number, and exits with 1 if there is any.
-func (c *validateCmd) Run(s streams) error {
+func (c *Validate) Run(s Streams) error {
 	_, problems := manifest.Read(c.Files, targeting.Rules())
 	if c.JSON {
-		if err := output.JSON(s.out, append([]manifest.Problem{}, problems...)); err != nil {
+		if err := output.JSON(s.Out, append([]manifest.Problem{}, problems...)); err != nil {
 			return err
 		}
 	} else {
 		for _, p := range problems {
-			fmt.Fprintln(s.out, p)
+			fmt.Fprintln(s.Out, p)
 		}
 	}
 	if len(problems) > 0 {
-		return exitError{1}
+		return ExitError{Code: 1}
 	}
 	if !c.JSON {
-		fmt.Fprintln(s.out, "no problems found")
+		fmt.Fprintln(s.Out, "no problems found")
 	}
 	return nil
 }
 
-// applyCmd updates a cluster to match definition files.
-type applyCmd struct {
+// Apply updates a cluster to match definition files.
+type Apply struct {
 	Files   []string      `short:"f" name:"file" required:"" sep:"none" placeholder:"PATH" help:"Definition file, or directory with .yaml, .yml and .json files. Repeatable."`
 	Yes     bool          `short:"y" help:"Skip the confirmation prompt."`
 	DryRun  bool          `help:"Show the changes without applying them. Exits with 2 if there are changes, and with 1 if the changes would be rejected."`
@@ -57,18 +57,18 @@ type applyCmd struct {
 
 // Run shows the planned steps, asks for confirmation and applies them. A failure does not revert earlier steps, and
 // repeating the command continues with the remaining steps.
-func (c *applyCmd) Run(ctx context.Context, s streams) error {
+func (c *Apply) Run(ctx context.Context, s Streams) error {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	ctx = experiment.WithNote(ctx, experiment.Note{Reason: c.Reason, AcceptBias: c.AcceptBias})
 	want, problems := manifest.Read(c.Files, targeting.Rules())
 	if len(problems) > 0 {
 		for _, p := range problems {
-			fmt.Fprintln(s.err, p)
+			fmt.Fprintln(s.Err, p)
 		}
 		return errors.New("the definition files have errors, so nothing was changed: fix the errors above and run the command again")
 	}
-	conn, service, err := openService(c.Flags, s)
+	conn, service, err := OpenService(c.Flags, s)
 	if err != nil {
 		return err
 	}
@@ -83,15 +83,15 @@ func (c *applyCmd) Run(ctx context.Context, s streams) error {
 	case len(steps) == 0:
 		return nil
 	case c.DryRun:
-		return exitError{exitChanges}
-	case !c.Yes && !c.JSON && !confirm(s, "Apply these changes?"):
+		return ExitError{Code: ExitChanges}
+	case !c.Yes && !c.JSON && !Confirm(s, "Apply these changes?"):
 		return errors.New("not confirmed: nothing was changed")
 	}
 	return c.applySteps(ctx, s, steps, conn.Explain)
 }
 
 // applySteps takes the steps and prints their outcomes. A step that waits for approval is no error, but a step that was not taken is.
-func (c *applyCmd) applySteps(ctx context.Context, s streams, steps []manifest.Step, explain func(error) error) (err error) {
+func (c *Apply) applySteps(ctx context.Context, s Streams, steps []manifest.Step, explain func(error) error) (err error) {
 	labels := map[manifest.Outcome]string{
 		manifest.Applied: "done:", manifest.Waiting: "waiting for approval:", manifest.Deferred: "deferred:", manifest.Failed: "failed:",
 	}
@@ -106,31 +106,31 @@ func (c *applyCmd) applySteps(ctx context.Context, s streams, steps []manifest.S
 		}
 		for _, w := range result.Warnings {
 			if c.JSON || !slices.Contains(step.Warnings, w) { // The text output has already shown the plan's warnings.
-				fmt.Fprintf(s.err, "warning: %s: %s\n", step.What, w)
+				fmt.Fprintf(s.Err, "warning: %s: %s\n", step.What, w)
 			}
 		}
 		if !c.JSON {
-			fmt.Fprintln(s.out, labels[result.Outcome], step.What)
+			fmt.Fprintln(s.Out, labels[result.Outcome], step.What)
 		}
 	})
 	return err
 }
 
-func (c *applyCmd) printPlan(s streams, steps []manifest.Step) error {
+func (c *Apply) printPlan(s Streams, steps []manifest.Step) error {
 	if c.JSON {
-		return output.JSON(s.out, append([]manifest.Step{}, steps...))
+		return output.JSON(s.Out, append([]manifest.Step{}, steps...))
 	}
 	if len(steps) == 0 {
-		fmt.Fprintln(s.out, "no changes: the cluster already matches the files")
+		fmt.Fprintln(s.Out, "no changes: the cluster already matches the files")
 	}
 	for _, step := range steps {
-		fmt.Fprintln(s.out, step.What)
+		fmt.Fprintln(s.Out, step.What)
 		for _, line := range step.Changes {
-			fmt.Fprintln(s.out, "   ", line)
+			fmt.Fprintln(s.Out, "   ", line)
 		}
-		printImpact(s.out, "    ", step.Impact)
+		PrintImpact(s.Out, "    ", step.Impact)
 		for _, w := range step.Warnings {
-			fmt.Fprintln(s.out, "    warning:", w)
+			fmt.Fprintln(s.Out, "    warning:", w)
 		}
 	}
 	return nil

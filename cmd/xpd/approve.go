@@ -16,13 +16,13 @@ type approveCmd struct {
 	Reason   string `xor:"how" placeholder:"TEXT" help:"Review comment, recorded with the approval."`
 	Withdraw bool   `xor:"how" help:"Withdraw your approval of the current version."`
 
-	serviceFlags
+	ServiceFlags
 }
 
 // Run approves an experiment, withdraws an approval, or shows the approvals. Approving requires an explicit version,
 // because the experiment may have changed since the approver read it.
-func (c *approveCmd) Run(ctx context.Context, s streams) error {
-	r, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) (experiment.Review, error) {
+func (c *approveCmd) Run(ctx context.Context, s Streams) error {
+	r, err := CallService(ctx, c.ServiceFlags, s, func(ctx context.Context, cl *client.Client) (experiment.Review, error) {
 		switch {
 		case c.Withdraw:
 			return cl.Approvals().Withdraw(ctx, c.Key)
@@ -35,18 +35,18 @@ func (c *approveCmd) Run(ctx context.Context, s streams) error {
 	case err != nil:
 		return err
 	case c.JSON:
-		return output.JSON(s.out, r)
+		return output.JSON(s.Out, r)
 	case r.Domain == "": // No domain requires an approval for this experiment.
-		fmt.Fprintf(s.out, "experiment %s does not require approval\n", c.Key)
+		fmt.Fprintf(s.Out, "experiment %s does not require approval\n", c.Key)
 		return nil
 	}
 	// r.Domain is the domain that requires the approval. r.Value names a parameter that this domain protects and that the
 	// experiment sets from outside the domain.
 	if r.Value != "" {
-		fmt.Fprintf(s.out, "experiment %s sets the parameter %s, for which the domain %s requires approval\n", c.Key, r.Value, r.Domain)
+		fmt.Fprintf(s.Out, "experiment %s sets the parameter %s, for which the domain %s requires approval\n", c.Key, r.Value, r.Domain)
 	}
 	if r.Rejected {
-		printRejections(s.out, c.Key, r)
+		printRejections(s.Out, c.Key, r)
 		return nil
 	}
 	approved := false
@@ -55,20 +55,20 @@ func (c *approveCmd) Run(ctx context.Context, s streams) error {
 		switch {
 		case a.Version != r.Version:
 		case a.Lapsed:
-			fmt.Fprintf(s.out, "the approval by %s is no longer valid, because the approver can no longer change experiment %s\n", a.By, c.Key)
+			fmt.Fprintf(s.Out, "the approval by %s is no longer valid, because the approver can no longer change experiment %s\n", a.By, c.Key)
 		default:
 			approved = true
-			fmt.Fprintf(s.out, "%s has approved version %d of %s: another user can now make this version live\n", a.By, a.Version, c.Key)
+			fmt.Fprintf(s.Out, "%s has approved version %d of %s: another user can now make this version live\n", a.By, a.Version, c.Key)
 		}
 	}
 	if approved {
 		return nil
 	}
-	fmt.Fprintf(s.out, "nobody has approved version %d of %s\n", r.Version, c.Key)
+	fmt.Fprintf(s.Out, "nobody has approved version %d of %s\n", r.Version, c.Key)
 	for _, change := range r.Changes {
-		fmt.Fprintf(s.out, "  changed since the last version that was approved or running: %s\n", change.Field)
+		fmt.Fprintf(s.Out, "  changed since the last version that was approved or running: %s\n", change.Field)
 	}
-	fmt.Fprintf(s.out, "to review:  xpd experiment show %s\nto approve: xpd experiment approve %[1]s %d\nto reject:  xpd experiment reject %[1]s %[2]d --comment TEXT\n", c.Key, r.Version)
+	fmt.Fprintf(s.Out, "to review:  xpd experiment show %s\nto approve: xpd experiment approve %[1]s %d\nto reject:  xpd experiment reject %[1]s %[2]d --comment TEXT\n", c.Key, r.Version)
 	return nil
 }
 
@@ -77,21 +77,21 @@ type rejectCmd struct {
 	Number  int64  `arg:"" name:"version" help:"Version that you reviewed, which must be the current version."`
 	Comment string `required:"" placeholder:"TEXT" help:"What the author should change."`
 
-	serviceFlags
+	ServiceFlags
 }
 
 // Run rejects a version of an experiment.
-func (c *rejectCmd) Run(ctx context.Context, s streams) error {
-	r, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) (experiment.Review, error) {
+func (c *rejectCmd) Run(ctx context.Context, s Streams) error {
+	r, err := CallService(ctx, c.ServiceFlags, s, func(ctx context.Context, cl *client.Client) (experiment.Review, error) {
 		return cl.Approvals().Reject(ctx, c.Key, c.Number, c.Comment)
 	})
 	if err != nil {
 		return err
 	}
 	if c.JSON {
-		return output.JSON(s.out, r)
+		return output.JSON(s.Out, r)
 	}
-	printRejections(s.out, c.Key, r)
+	printRejections(s.Out, c.Key, r)
 	return nil
 }
 

@@ -13,8 +13,8 @@ import (
 	"github.com/xpd-platform/xpd/report/months"
 )
 
-// archiveCmd moves old events out of the database.
-type archiveCmd struct {
+// Archive moves old events out of the database.
+type Archive struct {
 	Folder  string        `arg:"" placeholder:"PATH" optional:"" help:"Directory for the archive files. xpd writes one file per month."`
 	Sink    string        `placeholder:"NAME" help:"Remove events only after xpd has verified that this sink stores them. Without a directory, xpd writes no files."`
 	Before  string        `required:"" placeholder:"MONTH" help:"Archive the events from before this month (UTC), such as 2026-06."`
@@ -39,23 +39,23 @@ type archiveResult struct {
 const maxArchiveRounds = 5
 
 // Run saves the old events and then, after a confirmation, removes the saved events from the database.
-func (c *archiveCmd) Run(ctx context.Context, s streams) error {
+func (c *Archive) Run(ctx context.Context, s Streams) error {
 	if _, err := months.Parse(c.Before); err != nil {
 		return fmt.Errorf("--before %w", err)
 	}
 	if c.Folder == "" && c.Sink == "" {
 		return errors.New("no destination for the archived events: specify a directory or --sink NAME")
 	}
-	conn, service, err := openService(c.Flags, s)
+	conn, service, err := OpenService(c.Flags, s)
 	if err != nil {
 		return err
 	}
 	mover := &archiver{
-		service: service.OldEvents(), before: c.Before, timeout: c.Timeout, stderr: s.err, sink: c.Sink, allowUnverified: c.AllowUnverified,
+		service: service.OldEvents(), before: c.Before, timeout: c.Timeout, stderr: s.Err, sink: c.Sink, allowUnverified: c.AllowUnverified,
 		files: archiveDir{path: c.Folder, tallies: map[string]months.Tally{}, written: map[string]months.Tally{}},
 	}
 	if c.DryRun {
-		return conn.Explain(c.preview(ctx, s.out, mover))
+		return conn.Explain(c.preview(ctx, s.Out, mover))
 	}
 	if err := mover.checkSinkKind(ctx); err != nil {
 		return conn.Explain(err)
@@ -68,14 +68,14 @@ func (c *archiveCmd) Run(ctx context.Context, s streams) error {
 		return fmt.Errorf("%w\nNo events were lost. Run the same command again to continue", conn.Explain(err))
 	}
 	if c.JSON {
-		return output.JSON(s.out, result)
+		return output.JSON(s.Out, result)
 	}
 	return nil
 }
 
 // moveEvents saves and removes events in rounds until no old events remain, and records the progress in result. Only the
 // first round asks for confirmation.
-func (c *archiveCmd) moveEvents(ctx context.Context, s streams, mover *archiver, result *archiveResult) error {
+func (c *Archive) moveEvents(ctx context.Context, s Streams, mover *archiver, result *archiveResult) error {
 	for round := range maxArchiveRounds {
 		saved, err := mover.save(ctx)
 		if err != nil {
@@ -83,14 +83,14 @@ func (c *archiveCmd) moveEvents(ctx context.Context, s streams, mover *archiver,
 		}
 		if len(saved) == 0 {
 			result.FreedBytes = mover.reclaim(ctx)
-			return c.printSummary(s.out, result)
+			return c.printSummary(s.Out, result)
 		}
 		result.Months = append(result.Months, saved...)
 		if round > 0 {
 			fmt.Fprintln(mover.stderr, "more events arrived or changed during archiving:")
 		}
 		if !c.JSON {
-			if err := printMonths(s.out, saved); err != nil {
+			if err := printMonths(s.Out, saved); err != nil {
 				return err
 			}
 		}
@@ -98,8 +98,8 @@ func (c *archiveCmd) moveEvents(ctx context.Context, s streams, mover *archiver,
 		case c.Yes || round > 0:
 		case c.JSON: // --json never prompts, so the events stay in the database without --yes.
 			return nil
-		case !confirm(s, "Remove these events from the database?"):
-			_, err := fmt.Fprintln(s.out, "no events were removed")
+		case !Confirm(s, "Remove these events from the database?"):
+			_, err := fmt.Fprintln(s.Out, "no events were removed")
 			return err
 		}
 		if err := mover.saveFinalResults(ctx, saved); err != nil {
@@ -114,13 +114,13 @@ func (c *archiveCmd) moveEvents(ctx context.Context, s streams, mover *archiver,
 	return fmt.Errorf("events from before %s are still arriving or changing after %d attempts", c.Before, maxArchiveRounds)
 }
 
-func (c *archiveCmd) printSummary(out io.Writer, result *archiveResult) error {
+func (c *Archive) printSummary(out io.Writer, result *archiveResult) error {
 	if c.JSON {
 		return nil
 	}
 	text := "the database has no events from before " + c.Before
 	if len(result.Months) > 0 {
-		text = formatThousands(result.Removed) + " events were removed from the database"
+		text = FormatThousands(result.Removed) + " events were removed from the database"
 	}
 	if result.FreedBytes > 0 {
 		text += ", which freed " + words.Size(result.FreedBytes) + " on each node"
@@ -130,7 +130,7 @@ func (c *archiveCmd) printSummary(out io.Writer, result *archiveResult) error {
 }
 
 // preview prints the months that have events, and the effects of their removal.
-func (c *archiveCmd) preview(ctx context.Context, out io.Writer, mover *archiver) error {
+func (c *Archive) preview(ctx context.Context, out io.Writer, mover *archiver) error {
 	p, err := mover.preview(ctx)
 	if err != nil {
 		return err
@@ -159,7 +159,7 @@ type savedMonth struct {
 func printMonths(out io.Writer, saved []savedMonth) error {
 	t := output.Table{Gap: 3}
 	for _, month := range saved {
-		row := []any{month.Month.Month, formatThousands(month.Events) + " events"}
+		row := []any{month.Month.Month, FormatThousands(month.Events) + " events"}
 		if month.File != "" {
 			row = append(row, month.File, "verified, "+formatFileSize(month.Bytes))
 		}
@@ -177,5 +177,5 @@ func formatFileSize(n int64) string {
 	if n < mega {
 		return fmt.Sprintf("%d kB", (n+kilo-1)/kilo)
 	}
-	return fmt.Sprintf("%s MB", formatThousands((n+mega/2)/mega))
+	return fmt.Sprintf("%s MB", FormatThousands((n+mega/2)/mega))
 }

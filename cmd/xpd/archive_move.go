@@ -150,8 +150,8 @@ func (a *archiver) save(ctx context.Context) (saved []savedMonth, err error) {
 // syncSink waits until the sink has caught up, and verifies that the sink stores the events to archive.
 func (a *archiver) syncSink(ctx context.Context) error {
 	sinks := a.service.Client.Sinks()
-	// awaitSink fails if the sink is paused, so the call to Resume below never unpauses a sink that a user has paused.
-	if _, err := awaitSink(ctx, sinks, a.sink, a.timeout, a.stderr); err != nil {
+	// sinkcmd.AwaitSink fails if the sink is paused, so the call to Resume below never unpauses a sink that a user has paused.
+	if _, err := AwaitSink(ctx, sinks, a.sink, a.timeout, a.stderr); err != nil {
 		return err
 	}
 	step, cancel := context.WithTimeout(ctx, a.timeout)
@@ -160,7 +160,7 @@ func (a *archiver) syncSink(ctx context.Context) error {
 	if _, err := sinks.Resume(step, a.sink); err != nil {
 		return err
 	}
-	status, err := awaitSink(ctx, sinks, a.sink, a.timeout, a.stderr)
+	status, err := AwaitSink(ctx, sinks, a.sink, a.timeout, a.stderr)
 	switch s, _ := status.Named(a.sink); {
 	case err != nil:
 		return err
@@ -322,21 +322,21 @@ type progressMeter struct {
 	w     io.Writer
 	label string
 	total int
-	bar   progressBar
+	bar   ProgressBar
 	last  time.Time // when the last line was printed
 }
 
 func (m *progressMeter) show(done int) {
-	if isTerminal(m.w) {
-		m.bar.draw(m.w, m.label, int64(done), int64(m.total))
+	if IsTerminal(m.w) {
+		m.bar.Draw(m.w, m.label, int64(done), int64(m.total))
 		return
 	}
-	if time.Since(m.last) >= progressInterval {
+	if time.Since(m.last) >= ProgressInterval {
 		m.last = time.Now()
 		fmt.Fprintf(m.w, "%s: %d %%\n", m.label, 100*done/m.total)
 	}
 }
 
 func (m *progressMeter) end() {
-	m.bar.erase(m.w)
+	m.bar.Erase(m.w)
 }

@@ -78,7 +78,7 @@ func newArchiveFixture(t *testing.T) *archiveFixture {
 // run runs an xpd command against the service.
 func (s *archiveFixture) run(ctx context.Context, stdin string, args ...string) (stdout string, err error) {
 	var out bytes.Buffer
-	err = run(ctx, append(args, "--server", s.url), streams{strings.NewReader(stdin), &out, io.Discard})
+	err = run(ctx, append(args, "--server", s.url), Streams{In: strings.NewReader(stdin), Out: &out, Err: io.Discard})
 	return out.String(), err
 }
 

@@ -76,9 +76,9 @@ func (a *archiver) verifySink(ctx context.Context) error {
 	}
 	if missing > 0 {
 		return fmt.Errorf("sink %s stores only %s of the %s events, so the events stay in the database: run xpd sink replay %[1]s, then archive again",
-			a.sink, formatThousands(total-missing), formatThousands(total))
+			a.sink, FormatThousands(total-missing), FormatThousands(total))
 	}
-	fmt.Fprintf(a.stderr, "verified that sink %s stores all %s events\n", a.sink, formatThousands(total))
+	fmt.Fprintf(a.stderr, "verified that sink %s stores all %s events\n", a.sink, FormatThousands(total))
 	return nil
 }
 
@@ -132,7 +132,7 @@ func (a *archiver) countMissing(ctx context.Context, firstMonth string, wanted [
 		return 0, err
 	}
 	// Wait for the sink again, because wanted can include events that were stored after the previous wait.
-	if _, err := awaitSink(ctx, a.service.Client.Sinks(), a.sink, a.timeout, a.stderr); err != nil {
+	if _, err := AwaitSink(ctx, a.service.Client.Sinks(), a.sink, a.timeout, a.stderr); err != nil {
 		return 0, err
 	}
 	progress := progressMeter{w: a.stderr, label: "verifying", total: len(wanted), last: time.Now()}

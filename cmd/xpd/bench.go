@@ -14,8 +14,8 @@ import (
 	"github.com/xpd-platform/xpd/simulation/speed"
 )
 
-// benchCmd measures latency, throughput and the pauses that faults cause.
-type benchCmd struct {
+// Bench measures latency, throughput and the pauses that faults cause.
+type Bench struct {
 	Only []string `default:"idle,runs,tail,table,curves,statements,bytes,pauses,import" enum:"idle,runs,tail,table,curves,statements,bytes,growth,edge,pauses,import" placeholder:"NAME" help:"Benchmarks to run: ${enum}."`
 
 	speedFlags
@@ -34,12 +34,12 @@ type benchReport struct {
 }
 
 // isSelected reports whether --only names any of the given benchmarks.
-func (c *benchCmd) isSelected(names ...string) bool {
+func (c *Bench) isSelected(names ...string) bool {
 	return slices.ContainsFunc(names, func(p string) bool { return slices.Contains(c.Only, p) })
 }
 
 // Run prints the report, and fails if any data was lost or changed or any request failed.
-func (c *benchCmd) Run(ctx context.Context, s streams) (err error) {
+func (c *Bench) Run(ctx context.Context, s Streams) (err error) {
 	if err := c.checkFlags(); err != nil {
 		return err
 	}
@@ -48,11 +48,11 @@ func (c *benchCmd) Run(ctx context.Context, s streams) (err error) {
 	}
 	var combined benchReport
 	if combined.Speed, err = c.measureSpeed(ctx, s); combined.Speed != nil && !c.JSON { // Print partial results after a failure, too.
-		err = errors.Join(err, combined.Speed.WriteText(s.out))
+		err = errors.Join(err, combined.Speed.WriteText(s.Out))
 	}
 	if err == nil && (c.isSelected("pauses") || c.isSelected("import") && c.Lines > 0) {
 		err = withTempDir(ctx, s, "xpd-demo-", c.Keep, func(dir string) error {
-			fmt.Fprintf(s.err, "Starting %d nodes in %s, seed %d …\n", localNodes, dir, c.Seed)
+			fmt.Fprintf(s.Err, "Starting %d nodes in %s, seed %d …\n", LocalNodes, dir, c.Seed)
 			report, err := c.measure(ctx, s, dir, c.runFaultBenchmarks)
 			if err != nil {
 				return err
@@ -62,13 +62,13 @@ func (c *benchCmd) Run(ctx context.Context, s streams) (err error) {
 		})
 	}
 	if c.JSON && combined != (benchReport{}) {
-		err = errors.Join(err, output.JSON(s.out, combined))
+		err = errors.Join(err, output.JSON(s.Out, combined))
 	}
 	return err
 }
 
 // runFaultBenchmarks runs the benchmarks pauses and import, as far as they are selected.
-func (c *benchCmd) runFaultBenchmarks(ctx context.Context, cluster *localcluster.Cluster, load simulation.Options) (report simulation.Report, err error) {
+func (c *Bench) runFaultBenchmarks(ctx context.Context, cluster *localcluster.Cluster, load simulation.Options) (report simulation.Report, err error) {
 	if c.isSelected("pauses") {
 		report, err = simulation.Bench(ctx, cluster, simulation.BenchOptions{Options: load, Steady: c.Steady, Rounds: c.Rounds})
 	}
@@ -81,14 +81,14 @@ func (c *benchCmd) runFaultBenchmarks(ctx context.Context, cluster *localcluster
 
 // printAndCheck prints the results as text, unless --json is set, and returns an error if the faults of the pauses
 // benchmark violated a guarantee. The import benchmark has already checked its own results.
-func (c *benchCmd) printAndCheck(report simulation.Report, s streams) error {
+func (c *Bench) printAndCheck(report simulation.Report, s Streams) error {
 	switch {
 	case c.JSON && c.isSelected("pauses"):
 		return report.Err()
 	case c.JSON:
 		return nil
 	case c.isSelected("pauses"):
-		return errors.Join(c.print(report, s.out, simulation.Report.WritePauses, simulation.Report.WriteImport), report.Err())
+		return errors.Join(c.print(report, s.Out, simulation.Report.WritePauses, simulation.Report.WriteImport), report.Err())
 	}
-	return report.WriteImport(s.out)
+	return report.WriteImport(s.Out)
 }

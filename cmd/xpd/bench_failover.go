@@ -15,8 +15,8 @@ import (
 	"github.com/xpd-platform/xpd/simulation/netns"
 )
 
-// benchFailoverCmd measures the write pause of failovers, with each node in its own network namespace.
-type benchFailoverCmd struct {
+// BenchFailover measures the write pause of failovers, with each node in its own network namespace.
+type BenchFailover struct {
 	Rounds int           `default:"20" placeholder:"N" help:"Number of times to run each scenario."`
 	Only   string        `placeholder:"TEXT" help:"Run only the scenarios whose names contain this text. Separate alternatives with commas."`
 	Soak   time.Duration `placeholder:"DURATION" help:"Instead of the scenarios, load all CPUs for this long and check that no failover happens."`
@@ -24,8 +24,8 @@ type benchFailoverCmd struct {
 	Seed   uint64        `placeholder:"N" help:"Random seed for the load (default: a new seed)."`
 	JSON   bool          `name:"json" help:"Print the report as JSON."`
 	Keep   bool          `help:"Keep the cluster's directory and logs afterward."`
-	pgFlags
-	secureFlag
+	PGFlags
+	SecureFlag
 }
 
 // failoverOutcome is a benchmark report. Err returns an error if the benchmark missed a target or violated a guarantee.
@@ -35,7 +35,7 @@ type failoverOutcome interface {
 }
 
 // Run prints the report, and fails if a target was missed or a guarantee was violated.
-func (c *benchFailoverCmd) Run(ctx context.Context, s streams) error {
+func (c *BenchFailover) Run(ctx context.Context, s Streams) error {
 	if c.Rate <= 0 || c.Rounds < 1 {
 		return fmt.Errorf("--rate and --rounds must be greater than 0, got --rate %g and --rounds %d", c.Rate, c.Rounds)
 	}
@@ -46,27 +46,27 @@ func (c *benchFailoverCmd) Run(ctx context.Context, s streams) error {
 		c.Seed = rand.Uint64N(1_000_000) + 1 //nolint:gosec // short enough to type
 	}
 	return withTempDir(ctx, s, "xpd-bench-", c.Keep, func(dir string) error {
-		fmt.Fprintf(s.err, "Starting %d hosts in %s, seed %d …\n", localNodes, dir, c.Seed)
+		fmt.Fprintf(s.Err, "Starting %d hosts in %s, seed %d …\n", LocalNodes, dir, c.Seed)
 		report, err := c.measure(ctx, s, dir)
 		if err != nil {
 			return err
 		}
-		return errors.Join(output.Print(s.out, c.JSON, report, report.WriteText), report.Err())
+		return errors.Join(output.Print(s.Out, c.JSON, report, report.WriteText), report.Err())
 	})
 }
 
 // measure starts a cluster in network namespaces, runs the benchmark and stops the cluster.
-func (c *benchFailoverCmd) measure(ctx context.Context, s streams, dir string) (report failoverOutcome, err error) {
+func (c *BenchFailover) measure(ctx context.Context, s Streams, dir string) (report failoverOutcome, err error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, fmt.Errorf("find the xpd executable: %w", err)
 	}
-	release, err := reserveHugePages(localNodes)
+	release, err := reserveHugePages(LocalNodes)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, release()) }()
-	network, err := netns.New(ctx, localNodes)
+	network, err := netns.New(ctx, LocalNodes)
 	if err != nil {
 		return nil, err
 	}
@@ -87,18 +87,18 @@ func (c *benchFailoverCmd) measure(ctx context.Context, s streams, dir string) (
 	defer unguard()
 	defer func() {
 		cleanupCtx := context.WithoutCancel(ctx)
-		err = errors.Join(err, network.Heal(cleanupCtx), stopCluster(cleanupCtx, cluster, s.err))
+		err = errors.Join(err, network.Heal(cleanupCtx), StopCluster(cleanupCtx, cluster, s.Err))
 	}()
 	began := time.Now()
-	if err := startCluster(guarded, cluster); err != nil {
+	if err := StartCluster(guarded, cluster); err != nil {
 		return nil, err
 	}
-	fmt.Fprintf(s.err, "Ready after %.1f s.\n", time.Since(began).Seconds())
-	load := simulation.Options{Rate: c.Rate, Seed: c.Seed, Progress: s.err}
+	fmt.Fprintf(s.Err, "Ready after %.1f s.\n", time.Since(began).Seconds())
+	load := simulation.Options{Rate: c.Rate, Seed: c.Seed, Progress: s.Err}
 	if c.Soak > 0 {
 		report, err = simulation.Soak(guarded, cluster, simulation.SoakOptions{Options: load, For: c.Soak})
 	} else {
 		report, err = simulation.BenchFailover(guarded, cluster, network, simulation.FailoverOptions{Options: load, Rounds: c.Rounds, Only: c.Only})
 	}
-	return report, withCause(guarded, err)
+	return report, WithCause(guarded, err)
 }

@@ -35,7 +35,7 @@ func (f speedFlags) mix() speed.Mix {
 	return speed.Mix{New: f.New, Exposures: f.Exposures, Events: f.Events}
 }
 
-func (c *benchCmd) checkFlags() error {
+func (c *Bench) checkFlags() error {
 	const minAssignments = 1000
 	switch err := c.mix().Check(); {
 	case err != nil:
@@ -60,8 +60,8 @@ func (c *benchCmd) checkFlags() error {
 }
 
 // measureSpeed runs the selected speed benchmarks. The report is nil if none is selected or no cluster started.
-func (c *benchCmd) measureSpeed(ctx context.Context, s streams) (*speed.Report, error) {
-	m := speedMeter{benchCmd: c, streams: s, report: speed.Report{Rate: c.Rate, Mix: c.mix()}}
+func (c *Bench) measureSpeed(ctx context.Context, s Streams) (*speed.Report, error) {
+	m := speedMeter{Bench: c, Streams: s, report: speed.Report{Rate: c.Rate, Mix: c.mix()}}
 	var err error
 	if c.isSelected("idle", "runs", "tail", "table", "curves") {
 		err = m.withBench(ctx, nil, m.measureLatencies)
@@ -88,8 +88,8 @@ func (c *benchCmd) measureSpeed(ctx context.Context, s streams) (*speed.Report, 
 
 // speedMeter runs the speed benchmarks and collects their results in report.
 type speedMeter struct {
-	*benchCmd
-	streams
+	*Bench
+	Streams
 
 	report speed.Report
 }
@@ -106,15 +106,15 @@ func (m *speedMeter) withYoungBench(ctx context.Context, use func(context.Contex
 }
 
 func (m *speedMeter) startBench(ctx context.Context, young bool, settings []string, use func(context.Context, *speed.Bench) error) error {
-	return withTempDir(ctx, m.streams, "xpd-bench-", m.Keep, func(dir string) error {
-		fmt.Fprintf(m.err, "Starting %d nodes in %s …\n", localNodes, dir)
-		nodes := clusterOptions(dir, m.pgFlags, m.secureFlag)
+	return withTempDir(ctx, m.Streams, "xpd-bench-", m.Keep, func(dir string) error {
+		fmt.Fprintf(m.Err, "Starting %d nodes in %s …\n", LocalNodes, dir)
+		nodes := clusterOptions(dir, m.PGFlags, m.SecureFlag)
 		if !young {
 			nodes.Settings = []string{speed.AgeSetting}
 		}
 		nodes.Settings = slices.Concat(nodes.Settings, settings, m.PGSetting)
-		return withClusterOptions(ctx, m.streams, nodes, func(ctx context.Context, cluster *localcluster.Cluster) error {
-			b, err := speed.New(ctx, cluster, speed.Options{Rate: m.Rate, Mix: m.mix(), Each: m.Each, Seed: m.Seed, Progress: m.err})
+		return withClusterOptions(ctx, m.Streams, nodes, func(ctx context.Context, cluster *localcluster.Cluster) error {
+			b, err := speed.New(ctx, cluster, speed.Options{Rate: m.Rate, Mix: m.mix(), Each: m.Each, Seed: m.Seed, Progress: m.Err})
 			if err != nil {
 				return err
 			}

@@ -13,8 +13,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// certsCmd manages the private CA and the node certificates of a cluster.
-type certsCmd struct {
+// Certs manages the private CA and the node certificates of a cluster.
+type Certs struct {
 	Dir       string   `required:"" type:"path" placeholder:"DIR" help:"Directory for the certificate authority (CA) and its certificates. Keep this directory off the cluster's hosts."`
 	Cluster   string   `placeholder:"MEMBERS" help:"Nodes in the format of xpd run: NAME=HOST[:…],…. You can omit nodes that already have a certificate in --dir."`
 	San       []string `name:"san" placeholder:"HOST" help:"Additional host name or address (subject alternative name) for all nodes, or NAME=HOST for one node. Repeatable."`
@@ -27,11 +27,11 @@ type certsCmd struct {
 	JSON      bool     `help:"Print the result as JSON."`
 }
 
-// localHosts are the loopback names that every node certificate includes.
-var localHosts = []string{"localhost", "127.0.0.1", "::1"} //nolint:gochecknoglobals // a constant list
+// LocalHosts are the loopback names that every node certificate includes.
+var LocalHosts = []string{"localhost", "127.0.0.1", "::1"} //nolint:gochecknoglobals // a constant list
 
 // Run creates missing certificates, renews those that expire soon, and prints the next steps.
-func (c *certsCmd) Run(s streams) error {
+func (c *Certs) Run(s Streams) error {
 	if c.Days < 1 || c.CADays < 1 {
 		return fmt.Errorf("--days and --ca-days must be at least 1, got --days %d and --ca-days %d", c.Days, c.CADays)
 	}
@@ -49,13 +49,13 @@ func (c *certsCmd) Run(s streams) error {
 		return fmt.Errorf("certificates: %w", err)
 	}
 	if c.JSON {
-		return output.JSON(s.out, r)
+		return output.JSON(s.Out, r)
 	}
-	return c.print(s.out, r)
+	return c.print(s.Out, r)
 }
 
 // buildRequests returns a certificate request for each node in --cluster.
-func (c *certsCmd) buildRequests() ([]certs.Request, error) {
+func (c *Certs) buildRequests() ([]certs.Request, error) {
 	if c.Cluster == "" {
 		if len(c.San) > 0 {
 			return nil, errors.New("--san requires --cluster: list the nodes whose certificates get the additional names")
@@ -68,7 +68,7 @@ func (c *certsCmd) buildRequests() ([]certs.Request, error) {
 	}
 	nodes := make([]certs.Request, len(members))
 	for i, m := range members {
-		nodes[i] = certs.Request{Node: m.ID, Hosts: append([]string{m.Host}, localHosts...)}
+		nodes[i] = certs.Request{Node: m.ID, Hosts: append([]string{m.Host}, LocalHosts...)}
 	}
 	for _, san := range c.San {
 		name, host, forOneNode := strings.Cut(san, "=")
@@ -89,7 +89,7 @@ func (c *certsCmd) buildRequests() ([]certs.Request, error) {
 	return nodes, nil
 }
 
-func (c *certsCmd) print(w io.Writer, r certs.Result) error {
+func (c *Certs) print(w io.Writer, r certs.Result) error {
 	fmt.Fprintf(w, "CA %s, valid until %s: %s\n", r.CA, formatDate(r.NotAfter), filepath.Join(c.Dir, certs.CAFile))
 	var t output.Table
 	for _, n := range r.Nodes {
@@ -106,7 +106,7 @@ func (c *certsCmd) print(w io.Writer, r certs.Result) error {
 func formatDate(t time.Time) string { return t.UTC().Format(time.DateOnly) }
 
 // nextStepsText returns instructions for the user, such as which files to copy and how to continue a CA rotation.
-func (c *certsCmd) nextStepsText(r certs.Result) string {
+func (c *Certs) nextStepsText(r certs.Result) string {
 	var b strings.Builder
 	if changed := changedDirs(r); len(changed) > 0 {
 		b.WriteString("Copy the files in each directory to the corresponding node, into the --tls-dir of xpd run:\n")

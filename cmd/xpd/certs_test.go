@@ -24,7 +24,7 @@ type certsFixture struct {
 func (b certsFixture) run(args ...string) (string, error) {
 	b.t.Helper()
 	var out bytes.Buffer
-	err := run(b.t.Context(), append([]string{"certs", "--dir", b.dir}, args...), streams{strings.NewReader(""), &out, &out})
+	err := run(b.t.Context(), append([]string{"certs", "--dir", b.dir}, args...), Streams{In: strings.NewReader(""), Out: &out, Err: &out})
 	return out.String(), err
 }
 

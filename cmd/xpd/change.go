@@ -8,22 +8,22 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// changeFlags are the flags of destructive commands that never prompt. A prompt would block existing scripts.
-type changeFlags struct {
+// ChangeFlags are the flags of destructive commands that never prompt. A prompt would block existing scripts.
+type ChangeFlags struct {
 	DryRun bool `help:"Show what would happen, without changing anything."`
 	Yes    bool `short:"y" help:"Accepted for consistency. This command never prompts."`
 }
 
-// runDeletion calls remove and prints the result. noun precedes the key in the message.
-func runDeletion(ctx context.Context, c serviceFlags, s streams, noun, key string, remove func(context.Context, *client.Client) error) error {
-	out, err := callService(ctx, c, s, func(ctx context.Context, cl *client.Client) (map[string]string, error) {
+// RunDeletion calls remove and prints the result. noun precedes the key in the message.
+func RunDeletion(ctx context.Context, c ServiceFlags, s Streams, noun, key string, remove func(context.Context, *client.Client) error) error {
+	out, err := CallService(ctx, c, s, func(ctx context.Context, cl *client.Client) (map[string]string, error) {
 		return map[string]string{"deleted": key}, remove(ctx, cl)
 	})
 	switch {
 	case err != nil:
 		return err
 	case experiment.NoteOf(ctx).DryRun:
-		return output.DryRun(s.out, c.JSON, "delete "+noun+" "+key)
+		return output.DryRun(s.Out, c.JSON, "delete "+noun+" "+key)
 	}
-	return output.Printf(s.out, c.JSON, out, "deleted %s %s\n", noun, key)
+	return output.Printf(s.Out, c.JSON, out, "deleted %s %s\n", noun, key)
 }

@@ -28,12 +28,12 @@ import (
 )
 
 // expectSameDryRunError checks that command fails with the same error with and without --dry-run.
-func (s realShop) expectSameDryRunError(command string) {
+func (s realShop) expectSameDryRunError(commandLine string) {
 	s.t.Helper()
-	args, quiet := strings.Fields(command+" --server "+s.URL), streams{nil, io.Discard, io.Discard}
+	args, quiet := strings.Fields(commandLine+" --server "+s.URL), Streams{In: nil, Out: io.Discard, Err: io.Discard}
 	dry, actual := run(s.t.Context(), append(args, "--dry-run"), quiet), run(s.t.Context(), args, quiet)
 	if dry == nil || actual == nil || strings.Replace(dry.Error(), "?dry_run=1", "", 1) != actual.Error() {
-		s.t.Errorf("xpd %s = %v, and %v with --dry-run, want the same error", command, actual, dry)
+		s.t.Errorf("xpd %s = %v, and %v with --dry-run, want the same error", commandLine, actual, dry)
 	}
 }
 
@@ -107,11 +107,11 @@ func TestAccess_dryRunAndReason(t *testing.T) {
 		t.Fatal("cannot create the admin token", err)
 	}
 	url, state := serveRegistry(t, file)
-	check := func(command string, succeeds bool) {
+	check := func(commandLine string, succeeds bool) {
 		t.Helper()
-		args := append(strings.Fields(command), "--server", url, "--token-file", tokenFile, "--timeout", "10s")
-		if err := run(t.Context(), args, streams{nil, io.Discard, io.Discard}); (err == nil) != succeeds {
-			t.Errorf("xpd %s = %v, want success: %t", command, err, succeeds)
+		args := append(strings.Fields(commandLine), "--server", url, "--token-file", tokenFile, "--timeout", "10s")
+		if err := run(t.Context(), args, Streams{In: nil, Out: io.Discard, Err: io.Discard}); (err == nil) != succeeds {
+			t.Errorf("xpd %s = %v, want success: %t", commandLine, err, succeeds)
 		}
 	}
 	check("token create shop --roles assign --file "+file+" --reason lost", false)

@@ -10,8 +10,8 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// formatChange formats a change with the +, - and ~ markers that xpd apply uses.
-func formatChange(c experiment.Change) string {
+// FormatChange formats a change with the +, - and ~ markers that xpd apply uses.
+func FormatChange(c experiment.Change) string {
 	from, to := formatUnescapedJSON(c.From), formatUnescapedJSON(c.To)
 	text := fmt.Sprintf("~ %s: %s → %s", c.Field, from, to)
 	switch {
@@ -35,15 +35,16 @@ func formatUnescapedJSON(v any) string {
 	return strings.TrimSpace(b.String())
 }
 
-func printChanges(w io.Writer, changes []experiment.Change) {
+// PrintChanges prints each change of a definition on its own line.
+func PrintChanges(w io.Writer, changes []experiment.Change) {
 	for _, change := range changes {
-		fmt.Fprintln(w, formatChange(change))
+		fmt.Fprintln(w, FormatChange(change))
 	}
 }
 
-// printImpact prints one line for each group of units that gets another value of a flag, each flag that loses its guard, and each
+// PrintImpact prints one line for each group of units that gets another value of a flag, each flag that loses its guard, and each
 // canceled review.
-func printImpact(w io.Writer, indent string, i experiment.Impact) {
+func PrintImpact(w io.Writer, indent string, i experiment.Impact) {
 	for _, flag := range i.Unguarded {
 		fmt.Fprintf(w, "%simpact: later changes of %s no longer need approval\n", indent, flag)
 	}

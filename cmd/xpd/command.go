@@ -7,26 +7,26 @@ import (
 	"strings"
 )
 
-// streams are a command's standard input, output and error.
-type streams struct {
-	in       io.Reader
-	out, err io.Writer
+// Streams are a command's standard input, output and error.
+type Streams struct {
+	In       io.Reader
+	Out, Err io.Writer
 }
 
-// exitError sets the exit code without printing a message, because the command has already printed one.
-type exitError struct{ code int }
+// ExitError sets the exit code without printing a message, because the command has already printed one.
+type ExitError struct{ Code int }
 
-func (e exitError) Error() string { return fmt.Sprintf("exit code %d", e.code) }
+func (e ExitError) Error() string { return fmt.Sprintf("exit code %d", e.Code) }
 
-// exitChanges is the exit code of a dry run that found pending changes.
-const exitChanges = 2
+// ExitChanges is the exit code of a dry run that found pending changes.
+const ExitChanges = 2
 
-// exitRejected is the exit code of an import that rejected lines.
-const exitRejected = 3
+// ExitRejected is the exit code of an import that rejected lines.
+const ExitRejected = 3
 
-// confirm asks a yes-or-no question. Empty input counts as no.
-func confirm(s streams, question string) bool {
-	fmt.Fprint(s.out, question, " [y/N] ")
-	answer, _ := bufio.NewReader(s.in).ReadString('\n') // An answer may end without a newline.
+// Confirm asks a yes-or-no question. Empty input counts as no.
+func Confirm(s Streams, question string) bool {
+	fmt.Fprint(s.Out, question, " [y/N] ")
+	answer, _ := bufio.NewReader(s.In).ReadString('\n') // An answer may end without a newline.
 	return strings.EqualFold(strings.TrimSpace(answer), "y") || strings.EqualFold(strings.TrimSpace(answer), "yes")
 }

@@ -10,6 +10,6 @@ import (
 type completeCmd struct{ completion.Request }
 
 // Run prints the completions of the last word. It never contacts a cluster.
-func (c *completeCmd) Run(parsed *kong.Context, s streams) error {
-	return c.Respond(s.out, parsed.Model.Node, nil)
+func (c *completeCmd) Run(parsed *kong.Context, s Streams) error {
+	return c.Respond(s.Out, parsed.Model.Node, nil)
 }

@@ -7,7 +7,7 @@ import (
 
 func TestCompletion(t *testing.T) {
 	t.Parallel()
-	for command, want := range map[string]string{
+	for commandLine, want := range map[string]string{
 		"completion bash":                      "complete -F _xpd xpd",
 		"completion zsh":                       "#compdef xpd",
 		"completion fish":                      "complete -c xpd",
@@ -19,8 +19,8 @@ func TestCompletion(t *testing.T) {
 		"__complete -- validate che":           "files\n",
 	} {
 		var out strings.Builder
-		if err := run(t.Context(), strings.Fields(command), streams{nil, &out, &out}); err != nil || !strings.Contains(out.String(), want) {
-			t.Errorf("xpd %s = %q, %v, want %q", command, &out, err, want)
+		if err := run(t.Context(), strings.Fields(commandLine), Streams{In: nil, Out: &out, Err: &out}); err != nil || !strings.Contains(out.String(), want) {
+			t.Errorf("xpd %s = %q, %v, want %q", commandLine, &out, err, want)
 		}
 	}
 }

@@ -19,17 +19,17 @@ type concludeCmd struct {
 	Number int     `name:"run" placeholder:"N" help:"Number of the run (default: the latest run)."`
 	Delete bool    `help:"Delete the conclusion."`
 
-	serviceFlags
+	ServiceFlags
 }
 
 // Run writes, shows or deletes the conclusion of a run.
-func (c *concludeCmd) Run(ctx context.Context, s streams) error {
+func (c *concludeCmd) Run(ctx context.Context, s Streams) error {
 	if c.Delete && c.Text != nil {
 		return errors.New("--delete cannot be combined with a text: omit the text to delete the conclusion, or omit --delete to replace it")
 	}
 	if c.Text != nil && *c.Text == "-" {
 		const maxBytes = 32 << 10 // more than any valid conclusion has
-		text, err := io.ReadAll(io.LimitReader(s.in, maxBytes))
+		text, err := io.ReadAll(io.LimitReader(s.In, maxBytes))
 		if err != nil {
 			return fmt.Errorf("read the conclusion from standard input: %w", err)
 		}
@@ -38,20 +38,20 @@ func (c *concludeCmd) Run(ctx context.Context, s streams) error {
 		}
 		*c.Text = string(text)
 	}
-	conclusion, err := callService(ctx, c.serviceFlags, s, c.send)
+	conclusion, err := CallService(ctx, c.ServiceFlags, s, c.send)
 	switch {
 	case err != nil:
 		return err
 	case c.Delete:
-		return output.Printf(s.out, c.JSON, map[string]int{"deleted": conclusion.Run}, "deleted the conclusion of run %d of %s\n", conclusion.Run, c.Key)
+		return output.Printf(s.Out, c.JSON, map[string]int{"deleted": conclusion.Run}, "deleted the conclusion of run %d of %s\n", conclusion.Run, c.Key)
 	case c.Text != nil:
-		return output.Printf(s.out, c.JSON, conclusion, "saved the conclusion of run %d of %s\n", conclusion.Run, c.Key)
+		return output.Printf(s.Out, c.JSON, conclusion, "saved the conclusion of run %d of %s\n", conclusion.Run, c.Key)
 	}
 	written := conclusion.At.Local().Format("2006-01-02 15:04")
 	if conclusion.Author != "" {
 		written += " by " + output.OneLine(conclusion.Author)
 	}
-	return output.Printf(s.out, c.JSON, conclusion, "conclusion of run %d of %s, written %s:\n%s", conclusion.Run, c.Key, written, indentText(conclusion.Text))
+	return output.Printf(s.Out, c.JSON, conclusion, "conclusion of run %d of %s, written %s:\n%s", conclusion.Run, c.Key, written, indentText(conclusion.Text))
 }
 
 // send makes the requests of the command. After a deletion, the result has only the number of the run.

@@ -20,18 +20,18 @@ type loadFlags struct {
 	Seed uint64  `placeholder:"N" help:"Random seed for the load (default: a new seed)."`
 	JSON bool    `name:"json" help:"Print the report as JSON."`
 	Keep bool    `help:"Keep the cluster's directory and logs afterward."`
-	pgFlags
-	secureFlag
+	PGFlags
+	SecureFlag
 }
 
-// demoCmd injects faults into a cluster under load and counts what was lost.
-type demoCmd struct {
+// Demo injects faults into a cluster under load and counts what was lost.
+type Demo struct {
 	Steady time.Duration `default:"15s" placeholder:"DURATION" help:"Time to run the load before the first fault."`
 	loadFlags
 }
 
 // Run prints the report, and fails if any data was lost or changed or any request failed.
-func (c *demoCmd) Run(ctx context.Context, s streams) error {
+func (c *Demo) Run(ctx context.Context, s Streams) error {
 	return c.measureAndPrint(ctx, s, func(ctx context.Context, cluster *localcluster.Cluster, load simulation.Options) (simulation.Report, error) {
 		return simulation.Demo(ctx, cluster, simulation.DemoOptions{Options: load, Steady: c.Steady})
 	})
@@ -42,7 +42,7 @@ type measurement func(context.Context, *localcluster.Cluster, simulation.Options
 
 // measureAndPrint runs measure on a new cluster in a temporary directory, and prints the report. Each function in extra
 // prints an additional section of the text report.
-func (f loadFlags) measureAndPrint(ctx context.Context, s streams, measure measurement, extra ...func(simulation.Report, io.Writer) error) error {
+func (f loadFlags) measureAndPrint(ctx context.Context, s Streams, measure measurement, extra ...func(simulation.Report, io.Writer) error) error {
 	if f.Rate <= 0 {
 		return fmt.Errorf("--rate must be greater than 0, got %g", f.Rate)
 	}
@@ -50,18 +50,18 @@ func (f loadFlags) measureAndPrint(ctx context.Context, s streams, measure measu
 		f.Seed = rand.Uint64N(1_000_000) + 1 //nolint:gosec // short enough to type
 	}
 	return withTempDir(ctx, s, "xpd-demo-", f.Keep, func(dir string) error {
-		fmt.Fprintf(s.err, "Starting %d nodes in %s, seed %d …\n", localNodes, dir, f.Seed)
+		fmt.Fprintf(s.Err, "Starting %d nodes in %s, seed %d …\n", LocalNodes, dir, f.Seed)
 		report, err := f.measure(ctx, s, dir, measure)
 		if err != nil {
 			return err
 		}
-		return errors.Join(f.print(report, s.out, extra...), report.Err())
+		return errors.Join(f.print(report, s.Out, extra...), report.Err())
 	})
 }
 
 // withTempDir calls measure with a new temporary directory. It keeps the directory if keep is set, or after a failure
 // other than an interrupt, because the directory holds the logs.
-func withTempDir(ctx context.Context, s streams, prefix string, keep bool, measure func(dir string) error) error {
+func withTempDir(ctx context.Context, s Streams, prefix string, keep bool, measure func(dir string) error) error {
 	dir, err := os.MkdirTemp("", prefix)
 	if err != nil {
 		return err
@@ -71,33 +71,33 @@ func withTempDir(ctx context.Context, s streams, prefix string, keep bool, measu
 	}
 	err = measure(dir)
 	if keep || err != nil && ctx.Err() == nil {
-		fmt.Fprintf(s.err, "The cluster's directory and the node logs were kept in %s.\n", dir)
+		fmt.Fprintf(s.Err, "The cluster's directory and the node logs were kept in %s.\n", dir)
 		return err
 	}
 	return errors.Join(err, os.RemoveAll(dir))
 }
 
 // measure starts a cluster in dir, runs the measurement with the load that the flags describe, and stops the cluster.
-func (f loadFlags) measure(ctx context.Context, s streams, dir string, measure measurement) (report simulation.Report, err error) {
-	err = withCluster(ctx, s, dir, f.pgFlags, f.secureFlag, func(ctx context.Context, cluster *localcluster.Cluster) (err error) {
-		report, err = measure(ctx, cluster, simulation.Options{Rate: f.Rate, Seed: f.Seed, Progress: s.err})
+func (f loadFlags) measure(ctx context.Context, s Streams, dir string, measure measurement) (report simulation.Report, err error) {
+	err = withCluster(ctx, s, dir, f.PGFlags, f.SecureFlag, func(ctx context.Context, cluster *localcluster.Cluster) (err error) {
+		report, err = measure(ctx, cluster, simulation.Options{Rate: f.Rate, Seed: f.Seed, Progress: s.Err})
 		return err
 	})
 	return report, err
 }
 
 // withCluster starts a cluster in dir, calls use and stops the cluster.
-func withCluster(ctx context.Context, s streams, dir string, pg pgFlags, secure secureFlag, use func(context.Context, *localcluster.Cluster) error) error {
+func withCluster(ctx context.Context, s Streams, dir string, pg PGFlags, secure SecureFlag, use func(context.Context, *localcluster.Cluster) error) error {
 	return withClusterOptions(ctx, s, clusterOptions(dir, pg, secure), use)
 }
 
-func clusterOptions(dir string, pg pgFlags, secure secureFlag) localcluster.Options {
-	return localcluster.Options{Dir: dir, Nodes: localNodes, PGBin: pg.PGBin, Untried: pg.PGUntried, PGUser: pg.PGUser, Secure: secure.Secure}
+func clusterOptions(dir string, pg PGFlags, secure SecureFlag) localcluster.Options {
+	return localcluster.Options{Dir: dir, Nodes: LocalNodes, PGBin: pg.PGBin, Untried: pg.PGUntried, PGUser: pg.PGUser, Secure: secure.Secure}
 }
 
 // withClusterOptions is like withCluster, but takes the cluster's options. The context that use receives is canceled if a
 // node exits unexpectedly.
-func withClusterOptions(ctx context.Context, s streams, o localcluster.Options, use func(context.Context, *localcluster.Cluster) error) (err error) {
+func withClusterOptions(ctx context.Context, s Streams, o localcluster.Options, use func(context.Context, *localcluster.Cluster) error) (err error) {
 	if o.Binary, err = os.Executable(); err != nil {
 		return fmt.Errorf("find the xpd executable: %w", err)
 	}
@@ -108,14 +108,14 @@ func withClusterOptions(ctx context.Context, s streams, o localcluster.Options, 
 	guarded, release := cluster.Guard(ctx)
 	defer release()
 	defer func() {
-		err = errors.Join(err, stopCluster(context.WithoutCancel(ctx), cluster, s.err))
+		err = errors.Join(err, StopCluster(context.WithoutCancel(ctx), cluster, s.Err))
 	}()
 	began := time.Now()
-	if err := startCluster(guarded, cluster); err != nil {
+	if err := StartCluster(guarded, cluster); err != nil {
 		return err
 	}
-	fmt.Fprintf(s.err, "Ready after %.1f s.\n", time.Since(began).Seconds())
-	return withCause(guarded, use(guarded, cluster))
+	fmt.Fprintf(s.Err, "Ready after %.1f s.\n", time.Since(began).Seconds())
+	return WithCause(guarded, use(guarded, cluster))
 }
 
 func (f loadFlags) print(report simulation.Report, w io.Writer, extra ...func(simulation.Report, io.Writer) error) error {

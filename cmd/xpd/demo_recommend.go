@@ -11,18 +11,18 @@ import (
 	"github.com/xpd-platform/xpd/simulation/tastes"
 )
 
-// demoRecommendCmd trains recommendation models, compares them in an experiment and prints the report.
-type demoRecommendCmd struct {
+// DemoRecommend trains recommendation models, compares them in an experiment and prints the report.
+type DemoRecommend struct {
 	Customers int    `default:"3000" placeholder:"N" help:"Number of simulated returning customers."`
 	Seed      uint64 `placeholder:"N" help:"Random seed for preferences and purchases (default: a new seed)."`
 	JSON      bool   `name:"json" help:"Print the result as JSON."`
 	Keep      bool   `help:"Keep the cluster's directory and logs afterward."`
-	pgFlags
-	secureFlag
+	PGFlags
+	SecureFlag
 }
 
 // Run runs the demo on a temporary cluster.
-func (c *demoRecommendCmd) Run(ctx context.Context, s streams) error {
+func (c *DemoRecommend) Run(ctx context.Context, s Streams) error {
 	if c.Customers < 1 {
 		return fmt.Errorf("--customers must be greater than 0, got %d", c.Customers)
 	}
@@ -30,26 +30,26 @@ func (c *demoRecommendCmd) Run(ctx context.Context, s streams) error {
 		c.Seed = rand.Uint64N(1_000_000) + 1 //nolint:gosec // short enough to type
 	}
 	return withTempDir(ctx, s, "xpd-demo-", c.Keep, func(dir string) error {
-		fmt.Fprintf(s.err, "Starting %d nodes in %s, seed %d …\n", localNodes, dir, c.Seed)
-		return withCluster(ctx, s, dir, c.pgFlags, c.secureFlag, func(ctx context.Context, cluster *localcluster.Cluster) error {
+		fmt.Fprintf(s.Err, "Starting %d nodes in %s, seed %d …\n", LocalNodes, dir, c.Seed)
+		return withCluster(ctx, s, dir, c.PGFlags, c.SecureFlag, func(ctx context.Context, cluster *localcluster.Cluster) error {
 			service, err := cluster.Client()
 			if err != nil {
 				return err
 			}
 			// Package tastes simulates a shop whose customers have known preferences.
-			result, err := tastes.Demo(ctx, service, tastes.Shop{Seed: c.Seed, Customers: c.Customers, Shelves: 12, PerShelf: 40}, s.err)
+			result, err := tastes.Demo(ctx, service, tastes.Shop{Seed: c.Seed, Customers: c.Customers, Shelves: 12, PerShelf: 40}, s.Err)
 			if err != nil {
 				return err
 			} else if c.JSON {
-				return output.JSON(s.out, result)
+				return output.JSON(s.Out, result)
 			}
-			fmt.Fprintln(s.out, "\n$ xpd model")
-			err = modelTable(result.Models).Write(s.out)
-			fmt.Fprintf(s.out, "\n$ xpd recommend %s --model %s --limit %d    # a customer who likes %s\n",
+			fmt.Fprintln(s.Out, "\n$ xpd model")
+			err = ModelTable(result.Models).Write(s.Out)
+			fmt.Fprintf(s.Out, "\n$ xpd recommend %s --model %s --limit %d    # a customer who likes %s\n",
 				result.Sample.Unit.ID, result.Sample.Model, len(result.Sample.Items), result.Likes)
-			err = errors.Join(err, recommendationTable(result.Sample).Write(s.out))
-			fmt.Fprintln(s.out, "\n$ xpd report "+tastes.Experiment)
-			return errors.Join(err, result.Report.WriteText(s.out))
+			err = errors.Join(err, RecommendationTable(result.Sample).Write(s.Out))
+			fmt.Fprintln(s.Out, "\n$ xpd report "+tastes.Experiment)
+			return errors.Join(err, result.Report.WriteText(s.Out))
 		})
 	})
 }

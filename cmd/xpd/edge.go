@@ -17,9 +17,9 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// edgeCmd runs an edge. Its own environment variables start with XPD_EDGE_, so that an edge on a node's host does not take over
+// Edge runs an edge. Its own environment variables start with XPD_EDGE_, so that an edge on a node's host does not take over
 // the node's directory or token file.
-type edgeCmd struct {
+type Edge struct {
 	Config flagfile.Path `env:"XPD_EDGE_CONFIG" placeholder:"FILE" help:"YAML configuration file with one flag per line, such as lease: 30s. Environment variables and command-line flags take precedence."`
 
 	clientflags.Flags `envprefix:"XPD_"`
@@ -41,14 +41,14 @@ type edgeCmd struct {
 }
 
 // BeforeResolve is a kong hook that reads the configuration file.
-func (c *edgeCmd) BeforeResolve(ctx *kong.Context) error { return flagfile.Read(ctx, "config") }
+func (c *Edge) BeforeResolve(ctx *kong.Context) error { return flagfile.Read(ctx, "config") }
 
 // Run serves until ctx ends.
-func (c *edgeCmd) Run(ctx context.Context, s streams) error {
+func (c *Edge) Run(ctx context.Context, s Streams) error {
 	if err := c.checkFlags(); err != nil {
 		return err
 	}
-	cluster, err := c.Open(tokenEnv, s.err)
+	cluster, err := c.Open(TokenEnv, s.Err)
 	if err != nil {
 		return err
 	}
@@ -63,11 +63,11 @@ func (c *edgeCmd) Run(ctx context.Context, s streams) error {
 		Cluster: cluster, Listen: c.Listen, HealthListen: c.HealthListen, TokenFile: c.Tokens, TLSCert: c.TLSCert, TLSKey: c.TLSKey,
 		Dir: c.Dir, MaxSpoolBytes: c.MaxSpoolMB << 20, Name: c.Name, Lease: c.Lease, Timeout: c.Timeout, Drain: c.Drain, CacheUnits: c.CacheUnits,
 		MergeDelay: c.MergeDelay,
-		Logger:     newDaemonLogger(s.err, c.LogLevel), Registry: newProcessRegistry(),
+		Logger:     NewDaemonLogger(s.Err, c.LogLevel), Registry: newProcessRegistry(),
 	})
 }
 
-func (c *edgeCmd) checkFlags() error {
+func (c *Edge) checkFlags() error {
 	switch {
 	case len(c.Listen) == 0:
 		return errors.New("--listen needs at least one address, such as 127.0.0.1:8310")

@@ -15,8 +15,8 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// experimentCmd groups the everyday commands for experiments.
-type experimentCmd struct {
+// Experiment groups the everyday commands for experiments.
+type Experiment struct {
 	List listExperimentsCmd `cmd:"" help:"List experiments."`
 	Show showExperimentCmd  `cmd:"" help:"Show an experiment's definition in the format of xpd apply."`
 
@@ -42,13 +42,13 @@ type listExperimentsCmd struct {
 	State string   `placeholder:"STATE" help:"List only experiments in this state: draft, running, paused, stopped or archived."`
 	Tag   []string `placeholder:"TAG" help:"List only experiments that have this tag. Repeat the flag to require several tags."`
 
-	serviceFlags
+	ServiceFlags
 }
 
 // Run lists the experiments.
-func (c *listExperimentsCmd) Run(ctx context.Context, s streams) error {
+func (c *listExperimentsCmd) Run(ctx context.Context, s Streams) error {
 	var flags experiment.FlagList
-	experiments, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) ([]client.Experiment, error) {
+	experiments, err := CallService(ctx, c.ServiceFlags, s, func(ctx context.Context, cl *client.Client) ([]client.Experiment, error) {
 		found, err := cl.Experiments(ctx, experiment.State(c.State))
 		if err == nil && !c.JSON {
 			flags, _ = cl.Flags().List(ctx, experiment.DefaultStaleDays) // An older node has no flags.
@@ -74,27 +74,27 @@ func (c *listExperimentsCmd) Run(ctx context.Context, s streams) error {
 		}
 		t.AddRow(e.Key, state, run, since, e.Layer, len(e.Treatments), cmp.Or(strings.Join(e.Tags, ", "), "-"))
 	}
-	return output.Print(s.out, c.JSON, append([]client.Experiment{}, experiments...), t.Write)
+	return output.Print(s.Out, c.JSON, append([]client.Experiment{}, experiments...), t.Write)
 }
 
 type showExperimentCmd struct {
 	Key string `arg:"" help:"Key of the experiment."`
 
-	serviceFlags
+	ServiceFlags
 }
 
 // Run prints the experiment's definition and state, with the fields in the order of the API.
-func (c *showExperimentCmd) Run(ctx context.Context, s streams) error {
-	e, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) (client.Experiment, error) {
+func (c *showExperimentCmd) Run(ctx context.Context, s Streams) error {
+	e, err := CallService(ctx, c.ServiceFlags, s, func(ctx context.Context, cl *client.Client) (client.Experiment, error) {
 		return cl.Experiment(ctx, c.Key)
 	})
 	if err != nil {
 		return err
 	}
 	if c.JSON {
-		return output.JSON(s.out, e)
+		return output.JSON(s.Out, e)
 	}
-	return printYAML(s.out, struct {
+	return PrintYAML(s.Out, struct {
 		experiment.Definition
 		State experiment.State `json:"state"`
 	}{e.Definition, e.State})
@@ -108,7 +108,7 @@ type stepCmd struct {
 }
 
 // Run performs the step and prints the experiment's new state.
-func (c *stepCmd) Run(ctx context.Context, s streams, parsed *kong.Context) error {
+func (c *stepCmd) Run(ctx context.Context, s Streams, parsed *kong.Context) error {
 	step := client.Step(parsed.Selected().Name)
 	return c.runStep(ctx, s, func(ctx context.Context, cl *client.Client) (client.Experiment, error) {
 		version := int64(0)        // 0 applies the step to whichever version is current.
@@ -124,22 +124,22 @@ func (c *stepCmd) Run(ctx context.Context, s streams, parsed *kong.Context) erro
 }
 
 // runStep calls step with --reason and --dry-run applied, and prints the experiment's resulting state.
-func (c *stepFlags) runStep(ctx context.Context, s streams, step func(context.Context, *client.Client) (client.Experiment, error)) error {
-	e, err := callService(c.withNote(ctx), c.serviceFlags, s, step)
+func (c *stepFlags) runStep(ctx context.Context, s Streams, step func(context.Context, *client.Client) (client.Experiment, error)) error {
+	e, err := CallService(c.withNote(ctx), c.ServiceFlags, s, step)
 	if err != nil {
 		return err
 	}
 	for _, w := range e.Warnings {
-		fmt.Fprintln(s.err, "warning:", w)
+		fmt.Fprintln(s.Err, "warning:", w)
 	}
 	off := ""
 	if e.SwitchedOff {
 		off = ", and switched off"
 	}
 	if c.DryRun {
-		return output.DryRun(s.out, c.JSON, fmt.Sprintf("set the state of experiment %s to %s%s", e.Key, e.State, cmp.Or(off, describeOutcome(e))))
+		return output.DryRun(s.Out, c.JSON, fmt.Sprintf("set the state of experiment %s to %s%s", e.Key, e.State, cmp.Or(off, describeOutcome(e))))
 	}
-	return output.Printf(s.out, c.JSON, e, "%s is %s%s\n", e.Key, e.State, cmp.Or(off, describeOutcome(e)))
+	return output.Printf(s.Out, c.JSON, e, "%s is %s%s\n", e.Key, e.State, cmp.Or(off, describeOutcome(e)))
 }
 
 // describeOutcome says which treatments a stopped experiment still serves. It returns "" if there are none.
@@ -169,7 +169,7 @@ type stopCmd struct {
 }
 
 // Run stops the experiment. Without --ship or --keep, no unit gets a treatment, unless an earlier stop chose otherwise.
-func (c *stopCmd) Run(ctx context.Context, s streams) error {
+func (c *stopCmd) Run(ctx context.Context, s Streams) error {
 	return c.runStep(ctx, s, func(ctx context.Context, cl *client.Client) (client.Experiment, error) {
 		outcome := experiment.Outcome{Ship: c.Ship, Keep: c.Keep, TestedAudience: c.TestedAudience}
 		if outcome == (experiment.Outcome{}) && !c.ServeNothing { // Keep any outcome that an earlier stop chose.
@@ -184,32 +184,32 @@ type deleteExperimentCmd struct {
 
 	Reason string `placeholder:"TEXT" help:"Reason for the deletion, recorded in the node's log."`
 
-	changeFlags
-	serviceFlags
+	ChangeFlags
+	ServiceFlags
 }
 
 // Run deletes the experiment.
-func (c *deleteExperimentCmd) Run(ctx context.Context, s streams) error {
+func (c *deleteExperimentCmd) Run(ctx context.Context, s Streams) error {
 	ctx = experiment.WithNote(ctx, experiment.Note{Reason: c.Reason, DryRun: c.DryRun})
-	out, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) (map[string]string, error) {
+	out, err := CallService(ctx, c.ServiceFlags, s, func(ctx context.Context, cl *client.Client) (map[string]string, error) {
 		return map[string]string{"deleted": c.Key}, cl.DeleteExperiment(ctx, c.Key)
 	})
 	if err != nil {
 		return err
 	}
 	if c.DryRun {
-		return output.DryRun(s.out, c.JSON, "delete the experiment "+c.Key+" and its versions")
+		return output.DryRun(s.Out, c.JSON, "delete the experiment "+c.Key+" and its versions")
 	}
-	return output.Printf(s.out, c.JSON, out, "deleted experiment %s\n", c.Key)
+	return output.Printf(s.Out, c.JSON, out, "deleted experiment %s\n", c.Key)
 }
 
 // stepFlags are the flags of commands that change an experiment's state.
 type stepFlags struct {
-	changeFlags
+	ChangeFlags
 
 	Reason string `placeholder:"TEXT" help:"Reason for the change, recorded in the experiment's version history."`
 
-	serviceFlags
+	ServiceFlags
 }
 
 // withNote returns a context that makes the client send --reason and --dry-run.
@@ -221,12 +221,12 @@ func (c *stepFlags) withNote(ctx context.Context) context.Context {
 type experimentVersionsCmd struct {
 	Key string `arg:"" help:"Key of the experiment."`
 
-	serviceFlags
+	ServiceFlags
 }
 
 // Run prints the newest version first.
-func (c *experimentVersionsCmd) Run(ctx context.Context, s streams) error {
-	return printVersions(ctx, &c.serviceFlags, s, func(ctx context.Context, cl *client.Client) ([]client.Version, error) {
+func (c *experimentVersionsCmd) Run(ctx context.Context, s Streams) error {
+	return PrintVersions(ctx, &c.ServiceFlags, s, func(ctx context.Context, cl *client.Client) ([]client.Version, error) {
 		return cl.Versions().List(ctx, c.Key)
 	}, func(v client.Version) client.TargetVersion {
 		for _, p := range v.FlagKillSwitches {

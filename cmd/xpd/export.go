@@ -12,31 +12,31 @@ import (
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
-// exportCmd writes a cluster's definitions as files for xpd apply.
-type exportCmd struct {
+// Export writes a cluster's definitions as files for xpd apply.
+type Export struct {
 	Dir     string   `arg:"" placeholder:"DIR" help:"Directory for the files, which is created if necessary."`
 	Include []string `placeholder:"KEY" help:"Also export this flag or experiment, which would be skipped because of its state. Repeatable."`
 	DryRun  bool     `help:"Show the changes without writing files. Exits with 2 if there are changes."`
 
-	serviceFlags
+	ServiceFlags
 }
 
 // Run updates the directory, and prints the changed files and what the files omit.
-func (c *exportCmd) Run(ctx context.Context, s streams) error {
-	result, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) (definitions.Result, error) {
+func (c *Export) Run(ctx context.Context, s Streams) error {
+	result, err := CallService(ctx, c.ServiceFlags, s, func(ctx context.Context, cl *client.Client) (definitions.Result, error) {
 		return definitions.Export(ctx, cl, definitions.Options{Dir: c.Dir, Include: c.Include, DryRun: c.DryRun})
 	})
 	if err != nil {
 		return err
 	}
-	err = output.Print(s.out, c.JSON, result, func(w io.Writer) error { return c.writeResult(w, result) })
+	err = output.Print(s.Out, c.JSON, result, func(w io.Writer) error { return c.writeResult(w, result) })
 	if err == nil && c.DryRun && len(result.Changes) > 0 {
-		return exitError{exitChanges}
+		return ExitError{Code: ExitChanges}
 	}
 	return err
 }
 
-func (c *exportCmd) writeResult(w io.Writer, result definitions.Result) error {
+func (c *Export) writeResult(w io.Writer, result definitions.Result) error {
 	for _, change := range result.Changes {
 		fmt.Fprintln(w, change.Action, output.OneLine(filepath.Join(c.Dir, change.Path)))
 	}

@@ -136,7 +136,7 @@ func TestExport_directory(t *testing.T) {
 	wantError := func(server, args, want string) {
 		t.Helper()
 		before := readExport(t, dir)
-		err := run(t.Context(), strings.Fields("export --server "+server+" "+args), streams{nil, t.Output(), t.Output()})
+		err := run(t.Context(), strings.Fields("export --server "+server+" "+args), Streams{In: nil, Out: t.Output(), Err: t.Output()})
 		if err == nil || !strings.Contains(err.Error(), want) || !maps.Equal(before, readExport(t, dir)) {
 			t.Errorf("xpd export %s returns %v, want %q and unchanged files", args, err, want)
 		}

@@ -16,8 +16,8 @@ import (
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
-// feedCmd groups the commands that create, test and manage feeds, which are scheduled imports.
-type feedCmd struct {
+// Feed groups the commands that create, test and manage feeds, which are scheduled imports.
+type Feed struct {
 	List     listFeedsCmd    `cmd:"" default:"withargs" help:"List feeds with their last run, row counts and next run."`
 	New      initFeedCmd     `cmd:"" name:"init" aliases:"new" help:"Write a commented feed file with sample data and a test."`
 	Test     testFeedCmd     `cmd:"" help:"Test a feed file on a temporary database, without a cluster."`
@@ -34,20 +34,20 @@ type feedCmd struct {
 // feedSession bundles the API client, flags and streams of a feed command.
 type feedSession struct {
 	client.Feeds
-	serviceFlags
-	streams
+	ServiceFlags
+	Streams
 }
 
 // withFeeds calls do with a feedSession, and converts API errors to messages for the user.
-func withFeeds(c serviceFlags, s streams, do func(feedSession) error) error {
-	conn, cl, err := openService(c.Flags, s)
+func withFeeds(c ServiceFlags, s Streams, do func(feedSession) error) error {
+	conn, cl, err := OpenService(c.Flags, s)
 	if err != nil {
 		return err
 	}
 	err = do(feedSession{cl.Feeds(), c, s})
 	if p, ok := errors.AsType[*client.Problem](err); ok && slices.Contains([]int{http.StatusNotFound, http.StatusUnprocessableEntity}, p.Status) {
 		return errors.New(p.Detail)
-	} else if _, reported := errors.AsType[exitError](err); err == nil || reported {
+	} else if _, reported := errors.AsType[ExitError](err); err == nil || reported {
 		return err
 	}
 	return conn.Explain(err)
@@ -66,8 +66,8 @@ func feedTable(feeds ...client.Feed) *output.Table {
 	t.IfEmpty = "No feeds exist. Run xpd feed init NAME to write a feed file."
 	for _, e := range feeds {
 		last, load := cmp.Or(e.LastRun, &client.FeedRun{}), cmp.Or(e.LastLoad, &client.FeedRun{})
-		t.AddRow(e.Name, e.State, formatRelativeTime(last.Ended), formatRelativeTime(load.Ended),
-			words.Count(load.Rows), words.Count(e.Rejects), formatRelativeTime(e.NextRun), e.To)
+		t.AddRow(e.Name, e.State, FormatRelativeTime(last.Ended), FormatRelativeTime(load.Ended),
+			words.Count(load.Rows), words.Count(e.Rejects), FormatRelativeTime(e.NextRun), e.To)
 		t.AddNotes(e.Name, e.Remarks()...)
 	}
 	return t
@@ -105,16 +105,16 @@ func printRun(out io.Writer, run client.FeedRun, files []client.FeedFile) {
 	fmt.Fprintln(out, text)
 }
 
-type listFeedsCmd struct{ serviceFlags }
+type listFeedsCmd struct{ ServiceFlags }
 
 // Run lists the feeds.
-func (c *listFeedsCmd) Run(ctx context.Context, s streams) error {
-	return withFeeds(c.serviceFlags, s, func(f feedSession) error {
+func (c *listFeedsCmd) Run(ctx context.Context, s Streams) error {
+	return withFeeds(c.ServiceFlags, s, func(f feedSession) error {
 		feeds, err := callWithTimeout(ctx, f, f.List)
 		if err != nil {
 			return err
 		}
-		return output.Print(s.out, c.JSON, client.FeedList{Feeds: feeds}, feedTable(feeds...).Write)
+		return output.Print(s.Out, c.JSON, client.FeedList{Feeds: feeds}, feedTable(feeds...).Write)
 	})
 }
 
@@ -122,7 +122,7 @@ func (c *listFeedsCmd) Run(ctx context.Context, s streams) error {
 type namedFeed struct {
 	Name string `arg:"" help:"Name of the feed."`
 
-	serviceFlags
+	ServiceFlags
 }
 
 func (f feedSession) get(ctx context.Context, name string) (client.Feed, error) {
@@ -136,30 +136,30 @@ type showFeedCmd struct {
 }
 
 // Run prints the status of a feed, or its definition with --text.
-func (c *showFeedCmd) Run(ctx context.Context, s streams) error {
-	return withFeeds(c.serviceFlags, s, func(f feedSession) error {
+func (c *showFeedCmd) Run(ctx context.Context, s Streams) error {
+	return withFeeds(c.ServiceFlags, s, func(f feedSession) error {
 		e, err := f.get(ctx, c.Name)
 		switch {
 		case err != nil:
 			return err
 		case c.JSON:
-			return output.JSON(s.out, e)
+			return output.JSON(s.Out, e)
 		case c.Text:
-			_, err := io.WriteString(s.out, e.Text)
+			_, err := io.WriteString(s.Out, e.Text)
 			return err
 		}
-		fmt.Fprintf(s.out, "Source: %s, %s\n", output.OneLine(e.From), e.Schedule)
+		fmt.Fprintf(s.Out, "Source: %s, %s\n", output.OneLine(e.From), e.Schedule)
 		if e.Cursor != "" {
-			fmt.Fprintln(s.out, "Cursor:", output.OneLine(e.Cursor))
+			fmt.Fprintln(s.Out, "Cursor:", output.OneLine(e.Cursor))
 		}
-		printFiles(s.out, e.Files)
-		return feedTable(e).Write(s.out)
+		printFiles(s.Out, e.Files)
+		return feedTable(e).Write(s.Out)
 	})
 }
 
 // callAndWait makes an API call, waits for the run that the call may have requested, and prints the feed. The exit code
 // is 1 if the run failed or was paused, and 3 if the run rejected lines.
-func (f feedSession) callAndWait(ctx context.Context, w waitFlags, call func(context.Context) (client.Feed, error)) error {
+func (f feedSession) callAndWait(ctx context.Context, w WaitFlags, call func(context.Context) (client.Feed, error)) error {
 	e, err := callWithTimeout(ctx, f, call)
 	if err != nil {
 		return err
@@ -167,12 +167,12 @@ func (f feedSession) callAndWait(ctx context.Context, w waitFlags, call func(con
 	runPending := e.Asked > e.Answered // Asked counts the requested runs, and Answered those that have finished.
 	waits := !w.NoWait && runPending && e.State != "paused"
 	if waits {
-		if e, err = f.awaitRun(ctx, w.waitLimit, e); err != nil {
+		if e, err = f.awaitRun(ctx, w.WaitLimit, e); err != nil {
 			return err
 		}
 	}
 	run := cmp.Or(e.LastRun, &client.FeedRun{})
-	err = output.Print(f.out, f.JSON, e, func(out io.Writer) error {
+	err = output.Print(f.Out, f.JSON, e, func(out io.Writer) error {
 		if waits {
 			printRun(out, *run, e.Files)
 		}
@@ -182,17 +182,17 @@ func (f feedSession) callAndWait(ctx context.Context, w waitFlags, call func(con
 	case err != nil || !waits:
 		return err
 	case run.Error != "" || e.State == "paused":
-		return exitError{1}
+		return ExitError{Code: 1}
 	case run.Rejected > 0:
-		return exitError{exitRejected}
+		return ExitError{Code: ExitRejected}
 	}
 	return nil
 }
 
 // pollRun shows the feed's progress until all runs that were requested so far have finished, or the feed is paused.
 func (f feedSession) pollRun(ctx context.Context, e client.Feed) (client.Feed, error) {
-	var bar progressBar
-	defer bar.erase(f.err)
+	var bar ProgressBar
+	defer bar.Erase(f.Err)
 	name, requestedRuns, lastPrinted := e.Name, e.Asked, time.Now()
 	err := poll.Until(ctx, 100*time.Millisecond, func(ctx context.Context) (_ bool, err error) {
 		if e, err = f.get(ctx, name); err != nil || e.Answered >= requestedRuns || e.State == "paused" {
@@ -202,11 +202,11 @@ func (f feedSession) pollRun(ctx context.Context, e client.Feed) (client.Feed, e
 		if e.Running != nil {
 			text = name + ": " + describeRunProgress(e.Running)
 		}
-		if isTerminal(f.err) {
-			bar.draw(f.err, text, 0, 0)
-		} else if time.Since(lastPrinted) >= progressInterval {
+		if IsTerminal(f.Err) {
+			bar.Draw(f.Err, text, 0, 0)
+		} else if time.Since(lastPrinted) >= ProgressInterval {
 			lastPrinted = time.Now()
-			fmt.Fprintln(f.err, text)
+			fmt.Fprintln(f.Err, text)
 		}
 		return false, nil
 	})
@@ -215,21 +215,21 @@ func (f feedSession) pollRun(ctx context.Context, e client.Feed) (client.Feed, e
 
 type runFeedCmd struct {
 	namedFeed
-	waitFlags
+	WaitFlags
 
 	From string `placeholder:"TIME" help:"Reload the rows that changed at the source since this time: a UTC date (2026-12-01), a timestamp ('2026-12-01 14:05+01:00') or an age (36h)."`
 	To   string `placeholder:"TIME" help:"Reload only the rows that changed before this time. Takes the same formats as --from."`
 }
 
 // Run requests a run of the feed.
-func (c *runFeedCmd) Run(ctx context.Context, s streams) error {
-	from, errFrom := parseTimeFlag("--from", c.From)
-	to, errTo := parseTimeFlag("--to", c.To)
+func (c *runFeedCmd) Run(ctx context.Context, s Streams) error {
+	from, errFrom := ParseTimeFlag("--from", c.From)
+	to, errTo := ParseTimeFlag("--to", c.To)
 	if err := cmp.Or(errFrom, errTo); err != nil {
 		return err
 	}
-	return withFeeds(c.serviceFlags, s, func(f feedSession) error {
-		return f.callAndWait(ctx, c.waitFlags, func(ctx context.Context) (client.Feed, error) {
+	return withFeeds(c.ServiceFlags, s, func(f feedSession) error {
+		return f.callAndWait(ctx, c.WaitFlags, func(ctx context.Context) (client.Feed, error) {
 			return f.Run(ctx, c.Name, client.FeedRange{From: *cmp.Or(from, &time.Time{}), To: *cmp.Or(to, &time.Time{})})
 		})
 	})
@@ -238,23 +238,23 @@ func (c *runFeedCmd) Run(ctx context.Context, s streams) error {
 type pauseFeedCmd struct{ namedFeed }
 
 // Run pauses the feed.
-func (c *pauseFeedCmd) Run(ctx context.Context, s streams) error {
-	return withFeeds(c.serviceFlags, s, func(f feedSession) error {
-		return f.callAndWait(ctx, waitFlags{NoWait: true}, func(ctx context.Context) (client.Feed, error) { return f.Pause(ctx, c.Name) })
+func (c *pauseFeedCmd) Run(ctx context.Context, s Streams) error {
+	return withFeeds(c.ServiceFlags, s, func(f feedSession) error {
+		return f.callAndWait(ctx, WaitFlags{NoWait: true}, func(ctx context.Context) (client.Feed, error) { return f.Pause(ctx, c.Name) })
 	})
 }
 
 type resumeFeedCmd struct {
 	namedFeed
-	waitFlags
+	WaitFlags
 
 	Skip bool `help:"Skip the source file that failed, until that file changes."`
 }
 
 // Run resumes the feed.
-func (c *resumeFeedCmd) Run(ctx context.Context, s streams) error {
-	return withFeeds(c.serviceFlags, s, func(f feedSession) error {
-		return f.callAndWait(ctx, c.waitFlags, func(ctx context.Context) (client.Feed, error) {
+func (c *resumeFeedCmd) Run(ctx context.Context, s Streams) error {
+	return withFeeds(c.ServiceFlags, s, func(f feedSession) error {
+		return f.callAndWait(ctx, c.WaitFlags, func(ctx context.Context) (client.Feed, error) {
 			return f.Resume(ctx, c.Name, client.FeedResumption{Skip: c.Skip})
 		})
 	})
@@ -262,13 +262,13 @@ func (c *resumeFeedCmd) Run(ctx context.Context, s streams) error {
 
 type deleteFeedCmd struct {
 	namedFeed
-	changeFlags
+	ChangeFlags
 }
 
 // Run deletes the feed. It fetches the feed first to report a mistyped name, because the API's deletion is idempotent
 // and accepts unknown names.
-func (c *deleteFeedCmd) Run(ctx context.Context, s streams) error {
-	return withFeeds(c.serviceFlags, s, func(f feedSession) error {
+func (c *deleteFeedCmd) Run(ctx context.Context, s Streams) error {
+	return withFeeds(c.ServiceFlags, s, func(f feedSession) error {
 		e, err := callWithTimeout(ctx, f, func(ctx context.Context) (client.Feed, error) {
 			e, err := f.Get(ctx, c.Name)
 			if err != nil || c.DryRun {
@@ -280,8 +280,8 @@ func (c *deleteFeedCmd) Run(ctx context.Context, s streams) error {
 			return err
 		}
 		if c.DryRun {
-			return output.DryRun(s.out, c.JSON, fmt.Sprintf("delete the feed %s and its %s", e.Name, words.CountNoun(e.Rejects, "rejected row")))
+			return output.DryRun(s.Out, c.JSON, fmt.Sprintf("delete the feed %s and its %s", e.Name, words.CountNoun(e.Rejects, "rejected row")))
 		}
-		return output.Printf(s.out, c.JSON, e, "Deleted feed %s and its %s. The imported rows stay in %s.\n", e.Name, words.CountNoun(e.Rejects, "rejected row"), e.To)
+		return output.Printf(s.Out, c.JSON, e, "Deleted feed %s and its %s. The imported rows stay in %s.\n", e.Name, words.CountNoun(e.Rejects, "rejected row"), e.To)
 	})
 }

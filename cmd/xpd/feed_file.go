@@ -50,7 +50,7 @@ type initFeedCmd struct {
 }
 
 // Run writes NAME.feed.yaml and NAME.sample.csv.
-func (c *initFeedCmd) Run(s streams) error {
+func (c *initFeedCmd) Run(s Streams) error {
 	if err := feed.CheckName(c.Name); err != nil {
 		return err
 	}
@@ -67,7 +67,7 @@ func (c *initFeedCmd) Run(s streams) error {
 	if err := errors.Join(os.WriteFile(names[0], []byte(text), 0o644), os.WriteFile(names[1], []byte(sample), 0o644)); err != nil { //nolint:gosec // the files contain no credentials
 		return err
 	}
-	_, err = fmt.Fprintf(s.out, "Wrote %s and %s. Edit both files, then run: xpd feed test %[1]s\n", names[0], names[1])
+	_, err = fmt.Fprintf(s.Out, "Wrote %s and %s. Edit both files, then run: xpd feed test %[1]s\n", names[0], names[1])
 	return err
 }
 
@@ -79,7 +79,7 @@ type testFeedCmd struct {
 }
 
 // Run runs the feed's test, and exits with 1 if the test fails.
-func (c *testFeedCmd) Run(ctx context.Context, s streams) error {
+func (c *testFeedCmd) Run(ctx context.Context, s Streams) error {
 	f, dir, err := readFeed(c.Feed)
 	if err != nil {
 		return err
@@ -103,9 +103,9 @@ func (c *testFeedCmd) Run(ctx context.Context, s streams) error {
 		return fmt.Errorf("%s: %w", c.Feed, err)
 	}
 	r.Rejects = r.Rejects[:min(len(r.Rejects), max(c.Rows, 0))]
-	err = output.Print(s.out, c.JSON, r, func(out io.Writer) error { return printTestResult(out, r, f.Test) })
+	err = output.Print(s.Out, c.JSON, r, func(out io.Writer) error { return printTestResult(out, r, f.Test) })
 	if err == nil && len(r.Failures) > 0 {
-		return exitError{1}
+		return ExitError{Code: 1}
 	}
 	return err
 }
@@ -132,18 +132,18 @@ func printTestResult(out io.Writer, r trial.Result, test feed.Test) error {
 type applyFeedCmd struct {
 	Feed string `arg:"" placeholder:"PATH" help:"Path of the feed file."`
 
-	waitFlags
-	serviceFlags
+	WaitFlags
+	ServiceFlags
 }
 
 // Run creates or updates the feed from its definition file.
-func (c *applyFeedCmd) Run(ctx context.Context, s streams) error {
+func (c *applyFeedCmd) Run(ctx context.Context, s Streams) error {
 	def, _, err := readFeed(c.Feed)
 	if err != nil {
 		return err
 	}
-	return withFeeds(c.serviceFlags, s, func(f feedSession) error {
-		return f.callAndWait(ctx, c.waitFlags, func(ctx context.Context) (client.Feed, error) {
+	return withFeeds(c.ServiceFlags, s, func(f feedSession) error {
+		return f.callAndWait(ctx, c.WaitFlags, func(ctx context.Context) (client.Feed, error) {
 			return f.Apply(ctx, def.Name, client.FeedText{Text: def.Text})
 		})
 	})

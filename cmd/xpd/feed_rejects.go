@@ -25,22 +25,22 @@ func (f feedSession) listAllRejects(ctx context.Context, name string) ([]client.
 type feedRejectsCmd struct{ namedFeed }
 
 // Run prints all rejected rows of the feed.
-func (c *feedRejectsCmd) Run(ctx context.Context, s streams) error {
-	return withFeeds(c.serviceFlags, s, func(f feedSession) error {
+func (c *feedRejectsCmd) Run(ctx context.Context, s Streams) error {
+	return withFeeds(c.ServiceFlags, s, func(f feedSession) error {
 		rejects, err := f.listAllRejects(ctx, c.Name)
 		if err != nil {
 			return err
 		}
 		if c.JSON {
-			return output.JSON(s.out, client.FeedRejects{Rejects: rejects})
+			return output.JSON(s.Out, client.FeedRejects{Rejects: rejects})
 		}
-		return feed.WriteRejects(s.out, rejects)
+		return feed.WriteRejects(s.Out, rejects)
 	})
 }
 
 type retryRejectsCmd struct {
 	namedFeed
-	waitFlags
+	WaitFlags
 
 	File  string `arg:"" optional:"" type:"existingfile" help:"Corrected output of xpd feed rejects. Omit the file to retry all rows unchanged, after you have fixed the feed."`
 	Force bool   `help:"Load the rows even if IDs have lost leading zeros or digits."`
@@ -63,14 +63,14 @@ func (c *retryRejectsCmd) readCorrected() ([]client.FeedReject, error) {
 }
 
 // Run submits rejected rows for another attempt: the corrected rows in the file or, without a file, all rows unchanged.
-func (c *retryRejectsCmd) Run(ctx context.Context, s streams) (err error) {
+func (c *retryRejectsCmd) Run(ctx context.Context, s Streams) (err error) {
 	var corrected []client.FeedReject
 	if c.File != "" {
 		if corrected, err = c.readCorrected(); err != nil {
 			return err
 		}
 	}
-	return withFeeds(c.serviceFlags, s, func(f feedSession) error {
+	return withFeeds(c.ServiceFlags, s, func(f feedSession) error {
 		if len(corrected) > 0 && !c.Force {
 			stored, err := f.listAllRejects(ctx, c.Name)
 			if err != nil {
@@ -81,10 +81,10 @@ func (c *retryRejectsCmd) Run(ctx context.Context, s streams) (err error) {
 				return fmt.Errorf("%s: %w, or pass --force to load the rows anyway", c.File, err)
 			}
 		}
-		return f.callAndWait(ctx, c.waitFlags, func(ctx context.Context) (client.Feed, error) {
+		return f.callAndWait(ctx, c.WaitFlags, func(ctx context.Context) (client.Feed, error) {
 			retry, err := f.GiveBack(ctx, c.Name, corrected) // GiveBack queues the rows for a retry, and Taken counts the queued rows.
 			if err == nil && retry.Taken < max(int64(len(corrected)), 1) {
-				fmt.Fprintf(s.err, "Queued only %s for a retry. Any other rows have been loaded or deleted, or must be fixed at the source.\n"+
+				fmt.Fprintf(s.Err, "Queued only %s for a retry. Any other rows have been loaded or deleted, or must be fixed at the source.\n"+
 					"You cannot retry the rows of a file that stopped the feed, or rows without an order ID in a feed that sums lines.\n",
 					words.CountNoun(retry.Taken, "rejected row"))
 			}

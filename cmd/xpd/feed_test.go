@@ -35,7 +35,7 @@ func TestFeedTest_runsTheQuery(t *testing.T) {
 			t.Fatal(err)
 		}
 		var out bytes.Buffer
-		err = run(t.Context(), []string{"feed", "test", path}, streams{out: &out, err: &out})
+		err = run(t.Context(), []string{"feed", "test", path}, Streams{Out: &out, Err: &out})
 		if (err != nil) != (tt.old != "") || !strings.Contains(fmt.Sprint(&out, err), tt.want) {
 			t.Errorf("%v; want %s in:\n%s", err, tt.want, &out)
 		}
@@ -60,7 +60,7 @@ func TestFeedTest_examplesPassAndCanFail(t *testing.T) {
 			t.Fatal(err)
 		}
 		var out bytes.Buffer
-		err = run(t.Context(), []string{"feed", "test", filepath.Join(dir, "a")}, streams{out: &out, err: &out})
+		err = run(t.Context(), []string{"feed", "test", filepath.Join(dir, "a")}, Streams{Out: &out, Err: &out})
 		if (err != nil) != (tt.old != "") || !strings.Contains(out.String(), tt.want) {
 			t.Errorf("%s: %v; want %s in:\n%s", tt.to, err, tt.want, &out)
 		}

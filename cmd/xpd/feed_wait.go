@@ -11,17 +11,17 @@ import (
 
 // awaitRun waits for the requested run of the feed e, and returns the feed's latest status. If the user has set --timeout and
 // that time passes, awaitRun prints a message and returns exit code 1. The run then continues in the cluster.
-func (f feedSession) awaitRun(ctx context.Context, limit waitLimit, e client.Feed) (latest client.Feed, err error) {
-	timedOut, err := limit.run(ctx, f.Timeout, func(ctx context.Context) (err error) {
+func (f feedSession) awaitRun(ctx context.Context, limit WaitLimit, e client.Feed) (latest client.Feed, err error) {
+	timedOut, err := limit.Wait(ctx, f.Timeout, func(ctx context.Context) (err error) {
 		latest, err = f.pollRun(ctx, e)
 		return err
 	})
 	if !timedOut {
 		return latest, err
 	}
-	fmt.Fprintf(f.err, "The run of feed %s did not finish within --timeout (%s), and continues in the cluster.\n"+
+	fmt.Fprintf(f.Err, "The run of feed %s did not finish within --timeout (%s), and continues in the cluster.\n"+
 		"xpd feed show %[1]s shows its progress, and xpd feed pause %[1]s stops it.\n", e.Name, words.PreciseDuration(f.Timeout))
-	return latest, exitError{1}
+	return latest, ExitError{Code: 1}
 }
 
 // describeRunProgress returns the number of pages that the run has fetched from its source or, once the run has stored

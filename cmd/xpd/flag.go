@@ -16,11 +16,11 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// flagCmd groups the commands for feature flags. This file has the commands that only read.
-type flagCmd struct {
+// Flag groups the commands for feature flags. This file has the commands that only read.
+type Flag struct {
 	List      listFlagsCmd       `cmd:"" help:"List feature flags, and when each was last evaluated."`
 	Show      showFlagCmd        `cmd:"" help:"Show a flag's definition in the format of xpd apply."`
-	Versions  targetVersionsCmd  `cmd:"" help:"List a flag's versions with their authors and reasons."`
+	Versions  TargetVersions     `cmd:"" help:"List a flag's versions with their authors and reasons."`
 	Explain   explainFlagCmd     `cmd:"" help:"Explain which value a unit gets from a flag."`
 	Proposals closedProposalsCmd `cmd:"" name:"closed-proposals" help:"List a flag's rejected, withdrawn, replaced and discarded proposals, with their comments."`
 
@@ -36,14 +36,14 @@ type flagCmd struct {
 	Delete deleteFlagCmd `cmd:"" help:"Delete an unused flag."`
 }
 
-func fetchFlags(ctx context.Context, c serviceFlags, s streams, staleDays int) (experiment.FlagList, error) {
-	return callService(ctx, c, s, func(ctx context.Context, cl *client.Client) (experiment.FlagList, error) {
+func fetchFlags(ctx context.Context, c ServiceFlags, s Streams, staleDays int) (experiment.FlagList, error) {
+	return CallService(ctx, c, s, func(ctx context.Context, cl *client.Client) (experiment.FlagList, error) {
 		return cl.Flags().List(ctx, staleDays)
 	})
 }
 
-func fetchFlag(ctx context.Context, c serviceFlags, s streams, key string) (experiment.FlagStatus, error) {
-	return callService(ctx, c, s, func(ctx context.Context, cl *client.Client) (experiment.FlagStatus, error) {
+func fetchFlag(ctx context.Context, c ServiceFlags, s Streams, key string) (experiment.FlagStatus, error) {
+	return CallService(ctx, c, s, func(ctx context.Context, cl *client.Client) (experiment.FlagStatus, error) {
 		return cl.Flags().Get(ctx, key)
 	})
 }
@@ -52,12 +52,12 @@ type listFlagsCmd struct {
 	Owner string   `placeholder:"NAME" help:"List only the flags of this owner."`
 	Tag   []string `placeholder:"TAG" help:"List only the flags that have this tag. Repeat the option to require several tags."`
 
-	serviceFlags
+	ServiceFlags
 }
 
 // Run lists the flags.
-func (c *listFlagsCmd) Run(ctx context.Context, s streams) error {
-	list, err := fetchFlags(ctx, c.serviceFlags, s, experiment.DefaultStaleDays)
+func (c *listFlagsCmd) Run(ctx context.Context, s Streams) error {
+	list, err := fetchFlags(ctx, c.ServiceFlags, s, experiment.DefaultStaleDays)
 	if err != nil {
 		return err
 	}
@@ -73,24 +73,24 @@ func (c *listFlagsCmd) Run(ctx context.Context, s streams) error {
 		t.AddRow(f.Key, f.DescribeStatus(), f.Default.Abbreviate(), f.SummarizeRules(time.Now()), cmp.Or(strings.Join(f.Experiments, ", "), "-"), evaluated,
 			cmp.Or(f.Owner, "-"), cmp.Or(strings.Join(f.Tags, ", "), "-"))
 	}
-	return output.Print(s.out, c.JSON, list.Flags, t.Write)
+	return output.Print(s.Out, c.JSON, list.Flags, t.Write)
 }
 
 type showFlagCmd struct {
 	Key string `arg:"" help:"Key of the flag."`
 
-	serviceFlags
+	ServiceFlags
 }
 
 // Run prints the flag's definition. The status is a YAML comment, because xpd apply does not change the status.
-func (c *showFlagCmd) Run(ctx context.Context, s streams) error {
-	f, err := fetchFlag(ctx, c.serviceFlags, s, c.Key)
+func (c *showFlagCmd) Run(ctx context.Context, s Streams) error {
+	f, err := fetchFlag(ctx, c.ServiceFlags, s, c.Key)
 	if err != nil {
 		return err
 	}
-	return output.Print(s.out, c.JSON, f, func(w io.Writer) error {
+	return output.Print(s.Out, c.JSON, f, func(w io.Writer) error {
 		fmt.Fprintf(w, "# version %d, %s\n", f.Version, f.DescribeStatus())
-		return printYAML(w, map[string]any{"flags": []any{f.FlagDefinition}})
+		return PrintYAML(w, map[string]any{"flags": []any{f.FlagDefinition}})
 	})
 }
 
@@ -99,12 +99,12 @@ type explainFlagCmd struct {
 	ID        string            `arg:"" help:"ID of the unit, such as a user ID."`
 	Attribute map[string]string `short:"a" mapsep:"none" placeholder:"NAME=VALUE" help:"Attribute that the application sends. A value that is not JSON is a string. Repeatable."`
 
-	serviceFlags
+	ServiceFlags
 }
 
 // Run prints the unit's value, and the checks that led to the value.
-func (c *explainFlagCmd) Run(ctx context.Context, s streams) error {
-	f, err := fetchFlag(ctx, c.serviceFlags, s, c.Key)
+func (c *explainFlagCmd) Run(ctx context.Context, s Streams) error {
+	f, err := fetchFlag(ctx, c.ServiceFlags, s, c.Key)
 	if err != nil {
 		return err
 	}
@@ -117,7 +117,7 @@ func (c *explainFlagCmd) Run(ctx context.Context, s streams) error {
 			q.Attributes[name] = json.RawMessage(text)
 		}
 	}
-	found, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) ([]experiment.FlagDecision, error) {
+	found, err := CallService(ctx, c.ServiceFlags, s, func(ctx context.Context, cl *client.Client) ([]experiment.FlagDecision, error) {
 		return cl.Flags().Explain(ctx, q)
 	})
 	if err != nil {
@@ -126,7 +126,7 @@ func (c *explainFlagCmd) Run(ctx context.Context, s streams) error {
 	if len(found) == 0 || found[0].Source == experiment.SourceUnknownFlag {
 		return fmt.Errorf("the flag %s gives no value yet: its status is %s", c.Key, f.DescribeStatus())
 	}
-	return output.Print(s.out, c.JSON, found[0], func(w io.Writer) error {
+	return output.Print(s.Out, c.JSON, found[0], func(w io.Writer) error {
 		fmt.Fprintf(w, "%s is %s for %s %s (source: %s)\n", c.Key, found[0].Value.Literal(), f.UnitType, c.ID, found[0].Source)
 		for _, step := range found[0].Steps {
 			fmt.Fprintf(w, "  %s: %s\n", step.Check, output.OneLine(step.Found))
@@ -138,18 +138,18 @@ func (c *explainFlagCmd) Run(ctx context.Context, s streams) error {
 type staleFlagsCmd struct {
 	Days int `default:"30" placeholder:"N" help:"Number of days without a change after which a flag or an experiment can be stale."`
 
-	serviceFlags
+	ServiceFlags
 }
 
 // Run lists the stale flags and experiments.
-func (c *staleFlagsCmd) Run(ctx context.Context, s streams) error {
-	list, err := fetchFlags(ctx, c.serviceFlags, s, c.Days)
+func (c *staleFlagsCmd) Run(ctx context.Context, s Streams) error {
+	list, err := fetchFlags(ctx, c.ServiceFlags, s, c.Days)
 	if err != nil {
 		return err
 	}
 	list.Flags = slices.DeleteFunc(list.Flags, func(f experiment.FlagStatus) bool { return f.Stale == "" })
 	if len(list.Flags)+len(list.StaleExperiments) == 0 {
-		return output.Printf(s.out, c.JSON, list, "no flag or shipped experiment has been stale for %d days\n", c.Days)
+		return output.Printf(s.Out, c.JSON, list, "no flag or shipped experiment has been stale for %d days\n", c.Days)
 	}
 	t := output.NewTable("KIND", "KEY", "REASON")
 	for _, f := range list.Flags {
@@ -158,5 +158,5 @@ func (c *staleFlagsCmd) Run(ctx context.Context, s streams) error {
 	for _, e := range list.StaleExperiments {
 		t.AddRow("experiment", e.Key, fmt.Sprintf("has shipped %s without a change since %s", e.Treatment, e.Since.Local().Format(time.DateOnly)))
 	}
-	return output.Print(s.out, c.JSON, list, t.Write)
+	return output.Print(s.Out, c.JSON, list, t.Write)
 }

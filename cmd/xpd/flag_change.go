@@ -20,8 +20,8 @@ type flagChangeOptions struct {
 	Key    string `arg:"" help:"Key of the flag."`
 	Reason string `placeholder:"TEXT" help:"Reason for the change, recorded in the flag's history or the node's log."`
 
-	changeFlags
-	serviceFlags
+	ChangeFlags
+	ServiceFlags
 }
 
 func (c *flagChangeOptions) withNote(ctx context.Context) context.Context {
@@ -29,23 +29,23 @@ func (c *flagChangeOptions) withNote(ctx context.Context) context.Context {
 }
 
 // runChange calls change, and prints the resulting changes and status.
-func (c *flagChangeOptions) runChange(ctx context.Context, s streams, change func(context.Context, client.Flags) (experiment.FlagStatus, error)) error {
-	f, err := callService(c.withNote(ctx), c.serviceFlags, s, func(ctx context.Context, cl *client.Client) (experiment.FlagStatus, error) {
+func (c *flagChangeOptions) runChange(ctx context.Context, s Streams, change func(context.Context, client.Flags) (experiment.FlagStatus, error)) error {
+	f, err := CallService(c.withNote(ctx), c.ServiceFlags, s, func(ctx context.Context, cl *client.Client) (experiment.FlagStatus, error) {
 		return change(ctx, cl.Flags())
 	})
 	if err != nil {
 		return err
 	}
 	for _, w := range f.Warnings {
-		fmt.Fprintln(s.err, "warning:", w)
+		fmt.Fprintln(s.Err, "warning:", w)
 	}
 	if !c.JSON {
-		printChanges(s.out, f.Changes)
+		PrintChanges(s.Out, f.Changes)
 	}
 	if c.DryRun {
-		return output.DryRun(s.out, c.JSON, "save the flag "+c.Key)
+		return output.DryRun(s.Out, c.JSON, "save the flag "+c.Key)
 	}
-	return output.Printf(s.out, c.JSON, f, "flag %s: version %d, %s\n", f.Key, f.Version, f.DescribeStatus())
+	return output.Printf(s.Out, c.JSON, f, "flag %s: version %d, %s\n", f.Key, f.Version, f.DescribeStatus())
 }
 
 type createFlagCmd struct {
@@ -60,7 +60,7 @@ type createFlagCmd struct {
 }
 
 // Run creates the flag. It refuses to replace an existing flag.
-func (c *createFlagCmd) Run(ctx context.Context, s streams) (err error) {
+func (c *createFlagCmd) Run(ctx context.Context, s Streams) (err error) {
 	d := experiment.FlagDefinition{Key: c.Key, Type: c.Type, UnitType: c.UnitType, Description: c.Description, Owner: c.Owner, Tags: c.Tag}
 	if d.Default, err = parseFlagValue(c.Type, "--default", c.Default, false); err != nil {
 		return err
@@ -99,7 +99,7 @@ func parseFlagValue(t experiment.FlagType, option string, text *string, booleanD
 type switchFlagCmd struct{ flagChangeOptions }
 
 // Run activates or releases the kill switch, as the subcommand's name selects.
-func (c *switchFlagCmd) Run(ctx context.Context, s streams, parsed *kong.Context) error {
+func (c *switchFlagCmd) Run(ctx context.Context, s Streams, parsed *kong.Context) error {
 	return c.runChange(ctx, s, func(ctx context.Context, flags client.Flags) (experiment.FlagStatus, error) {
 		if parsed.Selected().Name == "switch-off" {
 			return flags.SwitchOff(ctx, c.Key)
@@ -115,22 +115,22 @@ type approveFlagCmd struct {
 }
 
 // Run approves or shows a proposal. Approving requires the ID, because the author may have replaced the proposal since the review.
-func (c *approveFlagCmd) Run(ctx context.Context, s streams) error {
+func (c *approveFlagCmd) Run(ctx context.Context, s Streams) error {
 	if c.Proposal != 0 {
 		return c.runChange(ctx, s, func(ctx context.Context, flags client.Flags) (experiment.FlagStatus, error) {
 			return flags.Approve(ctx, c.Key, c.Proposal)
 		})
 	}
-	f, err := fetchFlag(ctx, c.serviceFlags, s, c.Key)
+	f, err := fetchFlag(ctx, c.ServiceFlags, s, c.Key)
 	if err != nil {
 		return err
 	}
 	if f.Proposal == nil {
-		return output.Printf(s.out, c.JSON, f, "the flag %s has no pending proposal\n", c.Key)
+		return output.Printf(s.Out, c.JSON, f, "the flag %s has no pending proposal\n", c.Key)
 	}
-	return output.Print(s.out, c.JSON, f, func(w io.Writer) error {
+	return output.Print(s.Out, c.JSON, f, func(w io.Writer) error {
 		fmt.Fprintf(w, "proposal %d by %s: %s\n", f.Proposal.ID, f.Proposal.Author, f.Proposal.Reason)
-		printChanges(w, f.Proposal.Changes)
+		PrintChanges(w, f.Proposal.Changes)
 		_, err := fmt.Fprintf(w, "to apply the change: xpd flag approve %s %d\n", c.Key, f.Proposal.ID)
 		return err
 	})
@@ -139,8 +139,8 @@ func (c *approveFlagCmd) Run(ctx context.Context, s streams) error {
 type rejectFlagCmd struct{ flagChangeOptions }
 
 // Run moves the pending proposal to the history.
-func (c *rejectFlagCmd) Run(ctx context.Context, s streams) error {
-	return runDeletion(c.withNote(ctx), c.serviceFlags, s, "the proposal for the flag", c.Key, func(ctx context.Context, cl *client.Client) error {
+func (c *rejectFlagCmd) Run(ctx context.Context, s Streams) error {
+	return RunDeletion(c.withNote(ctx), c.ServiceFlags, s, "the proposal for the flag", c.Key, func(ctx context.Context, cl *client.Client) error {
 		f, err := cl.Flags().Get(ctx, c.Key)
 		switch {
 		case err != nil:
@@ -159,8 +159,8 @@ type deleteFlagCmd struct {
 }
 
 // Run deletes the flag.
-func (c *deleteFlagCmd) Run(ctx context.Context, s streams) error {
-	return runDeletion(c.withNote(ctx), c.serviceFlags, s, "the flag", c.Key, func(ctx context.Context, cl *client.Client) error {
+func (c *deleteFlagCmd) Run(ctx context.Context, s Streams) error {
+	return RunDeletion(c.withNote(ctx), c.ServiceFlags, s, "the flag", c.Key, func(ctx context.Context, cl *client.Client) error {
 		return cl.Flags().Delete(ctx, c.Key, c.Force)
 	})
 }

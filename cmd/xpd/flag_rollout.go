@@ -12,13 +12,14 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// rolloutOptions are the percentage argument and the scheduled steps of a rollout.
-type rolloutOptions struct {
+// RolloutOptions are the percentage argument and the scheduled steps of a rollout.
+type RolloutOptions struct {
 	Percent string   `arg:"" help:"Percentage from now on, such as 10 or 0.5%."`
 	Step    []string `placeholder:"WHEN=PERCENT" help:"Later percentage, at a duration from now (12h=50, 3d=100) or at an RFC 3339 time. Repeatable."`
 }
 
-func (o rolloutOptions) parseRollout(now time.Time) (experiment.Rollout, error) {
+// ParseRollout returns the rollout that the flags describe. Relative times in --step count from now.
+func (o RolloutOptions) ParseRollout(now time.Time) (experiment.Rollout, error) {
 	percent, err := parsePercent(o.Percent)
 	if err != nil {
 		return experiment.Rollout{}, err
@@ -27,7 +28,7 @@ func (o rolloutOptions) parseRollout(now time.Time) (experiment.Rollout, error) 
 	for _, text := range o.Step {
 		when, share, _ := strings.Cut(text, "=")
 		var step experiment.RolloutStep
-		if step.At, err = lifetime(when).expiry(now); err != nil || !step.At.After(now) || share == "" {
+		if step.At, err = Lifetime(when).Expiry(now); err != nil || !step.At.After(now) || share == "" {
 			return rollout, fmt.Errorf("--step %q must be a future time and a percentage, such as 12h=50, 3d=100 or 2030-03-01T09:00:00Z=100", text)
 		}
 		if step.Percent, err = parsePercent(share); err != nil {
@@ -48,7 +49,7 @@ func parsePercent(text string) (float64, error) {
 
 type rolloutFlagCmd struct {
 	flagChangeOptions
-	rolloutOptions
+	RolloutOptions
 
 	Rule  *int    `xor:"rule" placeholder:"N" help:"Number of the rule, from 1."`
 	When  *string `xor:"rule" placeholder:"CONDITION" help:"Targeting condition of the rule to change or add. An empty condition matches every unit."`
@@ -56,8 +57,8 @@ type rolloutFlagCmd struct {
 }
 
 // Run changes or adds one rule.
-func (c *rolloutFlagCmd) Run(ctx context.Context, s streams) error {
-	rollout, err := c.parseRollout(time.Now())
+func (c *rolloutFlagCmd) Run(ctx context.Context, s Streams) error {
+	rollout, err := c.ParseRollout(time.Now())
 	if err != nil {
 		return err
 	}
@@ -77,7 +78,7 @@ func (c *rolloutFlagCmd) Run(ctx context.Context, s streams) error {
 			return f, err
 		}
 		if c.Rule == nil && c.When == nil && rule.When != "" && rule.PercentAt(time.Now()) == 100 && *rollout.Percent > 0 {
-			fmt.Fprintf(s.err, "warning: this sets the percentage of the flag's only rule, which was 100 %% and applies only when %s; "+
+			fmt.Fprintf(s.Err, "warning: this sets the percentage of the flag's only rule, which was 100 %% and applies only when %s; "+
 				"to release to all other units, keep that rule at 100 and run xpd flag rollout %s %s --when ''\n", rule.When, c.Key, c.Percent)
 		}
 		rule.Rollout = rollout

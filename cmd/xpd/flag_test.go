@@ -41,11 +41,11 @@ func TestFlagCommands(t *testing.T) {
 
 	s.xpd("flag create new_search", "version 1, active")
 	s.xpd("flag rollout new_search 10%", "true for 10 %")
-	wantError := func(command, want string) {
+	wantError := func(commandLine, want string) {
 		t.Helper()
-		err := run(t.Context(), strings.Fields(command+" --server "+s.URL), streams{nil, t.Output(), t.Output()})
+		err := run(t.Context(), strings.Fields(commandLine+" --server "+s.URL), Streams{In: nil, Out: t.Output(), Err: t.Output()})
 		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("xpd %s returns %v, want %q", command, err, want)
+			t.Errorf("xpd %s returns %v, want %q", commandLine, err, want)
 		}
 	}
 	wantError("flag rollout new_search 20 --rule 0", "has no rule 0")
@@ -56,10 +56,10 @@ func TestFlagCommands(t *testing.T) {
 	s.xpd("flag rollout new_search 100 --rule 2", "version 4")
 	s.xpd("flag rollout new_search 0 --rule 2 --dry-run", "true for 0 %")
 	s.xpd("flag explain new_search ann -a country=DE", "new_search is true", "rule 1:", "cannot be evaluated")
-	for _, command := range []string{"0 --when typo", "5 --when countryin['DE','AT']", "0"} {
-		err := run(t.Context(), strings.Fields("flag rollout new_search "+command+" --server "+s.URL), streams{nil, t.Output(), t.Output()})
+	for _, commandLine := range []string{"0 --when typo", "5 --when countryin['DE','AT']", "0"} {
+		err := run(t.Context(), strings.Fields("flag rollout new_search "+commandLine+" --server "+s.URL), Streams{In: nil, Out: t.Output(), Err: t.Output()})
 		if err == nil || !regexp.MustCompile("no such rule|almost the same|choose a rule").MatchString(err.Error()) {
-			t.Errorf("flag rollout %s must not guess the rule, got %v", command, err)
+			t.Errorf("flag rollout %s must not guess the rule, got %v", commandLine, err)
 		}
 	}
 	apply(files[1][1])
@@ -71,7 +71,7 @@ func TestFlagCommands(t *testing.T) {
 	s.xpd("flag versions new_search", "errors", "shipped from search_test")
 
 	var shown strings.Builder
-	if err := run(t.Context(), []string{"flag", "show", "new_search", "--server", s.URL}, streams{nil, &shown, &shown}); err != nil {
+	if err := run(t.Context(), []string{"flag", "show", "new_search", "--server", s.URL}, Streams{In: nil, Out: &shown, Err: &shown}); err != nil {
 		t.Fatal(err)
 	}
 	if out := apply(shown.String()); strings.Contains(out, "new_search") {

@@ -9,13 +9,14 @@ import (
 	"time"
 )
 
-type healthCmd struct {
+// Health is the command xpd health, which checks whether a node or an edge can serve requests.
+type Health struct {
 	Address string        `required:"" env:"XPD_HEALTH_LISTEN,XPD_EDGE_HEALTH_LISTEN" placeholder:"ADDR" help:"The --health-listen address of the node or edge, such as 127.0.0.1:8301."`
 	Timeout time.Duration `default:"3s" placeholder:"DURATION" help:"Maximum time to wait for the response."`
 }
 
 // Run requests /ready, and returns an error with the reason unless the response has status 200.
-func (c *healthCmd) Run(ctx context.Context, s streams) error {
+func (c *Health) Run(ctx context.Context, s Streams) error {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+c.Address+"/ready", nil)
@@ -32,6 +33,6 @@ func (c *healthCmd) Run(ctx context.Context, s streams) error {
 		reason, _ := io.ReadAll(io.LimitReader(response.Body, 1024)) // The status alone is enough to report.
 		return fmt.Errorf("not ready: %s: %s", response.Status, strings.TrimSpace(string(reason)))
 	}
-	_, err = fmt.Fprintln(s.out, "ready")
+	_, err = fmt.Fprintln(s.Out, "ready")
 	return err
 }

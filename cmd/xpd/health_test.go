@@ -19,7 +19,7 @@ func TestHealth(t *testing.T) {
 	defer server.Close()
 	check := func() error {
 		var out strings.Builder
-		return run(t.Context(), []string{"health", "--address", server.Listener.Addr().String()}, streams{strings.NewReader(""), &out, &out})
+		return run(t.Context(), []string{"health", "--address", server.Listener.Addr().String()}, Streams{In: strings.NewReader(""), Out: &out, Err: &out})
 	}
 	if err := check(); err == nil || !strings.Contains(err.Error(), "no primary") {
 		t.Errorf("the error is %v, want the node's reason", err)

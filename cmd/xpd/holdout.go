@@ -8,8 +8,8 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// holdoutCmd prints the combined effect of all experiments, measured against a domain's holdout.
-type holdoutCmd struct {
+// Holdout prints the combined effect of all experiments, measured against a domain's holdout.
+type Holdout struct {
 	Domain string `arg:"" default:"everyone" help:"Key of the domain whose holdout is compared with the domain's other units."`
 
 	From       string `placeholder:"DATE" help:"First day, such as 2026-01-31 (default: the domain's last change)."`
@@ -19,19 +19,19 @@ type holdoutCmd struct {
 	UnitType   string `placeholder:"TYPE" aliases:"type" help:"Unit type to compare (default: the unit type of --experiment, or user)."`
 	Recompute  bool   `help:"Compute the report from the current data, even if a stored result exists."`
 
-	Wait resultWait `embed:""`
+	Wait ResultWait `embed:""`
 	JSON bool       `help:"Print the result as JSON."`
 
 	clientflags.Flags `envprefix:"XPD_"`
 }
 
 // Run prints the report.
-func (c *holdoutCmd) Run(ctx context.Context, s streams) error {
-	conn, service, err := openService(c.Flags, s)
+func (c *Holdout) Run(ctx context.Context, s Streams) error {
+	conn, service, err := OpenService(c.Flags, s)
 	if err != nil {
 		return err
 	}
-	report, err := awaitResult(ctx, c.Wait, s.err, func(ctx context.Context) (content.Report, error) {
+	report, err := AwaitResult(ctx, c.Wait, s.Err, func(ctx context.Context) (content.Report, error) {
 		return service.Reports().Holdout(ctx, content.HoldoutQuery{
 			Domain: c.Domain, From: c.From, To: c.To, TimeZone: c.TZ, Experiment: c.Experiment, UnitType: c.UnitType, Afresh: c.Recompute,
 		})
@@ -39,5 +39,5 @@ func (c *holdoutCmd) Run(ctx context.Context, s streams) error {
 	if err != nil {
 		return conn.Explain(err)
 	}
-	return output.Print(s.out, c.JSON, report, report.WriteText)
+	return output.Print(s.Out, c.JSON, report, report.WriteText)
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
 )
 
-// importCmd holds the commands that load files.
-type importCmd struct {
+// Import holds the commands that load files.
+type Import struct {
 	Assignments importAssignmentsCmd `cmd:"" help:"Import assignments from another system."`
 	Events      importEventsCmd      `cmd:"" help:"Import events from another system."`
 	Archived    importArchivedCmd    `cmd:"" help:"Restore events from the files of xpd archive."`
@@ -76,7 +76,7 @@ type importAssignmentsCmd struct {
 }
 
 // Run imports the assignments in the file.
-func (c *importAssignmentsCmd) Run(ctx context.Context, s streams) error {
+func (c *importAssignmentsCmd) Run(ctx context.Context, s Streams) error {
 	warning := ""
 	if c.AssignedAtColumn == "" && c.AssignedAt.IsZero() && !c.NoExposure {
 		warning = "no assignment time was given, so the units count as exposed at the start of the run, and their earlier events are not counted. " +
@@ -115,7 +115,7 @@ type importEventsCmd struct {
 }
 
 // Run imports the events in the file.
-func (c *importEventsCmd) Run(ctx context.Context, s streams) error {
+func (c *importEventsCmd) Run(ctx context.Context, s Streams) error {
 	events := csvimport.Events{
 		UnitType: c.unitType(), UnitColumn: c.UnitColumn, IDColumn: c.EventIDColumn,
 		OccurredAtColumn: c.OccurredAtColumn, OccurredAt: c.OccurredAt,
@@ -149,12 +149,12 @@ type importKind struct{ name, warning string }
 
 // runImport calls run to perform an import, shows the progress and prints the result. The exit code is 3 if lines were rejected.
 func (f importFlags) runImport(
-	ctx context.Context, s streams, kind importKind,
+	ctx context.Context, s Streams, kind importKind,
 	run func(ctx context.Context, sender batchSender, o csvimport.Options) (csvimport.Result, error),
 ) error {
 	var notes []string
 	o := csvimport.Options{
-		File: f.File, Stdin: s.in, Rejects: f.rejectsPath(), BatchRows: f.BatchRows, Restart: f.Restart, Format: f.format(),
+		File: f.File, Stdin: s.In, Rejects: f.rejectsPath(), BatchRows: f.BatchRows, Restart: f.Restart, Format: f.format(),
 		Remark: func(text string) { notes = append(notes, text) },
 	}
 	if f.DryRun {
@@ -163,29 +163,29 @@ func (f importFlags) runImport(
 			return run(ctx, batchSender{}, o)
 		})
 	}
-	conn, c, err := openService(f.Flags, s)
+	conn, c, err := OpenService(f.Flags, s)
 	if err != nil {
 		return err
 	}
-	warn(s.err, kind.warning)
-	warn(s.err, f.unitTypeWarning(ctx, c, kind.name == "events"))
-	p := newProgress(s.err, kind.name)
+	Warn(s.Err, kind.warning)
+	Warn(s.Err, f.unitTypeWarning(ctx, c, kind.name == "events"))
+	p := newProgress(s.Err, kind.name)
 	o.Progress = p.show
 	result, err := run(ctx, batchSender{c, f.Timeout}, o)
 	p.end()
 	if err != nil {
 		err = conn.Explain(err)
 		if result.Lines > 0 {
-			err = fmt.Errorf("%w\n%s lines were processed. Run the same command again to import the remaining lines", err, formatThousands(result.Lines))
+			err = fmt.Errorf("%w\n%s lines were processed. Run the same command again to import the remaining lines", err, FormatThousands(result.Lines))
 		}
 		return err
 	}
-	if err := f.print(s.out, kind.name, result); err != nil {
+	if err := f.print(s.Out, kind.name, result); err != nil {
 		return err
 	}
 	f.printParsingNotes(s, notes)
 	if result.Rejected > 0 {
-		return exitError{exitRejected}
+		return ExitError{Code: ExitRejected}
 	}
 	return nil
 }
@@ -214,9 +214,9 @@ func (f importFlags) print(w io.Writer, kind string, r csvimport.Result) error {
 		return json.NewEncoder(w).Encode(out)
 	}
 	_, err := fmt.Fprintf(w, "%s lines: %s %s stored, %s already existed\n",
-		formatThousands(r.Lines), formatThousands(r.Inserted), kind, formatThousands(r.Present))
+		FormatThousands(r.Lines), FormatThousands(r.Inserted), kind, FormatThousands(r.Present))
 	if err == nil && r.Rejected > 0 {
-		_, err = fmt.Fprintf(w, "%s lines were rejected: see %s for the lines and the reasons\n", formatThousands(r.Rejected), f.rejectsPath())
+		_, err = fmt.Fprintf(w, "%s lines were rejected: see %s for the lines and the reasons\n", FormatThousands(r.Rejected), f.rejectsPath())
 	}
 	return err
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/xpd-platform/xpd/report/months"
 )
 
-// importArchivedCmd restores the events that archiveCmd has moved to files.
+// importArchivedCmd restores the events that xpd archive has moved to files.
 type importArchivedCmd struct {
 	Files   []string      `arg:"" placeholder:"PATH" help:"Files written by xpd archive."`
 	Timeout time.Duration `default:"2m" placeholder:"DURATION" help:"Maximum time to retry a batch."`
@@ -32,12 +32,12 @@ const (
 )
 
 // Run stores the events of all files. It is idempotent.
-func (c *importArchivedCmd) Run(ctx context.Context, s streams) error {
-	conn, service, err := openService(c.Flags, s)
+func (c *importArchivedCmd) Run(ctx context.Context, s Streams) error {
+	conn, service, err := OpenService(c.Flags, s)
 	if err != nil {
 		return err
 	}
-	b := restorer{service: service.OldEvents(), timeout: c.Timeout, progress: newProgress(s.err, "events")}
+	b := restorer{service: service.OldEvents(), timeout: c.Timeout, progress: newProgress(s.Err, "events")}
 	for _, file := range c.Files {
 		err := months.Read(file, func(r months.Row) error { return b.add(ctx, r) })
 		if err == nil {
@@ -52,9 +52,9 @@ func (c *importArchivedCmd) Run(ctx context.Context, s streams) error {
 		}
 	}
 	b.progress.end()
-	defer b.printNotes(ctx, s.err)
-	return output.Printf(s.out, c.JSON, b.done, "%s events restored, %s already existed\n",
-		formatThousands(int64(b.done.Inserted)), formatThousands(int64(b.done.Present)))
+	defer b.printNotes(ctx, s.Err)
+	return output.Printf(s.Out, c.JSON, b.done, "%s events restored, %s already existed\n",
+		FormatThousands(int64(b.done.Inserted)), FormatThousands(int64(b.done.Present)))
 }
 
 // restorer sends archived events to the service in batches.
@@ -78,7 +78,7 @@ func (b *restorer) printNotes(ctx context.Context, w io.Writer) {
 	ctx, cancel := context.WithTimeout(ctx, b.timeout)
 	defer cancel()
 	if r, err := b.service.Retention(ctx); err == nil && len(r.IncompleteMonths) > 0 { // The restore has succeeded even if this request fails.
-		fmt.Fprintln(w, "note: there are still", describeIncompleteMonths(r))
+		fmt.Fprintln(w, "note: there are still", DescribeIncompleteMonths(r))
 	}
 }
 

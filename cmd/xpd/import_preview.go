@@ -26,8 +26,8 @@ type previewLine struct {
 	Reason string   `json:"reason,omitempty"` // why the line would be rejected
 }
 
-// dryRunResult is the output of a dry run.
-type dryRunResult struct {
+// DryRunResult is the output of a dry run.
+type DryRunResult struct {
 	csvimport.Result
 
 	DryRun  bool          `json:"dry_run"`
@@ -38,16 +38,16 @@ type dryRunResult struct {
 // preview prints how the first lines were parsed and which lines would be rejected. run must parse the file, pass each
 // line to show, and append its parsing notes to *notes. The exit code is 3 if lines would be rejected.
 func (f importFlags) preview(
-	s streams, notes *[]string, run func(show func(csvimport.Line)) (csvimport.Result, error),
+	s Streams, notes *[]string, run func(show func(csvimport.Line)) (csvimport.Result, error),
 ) (err error) {
-	out := dryRunResult{DryRun: true, Preview: []previewLine{}}
+	out := DryRunResult{DryRun: true, Preview: []previewLine{}}
 	remaining := map[bool]int{false: previewLines, true: previewRejects} // by whether the line is rejected
 	out.Result, err = run(func(l csvimport.Line) {
 		if isRejected := l.Reason != ""; remaining[isRejected] > 0 {
 			remaining[isRejected]--
 			line := previewLine{l.Number, l.Rows, l.Reason}
 			if out.Preview = append(out.Preview, line); !f.JSON {
-				fmt.Fprintln(s.out, line.describe())
+				fmt.Fprintln(s.Out, line.describe())
 			}
 		}
 	})
@@ -55,12 +55,12 @@ func (f importFlags) preview(
 		return err
 	}
 	out.Notes = append([]string{}, *notes...)
-	err = output.Printf(s.out, f.JSON, out,
+	err = output.Printf(s.Out, f.JSON, out,
 		"%s lines, of which %s would be rejected. Nothing was imported. The server may reject more lines, such as lines with unknown treatments.\n",
-		formatThousands(out.Lines), formatThousands(out.Rejected))
+		FormatThousands(out.Lines), FormatThousands(out.Rejected))
 	f.printParsingNotes(s, *notes)
 	if err == nil && out.Rejected > 0 {
-		return exitError{exitRejected}
+		return ExitError{Code: ExitRejected}
 	}
 	return err
 }
@@ -74,13 +74,13 @@ func (l previewLine) describe() string {
 
 // printParsingNotes prints one line of notes on how the file was parsed. With --json the line goes to stderr, so that stdout
 // contains only JSON.
-func (f importFlags) printParsingNotes(s streams, notes []string) {
+func (f importFlags) printParsingNotes(s Streams, notes []string) {
 	if len(notes) == 0 {
 		return
 	}
-	w := s.out
+	w := s.Out
 	if f.JSON {
-		w = s.err
+		w = s.Err
 	}
 	fmt.Fprintln(w, "parsing notes:", strings.Join(notes, "; "))
 }

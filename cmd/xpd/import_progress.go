@@ -14,20 +14,20 @@ type progress struct {
 	w        io.Writer
 	kind     string // "assignments" or "events"
 	terminal bool
-	bar      progressBar
+	bar      ProgressBar
 	last     time.Time // when the last line was printed
 }
 
 func newProgress(w io.Writer, kind string) *progress {
-	return &progress{w: w, kind: kind, terminal: isTerminal(w), last: time.Now()}
+	return &progress{w: w, kind: kind, terminal: IsTerminal(w), last: time.Now()}
 }
 
 func (p *progress) show(current csvimport.Progress) {
 	if p.terminal {
-		p.bar.draw(p.w, p.kind+": "+words.Size(current.Bytes), current.Bytes, current.Size)
+		p.bar.Draw(p.w, p.kind+": "+words.Size(current.Bytes), current.Bytes, current.Size)
 		return
 	}
-	if time.Since(p.last) < progressInterval {
+	if time.Since(p.last) < ProgressInterval {
 		return
 	}
 	p.last = time.Now()
@@ -35,10 +35,10 @@ func (p *progress) show(current csvimport.Progress) {
 	if current.Size > 0 {
 		share = fmt.Sprintf(", %d %% of the file", 100*current.Bytes/current.Size)
 	}
-	fmt.Fprintf(p.w, "%s: %s lines%s, %s rejected\n", p.kind, formatThousands(current.Lines), share, formatThousands(current.Rejected))
+	fmt.Fprintf(p.w, "%s: %s lines%s, %s rejected\n", p.kind, FormatThousands(current.Lines), share, FormatThousands(current.Rejected))
 }
 
 // end clears the bar.
 func (p *progress) end() {
-	p.bar.erase(p.w)
+	p.bar.Erase(p.w)
 }

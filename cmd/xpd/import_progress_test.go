@@ -16,7 +16,7 @@ func TestProgress(t *testing.T) {
 	var log bytes.Buffer
 	p := newProgress(&log, "events")
 	p.show(now) // prints nothing, because the interval has not passed
-	p.last = p.last.Add(-progressInterval)
+	p.last = p.last.Add(-ProgressInterval)
 	p.show(now)
 	p.end()
 	if diff := cmp.Diff("events: 1,234,567 lines, 50 % of the file, 8 rejected\n", log.String()); diff != "" {
@@ -28,7 +28,7 @@ func TestProgress(t *testing.T) {
 		now.Size = size
 		bar.show(now)
 		bar.end()
-		if got := screen.String(); !strings.Contains(got, "events") || strings.Contains(got, "50 %") != (size > 0) || !strings.HasSuffix(got, clearLine) {
+		if got := screen.String(); !strings.Contains(got, "events") || strings.Contains(got, "50 %") != (size > 0) || !strings.HasSuffix(got, ClearLine) {
 			t.Errorf("the bar shows %q", screen.String())
 		}
 	}

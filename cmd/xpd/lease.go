@@ -12,18 +12,18 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// leaseCmd manages SDK leases. A lease is a time-limited permission for an application process to assign units by local
+// Lease manages SDK leases. A lease is a time-limited permission for an application process to assign units by local
 // evaluation. An edit that affects a leased layer waits until the process releases the layer or the lease expires.
-type leaseCmd struct {
+type Lease struct {
 	List leaseListCmd   `cmd:"" default:"withargs" help:"List the SDK processes that hold a lease."`
 	End  leaseDeleteCmd `cmd:"" name:"delete" aliases:"end" help:"Delete a dead process's lease, so that edits stop waiting." detail:"Warning: make sure that the process has stopped. A process that is only unreachable keeps serving treatments that can conflict with other assignments."`
 }
 
-type leaseListCmd struct{ serviceFlags }
+type leaseListCmd struct{ ServiceFlags }
 
 // Run lists the leases.
-func (c *leaseListCmd) Run(ctx context.Context, s streams) error {
-	active, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) ([]experiment.Lease, error) {
+func (c *leaseListCmd) Run(ctx context.Context, s Streams) error {
+	active, err := CallService(ctx, c.ServiceFlags, s, func(ctx context.Context, cl *client.Client) ([]experiment.Lease, error) {
 		return cl.Leases().List(ctx)
 	})
 	if err != nil {
@@ -38,20 +38,20 @@ func (c *leaseListCmd) Run(ctx context.Context, s streams) error {
 		}
 		t.AddRow(l.Name, l.RenewedAt.Local().Format(time.TimeOnly), l.EndsAt.Local().Format(time.TimeOnly), blocksEdit, l.ID)
 	}
-	return output.Print(s.out, c.JSON, active, t.Write)
+	return output.Print(s.Out, c.JSON, active, t.Write)
 }
 
 type leaseDeleteCmd struct {
 	ID string `arg:"" help:"Lease ID or process name, as shown by xpd lease list."`
 
-	changeFlags
-	serviceFlags
+	ChangeFlags
+	ServiceFlags
 }
 
 // Run deletes the lease with the given ID or process name.
-func (c *leaseDeleteCmd) Run(ctx context.Context, s streams) error {
+func (c *leaseDeleteCmd) Run(ctx context.Context, s Streams) error {
 	found := 0
-	out, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) (map[string]string, error) {
+	out, err := CallService(ctx, c.ServiceFlags, s, func(ctx context.Context, cl *client.Client) (map[string]string, error) {
 		leases := cl.Leases()
 		active, err := leases.List(ctx)
 		if err != nil {
@@ -76,7 +76,7 @@ func (c *leaseDeleteCmd) Run(ctx context.Context, s streams) error {
 		return fmt.Errorf("%d processes have the name %q: specify a lease ID from xpd lease list instead", found, c.ID)
 	}
 	if c.DryRun {
-		return output.DryRun(s.out, c.JSON, "delete the lease "+out["ended"])
+		return output.DryRun(s.Out, c.JSON, "delete the lease "+out["ended"])
 	}
-	return output.Printf(s.out, c.JSON, out, "deleted lease %s\n", out["ended"])
+	return output.Printf(s.Out, c.JSON, out, "deleted lease %s\n", out["ended"])
 }

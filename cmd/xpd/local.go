@@ -24,37 +24,37 @@ import (
 
 // The size and timeouts of a local cluster.
 const (
-	localNodes            = 3
+	LocalNodes            = 3
 	startTimeout          = 4 * time.Minute // a normal start takes seconds, longer on a busy machine
 	stopTimeout           = 30 * time.Second
 	statusTimeout         = 10 * time.Second
 	duplicateSignalWindow = 500 * time.Millisecond // window in which one Ctrl-C may be delivered twice
 )
 
-// pgFlags select the PostgreSQL binaries and OS user.
-type pgFlags struct {
+// PGFlags select the PostgreSQL binaries and OS user.
+type PGFlags struct {
 	PGBin     string `name:"pg-bin" env:"XPD_PG_BIN" placeholder:"DIR" help:"Directory of the PostgreSQL binaries (default: the version of the existing data, or else the newest version)."`
 	PGUntried bool   `name:"pg-untried" env:"XPD_PG_UNTRIED" help:"Allow a PostgreSQL version that is newer than the tested versions."`
 	PGUser    string `name:"pg-user" default:"postgres" env:"XPD_PG_USER" placeholder:"USER" help:"Run PostgreSQL as this user when xpd runs as root."`
 }
 
-// secureFlag enables TLS and tokens for a local cluster.
-type secureFlag struct {
+// SecureFlag enables TLS and tokens for a local cluster.
+type SecureFlag struct {
 	Secure bool `help:"Enable TLS and token authentication. xpd creates the certificates and tokens in the cluster's directory."`
 }
 
-// localCmd runs a cluster on this machine for trying out xpd, until Ctrl-C.
-type localCmd struct {
+// Local runs a cluster on this machine for trying out xpd, until Ctrl-C.
+type Local struct {
 	Dir       string `default:".local" type:"path" env:"XPD_LOCAL_DIR" placeholder:"DIR" help:"Directory of the cluster. An existing cluster in this directory is resumed."`
 	BasePort  int    `default:"8301" env:"XPD_LOCAL_BASE_PORT" placeholder:"PORT" help:"HTTP port of the first node. The other nodes use the next ports. Raft ports are 100 higher, and PostgreSQL ports are 2800 lower."`
 	Endpoints bool   `help:"Also serve the primary, standby and pooled endpoints for PostgreSQL clients. Their ports start 1800 below --base-port. Requires PgBouncer."`
 	TwoSites  bool   `help:"Also start a standby site of three nodes, to practise pgctl site switchover and pgctl site promote."`
-	pgFlags
-	secureFlag
+	PGFlags
+	SecureFlag
 }
 
 // Run starts the cluster, prints usage instructions and waits for ctx to end.
-func (c *localCmd) Run(ctx context.Context, s streams) error {
+func (c *Local) Run(ctx context.Context, s Streams) error {
 	if c.Endpoints {
 		if _, err := endpoints.FindProgram(ctx, os.Getenv("XPD_PGBOUNCER")); err != nil {
 			return fmt.Errorf("--endpoints: %w", err)
@@ -65,37 +65,37 @@ func (c *localCmd) Run(ctx context.Context, s streams) error {
 		return err
 	}
 	if cluster.Dir() != c.Dir {
-		fmt.Fprintf(s.out, "The cluster's data is in %s.\n", cluster.Dir())
+		fmt.Fprintf(s.Out, "The cluster's data is in %s.\n", cluster.Dir())
 	}
 	err = c.serve(ctx, cluster, s)
 	if _, portInUse := errors.AsType[*localcluster.PortError](err); portInUse {
 		return err // No node was started.
 	}
-	if stopErr := stopCluster(context.WithoutCancel(ctx), cluster, s.err); err == nil {
+	if stopErr := StopCluster(context.WithoutCancel(ctx), cluster, s.Err); err == nil {
 		err = stopErr
 	}
 	return err
 }
 
-func (c *localCmd) open() (*localcluster.Cluster, error) {
+func (c *Local) open() (*localcluster.Cluster, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, fmt.Errorf("find the xpd executable: %w", err)
 	}
 	secondSite := 0
 	if c.TwoSites {
-		secondSite = localNodes
+		secondSite = LocalNodes
 	}
 	return localcluster.Open(localcluster.Options{
-		Dir: c.Dir, Binary: self, Nodes: localNodes + secondSite, BasePort: c.BasePort, PGBin: c.PGBin, Untried: c.PGUntried, PGUser: c.PGUser, Secure: c.Secure,
+		Dir: c.Dir, Binary: self, Nodes: LocalNodes + secondSite, BasePort: c.BasePort, PGBin: c.PGBin, Untried: c.PGUntried, PGUser: c.PGUser, Secure: c.Secure,
 		Endpoints: c.Endpoints, SecondSiteNodes: secondSite,
 	})
 }
 
 // serve starts the cluster, prints usage instructions, and reports nodes that exit. It returns nil when ctx ends.
-func (c *localCmd) serve(ctx context.Context, cluster *localcluster.Cluster, s streams) error {
+func (c *Local) serve(ctx context.Context, cluster *localcluster.Cluster, s Streams) error {
 	began := time.Now()
-	fmt.Fprintf(s.out, "Starting %d nodes, each with xpd and PostgreSQL …\n", len(cluster.Members()))
+	fmt.Fprintf(s.Out, "Starting %d nodes, each with xpd and PostgreSQL …\n", len(cluster.Members()))
 	err := startWithSamples(ctx, cluster)
 	if err == nil && c.Endpoints {
 		waitCtx, cancel := context.WithTimeout(ctx, statusTimeout)
@@ -108,17 +108,17 @@ func (c *localCmd) serve(ctx context.Context, cluster *localcluster.Cluster, s s
 	case err != nil:
 		return err
 	}
-	fmt.Fprintf(s.out, "Ready after %.1f s.\n", time.Since(began).Seconds())
-	writeWelcome(s.out, cluster)
+	fmt.Fprintf(s.Out, "Ready after %.1f s.\n", time.Since(began).Seconds())
+	writeWelcome(s.Out, cluster)
 	showStatus(ctx, cluster, s)
-	writeSites(s.out, cluster)
-	fmt.Fprintln(s.out, "\nPress Ctrl-C to stop the cluster. The next start resumes with the same data.")
+	writeSites(s.Out, cluster)
+	fmt.Fprintln(s.Out, "\nPress Ctrl-C to stop the cluster. The next start resumes with the same data.")
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case death := <-cluster.Deaths():
-			fmt.Fprintf(s.err, "%v\nThe other nodes keep running. Node %s restarts with the cluster. To restart the node now, run this in another terminal:\n  %s\n",
+			fmt.Fprintf(s.Err, "%v\nThe other nodes keep running. Node %s restarts with the cluster. To restart the node now, run this in another terminal:\n  %s\n",
 				death, death.Node, death.Command)
 		}
 	}
@@ -130,25 +130,26 @@ func startWithSamples(ctx context.Context, cluster *localcluster.Cluster) error 
 	// Guard cancels ctx if a node exits unexpectedly.
 	ctx, release := cluster.Guard(ctx)
 	defer release()
-	if err := startCluster(ctx, cluster); err != nil {
+	if err := StartCluster(ctx, cluster); err != nil {
 		return err
 	}
 	cl, err := cluster.Client(access.RoleExperimenter, access.RoleAssign, access.RoleIngest)
 	if err != nil {
 		return err
 	}
-	return withCause(ctx, simulation.InstallSamples(ctx, cl, time.Now()))
+	return WithCause(ctx, simulation.InstallSamples(ctx, cl, time.Now()))
 }
 
-// withCause replaces err with the node exit that canceled ctx, if there was one, because that exit is the root cause.
-func withCause(ctx context.Context, err error) error {
+// WithCause replaces err with the node exit that canceled ctx, if there was one, because that exit is the root cause.
+func WithCause(ctx context.Context, err error) error {
 	if death, ok := errors.AsType[*localcluster.DeathError](context.Cause(ctx)); ok && err != nil {
 		return death
 	}
 	return err
 }
 
-func startCluster(ctx context.Context, cluster *localcluster.Cluster) error {
+// StartCluster starts the nodes and waits until the cluster is ready.
+func StartCluster(ctx context.Context, cluster *localcluster.Cluster) error {
 	if err := cluster.Start(); err != nil {
 		return err
 	}
@@ -160,8 +161,8 @@ func startCluster(ctx context.Context, cluster *localcluster.Cluster) error {
 // errForced is the cancellation cause when the user forces the cluster to stop.
 var errForced = errors.New("the user forced the shutdown")
 
-// stopCluster stops all nodes gracefully, or forcibly after another signal.
-func stopCluster(ctx context.Context, cluster *localcluster.Cluster, progress io.Writer) error {
+// StopCluster stops all nodes gracefully, or forcibly after another signal.
+func StopCluster(ctx context.Context, cluster *localcluster.Cluster, progress io.Writer) error {
 	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()
 	ctx, force := context.WithCancelCause(ctx)
@@ -241,22 +242,22 @@ func writeSites(w io.Writer, cluster *localcluster.Cluster) {
 }
 
 // showStatus runs pgctl status, using the pgctl binary next to this executable.
-func showStatus(ctx context.Context, cluster *localcluster.Cluster, s streams) {
+func showStatus(ctx context.Context, cluster *localcluster.Cluster, s Streams) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	self, err := os.Executable()
 	if err != nil {
-		fmt.Fprintf(s.err, "pgctl status: %v\n", err)
+		fmt.Fprintf(s.Err, "pgctl status: %v\n", err)
 		return
 	}
 	pgctl := filepath.Join(filepath.Dir(self), "pgctl")
-	fmt.Fprintf(s.out, "%s --server %s status\n", shortenPath(pgctl), cluster.URLs()[0])
+	fmt.Fprintf(s.Out, "%s --server %s status\n", shortenPath(pgctl), cluster.URLs()[0])
 	cmd := exec.CommandContext(ctx, pgctl, "status")
 	cmd.Env = append(os.Environ(), cluster.Env()...)
-	cmd.Stdout, cmd.Stderr = s.out, s.err
+	cmd.Stdout, cmd.Stderr = s.Out, s.Err
 	err = cmd.Run()
 	if _, exited := errors.AsType[*exec.ExitError](err); err != nil && !exited { // A nonzero exit code only reports the cluster's health.
-		fmt.Fprintf(s.err, "pgctl status: %v\n", err)
+		fmt.Fprintf(s.Err, "pgctl status: %v\n", err)
 	}
 }
 

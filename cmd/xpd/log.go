@@ -7,8 +7,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// newDaemonLogger returns a JSON logger that redacts credentials in commands such as archive_command.
-func newDaemonLogger(w io.Writer, level slog.Level) *slog.Logger {
+// NewDaemonLogger returns a JSON logger that redacts credentials in commands such as archive_command.
+func NewDaemonLogger(w io.Writer, level slog.Level) *slog.Logger {
 	return slog.New(slog.NewJSONHandler(w, &slog.HandlerOptions{Level: level, ReplaceAttr: redactCredentials}))
 }
 

@@ -27,73 +27,73 @@ import (
 type cli struct {
 	Version version.Flag `short:"V" help:"Print the version, commit and Go version."`
 
-	Experiment experimentCmd `cmd:"" group:"Experiments" help:"List, start, stop and manage experiments."`
-	Flag       flagCmd       `cmd:"" set:"kind=flag" group:"Experiments" help:"Create, roll out and clean up feature flags."`
-	Apply      applyCmd      `cmd:"" group:"Experiments" help:"Create or update experiments and flags from files." detail:"xpd shows the changes and asks for confirmation before it applies them."`
-	Export     exportCmd     `cmd:"" group:"Experiments" help:"Write all definitions as files for xpd apply." detail:"xpd writes one file for each domain, segment, layer, shared metric, flag and experiment, and deletes the outdated files of earlier exports. To export events and assignments, see xpd sink."`
-	Validate   validateCmd   `cmd:"" group:"Experiments" help:"Check definition files for errors, without a cluster."`
-	Layer      targetCmd     `cmd:"" set:"kind=layer" group:"Experiments" help:"Show layers and their version history."`
-	Domain     targetCmd     `cmd:"" set:"kind=domain" group:"Experiments" help:"Show traffic domains and their version history."`
-	Segment    segmentCmd    `cmd:"" set:"kind=segment" group:"Experiments" help:"Show and delete audience segments."`
-	Lease      leaseCmd      `cmd:"" group:"Experiments" help:"Manage the leases of SDKs that use local evaluation."`
+	Experiment Experiment `cmd:"" group:"Experiments" help:"List, start, stop and manage experiments."`
+	Flag       Flag       `cmd:"" set:"kind=flag" group:"Experiments" help:"Create, roll out and clean up feature flags."`
+	Apply      Apply      `cmd:"" group:"Experiments" help:"Create or update experiments and flags from files." detail:"xpd shows the changes and asks for confirmation before it applies them."`
+	Export     Export     `cmd:"" group:"Experiments" help:"Write all definitions as files for xpd apply." detail:"xpd writes one file for each domain, segment, layer, shared metric, flag and experiment, and deletes the outdated files of earlier exports. To export events and assignments, see xpd sink."`
+	Validate   Validate   `cmd:"" group:"Experiments" help:"Check definition files for errors, without a cluster."`
+	Layer      Target     `cmd:"" set:"kind=layer" group:"Experiments" help:"Show layers and their version history."`
+	Domain     Target     `cmd:"" set:"kind=domain" group:"Experiments" help:"Show traffic domains and their version history."`
+	Segment    Segment    `cmd:"" set:"kind=segment" group:"Experiments" help:"Show and delete audience segments."`
+	Lease      Lease      `cmd:"" group:"Experiments" help:"Manage the leases of SDKs that use local evaluation."`
 
-	ChangeRequest changeRequestCmd `cmd:"" group:"Experiments" help:"Review changes that affect flags which require approval."`
+	ChangeRequest ChangeRequest `cmd:"" group:"Experiments" help:"Review changes that affect flags which require approval."`
 
-	Report   reportCmd   `cmd:"" group:"Results" help:"Show an experiment's results."`
-	Series   seriesCmd   `cmd:"" group:"Results" help:"Show sessions, orders and sales over time."`
-	Power    powerCmd    `cmd:"" group:"Results" help:"Calculate an experiment's duration or detectable effect."`
-	Holdout  holdoutCmd  `cmd:"" group:"Results" help:"Show the combined effect of all experiments."`
-	Outliers outliersCmd `cmd:"" group:"Results" help:"List or void events with extreme amounts or values."`
-	Link     linkCmd     `cmd:"" group:"Results" help:"Share results with people who have no token."`
+	Report   Report   `cmd:"" group:"Results" help:"Show an experiment's results."`
+	Series   Series   `cmd:"" group:"Results" help:"Show sessions, orders and sales over time."`
+	Power    Power    `cmd:"" group:"Results" help:"Calculate an experiment's duration or detectable effect."`
+	Holdout  Holdout  `cmd:"" group:"Results" help:"Show the combined effect of all experiments."`
+	Outliers Outliers `cmd:"" group:"Results" help:"List or void events with extreme amounts or values."`
+	Link     Link     `cmd:"" group:"Results" help:"Share results with people who have no token."`
 
-	Import  importCmd  `cmd:"" group:"Data import and export" help:"Import assignments or events from a file."`
-	Feed    feedCmd    `cmd:"" group:"Data import and export" help:"Manage scheduled imports from other systems."`
-	Sink    sinkCmd    `cmd:"" group:"Data import and export" help:"Export data to Parquet, Kafka, ClickHouse or a webhook."`
-	Archive archiveCmd `cmd:"" group:"Data import and export" help:"Move old events from the database to monthly files."`
+	Import  Import  `cmd:"" group:"Data import and export" help:"Import assignments or events from a file."`
+	Feed    Feed    `cmd:"" group:"Data import and export" help:"Manage scheduled imports from other systems."`
+	Sink    Sink    `cmd:"" group:"Data import and export" help:"Export data to Parquet, Kafka, ClickHouse or a webhook."`
+	Archive Archive `cmd:"" group:"Data import and export" help:"Move old events from the database to monthly files."`
 
-	Retention retentionCmd `cmd:"" group:"Data import and export" help:"Delete old events automatically."`
+	Retention Retention `cmd:"" group:"Data import and export" help:"Delete old events automatically."`
 
-	Model     modelCmd     `cmd:"" group:"Recommendations" help:"Manage recommendation models and exclusion rules."`
-	Recommend recommendCmd `cmd:"" group:"Recommendations" help:"Show and explain a model's recommendations for a unit."`
+	Model     Model     `cmd:"" group:"Recommendations" help:"Manage recommendation models and exclusion rules."`
+	Recommend Recommend `cmd:"" group:"Recommendations" help:"Show and explain a model's recommendations for a unit."`
 
-	Token  tokenCmd  `cmd:"" group:"Access control" help:"Create, list and revoke API tokens."`
-	Person personCmd `cmd:"" group:"Access control" help:"Manage the roles of console users." detail:"Console users sign in with single sign-on: see --oidc-issuer and --sign-in-proxy of xpd run."`
-	Certs  certsCmd  `cmd:"" group:"Access control" help:"Create and renew a cluster's TLS certificates."`
+	Token  Token  `cmd:"" group:"Access control" help:"Create, list and revoke API tokens."`
+	Person Person `cmd:"" group:"Access control" help:"Manage the roles of console users." detail:"Console users sign in with single sign-on: see --oidc-issuer and --sign-in-proxy of xpd run."`
+	Certs  Certs  `cmd:"" group:"Access control" help:"Create and renew a cluster's TLS certificates."`
 
-	Run     runCmd     `cmd:"" group:"Nodes and disaster recovery" help:"Run a cluster node."`
-	Edge    edgeCmd    `cmd:"" group:"Nodes and disaster recovery" help:"Run a sidecar that evaluates treatments locally." detail:"An edge runs next to an application and serves treatments, exposures, events, aliases and OFREP, without a database. Its token needs the roles assign and ingest."`
-	Health  healthCmd  `cmd:"" group:"Nodes and disaster recovery" help:"Check whether a node or an edge can serve requests." detail:"The exit code is 0 if the node or edge is ready, and 1 otherwise. The container images use this command as their health check."`
-	Local   localCmd   `cmd:"" group:"Nodes and disaster recovery" help:"Run a three-node cluster on this machine."`
-	Recover recoverCmd `cmd:"" group:"Nodes and disaster recovery" help:"Recover a cluster that lost its quorum or its addresses." detail:"Run this command on every surviving node after most nodes are permanently lost, or after the nodes' addresses have changed."`
-	Restore restoreCmd `cmd:"" group:"Nodes and disaster recovery" help:"Restore a backup into a new cluster." detail:"Use this command when all hosts are lost. To restore a running cluster, use pgctl restore."`
-	Fence   fenceCmd   `cmd:"" hidden:"" group:"Nodes and disaster recovery" help:"Fence PostgreSQL when xpd cannot. Started by xpd run."`
+	Run     Run     `cmd:"" group:"Nodes and disaster recovery" help:"Run a cluster node."`
+	Edge    Edge    `cmd:"" group:"Nodes and disaster recovery" help:"Run a sidecar that evaluates treatments locally." detail:"An edge runs next to an application and serves treatments, exposures, events, aliases and OFREP, without a database. Its token needs the roles assign and ingest."`
+	Health  Health  `cmd:"" group:"Nodes and disaster recovery" help:"Check whether a node or an edge can serve requests." detail:"The exit code is 0 if the node or edge is ready, and 1 otherwise. The container images use this command as their health check."`
+	Local   Local   `cmd:"" group:"Nodes and disaster recovery" help:"Run a three-node cluster on this machine."`
+	Recover Recover `cmd:"" group:"Nodes and disaster recovery" help:"Recover a cluster that lost its quorum or its addresses." detail:"Run this command on every surviving node after most nodes are permanently lost, or after the nodes' addresses have changed."`
+	Restore Restore `cmd:"" group:"Nodes and disaster recovery" help:"Restore a backup into a new cluster." detail:"Use this command when all hosts are lost. To restore a running cluster, use pgctl restore."`
+	Fence   Fence   `cmd:"" hidden:"" group:"Nodes and disaster recovery" help:"Fence PostgreSQL when xpd cannot. Started by xpd run."`
 
-	OrphanGuard orphanGuardCmd `cmd:"" hidden:"" group:"Nodes and disaster recovery" help:"Kill PostgreSQL's processes when their postmaster dies. Started by xpd run."`
+	OrphanGuard OrphanGuard `cmd:"" hidden:"" group:"Nodes and disaster recovery" help:"Kill PostgreSQL's processes when their postmaster dies. Started by xpd run."`
 
-	Docs docsCmd `cmd:"" group:"Shell and version" help:"Write this release's manual as a static website." detail:"Every node also serves the manual at /docs/."`
+	Docs Docs `cmd:"" group:"Shell and version" help:"Write this release's manual as a static website." detail:"Every node also serves the manual at /docs/."`
 
 	Completion completion.Command `cmd:"" group:"Shell and version" help:"Print a completion script for bash, zsh or fish."`
 	Build      version.Command    `cmd:"" name:"version" group:"Shell and version" help:"Print the version, commit and Go version."`
 	Complete   completeCmd        `cmd:"" name:"__complete" hidden:"" group:"Shell and version" help:"Print completions. Called by the completion scripts."`
 
-	Demo          demoCmd          `cmd:"" group:"Demos and benchmarks" help:"Inject faults into a local cluster and count lost writes."`
-	DemoRecommend demoRecommendCmd `cmd:"" group:"Demos and benchmarks" help:"Compare recommendation models in a local experiment."`
-	Simulate      simulateCmd      `cmd:"" group:"Demos and benchmarks" help:"Simulate users, edits and faults, and verify all responses."`
-	SimulateShop  simulateAppCmd   `cmd:"" hidden:"" group:"Demos and benchmarks" help:"Simulate an application that uses local evaluation. Started by xpd simulate."`
-	Bench         benchCmd         `cmd:"" group:"Demos and benchmarks" help:"Measure latency and write pauses on this machine."`
-	BenchFailover benchFailoverCmd `cmd:"" group:"Demos and benchmarks" help:"Measure write pauses during failovers (requires root)."`
-	BenchTuning   benchTuningCmd   `cmd:"" group:"Demos and benchmarks" help:"Measure the effect of PostgreSQL settings." detail:"The benchmark starts its own PostgreSQL servers and compares them side by side."`
+	Demo          Demo          `cmd:"" group:"Demos and benchmarks" help:"Inject faults into a local cluster and count lost writes."`
+	DemoRecommend DemoRecommend `cmd:"" group:"Demos and benchmarks" help:"Compare recommendation models in a local experiment."`
+	Simulate      Simulate      `cmd:"" group:"Demos and benchmarks" help:"Simulate users, edits and faults, and verify all responses."`
+	SimulateShop  SimulateApp   `cmd:"" hidden:"" group:"Demos and benchmarks" help:"Simulate an application that uses local evaluation. Started by xpd simulate."`
+	Bench         Bench         `cmd:"" group:"Demos and benchmarks" help:"Measure latency and write pauses on this machine."`
+	BenchFailover BenchFailover `cmd:"" group:"Demos and benchmarks" help:"Measure write pauses during failovers (requires root)."`
+	BenchTuning   BenchTuning   `cmd:"" group:"Demos and benchmarks" help:"Measure the effect of PostgreSQL settings." detail:"The benchmark starts its own PostgreSQL servers and compares them side by side."`
 }
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := run(ctx, os.Args[1:], streams{os.Stdin, os.Stdout, os.Stderr})
+	err := run(ctx, os.Args[1:], Streams{In: os.Stdin, Out: os.Stdout, Err: os.Stderr})
 	stop()
 	if err == nil {
 		return
 	}
-	if exit, ok := errors.AsType[exitError](err); ok {
-		os.Exit(exit.code)
+	if exit, ok := errors.AsType[ExitError](err); ok {
+		os.Exit(exit.Code)
 	}
 	fmt.Fprintln(os.Stderr, "xpd:", err)
 	os.Exit(1)
@@ -105,14 +105,14 @@ var examples string
 // newParser returns the parser that fills c.
 func newParser(c *cli, options ...kong.Option) (*kong.Kong, error) {
 	return kong.New(c, slices.Concat(clihelp.Options(examples), []kong.Option{
-		kong.Name("xpd"), kong.UsageOnError(), kong.Vars(clientflags.Vars(tokenEnv)),
+		kong.Name("xpd"), kong.UsageOnError(), kong.Vars(clientflags.Vars(TokenEnv)),
 		kong.Description("xpd is a self-hosted A/B testing service with its own highly available PostgreSQL cluster. To manage the cluster, use pgctl."),
 	}, options)...)
 }
 
-func run(ctx context.Context, args []string, s streams) error {
+func run(ctx context.Context, args []string, s Streams) error {
 	var c cli
-	parser, err := newParser(&c, kong.Writers(s.out, s.err))
+	parser, err := newParser(&c, kong.Writers(s.Out, s.Err))
 	if err != nil {
 		return err
 	}
@@ -124,7 +124,7 @@ func run(ctx context.Context, args []string, s streams) error {
 		return err
 	}
 	if cmd.Command() != "run" && cmd.Command() != "edge" {
-		ctx = client.WithWaiting(ctx, func(p *client.Problem) { printWaitReason(s, p) })
+		ctx = client.WithWaiting(ctx, func(p *client.Problem) { PrintWaitReason(s, p) })
 	}
 	cmd.BindTo(ctx, (*context.Context)(nil))
 	return cmd.Run(s)

@@ -7,7 +7,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	clitest.ClearSettings(newTestParser, tokenEnv)
+	clitest.ClearSettings(newTestParser, TokenEnv)
 	m.Run()
 }
 

@@ -16,8 +16,8 @@ import (
 	"github.com/xpd-platform/xpd/recommend"
 )
 
-// modelCmd manages recommendation models and their exclusion rules.
-type modelCmd struct {
+// Model manages recommendation models and their exclusion rules.
+type Model struct {
 	List    listModelsCmd  `cmd:"" default:"withargs" help:"List models with their state and quality." detail:"Quality is measured against recommending the most popular items."`
 	Set     setModelCmd    `cmd:"" aliases:"create,add" help:"Create or update models, and train them." detail:"Settings that you omit keep their current values."`
 	Show    showModelCmd   `cmd:"" help:"Show a model's settings and its two stored versions."`
@@ -32,14 +32,14 @@ type modelCmd struct {
 // modelSession bundles the API client, flags and streams of a model command.
 type modelSession struct {
 	client.Models
-	serviceFlags
-	streams
+	ServiceFlags
+	Streams
 }
 
 // withModels calls do with a modelSession and a context that --timeout limits. It converts API errors to messages for
 // the user.
-func withModels(ctx context.Context, c serviceFlags, s streams, do func(context.Context, modelSession) error) error {
-	conn, cl, err := openService(c.Flags, s)
+func withModels(ctx context.Context, c ServiceFlags, s Streams, do func(context.Context, modelSession) error) error {
+	conn, cl, err := OpenService(c.Flags, s)
 	if err != nil {
 		return err
 	}
@@ -47,7 +47,7 @@ func withModels(ctx context.Context, c serviceFlags, s streams, do func(context.
 	defer cancel()
 	err = do(ctx, modelSession{cl.Models(), c, s})
 	p, refused := errors.AsType[*client.Problem](err)
-	_, reported := errors.AsType[exitError](err)
+	_, reported := errors.AsType[ExitError](err)
 	switch {
 	case refused && p.Status == http.StatusUnprocessableEntity:
 		return errors.New(p.Field + " " + p.Detail)
@@ -59,14 +59,14 @@ func withModels(ctx context.Context, c serviceFlags, s streams, do func(context.
 	return conn.Explain(err)
 }
 
-// modelTable has a row for each model, and notes about their quality and training.
-func modelTable(models []client.Model) *output.Table {
+// ModelTable has a row for each model, and notes about their quality and training.
+func ModelTable(models []client.Model) *output.Table {
 	t := output.NewTable("NAME", "KIND", "STATE", "VERSION", "TRAINED", "USERS", "ITEMS", "NEXT TRAINING")
 	t.IfEmpty = "No models exist. Run xpd model set most_popular bought_together als to create one model of each kind."
 	for _, m := range models {
 		v := cmp.Or(m.Serving, &client.ModelVersion{})
-		t.AddRow(m.Name, m.Settings.Kind, m.State, v.Version, formatRelativeTime(v.TrainedAt),
-			words.Count(v.People), words.Count(v.Items), formatRelativeTime(m.NextTraining))
+		t.AddRow(m.Name, m.Settings.Kind, m.State, v.Version, FormatRelativeTime(v.TrainedAt),
+			words.Count(v.People), words.Count(v.Items), FormatRelativeTime(m.NextTraining))
 		if m.Serving != nil {
 			t.AddNotes(m.Name, recommend.SayCheck(*v))
 			t.AddNotes(m.Name, v.Remarks...)
@@ -85,14 +85,14 @@ func modelTable(models []client.Model) *output.Table {
 }
 
 func (m modelSession) print(models ...client.Model) error {
-	return output.Print(m.out, m.JSON, client.ModelList{Models: models}, modelTable(models).Write)
+	return output.Print(m.Out, m.JSON, client.ModelList{Models: models}, ModelTable(models).Write)
 }
 
-type listModelsCmd struct{ serviceFlags }
+type listModelsCmd struct{ ServiceFlags }
 
 // Run lists the models.
-func (c *listModelsCmd) Run(ctx context.Context, s streams) error {
-	return withModels(ctx, c.serviceFlags, s, func(ctx context.Context, m modelSession) error {
+func (c *listModelsCmd) Run(ctx context.Context, s Streams) error {
+	return withModels(ctx, c.ServiceFlags, s, func(ctx context.Context, m modelSession) error {
 		models, err := m.List(ctx)
 		if err != nil {
 			return err
@@ -105,27 +105,27 @@ func (c *listModelsCmd) Run(ctx context.Context, s streams) error {
 type namedModel struct {
 	Name string `arg:"" help:"Name of the model."`
 
-	serviceFlags
+	ServiceFlags
 }
 
 type showModelCmd struct{ namedModel }
 
 // Run prints a model's settings and versions.
-func (c *showModelCmd) Run(ctx context.Context, s streams) error {
-	return withModels(ctx, c.serviceFlags, s, func(ctx context.Context, m modelSession) error {
+func (c *showModelCmd) Run(ctx context.Context, s Streams) error {
+	return withModels(ctx, c.ServiceFlags, s, func(ctx context.Context, m modelSession) error {
 		model, err := m.Get(ctx, c.Name)
 		if err != nil {
 			return err
 		} else if c.JSON {
-			return output.JSON(s.out, model)
+			return output.JSON(s.Out, model)
 		}
-		fmt.Fprintln(s.out, recommend.SaySettings(model.Settings))
+		fmt.Fprintln(s.Out, recommend.SaySettings(model.Settings))
 		if v := model.Serving; v != nil && v.Factors > 0 {
-			fmt.Fprintf(s.out, "Version %d has %s and a regularization of %s.\n", v.Version, words.CountNoun(v.Factors, "factor"), words.Significant(v.Regularization, 3))
+			fmt.Fprintf(s.Out, "Version %d has %s and a regularization of %s.\n", v.Version, words.CountNoun(v.Factors, "factor"), words.Significant(v.Regularization, 3))
 		}
 		if v := model.Other; v != nil { // Other is the stored version that is not being served.
-			fmt.Fprintf(s.out, "Version %d is also stored, and was trained %s on %s; %s.\n",
-				v.Version, formatRelativeTime(v.TrainedAt), words.CountNoun(v.People, "unit"), recommend.SayCheck(*v))
+			fmt.Fprintf(s.Out, "Version %d is also stored, and was trained %s on %s; %s.\n",
+				v.Version, FormatRelativeTime(v.TrainedAt), words.CountNoun(v.People, "unit"), recommend.SayCheck(*v))
 		}
 		return m.print(model)
 	})
@@ -133,9 +133,9 @@ func (c *showModelCmd) Run(ctx context.Context, s streams) error {
 
 // awaitAndPrint waits for the requested trainings, and prints the models. The exit code is 1 if a training failed or outlasted
 // --timeout, or if a model was reverted in the meantime (the state "held").
-func (m modelSession) awaitAndPrint(ctx context.Context, w waitFlags, models []client.Model) error {
+func (m modelSession) awaitAndPrint(ctx context.Context, w WaitFlags, models []client.Model) error {
 	var failed error
-	timedOut, err := w.run(ctx, m.Timeout, func(ctx context.Context) (err error) {
+	timedOut, err := w.Wait(ctx, m.Timeout, func(ctx context.Context) (err error) {
 		for i, model := range models {
 			if w.NoWait || model.Asked <= model.Answered { // Asked counts the requested trainings, and Answered those that have finished.
 				continue
@@ -144,15 +144,15 @@ func (m modelSession) awaitAndPrint(ctx context.Context, w waitFlags, models []c
 				return err
 			}
 			if models[i].Error != "" || models[i].State == "held" {
-				failed = exitError{1}
+				failed = ExitError{Code: 1}
 			}
 		}
 		return nil
 	})
 	if timedOut {
-		fmt.Fprintf(m.err, "The training did not finish within --timeout (%s), and continues in the cluster.\n"+
+		fmt.Fprintf(m.Err, "The training did not finish within --timeout (%s), and continues in the cluster.\n"+
 			"xpd model list shows its progress.\n", words.PreciseDuration(m.Timeout))
-		return exitError{1}
+		return ExitError{Code: 1}
 	}
 	if err != nil {
 		return err
@@ -162,8 +162,8 @@ func (m modelSession) awaitAndPrint(ctx context.Context, w waitFlags, models []c
 
 // awaitTraining shows the model's progress until all trainings that were requested so far have finished.
 func (m modelSession) awaitTraining(ctx context.Context, model client.Model) (client.Model, error) {
-	var bar progressBar
-	defer bar.erase(m.err)
+	var bar ProgressBar
+	defer bar.Erase(m.Err)
 	name, requestedTrainings, lastPrinted := model.Name, model.Asked, time.Now()
 	err := poll.Until(ctx, 200*time.Millisecond, func(ctx context.Context) (_ bool, err error) {
 		ctx, cancel := context.WithTimeout(ctx, m.Timeout)
@@ -171,11 +171,11 @@ func (m modelSession) awaitTraining(ctx context.Context, model client.Model) (cl
 		if model, err = m.Get(ctx, name); err != nil || model.Answered >= min(requestedTrainings, model.Asked) {
 			return true, err
 		}
-		if text := name + ": " + model.Progress; isTerminal(m.err) {
-			bar.draw(m.err, text, 0, 0)
-		} else if time.Since(lastPrinted) >= progressInterval {
+		if text := name + ": " + model.Progress; IsTerminal(m.Err) {
+			bar.Draw(m.Err, text, 0, 0)
+		} else if time.Since(lastPrinted) >= ProgressInterval {
 			lastPrinted = time.Now()
-			fmt.Fprintln(m.err, text)
+			fmt.Fprintln(m.Err, text)
 		}
 		return false, nil
 	})
@@ -195,8 +195,8 @@ type setModelCmd struct {
 	Factors        int                `placeholder:"N" help:"Number of latent factors for als (default: 32)."`
 	Regularization *float64           `placeholder:"NUMBER" help:"Regularization for als. With 0, each training searches for the best value."`
 
-	waitFlags
-	serviceFlags
+	WaitFlags
+	ServiceFlags
 }
 
 // applyFlags returns a model's settings with the flags applied.
@@ -217,11 +217,11 @@ func (c *setModelCmd) applyFlags(s client.ModelSettings) client.ModelSettings {
 }
 
 // Run creates or updates the models. It changes none of them if the settings are invalid for any.
-func (c *setModelCmd) Run(ctx context.Context, s streams) error {
+func (c *setModelCmd) Run(ctx context.Context, s Streams) error {
 	if c.Days != nil && *c.Days < 1 { // The server would treat 0 as the default.
 		return errors.New("--days must be at least 1")
 	}
-	return withModels(ctx, c.serviceFlags, s, func(callCtx context.Context, m modelSession) error {
+	return withModels(ctx, c.ServiceFlags, s, func(callCtx context.Context, m modelSession) error {
 		existing, err := m.List(callCtx)
 		if err != nil {
 			return err
@@ -232,8 +232,8 @@ func (c *setModelCmd) Run(ctx context.Context, s streams) error {
 		}
 		for _, name := range c.Names {
 			if settings[name], err = recommend.Complete(name, c.applyFlags(settings[name])); err != nil {
-				fmt.Fprintf(s.err, "xpd: %s: %v\n", output.OneLine(name), err)
-				return exitError{1}
+				fmt.Fprintf(s.Err, "xpd: %s: %v\n", output.OneLine(name), err)
+				return ExitError{Code: 1}
 			}
 		}
 		models := make([]client.Model, len(c.Names))
@@ -242,23 +242,23 @@ func (c *setModelCmd) Run(ctx context.Context, s streams) error {
 				return err
 			}
 		}
-		return m.awaitAndPrint(ctx, c.waitFlags, models)
+		return m.awaitAndPrint(ctx, c.WaitFlags, models)
 	})
 }
 
 type trainModelCmd struct {
 	namedModel
-	waitFlags
+	WaitFlags
 }
 
 // Run requests a training of the model.
-func (c *trainModelCmd) Run(ctx context.Context, s streams) error {
-	return withModels(ctx, c.serviceFlags, s, func(callCtx context.Context, m modelSession) error {
+func (c *trainModelCmd) Run(ctx context.Context, s Streams) error {
+	return withModels(ctx, c.ServiceFlags, s, func(callCtx context.Context, m modelSession) error {
 		model, err := m.Train(callCtx, c.Name)
 		if err != nil {
 			return err
 		}
-		return m.awaitAndPrint(ctx, c.waitFlags, []client.Model{model})
+		return m.awaitAndPrint(ctx, c.WaitFlags, []client.Model{model})
 	})
 }
 
@@ -269,16 +269,16 @@ type revertModelCmd struct {
 }
 
 // Run reverts the model to its older version, or to --to. It is idempotent.
-func (c *revertModelCmd) Run(ctx context.Context, s streams) error {
-	return withModels(ctx, c.serviceFlags, s, func(ctx context.Context, m modelSession) error {
+func (c *revertModelCmd) Run(ctx context.Context, s Streams) error {
+	return withModels(ctx, c.ServiceFlags, s, func(ctx context.Context, m modelSession) error {
 		model, err := m.Get(ctx, c.Name)
 		if err != nil {
 			return err
 		}
 		if model.Other == nil {
 			serving := cmp.Or(model.Serving, &client.ModelVersion{}).Version
-			fmt.Fprintln(s.err, "xpd: cannot revert model "+c.Name+": no version before the current version "+strconv.Itoa(serving)+" is stored")
-			return exitError{1}
+			fmt.Fprintln(s.Err, "xpd: cannot revert model "+c.Name+": no version before the current version "+strconv.Itoa(serving)+" is stored")
+			return ExitError{Code: 1}
 		}
 		if model, err = m.Serve(ctx, c.Name, cmp.Or(c.To, min(model.Serving.Version, model.Other.Version))); err != nil {
 			return err
@@ -289,13 +289,13 @@ func (c *revertModelCmd) Run(ctx context.Context, s streams) error {
 
 type deleteModelCmd struct {
 	namedModel
-	changeFlags
+	ChangeFlags
 }
 
 // Run deletes the model. It fetches the model first to report a mistyped name, because the API's deletion is idempotent
 // and accepts unknown names.
-func (c *deleteModelCmd) Run(ctx context.Context, s streams) error {
-	return withModels(ctx, c.serviceFlags, s, func(ctx context.Context, m modelSession) error {
+func (c *deleteModelCmd) Run(ctx context.Context, s Streams) error {
+	return withModels(ctx, c.ServiceFlags, s, func(ctx context.Context, m modelSession) error {
 		model, err := m.Get(ctx, c.Name)
 		if err == nil && !c.DryRun {
 			err = m.Remove(ctx, c.Name)
@@ -304,8 +304,8 @@ func (c *deleteModelCmd) Run(ctx context.Context, s streams) error {
 			return err
 		}
 		if c.DryRun {
-			return output.DryRun(s.out, c.JSON, "delete the model "+model.Name)
+			return output.DryRun(s.Out, c.JSON, "delete the model "+model.Name)
 		}
-		return output.Printf(s.out, c.JSON, model, "Deleted model %s. Requests for this model now fail.\n", model.Name)
+		return output.Printf(s.Out, c.JSON, model, "Deleted model %s. Requests for this model now fail.\n", model.Name)
 	})
 }

@@ -6,10 +6,10 @@ import (
 	"github.com/xpd-platform/xpd/internal/orphanguard"
 )
 
-// orphanGuardCmd runs the orphan guard. xpd run starts this process for a PostgreSQL server that has subscriptions.
-type orphanGuardCmd struct {
+// OrphanGuard runs the orphan guard. xpd run starts this process for a PostgreSQL server that has subscriptions.
+type OrphanGuard struct {
 	Descriptor int `arg:"" help:"Descriptor under which PostgreSQL's processes hold the postmaster's pipe."`
 }
 
 // Run runs the guard until the postmaster has exited or ctx ends.
-func (c *orphanGuardCmd) Run(ctx context.Context) error { return orphanguard.Run(ctx, c.Descriptor) }
+func (c *OrphanGuard) Run(ctx context.Context) error { return orphanguard.Run(ctx, c.Descriptor) }

@@ -17,8 +17,8 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// outliersCmd lists events with implausible amounts or values, and can void them so that no report counts them.
-type outliersCmd struct {
+// Outliers lists events with implausible amounts or values, and can void them so that no report counts them.
+type Outliers struct {
 	Amount   *float64 `placeholder:"AMOUNT" help:"Select purchases and refunds above this amount, such as 5000.00. Requires --currency (default: xpd's limit for amounts)."`
 	Currency string   `placeholder:"CODE" help:"Select only purchases in this currency, such as EUR."`
 	Value    *float64 `placeholder:"NUMBER" help:"Select events with a value above this number. Requires --event (default: xpd's limit for values)."`
@@ -33,7 +33,7 @@ type outliersCmd struct {
 	clientflags.Flags `envprefix:"XPD_"`
 }
 
-func (c *outliersCmd) buildQuery() (content.OutlierQuery, error) {
+func (c *Outliers) buildQuery() (content.OutlierQuery, error) {
 	q := content.OutlierQuery{Currency: strings.ToUpper(c.Currency), Event: c.Event}
 	mustPrompt := c.Void && !c.Yes && !c.DryRun
 	if mustPrompt && c.JSON {
@@ -56,14 +56,14 @@ func (c *outliersCmd) buildQuery() (content.OutlierQuery, error) {
 }
 
 // Run lists the outliers. With --void, it voids them after a confirmation.
-func (c *outliersCmd) Run(ctx context.Context, s streams) error {
+func (c *Outliers) Run(ctx context.Context, s Streams) error {
 	q, err := c.buildQuery()
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	conn, service, err := openService(c.Flags, s)
+	conn, service, err := OpenService(c.Flags, s)
 	if err != nil {
 		return err
 	}
@@ -72,25 +72,25 @@ func (c *outliersCmd) Run(ctx context.Context, s streams) error {
 		err = c.print(s, found)
 	}
 	if err == nil && c.Void && !c.DryRun && len(found.Events) > 0 {
-		if !c.Yes && !confirm(s, "Void these events permanently?") {
-			fmt.Fprintln(s.out, "no events were voided")
+		if !c.Yes && !Confirm(s, "Void these events permanently?") {
+			fmt.Fprintln(s.Out, "no events were voided")
 			return nil
 		}
 		found, err = service.Reports().VoidOutliers(ctx, q)
-		fmt.Fprintln(s.err, "voided", words.CountNoun(len(found.Events), "event"))
+		fmt.Fprintln(s.Err, "voided", words.CountNoun(len(found.Events), "event"))
 	}
 	if err != nil {
 		return conn.Explain(err)
 	}
 	if c.JSON {
-		return output.JSON(s.out, found)
+		return output.JSON(s.Out, found)
 	}
 	return nil
 }
 
-func (c *outliersCmd) print(s streams, found content.Outliers) error {
+func (c *Outliers) print(s Streams, found content.Outliers) error {
 	if len(found.Events) == 0 {
-		fmt.Fprintln(s.out, "no events exceed the limits")
+		fmt.Fprintln(s.Out, "no events exceed the limits")
 		return nil
 	}
 	t := output.NewTable("EVENT", "TYPE", "OCCURRED", "VALUE", "ITEMS TOTAL", "DISCOUNTS", "SENDER", "ORDER")
@@ -118,5 +118,5 @@ func (c *outliersCmd) print(s streams, found content.Outliers) error {
 		summary += "; dry run: no events were voided"
 	}
 	t.Notes = []string{summary}
-	return t.Write(s.out)
+	return t.Write(s.Out)
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// powerCmd runs a power analysis, which gives an experiment's required duration or its minimum detectable effect.
-type powerCmd struct {
+// Power runs a power analysis, which gives an experiment's required duration or its minimum detectable effect.
+type Power struct {
 	Lift share `placeholder:"PERCENT" help:"Relative lift to detect, such as 5%. xpd calculates the required duration."`
 	Days int   `placeholder:"N" help:"Planned duration in days. xpd calculates the minimum detectable effect."`
 
@@ -38,19 +38,19 @@ type powerCmd struct {
 	Correlation  *float64 `placeholder:"NUMBER" help:"Correlation between the metric and its pre-experiment value (default: as measured, or 0.5)."`
 	Levels       []int    `placeholder:"N" help:"Estimate the savings from a factorial design with this many levels per factor, such as 2,2."`
 
-	Wait resultWait `embed:""`
+	Wait ResultWait `embed:""`
 	JSON bool       `help:"Print the result as JSON."`
 
 	clientflags.Flags `envprefix:"XPD_"`
 }
 
 // Run prints the result of the power analysis.
-func (c *powerCmd) Run(ctx context.Context, s streams) error {
-	conn, service, err := openService(c.Flags, s)
+func (c *Power) Run(ctx context.Context, s Streams) error {
+	conn, service, err := OpenService(c.Flags, s)
 	if err != nil {
 		return err
 	}
-	plan, err := awaitResult(ctx, c.Wait, s.err, func(ctx context.Context) (content.Power, error) {
+	plan, err := AwaitResult(ctx, c.Wait, s.Err, func(ctx context.Context) (content.Power, error) {
 		return service.Reports().Power(ctx, content.PowerQuery{
 			Lift: float64(c.Lift), Days: c.Days, Experiment: cmp.Or(c.Experiment, c.Like), Metric: c.Metric,
 			UnitsPerDay: c.UnitsPerDay, Rate: (*float64)(c.Rate), Mean: c.Mean, SD: c.SD,
@@ -61,7 +61,7 @@ func (c *powerCmd) Run(ctx context.Context, s streams) error {
 	if err != nil {
 		return conn.Explain(err)
 	}
-	return output.Print(s.out, c.JSON, plan, plan.WriteText)
+	return output.Print(s.Out, c.JSON, plan, plan.WriteText)
 }
 
 // share is a fraction that can be written as 5% or 0.05.

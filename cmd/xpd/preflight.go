@@ -16,7 +16,7 @@ import (
 )
 
 // checkSecretFile logs a warning if the secret file is world-readable.
-func (c *runCmd) checkSecretFile(ctx context.Context, log *slog.Logger) {
+func (c *Run) checkSecretFile(ctx context.Context, log *slog.Logger) {
 	info, err := os.Stat(c.SecretFile)
 	if err == nil && info.Mode().Perm()&0o007 != 0 {
 		log.WarnContext(ctx, "--secret-file is world-readable, and anyone who has the secret controls the cluster: run chmod 600 on the file", "file", c.SecretFile)
@@ -25,7 +25,7 @@ func (c *runCmd) checkSecretFile(ctx context.Context, log *slog.Logger) {
 
 // checkPort returns an error on a node's first start if its PostgreSQL port is in use. On later starts, the node's own
 // PostgreSQL may already be listening there.
-func (c *runCmd) checkPort(ctx context.Context, node pgcluster.NodeID, members []pgcluster.Member) error {
+func (c *Run) checkPort(ctx context.Context, node pgcluster.NodeID, members []pgcluster.Member) error {
 	i := slices.IndexFunc(members, func(m pgcluster.Member) bool { return m.ID == node })
 	if i < 0 || members[i].Witness || c.Adopt != "" || c.PGData != "" {
 		return nil
@@ -40,9 +40,9 @@ func (c *runCmd) checkPort(ctx context.Context, node pgcluster.NodeID, members [
 		"adopt its data with --adopt, or choose another port with %s=HOST:HTTP:RAFT:POSTGRES", members[i].PGAddr(), node, node)
 }
 
-// checkUnfinishedRestore keeps a node from creating an empty cluster in a directory that was meant for a restored cluster.
+// CheckUnfinishedRestore keeps a node from creating an empty cluster in a directory that was meant for a restored cluster.
 // The signs are the temporary data of an interrupted xpd restore, and a recovery bundle among a single node's credentials.
-func (c *runCmd) checkUnfinishedRestore() error {
+func (c *Run) CheckUnfinishedRestore() error {
 	exists := func(path string) bool { _, err := os.Lstat(path); return err == nil }
 	data := cmp.Or(c.Adopt, c.PGData, filepath.Join(c.Dir, "pg", "data"))
 	if exists(filepath.Join(c.Dir, "raft")) || exists(filepath.Join(data, "PG_VERSION")) {

@@ -10,14 +10,14 @@ import (
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
-// progressBar is a one-line progress display for a terminal. The zero value is ready to use.
-type progressBar struct{ began time.Time }
+// ProgressBar is a one-line progress display for a terminal. The zero value is ready to use.
+type ProgressBar struct{ began time.Time }
 
-// clearLine is the terminal sequence that returns the cursor to the first column and erases the line.
-const clearLine = "\r\x1b[K"
+// ClearLine is the terminal sequence that returns the cursor to the first column and erases the line.
+const ClearLine = "\r\x1b[K"
 
-// draw redraws the bar. If total is 0 (unknown), draw shows only the label.
-func (b *progressBar) draw(w io.Writer, label string, done, total int64) {
+// Draw redraws the bar. If total is 0 (unknown), draw shows only the label.
+func (b *ProgressBar) Draw(w io.Writer, label string, done, total int64) {
 	const width = 20
 	if b.began.IsZero() {
 		b.began = time.Now()
@@ -29,19 +29,21 @@ func (b *progressBar) draw(w io.Writer, label string, done, total int64) {
 			label += ", " + words.CoarseDuration(left) + " left"
 		}
 	}
-	fmt.Fprint(w, clearLine+label)
+	fmt.Fprint(w, ClearLine+label)
 }
 
-func (b *progressBar) erase(w io.Writer) {
+// Erase clears the line, if the bar has been drawn.
+func (b *ProgressBar) Erase(w io.Writer) {
 	if !b.began.IsZero() {
-		fmt.Fprint(w, clearLine)
+		fmt.Fprint(w, ClearLine)
 	}
 }
 
-// progressInterval is the interval between progress lines when the output is not a terminal.
-const progressInterval = 5 * time.Second
+// ProgressInterval is the interval between progress lines when the output is not a terminal.
+const ProgressInterval = 5 * time.Second
 
-func isTerminal(w io.Writer) bool {
+// IsTerminal reports whether w is a character device, such as a terminal.
+func IsTerminal(w io.Writer) bool {
 	f, ok := w.(*os.File)
 	if !ok {
 		return false

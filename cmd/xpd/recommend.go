@@ -15,33 +15,34 @@ import (
 	"github.com/xpd-platform/xpd/recommend"
 )
 
-// recommendCmd requests recommendations in the same way as an application.
-type recommendCmd struct {
+// Recommend requests recommendations in the same way as an application.
+type Recommend struct {
 	ID    string   `arg:"" help:"ID of the unit."`
 	Type  string   `default:"user" name:"unit-type" aliases:"type" placeholder:"TYPE" help:"Type of the unit."`
 	Model string   `default:"most_popular" placeholder:"NAME" help:"Name of the model."`
 	Limit int      `default:"10" placeholder:"N" help:"Number of items to recommend."`
 	Item  []string `sep:"none" placeholder:"ID" help:"Base the recommendations on this item instead of the unit's events. Repeatable."`
 
-	serviceFlags
+	ServiceFlags
 }
 
 // Run prints the recommendations. It stores nothing.
-func (c *recommendCmd) Run(ctx context.Context, s streams) error {
+func (c *Recommend) Run(ctx context.Context, s Streams) error {
 	if c.Limit < 1 { // The server would treat 0 as the default.
 		return fmt.Errorf("--limit must be at least 1, got %d", c.Limit)
 	}
-	return withModels(ctx, c.serviceFlags, s, func(ctx context.Context, m modelSession) error {
+	return withModels(ctx, c.ServiceFlags, s, func(ctx context.Context, m modelSession) error {
 		query := client.RecommendQuery{Unit: client.Unit{Type: c.Type, ID: c.ID}, Model: c.Model, Limit: c.Limit, Items: c.Item}
 		response, err := m.Client.Models().Recommend(ctx, query)
 		if err != nil {
 			return err
 		}
-		return output.Print(s.out, c.JSON, response, recommendationTable(response).Write)
+		return output.Print(s.Out, c.JSON, response, RecommendationTable(response).Write)
 	})
 }
 
-func recommendationTable(response client.Recommendations) *output.Table {
+// RecommendationTable lists the recommended items, each with the reason for its recommendation.
+func RecommendationTable(response client.Recommendations) *output.Table {
 	t := output.NewTable("ITEM", "REASON")
 	t.IfEmpty = fmt.Sprintf("No recommendations: every item that model %s knows was already bought or is excluded by a rule.", response.Model)
 	if response.Version == 0 {
@@ -60,11 +61,11 @@ func recommendationTable(response client.Recommendations) *output.Table {
 	return t
 }
 
-type listRulesCmd struct{ serviceFlags }
+type listRulesCmd struct{ ServiceFlags }
 
 // Run lists the exclusion rules.
-func (c *listRulesCmd) Run(ctx context.Context, s streams) error {
-	return withModels(ctx, c.serviceFlags, s, func(ctx context.Context, m modelSession) error { return m.listRules(ctx) })
+func (c *listRulesCmd) Run(ctx context.Context, s Streams) error {
+	return withModels(ctx, c.ServiceFlags, s, func(ctx context.Context, m modelSession) error { return m.listRules(ctx) })
 }
 
 func (m modelSession) listRules(ctx context.Context) error {
@@ -81,7 +82,7 @@ func (m modelSession) printRuleTable(rules ...client.ItemRule) error {
 	for _, r := range rules {
 		t.AddRow(r.Name, recommend.SayRule(r))
 	}
-	return output.Print(m.out, m.JSON, client.ItemRuleList{Rules: rules}, t.Write)
+	return output.Print(m.Out, m.JSON, client.ItemRuleList{Rules: rules}, t.Write)
 }
 
 type excludeCmd struct {
@@ -95,14 +96,14 @@ type excludeCmd struct {
 
 	AllowEmpty bool `help:"Accept a file without items. Without this flag, an empty file is an error, because it usually comes from a failed export."`
 
-	serviceFlags
+	ServiceFlags
 }
 
 // Run creates or replaces the named exclusion rule.
-func (c *excludeCmd) Run(ctx context.Context, s streams) error {
+func (c *excludeCmd) Run(ctx context.Context, s Streams) error {
 	rule := client.ItemRule{Name: c.Name, Items: c.Items, Prefixes: c.Prefix, Only: c.Only, Models: c.Models}
 	if c.File != "" {
-		fileItems, err := c.readFileItems(s.in)
+		fileItems, err := c.readFileItems(s.In)
 		if err != nil {
 			return fmt.Errorf("%s: %w", c.File, err)
 		}
@@ -114,9 +115,9 @@ func (c *excludeCmd) Run(ctx context.Context, s streams) error {
 		return errors.New("no items to exclude: after the rule's name, list the items or pass --file or --prefix")
 	}
 	if i := slices.IndexFunc(c.Items, func(item string) bool { return strings.Contains(item, ",") }); i >= 0 {
-		fmt.Fprintf(s.err, "xpd: %q is treated as one item: separate several items with spaces, not commas\n", c.Items[i])
+		fmt.Fprintf(s.Err, "xpd: %q is treated as one item: separate several items with spaces, not commas\n", c.Items[i])
 	}
-	return withModels(ctx, c.serviceFlags, s, func(ctx context.Context, m modelSession) error {
+	return withModels(ctx, c.ServiceFlags, s, func(ctx context.Context, m modelSession) error {
 		for _, name := range c.Models {
 			if _, err := m.Get(ctx, name); err != nil {
 				return err
@@ -147,23 +148,23 @@ func (c *excludeCmd) readFileItems(in io.Reader) ([]string, error) {
 type deleteRuleCmd struct {
 	Name string `arg:"" help:"Name of the rule."`
 
-	changeFlags
-	serviceFlags
+	ChangeFlags
+	ServiceFlags
 }
 
 // Run deletes the rule and prints the remaining rules.
-func (c *deleteRuleCmd) Run(ctx context.Context, s streams) error {
-	return withModels(ctx, c.serviceFlags, s, func(ctx context.Context, m modelSession) error {
+func (c *deleteRuleCmd) Run(ctx context.Context, s Streams) error {
+	return withModels(ctx, c.ServiceFlags, s, func(ctx context.Context, m modelSession) error {
 		rules, err := m.Rules(ctx)
 		if err != nil {
 			return err
 		}
 		if !slices.ContainsFunc(rules, func(r client.ItemRule) bool { return r.Name == c.Name }) {
-			fmt.Fprintln(s.err, "xpd: exclusion rule "+strconv.Quote(c.Name)+" does not exist: run xpd model list-rules to see the rules")
-			return exitError{1}
+			fmt.Fprintln(s.Err, "xpd: exclusion rule "+strconv.Quote(c.Name)+" does not exist: run xpd model list-rules to see the rules")
+			return ExitError{Code: 1}
 		}
 		if c.DryRun {
-			return output.DryRun(s.out, c.JSON, "delete the rule "+c.Name)
+			return output.DryRun(s.Out, c.JSON, "delete the rule "+c.Name)
 		}
 		if err := m.RemoveRule(ctx, c.Name); err != nil {
 			return err

@@ -36,8 +36,8 @@ func TestExclude_acceptsCommonFileFormats(t *testing.T) {
 func TestExclude_refusesAFileWithoutItems(t *testing.T) {
 	t.Parallel()
 	for text, column := range map[string]string{"": "", "\r\n": "", "sku,stock\n": "sku"} {
-		command := excludeCmd{Name: "sold_out", File: "-", Column: column}
-		if err := command.Run(t.Context(), streams{in: strings.NewReader(text)}); !strings.Contains(fmt.Sprint(err), "pass --allow-empty") {
+		exclude := excludeCmd{Name: "sold_out", File: "-", Column: column}
+		if err := exclude.Run(t.Context(), Streams{In: strings.NewReader(text)}); !strings.Contains(fmt.Sprint(err), "pass --allow-empty") {
 			t.Errorf("a file with %q: %v, want a refusal", text, err)
 		}
 	}

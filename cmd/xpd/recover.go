@@ -17,9 +17,9 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// recoverCmd restores a Raft quorum in two cases. If most nodes are permanently lost, the survivors have no majority
+// Recover restores a Raft quorum in two cases. If most nodes are permanently lost, the survivors have no majority
 // and cannot even remove the lost nodes. If most nodes have new addresses, the nodes cannot find each other.
-type recoverCmd struct {
+type Recover struct {
 	Node    string `required:"" env:"XPD_NODE" placeholder:"NAME" help:"Name of this node."`
 	Dir     string `required:"" env:"XPD_DIR" type:"existingdir" placeholder:"DIR" help:"Data directory of this node. The node's xpd must be stopped."`
 	Members string `required:"" placeholder:"MEMBERS" help:"Surviving nodes at their current addresses: NAME=HOST[:HTTP[:RAFT[:POSTGRES]]],…. Use the same list on every survivor."`
@@ -28,7 +28,7 @@ type recoverCmd struct {
 }
 
 // Run shows this node's Raft state and, after a confirmation, rewrites the Raft membership on top of that state.
-func (c *recoverCmd) Run(ctx context.Context, s streams) (err error) {
+func (c *Recover) Run(ctx context.Context, s Streams) (err error) {
 	voters, err := pgcluster.ParseMembers(c.Members)
 	if err != nil {
 		return fmt.Errorf("--members: %w", err)
@@ -37,7 +37,7 @@ func (c *recoverCmd) Run(ctx context.Context, s streams) (err error) {
 	if err != nil {
 		return fmt.Errorf("--node: %w", err)
 	}
-	logger := slog.New(slog.NewTextHandler(s.err, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	logger := slog.New(slog.NewTextHandler(s.Err, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	dir := filepath.Join(c.Dir, "raft")
 	defer func() { err = errors.Join(err, restoreOwnership(dir)) }()
 	r, err := raftstore.Inspect(dir, logger)
@@ -50,7 +50,7 @@ func (c *recoverCmd) Run(ctx context.Context, s streams) (err error) {
 	onlyMoved := len(describeMovedVoters(r, voters)) > 0 && len(voters) == len(r.State.Members)
 	c.printPlan(s, r, voters, onlyMoved)
 	if c.DryRun {
-		return output.DryRun(s.out, false, "continue the cluster with "+joinMemberIDs(voters))
+		return output.DryRun(s.Out, false, "continue the cluster with "+joinMemberIDs(voters))
 	}
 	if !c.Yes {
 		if err := requireYes(ctx, s); err != nil {
@@ -61,13 +61,13 @@ func (c *recoverCmd) Run(ctx context.Context, s streams) (err error) {
 		return err
 	}
 	if onlyMoved {
-		fmt.Fprintf(s.out, "Done. Run the same command on the other nodes, then start each xpd with its new address in --cluster.\n")
+		fmt.Fprintf(s.Out, "Done. Run the same command on the other nodes, then start each xpd with its new address in --cluster.\n")
 		return nil
 	}
 	if err := raftstore.Recover(node, dir, voters, logger); err != nil {
 		return err
 	}
-	fmt.Fprintf(s.out, "Done. Start xpd on %s, then remove the lost nodes with pgctl node remove.\n", joinMemberIDs(voters))
+	fmt.Fprintf(s.Out, "Done. Start xpd on %s, then remove the lost nodes with pgctl node remove.\n", joinMemberIDs(voters))
 	return nil
 }
 
@@ -120,19 +120,19 @@ func describeMovedVoters(r raftstore.Remains, voters []pgcluster.Member) []strin
 
 // printPlan prints this node's Raft state and the effects of the recovery. onlyMoved means that all members survive and
 // only their addresses change.
-func (c *recoverCmd) printPlan(s streams, r raftstore.Remains, voters []pgcluster.Member, onlyMoved bool) {
-	fmt.Fprintf(s.out, "Cluster state on %s, as of Raft term %d, index %d:\n", c.Node, r.Term, r.Index)
-	fmt.Fprintf(s.out, "  nodes %s\n", joinMemberIDs(r.State.Members))
-	fmt.Fprintf(s.out, "  epoch %d, primary %s, sync %s\n", r.State.Primary.Epoch, r.State.Primary.Node, r.State.Sync.Durable)
+func (c *Recover) printPlan(s Streams, r raftstore.Remains, voters []pgcluster.Member, onlyMoved bool) {
+	fmt.Fprintf(s.Out, "Cluster state on %s, as of Raft term %d, index %d:\n", c.Node, r.Term, r.Index)
+	fmt.Fprintf(s.Out, "  nodes %s\n", joinMemberIDs(r.State.Members))
+	fmt.Fprintf(s.Out, "  epoch %d, primary %s, sync %s\n", r.State.Primary.Epoch, r.State.Primary.Node, r.State.Sync.Durable)
 	for _, line := range describeMovedVoters(r, voters) {
-		fmt.Fprintln(s.out, line)
+		fmt.Fprintln(s.Out, line)
 	}
 	if onlyMoved {
-		fmt.Fprintf(s.out, "All nodes stay in the Raft group, and no cluster state is lost.\n")
+		fmt.Fprintf(s.Out, "All nodes stay in the Raft group, and no cluster state is lost.\n")
 		return
 	}
-	fmt.Fprintf(s.out, "The Raft group will contain only %s. Changes to the cluster state that only the lost nodes stored are discarded.\n", joinMemberIDs(voters))
-	fmt.Fprintf(s.out, "Make sure that no other node of the cluster is running, and that no survivor has a\nhigher term, or the same term and a higher index.\n")
+	fmt.Fprintf(s.Out, "The Raft group will contain only %s. Changes to the cluster state that only the lost nodes stored are discarded.\n", joinMemberIDs(voters))
+	fmt.Fprintf(s.Out, "Make sure that no other node of the cluster is running, and that no survivor has a\nhigher term, or the same term and a higher index.\n")
 }
 
 func joinMemberIDs(members []pgcluster.Member) string {
@@ -144,11 +144,11 @@ func joinMemberIDs(members []pgcluster.Member) string {
 }
 
 // requireYes returns an error unless the user types yes.
-func requireYes(ctx context.Context, s streams) error {
-	fmt.Fprint(s.err, "Type yes to continue: ")
+func requireYes(ctx context.Context, s Streams) error {
+	fmt.Fprint(s.Err, "Type yes to continue: ")
 	answer := make(chan string, 1)
 	go func() { // A terminal read cannot be canceled. After an interrupt, this goroutine ends when xpd exits.
-		line, err := bufio.NewReader(s.in).ReadString('\n')
+		line, err := bufio.NewReader(s.In).ReadString('\n')
 		if err != nil {
 			line = ""
 		}

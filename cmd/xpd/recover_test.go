@@ -62,9 +62,9 @@ func TestRecover(t *testing.T) {
 	t.Parallel()
 	dir, members := prepareSurvivor(t)
 	n1, _, _ := strings.Cut(members, ",")
-	command := func(in string, args ...string) (string, error) {
+	commandLine := func(in string, args ...string) (string, error) {
 		var out strings.Builder
-		err := run(t.Context(), append([]string{"recover", "--dir", dir}, args...), streams{strings.NewReader(in), &out, io.Discard})
+		err := run(t.Context(), append([]string{"recover", "--dir", dir}, args...), Streams{In: strings.NewReader(in), Out: &out, Err: io.Discard})
 		return out.String(), err
 	}
 	for _, refused := range []struct {
@@ -77,18 +77,18 @@ func TestRecover(t *testing.T) {
 		{"must include n1", "yes\n", []string{"--node", "n1", "--members", "n2=127.0.0.2:1:2:3"}},
 		{"n4 is not a member", "yes\n", []string{"--node", "n1", "--members", n1 + ",n4=127.0.0.4"}},
 	} {
-		if _, err := command(refused.in, refused.args...); err == nil || !strings.Contains(err.Error(), refused.want) {
+		if _, err := commandLine(refused.in, refused.args...); err == nil || !strings.Contains(err.Error(), refused.want) {
 			t.Errorf("recover %v = %v, want an error with %q", refused.args, err, refused.want)
 		}
 	}
-	out, err := command("yes\n", "--node", "n1", "--members", strings.Replace(members, "127.0.0.3", "127.0.0.9", 1))
+	out, err := commandLine("yes\n", "--node", "n1", "--members", strings.Replace(members, "127.0.0.3", "127.0.0.9", 1))
 	if err != nil || !strings.Contains(out, "n3 changes from 127.0.0.3:2 to 127.0.0.9:2") || !strings.Contains(out, "no cluster state is lost") {
 		t.Errorf("with a new address: %v\n%s", err, out)
 	}
-	if out, err := command("", "--node", "n1", "--members", n1, "--dry-run", "--yes"); err != nil || strings.Contains(out, "Done.") {
+	if out, err := commandLine("", "--node", "n1", "--members", n1, "--dry-run", "--yes"); err != nil || strings.Contains(out, "Done.") {
 		t.Errorf("dry run: %v\n%s", err, out)
 	}
-	out, err = command("yes\n", "--node", "n1", "--members", n1)
+	out, err = commandLine("yes\n", "--node", "n1", "--members", n1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -97,7 +97,7 @@ func TestRecover(t *testing.T) {
 			t.Errorf("output lacks %q:\n%s", want, out)
 		}
 	}
-	if _, err := command("", "--node", "n1", "--members", n1); err == nil || errors.Is(err, context.Canceled) {
+	if _, err := commandLine("", "--node", "n1", "--members", n1); err == nil || errors.Is(err, context.Canceled) {
 		t.Errorf("without confirmation: %v, want a refusal", err)
 	}
 }
@@ -111,7 +111,7 @@ func TestRecover_asRoot(t *testing.T) {
 		t.Skip("only root can give a folder away")
 	}
 	n1, _, _ := strings.Cut(members, ",")
-	if err := run(t.Context(), []string{"recover", "-y", "--dir", dir, "--node", "n1", "--members", n1}, streams{nil, io.Discard, io.Discard}); err != nil {
+	if err := run(t.Context(), []string{"recover", "-y", "--dir", dir, "--node", "n1", "--members", n1}, Streams{In: nil, Out: io.Discard, Err: io.Discard}); err != nil {
 		t.Fatal(err)
 	}
 	snapshots, _ := filepath.Glob(filepath.Join(raft, "snapshots", "*"))

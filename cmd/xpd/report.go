@@ -14,10 +14,10 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// reportCmd prints an experiment's results.
-type reportCmd struct {
+// Report prints an experiment's results.
+type Report struct {
 	Experiment string     `arg:"" help:"Key of the experiment."`
-	Wait       resultWait `embed:""`
+	Wait       ResultWait `embed:""`
 	JSON       bool       `xor:"format" help:"Print the result as JSON."`
 
 	No          int           `name:"run" placeholder:"N" help:"Number of the run to report on (default: the latest run)."`
@@ -42,7 +42,7 @@ type reportCmd struct {
 }
 
 // Validate rejects a repeated --by, of which the parser would keep only the last value.
-func (c *reportCmd) Validate(parsed *kong.Context) error {
+func (c *Report) Validate(parsed *kong.Context) error {
 	var uses int
 	for _, step := range parsed.Path {
 		if step.Flag != nil && step.Flag.Name == "by" {
@@ -56,12 +56,12 @@ func (c *reportCmd) Validate(parsed *kong.Context) error {
 }
 
 // Run prints the report or its history.
-func (c *reportCmd) Run(ctx context.Context, s streams) error {
+func (c *Report) Run(ctx context.Context, s Streams) error {
 	times, err := c.checkFlags()
 	if err != nil {
 		return err
 	}
-	conn, service, err := openService(c.Flags, s)
+	conn, service, err := OpenService(c.Flags, s)
 	if err != nil {
 		return err
 	}
@@ -71,29 +71,29 @@ func (c *reportCmd) Run(ctx context.Context, s streams) error {
 	}
 	if c.History {
 		began := time.Now()
-		found, err := awaitResult(ctx, c.Wait, s.err, func(ctx context.Context) (content.History, error) {
+		found, err := AwaitResult(ctx, c.Wait, s.Err, func(ctx context.Context) (content.History, error) {
 			return service.Reports().History(ctx, c.Experiment, content.HistoryQuery{TimeZone: c.TZ, Metrics: c.Metric, Settings: settings})
 		})
 		if err != nil {
 			return conn.Explain(err)
 		}
-		noteStoredResult(s.err, found.GeneratedAt, found.NewerDataAt, began)
+		noteStoredResult(s.Err, found.GeneratedAt, found.NewerDataAt, began)
 		return c.printHistory(s, found)
 	}
 	c.Wait.preview = func(ctx context.Context) (content.Preview, error) {
 		return service.Reports().Preview(ctx, c.Experiment, settings)
 	}
-	found, err := awaitResult(ctx, c.Wait, s.err, func(ctx context.Context) (content.Report, error) {
+	found, err := AwaitResult(ctx, c.Wait, s.Err, func(ctx context.Context) (content.Report, error) {
 		return fetchReport(ctx, service, c.Experiment, settings)
 	})
 	if err != nil {
 		return conn.Explain(err)
 	}
-	return output.Print(s.out, c.JSON, found, found.WriteText)
+	return output.Print(s.Out, c.JSON, found, found.WriteText)
 }
 
 // checkFlags returns an error for flags that do not fit together, and otherwise settings with the requested times.
-func (c *reportCmd) checkFlags() (content.Settings, error) {
+func (c *Report) checkFlags() (content.Settings, error) {
 	parsed, err := content.ParseSettings(url.Values{"from": {c.From}, "to": {c.To}, "as_of": {c.AsOf}, "tz": {c.TZ}})
 	switch hasRange := c.From != "" || c.To != ""; {
 	case !c.History && (c.TZ != "" && !hasRange && c.AsOf == "" || c.Metric != nil || c.CSV):
@@ -118,19 +118,19 @@ func fetchReport(ctx context.Context, service *client.Client, key string, settin
 	return service.ReportWith(ctx, key, settings)
 }
 
-func (c *reportCmd) printHistory(s streams, h content.History) error {
+func (c *Report) printHistory(s Streams, h content.History) error {
 	if c.CSV { // The other formats contain the warnings.
 		for _, warning := range h.Warnings {
-			warn(s.err, warning)
+			Warn(s.Err, warning)
 		}
 	}
 	switch {
 	case c.JSON:
-		return output.JSON(s.out, h)
+		return output.JSON(s.Out, h)
 	case c.CSV && c.Decimal:
-		return h.WriteSheet(s.out)
+		return h.WriteSheet(s.Out)
 	case c.CSV:
-		return h.WriteCSV(s.out)
+		return h.WriteCSV(s.Out)
 	}
-	return h.WriteText(s.out)
+	return h.WriteText(s.Out)
 }

@@ -32,13 +32,13 @@ func TestReport_workedCases(t *testing.T) {
 	if got := s.xpd("report case_young", "too few"); strings.Contains(got, "[") {
 		t.Errorf("there is an interval: %s", got)
 	}
-	for command, want := range map[string]string{
+	for commandLine, want := range map[string]string{
 		"apply --dry-run --server " + s.URL + " -f " + dir + "layer-missing.yaml": "layer not_there does not exist",
 		"validate " + dir + "misspelt-in-line-7.yaml":                             "misspelt-in-line-7.yaml:7:",
 	} {
 		var out strings.Builder
-		if err := run(t.Context(), strings.Fields(command), streams{strings.NewReader(""), &out, &out}); err == nil || !strings.Contains(out.String()+err.Error(), want) {
-			t.Errorf("xpd %s: %s%v, want %q", command, &out, err, want)
+		if err := run(t.Context(), strings.Fields(commandLine), Streams{In: strings.NewReader(""), Out: &out, Err: &out}); err == nil || !strings.Contains(out.String()+err.Error(), want) {
+			t.Errorf("xpd %s: %s%v, want %q", commandLine, &out, err, want)
 		}
 	}
 }

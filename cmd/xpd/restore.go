@@ -13,8 +13,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/backup"
 )
 
-// restoreCmd seeds a new cluster from a backup, for disaster recovery after the loss of all hosts or for a drill.
-type restoreCmd struct {
+// Restore seeds a new cluster from a backup, for disaster recovery after the loss of all hosts or for a drill.
+type Restore struct {
 	Kit string `required:"" type:"existingfile" placeholder:"FILE" help:"Recovery bundle written by pgctl backup kit."`
 	restoreflags.Flags
 
@@ -27,7 +27,7 @@ type restoreCmd struct {
 }
 
 // Run restores the data directory from which the new cluster starts.
-func (c *restoreCmd) Run(ctx context.Context, s streams) error {
+func (c *Restore) Run(ctx context.Context, s Streams) error {
 	if !c.Successor && !c.Copy {
 		return errors.New("specify the new cluster's role: --successor if the old cluster is permanently gone, or --copy if the old cluster may still run")
 	}
@@ -41,22 +41,22 @@ func (c *restoreCmd) Run(ctx context.Context, s streams) error {
 		return err
 	}
 	// Rescue sets up a restore that needs no running cluster, and Found restores the data directory of the new cluster's first node.
-	result, err := c.Rescue(plan, keys, target, s.err).Found(ctx, c.Dir, c.PGData, c.Successor)
+	result, err := c.Rescue(plan, keys, target, s.Err).Found(ctx, c.Dir, c.PGData, c.Successor)
 	if err != nil {
 		err = cmp.Or(ctx.Err(), err)
 		return fmt.Errorf("%w\nThe failed restore left no files behind. You can run the same command again", err)
 	}
 	if c.JSON {
-		return output.JSON(s.out, result)
+		return output.JSON(s.Out, result)
 	}
-	fmt.Fprint(s.out, result.Reached())
+	fmt.Fprint(s.Out, result.Reached())
 	if result.Erasures > 0 {
-		fmt.Fprintf(s.out, "The erasure ledger has %s. xpd applies the ledger before it serves any data.\n", words.CountNoun(result.Erasures, "record"))
+		fmt.Fprintf(s.Out, "The erasure ledger has %s. xpd applies the ledger before it serves any data.\n", words.CountNoun(result.Erasures, "record"))
 	} else {
-		fmt.Fprintln(s.out, "The repository records no erased users.")
+		fmt.Fprintln(s.Out, "The repository records no erased users.")
 	}
-	fmt.Fprintf(s.out, "The old cluster had these members:\n  %s\n", result.Heritage.Members)
-	fmt.Fprintf(s.out, "Now start xpd on every host, as for a new cluster. The node names and addresses can differ from the old ones.\n"+
+	fmt.Fprintf(s.Out, "The old cluster had these members:\n  %s\n", result.Heritage.Members)
+	fmt.Fprintf(s.Out, "Now start xpd on every host, as for a new cluster. The node names and addresses can differ from the old ones.\n"+
 		"The other hosts copy the data from this host, and the new cluster uses the old cluster's settings.\n"+
 		"The new cluster accepts only the tokens in its token file. Create the other tokens and the roles of console users again.\n")
 	return nil

@@ -19,17 +19,17 @@ const (
 	progressLineInterval = 10 * time.Second // between lines of progress, if stderr is not a terminal
 )
 
-// resultWait is the part of a command that waits while the service computes a result.
-type resultWait struct {
-	Limit   waitLimit     `embed:""`
+// ResultWait is the part of a command that waits while the service computes a result.
+type ResultWait struct {
+	Limit   WaitLimit     `embed:""`
 	Timeout time.Duration `default:"1m" placeholder:"DURATION" help:"Maximum time to wait. Without this flag, the limit does not apply while the cluster is computing the result."`
 
 	preview func(context.Context) (content.Preview, error) // polls the progress; nil if the result has no preview
 }
 
-// awaitResult calls fetch, and shows the progress of the computation on stderr. Each sign of progress restarts the
+// AwaitResult calls fetch, and shows the progress of the computation on stderr. Each sign of progress restarts the
 // timeout, unless the user has passed --timeout.
-func awaitResult[T any](ctx context.Context, w resultWait, stderr io.Writer, fetch func(context.Context) (T, error)) (T, error) {
+func AwaitResult[T any](ctx context.Context, w ResultWait, stderr io.Writer, fetch func(context.Context) (T, error)) (T, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var timedOut atomic.Bool
@@ -40,7 +40,7 @@ func awaitResult[T any](ctx context.Context, w resultWait, stderr io.Writer, fet
 	defer timeout.Stop()
 	display := resultProgress{w: stderr, began: time.Now()}
 	onProgress := func(text string) {
-		if !w.Limit.isExplicit() {
+		if !w.Limit.IsExplicit() {
 			timeout.Reset(w.Timeout)
 		}
 		display.show(text)
@@ -55,7 +55,7 @@ func awaitResult[T any](ctx context.Context, w resultWait, stderr io.Writer, fet
 	}))
 	cancel()
 	polling.Wait()
-	display.bar.erase(stderr)
+	display.bar.Erase(stderr)
 	if errors.Is(err, context.Canceled) {
 		err = w.explainEnd(err, timedOut.Load(), !display.shownAt.IsZero())
 	}
@@ -63,7 +63,7 @@ func awaitResult[T any](ctx context.Context, w resultWait, stderr io.Writer, fet
 }
 
 // pollProgress reports the progress of the computation until ctx ends.
-func (w *resultWait) pollProgress(ctx context.Context, onProgress func(string)) {
+func (w *ResultWait) pollProgress(ctx context.Context, onProgress func(string)) {
 	tick := time.NewTicker(progressPollInterval)
 	defer tick.Stop()
 	for {
@@ -79,7 +79,7 @@ func (w *resultWait) pollProgress(ctx context.Context, onProgress func(string)) 
 }
 
 // explainEnd returns the error for a wait that timed out or was interrupted. err is the client's error.
-func (w *resultWait) explainEnd(err error, timedOut, sawProgress bool) error {
+func (w *ResultWait) explainEnd(err error, timedOut, sawProgress bool) error {
 	const resume = "continues on the cluster: to get the result, run the command again (without --recompute)"
 	_, lastError, failed := strings.Cut(err.Error(), "; last error: ")
 	if p, ok := errors.AsType[*client.Problem](err); ok {
@@ -93,7 +93,7 @@ func (w *resultWait) explainEnd(err error, timedOut, sawProgress bool) error {
 		reason = fmt.Sprintf("no result within --timeout (%s)", w.Timeout)
 	}
 	switch {
-	case sawProgress && (w.Limit.isExplicit() || !timedOut):
+	case sawProgress && (w.Limit.IsExplicit() || !timedOut):
 		return fmt.Errorf("%s. The computation %s", reason, resume)
 	case failed:
 		return fmt.Errorf("%s: %s. Check --server, and run pgctl status", reason, lastError)
@@ -108,7 +108,7 @@ type resultProgress struct {
 	began time.Time
 
 	mu      sync.Mutex
-	bar     progressBar
+	bar     ProgressBar
 	shownAt time.Time
 }
 
@@ -117,8 +117,8 @@ func (p *resultProgress) show(text string) {
 	defer p.mu.Unlock()
 	text = fmt.Sprintf("waiting for the result (%s): %s", time.Since(p.began).Round(time.Second), text)
 	switch {
-	case isTerminal(p.w):
-		p.bar.draw(p.w, text, 0, 0)
+	case IsTerminal(p.w):
+		p.bar.Draw(p.w, text, 0, 0)
 	case time.Since(p.shownAt) >= progressLineInterval:
 		fmt.Fprintln(p.w, text)
 	default:
@@ -130,7 +130,7 @@ func (p *resultProgress) show(text string) {
 // noteStoredResult prints the time of a result that was computed before the request. It allows for some clock skew.
 func noteStoredResult(w io.Writer, computedAt, newerDataAt, requestedAt time.Time) {
 	if !newerDataAt.IsZero() {
-		warn(w, content.DescribeNewerData(newerDataAt))
+		Warn(w, content.DescribeNewerData(newerDataAt))
 	}
 	if requestedAt.Sub(computedAt) > 2*time.Second || !newerDataAt.IsZero() {
 		fmt.Fprintf(w, "note: this is a stored result with data as of %s UTC; add --recompute to include later data\n", computedAt.UTC().Format(time.DateTime))

@@ -31,14 +31,14 @@ func respondEarly(o *api.Options) { o.ReportTimeout = 100 * time.Millisecond }
 func TestResultWait_showsProgress(t *testing.T) {
 	t.Parallel()
 	s := newBuyers(t, 4, "", respondEarly, apitest.StoreResults)
-	for _, command := range []string{"report button", "report button --recompute", "report button --history", "series"} {
+	for _, commandLine := range []string{"report button", "report button --recompute", "report button --history", "series"} {
 		release := apitest.BlockReports(t, s.pool)
 		var out bytes.Buffer
 		var progress string
 		stderr := onWrite(func(text string) { progress += text; release() })
-		err := run(t.Context(), append(strings.Fields(command), "--json", "--server", s.URL), streams{out: &out, err: stderr})
+		err := run(t.Context(), append(strings.Fields(commandLine), "--json", "--server", s.URL), Streams{Out: &out, Err: stderr})
 		if release(); err != nil || !json.Valid(out.Bytes()) || !strings.Contains(progress, "waiting for the result") {
-			t.Errorf("xpd %s = %v, with stdout %.100q and stderr %q", command, err, &out, progress)
+			t.Errorf("xpd %s = %v, with stdout %.100q and stderr %q", commandLine, err, &out, progress)
 		}
 	}
 }
@@ -46,10 +46,10 @@ func TestResultWait_showsProgress(t *testing.T) {
 func TestStoredResult_showsItsAge(t *testing.T) {
 	t.Parallel()
 	s := newBuyers(t, 4, "", apitest.StoreResults)
-	for _, command := range []string{"report button --history", "series --experiment button"} {
+	for _, commandLine := range []string{"report button --history", "series --experiment button"} {
 		hasNote := func(flags ...string) bool {
 			var stdout, stderr bytes.Buffer
-			if err := run(t.Context(), append(strings.Fields(command+" --server "+s.URL), flags...), streams{out: &stdout, err: &stderr}); err != nil {
+			if err := run(t.Context(), append(strings.Fields(commandLine+" --server "+s.URL), flags...), Streams{Out: &stdout, Err: &stderr}); err != nil {
 				t.Fatal(err)
 			}
 			return strings.Contains(stderr.String(), "stored result with data as of")
@@ -59,7 +59,7 @@ func TestStoredResult_showsItsAge(t *testing.T) {
 			t.Fatal(err)
 		}
 		if stored, recomputed := hasNote(), hasNote("--recompute"); !stored || recomputed {
-			t.Errorf("xpd %s notes the age of the stored result: %t, and of the recomputed result: %t", command, stored, recomputed)
+			t.Errorf("xpd %s notes the age of the stored result: %t, and of the recomputed result: %t", commandLine, stored, recomputed)
 		}
 	}
 }
@@ -67,10 +67,10 @@ func TestStoredResult_showsItsAge(t *testing.T) {
 func TestStoredResult_saysThatNewerDataExists(t *testing.T) {
 	t.Parallel()
 	s := newBuyers(t, 4, "", apitest.StoreResults)
-	for i, command := range []string{"report button", "report button --history --csv", "series --experiment button"} {
+	for i, commandLine := range []string{"report button", "report button --history --csv", "series --experiment button"} {
 		hasNotice := func(flags ...string) bool {
 			var out bytes.Buffer
-			if err := run(t.Context(), append(strings.Fields(command+" --server "+s.URL), flags...), streams{out: &out, err: &out}); err != nil {
+			if err := run(t.Context(), append(strings.Fields(commandLine+" --server "+s.URL), flags...), Streams{Out: &out, Err: &out}); err != nil {
 				t.Fatal(err)
 			}
 			return strings.Contains(out.String(), "Newer data exists")
@@ -81,7 +81,7 @@ func TestStoredResult_saysThatNewerDataExists(t *testing.T) {
 			t.Fatal(err)
 		}
 		if after, recomputed := hasNotice(), hasNotice("--recompute"); before || !after || recomputed {
-			t.Errorf("xpd %s has the notice before an import: %t, after the import: %t, and with --recompute: %t", command, before, after, recomputed)
+			t.Errorf("xpd %s has the notice before an import: %t, after the import: %t, and with --recompute: %t", commandLine, before, after, recomputed)
 		}
 	}
 }
@@ -90,7 +90,7 @@ func TestResultWait_onlyAnExplicitTimeoutEndsTheWait(t *testing.T) {
 	t.Parallel()
 	s := newBuyers(t, 4, "", respondEarly, apitest.StoreResults)
 	release := apitest.BlockReports(t, s.pool)
-	err := run(t.Context(), []string{"report", "button", "--timeout", "2s", "--server", s.URL}, streams{out: io.Discard, err: io.Discard})
+	err := run(t.Context(), []string{"report", "button", "--timeout", "2s", "--server", s.URL}, Streams{Out: io.Discard, Err: io.Discard})
 	if err == nil || !strings.Contains(err.Error(), "continues on the cluster") {
 		t.Errorf("with --timeout: got %v, want a message that the computation continues", err)
 	}
@@ -99,9 +99,9 @@ func TestResultWait_onlyAnExplicitTimeoutEndsTheWait(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	byDefault := resultWait{Timeout: 4 * time.Second}
+	byDefault := ResultWait{Timeout: 4 * time.Second}
 	defer time.AfterFunc(byDefault.Timeout+time.Second, release).Stop()
-	r, err := awaitResult(t.Context(), byDefault, io.Discard, func(ctx context.Context) (content.Report, error) { return service.Report(ctx, "button") })
+	r, err := AwaitResult(t.Context(), byDefault, io.Discard, func(ctx context.Context) (content.Report, error) { return service.Report(ctx, "button") })
 	if err != nil || r.Exposed() != 4 {
 		t.Errorf("with the default timeout: got %d units and %v, want the report", r.Exposed(), err)
 	}
@@ -118,7 +118,7 @@ func TestResultWait_unavailableCluster(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = awaitResult(t.Context(), resultWait{Timeout: 2 * time.Second}, io.Discard, func(ctx context.Context) (content.Report, error) { return service.Report(ctx, "button") })
+	_, err = AwaitResult(t.Context(), ResultWait{Timeout: 2 * time.Second}, io.Discard, func(ctx context.Context) (content.Report, error) { return service.Report(ctx, "button") })
 	if want := "no result within --timeout (2s): No primary. Check --server, and run pgctl status"; err == nil || err.Error() != want {
 		t.Errorf("got %v, want %q", err, want)
 	}

@@ -14,27 +14,27 @@ import (
 	"github.com/xpd-platform/xpd/report/months"
 )
 
-// retentionCmd manages the automatic deletion of old events.
-type retentionCmd struct {
+// Retention manages the automatic deletion of old events.
+type Retention struct {
 	Show retentionShowCmd `cmd:"" default:"withargs" help:"Show the retention setting and the event partitions."`
 	Set  retentionSetCmd  `cmd:"" help:"Delete events automatically after a number of months." detail:"Warning: xpd keeps no copy of the deleted events. To keep files, use xpd archive instead."`
 	Off  retentionOffCmd  `cmd:"" help:"Keep all events. This is the default."`
 }
 
-type retentionShowCmd struct{ serviceFlags }
+type retentionShowCmd struct{ ServiceFlags }
 
 // Run prints the setting, its progress and the partitions.
-func (c *retentionShowCmd) Run(ctx context.Context, s streams) error {
-	r, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) (months.Retention, error) {
+func (c *retentionShowCmd) Run(ctx context.Context, s Streams) error {
+	r, err := CallService(ctx, c.ServiceFlags, s, func(ctx context.Context, cl *client.Client) (months.Retention, error) {
 		return cl.OldEvents().Retention(ctx)
 	})
 	if err != nil {
 		return err
 	}
-	return output.Print(s.out, c.JSON, r, func(w io.Writer) error {
+	return output.Print(s.Out, c.JSON, r, func(w io.Writer) error {
 		fmt.Fprintln(w, describeRetention(r))
 		if len(r.IncompleteMonths) > 0 {
-			fmt.Fprintln(w, describeIncompleteMonths(r))
+			fmt.Fprintln(w, DescribeIncompleteMonths(r))
 		}
 		if r.PartitioningPaused != "" {
 			fmt.Fprintln(w, "partitioning is paused:", r.PartitioningPaused)
@@ -69,7 +69,8 @@ func describeRetention(r months.Retention) string {
 	return text + "xpd is deleting the events from before " + r.ExpiredBefore + " in the background"
 }
 
-func describeIncompleteMonths(r months.Retention) string {
+// DescribeIncompleteMonths lists the months whose events were archived or deleted.
+func DescribeIncompleteMonths(r months.Retention) string {
 	return "months with archived or deleted events: " + strings.Join(r.IncompleteMonths, ", ")
 }
 
@@ -78,16 +79,16 @@ type retentionSetCmd struct {
 	Yes    bool `short:"y" help:"Do not ask for confirmation."`
 	DryRun bool `help:"Show the numbers of events, the affected experiments and what could no longer be computed, without changing anything."`
 
-	serviceFlags
+	ServiceFlags
 }
 
 // Run turns retention on, after a confirmation.
-func (c *retentionSetCmd) Run(ctx context.Context, s streams) error {
+func (c *retentionSetCmd) Run(ctx context.Context, s Streams) error {
 	if c.Months < 1 || c.Months > months.MaxRetention {
 		return fmt.Errorf("the number of months must be from 1 to %d, not %d; to keep all events, run xpd retention off", months.MaxRetention, c.Months)
 	}
 	if c.Yes && !c.DryRun {
-		return setRetention(ctx, c.serviceFlags, s, c.Months)
+		return setRetention(ctx, c.ServiceFlags, s, c.Months)
 	}
 	if c.JSON && !c.DryRun {
 		return errors.New("retention deletes events permanently, and --json never prompts: add --yes to confirm")
@@ -99,18 +100,18 @@ func (c *retentionSetCmd) Run(ctx context.Context, s streams) error {
 		return err
 	}
 	if c.JSON {
-		return output.JSON(s.out, retentionDryRun{DryRun: true, Action: action, removalPreview: p})
+		return output.JSON(s.Out, retentionDryRun{DryRun: true, Action: action, removalPreview: p})
 	}
-	if err := p.write(s.out); err != nil {
+	if err := p.write(s.Out); err != nil {
 		return err
 	}
-	if fmt.Fprintln(s.out); c.DryRun {
-		return output.DryRun(s.out, false, action)
+	if fmt.Fprintln(s.Out); c.DryRun {
+		return output.DryRun(s.Out, false, action)
 	}
-	if !confirm(s, "xpd will "+action+". Continue?") {
+	if !Confirm(s, "xpd will "+action+". Continue?") {
 		return errors.New("the retention setting was not changed; answer y, or add --yes to skip the question")
 	}
-	return setRetention(ctx, c.serviceFlags, s, c.Months)
+	return setRetention(ctx, c.ServiceFlags, s, c.Months)
 }
 
 // retentionDryRun is the JSON output of a dry run.
@@ -122,12 +123,12 @@ type retentionDryRun struct {
 }
 
 // preview returns the effects of deleting the events from before a month.
-func (c *retentionSetCmd) preview(ctx context.Context, s streams, before string) (removalPreview, error) {
-	conn, service, err := openService(c.Flags, s)
+func (c *retentionSetCmd) preview(ctx context.Context, s Streams, before string) (removalPreview, error) {
+	conn, service, err := OpenService(c.Flags, s)
 	if err != nil {
 		return removalPreview{}, err
 	}
-	p, err := (&archiver{service: service.OldEvents(), before: before, timeout: c.Timeout, stderr: s.err}).preview(ctx)
+	p, err := (&archiver{service: service.OldEvents(), before: before, timeout: c.Timeout, stderr: s.Err}).preview(ctx)
 	for i, n := range p.Experiments {
 		if n.Do != "" {
 			p.Experiments[i].Do = "has not stopped: xpd keeps the events since " + months.Name(n.Since) + " for now, and deletes them as soon as the experiment stops"
@@ -137,24 +138,24 @@ func (c *retentionSetCmd) preview(ctx context.Context, s streams, before string)
 }
 
 type retentionOffCmd struct {
-	changeFlags
-	serviceFlags
+	ChangeFlags
+	ServiceFlags
 }
 
 // Run turns retention off.
-func (c *retentionOffCmd) Run(ctx context.Context, s streams) error {
+func (c *retentionOffCmd) Run(ctx context.Context, s Streams) error {
 	if c.DryRun {
-		return output.DryRun(s.out, c.JSON, "keep all events")
+		return output.DryRun(s.Out, c.JSON, "keep all events")
 	}
-	return setRetention(ctx, c.serviceFlags, s, 0)
+	return setRetention(ctx, c.ServiceFlags, s, 0)
 }
 
-func setRetention(ctx context.Context, flags serviceFlags, s streams, keep int) error {
-	r, err := callService(ctx, flags, s, func(ctx context.Context, cl *client.Client) (months.Retention, error) {
+func setRetention(ctx context.Context, flags ServiceFlags, s Streams, keep int) error {
+	r, err := CallService(ctx, flags, s, func(ctx context.Context, cl *client.Client) (months.Retention, error) {
 		return cl.OldEvents().SetRetention(ctx, keep)
 	})
 	if err != nil {
 		return err
 	}
-	return output.Printf(s.out, flags.JSON, r, "%s\n", describeRetention(r))
+	return output.Printf(s.Out, flags.JSON, r, "%s\n", describeRetention(r))
 }

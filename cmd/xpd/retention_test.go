@@ -72,7 +72,7 @@ func TestArchive_dropsPartitions(t *testing.T) {
 	before := s.readReport(t, false)
 	var stdout, stderr strings.Builder
 	args := []string{"archive", "--yes", "--before", months.Name(ago(1)), s.archiveDir, "--server", s.url}
-	switch err := run(t.Context(), args, streams{strings.NewReader(""), &stdout, &stderr}); {
+	switch err := run(t.Context(), args, Streams{In: strings.NewReader(""), Out: &stdout, Err: &stderr}); {
 	case err != nil:
 		t.Fatal(err)
 	case strings.Contains(stderr.String(), "of empty partitions are in use"):

@@ -38,16 +38,16 @@ func startTeamNode(t *testing.T) (write func(name, text string) string, says fun
 		}
 		o.Guard = access.New(access.Options{Tokens: tokens, Logger: o.Logger, Registry: o.Registry})
 	})
-	says = func(who, command, want string) string {
+	says = func(who, commandLine, want string) string {
 		t.Helper()
 		var out strings.Builder
-		args := append(strings.Fields(command), "--server", node.URL, "--token-file", filepath.Join(dir, who))
-		if err := run(t.Context(), args, streams{strings.NewReader("It won.\r\n\r\nShip it.\n"), &out, &out}); err != nil {
+		args := append(strings.Fields(commandLine), "--server", node.URL, "--token-file", filepath.Join(dir, who))
+		if err := run(t.Context(), args, Streams{In: strings.NewReader("It won.\r\n\r\nShip it.\n"), Out: &out, Err: &out}); err != nil {
 			out.WriteString("failed: " + err.Error())
 		}
 		found := regexp.MustCompile(want).FindStringSubmatch(out.String())
 		if found == nil {
-			t.Fatalf("%s: xpd %s says\n%s\nwant %s", who, command, &out, want)
+			t.Fatalf("%s: xpd %s says\n%s\nwant %s", who, commandLine, &out, want)
 		}
 		return found[len(found)-1]
 	}

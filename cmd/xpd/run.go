@@ -27,9 +27,9 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/agent"
 )
 
-// runCmd runs the daemon. The command line takes precedence over the environment, and the environment over the
+// Run runs the daemon. The command line takes precedence over the environment, and the environment over the
 // configuration file.
-type runCmd struct {
+type Run struct {
 	Config       flagfile.Path     `env:"XPD_CONFIG" placeholder:"FILE" help:"YAML configuration file with one flag per line, such as node: n1. Environment variables and command-line flags take precedence."`
 	Node         string            `env:"XPD_NODE" placeholder:"NAME" help:"Name of this node in --cluster. Required without --single-node."`
 	Cluster      string            `env:"XPD_CLUSTER" placeholder:"MEMBERS" help:"All nodes at the first start, identical on every node: NAME=HOST[:HTTP[:RAFT[:POSTGRES]]][/TAG]…,…. The tags are witness, zone=NAME, priority=NUMBER, delay=DURATION, nofailover and nosync. Later starts use only this node's entry. Required without --single-node."`
@@ -79,10 +79,10 @@ type runCmd struct {
 }
 
 // BeforeResolve is a kong hook that reads the configuration file.
-func (c *runCmd) BeforeResolve(ctx *kong.Context) error { return flagfile.Read(ctx, "config") }
+func (c *Run) BeforeResolve(ctx *kong.Context) error { return flagfile.Read(ctx, "config") }
 
 // Validate is a kong hook that requires the flags for which only --single-node and --generate-credentials have defaults.
-func (c *runCmd) Validate() error {
+func (c *Run) Validate() error {
 	if err := pgcluster.CheckSiteName(c.StandbySite); err != nil && c.StandbySite != "" {
 		return fmt.Errorf("--standby-site: %w", err)
 	}
@@ -100,9 +100,9 @@ func (c *runCmd) Validate() error {
 }
 
 // Run serves until ctx ends.
-func (c *runCmd) Run(ctx context.Context, s streams) error {
-	logger := newDaemonLogger(s.err, c.LogLevel)
-	if err := c.checkUnfinishedRestore(); err != nil {
+func (c *Run) Run(ctx context.Context, s Streams) error {
+	logger := NewDaemonLogger(s.Err, c.LogLevel)
+	if err := c.CheckUnfinishedRestore(); err != nil {
 		return err
 	}
 	if c.SingleNode {
@@ -118,7 +118,7 @@ func (c *runCmd) Run(ctx context.Context, s streams) error {
 	return c.runNode(ctx, logger)
 }
 
-func (c *runCmd) runNode(ctx context.Context, logger *slog.Logger) error {
+func (c *Run) runNode(ctx context.Context, logger *slog.Logger) error {
 	node, members, err := c.parseMembers()
 	if err != nil {
 		return err
@@ -129,7 +129,7 @@ func (c *runCmd) runNode(ctx context.Context, logger *slog.Logger) error {
 	if c.HostShare < 1 {
 		return fmt.Errorf("--host-share must be at least 1, got %d", c.HostShare)
 	}
-	secret, err := readSecret(c.SecretFile)
+	secret, err := ReadSecret(c.SecretFile)
 	if err != nil {
 		return err
 	}
@@ -154,7 +154,7 @@ func (c *runCmd) runNode(ctx context.Context, logger *slog.Logger) error {
 	if err != nil {
 		return err
 	}
-	oidc, err := c.OIDC.parse(credentials.PathNextTo(c.SecretFile))
+	oidc, err := c.OIDC.Parse(credentials.PathNextTo(c.SecretFile))
 	if err != nil {
 		return err
 	}
@@ -181,12 +181,12 @@ func (c *runCmd) runNode(ctx context.Context, logger *slog.Logger) error {
 		TLSDir: c.TLSDir, TokenFile: c.Tokens, HealthListen: c.HealthListen, Reload: reload,
 		Unprotected: c.Unprotected, HostNames: c.HostName, Origins: c.AllowOrigin, Proxy: proxy, OIDC: oidc,
 		Drain: c.Drain, Timeout: c.Timeout, CacheUnits: c.CacheUnits, PageProxy: pageProxy, PageRate: c.PageRate,
-		Notify: c.Notify.list, NotifyAs: strings.Join(strings.Fields(c.NotifyAs), " "), Logger: logger,
+		Notify: c.Notify.List, NotifyAs: strings.Join(strings.Fields(c.NotifyAs), " "), Logger: logger,
 	})
 }
 
 // parseMembers returns the values of --node and --cluster.
-func (c *runCmd) parseMembers() (pgcluster.NodeID, []pgcluster.Member, error) {
+func (c *Run) parseMembers() (pgcluster.NodeID, []pgcluster.Member, error) {
 	members, err := pgcluster.ParseMembers(c.Cluster)
 	if err != nil {
 		return "", nil, fmt.Errorf("--cluster: %w", err)
@@ -230,7 +230,7 @@ func newProcessRegistry() *prometheus.Registry {
 }
 
 // parseSignInProxy returns the configuration of the console's sign-in proxy, or nil if there is none.
-func (c *runCmd) parseSignInProxy() (*access.Proxy, error) {
+func (c *Run) parseSignInProxy() (*access.Proxy, error) {
 	if len(c.SignInProxy) == 0 {
 		return nil, nil //nolint:nilnil // see above
 	}
@@ -243,7 +243,7 @@ func (c *runCmd) parseSignInProxy() (*access.Proxy, error) {
 
 // parsePageProxy returns the configuration of the proxy that forwards the addresses of browser clients, or nil if there
 // is none.
-func (c *runCmd) parsePageProxy() (*access.Proxy, error) {
+func (c *Run) parsePageProxy() (*access.Proxy, error) {
 	if len(c.PageProxy) == 0 {
 		return nil, nil //nolint:nilnil // see above
 	}

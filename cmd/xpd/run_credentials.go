@@ -13,7 +13,7 @@ import (
 )
 
 // runWithGeneratedCredentials creates the credentials that the flags do not specify, and then runs the node like any other.
-func (c *runCmd) runWithGeneratedCredentials(ctx context.Context, s streams, logger *slog.Logger) error {
+func (c *Run) runWithGeneratedCredentials(ctx context.Context, s Streams, logger *slog.Logger) error {
 	node, members, err := c.parseMembers()
 	if err != nil {
 		return err
@@ -23,7 +23,7 @@ func (c *runCmd) runWithGeneratedCredentials(ctx context.Context, s streams, log
 		return fmt.Errorf("node %s is not in --cluster", node)
 	}
 	setup := selfsetup.Setup{
-		NodeDir: c.Dir, Self: members[i], Members: members, Joins: c.Join || c.StandbySite != "", Hosts: slices.Concat(localHosts, c.HostName), Logger: logger,
+		NodeDir: c.Dir, Self: members[i], Members: members, Joins: c.Join || c.StandbySite != "", Hosts: slices.Concat(LocalHosts, c.HostName), Logger: logger,
 	}
 	if c.Container {
 		setup.Container, _ = os.Hostname() // Docker uses the container's ID, unless the user chooses a host name.
@@ -47,7 +47,7 @@ func (c *runCmd) runWithGeneratedCredentials(ctx context.Context, s streams, log
 		if c.Tokens, err = setup.EnsureTokens(ctx); err != nil {
 			return err
 		}
-		if err := setup.WriteSignIn(s.out, c.SecretFile, c.TLSDir); err != nil {
+		if err := setup.WriteSignIn(s.Out, c.SecretFile, c.TLSDir); err != nil {
 			return err
 		}
 	}

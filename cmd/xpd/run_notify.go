@@ -12,7 +12,7 @@ import (
 )
 
 // receivers is the value of --notify, which is YAML both in the configuration file and on the command line.
-type receivers struct{ list []notify.Receiver }
+type receivers struct{ List []notify.Receiver }
 
 // Decode implements kong.MapperValue.
 func (r *receivers) Decode(ctx *kong.DecodeContext) (err error) {
@@ -28,7 +28,7 @@ func (r *receivers) Decode(ctx *kong.DecodeContext) (err error) {
 		}
 		value = flagfile.Plain(top)
 	}
-	if r.list, err = notify.ParseReceivers(value); err != nil {
+	if r.List, err = notify.ParseReceivers(value); err != nil {
 		return fmt.Errorf("%w (see docs/operations/notifications.md for examples)", err)
 	}
 	return nil

@@ -25,8 +25,8 @@ type oidcFlags struct {
 	AllowUnverifiedEmail bool     `name:"oidc-allow-unverified-email" env:"XPD_OIDC_ALLOW_UNVERIFIED_EMAIL" help:"Accept an email address as the user's name even if the claim email_verified is missing or false. Warning: users who can change their own address can then act as other users."`
 }
 
-// parse returns the configuration of OpenID Connect, which is empty without --oidc-issuer.
-func (f oidcFlags) parse(credentialsFile string) (o daemon.OIDC, err error) {
+// Parse returns the configuration of OpenID Connect, which is empty without --oidc-issuer.
+func (f oidcFlags) Parse(credentialsFile string) (o daemon.OIDC, err error) {
 	switch {
 	case f.Issuer == "" && f.ClientID == "" && len(f.Role)+len(f.RequireClaim) == 0:
 		return o, nil

@@ -21,10 +21,10 @@ func TestRunConfig_oidc(t *testing.T) {
 			t.Fatal(err)
 		}
 		var c cli
-		if _, err := kong.Must(&c, kong.Vars(clientflags.Vars(tokenEnv))).Parse([]string{"run", "--config", path, "--node=n", "--cluster=c", "--dir=d", "--secret-file=s"}); err != nil {
+		if _, err := kong.Must(&c, kong.Vars(clientflags.Vars(TokenEnv))).Parse([]string{"run", "--config", path, "--node=n", "--cluster=c", "--dir=d", "--secret-file=s"}); err != nil {
 			t.Fatal(err)
 		}
-		return c.Run.OIDC.parse("keys")
+		return c.Run.OIDC.Parse("keys")
 	}
 	page, err := os.ReadFile("../../docs/operations/sso.md")
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 const singleNodeAddresses = "127.0.0.1:8300:8400:5433"
 
 // parseSingleMember returns the only member of a cluster that --single-node creates.
-func (c *runCmd) parseSingleMember() (pgcluster.Member, error) {
+func (c *Run) parseSingleMember() (pgcluster.Member, error) {
 	members, err := pgcluster.ParseMembers(cmp.Or(c.Cluster, cmp.Or(c.Node, "n1")+"="+singleNodeAddresses))
 	switch {
 	case err != nil:

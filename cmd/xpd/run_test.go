@@ -25,7 +25,7 @@ func TestRunConfig(t *testing.T) {
 		t.Fatal(err)
 	}
 	var c cli
-	parser, err := kong.New(&c, kong.Vars(clientflags.Vars(tokenEnv)))
+	parser, err := kong.New(&c, kong.Vars(clientflags.Vars(TokenEnv)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -46,17 +46,17 @@ func TestRunConfig_notify(t *testing.T) {
 	}
 	_, example, _ := strings.Cut(string(page), "```yaml\n")
 	example, _, _ = strings.Cut(example, "```")
-	read := func(text string) (runCmd, error) {
+	read := func(text string) (Run, error) {
 		path := filepath.Join(t.TempDir(), "xpd.yaml")
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		var c cli
-		_, err := kong.Must(&c, kong.Vars(clientflags.Vars(tokenEnv))).Parse([]string{"run", "--config", path, "--node=n", "--cluster=c", "--dir=d", "--secret-file=s"})
+		_, err := kong.Must(&c, kong.Vars(clientflags.Vars(TokenEnv))).Parse([]string{"run", "--config", path, "--node=n", "--cluster=c", "--dir=d", "--secret-file=s"})
 		return c.Run, err
 	}
 	for _, text := range []string{example, "\ufeff" + strings.ReplaceAll(example, "\n", "\r\n")} {
-		if r, err := read(text); err != nil || len(r.Notify.list) != 5 || r.NotifyAs != "shop-eu" {
+		if r, err := read(text); err != nil || len(r.Notify.List) != 5 || r.NotifyAs != "shop-eu" {
 			t.Errorf("read %+v: %v", r.Notify, err)
 		}
 	}

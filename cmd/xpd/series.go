@@ -14,8 +14,8 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// seriesCmd prints a time series of sessions, orders and sales.
-type seriesCmd struct {
+// Series prints a time series of sessions, orders and sales.
+type Series struct {
 	By         string `default:"day" enum:"day,week,month" placeholder:"PERIOD" help:"Period of each row: day, week (starting on Monday) or month."`
 	TZ         string `name:"time-zone" default:"UTC" placeholder:"ZONE" aliases:"tz" help:"Time zone for day boundaries, such as Europe/Berlin."`
 	From       string `placeholder:"DATE" help:"First day, such as 2026-01-31 (default: 30 days ago, or the first exposure)."`
@@ -26,7 +26,7 @@ type seriesCmd struct {
 	AsOf      string `placeholder:"TIME" help:"Count only data received by this time, such as 2026-03-13T00:00:00Z."`
 	Recompute bool   `help:"Compute the series from the current data, even if a stored result exists."`
 
-	Wait    resultWait `embed:""`
+	Wait    ResultWait `embed:""`
 	JSON    bool       `xor:"format" help:"Print the result as JSON."`
 	CSV     bool       `name:"csv" xor:"format" help:"Print CSV. Amounts are in minor units, such as cents."`
 	Decimal bool       `help:"With --csv: print amounts as decimals, such as 19.99."`
@@ -40,17 +40,17 @@ type seriesCmd struct {
 }
 
 // Run prints the series, and writes warnings about the data to stderr.
-func (c *seriesCmd) Run(ctx context.Context, s streams) error {
+func (c *Series) Run(ctx context.Context, s Streams) error {
 	times, err := content.ParseSettings(url.Values{"as_of": {c.AsOf}, "tz": {c.TZ}})
 	if err != nil {
 		return err
 	}
-	conn, service, err := openService(c.Flags, s)
+	conn, service, err := OpenService(c.Flags, s)
 	if err != nil {
 		return err
 	}
 	began := time.Now()
-	series, err := awaitResult(ctx, c.Wait, s.err, func(ctx context.Context) (content.Series, error) {
+	series, err := AwaitResult(ctx, c.Wait, s.Err, func(ctx context.Context) (content.Series, error) {
 		return service.Reports().Series(ctx, content.SeriesQuery{
 			By: content.Period(c.By), TimeZone: c.TZ, From: c.From, To: c.To, Experiment: c.Experiment, Event: c.Event,
 			Settings: content.Settings{Run: c.No, Tolerance: c.Tolerance, AfterStop: c.AfterStop, Conflicting: c.Conflicting, AsOf: times.AsOf, Afresh: c.Recompute},
@@ -59,23 +59,23 @@ func (c *seriesCmd) Run(ctx context.Context, s streams) error {
 	if err != nil {
 		return conn.Explain(err)
 	}
-	noteStoredResult(s.err, series.GeneratedAt, series.NewerDataAt, began)
+	noteStoredResult(s.Err, series.GeneratedAt, series.NewerDataAt, began)
 	if c.JSON {
-		return output.JSON(s.out, series)
+		return output.JSON(s.Out, series)
 	}
 	if !c.CSV {
 		series = series.Shown() // Limit the number of currencies in the table.
 	}
 	for _, problem := range series.Problems {
-		fmt.Fprintln(s.err, "warning:", problem)
+		fmt.Fprintln(s.Err, "warning:", problem)
 	}
 	switch {
 	case c.CSV && c.Decimal:
-		return series.WriteSheet(s.out)
+		return series.WriteSheet(s.Out)
 	case c.CSV:
-		return series.WriteCSV(s.out)
+		return series.WriteCSV(s.Out)
 	}
-	return printSeries(s.out, series)
+	return printSeries(s.Out, series)
 }
 
 // printSeries prints the series as a table, with human-readable amounts.

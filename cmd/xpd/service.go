@@ -11,20 +11,20 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// tokenEnv is the environment variable that holds the token if no token file is given.
-const tokenEnv = "XPD_TOKEN"
+// TokenEnv is the environment variable that holds the token if no token file is given.
+const TokenEnv = "XPD_TOKEN"
 
-// serviceFlags are the common flags of commands that call the cluster's API.
-type serviceFlags struct {
+// ServiceFlags are the common flags of commands that call the cluster's API.
+type ServiceFlags struct {
 	Timeout time.Duration `default:"30s" placeholder:"DURATION" help:"Maximum time to wait."`
 	JSON    bool          `help:"Print the result as JSON."`
 
 	clientflags.Flags `envprefix:"XPD_"`
 }
 
-// openService returns an API client and its connection, whose Explain method adds hints to access errors.
-func openService(f clientflags.Flags, s streams) (*clientflags.Connection, *client.Client, error) {
-	conn, err := f.Open(tokenEnv, s.err)
+// OpenService returns an API client and its connection, whose Explain method adds hints to access errors.
+func OpenService(f clientflags.Flags, s Streams) (*clientflags.Connection, *client.Client, error) {
+	conn, err := f.Open(TokenEnv, s.Err)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -32,11 +32,11 @@ func openService(f clientflags.Flags, s streams) (*clientflags.Connection, *clie
 	return conn, c, conn.Explain(err)
 }
 
-// callService makes one API call within --timeout, and adds hints to access errors.
-func callService[T any](ctx context.Context, c serviceFlags, s streams, call func(context.Context, *client.Client) (T, error)) (out T, err error) {
+// CallService makes one API call within --timeout, and adds hints to access errors.
+func CallService[T any](ctx context.Context, c ServiceFlags, s Streams, call func(context.Context, *client.Client) (T, error)) (out T, err error) {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	conn, cl, err := openService(c.Flags, s)
+	conn, cl, err := OpenService(c.Flags, s)
 	if err != nil {
 		return out, err
 	}
@@ -46,12 +46,12 @@ func callService[T any](ctx context.Context, c serviceFlags, s streams, call fun
 		return out, conn.Explain(err)
 	}
 	if note.DryRun {
-		printImpact(s.err, "", *note.Impact)
+		PrintImpact(s.Err, "", *note.Impact)
 	}
 	return out, nil
 }
 
-// printWaitReason tells the user that a change is waiting for an SDK lease.
-func printWaitReason(s streams, p *client.Problem) {
-	fmt.Fprintf(s.err, "%s (see xpd lease list)\n", strings.TrimSpace(p.Detail))
+// PrintWaitReason tells the user that a change is waiting for an SDK lease.
+func PrintWaitReason(s Streams, p *client.Problem) {
+	fmt.Fprintf(s.Err, "%s (see xpd lease list)\n", strings.TrimSpace(p.Detail))
 }

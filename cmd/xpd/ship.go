@@ -12,13 +12,13 @@ type shipCmd struct {
 	Key       string `arg:"" help:"Key of the experiment."`
 	Treatment string `arg:"" help:"Key of the treatment to ship."`
 
-	rolloutOptions
+	RolloutOptions
 	stepFlags
 }
 
 // Run stops the experiment, and ships the treatment through the experiment's flags.
-func (c *shipCmd) Run(ctx context.Context, s streams) error {
-	rollout, err := c.parseRollout(time.Now())
+func (c *shipCmd) Run(ctx context.Context, s Streams) error {
+	rollout, err := c.ParseRollout(time.Now())
 	if err != nil {
 		return err
 	}
@@ -26,7 +26,7 @@ func (c *shipCmd) Run(ctx context.Context, s streams) error {
 		return cl.Flags().Ship(ctx, c.Key, c.Treatment, rollout, 0)
 	})
 	if err == nil && !c.JSON {
-		fmt.Fprintln(s.out, "rollout:", rollout.DescribePercentages())
+		fmt.Fprintln(s.Out, "rollout:", rollout.DescribePercentages())
 	}
 	return err
 }

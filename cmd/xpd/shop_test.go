@@ -57,14 +57,14 @@ func (s realShop) send(route, body string, status int, want ...string) {
 }
 
 // xpd runs a command that must succeed and print the strings in want. It returns the output as one line.
-func (s realShop) xpd(command string, want ...string) string {
+func (s realShop) xpd(commandLine string, want ...string) string {
 	s.t.Helper()
 	var out strings.Builder
-	if err := run(s.t.Context(), append(strings.Fields(command), "--server", s.URL), streams{strings.NewReader(""), &out, &out}); err != nil {
-		s.t.Errorf("xpd %s: %v", command, err)
+	if err := run(s.t.Context(), append(strings.Fields(commandLine), "--server", s.URL), Streams{In: strings.NewReader(""), Out: &out, Err: &out}); err != nil {
+		s.t.Errorf("xpd %s: %v", commandLine, err)
 	}
 	got := strings.Join(strings.Fields(out.String()), " ")
-	s.wantContains("xpd "+command, got, want)
+	s.wantContains("xpd "+commandLine, got, want)
 	return got
 }
 

@@ -24,9 +24,9 @@ const (
 	maxApps        = 32               // limit of --shops and of --edges
 )
 
-// simulateCmd runs simulated users against a cluster and checks every response with test oracles.
+// Simulate runs simulated users against a cluster and checks every response with test oracles.
 // In its flags and in package play, "people" are simulated users, and "shops" are applications that use local evaluation.
-type simulateCmd struct {
+type Simulate struct {
 	Duration time.Duration `default:"10m" placeholder:"DURATION" help:"Duration of the simulated traffic."`
 	People   int           `placeholder:"N" help:"Number of simulated users (default: 30 per second of --duration)."`
 	Seed     uint64        `placeholder:"N" help:"Random seed for users and edits (default: a new seed)."`
@@ -41,12 +41,12 @@ type simulateCmd struct {
 	Server    []string `placeholder:"ADDRESS" help:"Use the existing cluster at these addresses, and inject no faults. The simulated data stays in that cluster."`
 	CA        string   `name:"ca" placeholder:"FILE" help:"With --server: the cluster's CA certificate (ca.crt)."`
 	TokenFile string   `placeholder:"FILE" help:"With --server: file with a token that has all roles except dba (default: the token in XPD_TOKEN)."`
-	pgFlags
-	secureFlag
+	PGFlags
+	SecureFlag
 }
 
 // Run prints the report, and fails if a guarantee was violated.
-func (c *simulateCmd) Run(ctx context.Context, s streams) error {
+func (c *Simulate) Run(ctx context.Context, s Streams) error {
 	if c.Duration < time.Second {
 		return fmt.Errorf("--duration must be at least 1s, got %s", c.Duration)
 	}
@@ -69,9 +69,9 @@ func (c *simulateCmd) Run(ctx context.Context, s streams) error {
 	if c.Seed == 0 {
 		c.Seed = rand.Uint64N(1_000_000) + 1 //nolint:gosec // short enough to type
 	}
-	o := play.Options{Seed: c.Seed, People: c.People, Duration: c.Duration, Progress: s.err, Shops: &play.Shops{Number: c.Shops, Lease: appLease}}
+	o := play.Options{Seed: c.Seed, People: c.People, Duration: c.Duration, Progress: s.Err, Shops: &play.Shops{Number: c.Shops, Lease: appLease}}
 	o.Edges = &play.Edges{Number: c.Edges, Program: program, Lease: appLease}
-	fmt.Fprintf(s.err, "Simulating %d users for %s, seed %d\n", o.People, o.Duration, o.Seed)
+	fmt.Fprintf(s.Err, "Simulating %d users for %s, seed %d\n", o.People, o.Duration, o.Seed)
 	if len(c.Server) > 0 {
 		o.Shops.Command = play.ShopCommand(program, c.Server, c.CA, c.TokenFile)
 		o.Edges.CAFile, o.Edges.TokenFile = c.CA, c.TokenFile
@@ -79,7 +79,7 @@ func (c *simulateCmd) Run(ctx context.Context, s streams) error {
 	}
 	return withTempDir(ctx, s, "xpd-simulate-", c.Keep, func(dir string) error {
 		var report play.Report
-		err := withCluster(ctx, s, dir, c.pgFlags, c.secureFlag, func(ctx context.Context, cluster *localcluster.Cluster) (err error) {
+		err := withCluster(ctx, s, dir, c.PGFlags, c.SecureFlag, func(ctx context.Context, cluster *localcluster.Cluster) (err error) {
 			if o.Cluster = cluster; c.Faults {
 				o.Faults = max(1, int(o.Duration/faultInterval))
 				o.Shops.Faults, o.Edges.Faults = o.Faults, 2*o.Faults // Edges have more kinds of fault.
@@ -97,8 +97,8 @@ func (c *simulateCmd) Run(ctx context.Context, s streams) error {
 }
 
 // runOnExistingCluster runs the simulation on the cluster that --server names.
-func (c *simulateCmd) runOnExistingCluster(ctx context.Context, s streams, o play.Options) error {
-	conn, err := clientflags.Flags{Server: c.Server, CA: c.CA, TokenFile: c.TokenFile}.Open(tokenEnv, s.err)
+func (c *Simulate) runOnExistingCluster(ctx context.Context, s Streams, o play.Options) error {
+	conn, err := clientflags.Flags{Server: c.Server, CA: c.CA, TokenFile: c.TokenFile}.Open(TokenEnv, s.Err)
 	if err != nil {
 		return err
 	}
@@ -113,18 +113,18 @@ func (c *simulateCmd) runOnExistingCluster(ctx context.Context, s streams, o pla
 	return c.print(s, report)
 }
 
-func (c *simulateCmd) print(s streams, r play.Report) error {
-	err := output.Print(s.out, c.JSON, r, r.WriteText)
+func (c *Simulate) print(s Streams, r play.Report) error {
+	err := output.Print(s.Out, c.JSON, r, r.WriteText)
 	if r.Err() != nil { // The report already includes the error.
-		return errors.Join(err, exitError{1})
+		return errors.Join(err, ExitError{Code: 1})
 	}
 	return err
 }
 
-// simulateAppCmd runs one simulated application with local evaluation, as a separate process that the simulation can
+// SimulateApp runs one simulated application with local evaluation, as a separate process that the simulation can
 // kill.
 // Name identifies the process, Folder is the directory of its queue on disk, and Lease is the duration of its SDK lease.
-type simulateAppCmd struct {
+type SimulateApp struct {
 	Name      string
 	Folder    string
 	Lease     time.Duration
@@ -134,10 +134,10 @@ type simulateAppCmd struct {
 }
 
 // Run reads requests from stdin and writes responses to stdout, until stdin ends.
-func (c *simulateAppCmd) Run(ctx context.Context, s streams) error {
-	conn, cl, err := openService(clientflags.Flags{Server: c.Server, CA: c.CA, TokenFile: c.TokenFile}, s)
+func (c *SimulateApp) Run(ctx context.Context, s Streams) error {
+	conn, cl, err := OpenService(clientflags.Flags{Server: c.Server, CA: c.CA, TokenFile: c.TokenFile}, s)
 	if err != nil {
 		return err
 	}
-	return conn.Explain(play.ServeShop(ctx, cl, local.Options{Name: c.Name, Folder: c.Folder, Lease: c.Lease}, s.in, s.out))
+	return conn.Explain(play.ServeShop(ctx, cl, local.Options{Name: c.Name, Folder: c.Folder, Lease: c.Lease}, s.In, s.Out))
 }

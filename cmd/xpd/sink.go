@@ -18,8 +18,8 @@ import (
 	"github.com/xpd-platform/xpd/pipeline"
 )
 
-// sinkCmd manages sinks, the destinations to which xpd continuously exports its data.
-type sinkCmd struct {
+// Sink manages sinks, the destinations to which xpd continuously exports its data.
+type Sink struct {
 	List   listSinksCmd  `cmd:"" default:"withargs" help:"List sinks with their offset, lag and last error."`
 	Add    createSinkCmd `cmd:"" name:"create" aliases:"add" help:"Create a sink." detail:"xpd backfills existing rows, then streams new changes."`
 	Pause  pauseSinkCmd  `cmd:"" help:"Pause a sink. xpd retains its pending changes."`
@@ -30,10 +30,10 @@ type sinkCmd struct {
 }
 
 // callAndPrintSinks makes one API call and prints the resulting status of the sinks.
-func callAndPrintSinks(ctx context.Context, c serviceFlags, s streams, call func(context.Context, client.Sinks) (pipeline.Sinks, error)) error {
+func callAndPrintSinks(ctx context.Context, c ServiceFlags, s Streams, call func(context.Context, client.Sinks) (pipeline.Sinks, error)) error {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	conn, cl, err := openService(c.Flags, s)
+	conn, cl, err := OpenService(c.Flags, s)
 	if err != nil {
 		return err
 	}
@@ -44,7 +44,7 @@ func callAndPrintSinks(ctx context.Context, c serviceFlags, s streams, call func
 	if err != nil {
 		return conn.Explain(err)
 	}
-	return output.Print(s.out, c.JSON, status, sinkTable(status).Write)
+	return output.Print(s.Out, c.JSON, status, sinkTable(status).Write)
 }
 
 // sinkTable has a row for each sink, and notes about their problems.
@@ -59,23 +59,23 @@ func sinkTable(status pipeline.Sinks) *output.Table {
 	return t
 }
 
-type listSinksCmd struct{ serviceFlags }
+type listSinksCmd struct{ ServiceFlags }
 
 // Run lists the sinks.
-func (c *listSinksCmd) Run(ctx context.Context, s streams) error {
-	return callAndPrintSinks(ctx, c.serviceFlags, s, func(ctx context.Context, sinks client.Sinks) (pipeline.Sinks, error) { return sinks.List(ctx) })
+func (c *listSinksCmd) Run(ctx context.Context, s Streams) error {
+	return callAndPrintSinks(ctx, c.ServiceFlags, s, func(ctx context.Context, sinks client.Sinks) (pipeline.Sinks, error) { return sinks.List(ctx) })
 }
 
 // namedSink holds the argument and the flags that all commands for one sink share.
 type namedSink struct {
 	Name string `arg:"" help:"Name of the sink."`
 
-	serviceFlags
+	ServiceFlags
 }
 
 // preview checks that the sink exists, and prints action as the result of a dry run.
-func (c *namedSink) preview(ctx context.Context, s streams, action string) error {
-	status, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) (pipeline.Sinks, error) {
+func (c *namedSink) preview(ctx context.Context, s Streams, action string) error {
+	status, err := CallService(ctx, c.ServiceFlags, s, func(ctx context.Context, cl *client.Client) (pipeline.Sinks, error) {
 		return cl.Sinks().List(ctx)
 	})
 	if err != nil {
@@ -84,7 +84,7 @@ func (c *namedSink) preview(ctx context.Context, s streams, action string) error
 	if _, err := status.Named(c.Name); err != nil {
 		return err
 	}
-	return output.DryRun(s.out, c.JSON, action)
+	return output.DryRun(s.Out, c.JSON, action)
 }
 
 // sinkSince is the --from flag, which excludes older rows from a backfill.
@@ -92,7 +92,7 @@ type sinkSince struct {
 	From string `placeholder:"TIME" help:"Backfill only the assignments, exposures and events stored since this time: a UTC date (2026-12-01), a timestamp ('2026-12-01 14:05+01:00') or an age (36h)."`
 }
 
-func (f sinkSince) parseFrom() (*time.Time, error) { return parseTimeFlag("--from", f.From) }
+func (f sinkSince) parseFrom() (*time.Time, error) { return ParseTimeFlag("--from", f.From) }
 
 type createSinkCmd struct {
 	Name string `arg:"" help:"Name of the sink. Its credentials are the sink.NAME.… entries in each host's credentials file."`
@@ -107,11 +107,11 @@ type createSinkCmd struct {
 	Replace    bool          `help:"Update an existing sink with this name. Settings that you omit keep their current values."`
 	Force      bool          `help:"Create the sink even if the destination is unreachable."`
 
-	serviceFlags
+	ServiceFlags
 }
 
 // Run creates the sink. Unless --force is set, the server first tests the destination.
-func (c *createSinkCmd) Run(ctx context.Context, s streams) error {
+func (c *createSinkCmd) Run(ctx context.Context, s Streams) error {
 	a := pipeline.Addition{
 		Sink: pipeline.Sink{Name: c.Name, To: c.To, Tables: c.Tables, Reports: c.Reports != nil && *c.Reports}, Replace: c.Replace, Force: c.Force,
 	}
@@ -136,7 +136,7 @@ func (c *createSinkCmd) Run(ctx context.Context, s streams) error {
 	if _, err := a.Checked(); err != nil { // Validate locally so that credentials in the address are never sent.
 		return err
 	}
-	return callAndPrintSinks(ctx, c.serviceFlags, s, func(ctx context.Context, sinks client.Sinks) (pipeline.Sinks, error) {
+	return callAndPrintSinks(ctx, c.ServiceFlags, s, func(ctx context.Context, sinks client.Sinks) (pipeline.Sinks, error) {
 		status, err := sinks.List(ctx)
 		if err != nil {
 			return status, err
@@ -162,15 +162,15 @@ func (c *createSinkCmd) inheritUnset(s *pipeline.Sink, existing pipeline.Sink) {
 type pauseSinkCmd struct{ namedSink }
 
 // Run pauses the sink.
-func (c *pauseSinkCmd) Run(ctx context.Context, s streams) error {
-	return callAndPrintSinks(ctx, c.serviceFlags, s, func(ctx context.Context, sinks client.Sinks) (pipeline.Sinks, error) { return sinks.Pause(ctx, c.Name) })
+func (c *pauseSinkCmd) Run(ctx context.Context, s Streams) error {
+	return callAndPrintSinks(ctx, c.ServiceFlags, s, func(ctx context.Context, sinks client.Sinks) (pipeline.Sinks, error) { return sinks.Pause(ctx, c.Name) })
 }
 
 type resumeSinkCmd struct{ namedSink }
 
 // Run resumes the sink.
-func (c *resumeSinkCmd) Run(ctx context.Context, s streams) error {
-	return callAndPrintSinks(ctx, c.serviceFlags, s, func(ctx context.Context, sinks client.Sinks) (pipeline.Sinks, error) {
+func (c *resumeSinkCmd) Run(ctx context.Context, s Streams) error {
+	return callAndPrintSinks(ctx, c.ServiceFlags, s, func(ctx context.Context, sinks client.Sinks) (pipeline.Sinks, error) {
 		return sinks.Resume(ctx, c.Name)
 	})
 }
@@ -178,11 +178,11 @@ func (c *resumeSinkCmd) Run(ctx context.Context, s streams) error {
 type replaySinkCmd struct {
 	namedSink
 	sinkSince
-	changeFlags
+	ChangeFlags
 }
 
 // Run starts a new backfill of the sink.
-func (c *replaySinkCmd) Run(ctx context.Context, s streams) error {
+func (c *replaySinkCmd) Run(ctx context.Context, s Streams) error {
 	from, err := c.parseFrom()
 	if err != nil {
 		return err
@@ -190,23 +190,23 @@ func (c *replaySinkCmd) Run(ctx context.Context, s streams) error {
 	if c.DryRun {
 		return c.preview(ctx, s, "send the current rows to the sink "+c.Name+" again")
 	}
-	return callAndPrintSinks(ctx, c.serviceFlags, s, func(ctx context.Context, sinks client.Sinks) (pipeline.Sinks, error) {
+	return callAndPrintSinks(ctx, c.ServiceFlags, s, func(ctx context.Context, sinks client.Sinks) (pipeline.Sinks, error) {
 		return sinks.Replay(ctx, c.Name, pipeline.Replay{From: from})
 	})
 }
 
 type deleteSinkCmd struct {
 	namedSink
-	changeFlags
+	ChangeFlags
 }
 
 // Run deletes the sink. It lists the sinks first to report a mistyped name, because the API's deletion is idempotent and
 // accepts unknown names.
-func (c *deleteSinkCmd) Run(ctx context.Context, s streams) error {
+func (c *deleteSinkCmd) Run(ctx context.Context, s Streams) error {
 	if c.DryRun {
 		return c.preview(ctx, s, "delete the sink "+c.Name)
 	}
-	return callAndPrintSinks(ctx, c.serviceFlags, s, func(ctx context.Context, sinks client.Sinks) (pipeline.Sinks, error) {
+	return callAndPrintSinks(ctx, c.ServiceFlags, s, func(ctx context.Context, sinks client.Sinks) (pipeline.Sinks, error) {
 		status, err := sinks.List(ctx)
 		if err == nil {
 			_, err = status.Named(c.Name)

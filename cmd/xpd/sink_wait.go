@@ -15,24 +15,24 @@ import (
 type waitSinkCmd struct{ namedSink }
 
 // Run waits until the sink has caught up. --timeout applies only while the sink is failing.
-func (c *waitSinkCmd) Run(ctx context.Context, s streams) error {
-	conn, cl, err := openService(c.Flags, s)
+func (c *waitSinkCmd) Run(ctx context.Context, s Streams) error {
+	conn, cl, err := OpenService(c.Flags, s)
 	if err != nil {
 		return err
 	}
-	status, err := awaitSink(ctx, cl.Sinks(), c.Name, c.Timeout, s.err)
+	status, err := AwaitSink(ctx, cl.Sinks(), c.Name, c.Timeout, s.Err)
 	if err != nil {
 		return conn.Explain(err)
 	}
-	return output.Print(s.out, c.JSON, status, sinkTable(status).Write)
+	return output.Print(s.Out, c.JSON, status, sinkTable(status).Write)
 }
 
-// awaitSink waits until a sink has every change that was committed before the call. It fails if the sink is paused or
+// AwaitSink waits until a sink has every change that was committed before the call. It fails if the sink is paused or
 // keeps failing for longer than timeout. It shows the progress on stderr, and returns the latest status of all sinks.
-func awaitSink(ctx context.Context, sinks client.Sinks, name string, timeout time.Duration, stderr io.Writer) (status pipeline.Sinks, err error) {
+func AwaitSink(ctx context.Context, sinks client.Sinks, name string, timeout time.Duration, stderr io.Writer) (status pipeline.Sinks, err error) {
 	var wait pipeline.Wait
-	var bar progressBar
-	defer bar.erase(stderr)
+	var bar ProgressBar
+	defer bar.Erase(stderr)
 	lastHealthy, lastPrinted := time.Now(), time.Now()
 	err = poll.Until(ctx, 200*time.Millisecond, func(ctx context.Context) (_ bool, err error) {
 		ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -53,9 +53,9 @@ func awaitSink(ctx context.Context, sinks client.Sinks, name string, timeout tim
 		case time.Since(lastHealthy) > timeout:
 			return false, fmt.Errorf("sink %s keeps failing: %s", name, s.Error)
 		}
-		if text := fmt.Sprintf("%s: %s, lag %s", name, s.State(), s.Lag()); isTerminal(stderr) {
-			bar.draw(stderr, text, 0, 0)
-		} else if time.Since(lastPrinted) >= progressInterval {
+		if text := fmt.Sprintf("%s: %s, lag %s", name, s.State(), s.Lag()); IsTerminal(stderr) {
+			bar.Draw(stderr, text, 0, 0)
+		} else if time.Since(lastPrinted) >= ProgressInterval {
 			lastPrinted = time.Now()
 			fmt.Fprintln(stderr, text)
 		}

@@ -13,17 +13,17 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// targetCmd shows domains, layers or segments, which determine the audience of experiments. The subcommand's name
+// Target shows domains, layers or segments, which determine the audience of experiments. The subcommand's name
 // selects the kind.
-type targetCmd struct {
-	List     listTargetsCmd    `cmd:"" help:"List all ${kind}s."`
-	Show     showTargetCmd     `cmd:"" help:"Show a ${kind}'s definition in the format of xpd apply."`
-	Versions targetVersionsCmd `cmd:"" help:"List a ${kind}'s versions with their authors and reasons."`
+type Target struct {
+	List     listTargetsCmd `cmd:"" help:"List all ${kind}s."`
+	Show     showTargetCmd  `cmd:"" help:"Show a ${kind}'s definition in the format of xpd apply."`
+	Versions TargetVersions `cmd:"" help:"List a ${kind}'s versions with their authors and reasons."`
 }
 
-// segmentCmd adds restoring and deletion to the commands of targetCmd.
-type segmentCmd struct {
-	targetCmd
+// Segment adds restoring and deletion to the commands of Target.
+type Segment struct {
+	Target
 
 	Restore restoreSegmentCmd `cmd:"" help:"Restore the rule and the description of an earlier version." detail:"The list of IDs stays unchanged."`
 	Delete  deleteSegmentCmd  `cmd:"" help:"Delete a segment that no rule uses, with its list of IDs."`
@@ -33,14 +33,14 @@ type deleteSegmentCmd struct {
 	Key    string `arg:"" help:"Key of the segment."`
 	Reason string `placeholder:"TEXT" help:"Reason for the deletion, recorded in the node's log."`
 
-	changeFlags
-	serviceFlags
+	ChangeFlags
+	ServiceFlags
 }
 
 // Run deletes the segment.
-func (c *deleteSegmentCmd) Run(ctx context.Context, s streams) error {
+func (c *deleteSegmentCmd) Run(ctx context.Context, s Streams) error {
 	ctx = experiment.WithNote(ctx, experiment.Note{Reason: c.Reason, DryRun: c.DryRun})
-	return runDeletion(ctx, c.serviceFlags, s, "the segment", c.Key, func(ctx context.Context, cl *client.Client) error {
+	return RunDeletion(ctx, c.ServiceFlags, s, "the segment", c.Key, func(ctx context.Context, cl *client.Client) error {
 		return cl.Targets().DeleteSegment(ctx, c.Key)
 	})
 }
@@ -122,11 +122,11 @@ func percentOf(slots []experiment.SlotRange) float64 {
 	return 100 * float64(n) / experiment.SlotCount
 }
 
-type listTargetsCmd struct{ serviceFlags }
+type listTargetsCmd struct{ ServiceFlags }
 
 // Run lists the domains, layers or segments.
-func (c *listTargetsCmd) Run(ctx context.Context, s streams, parsed *kong.Context) error {
-	targets, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) ([]target, error) {
+func (c *listTargetsCmd) Run(ctx context.Context, s Streams, parsed *kong.Context) error {
+	targets, err := CallService(ctx, c.ServiceFlags, s, func(ctx context.Context, cl *client.Client) ([]target, error) {
 		return fetchTargets(ctx, cl, targetKind(parsed))
 	})
 	if err != nil {
@@ -137,19 +137,19 @@ func (c *listTargetsCmd) Run(ctx context.Context, s streams, parsed *kong.Contex
 		t.AddRow(entry.key, entry.summary, entry.description)
 		definitions[i] = entry.definition
 	}
-	return output.Print(s.out, c.JSON, definitions, t.Write)
+	return output.Print(s.Out, c.JSON, definitions, t.Write)
 }
 
 type showTargetCmd struct {
 	Key string `arg:"" help:"Key of the ${kind}."`
 
-	serviceFlags
+	ServiceFlags
 }
 
 // Run prints one definition. The YAML is a one-element list under the key that xpd apply expects.
-func (c *showTargetCmd) Run(ctx context.Context, s streams, parsed *kong.Context) error {
+func (c *showTargetCmd) Run(ctx context.Context, s Streams, parsed *kong.Context) error {
 	kind := targetKind(parsed)
-	targets, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) ([]target, error) {
+	targets, err := CallService(ctx, c.ServiceFlags, s, func(ctx context.Context, cl *client.Client) ([]target, error) {
 		return fetchTargets(ctx, cl, kind)
 	})
 	if err != nil {
@@ -160,34 +160,35 @@ func (c *showTargetCmd) Run(ctx context.Context, s streams, parsed *kong.Context
 		return fmt.Errorf("%s %q does not exist: run xpd %[1]s list to see the keys", kind, c.Key)
 	}
 	if c.JSON {
-		return output.JSON(s.out, targets[i].definition)
+		return output.JSON(s.Out, targets[i].definition)
 	}
-	return printYAML(s.out, map[string]any{string(kind) + "s": []any{targets[i].definition}})
+	return PrintYAML(s.Out, map[string]any{string(kind) + "s": []any{targets[i].definition}})
 }
 
-type targetVersionsCmd struct {
+// TargetVersions lists the versions of a layer, domain, segment or flag.
+type TargetVersions struct {
 	Key string `arg:"" help:"Key of the ${kind}."`
 
-	serviceFlags
+	ServiceFlags
 }
 
 // Run prints the newest version first.
-func (c *targetVersionsCmd) Run(ctx context.Context, s streams, parsed *kong.Context) error {
-	return printVersions(ctx, &c.serviceFlags, s, func(ctx context.Context, cl *client.Client) ([]client.TargetVersion, error) {
+func (c *TargetVersions) Run(ctx context.Context, s Streams, parsed *kong.Context) error {
+	return PrintVersions(ctx, &c.ServiceFlags, s, func(ctx context.Context, cl *client.Client) ([]client.TargetVersion, error) {
 		return cl.Targets().Versions(ctx, targetKind(parsed), c.Key)
 	}, func(v client.TargetVersion) client.TargetVersion { return v })
 }
 
-// printVersions prints the version history that list returns. convert extracts the fields that the text output shows.
-func printVersions[T any](
-	ctx context.Context, c *serviceFlags, s streams, list func(context.Context, *client.Client) ([]T, error), convert func(T) client.TargetVersion,
+// PrintVersions prints the version history that list returns. convert extracts the fields that the text output shows.
+func PrintVersions[T any](
+	ctx context.Context, c *ServiceFlags, s Streams, list func(context.Context, *client.Client) ([]T, error), convert func(T) client.TargetVersion,
 ) error {
-	versions, err := callService(ctx, *c, s, list)
+	versions, err := CallService(ctx, *c, s, list)
 	if err != nil {
 		return err
 	}
 	if c.JSON {
-		return output.JSON(s.out, versions)
+		return output.JSON(s.Out, versions)
 	}
 	for _, entry := range versions {
 		v := convert(entry)
@@ -198,9 +199,9 @@ func printVersions[T any](
 		if v.Reason != "" {
 			line += ": " + v.Reason
 		}
-		fmt.Fprintln(s.out, line)
+		fmt.Fprintln(s.Out, line)
 		for _, change := range v.Changes {
-			fmt.Fprintln(s.out, "   ", formatChange(change))
+			fmt.Fprintln(s.Out, "   ", FormatChange(change))
 		}
 	}
 	return nil
@@ -211,27 +212,27 @@ type restoreSegmentCmd struct {
 	Earlier int64  `arg:"" name:"version" help:"Number of the version, from xpd segment versions."`
 	Reason  string `placeholder:"TEXT" help:"Reason for the change, recorded in the segment's history."`
 
-	changeFlags
-	serviceFlags
+	ChangeFlags
+	ServiceFlags
 }
 
 // Run restores the version.
-func (c *restoreSegmentCmd) Run(ctx context.Context, s streams) error {
+func (c *restoreSegmentCmd) Run(ctx context.Context, s Streams) error {
 	ctx = experiment.WithNote(ctx, experiment.Note{Reason: c.Reason, DryRun: c.DryRun})
-	g, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) (client.ChangedSegment, error) {
+	g, err := CallService(ctx, c.ServiceFlags, s, func(ctx context.Context, cl *client.Client) (client.ChangedSegment, error) {
 		return cl.Targets().RestoreSegment(ctx, c.Key, c.Earlier, 0)
 	})
 	if err != nil {
 		return err
 	}
 	for _, w := range g.Warnings {
-		fmt.Fprintln(s.err, "warning:", w)
+		fmt.Fprintln(s.Err, "warning:", w)
 	}
 	if !c.JSON {
-		printChanges(s.out, g.Changes)
+		PrintChanges(s.Out, g.Changes)
 	}
 	if c.DryRun {
-		return output.DryRun(s.out, c.JSON, "save the segment "+c.Key)
+		return output.DryRun(s.Out, c.JSON, "save the segment "+c.Key)
 	}
-	return output.Printf(s.out, c.JSON, g, "segment %s: version %d\n", g.Key, g.Version)
+	return output.Printf(s.Out, c.JSON, g, "segment %s: version %d\n", g.Key, g.Version)
 }

@@ -8,7 +8,7 @@ import (
 
 func TestChangeText(t *testing.T) {
 	t.Parallel()
-	got := formatChange(experiment.Change{Field: "rule", From: "age < 3", To: "age > 3 && vip", Effect: experiment.EffectBias})
+	got := FormatChange(experiment.Change{Field: "rule", From: "age < 3", To: "age > 3 && vip", Effect: experiment.EffectBias})
 	if want := `~ rule: "age < 3" → "age > 3 && vip" (bias)`; got != want {
 		t.Errorf("formatChange() = %s, want %s", got, want)
 	}

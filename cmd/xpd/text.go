@@ -10,14 +10,15 @@ import (
 	"github.com/xpd-platform/xpd/internal/yamlfile"
 )
 
-func warn(w io.Writer, text string) {
+// Warn prints text as a warning, unless text is empty.
+func Warn(w io.Writer, text string) {
 	if text != "" {
 		fmt.Fprintln(w, "warning:", text)
 	}
 }
 
-// formatThousands formats n with commas as thousands separators.
-func formatThousands(n int64) string {
+// FormatThousands formats n with commas as thousands separators.
+func FormatThousands(n int64) string {
 	digits := strconv.FormatInt(n, 10)
 	for i := len(digits) - 3; i > 0; i -= 3 {
 		digits = digits[:i] + "," + digits[i:]
@@ -25,7 +26,8 @@ func formatThousands(n int64) string {
 	return digits
 }
 
-func formatRelativeTime(t time.Time) string {
+// FormatRelativeTime formats t relative to now, with "in" or "ago". It returns "-" for the zero time.
+func FormatRelativeTime(t time.Time) string {
 	switch d := time.Until(t).Round(time.Second); {
 	case t.IsZero():
 		return "-"
@@ -37,8 +39,8 @@ func formatRelativeTime(t time.Time) string {
 	return "now"
 }
 
-// printYAML writes v as YAML, with the fields in the order of its JSON encoding.
-func printYAML(w io.Writer, v any) error {
+// PrintYAML writes v as YAML, with the fields in the order of its JSON encoding.
+func PrintYAML(w io.Writer, v any) error {
 	node, err := yamlfile.ToNode(v)
 	if err != nil {
 		return err

@@ -9,8 +9,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// parseTimeFlag parses a date, a timestamp or a duration before now. It returns nil for empty text.
-func parseTimeFlag(flag, text string) (*time.Time, error) {
+// ParseTimeFlag parses a date, a timestamp or a duration before now. It returns nil for empty text.
+func ParseTimeFlag(flag, text string) (*time.Time, error) {
 	if text == "" {
 		return nil, nil //nolint:nilnil // the flag is not set
 	}
@@ -27,14 +27,14 @@ func parseTimeFlag(flag, text string) (*time.Time, error) {
 	return &t, nil
 }
 
-// lifetime is the value of --expires: a duration such as 90d or 12h, a timestamp, or never. Empty also means never.
-type lifetime string
+// Lifetime is the value of --expires: a duration such as 90d or 12h, a timestamp, or never. Empty also means never.
+type Lifetime string
 
 // maxLifetime is the upper limit of --expires, which catches typing errors. A token that must last longer should have no expiry.
 const maxLifetime = 10 * 366 * 24 * time.Hour
 
-// expiry returns the end of a lifetime that starts at now, or the zero time for never.
-func (l lifetime) expiry(now time.Time) (time.Time, error) {
+// Expiry returns the end of a lifetime that starts at now, or the zero time for never.
+func (l Lifetime) Expiry(now time.Time) (time.Time, error) {
 	if l == "" || l == "never" {
 		return time.Time{}, nil
 	}
@@ -48,7 +48,7 @@ func (l lifetime) expiry(now time.Time) (time.Time, error) {
 	return end, nil
 }
 
-func (l lifetime) parseEnd(now time.Time) (time.Time, error) {
+func (l Lifetime) parseEnd(now time.Time) (time.Time, error) {
 	if days, ok := strings.CutSuffix(string(l), "d"); ok {
 		n, err := strconv.ParseUint(days, 10, 16)
 		return now.AddDate(0, 0, int(n)).UTC().Truncate(time.Second), err // n fits in 16 bits.

@@ -13,8 +13,8 @@ import (
 	"github.com/xpd-platform/xpd/internal/access"
 )
 
-// tokenCmd manages the tokens in the file of xpd run --tokens or, without --file, the tokens that the cluster stores.
-type tokenCmd struct {
+// Token manages the tokens in the file of xpd run --tokens or, without --file, the tokens that the cluster stores.
+type Token struct {
 	New    tokenCreateCmd `cmd:"" name:"create" aliases:"new" help:"Create an API token." detail:"The token is shown only once."`
 	List   tokenListCmd   `cmd:"" help:"List API tokens."`
 	Revoke tokenRevokeCmd `cmd:"" aliases:"delete" help:"Revoke an API token."`
@@ -32,7 +32,7 @@ type tokenFileFlags struct {
 type tokenStoreFlags struct {
 	File string `env:"XPD_TOKENS" type:"path" placeholder:"FILE" help:"Token file for xpd run --tokens, which holds the token hashes. Without this flag, the command uses the cluster's token registry and requires the admin role."`
 
-	serviceFlags
+	ServiceFlags
 }
 
 var errReasonWithFile = errors.New("--reason: a token file cannot record a reason; omit --reason, or omit --file and XPD_TOKENS to use the cluster")
@@ -43,7 +43,7 @@ type tokenCreateCmd struct {
 
 	Name    string   `arg:"" help:"Name of the service or user that the token is for. The name appears in logs and in the audit log."`
 	Roles   []string `required:"" placeholder:"ROLE" help:"Roles to grant: assign, ingest, experimenter, owner:NAME, viewer, dba, admin, page or metrics."`
-	Expires lifetime `placeholder:"WHEN" help:"Expiry as a duration (90d, 12h), a timestamp (2027-01-31T12:00:00Z) or never (default: never)."`
+	Expires Lifetime `placeholder:"WHEN" help:"Expiry as a duration (90d, 12h), a timestamp (2027-01-31T12:00:00Z) or never (default: never)."`
 	Person  string   `placeholder:"NAME" help:"User who owns the token, if different from the token's name. Tokens of the same user cannot approve each other's changes. Not available with --file."`
 }
 
@@ -72,7 +72,7 @@ func describeToken(e access.Entry, now time.Time) tokenJSON {
 }
 
 // Run creates a token. It prints only the token to stdout, so that the output can be redirected to a file.
-func (c *tokenCreateCmd) Run(ctx context.Context, s streams) error {
+func (c *tokenCreateCmd) Run(ctx context.Context, s Streams) error {
 	roles, err := access.ParseRoles(c.Roles)
 	if err != nil {
 		return fmt.Errorf("--roles: %w", err)
@@ -81,7 +81,7 @@ func (c *tokenCreateCmd) Run(ctx context.Context, s streams) error {
 		return err
 	}
 	now := time.Now()
-	expires, err := c.Expires.expiry(now)
+	expires, err := c.Expires.Expiry(now)
 	if err != nil {
 		return err
 	}
@@ -104,26 +104,26 @@ func (c *tokenCreateCmd) Run(ctx context.Context, s streams) error {
 	}
 	out := describeToken(e, now)
 	out.Token = token
-	if err := output.Printf(s.out, c.JSON, out, "%s\n", token); err != nil {
+	if err := output.Printf(s.Out, c.JSON, out, "%s\n", token); err != nil {
 		return fmt.Errorf("the token %s was created but could not be printed, so revoke it and create a new token: %w", c.Name, err)
 	}
-	fmt.Fprintf(s.err, "Created token %s (roles: %s; valid %s).\n"+
+	fmt.Fprintf(s.Err, "Created token %s (roles: %s; valid %s).\n"+
 		"Only the token's hash is stored, in %s. Copy that file to every node. The nodes reload the file automatically.\n",
 		c.Name, joinRoles(roles), formatValidity(e, now), c.File)
 	c.warnIfNoExpiry(s)
 	return nil
 }
 
-func (c *tokenCreateCmd) warnIfNoExpiry(s streams) {
+func (c *tokenCreateCmd) warnIfNoExpiry(s Streams) {
 	if c.Expires == "" {
-		fmt.Fprintln(s.err, "Warning: this token never expires, so a stolen copy stays valid. Prefer --expires 90d, or pass --expires never to hide this warning.")
+		fmt.Fprintln(s.Err, "Warning: this token never expires, so a stolen copy stays valid. Prefer --expires 90d, or pass --expires never to hide this warning.")
 	}
 }
 
 type tokenListCmd struct{ tokenStoreFlags }
 
 // Run lists the tokens of the token file, in the order of that file. Without --file, it lists the cluster's tokens.
-func (c *tokenListCmd) Run(ctx context.Context, s streams) error {
+func (c *tokenListCmd) Run(ctx context.Context, s Streams) error {
 	if c.File == "" {
 		return c.runOnCluster(ctx, s)
 	}
@@ -133,7 +133,7 @@ func (c *tokenListCmd) Run(ctx context.Context, s streams) error {
 	}
 	now := time.Now()
 	if len(entries) == 0 && !c.JSON {
-		fmt.Fprintf(s.err, "no tokens in %s: run xpd token create to add a token\n", c.File)
+		fmt.Fprintf(s.Err, "no tokens in %s: run xpd token create to add a token\n", c.File)
 		return nil
 	}
 	t, list := output.NewTable("NAME", "ROLES", "VALID"), make([]tokenJSON, len(entries))
@@ -141,11 +141,11 @@ func (c *tokenListCmd) Run(ctx context.Context, s streams) error {
 		t.AddRow(e.Name, joinRoles(e.Roles), formatValidity(e, now))
 		list[i] = describeToken(e, now)
 	}
-	return output.Print(s.out, c.JSON, list, t.Write)
+	return output.Print(s.Out, c.JSON, list, t.Write)
 }
 
 type tokenRevokeCmd struct {
-	changeFlags
+	ChangeFlags
 	auditFlag
 	tokenStoreFlags
 
@@ -153,7 +153,7 @@ type tokenRevokeCmd struct {
 }
 
 // Run revokes a token. For a token file, it prints the removed line so that a mistake can be undone.
-func (c *tokenRevokeCmd) Run(ctx context.Context, s streams) error {
+func (c *tokenRevokeCmd) Run(ctx context.Context, s Streams) error {
 	if c.File != "" && c.Reason != "" {
 		return errReasonWithFile
 	}
@@ -168,9 +168,9 @@ func (c *tokenRevokeCmd) Run(ctx context.Context, s streams) error {
 		return addTokenFileHint(err)
 	}
 	if c.JSON {
-		return output.JSON(s.out, describeToken(revoked, time.Now()))
+		return output.JSON(s.Out, describeToken(revoked, time.Now()))
 	}
-	fmt.Fprintf(s.err, "Revoked token %s. Nodes that use %s reject the token within two seconds. Copy the file to the nodes that have their own copy.\n"+
+	fmt.Fprintf(s.Err, "Revoked token %s. Nodes that use %s reject the token within two seconds. Copy the file to the nodes that have their own copy.\n"+
 		"To undo the revocation, add this line to the file:\n%s\n", revoked.Name, c.File, revoked)
 	return nil
 }

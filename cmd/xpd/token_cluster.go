@@ -38,8 +38,8 @@ func describeHolder(h pgcluster.Holder) tokenJSON {
 	return t
 }
 
-func (c *tokenCreateCmd) runOnCluster(ctx context.Context, s streams, expires time.Time) error {
-	created, err := callService(c.withReason(ctx), c.serviceFlags, s, func(ctx context.Context, cl *client.Client) (pgcluster.NewToken, error) {
+func (c *tokenCreateCmd) runOnCluster(ctx context.Context, s Streams, expires time.Time) error {
+	created, err := CallService(c.withReason(ctx), c.ServiceFlags, s, func(ctx context.Context, cl *client.Client) (pgcluster.NewToken, error) {
 		return cl.Access().AddToken(ctx, pgcluster.Holder{Name: c.Name, Roles: c.Roles, Person: c.Person, Expires: expires})
 	})
 	if err != nil {
@@ -47,10 +47,10 @@ func (c *tokenCreateCmd) runOnCluster(ctx context.Context, s streams, expires ti
 	}
 	out := describeHolder(created.Holder)
 	out.Token, out.SigningKey = created.Token, created.SigningKey
-	if err := output.Printf(s.out, c.JSON, out, "%s\n", created.Token); err != nil {
+	if err := output.Printf(s.Out, c.JSON, out, "%s\n", created.Token); err != nil {
 		return fmt.Errorf("the token %s was created but could not be printed, so revoke it and create a new token: %w", c.Name, err)
 	}
-	fmt.Fprintf(s.err, "Created token %s (roles: %s; valid %s).\nThe cluster stores only the token's hash. All nodes accept the token automatically.\n",
+	fmt.Fprintf(s.Err, "Created token %s (roles: %s; valid %s).\nThe cluster stores only the token's hash. All nodes accept the token automatically.\n",
 		c.Name, strings.Join(created.Roles, ","), formatValidity(toFileEntry(created.Holder), time.Now()))
 	c.warnIfNoExpiry(s)
 	return nil
@@ -61,8 +61,8 @@ func fetchHolders(ctx context.Context, cl *client.Client) (pgcluster.Holders, er
 	return cl.Access().Holders(ctx)
 }
 
-func (c *tokenListCmd) runOnCluster(ctx context.Context, s streams) error {
-	holders, err := callService(ctx, c.serviceFlags, s, fetchHolders)
+func (c *tokenListCmd) runOnCluster(ctx context.Context, s Streams) error {
+	holders, err := CallService(ctx, c.ServiceFlags, s, fetchHolders)
 	if err != nil {
 		return suggestFileFlag(err)
 	}
@@ -76,7 +76,7 @@ func (c *tokenListCmd) runOnCluster(ctx context.Context, s streams) error {
 		}
 		t.AddRow(h.Name, strings.Join(h.Roles, ","), valid, cmp.Or(h.Person, "-"), grantedBy(h, "the token file"))
 	}
-	return output.Print(s.out, c.JSON, list, t.Write)
+	return output.Print(s.Out, c.JSON, list, t.Write)
 }
 
 // grantedBy returns the admin who last changed a token or console user, or hostSource if the entry comes from the node's own
@@ -88,40 +88,40 @@ func grantedBy(h pgcluster.Holder, hostSource string) string {
 	return h.By
 }
 
-func (c *tokenRevokeCmd) runOnCluster(ctx context.Context, s streams) error {
-	revoked, err := callService(c.withReason(ctx), c.serviceFlags, s, func(ctx context.Context, cl *client.Client) (pgcluster.Holder, error) {
+func (c *tokenRevokeCmd) runOnCluster(ctx context.Context, s Streams) error {
+	revoked, err := CallService(c.withReason(ctx), c.ServiceFlags, s, func(ctx context.Context, cl *client.Client) (pgcluster.Holder, error) {
 		return cl.Access().RevokeToken(ctx, c.Name)
 	})
 	if err != nil {
 		return suggestFileFlag(err)
 	}
 	if c.JSON {
-		return output.JSON(s.out, describeHolder(revoked))
+		return output.JSON(s.Out, describeHolder(revoked))
 	}
-	fmt.Fprintf(s.err, "Revoked token %s permanently. A disconnected node or standby site rejects the token once it reconnects.\n", revoked.Name)
+	fmt.Fprintf(s.Err, "Revoked token %s permanently. A disconnected node or standby site rejects the token once it reconnects.\n", revoked.Name)
 	if revoked.OnHost {
-		fmt.Fprintln(s.err, "Also remove the token's line from the token file. Otherwise, a new cluster that uses this file would accept the token.")
+		fmt.Fprintln(s.Err, "Also remove the token's line from the token file. Otherwise, a new cluster that uses this file would accept the token.")
 	}
 	return nil
 }
 
-// personCmd manages the roles of console users who sign in through a proxy.
-type personCmd struct {
+// Person manages the roles of console users who sign in through a proxy.
+type Person struct {
 	List   personListCmd   `cmd:"" help:"List console users and their roles."`
 	Set    personSetCmd    `cmd:"" aliases:"create" help:"Set a console user's roles, replacing the previous roles."`
 	Remove personDeleteCmd `cmd:"" name:"delete" aliases:"remove" help:"Delete a console user's roles, so that the default roles apply."`
 }
 
-type personListCmd struct{ serviceFlags }
+type personListCmd struct{ ServiceFlags }
 
 // Run lists the users with their own roles, followed by the roles of groups and the default roles.
-func (c *personListCmd) Run(ctx context.Context, s streams) error {
-	holders, err := callService(ctx, c.serviceFlags, s, fetchHolders)
+func (c *personListCmd) Run(ctx context.Context, s Streams) error {
+	holders, err := CallService(ctx, c.ServiceFlags, s, fetchHolders)
 	if err != nil {
 		return err
 	}
 	if !holders.SignInProxy && holders.OIDC == nil {
-		fmt.Fprintln(s.err, "warning: this node runs without --oidc-issuer or --sign-in-proxy, so console users cannot sign in by name")
+		fmt.Fprintln(s.Err, "warning: this node runs without --oidc-issuer or --sign-in-proxy, so console users cannot sign in by name")
 	}
 	t := output.NewTable("NAME", "ROLES", "GRANTED BY")
 	flag := "--sign-in-role"
@@ -135,7 +135,7 @@ func (c *personListCmd) Run(ctx context.Context, s streams) error {
 		}
 	}
 	t.AddRow("(all other users)", rolesOrNone(pgcluster.Holder{Roles: holders.Everybody}), flag)
-	return output.Print(s.out, c.JSON, holders.People, t.Write)
+	return output.Print(s.Out, c.JSON, holders.People, t.Write)
 }
 
 func rolesOrNone(h pgcluster.Holder) string { return cmp.Or(strings.Join(h.Roles, ","), "none") }
@@ -144,20 +144,20 @@ type personSetCmd struct {
 	Name  string   `arg:"" help:"The user's single sign-on name, such as ann@shop.example."`
 	Roles []string `required:"" placeholder:"ROLE" help:"Roles to grant: viewer, owner:NAME, experimenter, assign, ingest, dba or admin. Use none to deny all access."`
 
-	changeFlags
+	ChangeFlags
 	auditFlag
-	serviceFlags
+	ServiceFlags
 }
 
 // Run replaces the user's roles and prints them.
-func (c *personSetCmd) Run(ctx context.Context, s streams) error {
+func (c *personSetCmd) Run(ctx context.Context, s Streams) error {
 	if len(c.Roles) == 1 && c.Roles[0] == "none" {
 		c.Roles = nil
 	}
 	if c.DryRun {
 		return c.preview(ctx, s)
 	}
-	return changePerson(ctx, c.serviceFlags, c.auditFlag, s, func(ctx context.Context, cl *client.Client) (pgcluster.Holder, error) {
+	return changePerson(ctx, c.ServiceFlags, c.auditFlag, s, func(ctx context.Context, cl *client.Client) (pgcluster.Holder, error) {
 		return cl.Access().SetPerson(ctx, c.Name, c.Roles)
 	})
 }
@@ -165,26 +165,26 @@ func (c *personSetCmd) Run(ctx context.Context, s streams) error {
 type personDeleteCmd struct {
 	Name string `arg:"" help:"User name, as shown by xpd person list."`
 
-	changeFlags
+	ChangeFlags
 	auditFlag
-	serviceFlags
+	ServiceFlags
 }
 
 // Run resets the user to the default roles and prints them.
-func (c *personDeleteCmd) Run(ctx context.Context, s streams) error {
+func (c *personDeleteCmd) Run(ctx context.Context, s Streams) error {
 	if c.DryRun {
 		return c.preview(ctx, s)
 	}
-	return changePerson(ctx, c.serviceFlags, c.auditFlag, s, func(ctx context.Context, cl *client.Client) (pgcluster.Holder, error) {
+	return changePerson(ctx, c.ServiceFlags, c.auditFlag, s, func(ctx context.Context, cl *client.Client) (pgcluster.Holder, error) {
 		return cl.Access().RemovePerson(ctx, c.Name)
 	})
 }
 
 // changePerson calls change with --reason applied, and prints the console user's resulting roles.
-func changePerson(ctx context.Context, c serviceFlags, audit auditFlag, s streams, change func(context.Context, *client.Client) (pgcluster.Holder, error)) error {
-	h, err := callService(audit.withReason(ctx), c, s, change)
+func changePerson(ctx context.Context, c ServiceFlags, audit auditFlag, s Streams, change func(context.Context, *client.Client) (pgcluster.Holder, error)) error {
+	h, err := CallService(audit.withReason(ctx), c, s, change)
 	if err != nil {
 		return err
 	}
-	return output.Printf(s.out, c.JSON, h, "roles of %s: %s\n", h.Name, rolesOrNone(h))
+	return output.Printf(s.Out, c.JSON, h, "roles of %s: %s\n", h.Name, rolesOrNone(h))
 }

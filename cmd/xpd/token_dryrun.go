@@ -11,7 +11,7 @@ import (
 )
 
 // preview checks that the token exists, and prints what Run would do.
-func (c *tokenRevokeCmd) preview(ctx context.Context, s streams) error {
+func (c *tokenRevokeCmd) preview(ctx context.Context, s Streams) error {
 	if c.File != "" {
 		entries, err := access.ReadFile(c.File)
 		if err == nil && !slices.ContainsFunc(entries, func(e access.Entry) bool { return e.Name == c.Name }) {
@@ -20,34 +20,34 @@ func (c *tokenRevokeCmd) preview(ctx context.Context, s streams) error {
 		if err != nil {
 			return addTokenFileHint(err)
 		}
-		return output.DryRun(s.out, c.JSON, fmt.Sprintf("revoke the token %s in %s", c.Name, c.File))
+		return output.DryRun(s.Out, c.JSON, fmt.Sprintf("revoke the token %s in %s", c.Name, c.File))
 	}
-	holders, err := callService(ctx, c.serviceFlags, s, fetchHolders)
+	holders, err := CallService(ctx, c.ServiceFlags, s, fetchHolders)
 	if err != nil {
 		return suggestFileFlag(err)
 	}
 	if !slices.ContainsFunc(holders.Tokens, func(h pgcluster.Holder) bool { return h.Name == c.Name }) {
 		return fmt.Errorf("token %q does not exist: xpd token list shows the names", c.Name)
 	}
-	return output.DryRun(s.out, c.JSON, fmt.Sprintf("revoke the token %s on all nodes", c.Name))
+	return output.DryRun(s.Out, c.JSON, fmt.Sprintf("revoke the token %s on all nodes", c.Name))
 }
 
 // preview validates the roles, and prints what Run would do.
-func (c *personSetCmd) preview(ctx context.Context, s streams) error {
+func (c *personSetCmd) preview(ctx context.Context, s Streams) error {
 	if len(c.Roles) > 0 {
 		if _, err := access.ParseRoles(c.Roles); err != nil {
 			return fmt.Errorf("--roles: %w", err)
 		}
 	}
-	if _, err := callService(ctx, c.serviceFlags, s, fetchHolders); err != nil {
+	if _, err := CallService(ctx, c.ServiceFlags, s, fetchHolders); err != nil {
 		return err
 	}
-	return output.DryRun(s.out, c.JSON, fmt.Sprintf("set the roles of %s to %s", c.Name, rolesOrNone(pgcluster.Holder{Roles: c.Roles})))
+	return output.DryRun(s.Out, c.JSON, fmt.Sprintf("set the roles of %s to %s", c.Name, rolesOrNone(pgcluster.Holder{Roles: c.Roles})))
 }
 
 // preview checks that the user has individual roles, and prints what Run would do.
-func (c *personDeleteCmd) preview(ctx context.Context, s streams) error {
-	holders, err := callService(ctx, c.serviceFlags, s, fetchHolders)
+func (c *personDeleteCmd) preview(ctx context.Context, s Streams) error {
+	holders, err := CallService(ctx, c.ServiceFlags, s, fetchHolders)
 	if err != nil {
 		return err
 	}
@@ -55,5 +55,5 @@ func (c *personDeleteCmd) preview(ctx context.Context, s streams) error {
 	if !slices.ContainsFunc(holders.People, func(h pgcluster.Holder) bool { return !h.OnHost && access.SameName(h.Name, c.Name) }) {
 		return fmt.Errorf("the cluster stores no roles for the console user %q: xpd person list shows the names", c.Name)
 	}
-	return output.DryRun(s.out, c.JSON, fmt.Sprintf("reset %s to the default roles", c.Name))
+	return output.DryRun(s.Out, c.JSON, fmt.Sprintf("reset %s to the default roles", c.Name))
 }

@@ -19,7 +19,7 @@ type tokenSigningKeyCmd struct {
 }
 
 // Run derives the signing key from the token and the secret. It changes nothing, and always prints the same key.
-func (c *tokenSigningKeyCmd) Run(s streams) error {
+func (c *tokenSigningKeyCmd) Run(s Streams) error {
 	entries, err := access.ReadFile(c.File)
 	if err != nil {
 		return addTokenFileHint(err)
@@ -28,7 +28,7 @@ func (c *tokenSigningKeyCmd) Run(s streams) error {
 	if i < 0 {
 		return fmt.Errorf("the token file %s has no valid token named %s: xpd token list shows the names", c.File, c.Name)
 	}
-	secret, err := readSecret(c.SecretFile)
+	secret, err := ReadSecret(c.SecretFile)
 	if err != nil {
 		return err
 	}
@@ -36,10 +36,11 @@ func (c *tokenSigningKeyCmd) Run(s streams) error {
 	if err != nil {
 		return err
 	}
-	return output.Printf(s.out, c.JSON, map[string]string{"name": c.Name, "signing_key": key}, "%s\n", key)
+	return output.Printf(s.Out, c.JSON, map[string]string{"name": c.Name, "signing_key": key}, "%s\n", key)
 }
 
-func readSecret(file string) (pgcluster.Secret, error) {
+// ReadSecret reads the cluster's secret from the file that --secret-file names.
+func ReadSecret(file string) (pgcluster.Secret, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
 		return nil, fmt.Errorf("--secret-file: %w", err)

@@ -8,23 +8,23 @@ import (
 	"github.com/alecthomas/kong"
 )
 
-// waitLimit is the part of a command that decides how long the command waits for a feed's run, a training or a result.
-type waitLimit struct {
+// WaitLimit is the part of a command that decides how long the command waits for a feed's run, a training or a result.
+type WaitLimit struct {
 	limited bool // The user has passed --timeout explicitly.
 }
 
 // AfterApply is a kong hook that records whether the user has passed --timeout. Only an explicit --timeout limits the wait,
 // because a large load takes much longer than the flag's default, which is meant for one request.
-func (l *waitLimit) AfterApply(parsed *kong.Context) error { //nolint:unparam // kong requires this signature.
+func (l *WaitLimit) AfterApply(parsed *kong.Context) error { //nolint:unparam // kong requires this signature.
 	l.limited = slices.ContainsFunc(parsed.Path, func(p *kong.Path) bool { return p.Flag != nil && p.Flag.Name == "timeout" })
 	return nil
 }
 
-// isExplicit reports whether the user has passed --timeout.
-func (l *waitLimit) isExplicit() bool { return l.limited }
+// IsExplicit reports whether the user has passed --timeout.
+func (l *WaitLimit) IsExplicit() bool { return l.limited }
 
-// run calls wait, and cancels it after timeout if the user has passed --timeout. It reports whether wait failed for that reason.
-func (l *waitLimit) run(ctx context.Context, timeout time.Duration, wait func(context.Context) error) (timedOut bool, err error) {
+// Wait calls wait, and cancels it after timeout if the user has passed --timeout. It reports whether wait failed for that reason.
+func (l *WaitLimit) Wait(ctx context.Context, timeout time.Duration, wait func(context.Context) error) (timedOut bool, err error) {
 	if !l.limited {
 		return false, wait(ctx)
 	}
@@ -35,9 +35,9 @@ func (l *waitLimit) run(ctx context.Context, timeout time.Duration, wait func(co
 	return err != nil && !time.Now().Before(deadline), err
 }
 
-// waitFlags control whether and how long a command waits for the feed run or model training that it requests.
-type waitFlags struct {
-	waitLimit
+// WaitFlags control whether and how long a command waits for the feed run or model training that it requests.
+type WaitFlags struct {
+	WaitLimit
 
 	NoWait bool `help:"Do not wait for the run. By default the command waits until the run ends, or until a --timeout that you set."`
 }

@@ -16,11 +16,11 @@ import (
 
 func TestWaitLimit_stopsWaitingAtTheTimeout(t *testing.T) {
 	t.Parallel()
-	for command, unfinished := range map[string]any{
+	for commandLine, unfinished := range map[string]any{
 		"feed run orders": client.Feed{Name: "orders", State: "running", Asked: 1, Running: &client.FeedRun{}},
 		"model train als": client.Model{Name: "als", State: "training", Asked: 1},
 	} {
-		t.Run(command, func(t *testing.T) {
+		t.Run(commandLine, func(t *testing.T) {
 			t.Parallel()
 			node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 				w.Header().Set("Content-Type", "application/json")
@@ -30,8 +30,8 @@ func TestWaitLimit_stopsWaitingAtTheTimeout(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 			defer cancel()
 			var out bytes.Buffer
-			err := run(ctx, append(strings.Fields(command), "--timeout", "2s", "--server", node.URL), streams{out: &out, err: &out})
-			if !errors.Is(err, exitError{1}) || !strings.Contains(out.String(), "did not finish within --timeout") {
+			err := run(ctx, append(strings.Fields(commandLine), "--timeout", "2s", "--server", node.URL), Streams{Out: &out, Err: &out})
+			if !errors.Is(err, ExitError{Code: 1}) || !strings.Contains(out.String(), "did not finish within --timeout") {
 				t.Errorf("got %v and the output %q, want exit code 1 and the timeout", err, &out)
 			}
 			if ctx.Err() != nil {
