@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/exitcode"
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
@@ -72,23 +73,23 @@ func TestAbsences(t *testing.T) {
 	}{
 		"maintenance":          {args: []string{"maintenance", "n3", "--for", "2h", "--reason", "kernel update"}, in: "y\n", change: resting},
 		"maintenance_no_wait":  {args: []string{"maintenance", "n3", "--for", "2h", "-y", "--no-wait"}},
-		"maintenance_declined": {args: []string{"maintenance", "n3", "--for", "2h"}, in: "n\n", code: Failed},
-		"maintenance_primary":  {args: []string{"maintenance", "n1", "--for", "2h", "-y"}, code: Failed},
-		"maintenance_how_long": {args: []string{"maintenance", "n3"}, code: Failed},
+		"maintenance_declined": {args: []string{"maintenance", "n3", "--for", "2h"}, in: "n\n", code: exitcode.Failed},
+		"maintenance_primary":  {args: []string{"maintenance", "n1", "--for", "2h", "-y"}, code: exitcode.Failed},
+		"maintenance_how_long": {args: []string{"maintenance", "n3"}, code: exitcode.Failed},
 		"maintenance_needed": {
-			args: []string{"maintenance", "n3", "--for", "2h", "-y"}, code: Failed,
+			args: []string{"maintenance", "n3", "--for", "2h", "-y"}, code: exitcode.Failed,
 			change: func(n *node) { n.editReport("n1", func(r *pgcluster.Report) { r.Senders = r.Senders[1:] }) },
 		},
-		"maintenance_stays": {args: []string{"maintenance", "n3", "--for", "2h", "-y", "--timeout", "3s"}, code: Failed},
+		"maintenance_stays": {args: []string{"maintenance", "n3", "--for", "2h", "-y", "--timeout", "3s"}, code: exitcode.Failed},
 		"maintenance_end": {args: []string{"maintenance", "n3", "--end"}, change: func(n *node) {
 			markAbsent("n3", failover.AbsenceMaintenance)(n)
 			n.onRead = updateSyncSet
 		}},
-		"maintenance_end_what":   {args: []string{"maintenance", "n3", "--end"}, code: Failed},
-		"maintenance_status":     {args: []string{"status"}, change: maintained, code: Degraded},
-		"maintenance_why":        {args: []string{"why"}, change: maintained, code: Degraded},
-		"maintenance_switchover": {args: []string{"switchover", "--to", "n3", "-y"}, change: maintained, code: Failed},
-		"maintenance_blocked": {args: []string{"why"}, code: NoWrites, change: func(n *node) {
+		"maintenance_end_what":   {args: []string{"maintenance", "n3", "--end"}, code: exitcode.Failed},
+		"maintenance_status":     {args: []string{"status"}, change: maintained, code: exitcode.Degraded},
+		"maintenance_why":        {args: []string{"why"}, change: maintained, code: exitcode.Degraded},
+		"maintenance_switchover": {args: []string{"switchover", "--to", "n3", "-y"}, change: maintained, code: exitcode.Failed},
+		"maintenance_blocked": {args: []string{"why"}, code: exitcode.NoWrites, change: func(n *node) {
 			maintained(n)
 			n.markUnreachable("n2", time.Minute)
 			n.editReport("n1", func(r *pgcluster.Report) { r.Senders = nil })
@@ -101,22 +102,22 @@ func TestAbsences(t *testing.T) {
 		"fence_primary": {args: []string{"fence", "n1", "--reason", "bad blocks"}, in: "n1\n", change: func(n *node) {
 			n.editReport("n1", func(r *pgcluster.Report) { r.Process = pgcluster.ProcessStopped })
 		}},
-		"fence_primary_declined":  {args: []string{"fence", "n1"}, in: "y\n", code: Failed},
-		"fence_status":            {args: []string{"status"}, change: fenced, code: NoWrites},
-		"fence_why":               {args: []string{"why"}, change: fenced, code: NoWrites},
+		"fence_primary_declined":  {args: []string{"fence", "n1"}, in: "y\n", code: exitcode.Failed},
+		"fence_status":            {args: []string{"status"}, change: fenced, code: exitcode.NoWrites},
+		"fence_why":               {args: []string{"why"}, change: fenced, code: exitcode.NoWrites},
 		"unfence":                 {args: []string{"unfence", "n3", "-y"}, change: func(n *node) { markAbsent("n3", failover.AbsenceFence)(n); n.onRead = updateSyncSet }},
-		"unfence_what":            {args: []string{"unfence", "n3"}, code: Failed},
+		"unfence_what":            {args: []string{"unfence", "n3"}, code: exitcode.Failed},
 		"reclone_dry_run":         {args: []string{"reclone", "n3", "--dry-run"}, change: addDiskUsage},
 		"reclone_dry_run_discard": {args: []string{"reclone", "n3", "--dry-run", "--discard"}, change: addDiskUsage},
-		"reclone_dry_run_refused": {args: []string{"reclone", "n1", "--dry-run"}, code: Failed},
-		"reclone_dry_run_alone":   {args: []string{"reclone", "n3", "--dry-run"}, change: func(n *node) { n.leader = "" }, code: Unknown},
+		"reclone_dry_run_refused": {args: []string{"reclone", "n1", "--dry-run"}, code: exitcode.Failed},
+		"reclone_dry_run_alone":   {args: []string{"reclone", "n3", "--dry-run"}, change: func(n *node) { n.leader = "" }, code: exitcode.Unknown},
 		"reclone":                 {args: []string{"reclone", "n3"}, in: "y\n", change: endRecloneAtOnce("recloned from n1: requested")},
-		"reclone_interrupted":     {args: []string{"reclone", "n3", "-y"}, change: endRecloneAtOnce("cancelled: wrong node"), code: Failed},
-		"reclone_no_room": {args: []string{"reclone", "n3", "-y"}, code: Failed, change: func(n *node) {
+		"reclone_interrupted":     {args: []string{"reclone", "n3", "-y"}, change: endRecloneAtOnce("cancelled: wrong node"), code: exitcode.Failed},
+		"reclone_no_room": {args: []string{"reclone", "n3", "-y"}, code: exitcode.Failed, change: func(n *node) {
 			addDiskUsage(n)
 			n.editReport("n3", func(r *pgcluster.Report) { r.Disks[0].Free = 5 << 30 })
 		}},
-		"reclone_declined": {args: []string{"reclone", "n3"}, in: "\n", code: Failed, change: addDiskUsage},
+		"reclone_declined": {args: []string{"reclone", "n3"}, in: "\n", code: exitcode.Failed, change: addDiskUsage},
 		"reclone_no_wait":  {args: []string{"reclone", "n3", "-y", "--no-wait"}},
 		"reclone_cancel": {args: []string{"reclone", "n3", "--cancel"}, change: func(n *node) {
 			markAbsent("n3", failover.AbsenceReclone)(n)
@@ -148,7 +149,7 @@ func TestAudit(t *testing.T) {
 	t.Parallel()
 	n := newHealthyNode(t)
 	url := serveNode(t, n)
-	if got := pgctl(t.Context(), url, nil, "audit"); got.code != OK || got.out != "the audit log is empty\n" {
+	if got := pgctl(t.Context(), url, nil, "audit"); got.code != exitcode.OK || got.out != "the audit log is empty\n" {
 		t.Errorf("%+v", got)
 	}
 	n.state.Audit = []failover.AuditEntry{

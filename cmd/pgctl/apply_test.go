@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/exitcode"
 	"github.com/xpd-platform/xpd/failover/httpapi"
 	"github.com/xpd-platform/xpd/internal/problem"
 	"github.com/xpd-platform/xpd/pgcluster/spec"
@@ -33,7 +34,7 @@ func TestApply_withoutALeader(t *testing.T) {
 	srv.Start()
 	defer srv.Close()
 	got := pgctl(t.Context(), srv.URL, strings.NewReader("roles: {shop: {}}"), "apply", "-f", "-", "-y")
-	if got.code != Failed || !strings.Contains(got.err, "no Raft leader is reachable") || !strings.Contains(got.err, "Nothing was changed") {
+	if got.code != exitcode.Failed || !strings.Contains(got.err, "no Raft leader is reachable") || !strings.Contains(got.err, "Nothing was changed") {
 		t.Errorf("got %+v, want the missing leader as the cause, and no change", got)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/exitcode"
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
@@ -107,55 +108,55 @@ func TestChanges(t *testing.T) {
 		"node_add_witness":         {args: []string{"node", "add", n4 + "/witness", "-y"}},
 		"node_add_spare":           {args: []string{"node", "add", n4 + "/zone=a"}, change: assignZones},
 		"node_replace_by_a_spare":  {args: []string{"node", "replace", "n3", n4 + "/zone=a", "-y"}, change: assignZones},
-		"node_add_taken":           {args: []string{"node", "add", "n3=127.0.0.7:1:2:3"}, code: Failed},
-		"node_add_syntax":          {args: []string{"node", "add", "n4"}, code: Failed},
-		"node_add_never_there":     {args: []string{"node", "add", n4, "--timeout", "3s"}, code: Failed},
+		"node_add_taken":           {args: []string{"node", "add", "n3=127.0.0.7:1:2:3"}, code: exitcode.Failed},
+		"node_add_syntax":          {args: []string{"node", "add", "n4"}, code: exitcode.Failed},
+		"node_add_never_there":     {args: []string{"node", "add", n4, "--timeout", "3s"}, code: exitcode.Failed},
 		"node_remove":              {args: []string{"node", "remove", "n3"}, in: "y\n", change: func(n *node) { n.onRead = dropLeaving }},
 		"node_remove_no_wait":      {args: []string{"node", "remove", "n3", "-y", "--no-wait"}},
-		"node_remove_declined":     {args: []string{"node", "remove", "n3"}, in: "\n", code: Failed},
-		"node_remove_primary":      {args: []string{"node", "remove", "n1", "-y"}, code: Failed},
-		"node_remove_stays":        {args: []string{"node", "remove", "n3", "-y", "--timeout", "3s"}, code: Failed},
-		"node_replace_primary":     {args: []string{"node", "replace", "n1", n4, "-y"}, code: Failed},
-		"node_replace_unknown":     {args: []string{"node", "replace", "n9", n4, "-y"}, code: Failed},
-		"node_replace_one_witness": {args: []string{"node", "replace", "n3", n4 + "/witness", "-y"}, code: Failed},
-		"node_replace_declined":    {args: []string{"node", "replace", "n3", n4}, in: "no\n", code: Failed},
+		"node_remove_declined":     {args: []string{"node", "remove", "n3"}, in: "\n", code: exitcode.Failed},
+		"node_remove_primary":      {args: []string{"node", "remove", "n1", "-y"}, code: exitcode.Failed},
+		"node_remove_stays":        {args: []string{"node", "remove", "n3", "-y", "--timeout", "3s"}, code: exitcode.Failed},
+		"node_replace_primary":     {args: []string{"node", "replace", "n1", n4, "-y"}, code: exitcode.Failed},
+		"node_replace_unknown":     {args: []string{"node", "replace", "n9", n4, "-y"}, code: exitcode.Failed},
+		"node_replace_one_witness": {args: []string{"node", "replace", "n3", n4 + "/witness", "-y"}, code: exitcode.Failed},
+		"node_replace_declined":    {args: []string{"node", "replace", "n3", n4}, in: "no\n", code: exitcode.Failed},
 		"node_set":                 {args: []string{"node", "set", "n3", "zone=b", "priority=2", "nofailover"}},
 		"node_set_back":            {args: []string{"node", "set", "n3", "zone=", "nosync=false", "--yes"}},
-		"node_set_bad":             {args: []string{"node", "set", "n3", "colour=red"}, code: Failed},
+		"node_set_bad":             {args: []string{"node", "set", "n3", "colour=red"}, code: exitcode.Failed},
 		"settings":                 {args: []string{"settings"}},
 		"settings_set":             {args: []string{"settings", "set", "--k", "1", "work_mem=64MB", "shared_buffers=4GB"}, change: applySettings("shared_buffers")},
 		"settings_set_no_wait":     {args: []string{"settings", "set", "work_mem=64MB", "--no-wait"}},
-		"settings_set_refused":     {args: []string{"settings", "set", "log_statement=dll"}, change: rejectSetting, code: Failed},
+		"settings_set_refused":     {args: []string{"settings", "set", "log_statement=dll"}, change: rejectSetting, code: exitcode.Failed},
 		"settings_set_mended":      {args: []string{"settings", "set", "log_statement=ddl"}, change: rejectOnUnreachableNode},
 		"settings_set_default":     {args: []string{"settings", "set", "--k", "0", "--no-wait"}, change: growToFiveNodes},
-		"settings_set_k_never":     {args: []string{"settings", "set", "--k", "2", "--timeout", "3s"}, code: Failed},
-		"settings_set_overtaken": {args: []string{"settings", "set", "--k", "2"}, code: Failed, change: func(n *node) {
+		"settings_set_k_never":     {args: []string{"settings", "set", "--k", "2", "--timeout", "3s"}, code: exitcode.Failed},
+		"settings_set_overtaken": {args: []string{"settings", "set", "--k", "2"}, code: exitcode.Failed, change: func(n *node) {
 			n.onRead = func(s *failover.State) {
 				if s.Settings.K == 2 {
 					s.Settings.K = 1
 				}
 			}
 		}},
-		"settings_set_never":     {args: []string{"settings", "set", "work_mem=64MB", "--timeout", "3s"}, code: Failed},
-		"settings_set_fewer":     {args: []string{"settings", "set", "--k", "1"}, in: "n\n", change: func(n *node) { n.state.Settings.K = 2 }, code: Failed},
+		"settings_set_never":     {args: []string{"settings", "set", "work_mem=64MB", "--timeout", "3s"}, code: exitcode.Failed},
+		"settings_set_fewer":     {args: []string{"settings", "set", "--k", "1"}, in: "n\n", change: func(n *node) { n.state.Settings.K = 2 }, code: exitcode.Failed},
 		"settings_set_back":      {args: []string{"settings", "set", "work_mem="}, change: func(n *node) { applySettings("")(n); n.state.Settings.Postgres = map[string]string{"work_mem": "64MB"} }},
 		"settings_set_available": {args: []string{"settings", "set", "--mode", "available"}, in: "yes\n"},
-		"settings_set_declined":  {args: []string{"settings", "set", "--mode", "available"}, in: "n\n", code: Failed},
-		"settings_set_nothing":   {args: []string{"settings", "set"}, code: Failed},
-		"settings_set_syntax":    {args: []string{"settings", "set", "work_mem"}, code: Failed},
-		"settings_set_owned":     {args: []string{"settings", "set", "fsync=off"}, code: Failed},
+		"settings_set_declined":  {args: []string{"settings", "set", "--mode", "available"}, in: "n\n", code: exitcode.Failed},
+		"settings_set_nothing":   {args: []string{"settings", "set"}, code: exitcode.Failed},
+		"settings_set_syntax":    {args: []string{"settings", "set", "work_mem"}, code: exitcode.Failed},
+		"settings_set_owned":     {args: []string{"settings", "set", "fsync=off"}, code: exitcode.Failed},
 		"pause":                  {args: []string{"pause", "--for", "30m", "--reason", "kernel update"}, in: "y\n"},
-		"pause_declined":         {args: []string{"pause"}, in: "n\n", code: Failed},
-		"pause_too_short":        {args: []string{"pause", "--for", "10ms", "-y"}, code: Failed},
+		"pause_declined":         {args: []string{"pause"}, in: "n\n", code: exitcode.Failed},
+		"pause_too_short":        {args: []string{"pause", "--for", "10ms", "-y"}, code: exitcode.Failed},
 		"resume": {args: []string{"resume", "-y"}, change: func(n *node) {
 			n.state.Paused = &failover.Pause{Until: wallTime.Add(1), Reason: "test"}
 		}},
-		"restart_declined":        {args: []string{"restart", "n2"}, in: "n\n", code: Failed},
-		"restart_unknown":         {args: []string{"restart", "n9", "-y"}, code: Failed},
-		"restart_of_what":         {args: []string{"restart"}, code: Failed},
-		"failover_needs_the_flag": {args: []string{"failover"}, code: Failed},
-		"failover_not_needed":     {args: []string{"failover", "--accept-data-loss"}, in: "n1\n", code: Failed},
-		"failover_wrong_name":     {args: []string{"failover", "--accept-data-loss"}, in: "y\n", code: Failed},
+		"restart_declined":        {args: []string{"restart", "n2"}, in: "n\n", code: exitcode.Failed},
+		"restart_unknown":         {args: []string{"restart", "n9", "-y"}, code: exitcode.Failed},
+		"restart_of_what":         {args: []string{"restart"}, code: exitcode.Failed},
+		"failover_needs_the_flag": {args: []string{"failover"}, code: exitcode.Failed},
+		"failover_not_needed":     {args: []string{"failover", "--accept-data-loss"}, in: "n1\n", code: exitcode.Failed},
+		"failover_wrong_name":     {args: []string{"failover", "--accept-data-loss"}, in: "y\n", code: exitcode.Failed},
 		"failover":                {args: []string{"failover", "--accept-data-loss", "--to", "n2", "--reason", "n1 and n3 burnt"}, in: "n1\n", change: losePrimaryAndStandby},
 		"restart_all": {args: []string{"restart", "--all", "-y"}, change: func(n *node) {
 			n.advanceOperation = func(s *failover.State) { // The operation ends after the standbys have restarted.
@@ -169,7 +170,7 @@ func TestChanges(t *testing.T) {
 				s.Op = nil
 			}
 		}},
-		"resume_not_paused": {args: []string{"resume"}, code: Failed},
+		"resume_not_paused": {args: []string{"resume"}, code: exitcode.Failed},
 	}
 	for name, tt := range tests {
 		goldens.registerCase(tt.code)
@@ -197,7 +198,7 @@ func TestNodeReplace(t *testing.T) {
 	n.onRead = dropLeaving
 	got := pgctl(t.Context(), serveNode(t, n), nil, "node", "replace", "n3", "n4=127.0.0.7:1:2:3/witness", "-y", "--json")
 	var removed client.ClusterMember
-	if err := json.Unmarshal([]byte(got.out), &removed); err != nil || got.code != OK || removed.ID != "n3" {
+	if err := json.Unmarshal([]byte(got.out), &removed); err != nil || got.code != exitcode.OK || removed.ID != "n3" {
 		t.Fatalf("exit code %d, %v, stdout %s, stderr %s", got.code, err, got.out, got.err)
 	}
 	var kinds []string

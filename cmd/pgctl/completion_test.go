@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/xpd-platform/xpd/cmd/internal/clitest"
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/command"
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/exitcode"
 )
 
 // asProgram is the environment variable that makes the test binary run as pgctl.
@@ -19,7 +21,7 @@ func TestMain(m *testing.M) {
 		main()
 		return
 	}
-	clitest.ClearSettings(newTestParser, TokenEnv)
+	clitest.ClearSettings(newTestParser, command.TokenEnv)
 	m.Run()
 }
 
@@ -84,7 +86,7 @@ func TestComplete(t *testing.T) {
 			t.Parallel()
 			got := pgctl(t.Context(), url, nil, append([]string{"__complete", "--", "--server", url}, strings.Split(tt.typed, " ")...)...)
 			lines := strings.Split(strings.TrimSpace(got.out), "\n")
-			if got.code != OK || lines[0] != "words" {
+			if got.code != exitcode.OK || lines[0] != "words" {
 				t.Fatalf("exit code %d, stdout %s, stderr %s", got.code, got.out, got.err)
 			}
 			var words []string
@@ -108,7 +110,7 @@ func TestComplete_files(t *testing.T) {
 	t.Parallel()
 	for _, typed := range [][]string{{"dsn", "--secret-file", ""}, {"dsn", "--secret-file=/et"}} {
 		got := pgctl(t.Context(), "127.0.0.1:1", nil, append([]string{"__complete", "--"}, typed...)...)
-		if got.out != "files\n" || got.code != OK {
+		if got.out != "files\n" || got.code != exitcode.OK {
 			t.Errorf("%q: %q, exit code %d, want files", typed, got.out, got.code)
 		}
 	}
@@ -118,7 +120,7 @@ func TestComplete_files(t *testing.T) {
 func TestComplete_noNodeResponds(t *testing.T) {
 	t.Parallel()
 	got := pgctl(t.Context(), "127.0.0.1:1", nil, "__complete", "--", "--server", "127.0.0.1:1", "restart", "")
-	if got.out != "words\n" || got.err != "" || got.code != OK {
+	if got.out != "words\n" || got.err != "" || got.code != exitcode.OK {
 		t.Errorf("stdout %q, stderr %q, exit code %d", got.out, got.err, got.code)
 	}
 }

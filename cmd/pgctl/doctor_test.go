@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/exitcode"
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/monitorcmd"
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
@@ -73,14 +75,14 @@ func TestDoctor(t *testing.T) {
 		down   []pgcluster.NodeID
 		code   int
 	}{
-		"ok": {nil, nil, OK},
+		"ok": {nil, nil, exitcode.OK},
 		"notice": {func(nodes map[pgcluster.NodeID]*node) {
 			each(nodes, func(n *node) {
 				n.editReport("n3", func(r *pgcluster.Report) {
 					r.SetAside = []pgcluster.SetAside{{At: wallTime, Bytes: 16 << 20, Path: "/var/lib/xpd/pg/diverged/2-16_0-20261121T031415Z-1"}}
 				})
 			})
-		}, nil, OK},
+		}, nil, exitcode.OK},
 		"warnings": {func(nodes map[pgcluster.NodeID]*node) {
 			each(nodes, func(n *node) {
 				n.editReport("n1", func(r *pgcluster.Report) {
@@ -95,14 +97,14 @@ func TestDoctor(t *testing.T) {
 			nodes["n1"].lost["n3"] = 9 * time.Second
 			nodes["n3"].markUnreachable("n1", 12*time.Second)
 			nodes["n2"].lost["n1"] = 7 * time.Second
-		}, nil, Degraded},
+		}, nil, exitcode.Degraded},
 		"standby_lost": {func(nodes map[pgcluster.NodeID]*node) {
 			for _, id := range []pgcluster.NodeID{"n1", "n2"} {
 				nodes[id].markUnreachable("n3", time.Hour)
 				nodes[id].lost["n3"] = time.Hour
 				nodes[id].editReport("n1", func(r *pgcluster.Report) { r.Senders = r.Senders[:1] })
 			}
-		}, []pgcluster.NodeID{"n3"}, Degraded},
+		}, []pgcluster.NodeID{"n3"}, exitcode.Degraded},
 		"no_writes": {func(nodes map[pgcluster.NodeID]*node) {
 			n := nodes["n2"]
 			n.markUnreachable("n1", time.Minute)
@@ -110,7 +112,7 @@ func TestDoctor(t *testing.T) {
 			n.lost["n1"], n.lost["n3"] = time.Minute, time.Hour
 			n.editReport("n2", func(r *pgcluster.Report) { r.Receiver.Streaming = false })
 			n.leader = ""
-		}, []pgcluster.NodeID{"n1", "n3"}, NoWrites},
+		}, []pgcluster.NodeID{"n1", "n3"}, exitcode.NoWrites},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -130,8 +132,8 @@ func TestDoctor_json(t *testing.T) {
 			n.editReport("n2", func(r *pgcluster.Report) { r.Disks[0].Free = 1 << 30 })
 		}
 	}), nil, "doctor", "--json")
-	var d Diagnosis
-	if err := json.Unmarshal([]byte(got.out), &d); err != nil || got.code != NoWrites {
+	var d monitorcmd.Diagnosis
+	if err := json.Unmarshal([]byte(got.out), &d); err != nil || got.code != exitcode.NoWrites {
 		t.Fatalf("exit code %d, %v in %s", got.code, err, got.out)
 	}
 	if d.Verdict != "critical" || len(d.Views) != 3 || len(d.Unanswered) != 0 || !d.Confirmed ||
@@ -147,7 +149,7 @@ func TestDoctor_json(t *testing.T) {
 func TestDoctor_otherNodeAtAddress(t *testing.T) {
 	t.Parallel()
 	got := pgctl(t.Context(), serveCluster(t, func(nodes map[pgcluster.NodeID]*node) { nodes["n3"].self = "n1" }), nil, "doctor")
-	if got.code != Degraded || !strings.Contains(got.out, "XPD-D022 warning n3: the node's xpd does not respond to pgctl") {
+	if got.code != exitcode.Degraded || !strings.Contains(got.out, "XPD-D022 warning n3: the node's xpd does not respond to pgctl") {
 		t.Errorf("exit code %d\n%s", got.code, got.out)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/exitcode"
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
@@ -59,7 +60,7 @@ func TestDryRun_changesNothing(t *testing.T) {
 			var result struct {
 				DryRun bool `json:"dry_run"`
 			}
-			if err := json.Unmarshal([]byte(got.out), &result); err != nil || !result.DryRun || got.code != OK {
+			if err := json.Unmarshal([]byte(got.out), &result); err != nil || !result.DryRun || got.code != exitcode.OK {
 				t.Error(got.transcript(command))
 			}
 		})
@@ -79,7 +80,7 @@ func TestDryRun_failsLikeTheRealCommand(t *testing.T) {
 			t.Parallel()
 			dry := pgctl(t.Context(), serveReadOnly(t, newHealthyNode(t)), nil, strings.Fields(command+" --dry-run")...)
 			actual := pgctl(t.Context(), serveNode(t, newHealthyNode(t)), nil, strings.Fields(command+" --yes")...)
-			if dry.code != Failed || actual.code != Failed {
+			if dry.code != exitcode.Failed || actual.code != exitcode.Failed {
 				t.Errorf("want exit code 4 twice:\n%s%s", dry.transcript(command, "--dry-run"), actual.transcript(command))
 			}
 		})

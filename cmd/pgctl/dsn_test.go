@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/exitcode"
 	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
@@ -67,7 +68,7 @@ func TestDSN_parses(t *testing.T) {
 	kept := pgctl(t.Context(), url, nil, "dsn", "--format", "pgpass", "--secret-file", writeSecret(t, secret))
 	got := pgctl(t.Context(), url, nil, "dsn")
 	for _, r := range []result{kept, got} {
-		if r.code != OK || r.err != "" {
+		if r.code != exitcode.OK || r.err != "" {
 			t.Fatalf("exit code %d, stderr %q", r.code, r.err)
 		}
 	}
@@ -115,7 +116,7 @@ func TestDSN_secretFile(t *testing.T) {
 		"too short": writeSecret(t, "swordfish"),
 	} {
 		got := pgctl(t.Context(), url, nil, "dsn", "--format", "pgpass", "--secret-file", path)
-		if got.code != Failed || got.out != "" || !strings.HasPrefix(got.err, "pgctl: --secret-file") || strings.Contains(got.err, "swordfish") {
+		if got.code != exitcode.Failed || got.out != "" || !strings.HasPrefix(got.err, "pgctl: --secret-file") || strings.Contains(got.err, "swordfish") {
 			t.Errorf("%s: exit code %d, out %q, stderr %q", name, got.code, got.out, got.err)
 		}
 	}
@@ -141,7 +142,7 @@ func TestDSN_witness(t *testing.T) {
 	n := newHealthyNode(t)
 	n.state.Members[1].Witness = true
 	got := pgctl(t.Context(), serveNode(t, n), nil, "dsn")
-	if want := "postgresql://xpd@127.0.0.1:5432,[::1]:5432/xpd?"; got.code != OK || !strings.HasPrefix(got.out, want) {
+	if want := "postgresql://xpd@127.0.0.1:5432,[::1]:5432/xpd?"; got.code != exitcode.OK || !strings.HasPrefix(got.out, want) {
 		t.Errorf("exit code %d, %s%s, want %s…", got.code, got.out, got.err, want)
 	}
 }

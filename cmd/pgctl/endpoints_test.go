@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/exitcode"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -51,7 +52,7 @@ func TestPools_refusals(t *testing.T) {
 		"pools reconnect --dry-run":       "refused: no node serves endpoints",
 		"pools pause shop --yes --for 2h": "--for must be between 1s and 1h",
 	} {
-		if got := pgctl(t.Context(), url, nil, strings.Fields(command)...); got.code != Failed || !strings.Contains(got.err, want) {
+		if got := pgctl(t.Context(), url, nil, strings.Fields(command)...); got.code != exitcode.Failed || !strings.Contains(got.err, want) {
 			t.Error(got.transcript(command))
 		}
 	}

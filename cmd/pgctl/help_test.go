@@ -8,6 +8,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/xpd-platform/xpd/cmd/internal/clihelp"
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/display"
 )
 
 // The help of every command fits in 80 columns and describes each flag.
@@ -28,8 +29,8 @@ func TestHelp(t *testing.T) {
 			t.Errorf("pgctl %s --help shows %s", command.Path(), out.String())
 		}
 		for line := range strings.Lines(out.String()) {
-			if n := utf8.RuneCountInString(strings.TrimRight(line, "\n")); n > Width {
-				t.Errorf("pgctl %s --help: %d columns, at most %d: %s", command.Path(), n, Width, line)
+			if n := utf8.RuneCountInString(strings.TrimRight(line, "\n")); n > display.Width {
+				t.Errorf("pgctl %s --help: %d columns, at most %d: %s", command.Path(), n, display.Width, line)
 			}
 		}
 		for _, f := range command.Flags {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/exitcode"
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
@@ -90,15 +91,15 @@ func TestHistory(t *testing.T) {
 		"latest":    {args: []string{"-n", "2"}, events: sampleHistory()},
 		"long":      {args: []string{"-l", "-n", "8"}, events: sampleHistory()},
 		"empty":     {},
-		"bad_limit": {args: []string{"--limit", "201"}, code: Failed},
+		"bad_limit": {args: []string{"--limit", "201"}, code: exitcode.Failed},
 		"since":     {args: []string{"--since", "2026-11-21T03:16:00Z", "-n", "2"}, events: sampleHistory()},
-		"bad_since": {args: []string{"--since", "yesterday"}, code: Failed},
+		"bad_since": {args: []string{"--since", "yesterday"}, code: exitcode.Failed},
 		"epoch":     {args: []string{"5"}, events: sampleHistory()},
 		"first":     {args: []string{"1"}, events: sampleHistory()},
 		"aborted":   {args: []string{"2"}, events: sampleHistory()},
 		"forced":    {args: []string{"7"}, events: sampleHistory()},
-		"unknown":   {args: []string{"9"}, events: sampleHistory(), code: Failed},
-		"never":     {args: []string{"9"}, code: Failed},
+		"unknown":   {args: []string{"9"}, events: sampleHistory(), code: exitcode.Failed},
+		"never":     {args: []string{"9"}, code: exitcode.Failed},
 	}
 	for name, tt := range tests {
 		goldens.registerCase(tt.code)
@@ -123,7 +124,7 @@ func TestHistory_json(t *testing.T) {
 		n.state.History = want
 		got := pgctl(t.Context(), serveNode(t, n), nil, "history", "--json")
 		var printed []failover.Event
-		if err := json.Unmarshal([]byte(got.out), &printed); err != nil || got.code != OK {
+		if err := json.Unmarshal([]byte(got.out), &printed); err != nil || got.code != exitcode.OK {
 			t.Fatalf("%s: exit code %d, %v in %s", name, got.code, err, got.out)
 		}
 		if diff := cmp.Diff(want, printed); diff != "" {

@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/command"
 )
 
 func TestHostFile(t *testing.T) {
@@ -19,7 +20,7 @@ func TestHostFile(t *testing.T) {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		return WithHostFile(clientflags.Flags{Server: []string{"127.0.0.1:8300"}, TokenFile: "mine"}, path)
+		return command.WithHostFile(clientflags.Flags{Server: []string{"127.0.0.1:8300"}, TokenFile: "mine"}, path)
 	}
 	got, err := read("server: [a, b]\nca: ca.crt\ntoken-file: operator\n")
 	if diff := cmp.Diff(clientflags.Flags{Server: []string{"a", "b"}, CA: "ca.crt", TokenFile: "mine"}, got); err != nil || diff != "" {
@@ -33,11 +34,11 @@ func TestHostFile(t *testing.T) {
 func TestHostFile_ignoredWithExplicitServer(t *testing.T) {
 	t.Parallel()
 	for args, want := range map[string]bool{"status": false, "--server 127.0.0.1:8300 status": true, "status --server=other": true} {
-		cmd, err := kong.Must(&cli{}, kong.Vars(clientflags.Vars(TokenEnv))).Parse(strings.Fields(args))
+		cmd, err := kong.Must(&cli{}, kong.Vars(clientflags.Vars(command.TokenEnv))).Parse(strings.Fields(args))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := HasExplicitServer(cmd); got != want {
+		if got := command.HasExplicitServer(cmd); got != want {
 			t.Errorf("pgctl %s names a server: %t, want %t", args, got, want)
 		}
 	}

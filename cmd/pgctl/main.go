@@ -22,6 +22,20 @@ import (
 	"github.com/xpd-platform/xpd/cmd/internal/clihelp"
 	"github.com/xpd-platform/xpd/cmd/internal/completion"
 	"github.com/xpd-platform/xpd/cmd/internal/version"
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/applycmd"
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/backupcmd"
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/command"
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/connectcmd"
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/display"
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/exitcode"
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/failovercmd"
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/monitorcmd"
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/nodecmd"
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/restorecmd"
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/settingscmd"
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/sitecmd"
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/tunecmd"
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/upgradecmd"
 )
 
 // cli is the whole command line. Each command is a struct in a file of its own,
@@ -36,41 +50,41 @@ type cli struct {
 
 	Operator string `env:"PGCTL_OPERATOR" placeholder:"NAME" help:"Name to record in the history as the author of a change (default: the operating system user)."`
 
-	Status  Status  `cmd:"" group:"Monitoring and diagnosis" help:"Show each node's role and replication lag." detail:"Exit codes: 0 healthy, 1 degraded, 2 writes blocked, 3 unknown. Any other pgctl failure exits with 4."`
-	Why     Why     `cmd:"" group:"Monitoring and diagnosis" help:"Explain blocked writes or a stalled failover, and the fix." detail:"Exit codes: 0 healthy, 1 degraded, 2 writes blocked, 3 unknown."`
-	Doctor  Doctor  `cmd:"" group:"Monitoring and diagnosis" help:"Check the cluster for current and upcoming problems." detail:"Exit codes: 0 no problems, 1 warnings, 2 critical, 3 unknown."`
-	Top     Top     `cmd:"" group:"Monitoring and diagnosis" help:"Show the current bottlenecks." detail:"In a terminal, the display updates continuously. Exit codes: 0 no problems, 1 a bottleneck or warnings, 2 critical, 3 unknown."`
-	History History `cmd:"" group:"Monitoring and diagnosis" help:"Show the cluster's events, oldest first."`
-	Audit   Audit   `cmd:"" group:"Monitoring and diagnosis" help:"Show the audit log of change requests, oldest first."`
-	Notify  Notify  `cmd:"" group:"Monitoring and diagnosis" help:"Show and test notification receivers."`
-	DSN     DSN     `cmd:"" name:"dsn" group:"Monitoring and diagnosis" help:"Print a connection string that finds the primary."`
-	Psql    Psql    `cmd:"" group:"Monitoring and diagnosis" help:"Open psql on the primary." detail:"Without --user, this command connects as the administrator, which works only for root or postgres on the primary's host."`
+	Status  monitorcmd.Status  `cmd:"" group:"Monitoring and diagnosis" help:"Show each node's role and replication lag." detail:"Exit codes: 0 healthy, 1 degraded, 2 writes blocked, 3 unknown. Any other pgctl failure exits with 4."`
+	Why     monitorcmd.Why     `cmd:"" group:"Monitoring and diagnosis" help:"Explain blocked writes or a stalled failover, and the fix." detail:"Exit codes: 0 healthy, 1 degraded, 2 writes blocked, 3 unknown."`
+	Doctor  monitorcmd.Doctor  `cmd:"" group:"Monitoring and diagnosis" help:"Check the cluster for current and upcoming problems." detail:"Exit codes: 0 no problems, 1 warnings, 2 critical, 3 unknown."`
+	Top     monitorcmd.Top     `cmd:"" group:"Monitoring and diagnosis" help:"Show the current bottlenecks." detail:"In a terminal, the display updates continuously. Exit codes: 0 no problems, 1 a bottleneck or warnings, 2 critical, 3 unknown."`
+	History monitorcmd.History `cmd:"" group:"Monitoring and diagnosis" help:"Show the cluster's events, oldest first."`
+	Audit   monitorcmd.Audit   `cmd:"" group:"Monitoring and diagnosis" help:"Show the audit log of change requests, oldest first."`
+	Notify  monitorcmd.Notify  `cmd:"" group:"Monitoring and diagnosis" help:"Show and test notification receivers."`
+	DSN     connectcmd.DSN     `cmd:"" name:"dsn" group:"Monitoring and diagnosis" help:"Print a connection string that finds the primary."`
+	Psql    connectcmd.Psql    `cmd:"" group:"Monitoring and diagnosis" help:"Open psql on the primary." detail:"Without --user, this command connects as the administrator, which works only for root or postgres on the primary's host."`
 
-	Switchover Switchover `cmd:"" group:"Switchover and failover" help:"Move the primary role to another node."`
-	Plan       Plan       `cmd:"" group:"Switchover and failover" help:"Preview a failover or switchover." detail:"This command changes nothing. Exit codes: 0 possible, 3 unknown, 4 refused."`
-	Pause      Pause      `cmd:"" group:"Switchover and failover" help:"Pause automatic failover."`
-	Resume     Resume     `cmd:"" group:"Switchover and failover" help:"Resume automatic failover."`
-	Failover   Failover   `cmd:"" group:"Switchover and failover" help:"Force a failover that may lose acknowledged writes." detail:"Use this command only as a last resort. Run pgctl why first."`
-	Site       Site       `cmd:"" group:"Switchover and failover" help:"Manage a standby site in another data center."`
+	Switchover failovercmd.Switchover `cmd:"" group:"Switchover and failover" help:"Move the primary role to another node."`
+	Plan       failovercmd.Plan       `cmd:"" group:"Switchover and failover" help:"Preview a failover or switchover." detail:"This command changes nothing. Exit codes: 0 possible, 3 unknown, 4 refused."`
+	Pause      failovercmd.Pause      `cmd:"" group:"Switchover and failover" help:"Pause automatic failover."`
+	Resume     failovercmd.Resume     `cmd:"" group:"Switchover and failover" help:"Resume automatic failover."`
+	Failover   failovercmd.Failover   `cmd:"" group:"Switchover and failover" help:"Force a failover that may lose acknowledged writes." detail:"Use this command only as a last resort. Run pgctl why first."`
+	Site       sitecmd.Site           `cmd:"" group:"Switchover and failover" help:"Manage a standby site in another data center."`
 
-	Backup  Backup  `cmd:"" group:"Backup and restore" help:"Configure, create, list and test backups."`
-	Restore Restore `cmd:"" group:"Backup and restore" help:"Restore data to a point in time." detail:"Restore one database or its tables with --database, restore into a local directory with --to, or replace the whole cluster's data with --cluster."`
+	Backup  backupcmd.Backup   `cmd:"" group:"Backup and restore" help:"Configure, create, list and test backups."`
+	Restore restorecmd.Restore `cmd:"" group:"Backup and restore" help:"Restore data to a point in time." detail:"Restore one database or its tables with --database, restore into a local directory with --to, or replace the whole cluster's data with --cluster."`
 
-	Node        Node        `cmd:"" group:"Nodes" help:"Add, remove, replace or tag nodes."`
-	Restart     Restart     `cmd:"" group:"Nodes" help:"Restart PostgreSQL on one node, or on all nodes in turn."`
-	Maintenance Maintenance `cmd:"" group:"Nodes" help:"Take a standby or witness out of service for host maintenance."`
-	Fence       Fence       `cmd:"" group:"Nodes" help:"Stop PostgreSQL on a node and keep it stopped."`
-	Unfence     Unfence     `cmd:"" group:"Nodes" help:"Return a fenced node to service."`
-	Reclone     Reclone     `cmd:"" group:"Nodes" help:"Replace a standby's data with a new copy from the primary."`
-	Release     Release     `cmd:"" group:"Nodes" help:"End the cluster and turn the primary into plain PostgreSQL." detail:"The server keeps all databases, and loses xpd's replication slots, roles and settings. The standbys stop. A release cannot be undone."`
+	Node        nodecmd.Node        `cmd:"" group:"Nodes" help:"Add, remove, replace or tag nodes."`
+	Restart     nodecmd.Restart     `cmd:"" group:"Nodes" help:"Restart PostgreSQL on one node, or on all nodes in turn."`
+	Maintenance nodecmd.Maintenance `cmd:"" group:"Nodes" help:"Take a standby or witness out of service for host maintenance."`
+	Fence       nodecmd.Fence       `cmd:"" group:"Nodes" help:"Stop PostgreSQL on a node and keep it stopped."`
+	Unfence     nodecmd.Unfence     `cmd:"" group:"Nodes" help:"Return a fenced node to service."`
+	Reclone     nodecmd.Reclone     `cmd:"" group:"Nodes" help:"Replace a standby's data with a new copy from the primary."`
+	Release     nodecmd.Release     `cmd:"" group:"Nodes" help:"End the cluster and turn the primary into plain PostgreSQL." detail:"The server keeps all databases, and loses xpd's replication slots, roles and settings. The standbys stop. A release cannot be undone."`
 
-	Settings Settings `cmd:"" group:"Configuration and upgrades" help:"Show or change cluster-wide settings."`
-	Apply    Apply    `cmd:"" group:"Configuration and upgrades" help:"Make settings, rules, roles and databases match a file." detail:"Objects that the file does not name stay unchanged. Exit codes of --dry-run: 0 no changes, 1 changes, 3 unknown, 4 invalid or refused."`
-	Export   Export   `cmd:"" group:"Configuration and upgrades" help:"Print the current state as a file for pgctl apply."`
-	HBA      HBA      `cmd:"" name:"hba" group:"Configuration and upgrades" help:"Show or change the pg_hba.conf rules for applications."`
-	Pools    Pools    `cmd:"" group:"Configuration and upgrades" help:"List, pause or reconnect the endpoints' connection pools."`
-	Tune     Tune     `cmd:"" group:"Configuration and upgrades" help:"Recommend settings for PostgreSQL, the kernel and disks."`
-	Upgrade  Upgrade  `cmd:"" group:"Configuration and upgrades" help:"Upgrade PostgreSQL to a newer major version, or roll back." detail:"Without flags, this command shows the status of the last upgrade."`
+	Settings settingscmd.Settings `cmd:"" group:"Configuration and upgrades" help:"Show or change cluster-wide settings."`
+	Apply    applycmd.Apply       `cmd:"" group:"Configuration and upgrades" help:"Make settings, rules, roles and databases match a file." detail:"Objects that the file does not name stay unchanged. Exit codes of --dry-run: 0 no changes, 1 changes, 3 unknown, 4 invalid or refused."`
+	Export   applycmd.Export      `cmd:"" group:"Configuration and upgrades" help:"Print the current state as a file for pgctl apply."`
+	HBA      applycmd.HBA         `cmd:"" name:"hba" group:"Configuration and upgrades" help:"Show or change the pg_hba.conf rules for applications."`
+	Pools    connectcmd.Pools     `cmd:"" group:"Configuration and upgrades" help:"List, pause or reconnect the endpoints' connection pools."`
+	Tune     tunecmd.Tune         `cmd:"" group:"Configuration and upgrades" help:"Recommend settings for PostgreSQL, the kernel and disks."`
+	Upgrade  upgradecmd.Upgrade   `cmd:"" group:"Configuration and upgrades" help:"Upgrade PostgreSQL to a newer major version, or roll back." detail:"Without flags, this command shows the status of the last upgrade."`
 
 	Completion completion.Command `cmd:"" group:"Shell and version" help:"Print a completion script for bash, zsh or fish."`
 	Build      version.Command    `cmd:"" name:"version" group:"Shell and version" help:"Print the version, commit and Go version."`
@@ -87,18 +101,18 @@ func main() {
 // exitCode prints err to w and returns the corresponding exit code.
 func exitCode(err error, w io.Writer) int {
 	if err == nil {
-		return OK
+		return exitcode.OK
 	}
-	exit, ok := errors.AsType[Error](err)
+	exit, ok := errors.AsType[exitcode.Error](err)
 	if !ok {
-		exit = Error{Code: Failed, Err: err}
+		exit = exitcode.Error{Code: exitcode.Failed, Err: err}
 	}
 	if exit.Err != nil {
 		var b strings.Builder
 		for line := range strings.Lines("pgctl: " + exit.Err.Error()) {
-			WriteWrapped(&b, "  ", "%s", line)
+			display.WriteWrapped(&b, "  ", "%s", line)
 		}
-		fmt.Fprint(EscapingWriter{W: w}, b.String())
+		fmt.Fprint(display.EscapingWriter{W: w}, b.String())
 	}
 	return exit.Code
 }
@@ -109,7 +123,7 @@ var examples string
 // newParser returns the parser that fills c.
 func newParser(c *cli, options ...kong.Option) (*kong.Kong, error) {
 	return kong.New(c, slices.Concat(clihelp.Options(examples), []kong.Option{
-		kong.Name("pgctl"), kong.Vars(clientflags.Vars(TokenEnv)),
+		kong.Name("pgctl"), kong.Vars(clientflags.Vars(command.TokenEnv)),
 		kong.Description("pgctl monitors and manages an xpd PostgreSQL cluster. Start with pgctl status. If something is wrong, pgctl why explains the cause and the fix."),
 	}, options)...)
 }
@@ -127,18 +141,18 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 	if err != nil {
 		return explainParseError(err)
 	}
-	if !HasExplicitServer(cmd) {
-		if c.Flags, err = WithHostFile(c.Flags, HostFile); err != nil {
+	if !command.HasExplicitServer(cmd) {
+		if c.Flags, err = command.WithHostFile(c.Flags, command.HostFile); err != nil {
 			return err
 		}
 	}
-	conn, err := c.Open(TokenEnv, errOut)
+	conn, err := c.Open(command.TokenEnv, errOut)
 	if err != nil {
 		return err
 	}
 	direct := &http.Client{Transport: conn.Transport()}
-	conn.Servers = PreferConfirmedServer(ctx, conn, direct.Transport)
-	reader, err := conn.Client(conn.Servers, &http.Client{Transport: direct.Transport, Timeout: RequestTimeout})
+	conn.Servers = command.PreferConfirmedServer(ctx, conn, direct.Transport)
+	reader, err := conn.Client(conn.Servers, &http.Client{Transport: direct.Transport, Timeout: command.RequestTimeout})
 	if err != nil {
 		return conn.Explain(err)
 	}
@@ -147,12 +161,12 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 		return err
 	}
 	if c.Operator == "" {
-		c.Operator = CurrentOperator()
+		c.Operator = command.CurrentOperator()
 	}
 	writer.Operator(c.Operator)
 	cmd.BindTo(ctx, (*context.Context)(nil))
-	e := &Env{
-		Conn: conn, Direct: direct, Reader: reader, Writer: writer, Timeout: c.Timeout, In: in, Out: EscapingWriter{W: out}, Err: EscapingWriter{W: errOut}, JSON: c.JSON,
+	e := &command.Env{
+		Conn: conn, Direct: direct, Reader: reader, Writer: writer, Timeout: c.Timeout, In: in, Out: display.EscapingWriter{W: out}, Err: display.EscapingWriter{W: errOut}, JSON: c.JSON,
 		Operator: c.Operator, CAFile: c.CA,
 	}
 	if err := checkSiteRestriction(ctx, e, cmd.Selected().Target.Addr().Interface()); err != nil {
@@ -173,8 +187,8 @@ func explainParseError(err error) error {
 
 // withHint adds a hint about the relevant flag to a TLS or token error, and preserves the exit code.
 func withHint(conn *clientflags.Connection, err error) error {
-	if exit, ok := errors.AsType[Error](err); ok {
-		return Error{Code: exit.Code, Err: conn.Explain(exit.Err)}
+	if exit, ok := errors.AsType[exitcode.Error](err); ok {
+		return exitcode.Error{Code: exit.Code, Err: conn.Explain(exit.Err)}
 	}
 	return conn.Explain(err)
 }

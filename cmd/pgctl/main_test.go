@@ -23,6 +23,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/display"
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/exitcode"
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/failover/httpapi"
 	"github.com/xpd-platform/xpd/internal/access"
@@ -272,14 +274,14 @@ func newGoldenSet(t *testing.T, name string) *goldenSet {
 
 // registerCase records the expected exit code of a case. Call it for every case, before the subtest runs.
 func (b *goldenSet) registerCase(code int) {
-	if code == Failed {
+	if code == exitcode.Failed {
 		b.expected++
 	}
 }
 
 func (b *goldenSet) checkCase(t *testing.T, name string, got result, args ...string) {
 	t.Helper()
-	if got.code != Failed {
+	if got.code != exitcode.Failed {
 		checkGolden(t, b.name+"_"+name+".txt", got.transcript(args...))
 		return
 	}
@@ -307,8 +309,8 @@ func TestGoldens_fitATerminal(t *testing.T) {
 		for i, line := range strings.Split(shown, "\n") {
 			words := strings.TrimSpace(line)
 			copied := strings.Contains(line, "postgresql://") || strings.HasPrefix(line, "$ ") || strings.HasPrefix(words, `"`) || !strings.Contains(words, " ")
-			if n := utf8.RuneCountInString(line); n > Width && !copied {
-				t.Errorf("%s:%d: %d columns, at most %d: %s", f, i+1, n, Width, line)
+			if n := utf8.RuneCountInString(line); n > display.Width && !copied {
+				t.Errorf("%s:%d: %d columns, at most %d: %s", f, i+1, n, display.Width, line)
 			}
 			if strings.TrimRight(line, " ") != line {
 				t.Errorf("%s:%d: blanks at the end", f, i+1)
@@ -326,8 +328,8 @@ func TestExitCode(t *testing.T) {
 		stderr string
 	}{
 		{"no error", nil, 0, ""},
-		{"an exit code without a message", Error{Code: NoWrites}, 2, ""},
-		{"an exit code with a message", Error{Code: Unknown, Err: errors.New("no xpd answered")}, 3, "pgctl: no xpd answered\n"},
+		{"an exit code without a message", exitcode.Error{Code: exitcode.NoWrites}, 2, ""},
+		{"an exit code with a message", exitcode.Error{Code: exitcode.Unknown, Err: errors.New("no xpd answered")}, 3, "pgctl: no xpd answered\n"},
 		{"any other error", io.ErrUnexpectedEOF, 4, "pgctl: unexpected EOF\n"},
 	}
 	for _, tt := range tests {
@@ -345,7 +347,7 @@ func TestRun_usage(t *testing.T) {
 	t.Parallel()
 	for _, args := range [][]string{nil, {"statsu"}, {"status", "--nonsense"}, {"history", "--limit", "many"}} {
 		got := pgctl(t.Context(), "127.0.0.1:1", nil, args...)
-		if got.code != Failed || got.out != "" || !strings.Contains(got.err, "pgctl --help") {
+		if got.code != exitcode.Failed || got.out != "" || !strings.Contains(got.err, "pgctl --help") {
 			t.Errorf("pgctl %v = %+v, want exit code 4 and a hint", args, got)
 		}
 	}

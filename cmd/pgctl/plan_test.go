@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/exitcode"
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
@@ -44,26 +45,26 @@ func TestPlan(t *testing.T) {
 		change func(*node)
 		code   int
 	}{
-		"failover":          {[]string{"failover"}, func(*node) {}, OK},
-		"failover_to_other": {[]string{"failover", "n3"}, func(*node) {}, OK},
-		"failover_blocked":  {[]string{"failover"}, loseAllButN2, Failed},
+		"failover":          {[]string{"failover"}, func(*node) {}, exitcode.OK},
+		"failover_to_other": {[]string{"failover", "n3"}, func(*node) {}, exitcode.OK},
+		"failover_blocked":  {[]string{"failover"}, loseAllButN2, exitcode.Failed},
 		"failover_one_left": {[]string{"failover"}, func(n *node) {
 			n.markUnreachable("n3", 3*time.Hour)
 			n.editReport("n1", func(r *pgcluster.Report) { r.Senders = r.Senders[:1] })
-		}, Failed},
-		"failover_paused": {[]string{"failover"}, situations["paused_and_primary_crashed"].change, OK},
+		}, exitcode.Failed},
+		"failover_paused": {[]string{"failover"}, situations["paused_and_primary_crashed"].change, exitcode.OK},
 		"failover_in_place": {[]string{"failover"}, func(n *node) {
 			for _, m := range n.state.Members {
 				n.editReport(m.ID, func(r *pgcluster.Report) {
 					r.Process, r.PositionKnown, r.Senders, r.Receiver = pgcluster.ProcessCrashed, false, nil, pgcluster.Receiver{}
 				})
 			}
-		}, OK},
-		"switchover":         {[]string{"switchover"}, func(*node) {}, OK},
-		"switchover_to":      {[]string{"switchover", "n3"}, func(*node) {}, OK},
-		"switchover_refused": {[]string{"switchover", "n3"}, situations["standby_lost"].change, Failed},
-		"long_names":         {[]string{"failover"}, useLongNames, Failed},
-		"unconfirmed":        {[]string{"switchover"}, func(n *node) { n.leader = "" }, Unknown},
+		}, exitcode.OK},
+		"switchover":         {[]string{"switchover"}, func(*node) {}, exitcode.OK},
+		"switchover_to":      {[]string{"switchover", "n3"}, func(*node) {}, exitcode.OK},
+		"switchover_refused": {[]string{"switchover", "n3"}, situations["standby_lost"].change, exitcode.Failed},
+		"long_names":         {[]string{"failover"}, useLongNames, exitcode.Failed},
+		"unconfirmed":        {[]string{"switchover"}, func(n *node) { n.leader = "" }, exitcode.Unknown},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -85,7 +86,7 @@ func TestPlan_json(t *testing.T) {
 	n := newNodeWithLineage(t)
 	got := pgctl(t.Context(), serveNode(t, n), nil, "plan", "switchover", "n3", "--json")
 	var printed client.ClusterPlan
-	if err := json.Unmarshal([]byte(got.out), &printed); err != nil || got.code != OK {
+	if err := json.Unmarshal([]byte(got.out), &printed); err != nil || got.code != exitcode.OK {
 		t.Fatalf("exit code %d, %v\n%s", got.code, err, got.out)
 	}
 	want := client.ClusterPlan{

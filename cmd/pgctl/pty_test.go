@@ -11,6 +11,8 @@ import (
 
 	"golang.org/x/sys/unix"
 	"golang.org/x/term"
+
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/display"
 )
 
 // pty is a pseudo-terminal. The test reads its output and types its input.
@@ -131,7 +133,7 @@ func TestWatch_terminal(t *testing.T) {
 			if err := <-done; err != nil {
 				t.Errorf("run() = %v", err)
 			}
-			p.awaitOutput(EscLeave + "ok: writes are open") // The last status stays on the screen.
+			p.awaitOutput(display.EscLeave + "ok: writes are open") // The last status stays on the screen.
 			after, err := term.GetState(int(p.slave.Fd()))
 			if err != nil || *before != *after {
 				t.Errorf("the terminal's state was not restored: %v", err)
@@ -147,7 +149,7 @@ func TestWatch_terminal(t *testing.T) {
 func TestProgress_terminal(t *testing.T) {
 	t.Setenv("TERM", "xterm")
 	p := newPTY(t, 60, 30)
-	pr := NewProgress(p.slave)
+	pr := display.NewProgress(p.slave)
 	pr.Step(0, "checkpoint")
 	pr.Tick()
 	pr.Step(13*time.Millisecond, "stop")
@@ -164,7 +166,7 @@ func TestProgress_terminal(t *testing.T) {
 			t.Errorf("%q was not shown in %q", want, shown)
 		}
 	}
-	for line := range strings.SplitSeq(shown, EscClearLine) {
+	for line := range strings.SplitSeq(shown, display.EscClearLine) {
 		if n := len([]rune(strings.Trim(line, "\r\n"))); n >= 60 {
 			t.Errorf("%d columns in a terminal of 60: %q", n, line)
 		}
@@ -175,7 +177,7 @@ func TestProgress_terminal(t *testing.T) {
 func TestProgress_file(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
-	pr := NewProgress(&out)
+	pr := display.NewProgress(&out)
 	pr.Step(0, "checkpoint")
 	pr.Tick()
 	pr.Step(1_500_000*time.Millisecond, "n4: copying the data of n1, which is 1234567 MB, of which 345678 MB are here already")
@@ -193,11 +195,11 @@ func TestTerminalOf_dumb(t *testing.T) { //nolint:paralleltest // it sets the en
 	p := newPTY(t, 80, 30)
 	for kind, want := range map[string]bool{"dumb": false, "": false, "xterm": true} {
 		t.Setenv("TERM", kind)
-		if _, ok := TerminalOf(p.slave); ok != want {
+		if _, ok := display.TerminalOf(p.slave); ok != want {
 			t.Errorf("TERM=%s: terminal %v, want %v", kind, ok, want)
 		}
 	}
-	if _, ok := TerminalOf(&strings.Builder{}); ok {
+	if _, ok := display.TerminalOf(&strings.Builder{}); ok {
 		t.Error("a strings.Builder counts as a terminal")
 	}
 }

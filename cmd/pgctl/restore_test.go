@@ -3,6 +3,8 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/exitcode"
 )
 
 func TestRestore_refusesFlagsThatDoNotFit(t *testing.T) {
@@ -22,7 +24,7 @@ func TestRestore_refusesFlagsThatDoNotFit(t *testing.T) {
 		"--latest --database shop --as template1":         "cannot be replaced",
 	} {
 		got := pgctl(t.Context(), serveReadOnly(t, newHealthyNode(t)), nil, strings.Fields("restore "+flags)...)
-		if text := got.transcript(flags); got.code != Failed || !strings.Contains(strings.Join(strings.Fields(text), " "), want) {
+		if text := got.transcript(flags); got.code != exitcode.Failed || !strings.Contains(strings.Join(strings.Fields(text), " "), want) {
 			t.Errorf("want %q:\n%s", want, text)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/exitcode"
 	"github.com/xpd-platform/xpd/failover/httpapi"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/spec"
@@ -40,7 +41,7 @@ func TestSettingsSet_worksWithoutValidation(t *testing.T) {
 	n := newHealthyNode(t)
 	n.declarative.Peers = failingPeers{}
 	got := pgctl(t.Context(), serveNode(t, n), nil, "settings", "set", "--no-wait", "work_mem=8MB")
-	if got.code != OK || !strings.Contains(got.out, "work_mem = 8MB") || !strings.Contains(got.err, "the settings were not validated") {
+	if got.code != exitcode.OK || !strings.Contains(got.out, "work_mem = 8MB") || !strings.Contains(got.err, "the settings were not validated") {
 		t.Errorf("got %+v, want the change and a warning", got)
 	}
 }
@@ -56,7 +57,7 @@ func TestSettingsSet_olderNode(t *testing.T) {
 	}))
 	got := pgctl(t.Context(), old.URL, strings.NewReader(""), "settings", "set", "--k", "1")
 	old.Close() // Close waits for the handlers, so changed is safe to read.
-	if got.code != Failed || !strings.Contains(got.err, "Set k to 1?\nAn acknowledged write may then be on fewer nodes.") || changed {
+	if got.code != exitcode.Failed || !strings.Contains(got.err, "Set k to 1?\nAn acknowledged write may then be on fewer nodes.") || changed {
 		t.Errorf("exit code %d, changed %v: %s", got.code, changed, got.err)
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/exitcode"
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/settingscmd"
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
@@ -67,18 +69,18 @@ func TestSettingsDiff(t *testing.T) {
 		code   int
 	}{
 		"none":        {change: matchSettings},
-		"all":         {change: addSettingsDrift, code: Degraded},
-		"one":         {args: []string{"n2"}, change: addSettingsDrift, code: Degraded},
-		"two":         {args: []string{"n1", "n2"}, change: addSettingsDrift, code: Degraded},
+		"all":         {change: addSettingsDrift, code: exitcode.Degraded},
+		"one":         {args: []string{"n2"}, change: addSettingsDrift, code: exitcode.Degraded},
+		"two":         {args: []string{"n1", "n2"}, change: addSettingsDrift, code: exitcode.Degraded},
 		"two_alike":   {args: []string{"n1", "n3"}, change: matchSettings},
-		"unknown":     {args: []string{"n9"}, change: matchSettings, code: Failed},
-		"one_is_down": {change: matchSettings, down: []pgcluster.NodeID{"n3"}, code: Unknown},
+		"unknown":     {args: []string{"n9"}, change: matchSettings, code: exitcode.Failed},
+		"one_is_down": {change: matchSettings, down: []pgcluster.NodeID{"n3"}, code: exitcode.Unknown},
 		"witness": {args: []string{"n3"}, change: func(nodes map[pgcluster.NodeID]*node) {
 			matchSettings(nodes)
 			for _, n := range nodes {
 				n.onRead = func(s *failover.State) { s.Members[2].Witness = true }
 			}
-		}, code: Failed},
+		}, code: exitcode.Failed},
 	} {
 		goldens.registerCase(tt.code)
 		t.Run(name, func(t *testing.T) {
@@ -97,8 +99,8 @@ func TestSettingsDiff_json(t *testing.T) {
 	t.Parallel()
 	url := serveCluster(t, addSettingsDrift)
 	got := pgctl(t.Context(), url, nil, "settings", "diff", "n1", "--json")
-	var d SettingsDiff
-	if err := json.Unmarshal([]byte(got.out), &d); err != nil || got.code != Degraded || d.Version != 12 {
+	var d settingscmd.SettingsDiff
+	if err := json.Unmarshal([]byte(got.out), &d); err != nil || got.code != exitcode.Degraded || d.Version != 12 {
 		t.Fatalf("exit code %d, %v in %s", got.code, err, got.out)
 	}
 	var what []string
@@ -108,7 +110,7 @@ func TestSettingsDiff_json(t *testing.T) {
 	if got, want := strings.Join(what, ", "), "n1 max_connections restart, n1 work_mem ALTER SYSTEM, n1 fsync=off taken back"; got != want {
 		t.Errorf("differences: %s; want %s", got, want)
 	}
-	var two NodesDiff
+	var two settingscmd.NodesDiff
 	got = pgctl(t.Context(), url, nil, "settings", "diff", "n1", "n3", "--json")
 	if err := json.Unmarshal([]byte(got.out), &two); err != nil || two.Nodes != [2]pgcluster.NodeID{"n1", "n3"} || len(two.Differences) != 2 {
 		t.Errorf("%v in %s, want two differences", err, got.out)

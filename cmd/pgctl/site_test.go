@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/exitcode"
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/failover/explain"
 	"github.com/xpd-platform/xpd/failover/wire"
@@ -143,20 +144,20 @@ func TestSite_changes(t *testing.T) {
 	for name, c := range map[string]siteCase{
 		"switchover from the standby site": {servers: "w2", command: "site switchover", input: "y\n", want: switched, changes: "east"},
 		"switchover with a lost response":  {servers: "w1 e1", command: "site switchover -y", prepare: dieAfterCommit, want: switched, changes: "east"},
-		"rollback":                         {servers: "e1", command: "site switchover -y", prepare: dieAndRollBack, code: Failed, want: "rolled back: e1 became unreachable", changes: "east"},
-		"switchover declined":              {servers: "e1", command: "site switchover", input: "n\n", code: Failed, want: "warning: a slot would be lost"},
+		"rollback":                         {servers: "e1", command: "site switchover -y", prepare: dieAndRollBack, code: exitcode.Failed, want: "rolled back: e1 became unreachable", changes: "east"},
+		"switchover declined":              {servers: "e1", command: "site switchover", input: "n\n", code: exitcode.Failed, want: "warning: a slot would be lost"},
 		"switchover dry run":               {servers: "w1", command: "site switchover --dry-run", want: "warning: a slot would be lost"},
 		"switchover to the active site":    {servers: "w1", command: "site switchover --to east --json", want: `"changed": false`},
-		"switchover to an unknown site":    {servers: "e1", command: "site switchover --to north -y", code: Failed, want: "its sites are east and west"},
+		"switchover to an unknown site":    {servers: "e1", command: "site switchover --to north -y", code: exitcode.Failed, want: "its sites are east and west"},
 		"promote with both sites listed":   {servers: "e1 e2 w1", command: "site promote", input: "east\n", want: "site east was fenced", changes: "west"},
 		"promote without a fence":          {servers: "e1 w1", command: "site promote -y", prepare: func(f *fakeSites) { f.dead, f.unfenced = "e1", true }, want: "NOT fenced", changes: "west"},
 		"promote with a lost response":     {servers: "w1", command: "site promote -y", prepare: dieAfterCommit, want: switched, changes: "west"},
-		"promote needs the name":           {servers: "w1", command: "site promote", input: "y\n", code: Failed, want: "not confirmed"},
+		"promote needs the name":           {servers: "w1", command: "site promote", input: "y\n", code: exitcode.Failed, want: "not confirmed"},
 		"promote dry run":                  {servers: "w1", command: "site promote --dry-run -y", want: "would take over"},
 		"promote the active site":          {servers: "e1 w1", command: "site promote --to east -y", want: "already active"},
 		"promote a named site":             {servers: "e1 w1", command: "site promote --to west -y", want: switched, changes: "west"},
 		"add a site that is starting":      {servers: "e1", command: "site add w1=127.0.0.1", prepare: refuseOnce(wire.StartSiteAdvice), want: "west was added", changes: "east east"},
-		"add refused":                      {servers: "e1", command: "site add w1=127.0.0.1", prepare: refuseOnce("no"), code: Failed, want: "refused: no", changes: "east"},
+		"add refused":                      {servers: "e1", command: "site add w1=127.0.0.1", prepare: refuseOnce("no"), code: exitcode.Failed, want: "refused: no", changes: "east"},
 		"add again":                        {servers: "e1", command: "site add w2=127.0.0.1", want: "already part of the cluster"},
 		"remove":                           {servers: "w1 e1", command: "site remove -y", want: "west was removed", changes: "east"},
 		"no wait for the sync set":         {servers: "w1", command: "unfence w2", prepare: func(f *fakeSites) { f.onChange = func(string) string { return "" } }, want: "back in service", changes: "west"},
@@ -187,13 +188,13 @@ func TestSite_restrictions(t *testing.T) {
 	} {
 		t.Run(command, func(t *testing.T) {
 			t.Parallel()
-			siteCase{servers: "w1", command: command, code: Failed, want: "west is a standby site: run this command in the active site east"}.check(t)
+			siteCase{servers: "w1", command: command, code: exitcode.Failed, want: "west is a standby site: run this command in the active site east"}.check(t)
 		})
 	}
 	for _, command := range []string{"upgrade --to 18 --dry-run", "restore --cluster --dry-run"} {
 		t.Run(command, func(t *testing.T) {
 			t.Parallel()
-			siteCase{servers: "e1", command: command, code: Failed, want: "run pgctl site remove first"}.check(t)
+			siteCase{servers: "e1", command: command, code: exitcode.Failed, want: "run pgctl site remove first"}.check(t)
 		})
 	}
 }

@@ -14,6 +14,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/display"
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/exitcode"
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
@@ -29,19 +31,19 @@ var situations = map[string]struct {
 	change func(*node)
 	code   int
 }{
-	"ok": {func(*node) {}, OK},
+	"ok": {func(*node) {}, exitcode.OK},
 	"standby_lost": {func(n *node) {
 		n.markUnreachable("n3", 3*time.Hour)
 		n.editReport("n1", func(r *pgcluster.Report) { r.Senders = r.Senders[:1] })
 		n.state.Sync.Durable = n.state.Sync.Durable.Without("n3")
-	}, Degraded},
+	}, exitcode.Degraded},
 	"standby_never_seen": {func(n *node) {
 		delete(n.view.Reports, "n3")
 		n.editReport("n1", func(r *pgcluster.Report) { r.Senders = r.Senders[:1] })
-	}, Degraded},
+	}, exitcode.Degraded},
 	"standby_outside_the_sync_set": {func(n *node) {
 		n.state.Sync.Durable = n.state.Sync.Durable.Without("n3")
-	}, Degraded},
+	}, exitcode.Degraded},
 	"long_notes": {func(n *node) {
 		n.editReport("n3", func(r *pgcluster.Report) {
 			r.Process, r.Role, r.Position = pgcluster.ProcessCrashed, pgcluster.RolePrimary, pgcluster.Position{Timeline: 2}
@@ -51,8 +53,8 @@ var situations = map[string]struct {
 			r.Stopping = true
 		})
 		n.editReport("n1", func(r *pgcluster.Report) { r.Senders = r.Senders[:1] })
-	}, Degraded},
-	"long_names": {useLongNames, Degraded},
+	}, exitcode.Degraded},
+	"long_names": {useLongNames, exitcode.Degraded},
 	"failover_recruits": {func(n *node) {
 		// n1 and n3 are gone: n2 alone may not have every acknowledged commit.
 		n.markUnreachable("n1", 4200*time.Millisecond)
@@ -64,7 +66,7 @@ var situations = map[string]struct {
 			Reason: "n1 silent for 1.6s and no standby hears its PostgreSQL", Began: wallTime,
 			Steps: []failover.PhaseTime{{Phase: failover.PhaseRecruit, Epoch: 5, At: wallTime}},
 		}
-	}, NoWrites},
+	}, exitcode.NoWrites},
 	"failover_promotes": {func(n *node) {
 		n.editReport("n1", func(r *pgcluster.Report) {
 			r.Process, r.PositionKnown, r.Senders = pgcluster.ProcessCrashed, false, nil
@@ -75,28 +77,28 @@ var situations = map[string]struct {
 			ID: 7, Kind: failover.KindFailover, Epoch: 5, Phase: failover.PhasePromote, From: "n1", To: "n2",
 			Reason: "PostgreSQL on n1 crashed", Began: wallTime,
 		}
-	}, NoWrites},
+	}, exitcode.NoWrites},
 	"sync_standbys_stopped": {func(n *node) {
 		for _, id := range []pgcluster.NodeID{"n2", "n3"} {
 			n.editReport(id, func(r *pgcluster.Report) { r.Process, r.Receiver = pgcluster.ProcessStopped, pgcluster.Receiver{} })
 		}
 		n.editReport("n1", func(r *pgcluster.Report) { r.Senders = nil })
-	}, NoWrites},
+	}, exitcode.NoWrites},
 	"not_started": {func(n *node) {
 		n.state = failover.State{Members: n.state.Members}
 		n.view.Reports = map[pgcluster.NodeID]failover.Observation{
 			"n2": {Report: pgcluster.Report{Node: "n2", Process: pgcluster.ProcessStopped, Role: pgcluster.RoleNone}, At: now},
 		}
-	}, NoWrites},
+	}, exitcode.NoWrites},
 	"paused": {func(n *node) {
 		n.state.Paused = &failover.Pause{Until: wallTime.Add(time.Hour), Reason: "the cables of the second rack are moved to another switch (by alice@example)"}
-	}, Degraded},
+	}, exitcode.Degraded},
 	"paused_and_primary_crashed": {func(n *node) {
 		n.state.Paused = &failover.Pause{Until: wallTime.Add(time.Hour), Reason: "moving cables"}
 		n.editReport("n1", func(r *pgcluster.Report) {
 			r.Process, r.PositionKnown, r.Senders, r.Open = pgcluster.ProcessCrashed, false, nil, 0
 		})
-	}, NoWrites},
+	}, exitcode.NoWrites},
 	"witness": {func(n *node) {
 		n.state.Members[2].Witness = true
 		n.editReport("n3", func(r *pgcluster.Report) {
@@ -104,18 +106,18 @@ var situations = map[string]struct {
 		})
 		n.editReport("n1", func(r *pgcluster.Report) { r.Senders = r.Senders[:1] })
 		n.state.Sync.Durable = n.state.Sync.Durable.Without("n3")
-	}, Degraded},
+	}, exitcode.Degraded},
 	"no_leader_others_silent": {func(n *node) {
 		n.self, n.leader = "n1", ""
 		n.markUnreachable("n2", 95*time.Second)
 		n.markUnreachable("n3", 12*time.Minute)
 		n.editReport("n1", func(r *pgcluster.Report) { r.Senders = nil })
-	}, Unknown},
-	"no_leader": {func(n *node) { n.leader = "" }, Unknown},
+	}, exitcode.Unknown},
+	"no_leader": {func(n *node) { n.leader = "" }, exitcode.Unknown},
 	"leader_silent": {func(n *node) {
 		n.self, n.leader = "n3", "n2"
 		n.markUnreachable("n2", 1800*time.Millisecond)
-	}, Unknown},
+	}, exitcode.Unknown},
 }
 
 // useLongNames gives the nodes names of the maximum length, and makes n3 crash.
@@ -167,7 +169,7 @@ func TestStatus_refusesConnections(t *testing.T) {
 	n := newHealthyNode(t)
 	n.editReport("n1", func(r *pgcluster.Report) { r.ConnectStalled = 2 * time.Second })
 	got := pgctl(t.Context(), serveNode(t, n), nil, "status")
-	if got.code != Degraded || !strings.HasPrefix(got.out, "degraded: writes are open; n1: PostgreSQL on n1 has accepted no connections for\n  2s\n") {
+	if got.code != exitcode.Degraded || !strings.HasPrefix(got.out, "degraded: writes are open; n1: PostgreSQL on n1 has accepted no connections for\n  2s\n") {
 		t.Errorf("status = %d\n%s", got.code, got.out)
 	}
 }
@@ -178,7 +180,7 @@ func TestStatus_json(t *testing.T) {
 	situations["long_notes"].change(n)
 	url := serveNode(t, n)
 	got := pgctl(t.Context(), url, nil, "status", "--json")
-	if got.code != Degraded || got.err != "" {
+	if got.code != exitcode.Degraded || got.err != "" {
 		t.Errorf("exit code %d, stderr %q", got.code, got.err)
 	}
 	var printed client.Cluster
@@ -215,7 +217,7 @@ func TestStatus_prefersConfirmedNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	got := pgctl(t.Context(), serveNode(t, alone), nil, "status")
-	if got.code != OK || !strings.Contains(got.out, "seen by n2; Raft leader n2\n") {
+	if got.code != exitcode.OK || !strings.Contains(got.out, "seen by n2; Raft leader n2\n") {
 		t.Errorf("status = %d\n%s, want the view of n2", got.code, got.out)
 	}
 }
@@ -234,7 +236,7 @@ func TestExplainReadError(t *testing.T) {
 	t.Parallel()
 	for _, args := range [][]string{{"status"}, {"history"}, {"dsn"}, {"switchover"}} {
 		got := pgctl(t.Context(), "127.0.0.1:1,[::1]:1", strings.NewReader("y\n"), append(args, "--timeout", "100ms")...)
-		if got.code != Unknown || got.out != "" ||
+		if got.code != exitcode.Unknown || got.out != "" ||
 			!strings.HasPrefix(got.err, "pgctl: no xpd node responded at http://127.0.0.1:1, http://[::1]:1:") ||
 			!strings.HasSuffix(got.err, "\nStart xpd there, or use --server to try other nodes\n") {
 			t.Errorf("pgctl %v = %d, out %q, stderr %q", args, got.code, got.out, got.err)
@@ -248,7 +250,7 @@ func TestStatus_notAnXpd(t *testing.T) {
 	srv := httptest.NewServer(http.NotFoundHandler())
 	defer srv.Close()
 	got := pgctl(t.Context(), srv.URL, nil, "status")
-	if got.code != Unknown || !strings.Contains(got.err, "responded, but not as an xpd node") || !strings.HasSuffix(got.err, "\nUse --server to give the address of an xpd node\n") {
+	if got.code != exitcode.Unknown || !strings.Contains(got.err, "responded, but not as an xpd node") || !strings.HasSuffix(got.err, "\nUse --server to give the address of an xpd node\n") {
 		t.Errorf("exit code %d, stderr %q", got.code, got.err)
 	}
 }
@@ -270,7 +272,7 @@ func TestFormatDuration(t *testing.T) {
 		{1000 * time.Hour, "41d"},
 	}
 	for _, tt := range tests {
-		if got := FormatDuration(tt.d); got != tt.want {
+		if got := display.FormatDuration(tt.d); got != tt.want {
 			t.Errorf("formatDuration(%v) = %q, want %q", tt.d, got, tt.want)
 		}
 	}
@@ -281,7 +283,7 @@ func TestFormatBytes(t *testing.T) {
 	for n, want := range map[int64]string{
 		-1: "?", 0: "0 B", 1023: "1023 B", 1024: "1 kB", 1<<20 - 1: "1023 kB", 16 << 20: "16 MB", 3 << 40: "3072 GB",
 	} {
-		if got := FormatBytes(n); got != want {
+		if got := display.FormatBytes(n); got != want {
 			t.Errorf("formatBytes(%d) = %q, want %q", n, got, want)
 		}
 	}
@@ -313,7 +315,7 @@ func TestPlannedPause_isNotCritical(t *testing.T) {
 	url := serveNode(t, n)
 	for _, command := range []string{"status", "why"} {
 		got := pgctl(t.Context(), url, nil, command)
-		if got.code != NoWrites || !strings.Contains(got.out, "planned pause: writes wait for the restore") || strings.Contains(got.out, "critical") {
+		if got.code != exitcode.NoWrites || !strings.Contains(got.out, "planned pause: writes wait for the restore") || strings.Contains(got.out, "critical") {
 			t.Errorf("%s = %d\n%s", command, got.code, got.out)
 		}
 	}

@@ -13,6 +13,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/command"
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/exitcode"
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
@@ -64,23 +66,23 @@ func TestSwitchover(t *testing.T) {
 			args:   []string{"--to", "n2", "-y", "--reason", "kernel update on n1"},
 			change: func(n *node) { n.advanceOperation = done() },
 		},
-		"declined":   {args: []string{"--to", "n3"}, in: "n\n", code: Failed},
-		"default_no": {in: "\n", code: Failed},
-		"eof":        {in: "", code: Failed},
-		"y_then_eof": {in: "y", code: Failed}, // Input without a newline is not a confirmation.
-		"is_primary": {args: []string{"--to", "n1", "-y"}, code: Failed},
-		"unknown":    {args: []string{"--to", "n9", "-y"}, code: Failed},
-		"not_streaming": {args: []string{"--to", "n3", "-y"}, code: Failed, change: func(n *node) {
+		"declined":   {args: []string{"--to", "n3"}, in: "n\n", code: exitcode.Failed},
+		"default_no": {in: "\n", code: exitcode.Failed},
+		"eof":        {in: "", code: exitcode.Failed},
+		"y_then_eof": {in: "y", code: exitcode.Failed}, // Input without a newline is not a confirmation.
+		"is_primary": {args: []string{"--to", "n1", "-y"}, code: exitcode.Failed},
+		"unknown":    {args: []string{"--to", "n9", "-y"}, code: exitcode.Failed},
+		"not_streaming": {args: []string{"--to", "n3", "-y"}, code: exitcode.Failed, change: func(n *node) {
 			n.editReport("n1", func(r *pgcluster.Report) { r.Senders = r.Senders[:1] })
 		}},
-		"uncertain": {args: []string{"-y"}, code: Failed, change: func(n *node) {
+		"uncertain": {args: []string{"-y"}, code: exitcode.Failed, change: func(n *node) {
 			n.overrideChange = func() error { return failover.ErrUncertain }
 		}},
-		"reason_too_long": {args: []string{"-y", "--reason", strings.Repeat("because", 30)}, code: Failed},
-		"aborted": {args: []string{"-y"}, code: Failed, change: func(n *node) {
+		"reason_too_long": {args: []string{"-y", "--reason", strings.Repeat("because", 30)}, code: exitcode.Failed},
+		"aborted": {args: []string{"-y"}, code: exitcode.Failed, change: func(n *node) {
 			n.advanceOperation = scriptOperation("aborted", "n2")
 		}},
-		"failover": {args: []string{"-y"}, code: Failed, change: func(n *node) {
+		"failover": {args: []string{"-y"}, code: exitcode.Failed, change: func(n *node) {
 			n.advanceOperation = scriptOperation("failover", "n3", failover.PhaseStop, failover.PhaseRecruit, failover.PhasePromote, failover.PhaseBarrier)
 		}},
 	}
@@ -108,7 +110,7 @@ func TestSwitchover_json(t *testing.T) {
 	n.advanceOperation = scriptOperation("switchover", "n2", failover.PhaseStop, failover.PhasePromote, failover.PhaseBarrier)
 	got := pgctl(t.Context(), serveNode(t, n), nil, "switchover", "-y", "--json")
 	var printed failover.Event
-	if err := json.Unmarshal([]byte(got.out), &printed); err != nil || got.code != OK {
+	if err := json.Unmarshal([]byte(got.out), &printed); err != nil || got.code != exitcode.OK {
 		t.Fatalf("exit code %d, %v in %s", got.code, err, got.out)
 	}
 	if diff := cmp.Diff(n.state.History[0], printed); diff != "" {
@@ -123,7 +125,7 @@ func TestSwitchover_noRaftLeader(t *testing.T) {
 	n.overrideChange = func() error { return failover.ErrNotLeader }
 	got := pgctl(t.Context(), serveNode(t, n), nil, "switchover", "-y", "--timeout", "3s")
 	const want = "no Raft leader is reachable, and every change needs a leader\nNothing was changed. Run pgctl why to see which nodes are missing\n"
-	if got.code != Failed || !strings.HasSuffix(got.err, want) {
+	if got.code != exitcode.Failed || !strings.HasSuffix(got.err, want) {
 		t.Errorf("exit code %d, stderr %q", got.code, got.err)
 	}
 }
@@ -152,7 +154,7 @@ func TestSwitchover_stopsWatching(t *testing.T) {
 				}
 			}
 			got := pgctl(ctx, serveNode(t, n), nil, append([]string{"switchover", "-y"}, tt.args...)...)
-			if got.code != Failed || !strings.Contains(got.err, "\n     0 ms  checkpoint\n"+tt.want) ||
+			if got.code != exitcode.Failed || !strings.Contains(got.err, "\n     0 ms  checkpoint\n"+tt.want) ||
 				!strings.HasSuffix(got.err, "\nRun pgctl status to see the progress, and pgctl history to see the outcome\n") {
 				t.Errorf("exit code %d, stderr:\n%s", got.code, got.err)
 			}
@@ -173,7 +175,7 @@ func TestSwitchover_interruptedWhileAsking(t *testing.T) {
 		cancel()
 		return in.Read(p)
 	}), "switchover")
-	if got.code != Failed || !strings.HasSuffix(got.err, "[y/N] \npgctl: "+ErrAborted.Error()+"\n") {
+	if got.code != exitcode.Failed || !strings.HasSuffix(got.err, "[y/N] \npgctl: "+command.ErrAborted.Error()+"\n") {
 		t.Errorf("exit code %d, stderr %q", got.code, got.err)
 	}
 }

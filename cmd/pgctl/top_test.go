@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/display"
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/exitcode"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/tuning/activity"
 )
@@ -91,7 +93,7 @@ func TestTop(t *testing.T) {
 
 func TestTop_noNodeResponds(t *testing.T) {
 	t.Parallel()
-	if got := pgctl(t.Context(), serveCluster(t, nil, "n2"), nil, "top", "--timeout=300ms"); got.code != Unknown || got.out != "" || got.err == "" {
+	if got := pgctl(t.Context(), serveCluster(t, nil, "n2"), nil, "top", "--timeout=300ms"); got.code != exitcode.Unknown || got.out != "" || got.err == "" {
 		t.Errorf("got %+v, want exit code 3 and the cause", got)
 	}
 }
@@ -107,5 +109,5 @@ func TestTop_terminal(t *testing.T) {
 	if err := <-done; err != nil {
 		t.Errorf("run() = %v", err)
 	}
-	p.awaitOutput(EscLeave + "ok: no bottleneck") // The last snapshot stays on the screen.
+	p.awaitOutput(display.EscLeave + "ok: no bottleneck") // The last snapshot stays on the screen.
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/exitcode"
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
@@ -50,14 +51,14 @@ func TestTuneApply(t *testing.T) {
 		"steps":     {args: []string{"tune", "apply", "--dry-run"}, change: addTrialHistory},
 		"unlogged":  {args: []string{"tune", "apply", "--dry-run", "shared_buffers"}, change: addTrialsAndUnloggedTable},
 		"lower":     {args: []string{"tune", "apply", "--dry-run", "max_connections=50", "work_mem"}, change: addTrialHistory},
-		"older_xpd": {args: []string{"tune", "apply", "-y", "work_mem"}, code: Failed},
-		"declined":  {args: []string{"tune", "apply", "work_mem"}, in: "n\n", change: addTrialHistory, code: Failed},
-		"unknown":   {args: []string{"tune", "apply", "port"}, change: addTrialHistory, code: Failed},
-		"owned":     {args: []string{"tune", "apply", "fsync=off"}, change: addTrialHistory, code: Failed},
+		"older_xpd": {args: []string{"tune", "apply", "-y", "work_mem"}, code: exitcode.Failed},
+		"declined":  {args: []string{"tune", "apply", "work_mem"}, in: "n\n", change: addTrialHistory, code: exitcode.Failed},
+		"unknown":   {args: []string{"tune", "apply", "port"}, change: addTrialHistory, code: exitcode.Failed},
+		"owned":     {args: []string{"tune", "apply", "fsync=off"}, change: addTrialHistory, code: exitcode.Failed},
 		"history":   {args: []string{"tune", "history"}, change: addTrialHistory},
-		"undo":      {args: []string{"tune", "undo"}, in: "\n", change: addTrialHistory, code: Failed},
-		"undo_what": {args: []string{"tune", "undo"}, code: Failed},
-		"confirm":   {args: []string{"tune", "confirm"}, change: addTrialHistory, code: Failed},
+		"undo":      {args: []string{"tune", "undo"}, in: "\n", change: addTrialHistory, code: exitcode.Failed},
+		"undo_what": {args: []string{"tune", "undo"}, code: exitcode.Failed},
+		"confirm":   {args: []string{"tune", "confirm"}, change: addTrialHistory, code: exitcode.Failed},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/exitcode"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/tuning/checks"
 )
@@ -32,12 +33,12 @@ func TestTuneChecks(t *testing.T) {
 		down []pgcluster.NodeID
 		code int
 	}{
-		"all":           {code: NoWrites},
+		"all":           {code: exitcode.NoWrites},
 		"one":           {args: []string{"unused-index"}},
-		"one_is_down":   {args: []string{"--skip", "number-exhaustion"}, down: []pgcluster.NodeID{"n3"}, code: Unknown},
-		"not_judged":    {args: []string{"slow-statements"}, code: Unknown},
-		"json":          {args: []string{"number-exhaustion", "--json"}, code: NoWrites},
-		"unknown_check": {args: []string{"nonsense"}, code: Failed},
+		"one_is_down":   {args: []string{"--skip", "number-exhaustion"}, down: []pgcluster.NodeID{"n3"}, code: exitcode.Unknown},
+		"not_judged":    {args: []string{"slow-statements"}, code: exitcode.Unknown},
+		"json":          {args: []string{"number-exhaustion", "--json"}, code: exitcode.NoWrites},
+		"unknown_check": {args: []string{"nonsense"}, code: exitcode.Failed},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"testing"
 
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/tunecmd"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/tuning/queries"
 )
@@ -45,7 +46,7 @@ func TestTuneQueries(t *testing.T) {
 func TestTuneQueries_json(t *testing.T) {
 	t.Parallel()
 	got := pgctl(t.Context(), serveCluster(t, func(map[pgcluster.NodeID]*node) {}), nil, "tune", "queries", "--json")
-	var a QueryAdvice
+	var a tunecmd.QueryAdvice
 	if err := json.Unmarshal([]byte(got.out), &a); err != nil {
 		t.Fatal(err)
 	}

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/exitcode"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/tuning"
 )
@@ -44,7 +45,7 @@ func TestTune(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			got := pgctl(t.Context(), serveCluster(t, func(map[pgcluster.NodeID]*node) {}, tt.down...), nil, tt.args...)
-			if got.code != OK {
+			if got.code != exitcode.OK {
 				t.Errorf("exit code %d", got.code)
 			}
 			checkGolden(t, "tune_"+name+".txt", got.transcript(tt.args...))

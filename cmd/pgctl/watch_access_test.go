@@ -5,6 +5,8 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/exitcode"
 )
 
 // If access is denied, watch mode exits immediately with a hint, instead of showing that no node responds.
@@ -17,7 +19,7 @@ func TestWatch_accessDenied(t *testing.T) {
 	}))
 	t.Cleanup(srv.Close)
 	got := pgctl(t.Context(), srv.URL, nil, "status", "-w", "--every", "100ms", "--timeout", "20s")
-	if got.code != Unknown || got.out != "" || !strings.Contains(got.err, "--server to the node's IP address") {
-		t.Errorf("pgctl status -w = %+v, want exit code %d and the name of the flag to set", got, Unknown)
+	if got.code != exitcode.Unknown || got.out != "" || !strings.Contains(got.err, "--server to the node's IP address") {
+		t.Errorf("pgctl status -w = %+v, want exit code %d and the name of the flag to set", got, exitcode.Unknown)
 	}
 }

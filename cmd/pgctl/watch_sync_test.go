@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/display"
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/watch"
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
@@ -24,41 +26,41 @@ func statusOf(n *node) client.Cluster {
 
 // scriptPolls returns a source that gives one of the answers to each poll, in order. A nil answer blocks until the
 // watch ends, as does any poll after the last answer.
-func scriptPolls(answers ...func() (Snapshot, error)) Source {
+func scriptPolls(answers ...func() (watch.Snapshot, error)) watch.Source {
 	i := 0
-	return func(ctx context.Context, _ client.Cluster) (Snapshot, error) {
+	return func(ctx context.Context, _ client.Cluster) (watch.Snapshot, error) {
 		i++
 		if i > len(answers) || answers[i-1] == nil {
 			<-ctx.Done()
-			return Snapshot{}, ctx.Err()
+			return watch.Snapshot{}, ctx.Err()
 		}
 		return answers[i-1]()
 	}
 }
 
-func respondWith(c client.Cluster, events ...failover.Event) func() (Snapshot, error) {
-	return func() (Snapshot, error) { return Snapshot{Cluster: c, Events: events}, nil }
+func respondWith(c client.Cluster, events ...failover.Event) func() (watch.Snapshot, error) {
+	return func() (watch.Snapshot, error) { return watch.Snapshot{Cluster: c, Events: events}, nil }
 }
 
-func failPoll() (Snapshot, error) {
-	return Snapshot{}, errors.New("no xpd answered at http://n1:8300: refused\nStart xpd there")
+func failPoll() (watch.Snapshot, error) {
+	return watch.Snapshot{}, errors.New("no xpd answered at http://n1:8300: refused\nStart xpd there")
 }
 
 // recordFrames runs watch mode for d in a terminal of a fixed size, and returns the frames that were drawn.
-func recordFrames(t *testing.T, d time.Duration, columns, lines int, poll Source) []string {
+func recordFrames(t *testing.T, d time.Duration, columns, lines int, poll watch.Source) []string {
 	t.Helper()
 	var out strings.Builder
 	ctx, cancel := context.WithTimeout(t.Context(), d)
 	defer cancel()
-	w := &Watcher{Poll: poll, Every: time.Second, View: &ScreenView{
-		Screen:  Screen{W: &out, Size: func() (int, int) { return columns, lines }},
+	w := &watch.Watcher{Poll: poll, Every: time.Second, View: &watch.ScreenView{
+		Screen:  display.Screen{W: &out, Size: func() (int, int) { return columns, lines }},
 		Servers: []string{"http://n1:8300"}, Every: time.Second, Paint: func(text string, _ int) string { return text },
 	}}
 	if _, err := w.Run(ctx); err != nil {
 		t.Fatal(err)
 	}
-	drawn := strings.NewReplacer(EscClearLine, "", EscClearBelow, "", "\r\n", "\n").Replace(out.String())
-	return strings.Split(drawn, EscHome)[1:]
+	drawn := strings.NewReplacer(display.EscClearLine, "", display.EscClearBelow, "", "\r\n", "\n").Replace(out.String())
+	return strings.Split(drawn, display.EscHome)[1:]
 }
 
 func TestWatch_screen(t *testing.T) {
@@ -122,9 +124,9 @@ func TestWatch_operation(t *testing.T) {
 		n.state.Op.Steps = []failover.PhaseTime{{Phase: "recruit", Epoch: 5, At: at}, {Phase: "promote", Epoch: 5, At: at.Add(113 * time.Millisecond)}}
 		during := statusOf(n)
 		calls := 0
-		got := recordFrames(t, 1050*time.Millisecond, 80, 40, func(context.Context, client.Cluster) (Snapshot, error) {
+		got := recordFrames(t, 1050*time.Millisecond, 80, 40, func(context.Context, client.Cluster) (watch.Snapshot, error) {
 			calls++
-			return Snapshot{Cluster: during}, nil
+			return watch.Snapshot{Cluster: during}, nil
 		})
 		if calls != 11 {
 			t.Errorf("%d polls in a second, want 11: the first and one every 100 ms", calls)
@@ -140,7 +142,7 @@ func TestWatch_quits(t *testing.T) {
 			keys := make(chan byte, 2)
 			keys <- 'x'
 			keys <- key
-			w := &Watcher{Poll: scriptPolls(nil), Every: time.Second, Keys: keys, View: &LinesView{W: brokenWriter{}}}
+			w := &watch.Watcher{Poll: scriptPolls(nil), Every: time.Second, Keys: keys, View: &watch.LinesView{W: brokenWriter{}}}
 			if _, err := w.Run(t.Context()); err != nil {
 				t.Errorf("run() = %v", err)
 			}
@@ -158,7 +160,7 @@ func TestWatch_continuesWithoutKeyboard(t *testing.T) {
 		close(keys)
 		var out strings.Builder
 		ok := respondWith(statusOf(newHealthyNode(t)))
-		w := &Watcher{Poll: scriptPolls(ok, ok, ok, nil), Every: time.Second, Keys: keys, View: &LinesView{W: &out}}
+		w := &watch.Watcher{Poll: scriptPolls(ok, ok, ok, nil), Every: time.Second, Keys: keys, View: &watch.LinesView{W: &out}}
 		if _, err := w.Run(ctx); err != nil || strings.Count(out.String(), "\n") != 3 {
 			t.Errorf("run() = %v, %d lines, want 3", err, strings.Count(out.String(), "\n"))
 		}
@@ -168,7 +170,7 @@ func TestWatch_continuesWithoutKeyboard(t *testing.T) {
 func TestWatch_outputFails(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := &Watcher{Poll: scriptPolls(respondWith(statusOf(newHealthyNode(t)))), Every: time.Second, View: &LinesView{W: brokenWriter{}}}
+		w := &watch.Watcher{Poll: scriptPolls(respondWith(statusOf(newHealthyNode(t)))), Every: time.Second, View: &watch.LinesView{W: brokenWriter{}}}
 		if _, err := w.Run(t.Context()); !errors.Is(err, errBroken) {
 			t.Errorf("run() = %v, want %v", err, errBroken)
 		}
@@ -176,7 +178,7 @@ func TestWatch_outputFails(t *testing.T) {
 }
 
 // respondWithFailover returns a poll response that shows a failover in its nth phase.
-func respondWithFailover(t *testing.T, n int) func() (Snapshot, error) {
+func respondWithFailover(t *testing.T, n int) func() (watch.Snapshot, error) {
 	t.Helper()
 	during := newHealthyNode(t)
 	situations["failover_promotes"].change(during)
@@ -206,7 +208,7 @@ func TestWatch_blocks(t *testing.T) {
 		var out strings.Builder
 		ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
 		defer cancel()
-		w := &Watcher{Every: time.Second, View: &BlocksView{W: &out}, Poll: scriptPolls(
+		w := &watch.Watcher{Every: time.Second, View: &watch.BlocksView{W: &out}, Poll: scriptPolls(
 			respondWith(statusOf(newHealthyNode(t))), respondWith(statusOf(newHealthyNode(t))), respondWith(statusOf(later)), respondWith(statusOf(still)), respondWith(statusOf(lost)),
 			failPoll, failPoll, failPoll, failPoll, respondWith(statusOf(lost)),
 			respondWithFailover(t, 1), respondWithFailover(t, 1), respondWithFailover(t, 2), respondWithFailover(t, 3), respondWith(statusOf(newHealthyNode(t))), nil,
@@ -224,7 +226,7 @@ func TestWatch_json(t *testing.T) {
 		var out strings.Builder
 		ctx, cancel := context.WithTimeout(t.Context(), 2500*time.Millisecond)
 		defer cancel()
-		w := &Watcher{Every: time.Second, View: &LinesView{W: &out}, Poll: scriptPolls(respondWith(statusOf(newHealthyNode(t))), failPoll, respondWith(statusOf(newHealthyNode(t))))}
+		w := &watch.Watcher{Every: time.Second, View: &watch.LinesView{W: &out}, Poll: scriptPolls(respondWith(statusOf(newHealthyNode(t))), failPoll, respondWith(statusOf(newHealthyNode(t))))}
 		if _, err := w.Run(ctx); err != nil {
 			t.Fatal(err)
 		}

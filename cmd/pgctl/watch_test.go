@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/exitcode"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -38,7 +39,7 @@ func TestWatch_survivesLossOfPolledNode(t *testing.T) {
 		return len(p), nil
 	})
 	err := run(ctx, []string{"--server", servers["n2"].URL, "status", "-w", "--json", "--every", "100ms"}, nil, out, io.Discard)
-	if last := seenBy[len(seenBy)-1]; exitCode(err, io.Discard) != OK || seenBy[0] != "n2" || (last != "n1" && last != "n3") {
+	if last := seenBy[len(seenBy)-1]; exitCode(err, io.Discard) != exitcode.OK || seenBy[0] != "n2" || (last != "n1" && last != "n3") {
 		t.Errorf("run() = %v, seen by %q, want first n2 and then another one", err, seenBy)
 	}
 }
@@ -46,7 +47,7 @@ func TestWatch_survivesLossOfPolledNode(t *testing.T) {
 func TestWatch_everyTooShort(t *testing.T) {
 	t.Parallel()
 	got := pgctl(t.Context(), "127.0.0.1:1", nil, "status", "-w", "--every", "5ms")
-	if got.code != Failed || !strings.Contains(got.err, "--every 5ms is too short: the minimum is 100ms") {
+	if got.code != exitcode.Failed || !strings.Contains(got.err, "--every 5ms is too short: the minimum is 100ms") {
 		t.Errorf("exit code %d, stderr %q", got.code, got.err)
 	}
 }
@@ -56,7 +57,7 @@ func TestWatch_exitCode(t *testing.T) {
 	t.Parallel()
 	lost := newHealthyNode(t)
 	situations["standby_lost"].change(lost)
-	for url, want := range map[string]int{serveNode(t, lost): Degraded, "127.0.0.1:1": Unknown} {
+	for url, want := range map[string]int{serveNode(t, lost): exitcode.Degraded, "127.0.0.1:1": exitcode.Unknown} {
 		got := pgctl(t.Context(), url, nil, "status", "-w", "--timeout", "3s")
 		if got.code != want {
 			t.Errorf("%s: exit code %d, want %d; stdout %s, stderr %s", url, got.code, want, got.out, got.err)

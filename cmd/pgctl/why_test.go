@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/exitcode"
+	"github.com/xpd-platform/xpd/cmd/pgctl/internal/monitorcmd"
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
@@ -103,8 +105,8 @@ func TestWhy_noLeader(t *testing.T) {
 			n := newNodeWithLineage(t)
 			situations["no_leader_others_silent"].change(n)
 			got := pgctl(t.Context(), serveAs(t, n, answers...), nil, "why")
-			if got.code != Unknown {
-				t.Errorf("exit code = %d, want %d", got.code, Unknown)
+			if got.code != exitcode.Unknown {
+				t.Errorf("exit code = %d, want %d", got.code, exitcode.Unknown)
 			}
 			checkGolden(t, "why_"+name+".txt", got.transcript("why"))
 		})
@@ -116,11 +118,11 @@ func TestWhy_json(t *testing.T) {
 	n := newNodeWithLineage(t)
 	situations["no_leader_others_silent"].change(n)
 	got := pgctl(t.Context(), serveAs(t, n, "n1"), nil, "why", "--json")
-	var w WhyReport
+	var w monitorcmd.WhyReport
 	if err := json.Unmarshal([]byte(got.out), &w); err != nil {
 		t.Fatalf("output is not JSON: %v\n%s", err, got.out)
 	}
-	if got.code != Unknown || w.Confirmed || !slices.Equal(w.Missing, []pgcluster.NodeID{"n2", "n3"}) || len(w.Do) == 0 ||
+	if got.code != exitcode.Unknown || w.Confirmed || !slices.Equal(w.Missing, []pgcluster.NodeID{"n2", "n3"}) || len(w.Do) == 0 ||
 		len(w.Asked) != 3 || w.Asked[0].Error != "" || w.Asked[1].Error == "" {
 		t.Errorf("why --json = %d, %+v", got.code, w)
 	}

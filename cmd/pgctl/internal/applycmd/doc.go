@@ -1,0 +1,2 @@
+// Package applycmd implements the pgctl commands for declarative configuration: apply, export and hba.
+package applycmd

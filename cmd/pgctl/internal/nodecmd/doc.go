@@ -1,0 +1,3 @@
+// Package nodecmd implements the pgctl commands that manage nodes: node, restart, maintenance, fence, unfence, reclone
+// and release.
+package nodecmd

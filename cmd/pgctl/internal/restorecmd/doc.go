@@ -1,0 +1,3 @@
+// Package restorecmd implements pgctl restore, which restores a database, tables or the whole cluster to a point in
+// time.
+package restorecmd

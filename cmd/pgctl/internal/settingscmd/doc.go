@@ -1,0 +1,2 @@
+// Package settingscmd implements pgctl settings, which shows, compares and changes cluster-wide settings.
+package settingscmd

@@ -1,0 +1,2 @@
+// Package sitecmd implements pgctl site, which manages a standby site in another data center.
+package sitecmd
