@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/xpd-platform/xpd/api/apitest"
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/command"
 	"github.com/xpd-platform/xpd/report/content"
 )
 
@@ -48,7 +49,7 @@ func TestApply(t *testing.T) {
 	say := func(input string, args ...string) (string, error) {
 		t.Helper()
 		var out, trouble bytes.Buffer
-		err := run(t.Context(), append(args, "--server", url), Streams{In: strings.NewReader(input), Out: &out, Err: &trouble})
+		err := run(t.Context(), append(args, "--server", url), command.Streams{In: strings.NewReader(input), Out: &out, Err: &trouble})
 		return out.String() + trouble.String(), err
 	}
 	must := func(want string, args ...string) string {
@@ -61,7 +62,7 @@ func TestApply(t *testing.T) {
 	}
 	save(manifestText)
 	out, err := say("", "apply", "-f", path, "--dry-run")
-	if exit, ok := errors.AsType[ExitError](err); !ok || exit.Code != ExitChanges || !strings.Contains(out, "start experiment button") {
+	if exit, ok := errors.AsType[command.ExitError](err); !ok || exit.Code != command.ExitChanges || !strings.Contains(out, "start experiment button") {
 		t.Fatalf("a dry run = %v\n%s", err, out)
 	}
 	if out, err := say("no\n", "apply", "-f", path); err == nil || !strings.Contains(out, "Apply these changes?") {
@@ -116,8 +117,8 @@ func TestValidate(t *testing.T) {
 	t.Parallel()
 	path := writeInputFile(t, strings.Replace(manifestText, "weight: 1", "weight: -1", 1))
 	var out bytes.Buffer
-	err := run(t.Context(), []string{"validate", path}, Streams{In: nil, Out: &out, Err: &out})
-	if exit, ok := errors.AsType[ExitError](err); !ok || exit.Code != 1 || !strings.Contains(out.String(), ":11: treatments[0].weight: must be") {
+	err := run(t.Context(), []string{"validate", path}, command.Streams{In: nil, Out: &out, Err: &out})
+	if exit, ok := errors.AsType[command.ExitError](err); !ok || exit.Code != 1 || !strings.Contains(out.String(), ":11: treatments[0].weight: must be") {
 		t.Errorf("validate = %v\n%s", err, out.String())
 	}
 }
@@ -132,8 +133,8 @@ func TestApply_dryRunIsRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		var out bytes.Buffer
-		err := run(t.Context(), append(args, filepath.Join(dir, name), "--server", node.URL), Streams{In: strings.NewReader(""), Out: &out, Err: &out})
-		if exit, ok := errors.AsType[ExitError](err); ok && exit.Code == ExitChanges {
+		err := run(t.Context(), append(args, filepath.Join(dir, name), "--server", node.URL), command.Streams{In: strings.NewReader(""), Out: &out, Err: &out})
+		if exit, ok := errors.AsType[command.ExitError](err); ok && exit.Code == command.ExitChanges {
 			return out.String() + "would change"
 		}
 		return fmt.Sprint(out.String(), err)

@@ -23,6 +23,7 @@ import (
 
 	"github.com/xpd-platform/xpd/api"
 	"github.com/xpd-platform/xpd/api/apitest"
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/command"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/internal/pgtest"
@@ -78,7 +79,7 @@ func newArchiveFixture(t *testing.T) *archiveFixture {
 // run runs an xpd command against the service.
 func (s *archiveFixture) run(ctx context.Context, stdin string, args ...string) (stdout string, err error) {
 	var out bytes.Buffer
-	err = run(ctx, append(args, "--server", s.url), Streams{In: strings.NewReader(stdin), Out: &out, Err: io.Discard})
+	err = run(ctx, append(args, "--server", s.url), command.Streams{In: strings.NewReader(stdin), Out: &out, Err: io.Discard})
 	return out.String(), err
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/command"
 	"github.com/xpd-platform/xpd/internal/certs"
 )
 
@@ -24,7 +25,7 @@ type certsFixture struct {
 func (b certsFixture) run(args ...string) (string, error) {
 	b.t.Helper()
 	var out bytes.Buffer
-	err := run(b.t.Context(), append([]string{"certs", "--dir", b.dir}, args...), Streams{In: strings.NewReader(""), Out: &out, Err: &out})
+	err := run(b.t.Context(), append([]string{"certs", "--dir", b.dir}, args...), command.Streams{In: strings.NewReader(""), Out: &out, Err: &out})
 	return out.String(), err
 }
 

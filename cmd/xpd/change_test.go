@@ -17,6 +17,7 @@ import (
 	"github.com/go-chi/chi/v5"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/command"
 	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/failover/httpapi"
@@ -30,7 +31,7 @@ import (
 // expectSameDryRunError checks that command fails with the same error with and without --dry-run.
 func (s realShop) expectSameDryRunError(commandLine string) {
 	s.t.Helper()
-	args, quiet := strings.Fields(commandLine+" --server "+s.URL), Streams{In: nil, Out: io.Discard, Err: io.Discard}
+	args, quiet := strings.Fields(commandLine+" --server "+s.URL), command.Streams{In: nil, Out: io.Discard, Err: io.Discard}
 	dry, actual := run(s.t.Context(), append(args, "--dry-run"), quiet), run(s.t.Context(), args, quiet)
 	if dry == nil || actual == nil || strings.Replace(dry.Error(), "?dry_run=1", "", 1) != actual.Error() {
 		s.t.Errorf("xpd %s = %v, and %v with --dry-run, want the same error", commandLine, actual, dry)
@@ -110,7 +111,7 @@ func TestAccess_dryRunAndReason(t *testing.T) {
 	check := func(commandLine string, succeeds bool) {
 		t.Helper()
 		args := append(strings.Fields(commandLine), "--server", url, "--token-file", tokenFile, "--timeout", "10s")
-		if err := run(t.Context(), args, Streams{In: nil, Out: io.Discard, Err: io.Discard}); (err == nil) != succeeds {
+		if err := run(t.Context(), args, command.Streams{In: nil, Out: io.Discard, Err: io.Discard}); (err == nil) != succeeds {
 			t.Errorf("xpd %s = %v, want success: %t", commandLine, err, succeeds)
 		}
 	}

@@ -3,6 +3,8 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/command"
 )
 
 func TestCompletion(t *testing.T) {
@@ -19,7 +21,7 @@ func TestCompletion(t *testing.T) {
 		"__complete -- validate che":           "files\n",
 	} {
 		var out strings.Builder
-		if err := run(t.Context(), strings.Fields(commandLine), Streams{In: nil, Out: &out, Err: &out}); err != nil || !strings.Contains(out.String(), want) {
+		if err := run(t.Context(), strings.Fields(commandLine), command.Streams{In: nil, Out: &out, Err: &out}); err != nil || !strings.Contains(out.String(), want) {
 			t.Errorf("xpd %s = %q, %v, want %q", commandLine, &out, err, want)
 		}
 	}

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/command"
 )
 
 // The packaged configuration file is valid once its examples are uncommented.
@@ -50,7 +52,7 @@ func TestEdge_rejectsBadFlags(t *testing.T) {
 		"--dir=" + file:           "not a directory",
 	} {
 		args := []string{"edge", "--server=127.0.0.1:0", "--listen=127.0.0.1:0", "--dir=" + t.TempDir(), flag}
-		if err := run(t.Context(), args, Streams{In: nil, Out: io.Discard, Err: io.Discard}); err == nil || !strings.Contains(err.Error(), want) {
+		if err := run(t.Context(), args, command.Streams{In: nil, Out: io.Discard, Err: io.Discard}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("xpd edge %s = %v, want an error with %q", flag, err, want)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/client/manifest"
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/command"
 )
 
 // TestExport_roundTrip promotes every field of every kind of definition from one database to another.
@@ -136,7 +137,7 @@ func TestExport_directory(t *testing.T) {
 	wantError := func(server, args, want string) {
 		t.Helper()
 		before := readExport(t, dir)
-		err := run(t.Context(), strings.Fields("export --server "+server+" "+args), Streams{In: nil, Out: t.Output(), Err: t.Output()})
+		err := run(t.Context(), strings.Fields("export --server "+server+" "+args), command.Streams{In: nil, Out: t.Output(), Err: t.Output()})
 		if err == nil || !strings.Contains(err.Error(), want) || !maps.Equal(before, readExport(t, dir)) {
 			t.Errorf("xpd export %s returns %v, want %q and unchanged files", args, err, want)
 		}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/command"
 	"github.com/xpd-platform/xpd/feed/trial"
 	"github.com/xpd-platform/xpd/internal/pgtest"
 )
@@ -35,7 +36,7 @@ func TestFeedTest_runsTheQuery(t *testing.T) {
 			t.Fatal(err)
 		}
 		var out bytes.Buffer
-		err = run(t.Context(), []string{"feed", "test", path}, Streams{Out: &out, Err: &out})
+		err = run(t.Context(), []string{"feed", "test", path}, command.Streams{Out: &out, Err: &out})
 		if (err != nil) != (tt.old != "") || !strings.Contains(fmt.Sprint(&out, err), tt.want) {
 			t.Errorf("%v; want %s in:\n%s", err, tt.want, &out)
 		}
@@ -60,7 +61,7 @@ func TestFeedTest_examplesPassAndCanFail(t *testing.T) {
 			t.Fatal(err)
 		}
 		var out bytes.Buffer
-		err = run(t.Context(), []string{"feed", "test", filepath.Join(dir, "a")}, Streams{Out: &out, Err: &out})
+		err = run(t.Context(), []string{"feed", "test", filepath.Join(dir, "a")}, command.Streams{Out: &out, Err: &out})
 		if (err != nil) != (tt.old != "") || !strings.Contains(out.String(), tt.want) {
 			t.Errorf("%s: %v; want %s in:\n%s", tt.to, err, tt.want, &out)
 		}

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/command"
 )
 
 func TestFlagCommands_jsonValues(t *testing.T) {
@@ -15,7 +17,7 @@ func TestFlagCommands_jsonValues(t *testing.T) {
 	s.xpd("flag explain menu ann -a vip=true", `menu is ["a",0.5]`)
 	s.xpd("flag explain menu ann", `menu is {"Title":"no","id":123456789012345678901234}`)
 	var shown strings.Builder
-	if err := run(t.Context(), []string{"flag", "show", "menu", "--server", s.URL}, Streams{In: nil, Out: &shown, Err: &shown}); err != nil {
+	if err := run(t.Context(), []string{"flag", "show", "menu", "--server", s.URL}, command.Streams{In: nil, Out: &shown, Err: &shown}); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.WriteFile(file, []byte(shown.String()), 0o600); err != nil {

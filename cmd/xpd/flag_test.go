@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/command"
 )
 
 func TestFlagRollout_warnsBeforeLoweringAConditionalRule(t *testing.T) {
@@ -43,7 +45,7 @@ func TestFlagCommands(t *testing.T) {
 	s.xpd("flag rollout new_search 10%", "true for 10 %")
 	wantError := func(commandLine, want string) {
 		t.Helper()
-		err := run(t.Context(), strings.Fields(commandLine+" --server "+s.URL), Streams{In: nil, Out: t.Output(), Err: t.Output()})
+		err := run(t.Context(), strings.Fields(commandLine+" --server "+s.URL), command.Streams{In: nil, Out: t.Output(), Err: t.Output()})
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("xpd %s returns %v, want %q", commandLine, err, want)
 		}
@@ -57,7 +59,7 @@ func TestFlagCommands(t *testing.T) {
 	s.xpd("flag rollout new_search 0 --rule 2 --dry-run", "true for 0 %")
 	s.xpd("flag explain new_search ann -a country=DE", "new_search is true", "rule 1:", "cannot be evaluated")
 	for _, commandLine := range []string{"0 --when typo", "5 --when countryin['DE','AT']", "0"} {
-		err := run(t.Context(), strings.Fields("flag rollout new_search "+commandLine+" --server "+s.URL), Streams{In: nil, Out: t.Output(), Err: t.Output()})
+		err := run(t.Context(), strings.Fields("flag rollout new_search "+commandLine+" --server "+s.URL), command.Streams{In: nil, Out: t.Output(), Err: t.Output()})
 		if err == nil || !regexp.MustCompile("no such rule|almost the same|choose a rule").MatchString(err.Error()) {
 			t.Errorf("flag rollout %s must not guess the rule, got %v", commandLine, err)
 		}
@@ -71,7 +73,7 @@ func TestFlagCommands(t *testing.T) {
 	s.xpd("flag versions new_search", "errors", "shipped from search_test")
 
 	var shown strings.Builder
-	if err := run(t.Context(), []string{"flag", "show", "new_search", "--server", s.URL}, Streams{In: nil, Out: &shown, Err: &shown}); err != nil {
+	if err := run(t.Context(), []string{"flag", "show", "new_search", "--server", s.URL}, command.Streams{In: nil, Out: &shown, Err: &shown}); err != nil {
 		t.Fatal(err)
 	}
 	if out := apply(shown.String()); strings.Contains(out, "new_search") {

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/command"
 )
 
 func TestHealth(t *testing.T) {
@@ -19,7 +21,7 @@ func TestHealth(t *testing.T) {
 	defer server.Close()
 	check := func() error {
 		var out strings.Builder
-		return run(t.Context(), []string{"health", "--address", server.Listener.Addr().String()}, Streams{In: strings.NewReader(""), Out: &out, Err: &out})
+		return run(t.Context(), []string{"health", "--address", server.Listener.Addr().String()}, command.Streams{In: strings.NewReader(""), Out: &out, Err: &out})
 	}
 	if err := check(); err == nil || !strings.Contains(err.Error(), "no primary") {
 		t.Errorf("the error is %v, want the node's reason", err)

@@ -17,6 +17,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/command"
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/importcmd"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/httpapi"
 	"github.com/xpd-platform/xpd/internal/access"
@@ -66,7 +68,7 @@ func runAt(t *testing.T, s *shop, stdin string, args ...string) (stdout string, 
 	}))
 	defer server.Close()
 	var out, trouble bytes.Buffer
-	err = run(t.Context(), append(args, "--server", server.URL), Streams{In: strings.NewReader(stdin), Out: &out, Err: &trouble})
+	err = run(t.Context(), append(args, "--server", server.URL), command.Streams{In: strings.NewReader(stdin), Out: &out, Err: &trouble})
 	return out.String(), err
 }
 
@@ -88,7 +90,7 @@ func TestImportAssignments(t *testing.T) {
 		"--unit-column", "id", "--treatment-column", "arm", "--assigned-at-column", "at", "--no-exposure",
 	}
 	out, err := runAt(t, s, "", args...)
-	if exit, ok := errors.AsType[ExitError](err); !ok || exit.Code != 3 {
+	if exit, ok := errors.AsType[command.ExitError](err); !ok || exit.Code != 3 {
 		t.Errorf("run() = %v, want exit code 3 for a rejected line", err)
 	}
 	want := "3 lines: 2 assignments stored, 0 already existed\n1 lines were rejected: see " + path + ".rejects.csv for the lines and the reasons\n"
@@ -130,10 +132,10 @@ func TestImportEvents_dryRunAsJSON(t *testing.T) {
 	const log = "a,paid,19.99\na,refunded,5.00\nb,renewed,1.50\nb,upgraded,2.50\n,paid,1.00\n"
 	out, err := runAt(t, &shop{}, log, "import", "events", "-", "--dry-run", "--json", "--column-names", "user,event,amount", "--unit-column", "user",
 		"--type-column", "event", "--items-total-column", "amount", "--currency", "EUR", "--purchase-type", "paid,renewed", "--refund-type", "refunded")
-	if exit, ok := errors.AsType[ExitError](err); !ok || exit.Code != ExitRejected {
+	if exit, ok := errors.AsType[command.ExitError](err); !ok || exit.Code != command.ExitRejected {
 		t.Errorf("run() = %v, want the exit code for a rejected line", err)
 	}
-	var got DryRunResult
+	var got importcmd.DryRunResult
 	if err := json.Unmarshal([]byte(out), &got); err != nil || got.Lines != 5 || got.Rejected != 1 || len(got.Preview) != 5 {
 		t.Fatalf("the output is %s: %v", out, err)
 	}

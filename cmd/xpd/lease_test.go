@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/command"
 )
 
 // leaseEndingWriter ends an SDK lease as soon as a command reports that it is waiting.
@@ -33,11 +35,11 @@ func TestLease(t *testing.T) {
 	s.send("PUT /v1/leases/"+id, `{"form": 1, "name": "web-7", "seconds": 3600, "no": 1}`, http.StatusOK, `"*":0`)
 	s.send("POST /v1/experiments", twoTreatments("button", `"slots": [{"from": 0, "to": 10000}],`), http.StatusCreated)
 	var said strings.Builder
-	if err := run(t.Context(), []string{"experiment", "start", "button", "--timeout", "5m", "--server", s.URL}, Streams{In: nil, Out: io.Discard, Err: leaseEndingWriter{s, id, &said}}); err != nil {
+	if err := run(t.Context(), []string{"experiment", "start", "button", "--timeout", "5m", "--server", s.URL}, command.Streams{In: nil, Out: io.Discard, Err: leaseEndingWriter{s, id, &said}}); err != nil {
 		t.Error(err)
 	}
 	s.wantContains("xpd experiment start", said.String(), []string{"the change must wait for the SDK leases of web-7"})
-	if err := run(t.Context(), []string{"lease", "end", id, "--server", s.URL}, Streams{In: nil, Out: io.Discard, Err: io.Discard}); err == nil || !strings.Contains(err.Error(), "no lease has") {
+	if err := run(t.Context(), []string{"lease", "end", id, "--server", s.URL}, command.Streams{In: nil, Out: io.Discard, Err: io.Discard}); err == nil || !strings.Contains(err.Error(), "no lease has") {
 		t.Errorf("ending it again: %v", err)
 	}
 

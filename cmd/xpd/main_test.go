@@ -4,10 +4,11 @@ import (
 	"testing"
 
 	"github.com/xpd-platform/xpd/cmd/internal/clitest"
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/command"
 )
 
 func TestMain(m *testing.M) {
-	clitest.ClearSettings(newTestParser, TokenEnv)
+	clitest.ClearSettings(newTestParser, command.TokenEnv)
 	m.Run()
 }
 

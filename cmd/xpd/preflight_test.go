@@ -8,6 +8,9 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/command"
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/nodecmd"
 )
 
 // An error at the first start names the flag, and occurs before any directory is created.
@@ -27,7 +30,7 @@ func TestRun_refusesATakenPort(t *testing.T) {
 	var out, errOut strings.Builder
 	err = run(t.Context(), []string{
 		"run", "--node", "n1", "--cluster", "n1=127.0.0.1:1:2:" + taken + ",n2=127.0.0.1:3:4:5", "--dir", filepath.Join(dir, "n1"), "--secret-file", secret,
-	}, Streams{In: strings.NewReader(""), Out: &out, Err: &errOut})
+	}, command.Streams{In: strings.NewReader(""), Out: &out, Err: &errOut})
 	if err == nil || !strings.HasPrefix(err.Error(), "--cluster: the address 127.0.0.1:"+taken+" for the PostgreSQL of node n1 is already in use") {
 		t.Errorf("run = %v, want it refused because of the port", err)
 	}
@@ -42,14 +45,14 @@ func TestRun_refusesATakenPort(t *testing.T) {
 func TestRun_refusesAnUnfinishedRestore(t *testing.T) {
 	t.Parallel()
 	for _, sign := range []string{"pg/data.rescue", "credentials/backups.json"} {
-		c := Run{Dir: t.TempDir(), SingleNode: true}
+		c := nodecmd.Run{Dir: t.TempDir(), SingleNode: true}
 		create := func(path string) {
 			if err := os.MkdirAll(filepath.Join(c.Dir, path), 0o700); err != nil {
 				t.Fatal(err)
 			}
 		}
 		create(sign)
-		if err := c.Run(t.Context(), Streams{In: nil, Out: io.Discard, Err: io.Discard}); err == nil || !strings.Contains(err.Error(), "run xpd restore again") {
+		if err := c.Run(t.Context(), command.Streams{In: nil, Out: io.Discard, Err: io.Discard}); err == nil || !strings.Contains(err.Error(), "run xpd restore again") {
 			t.Errorf("with %s, the error is %v", sign, err)
 		}
 		create("pg/data/PG_VERSION")

@@ -15,6 +15,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/command"
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/failover/raftstore"
 	"github.com/xpd-platform/xpd/internal/pgtest"
@@ -64,7 +65,7 @@ func TestRecover(t *testing.T) {
 	n1, _, _ := strings.Cut(members, ",")
 	commandLine := func(in string, args ...string) (string, error) {
 		var out strings.Builder
-		err := run(t.Context(), append([]string{"recover", "--dir", dir}, args...), Streams{In: strings.NewReader(in), Out: &out, Err: io.Discard})
+		err := run(t.Context(), append([]string{"recover", "--dir", dir}, args...), command.Streams{In: strings.NewReader(in), Out: &out, Err: io.Discard})
 		return out.String(), err
 	}
 	for _, refused := range []struct {
@@ -111,7 +112,7 @@ func TestRecover_asRoot(t *testing.T) {
 		t.Skip("only root can give a folder away")
 	}
 	n1, _, _ := strings.Cut(members, ",")
-	if err := run(t.Context(), []string{"recover", "-y", "--dir", dir, "--node", "n1", "--members", n1}, Streams{In: nil, Out: io.Discard, Err: io.Discard}); err != nil {
+	if err := run(t.Context(), []string{"recover", "-y", "--dir", dir, "--node", "n1", "--members", n1}, command.Streams{In: nil, Out: io.Discard, Err: io.Discard}); err != nil {
 		t.Fatal(err)
 	}
 	snapshots, _ := filepath.Glob(filepath.Join(raft, "snapshots", "*"))

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/api/apitest"
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/command"
 )
 
 // The commands report the expected figures for small cases that were calculated independently of xpd.
@@ -37,7 +38,7 @@ func TestReport_workedCases(t *testing.T) {
 		"validate " + dir + "misspelt-in-line-7.yaml":                             "misspelt-in-line-7.yaml:7:",
 	} {
 		var out strings.Builder
-		if err := run(t.Context(), strings.Fields(commandLine), Streams{In: strings.NewReader(""), Out: &out, Err: &out}); err == nil || !strings.Contains(out.String()+err.Error(), want) {
+		if err := run(t.Context(), strings.Fields(commandLine), command.Streams{In: strings.NewReader(""), Out: &out, Err: &out}); err == nil || !strings.Contains(out.String()+err.Error(), want) {
 			t.Errorf("xpd %s: %s%v, want %q", commandLine, &out, err, want)
 		}
 	}

@@ -14,6 +14,8 @@ import (
 	"github.com/xpd-platform/xpd/api"
 	"github.com/xpd-platform/xpd/api/apitest"
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/command"
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/reportcmd"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/content"
 )
@@ -36,7 +38,7 @@ func TestResultWait_showsProgress(t *testing.T) {
 		var out bytes.Buffer
 		var progress string
 		stderr := onWrite(func(text string) { progress += text; release() })
-		err := run(t.Context(), append(strings.Fields(commandLine), "--json", "--server", s.URL), Streams{Out: &out, Err: stderr})
+		err := run(t.Context(), append(strings.Fields(commandLine), "--json", "--server", s.URL), command.Streams{Out: &out, Err: stderr})
 		if release(); err != nil || !json.Valid(out.Bytes()) || !strings.Contains(progress, "waiting for the result") {
 			t.Errorf("xpd %s = %v, with stdout %.100q and stderr %q", commandLine, err, &out, progress)
 		}
@@ -49,7 +51,7 @@ func TestStoredResult_showsItsAge(t *testing.T) {
 	for _, commandLine := range []string{"report button --history", "series --experiment button"} {
 		hasNote := func(flags ...string) bool {
 			var stdout, stderr bytes.Buffer
-			if err := run(t.Context(), append(strings.Fields(commandLine+" --server "+s.URL), flags...), Streams{Out: &stdout, Err: &stderr}); err != nil {
+			if err := run(t.Context(), append(strings.Fields(commandLine+" --server "+s.URL), flags...), command.Streams{Out: &stdout, Err: &stderr}); err != nil {
 				t.Fatal(err)
 			}
 			return strings.Contains(stderr.String(), "stored result with data as of")
@@ -70,7 +72,7 @@ func TestStoredResult_saysThatNewerDataExists(t *testing.T) {
 	for i, commandLine := range []string{"report button", "report button --history --csv", "series --experiment button"} {
 		hasNotice := func(flags ...string) bool {
 			var out bytes.Buffer
-			if err := run(t.Context(), append(strings.Fields(commandLine+" --server "+s.URL), flags...), Streams{Out: &out, Err: &out}); err != nil {
+			if err := run(t.Context(), append(strings.Fields(commandLine+" --server "+s.URL), flags...), command.Streams{Out: &out, Err: &out}); err != nil {
 				t.Fatal(err)
 			}
 			return strings.Contains(out.String(), "Newer data exists")
@@ -90,7 +92,7 @@ func TestResultWait_onlyAnExplicitTimeoutEndsTheWait(t *testing.T) {
 	t.Parallel()
 	s := newBuyers(t, 4, "", respondEarly, apitest.StoreResults)
 	release := apitest.BlockReports(t, s.pool)
-	err := run(t.Context(), []string{"report", "button", "--timeout", "2s", "--server", s.URL}, Streams{Out: io.Discard, Err: io.Discard})
+	err := run(t.Context(), []string{"report", "button", "--timeout", "2s", "--server", s.URL}, command.Streams{Out: io.Discard, Err: io.Discard})
 	if err == nil || !strings.Contains(err.Error(), "continues on the cluster") {
 		t.Errorf("with --timeout: got %v, want a message that the computation continues", err)
 	}
@@ -99,9 +101,9 @@ func TestResultWait_onlyAnExplicitTimeoutEndsTheWait(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	byDefault := ResultWait{Timeout: 4 * time.Second}
+	byDefault := reportcmd.ResultWait{Timeout: 4 * time.Second}
 	defer time.AfterFunc(byDefault.Timeout+time.Second, release).Stop()
-	r, err := AwaitResult(t.Context(), byDefault, io.Discard, func(ctx context.Context) (content.Report, error) { return service.Report(ctx, "button") })
+	r, err := reportcmd.AwaitResult(t.Context(), byDefault, io.Discard, func(ctx context.Context) (content.Report, error) { return service.Report(ctx, "button") })
 	if err != nil || r.Exposed() != 4 {
 		t.Errorf("with the default timeout: got %d units and %v, want the report", r.Exposed(), err)
 	}
@@ -118,7 +120,7 @@ func TestResultWait_unavailableCluster(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = AwaitResult(t.Context(), ResultWait{Timeout: 2 * time.Second}, io.Discard, func(ctx context.Context) (content.Report, error) { return service.Report(ctx, "button") })
+	_, err = reportcmd.AwaitResult(t.Context(), reportcmd.ResultWait{Timeout: 2 * time.Second}, io.Discard, func(ctx context.Context) (content.Report, error) { return service.Report(ctx, "button") })
 	if want := "no result within --timeout (2s): No primary. Check --server, and run pgctl status"; err == nil || err.Error() != want {
 		t.Errorf("got %v, want %q", err, want)
 	}

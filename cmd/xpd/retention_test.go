@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/command"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/internal/poll"
@@ -72,7 +73,7 @@ func TestArchive_dropsPartitions(t *testing.T) {
 	before := s.readReport(t, false)
 	var stdout, stderr strings.Builder
 	args := []string{"archive", "--yes", "--before", months.Name(ago(1)), s.archiveDir, "--server", s.url}
-	switch err := run(t.Context(), args, Streams{In: strings.NewReader(""), Out: &stdout, Err: &stderr}); {
+	switch err := run(t.Context(), args, command.Streams{In: strings.NewReader(""), Out: &stdout, Err: &stderr}); {
 	case err != nil:
 		t.Fatal(err)
 	case strings.Contains(stderr.String(), "of empty partitions are in use"):

@@ -9,6 +9,7 @@ import (
 
 	"github.com/xpd-platform/xpd/api"
 	"github.com/xpd-platform/xpd/api/apitest"
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/command"
 	"github.com/xpd-platform/xpd/internal/access"
 )
 
@@ -42,7 +43,7 @@ func startTeamNode(t *testing.T) (write func(name, text string) string, says fun
 		t.Helper()
 		var out strings.Builder
 		args := append(strings.Fields(commandLine), "--server", node.URL, "--token-file", filepath.Join(dir, who))
-		if err := run(t.Context(), args, Streams{In: strings.NewReader("It won.\r\n\r\nShip it.\n"), Out: &out, Err: &out}); err != nil {
+		if err := run(t.Context(), args, command.Streams{In: strings.NewReader("It won.\r\n\r\nShip it.\n"), Out: &out, Err: &out}); err != nil {
 			out.WriteString("failed: " + err.Error())
 		}
 		found := regexp.MustCompile(want).FindStringSubmatch(out.String())

@@ -10,6 +10,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/command"
 	"github.com/xpd-platform/xpd/cmd/xpd/internal/daemon"
 )
 
@@ -21,7 +22,7 @@ func TestRunConfig_oidc(t *testing.T) {
 			t.Fatal(err)
 		}
 		var c cli
-		if _, err := kong.Must(&c, kong.Vars(clientflags.Vars(TokenEnv))).Parse([]string{"run", "--config", path, "--node=n", "--cluster=c", "--dir=d", "--secret-file=s"}); err != nil {
+		if _, err := kong.Must(&c, kong.Vars(clientflags.Vars(command.TokenEnv))).Parse([]string{"run", "--config", path, "--node=n", "--cluster=c", "--dir=d", "--secret-file=s"}); err != nil {
 			t.Fatal(err)
 		}
 		return c.Run.OIDC.Parse("keys")

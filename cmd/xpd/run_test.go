@@ -10,6 +10,8 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/command"
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/nodecmd"
 )
 
 // TestRunConfig parses the packaged configuration file with all its examples uncommented.
@@ -25,7 +27,7 @@ func TestRunConfig(t *testing.T) {
 		t.Fatal(err)
 	}
 	var c cli
-	parser, err := kong.New(&c, kong.Vars(clientflags.Vars(TokenEnv)))
+	parser, err := kong.New(&c, kong.Vars(clientflags.Vars(command.TokenEnv)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -46,13 +48,13 @@ func TestRunConfig_notify(t *testing.T) {
 	}
 	_, example, _ := strings.Cut(string(page), "```yaml\n")
 	example, _, _ = strings.Cut(example, "```")
-	read := func(text string) (Run, error) {
+	read := func(text string) (nodecmd.Run, error) {
 		path := filepath.Join(t.TempDir(), "xpd.yaml")
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		var c cli
-		_, err := kong.Must(&c, kong.Vars(clientflags.Vars(TokenEnv))).Parse([]string{"run", "--config", path, "--node=n", "--cluster=c", "--dir=d", "--secret-file=s"})
+		_, err := kong.Must(&c, kong.Vars(clientflags.Vars(command.TokenEnv))).Parse([]string{"run", "--config", path, "--node=n", "--cluster=c", "--dir=d", "--secret-file=s"})
 		return c.Run, err
 	}
 	for _, text := range []string{example, "\ufeff" + strings.ReplaceAll(example, "\n", "\r\n")} {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/xpd-platform/xpd/api"
 	"github.com/xpd-platform/xpd/api/apitest"
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/command"
 )
 
 // realShop is the real service with one layer. Tests use it through HTTP, xpd commands and SQL.
@@ -60,7 +61,7 @@ func (s realShop) send(route, body string, status int, want ...string) {
 func (s realShop) xpd(commandLine string, want ...string) string {
 	s.t.Helper()
 	var out strings.Builder
-	if err := run(s.t.Context(), append(strings.Fields(commandLine), "--server", s.URL), Streams{In: strings.NewReader(""), Out: &out, Err: &out}); err != nil {
+	if err := run(s.t.Context(), append(strings.Fields(commandLine), "--server", s.URL), command.Streams{In: strings.NewReader(""), Out: &out, Err: &out}); err != nil {
 		s.t.Errorf("xpd %s: %v", commandLine, err)
 	}
 	got := strings.Join(strings.Fields(out.String()), " ")

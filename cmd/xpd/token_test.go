@@ -10,13 +10,15 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/command"
 )
 
 // runToken runs xpd token and returns what it printed.
 func runToken(t *testing.T, args ...string) (stdout, stderr string, err error) {
 	t.Helper()
 	var out, errs bytes.Buffer
-	err = run(t.Context(), append([]string{"token"}, args...), Streams{In: strings.NewReader(""), Out: &out, Err: &errs})
+	err = run(t.Context(), append([]string{"token"}, args...), command.Streams{In: strings.NewReader(""), Out: &out, Err: &errs})
 	return out.String(), errs.String(), err
 }
 
@@ -132,7 +134,7 @@ func (brokenPipe) Write([]byte) (int, error) { return 0, os.ErrClosed }
 func TestToken_couldNotBeShown(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "tokens")
-	err := run(t.Context(), []string{"token", "new", "eva", "--roles=dba", "--file", file}, Streams{In: strings.NewReader(""), Out: brokenPipe{}, Err: &bytes.Buffer{}})
+	err := run(t.Context(), []string{"token", "new", "eva", "--roles=dba", "--file", file}, command.Streams{In: strings.NewReader(""), Out: brokenPipe{}, Err: &bytes.Buffer{}})
 	if err == nil || !strings.Contains(err.Error(), "revoke it and create a new token") {
 		t.Errorf("creating a token without stdout = %v, want an error with a remedy", err)
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/command"
 )
 
 func TestWaitLimit_stopsWaitingAtTheTimeout(t *testing.T) {
@@ -30,8 +31,8 @@ func TestWaitLimit_stopsWaitingAtTheTimeout(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 			defer cancel()
 			var out bytes.Buffer
-			err := run(ctx, append(strings.Fields(commandLine), "--timeout", "2s", "--server", node.URL), Streams{Out: &out, Err: &out})
-			if !errors.Is(err, ExitError{Code: 1}) || !strings.Contains(out.String(), "did not finish within --timeout") {
+			err := run(ctx, append(strings.Fields(commandLine), "--timeout", "2s", "--server", node.URL), command.Streams{Out: &out, Err: &out})
+			if !errors.Is(err, command.ExitError{Code: 1}) || !strings.Contains(out.String(), "did not finish within --timeout") {
 				t.Errorf("got %v and the output %q, want exit code 1 and the timeout", err, &out)
 			}
 			if ctx.Err() != nil {

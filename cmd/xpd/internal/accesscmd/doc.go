@@ -1,0 +1,2 @@
+// Package accesscmd implements the xpd commands for access control: token, person and certs.
+package accesscmd

@@ -1,0 +1,3 @@
+// Package command holds what xpd's commands share: the streams, exit codes, common flags and calls to the cluster's
+// API.
+package command

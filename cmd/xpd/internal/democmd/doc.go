@@ -1,0 +1,2 @@
+// Package democmd implements xpd's demos, simulations and benchmarks.
+package democmd

@@ -1,0 +1,3 @@
+// Package display formats the output that several xpd commands share: progress bars, warnings, YAML and the changes of
+// definitions.
+package display

@@ -1,0 +1,2 @@
+// Package feedcmd implements xpd feed, which manages scheduled imports from other systems.
+package feedcmd

@@ -1,0 +1,2 @@
+// Package recommendcmd implements the xpd commands for recommendations: model and recommend.
+package recommendcmd

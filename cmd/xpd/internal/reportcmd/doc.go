@@ -1,0 +1,2 @@
+// Package reportcmd implements the xpd commands for results: report, series, power, holdout, outliers and link.
+package reportcmd

@@ -1,0 +1,2 @@
+// Package sinkcmd implements xpd sink, which manages the export of data to other systems.
+package sinkcmd
