@@ -178,7 +178,8 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 // explainParseError adds advice to an error in the command line.
 func explainParseError(err error) error {
 	parse, ok := errors.AsType[*kong.ParseError](err)
-	if ok && parse.Context != nil && strings.HasPrefix(parse.Context.Command(), "psql") && strings.HasPrefix(err.Error(), "unknown flag") {
+	isPsql := ok && parse.Context != nil && strings.HasPrefix(parse.Context.Command(), "psql")
+	if isPsql && strings.HasPrefix(err.Error(), "unknown flag") {
 		unknown, _, _ := strings.Cut(err.Error(), ", did you mean")
 		return fmt.Errorf("%s\nPut the options for psql after --, as in: pgctl psql -- -c 'select 1'", unknown)
 	}

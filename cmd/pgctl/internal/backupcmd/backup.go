@@ -205,13 +205,17 @@ func AwaitJob(ctx context.Context, env *command.Env, job pgcluster.BackupJob) (f
 			run = s.Runs[i]
 			return true, ""
 		}
-		if s.Plan == nil || (s.Since.After(job.Began) && (s.Job == nil || s.Job.ID != job.ID)) {
+		isRunning := s.Job != nil && s.Job.ID == job.ID
+		planChanged := s.Since.After(job.Began)
+		if s.Plan == nil || (planChanged && !isRunning) {
 			run = failover.BackupRun{BackupJob: job, JobResult: pgcluster.JobResult{Error: "the backup plan was changed while the job was running"}}
 			return true, ""
 		}
 		// A step has the form "name: progress". Show a new name at once, but new progress only every five seconds.
 		name, _, _ := strings.Cut(s.Step, ": ")
-		if before, _, _ := strings.Cut(step, ": "); s.Step != "" && (name != before || time.Since(lastShown) > 5*time.Second) {
+		shownName, _, _ := strings.Cut(step, ": ")
+		isDue := name != shownName || time.Since(lastShown) > 5*time.Second
+		if s.Step != "" && isDue {
 			step, lastShown = s.Step, time.Now()
 		}
 		return false, strings.TrimSuffix(fmt.Sprintf("%s on %s: %s", jobName(job.Kind), job.Node, step), ": ")

@@ -233,7 +233,9 @@ func checkNoCustomArchiving(ctx context.Context, env *command.Env) error {
 		}
 		running, _ := node.NodeSettings(ctx) // An unreachable node yields no settings and is skipped.
 		for _, s := range running.Settings {
-			if (s.Name == "archive_command" || s.Name == "archive_library") && s.Written != "" && s.Written != "true" {
+			isArchiver := s.Name == "archive_command" || s.Name == "archive_library"
+			isCustom := s.Written != "" && s.Written != "true"
+			if isArchiver && isCustom {
 				return fmt.Errorf("%s has its own %s, which the backup plan would disable: use --replace-archive to continue anyway", m.ID, s.Name)
 			}
 		}
@@ -279,7 +281,8 @@ func (c *BackupSet) restartForArchiving(ctx context.Context, env *command.Env) e
 		lagging := slices.ContainsFunc(s.Nodes, func(n client.NodeApplied) bool { return !n.Silent && n.Version < s.Version })
 		return !lagging, "waiting for the nodes to load their settings"
 	})
-	if err != nil || !slices.ContainsFunc(s.Nodes, func(n client.NodeApplied) bool { return !n.Silent && slices.Contains(n.Pending, "archive_mode") }) {
+	needsRestart := func(n client.NodeApplied) bool { return !n.Silent && slices.Contains(n.Pending, "archive_mode") }
+	if err != nil || !slices.ContainsFunc(s.Nodes, needsRestart) {
 		return err
 	}
 	fmt.Fprintln(env.Err, "PostgreSQL must restart to enable WAL archiving.")

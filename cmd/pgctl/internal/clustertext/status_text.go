@@ -118,7 +118,9 @@ func printNodes(b *strings.Builder, c client.Cluster) {
 // displayRole returns the node's role. A replaced primary whose PostgreSQL still runs as a primary is shown as
 // ex-primary.
 func displayRole(c client.Cluster, n failover.NodeStatus) string {
-	if n.Role == pgcluster.RolePrimary && n.State != string(pgcluster.ProcessForeign) && n.ID != c.Primary && (c.Op == nil || n.ID != c.Op.To) {
+	runsAsPrimary := n.Role == pgcluster.RolePrimary && n.State != string(pgcluster.ProcessForeign)
+	isBeingPromoted := c.Op != nil && n.ID == c.Op.To
+	if runsAsPrimary && n.ID != c.Primary && !isBeingPromoted {
 		return "ex-primary"
 	}
 	if c.Site.IsStandby() && n.ID == c.Site.Relay {

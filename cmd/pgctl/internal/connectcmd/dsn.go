@@ -54,7 +54,9 @@ func (c *DSN) Run(ctx context.Context, env *command.Env) error {
 	}
 	var hosts []string
 	for _, m := range cluster.Members {
-		if !m.Witness && m.Delay == 0 && (!released || m.ID == cluster.Primary) {
+		hasCurrentData := !m.Witness && m.Delay == 0
+		stoppedByRelease := released && m.ID != cluster.Primary
+		if hasCurrentData && !stoppedByRelease {
 			hosts = append(hosts, m.Postgres)
 		}
 	}

@@ -19,16 +19,23 @@ import (
 // endpointsTimeout limits the wait for endpoints to reopen. A node can be down, which must not fail the command.
 const endpointsTimeout = 15 * time.Second
 
+// mayHaveClosedEndpoint reports whether n has sent no report yet, or has a primary or pooled endpoint that is not open.
+func mayHaveClosedEndpoint(n failover.NodeStatus) bool {
+	if n.Age < 0 {
+		return true
+	}
+	isClosed := func(port pgcluster.Endpoint) bool {
+		return port.Kind != pgcluster.EndpointStandby && port.State != pgcluster.EndpointOpen
+	}
+	return n.Endpoints != nil && slices.ContainsFunc(n.Endpoints.Ports, isClosed)
+}
+
 // AwaitEndpoints waits until the primary and pooled endpoints are open. They close during a restore, which restarts xpd.
 func AwaitEndpoints(ctx context.Context, e *command.Env) {
 	ctx, cancel := context.WithTimeout(ctx, endpointsTimeout)
 	defer cancel()
 	_, err := e.PollCluster(ctx, "the endpoints opened", func(c client.Cluster) (bool, string) {
-		i := slices.IndexFunc(c.Nodes, func(n failover.NodeStatus) bool {
-			return n.Age < 0 || n.Endpoints != nil && slices.ContainsFunc(n.Endpoints.Ports, func(port pgcluster.Endpoint) bool {
-				return port.Kind != pgcluster.EndpointStandby && port.State != pgcluster.EndpointOpen
-			})
-		})
+		i := slices.IndexFunc(c.Nodes, mayHaveClosedEndpoint)
 		if i < 0 || requireEndpoints(c) != "" {
 			return true, ""
 		}

@@ -31,7 +31,9 @@ func TerminalOf(w any) (*os.File, bool) {
 		w = e.W
 	}
 	f, ok := w.(*os.File)
-	if kind := os.Getenv("TERM"); !ok || kind == "" || kind == "dumb" || !term.IsTerminal(int(f.Fd())) {
+	kind := os.Getenv("TERM")
+	canMoveCursor := kind != "" && kind != "dumb"
+	if !ok || !canMoveCursor || !term.IsTerminal(int(f.Fd())) {
 		return nil, false
 	}
 	return f, true

@@ -125,8 +125,9 @@ func describeQuorum(p failover.Plan) string {
 // the WAL that would diverge, and Forced.Lacks describes the data that the promoted node would be missing.
 func writeDataLoss(b *strings.Builder, p failover.Plan) {
 	forced := p.Forced
+	targetLosesData := forced != nil && forced.Loss != nil && forced.To == p.To
 	switch {
-	case p.To != "" && forced != nil && forced.Loss != nil && forced.To == p.To:
+	case p.To != "" && targetLosesData:
 		display.WriteWrapped(b, "  ", "data loss is accepted: %s", forced.Loss)
 		return
 	case p.To != "" && p.SetAside > 0:

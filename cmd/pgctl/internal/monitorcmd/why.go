@@ -140,10 +140,11 @@ func (w WhyReport) printRemedyFor(b *strings.Builder, c failover.Code) {
 func describeFailover(now client.Cluster, plan failover.Plan) string {
 	op := now.Op
 	primaryDown := command.FindNode(now, now.Primary).State != failover.StateOpen
+	isRecruiting := op != nil && op.Kind != failover.KindTakeover && op.Phase == failover.PhaseRecruit
 	switch {
 	case now.Site.IsStandby():
 		return "none: a standby site is never promoted automatically"
-	case op != nil && op.Kind != failover.KindTakeover && op.Phase == failover.PhaseRecruit && plan.Refused != "":
+	case isRecruiting && plan.Refused != "":
 		return fmt.Sprintf("in progress to epoch %d, but cannot continue: %s", op.Epoch, plan.Refused)
 	case op != nil:
 		return fmt.Sprintf("%s to epoch %d is in progress (phase %s)", explain.A(string(op.Kind)), op.Epoch, op.Phase)

@@ -71,6 +71,7 @@ func awaitNode(ctx context.Context, env *command.Env, id pgcluster.NodeID) (m cl
 	now, err := env.PollCluster(ctx, fmt.Sprintf("%s was ready", id), func(now client.Cluster) (bool, string) {
 		m, known := command.FindMember(now, id)
 		n := command.FindNode(now, id)
+		belongsInSyncSet := !m.Witness && !m.NoSync && !n.Spare && !now.Site.IsStandby()
 		switch {
 		case !known:
 			return false, fmt.Sprintf("%s is not in the member list of %s yet", id, now.SeenBy)
@@ -82,7 +83,7 @@ func awaitNode(ctx context.Context, env *command.Env, id pgcluster.NodeID) (m cl
 			return false, fmt.Sprintf("%s: %s", id, activity)
 		case now.SingleNode != "":
 			return n.Well() && !isOutgrowingSingleNode(now), fmt.Sprintf("%s is joining the cluster", id)
-		case !m.Witness && !m.NoSync && n.Sync != failover.SyncMember && !n.Spare && !now.Site.IsStandby():
+		case belongsInSyncSet && n.Sync != failover.SyncMember:
 			return false, fmt.Sprintf("%s is streaming, but is not a synchronous standby yet", id)
 		case !m.Voter:
 			return false, fmt.Sprintf("%s does not vote in Raft yet", id)

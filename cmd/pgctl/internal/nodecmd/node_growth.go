@@ -34,7 +34,8 @@ func isOutgrowingSingleNode(c client.Cluster) bool {
 func awaitGrowth(ctx context.Context, env *command.Env) (string, error) {
 	now, err := env.PollCluster(ctx, "a failover was possible", func(now client.Cluster) (bool, string) {
 		isAsync := func(l failover.Loss) bool { return l.Outcome == explain.AwaitPrimary{Alone: true}.String() }
-		protected := now.Voters > 2 && (now.Site.IsStandby() || len(now.IfDies) > 0 && !slices.ContainsFunc(now.IfDies, isAsync))
+		isSynchronous := len(now.IfDies) > 0 && !slices.ContainsFunc(now.IfDies, isAsync)
+		protected := now.Voters > 2 && (now.Site.IsStandby() || isSynchronous)
 		return now.SingleNode != "" || protected, "the nodes are becoming Raft voters and synchronous standbys"
 	})
 	var b strings.Builder

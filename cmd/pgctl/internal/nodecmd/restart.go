@@ -70,7 +70,8 @@ func awaitRestart(ctx context.Context, env *command.Env, op failover.Operation) 
 			return event, err
 		}
 		now, err := env.Reader.Cluster(ctx)
-		if err != nil || now.Op == nil || now.Op.Kind != failover.KindRestart || now.Op.ID == op.ID {
+		continues := now.Op != nil && now.Op.Kind == failover.KindRestart && now.Op.ID != op.ID
+		if err != nil || !continues {
 			return event, nil //nolint:nilerr // the awaited operation has completed
 		}
 		op = *now.Op

@@ -34,8 +34,9 @@ type databaseRestoreFlags struct {
 
 // checkCombination returns an error for flags that would have no effect, or that select xpd's own data.
 func (f databaseRestoreFlags) checkCombination() error {
+	needsDatabase := f.As != "" || len(f.Table) > 0 || f.From != "" || f.WorkDir != ""
 	switch name := cmp.Or(f.As, f.Database); {
-	case f.Database == "" && (f.As != "" || len(f.Table) > 0 || f.From != "" || f.WorkDir != ""):
+	case f.Database == "" && needsDatabase:
 		return errors.New("--as, --table, --from and --work-dir need --database NAME")
 	case f.MissingRows && len(f.Table) == 0:
 		return errors.New("--missing-rows needs --table NAME")

@@ -202,10 +202,11 @@ func describePending(now, accepted client.ClusterSettings, change client.Setting
 			behind = append(behind, n.Node)
 		}
 	}
+	affectsK := change.K != nil || change.Mode != nil
 	switch {
 	case len(behind) > 0:
 		return "the settings are not loaded yet on " + explain.List(behind)
-	case (change.K != nil || change.Mode != nil) && now.Mode == failover.ModeProtect && now.KInForce != now.KWanted:
+	case affectsK && now.Mode == failover.ModeProtect && now.KInForce != now.KWanted:
 		return fmt.Sprintf("k is still %d, and should become %d", now.KInForce, now.KWanted)
 	}
 	return ""

@@ -142,7 +142,8 @@ func awaitSiteOutcome(ctx context.Context, env *command.Env, goal string, check 
 
 // checkTakeover returns the outcome for a site that has become active.
 func checkTakeover(now client.Cluster) siteOutcome {
-	if now.Confirmed && now.Op == nil && now.Site.Open && now.Level != failover.LevelNoWrites {
+	isIdle := now.Confirmed && now.Op == nil
+	if isIdle && now.Site.Open && now.Level != failover.LevelNoWrites {
 		return siteOutcome{active: now}
 	}
 	return siteOutcome{pending: describeSitePhase(now)}
@@ -196,7 +197,8 @@ func tolerateLostResponse(e *command.Env, err error) error {
 
 func (s *siteSwitchover) checkOutcome(ctx context.Context) (siteOutcome, error) {
 	target, targetErr := pollSite(ctx, s.to)
-	if targetErr == nil && target.Site != nil && !target.Site.IsStandby() && target.Site.Term > s.before.Term {
+	targetIsActive := targetErr == nil && target.Site != nil && !target.Site.IsStandby()
+	if targetIsActive && target.Site.Term > s.before.Term {
 		return checkTakeover(target), nil
 	}
 	old, err := pollSite(ctx, s.from)

@@ -56,6 +56,7 @@ func (c *tuneChecksCmd) Run(ctx context.Context, env *command.Env) error {
 		e.Verdict = string(e.Findings[0].Severity)
 	}
 	err = env.Print(e, e.text(len(c.Codes) > 0))
+	skippedNamedCheck := len(c.Codes) > 0 && len(e.Unjudged) > 0
 	switch {
 	case err != nil:
 		return err
@@ -63,7 +64,7 @@ func (c *tuneChecksCmd) Run(ctx context.Context, env *command.Env) error {
 		return exitcode.Error{Code: exitcode.NoWrites}
 	case e.Verdict != "ok":
 		return exitcode.Error{Code: exitcode.Degraded}
-	case len(e.Unanswered) > 0 || len(c.Codes) > 0 && len(e.Unjudged) > 0:
+	case len(e.Unanswered) > 0 || skippedNamedCheck:
 		return exitcode.Error{Code: exitcode.Unknown}
 	}
 	return nil

@@ -137,12 +137,13 @@ func followTrial(ctx context.Context, env *command.Env, t failover.Trial, decide
 	lastText := ""
 	for {
 		now, err := env.Reader.Trials().Status(ctx)
-		if err == nil && (now.Trial == nil || now.Trial.ID != t.ID) {
+		isRunning := now.Trial != nil && now.Trial.ID == t.ID
+		if err == nil && !isRunning {
 			if e, ended := findTrialEnd(ctx, env, t.ID); ended {
 				return e, nil
 			}
 		}
-		if err == nil && now.Trial != nil && now.Trial.ID == t.ID && !now.Trial.Since.Before(t.Since) { // Ignore stale state from a lagging node.
+		if err == nil && isRunning && !now.Trial.Since.Before(t.Since) { // Ignore stale state from a lagging node.
 			t = *now.Trial
 			if text := trialText(t); text != lastText {
 				lastText = text

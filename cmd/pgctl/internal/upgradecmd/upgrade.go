@@ -34,7 +34,8 @@ const upgradeTimeout = 24 * time.Hour
 // upgrade.
 func (c *Upgrade) Run(ctx context.Context, env *command.Env) error {
 	followUp := c.Finish || c.Undo || c.Cancel // These actions apply to an upgrade that has already started.
-	if c.To == 0 && (c.NoCheck || (c.DryRun && !followUp)) {
+	needsTarget := c.NoCheck || (c.DryRun && !followUp)
+	if c.To == 0 && needsTarget {
 		return errors.New("--to is required: give the PostgreSQL major version, such as --to 17")
 	}
 	if c.DryRun && !followUp {
@@ -105,7 +106,8 @@ func (c *Upgrade) sendRequest(ctx context.Context, u client.Upgrades) (begun fai
 // anyway pass without a prompt.
 func (c *Upgrade) confirm(ctx context.Context, env *command.Env, now failover.UpgradeStatus) error {
 	oldDataKept := now.Stage == failover.StageUpgraded
-	if c.To != 0 && !c.NoCheck && !oldDataKept && !now.Busy() {
+	canStart := !oldDataKept && !now.Busy()
+	if c.To != 0 && !c.NoCheck && canStart {
 		plan, err := planUpgrade(ctx, env, c.To)
 		if err != nil {
 			return err
@@ -144,7 +146,9 @@ func upgradeText(u failover.UpgradeStatus) string {
 	display.WriteWrapped(&b, "  ", "%s", u.Text)
 	// u.Paused is the duration of the last write pause. It is not shown after --finish, or if a rollback was aborted or has become
 	// impossible (u.Reason says why), because the pause may then belong to an earlier action than the one that u.Text describes.
-	stale := (u.Stage == failover.StageFinished && u.Keeper != "") || (u.Stage == failover.StageUpgraded && u.Reason != "")
+	afterFinish := u.Stage == failover.StageFinished && u.Keeper != ""
+	rollbackFailed := u.Stage == failover.StageUpgraded && u.Reason != ""
+	stale := afterFinish || rollbackFailed
 	if u.Paused > 0 && !u.Busy() && !stale {
 		display.WriteWrapped(&b, "  ", "writes paused for %s", display.FormatDuration(u.Paused))
 	}

@@ -137,7 +137,9 @@ func (w State) WithResult(a Snapshot, err error) State {
 		return w
 	}
 	now := time.Now()
-	if prev, op := w.Cluster.Op, a.Cluster.Op; op == nil || prev == nil || prev.ID != op.ID || len(prev.Steps) != len(op.Steps) {
+	prev, op := w.Cluster.Op, a.Cluster.Op
+	sameOperation := prev != nil && op != nil && prev.ID == op.ID
+	if !sameOperation || len(prev.Steps) != len(op.Steps) {
 		w.phaseStart = now
 	}
 	w.Snapshot, w.HasSnapshot, w.At = a, true, now
@@ -194,7 +196,9 @@ func queryServers(ctx context.Context, e *command.Env, fetch func(context.Contex
 func pickBestSnapshot(results []command.NodeResult[Snapshot]) (Snapshot, error) {
 	best, err := Snapshot{}, command.ErrNoResponse
 	for _, a := range results {
-		if a.Err == nil && (err != nil || (a.Value.Cluster.Confirmed && !best.Cluster.Confirmed)) {
+		isFirst := err != nil
+		isBetter := a.Value.Cluster.Confirmed && !best.Cluster.Confirmed
+		if a.Err == nil && (isFirst || isBetter) {
 			best, err = a.Value, nil
 		}
 	}

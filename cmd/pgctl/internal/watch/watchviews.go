@@ -130,8 +130,9 @@ func (v *BlocksView) Update(w State) error {
 func (v *BlocksView) describeChanges(c client.Cluster) string {
 	previousOp, key := v.op, statusKey(c)
 	v.op = c.Op
+	sameOperation := previousOp != nil && c.Op != nil && previousOp.ID == c.Op.ID
 	switch {
-	case v.lastKey != "" && previousOp != nil && c.Op != nil && previousOp.ID == c.Op.ID && previousOp.Epoch == c.Op.Epoch:
+	case v.lastKey != "" && sameOperation && previousOp.Epoch == c.Op.Epoch:
 		if len(previousOp.Steps) == len(c.Op.Steps) {
 			return ""
 		}

@@ -28,9 +28,11 @@ func (a *archiver) preview(ctx context.Context) (removalPreview, error) {
 		p.Months = append(p.Months, savedMonth{Month: month})
 	}
 	p.Experiments = slices.DeleteFunc(a.plan.Experiments, func(n months.Need) bool {
-		return n.Do == "" && !slices.ContainsFunc(p.Months, func(m savedMonth) bool {
-			return m.Month.Month >= months.Name(n.Since) && (n.Until.IsZero() || m.Month.Month <= months.Name(n.Until))
-		})
+		overlapsRun := func(m savedMonth) bool {
+			isAfterEnd := !n.Until.IsZero() && m.Month.Month > months.Name(n.Until)
+			return m.Month.Month >= months.Name(n.Since) && !isAfterEnd
+		}
+		return n.Do == "" && !slices.ContainsFunc(p.Months, overlapsRun)
 	})
 	if len(p.Months) == 0 {
 		return p, nil

@@ -52,7 +52,8 @@ func (c *Bench) Run(ctx context.Context, s command.Streams) (err error) {
 	if combined.Speed, err = c.measureSpeed(ctx, s); combined.Speed != nil && !c.JSON { // Print partial results after a failure, too.
 		err = errors.Join(err, combined.Speed.WriteText(s.Out))
 	}
-	if err == nil && (c.isSelected("pauses") || c.isSelected("import") && c.Lines > 0) {
+	measuresImport := c.isSelected("import") && c.Lines > 0
+	if err == nil && (c.isSelected("pauses") || measuresImport) {
 		err = withTempDir(ctx, s, "xpd-demo-", c.Keep, func(dir string) error {
 			fmt.Fprintf(s.Err, "Starting %d nodes in %s, seed %d …\n", localcmd.LocalNodes, dir, c.Seed)
 			report, err := c.measure(ctx, s, dir, c.runFaultBenchmarks)

@@ -72,7 +72,8 @@ func withTempDir(ctx context.Context, s command.Streams, prefix string, keep boo
 		return err
 	}
 	err = measure(dir)
-	if keep || err != nil && ctx.Err() == nil {
+	failed := err != nil && ctx.Err() == nil // An interruption is not a failure.
+	if keep || failed {
 		fmt.Fprintf(s.Err, "The cluster's directory and the node logs were kept in %s.\n", dir)
 		return err
 	}

@@ -65,7 +65,9 @@ func (c *listFlagsCmd) Run(ctx context.Context, s command.Streams) error {
 		return err
 	}
 	list.Flags = slices.DeleteFunc(list.Flags, func(f experiment.FlagStatus) bool {
-		return c.Owner != "" && !strings.EqualFold(f.Owner, c.Owner) || slices.ContainsFunc(c.Tag, func(tag string) bool { return !f.HasTag(tag) })
+		hasOtherOwner := c.Owner != "" && !strings.EqualFold(f.Owner, c.Owner)
+		isMissingTag := slices.ContainsFunc(c.Tag, func(tag string) bool { return !f.HasTag(tag) })
+		return hasOtherOwner || isMissingTag
 	})
 	t := output.NewTable("FLAG", "STATUS", "DEFAULT", "RULES", "EXPERIMENTS", "LAST EVALUATED", "OWNER", "TAGS")
 	for _, f := range list.Flags {

@@ -69,7 +69,8 @@ func (c *rolloutFlagCmd) Run(ctx context.Context, s command.Streams) error {
 			return f, err
 		}
 		rule, err := c.selectRule(&f.FlagDefinition)
-		if err == nil && rule.Value.Any() == nil && *rollout.Percent == 0 && len(rollout.Schedule) == 0 {
+		isRollback := *rollout.Percent == 0 && len(rollout.Schedule) == 0
+		if err == nil && rule.Value.Any() == nil && isRollback {
 			err = fmt.Errorf("the flag %s has no such rule to roll back: run xpd flag show %[1]s to see the rules", c.Key)
 		}
 		if err == nil && (c.Value != nil || rule.Value.Any() == nil) {
@@ -78,7 +79,9 @@ func (c *rolloutFlagCmd) Run(ctx context.Context, s command.Streams) error {
 		if err != nil {
 			return f, err
 		}
-		if c.Rule == nil && c.When == nil && rule.When != "" && rule.PercentAt(time.Now()) == 100 && *rollout.Percent > 0 {
+		namesNoRule := c.Rule == nil && c.When == nil
+		isFullTargetedRule := rule.When != "" && rule.PercentAt(time.Now()) == 100
+		if namesNoRule && isFullTargetedRule && *rollout.Percent > 0 {
 			fmt.Fprintf(s.Err, "warning: this sets the percentage of the flag's only rule, which was 100 %% and applies only when %s; "+
 				"to release to all other units, keep that rule at 100 and run xpd flag rollout %s %s --when ''\n", rule.When, c.Key, c.Percent)
 		}

@@ -90,7 +90,8 @@ func (c *Run) Validate() error {
 	}
 	var missing []string
 	for flag, value := range map[string]string{"--cluster=MEMBERS": c.Cluster, "--dir=DIR": c.Dir, "--node=NAME": c.Node, "--secret-file=FILE": c.SecretFile} {
-		if value == "" && (!c.Generate || flag != "--secret-file=FILE") {
+		isGenerated := c.Generate && flag == "--secret-file=FILE"
+		if value == "" && !isGenerated {
 			missing = append(missing, flag)
 		}
 	}

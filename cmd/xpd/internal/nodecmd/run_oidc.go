@@ -65,7 +65,9 @@ func parseConsoleOrigin(address string) (string, error) {
 	}
 	origin := strings.TrimSuffix(strings.TrimSuffix(address, "/"), "/console")
 	u, err := url.Parse(origin)
-	if err != nil || u.Host == "" || origin != "https://"+u.Host && origin != "http://"+u.Host {
+	hasHost := err == nil && u.Host != ""
+	isOrigin := hasHost && (origin == "https://"+u.Host || origin == "http://"+u.Host)
+	if !isOrigin {
 		return "", fmt.Errorf("invalid --oidc-console-url %q: specify only a scheme and a host, such as https://xpd.shop.example", address)
 	}
 	return origin, nil

@@ -69,7 +69,9 @@ func readLineItems(in io.Reader) ([]string, error) {
 			items = append(items, item)
 		}
 	}
-	if rows > 0 && rows >= len(items) || strings.ContainsRune(string(text), 0) { // A NUL byte indicates a binary file.
+	isTable := rows > 0 && rows >= len(items)
+	isBinary := strings.ContainsRune(string(text), 0)
+	if isTable || isBinary {
 		return nil, errors.New("the input looks like a table, a workbook or a compressed file: " +
 			"select the column of items with --column or, if the input is a plain list, put each item in quotes")
 	}

@@ -72,7 +72,8 @@ func (c *Outliers) Run(ctx context.Context, s command.Streams) error {
 	if err == nil && !c.JSON {
 		err = c.print(s, found)
 	}
-	if err == nil && c.Void && !c.DryRun && len(found.Events) > 0 {
+	shouldVoid := c.Void && !c.DryRun
+	if err == nil && shouldVoid && len(found.Events) > 0 {
 		if !c.Yes && !command.Confirm(s, "Void these events permanently?") {
 			fmt.Fprintln(s.Out, "no events were voided")
 			return nil

@@ -97,8 +97,11 @@ func (c *Report) Run(ctx context.Context, s command.Streams) error {
 // checkFlags returns an error for flags that do not fit together, and otherwise settings with the requested times.
 func (c *Report) checkFlags() (content.Settings, error) {
 	parsed, err := content.ParseSettings(url.Values{"from": {c.From}, "to": {c.To}, "as_of": {c.AsOf}, "tz": {c.TZ}})
-	switch hasRange := c.From != "" || c.To != ""; {
-	case !c.History && (c.TZ != "" && !hasRange && c.AsOf == "" || c.Metric != nil || c.CSV):
+	hasRange := c.From != "" || c.To != ""
+	zoneIsForHistory := c.TZ != "" && !hasRange && c.AsOf == ""
+	needsHistory := zoneIsForHistory || c.Metric != nil || c.CSV
+	switch {
+	case needsHistory && !c.History:
 		err = errors.New("--time-zone, --metric and --csv require --history")
 	case c.History && (c.By != "" || c.Days != 0):
 		err = errors.New("--by and --days cannot be combined with --history")
@@ -113,7 +116,9 @@ func fetchReport(ctx context.Context, service *client.Client, key string, settin
 	if settings.Afresh && settings.Run == 0 {
 		err := service.Reports().RebuildSums(ctx, key)
 		// An older node lacks this route and does the same as part of the report.
-		if p, ok := errors.AsType[*client.Problem](err); err != nil && (!ok || p.Type != client.ProblemNoRoute) {
+		p, ok := errors.AsType[*client.Problem](err)
+		isOlderNode := ok && p.Type == client.ProblemNoRoute
+		if err != nil && !isOlderNode {
 			return content.Report{}, err
 		}
 	}
