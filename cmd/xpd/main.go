@@ -38,7 +38,7 @@ import (
 	"github.com/xpd-platform/xpd/cmd/xpd/internal/targetcmd"
 )
 
-// cli is the whole command line. Each command is a struct in a file of its own,
+// cli is the whole command line. Each command is a struct in its feature's package under internal,
 // with a Run method; kong passes Run the values bound in run.
 type cli struct {
 	Version version.Flag `short:"V" help:"Print the version, commit and Go version."`
