@@ -15,7 +15,7 @@ type WaitLimit struct {
 
 // AfterApply is a kong hook that records whether the user has passed --timeout. Only an explicit --timeout limits the wait,
 // because a large load takes much longer than the flag's default, which is meant for one request.
-func (l *WaitLimit) AfterApply(parsed *kong.Context) error { //nolint:unparam // kong requires this signature.
+func (l *WaitLimit) AfterApply(parsed *kong.Context) error {
 	l.limited = slices.ContainsFunc(parsed.Path, func(p *kong.Path) bool { return p.Flag != nil && p.Flag.Name == "timeout" })
 	return nil
 }
