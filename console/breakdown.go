@@ -43,18 +43,18 @@ type breakdownPart struct {
 }
 
 func serveBreakdown(v *visit) error {
-	e, unit, err := v.experimentWithUnit()
+	e, unit, err := experimentWithUnit(v)
 	if err != nil {
 		return err
 	}
 	page := breakdownPage{Asked: v.requestedRun(), By: strings.TrimSpace(v.r.FormValue("by")), Units: words.Plural(unit)}
-	if page.Experiment, err = v.loadExperimentHead(e, breakdownTab); err != nil {
+	if page.Experiment, err = loadExperimentHead(v, e, breakdownTab); err != nil {
 		return err
 	}
 	if page.Absolute = v.wantsDifferences(); page.By == "" {
 		page.Days, _ = strconv.Atoi(v.r.FormValue("days")) // an invalid number means no breakdown by days
 	}
-	page.Experiment.DateRange = v.readDateRange()
+	page.Experiment.DateRange = readDateRange(v)
 	s := content.Settings{Run: page.Asked, By: page.By, Days: page.Days, DateRange: page.Experiment.DateRange.Range}
 	var r *content.Report
 	if (s.By != "" || s.Days != 0) && page.Experiment.DateRange.isValid() { // otherwise the page shows only the forms
@@ -83,7 +83,7 @@ func serveBreakdown(v *visit) error {
 }
 
 // experimentWithUnit returns the experiment that the URL names, and its unit type.
-func (v *visit) experimentWithUnit() (client.Experiment, string, error) {
+func experimentWithUnit(v *visit) (client.Experiment, string, error) {
 	ctx, cancel := v.pageContext()
 	defer cancel()
 	e, err := v.api.Experiment(ctx, v.r.PathValue("key"))

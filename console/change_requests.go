@@ -46,7 +46,7 @@ func reviewChangeRequests(v *visit) error {
 	}
 	for _, r := range requests {
 		r.Impact.ApprovalDomain = "" // The page says so already.
-		if shown := (changeRequest{r, withoutEffects(newChanges(r.Changes)), v.describeImpact(r.Impact)}); r.IsPending() {
+		if shown := (changeRequest{r, withoutEffects(newChanges(r.Changes)), describeImpact(v, r.Impact)}); r.IsPending() {
 			p.Pending = append(p.Pending, shown)
 		} else if len(p.Closed) < maxClosedRequests {
 			p.Closed = append(p.Closed, shown)

@@ -21,7 +21,7 @@ type formChoices struct {
 }
 
 // loadChoices returns the suggestions for a form. A form works without suggestions, so a failure is only logged.
-func (v *visit) loadChoices(ctx context.Context) formChoices {
+func loadChoices(ctx context.Context, v *visit) formChoices {
 	ctx, cancel := context.WithTimeout(ctx, choicesTimeout)
 	defer cancel()
 	received, namesErr := v.api.ReceivedNames(ctx)

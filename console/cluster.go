@@ -54,24 +54,24 @@ type eventRow struct {
 	Phases string
 }
 
-func (c *console) cluster(v *visit) error {
-	page, err := v.loadClusterPage()
+func serveCluster(v *visit) error {
+	page, err := loadClusterPage(v)
 	if err != nil {
 		return err
 	}
 	return v.show(http.StatusOK, "cluster", "Cluster", page)
 }
 
-// clusterNow renders the part of the cluster page that is refreshed periodically.
-func (c *console) clusterNow(v *visit) error {
-	page, err := v.loadClusterPage()
+// serveClusterNow renders the part of the cluster page that is refreshed periodically.
+func serveClusterNow(v *visit) error {
+	page, err := loadClusterPage(v)
 	if err != nil {
 		return err
 	}
 	return v.render(http.StatusOK, "cluster", "now", "", page)
 }
 
-func (v *visit) loadClusterPage() (clusterPage, error) {
+func loadClusterPage(v *visit) (clusterPage, error) {
 	ctx, cancel := v.pageContext()
 	defer cancel()
 	cluster, err := v.api.Cluster(ctx)
@@ -233,12 +233,12 @@ type switchoverCandidate struct {
 	Text string // the node's state and replication lag, and the plan's remark about the node
 }
 
-func (c *console) switchoverForm(v *visit) error {
-	return v.showSwitchoverForm(http.StatusOK, pgcluster.NodeID(v.r.FormValue("to")), "")
+func serveSwitchoverForm(v *visit) error {
+	return showSwitchoverForm(v, http.StatusOK, pgcluster.NodeID(v.r.FormValue("to")), "")
 }
 
 // showSwitchoverForm renders the switchover form with the result of a dry run.
-func (v *visit) showSwitchoverForm(status int, to pgcluster.NodeID, problem string) error {
+func showSwitchoverForm(v *visit, status int, to pgcluster.NodeID, problem string) error {
 	ctx, cancel := v.pageContext()
 	defer cancel()
 	plan, err := v.api.ClusterPlan(ctx, failover.KindSwitchover, to)
@@ -265,12 +265,12 @@ func (v *visit) showSwitchoverForm(status int, to pgcluster.NodeID, problem stri
 	return v.show(status, "switchover", "Switchover", page)
 }
 
-func (c *console) switchover(v *visit) error {
+func startSwitchover(v *visit) error {
 	ctx, cancel := context.WithTimeout(v.ctx, pageTimeout)
 	defer cancel()
 	to := pgcluster.NodeID(v.r.PostFormValue("to"))
 	if v.r.PostFormValue("do") == "preview" {
-		return v.showSwitchoverForm(http.StatusOK, to, "")
+		return showSwitchoverForm(v, http.StatusOK, to, "")
 	}
 	_, err := v.api.Switchover(ctx, to, v.r.PostFormValue("reason"))
 	p, isProblem := asProblem(err)
@@ -279,11 +279,11 @@ func (c *console) switchover(v *visit) error {
 	case err == nil:
 		return v.redirect(Root + "cluster?done=switchover")
 	case rejected:
-		return v.showSwitchoverForm(http.StatusConflict, to, "The switchover was refused, and nothing was changed: "+sentence(p.Detail))
+		return showSwitchoverForm(v, http.StatusConflict, to, "The switchover was refused, and nothing was changed: "+sentence(p.Detail))
 	case errors.Is(err, failover.ErrUncertain):
-		return v.showSwitchoverForm(http.StatusBadGateway, to, "The switchover may or may not have started. Check the Cluster page before you try again.")
+		return showSwitchoverForm(v, http.StatusBadGateway, to, "The switchover may or may not have started. Check the Cluster page before you try again.")
 	case errors.Is(err, context.DeadlineExceeded):
-		return v.showSwitchoverForm(http.StatusServiceUnavailable, to, "The switchover did not start, because no Raft leader is reachable. Nothing was changed.")
+		return showSwitchoverForm(v, http.StatusServiceUnavailable, to, "The switchover did not start, because no Raft leader is reachable. Nothing was changed.")
 	}
 	return err
 }

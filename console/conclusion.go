@@ -50,15 +50,15 @@ func changeConclusion(v *visit) error {
 	defer cancel()
 	key, text := v.r.PathValue("key"), normalizeInput(v.r.PostFormValue("conclusion"))
 	run, _ := strconv.Atoi(v.r.PostFormValue("run")) // the API rejects an invalid run
-	err := v.checkConclusionUnchanged(ctx, run, text)
+	err := checkConclusionUnchanged(ctx, v, run, text)
 	if err != nil {
-		return v.showUnsavedConclusion(run, text, "", err)
+		return showUnsavedConclusion(v, run, text, "", err)
 	}
 	done := "concluded"
 	if v.r.PostFormValue("do") == "delete" {
 		done, err = "conclusion-deleted", v.api.Conclusions().Delete(ctx, key, run)
 	} else if _, err = v.api.Conclusions().Put(ctx, key, run, text); err != nil {
-		return v.showUnsavedConclusion(run, text, "", err)
+		return showUnsavedConclusion(v, run, text, "", err)
 	}
 	if err != nil {
 		return err
@@ -67,7 +67,7 @@ func changeConclusion(v *visit) error {
 }
 
 // checkConclusionUnchanged returns a conflict if another text was saved after the submitted form was loaded.
-func (v *visit) checkConclusionUnchanged(ctx context.Context, run int, text string) error {
+func checkConclusionUnchanged(ctx context.Context, v *visit, run int, text string) error {
 	revision := v.r.PostFormValue("revision")
 	if revision == "" {
 		return nil
@@ -92,7 +92,7 @@ type unsavedConclusion struct {
 
 // showUnsavedConclusion shows the form again, with the user's text and the cause of the failure. It makes no API call,
 // because the cause may be an outage. before is a sentence that precedes the error message.
-func (v *visit) showUnsavedConclusion(run int, text, before string, cause error) error {
+func showUnsavedConclusion(v *visit, run int, text, before string, cause error) error {
 	status, reason := http.StatusServiceUnavailable, "The cluster did not respond. Try again in a moment."
 	if p, ok := asProblem(cause); ok {
 		status, reason = p.Status, conclusionProblem(p.Field, p.Detail)

@@ -76,7 +76,7 @@ type timelineEntry struct {
 	Unit   string // the merged ID that the entry belongs to, if not the requested ID
 }
 
-func (c *console) customer(v *visit) error {
+func serveCustomer(v *visit) error {
 	if !v.may(access.RoleExperimenter, access.RoleAssign) {
 		return missingRoleError("experimenter or assign")
 	}

@@ -50,7 +50,7 @@ func domainRows(s catalog) []domainRow {
 func listDomains(v *visit) error {
 	ctx, cancel := v.pageContext()
 	defer cancel()
-	s, err := v.loadCatalog(ctx)
+	s, err := loadCatalog(ctx, v)
 	if err != nil {
 		return err
 	}
@@ -73,7 +73,7 @@ type domainPage struct {
 func editDomain(v *visit) error {
 	ctx, cancel := v.pageContext()
 	defer cancel()
-	s, err := v.loadCatalog(ctx)
+	s, err := loadCatalog(ctx, v)
 	if err != nil {
 		return err
 	}

@@ -71,7 +71,7 @@ type catalog struct {
 	choices     formChoices
 }
 
-func (v *visit) loadCatalog(ctx context.Context) (s catalog, err error) {
+func loadCatalog(ctx context.Context, v *visit) (s catalog, err error) {
 	if s.layers, err = v.api.Layers(ctx); err != nil {
 		return s, err
 	}
@@ -81,7 +81,7 @@ func (v *visit) loadCatalog(ctx context.Context) (s catalog, err error) {
 	if s.shared, err = v.api.SharedMetrics().List(ctx); err != nil {
 		return s, err
 	}
-	s.choices = v.loadChoices(ctx)
+	s.choices = loadChoices(ctx, v)
 	s.experiments, err = v.api.Experiments(ctx, "")
 	return s, err
 }
@@ -94,10 +94,10 @@ func (s catalog) layer(key string) client.Layer {
 	return client.Layer{}
 }
 
-func (c *console) newExperiment(v *visit) error {
+func serveNewExperiment(v *visit) error {
 	ctx, cancel := v.pageContext()
 	defer cancel()
-	s, err := v.loadCatalog(ctx)
+	s, err := loadCatalog(ctx, v)
 	if err != nil {
 		return err
 	}
@@ -125,17 +125,17 @@ func (c *console) newExperiment(v *visit) error {
 	d.addDefaults(s.shared)
 	p := newFormPage(d, nil, s)
 	p.Notice = notice
-	return v.showForm(p)
+	return showExperimentForm(v, p)
 }
 
-func (c *console) editExperiment(v *visit) error {
+func editExperiment(v *visit) error {
 	ctx, cancel := v.pageContext()
 	defer cancel()
 	e, err := v.api.Experiment(ctx, v.r.PathValue("key"))
 	if err != nil {
 		return err
 	}
-	s, err := v.loadCatalog(ctx)
+	s, err := loadCatalog(ctx, v)
 	if err != nil {
 		return err
 	}
@@ -143,7 +143,7 @@ func (c *console) editExperiment(v *visit) error {
 	if d.More, err = manifest.Rest(e.Definition, formFields()...); err != nil {
 		return err
 	}
-	return v.showForm(newFormPage(d, &e, s))
+	return showExperimentForm(v, newFormPage(d, &e, s))
 }
 
 // newFormPage returns the form for d, with the choices that s offers. The experiment stored is nil if d is new.
@@ -173,7 +173,7 @@ func newFormPage(d draft, stored *client.Experiment, s catalog) *formPage {
 	return p
 }
 
-func (v *visit) showForm(p *formPage) error {
+func showExperimentForm(v *visit, p *formPage) error {
 	title, status := "New experiment", p.status()
 	if p.Was != nil {
 		title = "Edit " + p.Was.Title()
@@ -184,35 +184,35 @@ func (v *visit) showForm(p *formPage) error {
 	return v.show(status, "edit", title, p)
 }
 
-func (c *console) createExperiment(v *visit) error { return v.submitExperiment(nil) }
+func createExperiment(v *visit) error { return submitExperiment(v, nil) }
 
-func (c *console) updateExperiment(v *visit) error {
+func updateExperiment(v *visit) error {
 	ctx, cancel := v.pageContext()
 	defer cancel()
 	e, err := v.api.Experiment(ctx, v.r.PathValue("key"))
 	if err != nil {
 		return err
 	}
-	return v.submitExperiment(&e)
+	return submitExperiment(v, &e)
 }
 
 // submitExperiment handles a submitted experiment form. It saves the form, or renders it again with a preview or with
 // errors. The experiment stored is nil if the form creates a new experiment.
-func (v *visit) submitExperiment(stored *client.Experiment) error {
+func submitExperiment(v *visit, stored *client.Experiment) error {
 	ctx, cancel := v.pageContext()
 	defer cancel()
 	d := readDraft(v.r.PostForm)
 	if stored != nil {
 		d.Key, d.Layer = stored.Key, stored.Layer
 	}
-	s, err := v.loadCatalog(ctx)
+	s, err := loadCatalog(ctx, v)
 	if err != nil {
 		return err
 	}
 	p := newFormPage(d, stored, s)
 	p.Eligible = p.Choices.extendRule(v, &p.formErrors, "eligible")
 	switch button := v.r.PostFormValue("do"); {
-	case p.hasErrors(), v.pressedBuilderButton(), p.handleSharedMetricButton(button, v.posted("shared")):
+	case p.hasErrors(), pressedBuilderButton(v), p.handleSharedMetricButton(button, v.posted("shared")):
 	case p.handleRowButton(button):
 		p.Focus = p.addedInput(button)
 	case button == "cross":
@@ -233,7 +233,7 @@ func (v *visit) submitExperiment(stored *client.Experiment) error {
 	if err != nil {
 		return err
 	}
-	return v.showForm(p)
+	return showExperimentForm(v, p)
 }
 
 // saveOrPreview saves the form if the user has confirmed its preview, and returns the redirect target. Otherwise, it returns ""
@@ -269,12 +269,12 @@ func (p *formPage) saveOrPreview(ctx context.Context, v *visit, s catalog, butto
 	if err = p.addRefusal(err); err != nil || p.hasErrors() || p.Bias != "" {
 		return "", err
 	}
-	return v.finishSaving(ctx, e, done), nil
+	return finishSaving(ctx, v, e, done), nil
 }
 
 // finishSaving positions an experiment that was added on a flag's page, and returns the redirect target.
-func (v *visit) finishSaving(ctx context.Context, e client.Experiment, done string) string {
-	if flag := v.r.URL.Query().Get("flag"); flag != "" && !v.placeOnFlag(ctx, flag, e) {
+func finishSaving(ctx context.Context, v *visit, e client.Experiment, done string) string {
+	if flag := v.r.URL.Query().Get("flag"); flag != "" && !placeOnFlag(ctx, v, flag, e) {
 		return Root + "flags/" + url.PathEscape(flag) + "?done=unplaced"
 	}
 	return Root + "experiments/" + url.PathEscape(e.Key) + "?done=" + done

@@ -54,7 +54,7 @@ func (p *formPage) addPreview(ctx context.Context, v *visit, def experiment.Defi
 	if p.Preview = newPreview(ctx, v, p, def, e); p.Was == nil {
 		p.Preview.Text = enrollmentText(def, *cmp.Or(layer, new(s.layer(def.Layer))), s.domains, v)
 	}
-	p.Preview.Impact = v.describeImpactIfRelevant(*note.Impact, false)
+	p.Preview.Impact = describeImpactIfRelevant(v, *note.Impact, false)
 	if p.Preview.Changes = p.Preview.Impact.correctEffects(p.Preview.Changes); p.Bias != "" { // The refusal already explains the effects.
 		p.Preview.Changes = withoutEffects(p.Preview.Changes)
 	}
@@ -69,7 +69,7 @@ func newPreview(ctx context.Context, v *visit, p *formPage, def experiment.Defin
 	}
 	out := &preview{
 		Changes: newChanges(e.Changes), Biased: len(experiment.Biased(e.Changes)) > 0,
-		Launch: v.launchSummary(ctx, stored), Warnings: append(p.rewrittenNumbers(), describePastRampSteps(def, p.Was, v.c.Now(), v.zone)...),
+		Launch: loadLaunchSummary(ctx, v, stored), Warnings: append(p.rewrittenNumbers(), describePastRampSteps(def, p.Was, v.c.Now(), v.zone)...),
 	}
 	if p.Rate != "" && p.Lift != "" && def.PlannedUnits == 0 {
 		out.Warnings = append(out.Warnings, "No sample size is planned. To use the baseline rate and the effect that you entered, click “Calculate sample size”.")

@@ -62,42 +62,42 @@ type treatmentRow struct {
 	Values []string // in the order of experimentPage.Values
 }
 
-func (c *console) experiment(v *visit) error {
+func serveExperiment(v *visit) error {
 	if v.r.FormValue(partParam) == "versions" {
 		e, err := v.api.Experiment(v.ctx, v.r.PathValue("key"))
 		if err != nil {
 			return err
 		}
-		versions, err := v.loadVersions(e.Key, content.NamesOf(e.Definition))
+		versions, err := loadVersions(v, e.Key, content.NamesOf(e.Definition))
 		if err != nil {
 			return err
 		}
 		return v.render(http.StatusOK, "experiment", "versions", "", experimentPage{Versions: versions})
 	}
 	if q := v.r.URL.Query(); q.Has(partParam) || isResultFile(q.Get(downloadParam)) {
-		return c.serveResultPart(v)
+		return serveResultPart(v)
 	}
-	page, err := v.loadExperimentPage()
+	page, err := loadExperimentPage(v)
 	if err != nil {
 		return err
 	}
 	return v.show(http.StatusOK, "experiment", page.Title(), page)
 }
 
-func (v *visit) loadExperimentPage() (page experimentPage, err error) {
+func loadExperimentPage(v *visit) (page experimentPage, err error) {
 	ctx, cancel := v.pageContext()
 	defer cancel()
 	e, err := v.api.Experiment(ctx, v.r.PathValue("key"))
 	if err != nil {
 		return page, err
 	}
-	if page, err = v.loadExperimentHead(e, v.requestedTab(e)); err != nil {
+	if page, err = loadExperimentHead(v, e, requestedTab(v, e)); err != nil {
 		return page, err
 	}
 	if err := page.addSetup(ctx, v); err != nil {
 		return page, err
 	}
-	if page.Notes, err = v.notesPart(ctx, e.Key); err != nil {
+	if page.Notes, err = loadNotesPart(ctx, v, e.Key); err != nil {
 		return page, err
 	}
 	if page.Making, err = newDefinitionNotices(ctx, v, e, page.Making.Flags); err != nil {
@@ -108,20 +108,20 @@ func (v *visit) loadExperimentPage() (page experimentPage, err error) {
 		return page, err
 	}
 	if !page.Rights.Review.Waits {
-		page.Launch = v.launchSummary(ctx, e.Definition)
+		page.Launch = loadLaunchSummary(ctx, v, e.Definition)
 	}
 	err = page.addDefinitionAtStop(ctx, v)
 	// Listing the versions can be slow, because the API may have to count units to detect a biasing edit.
 	page.VersionsLate = e.Run != nil && page.Versions == nil && v.timeBudget() == budgetWithScript
 	if err == nil && page.Versions == nil && !page.VersionsLate {
-		page.Versions, err = v.loadVersions(e.Key, content.NamesOf(e.Definition))
+		page.Versions, err = loadVersions(v, e.Key, content.NamesOf(e.Definition))
 	}
 	return page, err
 }
 
 // addSetup adds the traffic share, the other experiments of the layer, the treatments and the example requests.
 func (p *experimentPage) addSetup(ctx context.Context, v *visit) error {
-	layer, domains, err := v.layerAndDomains(ctx, p.Layer)
+	layer, domains, err := layerAndDomains(ctx, v, p.Layer)
 	if err != nil {
 		return err
 	}
@@ -167,7 +167,7 @@ POST /v1/exposures
 func (p *experimentPage) addReport(v *visit) (err error) {
 	s := content.Settings{Run: p.Asked, Outlook: true, Baseline: v.r.URL.Query().Get("baseline")}
 	if p.Tab == resultsTab && !p.Alone {
-		if p.DateRange = v.readDateRange(); !p.DateRange.isValid() {
+		if p.DateRange = readDateRange(v); !p.DateRange.isValid() {
 			return nil
 		}
 		s.DateRange = p.DateRange.Range
@@ -180,12 +180,12 @@ func (p *experimentPage) addReport(v *visit) (err error) {
 }
 
 // serveResultPart serves only the results: as a fragment for the script, or as a download.
-func (c *console) serveResultPart(v *visit) error {
-	e, unit, err := v.experimentWithUnit()
+func serveResultPart(v *visit) error {
+	e, unit, err := experimentWithUnit(v)
 	if err != nil {
 		return err
 	}
-	page := experimentPage{Experiment: e, Unit: unit, Units: words.Plural(unit), Asked: v.requestedRun(), Tab: v.requestedTab(e)}
+	page := experimentPage{Experiment: e, Unit: unit, Units: words.Plural(unit), Asked: v.requestedRun(), Tab: requestedTab(v, e)}
 	if err := page.addReport(v); err != nil {
 		return err
 	}

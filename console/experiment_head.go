@@ -21,7 +21,7 @@ const (
 )
 
 // requestedTab returns the tab to show at the experiment's own path. An experiment without a run has only its set-up.
-func (v *visit) requestedTab(e client.Experiment) string {
+func requestedTab(v *visit, e client.Experiment) string {
 	switch tab := v.r.URL.Query().Get(tabParam); {
 	case e.Run == nil:
 		return setupTab
@@ -33,7 +33,7 @@ func (v *visit) requestedTab(e client.Experiment) string {
 
 // loadExperimentHead returns the data for the title, the actions and the tabs of an experiment's page. It loads nothing for a
 // request that wants only the slow part of the page.
-func (v *visit) loadExperimentHead(e client.Experiment, tab string) (page experimentPage, err error) {
+func loadExperimentHead(v *visit, e client.Experiment, tab string) (page experimentPage, err error) {
 	page = experimentPage{Experiment: e, Steps: stepsFrom(e), Asked: v.requestedRun(), Tab: tab}
 	if v.r.URL.Query().Has(partParam) {
 		return page, nil
@@ -44,7 +44,7 @@ func (v *visit) loadExperimentHead(e client.Experiment, tab string) (page experi
 		return page, err
 	}
 	if page.Rights, err = newRightsPart(ctx, v, e); err == nil && isHeldBack(e) {
-		page.Versions, err = v.loadVersions(e.Key, content.NamesOf(e.Definition))
+		page.Versions, err = loadVersions(v, e.Key, content.NamesOf(e.Definition))
 	}
 	return page, err
 }

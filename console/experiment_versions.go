@@ -26,7 +26,7 @@ type change struct {
 	Why             string // the explanation of Effect
 }
 
-func (v *visit) loadVersions(key string, names content.Names) (out []version, err error) {
+func loadVersions(v *visit, key string, names content.Names) (out []version, err error) {
 	ctx, cancel := v.pageContext()
 	defer cancel()
 	versions, err := v.api.Versions().List(ctx, key)

@@ -45,16 +45,16 @@ type experimentRow struct {
 	Approval label  // empty unless the experiment waits for approval
 }
 
-func (c *console) experiments(v *visit) error { return v.showExperimentList(filterOf(v.r.URL.Query())) }
+func serveExperiments(v *visit) error { return showExperimentList(v, filterOf(v.r.URL.Query())) }
 
 // serveOverview serves the list of experiments at the URL of the former overview, which had the running and paused experiments.
 func serveOverview(v *visit) error {
 	filter := filterOf(v.r.URL.Query())
 	filter.State = activeStates
-	return v.showExperimentList(filter)
+	return showExperimentList(v, filter)
 }
 
-func (v *visit) showExperimentList(filter experimentFilter) error {
+func showExperimentList(v *visit, filter experimentFilter) error {
 	ctx, cancel := v.pageContext()
 	defer cancel()
 	experiments, err := v.api.Experiments(ctx, "")
@@ -109,11 +109,11 @@ func (p *experimentList) addRows(ctx context.Context, v *visit, experiments []cl
 	if err != nil {
 		return err
 	}
-	budget := v.summaryBudget()
+	budget := summaryBudget(v)
 	if p.File { // a file cannot load its results later
 		budget = maxSummaryBudget
 	}
-	if p.summaryList, err = v.summarize(experiments, budget); err != nil { //nolint:contextcheck // reports may outlast the page timeout of ctx
+	if p.summaryList, err = summarizeExperiments(v, experiments, budget); err != nil { //nolint:contextcheck // reports may outlast the page timeout of ctx
 		return err
 	}
 	if p.Filter.State == activeStates {
@@ -183,7 +183,7 @@ func unitType(layers []client.Layer, key string) string {
 }
 
 // serveSummary redirects from the released URL of an experiment's summary to the experiment's page.
-func (c *console) serveSummary(v *visit) error {
+func serveSummary(v *visit) error {
 	return v.redirect(Root + "experiments/" + url.PathEscape(v.r.PathValue("key")))
 }
 

@@ -45,9 +45,9 @@ type flagPage struct {
 }
 
 func editFlag(v *visit) error {
-	p, title := &flagPage{targetForm: newTargetForm(v), Choices: v.loadChoices(v.ctx)}, "New flag"
+	p, title := &flagPage{targetForm: newTargetForm(v), Choices: loadChoices(v.ctx, v)}, "New flag"
 	if err := p.load(v); isNotFound(err) && p.Stored.Key == "" {
-		return v.showDeleted(experiment.TargetFlag, v.r.PathValue("key"), v.may(access.RoleExperimenter, access.RoleOwner))
+		return showDeleted(v, experiment.TargetFlag, v.r.PathValue("key"), v.may(access.RoleExperimenter, access.RoleOwner))
 	} else if err != nil {
 		return err
 	}
@@ -86,10 +86,10 @@ func (p *flagPage) load(v *visit) (err error) {
 	if proposal := p.Stored.Proposal; proposal != nil {
 		p.Proposed, p.IsProposer = withoutEffects(newChanges(proposal.Changes)), access.SameName(proposal.Author, v.person)
 		if proposal.Impact != nil {
-			p.ProposedImpact = v.describeImpact(experiment.Impact{Flags: proposal.Impact.Flags})
+			p.ProposedImpact = describeImpact(v, experiment.Impact{Flags: proposal.Impact.Flags})
 		}
 	}
-	if p.Rules, err = v.listRules(v.ctx, p.Stored); err != nil {
+	if p.Rules, err = listRules(v.ctx, v, p.Stored); err != nil {
 		return err
 	}
 	p.Form.findLeading(p.Stored)
@@ -145,7 +145,7 @@ func (p *flagPage) submitDefinition(v *visit) (next string, _ error) {
 	for i := range p.Form.Rules {
 		p.Form.Rules[i].When = p.Choices.extendRule(v, &p.formErrors, ruleInput(i, "when"))
 	}
-	if p.hasErrors() || v.pressedBuilderButton() {
+	if p.hasErrors() || pressedBuilderButton(v) {
 		return "", nil
 	}
 	if moved, ok := p.Form.moveRow(v.posted("do")); ok {
@@ -193,7 +193,7 @@ func (p *flagPage) saveOrPreview(v *visit, d experiment.FlagDefinition) (next st
 	if p.Preview = new(preview{Changes: withoutEffects(newChanges(f.Changes))}); len(f.Changes) == 0 {
 		p.Preview.Text = "There are no changes to save."
 	} else {
-		p.Preview.Impact = v.describeImpact(p.impact)
+		p.Preview.Impact = describeImpact(v, p.impact)
 	}
 	p.Warnings = slices.Concat(pastSteps, formatWarnings(f.Warnings))
 	return "", nil

@@ -75,7 +75,7 @@ func (d *draft) prefillFromFlag(f experiment.FlagStatus) string {
 
 // placeOnFlag positions the new experiment e below the leading exclusions of a flag. It returns false if the user has to do that,
 // because the API refuses the change or the change would discard a proposal.
-func (v *visit) placeOnFlag(ctx context.Context, key string, e client.Experiment) bool {
+func placeOnFlag(ctx context.Context, v *visit, key string, e client.Experiment) bool {
 	f, err := v.api.Flags().Get(ctx, key)
 	if err != nil {
 		return false

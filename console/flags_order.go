@@ -29,7 +29,7 @@ type armValue struct {
 }
 
 // listRules returns the rules and the experiments of f in the order of their evaluation.
-func (v *visit) listRules(ctx context.Context, f experiment.FlagStatus) ([]listedRule, error) {
+func listRules(ctx context.Context, v *visit, f experiment.FlagStatus) ([]listedRule, error) {
 	var rules []listedRule
 	for _, r := range f.ListRules() {
 		rule := listedRule{ListedRule: r, Skipped: slices.Contains(f.SkippedRules, r.Number)}
@@ -38,7 +38,7 @@ func (v *visit) listRules(ctx context.Context, f experiment.FlagStatus) ([]liste
 			if err != nil {
 				return nil, err
 			}
-			layer, domains, err := v.layerAndDomains(ctx, e.Layer)
+			layer, domains, err := layerAndDomains(ctx, v, e.Layer)
 			if err != nil {
 				return nil, err
 			}

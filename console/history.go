@@ -40,13 +40,13 @@ type historyCell struct {
 	Header string // for a heading without File: the column's name in a download, if it differs from Text
 }
 
-func (c *console) history(v *visit) error {
-	e, unit, err := v.experimentWithUnit()
+func serveHistory(v *visit) error {
+	e, unit, err := experimentWithUnit(v)
 	if err != nil {
 		return err
 	}
 	page := historyPage{Called: content.NamesOf(e.Definition), Metric: v.r.FormValue("metric"), Asked: v.requestedRun()}
-	if page.Experiment, err = v.loadExperimentHead(e, historyTab); err != nil {
+	if page.Experiment, err = loadExperimentHead(v, e, historyTab); err != nil {
 		return err
 	}
 	if e.Run != nil && page.Asked != 0 && page.Asked != e.Run.No {
@@ -62,7 +62,7 @@ func (c *console) history(v *visit) error {
 	for _, m := range e.Metrics {
 		page.Names = append(page.Names, m.Key)
 	}
-	notes, err := v.loadNotes(v.ctx, e.Key)
+	notes, err := loadNotes(v.ctx, v, e.Key)
 	if err != nil {
 		return err
 	}

@@ -37,23 +37,23 @@ func (m moveView) HasFrom() bool { return m.From != experiment.Value{} }
 // HasTo reports whether the flag has a value after the change.
 func (m moveView) HasTo() bool { return m.To != experiment.Value{} }
 
-func (v *visit) describeImpact(impact experiment.Impact) *impactView {
+func describeImpact(v *visit, impact experiment.Impact) *impactView {
 	view := &impactView{Unguarded: impact.Unguarded, Canceled: impact.Canceled, ApprovalDomain: impact.ApprovalDomain}
 	for _, f := range impact.Flags {
-		view.Flags = append(view.Flags, v.describeFlagImpact(f))
+		view.Flags = append(view.Flags, describeFlagImpact(v, f))
 	}
 	return view
 }
 
 // describeImpactIfRelevant returns nil for a change that has nothing to do with flags, so that its preview does not mention them.
-func (v *visit) describeImpactIfRelevant(impact experiment.Impact, usedByFlags bool) *impactView {
+func describeImpactIfRelevant(v *visit, impact experiment.Impact, usedByFlags bool) *impactView {
 	if len(impact.Flags)+len(impact.Unguarded)+len(impact.Canceled) == 0 && !usedByFlags {
 		return nil
 	}
-	return v.describeImpact(impact)
+	return describeImpact(v, impact)
 }
 
-func (v *visit) describeFlagImpact(f experiment.FlagImpact) flagImpactView {
+func describeFlagImpact(v *visit, f experiment.FlagImpact) flagImpactView {
 	view := flagImpactView{FlagImpact: f}
 	for _, m := range f.Moves {
 		line := moveView{ValueMove: m, Units: sentenceCase(m.Audience)}

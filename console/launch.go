@@ -29,10 +29,10 @@ func (s launchSummary) HasGuardrail() bool {
 // metricSummary says what a metric measures and how it affects the decision.
 type metricSummary struct{ Role, Title, Measures, Effect string }
 
-// launchSummary is newLaunchSummary with warnings about events that xpd has not received.
-func (v *visit) launchSummary(ctx context.Context, d experiment.Definition) *launchSummary {
+// loadLaunchSummary is newLaunchSummary with warnings about events that xpd has not received.
+func loadLaunchSummary(ctx context.Context, v *visit, d experiment.Definition) *launchSummary {
 	s := newLaunchSummary(d)
-	s.Warnings = append(s.Warnings, v.unknownEvents(ctx, d.Metrics)...)
+	s.Warnings = append(s.Warnings, unknownEvents(ctx, v, d.Metrics)...)
 	return s
 }
 
@@ -92,7 +92,7 @@ func analysisMethod(d experiment.Definition) string {
 
 // unknownEvents returns a warning for each event that a metric needs and that xpd has not received. The check is only
 // advisory, so a slow or failed request does not fail the page.
-func (v *visit) unknownEvents(ctx context.Context, metrics []experiment.Metric) (warnings []string) {
+func unknownEvents(ctx context.Context, v *visit, metrics []experiment.Metric) (warnings []string) {
 	if len(metrics) == 0 {
 		return nil
 	}

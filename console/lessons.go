@@ -44,7 +44,7 @@ func serveLessons(v *visit) (err error) {
 	experiments = slices.DeleteFunc(experiments, func(e client.Experiment) bool {
 		return e.AA || e.Run == nil || e.Run.StoppedAt == nil || !e.Run.StoppedAt.After(since)
 	})
-	if page.summaryList, err = v.summarize(experiments, v.summaryBudget()); err != nil {
+	if page.summaryList, err = summarizeExperiments(v, experiments, summaryBudget(v)); err != nil {
 		return err
 	}
 	slices.SortStableFunc(page.Rows, func(a, b summaryRow) int { return b.Run.StoppedAt.Compare(*a.Run.StoppedAt) })

@@ -76,7 +76,7 @@ func (f *targetForm) saveIfPreviewed(ctx context.Context, v *visit, call preview
 
 // addImpact adds the flags that the dry run affects to the preview.
 func (f *targetForm) addImpact(v *visit) {
-	f.Preview.Impact = v.describeImpactIfRelevant(f.impact, len(f.Usage.Flags) > 0)
+	f.Preview.Impact = describeImpactIfRelevant(v, f.impact, len(f.Usage.Flags) > 0)
 	f.Preview.Changes = f.Preview.Impact.correctEffects(f.Preview.Changes)
 }
 

@@ -43,7 +43,7 @@ func (p notesPart) Field(name, label, value, kind string) field {
 type field struct{ Name, Label, Value, Type, Hint, Problem string }
 
 // loadNotes returns an experiment's notes, newest first. Dated notes are numbered in date order.
-func (v *visit) loadNotes(ctx context.Context, key string) ([]note, error) {
+func loadNotes(ctx context.Context, v *visit, key string) ([]note, error) {
 	stored, err := v.api.Notes().List(ctx, key)
 	out := make([]note, len(stored))
 	var dated []*note
@@ -59,9 +59,9 @@ func (v *visit) loadNotes(ctx context.Context, key string) ([]note, error) {
 	return out, err
 }
 
-func (v *visit) notesPart(ctx context.Context, key string) (notesPart, error) {
+func loadNotesPart(ctx context.Context, v *visit, key string) (notesPart, error) {
 	const shown = 20
-	stored, err := v.loadNotes(ctx, key)
+	stored, err := loadNotes(ctx, v, key)
 	p := notesPart{All: stored, Draft: content.Note{ID: rand.Text()}}
 	if len(stored) > shown && !v.r.URL.Query().Has("notes") {
 		p.All, p.More = stored[:shown], len(stored)-shown
@@ -85,7 +85,7 @@ func changeNotes(v *visit) error {
 		_, err = v.api.Notes().Put(ctx, key, n)
 	}
 	if p, ok := asProblem(err); ok && p.Status == http.StatusUnprocessableEntity && p.Field != "id" {
-		page, err := v.loadExperimentPage()
+		page, err := loadExperimentPage(v)
 		if err != nil {
 			return err
 		}

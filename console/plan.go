@@ -41,9 +41,9 @@ type plannedTreatment struct {
 	Parameters []string // each has the form "name = value"
 }
 
-// launchPlan returns the plan of d, with the given summary of its metrics.
-func (v *visit) launchPlan(ctx context.Context, d experiment.Definition, summary *launchSummary) (*launchPlan, error) {
-	layer, domains, err := v.layerAndDomains(ctx, d.Layer)
+// loadLaunchPlan returns the plan of d, with the given summary of its metrics.
+func loadLaunchPlan(ctx context.Context, v *visit, d experiment.Definition, summary *launchSummary) (*launchPlan, error) {
+	layer, domains, err := layerAndDomains(ctx, v, d.Layer)
 	if err != nil {
 		return nil, err
 	}

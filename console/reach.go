@@ -31,14 +31,14 @@ type reachRow struct {
 
 // serveReachability shows which node can reach which, as pgctl doctor does. It asks every node, because each node knows
 // only its own connections.
-func (c *console) serveReachability(v *visit) error {
+func serveReachability(v *visit) error {
 	ctx, cancel := v.pageContext()
 	defer cancel()
 	cluster, err := v.api.Cluster(ctx)
 	if err != nil {
 		return err
 	}
-	views := c.nodeViews(ctx, v, cluster)
+	views := nodeViews(ctx, v, cluster)
 	page := reachPage{}
 	for _, m := range cluster.Members {
 		page.Nodes = append(page.Nodes, m.ID)
@@ -58,7 +58,7 @@ func (c *console) serveReachability(v *visit) error {
 }
 
 // nodeViews queries all members concurrently on behalf of the viewer, and returns the views that arrive in time.
-func (c *console) nodeViews(ctx context.Context, v *visit, cluster client.Cluster) []failover.NodeView {
+func nodeViews(ctx context.Context, v *visit, cluster client.Cluster) []failover.NodeView {
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
 	views := make([]failover.NodeView, len(cluster.Members))
@@ -67,7 +67,7 @@ func (c *console) nodeViews(ctx context.Context, v *visit, cluster client.Cluste
 		api := v.api
 		if m.ID != cluster.SeenBy {
 			var err error
-			if api, err = c.peerClient(v, m); err != nil {
+			if api, err = peerClient(v, m); err != nil {
 				continue
 			}
 		}
@@ -83,14 +83,14 @@ func (c *console) nodeViews(ctx context.Context, v *visit, cluster client.Cluste
 }
 
 // peerClient returns a client for another node, which checks the viewer's credentials itself.
-func (c *console) peerClient(v *visit, m client.ClusterMember) (*client.Client, error) {
+func peerClient(v *visit, m client.ClusterMember) (*client.Client, error) {
 	scheme := "http://"
-	if c.Secure {
+	if v.c.Secure {
 		scheme = "https://"
 	}
-	transport := c.Transport
+	transport := v.c.Transport
 	if v.ssoUser != "" {
-		transport = forwardingTransport{c, v.r}
+		transport = forwardingTransport{v.c, v.r}
 	}
 	return client.NewWith([]string{scheme + m.HTTP}, client.Options{HTTP: &http.Client{Transport: transport}, Token: v.token, HedgeAfter: -1})
 }

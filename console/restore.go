@@ -35,7 +35,7 @@ type deletedPage struct {
 }
 
 // showDeleted responds to a request for a flag or a segment that does not exist. If the object has existed, the page lists its versions.
-func (v *visit) showDeleted(kind experiment.TargetKind, key string, mayRestore bool) error {
+func showDeleted(v *visit, kind experiment.TargetKind, key string, mayRestore bool) error {
 	ctx, cancel := v.pageContext()
 	defer cancel()
 	p := &deletedPage{targetHistory{IsDeleted: true}, kind}
@@ -56,7 +56,7 @@ func restoreVersion(kind experiment.TargetKind) handler {
 		p.Back = objectURL(string(kind), p.Key)
 		p.Earlier, _ = strconv.ParseInt(v.r.URL.Query().Get("version"), 10, 64) // The API rejects an invalid version.
 		var err error
-		if p.Current, err = v.fetchCurrentVersion(ctx, kind, p.Key); err != nil {
+		if p.Current, err = fetchCurrentVersion(ctx, v, kind, p.Key); err != nil {
 			return err
 		}
 		var impact experiment.Impact
@@ -67,7 +67,7 @@ func restoreVersion(kind experiment.TargetKind) handler {
 		if err := p.addAPIError(err, "reason"); err != nil {
 			return err
 		}
-		if p.Impact = v.describeImpact(impact); restored {
+		if p.Impact = describeImpact(v, impact); restored {
 			return v.redirect(p.Back + "?done=" + p.Impact.nameOutcome("restored"))
 		}
 		return v.show(p.status(), "restore", fmt.Sprintf("Restore version %d of %s", p.Earlier, p.Key), p)
@@ -75,7 +75,7 @@ func restoreVersion(kind experiment.TargetKind) handler {
 }
 
 // fetchCurrentVersion returns the version of a flag or a segment, or 0 if the object does not exist.
-func (v *visit) fetchCurrentVersion(ctx context.Context, kind experiment.TargetKind, key string) (int64, error) {
+func fetchCurrentVersion(ctx context.Context, v *visit, kind experiment.TargetKind, key string) (int64, error) {
 	if kind == experiment.TargetFlag {
 		f, err := v.api.Flags().Get(ctx, key)
 		if isNotFound(err) {

@@ -29,7 +29,7 @@ type dateRangeForm struct {
 func (f dateRangeForm) isValid() bool { return f.First.Problem == "" && f.Last.Problem == "" }
 
 // readDateRange reads the date range from the URL.
-func (v *visit) readDateRange() dateRangeForm {
+func readDateRange(v *visit) dateRangeForm {
 	q := v.r.URL.Query()
 	form := dateRangeForm{
 		First: field{Name: firstDayParam, Label: "First day", Type: "date", Value: q.Get(firstDayParam)},

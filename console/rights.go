@@ -145,9 +145,9 @@ func newRightsPart(ctx context.Context, v *visit, e client.Experiment) (rightsPa
 	author := access.SameName(p.Review.Author, v.name) || access.SameName(p.Review.Author, v.person)
 	p.MayAgree = p.MayChange && !p.Nameless && !p.Mine && !author
 	if p.Review.Waits {
-		p.Plan, err = v.launchPlan(ctx, e.Definition, v.launchSummary(ctx, e.Definition))
+		p.Plan, err = loadLaunchPlan(ctx, v, e.Definition, loadLaunchSummary(ctx, v, e.Definition))
 	} else if p.MayReview() {
-		p.Plan, err = v.launchPlan(ctx, e.Definition, newLaunchSummary(e.Definition))
+		p.Plan, err = loadLaunchPlan(ctx, v, e.Definition, newLaunchSummary(e.Definition))
 	}
 	return p, err
 }

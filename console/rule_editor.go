@@ -86,7 +86,7 @@ func removeButtonPrefix(ruleField, rule string) string {
 }
 
 // pressedBuilderButton reports whether the form was submitted with a button of a rule builder.
-func (v *visit) pressedBuilderButton() bool {
+func pressedBuilderButton(v *visit) bool {
 	return strings.HasPrefix(v.posted("do"), addConditionButton) || strings.HasPrefix(v.posted("do"), removeConditionButton)
 }
 

@@ -69,16 +69,16 @@ func (p *segmentPage) IsUnused() bool {
 	return len(p.Usage.Experiments)+len(p.Usage.Flags)+len(p.Usage.Segments)+len(p.Usage.Proposals) == 0
 }
 
-func (s *uploadStore) editSegment(v *visit) error {
+func editSegment(v *visit, files *uploadStore) error {
 	rows, err := segmentRows(v.ctx, v)
 	if err != nil {
 		return err
 	}
 	find := func(key string) int { return slices.IndexFunc(rows, func(g segmentRow) bool { return g.Key == key }) }
-	p, title := &segmentPage{targetForm: newTargetForm(v), Type: "user", Choices: v.loadChoices(v.ctx)}, "New segment"
+	p, title := &segmentPage{targetForm: newTargetForm(v), Type: "user", Choices: loadChoices(v.ctx, v)}, "New segment"
 	if key := v.r.PathValue("key"); !p.New {
 		if find(key) < 0 {
-			return v.showDeleted(experiment.TargetSegment, key, v.may(access.RoleExperimenter))
+			return showDeleted(v, experiment.TargetSegment, key, v.may(access.RoleExperimenter))
 		}
 		p.Is, title = rows[find(key)], key
 		p.Users, p.Usage = p.Is.Users, p.Is.Usage
@@ -91,7 +91,7 @@ func (s *uploadStore) editSegment(v *visit) error {
 	switch button := cmp.Or(v.posted("confirm"), v.posted("do")); {
 	case button == "list" || button == "empty":
 		p.Version = p.Is.Version
-		done, err = p.replaceList(v, s, button)
+		done, err = p.replaceList(v, files, button)
 	case button == "delete":
 		p.Version = p.Is.Version
 		if err = v.api.Targets().DeleteSegment(v.ctx, p.Key); err == nil {
@@ -119,7 +119,7 @@ func (p *segmentPage) save(v *visit, taken func(string) bool) (done string, err 
 	if p.New {
 		p.Key = v.posted("key")
 	}
-	if v.pressedBuilderButton() {
+	if pressedBuilderButton(v) {
 		return "", nil
 	}
 	if p.New {

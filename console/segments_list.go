@@ -75,7 +75,7 @@ func (p *segmentPage) replaceList(v *visit, files *uploadStore, button string) (
 	}
 	p.ListPreview = &listPreview{
 		Text: describeListChange(p.Is.Listed, g), Button: button, Warnings: formatWarnings(g.Warnings),
-		Impact: v.describeImpactIfRelevant(impact, len(p.Usage.Flags) > 0),
+		Impact: describeImpactIfRelevant(v, impact, len(p.Usage.Flags) > 0),
 	}
 	for _, c := range g.Changes { // The API's explanation counts the enrolled IDs.
 		switch {

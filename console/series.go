@@ -36,8 +36,8 @@ func (p seriesPage) Input(name, label, value, kind string) field {
 	return field{Name: name, Label: label, Value: value, Type: kind, Problem: p.Problems[name]}
 }
 
-func (c *console) serveSeries(v *visit) error {
-	q := v.seriesQuery()
+func serveSeries(v *visit) error {
+	q := seriesQuery(v)
 	page := seriesPage{SeriesQuery: q, Problems: problems{}}
 	experiments, err := v.api.Experiments(v.ctx, "")
 	if err != nil {
@@ -70,7 +70,7 @@ func (c *console) serveSeries(v *visit) error {
 		return v.show(http.StatusUnprocessableEntity, "figures", "Time series", page)
 	}
 	if q.Experiment != "" && page.Charts != nil {
-		notes, err := v.loadNotes(v.ctx, q.Experiment)
+		notes, err := loadNotes(v.ctx, v, q.Experiment)
 		if err != nil {
 			return err
 		}
@@ -94,7 +94,7 @@ func (p *seriesPage) fill(s content.Series, names content.Names) {
 }
 
 // seriesQuery reads the query from the form. The time zone defaults to the viewer's.
-func (v *visit) seriesQuery() content.SeriesQuery {
+func seriesQuery(v *visit) content.SeriesQuery {
 	get := func(name string) string { return strings.TrimSpace(v.r.FormValue(name)) }
 	return content.SeriesQuery{
 		By: cmp.Or(content.Period(get("by")), content.ByDay), TimeZone: cmp.Or(get("tz"), v.zone.String()),
@@ -103,9 +103,9 @@ func (v *visit) seriesQuery() content.SeriesQuery {
 }
 
 // serveSeriesCSV serves the page's time series as a CSV file.
-func (c *console) serveSeriesCSV(v *visit) error {
+func serveSeriesCSV(v *visit) error {
 	began := v.c.Now()
-	s, err := v.api.Reports().Series(v.ctx, v.seriesQuery())
+	s, err := v.api.Reports().Series(v.ctx, seriesQuery(v))
 	if err != nil && v.ctx.Err() != nil {
 		return errStillComputing
 	}

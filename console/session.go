@@ -83,24 +83,24 @@ func showSignIn(v *visit, status int, page signInPage) error {
 	return v.show(status, "sign-in", "Sign in", page)
 }
 
-func (c *console) signInForm(v *visit) error {
-	if c.Tokens == nil || v.ssoUser != "" {
+func serveSignIn(v *visit) error {
+	if v.c.Tokens == nil || v.ssoUser != "" {
 		return v.redirect(Root)
 	}
 	return showSignIn(v, http.StatusOK, signInPage{Next: safeRedirectTarget(v.r.FormValue("next")), Unsaved: v.r.FormValue("unsaved") != ""})
 }
 
 // signIn starts a session. It does not use the database, because a DBA must be able to sign in during an outage.
-func (c *console) signIn(v *visit) error {
-	if c.Tokens == nil || v.ssoUser != "" {
+func signIn(v *visit) error {
+	if v.c.Tokens == nil || v.ssoUser != "" {
 		return v.redirect(Root)
 	}
 	token, next := strings.TrimSpace(v.r.PostFormValue("token")), safeRedirectTarget(v.r.PostFormValue("next"))
-	roles := c.Tokens.Roles(token, c.Now())
+	roles := v.c.Tokens.Roles(token, v.c.Now())
 	if !mayUseConsole(roles) {
 		return showSignIn(v, http.StatusUnprocessableEntity, signInPage{Next: next, Problem: explainRefusedToken(v, token)})
 	}
-	return v.redirect(v.startSession(c.Sessions.Begin(token), roles, next))
+	return v.redirect(v.startSession(v.c.Sessions.Begin(token), roles, next))
 }
 
 // mayUseConsole reports whether roles allow any page of the console.
@@ -151,8 +151,8 @@ func firstPage(roles []access.Role) string {
 	return Root + "customers"
 }
 
-func (c *console) signOut(v *visit) error {
-	if c.Tokens != nil {
+func signOut(v *visit) error {
+	if v.c.Tokens != nil {
 		v.replaceSession("")
 	}
 	return v.redirect(Root + "sign-in")

@@ -112,7 +112,7 @@ func editSharedMetric(v *visit) error {
 	if done != "" && !p.hasErrors() {
 		return v.redirect(Root + "metrics?done=" + done)
 	}
-	p.Choices = v.loadChoices(ctx)
+	p.Choices = loadChoices(ctx, v)
 	return v.show(p.status(), "metric-form", title, p)
 }
 

@@ -24,9 +24,9 @@ type sinkRow struct {
 	Kept  string // the size of the backlog, and its limit
 }
 
-func (c *console) sinks(v *visit) error { return v.showSinks(http.StatusOK, sinksPage{}) }
+func serveSinks(v *visit) error { return showSinks(v, http.StatusOK, sinksPage{}) }
 
-func (v *visit) showSinks(status int, page sinksPage) error {
+func showSinks(v *visit, status int, page sinksPage) error {
 	ctx, cancel := v.pageContext()
 	defer cancel()
 	list, err := v.api.Sinks().List(ctx)
@@ -51,14 +51,14 @@ func (v *visit) showSinks(status int, page sinksPage) error {
 	return v.show(status, "sinks", "Sinks", page)
 }
 
-func (c *console) changeSink(v *visit) error {
+func changeSink(v *visit) error {
 	sinks, name, page := v.api.Sinks(), strings.TrimSpace(v.r.PostFormValue("name")), sinksPage{}
 	if v.r.PostFormValue("do") == "add" { // the address is not shown again, because it may contain credentials
 		page.Adding, page.Name = true, name
 	}
 	refuse := func(reason string) error {
 		page.Problem = "Nothing was changed: " + reason
-		return v.showSinks(http.StatusUnprocessableEntity, page)
+		return showSinks(v, http.StatusUnprocessableEntity, page)
 	}
 	invalid := problems{}
 	from := invalid.parseTime("from", v.posted("from"), nil, v.zone)

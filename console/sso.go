@@ -25,8 +25,8 @@ const maxNextBytes = 2000
 
 // beginOIDC sends the browser to the provider. The sign-in page links here instead of submitting a form, because the
 // Content Security Policy forbids a form to redirect to another origin.
-func (c *console) beginOIDC(v *visit) error {
-	if c.OIDC == nil {
+func beginOIDC(v *visit) error {
+	if v.c.OIDC == nil {
 		return errNoPage
 	}
 	query := v.r.URL.Query()
@@ -34,22 +34,22 @@ func (c *console) beginOIDC(v *visit) error {
 	if len(next) > maxNextBytes {
 		next = Root
 	}
-	origin := c.externalOrigin(v.r)
+	origin := externalOrigin(v.c, v.r)
 	// The cookie must belong to the host of the callback. Only one redirect is tried, because a proxy may change the host.
 	if _, host, _ := strings.Cut(origin, "://"); !strings.EqualFold(host, v.r.Host) && !query.Has("moved") {
 		return v.redirect(origin + oidcPath + "?" + url.Values{"next": {next}, "moved": {"1"}}.Encode())
 	}
-	attempt, authURL, err := c.OIDC.Begin(v.ctx, origin+oidcCallbackPath)
+	attempt, authURL, err := v.c.OIDC.Begin(v.ctx, origin+oidcCallbackPath)
 	if err != nil {
 		return showOIDCError(v, next, err)
 	}
 	state := strings.Join([]string{attempt.State, attempt.Nonce, attempt.Verifier, attempt.RedirectURL, next}, "\n")
-	http.SetCookie(v.w, attemptCookie(v, attempt.State, c.Sessions.SealAttempt(state)))
+	http.SetCookie(v.w, attemptCookie(v, attempt.State, v.c.Sessions.SealAttempt(state)))
 	return v.redirect(authURL)
 }
 
 // externalOrigin returns the origin at which the browser finishes a sign-in.
-func (c *console) externalOrigin(r *http.Request) string {
+func externalOrigin(c *console, r *http.Request) string {
 	switch {
 	case c.ExternalOrigin != "":
 		return c.ExternalOrigin
@@ -84,12 +84,12 @@ func takeAttempt(v *visit) (attempt openid.Attempt, next string) {
 }
 
 // finishOIDC handles the provider's redirect, and starts a session. Like signIn, it does not use the database.
-func (c *console) finishOIDC(v *visit) error {
-	if c.OIDC == nil {
+func finishOIDC(v *visit) error {
+	if v.c.OIDC == nil {
 		return errNoPage
 	}
 	attempt, next := takeAttempt(v)
-	user, err := c.OIDC.Finish(v.ctx, attempt, v.r.URL.Query())
+	user, err := v.c.OIDC.Finish(v.ctx, attempt, v.r.URL.Query())
 	if err != nil {
 		return showOIDCError(v, next, err)
 	}
@@ -97,22 +97,22 @@ func (c *console) finishOIDC(v *visit) error {
 		return showOIDCError(v, next, &openid.Error{Message: fmt.Sprintf("xpd cannot use the name %.200q, because a name must be one line "+
 			"of at most 200 bytes without a comma: ask an admin to choose another --oidc-name-claim", user.Name)})
 	}
-	signIn := access.SignIn{Name: user.Name, Account: user.Account, Groups: c.GroupRoles.Mapped(user.Groups)}
-	if hasIndividualRoles := len(c.Tokens.SignInRoles(nil, signIn)) > 0; user.GroupsOmitted && !hasIndividualRoles {
+	signIn := access.SignIn{Name: user.Name, Account: user.Account, Groups: v.c.GroupRoles.Mapped(user.Groups)}
+	if hasIndividualRoles := len(v.c.Tokens.SignInRoles(nil, signIn)) > 0; user.GroupsOmitted && !hasIndividualRoles {
 		return showOIDCError(v, next, &openid.Error{Message: "the identity provider did not send the groups of " + user.Name + ", because there are too many: " +
 			"ask an admin to give you individual roles, or to make the provider send only the groups that xpd uses"})
 	}
-	roles := c.Tokens.SignInRoles(c.GroupRoles, signIn)
+	roles := v.c.Tokens.SignInRoles(v.c.GroupRoles, signIn)
 	// A known user's sign-in is recorded even without roles, so that the user's sessions and approvals lose the former
 	// roles. Strangers are not recorded.
 	var started string
-	if _, known := c.Sessions.LatestSignIn(user.Name); known || len(roles)+len(signIn.Groups) > 0 {
-		started = c.Sessions.BeginUser(v.ctx, signIn)
+	if _, known := v.c.Sessions.LatestSignIn(user.Name); known || len(roles)+len(signIn.Groups) > 0 {
+		started = v.c.Sessions.BeginUser(v.ctx, signIn)
 	}
 	if !mayUseConsole(roles) {
-		return showOIDCError(v, next, explainMissingRole(user, c.GroupRoles.RolesOf(signIn.Groups)))
+		return showOIDCError(v, next, explainMissingRole(user, v.c.GroupRoles.RolesOf(signIn.Groups)))
 	}
-	c.Logger.InfoContext(v.ctx, "console user signed in", "name", user.Name, "roles", roles, "source", v.r.RemoteAddr)
+	v.c.Logger.InfoContext(v.ctx, "console user signed in", "name", user.Name, "roles", roles, "source", v.r.RemoteAddr)
 	// After a redirect, the request could still count as cross-site, and the browser would withhold the session's cookie.
 	refreshTo(v.w, v.startSession(started, roles, next))
 	return nil

@@ -167,13 +167,13 @@ func (p *stepPage) HaltOptions() []haltOption {
 	return options
 }
 
-func (c *console) stepForm(v *visit) error {
-	return v.showStepForm(http.StatusOK, "", nil)
+func serveStepForm(v *visit) error {
+	return showStepForm(v, http.StatusOK, "", nil)
 }
 
 // showStepForm renders the confirmation page of a state transition, with a preview of its effect. A stop has a preview only
 // after the user has chosen an outcome, and stop is nil until then.
-func (v *visit) showStepForm(status int, problem string, stop *stopPreview) error {
+func showStepForm(v *visit, status int, problem string, stop *stopPreview) error {
 	ctx, cancel := v.pageContext()
 	defer cancel()
 	page := &stepPage{Step: client.Step(v.r.PathValue("step")), Problem: problem, Reason: v.r.PostFormValue("reason"), Outcome: v.r.PostFormValue("outcome")}
@@ -222,7 +222,7 @@ func (p *stepPage) addDryRun(ctx context.Context, v *visit) error {
 		return nil
 	}
 	v.confirmPreview(false, p.Step, impact)
-	p.Impact = v.describeImpactIfRelevant(impact, len(p.Flags) > 0)
+	p.Impact = describeImpactIfRelevant(v, impact, len(p.Flags) > 0)
 	p.Preview = p.Impact.correctEffects(newChanges(dryRun.Changes))
 	return err
 }
@@ -264,12 +264,12 @@ func dependentWarnings(warnings []string) (out []string) {
 // addAudience adds which units a start or a shipped treatment would affect.
 func (p *stepPage) addAudience(ctx context.Context, v *visit) (err error) {
 	if p.Step == client.Start {
-		p.Plan, err = v.launchPlan(ctx, p.Definition, v.launchSummary(ctx, p.Definition))
+		p.Plan, err = loadLaunchPlan(ctx, v, p.Definition, loadLaunchSummary(ctx, v, p.Definition))
 	}
 	if p.Step != client.Stop {
 		return err
 	}
-	layer, domains, err := v.layerAndDomains(ctx, p.Layer)
+	layer, domains, err := layerAndDomains(ctx, v, p.Layer)
 	if err != nil {
 		return err
 	}
@@ -281,7 +281,7 @@ func (p *stepPage) addAudience(ctx context.Context, v *visit) (err error) {
 	return nil
 }
 
-func (v *visit) layerAndDomains(ctx context.Context, key string) (client.Layer, []experiment.Domain, error) {
+func layerAndDomains(ctx context.Context, v *visit, key string) (client.Layer, []experiment.Domain, error) {
 	layer, err := v.api.Layer(ctx, key)
 	if err != nil {
 		return layer, nil, err
@@ -321,7 +321,7 @@ func (p *stepPage) addRecommendation(ctx context.Context, v *visit) {
 }
 
 // takeStep applies the state transition that the user confirmed.
-func (c *console) takeStep(v *visit) error {
+func takeStep(v *visit) error {
 	key, step := v.r.PathValue("key"), client.Step(v.r.PathValue("step"))
 	if _, known := textsOf(step); !known {
 		return errNoPage
@@ -332,16 +332,16 @@ func (c *console) takeStep(v *visit) error {
 	version := versionOf(v.r)
 	conclusion := normalizeInput(v.r.PostFormValue("conclusion"))
 	if invalid, ok := errors.AsType[*experiment.InvalidError](experiment.Conclusion{Text: conclusion}.Validate()); ok && conclusion != "" {
-		return v.showStepForm(http.StatusUnprocessableEntity, "Nothing was changed. "+sentence("the conclusion "+invalid.Reason), nil)
+		return showStepForm(v, http.StatusUnprocessableEntity, "Nothing was changed. "+sentence("the conclusion "+invalid.Reason), nil)
 	}
 	var err error
 	switch step { //nolint:exhaustive // the default covers all other steps
 	case client.Stop:
 		var preview *stopPreview
-		if preview, err = v.previewStop(ctx, key, version); preview != nil {
-			return v.showStepForm(http.StatusOK, "", preview)
+		if preview, err = previewStop(ctx, v, key, version); preview != nil {
+			return showStepForm(v, http.StatusOK, "", preview)
 		} else if err == nil {
-			_, err = v.stopExperiment(ctx, key, version)
+			_, err = stopExperiment(ctx, v, key, version)
 		}
 	case client.SwitchOff: // The kill switch never waits for another preview.
 		_, err = v.api.MoveExperiment(ctx, key, step, version)
@@ -352,20 +352,20 @@ func (c *console) takeStep(v *visit) error {
 			return step, err
 		})
 		if err == nil && !applied {
-			return v.showStepForm(http.StatusOK, "", nil)
+			return showStepForm(v, http.StatusOK, "", nil)
 		}
 	}
 	if p, ok := asRefusedStep(err); ok {
-		return v.showStepForm(http.StatusConflict, problemText(p), nil)
+		return showStepForm(v, http.StatusConflict, problemText(p), nil)
 	}
 	if err != nil && !isChangeRequest(err) {
 		return err
 	}
-	return v.finishStep(ctx, conclusion, err != nil)
+	return finishStep(ctx, v, conclusion, err != nil)
 }
 
 // finishStep saves the conclusion of the stop form, if there is one, and leaves the confirmation page.
-func (v *visit) finishStep(ctx context.Context, conclusion string, awaitsApproval bool) error {
+func finishStep(ctx context.Context, v *visit, conclusion string, awaitsApproval bool) error {
 	key := v.r.PathValue("key")
 	next := Root + "experiments/" + url.PathEscape(key) + "?done=" + url.QueryEscape(cmp.Or(v.r.PostFormValue("done"), v.r.PathValue("step")))
 	outcome := "The experiment has stopped. "
@@ -381,7 +381,7 @@ func (v *visit) finishStep(ctx context.Context, conclusion string, awaitsApprova
 		err = &client.Problem{Status: p.Status, Detail: "the run continues until the approval. Keep this page open or copy the text, and save the conclusion after the approval"}
 	}
 	if err != nil {
-		return v.showUnsavedConclusion(run, conclusion, outcome, err)
+		return showUnsavedConclusion(v, run, conclusion, outcome, err)
 	}
 	return v.redirect(next)
 }

@@ -33,7 +33,7 @@ func (p *stepPage) addRollouts(v *visit) {
 func describeShipChoice(treatment, percent string) string { return treatment + " at " + percent }
 
 // stopExperiment applies the outcome in the stop form. The form has a percentage only if the experiment runs on a flag.
-func (v *visit) stopExperiment(ctx context.Context, key string, version int64) (client.Experiment, error) {
+func stopExperiment(ctx context.Context, v *visit, key string, version int64) (client.Experiment, error) {
 	outcome := outcomeOf(v.r.PostFormValue("outcome"), v.r.PostFormValue("audience"))
 	if outcome.Ship != "" && v.r.PostForm.Has("percent") {
 		invalid := problems{}
@@ -60,16 +60,16 @@ type stopPreview struct {
 
 // previewStop returns the preview that the user has to see before the stop form is applied. It returns nil if the user has seen the
 // same preview, or if the stop has nothing to do with flags.
-func (v *visit) previewStop(ctx context.Context, key string, version int64) (*stopPreview, error) {
+func previewStop(ctx context.Context, v *visit, key string, version int64) (*stopPreview, error) {
 	var impact experiment.Impact
-	e, err := v.stopExperiment(experiment.WithNote(ctx, experiment.Note{DryRun: true, Impact: &impact}), key, version)
+	e, err := stopExperiment(experiment.WithNote(ctx, experiment.Note{DryRun: true, Impact: &impact}), v, key, version)
 	if err != nil {
 		return nil, err
 	}
 	for i, warning := range e.Warnings { // The form has a field for the percentage, so the user needs no command.
 		e.Warnings[i], _, _ = strings.Cut(warning, ": to ship at 100 %, run xpd ")
 	}
-	p := &stopPreview{Impact: v.describeImpactIfRelevant(impact, v.r.PostForm.Has("percent")), Warnings: formatWarnings(e.Warnings)}
+	p := &stopPreview{Impact: describeImpactIfRelevant(v, impact, v.r.PostForm.Has("percent")), Warnings: formatWarnings(e.Warnings)}
 	applies := v.posted("do") != "preview"
 	if p.Impact == nil && applies {
 		return nil, nil

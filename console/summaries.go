@@ -88,7 +88,7 @@ type summaryList struct {
 
 // summaryBudget returns how long the page may spend on refreshing stale summaries. The budget is 0 for a download, or if the
 // browser script can request the refresh afterwards, unless the URL has waitParam.
-func (v *visit) summaryBudget() time.Duration {
+func summaryBudget(v *visit) time.Duration {
 	switch q := v.r.URL.Query(); {
 	case q.Has(waitParam):
 		return maxSummaryBudget
@@ -105,13 +105,13 @@ const summaryTimeout = 5 * time.Second
 // finish the last summary and to send the response.
 const maxSummaryBudget = reportTimeout - 2*summaryTimeout
 
-// summarize returns the experiments with their summaries, ordered by key. It refreshes stale summaries until budget is spent.
-func (v *visit) summarize(experiments []client.Experiment, budget time.Duration) (out summaryList, err error) {
-	summaries, err := v.savedSummaries()
+// summarizeExperiments returns the experiments with their summaries, ordered by key. It refreshes stale summaries until budget is spent.
+func summarizeExperiments(v *visit, experiments []client.Experiment, budget time.Duration) (out summaryList, err error) {
+	summaries, err := savedSummaries(v)
 	if err != nil {
 		return out, err
 	}
-	flags, err := v.fetchFlagsByExperiment(experiments)
+	flags, err := fetchFlagsByExperiment(v, experiments)
 	if err != nil {
 		return out, err
 	}
@@ -129,7 +129,7 @@ func (v *visit) summarize(experiments []client.Experiment, budget time.Duration)
 		case stale && budgetCtx.Err() != nil:
 			out.Stale++
 		case stale:
-			out.After, out.Rows[i].Gist = row.Key, cmp.Or(v.refreshSummary(row.Key), row.Gist)
+			out.After, out.Rows[i].Gist = row.Key, cmp.Or(refreshSummary(v, row.Key), row.Gist)
 		}
 	}
 	return out, nil
@@ -142,7 +142,7 @@ type flagState struct {
 }
 
 // fetchFlagsByExperiment returns the state of each experiment's flags, by the key of the experiment.
-func (v *visit) fetchFlagsByExperiment(experiments []client.Experiment) (map[string]flagState, error) {
+func fetchFlagsByExperiment(v *visit, experiments []client.Experiment) (map[string]flagState, error) {
 	states := map[string]flagState{}
 	if !slices.ContainsFunc(experiments, func(e client.Experiment) bool {
 		return slices.ContainsFunc(e.Treatments, func(t experiment.Treatment) bool { return len(t.Values) > 0 })
@@ -159,7 +159,7 @@ func (v *visit) fetchFlagsByExperiment(experiments []client.Experiment) (map[str
 	return states, err
 }
 
-func (v *visit) savedSummaries() (map[string]*content.Gist, error) {
+func savedSummaries(v *visit) (map[string]*content.Gist, error) {
 	summaries, err := v.api.Reports().Gists(v.ctx)
 	out := make(map[string]*content.Gist, len(summaries))
 	for i, g := range summaries {
@@ -170,7 +170,7 @@ func (v *visit) savedSummaries() (map[string]*content.Gist, error) {
 
 // refreshSummary computes an experiment's summary, and returns nil on failure. The page then shows the saved summary
 // with its age, and the experiment's own page explains the failure.
-func (v *visit) refreshSummary(key string) *content.Gist {
+func refreshSummary(v *visit, key string) *content.Gist {
 	ctx, cancel := context.WithTimeout(v.ctx, summaryTimeout)
 	defer cancel()
 	g, err := v.api.Reports().Gist(ctx, key)

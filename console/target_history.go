@@ -113,7 +113,7 @@ func (h *targetHistory) addFlagEntries(ctx context.Context, v *visit, key string
 		if r.Kind != string(experiment.TargetFlag) || r.Key != key {
 			h.History = append(h.History, historyEntry{
 				Title: "Values changed through the " + r.Kind, At: r.At, Author: r.Author, Reason: r.Reason,
-				Cause: r.Key, CauseURL: objectURL(r.Kind, r.Key), Impact: new(v.describeFlagImpact(r.FlagImpact)),
+				Cause: r.Key, CauseURL: objectURL(r.Kind, r.Key), Impact: new(describeFlagImpact(v, r.FlagImpact)),
 			})
 		}
 	}

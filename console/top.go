@@ -42,38 +42,38 @@ type partRow struct {
 	Shares []int
 }
 
-func (c *console) top(v *visit) error {
-	page, err := c.loadTopPage(v)
+func serveTop(v *visit) error {
+	page, err := loadTopPage(v)
 	if err != nil {
 		return err
 	}
 	return v.show(http.StatusOK, "top", "Request bottlenecks", page)
 }
 
-// topNow renders the part of the page that is refreshed periodically.
-func (c *console) topNow(v *visit) error {
-	page, err := c.loadTopPage(v)
+// serveTopNow renders the part of the page that is refreshed periodically.
+func serveTopNow(v *visit) error {
+	page, err := loadTopPage(v)
 	if err != nil {
 		return err
 	}
 	return v.render(http.StatusOK, "top", "now", "", page)
 }
 
-func (c *console) loadTopPage(v *visit) (topPage, error) {
+func loadTopPage(v *visit) (topPage, error) {
 	ctx, cancel := v.pageContext()
 	defer cancel()
 	cluster, err := v.api.Cluster(ctx)
 	if err != nil {
 		return topPage{}, err
 	}
-	nodes, unanswered := c.sampleActivity(ctx, v, cluster)
+	nodes, unanswered := sampleActivity(ctx, v, cluster)
 	picture := activity.JudgeSite(cluster.Site, cluster.Primary, cluster.Findings, nodes, unanswered)
 	picture.Findings = groupFindings(picture.Findings)
 	return newTopPage(picture), nil
 }
 
 // sampleActivity samples the activity of all members concurrently, on behalf of the viewer.
-func (c *console) sampleActivity(ctx context.Context, v *visit, cluster client.Cluster) (nodes []activity.Node, unanswered []activity.Unanswered) {
+func sampleActivity(ctx context.Context, v *visit, cluster client.Cluster) (nodes []activity.Node, unanswered []activity.Unanswered) {
 	ctx, cancel := context.WithTimeout(ctx, activity.Patience) // the timeout for one node's sample
 	defer cancel()
 	samples, errs := make([]activity.Node, len(cluster.Members)), make([]error, len(cluster.Members))
@@ -82,7 +82,7 @@ func (c *console) sampleActivity(ctx context.Context, v *visit, cluster client.C
 		wg.Go(func() {
 			api := v.api
 			if m.ID != cluster.SeenBy {
-				api, errs[i] = c.peerClient(v, m)
+				api, errs[i] = peerClient(v, m)
 			}
 			if errs[i] == nil {
 				samples[i], errs[i] = api.Tuning().Activity(certs.Expect(ctx, m.ID))

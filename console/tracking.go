@@ -17,7 +17,7 @@ type trackingRow struct {
 	Label label
 }
 
-func (c *console) trackingPage(v *visit) error {
+func serveTracking(v *visit) error {
 	ctx, cancel := v.pageContext()
 	defer cancel()
 	databases, err := v.api.TrackedDatabases(ctx)
@@ -29,7 +29,7 @@ func (c *console) trackingPage(v *visit) error {
 		row := trackingRow{d, label{"ok", "✓", "recording"}}
 		if d.Problem != "" {
 			row.Label = label{"critical", "⚠", "failing"}
-		} else if d.Backlog > 0 && c.Now().Sub(d.Oldest) > trackingDelay {
+		} else if d.Backlog > 0 && v.c.Now().Sub(d.Oldest) > trackingDelay {
 			row.Label = label{"warn", "⚠", "delayed"}
 		}
 		rows = append(rows, row)

@@ -68,13 +68,13 @@ func (p *uploadPage) Field(name, hint string) input {
 }
 
 // serveUpload serves the upload form and, after a POST, the preview or the result of the import.
-func (s *uploadStore) serveUpload(v *visit) error {
+func serveUpload(v *visit, files *uploadStore) error {
 	if !v.may(access.RoleExperimenter, access.RoleIngest) {
 		return missingRoleError("experimenter or ingest")
 	}
 	p := &uploadPage{formErrors: newFormErrors(), Assignments: v.posted("kind") == "assignments", Settings: url.Values{}}
 	if v.isPost() {
-		f, err := s.fileOf(v, p)
+		f, err := fileOf(v, files, p)
 		if err == nil && f != nil {
 			err = p.previewOrImport(v, f)
 		}
@@ -87,9 +87,9 @@ func (s *uploadStore) serveUpload(v *visit) error {
 
 // fileOf returns the file that was uploaded with this request or an earlier one. If there is none, it returns nil and
 // records an error in p.
-func (s *uploadStore) fileOf(v *visit, p *uploadPage) (*storedUpload, error) {
+func fileOf(v *visit, files *uploadStore, p *uploadPage) (*storedUpload, error) {
 	if id := v.posted("upload"); id != "" {
-		f := s.get(v.csrfToken, id)
+		f := files.get(v.csrfToken, id)
 		if f == nil {
 			p.Problems["file"] = "The upload is no longer available: only the node that received it keeps it, for one hour. Select the file again."
 		}
@@ -105,7 +105,7 @@ func (s *uploadStore) fileOf(v *visit, p *uploadPage) (*storedUpload, error) {
 		p.Problems["file"] = "The file is larger than 20 MB. Compress it as .zip or .gz, or use xpd import."
 		return nil, nil //nolint:nilnil // the page shows the error
 	}
-	return s.put(v.csrfToken, header.Filename, file)
+	return files.put(v.csrfToken, header.Filename, file)
 }
 
 // previewOrImport reads the form. It imports the file if the user confirmed the previewed settings, and otherwise does
@@ -214,7 +214,7 @@ func (p *uploadPage) checkAgainstCatalog(v *visit) error {
 	if !v.may(readerRoles()...) {
 		return nil
 	}
-	s, err := v.loadCatalog(v.ctx)
+	s, err := loadCatalog(v.ctx, v)
 	if err != nil {
 		return err
 	}
@@ -257,8 +257,8 @@ func (p *uploadPage) formatError(err error, f *storedUpload) string {
 }
 
 // serveRejects sends the rejects file of an import.
-func (s *uploadStore) serveRejects(v *visit) error {
-	f := s.get(v.csrfToken, v.r.FormValue("upload"))
+func serveRejects(v *visit, files *uploadStore) error {
+	f := files.get(v.csrfToken, v.r.FormValue("upload"))
 	if f == nil {
 		return errNoPage
 	}

@@ -104,7 +104,7 @@ func (p *definitionsPage) previewOrApply(v *visit) error {
 		return p.addFailure(v, err)
 	}
 	for _, step := range steps {
-		p.Steps = append(p.Steps, plannedStep{step, v.describeImpactIfRelevant(step.Impact, false), slices.DeleteFunc(slices.Clone(step.Warnings), isImpactWarning)})
+		p.Steps = append(p.Steps, plannedStep{step, describeImpactIfRelevant(v, step.Impact, false), slices.DeleteFunc(slices.Clone(step.Warnings), isImpactWarning)})
 	}
 	if p.Planned = !v.confirmPreview(v.posted("do") == "apply", p.Text, steps); p.Planned {
 		return nil

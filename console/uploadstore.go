@@ -97,3 +97,8 @@ func (s *uploadStore) remove(f *storedUpload) {
 	defer f.busy.Unlock()
 	_ = os.RemoveAll(f.dir) // the system also clears temporary files
 }
+
+// withStore returns a handler that calls h with the store files.
+func withStore(files *uploadStore, h func(*visit, *uploadStore) error) handler {
+	return func(v *visit) error { return h(v, files) }
+}
