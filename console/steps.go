@@ -27,7 +27,6 @@ type stepTexts struct {
 	Button  string
 	Heading string // the heading of the confirmation page
 	Explain string // the effect of the transition
-	Done    string // the message after the transition
 }
 
 // textsOf returns the texts of a state transition, and reports whether the transition exists.
@@ -35,34 +34,31 @@ func textsOf(s client.Step) (stepTexts, bool) {
 	texts, ok := map[client.Step]stepTexts{
 		client.Start: {
 			"Start experiment", "Start this experiment?",
-			"From now on, eligible units are enrolled. Each enrolled unit gets a treatment and keeps it.", "The experiment has started.",
+			"From now on, eligible units are enrolled. Each enrolled unit gets a treatment and keeps it.",
 		},
 		client.Pause: {
 			"Pause experiment", "Pause this experiment?",
-			"No new units are enrolled. Enrolled units keep their treatments, and their events are still counted.", "The experiment is paused.",
+			"No new units are enrolled. Enrolled units keep their treatments, and their events are still counted.",
 		},
-		client.Resume: {"Resume experiment", "Resume this experiment?", "New units are enrolled again.", "The experiment has resumed."},
+		client.Resume: {"Resume experiment", "Resume this experiment?", "New units are enrolled again."},
 		client.Stop: {
 			"Ship or stop", "Ship a treatment, or stop without shipping?",
 			"Every choice stops the experiment, and this run cannot be resumed. Outcomes after the stop are not counted. " +
 				"To let the last users convert, pause now and stop later.",
-			"The experiment has stopped.",
 		},
 		client.Archive: {
 			"Archive experiment", "Archive this experiment?",
-			"An archived experiment serves no treatments and cannot be changed. Its results stay available.", "The experiment is archived.",
+			"An archived experiment serves no treatments and cannot be changed. Its results stay available.",
 		},
 		client.SwitchOff: {
 			"Switch off", "Switch off all treatments?",
 			"The kill switch immediately stops serving all treatments, for example when a treatment causes harm. " +
 				"Assignments are kept, so every unit gets its previous treatment when you switch the experiment on again.",
-			"The experiment is switched off. No unit gets a treatment.",
 		},
-		client.SwitchOn: {"Switch on", "Switch the treatments on again?", "Every unit gets its previous treatment again.", "The experiment is switched on again."},
+		client.SwitchOn: {"Switch on", "Switch the treatments on again?", "Every unit gets its previous treatment again."},
 		client.NewRun: {
 			"Start new run", "Start a new run?",
 			"All units are randomized again and may get a different treatment. The new run starts with no data. The results of the previous run stay available.",
-			"A new run has started.",
 		},
 	}[s]
 	return texts, ok
@@ -422,8 +418,23 @@ func problemText(p *client.Problem) string {
 
 // doneText returns the confirmation message for a value of the query parameter "done".
 func doneText(name string) string {
-	texts, _ := textsOf(client.Step(name))
 	switch name {
+	case string(client.Start):
+		return "The experiment has started."
+	case string(client.Pause):
+		return "The experiment is paused."
+	case string(client.Resume):
+		return "The experiment has resumed."
+	case string(client.Stop):
+		return "The experiment has stopped."
+	case string(client.Archive):
+		return "The experiment is archived."
+	case string(client.SwitchOff):
+		return "The experiment is switched off. No unit gets a treatment."
+	case string(client.SwitchOn):
+		return "The experiment is switched on again."
+	case string(client.NewRun):
+		return "A new run has started."
 	case "created":
 		return "The experiment was saved as a draft. No unit is enrolled until you start the experiment."
 	case "changed":
@@ -463,5 +474,5 @@ func doneText(name string) string {
 	case "switchover":
 		return "The switchover has started. This page shows its progress."
 	}
-	return texts.Done
+	return ""
 }
