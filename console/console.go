@@ -68,20 +68,24 @@ type console struct {
 	Options
 
 	pages   pages
-	static  staticAssets
 	origins *http.CrossOriginProtection
 
 	ssoFailures logQuota
 }
 
-// New returns the handler for all paths below Root. Like regexp.MustCompile, it panics if an embedded template is
-// invalid.
-func New(o Options) http.Handler {
+// newServer returns a server that renders the given templates.
+func newServer(o Options, templates pages) *console {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	files := newStaticAssets()
-	c := &console{Options: o, pages: parsePages(files), static: files, origins: http.NewCrossOriginProtection()}
+	return &console{Options: o, pages: templates, origins: http.NewCrossOriginProtection()}
+}
+
+// New returns the handler for all paths below Root. Like regexp.MustCompile, it panics if an embedded template is
+// invalid.
+func New(o Options) http.Handler {
+	files := newStaticAssets(staticFiles)
+	c := newServer(o, parsePages(pageFiles, templateFuncs(files)))
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+Root+"static/{file}", files.serve)
 	for _, routes := range []map[string]handler{c.routes(), libraryRoutes(c), accessRoutes(c), feedRoutes(c), modelRoutes(), leaseRoutes(), flagRoutes()} {

@@ -3,6 +3,7 @@ package console
 import (
 	"bytes"
 	"crypto/sha256"
+	"embed"
 	"encoding/hex"
 	"fmt"
 	"html/template"
@@ -21,9 +22,9 @@ import (
 // pages maps page names to their templates.
 type pages map[string]*template.Template
 
-// parsePages parses each page's template together with the shared layout.
-func parsePages(files staticAssets) pages {
-	shared := template.Must(template.New("").Funcs(templateFuncs(files)).ParseFS(pageFiles, "pages/frame.html", "pages/*parts.html"))
+// parsePages parses each page's template in the directory pages together with the shared layout. It panics if a template is invalid.
+func parsePages(pageFiles embed.FS, funcs template.FuncMap) pages {
+	shared := template.Must(template.New("").Funcs(funcs).ParseFS(pageFiles, "pages/frame.html", "pages/*parts.html"))
 	names, err := pageFiles.ReadDir("pages")
 	if err != nil {
 		panic(err) // the files are embedded
@@ -120,7 +121,8 @@ type staticFile struct {
 	version string // a hash of the content
 }
 
-func newStaticAssets() staticAssets {
+// newStaticAssets reads the files of the directory static.
+func newStaticAssets(staticFiles embed.FS) staticAssets {
 	names, err := staticFiles.ReadDir("static")
 	if err != nil {
 		panic(err) // the files are embedded
