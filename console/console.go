@@ -88,7 +88,7 @@ func New(o Options) http.Handler {
 	c := newServer(o, parsePages(pageFiles, templateFuncs(files)))
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+Root+"static/{file}", files.serve)
-	for _, routes := range []map[string]handler{c.routes(), libraryRoutes(c), accessRoutes(c), feedRoutes(c), modelRoutes(), leaseRoutes(), flagRoutes()} {
+	for _, routes := range featureRoutes() {
 		for pattern, h := range routes {
 			method, path, _ := strings.Cut(pattern, " ")
 			mux.HandleFunc(method+" "+Root+path, c.serve(h))
@@ -98,44 +98,26 @@ func New(o Options) http.Handler {
 	return withSecurityHeaders(mux)
 }
 
-// routes returns the core routes. Some features declare further routes in their own files.
-func (c *console) routes() map[string]handler {
-	return map[string]handler{
-		"GET {$}":                             c.home,
-		"GET sign-in":                         serveSignIn,
-		"POST sign-in":                        signIn,
-		"GET sign-in/oidc":                    beginOIDC,
-		"GET sign-in/oidc/callback":           finishOIDC,
-		"POST sign-out":                       signOut,
-		"GET new-experiment":                  serveNewExperiment,
-		"POST new-experiment":                 createExperiment,
-		"GET experiments/{key}/edit":          editExperiment,
-		"POST experiments/{key}/edit":         updateExperiment,
-		"GET customers":                       serveCustomer,
-		"GET figures":                         serveSeries,
-		"GET figures/series.csv":              serveSeriesCSV,
-		"GET sinks":                           serveSinks,
-		"GET tracking":                        serveTracking,
-		"POST sinks":                          changeSink,
-		"GET cluster":                         serveCluster,
-		"GET cluster/now":                     serveClusterNow,
-		"GET cluster/reach":                   serveReachability,
-		"GET top":                             serveTop,
-		"GET top/now":                         serveTopNow,
-		"GET cluster/switchover":              serveSwitchoverForm,
-		"POST cluster/switchover":             startSwitchover,
-		"GET experiments":                     serveExperiments,
-		"GET experiments/{key}":               serveExperiment,
-		"GET experiments/{key}/summary":       serveSummary,
-		"GET experiments/{key}/breakdown":     serveBreakdown,
-		"POST experiments/{key}/notes":        changeNotes,
-		"GET domains/{key}/result":            serveHoldoutResult,
-		"GET overview":                        serveOverview,
-		"GET overview/lessons":                serveLessons,
-		"GET power":                           servePower,
-		"GET experiments/{key}/history":       serveHistory,
-		"GET experiments/{key}/steps/{step}":  serveStepForm,
-		"POST experiments/{key}/steps/{step}": takeStep,
+// featureRoutes returns the routes of each feature. A route's key is an HTTP method and a path pattern below Root.
+func featureRoutes() []map[string]handler {
+	uploaded := newUploadStore()
+	return []map[string]handler{
+		{"GET {$}": serveHome},
+		signInRoutes(),
+		experimentFormRoutes(),
+		lifecycleRoutes(),
+		experimentPageRoutes(),
+		experimentListRoutes(),
+		sampleSizeRoutes(),
+		flagRoutes(),
+		libraryRoutes(uploaded),
+		uploadRoutes(uploaded),
+		customerRoutes(),
+		clusterRoutes(),
+		tokenRoutes(),
+		pipelineRoutes(),
+		recommendationRoutes(),
+		sdkRoutes(),
 	}
 }
 

@@ -7,10 +7,6 @@ import (
 	"github.com/xpd-platform/xpd/client"
 )
 
-func feedRoutes(*console) map[string]handler {
-	return map[string]handler{"GET feeds": feedsPage, "GET feeds/{name}": feedPage, "POST feeds/{name}": changeFeed}
-}
-
 // feedRow is a feed (a scheduled import) with the label for its state.
 type feedRow struct {
 	client.Feed

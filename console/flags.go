@@ -12,22 +12,6 @@ import (
 	"github.com/xpd-platform/xpd/internal/access"
 )
 
-func flagRoutes() map[string]handler {
-	return map[string]handler{
-		"GET flags":        listFlags,
-		"GET new-flag":     editFlag,
-		"POST new-flag":    editFlag,
-		"GET flags/{key}":  editFlag,
-		"POST flags/{key}": editFlag,
-
-		"GET flags/{key}/restore":  restoreVersion(experiment.TargetFlag),
-		"POST flags/{key}/restore": restoreVersion(experiment.TargetFlag),
-
-		"GET change-requests":  reviewChangeRequests,
-		"POST change-requests": reviewChangeRequests,
-	}
-}
-
 // flagPage shows a feature flag, with its kill switch, its pending proposal and a form for its definition.
 type flagPage struct {
 	targetForm

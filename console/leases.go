@@ -6,10 +6,6 @@ import (
 	"github.com/xpd-platform/xpd/client"
 )
 
-func leaseRoutes() map[string]handler {
-	return map[string]handler{"GET leases": leasesPage, "POST leases": endLease}
-}
-
 func leasesPage(v *visit) error {
 	ctx, cancel := v.pageContext()
 	defer cancel()

@@ -10,15 +10,6 @@ import (
 	"github.com/xpd-platform/xpd/recommend"
 )
 
-func modelRoutes() map[string]handler {
-	return map[string]handler{
-		"GET models":         func(v *visit) error { return showModels(v, http.StatusOK, "") },
-		"POST models":        addModel,
-		"GET models/{name}":  func(v *visit) error { return showModel(v, http.StatusOK, "") },
-		"POST models/{name}": changeModel,
-	}
-}
-
 // modelKind is a recommendation algorithm, with a description for readers who do not know it.
 type modelKind struct{ Key, Title, Purpose string }
 

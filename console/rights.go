@@ -14,22 +14,6 @@ import (
 	"github.com/xpd-platform/xpd/internal/access"
 )
 
-func accessRoutes(*console) map[string]handler {
-	return map[string]handler{
-		"GET access":                        tokensPage,
-		"POST access":                       createToken,
-		"GET access/revoke":                 revokeForm,
-		"POST access/revoke":                revokeToken,
-		"GET access/people":                 peoplePage,
-		"POST access/people":                changePerson,
-		"POST experiments/{key}/agreement":  changeApproval,
-		"POST experiments/{key}/conclusion": changeConclusion,
-		"GET experiments/{key}/links":       linksPage,
-		"POST experiments/{key}/links":      changeLinks,
-		"GET shared":                        serveSharedResult,
-	}
-}
-
 // readerRoles returns the roles that may see results.
 func readerRoles() []access.Role { return []access.Role{access.RoleExperimenter, access.RoleViewer} }
 

@@ -181,9 +181,9 @@ func (v *visit) redirect(path string) error {
 	return nil
 }
 
-// home redirects to the first page that the viewer may see.
-func (c *console) home(v *visit) error {
-	if c.Tokens == nil {
+// serveHome redirects to the first page that the viewer may see.
+func serveHome(v *visit) error {
+	if v.c.Tokens == nil {
 		return v.redirect(Root + "experiments")
 	}
 	return v.redirect(firstPage(v.roles))

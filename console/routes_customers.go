@@ -1,0 +1,12 @@
+package console
+
+// customerRoutes returns the routes for the user lookup, testers and excluded users.
+func customerRoutes() map[string]handler {
+	return map[string]handler{
+		"GET customers":                  serveCustomer,
+		"GET excluded":                   serveExcludedUnits,
+		"POST excluded":                  serveExcludedUnits,
+		"GET experiments/{key}/testers":  serveTesters,
+		"POST experiments/{key}/testers": serveTesters,
+	}
+}

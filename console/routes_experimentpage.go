@@ -1,0 +1,17 @@
+package console
+
+// experimentPageRoutes returns the routes of an experiment's tabs, of share links, of holdout results and of time series.
+func experimentPageRoutes() map[string]handler {
+	return map[string]handler{
+		"GET figures":                     serveSeries,
+		"GET figures/series.csv":          serveSeriesCSV,
+		"GET experiments/{key}":           serveExperiment,
+		"GET experiments/{key}/breakdown": serveBreakdown,
+		"POST experiments/{key}/notes":    changeNotes,
+		"GET domains/{key}/result":        serveHoldoutResult,
+		"GET experiments/{key}/history":   serveHistory,
+		"GET experiments/{key}/links":     linksPage,
+		"POST experiments/{key}/links":    changeLinks,
+		"GET shared":                      serveSharedResult,
+	}
+}

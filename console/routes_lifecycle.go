@@ -1,0 +1,11 @@
+package console
+
+// lifecycleRoutes returns the routes for state transitions, approvals and conclusions.
+func lifecycleRoutes() map[string]handler {
+	return map[string]handler{
+		"GET experiments/{key}/steps/{step}":  serveStepForm,
+		"POST experiments/{key}/steps/{step}": takeStep,
+		"POST experiments/{key}/agreement":    changeApproval,
+		"POST experiments/{key}/conclusion":   changeConclusion,
+	}
+}

@@ -1,0 +1,13 @@
+package console
+
+// tokenRoutes returns the routes that manage tokens and console users.
+func tokenRoutes() map[string]handler {
+	return map[string]handler{
+		"GET access":         tokensPage,
+		"POST access":        createToken,
+		"GET access/revoke":  revokeForm,
+		"POST access/revoke": revokeToken,
+		"GET access/people":  peoplePage,
+		"POST access/people": changePerson,
+	}
+}
