@@ -94,13 +94,6 @@ func experimentWithUnit(v *visit) (client.Experiment, string, error) {
 	return e, layer.UnitType, err
 }
 
-func keyOfMetric(m content.Metric) string {
-	if m.DefinedAs == nil {
-		return m.Metric
-	}
-	return m.DefinedAs.Key
-}
-
 // fill sets the tabs, the table and the findings for the metric with the key metricKey. If r has no such metric, fill uses
 // the first goal. The argument unit is the unit type.
 func (p *breakdownPage) fill(r content.Report, unit, metricKey string) {

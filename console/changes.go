@@ -126,3 +126,42 @@ func formatJSONObject(x map[string]any) string {
 	}
 	return text
 }
+
+// change is a difference between two versions.
+type change struct {
+	Field, From, To string
+	Effect          label  // which units the change affects
+	Why             string // the explanation of Effect
+}
+
+func newChanges(changes []experiment.Change) []change {
+	out := make([]change, 0, len(changes))
+	for _, c := range changes {
+		from, to := formatChange(c)
+		out = append(out, change{Field: fieldName(c.Field), From: from, To: to, Effect: effectOf(c.Effect), Why: sentence(c.Why)})
+	}
+	return out
+}
+
+// effectOf returns the label that says which units a change affects.
+func effectOf(e experiment.Effect) label {
+	switch e {
+	case experiment.EffectNothing:
+		return label{"nothing", "", "affects no units"}
+	case experiment.EffectNewUnits:
+		return label{"new", "", "affects only new units"}
+	case experiment.EffectBias:
+		return label{"bias", "⚠", "biases the results"}
+	case experiment.EffectUnits:
+		return label{"units", "!", "affects enrolled units"}
+	}
+	return label{"", "", string(e)}
+}
+
+// withoutEffects removes the labels about enrolled units, with their explanations.
+func withoutEffects(changes []change) []change {
+	for i := range changes {
+		changes[i].Effect, changes[i].Why = label{}, ""
+	}
+	return changes
+}

@@ -140,11 +140,14 @@ func (c chart) Many() bool {
 	return slices.ContainsFunc(c.Lines, func(l chartLine) bool { return l.Name != "" })
 }
 
-// dateText formats a date such as 2026-05-04 for display.
-func dateText(date string) string {
-	at, err := time.Parse(time.DateOnly, date)
-	if err != nil {
-		return date
+// treatmentsOf returns the treatments of a series. An empty name stands for all units.
+func treatmentsOf(s content.Series) []string {
+	var names []string
+	for _, p := range s.Points {
+		if slices.Contains(names, p.Treatment) {
+			break
+		}
+		names = append(names, p.Treatment)
 	}
-	return at.Format("2 Jan 2006")
+	return names
 }

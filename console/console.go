@@ -11,75 +11,12 @@
 package console
 
 import (
-	"embed"
-	"log/slog"
 	"net/http"
 	"strings"
-	"time"
 
-	"github.com/xpd-platform/xpd/console/session"
 	"github.com/xpd-platform/xpd/docs"
-	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/manual"
-	"github.com/xpd-platform/xpd/internal/openid"
 )
-
-// Root is the URL path prefix of the console.
-const Root = "/console/"
-
-//go:embed pages/*.html
-var pageFiles embed.FS
-
-//go:embed static/*
-var staticFiles embed.FS
-
-// Options configures the console. API and Logger are required.
-type Options struct {
-	API http.Handler // the API handler of the same process
-	// Tokens holds the tokens that the API requires. If Tokens is nil, no sign-in is needed.
-	Tokens   *access.Tokens
-	Sessions *session.Store // required with Tokens
-	// Proxy describes the authenticating reverse proxy in front of the console. It is nil if there is none.
-	Proxy *access.Proxy
-	// OIDC signs users in at an OpenID Connect provider. It is optional, requires Tokens and GroupRoles, and excludes Proxy.
-	OIDC       *openid.Client
-	GroupRoles *access.GroupRoles
-	// ExternalOrigin is the origin to which the provider redirects, such as https://xpd.shop.example. If it is empty, the
-	// origin of each request applies.
-	ExternalOrigin string
-	// Transport is used for requests to other nodes, which report their own view of the cluster. Nil means the default
-	// transport.
-	Transport http.RoundTripper
-	// Forward makes out, a request to another node, act on behalf of the viewer who used single sign-on.
-	Forward func(out, viewer *http.Request)
-	Secure  bool             // the other nodes use TLS
-	Now     func() time.Time // default time.Now
-	Logger  *slog.Logger
-}
-
-// The timeouts of pages, and the size limit of forms. A page reports an API call that takes longer as a timeout.
-const (
-	pageTimeout   = 10 * time.Second
-	reportTimeout = 45 * time.Second
-	maxFormBytes  = 256 << 10
-)
-
-type console struct {
-	Options
-
-	pages   pages
-	origins *http.CrossOriginProtection
-
-	ssoFailures logQuota
-}
-
-// newServer returns a server that renders the given templates.
-func newServer(o Options, templates pages) *console {
-	if o.Now == nil {
-		o.Now = time.Now
-	}
-	return &console{Options: o, pages: templates, origins: http.NewCrossOriginProtection()}
-}
 
 // New returns the handler for all paths below Root. Like regexp.MustCompile, it panics if an embedded template is
 // invalid.

@@ -5,7 +5,6 @@ import (
 	"math"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
@@ -56,36 +55,6 @@ func (d *draft) definition(base experiment.Definition, zone *time.Location) (exp
 // significanceText formats the significance level of d as a percentage, or returns "" if d sets none.
 func significanceText(d experiment.Definition) string {
 	return numberText(math.Round(1e8*d.SignificanceLevel) / 1e6) // rounded to hide floating-point error
-}
-
-// parseSignificanceLevel parses a significance level in percent. It returns 0 for empty text.
-func (p problems) parseSignificanceLevel(text string) float64 {
-	const field = "significance_level"
-	level := p.parseNumber(field, text) / 100
-	if p[field] == "" && text != "" && (level == 0 || experiment.ValidateSignificanceLevel(level) != nil) {
-		p[field] = "Enter a percentage from 0.1 to 20, such as 10 for 90 % confidence intervals."
-	}
-	return level
-}
-
-// keepIfUnchanged returns stored if typed differs from it only by a form's whitespace normalization, so that the
-// difference does not count as an edit.
-func keepIfUnchanged(typed, stored string) string {
-	if typed == normalizeInput(stored) {
-		return stored
-	}
-	return typed
-}
-
-// parseTags splits text at commas. It drops empty and repeated tags.
-func parseTags(text string) (tags []string) {
-	for tag := range strings.SplitSeq(text, ",") {
-		tag = strings.TrimSpace(tag)
-		if tag != "" && !slices.ContainsFunc(tags, func(other string) bool { return strings.EqualFold(other, tag) }) {
-			tags = append(tags, tag)
-		}
-	}
-	return tags
 }
 
 func (d *draft) parseTreatments(errs problems) []experiment.Treatment {

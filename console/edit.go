@@ -13,7 +13,6 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/client/manifest"
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/experiment/targeting"
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
@@ -34,9 +33,6 @@ type formPage struct {
 
 	shared []experiment.SharedMetric
 }
-
-// maxOptions limits the length of a selection list. Values that are not listed can be typed.
-const maxOptions = 200
 
 // Ran reports whether the experiment has been started, so that units have sticky assignments.
 func (p *formPage) Ran() bool { return p.Was != nil && p.Was.Run != nil }
@@ -60,38 +56,6 @@ func (p *formPage) WeightShare(i int) string {
 		return "–"
 	}
 	return percent(float64(weights[i]) / total)
-}
-
-// catalog holds all layers, experiments, domains, shared metrics and received names, as context for a form.
-type catalog struct {
-	layers      []client.Layer
-	experiments []client.Experiment
-	domains     []experiment.Domain
-	shared      []experiment.SharedMetric
-	choices     formChoices
-}
-
-func loadCatalog(ctx context.Context, v *visit) (s catalog, err error) {
-	if s.layers, err = v.api.Layers(ctx); err != nil {
-		return s, err
-	}
-	if s.domains, err = v.api.Targets().Domains(ctx); err != nil {
-		return s, err
-	}
-	if s.shared, err = v.api.SharedMetrics().List(ctx); err != nil {
-		return s, err
-	}
-	s.choices = loadChoices(ctx, v)
-	s.experiments, err = v.api.Experiments(ctx, "")
-	return s, err
-}
-
-// layer returns the layer with the given key, or the zero Layer.
-func (s catalog) layer(key string) client.Layer {
-	if i := slices.IndexFunc(s.layers, func(l client.Layer) bool { return l.Key == key }); i >= 0 {
-		return s.layers[i]
-	}
-	return client.Layer{}
 }
 
 func serveNewExperiment(v *visit) error {
@@ -387,19 +351,6 @@ func (p *formPage) allocateSlots(def *experiment.Definition, owned, free []exper
 	}
 }
 
-// compileRule checks a new targeting rule against the limits and compiles it.
-func compileRule(text string) (experiment.Rule, error) {
-	if err := targeting.CheckLimits(text); err != nil {
-		return nil, err
-	}
-	return targeting.Rules()(text)
-}
-
-// formatLineError formats an error at a line of a YAML text.
-func formatLineError(line int, field, reason string) string {
-	return sentence(fmt.Sprintf("line %d: %s", line, strings.TrimPrefix(field+": "+reason, ": ")))
-}
-
 // dedicatedLayer returns a layer for an experiment that shares no layer. It reuses a matching unused layer, such as one
 // from an earlier attempt, or else returns a new layer with a free key.
 func dedicatedLayer(want client.Layer, s catalog) client.Layer {
@@ -447,11 +398,4 @@ func (p *formPage) save(ctx context.Context, v *visit, def experiment.Definition
 		return e, err
 	}
 	return v.api.CreateExperiment(ctx, def)
-}
-
-// hasPrerequisiteOf reports whether a layer contains a prerequisite of d, in which case d cannot be in that layer.
-func (s catalog) hasPrerequisiteOf(d experiment.Definition, layer string) bool {
-	return slices.ContainsFunc(s.experiments, func(e client.Experiment) bool {
-		return e.Layer == layer && slices.ContainsFunc(d.Requires, func(r experiment.Requirement) bool { return r.Experiment == e.Key })
-	})
 }

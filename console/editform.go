@@ -137,19 +137,34 @@ func asFixableProblem(err error) (*client.Problem, bool) {
 	return p, ok && !isChangeRequest(err) && p.Status < http.StatusInternalServerError && p.Status != http.StatusForbidden && p.Status != http.StatusUnauthorized
 }
 
-// posted returns a field of the submitted form, trimmed and with CRLF converted to LF.
-func (v *visit) posted(name string) string { return normalizeInput(v.r.PostFormValue(name)) }
-
-func normalizeInput(text string) string {
-	return strings.TrimSpace(strings.ReplaceAll(text, "\r\n", "\n"))
+// keepIfUnchanged returns stored if typed differs from it only by a form's whitespace normalization, so that the
+// difference does not count as an edit.
+func keepIfUnchanged(typed, stored string) string {
+	if typed == normalizeInput(stored) {
+		return stored
+	}
+	return typed
 }
 
-// missingRoleError returns a 403 error, for pages that make no API call that would check the role.
-func missingRoleError(roles string) error {
-	return &client.Problem{Status: http.StatusForbidden, Detail: "this page requires the role " + roles}
+// maxOptions limits the length of a selection list. Values that are not listed can be typed.
+const maxOptions = 200
+
+// formatLineError formats an error at a line of a YAML text.
+func formatLineError(line int, field, reason string) string {
+	return sentence(fmt.Sprintf("line %d: %s", line, strings.TrimPrefix(field+": "+reason, ": ")))
 }
 
-// notFoundError returns a 404 error like the API's error for an unknown key.
-func notFoundError(kind, key string) error {
-	return &client.Problem{Status: http.StatusNotFound, Detail: "the " + kind + " " + key + " does not exist"}
+// option is an entry of a selection list.
+type option struct{ Key, Text string }
+
+// field is an input of a simple form, with its error.
+type field struct{ Name, Label, Value, Type, Hint, Problem string }
+
+// addUnitAPIError records a fixable API refusal in a form that has the inputs type and id in addition to names. It returns any
+// other error.
+func (m *formErrors) addUnitAPIError(err error, names ...string) error {
+	if problem, ok := asFixableProblem(err); ok {
+		problem.Field = strings.TrimPrefix(problem.Field, "unit.")
+	}
+	return m.addAPIError(err, append(names, "id", "type")...)
 }

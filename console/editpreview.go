@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -14,22 +12,6 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/words"
 )
-
-// preview describes the effect that saving a form would have.
-type preview struct {
-	Text     string // a summary of the effect
-	Keys     string // a sentence that names the experiment and treatment keys that the application uses
-	Changes  []change
-	Units    *int64 // the number of enrolled units, or nil if there are none
-	Warnings []string
-	Impact   *impactView       // the affected flags, or nil if the change has nothing to do with flags
-	Biased   bool              // at least one change would bias the results
-	Values   []treatmentValues // the parameters of each treatment
-	Launch   *launchSummary    // the metrics and the analysis method, to check before the start
-}
-
-// treatmentValues is a treatment's display name with its formatted parameters.
-type treatmentValues struct{ Treatment, Values string }
 
 // addPreview sets p.Preview from a dry run, or records why the API would refuse def. A change that needs the user to accept a bias
 // gets both p.Bias and a preview.
@@ -110,19 +92,6 @@ func describePastRampSteps(def experiment.Definition, stored *client.Experiment,
 	return warnings
 }
 
-// jsonValues formats parameters as an application receives them, so that strings and numbers look different.
-func jsonValues(values map[string]experiment.Value) string {
-	var parts []string
-	for _, name := range slices.Sorted(maps.Keys(values)) {
-		text := valueText(values[name])
-		if s, isString := values[name].Any().(string); isString {
-			text = strconv.Quote(s)
-		}
-		parts = append(parts, name+": "+text)
-	}
-	return strings.Join(parts, ", ")
-}
-
 // enrollmentText describes which share of all units a draft will enroll, and how they are divided among treatments.
 func enrollmentText(def experiment.Definition, layer client.Layer, domains []experiment.Domain, v *visit) string {
 	weights := 0
@@ -174,8 +143,4 @@ func describeSchedule(d experiment.Definition, zone *time.Location) string {
 		text += ", up to a limit of " + words.Count(d.MaxUnits)
 	}
 	return text
-}
-
-func dayAndTime(t time.Time, zone *time.Location) string {
-	return t.In(zone).Format(dayLayout + ", 15:04")
 }

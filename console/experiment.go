@@ -197,3 +197,9 @@ func serveResultPart(v *visit) error {
 	}
 	return v.render(http.StatusOK, "experiment", "part", "", page)
 }
+
+// Plan returns the plan that the approval section shows, or nil.
+func (p experimentPage) Plan() *launchPlan { return p.Rights.Plan }
+
+// AnalysisRows lists the analyses of the result on the page.
+func (p experimentPage) AnalysisRows() []analysisRow { return p.Result.analyses }

@@ -49,12 +49,6 @@ func loadExperimentHead(v *visit, e client.Experiment, tab string) (page experim
 	return page, err
 }
 
-// Over returns the frame with other page data, for a template that belongs to another page.
-func (f frame) Over(data any) frame {
-	f.Data = data
-	return f
-}
-
 // TabURL returns the URL of a tab for a run. Run 0 is the latest run. The results and the breakdowns share their date range.
 func (p experimentPage) TabURL(tab string, run int) string {
 	u, q := url.URL{Path: Root + "experiments/" + p.Key}, url.Values{}

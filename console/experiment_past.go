@@ -8,9 +8,6 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// automaticAuthor is the author of the versions that xpd creates, for example after a guardrail violation.
-const automaticAuthor = "xpd"
-
 // isHeldBack reports whether the experiment is switched off or paused.
 func isHeldBack(e client.Experiment) bool {
 	return e.SwitchedOff && e.State != experiment.StateArchived || e.State == experiment.StatePaused

@@ -1,7 +1,6 @@
 package console
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
@@ -17,13 +16,6 @@ type version struct {
 
 	Title   string
 	Changes []change
-}
-
-// change is a difference between two versions.
-type change struct {
-	Field, From, To string
-	Effect          label  // which units the change affects
-	Why             string // the explanation of Effect
 }
 
 func loadVersions(v *visit, key string, names content.Names) (out []version, err error) {
@@ -83,50 +75,4 @@ func stateVerb(to, from string) string {
 		return "started"
 	}
 	return to
-}
-
-// sentenceCase capitalizes s as sentence does, without a final period.
-func sentenceCase(s string) string { return strings.TrimSuffix(sentence(s), ".") }
-
-// fieldName converts the path of an experiment's field to a readable name.
-func fieldName(field string) string {
-	parts := strings.Split(field, ".")
-	switch kind := strings.TrimSuffix(parts[0], "s"); {
-	case len(parts) == 3 && kind == "treatment":
-		return fieldName(parts[2]) + " of " + parts[1]
-	case len(parts) == 3:
-		return fieldName(parts[2]) + " of the " + kind + " " + parts[1]
-	case len(parts) == 2:
-		return kind + " " + parts[1]
-	}
-	return cmp.Or(map[string]string{
-		"eligible": "targeting rule", "slots": "traffic share", "requires": "prerequisites", "aa": "A/A test", "values": "parameters", "second_person": "approval requirement",
-		"withhold_shipped": "withholding of shipped treatments", "max_units": "enrollment limit", "planned_units": "planned sample size",
-		"follow_up_hours": "follow-up period", "expected_units": "expected sample size", "fixed_horizon": "fixed-horizon test", "emptied": "withdrawal",
-		"start": "start date", "end": "end date",
-	}[field], strings.ReplaceAll(field, "_", " "))
-}
-
-func newChanges(changes []experiment.Change) []change {
-	out := make([]change, 0, len(changes))
-	for _, c := range changes {
-		from, to := formatChange(c)
-		out = append(out, change{Field: fieldName(c.Field), From: from, To: to, Effect: effectOf(c.Effect), Why: sentence(c.Why)})
-	}
-	return out
-}
-
-// effectOf returns the label that says which units a change affects.
-func effectOf(e experiment.Effect) label {
-	switch e {
-	case experiment.EffectNothing:
-		return label{"nothing", "", "affects no units"}
-	case experiment.EffectNewUnits:
-		return label{"new", "", "affects only new units"}
-	case experiment.EffectBias:
-		return label{"bias", "⚠", "biases the results"}
-	case experiment.EffectUnits:
-		return label{"units", "!", "affects enrolled units"}
-	}
-	return label{"", "", string(e)}
 }

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/xpd-platform/xpd/client"
@@ -187,8 +186,18 @@ func serveSummary(v *visit) error {
 	return v.redirect(Root + "experiments/" + url.PathEscape(v.r.PathValue("key")))
 }
 
-// requestedRun returns the run number in the request, or 0 for the latest run.
-func (v *visit) requestedRun() int {
-	no, _ := strconv.Atoi(v.r.FormValue("run")) // an invalid number selects the latest run
-	return max(no, 0)
+// approvalWait describes an experiment that cannot go live until its current version is approved.
+type approvalWait struct {
+	ViewerMayApprove bool
+	Rejected         bool // an approver has rejected the version, so the next step is the author's
+}
+
+// awaitingApproval returns the experiments that are waiting for approval, by key. It makes one API call.
+func awaitingApproval(ctx context.Context, v *visit) (map[string]approvalWait, error) {
+	pending, err := v.api.Approvals().Pending(ctx)
+	waits := make(map[string]approvalWait, len(pending))
+	for _, p := range pending {
+		waits[p.Experiment] = approvalWait{ViewerMayApprove: p.MayApprove, Rejected: p.Rejected}
+	}
+	return waits, err
 }

@@ -62,17 +62,6 @@ func matchesQuery(e client.Experiment, query string) bool {
 	return containsAllWords(parts, query)
 }
 
-// containsAllWords reports whether every word of query occurs in one of the parts. Case does not matter.
-func containsAllWords(parts []string, query string) bool {
-	text := strings.ToLower(strings.Join(parts, "\n"))
-	for word := range strings.FieldsSeq(strings.ToLower(query)) {
-		if !strings.Contains(text, word) {
-			return false
-		}
-	}
-	return true
-}
-
 // tab is a state filter with its number of matches.
 type tab struct {
 	Name, State string

@@ -14,6 +14,7 @@ import (
 
 	"github.com/xpd-platform/xpd/console/internal/numberinput"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/property"
 	"github.com/xpd-platform/xpd/tabular/cells"
 )
 
@@ -202,3 +203,73 @@ func numberText(v float64) string {
 func shareText(slots int) string { return strconv.FormatFloat(float64(slots)/100, 'f', -1, 64) }
 
 func slotsOf(percent float64) int { return int(math.Round(100 * percent)) }
+
+// parseSignificanceLevel parses a significance level in percent. It returns 0 for empty text.
+func (p problems) parseSignificanceLevel(text string) float64 {
+	const field = "significance_level"
+	level := p.parseNumber(field, text) / 100
+	if p[field] == "" && text != "" && (level == 0 || experiment.ValidateSignificanceLevel(level) != nil) {
+		p[field] = "Enter a percentage from 0.1 to 20, such as 10 for 90 % confidence intervals."
+	}
+	return level
+}
+
+// parseTags splits text at commas. It drops empty and repeated tags.
+func parseTags(text string) (tags []string) {
+	for tag := range strings.SplitSeq(text, ",") {
+		tag = strings.TrimSpace(tag)
+		if tag != "" && !slices.ContainsFunc(tags, func(other string) bool { return strings.EqualFold(other, tag) }) {
+			tags = append(tags, tag)
+		}
+	}
+	return tags
+}
+
+// parseFilter parses one condition per line, and returns nil if there are none. It refuses a number that does not print as it is
+// written, such as 2.10, because the filter would silently match the version 2.1.
+func (p problems) parseFilter(field, text string) *experiment.Conditions {
+	where := experiment.Conditions(p.parseValues(field, text))
+	if where == nil {
+		return nil
+	}
+	for line := range strings.Lines(text) {
+		_, written, _ := cutValue(line)
+		v := valueFrom(written)
+		if number, isFloat := v.Any().(float64); isFloat && p[field] == "" && written != property.Format(number) && written != valueText(v) {
+			p[field] = fmt.Sprintf("%s is ambiguous. Enter %q for the text, or %s for the number.", written, written, cells.Disambiguate(property.Format(number)))
+		}
+	}
+	return &where
+}
+
+func formatFlagInput(v experiment.Value) string {
+	if text, ok := v.Any().(string); ok {
+		return text
+	}
+	if v.IsJSON() {
+		return indentJSON(v)
+	}
+	return cells.Disambiguate(v.Literal())
+}
+
+func (p problems) parseFlagValue(t experiment.FlagType, field, text string) experiment.Value {
+	if t == experiment.FlagNumber {
+		number, err := numberinput.Normalize(text)
+		if p.record(field, err); err != nil {
+			return experiment.Value{}
+		}
+		text = number
+	}
+	v, err := t.ParseValue(field, text)
+	if err != nil {
+		p[field] = sentence(strings.TrimPrefix(err.Error(), field+": "))
+	}
+	return v
+}
+
+func (p problems) parseRequiredPercent(field, text string) float64 {
+	if text == "" {
+		p[field] = "Enter a percentage between 0 and 100."
+	}
+	return p.parseNumber(field, text)
+}

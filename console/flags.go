@@ -3,7 +3,6 @@ package console
 import (
 	"cmp"
 	"context"
-	"net/http"
 	"net/url"
 	"slices"
 	"strconv"
@@ -78,19 +77,6 @@ func (p *flagPage) load(v *visit) (err error) {
 	}
 	p.Form.findLeading(p.Stored)
 	return p.loadHistory(v.ctx, v, experiment.TargetFlag, p.Stored.Key, p.MayChange)
-}
-
-func isNotFound(err error) bool {
-	p, ok := asProblem(err)
-	return ok && p.Status == http.StatusNotFound
-}
-
-// withoutEffects removes the labels about enrolled units, with their explanations.
-func withoutEffects(changes []change) []change {
-	for i := range changes {
-		changes[i].Effect, changes[i].Why = label{}, ""
-	}
-	return changes
 }
 
 // submit handles the pressed button. It returns the path to redirect to, or "" to show the form again.

@@ -7,9 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/xpd-platform/xpd/console/internal/numberinput"
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/tabular/cells"
 )
 
 // flagForm holds the text of the inputs for a flag's definition. The inputs are named after the fields of the API.
@@ -53,16 +51,6 @@ func newFlagForm(d experiment.FlagDefinition, now time.Time, zone *time.Location
 func (f *flagForm) HasBuilder(i int) bool {
 	const maxBuilders = 20
 	return len(f.Rules) <= maxBuilders || i == len(f.Rules)-1
-}
-
-func formatFlagInput(v experiment.Value) string {
-	if text, ok := v.Any().(string); ok {
-		return text
-	}
-	if v.IsJSON() {
-		return indentJSON(v)
-	}
-	return cells.Disambiguate(v.Literal())
 }
 
 // ValueInput returns the input for one of the flag's values, which is a selection if the flag is boolean, and a text area for JSON.
@@ -156,28 +144,6 @@ func (f *flagForm) parse(p problems, stored experiment.FlagDefinition, zone *tim
 		d.Rules = append(d.Rules, r)
 	}
 	return d
-}
-
-func (p problems) parseFlagValue(t experiment.FlagType, field, text string) experiment.Value {
-	if t == experiment.FlagNumber {
-		number, err := numberinput.Normalize(text)
-		if p.record(field, err); err != nil {
-			return experiment.Value{}
-		}
-		text = number
-	}
-	v, err := t.ParseValue(field, text)
-	if err != nil {
-		p[field] = sentence(strings.TrimPrefix(err.Error(), field+": "))
-	}
-	return v
-}
-
-func (p problems) parseRequiredPercent(field, text string) float64 {
-	if text == "" {
-		p[field] = "Enter a percentage between 0 and 100."
-	}
-	return p.parseNumber(field, text)
 }
 
 func (f *flagForm) listInputNames() []string {

@@ -1,7 +1,6 @@
 package console
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -48,18 +47,4 @@ func findStoredTime(stored []experiment.FlagRule, rule int, earlier []experiment
 		}
 	}
 	return nil
-}
-
-// describePastSteps returns a warning for each rule that has a step in the past. Such a step overrides the percentage in the form.
-func describePastSteps(rules []experiment.FlagRule, now time.Time, zone *time.Location) (warnings []string) {
-	for i, r := range rules {
-		for j, step := range slices.Backward(r.Schedule) {
-			if !step.At.After(now) {
-				warnings = append(warnings, fmt.Sprintf("Step %d of rule %d starts in the past, on %s. The rule will serve %g %% immediately. Check the date.",
-					j+1, i+1, dayAndTime(step.At, zone), step.Percent))
-				break
-			}
-		}
-	}
-	return warnings
 }

@@ -1,42 +1,17 @@
 package console
 
 import (
-	"html/template"
+	"cmp"
 	"strings"
 	"time"
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/stats/figure"
 )
-
-// templateFuncs returns the functions that all templates can call.
-func templateFuncs(files staticAssets) template.FuncMap {
-	return template.FuncMap{
-		"static":   files.url,
-		"styles":   files.stylesheets,
-		"count":    words.Count[int64],
-		"sentence": sentence,
-		"unbroken": withNoBreakSpaces,
-		"state":    stateOf,
-		"counts":   words.Count[int],
-		"counted":  words.CountNoun[int],
-		"brief":    truncateText,
-		"join":     strings.Join,
-		"add":      func(a, b int) int { return a + b },
-		"plot":     func(a axis, i *interval) intervalPlot { return intervalPlot{a, i} },
-		"slots":    func(n int) string { return percent(float64(n) / experiment.SlotCount) },
-		"harmed":   harmedGuardrails,
-
-		"isLong":    func(v experiment.Value) bool { return v.Abbreviate() != v.Literal() },
-		"fullValue": formatFlagInput,
-		"wrappable": withOrdinarySpaces,
-	}
-}
 
 // link leads to a section of the console.
 type link struct {
@@ -44,53 +19,7 @@ type link struct {
 	Current    bool
 }
 
-// timestamp is a time in a display format and in a machine-readable format.
-type timestamp struct{ Text, Machine string }
-
 const dayLayout = "2 Jan 2006"
-
-// At formats a date and time in the viewer's time zone.
-func (f frame) At(t time.Time) timestamp {
-	t = t.In(f.zone)
-	return timestamp{t.Format(dayLayout + ", 15:04"), t.Format(time.RFC3339)}
-}
-
-// Exactly is like At, with seconds.
-func (f frame) Exactly(t time.Time) timestamp {
-	t = t.In(f.zone)
-	return timestamp{t.Format(dayLayout + ", 15:04:05"), t.Format(time.RFC3339)}
-}
-
-// Clock is like At, without the date.
-func (f frame) Clock(t time.Time) timestamp {
-	t = t.In(f.zone)
-	return timestamp{t.Format("15:04"), t.Format(time.RFC3339)}
-}
-
-// Day is like At, without the time of day.
-func (f frame) Day(t time.Time) timestamp {
-	t = t.In(f.zone)
-	return timestamp{t.Format(dayLayout), t.Format(time.DateOnly)}
-}
-
-// Lately formats t as a time of day if t is today, and as a date otherwise.
-func (f frame) Lately(t time.Time) timestamp {
-	if f.Day(t) == f.Day(f.Now) {
-		return f.Clock(t)
-	}
-	return f.Day(t)
-}
-
-// State returns the label for an experiment's state, taking its schedule into account.
-func (f frame) State(e client.Experiment) label {
-	switch active := e.State == experiment.StateRunning && !e.SwitchedOff; {
-	case active && e.End != nil && !f.Now.Before(*e.End):
-		return label{"paused", "◷", "ended"}
-	case active && e.Start != nil && f.Now.Before(*e.Start):
-		return label{"draft", "◷", "scheduled"}
-	}
-	return stateOf(e.State, e.SwitchedOff)
-}
 
 // truncateText shortens user-written text to a line or two.
 func truncateText(text string) string {
@@ -100,9 +29,6 @@ func truncateText(text string) string {
 	}
 	return text
 }
-
-// Since formats the time that has passed since t.
-func (f frame) Since(t time.Time) string { return words.CoarseDuration(f.Now.Sub(t)) }
 
 // sentence capitalizes an API message and ends it with a period.
 func sentence(text string) string {
@@ -207,4 +133,50 @@ func slotsIn(ranges []experiment.SlotRange) int {
 		n += r.To - r.From
 	}
 	return n
+}
+
+// dateText formats a date such as 2026-05-04 for display.
+func dateText(date string) string {
+	at, err := time.Parse(time.DateOnly, date)
+	if err != nil {
+		return date
+	}
+	return at.Format("2 Jan 2006")
+}
+
+func dayAndTime(t time.Time, zone *time.Location) string {
+	return t.In(zone).Format(dayLayout + ", 15:04")
+}
+
+// sentenceCase capitalizes s as sentence does, without a final period.
+func sentenceCase(s string) string { return strings.TrimSuffix(sentence(s), ".") }
+
+// fieldName converts the path of an experiment's field to a readable name.
+func fieldName(field string) string {
+	parts := strings.Split(field, ".")
+	switch kind := strings.TrimSuffix(parts[0], "s"); {
+	case len(parts) == 3 && kind == "treatment":
+		return fieldName(parts[2]) + " of " + parts[1]
+	case len(parts) == 3:
+		return fieldName(parts[2]) + " of the " + kind + " " + parts[1]
+	case len(parts) == 2:
+		return kind + " " + parts[1]
+	}
+	return cmp.Or(map[string]string{
+		"eligible": "targeting rule", "slots": "traffic share", "requires": "prerequisites", "aa": "A/A test", "values": "parameters", "second_person": "approval requirement",
+		"withhold_shipped": "withholding of shipped treatments", "max_units": "enrollment limit", "planned_units": "planned sample size",
+		"follow_up_hours": "follow-up period", "expected_units": "expected sample size", "fixed_horizon": "fixed-horizon test", "emptied": "withdrawal",
+		"start": "start date", "end": "end date",
+	}[field], strings.ReplaceAll(field, "_", " "))
+}
+
+// containsAllWords reports whether every word of query occurs in one of the parts. Case does not matter.
+func containsAllWords(parts []string, query string) bool {
+	text := strings.ToLower(strings.Join(parts, "\n"))
+	for word := range strings.FieldsSeq(strings.ToLower(query)) {
+		if !strings.Contains(text, word) {
+			return false
+		}
+	}
+	return true
 }

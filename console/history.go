@@ -9,7 +9,6 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/report/content"
-	"github.com/xpd-platform/xpd/stats/figure"
 )
 
 // historyPage shows how an experiment's results developed over time.
@@ -198,27 +197,4 @@ func (p *historyPage) addComparisons(m content.MetricHistory) {
 	if len(m.Days) < 2 {
 		p.Notes = append(p.Notes, "The run has only one day of data. The trend appears tomorrow.")
 	}
-}
-
-// significantSince describes since when the confidence interval has excluded zero. It returns "" if the latest interval
-// includes zero.
-func significantSince(dates []string, effects []figure.Effect) string {
-	side := func(i figure.Interval) string {
-		switch {
-		case i.Defined && i.Low > 0:
-			return "above"
-		case i.Defined && i.High < 0:
-			return "below"
-		}
-		return ""
-	}
-	last := len(effects) - 1
-	now, since := side(effects[last].Interval), last
-	if now == "" {
-		return ""
-	}
-	for since > 0 && side(effects[since-1].Interval) == now {
-		since--
-	}
-	return now + " 0 since " + dateText(dates[since])
 }

@@ -120,12 +120,3 @@ func (i *impactView) nameOutcome(applied string) string {
 	}
 	return applied
 }
-
-// changeRequestedURL is the page that follows a change that was stored as a change request.
-const changeRequestedURL = Root + "change-requests?done=proposed"
-
-// isChangeRequest reports whether err says that the change is stored as a change request, and waits for approval.
-func isChangeRequest(err error) bool {
-	p, ok := asProblem(err)
-	return ok && p.Field == "change_request"
-}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -118,26 +117,6 @@ func unknownEvents(ctx context.Context, v *visit, metrics []experiment.Metric) (
 	for _, event := range slices.Sorted(maps.Keys(needed)) {
 		if event != "" && !slices.Contains(received.Types, event) {
 			warnings = append(warnings, fmt.Sprintf(text, event))
-		}
-	}
-	return warnings
-}
-
-// rewrittenNumbers returns a warning for each parameter value that is stored as a number with other digits than the
-// user typed, such as the version 1.10.
-func (d *draft) rewrittenNumbers() (warnings []string) {
-	var typed []string
-	for _, t := range d.Treatments {
-		for line := range strings.Lines(t.Values) {
-			_, value, _ := cutValue(line)
-			typed = append(typed, value)
-		}
-	}
-	slices.Sort(typed)
-	for _, text := range slices.Compact(typed) {
-		v := valueFrom(text)
-		if _, isFloat := v.Any().(float64); isFloat && valueText(v) != text {
-			warnings = append(warnings, fmt.Sprintf("%s is saved as the number %s. To keep it as text, write %s.", text, valueText(v), strconv.Quote(text)))
 		}
 	}
 	return warnings

@@ -1,10 +1,6 @@
 package console
 
-import (
-	"net/http"
-
-	"github.com/xpd-platform/xpd/client"
-)
+import "net/http"
 
 func leasesPage(v *visit) error {
 	ctx, cancel := v.pageContext()
@@ -23,10 +19,4 @@ func endLease(v *visit) error {
 		return err
 	}
 	return v.redirect(Root + "leases")
-}
-
-// leasedText returns the message for a change that timed out while waiting for SDK leases.
-func leasedText(p *client.Problem) string {
-	return "Nothing has been changed yet. " + sentence(p.Detail) +
-		" Submit the form again after that. The SDK leases page has details. The kill switch never waits for leases."
 }

@@ -4,49 +4,9 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net/http"
-	"slices"
 
-	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
 )
-
-// dependents lists the experiments that use a domain, a segment or a shared metric.
-type dependents []client.Experiment
-
-// maxDependents limits how many dependent experiments a page names.
-const maxDependents = 20
-
-// findDependents returns the unarchived experiments for which uses returns true, with the running or paused experiments first.
-func findDependents(experiments []client.Experiment, uses func(client.Experiment) bool) dependents {
-	var live, others dependents
-	for _, e := range experiments {
-		switch {
-		case e.State == experiment.StateArchived || !uses(e):
-		case e.State.Live():
-			live = append(live, e)
-		default:
-			others = append(others, e)
-		}
-	}
-	return slices.Concat(live, others)
-}
-
-// First returns the experiments that the page names.
-func (u dependents) First() dependents { return u[:min(len(u), maxDependents)] }
-
-// Others returns the number of experiments that First omits.
-func (u dependents) Others() int { return max(0, len(u)-maxDependents) }
-
-// listLiveKeys returns the keys of the first experiments that are running or paused.
-func (u dependents) listLiveKeys() (keys []string) {
-	for _, e := range u.First() {
-		if e.State.Live() {
-			keys = append(keys, e.Key)
-		}
-	}
-	return keys
-}
 
 // targetForm holds the state that is common to the forms for domains, segments and shared metrics.
 type targetForm struct {
@@ -66,8 +26,6 @@ type targetForm struct {
 func newTargetForm(v *visit) targetForm {
 	return targetForm{formErrors: newFormErrors(), New: v.r.PathValue("key") == "", Version: versionOf(v.r), Reason: v.posted("reason")}
 }
-
-func (v *visit) isPost() bool { return v.r.Method == http.MethodPost }
 
 // saveIfPreviewed is applyIfPreviewed with the form's reason and save button.
 func (f *targetForm) saveIfPreviewed(ctx context.Context, v *visit, call previewedCall) (saved bool, _ error) {

@@ -2,7 +2,6 @@ package console
 
 import (
 	"context"
-	"errors"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -14,9 +13,6 @@ import (
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/report/content"
 )
-
-// errNoLink means that the secret in a share link is unknown, revoked or expired.
-var errNoLink = errors.New("the link has expired, was revoked, or was copied incompletely: ask the sender for a new link")
 
 // resultLinks is the page that manages an experiment's share links, which show results without a sign-in.
 type resultLinks struct {

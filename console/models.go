@@ -1,7 +1,6 @@
 package console
 
 import (
-	"context"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -151,17 +150,4 @@ func changeModel(v *visit) error {
 		_, err = models.Serve(v.ctx, name, version)
 	}
 	return afterModelChange(v, name, err, showModel)
-}
-
-// recommendationsFor returns each model's recommendations for a unit. It ignores errors, because a user who may look up
-// units may lack access to models, and the rest of the page works without them.
-func recommendationsFor(ctx context.Context, api *client.Client, u client.Unit) []client.Recommendations {
-	models, _ := api.Models().List(ctx)
-	var recommendations []client.Recommendations
-	for _, m := range models {
-		if result, err := api.Models().Recommend(ctx, client.RecommendQuery{Unit: u, Model: m.Name}); err == nil {
-			recommendations = append(recommendations, result)
-		}
-	}
-	return recommendations
 }

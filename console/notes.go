@@ -11,21 +11,6 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// note is a note on an experiment. No is its number in charts, or 0 if the note has no date.
-type note struct {
-	content.Note
-
-	No int
-}
-
-// Days formats the note's date or date range.
-func (n note) Days() string {
-	if n.LastDay == "" || n.LastDay == n.FirstDay {
-		return dateText(n.FirstDay)
-	}
-	return dateText(n.FirstDay) + " to " + dateText(n.LastDay)
-}
-
 // notesPart holds an experiment's notes and the form to add a note.
 type notesPart struct {
 	All      []note       // the notes that are shown, newest first
@@ -38,9 +23,6 @@ type notesPart struct {
 func (p notesPart) Field(name, label, value, kind string) field {
 	return field{Name: name, Label: label, Value: value, Type: kind, Problem: p.Problems[name]}
 }
-
-// field is an input of a simple form, with its error.
-type field struct{ Name, Label, Value, Type, Hint, Problem string }
 
 // loadNotes returns an experiment's notes, newest first. Dated notes are numbered in date order.
 func loadNotes(ctx context.Context, v *visit, key string) ([]note, error) {
@@ -96,55 +78,4 @@ func changeNotes(v *visit) error {
 		return err
 	}
 	return v.redirect(Root + "experiments/" + key + "#notes")
-}
-
-// chartMark highlights a note's date range in a chart.
-type chartMark struct {
-	X, Width float64
-	Middle   float64 // the label's position, as a percentage of the width
-	Label    string
-}
-
-// markNotes adds a mark for each dated note. If periodsEnd is true, each date in c.days is the end of its period, and
-// otherwise the start.
-func (c *chart) markNotes(notes []note, periodsEnd bool) {
-	if len(c.days) == 0 {
-		return
-	}
-	periodIndex := func(day string) int {
-		i, found := slices.BinarySearch(c.days, day)
-		if !found && !periodsEnd {
-			i--
-		}
-		return min(max(i, 0), len(c.days)-1)
-	}
-	width, dated := chartWidth/float64(len(c.days)), slices.Clone(notes)
-	slices.SortFunc(dated, func(a, b note) int { return a.No - b.No })
-	for _, n := range dated {
-		last := cmp.Or(n.LastDay, n.FirstDay)
-		if n.No == 0 || last < c.days[0] || n.FirstDay > cmp.Or(c.lastDay, c.days[len(c.days)-1]) {
-			continue
-		}
-		from, to := float64(periodIndex(n.FirstDay)), float64(periodIndex(last)+1)
-		m := chartMark{roundPixel(from * width), roundPixel((to - from) * width), roundPixel(100 * (from + to) / 2 * width / chartWidth), significant(float64(n.No), 3)}
-		// Merge labels that would overlap.
-		const minLabelGap = 6 // in percent of the chart's width
-		if i := slices.IndexFunc(c.Marks, func(o chartMark) bool {
-			return o.Label != "" && max(o.Middle-m.Middle, m.Middle-o.Middle) < minLabelGap
-		}); i >= 0 {
-			c.Marks[i].Label, m.Label = strings.TrimSuffix(c.Marks[i].Label, "+")+"+", ""
-		}
-		c.Marks = append(c.Marks, m)
-	}
-}
-
-// markCharts marks the notes in all charts, and returns the dated notes in date order. periodsEnd is true if the charts
-// identify each period by its last day, and false if by its first day.
-func markCharts(charts []chart, notes []note, periodsEnd bool) []note {
-	for i := range charts {
-		charts[i].markNotes(notes, periodsEnd)
-	}
-	notes = slices.DeleteFunc(slices.Clone(notes), func(n note) bool { return n.No == 0 })
-	slices.SortFunc(notes, func(a, b note) int { return a.No - b.No })
-	return notes
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"net/url"
 	"path"
 	"slices"
 	"strconv"
@@ -126,4 +127,19 @@ func (f frame) ReloadURL() string {
 // Asks reports whether the page's URL has any of the given query parameters.
 func (f frame) Asks(names ...string) bool {
 	return slices.ContainsFunc(names, f.visit.r.URL.Query().Has)
+}
+
+// pageOf returns the URL of the page that contains the fragment at u.
+func pageOf(u url.URL) url.URL {
+	for _, part := range []string{"/now", "/reach"} {
+		if before, ok := strings.CutSuffix(u.Path, part); ok && strings.Count(before, "/") == strings.Count(Root, "/") {
+			u.Path, u.RawPath = before, ""
+		}
+	}
+	q := u.Query()
+	q.Del(partParam)
+	q.Del(pollParam)
+	q.Del("after")
+	u.RawQuery = q.Encode()
+	return u
 }

@@ -30,9 +30,6 @@ type plannedExclusion struct {
 	Flag string
 }
 
-// Plan returns the plan that the approval section shows, or nil.
-func (p experimentPage) Plan() *launchPlan { return p.Rights.Plan }
-
 // plannedTreatment is a treatment with its share of the enrolled units.
 type plannedTreatment struct {
 	experiment.Treatment
@@ -67,4 +64,13 @@ func loadLaunchPlan(ctx context.Context, v *visit, d experiment.Definition, summ
 		}
 	}
 	return p, err
+}
+
+func layerAndDomains(ctx context.Context, v *visit, key string) (client.Layer, []experiment.Domain, error) {
+	layer, err := v.api.Layer(ctx, key)
+	if err != nil {
+		return layer, nil, err
+	}
+	domains, err := v.api.Targets().Domains(ctx)
+	return layer, domains, err
 }

@@ -344,3 +344,10 @@ func (v *metricView) countSteps(m content.Metric) {
 		v.Steps = append(v.Steps, row)
 	}
 }
+
+func keyOfMetric(m content.Metric) string {
+	if m.DefinedAs == nil {
+		return m.Metric
+	}
+	return m.DefinedAs.Key
+}

@@ -38,6 +38,3 @@ func analysisRows(analyses []content.AnalysisSummary, names content.Names, alpha
 	}
 	return rows
 }
-
-// AnalysisRows lists the analyses of the result on the page.
-func (p experimentPage) AnalysisRows() []analysisRow { return p.Result.analyses }

@@ -65,8 +65,6 @@ func (row *resultRow) StepColumns() string {
 	return name + "|" + name + ", share|" + name + ", share of the step before"
 }
 
-func isResultFile(name string) bool { return name == "result.csv" || name == "result.xlsx" }
-
 // cells returns all metrics as one table for a download. If parts is not empty, it is the heading of an extra first
 // column with the breakdown's groups. The column names must not change between releases, so they differ from the page's headings.
 func (out *result) cells(parts string) [][]sheetCell {

@@ -98,3 +98,6 @@ func (out *result) Health() label {
 	}
 	return label{checkPassed, "✓", "no health problems"}
 }
+
+// automaticAuthor is the author of the versions that xpd creates, for example after a guardrail violation.
+const automaticAuthor = "xpd"

@@ -9,12 +9,11 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// The query parameters that select what the results and the breakdowns show.
+// The query parameters that select the date range of the results and the breakdowns.
 const (
-	firstDayParam   = "from"       // the first day of a date range, in the viewer's time zone
-	lastDayParam    = "through"    // the last day of a date range
-	beforeParam     = "before"     // instead of lastDayParam, the exact end of a date range
-	differenceParam = "difference" // with the value "absolute", differences replace the lifts
+	firstDayParam = "from"    // the first day of a date range, in the viewer's time zone
+	lastDayParam  = "through" // the last day of a date range
+	beforeParam   = "before"  // instead of lastDayParam, the exact end of a date range
 )
 
 // dateRangeForm is the form that restricts the results to a date range.
@@ -65,24 +64,6 @@ func selectParams(q url.Values, names ...string) url.Values {
 		}
 	}
 	return selected
-}
-
-// wantsDifferences reports whether the URL asks for absolute differences instead of lifts.
-func (v *visit) wantsDifferences() bool { return v.r.URL.Query().Get(differenceParam) == "absolute" }
-
-// WantsDifferences is wantsDifferences for templates.
-func (f frame) WantsDifferences() bool { return f.visit.wantsDifferences() }
-
-func (f frame) formatTime(t time.Time) string { return f.At(t).Text }
-
-// DescribeRange says which units and events a date range selects, in the viewer's time zone.
-func (f frame) DescribeRange(r content.DateRange, units string) string {
-	return r.Describe(units, f.formatTime)
-}
-
-// DescribePeriod describes a period under a kill switch, in the viewer's time zone.
-func (f frame) DescribePeriod(p experiment.KillSwitchPeriod) string {
-	return sentence(p.Describe(f.formatTime))
 }
 
 // ResultsBeforeURL returns the URL of the shown run's results up to a time.

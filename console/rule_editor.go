@@ -155,3 +155,11 @@ func (c formChoices) listSegmentOptions() []option {
 	}
 	return options
 }
+
+// compileRule checks a new targeting rule against the limits and compiles it.
+func compileRule(text string) (experiment.Rule, error) {
+	if err := targeting.CheckLimits(text); err != nil {
+		return nil, err
+	}
+	return targeting.Rules()(text)
+}

@@ -8,36 +8,9 @@ import (
 	"net/url"
 	"slices"
 
-	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/access"
 )
-
-// segmentRow is a segment with the definitions whose rules refer to it, directly or through other segments.
-type segmentRow struct {
-	experiment.Segment
-
-	Users dependents
-	Usage experiment.Usage
-}
-
-func segmentRows(ctx context.Context, v *visit) ([]segmentRow, error) {
-	segments, err := v.api.Targets().Segments(ctx)
-	if err != nil || len(segments) == 0 {
-		return nil, err
-	}
-	usage, err := v.api.Targets().Usage(ctx)
-	if err != nil {
-		return nil, err
-	}
-	experiments, err := v.api.Experiments(ctx, "")
-	rows := make([]segmentRow, len(segments))
-	for i, g := range segments {
-		used := usage.Segments[g.Key]
-		rows[i] = segmentRow{g, findDependents(experiments, func(e client.Experiment) bool { return slices.Contains(used.Experiments, e.Key) }), used}
-	}
-	return rows, err
-}
 
 func listSegments(v *visit) error {
 	ctx, cancel := v.pageContext()

@@ -168,15 +168,3 @@ func seriesCharts(s content.Series) []chart {
 	}
 	return out
 }
-
-// treatmentsOf returns the treatments of a series. An empty name stands for all units.
-func treatmentsOf(s content.Series) []string {
-	var names []string
-	for _, p := range s.Points {
-		if slices.Contains(names, p.Treatment) {
-			break
-		}
-		names = append(names, p.Treatment)
-	}
-	return names
-}

@@ -5,8 +5,6 @@ import (
 	"crypto/subtle"
 	"errors"
 	"net/http"
-	"net/url"
-	"path"
 	"slices"
 	"strings"
 	"time"
@@ -68,41 +66,6 @@ func (c *console) checkCSRF(r *http.Request) error {
 	return nil
 }
 
-type signInPage struct {
-	Next    string // the path to open after the sign-in
-	Unsaved bool   // a form was submitted after the session had ended
-	Problem string // why the token was refused
-
-	OIDC            bool   // offer single sign-on with OpenID Connect
-	OIDCProblem     string // why single sign-on failed
-	OIDCUnavailable bool   // single sign-on fails for all users, so the token form is shown
-}
-
-func showSignIn(v *visit, status int, page signInPage) error {
-	page.OIDC = v.c.OIDC != nil
-	return v.show(status, "sign-in", "Sign in", page)
-}
-
-func serveSignIn(v *visit) error {
-	if v.c.Tokens == nil || v.ssoUser != "" {
-		return v.redirect(Root)
-	}
-	return showSignIn(v, http.StatusOK, signInPage{Next: safeRedirectTarget(v.r.FormValue("next")), Unsaved: v.r.FormValue("unsaved") != ""})
-}
-
-// signIn starts a session. It does not use the database, because a DBA must be able to sign in during an outage.
-func signIn(v *visit) error {
-	if v.c.Tokens == nil || v.ssoUser != "" {
-		return v.redirect(Root)
-	}
-	token, next := strings.TrimSpace(v.r.PostFormValue("token")), safeRedirectTarget(v.r.PostFormValue("next"))
-	roles := v.c.Tokens.Roles(token, v.c.Now())
-	if !mayUseConsole(roles) {
-		return showSignIn(v, http.StatusUnprocessableEntity, signInPage{Next: next, Problem: explainRefusedToken(v, token)})
-	}
-	return v.redirect(v.startSession(v.c.Sessions.Begin(token), roles, next))
-}
-
 // mayUseConsole reports whether roles allow any page of the console.
 func mayUseConsole(roles []access.Role) bool {
 	return slices.ContainsFunc(roles, func(r access.Role) bool { return r != access.RolePage && r != access.RoleMetrics })
@@ -117,23 +80,6 @@ func (v *visit) startSession(started string, roles []access.Role, next string) s
 		return firstPage(roles)
 	}
 	return next
-}
-
-// explainRefusedToken returns the message for a failed sign-in. It sends the token to the API, which also counts and
-// logs invalid tokens.
-func explainRefusedToken(v *visit, token string) string {
-	if token == "" {
-		return "Enter your access token."
-	}
-	api, err := v.c.apiClient(v.r, token)
-	if err != nil {
-		return "This is not a valid token. A token starts with xpd_ and contains no spaces."
-	}
-	_, err = api.Layers(v.ctx)
-	if p, ok := asProblem(err); ok && p.Status != http.StatusForbidden {
-		return sentence(p.Detail)
-	}
-	return "This token does not grant access to the console. Ask for a token with the role viewer, experimenter, assign or dba."
 }
 
 // firstPage returns the first page that roles allow.
@@ -151,13 +97,6 @@ func firstPage(roles []access.Role) string {
 	return Root + "customers"
 }
 
-func signOut(v *visit) error {
-	if v.c.Tokens != nil {
-		v.replaceSession("")
-	}
-	return v.redirect(Root + "sign-in")
-}
-
 // replaceSession ends the browser's session on all nodes, and sets the cookie to the session next, which may be empty.
 func (v *visit) replaceSession(next string) {
 	v.c.Sessions.End(v.ctx, cookieValue(v.r, sessionCookie))
@@ -167,11 +106,21 @@ func (v *visit) replaceSession(next string) {
 	}
 }
 
-// safeRedirectTarget returns next if it is a path within the console, and Root otherwise. This prevents open redirects.
-func safeRedirectTarget(next string) string {
-	u, err := url.Parse(next)
-	if err != nil || !strings.HasPrefix(next, Root) || strings.Contains(next, `\`) || path.Clean(u.Path) != strings.TrimSuffix(u.Path, "/") {
-		return Root
+// The paths of a sign-in with OpenID Connect. Operators register the callback's URL at their provider.
+const (
+	oidcPath         = Root + "sign-in/oidc"
+	oidcCallbackPath = oidcPath + "/callback"
+)
+
+// resumeUserSession makes the visit act as the user of the browser's OpenID Connect session, if the session is valid and
+// the user still has access.
+func resumeUserSession(v *visit) {
+	signIn, ok := v.c.Sessions.User(v.ctx, cookieValue(v.r, sessionCookie))
+	if !ok {
+		return
 	}
-	return u.RequestURI() // drops the fragment, in which http.Redirect would also resolve dots
+	user := access.Principal{Name: signIn.Name, Roles: v.c.Tokens.SignInRoles(v.c.GroupRoles, signIn)}
+	if mayUseConsole(user.Roles) {
+		v.actAs(user)
+	}
 }

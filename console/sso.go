@@ -6,18 +6,10 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
-	"sync"
-	"time"
 
 	"github.com/xpd-platform/xpd/console/session"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/openid"
-)
-
-// The paths of a sign-in with OpenID Connect. Operators register the callback's URL at their provider.
-const (
-	oidcPath         = Root + "sign-in/oidc"
-	oidcCallbackPath = oidcPath + "/callback"
 )
 
 // maxNextBytes limits the path to open after a sign-in, because the path must fit into a cookie.
@@ -149,36 +141,4 @@ func showOIDCError(v *visit, next string, err error) error {
 		status = http.StatusServiceUnavailable
 	}
 	return showSignIn(v, status, signInPage{Next: next, OIDCProblem: sentence(failure.Message), OIDCUnavailable: failure.Unavailable})
-}
-
-// logQuota limits the log entries for failed sign-ins, which anybody can cause.
-type logQuota struct {
-	mu     sync.Mutex
-	minute time.Time
-	used   int
-}
-
-// allow counts a log entry, and reports whether the current minute's quota covers it.
-func (q *logQuota) allow(now time.Time) bool {
-	const perMinute = 60
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if minute := now.Truncate(time.Minute); !minute.Equal(q.minute) {
-		q.minute, q.used = minute, 0
-	}
-	q.used++
-	return q.used <= perMinute
-}
-
-// resumeUserSession makes the visit act as the user of the browser's OpenID Connect session, if the session is valid and
-// the user still has access.
-func resumeUserSession(v *visit) {
-	signIn, ok := v.c.Sessions.User(v.ctx, cookieValue(v.r, sessionCookie))
-	if !ok {
-		return
-	}
-	user := access.Principal{Name: signIn.Name, Roles: v.c.Tokens.SignInRoles(v.c.GroupRoles, signIn)}
-	if mayUseConsole(user.Roles) {
-		v.actAs(user)
-	}
 }

@@ -277,15 +277,6 @@ func (p *stepPage) addAudience(ctx context.Context, v *visit) (err error) {
 	return nil
 }
 
-func layerAndDomains(ctx context.Context, v *visit, key string) (client.Layer, []experiment.Domain, error) {
-	layer, err := v.api.Layer(ctx, key)
-	if err != nil {
-		return layer, nil, err
-	}
-	domains, err := v.api.Targets().Domains(ctx)
-	return layer, domains, err
-}
-
 // addConclusion adds the field for the written conclusion, unless the run already has a conclusion.
 func (p *stepPage) addConclusion(ctx context.Context, v *visit) error {
 	stored, err := loadConclusion(ctx, v.api, p.Experiment, 0, true)
@@ -389,12 +380,6 @@ func asRefusedStep(err error) (*client.Problem, bool) {
 	return p, ok && !isChangeRequest(err) && (p.Type == client.ProblemLeased || slices.Contains(refusals, p.Status))
 }
 
-// versionOf returns the version for which a form was rendered, or 0 if the form has none.
-func versionOf(r *http.Request) int64 {
-	n, _ := strconv.ParseInt(r.PostFormValue("version"), 10, 64) // the API rejects an invalid version
-	return n
-}
-
 // outcomeOf converts the choices of the stop form to an outcome. text is "keep" (units keep their treatments), "revert" (no
 // unit gets a treatment) or "ship:TREATMENT". audience is "tested" or "everyone", and applies only to shipping.
 func outcomeOf(text, audience string) experiment.Outcome {
@@ -403,76 +388,4 @@ func outcomeOf(text, audience string) experiment.Outcome {
 		key = ""
 	}
 	return experiment.Outcome{Ship: key, Keep: text == "keep", TestedAudience: ship && audience == "tested"}
-}
-
-// problemText returns the message to show when the API refuses a change.
-func problemText(p *client.Problem) string {
-	if p.Type == client.ProblemStaleETag {
-		return "Another user has changed the experiment in the meantime. Review the experiment and try again."
-	}
-	if p.Type == client.ProblemLeased {
-		return leasedText(p)
-	}
-	return sentence(p.Detail)
-}
-
-// doneText returns the confirmation message for a value of the query parameter "done".
-func doneText(name string) string {
-	switch name {
-	case string(client.Start):
-		return "The experiment has started."
-	case string(client.Pause):
-		return "The experiment is paused."
-	case string(client.Resume):
-		return "The experiment has resumed."
-	case string(client.Stop):
-		return "The experiment has stopped."
-	case string(client.Archive):
-		return "The experiment is archived."
-	case string(client.SwitchOff):
-		return "The experiment is switched off. No unit gets a treatment."
-	case string(client.SwitchOn):
-		return "The experiment is switched on again."
-	case string(client.NewRun):
-		return "A new run has started."
-	case "created":
-		return "The experiment was saved as a draft. No unit is enrolled until you start the experiment."
-	case "changed":
-		return "The change was saved."
-	case "saved":
-		return "The definition was saved."
-	case "deleted":
-		return "The shared metric was deleted. Experiments that use the metric keep their copy."
-	case "concluded":
-		return "The conclusion was saved."
-	case "conclusion-deleted":
-		return "The conclusion was deleted."
-	case "flag-deleted":
-		return "The flag was deleted. To restore the flag, open its previous URL."
-	case "segment-deleted":
-		return "The segment was deleted."
-	case "proposal-approved":
-		return "The change was approved and applied."
-	case "proposal-rejected":
-		return "The proposed change was rejected."
-	case "proposed":
-		return "The change is waiting for approval, and has no effect yet."
-	case "restored":
-		return "The version was restored."
-	case "unplaced":
-		return "The experiment was saved as a draft. It is still above the flag's exclusions, so move it down before you start it."
-	case "listed":
-		return "The ID list was replaced."
-	case "tester":
-		return "The tester gets this treatment from now on."
-	case "untester":
-		return "The tester was removed and is an ordinary user again."
-	case "excluded":
-		return "The user is now excluded from all reports."
-	case "included":
-		return "The user is included in reports again."
-	case "switchover":
-		return "The switchover has started. This page shows its progress."
-	}
-	return ""
 }

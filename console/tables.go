@@ -252,21 +252,6 @@ func withParams(u url.URL, pairs ...string) string {
 	return u.RequestURI()
 }
 
-// pageOf returns the URL of the page that contains the fragment at u.
-func pageOf(u url.URL) url.URL {
-	for _, part := range []string{"/now", "/reach"} {
-		if before, ok := strings.CutSuffix(u.Path, part); ok && strings.Count(before, "/") == strings.Count(Root, "/") {
-			u.Path, u.RawPath = before, ""
-		}
-	}
-	q := u.Query()
-	q.Del(partParam)
-	q.Del(pollParam)
-	q.Del("after")
-	u.RawQuery = q.Encode()
-	return u
-}
-
 // textOf returns the visible text of a node, omitting the elements in skip.
 func textOf(n *html.Node, skip ...atom.Atom) string {
 	var b strings.Builder

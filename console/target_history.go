@@ -3,6 +3,7 @@ package console
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"net/url"
 	"slices"
 	"time"
@@ -118,4 +119,25 @@ func (h *targetHistory) addFlagEntries(ctx context.Context, v *visit, key string
 		}
 	}
 	return err
+}
+
+// deletedPage shows the history of a deleted flag or segment.
+type deletedPage struct {
+	targetHistory
+
+	Kind experiment.TargetKind
+}
+
+// showDeleted responds to a request for a flag or a segment that does not exist. If the object has existed, the page lists its versions.
+func showDeleted(v *visit, kind experiment.TargetKind, key string, mayRestore bool) error {
+	ctx, cancel := v.pageContext()
+	defer cancel()
+	p := &deletedPage{targetHistory{IsDeleted: true}, kind}
+	if err := p.loadHistory(ctx, v, kind, key, mayRestore); err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(p.History, func(e historyEntry) bool { return e.Version > 0 }) {
+		return notFoundError(string(kind), key)
+	}
+	return v.show(http.StatusNotFound, "deleted", key, p)
 }

@@ -86,15 +86,6 @@ func (p *testersPage) handleButton(ctx context.Context, v *visit) (done string, 
 	return "tester", p.addUnitAPIError(targets.TryTreatment(ctx, key, client.Unit{Type: p.Unit, ID: p.ID}, p.Treatment), "treatment")
 }
 
-// addUnitAPIError records a fixable API refusal in a form that has the inputs type and id in addition to names. It returns any
-// other error.
-func (m *formErrors) addUnitAPIError(err error, names ...string) error {
-	if problem, ok := asFixableProblem(err); ok {
-		problem.Field = strings.TrimPrefix(problem.Field, "unit.")
-	}
-	return m.addAPIError(err, append(names, "id", "type")...)
-}
-
 // createPreviewLink creates a link that shows a treatment to anyone who follows it.
 func (p *testersPage) createPreviewLink(ctx context.Context, targets client.Targets) error {
 	const maxDays = 90

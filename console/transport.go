@@ -2,7 +2,6 @@ package console
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -67,6 +66,3 @@ func (c *console) apiClient(r *http.Request, token string) (*client.Client, erro
 		HTTP: &http.Client{Transport: inProcessTransport{c.API, r}}, Token: token, HedgeAfter: -1,
 	})
 }
-
-// asProblem returns err as an error response of the API, if it is one.
-func asProblem(err error) (*client.Problem, bool) { return errors.AsType[*client.Problem](err) }

@@ -77,3 +77,26 @@ func (t trend) toChart() (chart, bool) {
 	c.Sum = fmt.Sprintf("%s: the confidence interval at the end of each day. Latest: %s. The table below lists every day.", t.name, c.Points[days-1].Text)
 	return c, true
 }
+
+// significantSince describes since when the confidence interval has excluded zero. It returns "" if the latest interval
+// includes zero.
+func significantSince(dates []string, effects []figure.Effect) string {
+	side := func(i figure.Interval) string {
+		switch {
+		case i.Defined && i.Low > 0:
+			return "above"
+		case i.Defined && i.High < 0:
+			return "below"
+		}
+		return ""
+	}
+	last := len(effects) - 1
+	now, since := side(effects[last].Interval), last
+	if now == "" {
+		return ""
+	}
+	for since > 0 && side(effects[since-1].Interval) == now {
+		since--
+	}
+	return now + " 0 since " + dateText(dates[since])
+}

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -235,4 +236,25 @@ func (v *visit) showError(err error) {
 		v.c.Logger.ErrorContext(v.ctx, "failed to serve a console page", "path", v.r.URL.Path, "error", err)
 		http.Error(v.w, "Internal error.", http.StatusInternalServerError)
 	}
+}
+
+// posted returns a field of the submitted form, trimmed and with CRLF converted to LF.
+func (v *visit) posted(name string) string { return normalizeInput(v.r.PostFormValue(name)) }
+
+func normalizeInput(text string) string {
+	return strings.TrimSpace(strings.ReplaceAll(text, "\r\n", "\n"))
+}
+
+// requestedRun returns the run number in the request, or 0 for the latest run.
+func (v *visit) requestedRun() int {
+	no, _ := strconv.Atoi(v.r.FormValue("run")) // an invalid number selects the latest run
+	return max(no, 0)
+}
+
+func (v *visit) isPost() bool { return v.r.Method == http.MethodPost }
+
+// versionOf returns the version for which a form was rendered, or 0 if the form has none.
+func versionOf(r *http.Request) int64 {
+	n, _ := strconv.ParseInt(r.PostFormValue("version"), 10, 64) // the API rejects an invalid version
+	return n
 }

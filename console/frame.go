@@ -1,0 +1,86 @@
+package console
+
+import (
+	"time"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/words"
+	"github.com/xpd-platform/xpd/report/content"
+)
+
+// Over returns the frame with other page data, for a template that belongs to another page.
+func (f frame) Over(data any) frame {
+	f.Data = data
+	return f
+}
+
+// timestamp is a time in a display format and in a machine-readable format.
+type timestamp struct{ Text, Machine string }
+
+// At formats a date and time in the viewer's time zone.
+func (f frame) At(t time.Time) timestamp {
+	t = t.In(f.zone)
+	return timestamp{t.Format(dayLayout + ", 15:04"), t.Format(time.RFC3339)}
+}
+
+// Exactly is like At, with seconds.
+func (f frame) Exactly(t time.Time) timestamp {
+	t = t.In(f.zone)
+	return timestamp{t.Format(dayLayout + ", 15:04:05"), t.Format(time.RFC3339)}
+}
+
+// Clock is like At, without the date.
+func (f frame) Clock(t time.Time) timestamp {
+	t = t.In(f.zone)
+	return timestamp{t.Format("15:04"), t.Format(time.RFC3339)}
+}
+
+// Day is like At, without the time of day.
+func (f frame) Day(t time.Time) timestamp {
+	t = t.In(f.zone)
+	return timestamp{t.Format(dayLayout), t.Format(time.DateOnly)}
+}
+
+// Lately formats t as a time of day if t is today, and as a date otherwise.
+func (f frame) Lately(t time.Time) timestamp {
+	if f.Day(t) == f.Day(f.Now) {
+		return f.Clock(t)
+	}
+	return f.Day(t)
+}
+
+// State returns the label for an experiment's state, taking its schedule into account.
+func (f frame) State(e client.Experiment) label {
+	switch active := e.State == experiment.StateRunning && !e.SwitchedOff; {
+	case active && e.End != nil && !f.Now.Before(*e.End):
+		return label{"paused", "◷", "ended"}
+	case active && e.Start != nil && f.Now.Before(*e.Start):
+		return label{"draft", "◷", "scheduled"}
+	}
+	return stateOf(e.State, e.SwitchedOff)
+}
+
+// Since formats the time that has passed since t.
+func (f frame) Since(t time.Time) string { return words.CoarseDuration(f.Now.Sub(t)) }
+
+// differenceParam is the query parameter that, with the value "absolute", replaces lifts with differences.
+const differenceParam = "difference"
+
+// wantsDifferences reports whether the URL asks for absolute differences instead of lifts.
+func (v *visit) wantsDifferences() bool { return v.r.URL.Query().Get(differenceParam) == "absolute" }
+
+// WantsDifferences is wantsDifferences for templates.
+func (f frame) WantsDifferences() bool { return f.visit.wantsDifferences() }
+
+func (f frame) formatTime(t time.Time) string { return f.At(t).Text }
+
+// DescribeRange says which units and events a date range selects, in the viewer's time zone.
+func (f frame) DescribeRange(r content.DateRange, units string) string {
+	return r.Describe(units, f.formatTime)
+}
+
+// DescribePeriod describes a period under a kill switch, in the viewer's time zone.
+func (f frame) DescribePeriod(p experiment.KillSwitchPeriod) string {
+	return sentence(p.Describe(f.formatTime))
+}

@@ -1,0 +1,76 @@
+package console
+
+import (
+	"net/http"
+	"net/url"
+	"path"
+	"strings"
+)
+
+type signInPage struct {
+	Next    string // the path to open after the sign-in
+	Unsaved bool   // a form was submitted after the session had ended
+	Problem string // why the token was refused
+
+	OIDC            bool   // offer single sign-on with OpenID Connect
+	OIDCProblem     string // why single sign-on failed
+	OIDCUnavailable bool   // single sign-on fails for all users, so the token form is shown
+}
+
+func showSignIn(v *visit, status int, page signInPage) error {
+	page.OIDC = v.c.OIDC != nil
+	return v.show(status, "sign-in", "Sign in", page)
+}
+
+func serveSignIn(v *visit) error {
+	if v.c.Tokens == nil || v.ssoUser != "" {
+		return v.redirect(Root)
+	}
+	return showSignIn(v, http.StatusOK, signInPage{Next: safeRedirectTarget(v.r.FormValue("next")), Unsaved: v.r.FormValue("unsaved") != ""})
+}
+
+// signIn starts a session. It does not use the database, because a DBA must be able to sign in during an outage.
+func signIn(v *visit) error {
+	if v.c.Tokens == nil || v.ssoUser != "" {
+		return v.redirect(Root)
+	}
+	token, next := strings.TrimSpace(v.r.PostFormValue("token")), safeRedirectTarget(v.r.PostFormValue("next"))
+	roles := v.c.Tokens.Roles(token, v.c.Now())
+	if !mayUseConsole(roles) {
+		return showSignIn(v, http.StatusUnprocessableEntity, signInPage{Next: next, Problem: explainRefusedToken(v, token)})
+	}
+	return v.redirect(v.startSession(v.c.Sessions.Begin(token), roles, next))
+}
+
+// explainRefusedToken returns the message for a failed sign-in. It sends the token to the API, which also counts and
+// logs invalid tokens.
+func explainRefusedToken(v *visit, token string) string {
+	if token == "" {
+		return "Enter your access token."
+	}
+	api, err := v.c.apiClient(v.r, token)
+	if err != nil {
+		return "This is not a valid token. A token starts with xpd_ and contains no spaces."
+	}
+	_, err = api.Layers(v.ctx)
+	if p, ok := asProblem(err); ok && p.Status != http.StatusForbidden {
+		return sentence(p.Detail)
+	}
+	return "This token does not grant access to the console. Ask for a token with the role viewer, experimenter, assign or dba."
+}
+
+func signOut(v *visit) error {
+	if v.c.Tokens != nil {
+		v.replaceSession("")
+	}
+	return v.redirect(Root + "sign-in")
+}
+
+// safeRedirectTarget returns next if it is a path within the console, and Root otherwise. This prevents open redirects.
+func safeRedirectTarget(next string) string {
+	u, err := url.Parse(next)
+	if err != nil || !strings.HasPrefix(next, Root) || strings.Contains(next, `\`) || path.Clean(u.Path) != strings.TrimSuffix(u.Path, "/") {
+		return Root
+	}
+	return u.RequestURI() // drops the fragment, in which http.Redirect would also resolve dots
+}
