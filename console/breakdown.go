@@ -202,26 +202,26 @@ func commonScale(r content.Report, overall content.Metric, parts []breakdownPart
 // addFindings adds the findings on whether the effect differs significantly between the groups.
 func (p *breakdownPage) addFindings(r content.Report, overall content.Metric) {
 	if r.Standing() == content.Invalid { // a sample ratio mismatch invalidates all results
-		p.Findings = []label{{"bad", "⚠", r.Answer}}
+		p.Findings = []label{{Class: "bad", Sign: "⚠", Text: r.Answer}}
 		return
 	}
 	for _, warning := range findMissingInReport(r) {
-		p.Findings = append(p.Findings, label{"warn", "⚠", withNoBreakSpaces(warning)})
+		p.Findings = append(p.Findings, label{Class: "warn", Sign: "⚠", Text: withNoBreakSpaces(warning)})
 	}
 	if len(r.Days) > 0 {
 		for _, note := range overall.DayNotes() {
-			p.Findings = append(p.Findings, label{"warn", "⚠", sentence(note)})
+			p.Findings = append(p.Findings, label{Class: "warn", Sign: "⚠", Text: sentence(note)})
 		}
 	}
 	for _, d := range r.Differing {
 		switch subject := fmt.Sprintf("effect of “%s” on %s", d.Treatment, d.Metric); {
 		case d.Metric != overall.Metric:
 		case !d.P.Defined:
-			p.Findings = append(p.Findings, label{"", "…", fmt.Sprintf("There is not enough data yet to test whether the %s depends on %s.", subject, p.By)})
+			p.Findings = append(p.Findings, label{Class: "", Sign: "…", Text: fmt.Sprintf("There is not enough data yet to test whether the %s depends on %s.", subject, p.By)})
 		case d.P.Value < r.Alpha:
-			p.Findings = append(p.Findings, label{"warn", "≠", fmt.Sprintf("The %s depends on %s (p %s).", subject, p.By, pValue(d.P))})
+			p.Findings = append(p.Findings, label{Class: "warn", Sign: "≠", Text: fmt.Sprintf("The %s depends on %s (p %s).", subject, p.By, pValue(d.P))})
 		default:
-			p.Findings = append(p.Findings, label{"", "=", fmt.Sprintf("There is no evidence that the %s depends on %s (p %s).", subject, p.By, pValue(d.P))})
+			p.Findings = append(p.Findings, label{Class: "", Sign: "=", Text: fmt.Sprintf("There is no evidence that the %s depends on %s (p %s).", subject, p.By, pValue(d.P))})
 		}
 	}
 }

@@ -147,15 +147,15 @@ func newChanges(changes []experiment.Change) []change {
 func effectOf(e experiment.Effect) label {
 	switch e {
 	case experiment.EffectNothing:
-		return label{"nothing", "", "affects no units"}
+		return label{Class: "nothing", Sign: "", Text: "affects no units"}
 	case experiment.EffectNewUnits:
-		return label{"new", "", "affects only new units"}
+		return label{Class: "new", Sign: "", Text: "affects only new units"}
 	case experiment.EffectBias:
-		return label{"bias", "⚠", "biases the results"}
+		return label{Class: "bias", Sign: "⚠", Text: "biases the results"}
 	case experiment.EffectUnits:
-		return label{"units", "!", "affects enrolled units"}
+		return label{Class: "units", Sign: "!", Text: "affects enrolled units"}
 	}
-	return label{"", "", string(e)}
+	return label{Class: "", Sign: "", Text: string(e)}
 }
 
 // withoutEffects removes the labels about enrolled units, with their explanations.

@@ -123,17 +123,17 @@ func clusterHealth(c client.Cluster) label {
 	_, planned := explain.FindPlannedPause(c.Findings)
 	switch {
 	case !c.Confirmed:
-		return label{"warning", "?", "status unconfirmed"}
+		return label{Class: "warning", Sign: "?", Text: "status unconfirmed"}
 	case planned:
-		return label{"degraded", "!", "planned pause"}
+		return label{Class: "degraded", Sign: "!", Text: "planned pause"}
 	case c.Level == failover.LevelOK && finding.Verdict(c.Findings) == "ok":
-		return label{"ok", "✓", "healthy"}
+		return label{Class: "ok", Sign: "✓", Text: "healthy"}
 	case c.Level == failover.LevelOK, c.Level == failover.LevelDegraded:
-		return label{"degraded", "!", "working, but needs attention"}
+		return label{Class: "degraded", Sign: "!", Text: "working, but needs attention"}
 	case c.Level == failover.LevelNoWrites:
-		return label{"no_writes", "⚠", "writes unavailable"}
+		return label{Class: "no_writes", Sign: "⚠", Text: "writes unavailable"}
 	}
-	return label{"", "?", string(c.Level)}
+	return label{Class: "", Sign: "?", Text: string(c.Level)}
 }
 
 func clusterSummary(c client.Cluster) string {
@@ -157,7 +157,7 @@ func clusterSummary(c client.Cluster) string {
 }
 
 func newNodeRow(c client.Cluster, n failover.NodeStatus) nodeRow {
-	row := nodeRow{NodeStatus: n, Role: string(n.Role), Health: label{"ok", "✓", n.State}, Seen: "never", Behind: undefined, Waits: undefined}
+	row := nodeRow{NodeStatus: n, Role: string(n.Role), Health: label{Class: "ok", Sign: "✓", Text: n.State}, Seen: "never", Behind: undefined, Waits: undefined}
 	switch {
 	case n.State == failover.StateWitness:
 		row.Role = "witness"
@@ -167,7 +167,7 @@ func newNodeRow(c client.Cluster, n failover.NodeStatus) nodeRow {
 		row.Role = "relay"
 	}
 	if !n.Well() {
-		row.Health = label{"critical", "⚠", n.State}
+		row.Health = label{Class: "critical", Sign: "⚠", Text: n.State}
 	}
 	if n.Age >= 0 {
 		row.Seen = words.Elapsed(n.Age) + " ago"

@@ -22,22 +22,22 @@ func newSiteRow(s *failover.SiteStatus) *siteRow {
 	}
 	row := &siteRow{
 		Active: s.Name + " (this site)", Standby: cmp.Or(s.Peer, undefined), Relay: cmp.Or(string(s.Relay), undefined),
-		Health: label{"ok", "✓", "streaming"}, Lag: "unknown",
+		Health: label{Class: "ok", Sign: "✓", Text: "streaming"}, Lag: "unknown",
 	}
 	if s.IsStandby() {
 		row.Active, row.Standby = row.Standby, row.Active
 	}
 	switch {
 	case s.Term == 0:
-		row.Health = label{"warning", "!", "not added yet"}
+		row.Health = label{Class: "warning", Sign: "!", Text: "not added yet"}
 	case s.Removed:
-		row.Health = label{"warning", "!", "removed"}
+		row.Health = label{Class: "warning", Sign: "!", Text: "removed"}
 	case s.Unfenced:
-		row.Health = label{"critical", "⚠", s.Peer + " is not fenced"}
+		row.Health = label{Class: "critical", Sign: "⚠", Text: s.Peer + " is not fenced"}
 	case !s.Reachable:
-		row.Health = label{"critical", "⚠", s.Peer + " is unreachable"}
+		row.Health = label{Class: "critical", Sign: "⚠", Text: s.Peer + " is unreachable"}
 	case !s.Streaming:
-		row.Health = label{"warning", "!", "not streaming"}
+		row.Health = label{Class: "warning", Sign: "!", Text: "not streaming"}
 	}
 	switch {
 	case s.LagBytes >= 0 && s.Lag >= 0:

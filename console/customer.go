@@ -135,7 +135,7 @@ func (p *customerPage) explain(ctx context.Context, v *visit) (err error) {
 	}
 	found, err := v.api.Explain(ctx, p.Asked, client.Question{Unit: p.Found.Unit, Attributes: attributes})
 	for _, step := range found.Steps {
-		p.Steps = append(p.Steps, option{stepName(step), cmp.Or(map[string]string{"true": "yes", "false": "no"}[step.Found], step.Found)})
+		p.Steps = append(p.Steps, option{Key: stepName(step), Text: cmp.Or(map[string]string{"true": "yes", "false": "no"}[step.Found], step.Found)})
 	}
 	return err
 }

@@ -23,7 +23,7 @@ func formFields() []string {
 // or zero for a new experiment. The slots are copied from base, and times that are unchanged from base keep their seconds.
 func (d *draft) definition(base experiment.Definition, zone *time.Location) (experiment.Definition, problems) {
 	errs := problems{}
-	names := keyAndName{d.Key, d.Name}.normalized()
+	names := keyAndName{Key: d.Key, Name: d.Name}.normalized()
 	switch {
 	case names == keyAndName{}:
 		errs["name"] = "Enter a name, such as Green button."
@@ -60,7 +60,7 @@ func significanceText(d experiment.Definition) string {
 func (d *draft) parseTreatments(errs problems) []experiment.Treatment {
 	typed := make([]keyAndName, len(d.Treatments))
 	for i, t := range d.Treatments {
-		typed[i] = keyAndName{t.Key, t.Name}
+		typed[i] = keyAndName{Key: t.Key, Name: t.Name}
 	}
 	var out []experiment.Treatment
 	for i, names := range normalizeAll("treatment", typed) {
@@ -79,7 +79,7 @@ func (d *draft) parseTreatments(errs problems) []experiment.Treatment {
 func (d *draft) parseMetrics(errs problems) []experiment.Metric {
 	typed := make([]keyAndName, len(d.Metrics))
 	for i, m := range d.Metrics {
-		typed[i] = keyAndName{m.Key, m.Name}
+		typed[i] = keyAndName{Key: m.Key, Name: m.Name}
 	}
 	var out []experiment.Metric
 	for i, names := range normalizeAll("metric", typed) {

@@ -126,7 +126,7 @@ func newFormPage(d draft, stored *client.Experiment, s catalog) *formPage {
 			p.Types = append(p.Types, l.UnitType)
 		}
 		if free := shareOf(freeSlots(l.Key, d.Key, inLayer[l.Key])); len(p.Places) < maxOptions {
-			p.Places = append(p.Places, option{l.Key, fmt.Sprintf("%s (%s, %s free)", l.Key, words.Plural(l.UnitType), percent(free))})
+			p.Places = append(p.Places, option{Key: l.Key, Text: fmt.Sprintf("%s (%s, %s free)", l.Key, words.Plural(l.UnitType), percent(free))})
 		}
 	}
 	for _, domain := range s.domains {

@@ -75,7 +75,7 @@ func (p *formPage) handleSharedMetricButton(button, chosen string) bool {
 // addDefaults adds the default shared metrics that a new experiment lacks.
 func (d *draft) addDefaults(shared []experiment.SharedMetric) {
 	for _, s := range shared {
-		has := func(m metricDraft) bool { return keyAndName{m.Key, m.Name}.normalized().Key == s.Key }
+		has := func(m metricDraft) bool { return keyAndName{Key: m.Key, Name: m.Name}.normalized().Key == s.Key }
 		if s.Default && !slices.ContainsFunc(d.Metrics, has) {
 			d.Metrics = append(d.Metrics, metricDraftOf(s.Taken()))
 		}

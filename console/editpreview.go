@@ -68,7 +68,7 @@ func newPreview(ctx context.Context, v *visit, p *formPage, def experiment.Defin
 	var keys []string
 	for _, t := range def.Treatments {
 		if keys = append(keys, t.Key); len(t.Values) > 0 {
-			out.Values = append(out.Values, treatmentValues{t.Title(), jsonValues(t.Values)})
+			out.Values = append(out.Values, treatmentValues{Treatment: t.Title(), Values: jsonValues(t.Values)})
 		}
 	}
 	switch {

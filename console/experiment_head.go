@@ -76,7 +76,7 @@ func (p experimentPage) Tabs() (tabs []link) {
 	for _, t := range [][2]string{
 		{resultsTab, "Results"}, {healthTab, "Health"}, {historyTab, "Time series"}, {breakdownTab, "Breakdowns"}, {setupTab, "Set-up and history"},
 	} {
-		tabs = append(tabs, link{p.TabURL(t[0], p.Asked), t[1], t[0] == p.Tab})
+		tabs = append(tabs, link{Path: p.TabURL(t[0], p.Asked), Name: t[1], Current: t[0] == p.Tab})
 	}
 	return tabs
 }

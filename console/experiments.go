@@ -154,11 +154,11 @@ func (w approvalWait) needsViewer() bool { return w.ViewerMayApprove && !w.Rejec
 func (w approvalWait) label() label {
 	switch {
 	case w.Rejected:
-		return label{"bad", "✗", "rejected"}
+		return label{Class: "bad", Sign: "✗", Text: "rejected"}
 	case w.ViewerMayApprove:
-		return label{"warning", "◷", "waiting for your approval"}
+		return label{Class: "warning", Sign: "◷", Text: "waiting for your approval"}
 	}
-	return label{"none", "◷", "waiting for approval"}
+	return label{Class: "none", Sign: "◷", Text: "waiting for approval"}
 }
 
 // sortFileLikePage replaces the page's sort column in u with the file's column that has the same fact. The file has other

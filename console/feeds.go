@@ -17,11 +17,11 @@ type feedRow struct {
 func newFeedRow(f client.Feed) feedRow {
 	switch {
 	case f.Trouble != "" || f.State == "failing":
-		return feedRow{f, label{"critical", "⚠", f.State}}
+		return feedRow{f, label{Class: "critical", Sign: "⚠", Text: f.State}}
 	case f.State == "paused":
-		return feedRow{f, label{"paused", "‖", f.State}}
+		return feedRow{f, label{Class: "paused", Sign: "‖", Text: f.State}}
 	}
-	return feedRow{f, label{"ok", "✓", f.State}}
+	return feedRow{f, label{Class: "ok", Sign: "✓", Text: f.State}}
 }
 
 func feedsPage(v *visit) error {

@@ -56,7 +56,7 @@ func (f *flagForm) HasBuilder(i int) bool {
 // ValueInput returns the input for one of the flag's values, which is a selection if the flag is boolean, and a text area for JSON.
 func (f *flagForm) ValueInput(in input) input {
 	if in.IsFlagValue = true; f.Type == string(experiment.FlagBoolean) {
-		return in.Offering(option{"false", "false"}, option{"true", "true"})
+		return in.Offering(option{Key: "false", Text: "false"}, option{Key: "true", Text: "true"})
 	}
 	if f.Type == string(experiment.FlagJSON) {
 		in.Type = "textarea"

@@ -54,9 +54,9 @@ func (f frame) Lately(t time.Time) timestamp {
 func (f frame) State(e client.Experiment) label {
 	switch active := e.State == experiment.StateRunning && !e.SwitchedOff; {
 	case active && e.End != nil && !f.Now.Before(*e.End):
-		return label{"paused", "◷", "ended"}
+		return label{Class: "paused", Sign: "◷", Text: "ended"}
 	case active && e.Start != nil && f.Now.Before(*e.Start):
-		return label{"draft", "◷", "scheduled"}
+		return label{Class: "draft", Sign: "◷", Text: "scheduled"}
 	}
 	return stateOf(e.State, e.SwitchedOff)
 }

@@ -34,11 +34,11 @@ const (
 
 func metricRoles() []option {
 	return []option{
-		{roleGoal, "goal"},
-		{roleGuardrail, "guardrail"},
-		{roleGuardrail + ":" + string(experiment.OnHarmPause), "guardrail, auto-pause"},
-		{roleGuardrail + ":" + string(experiment.OnHarmSwitchOff), "guardrail, kill switch"},
-		{roleObserved, "secondary"},
+		{Key: roleGoal, Text: "goal"},
+		{Key: roleGuardrail, Text: "guardrail"},
+		{Key: roleGuardrail + ":" + string(experiment.OnHarmPause), Text: "guardrail, auto-pause"},
+		{Key: roleGuardrail + ":" + string(experiment.OnHarmSwitchOff), Text: "guardrail, kill switch"},
+		{Key: roleObserved, Text: "secondary"},
 	}
 }
 

@@ -39,7 +39,7 @@ type versionRow struct {
 }
 
 func newModelRow(m client.Model) modelRow {
-	row := modelRow{Model: m, Kind: modelKind{Title: m.Settings.Kind}, Label: label{"", "…", m.State}}
+	row := modelRow{Model: m, Kind: modelKind{Title: m.Settings.Kind}, Label: label{Class: "", Sign: "…", Text: m.State}}
 	for _, kind := range modelKinds() {
 		if kind.Key == m.Settings.Kind {
 			row.Kind = kind
@@ -47,11 +47,11 @@ func newModelRow(m client.Model) modelRow {
 	}
 	switch m.State {
 	case "serving":
-		row.Label = label{"ok", "✓", m.State}
+		row.Label = label{Class: "ok", Sign: "✓", Text: m.State}
 	case "held":
-		row.Label = label{"paused", "‖", m.State}
+		row.Label = label{Class: "paused", Sign: "‖", Text: m.State}
 	case "failing":
-		row.Label = label{"critical", "⚠", m.State}
+		row.Label = label{Class: "critical", Sign: "⚠", Text: m.State}
 	}
 	for _, v := range []*client.ModelVersion{m.Serving, m.Other} {
 		if v == nil {
@@ -94,7 +94,7 @@ func showModels(v *visit, status int, problem string) error {
 		}
 	}
 	for _, r := range rules {
-		page.Rules = append(page.Rules, option{r.Name, recommend.SayRule(r)})
+		page.Rules = append(page.Rules, option{Key: r.Name, Text: recommend.SayRule(r)})
 	}
 	return v.show(status, "models", "Models", page)
 }

@@ -92,14 +92,14 @@ func (v *visit) navigation() navigation {
 		var pages []link
 		for _, p := range s.Pages {
 			if v.may(p.Roles...) {
-				pages = append(pages, link{p.Path, p.Name, p.Path == current.Path})
+				pages = append(pages, link{Path: p.Path, Name: p.Name, Current: p.Path == current.Path})
 			}
 		}
 		if len(pages) == 0 {
 			continue
 		}
 		isCurrent := slices.ContainsFunc(s.Pages, func(p navPage) bool { return p.Path == current.Path })
-		out.Sections = append(out.Sections, link{pages[0].Path, s.Name, isCurrent})
+		out.Sections = append(out.Sections, link{Path: pages[0].Path, Name: s.Name, Current: isCurrent})
 		if isCurrent && len(pages) > 1 && (path == current.Path || path == "overview") {
 			out.Pages = pages
 		}

@@ -39,7 +39,7 @@ func findOverlaps(rows []summaryRow, layers []client.Layer) (out []overlap) {
 			pairs[strings.Join(pair, " ")] = pair
 		}
 		if others := slices.DeleteFunc(slices.Clone(s.Gist.Overlaps), func(key string) bool { return layerOf[key] == "" }); len(others) > 0 {
-			overlaps = append(overlaps, newOverlap(label{"none", "∩", "Units of " + s.Title()}, others, "Some of its units are also in these experiments."))
+			overlaps = append(overlaps, newOverlap(label{Class: "none", Sign: "∩", Text: "Units of " + s.Title()}, others, "Some of its units are also in these experiments."))
 		}
 	}
 	group := func(by map[string][]string, describe func(name string, keys []string) (label, string)) {
@@ -50,7 +50,7 @@ func findOverlaps(rows []summaryRow, layers []client.Layer) (out []overlap) {
 		}
 	}
 	group(pairs, func(string, []string) (label, string) {
-		return label{"bad", "⚠", "Interaction effect"},
+		return label{Class: "bad", Sign: "⚠", Text: "Interaction effect"},
 			"The effect of one experiment depends on the treatment in the other. Run them in one layer, or as factors of one experiment."
 	})
 	group(values, func(parameter string, keys []string) (label, string) {
@@ -58,14 +58,14 @@ func findOverlaps(rows []summaryRow, layers []client.Layer) (out []overlap) {
 			return label{}, ""
 		}
 		unit, name, _ := strings.Cut(parameter, " ")
-		return label{"warning", "!", "Parameter " + name},
+		return label{Class: "warning", Sign: "!", Text: "Parameter " + name},
 			sentenceCase(words.Plural(unit)) + " who are in several of these experiments get the value from only one, and are not counted in the others."
 	})
 	group(inLayer, func(name string, _ []string) (label, string) {
-		return label{"none", "▤", "Layer " + name}, "These experiments share the layer's traffic and are mutually exclusive."
+		return label{Class: "none", Sign: "▤", Text: "Layer " + name}, "These experiments share the layer's traffic and are mutually exclusive."
 	})
 	group(goals, func(name string, _ []string) (label, string) {
-		return label{"none", "◎", "Goal " + name}, "These experiments have the same first goal, so their effects on it may not add up."
+		return label{Class: "none", Sign: "◎", Text: "Goal " + name}, "These experiments have the same first goal, so their effects on it may not add up."
 	})
 	return append(out, overlaps...)
 }

@@ -112,23 +112,23 @@ func (o forwardingTransport) RoundTrip(r *http.Request) (*http.Response, error) 
 // reachabilityLabel returns the label that says whether the node from can reach the node to.
 func reachabilityLabel(views []failover.NodeView, from, to pgcluster.NodeID) label {
 	if from == to {
-		return label{"", "", undefined}
+		return label{Class: "", Sign: "", Text: undefined}
 	}
 	i := slices.IndexFunc(views, func(s failover.NodeView) bool { return s.Node == from })
 	if i < 0 {
-		return label{"", "?", "no response"}
+		return label{Class: "", Sign: "?", Text: "no response"}
 	}
 	j := slices.IndexFunc(views[i].Peers, func(p failover.Peer) bool { return p.Node == to })
 	if j < 0 {
-		return label{"", "?", "unknown"}
+		return label{Class: "", Sign: "?", Text: "unknown"}
 	}
 	switch p := views[i].Peers[j]; { // Hears refers to the peer's xpd process, and Reaches to its PostgreSQL server
 	case p.Hears() && p.Reaches():
-		return label{"ok", "✓", "yes"}
+		return label{Class: "ok", Sign: "✓", Text: "yes"}
 	case p.Hears():
-		return label{"critical", "⚠", "PostgreSQL unreachable"}
+		return label{Class: "critical", Sign: "⚠", Text: "PostgreSQL unreachable"}
 	case p.Reaches() && p.Lost >= 0:
-		return label{"critical", "⚠", "xpd unreachable"}
+		return label{Class: "critical", Sign: "⚠", Text: "xpd unreachable"}
 	}
-	return label{"critical", "⚠", "no"}
+	return label{Class: "critical", Sign: "⚠", Text: "no"}
 }

@@ -125,7 +125,7 @@ func newNamedResult(r content.Report, d experiment.Definition, unit string, abso
 	names := content.NamesOf(d)
 	baselines := baselineChoices(r, names)
 	names.Put(&r) // replace keys with display names
-	out := &result{Report: r, Answer: label{"open", "…", withNoBreakSpaces(r.Answer)}, Outlook: r.OutlookText(words.Plural(unit)), Baselines: baselines, names: names}
+	out := &result{Report: r, Answer: label{Class: "open", Sign: "…", Text: withNoBreakSpaces(r.Answer)}, Outlook: r.OutlookText(words.Plural(unit)), Baselines: baselines, names: names}
 	out.Absolute = absolute
 	switch r.Standing() { // how reliable the conclusion is
 	case content.Invalid:
@@ -304,7 +304,7 @@ func (out *result) Earlier() *time.Time {
 
 // labelOf returns the label for the verdict on a comparison with the control.
 func labelOf(f content.Finding) label {
-	out := label{"none", "…", f.Label()}
+	out := label{Class: "none", Sign: "…", Text: f.Label()}
 	switch f {
 	case content.Better:
 		out.Class, out.Sign = "better", "▲"

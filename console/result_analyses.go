@@ -23,7 +23,7 @@ func analysisRows(analyses []content.AnalysisSummary, names content.Names, alpha
 	for _, a := range analyses {
 		row := analysisRow{Name: a.Name, Metric: names.Metric(a.Metric), Units: a.Units, Until: a.Until, Waiting: a.Metric == ""}
 		if row.Level = words.ConfidenceInterval(alpha); row.Waiting {
-			row.First, row.Verdict = true, label{"none", "◷", "waiting for outcomes"}
+			row.First, row.Verdict = true, label{Class: "none", Sign: "◷", Text: "waiting for outcomes"}
 			rows = append(rows, row)
 		}
 		for i, r := range a.Results {

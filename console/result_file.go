@@ -71,7 +71,7 @@ func (out *result) cells(parts string) [][]sheetCell {
 	const columns = "Metric,Measures,Treatment,Control,Value,Currency,Units,Converted,Weighted,Verdict," +
 		"Against the control,Interval from,Interval to,Change in,p,Likely better,Control in the same periods"
 	text := func(s string) sheetCell { return sheetCell{text: s} }
-	number := func(s string) sheetCell { return sheetCell{s, true} }
+	number := func(s string) sheetCell { return sheetCell{text: s, numeric: true} }
 	head := []sheetCell{text(parts)}
 	for name := range strings.SplitSeq(columns, ",") {
 		head = append(head, text(name))

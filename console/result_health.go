@@ -27,11 +27,11 @@ const (
 func checkOutcome(ran, failed bool) label {
 	switch {
 	case failed:
-		return label{checkFailed, "⚠", "failed"}
+		return label{Class: checkFailed, Sign: "⚠", Text: "failed"}
 	case ran:
-		return label{checkPassed, "✓", "passed"}
+		return label{Class: checkPassed, Sign: "✓", Text: "passed"}
 	}
-	return label{"none", "…", "not enough data"}
+	return label{Class: "none", Sign: "…", Text: "not enough data"}
 }
 
 // Checks returns the outcomes of all health checks of the report.
@@ -51,11 +51,11 @@ func (out *result) Checks() []healthCheck {
 	}
 	killSwitch := healthCheck{"Kill switch", checkOutcome(true, false), "No kill switch has been active while events were counted."}
 	if len(r.KillSwitches) > 0 {
-		killSwitch.Outcome, killSwitch.Text = label{"warning", "!", "warning"}, "No unit got its treatment in the periods under a kill switch, which are listed below."
+		killSwitch.Outcome, killSwitch.Text = label{Class: "warning", Sign: "!", Text: "warning"}, "No unit got its treatment in the periods under a kill switch, which are listed below."
 	}
 	if checks = append(checks, edits, killSwitch); len(r.Withdrawals) > 0 {
 		text := "The units of a withdrawn treatment did not get that treatment in the periods that are listed below."
-		checks = append(checks, healthCheck{"Withdrawn treatments", label{"warning", "!", "warning"}, text})
+		checks = append(checks, healthCheck{"Withdrawn treatments", label{Class: "warning", Sign: "!", Text: "warning"}, text})
 	}
 	return checks
 }
@@ -90,13 +90,13 @@ func (out *result) Health() label {
 	}
 	switch {
 	case outcomes[checkFailed] > 0:
-		return label{checkFailed, "⚠", words.CountNoun(outcomes[checkFailed], "health check") + " failed"}
+		return label{Class: checkFailed, Sign: "⚠", Text: words.CountNoun(outcomes[checkFailed], "health check") + " failed"}
 	case len(out.Report.Warnings) > 0:
-		return label{"warning", "!", words.CountNoun(len(out.Report.Warnings), "health warning")}
+		return label{Class: "warning", Sign: "!", Text: words.CountNoun(len(out.Report.Warnings), "health warning")}
 	case !out.Report.SRM.P.Defined || out.Report.Exposed() == 0:
-		return label{"none", "…", "too few units for health checks"}
+		return label{Class: "none", Sign: "…", Text: "too few units for health checks"}
 	}
-	return label{checkPassed, "✓", "no health problems"}
+	return label{Class: checkPassed, Sign: "✓", Text: "no health problems"}
 }
 
 // automaticAuthor is the author of the versions that xpd creates, for example after a guardrail violation.

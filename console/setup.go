@@ -84,7 +84,7 @@ func (p *setupPage) loadExperiments(ctx context.Context, api *client.Client, key
 			p.Experiment = &e
 		}
 		if e.Key == key || (e.State == experiment.StateDraft || e.State.Live()) && len(p.Experiments) < maxOptions {
-			p.Experiments = append(p.Experiments, option{e.Key, e.Title()})
+			p.Experiments = append(p.Experiments, option{Key: e.Key, Text: e.Title()})
 		}
 	}
 	switch {
@@ -108,7 +108,7 @@ func (p *setupPage) fillIn(d experiment.Definition, unitType string) {
 			p.Params.Treatments = append(p.Params.Treatments, t.Key)
 		}
 		if len(t.Values) > 0 {
-			p.Values = append(p.Values, treatmentValues{t.Key, jsonValues(t.Values)})
+			p.Values = append(p.Values, treatmentValues{Treatment: t.Key, Values: jsonValues(t.Values)})
 		}
 	}
 	if len(d.Metrics) > 0 {

@@ -122,7 +122,7 @@ func (p *sharedPage) save(ctx context.Context, v *visit, taken func(string) bool
 	p.Draft, p.Description, p.Default = readMetricDraft(v.r.PostForm, ""), v.posted("description"), v.r.PostForm.Has("default")
 	d := p.Draft
 	if d.Shared = false; p.New {
-		names := keyAndName{d.Key, d.Name}.normalized()
+		names := keyAndName{Key: d.Key, Name: d.Name}.normalized()
 		d.Key, d.Name = p.newKey("name", names.Key, taken), names.Name
 	} else {
 		d.Key = p.Is.Key

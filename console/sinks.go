@@ -35,16 +35,16 @@ func showSinks(v *visit, status int, page sinksPage) error {
 	}
 	page.Place = list.Place
 	for _, s := range list.Sinks {
-		row := sinkRow{Status: s, Label: label{"ok", "✓", s.State()}, Kept: words.Size(s.Backlog) + " of " + words.Size(s.MaxBacklog)}
+		row := sinkRow{Status: s, Label: label{Class: "ok", Sign: "✓", Text: s.State()}, Kept: words.Size(s.Backlog) + " of " + words.Size(s.MaxBacklog)}
 		switch {
 		case s.Error != "":
-			row.Label = label{"critical", "⚠", s.State()}
+			row.Label = label{Class: "critical", Sign: "⚠", Text: s.State()}
 		case s.Paused:
-			row.Label = label{"paused", "‖", s.State()}
+			row.Label = label{Class: "paused", Sign: "‖", Text: s.State()}
 		case s.State() == "lagging":
-			row.Label = label{"warning", "!", s.State()}
+			row.Label = label{Class: "warning", Sign: "!", Text: s.State()}
 		case s.Copying != "":
-			row.Label = label{"", "…", s.State()}
+			row.Label = label{Class: "", Sign: "…", Text: s.State()}
 		}
 		page.Sinks = append(page.Sinks, row)
 	}

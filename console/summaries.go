@@ -23,25 +23,25 @@ type summaryRow struct {
 func (s summaryRow) Verdict() label {
 	switch {
 	case s.Run == nil:
-		return label{"none", "", "not started"}
+		return label{Class: "none", Sign: "", Text: "not started"}
 	case s.Gist == nil:
-		return label{"none", "…", "not computed yet"}
+		return label{Class: "none", Sign: "…", Text: "not computed yet"}
 	case s.Gist.Outcome == content.OutcomeUntrusted:
-		return label{"bad", "⚠", "unreliable"}
+		return label{Class: "bad", Sign: "⚠", Text: "unreliable"}
 	case s.AA:
-		return label{"none", "=", "A/A test"}
+		return label{Class: "none", Sign: "=", Text: "A/A test"}
 	case s.Gist.Outcome == content.OutcomeWon:
-		return label{"better", "▲", "better"}
+		return label{Class: "better", Sign: "▲", Text: "better"}
 	case s.Gist.Outcome == content.OutcomeLost:
-		return label{"worse", "▼", "worse"}
+		return label{Class: "worse", Sign: "▼", Text: "worse"}
 	case s.Gist.Outcome == content.OutcomeEven && slices.ContainsFunc(s.Gist.Troubles, func(p string) bool { return strings.Contains(p, " is worse on ") }):
-		return label{"same", "=", "no winner"}
+		return label{Class: "same", Sign: "=", Text: "no winner"}
 	case s.Gist.Outcome == content.OutcomeEven:
-		return label{"same", "=", "not significant"}
+		return label{Class: "same", Sign: "=", Text: "not significant"}
 	case s.Run.StoppedAt != nil:
-		return label{"none", "…", "not enough data"}
+		return label{Class: "none", Sign: "…", Text: "not enough data"}
 	}
-	return label{"none", "…", "no result yet"}
+	return label{Class: "none", Sign: "…", Text: "no result yet"}
 }
 
 // Change returns the lift of the best treatment, or else of the most significant treatment.

@@ -29,7 +29,7 @@ func templateFuncs(files staticAssets) template.FuncMap {
 		"brief":    truncateText,
 		"join":     strings.Join,
 		"add":      func(a, b int) int { return a + b },
-		"plot":     func(a axis, i *interval) intervalPlot { return intervalPlot{a, i} },
+		"plot":     func(a axis, i *interval) intervalPlot { return intervalPlot{Axis: a, Interval: i} },
 		"slots":    func(n int) string { return percent(float64(n) / experiment.SlotCount) },
 		"harmed":   harmedGuardrails,
 

@@ -109,12 +109,12 @@ func sampleActivity(ctx context.Context, v *visit, cluster client.Cluster) (node
 }
 
 func newTopPage(p activity.Picture) topPage {
-	page := topPage{Picture: p, Verdict: label{"good", "✓", "healthy"}, Statements: p.Running(), Sessions: p.Lasting()}
+	page := topPage{Picture: p, Verdict: label{Class: "good", Sign: "✓", Text: "healthy"}, Statements: p.Running(), Sessions: p.Lasting()}
 	switch {
 	case p.Limit.Kind != activity.None:
-		page.Verdict = label{"bad", "⚠", ""}
+		page.Verdict = label{Class: "bad", Sign: "⚠", Text: ""}
 	case len(p.Findings) > 0:
-		page.Verdict = label{"bad", "!", "needs attention: see the problems below"}
+		page.Verdict = label{Class: "bad", Sign: "!", Text: "needs attention: see the problems below"}
 	}
 	page.Statements, page.Sessions = page.Statements[:min(len(page.Statements), topRows)], page.Sessions[:min(len(page.Sessions), topRows)]
 	hasLatencyParts := false

@@ -26,11 +26,11 @@ func serveTracking(v *visit) error {
 	}
 	var rows []trackingRow
 	for _, d := range databases {
-		row := trackingRow{d, label{"ok", "✓", "recording"}}
+		row := trackingRow{d, label{Class: "ok", Sign: "✓", Text: "recording"}}
 		if d.Problem != "" {
-			row.Label = label{"critical", "⚠", "failing"}
+			row.Label = label{Class: "critical", Sign: "⚠", Text: "failing"}
 		} else if d.Backlog > 0 && v.c.Now().Sub(d.Oldest) > trackingDelay {
-			row.Label = label{"warn", "⚠", "delayed"}
+			row.Label = label{Class: "warn", Sign: "⚠", Text: "delayed"}
 		}
 		rows = append(rows, row)
 	}

@@ -54,7 +54,7 @@ func (p *uploadPage) Has(name, value string) bool { return slices.Contains(p.Set
 func (p *uploadPage) Where(name string) string {
 	labels := uploadSettings()
 	for _, c := range slices.Concat(uploadColumns(true), uploadColumns(false)) {
-		labels = append(labels, option{c.Name, c.Label})
+		labels = append(labels, option{Key: c.Name, Text: c.Label})
 	}
 	if i := slices.IndexFunc(labels, func(o option) bool { return o.Key == name }); i >= 0 {
 		return labels[i].Text
